@@ -29,6 +29,7 @@ const (
 	JobTailBytesMax   = 4 << 10  // of the output of one target, replicated
 	JobTailsBytesMax  = 64 << 10 // of all targets of a run
 	JobMisfireAfter   = time.Minute
+	JobQuotaPeriod    = 24 * time.Hour // of Quota.JobRunsPerDay
 )
 
 // The states of a run and of its targets. All but the first three are final.
@@ -82,6 +83,8 @@ type JobState struct {
 	Cancelled int `json:"cancelled,omitzero"`
 	Skipped   int `json:"skipped,omitzero"`
 	Missed    int `json:"missed,omitzero"` // slots without a run of their own
+
+	OverQuota bool `json:"over_quota,omitzero" since:"3"` // the tenant's quota refused the job's last run
 }
 
 // Active is the number of pending and running runs.
@@ -163,6 +166,16 @@ type JobHostNode struct{ Meta }
 
 // Validate implements Object. Only transitions write the kind.
 func (*JobHostNode) Validate() error { return nil }
+
+// JobUsage counts the job runs of the tenant of that name, on the last day that had any.
+type JobUsage struct {
+	Meta
+	Day  time.Time `json:"day"` // 00:00 UTC
+	Runs int64     `json:"runs"`
+}
+
+// Validate implements Object. Only transitions write the kind.
+func (*JobUsage) Validate() error { return nil }
 
 // JobExecuteArgs is the body of a request to run a job now.
 type JobExecuteArgs struct {

@@ -193,7 +193,8 @@ func ParseLicense(token string) (*LicenseToken, *Error) {
 func decodeClaims(payload []byte, claims *LicenseClaims) error {
 	type limits struct {
 		Quota
-		DNSRecords json.RawMessage `json:"dns_records"`
+		DNSRecords    json.RawMessage `json:"dns_records"`
+		JobRunsPerDay json.RawMessage `json:"job_runs_per_day"`
 	}
 	decoded := struct {
 		*LicenseClaims

@@ -18,6 +18,8 @@ type Quota struct {
 	Addresses   *int64 `json:"addresses,omitzero"` // IP addresses of all VMs, running or not, and floating addresses
 
 	DNSRecords *int64 `json:"dns_records,omitzero" since:"3"` // values of all stored DNS record sets
+	// job runs in a day, from 00:00 UTC; a run counts once for each attempt on each VM or node
+	JobRunsPerDay *int64 `json:"job_runs_per_day,omitzero" since:"3"`
 }
 
 // Usage is what is counted against quotas.
@@ -31,7 +33,8 @@ type Usage struct {
 	Keys        int64 `json:"keys"`
 	Addresses   int64 `json:"addresses"`
 
-	DNSRecords int64 `json:"dns_records,omitzero" since:"3"`
+	DNSRecords    int64 `json:"dns_records,omitzero" since:"3"`
+	JobRunsPerDay int64 `json:"job_runs_per_day,omitzero" since:"3"` // since 00:00 UTC
 }
 
 // Amount is one thing that is counted: how much of it there is, and the bound.
@@ -60,7 +63,7 @@ func (u *Usage) Amounts(q *Quota) []Amount {
 		{"vms", u.VMs, q.VMs, false}, {"cpus", u.CPUs, q.CPUs, false}, {"memory_bytes", u.MemoryBytes, q.MemoryBytes, true},
 		{"disk_bytes", u.DiskBytes, q.DiskBytes, true}, {"volumes", u.Volumes, q.Volumes, false}, {"snapshots", u.Snapshots, q.Snapshots, false},
 		{"keys", u.Keys, q.Keys, false}, {"addresses", u.Addresses, q.Addresses, false},
-		{"dns_records", u.DNSRecords, q.DNSRecords, false},
+		{"dns_records", u.DNSRecords, q.DNSRecords, false}, {"job_runs_per_day", u.JobRunsPerDay, q.JobRunsPerDay, false},
 	}
 }
 
@@ -75,6 +78,7 @@ func (u *Usage) Add(other Usage, by int64) {
 	u.Keys += by * other.Keys
 	u.Addresses += by * other.Addresses
 	u.DNSRecords += by * other.DNSRecords
+	u.JobRunsPerDay += by * other.JobRunsPerDay
 }
 
 // TenantUsage is what a tenant has, and what it may have.

@@ -31,7 +31,7 @@ var (
 )
 
 func jobService() service {
-	return service{tables: []anyTable{Jobs, JobStates, JobRuns, JobTargets, JobHosts},
+	return service{tables: []anyTable{Jobs, JobStates, JobRuns, JobTargets, JobHosts, JobUsages},
 		transitions: []erasable{FireJobs, ExecuteJob, RetryJob, CancelJob, DispatchJobRuns, ReportJobTargets, ReportJobHost},
 		rules:       map[string]any{api.KindJob: rule[api.Job](checkJob)}}
 }
@@ -219,7 +219,11 @@ func requestedJob(tx *Tx, in JobRequest) (*api.Job, *api.Error) {
 	if len(ActiveRuns(tx, in.Job)) >= api.JobRunsActiveMax {
 		return nil, api.Errorf(api.CodeLimit, "has %d active runs", api.JobRunsActiveMax).On(api.KindJob, in.Job).Do("wait, or cancel them")
 	}
-	return Jobs.Get(tx, in.Job), nil
+	job := Jobs.Get(tx, in.Job)
+	if err := CheckJobQuota(tx, job.Tenant, 1, tx.Time); err != nil {
+		return nil, err.On(api.KindJob, in.Job)
+	}
+	return job, nil
 }
 
 // ExecuteJob runs a job now, even if it is disabled.

@@ -26,7 +26,11 @@ func TargetsOf(r Reader, run *api.JobRun) []*api.JobTarget {
 }
 
 // createRun stores a run, and state with it. A run that comes with a reason, or that overlap excludes, is skipped.
+// It returns nil if the quota leaves no record of the run.
 func createRun(tx *Tx, job *api.Job, state api.JobState, run api.JobRun) *api.JobRun {
+	if !admitRun(tx, &state, &run) {
+		return nil
+	}
 	state.Runs++
 	JobStates.put(tx, state)
 	run.Meta = api.Meta{Name: api.JobRunName(job.Name, state.Runs), Tenant: job.Tenant, Labels: job.Labels}
@@ -268,6 +272,11 @@ func startRun(tx *Tx, in *RunStart) *api.Error {
 	}
 	if obstacle := RunObstacle(tx, row, tx.Time); obstacle != "" {
 		return api.Errorf(api.CodeConflict, "%s", obstacle).On(api.KindJobRun, in.Run)
+	}
+	if refusal := chargeJobRuns(tx, run.Tenant, int64(len(in.Targets)-1)); refusal != nil { // createRun has charged the first
+		run.Reason = fmt.Sprintf("it has %d targets, but %s", len(in.Targets), refusal.Message)
+		endRun(tx, run, api.RunFailed)
+		return nil
 	}
 	run.State, run.StartedAt, run.Targets, run.Work = api.RunRunning, tx.Time, len(in.Targets), Jobs.Get(tx, key).Work()
 	run.OnHosts = run.Work.Host != nil

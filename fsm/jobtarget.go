@@ -139,7 +139,8 @@ func endTarget(tx *Tx, t api.JobTarget, in TargetUpdate) {
 		t.LogBytes, t.Tail = in.LogBytes, in.Tail[max(0, len(in.Tail)-room):]
 	}
 	retry := cmp.Or(run.Work.Retry, &api.JobRetry{})
-	if api.RunWentWrong(t.State) && (t.State != api.RunLost || retry.OnLost) && t.Attempt < retry.Attempts && !t.Cancel && !in.Final {
+	again := api.RunWentWrong(t.State) && (t.State != api.RunLost || retry.OnLost) && t.Attempt < retry.Attempts && !t.Cancel && !in.Final
+	if again && admitAttempt(tx, run.Tenant, &t) {
 		delay := cmp.Or(retry.Delay, api.JobRetryDelay)
 		for range t.Attempt - 1 {
 			delay = min(2*delay, api.JobRetryDelayMax)

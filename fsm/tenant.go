@@ -13,6 +13,7 @@ func checkTenant(tx *Tx, before, after *api.Tenant) *api.Error {
 	if before.Name == api.DefaultTenant {
 		return api.Errorf(api.CodeForbidden, "the default tenant cannot be deleted")
 	}
+	JobUsages.delete(tx, before.Name)
 	purge(tx, slices.Collect(Trash.Prefix(tx, before.Name+"/"))...)
 	for _, app := range slices.Collect(Apps.Prefix(tx, before.Name+"/")) { // their objects still keep the tenant
 		Apps.delete(tx, keyOf(&app.Meta))

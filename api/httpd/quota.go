@@ -28,7 +28,8 @@ func (x *exchange) usage(in *usageInput) error {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, x.tenant)
 	}
 	x.index(view.Index())
-	out := api.TenantUsage{Tenant: t.Name, Own: fsm.OwnUsage(view, t.Name), Total: fsm.TotalUsage(view, t.Name), Quota: t.Quota}
+	own, total := fsm.ReportedUsage(view, t.Name)
+	out := api.TenantUsage{Tenant: t.Name, Own: own, Total: total, Quota: t.Quota}
 	if price, from := fsm.PriceOf(view, t.Name); price != nil {
 		cost := price.Of(&out.Total)
 		cost.Tenant = from

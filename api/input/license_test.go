@@ -16,6 +16,7 @@ func TestALicenseWithAnIgnoredRestrictionIsRefused(t *testing.T) {
 		field.Set(reflect.ValueOf(new(int64(1))))
 	}
 	quota.DNSRecords = nil
+	quota.JobRunsPerDay = nil
 	all, err := json.Marshal(quota)
 	if err != nil {
 		t.Fatal(err)
@@ -25,6 +26,7 @@ func TestALicenseWithAnIgnoredRestrictionIsRefused(t *testing.T) {
 		`"limits":` + string(all):             true,
 		`"limits":null,"order":7,"credits":3`: true,
 		`"limits":{"dns_records":"many"}`:     false,
+		`"limits":{"job_runs_per_day":"x"}`:   false,
 		`"limits":{"memory":1}`:               false,
 		`"limits":{"vms":1,"cpu":1}`:          false,
 		`"limits":{"vms":null}`:               false,

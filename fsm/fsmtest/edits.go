@@ -120,7 +120,7 @@ func (g *Generator) aTenant() api.Tenant {
 	t := api.Tenant{Meta: api.Meta{Name: g.name("t", 3)}, Parent: pick(g, "", "", g.name("t", 3))}
 	if g.view.ClusterVersion() >= fsm.DNSZones.Since() && g.chance(4) {
 		t.DNSDomains = []string{pick(g, "shop.example.com", "example.net")}
-		t.Quota = &api.Quota{DNSRecords: new(int64(2))}
+		t.Quota = &api.Quota{DNSRecords: new(int64(2)), JobRunsPerDay: new(int64(2))}
 	}
 	if few := int64(2 + g.source.IntN(6)); g.chance(5) {
 		t.Quota = pick(g, &api.Quota{VMs: &few}, &api.Quota{DiskBytes: new(few * api.GiB), Snapshots: &few})

@@ -60,19 +60,31 @@ func (s *Scheduler) Due(view *fsm.View, now time.Time) (slots []fsm.JobSlot, nex
 	if s.next == nil || len(s.next) > 2*fsm.Jobs.Len(view) {
 		s.next = map[*api.Job]time.Time{}
 	}
+	quotas := quotaCache{}
 	for job := range fsm.Jobs.All(view) {
 		if job.Disabled || !job.Scheduled() {
 			continue
 		}
 		at, known := s.next[job]
 		if !known || !at.IsZero() && !at.After(now) {
-			last := fsm.JobStates.Get(view, api.Key(job.Tenant, job.Name)).LastSlot
+			state := fsm.JobStates.Get(view, api.Key(job.Tenant, job.Name))
+			last := state.LastSlot
+			if state.OverQuota {
+				if quotas.exhausted(view, job.Tenant, now) {
+					next = nextQuotaCheck(next, now)
+					continue
+				}
+				last = fsm.LastRefusedSlot(view, state, now)
+			}
 			schedule, err := job.Schedule()
 			if at = (time.Time{}); err == nil { // otherwise this node lacks the zone, which why reports
 				at = schedule.Next(last)
 			}
 			if s.next[job] = at; !at.IsZero() && !at.After(now) {
-				if slots = append(slots, dueSlots(job, schedule, last, now)...); len(slots) >= slotsPerEntry {
+				due := dueSlots(job, schedule, last, now)
+				due[0].Missed += refusedSlots(schedule, state, last)
+				slots = append(slots, due...)
+				if len(slots) >= slotsPerEntry {
 					break
 				}
 			}

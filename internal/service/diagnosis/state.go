@@ -138,7 +138,7 @@ func (q *inquiry) addQuota(s *subject, tenant *api.Tenant) {
 	if tenant.Quota == nil {
 		return
 	}
-	usage := fsm.TotalUsage(q.view, tenant.Name)
+	_, usage := fsm.ReportedUsage(q.view, tenant.Name)
 	for _, a := range usage.Amounts(tenant.Quota) {
 		if a.Bound == nil || a.Used < *a.Bound {
 			continue

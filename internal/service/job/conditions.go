@@ -107,6 +107,8 @@ func (h *history) judgeSchedule(r *service.Report) {
 	expired := !h.job.At.IsZero() && next.IsZero() && len(h.active) == 0
 	succeeded := h.success != nil && !h.success.EndedAt.Before(h.job.At)
 	switch stuck := h.stuckRun(r, schedule); {
+	case h.state.OverQuota:
+		c.Fail(overdueText, c.Key(), overQuotaText(r.View, h.job, r.Now)).Do("tenant usage %s", h.job.Tenant)
 	case !next.IsZero() && r.Now.Sub(next) > grace:
 		c.Fail(overdueText, c.Key(), "no run was created for its slot "+service.TimeText(next))
 		if r.Status.Leader == "" && len(r.Status.Members) > 0 {

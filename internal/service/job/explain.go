@@ -78,6 +78,8 @@ func Status(view *fsm.View, job *api.Job, now time.Time) api.JobStatus {
 		parts = append(parts, "the job is disabled")
 	case err != nil:
 		parts = append(parts, "this node cannot compute its slots: "+err.Error())
+	case status.State.OverQuota:
+		parts = append(parts, overQuotaText(view, job, now))
 	case len(status.Next) > 0:
 		parts = append(parts, "the next slot is "+status.Next[0].Format(time.RFC3339))
 	case !job.Scheduled() && unmet != "":
@@ -136,6 +138,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		return c.Kind == api.KindJobState || c.Kind == api.KindJobRun && c.Action() == "delete"
 	})
 	warnAboutSchedules(plan)
+	warnAboutQuotas(plan, caller.Now())
 	for _, c := range plan.Changes {
 		job := fsm.Jobs.Get(plan.After, c.Key)
 		if c.Kind != api.KindJob || job == nil || job.Disabled {

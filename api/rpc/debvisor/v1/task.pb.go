@@ -329,13 +329,15 @@ type Usage struct {
 	Vms   int64                  `protobuf:"varint,1,opt,name=vms,proto3" json:"vms,omitempty"`
 	Cpus  int64                  `protobuf:"varint,2,opt,name=cpus,proto3" json:"cpus,omitempty"`
 	// Memory that is reserved on nodes.
-	MemoryBytes   int64 `protobuf:"varint,3,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	DiskBytes     int64 `protobuf:"varint,4,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
-	Volumes       int64 `protobuf:"varint,5,opt,name=volumes,proto3" json:"volumes,omitempty"`
-	Snapshots     int64 `protobuf:"varint,6,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
-	Keys          int64 `protobuf:"varint,7,opt,name=keys,proto3" json:"keys,omitempty"`
-	Addresses     int64 `protobuf:"varint,8,opt,name=addresses,proto3" json:"addresses,omitempty"`
-	DnsRecords    int64 `protobuf:"varint,9,opt,name=dns_records,json=dnsRecords,proto3" json:"dns_records,omitempty"`
+	MemoryBytes int64 `protobuf:"varint,3,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	DiskBytes   int64 `protobuf:"varint,4,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
+	Volumes     int64 `protobuf:"varint,5,opt,name=volumes,proto3" json:"volumes,omitempty"`
+	Snapshots   int64 `protobuf:"varint,6,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
+	Keys        int64 `protobuf:"varint,7,opt,name=keys,proto3" json:"keys,omitempty"`
+	Addresses   int64 `protobuf:"varint,8,opt,name=addresses,proto3" json:"addresses,omitempty"`
+	DnsRecords  int64 `protobuf:"varint,9,opt,name=dns_records,json=dnsRecords,proto3" json:"dns_records,omitempty"`
+	// Job runs since 00:00 UTC.
+	JobRunsPerDay int64 `protobuf:"varint,10,opt,name=job_runs_per_day,json=jobRunsPerDay,proto3" json:"job_runs_per_day,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -429,6 +431,13 @@ func (x *Usage) GetAddresses() int64 {
 func (x *Usage) GetDnsRecords() int64 {
 	if x != nil {
 		return x.DnsRecords
+	}
+	return 0
+}
+
+func (x *Usage) GetJobRunsPerDay() int64 {
+	if x != nil {
+		return x.JobRunsPerDay
 	}
 	return 0
 }
@@ -1655,7 +1664,7 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\x05trace\x18\x1f \x01(\tR\x05trace\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfa\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa3\x02\n" +
 	"\x05Usage\x12\x10\n" +
 	"\x03vms\x18\x01 \x01(\x03R\x03vms\x12\x12\n" +
 	"\x04cpus\x18\x02 \x01(\x03R\x04cpus\x12!\n" +
@@ -1667,7 +1676,9 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\x04keys\x18\a \x01(\x03R\x04keys\x12\x1c\n" +
 	"\taddresses\x18\b \x01(\x03R\taddresses\x12\x1f\n" +
 	"\vdns_records\x18\t \x01(\x03R\n" +
-	"dnsRecords\"\xb1\x01\n" +
+	"dnsRecords\x12'\n" +
+	"\x10job_runs_per_day\x18\n" +
+	" \x01(\x03R\rjobRunsPerDay\"\xb1\x01\n" +
 	"\vBoardAnswer\x12\x14\n" +
 	"\x05power\x18\x01 \x01(\tR\x05power\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +

@@ -129,6 +129,7 @@ quota.snapshots maximum number of snapshots
 quota.keys maximum number of API keys
 quota.addresses maximum number of IP addresses
 quota.dns_records maximum number of DNS records
+quota.job_runs_per_day maximum number of job runs per day (UTC)
 price.currency currency of the tenant's own prices, e.g. EUR
 price.cpu_hour price of a vCPU for an hour
 price.memory_gib_hour price of a GiB of memory for an hour

@@ -38,7 +38,7 @@ func (g gauges) cluster(view *fsm.View, status *api.ClusterStatus) {
 	}
 	tenants := slices.Collect(fsm.Tenants.All(view))
 	for _, t := range tenants[:g.Limit(api.KindTenant, len(tenants), metricsObjectsMax)] {
-		usage := fsm.TotalUsage(view, t.Name)
+		_, usage := fsm.ReportedUsage(view, t.Name)
 		for _, a := range usage.Amounts(t.Quota) {
 			g.Set("tenant_usage", "Usage of a tenant and its subtenants.", float64(a.Used), "tenant", t.Name, "resource", a.Name)
 			if a.Bound != nil {

@@ -23,6 +23,7 @@ export default {
     addresses: 'Network interfaces',
     keys: 'API keys',
     dns_records: 'DNS records',
+    job_runs_per_day: 'Job runs per day',
   } as Record<string, string>,
   usage: 'Usage',
   details: 'Details',
