@@ -28,6 +28,12 @@ func withVault(t *testing.T) backupUser {
 	u.must("backup-store create vault --url " + u.dir + "/vault --recovery-key-out " + u.dir + "/key")
 	u.must("image create disk --format raw --file " + writeIn(t, u.dir, "disk.raw", string(u.disk)))
 	u.must("vm create web --memory 64MiB --image disk")
+	// The first daily maintenance reads a random share of the packs. It must not find the damage that a test is about to cause.
+	u.eventually("the store is maintained", func() bool {
+		var store struct{ State api.BackupStoreState }
+		decodeJSON(t, u.must("backup-store show vault -o json"), &store)
+		return !store.State.ScrubbedAt.IsZero()
+	})
 	u.must("backup create web --name first")
 	return u
 }
