@@ -169,6 +169,9 @@ func (m *restoring) snapshot(r io.Reader) error {
 	if m.book, err = journal.Open(journal.Config{Path: m.dir.file(fileJournal)}); err != nil {
 		return err
 	}
+	if view.ClusterVersion() >= versionCompressedJournal {
+		m.book.AllowCompression()
+	}
 	if err := m.book.Expect(m.ctx, view.Index(), view.Chain()); err != nil {
 		return err
 	}

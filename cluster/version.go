@@ -5,6 +5,9 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 )
 
+// versionCompressedJournal is the cluster version from which no node can go back to a release that reads only plain records.
+const versionCompressedJournal = 3
+
 // identityFile is the content of fileIdentity.
 type identityFile struct {
 	Identity
@@ -35,6 +38,9 @@ func (d *dataDir) readIdentity() (identityFile, error) {
 // recordVersion writes an activated cluster version to the data directory. If that fails, an older
 // release still stops, but only when it reads the activation in the log.
 func (s *Server) recordVersion(version uint32) {
+	if version >= versionCompressedJournal {
+		s.journal.AllowCompression()
+	}
 	file, err := s.dir.readIdentity()
 	if err == nil && file.ClusterVersion < version {
 		file.ClusterVersion = version

@@ -10,13 +10,14 @@
 package journal
 
 import (
+	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -57,7 +58,12 @@ type Config struct {
 // Journal is an open journal. Its methods are safe for concurrent use.
 type Journal struct {
 	cfg Config
-	db  *bbolt.DB
+	db  atomic.Pointer[bbolt.DB]
+
+	compressing atomic.Bool
+	compacting  sync.Mutex // held by Compact
+	writing     sync.Mutex // held to change or replace the file; taken after mu
+	unwritable  error      // guarded by writing
 
 	wake chan struct{} // cap 1: something was queued, or a flush is wanted
 	stop chan struct{}
@@ -98,11 +104,13 @@ var errClosed = errors.New("the audit log is closed")
 const (
 	bucketRecords = "records" // big-endian index -> hash, canonical record
 	bucketObjects = "objects" // kind 0 key 0 big-endian index -> nothing
+	bucketBlocks  = "blocks"  // big-endian index of its last record -> block; all are older than bucketRecords
 	bucketMeta    = "meta"
 	keyFloor      = "floor" // position of the last record that retention dropped
 	keyGaps       = "gaps"
 	keyFormat     = "format"
 	formatOne     = "1"
+	formatTwo     = "2" // has bucketBlocks
 )
 
 // Open opens or makes the journal file. A file that cannot be read is an error
@@ -129,21 +137,21 @@ func (j *Journal) open() (err error) {
 	if err := Whole(j.cfg.Path); err != nil {
 		return err
 	}
-	j.db, err = bbolt.Open(j.cfg.Path, 0o600, &bbolt.Options{
-		Timeout: openTimeout, FreelistType: bbolt.FreelistMapType, NoFreelistSync: true,
-	})
+	db, err := openFile(j.cfg.Path)
 	if err != nil {
 		return err
 	}
+	j.db.Store(db)
+	_ = os.Remove(j.cfg.Path + copySuffix) // left by a crash; it only takes space
 	defer func() {
 		if err != nil {
-			_ = j.db.Close() // the first error counts
+			_ = db.Close() // the first error counts
 		}
 	}()
-	if err = j.db.Update(prepare); err != nil {
+	if err = db.Update(prepare); err != nil {
 		return err
 	}
-	return j.db.View(j.load)
+	return j.view(j.load)
 }
 
 func prepare(tx *bbolt.Tx) error {
@@ -156,13 +164,13 @@ func prepare(tx *bbolt.Tx) error {
 	switch format := meta.Get([]byte(keyFormat)); {
 	case format == nil:
 		return meta.Put([]byte(keyFormat), []byte(formatOne))
-	case string(format) != formatOne:
+	case string(format) != formatOne && string(format) != formatTwo:
 		return fmt.Errorf("format %q is newer than this release supports; upgrade this node", format)
 	}
 	return nil
 }
 
-func (j *Journal) load(tx *bbolt.Tx) error {
+func (j *Journal) load(tx *bbolt.Tx, cursor *recordCursor) error {
 	meta := tx.Bucket([]byte(bucketMeta))
 	if raw := meta.Get([]byte(keyFloor)); raw != nil {
 		p, err := decodePosition(raw)
@@ -177,7 +185,6 @@ func (j *Journal) load(tx *bbolt.Tx) error {
 	}
 	j.gaps = gaps
 	j.stored = j.floor
-	cursor := tx.Bucket([]byte(bucketRecords)).Cursor()
 	if k, v := cursor.Last(); k != nil {
 		p, _, err := decodeRecord(k, v)
 		if err != nil {
@@ -186,18 +193,18 @@ func (j *Journal) load(tx *bbolt.Tx) error {
 		j.stored = p
 	}
 	j.offered, j.tip = j.stored.index, j.stored.hash
-	return j.checkTail(tx)
+	return j.checkTail(cursor)
 }
 
 // checkTail verifies the last records, where an interrupted write would show.
-func (j *Journal) checkTail(tx *bbolt.Tx) error {
-	cursor := tx.Bucket([]byte(bucketRecords)).Cursor()
+func (j *Journal) checkTail(cursor *recordCursor) error {
 	k, v := cursor.Last()
 	for n := 0; k != nil && n < tailChecked; n++ {
 		next, canonical, err := decodeRecord(k, v)
 		if err != nil {
 			return err
 		}
+		canonical = bytes.Clone(canonical) // the cursor moves on
 		previous := j.floor
 		if k, v = cursor.Prev(); k != nil {
 			if previous, _, err = decodeRecord(k, v); err != nil {
@@ -327,8 +334,7 @@ func (j *Journal) lastUpTo(index uint64) (p position, err error) {
 	j.mu.Lock()
 	p = j.floor
 	j.mu.Unlock()
-	err = j.db.View(func(tx *bbolt.Tx) error {
-		cursor := tx.Bucket([]byte(bucketRecords)).Cursor()
+	err = j.view(func(_ *bbolt.Tx, cursor *recordCursor) error {
 		k, v := seekUpTo(cursor, index)
 		if k == nil {
 			return nil
@@ -400,10 +406,8 @@ type Span struct {
 // Span tells what the journal holds.
 func (j *Journal) Span() (s Span, err error) {
 	defer recovered(&err)
-	err = j.db.View(func(tx *bbolt.Tx) error {
-		if k, _ := tx.Bucket([]byte(bucketRecords)).Cursor().First(); k != nil {
-			s.First = binary.BigEndian.Uint64(k)
-		}
+	err = j.view(func(_ *bbolt.Tx, cursor *recordCursor) error {
+		s.First = cursor.firstIndex()
 		return nil
 	})
 	j.mu.Lock()
@@ -435,7 +439,7 @@ func (j *Journal) Close() error {
 	j.mu.Unlock()
 	close(j.stop)
 	<-j.done
-	return errors.Join(flushErr, j.db.Close())
+	return errors.Join(flushErr, j.closeFile())
 }
 
 func (j *Journal) kick() {

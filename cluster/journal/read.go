@@ -39,7 +39,7 @@ func (j *Journal) At(ctx context.Context, kind, key string, index uint64) (m Mom
 	}
 	defer recovered(&err)
 	_, _, gaps := j.Gap()
-	err = j.db.View(func(tx *bbolt.Tx) error {
+	err = j.view(func(tx *bbolt.Tx, records *recordCursor) error {
 		prefix := objectPrefix(kind, key)
 		cursor := tx.Bucket([]byte(bucketObjects)).Cursor()
 		k, _ := cursor.Seek(objectKey(kind, key, index+1))
@@ -52,14 +52,14 @@ func (j *Journal) At(ctx context.Context, kind, key string, index uint64) (m Mom
 		switch {
 		case bytes.HasPrefix(k, prefix):
 			m.Known, m.Index = true, objectIndex(k)
-			c, err := changeAt(tx, m.Index, kind, key)
+			c, err := changeAt(records, m.Index, kind, key)
 			m.Row = bytes.Clone(c.After)
 			return err
 		case gaps: // the first change may be missing
 			return fetching()
 		case bytes.HasPrefix(after, prefix):
 			m.Known = true
-			c, err := changeAt(tx, objectIndex(after), kind, key)
+			c, err := changeAt(records, objectIndex(after), kind, key)
 			m.Row = bytes.Clone(c.Before)
 			return err
 		}
@@ -106,7 +106,7 @@ func (j *Journal) History(ctx context.Context, kind, key string, before uint64, 
 	}
 	limit = min(limit, PageRecordsMax)
 	lacking := j.lacking(before)
-	err = j.db.View(func(tx *bbolt.Tx) error {
+	err = j.view(func(tx *bbolt.Tx, records *recordCursor) error {
 		prefix := objectPrefix(kind, key)
 		cursor := tx.Bucket([]byte(bucketObjects)).Cursor()
 		k, _ := cursor.Seek(objectKey(kind, key, before))
@@ -116,7 +116,7 @@ func (j *Journal) History(ctx context.Context, kind, key string, before uint64, 
 			k, _ = cursor.Prev()
 		}
 		for ; bytes.HasPrefix(k, prefix) && len(out) < limit; k, _ = cursor.Prev() {
-			r, err := recordAt(tx, objectIndex(k))
+			r, err := recordAt(records, objectIndex(k))
 			if err != nil {
 				return err
 			}
@@ -179,8 +179,7 @@ func (j *Journal) Raw(ctx context.Context, after, through uint64, limit int) (ou
 	defer recovered(&err)
 	limit = min(limit, PageRecordsMax)
 	size := 0
-	err = j.db.View(func(tx *bbolt.Tx) error {
-		cursor := tx.Bucket([]byte(bucketRecords)).Cursor()
+	err = j.view(func(_ *bbolt.Tx, cursor *recordCursor) error {
 		for k, v := cursor.Seek(indexKey(min(after, indexMax) + 1)); k != nil && binary.BigEndian.Uint64(k) <= through; k, v = cursor.Next() {
 			if len(out) == limit || size > pageBytesMax {
 				more = true
@@ -209,10 +208,9 @@ func (j *Journal) Recent(ctx context.Context, before uint64, limit int) (out []a
 		before = ^uint64(0)
 	}
 	limit = min(limit, PageRecordsMax)
-	err = j.db.View(func(tx *bbolt.Tx) error {
-		cursor := tx.Bucket([]byte(bucketRecords)).Cursor()
+	err = j.view(func(_ *bbolt.Tx, cursor *recordCursor) error {
 		for k, _ := seekUpTo(cursor, before-1); k != nil && len(out) < limit; k, _ = cursor.Prev() {
-			r, err := recordAt(tx, binary.BigEndian.Uint64(k))
+			r, err := recordAt(cursor, binary.BigEndian.Uint64(k))
 			if err != nil {
 				return err
 			}
@@ -256,8 +254,7 @@ func (j *Journal) Verify(ctx context.Context, from uint64, progress func(records
 		return out, api.Errorf(api.CodeUnavailable, "records %d to %d are being fetched from peers", gaps[0].from.index+1, gaps[0].through).
 			Do("retry shortly")
 	}
-	err = j.db.View(func(tx *bbolt.Tx) error {
-		cursor := tx.Bucket([]byte(bucketRecords)).Cursor()
+	err = j.view(func(_ *bbolt.Tx, cursor *recordCursor) error {
 		k, v := cursor.First()
 		if from > at.index {
 			k, v = cursor.Seek(indexKey(from))
@@ -307,7 +304,7 @@ func brokenBecause(k []byte, err error) error {
 }
 
 // seekUpTo moves to the last record at or below index.
-func seekUpTo(cursor *bbolt.Cursor, index uint64) ([]byte, []byte) {
+func seekUpTo(cursor *recordCursor, index uint64) ([]byte, []byte) {
 	k, v := cursor.Seek(indexKey(index))
 	switch {
 	case k == nil:
@@ -320,9 +317,9 @@ func seekUpTo(cursor *bbolt.Cursor, index uint64) ([]byte, []byte) {
 
 func objectIndex(k []byte) uint64 { return binary.BigEndian.Uint64(k[len(k)-8:]) }
 
-func recordAt(tx *bbolt.Tx, index uint64) (r api.Record, err error) {
+func recordAt(records *recordCursor, index uint64) (r api.Record, err error) {
 	key := indexKey(index)
-	v := tx.Bucket([]byte(bucketRecords)).Get(key)
+	v := records.Get(key)
 	if v == nil {
 		return r, brokenAt(index)
 	}
@@ -337,8 +334,8 @@ func recordAt(tx *bbolt.Tx, index uint64) (r api.Record, err error) {
 	return r, nil
 }
 
-func changeAt(tx *bbolt.Tx, index uint64, kind, key string) (api.Change, error) {
-	r, err := recordAt(tx, index)
+func changeAt(records *recordCursor, index uint64, kind, key string) (api.Change, error) {
+	r, err := recordAt(records, index)
 	if err != nil {
 		return api.Change{}, err
 	}
@@ -355,8 +352,7 @@ func changeAt(tx *bbolt.Tx, index uint64, kind, key string) (api.Change, error) 
 func (j *Journal) LastBefore(at time.Time) (index uint64, err error) {
 	defer recovered(&err)
 	low := j.Floor()
-	err = j.db.View(func(tx *bbolt.Tx) error {
-		cursor := tx.Bucket([]byte(bucketRecords)).Cursor()
+	err = j.view(func(_ *bbolt.Tx, cursor *recordCursor) error {
 		last, _ := cursor.Last()
 		if last == nil {
 			return nil
@@ -410,8 +406,7 @@ func (j *Journal) Find(ctx context.Context, text string, before uint64, limit in
 		before = indexMax
 	}
 	limit = min(limit, PageRecordsMax)
-	err = j.db.View(func(tx *bbolt.Tx) error {
-		cursor := tx.Bucket([]byte(bucketRecords)).Cursor()
+	err = j.view(func(_ *bbolt.Tx, cursor *recordCursor) error {
 		seen := 0
 		for k, v := seekUpTo(cursor, before-1); k != nil && len(out) < limit; k, v = cursor.Prev() {
 			if seen++; seen%progressEvery == 0 && ctx.Err() != nil {
@@ -420,7 +415,7 @@ func (j *Journal) Find(ctx context.Context, text string, before uint64, limit in
 			if !bytes.Contains(v, []byte(text)) {
 				continue
 			}
-			r, err := recordAt(tx, binary.BigEndian.Uint64(k))
+			r, err := recordAt(cursor, binary.BigEndian.Uint64(k))
 			if err != nil {
 				return err
 			}

@@ -126,13 +126,13 @@ func (j *Journal) commit(batch []Entry, at position, gaps []gap, floor uint64) (
 			return at, err
 		}
 	}
-	err = j.db.Update(func(tx *bbolt.Tx) error {
+	err = j.update(func(tx *bbolt.Tx, cursor *recordCursor) error {
 		records, objects := tx.Bucket([]byte(bucketRecords)), tx.Bucket([]byte(bucketObjects))
 		records.FillPercent = 0.95 // indexes only grow
 		for i := range batch {
 			r := batch[i].Record
 			if r.Index <= at.index {
-				if err := compare(records, &batch[i], floor); err != nil {
+				if err := compare(cursor, &batch[i], floor); err != nil {
 					return err
 				}
 				continue
@@ -145,7 +145,10 @@ func (j *Journal) commit(batch []Entry, at position, gaps []gap, floor uint64) (
 			}
 			at = position{r.Index, r.Hash}
 		}
-		return tx.Bucket([]byte(bucketMeta)).Put([]byte(keyGaps), encodeGaps(gaps))
+		if err := tx.Bucket([]byte(bucketMeta)).Put([]byte(keyGaps), encodeGaps(gaps)); err != nil {
+			return err
+		}
+		return j.compressNew(tx)
 	})
 	return at, err
 }
@@ -163,7 +166,7 @@ func endOf(at position, index uint64, gaps []gap) api.Hash {
 
 // compare refuses a record that differs from the stored one at its index: the
 // log and the journal then tell different stories.
-func compare(records *bbolt.Bucket, e *Entry, floor uint64) error {
+func compare(records *recordCursor, e *Entry, floor uint64) error {
 	r := e.Record
 	if r.Index <= floor {
 		return nil
@@ -241,14 +244,21 @@ func (j *Journal) Fill(ctx context.Context, raw []Raw) (closed bool, err error) 
 		g.from = position{last.Index, last.Hash}
 		rest = append([]gap{g}, rest...)
 	}
-	err = j.db.Update(func(tx *bbolt.Tx) error {
+	err = j.update(func(tx *bbolt.Tx, _ *recordCursor) error {
 		records, objects := tx.Bucket([]byte(bucketRecords)), tx.Bucket([]byte(bucketObjects))
+		compressed := lastCompressed(tx)
 		for i := range entries {
+			if entries[i].Record.Index <= compressed {
+				continue // the writer saved an older list of gaps, so a restart fetches some records twice
+			}
 			if err := put(records, objects, entries[i].Record, entries[i].Canonical); err != nil {
 				return err
 			}
 		}
-		return tx.Bucket([]byte(bucketMeta)).Put([]byte(keyGaps), encodeGaps(rest))
+		if err := tx.Bucket([]byte(bucketMeta)).Put([]byte(keyGaps), encodeGaps(rest)); err != nil {
+			return err
+		}
+		return j.compressNew(tx)
 	})
 	if err != nil {
 		j.fail(err)
@@ -307,7 +317,7 @@ func (j *Journal) StartAt(index uint64, hash api.Hash) (err error) {
 	floor := position{index, hash}
 	gaps := append([]gap(nil), j.gaps...)
 	gaps[0].from = floor
-	err = j.db.Update(func(tx *bbolt.Tx) error {
+	err = j.update(func(tx *bbolt.Tx, _ *recordCursor) error {
 		meta := tx.Bucket([]byte(bucketMeta))
 		if err := meta.Put([]byte(keyFloor), encodePosition(floor)); err != nil {
 			return err
@@ -326,7 +336,7 @@ func (j *Journal) StartAt(index uint64, hash api.Hash) (err error) {
 // saveGaps writes the list of gaps. The caller holds mu.
 func (j *Journal) saveGaps() (err error) {
 	defer recovered(&err)
-	return j.db.Update(func(tx *bbolt.Tx) error {
+	return j.update(func(tx *bbolt.Tx, _ *recordCursor) error {
 		return tx.Bucket([]byte(bucketMeta)).Put([]byte(keyGaps), encodeGaps(j.gaps))
 	})
 }
@@ -360,11 +370,10 @@ func (j *Journal) trimSome(index uint64) (more bool, err error) {
 		index = min(index, j.gaps[0].from.index)
 	}
 	floor := j.floor
-	err = j.db.Update(func(tx *bbolt.Tx) error {
-		records, objects := tx.Bucket([]byte(bucketRecords)), tx.Bucket([]byte(bucketObjects))
-		cursor := records.Cursor()
+	err = j.update(func(tx *bbolt.Tx, cursor *recordCursor) error {
+		objects := tx.Bucket([]byte(bucketObjects))
 		n := 0
-		for k, v := cursor.First(); k != nil && binary.BigEndian.Uint64(k) <= index && n < trimBatch; k, v = cursor.First() {
+		for k, v := cursor.First(); k != nil && binary.BigEndian.Uint64(k) <= index && n < trimBatch; k, v = cursor.Next() {
 			p, canonical, err := decodeRecord(k, v)
 			if err != nil {
 				return err
@@ -378,12 +387,12 @@ func (j *Journal) trimSome(index uint64) (more bool, err error) {
 					return err
 				}
 			}
-			if err := cursor.Delete(); err != nil {
-				return err
-			}
 			floor, n = p, n+1
 		}
 		more = n == trimBatch
+		if err := dropThrough(tx, cursor, floor.index); err != nil {
+			return err
+		}
 		return tx.Bucket([]byte(bucketMeta)).Put([]byte(keyFloor), encodePosition(floor))
 	})
 	if err == nil {

@@ -31,7 +31,7 @@ func replace(name string, data []byte, perm fs.FileMode) error {
 	if err := os.Rename(temp.Name(), name); err != nil {
 		return errors.Join(err, os.Remove(temp.Name()))
 	}
-	return syncDir(dir)
+	return SyncDir(dir)
 }
 
 func fillAndClose(f *os.File, data []byte, perm fs.FileMode) (err error) {
@@ -45,8 +45,8 @@ func fillAndClose(f *os.File, data []byte, perm fs.FileMode) (err error) {
 	return f.Sync()
 }
 
-// syncDir makes a rename durable. Windows cannot sync a directory.
-func syncDir(name string) error {
+// SyncDir makes a rename durable. Windows cannot sync a directory.
+func SyncDir(name string) error {
 	if runtime.GOOS == "windows" {
 		return nil
 	}
