@@ -28,6 +28,7 @@ const (
 	EventNodeUnhealthy       = "node_unhealthy"
 	EventHostMemoryLow       = "host_memory_low"
 	EventRootFilesystemFull  = "root_filesystem_full"
+	EventAuditLogFilling     = "audit_log_filling"
 	EventClockWrong          = "clock_wrong"
 	EventFailoverDisabled    = "failover_disabled"
 	EventHANotReady          = "ha_not_ready"
@@ -105,6 +106,7 @@ var conditionCodes = []ConditionCode{
 	{EventNodeUnhealthy, SeverityWarning, 2 * time.Minute, 3, "", "A node is reachable, but it or its hypervisor does not work."},
 	{EventHostMemoryLow, SeverityWarning, 5 * time.Minute, 3, "", "A host uses 95% of its memory."},
 	{EventRootFilesystemFull, SeverityWarning, time.Minute, 3, "", "The root file system of a host is 90% full."},
+	{EventAuditLogFilling, SeverityWarning, 15 * time.Minute, 3, "", "The audit log will fill the disk of a node within 30 days."},
 	{EventClockWrong, SeverityWarning, time.Minute, 3, "",
 		"The clock of a host differs from the other clocks, or from the cluster's time."},
 	{EventFailoverDisabled, SeverityWarning, 15 * time.Minute, 3, "", "HA failover is disabled."},

@@ -70,6 +70,9 @@ func checkRollingUpgrade(t *testing.T, release string) {
 		u.start(n, false)
 		u.load.Grow(50, time.Minute)
 	}
+	for journalBytes(t, first) < 6<<20 { // the old release must open a log that is worth compressing
+		u.load.Grow(200, time.Minute)
+	}
 	u.restartFromSnapshot(first, true) // both other nodes are new, so a new leader sends it
 	u.Must("vm", "create", "mixed", "--cpus", "1", "--memory", "64MiB")
 	u.compareStates()
@@ -87,6 +90,7 @@ func checkRollingUpgrade(t *testing.T, release string) {
 	u.awaitMember(second, third, "offline", func(m api.Member) bool { return !m.Healthy })
 	u.activationIsRefused(second, third)
 	u.start(third, false)
+	uncompressed := journalBytes(t, first)
 	u.activate(third)
 	u.load.Grow(50, time.Minute)
 	third.Kill()
@@ -96,6 +100,10 @@ func checkRollingUpgrade(t *testing.T, release string) {
 	acked := u.load.Stop()
 	u.Converge(time.Minute)
 	for _, n := range u.Nodes {
+		harness.Until(t, time.Minute, "the audit log of "+n.Name+" has shrunk", func() (bool, string) {
+			return journalBytes(t, n) < uncompressed/2, fmt.Sprint(journalBytes(t, n), " of ", uncompressed)
+		})
+		u.Must("audit", "verify", "--addr", n.Address)
 		u.Holds(u.Client(time.Minute, n), acked)
 	}
 }

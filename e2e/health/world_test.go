@@ -118,7 +118,8 @@ func (w *world) register(name string) {
 
 func (w *world) repairHost(name string) {
 	half := service.Usage{Used: 50, Total: 100}
-	w.hosts[name] = &service.HostReport{Memory: half, Root: half, RootInodes: half}
+	w.hosts[name] = &service.HostReport{Memory: half, Root: half, RootInodes: half,
+		AuditLog: &service.AuditLogReport{FileBytes: 365 * api.MiB, UsedBytes: 365 * api.MiB, DailyBytes: api.MiB, AvailableBytes: 20 * api.MiB}}
 }
 
 // reportNode sends the report of a healthy node, after change has edited it.

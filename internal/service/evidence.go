@@ -40,6 +40,8 @@ type HostReport struct {
 
 	Overlay *OverlayReport `json:"overlay,omitzero"` // nil: it has sent no probes
 	DNS     *DNSReport     `json:"dns,omitzero"`     // nil: it has no dns_listen
+
+	AuditLog *AuditLogReport `json:"audit_log,omitzero"` // nil: not measured yet
 }
 
 // OverlayReport is one round of a node's probes through the overlay. Sizes are in bytes, as a guest counts them.

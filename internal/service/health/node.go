@@ -57,7 +57,8 @@ func judgeNodes(r *service.Report) {
 		host, reported := r.Hosts[node.Name]
 		check := func(code string) *service.Condition { return r.Check(&node.Meta, code).At(host.At) }
 		if !reported {
-			for _, code := range []string{api.EventWritesFailing, api.EventHostMemoryLow, api.EventRootFilesystemFull, api.EventClockWrong} {
+			for _, code := range []string{api.EventWritesFailing, api.EventHostMemoryLow, api.EventRootFilesystemFull, api.EventClockWrong,
+				api.EventAuditLogFilling} {
 				check(code).Unknown("node %s has not reported on its host", node.Name).Because(api.KindNode, node.Name)
 			}
 			continue
@@ -67,6 +68,7 @@ func judgeNodes(r *service.Report) {
 			judgeMemory(r, check(api.EventHostMemoryLow), host)
 		}
 		judgeRoot(r, check(api.EventRootFilesystemFull), host)
+		judgeAuditLog(r, check(api.EventAuditLogFilling), host.AuditLog)
 		judgeClock(r, check(api.EventClockWrong), host, reference)
 	}
 }

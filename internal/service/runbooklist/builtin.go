@@ -33,6 +33,7 @@ var builtins = []struct{ rule, command, advice string }{
 	{"writes-failing", "node info NAME", "Free space in the node's data directory, or replace its disk."},
 	{"node-unhealthy", "node log NAME", "Check libvirt and the agent on the host."},
 	{"host-memory-low", "balance", "Migrate VMs to other nodes, or lower the memory overcommit ratio."},
+	{"audit-log-filling", "audit list --last 50", "Slow down the busiest job or client, shorten journal_retention, or grow the disk."},
 	{"root-filesystem-full", "node info NAME", "Delete old logs and packages on the host."},
 	{"clock-wrong", "cluster status", "Repair the time synchronization of the host."},
 	{"failover-disabled", "cluster arm", "Enable failover again when the maintenance is over."},

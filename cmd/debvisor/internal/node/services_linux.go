@@ -75,7 +75,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		Systemd: n.process.Env("NOTIFY_SOCKET") != ""})
 	telemetry := telemetrydaemon.Config{Tracer: n.tracer, Log: n.levels, Exporters: n.exporters,
 		AuditStreams: slices.Sorted(maps.Keys(auditSinks)), SimulatedHost: config.HostRoot != ""}
-	members := func() []api.Member { return n.localStatus().Members }
+	auditLog := auditdaemon.New(self, auditdaemon.Config{Sinks: auditSinks, Keeper: n.auditor.Load})
 
 	return append(daemon.Services{
 		images.Service(),
@@ -97,13 +97,13 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		runbookdaemon.New(self, metrics.Series),
 		appdaemon.New(self),
 		assistantdaemon.New(self, assistantdaemon.Config{Simulated: simulated}),
-		auditdaemon.New(self, auditdaemon.Config{Sinks: auditSinks, Keeper: n.auditor.Load}),
+		auditLog.Service,
 		certificatedaemon.New(self, n.hostAccess()),
 		certificatedaemon.NewACME(self),
 		compliancedaemon.New(self, history{n.server.Journal(), n.server}),
 		devicedaemon.New(self),
-		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report, Overlay: networks.Report, DNS: dns.Report,
-			Members: members, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: simulated}),
+		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report, Overlay: networks.Report, DNS: dns.Report, AuditLog: auditLog.Report,
+			Members: n.seenMembers, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: simulated}),
 		importdaemon.New(self),
 		jobdaemon.New(self, jobdaemon.Config{Runner: n.hostRunner(), Guests: n.guestCommands, Plugins: programs.Host}),
 		licensedaemon.New(self),
@@ -130,3 +130,6 @@ func (n *node) hostServices(self daemon.Node, simulated bool) daemon.Services {
 			Simulated: func() bool { return simulated || n.config.HostRoot != "" || n.machine.simulated() }}),
 	}
 }
+
+// seenMembers returns the members as this node sees them.
+func (n *node) seenMembers() []api.Member { return n.localStatus().Members }

@@ -1,4 +1,4 @@
-// Package daemon streams the audit log to outside systems, and serves the metrics of auditing.
+// Package daemon streams the audit log to outside systems, compacts and measures it, and serves the metrics of auditing.
 package daemon
 
 import (
@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/telemetry"
 	"github.com/debvisor/debvisor/cluster/audit"
+	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 )
 
@@ -22,9 +23,20 @@ type Config struct {
 	Keeper func() *audit.Keeper  // called at each scrape
 }
 
+// Service is the audit service of one node.
+type Service struct {
+	daemon.Service
+	space *space
+}
+
+// Report returns the last measurement of the node's audit log, or nil.
+func (s Service) Report() *service.AuditLogReport { return s.space.report.Load() }
+
 // New returns the audit service.
-func New(node daemon.Node, config Config) daemon.Service {
-	s := daemon.Service{Collectors: []prometheus.Collector{&auditMetrics{config.Keeper}}}
+func New(node daemon.Node, config Config) Service {
+	s := Service{space: &space{node: node}}
+	s.Collectors = []prometheus.Collector{&auditMetrics{config.Keeper}, daemon.GaugeFunc(s.space.collect)}
+	s.Loops = append(s.Loops, repeat(s.space.refresh), repeat(s.space.compact))
 	for name, sink := range config.Sinks {
 		stream := &audit.Stream{Name: name, Journal: node.Cluster.Journal(), Sink: watchedSink{sink, node.Contacts, name},
 			Dir: filepath.Join(node.DataDir, Dir), Logger: node.Logger.Named("audit")}

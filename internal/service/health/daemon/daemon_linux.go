@@ -34,6 +34,7 @@ var (
 
 // Config holds the settings and dependencies of the service.
 type Config struct {
+	AuditLog     func() *service.AuditLogReport // its last measurement
 	DNS          func() *service.DNSReport      // this node's name server; may be nil
 	Forwarding   func(*service.HostReport)      // adds forwards and the cluster address; may be nil
 	Members      func() []api.Member            // as this node sees them

@@ -38,6 +38,7 @@ func (d *reporter) serveHost(context.Context, nodecall.Caller, nodecall.None) (s
 	if err := agent.RulesProblem(d.node.Agent()); err != nil {
 		report.RulesProblem = api.CleanText(err.Error(), api.TextLengthMax)
 	}
+	report.AuditLog = d.config.AuditLog()
 	report.Overlay = d.config.Overlay()
 	report.ClusterAhead = d.node.Cluster.TimeAhead()
 	report.At = time.Now()

@@ -1,0 +1,40 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// auditLogDaysMin is how long the space for the audit log must last.
+const auditLogDaysMin = 30
+
+func judgeAuditLog(r *service.Report, c *service.Condition, log *service.AuditLogReport) {
+	if log == nil {
+		c.Unknown("node %s has not measured its audit log", c.Name)
+		return
+	}
+	if log.Problem != "" {
+		c.Unknown("node %s cannot measure its audit log: %s", c.Name, log.Problem).Do("audit verify")
+		return
+	}
+	retention := fsm.Settings(r.View).JournalRetention
+	text := fmt.Sprintf("the audit log of node %s takes %s and grows by %s a day",
+		c.Name, api.FormatSize(log.FileBytes), api.FormatSize(log.DailyBytes))
+	if log.Unpruned {
+		text += "; its expired records are not pruned"
+	} else {
+		text += fmt.Sprintf(", which is %s in %.0f days of retention", api.FormatSize(log.ForecastBytes(retention)), retention.Hours()/24)
+	}
+	days, fills := log.DaysUntilFull(retention)
+	if fills {
+		text += fmt.Sprintf("; the disk is full in %d days", days)
+	}
+	if fills && days < auditLogDaysMin {
+		c.Fail("%s", text).Do("audit list --last 50")
+	} else {
+		c.OK("%s", text)
+	}
+}
