@@ -64,7 +64,7 @@ func TestABackupInAStoreIsRestoredEvenWithoutItsSharedBlocks(t *testing.T) {
 		must(err)
 		var file bytes.Buffer
 		must(stored.Extract(&file, passphrase))
-		if records := restoreTenants(t, &file); (records == 0) != (lost != nil) {
+		if records := restoreTenants(t, &file); (records == 1) != (lost != nil) {
 			t.Errorf("after the loss of %d packs, the backup has %d records", len(lost), records)
 		}
 	}

@@ -186,11 +186,11 @@ func TestSalvageKeepsTheStateAndTheRecordsAfterTheDamage(t *testing.T) {
 	if _, ok := errors.AsType[*backupstore.DamageError](s.open(m).writeContent(io.Discard)); !ok {
 		t.Error("the damage was not reported")
 	}
-	salvage(1, 5999)
+	salvage(1, 5998)
 	for _, path := range shared {
 		s.must(os.Remove(path))
 	}
-	salvage(6000, 6000)
+	salvage(5999, 5999)
 }
 
 func TestAnIncompleteSourceIsNoBackup(t *testing.T) {

@@ -62,7 +62,7 @@ func positionOf(frame []byte) position {
 
 type metadata struct {
 	Layout int      `json:"layout"`
-	Last   position `json:"last_record,omitzero"`
+	Last   position `json:"last_record,omitzero"` // in diskLog
 }
 
 // Write stores the unencrypted backup that source writes, and sets the disks and the metadata of m for its commit. It reads
@@ -185,6 +185,13 @@ func (s *splitter) writeLog(w io.Writer) error {
 	padding := make([]byte, blockBytes)
 	filled := 0
 	for s.kind() == frameRecord {
+		following, err := s.frames.Peek(1)
+		if err != nil {
+			return err
+		}
+		if following[0] != frameRecord { // a restore needs one record, so the newest is stored with the keys
+			break
+		}
 		size := len(s.frames.frame)
 		s.last = positionOf(s.frames.frame)
 		if err := s.copyFrame(w); err != nil {
