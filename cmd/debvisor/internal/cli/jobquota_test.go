@@ -14,7 +14,7 @@ func TestAJobOverQuotaIsAnnouncedAndReported(t *testing.T) {
 	t.Parallel()
 	u := userOfDev(t, t.TempDir(), "--host-commands")
 	u.must("tenant set default --quota-job-runs-per-day 24")
-	if plan := u.must("job schedule busy --every 1h --plan -o json -- true"); strings.Contains(plan, "quota") {
+	if plan := u.must("job schedule busy --every 1h --plan -o json -- true").out; strings.Contains(plan, "quota") {
 		t.Errorf("a schedule that fits: %s", plan)
 	}
 	u.says("job schedule busy --every 30m --plan -o json -- true", "quota of 24")
