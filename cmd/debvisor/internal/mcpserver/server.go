@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/redact"
 )
 
 const (
@@ -59,7 +60,7 @@ func addTool[In any](s *server, tool *mcp.Tool, call func(context.Context, In) (
 		defer s.slots.Release(1)
 		value, err := call(ctx, in)
 		if err != nil {
-			return nil, nil, errors.New(redactText(err.Error()))
+			return nil, nil, errors.New(redact.Text(err.Error()))
 		}
 		text, err := encode(value)
 		if err != nil {
@@ -75,7 +76,7 @@ func encode(value any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	raw, err = redact(raw)
+	raw, err = redact.JSON(raw)
 	if err != nil {
 		return nil, err
 	}

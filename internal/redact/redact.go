@@ -1,4 +1,5 @@
-package mcpserver
+// Package redact removes private values from API responses and logs before they are passed to a third party.
+package redact
 
 import (
 	"bytes"
@@ -36,8 +37,8 @@ var (
 	})
 )
 
-// redact removes private values from a JSON document, at any depth, because backups, the trash and history embed other objects.
-func redact(raw []byte) ([]byte, error) {
+// JSON removes private values from a JSON document, at any depth, because backups, the trash and history embed other objects.
+func JSON(raw []byte) ([]byte, error) {
 	decoder := json.NewDecoder(bytes.NewReader(raw))
 	decoder.UseNumber()
 	var value any
@@ -50,7 +51,7 @@ func redact(raw []byte) ([]byte, error) {
 func redactValue(value any) any {
 	switch v := value.(type) {
 	case string:
-		return redactText(v)
+		return Text(v)
 	case []any:
 		for i := range v {
 			v[i] = redactValue(v[i])
@@ -87,7 +88,8 @@ func isPrivate(field string) bool {
 	return false
 }
 
-func redactText(text string) string {
+// Text removes private values from one message or log line, and shortens a long one.
+func Text(text string) string {
 	if cut := commandoutput.Cut(text); cut != text {
 		text = cut + ": " + omitted
 	}

@@ -1,4 +1,4 @@
-package mcpserver
+package redact
 
 import (
 	"encoding/json"
@@ -22,24 +22,17 @@ func TestPrivateValuesAreOmitted(t *testing.T) {
 		`"kept: timed out after 1m0s: canary"`,
 		`"the last check from node1 was kept"`,
 	} {
-		got, err := redact([]byte(document))
+		got, err := JSON([]byte(document))
 		if err != nil || strings.Contains(string(got), "canary") || !strings.Contains(string(got), "kept") {
 			t.Errorf("%s: got %s, %v", document, got, err)
 		}
 	}
 }
 
-func TestAPageShrinksUntilItFits(t *testing.T) {
-	page, err := fitting(resultBytesMax, func(count int) (any, error) { return make([]int, count), nil })
-	if err != nil || len(page.([]int)) != resultBytesMax/4 {
-		t.Errorf("the page did not shrink to a quarter: %v", err)
-	}
-}
-
 func FuzzRedact(f *testing.F) {
 	f.Add([]byte(`{"path": [1, "env"], "after": {"url": "s3://a@b/c"}, "n": 18446744073709551615}`))
 	f.Fuzz(func(t *testing.T, document []byte) {
-		if got, err := redact(document); err == nil && !json.Valid(got) {
+		if got, err := JSON(document); err == nil && !json.Valid(got) {
 			t.Errorf("got %s", got)
 		}
 	})
@@ -48,7 +41,7 @@ func FuzzRedact(f *testing.F) {
 func TestTheOutputOfACrashedCommandIsOmitted(t *testing.T) {
 	t.Parallel()
 	const result = "the check failed: sh: signal: aborted (core dumped):"
-	if got := redactText(result + " confidential"); got != result+" "+omitted {
+	if got := Text(result + " confidential"); got != result+" "+omitted {
 		t.Errorf("got %q", got)
 	}
 }
