@@ -15,8 +15,7 @@ ifeq ($(findstring -gcflags,$(GOFLAGS)),)
 GOFLAGS += '-gcflags=github.com/debvisor/debvisor/...=-l -dwarf=false -d=maxshapelen=64'
 endif
 
-VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-BUILD := go build -ldflags '-s -w -X main.version=$(VERSION)'
+BUILD := go build -ldflags '-s -w'
 
 # errcheck and the line limit apply only to lines that are newer than this release.
 LINT_SINCE := 5d6e580

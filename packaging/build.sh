@@ -20,7 +20,8 @@ bin/debvisor manual "$share/man/man1"
 cat >"$share/doc/debvisor/changelog" <<CHANGELOG
 debvisor ($DEB_VERSION) stable; urgency=medium
 
-  * The changes are listed in the git history of the project.
+  * New features and corrected behavior are listed in docs/guide/upgrade.md
+    of the source.
 
  -- $(sed -n 's/^maintainer: //p' packaging/nfpm.yaml)  $(date --rfc-email --utc --date="@$SOURCE_DATE_EPOCH")
 CHANGELOG

@@ -49,7 +49,8 @@ release: setup-release api/panel/dist/index.html.gz build ## build a release in 
 
 IMAGE := debvisor:local
 image: build ## build the container image of the client and the witness with Docker
-	tar -c packaging/Dockerfile bin/debvisor | docker build --pull --file packaging/Dockerfile --tag $(IMAGE) -
+	tar -c packaging/Dockerfile bin/debvisor | docker build --pull --file packaging/Dockerfile \
+	  --label org.opencontainers.image.version=$(file <internal/release/VERSION) --tag $(IMAGE) -
 
 image-scan: image ## scan the container image; fails on a severe vulnerability that has a fix
 	e2e/setup/tool.sh grype 0.110.0 docker:$(IMAGE) --only-fixed --fail-on high

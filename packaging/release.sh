@@ -7,7 +7,7 @@ if [ -n "$(git status --porcelain)" ]; then
   exit 1
 fi
 last=$1
-version=$(packaging/version.sh)
+version=$(packaging/version.sh --release)
 out=build/release
 prefix=$out/debvisor_${version//\~/-} # GitHub renames downloads that contain a tilde
 work=$(mktemp -d)
@@ -46,7 +46,7 @@ for platform in "${@:2}"; do
     GOOS=$os GOARCH=$arch go build -ldflags "-s -w -X main.version=$version" -o "$binary" ./cmd/debvisor
   fi
   provider=$out/terraform-provider-${binary##*/}
-  GOOS=$os GOARCH=$arch go build -ldflags "-s -w -X main.version=$version" -o "$provider" ./cmd/terraform-provider-debvisor
+  GOOS=$os GOARCH=$arch go build -ldflags "-s -w" -o "$provider" ./cmd/terraform-provider-debvisor
 done
 
 (cd "$out" && sha256sum -- *) >"$work/SHA256SUMS"

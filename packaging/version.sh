@@ -1,13 +1,21 @@
 #!/usr/bin/env bash
-# Prints the package version of this checkout. A later commit sorts higher for dpkg:
-# 1.2.3 on the tag v1.2.3, 1.2.3+20260131120000.1a2b3c4 after it, and 0.0.0+... before the first tag.
+# version.sh [--release]: prints the package version of this tree. It is the number in internal/release/VERSION for a release,
+# its tag and a source archive. Other commits add their time, as in 1.2.3+20260131120000, so that a later one sorts higher for dpkg.
 set -euo pipefail
-if ! commit=$(TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --format=%cd.%h 2>/dev/null); then
-  echo 0.0.0
+number=$(tr -d '[:space:]' <internal/release/VERSION)
+version=$(tr - '~' <<<"$number") # a release candidate sorts before its release
+# Without .git, git would answer for a repository that the archive was unpacked in.
+if [ ! -e .git ] || ! committed=$(TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --format=%cd 2>/dev/null); then
+  echo "$version"
   exit
 fi
-tag=$(git describe --tags --abbrev=0 --match='v[0-9]*' 2>/dev/null || echo v0.0.0)
-version=$(tr - '~' <<<"${tag#v}") # a release candidate sorts before its release
-git describe --tags --exact-match --match="$tag" >/dev/null 2>&1 || version+=+$commit
+if [ -z "$(git tag --points-at HEAD --list "v$number")" ]; then
+  if [ "${1:-}" != --release ]; then
+    version+=+$committed
+  elif [ -n "$(git tag --list "v$number")$(git tag --points-at HEAD --list 'v[0-9]*')" ]; then
+    echo "release: v$number is another commit, or this commit has another tag; set its version in internal/release/VERSION" >&2
+    exit 1
+  fi
+fi
 git diff --quiet HEAD || version+=+dirty
 echo "$version"

@@ -8,9 +8,8 @@ import (
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/cli"
 )
 
-// version is set by the linker: go build -ldflags "-X main.version=v1.2.3".
-// Without that it is the module's version, which go install records.
-var version = cli.DevVersion
+// version replaces the number in internal/release/VERSION if the linker sets it, as it does for a package.
+var version string
 
 func main() {
 	os.Exit(cli.Main(version))

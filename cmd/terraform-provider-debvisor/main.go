@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/debvisor/debvisor/internal/release"
 	"github.com/debvisor/debvisor/internal/terraform"
 )
 
-// version is set by the linker.
-var version = "dev"
-
 func main() {
-	if err := terraform.Serve(version); err != nil {
+	if err := terraform.Serve(release.Version()); err != nil {
 		fmt.Fprintln(os.Stderr, "terraform-provider-debvisor:", err)
 		os.Exit(1)
 	}

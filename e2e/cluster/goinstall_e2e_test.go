@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
+	"github.com/debvisor/debvisor/internal/release"
 )
 
 // TestGoInstallGivesAWorkingBinary installs the last commit from a local git repository that stands in for the public one.
@@ -44,12 +45,12 @@ func TestGoInstallGivesAWorkingBinary(t *testing.T) {
 	must("go", "install", "-modcacherw", module+"/cmd/debvisor@"+version)
 
 	binary := filepath.Join(dir, "debvisor")
-	hasText(t, must(binary, "version"), "debvisor "+version, "the web panel", "the standalone supervisor")
+	hasText(t, must(binary, "version"), "debvisor "+release.Version(), "the web panel", "the standalone supervisor")
 	hasText(t, must(binary, "doctor", "--witness", "--data-dir", dir, "--listen", "127.0.0.1:0", "-o", "json"), "built without the web panel")
 	c := harness.Start(t, harness.Options{Nodes: 1, Program: []string{binary}})
 	c.Must("vm", "create", "web", "--memory", "64MiB")
 	contains(t, c.Must("vm", "list"), "running")
-	contains(t, c.Must("version", "--server"), "node1: debvisor "+version)
+	contains(t, c.Must("version", "--server"), "node1: debvisor "+release.Version())
 }
 
 func hasText(t *testing.T, text string, parts ...string) {

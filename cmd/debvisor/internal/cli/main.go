@@ -6,20 +6,23 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"os/signal"
 	"strings"
 	"syscall"
+
+	"github.com/debvisor/debvisor/internal/release"
 )
 
 // version is the release of this program. Main sets it.
-var version = DevVersion
+var version = release.Version()
 
 // Main runs the command line of this process and returns its exit status. linked is the version that the linker set,
-// or DevVersion.
+// if any.
 func Main(linked string) int {
-	version = moduleVersion(linked)
+	version = cmp.Or(linked, version)
 	// The first signal asks the command to end in order; a second one, after
 	// stop, has its usual effect and ends the process at once.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"runtime"
-	"runtime/debug"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,18 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-const (
-	DevVersion          = "dev" // the version of a build that the linker gave none
-	completeBuildAdvice = "install the Debian package, or build with make build"
-)
-
-// moduleVersion replaces the default version with the one that the Go toolchain recorded, if there is one.
-func moduleVersion(linked string) string {
-	if info, ok := debug.ReadBuildInfo(); ok && linked == DevVersion && strings.HasPrefix(info.Main.Version, "v") {
-		return info.Main.Version
-	}
-	return linked
-}
+const completeBuildAdvice = "install the Debian package, or build with make build"
 
 // versions is what version prints.
 type versions struct {
