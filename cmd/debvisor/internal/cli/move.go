@@ -59,6 +59,9 @@ func (a *app) followTask(ctx context.Context, c *client.Client, w *waiting, task
 	if err != nil {
 		return err
 	}
+	if ended.Step == "" {
+		return a.result(ended, "%s", done)
+	}
 	return a.result(ended, "%s: %s", done, clean(ended.Step))
 }
 
