@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -48,4 +49,27 @@ func (c *Client) LogLevels(ctx context.Context, node string) (*telemetry.LogLeve
 func (c *Client) SetLogLevel(ctx context.Context, node string, args telemetry.LogLevelArgs) (*telemetry.LogLevels, error) {
 	path := "/v1/nodes/" + url.PathEscape(node) + "/log-levels"
 	return result[telemetry.LogLevels](ctx, c, &call{method: http.MethodPost, path: path, in: args}, nil)
+}
+
+// Pprof records a runtime profile of a node's agent. Only a CPU profile takes a duration; 0 selects the default.
+func (c *Client) Pprof(ctx context.Context, node, profileType string, duration time.Duration) (*telemetry.Pprof, error) {
+	query := url.Values{"type": {profileType}}
+	if duration != 0 {
+		query.Set("duration", duration.String())
+	}
+	path := "/v1/nodes/" + url.PathEscape(node) + "/pprof"
+	wait := max(duration, telemetry.PprofDurationDefault) + telemetry.PprofWait
+	return result[telemetry.Pprof](ctx, c, &call{method: http.MethodGet, path: path, query: query, wait: wait, round: true}, nil)
+}
+
+// MetricsText returns the metrics of the connected node in the text format of Prometheus.
+func (c *Client) MetricsText(ctx context.Context) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	defer cancel()
+	var text []byte
+	err := c.stream(ctx, &call{method: http.MethodGet, path: "/metrics"}, func(resp *http.Response) (err error) {
+		text, err = io.ReadAll(http.MaxBytesReader(nil, resp.Body, AnswerBytesMax))
+		return err
+	})
+	return text, err
 }

@@ -129,6 +129,8 @@ func (s *Server) withoutRequest(who principal, view *fsm.View) *exchange {
 // serviceRequest implements service.Request.
 type serviceRequest struct{ caller }
 
+func (r serviceRequest) ClusterAdmin() bool { return r.x.who.admin() }
+
 func (r serviceRequest) Tenant() string { return r.x.tenant }
 
 func (r serviceRequest) Read() (*fsm.View, error) {

@@ -120,7 +120,7 @@ func (s *server) matrixAsk(t *testing.T, key, method, path string, right authz.R
 // mayAsk is what the rules say: the role counts in the tenants of the key. Of kinds
 // whose objects belong to none but act in tenants, a key has its own share.
 func mayAsk(policies *authz.Policies, path string, right authz.Right, role string, reach []string) bool {
-	if path == "/v1/users/{name}/export" || path == "/v1/users/{name}/forget" {
+	if path == "/v1/users/{name}/export" || path == "/v1/users/{name}/forget" || path == "/v1/nodes/{name}/pprof" {
 		return role == api.RoleAdmin && len(reach) == 0
 	}
 	q := authz.Request{Principal: "x", Verb: right.Verb, Kind: right.Kind, Time: time.Now()}

@@ -31,6 +31,10 @@ var (
 		)
 		return regexp.MustCompile(`(?s)(` + change + `) (?:from|=) .*|(` + inJSON + `).+`)
 	})
+	// credential matches the keys, sessions, tickets and tokens that debvisor issues, and private keys.
+	credential = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?s)(?:dv[kstr]_|debvisor1-|AGE-SECRET-KEY-)[\w-]{40,}|-----BEGIN [A-Z ]*PRIVATE KEY.*`)
+	})
 	// address matches a URL. All but its scheme and host can be a credential, as in a webhook or a signed download.
 	address = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`(?i)([a-z][a-z0-9+]*://)(?:[^\s/"]*@)?([^\s/?#"]*)(?:([/?#])[^\s"]+)?`)
@@ -93,6 +97,7 @@ func Text(text string) string {
 	if cut := commandoutput.Cut(text); cut != text {
 		text = cut + ": " + omitted
 	}
+	text = credential().ReplaceAllString(text, omitted)
 	text = privateText().ReplaceAllString(text, "$1$2 "+omitted)
 	text = address().ReplaceAllStringFunc(text, func(url string) string {
 		parts := address().FindStringSubmatch(url)

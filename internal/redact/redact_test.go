@@ -20,6 +20,9 @@ func TestPrivateValuesAreOmitted(t *testing.T) {
 		`{"set": {"host.env.A": "canary", "cloud_init.hostname": "canary", "cpus": "kept"}}`,
 		`"kept: exit status 1: canary\ncanary"`,
 		`"kept: timed out after 1m0s: canary"`,
+		`"kept dvk_admin_` + strings.Repeat("canary", 9) + `"`,
+		`"debvisor1-` + strings.Repeat("canary", 17) + `@kept"`,
+		`"kept -----BEGIN EC PRIVATE KEY-----\ncanary"`,
 		`"the last check from node1 was kept"`,
 	} {
 		got, err := JSON([]byte(document))

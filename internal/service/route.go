@@ -50,6 +50,8 @@ type Request interface {
 	Caller
 	// Tenant is the tenant of a route with authz.ScopeTenant.
 	Tenant() string
+	// ClusterAdmin reports whether the caller has the role admin in all tenants.
+	ClusterAdmin() bool
 	// Read returns a state that has every acknowledged write.
 	Read() (*fsm.View, error)
 	// ReadAvailable returns a state as new as the leader's if that answers soon, and otherwise the state of this node.

@@ -1,3 +1,3 @@
 // Package telemetry collects traces and sets log levels. Nodes buffer spans (api/trace) and export them (cluster/otlp). See
-// docs/guide/tracing.md.
+// docs/guide/tracing.md. It also records runtime profiles, which cmd/debvisor/internal/supportbundle collects.
 package telemetry

@@ -119,12 +119,16 @@ func (a *app) clientShowing(file string) (*client.Client, error) {
 
 // clientAs is a client with that key or session.
 func (a *app) clientAs(key string, timeout time.Duration) (*client.Client, error) {
+	return a.clientAt(a.addresses(), key, timeout)
+}
+
+func (a *app) clientAt(addresses []string, key string, timeout time.Duration) (*client.Client, error) {
 	timeout, err := a.timeout(timeout)
 	if err != nil {
 		return nil, err
 	}
 	return client.New(client.Config{
-		Addresses: a.addresses(),
+		Addresses: addresses,
 		CAFile:    a.caFile(),
 		Key:       key,
 		CertFile:  a.env("DEBVISOR_CERT"),

@@ -61,31 +61,40 @@ func backupFilesTable(list *api.BackupFiles) table {
 
 // download creates the file out only once it is complete, and never replaces one.
 func (a *app) download(out string, read func(io.Writer) error) error {
+	size, err := saveNewFile(out, read)
+	if err != nil {
+		return err
+	}
+	return a.result(map[string]any{"file": out, "size_bytes": size}, "wrote %s to %s", api.FormatSize(size), clean(out))
+}
+
+// saveNewFile creates a file with mode 0600 once read has succeeded, and returns its size.
+func saveNewFile(out string, read func(io.Writer) error) (int64, error) {
 	if _, err := os.Lstat(out); err == nil {
-		return api.Errorf(api.CodeConflict, "%s already exists", clean(out)).Do("name another file with --out")
+		return 0, api.Errorf(api.CodeConflict, "%s already exists", clean(out)).Do("name another file with --out")
 	}
 	f, err := os.CreateTemp(filepath.Dir(out), ".debvisor-download-*")
 	if err != nil {
-		return fmt.Errorf("create the file for --out: %w", err)
+		return 0, fmt.Errorf("create the file for --out: %w", err)
 	}
 	defer func() { _ = os.Remove(f.Name()) }()
 	err = read(f)
 	size, seekErr := f.Seek(0, io.SeekCurrent)
 	if err := cmp.Or(err, seekErr, f.Sync(), f.Close()); err != nil {
-		return err
+		return 0, err
 	}
 	// Reserving the name works on file systems without hard links too.
 	reserved, err := os.OpenFile(out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) // #nosec G304 -- the user names it
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if err := reserved.Close(); err != nil {
 		_ = os.Remove(out)
-		return err
+		return 0, err
 	}
 	if err := os.Rename(f.Name(), out); err != nil {
 		_ = os.Remove(out)
-		return err
+		return 0, err
 	}
-	return a.result(map[string]any{"file": out, "size_bytes": size}, "wrote %s to %s", api.FormatSize(size), clean(out))
+	return size, nil
 }

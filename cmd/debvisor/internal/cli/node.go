@@ -136,7 +136,7 @@ func nodeCommand(a *app) *cobra.Command {
 	cmd := n.command(a, tokenCommand(a), removeNodeCommand(a), nodeDomainsCommand(a),
 		scheduleCommand(a, "cordon", nil, "Stop placing new VMs on a node", true),
 		scheduleCommand(a, "uncordon", []string{"undrain"}, "Allow new VMs on a node again, and end its maintenance", false), drainCommand(a),
-		renewNodeCommand(a), nodeInfoCommand(a), nodeLogCommand(a), updateNodesCommand(a), nodeUpdatesCommand(a),
+		renewNodeCommand(a), nodeInfoCommand(a), nodeLogCommand(a), nodePprofCommand(a), updateNodesCommand(a), nodeUpdatesCommand(a),
 		labelNodeCommand(a), confirmOffCommand(a), powerNodeCommand(a), nodeStatsCommand(a), logLevelCommand(a))
 	cmd.Short = "Manage nodes: join tokens, drain, updates, power"
 	return cmd

@@ -88,7 +88,7 @@ func addCommands(a *app, root *cobra.Command) {
 		baselineCommand(a), anomalyCommand(a), trendCommand(a), monitoringCommand(a), systemCommand(a), integrationCommand(a))
 	inGroup(root, "Troubleshooting and history",
 		diagnoseCommand(a), whyCommand(a), eventsCommand(a), historyCommand(a), diffCommand(a), revertCommand(a), traceCommand(a),
-		runbookCommand(a), proposalCommand(a))
+		runbookCommand(a), proposalCommand(a), supportBundleCommand(a))
 	inGroup(root, "Configuration files (HCL) and automation",
 		planCommand(a), applyCommand(a), destroyCommand(a), jobCommand(a), ownerCommand(a), pluginCommand(a), flagCommand(a),
 		inventoryCommand(a), mcpCommand(a))

@@ -207,7 +207,7 @@ func looking() []string {
 		"catalog", "ip", "ssh", "profile", "check-ssh", "inventory",
 		"features", "findings", "fingerprint", "report",
 		"health", "eval", "logs", "next", "graph", "versions", "drift", "files", "extract", "replay", "who", "analyze",
-		"report", "energy", "export", "pricing", "diagnose", "updates",
+		"report", "energy", "export", "pricing", "diagnose", "updates", "pprof", "support-bundle",
 		"screenshot", "info", "get", "domains", "usage", "can-i", "why-denied", "test", "whoami", "agent", "supervisor", "dev", "init", "join", "help", "bash", "zsh", "fish", "powershell"}
 }
 

@@ -32,6 +32,7 @@ var releasedCalls = map[string]string{
 	"move-to":           "any node",
 	"plugin-alert":      "voters",
 	"plugin-files":      "any node",
+	"pprof":             "voters",
 	"recovery":          "any node",
 	"region-health":     "any node",
 	"renew":             "any node",

@@ -3,6 +3,7 @@ package daemon
 
 import (
 	"context"
+	"sync"
 
 	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/api/telemetry"
@@ -31,6 +32,8 @@ type Config struct {
 type service struct {
 	node   daemon.Node
 	config Config
+
+	profiling sync.Mutex // held while a profile is recorded
 }
 
 // New returns the telemetry service.
@@ -41,8 +44,11 @@ func New(node daemon.Node, config Config) daemon.Service {
 		loops = append(loops, func(ctx context.Context) error { return e.Run(ctx, node.API().Metrics()) })
 	}
 	return daemon.Service{
-		Loops:        loops,
-		Calls:        []nodecall.Handler{telemetryCall.Handle(d.serveTelemetry), traceKeepCall.Handle(d.serveTraceKeep)},
+		Loops: loops,
+		Calls: []nodecall.Handler{
+			telemetryCall.Handle(d.serveTelemetry), traceKeepCall.Handle(d.serveTraceKeep), pprofCall.Handle(d.servePprof),
+		},
+		Backend:      d,
 		ConfigureAPI: func(c *httpd.Config) { c.Telemetry = d },
 	}
 }
