@@ -60,14 +60,14 @@ timing = "slow"
 `))
 }
 
-// followReadme runs the README's first commands. It creates the VM without waiting for the node.
+// followReadme runs the README's commands for hosts. It creates the VM without waiting for the node.
 func (h kvmHost) followReadme() {
-	_, block, _ := strings.Cut(readFile(h.t, filepath.Join(harness.Root(h.t), "README.md")), "```sh\n")
+	_, block, _ := strings.Cut(readFile(h.t, filepath.Join(harness.Root(h.t), "README.md")), "```sh\nmake deb")
+	_, block, _ = strings.Cut(block, "\n")
 	block, _, _ = strings.Cut(block, "```")
 	var printed string
 	for line := range strings.Lines(block) {
 		switch {
-		case strings.HasPrefix(line, "make "):
 		case strings.HasPrefix(line, "export "):
 			export := regexp.MustCompile(`export DEBVISOR_ADDR=.*`).FindString(printed)
 			if export == "" {
