@@ -13,10 +13,10 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/trustelem/zxcvbn"
 	"golang.org/x/crypto/argon2"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/guessing"
 )
 
 // Cost is what hashing a password takes, as RFC 9106 names it.
@@ -34,7 +34,6 @@ const (
 	saltBytes  = 16
 	hashBytes  = 32
 	phcPrefix  = "$argon2id$v=19$"
-	strongMin  = 3       // of zxcvbn's 0 to 4: more than 10^8 guesses
 	guessedMax = 64      // characters that the strength is judged by: it costs the square of them
 	memoryMax  = 1 << 20 // KiB, of a hash that is checked
 	passesMax  = 64
@@ -116,7 +115,7 @@ func CheckStrength(password string, known ...string) *api.Error {
 	if r := []rune(password); len(r) > guessedMax {
 		judged = string(r[:guessedMax])
 	}
-	if zxcvbn.PasswordStrength(judged, append(known, "debvisor")).Score < strongMin {
+	if guessing.Guesses(judged, append(known, "debvisor")) < guessing.Strong {
 		return api.Invalid("password", "is too easy to guess").Allow("a password that takes more than 10^8 guesses").
 			Do("use several unrelated words, or generate one with a password manager")
 	}
