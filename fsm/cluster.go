@@ -195,7 +195,7 @@ func checkRevisions(tx *Tx, revisions map[string]uint64) *api.Error {
 		if table == nil || table.Since() > tx.ClusterVersion() {
 			return api.Invalid("revisions", "%q names no kind", ref).Allow("kind/key")
 		}
-		if have := table.revisionOf(tx, key); have != revisions[ref] {
+		if have := table.untyped().revision(tx, key); have != revisions[ref] {
 			return api.Errorf(api.CodeConflict, "is at revision %d, the plan saw %d", have, revisions[ref]).On(kind, key).Do("plan it again")
 		}
 	}

@@ -27,12 +27,14 @@ type Command[In any] struct {
 func (c Command[In]) Op() string { return c.op }
 
 // Entry makes the entry that proposes the transition. The proposer stamps the rest.
-func (c Command[In]) Entry(in In) Entry {
+func (c Command[In]) Entry(in In) Entry { return entryOf(c.op, in) }
+
+func entryOf(op string, in any) Entry {
 	body, err := json.Marshal(in)
 	if err != nil {
-		panic(fmt.Sprintf("encode %s: %v", c.op, err)) // a type that cannot be encoded: a bug
+		panic(fmt.Sprintf("encode %s: %v", op, err)) // a type that cannot be encoded: a bug
 	}
-	return Entry{Op: c.op, Body: body}
+	return Entry{Op: op, Body: body}
 }
 
 // result names the row that an outcome shows.
@@ -77,7 +79,9 @@ type Deletion struct {
 
 // Put makes the entry that creates v (Modified 0) or replaces the revision
 // v.Modified.
-func (t Table[T, P]) Put(v *T) (Entry, error) {
+func (t Table[T, P]) Put(v *T) (Entry, error) { return t.putEntry(v) }
+
+func (t *untypedTable) putEntry(v any) (Entry, error) {
 	body, err := json.Marshal(v)
 	if err != nil {
 		return Entry{}, fmt.Errorf("encode %s: %w", t.kind, err)
@@ -87,11 +91,15 @@ func (t Table[T, P]) Put(v *T) (Entry, error) {
 
 // Delete makes the entry that deletes the revision modified.
 func (t Table[T, P]) Delete(tenant, name string, modified uint64) Entry {
+	return t.deleteEntry(tenant, name, modified)
+}
+
+func (t *untypedTable) deleteEntry(tenant, name string, modified uint64) Entry {
 	body, _ := json.Marshal(Deletion{Tenant: tenant, Name: name, Modified: modified})
 	return Entry{Op: t.kind + ".delete", Body: body}
 }
 
-func (t Table[T, P]) conflict(key string, have, want uint64) *api.Error {
+func (t *untypedTable) conflict(key string, have, want uint64) *api.Error {
 	switch {
 	case have == 0:
 		return api.Errorf(api.CodeNotFound, "does not exist").On(t.kind, key)
@@ -101,64 +109,57 @@ func (t Table[T, P]) conflict(key string, have, want uint64) *api.Error {
 	return api.Errorf(api.CodeConflict, "is at revision %d, the change was made for %d", have, want).On(t.kind, key).Do("read it again and repeat the change")
 }
 
-func (t Table[T, P]) revision(r Reader, key string) uint64 {
-	if row := t.Get(r, key); row != nil {
-		return P(row).Head().Modified
+func (t *untypedTable) revision(r Reader, key string) uint64 {
+	if row := t.find(r, key); row != nil {
+		return row.Head().Modified
 	}
 	return 0
 }
 
-func (t Table[T, P]) revisionOf(r Reader, key string) uint64 { return t.revision(r, key) }
+func (t Table[T, P]) applyPut(tx *Tx, after T) (any, *api.Error) { return t.checkedPut(tx, P(&after)) }
 
-func (t Table[T, P]) applyPut(tx *Tx, after T) (any, *api.Error) {
-	key := t.key(&after)
-	if err := api.ValidateAt(P(&after), tx.ClusterVersion()); err != nil {
+// checkedPut is <kind>.put. It writes into after.
+func (t *untypedTable) checkedPut(tx *Tx, after api.Object) (any, *api.Error) {
+	key := t.keyOf(after)
+	if err := api.ValidateAt(after, tx.ClusterVersion()); err != nil {
 		return nil, api.AsError(err).OnMissing(t.kind, key)
 	}
-	if want := P(&after).Head().Modified; !t.isAt(tx, key, want) {
+	if want := after.Head().Modified; !t.isAt(tx, key, want) {
 		return nil, t.conflict(key, t.revision(tx, key), want)
 	}
-	before := t.Get(tx, key)
-	if m := P(&after).Head(); before != nil && m.ID != "" && m.ID != P(before).Head().ID {
-		return nil, api.Invalid("id", "is fixed").On(t.kind, key).Allow("%s, or leave it out", P(before).Head().ID)
+	before := t.find(tx, key)
+	if m := after.Head(); before != nil && m.ID != "" && m.ID != before.Head().ID {
+		return nil, api.Invalid("id", "is fixed").On(t.kind, key).Allow("%s, or leave it out", before.Head().ID)
 	} else if before != nil {
-		m.ID = P(before).Head().ID
+		m.ID = before.Head().ID
 	} else if m.ID == "" {
 		m.ID = tx.NewID(t.kind, key)
 	} else if !api.IsUUID(m.ID) {
 		return nil, api.Invalid("id", "is %q", m.ID).On(t.kind, key).Allow("a UUID in lower case, or leave it out")
 	}
-	if err := t.check(tx, before, &after); err != nil {
+	if err := t.check(tx, before, after); err != nil {
 		return nil, err.OnMissing(t.kind, key)
 	}
-	if err := t.checkReferences(tx, &after); err != nil {
+	if err := t.checkReferences(tx, after); err != nil {
 		return nil, err.OnMissing(t.kind, key)
 	}
-	stored := t.put(tx, after)
+	stored := t.store(tx, t.newRow(after))
 	if t.hasOwner {
 		recordOwner(tx, t.kind, key)
 	}
 	return result{t.kind, key, stored}, nil
 }
 
-// check runs the kind's rule, if it has one.
-func (t Table[T, P]) check(tx *Tx, before, after *T) *api.Error {
-	if r, ok := tx.b.registry.rules[t.kind].(rule[T]); ok {
-		return r(tx, before, after)
-	}
-	return nil
-}
-
-func (t Table[T, P]) applyDelete(tx *Tx, in Deletion) (any, *api.Error) {
-	var named T
-	P(&named).Head().Tenant, P(&named).Head().Name = in.Tenant, in.Name
-	key := t.key(&named)
-	before := t.Get(tx, key)
+func (t *untypedTable) applyDelete(tx *Tx, in Deletion) (any, *api.Error) {
+	named := t.newRow(nil).object()
+	*named.Head() = api.Meta{Tenant: in.Tenant, Name: in.Name}
+	key := t.keyOf(named)
+	before := t.find(tx, key)
 	if before == nil {
 		return nil, t.conflict(key, 0, in.Modified)
 	}
 	if !t.isAt(tx, key, in.Modified) {
-		return nil, t.conflict(key, P(before).Head().Modified, in.Modified)
+		return nil, t.conflict(key, before.Head().Modified, in.Modified)
 	}
 	if in.Purge {
 		tx.purging = true
@@ -177,14 +178,7 @@ func (t Table[T, P]) applyDelete(tx *Tx, in Deletion) (any, *api.Error) {
 // anyTable is a table of any kind.
 type anyTable interface {
 	AnyTable
-	rowType() reflect.Type
-	holds(r Reader, kind, key string) *api.Error
-	schema() *memdb.TableSchema
-	rowsOf(txn *memdb.Txn) iter.Seq2[string, anyRow]
-	decodeRow(raw []byte) (string, anyRow, error)
-	abandon(txn *memdb.Txn) error
-	revisionOf(r Reader, key string) uint64
-	commands() []anyCommand
+	untyped() *untypedTable
 }
 
 // anyCommand is a command with its types erased.
@@ -194,44 +188,51 @@ type anyCommand struct {
 	quiet  bool
 	users  bool
 	agents bool
-	run    func(tx *Tx, body []byte) (any, *api.Error, error) // the last one: body not understood
-	check  func(body []byte, active uint32) *api.Error        // whether every node would understand the body
 	body   reflect.Type
+	apply  func(tx *Tx, in any) (any, *api.Error) // in points to a decoded body
 }
 
 type erasable interface{ erase() anyCommand }
 
 func (c Command[In]) erase() anyCommand {
-	bodies := &strict{}
-	check := func(body []byte, active uint32) *api.Error {
-		var in In
-		if err := bodies.decode(body, &in); err != nil {
-			return api.Invalid("body", "of %s is not understood: %v", c.op, err)
-		}
-		return checkBody(c.op, &in, body, active)
-	}
-	run := func(tx *Tx, body []byte) (any, *api.Error, error) {
-		var in In
-		if err := bodies.decode(body, &in); err != nil {
-			return nil, nil, fmt.Errorf("body of %s: %w (%w)", c.op, ErrUpgrade, err)
-		}
-		if refusal := checkBody(c.op, &in, body, tx.ClusterVersion()); refusal != nil {
-			return nil, refusal, nil
-		}
-		out, refusal := c.run(tx, in)
-		return out, refusal, tx.strange
-	}
-	return anyCommand{op: c.op, since: c.since, quiet: c.quiet, users: c.users, agents: c.agents,
-		check: check, run: run, body: reflect.TypeFor[In]()}
+	run := c.run
+	return anyCommand{op: c.op, since: c.since, quiet: c.quiet, users: c.users, agents: c.agents, body: reflect.TypeFor[In](),
+		apply: func(tx *Tx, in any) (any, *api.Error) { return run(tx, *in.(*In)) }}
 }
 
-func (t Table[T, P]) commands() []anyCommand {
+// bodies decodes the bodies of all commands.
+var bodies strict
+
+// check refuses a body that not every node would understand.
+func (cmd *anyCommand) check(body []byte, active uint32) *api.Error {
+	in := reflect.New(cmd.body).Interface()
+	if err := bodies.decode(body, in); err != nil {
+		return api.Invalid("body", "of %s is not understood: %v", cmd.op, err)
+	}
+	return checkBody(cmd.op, in, body, active)
+}
+
+// run decodes the body and applies it. The last result is set if the body is not understood.
+func (cmd *anyCommand) run(tx *Tx, body []byte) (any, *api.Error, error) {
+	in := reflect.New(cmd.body).Interface()
+	if err := bodies.decode(body, in); err != nil {
+		return nil, nil, fmt.Errorf("body of %s: %w (%w)", cmd.op, ErrUpgrade, err)
+	}
+	if refusal := checkBody(cmd.op, in, body, tx.ClusterVersion()); refusal != nil {
+		return nil, refusal, nil
+	}
+	out, refusal := cmd.apply(tx, in)
+	return out, refusal, tx.strange
+}
+
+func (t *untypedTable) commands() []anyCommand {
 	if !t.edits {
 		return nil
 	}
-	put := Command[T]{op: t.kind + ".put", users: true, run: t.applyPut}.from(t.since)
+	put := anyCommand{op: t.kind + ".put", since: t.since, users: true, body: t.rowType,
+		apply: func(tx *Tx, in any) (any, *api.Error) { return t.checkedPut(tx, in.(api.Object)) }}
 	del := Command[Deletion]{op: t.kind + ".delete", users: true, run: t.applyDelete}.from(t.since)
-	return []anyCommand{put.erase(), del.erase()}
+	return []anyCommand{put, del.erase()}
 }
 
 // registry is every table and command, built once.
@@ -259,8 +260,8 @@ func newRegistry() *registry {
 			panic("kind declared twice: " + t.Kind())
 		}
 		r.byKind[t.Kind()] = t
-		r.schema.Tables[t.Kind()] = t.schema()
-		for _, c := range t.commands() {
+		r.schema.Tables[t.Kind()] = t.untyped().schema()
+		for _, c := range t.untyped().commands() {
 			add(c)
 		}
 	}

@@ -132,7 +132,7 @@ func (v *View) counted(what string) int { return v.sys.counts[what] }
 func (v *View) used(tenant string) api.Usage { return v.sys.usage[tenant] }
 
 func (v *View) row(table, key string) any {
-	if unnamable(key) {
+	if unnamable(key) || v.counted(table) == 0 {
 		return nil
 	}
 	raw, err := v.txn.First(table, indexID, key)

@@ -42,7 +42,7 @@ func (f *FSM) Plan(entries []Entry) (*api.Plan, *View, error) {
 	}
 	plan.Changes = append(plan.Changes, merged.apiChanges()...)
 	for _, c := range plan.Changes {
-		plan.Revisions[c.Kind+"/"+c.Key] = f.registry.byKind[c.Kind].revisionOf(before, c.Key)
+		plan.Revisions[c.Kind+"/"+c.Key] = f.registry.byKind[c.Kind].untyped().revision(before, c.Key)
 	}
 	merged.Time = b.sys.Time
 	plan.Notes = complianceWarnings(merged)

@@ -28,13 +28,11 @@ func ObjectOf(r Reader, kind, key string) api.Object {
 	if k, shown := api.LookupKind(kind); !shown || k.Name != kind {
 		return nil
 	}
-	if found, ok := r.row(kind, key).(interface{ object() api.Object }); ok {
+	if found, ok := r.row(kind, key).(anyRow); ok {
 		return found.object()
 	}
 	return nil
 }
-
-func (r *row[T]) object() api.Object { return any(&r.value).(api.Object) }
 
 // ProposalObject returns the object of a proposal, also after a rename; nil if it was deleted.
 func ProposalObject(r Reader, p *api.Proposal) api.Object {

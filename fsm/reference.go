@@ -8,24 +8,24 @@ import (
 
 // reference is a field that names objects of another kind. Three checks follow from it: the
 // target must exist, it cannot be deleted while it is named, and the caller must be allowed to use it.
-type reference[T any] struct {
+type reference struct {
 	field string // in JSON; also the name of its index
 	kind  string // of the target
-	keys  func(*T) []string
+	keys  func(object any) []string
 	inUse func(name string) *api.Error // the refusal to delete the target; nil: a standard text
 }
 
 // refers declares a reference, and an index of the field's name over the keys of its targets.
 func refers[T any](field, kind string, keys func(*T) []string) option[T] {
-	return func(d *declaration[T]) {
+	return func(d *declaration) {
 		indexed(field, keys)(d)
-		d.references = append(d.references, reference[T]{field: field, kind: kind, keys: keys})
+		d.references = append(d.references, reference{field: field, kind: kind, keys: d.indexes[len(d.indexes)-1].values})
 	}
 }
 
 // inUseText sets the refusal of the preceding reference. %[1]s stands for the name of the referring object.
 func inUseText[T any](message string, next func(name string) string) option[T] {
-	return func(d *declaration[T]) {
+	return func(d *declaration) {
 		d.references[len(d.references)-1].inUse = func(name string) *api.Error {
 			return api.Errorf(api.CodeConflict, message, name).Do("%s", next(name))
 		}
@@ -42,9 +42,13 @@ type Reference struct {
 
 // References lists the declared references of an object of this table. Its own tenant is not among them.
 func (t Table[T, P]) References(o api.Object) []Reference {
+	return t.referencesOf(o)
+}
+
+func (t *untypedTable) referencesOf(o api.Object) []Reference {
 	var out []Reference
 	for _, r := range t.references {
-		for _, key := range r.keys(o.(P)) {
+		for _, key := range r.keys(o) {
 			if key != "" {
 				out = append(out, Reference{r.field, r.kind, key})
 			}
@@ -55,6 +59,10 @@ func (t Table[T, P]) References(o api.Object) []Reference {
 
 // ReferenceFields lists the declared references, without keys.
 func (t Table[T, P]) ReferenceFields() []Reference {
+	return t.referenceFields()
+}
+
+func (t *untypedTable) referenceFields() []Reference {
 	var out []Reference
 	for _, r := range t.references {
 		out = append(out, Reference{Field: r.field, Kind: r.kind})
@@ -63,7 +71,7 @@ func (t Table[T, P]) ReferenceFields() []Reference {
 }
 
 // checkReferences refuses an object whose tenant, or another target, does not exist.
-func (t Table[T, P]) checkReferences(tx *Tx, o P) *api.Error {
+func (t *untypedTable) checkReferences(tx *Tx, o api.Object) *api.Error {
 	if tx.ClusterVersion() == VersionMin {
 		return nil // each rule of the first version has its own checks, and accepts the same on every release
 	}
@@ -72,7 +80,7 @@ func (t Table[T, P]) checkReferences(tx *Tx, o P) *api.Error {
 			return err
 		}
 	}
-	for _, r := range t.References(o) {
+	for _, r := range t.referencesOf(o) {
 		if tx.row(r.Kind, r.Key) == nil {
 			return missing(r.Field, r.Kind, r.Key)
 		}
@@ -81,16 +89,16 @@ func (t Table[T, P]) checkReferences(tx *Tx, o P) *api.Error {
 }
 
 // holds is the refusal to delete an object that a row of this table refers to; nil: none does.
-func (t Table[T, P]) holds(r Reader, kind, key string) *api.Error {
-	standard := func(row *T) *api.Error {
-		name := P(row).Head().Name
+func (t *untypedTable) holds(r Reader, kind, key string) *api.Error {
+	standard := func(row api.Object) *api.Error {
+		name := row.Head().Name
 		if kind == api.KindTenant {
 			return api.Errorf(api.CodeConflict, "still has %s/%s", t.kind, name).Do("delete what belongs to the tenant first")
 		}
-		return api.Errorf(api.CodeConflict, "is used by %s %s", t.kind, t.key(row)).Do("change or delete that %s first", t.kind)
+		return api.Errorf(api.CodeConflict, "is used by %s %s", t.kind, t.keyOf(row)).Do("change or delete that %s first", t.kind)
 	}
 	if kind == api.KindTenant && t.tenantScope && t.kind != api.KindSnapshot { // snapshots go with their VM
-		if row := first(t.Prefix(r, key+"/")); row != nil {
+		if row := t.firstBy(r, indexID+"_prefix", key+"/"); row != nil {
 			return standard(row)
 		}
 	}
@@ -98,13 +106,22 @@ func (t Table[T, P]) holds(r Reader, kind, key string) *api.Error {
 		if ref.kind != kind {
 			continue
 		}
-		if row := first(t.By(r, ref.field, key)); row != nil && ref.inUse != nil {
-			return ref.inUse(P(row).Head().Name)
+		if row := t.firstBy(r, ref.field, key); row != nil && ref.inUse != nil {
+			return ref.inUse(row.Head().Name)
 		} else if row != nil {
 			return standard(row)
 		}
 	}
 	return nil
+}
+
+// firstBy returns the first object that has the value in the index, or nil.
+func (t *untypedTable) firstBy(r Reader, index, value string) api.Object {
+	raw := t.search(r, index, value).Next()
+	if raw == nil {
+		return nil
+	}
+	return raw.(anyRow).object()
 }
 
 // checkUnused refuses to delete an object that another one refers to.
@@ -115,7 +132,7 @@ func checkUnused(tx *Tx, kind, key string) *api.Error {
 		tables = append(tables, registry.byKind[name])
 	}
 	for _, t := range slices.Concat(tables, registry.tables) {
-		if err := t.holds(tx, kind, key); err != nil {
+		if err := t.untyped().holds(tx, kind, key); err != nil {
 			return err
 		}
 	}

@@ -186,12 +186,12 @@ func (tx *Tx) noteRevision(m *api.Meta) {
 }
 
 // isAt reports whether an operation that names that revision may change the row; 0: there is none.
-func (t Table[T, P]) isAt(tx *Tx, key string, revision uint64) bool {
-	row := t.Get(tx, key)
+func (t *untypedTable) isAt(tx *Tx, key string, revision uint64) bool {
+	row := t.find(tx, key)
 	if row == nil || revision == 0 {
 		return row == nil && revision == 0
 	}
-	return P(row).Head().Modified == revision || tx.renamed[P(row).Head().ID] == revision
+	return row.Head().Modified == revision || tx.renamed[row.Head().ID] == revision
 }
 
 // putAgain writes a row that was renamed or restored. It keeps its ID and the time of its creation.
@@ -200,6 +200,6 @@ func (t Table[T, P]) putAgain(tx *Tx, v T) *T {
 	m := P(&r.value).Head()
 	m.Modified, m.ModifiedAt = tx.Index, tx.Time
 	t.seal(r)
-	tx.write(t, r.key, r)
+	tx.write(t.kind, r.key, r)
 	return &r.value
 }

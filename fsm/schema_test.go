@@ -32,7 +32,7 @@ func storedAt(version uint32) []string {
 	}
 	r := newRegistry()
 	for _, t := range r.tables {
-		add("table", t.Kind(), t.Since(), t.rowType())
+		add("table", t.Kind(), t.Since(), t.untyped().rowType)
 	}
 	for op, c := range r.commands {
 		add("command", op, c.since, c.body)
@@ -81,7 +81,7 @@ func TestNewFieldsAreOmittedWhenZero(t *testing.T) {
 	r, seen := newRegistry(), map[reflect.Type]bool{}
 	visit := func(reflect.Type, field) bool { return true }
 	for _, table := range r.tables {
-		walkFields(table.rowType(), seen, visit)
+		walkFields(table.untyped().rowType, seen, visit)
 	}
 	for _, c := range r.commands {
 		walkFields(c.body, seen, visit)

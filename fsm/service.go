@@ -75,12 +75,7 @@ func (f *FSM) Table(kind string) AnyTable {
 func (t Table[T, P]) Since() uint32 { return t.since }
 
 // Object is Get without the type.
-func (t Table[T, P]) Object(r Reader, key string) api.Object {
-	if row := t.Get(r, key); row != nil {
-		return P(row)
-	}
-	return nil
-}
+func (t Table[T, P]) Object(r Reader, key string) api.Object { return t.find(r, key) }
 
 // PutObject is Put without the type. It panics on an object of another kind.
-func (t Table[T, P]) PutObject(o api.Object) (Entry, error) { return t.Put(o.(P)) }
+func (t Table[T, P]) PutObject(o api.Object) (Entry, error) { return t.putEntry(o.(P)) }

@@ -65,7 +65,7 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 			continue // it is empty, and older nodes would refuse its name
 		}
 		out.frame(frameTable, []byte(t.Kind()))
-		for _, row := range t.rowsOf(s.view.txn) {
+		for _, row := range t.untyped().rowsOf(s.view.txn) {
 			out.frame(frameRow, row.encoded())
 		}
 	}
@@ -121,7 +121,7 @@ func (f *FSM) Restore(r io.Reader) error {
 	f.mu.Unlock()
 	txn := old.db.Txn(true)
 	for _, t := range f.registry.tables {
-		if err := t.abandon(txn); err != nil {
+		if err := t.untyped().abandon(txn); err != nil {
 			panic(err) // the schema is wrong
 		}
 	}
@@ -140,6 +140,7 @@ func (f *FSM) readSnapshot(r io.Reader) (*generation, error) {
 	defer txn.Abort()
 	sys, rows := &system{counts: map[string]int{}, usage: map[string]api.Usage{}}, rowSum{}
 	var t anyTable
+	var decoder strict
 	for {
 		kind, body, sum := in.frame()
 		if in.err != nil {
@@ -153,7 +154,7 @@ func (f *FSM) readSnapshot(r io.Reader) (*generation, error) {
 			}
 		case frameRequest:
 			q := &request{}
-			if err = decodeStrict(body, q); err == nil {
+			if err = decoder.decode(body, q); err == nil {
 				gen.requests.add(q)
 			}
 		case frameTable:
@@ -165,7 +166,7 @@ func (f *FSM) readSnapshot(r io.Reader) (*generation, error) {
 				return nil, fmt.Errorf("%w: a row before its table", ErrSnapshot)
 			}
 			var row anyRow
-			if _, row, err = t.decodeRow(body); err == nil {
+			if row, err = t.untyped().decodeRow(&decoder, body); err == nil {
 				rows.add(row.sum())
 				sys.count(t.Kind(), row, 1)
 				err = txn.Insert(t.Kind(), row)
@@ -209,9 +210,11 @@ func (f *frameReader) raw(n int) []byte {
 	return b
 }
 
-// frame reads one frame; sum is the checksum of all before it.
+// frame reads one frame; for the trailer, sum is the checksum of all before it.
 func (f *frameReader) frame() (kind byte, body, sum []byte) {
-	sum = f.sum.Sum(nil)
+	if next, err := f.r.Peek(1); err == nil && next[0] == frameEnd {
+		sum = f.sum.Sum(nil)
+	}
 	head := f.raw(5)
 	if f.err != nil {
 		return 0, nil, nil

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -36,16 +35,26 @@ type object[T any] interface {
 // its share of the state hash.
 type row[T any] struct {
 	value T
-	key   string
-	json  []byte
-	hash  api.Hash
+	rowHead
 }
 
-func (r *row[T]) encoded() []byte { return r.json }
-func (r *row[T]) sum() api.Hash   { return r.hash }
+// rowHead is the part of a row that is the same for all kinds.
+type rowHead struct {
+	key  string
+	json []byte
+	hash api.Hash
+}
+
+func (r *row[T]) object() api.Object { return any(&r.value).(api.Object) }
+
+func (r *rowHead) head() *rowHead  { return r }
+func (r *rowHead) encoded() []byte { return r.json }
+func (r *rowHead) sum() api.Hash   { return r.hash }
 
 // anyRow is a row of any kind.
 type anyRow interface {
+	object() api.Object
+	head() *rowHead
 	encoded() []byte
 	sum() api.Hash
 }
@@ -57,59 +66,104 @@ type Table[T any, P object[T]] struct {
 }
 
 type tableSchema[T any] struct {
-	kind    string
-	key     func(*T) string
-	indexes []index[T]
-	edits   bool
+	untypedTable
+	key func(*T) string
+}
 
-	since       uint32
+// untypedTable does the work of a Table. The compiler copies each method of Table for every kind,
+// so those only convert types.
+type untypedTable struct {
+	declaration
+	kind        string
+	edits       bool
 	tenantScope bool
 	hasOwner    bool
-	references  []reference[T]
+
+	rowType reflect.Type
+	newRow  func(from api.Object) anyRow                      // with a copy of the object; nil: with a zero value
+	check   func(tx *Tx, before, after api.Object) *api.Error // runs the kind's rule, if it has one
 }
+
+func (t *untypedTable) untyped() *untypedTable { return t }
 
 // rule is what a user's put (after set) and delete (after nil) of a kind must
 // pass. It sees the other rows, may fill in fields of after that the kernel
 // derives, and may write other rows.
 type rule[T any] func(tx *Tx, before, after *T) *api.Error
 
-type index[T any] struct {
+type index struct {
 	name   string
-	values func(*T) []string
+	values func(object any) []string
 }
 
 // option configures a table at its declaration.
-type option[T any] func(*declaration[T])
+type option[T any] func(*declaration)
 
-type declaration[T any] struct {
-	indexes []index[T]
-	key     func(*T) string
-
+type declaration struct {
+	indexes    []index
 	since      uint32
-	references []reference[T]
+	references []reference
 }
 
 // indexed adds a secondary index over any number of values of a row.
 func indexed[T any](name string, values func(*T) []string) option[T] {
-	return func(d *declaration[T]) { d.indexes = append(d.indexes, index[T]{name, values}) }
+	i := index{name, func(object any) []string { return values(object.(*T)) }}
+	return func(d *declaration) { d.indexes = append(d.indexes, i) }
 }
 
 // since declares the cluster version of a table that the API does not show. The others take it from their api.Kind.
 func since[T any](version uint32) option[T] {
-	return func(d *declaration[T]) { d.since = version }
+	return func(d *declaration) { d.since = version }
 }
 
 func table[T any, P object[T]](kind string, options ...option[T]) Table[T, P] {
-	k, _ := api.LookupKind(kind)
-	d := declaration[T]{key: func(v *T) string { return P(v).Head().Name }, since: max(k.Since, VersionMin)}
-	if k.TenantScope {
-		d.key = func(v *T) string { return api.Key(P(v).Head().Tenant, P(v).Head().Name) }
+	t := &tableSchema[T]{}
+	t.describe(kind, reflect.TypeFor[T]())
+	t.key = func(v *T) string { return t.keyOf(P(v)) }
+	t.newRow = func(from api.Object) anyRow {
+		r := &row[T]{}
+		if from != nil {
+			r.value = *from.(P)
+		}
+		return r
+	}
+	t.check = func(tx *Tx, before, after api.Object) *api.Error {
+		r, ok := tx.b.registry.rules[kind].(rule[T])
+		if !ok {
+			return nil
+		}
+		typedBefore, _ := before.(P) // nil stays nil
+		typedAfter, _ := after.(P)
+		return r(tx, typedBefore, typedAfter)
 	}
 	for _, o := range options {
-		o(&d)
+		o(&t.declaration)
 	}
-	return Table[T, P]{&tableSchema[T]{kind: kind, key: d.key, indexes: d.indexes, edits: k.UserEdits,
-		since: d.since, tenantScope: k.TenantScope, hasOwner: k.HasOwner(), references: d.references}}
+	return Table[T, P]{t}
+}
+
+// describe fills in what follows from the api.Kind.
+func (t *untypedTable) describe(kind string, rowType reflect.Type) {
+	k, _ := api.LookupKind(kind)
+	*t = untypedTable{kind: kind, rowType: rowType, edits: k.UserEdits, tenantScope: k.TenantScope, hasOwner: k.HasOwner()}
+	t.since = max(k.Since, VersionMin)
+}
+
+func (t *untypedTable) keyOf(o api.Object) string {
+	m := o.Head()
+	if t.tenantScope {
+		return api.Key(m.Tenant, m.Name)
+	}
+	return m.Name
+}
+
+// find returns the object of that key, or nil.
+func (t *untypedTable) find(r Reader, key string) api.Object {
+	raw := r.row(t.kind, key)
+	if raw == nil {
+		return nil
+	}
+	return raw.(anyRow).object()
 }
 
 // Kind is the kind's name.
@@ -153,13 +207,7 @@ func (t Table[T, P]) By(r Reader, index, value string) iter.Seq[*T] {
 
 func (t Table[T, P]) scan(r Reader, index, value string) iter.Seq[*T] {
 	return func(yield func(*T) bool) {
-		if unnamable(value) {
-			return
-		}
-		it, err := r.reader().Get(t.kind, index, value)
-		if err != nil {
-			panic(fmt.Sprintf("index %s of %s: %v", index, t.kind, err)) // an index that kinds.go does not declare
-		}
+		it := t.search(r, index, value)
 		for raw := it.Next(); raw != nil; raw = it.Next() {
 			if !yield(&raw.(*row[T]).value) {
 				return
@@ -168,9 +216,33 @@ func (t Table[T, P]) scan(r Reader, index, value string) iter.Seq[*T] {
 	}
 }
 
+// search skips the index of an empty table: each change looks at the tables of many services, and most are unused.
+func (t *untypedTable) search(r Reader, index, value string) rowIterator {
+	if unnamable(value) || r.counted(t.kind) == 0 {
+		return noRows{}
+	}
+	it, err := r.reader().Get(t.kind, index, value)
+	if err != nil {
+		panic(fmt.Sprintf("index %s of %s: %v", index, t.kind, err)) // an index that kinds.go does not declare
+	}
+	return it
+}
+
+// rowIterator returns rows, and then nil.
+type rowIterator interface{ Next() any }
+
+type noRows struct{}
+
+// Next implements rowIterator.
+func (noRows) Next() any { return nil }
+
 // After yields the encodings of rows whose key is greater than key, in order,
 // for pages. The key of each comes with it.
 func (t Table[T, P]) After(r Reader, key string) iter.Seq2[string, json.RawMessage] {
+	return t.after(r, key)
+}
+
+func (t *untypedTable) after(r Reader, key string) iter.Seq2[string, json.RawMessage] {
 	return func(yield func(string, json.RawMessage) bool) {
 		if unnamable(key) {
 			return
@@ -180,7 +252,7 @@ func (t Table[T, P]) After(r Reader, key string) iter.Seq2[string, json.RawMessa
 			panic(err)
 		}
 		for raw := it.Next(); raw != nil; raw = it.Next() {
-			row := raw.(*row[T])
+			row := raw.(anyRow).head()
 			if row.key > key && !yield(row.key, row.json) {
 				return
 			}
@@ -205,6 +277,10 @@ func moment(at time.Time) []string {
 // Watch returns a channel that closes when any row of the kind is written
 // after the view was taken, or when the state is restored.
 func (t Table[T, P]) Watch(v *View) <-chan struct{} {
+	return t.watch(v)
+}
+
+func (t *untypedTable) watch(v *View) <-chan struct{} {
 	it, err := v.txn.Get(t.kind, indexID+"_prefix", "")
 	if err != nil {
 		panic(err)
@@ -214,8 +290,12 @@ func (t Table[T, P]) Watch(v *View) <-chan struct{} {
 
 // WatchKey is Watch for the row of one key.
 func (t Table[T, P]) WatchKey(v *View, key string) <-chan struct{} {
+	return t.watchKey(v, key)
+}
+
+func (t *untypedTable) watchKey(v *View, key string) <-chan struct{} {
 	if unnamable(key) {
-		return t.Watch(v)
+		return t.watch(v)
 	}
 	ch, _, err := v.txn.FirstWatch(t.kind, indexID, key)
 	if err != nil {
@@ -225,9 +305,10 @@ func (t Table[T, P]) WatchKey(v *View, key string) <-chan struct{} {
 }
 
 // seal validates nothing: it encodes the value of a row and digests it.
-func (t Table[T, P]) seal(r *row[T]) {
-	r.key = t.key(&r.value)
-	encoded, err := json.Marshal(&r.value)
+func (t *untypedTable) seal(sealed anyRow) {
+	r := sealed.head()
+	r.key = t.keyOf(sealed.object())
+	encoded, err := json.Marshal(sealed.object())
 	if err != nil {
 		panic(fmt.Sprintf("encode %s/%s: %v", t.kind, r.key, err)) // a type that cannot be encoded: a bug in api
 	}
@@ -242,15 +323,13 @@ func rowHash(kind, key string, encoded []byte) api.Hash {
 	return api.Hash(h.Sum(nil))
 }
 
-func (t Table[T, P]) rowType() reflect.Type { return reflect.TypeFor[T]() }
-
-func (t Table[T, P]) schema() *memdb.TableSchema {
+func (t *untypedTable) schema() *memdb.TableSchema {
 	s := &memdb.TableSchema{Name: t.kind, Indexes: map[string]*memdb.IndexSchema{
-		indexID: {Name: indexID, Unique: true, Indexer: keyIndexer{func(raw any) string { return raw.(*row[T]).key }}},
+		indexID: {Name: indexID, Unique: true, Indexer: keyIndexer{func(raw any) string { return raw.(anyRow).head().key }}},
 	}}
 	for _, i := range t.indexes {
 		s.Indexes[i.name] = &memdb.IndexSchema{Name: i.name, AllowMissing: true, Indexer: valuesIndexer{func(raw any) []string {
-			return i.values(&raw.(*row[T]).value)
+			return i.values(raw.(anyRow).object())
 		}}}
 	}
 	return s
@@ -258,23 +337,25 @@ func (t Table[T, P]) schema() *memdb.TableSchema {
 
 // abandon writes to and then empties the table of a store that Restore
 // replaced, so that whoever watches any part of it wakes up.
-func (t Table[T, P]) abandon(txn *memdb.Txn) error {
-	if err := txn.Insert(t.kind, &row[T]{key: "\x01"}); err != nil {
+func (t *untypedTable) abandon(txn *memdb.Txn) error {
+	r := t.newRow(nil)
+	r.head().key = "\x01"
+	if err := txn.Insert(t.kind, r); err != nil {
 		return err
 	}
 	_, err := txn.DeleteAll(t.kind, indexID+"_prefix", "")
 	return err
 }
 
-func (t Table[T, P]) rowsOf(txn *memdb.Txn) iter.Seq2[string, anyRow] {
+func (t *untypedTable) rowsOf(txn *memdb.Txn) iter.Seq2[string, anyRow] {
 	return func(yield func(string, anyRow) bool) {
 		it, err := txn.Get(t.kind, indexID+"_prefix", "")
 		if err != nil {
 			panic(err)
 		}
 		for raw := it.Next(); raw != nil; raw = it.Next() {
-			r := raw.(*row[T])
-			if !yield(r.key, r) {
+			r := raw.(anyRow)
+			if !yield(r.head().key, r) {
 				return
 			}
 		}
@@ -282,15 +363,15 @@ func (t Table[T, P]) rowsOf(txn *memdb.Txn) iter.Seq2[string, anyRow] {
 }
 
 // decodeRow reads a row of a snapshot. The encoding is kept as it was written,
-// so that the state hash does not depend on the binary that restores it.
-func (t Table[T, P]) decodeRow(raw []byte) (string, anyRow, error) {
-	r := &row[T]{json: bytes.Clone(raw)}
-	if err := decodeStrict(raw, &r.value); err != nil {
-		return "", nil, fmt.Errorf("row of %s: %w", t.kind, err)
+// so that the state hash does not depend on the binary that restores it. The row keeps raw.
+func (t *untypedTable) decodeRow(decoder *strict, raw []byte) (anyRow, error) {
+	r := t.newRow(nil)
+	if err := decoder.decode(raw, r.object()); err != nil {
+		return nil, fmt.Errorf("row of %s: %w", t.kind, err)
 	}
-	r.key = t.key(&r.value)
-	r.hash = rowHash(t.kind, r.key, r.json)
-	return r.key, r, nil
+	key := t.keyOf(r.object())
+	*r.head() = rowHead{key: key, json: raw, hash: rowHash(t.kind, key, raw)}
+	return r, nil
 }
 
 // keyIndexer is the unique index over the key.

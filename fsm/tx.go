@@ -93,7 +93,7 @@ func (tx *Tx) counted(what string) int { return tx.b.sys.counts[what] }
 func (tx *Tx) used(tenant string) api.Usage { return tx.b.sys.usage[tenant] }
 
 func (tx *Tx) row(table, key string) any {
-	if unnamable(key) {
+	if unnamable(key) || tx.counted(table) == 0 {
 		return nil
 	}
 	ref := rowRef{table, key}
@@ -132,14 +132,17 @@ func (tx *Tx) NewID(kind, key string) string {
 	return s[:8] + "-" + s[8:12] + "-" + s[12:16] + "-" + s[16:20] + "-" + s[20:]
 }
 
-// put writes a row. The kernel's fields of Meta are filled in: a new row gets
+// put is store with types.
+func (t Table[T, P]) put(tx *Tx, v T) *T { return t.store(tx, &row[T]{value: v}).(P) }
+
+// store writes a row. The kernel's fields of Meta are filled in: a new row gets
 // its ID, unless it brings one.
-func (t Table[T, P]) put(tx *Tx, v T) *T {
-	r := &row[T]{value: v}
-	m := P(&r.value).Head()
-	key := t.key(&r.value)
-	if before := t.Get(tx, key); before != nil {
-		old := P(before).Head()
+func (t *untypedTable) store(tx *Tx, r anyRow) api.Object {
+	value := r.object()
+	m := value.Head()
+	key := t.keyOf(value)
+	if before := t.find(tx, key); before != nil {
+		old := before.Head()
 		m.ID, m.Created, m.CreatedAt = old.ID, old.Created, old.CreatedAt
 	} else {
 		if m.ID == "" {
@@ -149,14 +152,14 @@ func (t Table[T, P]) put(tx *Tx, v T) *T {
 	}
 	m.Modified, m.ModifiedAt = tx.Index, tx.Time
 	t.seal(r)
-	tx.write(t, key, r)
-	return &r.value
+	tx.write(t.kind, key, r)
+	return value
 }
 
 // delete removes the row of that key, if there is one.
-func (t Table[T, P]) delete(tx *Tx, key string) {
+func (t *untypedTable) delete(tx *Tx, key string) {
 	if tx.row(t.kind, key) != nil {
-		tx.write(t, key, nil)
+		tx.write(t.kind, key, nil)
 	}
 	if t.hasOwner {
 		dropOwner(tx, t.kind, key)
@@ -164,8 +167,8 @@ func (t Table[T, P]) delete(tx *Tx, key string) {
 }
 
 // write puts a row (or with nil deletes it), keeping what is needed to undo it.
-func (tx *Tx) write(t anyTable, key string, after anyRow) {
-	ref := rowRef{t.Kind(), key}
+func (tx *Tx) write(kind, key string, after anyRow) {
+	ref := rowRef{kind, key}
 	var before anyRow
 	if raw := tx.row(ref.kind, key); raw != nil {
 		before = raw.(anyRow)

@@ -22,11 +22,11 @@ func tooNew(what string, since, active uint32) *api.Error {
 }
 
 // checkBody refuses a decoded body that nodes of the active version would not understand.
-func checkBody[In any](op string, in *In, raw []byte, active uint32) *api.Error {
+func checkBody(op string, in any, raw []byte, active uint32) *api.Error {
 	if active >= VersionMax {
 		return nil
 	}
-	switch v := any(in).(type) {
+	switch v := in.(type) {
 	case *TaskSubmit:
 		if err := checkVerb(v, active); err != nil {
 			return err
@@ -36,7 +36,7 @@ func checkBody[In any](op string, in *In, raw []byte, active uint32) *api.Error 
 			return tooNew(what, since, active)
 		}
 	}
-	return checkFields(op, reflect.TypeFor[In](), raw, active)
+	return checkFields(op, reflect.TypeOf(in).Elem(), raw, active)
 }
 
 // checkVerb refuses a task whose verb or arguments are newer than the active version.
@@ -64,7 +64,7 @@ func checkChanges(tx *Tx) *api.Error {
 			return tooNew(c.kind, t.Since(), active)
 		}
 		if c.after != nil {
-			if err := checkFields(c.kind, t.rowType(), c.after.encoded(), active); err != nil {
+			if err := checkFields(c.kind, t.untyped().rowType, c.after.encoded(), active); err != nil {
 				return err
 			}
 		}
