@@ -45,10 +45,10 @@ const (
 
 // file is one file of the panel, as the binary holds it.
 type file struct {
-	packed []byte // gzip
-	kind   string // media type
-	tag    string // ETag
-	cache  string
+	dist  fs.FS  // read for each request: a copy would be private memory of every node
+	name  string // in dist, of the gzip file
+	tag   string // ETag
+	cache string
 }
 
 // Panel is the built panel as a handler.
@@ -83,7 +83,13 @@ func New() (*Panel, error) {
 	return Open(dist)
 }
 
-// Open reads a built panel; nil when there is no page in it.
+// Built reports whether this binary has a panel, without reading it.
+func Built() bool {
+	_, err := fs.Stat(built, "dist/"+index+compressed)
+	return err == nil
+}
+
+// Open reads a built panel, whose files must not change afterwards; nil when there is no page in it.
 func Open(dist fs.FS) (*Panel, error) {
 	p := &Panel{files: map[string]*file{}}
 	err := fs.WalkDir(dist, ".", func(name string, entry fs.DirEntry, err error) error {
@@ -96,7 +102,7 @@ func Open(dist fs.FS) (*Panel, error) {
 			return err
 		}
 		sum := sha256.Sum256(content)
-		f := &file{packed: content, kind: mime.TypeByExtension(path.Ext(plain)), tag: `"` + hex.EncodeToString(sum[:16]) + `"`, cache: cacheAsk}
+		f := &file{dist: dist, name: name, tag: `"` + hex.EncodeToString(sum[:16]) + `"`, cache: cacheAsk}
 		if strings.HasPrefix(plain, assets) {
 			f.cache = cacheForEver
 		}
@@ -149,17 +155,18 @@ func (f *file) serve(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
-	h.Set("Content-Type", f.kind)
-	content := f.packed
+	content, err := fs.ReadFile(f.dist, f.name)
+	if err == nil && !takesGzip(r) {
+		content, err = unpack(content)
+	}
+	if err != nil {
+		http.Error(w, "cannot read this panel file", http.StatusInternalServerError)
+		return
+	}
 	if takesGzip(r) {
 		h.Set("Content-Encoding", "gzip")
-	} else {
-		var err error
-		if content, err = unpack(f.packed); err != nil {
-			http.Error(w, "cannot read this panel file", http.StatusInternalServerError)
-			return
-		}
 	}
+	h.Set("Content-Type", mime.TypeByExtension(path.Ext(strings.TrimSuffix(f.name, compressed))))
 	h.Set("Content-Length", strconv.Itoa(len(content)))
 	if r.Method == http.MethodGet {
 		_, _ = w.Write(content)

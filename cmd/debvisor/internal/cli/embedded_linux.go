@@ -31,7 +31,7 @@ var errNotEmbedded = errors.New("this binary was not built with make, so it does
 
 // missingParts names what make build embeds and a plain go build or go install does not.
 func missingParts() (missing []string) {
-	if pages, err := panel.New(); err != nil || pages == nil {
+	if !panel.Built() {
 		missing = append(missing, "the web panel")
 	}
 	if _, err := fs.Stat(embedded, embeddedSupervisor); err != nil {
