@@ -43,14 +43,14 @@ func (m AlertMatcher) Accepts(value string) bool {
 }
 
 var (
-	matcherSyntax = regexp.MustCompile(`^ *([^ =!~]+)(?: *(=~|!~|!=|=)(.*)| +(in|not *in) *\((.*)\) *)$`)
-	matcherItem   = regexp.MustCompile(`^ *("(?:[^"\\]|\\.)*"|[^,]*) *,`)
+	matcherSyntax = lazyRegexp(`^ *([^ =!~]+)(?: *(=~|!~|!=|=)(.*)| +(in|not *in) *\((.*)\) *)$`)
+	matcherItem   = lazyRegexp(`^ *("(?:[^"\\]|\\.)*"|[^,]*) *,`)
 )
 
 // ParseAlertMatcher reads key=value, key!=value, key=~regexp, key!~regexp, key in (a, b) or key not in (a, b). Values may have
 // double quotes. A regular expression has the syntax of RE2, and must match the whole value.
 func ParseAlertMatcher(text string) (AlertMatcher, error) {
-	parts := matcherSyntax.FindStringSubmatch(text)
+	parts := matcherSyntax().FindStringSubmatch(text)
 	if parts == nil {
 		return AlertMatcher{}, errors.New("is not a matcher")
 	}
@@ -82,7 +82,7 @@ func ParseAlertMatcher(text string) (AlertMatcher, error) {
 
 func splitMatcherList(list string) (items []string) {
 	for rest := list + ","; rest != ""; {
-		item := matcherItem.FindStringSubmatch(rest)
+		item := matcherItem().FindStringSubmatch(rest)
 		items = append(items, item[1])
 		rest = rest[len(item[0]):]
 	}

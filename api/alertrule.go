@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"math"
-	"regexp"
 	"strings"
 	"time"
 )
@@ -81,7 +80,7 @@ func (r *AlertRule) RequiredPermissions() []RequiredPermission {
 	return []RequiredPermission{{Verb: "list", Kind: KindInstance}}
 }
 
-var metricName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_:]{0,127}$`)
+var metricName = lazyRegexp(`^[A-Za-z_][A-Za-z0-9_:]{0,127}$`)
 
 // Validate implements Object.
 func (r *AlertRule) Validate() error {
@@ -100,7 +99,7 @@ func (r *AlertRule) Validate() error {
 		}
 	}
 	checkOneOf(&p, "event", r.Event, events...)
-	if r.Metric != "" && !metricName.MatchString(r.Metric) {
+	if r.Metric != "" && !metricName().MatchString(r.Metric) {
 		_ = p.add("metric", "is %q", CleanText(r.Metric, NameLengthMax)).Allow("a name from debvisor metric list; use expr for PromQL")
 	}
 	if len(r.Expr) > AlertExprMax {

@@ -35,7 +35,7 @@ func (k BackupKeyring) For(tenant string) BackupKeyring {
 }
 
 // IsRecoveryRecipient reports whether a text has the form of a public recovery key.
-func IsRecoveryRecipient(text string) bool { return recoveryRecipient.MatchString(text) }
+func IsRecoveryRecipient(text string) bool { return recoveryRecipient().MatchString(text) }
 
 // KeysNotIn returns those of the public keys that others lacks.
 func KeysNotIn(keys, others []string) (rest []string) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -69,8 +68,8 @@ func (s *BackupStore) Directory() bool { return strings.HasPrefix(s.URL, "/") }
 func (s *BackupStore) Slots() int { return cmp.Or(s.Parallel, BackupParallelDefault) }
 
 var (
-	recoveryRecipient = regexp.MustCompile(`^age1[02-9ac-hj-np-z]{58}$`)
-	bucketRegion      = regexp.MustCompile(`^[A-Za-z0-9_-]{0,63}$`)
+	recoveryRecipient = lazyRegexp(`^age1[02-9ac-hj-np-z]{58}$`)
+	bucketRegion      = lazyRegexp(`^[A-Za-z0-9_-]{0,63}$`)
 )
 
 // NormalizeStoreURL rewrites the usual spellings of a store's location into the stored one.
@@ -98,7 +97,7 @@ func (s *BackupStore) Validate() error {
 		_ = p.add("recovery_keys", "has %d keys", len(s.RecoveryKeys)).Allow("at most %d", RecoveryKeysMax)
 	}
 	for _, key := range s.RecoveryKeys {
-		if !recoveryRecipient.MatchString(key) { // never shown: it may be the private key
+		if !recoveryRecipient().MatchString(key) { // never shown: it may be the private key
 			_ = p.add("recovery_keys", "has a value that is not a public key").Allow("public age keys, which begin with age1")
 			break
 		}
@@ -141,7 +140,7 @@ func (s *BackupStore) checkLocation(p *problems) {
 	if s.Node != "" {
 		_ = p.add("node", "is only for directories")
 	}
-	if !bucketRegion.MatchString(s.Region) {
+	if !bucketRegion().MatchString(s.Region) {
 		_ = p.add("region", "is not the name of a region").Allow("e.g. eu-central-1")
 	}
 	if s.Credential == "" {

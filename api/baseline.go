@@ -1,7 +1,6 @@
 package api
 
 import (
-	"regexp"
 	"strings"
 	"time"
 )
@@ -96,18 +95,18 @@ func (b *Baseline) checkContent(p *problems, metricsMax int) error {
 		if len(m.Series) > seriesBytesMax {
 			_ = p.add("metrics", "has a series of %d bytes", len(m.Series)).Allow("at most %d", seriesBytesMax)
 		}
-		if n := len(m.Hourly); !metricName.MatchString(m.Metric) || n != 0 && n != 24 || len(m.Low) != n || len(m.High) != n {
+		if n := len(m.Hourly); !metricName().MatchString(m.Metric) || n != 0 && n != 24 || len(m.Low) != n || len(m.High) != n {
 			_ = p.add("metrics", "has an invalid entry").Allow("the name of a metric, and 24 or no values in hourly, low and high")
 		}
 	}
 	return p.err()
 }
 
-var customMetricName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_]{0,127}$`)
+var customMetricName = lazyRegexp(`^[A-Za-z][A-Za-z0-9_]{0,127}$`)
 
 // CheckMetricName accepts the name of a metric, without :min or :max.
 func CheckMetricName(field, name string) *Error {
-	if !customMetricName.MatchString(name) {
+	if !customMetricName().MatchString(name) {
 		return Invalid(field, "%q is not a metric name", CleanText(name, NameLengthMax)).Allow("a name from debvisor metric list")
 	}
 	return nil

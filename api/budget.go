@@ -29,7 +29,7 @@ func (b *Budget) Validate() error {
 	var p problems
 	b.check(&p, true)
 	checkDescription(&p, b.Description)
-	if checkAmount(&p, "month", b.Month, true); amountForm.MatchString(b.Month) && Millionths(b.Month) == 0 {
+	if checkAmount(&p, "month", b.Month, true); amountForm().MatchString(b.Month) && Millionths(b.Month) == 0 {
 		_ = p.add("month", "is 0").Allow("an amount above 0")
 	}
 	checkOneOf(&p, "then", b.Then, "", BudgetAlert, BudgetRefuseGrowth)

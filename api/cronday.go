@@ -1,7 +1,6 @@
 package api
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,18 +13,18 @@ const (
 )
 
 // relativeDay finds an attempt to use # or L in a day field. Any other text is refused in the words that old logs contain.
-var relativeDay = regexp.MustCompile(`(?i)#|(^|[^a-z])LW?($|[^a-z])`)
+var relativeDay = lazyRegexp(`(?i)#|(^|[^a-z])LW?($|[^a-z])`)
 
 // parseField returns the bits of the plain values in a field, and records those with # or L in c.
 func (c *Cron) parseField(position int, f cronField, text string) (uint64, error) {
-	if position != cronDay && position != cronWeekday || !relativeDay.MatchString(text) {
+	if position != cronDay && position != cronWeekday || !relativeDay().MatchString(text) {
 		return f.parse(text)
 	}
 	var plain []string
 	for part := range strings.SplitSeq(text, ",") {
 		wrong := Invalid("cron", "%s is %q", f.name, CleanText(part, NameLengthMax))
 		switch {
-		case !relativeDay.MatchString(part):
+		case !relativeDay().MatchString(part):
 			plain = append(plain, part)
 		case position == cronDay && strings.EqualFold(part, "L"):
 			c.lastDay = true
@@ -74,7 +73,7 @@ func (c Cron) onlyFifthWeekOfFebruary() bool {
 
 func cronNeedsVersion(text string) (uint32, string) {
 	fields := strings.Fields(ExpandCron(text))
-	if len(fields) == 5 && (relativeDay.MatchString(fields[cronDay]) || relativeDay.MatchString(fields[cronWeekday])) {
+	if len(fields) == 5 && (relativeDay().MatchString(fields[cronDay]) || relativeDay().MatchString(fields[cronWeekday])) {
 		return 3, "a cron expression with # or L"
 	}
 	return 0, ""

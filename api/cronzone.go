@@ -1,7 +1,6 @@
 package api
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -11,9 +10,9 @@ var cronShorthands = map[string]string{"@yearly": "0 0 1 1 *", "@annually": "0 0
 	"@weekly": "0 0 * * 0", "@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@hourly": "0 * * * *"}
 
 var (
-	cronWord = regexp.MustCompile(`-?[a-zA-Z]+`)
-	cronLast = regexp.MustCompile(`(?i)\b(sun|mon|tue|wed|thu|fri|sat|[a-z]+day)L\b`)
-	zoneName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+){0,2}$`)
+	cronWord = lazyRegexp(`-?[a-zA-Z]+`)
+	cronLast = lazyRegexp(`(?i)\b(sun|mon|tue|wed|thu|fri|sat|[a-z]+day)L\b`)
+	zoneName = lazyRegexp(`^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+){0,2}$`)
 )
 
 // ExpandCron replaces shorthands such as @daily, and the names of months and days, with what ParseCron reads.
@@ -22,11 +21,11 @@ func ExpandCron(text string) string {
 		return long
 	}
 	fields := strings.Fields(text)
-	if len(fields) != 5 || !cronWord.MatchString(text) {
+	if len(fields) != 5 || !cronWord().MatchString(text) {
 		return text
 	}
 	replace := func(field string, first, last int, name func(int) string) string {
-		return cronWord.ReplaceAllStringFunc(field, func(match string) string {
+		return cronWord().ReplaceAllStringFunc(field, func(match string) string {
 			word, endsRange := strings.CutPrefix(match, "-")
 			for n := first; n <= last; n++ {
 				if !strings.EqualFold(word, name(n)) && !strings.EqualFold(word, name(n)[:3]) {
@@ -44,7 +43,7 @@ func ExpandCron(text string) string {
 	weekdays := func(field string) string {
 		return replace(field, 0, 6, func(n int) string { return time.Weekday(n).String() })
 	}
-	fields[4] = cronLast.ReplaceAllStringFunc(weekdays(fields[4]), func(match string) string {
+	fields[4] = cronLast().ReplaceAllStringFunc(weekdays(fields[4]), func(match string) string {
 		end := len(match) - 1
 		return weekdays(match[:end]) + match[end:]
 	})
@@ -53,7 +52,7 @@ func ExpandCron(text string) string {
 
 // checkZoneName checks only the form of a name: Validate runs inside Apply, and zone data differs between nodes.
 func checkZoneName(p *problems, field, name string) {
-	if name != "" && (len(name) > NameLengthMax || !zoneName.MatchString(name) || name == "Local") {
+	if name != "" && (len(name) > NameLengthMax || !zoneName().MatchString(name) || name == "Local") {
 		p.addErr(unknownZone(field, name))
 	}
 }

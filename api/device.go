@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -39,12 +38,12 @@ const (
 const USBPrefix = "usb-"
 
 var (
-	deviceModelForm   = regexp.MustCompile(`^[0-9a-f]{4}:[0-9a-f]{4}$`)
-	deviceAddressForm = regexp.MustCompile(`^([0-9a-f]{4}:[0-9a-f]{2}:[01][0-9a-f]\.[0-7]|usb-\d\d?\d?-\d\d?(\.\d\d?){0,6})$`)
+	deviceModelForm   = lazyRegexp(`^[0-9a-f]{4}:[0-9a-f]{4}$`)
+	deviceAddressForm = lazyRegexp(`^([0-9a-f]{4}:[0-9a-f]{2}:[01][0-9a-f]\.[0-7]|usb-\d\d?\d?-\d\d?(\.\d\d?){0,6})$`)
 )
 
 // IsDeviceAddress reports whether s is a PCI address such as 0000:01:00.0, or a USB port such as usb-1-2.3.
-func IsDeviceAddress(s string) bool { return deviceAddressForm.MatchString(s) }
+func IsDeviceAddress(s string) bool { return deviceAddressForm().MatchString(s) }
 
 // HostDevice is a PCI function or a USB device of a node.
 type HostDevice struct {
@@ -72,7 +71,7 @@ func (inv *DeviceInventory) Validate() error {
 	seen := map[string]bool{}
 	for i, d := range inv.Devices {
 		field := fmt.Sprintf("devices[%d]", i)
-		if !IsDeviceAddress(d.Address) || !deviceModelForm.MatchString(d.Model) || seen[d.Address] {
+		if !IsDeviceAddress(d.Address) || !deviceModelForm().MatchString(d.Model) || seen[d.Address] {
 			_ = p.add(field, "needs a model and a unique address")
 		}
 		seen[d.Address] = true
@@ -107,7 +106,7 @@ func (d *DevicePool) Validate() error {
 			_ = p.add(field, "has the invalid value %q", CleanText(list[i], DeviceTextMax)).Allow("%s", allowed)
 		}
 	}
-	check("models", d.Models, "VENDOR:PRODUCT, e.g. 10de:27b8", deviceModelForm.MatchString)
+	check("models", d.Models, "VENDOR:PRODUCT, e.g. 10de:27b8", deviceModelForm().MatchString)
 	check("tenants", d.Tenants, `tenant names, or "*"`, func(s string) bool { return s == "*" || CheckName("", s) == nil })
 	check("addresses", d.Addresses, "NODE/ADDRESS, e.g. node1/0000:01:00.0 or node1/usb-1-2", func(s string) bool {
 		node, address, _ := strings.Cut(s, "/")

@@ -2,7 +2,6 @@ package api
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 )
 
@@ -25,9 +24,9 @@ const (
 const SMBIOSTextMax = 255
 
 var (
-	machineVersionPattern = regexp.MustCompile(`^[1-9][0-9]?\.(0|[1-9][0-9]?)$`)
-	smbiosUUIDPattern     = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
-	wwnPattern            = regexp.MustCompile(`^0x[0-9a-f]{16}$`)
+	machineVersionPattern = lazyRegexp(`^[1-9][0-9]?\.(0|[1-9][0-9]?)$`)
+	smbiosUUIDPattern     = lazyRegexp(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+	wwnPattern            = lazyRegexp(`^0x[0-9a-f]{16}$`)
 )
 
 // SMBIOS is the system information (DMI type 1) that the guest sees. A copy of the VM gets neither the UUID nor the serial number.
@@ -49,7 +48,7 @@ func (s SMBIOS) ForCopy() SMBIOS {
 }
 
 func (s *SMBIOS) check(p *problems) {
-	if s.UUID != "" && !smbiosUUIDPattern.MatchString(s.UUID) {
+	if s.UUID != "" && !smbiosUUIDPattern().MatchString(s.UUID) {
 		_ = p.add("smbios.uuid", "is %.40q", s.UUID).Allow("a lower-case UUID, e.g. 8f2c1e0a-5b7d-4c39-9a61-0d3e7b5f2a14")
 	}
 	checkText(p, "smbios.serial", s.Serial, SMBIOSTextMax)
@@ -63,14 +62,14 @@ func (s *SMBIOS) check(p *problems) {
 // checkGuestIdentity checks the settings by which a guest recognizes its machine and devices.
 func (v *VM) checkGuestIdentity(p *problems) {
 	v.SMBIOS.check(p)
-	if v.MachineVersion != "" && !machineVersionPattern.MatchString(v.MachineVersion) {
+	if v.MachineVersion != "" && !machineVersionPattern().MatchString(v.MachineVersion) {
 		_ = p.add("machine_version", "is %.40q", v.MachineVersion).Allow("a QEMU version, e.g. 7.2")
 	}
 	checkOneOf(p, "scsi_controller", v.SCSIController, "", SCSIVirtio, SCSILSI, SCSIMegaSAS, SCSIPVSCSI)
 	for i, d := range v.Disks[:min(len(v.Disks), DisksMax)] {
 		switch {
 		case d.WWN == "":
-		case !wwnPattern.MatchString(d.WWN):
+		case !wwnPattern().MatchString(d.WWN):
 			_ = p.add(fmt.Sprintf("disks[%d].wwn", i), "is %.40q", d.WWN).Allow("0x and 16 lower-case hexadecimal digits")
 		case d.Bus == "" || d.Bus == "virtio":
 			_ = p.add(fmt.Sprintf("disks[%d].wwn", i), "is not supported on bus virtio").Allow("bus scsi, sata or ide")

@@ -2,7 +2,6 @@ package api
 
 import (
 	"fmt"
-	"regexp"
 )
 
 // Machine types of a VM.
@@ -28,7 +27,7 @@ const (
 )
 
 // cpuModelName is what hypervisors call a CPU: EPYC-Rome, Skylake-Server-IBRS.
-var cpuModelName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+var cpuModelName = lazyRegexp(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
 // How a guest gets memory beyond what it was started with.
 const (
@@ -83,7 +82,7 @@ func (v *VM) checkHardware(p *problems) {
 
 // CheckCPUModel refuses what cannot be the name of a CPU model.
 func CheckCPUModel(field, name string) *Error {
-	if !cpuModelName.MatchString(name) {
+	if !cpuModelName().MatchString(name) {
 		return Invalid(field, "is %q", name).Allow("a model as debvisor node show lists them, as %s or EPYC-Rome", CPULevel2)
 	}
 	return nil

@@ -2,7 +2,6 @@ package api
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -52,7 +51,7 @@ func (v *VM) Unmanage() {
 }
 
 // staticNetwork finds a MAC or a static address in a cloud-init network configuration of version 1 or 2.
-var staticNetwork = regexp.MustCompile(`mac_?address|type["']?:\s*["']?static|addresses["']?:[\s\["'-]*[0-9a-fA-F:.]+/\d`)
+var staticNetwork = lazyRegexp(`mac_?address|type["']?:\s*["']?static|addresses["']?:[\s\["'-]*[0-9a-fA-F:.]+/\d`)
 
 // ForgetIdentity removes what a copy must not share with its original on a network: MACs, addresses, the SMBIOS UUID and serial,
 // the host name, and a cloud-init network configuration that names a MAC or a static address.
@@ -70,7 +69,7 @@ func (v *VM) ForgetIdentity() {
 	if seed.Hostname = ""; qualified {
 		seed.Hostname = v.Name + "." + domain
 	}
-	if staticNetwork.MatchString(seed.Network) {
+	if staticNetwork().MatchString(seed.Network) {
 		seed.Network = ""
 	}
 	v.CloudInit = &seed

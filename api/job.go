@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -215,7 +214,7 @@ func (j *Job) Validate() error {
 	case j.Host != nil:
 		checkTargets(&p, "host", "nodes", j.Host.Nodes, j.Host.Parallel)
 		checkOneOf(&p, "host.on", j.Host.On, "", JobOnOne, JobOnEach)
-		if j.Host.User != "" && !accountName.MatchString(j.Host.User) {
+		if j.Host.User != "" && !accountName().MatchString(j.Host.User) {
 			_ = p.add("host.user", "is %q", CleanText(j.Host.User, NameLengthMax)).Allow("the name of a local account")
 		}
 		checkJobCommand(&p, "host", j.Work())
@@ -280,8 +279,8 @@ func checkTargets(p *problems, block, field string, labels map[string]string, pa
 }
 
 var (
-	variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,127}$`)
-	accountName  = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]{0,31}$`)
+	variableName = lazyRegexp(`^[A-Za-z_][A-Za-z0-9_]{0,127}$`)
+	accountName  = lazyRegexp(`^[A-Za-z_][A-Za-z0-9_.-]{0,31}$`)
 )
 
 func checkJobCommand(p *problems, block string, w *JobWork) {
@@ -302,7 +301,7 @@ func checkJobCommand(p *problems, block string, w *JobWork) {
 		return
 	}
 	for i, name := range names {
-		if !variableName.MatchString(name) || slices.Contains(names[:i], name) {
+		if !variableName().MatchString(name) || slices.Contains(names[:i], name) {
 			_ = p.add(block+".env", "has the variable %q", CleanText(name, NameLengthMax)).Allow("distinct names of letters, digits and '_'")
 		}
 		if secret, ok := secrets[name]; ok && isStored(secret) {

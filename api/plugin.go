@@ -107,7 +107,7 @@ func checkPluginValues(p *problems, field string, plain, secrets map[string]stri
 		return
 	}
 	for i, name := range names {
-		if !variableName.MatchString(name) || slices.Contains(names[:i], name) {
+		if !variableName().MatchString(name) || slices.Contains(names[:i], name) {
 			_ = p.add(field, "has the name %q", CleanText(name, NameLengthMax)).Allow("distinct names of letters, digits and '_'")
 		} else if s, ok := secrets[name]; ok && (CheckSecretName(field, s) != nil || isStored(s)) { // never shown: it may be the value itself
 			_ = p.add(field, "%s does not name a secret of the cluster", name).Do("store the value first: debvisor secret put NAME")

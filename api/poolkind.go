@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -182,11 +181,11 @@ func (o *Pool) checkZFS(p *problems) {
 }
 
 // datasetName is a subset of the names in zfs(8). It excludes options, snapshots, bookmarks and relative paths.
-var datasetName = regexp.MustCompile(`^[A-Za-z][\w.:-]*(/\w[\w.:-]*)*$`)
+var datasetName = lazyRegexp(`^[A-Za-z][\w.:-]*(/\w[\w.:-]*)*$`)
 
 // Check returns CodeInvalid unless Dataset is the name of a dataset.
 func (z *ZFSPool) Check() *Error {
-	if len(z.Dataset) > DatasetLengthMax || !datasetName.MatchString(z.Dataset) {
+	if len(z.Dataset) > DatasetLengthMax || !datasetName().MatchString(z.Dataset) {
 		return Invalid("zfs.dataset", "is %q", z.Dataset).
 			Allow("a dataset name such as tank/vms: at most %d letters, digits and _ - . : /, beginning with a letter", DatasetLengthMax)
 	}

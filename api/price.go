@@ -2,7 +2,6 @@ package api
 
 import (
 	"math/big"
-	"regexp"
 	"strings"
 )
 
@@ -33,8 +32,8 @@ type Cost struct {
 }
 
 var (
-	currencyForm = regexp.MustCompile(`^[A-Z]{3}$`)
-	amountForm   = regexp.MustCompile(`^(0|[1-9][0-9]{0,8})(\.[0-9]{1,6})?$`)
+	currencyForm = lazyRegexp(`^[A-Z]{3}$`)
+	amountForm   = lazyRegexp(`^(0|[1-9][0-9]{0,8})(\.[0-9]{1,6})?$`)
 )
 
 func (c *Price) parts() []struct{ field, amount string } {
@@ -46,11 +45,11 @@ func (c *Price) check(p *problems) {
 	if c == nil {
 		return
 	}
-	if !currencyForm.MatchString(c.Currency) {
+	if !currencyForm().MatchString(c.Currency) {
 		p.add("price.currency", "is %q", CleanText(c.Currency, NameLengthMax)).Allow("three capital letters, as EUR")
 	}
 	for _, part := range c.parts() {
-		if part.amount != "" && !amountForm.MatchString(part.amount) {
+		if part.amount != "" && !amountForm().MatchString(part.amount) {
 			p.add("price."+part.field, "is %q", CleanText(part.amount, NameLengthMax)).Allow("a decimal number from 0 on with up to six places, as \"0.012\"")
 		}
 	}

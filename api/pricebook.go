@@ -68,7 +68,7 @@ func (b *PriceBook) Validate() error {
 	var p problems
 	b.check(&p, false)
 	checkDescription(&p, b.Description)
-	if !currencyForm.MatchString(b.Currency) {
+	if !currencyForm().MatchString(b.Currency) {
 		_ = p.add("currency", "is %q", CleanText(b.Currency, NameLengthMax)).Allow("three capital letters, e.g. EUR")
 	}
 	if len(b.Rates) == 0 || len(b.Rates) > RatesMax {
@@ -104,7 +104,7 @@ func (r *PriceRate) check(p *problems, at string) {
 }
 
 func checkAmount(p *problems, field, amount string, required bool) {
-	if (required || amount != "") && !amountForm.MatchString(amount) {
+	if (required || amount != "") && !amountForm().MatchString(amount) {
 		_ = p.add(field, "is %q", CleanText(amount, NameLengthMax)).Allow(`0 to 999999999 with up to six decimal places, e.g. "0.012"`)
 	}
 }

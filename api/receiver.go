@@ -2,7 +2,6 @@ package api
 
 import (
 	"net/url"
-	"regexp"
 	"slices"
 	"time"
 )
@@ -59,7 +58,7 @@ func (r *Receiver) Secrets() (keys []string) {
 	return slices.Compact(keys)
 }
 
-var mailAddress = regexp.MustCompile(`^[^\s@<>",;]{1,64}@[A-Za-z0-9.-]{1,253}$`)
+var mailAddress = lazyRegexp(`^[^\s@<>",;]{1,64}@[A-Za-z0-9.-]{1,253}$`)
 
 // Validate implements Object.
 func (r *Receiver) Validate() error {
@@ -112,7 +111,7 @@ func (r *Receiver) checkMail(p *problems) {
 		_ = p.add("plaintext", "would send the password in clear").Allow("TLS, or no user")
 	}
 	for i, address := range append([]string{r.From}, r.To...) {
-		if !mailAddress.MatchString(address) || CleanText(address, TextLengthMax) != address {
+		if !mailAddress().MatchString(address) || CleanText(address, TextLengthMax) != address {
 			_ = p.add([]string{"from", "to"}[min(i, 1)], "has %q", CleanText(address, NameLengthMax)).Allow("an address, e.g. ops@example.net")
 		}
 	}

@@ -84,7 +84,7 @@ func (l *SoftwareLicense) Validate() error {
 	if !l.CountsHosts() && (l.VMsPerUnit != 0 || l.ReassignAfter != 0) {
 		_ = p.add("metric", "has no vms_per_unit or reassign_after").Allow("host_core, socket or host")
 	}
-	if f := cmp.Or(l.Factor, "1"); !amountForm.MatchString(f) || Millionths(f) == 0 || Millionths(f) > LicenseFactorMax*1e6 {
+	if f := cmp.Or(l.Factor, "1"); !amountForm().MatchString(f) || Millionths(f) == 0 || Millionths(f) > LicenseFactorMax*1e6 {
 		_ = p.add("factor", "is %q", CleanText(f, NameLengthMax)).Allow("a decimal number above 0, up to %d", LicenseFactorMax)
 	}
 	checkSpan(&p, "reassign_after_ns", l.ReassignAfter, time.Second, ReassignAfterMax)

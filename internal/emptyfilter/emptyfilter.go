@@ -5,11 +5,11 @@ package emptyfilter
 import (
 	"fmt"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lazy"
 )
 
 // allowed has the filters whose empty form a release has documented to mean all. A kind's descriptor names the others.
@@ -34,11 +34,11 @@ func filtersOf(name string) []string {
 	return append(kind.Filters(), allowed[name]...)
 }
 
-var listIndex = regexp.MustCompile(`\[\d+\]`)
+var listIndex = lazy.Regexp(`\[\d+\]`)
 
 // IsFilter reports whether a field of a kind, e.g. rules[0].users, is a filter.
 func IsFilter(kind, field string) bool {
-	path := listIndex.ReplaceAllString(field, "")
+	path := listIndex().ReplaceAllString(field, "")
 	return slices.Contains(filtersOf(kind), path)
 }
 

@@ -1,32 +1,33 @@
 package hostnet
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/debvisor/debvisor/internal/lazy"
 )
 
 const notShown = "(not shown)"
 
 var (
 	// secretName matches up to a value that may be secret. Its groups are the name and the separator.
-	secretName = regexp.MustCompile(`(?i)([\w-]*(?:psk|passw(?:or)?d\d?(?:-raw)?|passphrase|secrets?|token|key\d*)|` +
+	secretName = lazy.Regexp(`(?i)([\w-]*(?:psk|passw(?:or)?d\d?(?:-raw)?|passphrase|secrets?|token|key\d*)|` +
 		`\b(?:pin|pass|private|shared|bearer))["']?(\s*[:=]\s*|\s+|$)`)
 	// secretArgument matches up to the password in a URL, or in the argument of a command such as curl.
-	secretArgument = regexp.MustCompile(`(://|\s(-u|--user)[ =]["']?)[^\s:/@]+:`)
+	secretArgument = lazy.Regexp(`(://|\s(-u|--user)[ =]["']?)[^\s:/@]+:`)
 	// disabledSetting matches a comment that is a setting, not prose.
-	disabledSetting = regexp.MustCompile(`^(\w+[-_][\w-]+\s|(up|down)\s|[\w"'.-]+\s*=|[\w"'.-]+:\s*(\S*$|["'{]))`)
+	disabledSetting = lazy.Regexp(`^(\w+[-_][\w-]+\s|(up|down)\s|[\w"'.-]+\s*=|[\w"'.-]+:\s*(\S*$|["'{]))`)
 )
 
 // secretAt returns the position of a secret in a line, or -1. In YAML, it may continue on lines with more indentation.
 func secretAt(line string) (at int, yaml bool) {
 	body := strings.TrimLeft(line, "#; \t")
-	prose := body != strings.TrimLeft(line, " \t") && !disabledSetting.MatchString(body)
+	prose := body != strings.TrimLeft(line, " \t") && !disabledSetting().MatchString(body)
 	at = -1
-	if m := secretArgument.FindStringIndex(line); m != nil && (line[m[0]] != ':' || strings.Contains(line[m[1]:], "@")) {
+	if m := secretArgument().FindStringIndex(line); m != nil && (line[m[0]] != ':' || strings.Contains(line[m[1]:], "@")) {
 		at = m[1]
 		line = line[:at]
 	}
-	for _, m := range secretName.FindAllStringSubmatchIndex(line, -1) {
+	for _, m := range secretName().FindAllStringSubmatchIndex(line, -1) {
 		name := strings.ToLower(line[m[2]:m[3]])
 		separator := strings.TrimSpace(line[m[4]:m[5]])
 		value := line[m[1]:]

@@ -3,14 +3,14 @@ package hostnet
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lazy"
 )
 
-var addsAddress = regexp.MustCompile(`\bip (-[46] )?a\w* add `)
+var addsAddress = lazy.Regexp(`\bip (-[46] )?a\w* add `)
 
 func validate(interfaces ...api.HostInterface) error {
 	return (&api.HostNetwork{Meta: api.Meta{Name: "host"}, Interfaces: interfaces}).Validate()
@@ -72,7 +72,7 @@ func carryOptions(links []link, stanzas []stanza) {
 		l := &links[at]
 		dropRoutes(&l.HostInterface, func(r api.HostRoute) bool { return mentionsRoute(commands, r.To, r.Via) })
 		l.Addresses = slices.DeleteFunc(slices.Clone(l.Addresses), func(address string) bool {
-			adds := func(line string) bool { return addsAddress.MatchString(line) && mentions(line, address) }
+			adds := func(line string) bool { return addsAddress().MatchString(line) && mentions(line, address) }
 			return address != l.Addresses[0] && slices.ContainsFunc(commands, adds)
 		})
 	}

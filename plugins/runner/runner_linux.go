@@ -11,12 +11,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/debvisor/debvisor/ha/cgroup"
+	"github.com/debvisor/debvisor/internal/lazy"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -25,7 +25,7 @@ const (
 	exitPoll     = time.Second // for a process that escaped and keeps the pipe open
 )
 
-var validID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]{0,199}$`)
+var validID = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9.-]{0,199}$`)
 
 // Config says where and how commands run.
 type Config struct {
@@ -54,7 +54,7 @@ func (r *Runner) path(id string, file ...string) string {
 
 // Start implements plugins.Runner.
 func (r *Runner) Start(ctx context.Context, c plugins.Command) error {
-	if !validID.MatchString(c.ID) || len(c.Argv) == 0 || c.Timeout < time.Millisecond {
+	if !validID().MatchString(c.ID) || len(c.Argv) == 0 || c.Timeout < time.Millisecond {
 		return fmt.Errorf("command %q needs a valid ID, a program and a timeout", c.ID)
 	}
 	text, err := script(r.path(c.ID), c)
@@ -233,7 +233,7 @@ func (r *Runner) List() (ids []string, err error) {
 
 // Forget implements plugins.Runner.
 func (r *Runner) Forget(id string) error {
-	if !validID.MatchString(id) {
+	if !validID().MatchString(id) {
 		return fmt.Errorf("%q is not a valid command ID", id)
 	}
 	if held, ok := r.pipes.LoadAndDelete(id); ok {

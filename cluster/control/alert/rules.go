@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/cluster/analysis"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lazy"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -236,7 +236,7 @@ func subjectOf(labels map[string]string) string {
 }
 
 var (
-	labelKey = regexp.MustCompile(`^[a-z0-9_./-]{1,63}$`)
+	labelKey = lazy.Regexp(`^[a-z0-9_./-]{1,63}$`)
 	reserved = analysis.ReservedLabels()
 )
 
@@ -261,7 +261,7 @@ func (p *pass) alertOf(rule *api.AlertRule, subject string, o analysis.Observati
 				continue
 			}
 			room := len(a.Labels) < api.LabelsMax-len(reserved) || slices.Contains(reserved, key)
-			if _, taken := a.Labels[key]; !taken && labelKey.MatchString(key) && !slices.Contains(except, key) && room {
+			if _, taken := a.Labels[key]; !taken && labelKey().MatchString(key) && !slices.Contains(except, key) && room {
 				a.Labels[key] = api.CleanText(labels[k], api.LabelValueLengthMax)
 			}
 		}

@@ -8,19 +8,20 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/debvisor/debvisor/internal/lazy"
 	"github.com/debvisor/debvisor/internal/plugins/vmsource/disk"
 )
 
 var (
-	vmFileName = regexp.MustCompile(`(?i)^[^./][^/]*\.(ovf|ova|vmx|vmtx|vma(\.(zst|gz|lzo))?)$`)
-	qmFileName = regexp.MustCompile(`^[^./][^/]*\.conf$`)
-	vmxSetting = regexp.MustCompile(`(?im)^\s*(config\.version|virtualHW\.version|memsize|encryption\.data)\s*=`)
-	vmdkType   = regexp.MustCompile(`(?im)^\s*createType\s*=`)
+	vmFileName = lazy.Regexp(`(?i)^[^./][^/]*\.(ovf|ova|vmx|vmtx|vma(\.(zst|gz|lzo))?)$`)
+	qmFileName = lazy.Regexp(`^[^./][^/]*\.conf$`)
+	vmxSetting = lazy.Regexp(`(?im)^\s*(config\.version|virtualHW\.version|memsize|encryption\.data)\s*=`)
+	vmdkType   = lazy.Regexp(`(?im)^\s*createType\s*=`)
 )
 
 // findVM returns the only file of a directory that describes a VM.
 func (s *Source) findVM() (string, error) {
-	for _, pattern := range []*regexp.Regexp{vmFileName, qmFileName} {
+	for _, pattern := range []*regexp.Regexp{vmFileName(), qmFileName()} {
 		found := slices.DeleteFunc(slices.Clone(s.folder.names), func(name string) bool { return !pattern.MatchString(name) })
 		s.choices.Main = found
 		if len(found) == 1 {
@@ -57,7 +58,7 @@ func (s *Source) read(name string, o Options) (err error) {
 		return s.readBackup(f, archive, o)
 	case !errors.Is(err, disk.ErrNoArchive):
 		return err
-	case !isUTF16 && bytes.IndexByte(head, 0) >= 0, vmdkType.Match(head):
+	case !isUTF16 && bytes.IndexByte(head, 0) >= 0, vmdkType().Match(head):
 		return notAVM(name)
 	}
 	return s.readText(f, o)
@@ -79,7 +80,7 @@ func (s *Source) readText(f *File, o Options) error {
 	if err := o.checkWithoutOVF(f.Name); err != nil {
 		return err
 	}
-	if hasExtension(f.Name, ".vmx") || vmxSetting.MatchString(text) {
+	if hasExtension(f.Name, ".vmx") || vmxSetting().MatchString(text) {
 		err = s.readVMX(f, text, o)
 	} else {
 		err = s.readProxmox(f.Name, text, o)

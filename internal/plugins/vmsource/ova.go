@@ -5,11 +5,11 @@ import (
 	"errors"
 	"io"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lazy"
 )
 
 // MembersMax limits the files of an OVA, and the lines of a manifest.
@@ -111,7 +111,7 @@ func manifestOf(descriptor string) string {
 	return strings.TrimSuffix(descriptor, path.Ext(descriptor)) + ".mf"
 }
 
-var manifestLine = regexp.MustCompile(`(?i)^(SHA1|SHA2?-?256|SHA2?-?512) ?\((.+)\) ?= ?([0-9a-f]+)$`)
+var manifestLine = lazy.Regexp(`(?i)^(SHA1|SHA2?-?256|SHA2?-?512) ?\((.+)\) ?= ?([0-9a-f]+)$`)
 
 // readManifest records the checksums of the package's files (DSP0243, section 5.1).
 func (o *ovf) readManifest(manifest *File) error {
@@ -123,7 +123,7 @@ func (o *ovf) readManifest(manifest *File) error {
 		if line = strings.TrimSpace(line); line == "" {
 			continue
 		}
-		m := manifestLine.FindStringSubmatch(line)
+		m := manifestLine().FindStringSubmatch(line)
 		if m == nil || i >= MembersMax {
 			return refuse(manifest.Name, "has an invalid line %d", i+1).Allow("up to %d lines such as SHA256(FILE)= CHECKSUM", MembersMax)
 		}

@@ -140,7 +140,7 @@ func (o *ovf) readSettings() error {
 	vm.Name = cmp.Or(Name(o.system.text("Name")), Name(o.system.attr("id")))
 	o.describe(o.system.child("AnnotationSection").text("Annotation"))
 	guest := o.system.child("OperatingSystemSection")
-	if slices.ContainsFunc([]string{guest.attr("osType"), guest.text("OSType"), guest.text("Description")}, windowsName.MatchString) {
+	if slices.ContainsFunc([]string{guest.attr("osType"), guest.text("OSType"), guest.text("Description")}, windowsName().MatchString) {
 		vm.OS = api.OSWindows
 	}
 	firmware := o.config("firmware")
@@ -161,7 +161,7 @@ func (o *ovf) readSettings() error {
 	if isVMware || guest.attr("osType") != "" {
 		o.tools = "VMware Tools"
 	}
-	o.keepVMwareUUID(o.config("uuid", "uuid.bios"), numberIn(digits.FindString(version)))
+	o.keepVMwareUUID(o.config("uuid", "uuid.bios"), numberIn(digits().FindString(version)))
 	o.readVirtualBox()
 	return nil
 }

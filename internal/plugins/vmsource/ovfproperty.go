@@ -5,13 +5,13 @@ import (
 	"maps"
 	"math"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lazy"
 )
 
 // Limits of an OVF property's qualifiers. A list of all time zones has about 600 values.
@@ -22,12 +22,12 @@ const (
 
 var (
 	// Many appliances do not mark their passwords, e.g. Ubuntu's cloud images.
-	secretKey      = regexp.MustCompile(`(?i)passw|passphrase|pwd|secret|token|private.?key|user.?data|(^|[._-])pass$`)
-	integerType    = regexp.MustCompile(`^([us]?)int(8|16|32|64|)$`)
-	boundQualifier = regexp.MustCompile(`(Min|Max)(Len|Value)\s*\(\s*(-?[0-9.]{1,30})\s*\)`)
-	valueMap       = regexp.MustCompile(`ValueMap\s*\{(.*)\}`)
-	mappedValue    = regexp.MustCompile(`"[^"]*"|[^\s,"]+`)
-	ipQualifier    = regexp.MustCompile(`^Ip\b`)
+	secretKey      = lazy.Regexp(`(?i)passw|passphrase|pwd|secret|token|private.?key|user.?data|(^|[._-])pass$`)
+	integerType    = lazy.Regexp(`^([us]?)int(8|16|32|64|)$`)
+	boundQualifier = lazy.Regexp(`(Min|Max)(Len|Value)\s*\(\s*(-?[0-9.]{1,30})\s*\)`)
+	valueMap       = lazy.Regexp(`ValueMap\s*\{(.*)\}`)
+	mappedValue    = lazy.Regexp(`"[^"]*"|[^\s,"]+`)
+	ipQualifier    = lazy.Regexp(`^Ip\b`)
 )
 
 // ovfProperty is a setting that an appliance reads when it boots. No finding or error shows its value.
@@ -101,7 +101,7 @@ func (o *ovf) addProperty(key string, e *element) error {
 		value:        cmp.Or(append(e.attrs("value"), e.attr("defaultValue"))...),
 		configurable: isTrue(cmp.Or(e.attr("userConfigurable"), e.attr("configurableByUser"))),
 	}
-	p.password = isTrue(e.attr("password")) || p.kind == "password" || p.kind == "string" && secretKey.MatchString(e.attr("key"))
+	p.password = isTrue(e.attr("password")) || p.kind == "password" || p.kind == "string" && secretKey().MatchString(e.attr("key"))
 	for _, v := range e.all("Value") {
 		if value := cmp.Or(v.attrs("value")...); o.applies(v) {
 			p.value = value
@@ -152,11 +152,11 @@ func (p *ovfProperty) violation() string {
 	if !p.hasItsType() {
 		return "a value of the type " + api.CleanText(p.kind, 40)
 	}
-	if _, err := netip.ParseAddr(p.value); err != nil && (p.kind == "ip" || slices.ContainsFunc(p.qualifiers, ipQualifier.MatchString)) {
+	if _, err := netip.ParseAddr(p.value); err != nil && (p.kind == "ip" || slices.ContainsFunc(p.qualifiers, ipQualifier().MatchString)) {
 		return "an IP address"
 	}
-	if m := valueMap.FindStringSubmatch(strings.Join(p.qualifiers, " ")); m != nil {
-		values := mappedValue.FindAllString(m[1], valuesMax)
+	if m := valueMap().FindStringSubmatch(strings.Join(p.qualifiers, " ")); m != nil {
+		values := mappedValue().FindAllString(m[1], valuesMax)
 		if !slices.Contains(values, p.value) && !slices.Contains(values, `"`+p.value+`"`) {
 			return choices(values)
 		}
@@ -172,7 +172,7 @@ func (p *ovfProperty) violation() string {
 
 func (p *ovfProperty) hasItsType() bool {
 	var err error
-	switch m := integerType.FindStringSubmatch(p.kind); {
+	switch m := integerType().FindStringSubmatch(p.kind); {
 	case p.kind == "boolean":
 		return isTrue(p.value) || isFalse(p.value)
 	case strings.HasPrefix(p.kind, "real"):
@@ -188,7 +188,7 @@ func (p *ovfProperty) hasItsType() bool {
 
 // brokenBound describes the bound of a kind, Len or Value, that n is beyond.
 func (p *ovfProperty) brokenBound(kind string, n float64) string {
-	for _, m := range boundQualifier.FindAllStringSubmatch(strings.Join(p.qualifiers, " "), boundsMax) {
+	for _, m := range boundQualifier().FindAllStringSubmatch(strings.Join(p.qualifiers, " "), boundsMax) {
 		switch bound, err := strconv.ParseFloat(m[3], 64); {
 		case err != nil || m[2] != kind:
 		case m[1] == "Min" && n < bound:

@@ -6,17 +6,17 @@ import (
 	"maps"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lazy"
 )
 
 var (
-	qmMachine   = regexp.MustCompile(`^(pc|q35|pc-q35|pc-i440fx)(?:-([1-9][0-9]?\.[0-9])(?:\.[0-9]+)?)?(?:\+pve[0-9]+)?(?:\.pxe)?$`)
-	qemuSince91 = regexp.MustCompile(`^(9\.[1-9]|[1-9][0-9]\.[0-9])`)
+	qmMachine   = lazy.Regexp(`^(pc|q35|pc-q35|pc-i440fx)(?:-([1-9][0-9]?\.[0-9])(?:\.[0-9]+)?)?(?:\+pve[0-9]+)?(?:\.pxe)?$`)
+	qemuSince91 = lazy.Regexp(`^(9\.[1-9]|[1-9][0-9]\.[0-9])`)
 )
 
 // proxmox converts a qm.conf(5). The facts about the virtual hardware are those of Proxmox's qemu-server.
@@ -68,7 +68,7 @@ func (p *proxmox) readMachine() error {
 	}
 	machine := splitOptions(p.options.take("machine"), "type")
 	name := cmp.Or(machine.take("type"), "pc")
-	m := qmMachine.FindStringSubmatch(name)
+	m := qmMachine().FindStringSubmatch(name)
 	if m == nil {
 		return refuse(p.file, "has the unknown machine %.40q", name).Allow("pc or q35, or a version of them such as pc-q35-8.1")
 	}
@@ -79,7 +79,7 @@ func (p *proxmox) readMachine() error {
 	created := splitOptions(p.options.take("meta"), "")["creation-qemu"]
 	if strings.HasPrefix(p.options.take("ostype"), "w") { // Proxmox VE always pins the version for Windows
 		vm.OS = api.OSWindows
-		vm.MachineVersion = cmp.Or(vm.MachineVersion, qemuSince91.FindString(created), "5.1")
+		vm.MachineVersion = cmp.Or(vm.MachineVersion, qemuSince91().FindString(created), "5.1")
 	}
 	if vm.MachineVersion != "" {
 		p.Note(Kept, itemMachineVersion, "%s; a node whose QEMU lacks it uses the closest one, and Windows may then reset its NICs",

@@ -3,12 +3,12 @@ package vmsource
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lazy"
 )
 
 // Limits of a Proxmox VE configuration.
@@ -18,8 +18,8 @@ const (
 )
 
 var (
-	optionLine = regexp.MustCompile(`^([a-z][a-z0-9_-]*):\s*(.*)$`)
-	deviceKey  = regexp.MustCompile(`^(ide|sata|scsi|virtio|net|efidisk|tpmstate|unused)([0-9]+)$`)
+	optionLine = lazy.Regexp(`^([a-z][a-z0-9_-]*):\s*(.*)$`)
+	deviceKey  = lazy.Regexp(`^(ide|sata|scsi|virtio|net|efidisk|tpmstate|unused)([0-9]+)$`)
 )
 
 // qmOptions are the options of a configuration, or the sub-options of one. Reading removes them, so the rest can be reported.
@@ -86,7 +86,7 @@ func parseQMConfig(file, text string) (*qmConfig, error) {
 	for line := range strings.Lines(api.UnixLines(text)) {
 		number++
 		line = strings.TrimSpace(line)
-		m := optionLine.FindStringSubmatch(line)
+		m := optionLine().FindStringSubmatch(line)
 		switch {
 		case len(c.options)+len(c.sections)+len(c.repeated) > optionsMax:
 			return nil, refuse(file, "has too many options and sections").Allow("at most %d", optionsMax)
@@ -123,7 +123,7 @@ type qmDevice struct {
 // devices lists the options of these kinds, in that order and then by index.
 func (c *qmConfig) devices(kinds ...string) (out []qmDevice) {
 	for _, key := range slices.Sorted(maps.Keys(c.options)) {
-		if m := deviceKey.FindStringSubmatch(key); m != nil && slices.Contains(kinds, m[1]) {
+		if m := deviceKey().FindStringSubmatch(key); m != nil && slices.Contains(kinds, m[1]) {
 			index, _ := strconv.ParseUint(m[2], 10, 8) // saturates
 			out = append(out, qmDevice{key, m[1], int(index)})
 		}
@@ -140,7 +140,7 @@ func (c *qmConfig) volumes() map[string]string {
 	for _, d := range c.devices("virtio", "scsi", "sata", "ide", "efidisk", "tpmstate", "unused") {
 		o := splitOptions(c.options[d.key], "file")
 		volume := cmp.Or(o["file"], o["volume"])
-		if o["media"] != "cdrom" && volume != "none" && volume != "cdrom" && !cloudInitDrive.MatchString(volume) {
+		if o["media"] != "cdrom" && volume != "none" && volume != "cdrom" && !cloudInitDrive().MatchString(volume) {
 			out[d.key] = volume
 		}
 	}

@@ -4,23 +4,23 @@ import (
 	"cmp"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lazy"
 )
 
 // qmRoundingBytes is how much a volume may exceed its size=. LVM rounds up to whole extents.
 const qmRoundingBytes = 4 * api.MiB
 
 var (
-	cloudInitDrive = regexp.MustCompile(`(:|vm-[0-9]+-)cloudinit(\.[a-z0-9]+)?$`)
-	volumeID       = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]*:[^\s\\]+$`)
-	qmSize         = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?)(?:([KMGT])(?:iB)?)?$`)
-	qmSerial       = regexp.MustCompile(`^[A-Za-z0-9._-]{1,20}$`)
-	qmWWN          = regexp.MustCompile(`^0x[0-9a-fA-F]{16}$`)
+	cloudInitDrive = lazy.Regexp(`(:|vm-[0-9]+-)cloudinit(\.[a-z0-9]+)?$`)
+	volumeID       = lazy.Regexp(`^[A-Za-z][A-Za-z0-9._-]*:[^\s\\]+$`)
+	qmSize         = lazy.Regexp(`^([0-9]+(?:\.[0-9]+)?)(?:([KMGT])(?:iB)?)?$`)
+	qmSerial       = lazy.Regexp(`^[A-Za-z0-9._-]{1,20}$`)
+	qmWWN          = lazy.Regexp(`^0x[0-9a-fA-F]{16}$`)
 )
 
 func (p *proxmox) readDrives() error {
@@ -62,7 +62,7 @@ func (p *proxmox) readDrive(d qmDevice) error {
 	o.takeIf("media", "disk", "cdrom")
 	_, isDisk := p.volumeOf[d.key]
 	switch {
-	case cloudInitDrive.MatchString(volume):
+	case cloudInitDrive().MatchString(volume):
 		p.Note(Dropped, d.key, "cloud-init drive; the guest keeps its current configuration")
 	case !isDisk:
 		p.addCDROM(d.key, d.kind == api.BusIDE)
@@ -121,11 +121,11 @@ func (p *proxmox) readDisk(device qmDevice, o qmOptions) error {
 
 // identify sets what udev names a disk by, and says what becomes of its name.
 func (p *proxmox) identify(d *api.Disk, device qmDevice, o qmOptions) (outcome, names string) {
-	if d.Bus != "virtio" && qmWWN.MatchString(o["wwn"]) {
+	if d.Bus != "virtio" && qmWWN().MatchString(o["wwn"]) {
 		d.WWN = strings.ToLower(o.take("wwn"))
 	}
 	own := strings.Join(strings.Fields(unescaped(o["serial"])), "_") // as udev writes it
-	if qmSerial.MatchString(own) {
+	if qmSerial().MatchString(own) {
 		d.Serial = own
 		delete(o, "serial")
 	}
@@ -187,7 +187,7 @@ func (p *proxmox) checkSize(key, text string, f *File) error {
 	if text == "" || f == p.archived[key] {
 		return nil
 	}
-	m := qmSize.FindStringSubmatch(text)
+	m := qmSize().FindStringSubmatch(text)
 	if m == nil {
 		return refuse(p.file, "has the invalid size %.40q on %s", text, key)
 	}
@@ -232,7 +232,7 @@ func (p *proxmox) openVolume(key string, o qmOptions) (*File, error) {
 func volumeFile(volume string) string {
 	_, name, _ := strings.Cut(volume, ":")
 	name = path.Base(name)
-	if !volumeID.MatchString(volume) || strings.Contains(volume, "..") ||
+	if !volumeID().MatchString(volume) || strings.Contains(volume, "..") ||
 		!strings.HasPrefix(name, "vm-") && !strings.HasPrefix(name, "base-") {
 		return ""
 	}

@@ -4,18 +4,18 @@ import (
 	"encoding/hex"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lazy"
 )
 
 const itemNICNames = "guest NIC names"
 
 var (
-	windowsName  = regexp.MustCompile(`(?i)^win|windows|^longhorn`)
-	snapshotName = regexp.MustCompile(`^-[0-9]{6}(-delta|-sesparse)?\.vmdk$`)
+	windowsName  = lazy.Regexp(`(?i)^win|windows|^longhorn`)
+	snapshotName = lazy.Regexp(`^-[0-9]{6}(-delta|-sesparse)?\.vmdk$`)
 )
 
 // keepVMwareUUID keeps the UUID and serial number as the guest shows them. VMware writes the bytes to SMBIOS in their order.
@@ -88,7 +88,7 @@ func (s *Source) setCoresPerSocket(cores int) {
 func (d *folder) checkNoSnapshot(f *File) error {
 	stem := strings.TrimSuffix(strings.TrimSuffix(f.Name, path.Ext(f.Name)), "-flat")
 	for _, name := range d.names {
-		if rest, ok := strings.CutPrefix(name, stem); ok && hasExtension(f.Name, ".vmdk") && snapshotName.MatchString(rest) {
+		if rest, ok := strings.CutPrefix(name, stem); ok && hasExtension(f.Name, ".vmdk") && snapshotName().MatchString(rest) {
 			return refuse(f.Name, "is out of date: the snapshot %.255q has newer data", name).
 				Do("delete the VM's snapshots in VMware; to import the old state, move the snapshot's files elsewhere")
 		}

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lazy"
 )
 
 // Limits of a .vmx file.
@@ -23,9 +23,9 @@ const (
 )
 
 var (
-	vmxLine   = regexp.MustCompile(`^([\w.:/@-]{1,255})[\s\x{a0}]*=[\s\x{a0}]*(?:"([^"]*)"|([^"#]*?))[\s\x{a0}]*(?:#.*)?$`)
-	vmxEscape = regexp.MustCompile(`\|[0-9A-Fa-f]{2}`)
-	digits    = regexp.MustCompile(`[0-9]+`)
+	vmxLine   = lazy.Regexp(`^([\w.:/@-]{1,255})[\s\x{a0}]*=[\s\x{a0}]*(?:"([^"]*)"|([^"#]*?))[\s\x{a0}]*(?:#.*)?$`)
+	vmxEscape = lazy.Regexp(`\|[0-9A-Fa-f]{2}`)
+	digits    = lazy.Regexp(`[0-9]+`)
 )
 
 // vmx converts the configuration of a VMware VM. Each setting is removed when it has been read, so that the rest can be reported.
@@ -67,12 +67,12 @@ func (v *vmx) parse(text string) error {
 		if line == "" || line[0] == '#' {
 			continue
 		}
-		m := vmxLine.FindStringSubmatch(line)
+		m := vmxLine().FindStringSubmatch(line)
 		if m == nil {
 			return refuse(v.file.Name, `is not a valid VMX file: line %d is not KEY = "VALUE"`, number)
 		}
 		key := strings.ToLower(m[1])
-		value := vmxEscape.ReplaceAllStringFunc(m[2]+m[3], func(escape string) string {
+		value := vmxEscape().ReplaceAllStringFunc(m[2]+m[3], func(escape string) string {
 			b, _ := hex.DecodeString(escape[1:]) // the pattern ensures two digits
 			return string(b)
 		})
@@ -133,7 +133,7 @@ func (v *vmx) readSettings() error {
 	vm.MemoryBytes = int64(numbers["memsize"]) * api.MiB
 	vm.CPUs = max(numbers["numvcpus"], 1)
 	v.setCoresPerSocket(numbers["cpuid.corespersocket"])
-	if windowsName.MatchString(guest) {
+	if windowsName().MatchString(guest) {
 		vm.OS = api.OSWindows
 	}
 	if oneOf(firmware, "efi") {
@@ -335,7 +335,7 @@ func (v *vmx) reportRest() {
 		if strings.HasSuffix(key, ".present") && isTrue(value) {
 			devices = append(devices, v.spelling[key][:len(key)-len(".present")])
 		} else if !isTrue(v.settings[device+".present"]) {
-			pattern := digits.ReplaceAllString(v.spelling[key], "*")
+			pattern := digits().ReplaceAllString(v.spelling[key], "*")
 			similar[pattern] = append(similar[pattern], v.spelling[key])
 		}
 	}

@@ -1,14 +1,15 @@
 package disk
 
 import (
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/charmap"
+
+	"github.com/debvisor/debvisor/internal/lazy"
 )
 
-var declaredEncoding = regexp.MustCompile(`(?i)encoding\s*=\s*["']?([a-z0-9_-]+)`)
+var declaredEncoding = lazy.Regexp(`(?i)encoding\s*=\s*["']?([a-z0-9_-]+)`)
 
 // DecodeLegacy converts a VMDK descriptor, VMX or OVF file to UTF-8 from the single-byte encoding that it declares, by
 // default Windows-1252. Valid UTF-8 stays, because editors convert files without changing the declaration. Of other
@@ -18,7 +19,7 @@ func DecodeLegacy(text []byte) string {
 		return string(text)
 	}
 	name := "windows-1252"
-	if m := declaredEncoding.FindSubmatch(text); m != nil && !strings.EqualFold(string(m[1]), "UTF-8") {
+	if m := declaredEncoding().FindSubmatch(text); m != nil && !strings.EqualFold(string(m[1]), "UTF-8") {
 		name = string(m[1])
 	}
 	for _, e := range charmap.All {

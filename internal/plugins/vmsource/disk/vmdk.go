@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"context"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lazy"
 	"github.com/debvisor/debvisor/plugins/imagefile"
 )
 
@@ -155,14 +155,14 @@ type extent struct {
 }
 
 var (
-	createType   = regexp.MustCompile(`(?im)^\s*createType\s*=`)
-	extentAccess = regexp.MustCompile(`(?i)^(RW|RDONLY|NOACCESS)\b`)
-	extentLine   = regexp.MustCompile(`^\w+\s+(\d{1,18})\s+(\w+)(?:\s+"(.+)"(?:\s+(\d{1,18}))?)?\s*(?:#.*)?$`)
+	createType   = lazy.Regexp(`(?im)^\s*createType\s*=`)
+	extentAccess = lazy.Regexp(`(?i)^(RW|RDONLY|NOACCESS)\b`)
+	extentLine   = lazy.Regexp(`^\w+\s+(\d{1,18})\s+(\w+)(?:\s+"(.+)"(?:\s+(\d{1,18}))?)?\s*(?:#.*)?$`)
 )
 
 func isVMDKDescriptor(head []byte) bool {
 	text, _, _ := bytes.Cut(head, []byte{0})
-	return createType.Match(text)
+	return createType().Match(text)
 }
 
 func parseDescriptor(f *file, text []byte) (extents []extent, err error) {
@@ -180,12 +180,12 @@ func parseDescriptor(f *file, text []byte) (extents []extent, err error) {
 		case key == "createtype" && (strings.Contains(value, "device") || strings.HasPrefix(value, "vmfsr")):
 			return nil, f.refuse("maps a physical device (RDM), and holds no data").
 				Do("clone it to a virtual disk: vmkfstools -i SOURCE COPY -d thin")
-		case !extentAccess.MatchString(line):
+		case !extentAccess().MatchString(line):
 			continue
 		case len(extents) == extentsMax:
 			return nil, f.unsupported("has more than %d extents", extentsMax)
 		}
-		m := extentLine.FindStringSubmatch(line)
+		m := extentLine().FindStringSubmatch(line)
 		if m == nil {
 			return nil, f.damaged("invalid extent %.80q", line)
 		}
