@@ -222,7 +222,8 @@ func (t terms) name(word string) string {
 	if flag := flagOf(t.cmd, word); flag != nil {
 		return "--" + flag.Name
 	}
-	if flag := flagOf(subcommand(t.cmd.Root(), "cluster set"), word); flag != nil {
+	root := buildRoot(&app{}, "cluster") // the tree of t.cmd may lack this branch
+	if flag := flagOf(subcommand(root, "cluster set"), word); flag != nil {
 		return "--" + flag.Name + clusterHint
 	}
 	return ""

@@ -33,7 +33,7 @@ func Main(linked string) int {
 // run executes one command line and returns its exit status.
 func run(ctx context.Context, a *app, args []string) int {
 	a.ended = ctx.Done()
-	root := rootCommand(a)
+	root := rootFor(a, args)
 	if err := checkSubcommand(root, args); err != nil {
 		return a.finish(err)
 	}

@@ -34,7 +34,21 @@ Environment:
 // groupNode is the group of the commands that act on this host, and not on a cluster or region.
 const groupNode = "This host"
 
-func rootCommand(a *app) *cobra.Command {
+// rootCommand builds the whole tree of commands.
+func rootCommand(a *app) *cobra.Command { return buildRoot(a, "") }
+
+// rootFor builds only the branch that a command line names, because the whole tree takes longer than most commands.
+// Aliases, leading flags, help, completion and typos get the whole tree.
+func rootFor(a *app, args []string) *cobra.Command {
+	for _, g := range commandGroups() {
+		if len(args) > 0 && g.commands[args[0]] != nil {
+			return buildRoot(a, args[0])
+		}
+	}
+	return rootCommand(a)
+}
+
+func buildRoot(a *app, only string) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "debvisor",
 		Short:         "Manage a cluster of Debian hosts that run VMs on KVM or Xen",
@@ -67,54 +81,98 @@ func rootCommand(a *app) *cobra.Command {
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats(), cobra.ShellCompDirectiveNoFileComp))
 	_ = root.RegisterFlagCompletionFunc("tenant", a.completeNames(tenants()))
 
-	addCommands(a, root)
+	addCommands(a, root, only)
+	addStandardVerbs(a, root, settables(), only)
 	finishRoot(a, root)
 	root.SetUsageTemplate(wrapUsage(root.UsageTemplate(), a.width))
 	return root
 }
 
-// addCommands adds the commands in the groups of "help all".
-func addCommands(a *app, root *cobra.Command) {
-	inGroup(root, "Virtual machines",
-		vmCommand(a), imageCommand(a), volumeCommand(a), appCommand(a), catalogCommand(a), hostDeviceCommand(a), devicePoolCommand(a),
-		taskCommand(a))
-	inGroup(root, "Storage and networks",
-		poolCommand(a), networkCommand(a), firewallCommand(a), forwardCommand(a), dnsCommand(a))
-	inGroup(root, "Backups and disaster recovery",
-		vmBackupCommand(a), backupPolicyCommand(a), backupStoreCommand(a), trashCommand(a), replicationCommand(a),
-		failoverCommand(a), regionCommand(a))
-	inGroup(root, "Monitoring",
-		healthCommand(a), topCommand(a), alertCommand(a), onCallCommand(a), notificationsCommand(a), metricCommand(a),
-		baselineCommand(a), anomalyCommand(a), trendCommand(a), monitoringCommand(a), systemCommand(a), integrationCommand(a))
-	inGroup(root, "Troubleshooting and history",
-		diagnoseCommand(a), whyCommand(a), eventsCommand(a), historyCommand(a), diffCommand(a), revertCommand(a), traceCommand(a),
-		runbookCommand(a), proposalCommand(a), supportBundleCommand(a))
-	inGroup(root, "Configuration files (HCL) and automation",
-		planCommand(a), applyCommand(a), destroyCommand(a), jobCommand(a), ownerCommand(a), pluginCommand(a), flagCommand(a),
-		inventoryCommand(a), mcpCommand(a))
-	inGroup(root, "Cluster and high availability (HA)",
-		clusterCommand(a), nodeCommand(a), balanceCommand(a), simulateCommand(a), drillCommand(a), standbyCommand(a), boardCommand(a),
-		upgradeCommand(a), hostConfigCommand(a), hostNetworkCommand(a))
-	inGroup(root, "Your account",
-		loginCommand(a), logoutCommand(a), whoAmICommand(a), passwordCommand(a), factorCommand(a), preferencesCommand(a),
-		canCommand(a), whyDeniedCommand(a))
-	inGroup(root, "Users and access",
-		tenantCommand(a), userCommand(a), roleCommand(a), policyCommand(a), keyCommand(a), sessionCommand(a), oidcCommand(a), ldapCommand(a))
-	inGroup(root, "Secrets and certificates",
-		secretCommand(a), secretStoreCommand(a), secretHookCommand(a), certificateCommand(a), acmeCertificateCommand(a),
-		serviceCertificateCommand(a))
-	inGroup(root, "Audit, cost and licenses",
-		auditCommand(a), securityCommand(a), complianceCommand(a), costCommand(a), budgetCommand(a), licenseCommand(a),
-		softwareLicenseCommand(a), vulnCommand(a))
-	inGroup(root, groupNode,
-		devCommand(a), initCommand(a), joinCommand(a), agentCommand(a), localCommand(a), recoverCommand(a), resetCommand(a),
-		supervisorCommand(a), doctorCommand(a))
-	root.AddCommand(guardCommand(), simGuestCommand(), simWatchdogCommand(), hostHelperCommand())
-	root.AddCommand(versionCommand(a), manualCommand())
+// builders create top-level commands, by name.
+type builders map[string]func(*app) *cobra.Command
+
+// commandGroup is a group of "help all".
+type commandGroup struct {
+	title    string
+	commands builders
+}
+
+func commandGroups() []commandGroup {
+	return []commandGroup{
+		{"Virtual machines", builders{
+			"vm": vmCommand, "image": imageCommand, "volume": volumeCommand, "app": appCommand, "catalog": catalogCommand,
+			"device": hostDeviceCommand, "device-pool": devicePoolCommand, "task": taskCommand,
+		}},
+		{"Storage and networks", builders{
+			"pool": poolCommand, "network": networkCommand, "firewall": firewallCommand, "forward": forwardCommand,
+			"dns": dnsCommand,
+		}},
+		{"Backups and disaster recovery", builders{
+			"backup": vmBackupCommand, "backup-policy": backupPolicyCommand, "backup-store": backupStoreCommand,
+			"trash": trashCommand, "replication": replicationCommand, "failover": failoverCommand, "region": regionCommand,
+		}},
+		{"Monitoring", builders{
+			"health": healthCommand, "top": topCommand, "alert": alertCommand, "oncall": onCallCommand,
+			"notifications": notificationsCommand, "metric": metricCommand, "baseline": baselineCommand, "anomaly": anomalyCommand,
+			"trend": trendCommand, "monitoring": monitoringCommand, "system": systemCommand, "integration": integrationCommand,
+		}},
+		{"Troubleshooting and history", builders{
+			"diagnose": diagnoseCommand, "why": whyCommand, "events": eventsCommand, "history": historyCommand,
+			"diff": diffCommand, "revert": revertCommand, "trace": traceCommand, "runbook": runbookCommand,
+			"proposal":       proposalCommand,
+			"support-bundle": supportBundleCommand,
+		}},
+		{"Configuration files (HCL) and automation", builders{
+			"plan": planCommand, "apply": applyCommand, "destroy": destroyCommand, "job": jobCommand, "owner": ownerCommand,
+			"plugin": pluginCommand, "flag": flagCommand, "inventory": inventoryCommand, "mcp": mcpCommand,
+		}},
+		{"Cluster and high availability (HA)", builders{
+			"cluster": clusterCommand, "node": nodeCommand, "balance": balanceCommand, "simulate": simulateCommand,
+			"drill": drillCommand, "standby": standbyCommand, "bmc": boardCommand, "upgrade": upgradeCommand,
+			"host-config": hostConfigCommand, "host-network": hostNetworkCommand,
+		}},
+		{"Your account", builders{
+			"login": loginCommand, "logout": logoutCommand, "whoami": whoAmICommand, "password": passwordCommand,
+			"mfa": factorCommand, "preferences": preferencesCommand, "can-i": canCommand, "why-denied": whyDeniedCommand,
+		}},
+		{"Users and access", builders{
+			"tenant": tenantCommand, "user": userCommand, "role": roleCommand, "policy": policyCommand, "key": keyCommand,
+			"session": sessionCommand, "oidc": oidcCommand, "ldap": ldapCommand,
+		}},
+		{"Secrets and certificates", builders{
+			"secret": secretCommand, "secret-store": secretStoreCommand, "secret-hook": secretHookCommand,
+			"certificate": certificateCommand, "acme-cert": acmeCertificateCommand, "service-cert": serviceCertificateCommand,
+		}},
+		{"Audit, cost and licenses", builders{
+			"audit": auditCommand, "security": securityCommand, "compliance": complianceCommand, "cost": costCommand,
+			"budget": budgetCommand, "license": licenseCommand, "software-license": softwareLicenseCommand, "vuln": vulnCommand,
+		}},
+		{groupNode, builders{
+			"dev": devCommand, "init": initCommand, "join": joinCommand, "agent": agentCommand, "local": localCommand,
+			"recover": recoverCommand, "reset": resetCommand, "supervisor": supervisorCommand, "doctor": doctorCommand,
+		}},
+		{"", builders{"version": versionCommand}},
+	}
+}
+
+// addCommands adds one top-level command, or all of them if only is empty.
+func addCommands(a *app, root *cobra.Command, only string) {
+	for _, g := range commandGroups() {
+		if g.title != "" {
+			root.AddGroup(&cobra.Group{ID: g.title, Title: g.title + ":"})
+		}
+		for name, build := range g.commands {
+			if only == "" || name == only {
+				cmd := build(a)
+				cmd.GroupID = g.title
+				root.AddCommand(cmd)
+			}
+		}
+	}
+	root.AddCommand(guardCommand(), simGuestCommand(), simWatchdogCommand(), hostHelperCommand(), manualCommand())
 }
 
 func finishRoot(a *app, root *cobra.Command) {
-	addStandardVerbs(a, root, settables())
 	addHabitAliases(root)
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
@@ -129,14 +187,6 @@ func wrapUsage(template string, width int) string {
 		".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", width),
 		"information about a command", "information{{if gt (len .CommandPath) 19}}\n{{else}} {{end}}about a command",
 	).Replace(template)
-}
-
-func inGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
-	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
-	for _, c := range commands {
-		c.GroupID = title
-		root.AddCommand(c)
-	}
 }
 
 // borrowedExample is the example of a command that cobra brings along.

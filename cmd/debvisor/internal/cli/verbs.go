@@ -54,13 +54,16 @@ const kindAnnotation = "kind"
 
 // addStandardVerbs gives every writable kind a noun with list, show, create, set and delete. It adds only what is missing,
 // so a hand-written command takes precedence.
-func addStandardVerbs(a *app, root *cobra.Command, texts map[string]settable) {
+func addStandardVerbs(a *app, root *cobra.Command, texts map[string]settable, only string) {
 	for _, kind := range api.Kinds() {
 		if !kind.UserEdits {
 			continue
 		}
 		s := texts[kind.Name]
 		s.noun = cmp.Or(s.noun, hyphenated(kind.Name))
+		if top, _, _ := strings.Cut(s.noun, " "); only != "" && subcommand(root, top) == nil {
+			continue // its branch is not built
+		}
 		s.what = cmp.Or(s.what, withArticle(strings.ReplaceAll(kind.Name, "_", " ")))
 		n := genericNoun(kind, &s)
 		parent := nounCommand(root, n)

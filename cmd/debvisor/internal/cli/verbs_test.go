@@ -33,7 +33,7 @@ func nounsByKind(root *cobra.Command) map[string]*cobra.Command {
 // generatedRoot has no hand-written command or text, so every kind is in the position of a new one.
 func generatedRoot(a *app) *cobra.Command {
 	root := &cobra.Command{Use: "debvisor"}
-	addStandardVerbs(a, root, nil)
+	addStandardVerbs(a, root, nil, "")
 	return root
 }
 
