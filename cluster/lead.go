@@ -222,9 +222,11 @@ func (s *Server) proveCommits(ctx context.Context) {
 }
 
 // commitsInTime commits a barrier. If that fails for the whole deadline while
-// this node still leads, the process ends.
+// this node still leads, the process ends. The barrier also waits for the replay of the log after a start, which another start
+// would only repeat, so the deadline is renewed while entries are being applied.
 func (s *Server) commitsInTime(ctx context.Context) bool {
 	deadline := time.Now().Add(s.cfg.CommitDeadline)
+	applied := s.state.Index()
 	for {
 		err := s.barrier(ctx, time.Until(deadline))
 		if err == nil {
@@ -232,6 +234,10 @@ func (s *Server) commitsInTime(ctx context.Context) bool {
 		}
 		if ctx.Err() != nil || s.raft.State() != raft.Leader || s.draining.Load() {
 			return false
+		}
+		if index := s.state.Index(); index > applied {
+			applied = index
+			deadline = time.Now().Add(s.cfg.CommitDeadline)
 		}
 		if time.Now().After(deadline) {
 			s.end(Fatal{ExitStatus: ExitRestart, Err: fmt.Errorf("this leader has been unable to commit for %v: %w", s.cfg.CommitDeadline, err)})

@@ -17,6 +17,10 @@ import (
 
 const journalSyncWait = 30 * time.Second // of a snapshot for the journal
 
+// batchBytesMax ends a transaction. Raft limits only the number of entries, and 256 large ones take many seconds without
+// visible progress.
+const batchBytesMax = 512 << 10
+
 // machine ties Raft to the state machine and the journal. Raft calls it from
 // one goroutine, except for Persist.
 type machine struct {
@@ -42,6 +46,20 @@ func (m *machine) Apply(log *raft.Log) any { return m.ApplyBatch([]*raft.Log{log
 // ApplyBatch implements raft.BatchingFSM. Each answer is an fsm.Outcome, or an
 // error when this node must stop.
 func (m *machine) ApplyBatch(logs []*raft.Log) []any {
+	answers := make([]any, 0, len(logs))
+	size := 0
+	for i, l := range logs {
+		size += len(l.Data)
+		if size >= batchBytesMax || i == len(logs)-1 {
+			answers = append(answers, m.applyTogether(logs[len(answers):i+1])...)
+			size = 0
+		}
+	}
+	return answers
+}
+
+// applyTogether applies entries in one transaction.
+func (m *machine) applyTogether(logs []*raft.Log) []any {
 	answers := make([]any, len(logs))
 	if p := m.halted.Load(); p != nil {
 		return fill(answers, *p)
