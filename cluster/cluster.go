@@ -113,7 +113,7 @@ type Config struct {
 	CertificateLife time.Duration // 0: CertificateLife
 	CALife          time.Duration // of the first certificate of a new cluster's CA; 0: ten years
 	SnapshotEntries uint64        // log entries between snapshots; 0: 16384
-	SnapshotBytes   int64         // of log entries between snapshots; 0: 64 MiB
+	SnapshotBytes   int64         // of log entries between snapshots; 0: 8 MiB
 	TrailingEntries uint64        // log entries kept behind a snapshot; 0: 10240
 	SnapshotEvery   time.Duration // how often the need of a snapshot is checked; 0: 30 s
 	StoreDeadline   time.Duration // of one call of the log's disk; 0: 2 s

@@ -17,6 +17,24 @@ const (
 	raftStopPoisoned = 200 * time.Millisecond
 )
 
+const (
+	stopSnapshotShare   = 8 // a stop takes a snapshot from this fraction of Config.SnapshotBytes
+	stopSnapshotTimeout = 5 * time.Second
+)
+
+// PrepareRestart takes a snapshot if the next start would replay a long log. It blocks for 5 s at most. Call it before
+// Shutdown, while the node still renews its lease. A failure only makes the start slower, and is logged.
+func (s *Server) PrepareRestart(ctx context.Context) {
+	if ctx.Err() != nil || s.machine.bytes.Load() < s.cfg.SnapshotBytes/stopSnapshotShare {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, stopSnapshotTimeout)
+	defer cancel()
+	if err := s.Snapshot(ctx); err != nil {
+		s.logger.Warn("cannot take Raft snapshot before stopping", "error", err)
+	}
+}
+
 // Shutdown stops the node in order: it takes no new proposals, waits for those
 // in progress (30 s at most), hands the leadership over, closes the port, then
 // Raft, then the stores. When ctx has ended, waiting and handing over are left

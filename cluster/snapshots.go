@@ -17,8 +17,8 @@ import (
 
 const (
 	snapshotsKept    = 2
-	sameInstallsMax  = 3 // of one snapshot in a row, before the process ends
-	snapshotBytesMax = 64 << 20
+	sameInstallsMax  = 3       // of one snapshot in a row, before the process ends
+	snapshotBytesMax = 8 << 20 // of entries between snapshots; a start replays about 4 MiB a second
 	snapshotMeta     = "meta.json"
 	unfinishedSuffix = ".tmp" // of the directory of a snapshot that is being written
 )

@@ -255,6 +255,7 @@ func (n *node) run(ctx context.Context) (*cluster.Fatal, error) {
 	n.logger.Info("stopping")
 	_ = notifySystemd(n.process.Env, "STOPPING=1") // it finds out anyway
 	n.leave(loops)
+	n.server.PrepareRestart(loops)
 	n.drain()
 	endLoops()
 	return nil, group.Wait()
