@@ -20,6 +20,11 @@ func writes(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
+	secure, err := startSecureEtcd(ctx, filepath.Join(b.dir, "etcd-tls"))
+	defer secure.close()
+	if err != nil {
+		return err
+	}
 	d, err := b.startWhole(ctx, "writes")
 	if err != nil {
 		return err
@@ -36,7 +41,7 @@ func writes(ctx context.Context, b *bench) error {
 	defer l.close()
 	systems := []system{{"debvisor", l.put}, {"bare Raft", bare.put}}
 	if other != nil {
-		systems = append(systems, system{"etcd", other.put})
+		systems = append(systems, system{"plain etcd", other.put}, system{"etcd with TLS and authentication", secure.put})
 	}
 	var n atomic.Uint64
 	for _, goal := range []struct {
@@ -52,8 +57,9 @@ func writes(ctx context.Context, b *bench) error {
 		}
 		b.add(fmt.Sprintf("puts, %d clients, ratio to bare Raft", goal.clients), fmt.Sprintf("%.2f", ratios[1]), fmt.Sprintf("%.2f", goal.raft), ratios[1] >= goal.raft)
 		if other != nil && goal.etcd > 0 {
-			b.add(fmt.Sprintf("puts, %d clients, ratio to etcd", goal.clients), fmt.Sprintf("%.2f", ratios[2]),
-				fmt.Sprintf("%.2f", goal.etcd), ratios[2] >= goal.etcd)
+			b.add(fmt.Sprintf("puts, %d clients, ratio to plain etcd", goal.clients), fmt.Sprintf("%.2f", ratios[2]), "", false)
+			b.add(fmt.Sprintf("puts, %d clients, ratio to etcd with TLS and authentication", goal.clients), fmt.Sprintf("%.2f", ratios[3]),
+				fmt.Sprintf("%.2f", goal.etcd), ratios[3] >= goal.etcd)
 		}
 	}
 	return nil

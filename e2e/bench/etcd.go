@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
@@ -19,11 +21,12 @@ import (
 type etcd struct {
 	processes []*exec.Cmd
 	conns     []*grpc.ClientConn
+	token     string // of the root user; empty: authentication is off
 }
 
 const etcdConnections = 16 // gRPC connections in all, so that none is the limit
 
-// wireCodec sends messages that are encoded already. The two calls used here
+// wireCodec sends messages that are encoded already. The calls used here
 // have too few fields to bring in etcd's client for them.
 type wireCodec struct{}
 
@@ -35,6 +38,12 @@ func (wireCodec) Unmarshal(raw []byte, v any) error {
 }
 
 func startEtcd(ctx context.Context, dir string) (*etcd, error) {
+	return launchEtcd(ctx, dir, "http", insecure.NewCredentials())
+}
+
+func launchEtcd(ctx context.Context, dir, scheme string, transport credentials.TransportCredentials, flags ...string) (*etcd, error) {
+	ctx, cancel := context.WithTimeout(ctx, devReady)
+	defer cancel()
 	e := &etcd{}
 	binary, err := exec.LookPath("etcd")
 	if err != nil {
@@ -51,8 +60,8 @@ func startEtcd(ctx context.Context, dir string) (*etcd, error) {
 		if err != nil {
 			return nil, err
 		}
-		clients = append(clients, fmt.Sprintf("http://127.0.0.1:%d", c))
-		peers = append(peers, fmt.Sprintf("http://127.0.0.1:%d", p))
+		clients = append(clients, fmt.Sprintf("%s://127.0.0.1:%d", scheme, c))
+		peers = append(peers, fmt.Sprintf("%s://127.0.0.1:%d", scheme, p))
 		initial = append(initial, fmt.Sprintf("e%d=%s", i+1, peers[i]))
 	}
 	for i := range 3 {
@@ -61,6 +70,7 @@ func startEtcd(ctx context.Context, dir string) (*etcd, error) {
 			"--listen-client-urls", clients[i], "--advertise-client-urls", clients[i],
 			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
 			"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state", "new", "--quota-backend-bytes", "8589934592")
+		cmd.Args = append(cmd.Args, flags...)
 		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "ETCD_UNSUPPORTED_ARCH=" + os.Getenv("ETCD_UNSUPPORTED_ARCH")}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		if err := cmd.Start(); err != nil {
@@ -69,8 +79,8 @@ func startEtcd(ctx context.Context, dir string) (*etcd, error) {
 		e.processes = append(e.processes, cmd)
 	}
 	for i := range etcdConnections {
-		conn, err := grpc.NewClient(strings.TrimPrefix(clients[i%3], "http://"),
-			grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodec(wireCodec{})))
+		conn, err := grpc.NewClient(strings.TrimPrefix(clients[i%3], scheme+"://"),
+			grpc.WithTransportCredentials(transport), grpc.WithDefaultCallOptions(grpc.ForceCodec(wireCodec{})))
 		if err != nil {
 			return e, err
 		}
@@ -96,6 +106,9 @@ func (e *etcd) put(ctx context.Context, worker int, n uint64) error {
 	req = protowire.AppendBytes(req, etcdKey(n))
 	req = protowire.AppendTag(req, 2, protowire.BytesType)
 	req = protowire.AppendBytes(req, make([]byte, entryBytes))
+	if e.token != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, "token", e.token)
+	}
 	var answer []byte
 	return e.conns[worker%len(e.conns)].Invoke(ctx, "/etcdserverpb.KV/Put", &req, &answer)
 }

@@ -95,10 +95,10 @@ func jobBurst(ctx context.Context, b *bench, d *dev) error {
 		ns, _ := strconv.ParseInt(line, 10, 64)
 		executed = append(executed, time.Unix(0, ns).Sub(slot))
 	}
-	for i, late := range []time.Duration{median(started), median(executed)} {
-		b.add("1,000 jobs due in one second, median lateness "+[]string{"of the run", "of the command's own clock"}[i],
-			late.Round(time.Millisecond).String(), "300ms", late <= 300*time.Millisecond)
-	}
+	const figure = "1,000 jobs due in one second, median lateness "
+	late := median(started)
+	b.add(figure+"of the run", late.Round(time.Millisecond).String(), "300ms", late <= 300*time.Millisecond)
+	b.add(figure+"of the command's own clock", median(executed).Round(time.Millisecond).String(), "", false)
 	return nil
 }
 

@@ -40,6 +40,7 @@ func sections() []section {
 		{"lists", "a list of 20,000 VMs, 1,000 blocking queries", lists},
 		{"start", "from process start to the first committed write", start},
 		{"failover", "leader killed to the next committed write", failover},
+		{"cli", "start of the CLI next to restic version", cliStart},
 		{"idle", "memory and processor of an idle node, size of the binary", idle},
 		{"footprint", "one node with 100 VMs and every service", footprint},
 		{"tenfold", "each service at 1,000 VMs next to 100", tenfold},
@@ -191,7 +192,7 @@ func (b *bench) markdown() string {
 		"numbers do not. debvisor is three processes and is asked over HTTP and TLS with a key, which it checks,\n" +
 		"logs and journals. Bare Raft is hashicorp/raft with the same log store and an empty state machine, three\n" +
 		"members over plain TCP in one process, which calls Apply itself; it pipelines, debvisor does not. etcd is\n" +
-		"Debian's, three processes on the same disk, asked over gRPC without TLS.\n\n")
+		"Debian's, three processes on the same disk, asked over gRPC: plain, or with TLS on all connections and a token.\n\n")
 	section := ""
 	for _, r := range b.rows {
 		if r.section != section {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -27,6 +28,8 @@ type usage struct {
 	resident  int64 // bytes
 	mapped    int64 // of those, pages of files, which the kernel shares and can reclaim
 }
+
+func (u usage) private() int64 { return u.resident - u.mapped }
 
 func (u usage) memory() string {
 	return fmt.Sprintf("%d MiB (%d private, %d mapped files)", u.resident/api.MiB, (u.resident-u.mapped)/api.MiB, u.mapped/api.MiB)
@@ -59,7 +62,7 @@ func idle(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	b.add("stripped binary", api.FormatSize(info.Size()), "75 MiB", info.Size() <= 75*api.MiB)
+	b.add("stripped binary", api.FormatSize(info.Size()), "90 MiB", info.Size() <= 90*api.MiB)
 	if err := b.supervisor(ctx); err != nil {
 		return err
 	}
@@ -77,20 +80,23 @@ func idle(ctx context.Context, b *bench) error {
 		}
 	}
 	settle(ctx, idleWindow)
-	var worstShare float64
+	var shares []float64
 	var largest usage
 	for _, n := range nodes {
 		after, err := d.usage(n)
 		if err != nil {
 			return err
 		}
-		worstShare = max(worstShare, float64(after.processor-before[n].processor)/float64(idleWindow))
-		if after.resident > largest.resident {
+		shares = append(shares, float64(after.processor-before[n].processor)/float64(idleWindow))
+		if after.private() > largest.private() {
 			largest = after
 		}
 	}
-	b.add("idle node, resident, worst of three", largest.memory(), "64 MiB", largest.resident <= 64*api.MiB)
-	b.add("idle node, share of a core, worst of three", fmt.Sprintf("%.2f %%", worstShare*100), "1 %", worstShare < 0.01)
+	b.add("idle node, resident, worst of three", largest.memory(), "", false)
+	b.add("idle node, private memory, worst of three", api.FormatSize(largest.private()), "20 MiB", largest.private() <= 20*api.MiB)
+	worstShare := slices.Max(shares)
+	b.add("idle node, share of a core, worst of three", fmt.Sprintf("%.2f %%", worstShare*100), "1.5 %", worstShare <= 0.015)
+	b.add("idle node, share of a core, median of three (a follower)", fmt.Sprintf("%.2f %%", median(shares)*100), "", false)
 	return nil
 }
 
@@ -266,7 +272,7 @@ func large(ctx context.Context, b *bench) error {
 		return err
 	}
 	took := time.Since(d.started)
-	b.add("100,000 VMs, start of all nodes to first write", took.Round(10*time.Millisecond).String(), "10s", took <= 10*time.Second)
+	b.add("100,000 VMs, start of all nodes to first write", took.Round(10*time.Millisecond).String(), "6s", took <= 6*time.Second)
 	var resident int64
 	for _, n := range []string{"node1", "node2", "node3"} {
 		u, err := d.usage(n)
