@@ -16,6 +16,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/ledger"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -33,7 +34,7 @@ const (
 	frameSecrets   = 'k' // keys of secrets, JSON; left out where there are none
 	frameEnd       = 'e' // SHA-256
 
-	backupFrameMax  = 16 << 20
+	backupFrameMax  = ledger.RecordBytesMax
 	backupPiece     = 1 << 20
 	passphraseMin   = 12 // characters
 	scryptWork      = 16 // log2; about a tenth of a second

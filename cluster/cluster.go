@@ -426,7 +426,7 @@ const (
 
 // serve starts the port and the calls that other nodes make.
 func (s *Server) serve() {
-	s.node = rpc.NewServer(rpc.MessageBytesMax)
+	s.node = rpc.NewServer(rpc.MessageBytesMax, grpc.MaxSendMsgSize(rpc.JournalBytesMax))
 	rpc.RegisterNode(s.node, service{s})
 	s.join = rpc.NewServer(joinBytesMax, rpc.StrangerLimits()...)
 	rpc.RegisterJoin(s.join, joinService{s})

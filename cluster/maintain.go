@@ -17,7 +17,7 @@ import (
 const (
 	journalPage  = journal.PageRecordsMax
 	journalPoll  = time.Second
-	journalFetch = 10 * time.Second // one page from a peer
+	journalFetch = 30 * time.Second // one page from a peer
 	trimEvery    = time.Hour
 	archiveEvery = 24 * time.Hour // so often, so that archives are few files
 )

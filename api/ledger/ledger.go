@@ -27,12 +27,14 @@ import (
 )
 
 const (
-	format     = formatControls // that is written; older ones are read
-	bufferSize = 1 << 20
-	// lineBytesMax bounds one line: a record holds its rows twice, and an entry
-	// has 256 KiB.
-	lineBytesMax = 16 << 20
+	format       = formatControls // that is written; older ones are read
+	bufferSize   = 1 << 20
+	lineBytesMax = RecordBytesMax
 )
+
+// RecordBytesMax limits one record wherever records are read. It is far above the limit of an entry, because a small entry
+// can change many rows, e.g. those of all VMs after a restore.
+const RecordBytesMax = 512 << 20
 
 // Header is the first line of a file.
 type Header struct {

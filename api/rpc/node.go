@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/ledger"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 )
@@ -409,8 +410,8 @@ type NodeClient struct{ conn *grpc.ClientConn }
 // NewNodeClient makes a client on a connection, which stays the caller's.
 func NewNodeClient(conn *grpc.ClientConn) *NodeClient { return &NodeClient{conn} }
 
-func (c *NodeClient) call(ctx context.Context, method string, in, out any) error {
-	return decodeError(method, c.conn.Invoke(ctx, "/"+nodeService+"/"+method, in, out))
+func (c *NodeClient) call(ctx context.Context, method string, in, out any, options ...grpc.CallOption) error {
+	return decodeError(method, c.conn.Invoke(ctx, "/"+nodeService+"/"+method, in, out, options...))
 }
 
 // Propose asks the other node, as leader, to commit an entry.
@@ -451,10 +452,13 @@ func (c *NodeClient) Sign(ctx context.Context, in *Sign) (*Signed, error) {
 	return out, c.call(ctx, "Sign", in, out)
 }
 
+// JournalBytesMax limits an answer to Journal, which may end with the largest record, in base64.
+const JournalBytesMax = MessageBytesMax + ledger.RecordBytesMax/3*4
+
 // Journal asks for journal records.
 func (c *NodeClient) Journal(ctx context.Context, in *JournalRange) (*JournalRecords, error) {
 	out := new(JournalRecords)
-	return out, c.call(ctx, "Journal", in, out)
+	return out, c.call(ctx, "Journal", in, out, grpc.MaxCallRecvMsgSize(JournalBytesMax))
 }
 
 // SealSecret asks the other node, as leader, to seal a value.

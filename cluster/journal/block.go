@@ -8,13 +8,15 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/debvisor/debvisor/api/ledger"
 )
 
 // A block is the key of its first record, followed by one zstd frame with a checksum. The frame holds a run of records,
 // each as its key and its value in bucketRecords, with the value's length as four big-endian bytes between them.
 const (
-	blockBytes    = 256 << 10 // a block ends with the record that reaches this size
-	blockBytesMax = 512 << 20 // limits the memory that a damaged header can claim
+	blockBytes    = 256 << 10                            // a block ends with the record that reaches this size
+	blockBytesMax = ledger.RecordBytesMax + 2*blockBytes // limits the memory that a damaged header can claim
 	keyBytes      = 8
 	lengthBytes   = 4
 )

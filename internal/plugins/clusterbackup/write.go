@@ -16,6 +16,7 @@ import (
 	"io"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/ledger"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
@@ -46,7 +47,7 @@ const (
 	frameEnd       = 'e'
 
 	frameHeadBytes  = 5 // type and length
-	frameBytesMax   = 16 << 20
+	frameBytesMax   = ledger.RecordBytesMax
 	recordHeadBytes = frameHeadBytes + 8 + len(api.Hash{})
 )
 

@@ -1,0 +1,69 @@
+//go:build e2e
+
+package cluster_test
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/ledger"
+	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// writeLargeRecord starts many runs of a long command in one entry. Its record has more than 16 MiB.
+func writeLargeRecord(t *testing.T, c *testCluster, n *node) {
+	var dispatch fsm.JobDispatch
+	for _, name := range []string{"a", "b"} {
+		put, err := fsm.Jobs.Put(&api.Job{Meta: api.Meta{Name: name, Tenant: "default"}, Overlap: api.OverlapAllow,
+			Host: &api.JobHost{Command: []string{"/bin/echo", strings.Repeat("<", 16000)}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.must(n, put)
+		key := "default/" + name
+		revision := fsm.Jobs.Get(n.State().Read(), key).Modified
+		for run := 1; run <= 90; run++ {
+			c.must(n, fsm.ExecuteJob.Entry(fsm.JobRequest{Job: key, Revision: revision}))
+			dispatch.Steps = append(dispatch.Steps, fsm.JobStep{Start: &fsm.RunStart{Run: fmt.Sprint(key, ".", run),
+				Revision: revision, Targets: []fsm.TargetName{{Name: "any"}}}})
+		}
+	}
+	c.must(n, fsm.DispatchJobRuns.Entry(dispatch))
+}
+
+func TestALargeRecordIsFetchedExportedAndBackedUp(t *testing.T) {
+	t.Parallel()
+	c := start(t, 3, func(_ string, cfg *cluster.Config) { cfg.TrailingEntries = 1 })
+	writeLargeRecord(t, c, c.waitLeader())
+	c.converged(c.nodes...)
+	n := c.follower()
+
+	var export, backup bytes.Buffer
+	if err := n.ExportJournal(t.Context(), &export, 0, n.State().Index()); err != nil || export.Len() < 16<<20 {
+		t.Fatalf("exported %d bytes: %v", export.Len(), err)
+	}
+	if err := ledger.NewVerifier(nil, nil).Verify(t.Context(), &export); err != nil {
+		t.Error(err)
+	}
+	if err := n.Backup(t.Context(), &backup, passphrase); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := cluster.VerifyBackup(&backup, passphrase); err != nil {
+		t.Error(err)
+	}
+
+	n.kill()
+	if err := os.Remove(n.cfg.DataDir + "/journal.db"); err != nil {
+		t.Fatal(err)
+	}
+	n.restart()
+	c.eventually("the audit log is complete again", func() bool {
+		_, err := n.VerifyJournal(t.Context(), nil)
+		return err == nil
+	})
+}
