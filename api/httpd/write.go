@@ -52,6 +52,9 @@ func (x *exchange) change(plan bool, entry fsm.Entry, done func(fsm.Outcome) err
 	if plan {
 		return x.withDependents(entry, x.planNoted(x.lost, entry))
 	}
+	if x.ctx().Err() != nil { // a check before this one may have been cut short
+		return api.Errorf(api.CodeUnavailable, "the request ended before its change was submitted").Do("retry")
+	}
 	if err := x.importFirst(entry); err != nil {
 		return err
 	}

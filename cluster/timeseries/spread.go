@@ -191,7 +191,7 @@ func (s *Service) handOverOwn(ctx context.Context) error {
 	defer cancel()
 	s.Flush(ctx)
 	err := s.Spread(ctx)
-	if errors.Is(err, context.DeadlineExceeded) {
+	if ctx.Err() != nil {
 		err = errors.New("it is still being copied")
 	} else if !errors.Is(err, errOnlyCopy) {
 		return nil

@@ -1,6 +1,7 @@
 package timeseries_test
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -56,4 +57,15 @@ func TestASlowNodeIsNotRemovedWithItsHistory(t *testing.T) {
 			t.Errorf("got %v, want a conflict", err)
 		}
 	})
+}
+
+func TestAnInterruptedHandOverIsNoSuccess(t *testing.T) {
+	w := newWorld(t)
+	w.recordAlone()
+	clear(w.down)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // the client has moved on to another node
+	if err := w.nodes["n1"].HandOver(ctx, "n1"); err == nil || api.CodeOf(err) != api.CodeConflict {
+		t.Errorf("got %v, want a conflict", err)
+	}
 }
