@@ -27,7 +27,7 @@ func TestALeaderSurvivesAReplayThatOutlastsTheCommitDeadline(t *testing.T) {
 	n.cfg.CommitDeadline = 3 * time.Second
 	tenants := 0
 	n.cfg.Applied = func(view *fsm.View) { // a slow machine: 6 s for the whole log
-		time.Sleep(time.Duration(fsm.Tenants.Len(view)-tenants) * 300 * time.Microsecond)
+		<-time.After(time.Duration(fsm.Tenants.Len(view)-tenants) * 300 * time.Microsecond)
 		tenants = fsm.Tenants.Len(view)
 	}
 	n.restart()

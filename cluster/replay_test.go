@@ -17,7 +17,7 @@ func TestAStopTakesASnapshotOnlyOfALongLog(t *testing.T) {
 	})
 	n := c.waitLeader()
 	n.PrepareRestart(t.Context())
-	if index := n.Status().Snapshot; index != 0 {
+	if index := n.Stats().Snapshot; index != 0 {
 		t.Fatalf("a short log has a snapshot at %d", index)
 	}
 	var last fsm.Outcome
@@ -25,7 +25,7 @@ func TestAStopTakesASnapshotOnlyOfALongLog(t *testing.T) {
 		last = c.must(n, tenant(fmt.Sprint("t", i)))
 	}
 	n.PrepareRestart(t.Context())
-	c.eventually("the snapshot has the last entry", func() bool { return n.Status().Snapshot >= last.Index })
+	c.eventually("the snapshot has the last entry", func() bool { return n.Stats().Snapshot >= last.Index })
 	n.restart()
 	if fsm.Tenants.Get(n.State().Read(), last.Key) == nil {
 		t.Error("the last entry is missing after the start")

@@ -29,7 +29,7 @@ func TestTopLevelHelpIsShortAndHelpAllIsComplete(t *testing.T) {
 	}
 }
 
-// Every start of the CLI builds all commands.
+// Help and completion build all commands.
 func BenchmarkRootCommand(b *testing.B) {
 	for b.Loop() {
 		newRoot()
