@@ -259,7 +259,7 @@ func TestACMEWithEachChallengeType(t *testing.T) {
 	}
 	harness.Until(t, time.Minute, "the audit log has the certificate", func() (bool, string) {
 		records := c.Must("audit", "list", "--verb", "certificate.log", "-o", "json")
-		return strings.Contains(records, serial) && strings.Contains(records, "*.dns.test"), records
+		return strings.Contains(records.Stdout, serial) && strings.Contains(records.Stdout, "*.dns.test"), records.Stdout
 	})
 	c.survivesARateLimit(serial)
 }
