@@ -219,11 +219,20 @@ func meterVM(tx *Tx, id string) {
 
 func meterVolume(tx *Tx, id string) {
 	var f *api.Footprint
-	if v := first(Volumes.By(tx, "id_of", id)); v != nil && (v.OwnerVM == "" || Standbys.Get(tx, v.OwnerVM) != nil) {
+	if v := first(Volumes.By(tx, "id_of", id)); v != nil && meteredAlone(tx, v) {
 		f = pricedFootprint(tx, &v.Meta)
 		addDisk(tx, f, v)
 	}
 	setFootprint(tx, api.KindVolume, id, f)
+}
+
+// meteredAlone reports whether a volume is not part of a VM's footprint. Before cluster version 3, the volume of a standby
+// counted twice if its VM also existed in this region.
+func meteredAlone(tx *Tx, v *api.Volume) bool {
+	if v.OwnerVM == "" {
+		return true
+	}
+	return Standbys.Get(tx, v.OwnerVM) != nil && (tx.ClusterVersion() < 3 || first(VMs.By(tx, "id_of", v.OwnerVM)) == nil)
 }
 
 func meterNode(tx *Tx, id string) {
