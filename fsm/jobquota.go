@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"iter"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -35,23 +34,9 @@ func totalJobRuns(r Reader, tenant string, now time.Time) int64 {
 	return total
 }
 
-// TenantAndParents yields a tenant, and then each tenant above it.
-func TenantAndParents(r Reader, tenant string) iter.Seq[*api.Tenant] {
-	return func(yield func(*api.Tenant) bool) {
-		name := tenant
-		for depth := 0; name != "" && depth <= api.TenantDepthMax; depth++ {
-			t := Tenants.Get(r, name)
-			if t == nil || !yield(t) {
-				return
-			}
-			name = t.Parent
-		}
-	}
-}
-
 // CheckJobQuota returns CodeLimit unless a tenant and its parents have that many job runs left on the day of now.
 func CheckJobQuota(r Reader, tenant string, runs int64, now time.Time) *api.Error {
-	for t := range TenantAndParents(r, tenant) {
+	for _, t := range Lineage(r, tenant) {
 		if t.Quota == nil || t.Quota.JobRunsPerDay == nil {
 			continue
 		}
@@ -69,7 +54,7 @@ func CheckJobQuota(r Reader, tenant string, runs int64, now time.Time) *api.Erro
 // They became available at midnight, or with an edit of a tenant.
 func LastRefusedSlot(r Reader, state *api.JobState, now time.Time) time.Time {
 	last := now.Truncate(api.JobQuotaPeriod).Add(-time.Nanosecond)
-	for t := range TenantAndParents(r, state.Tenant) {
+	for _, t := range Lineage(r, state.Tenant) {
 		if t.ModifiedAt.After(last) {
 			last = t.ModifiedAt
 		}

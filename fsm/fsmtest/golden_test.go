@@ -102,6 +102,9 @@ func writeGolden(t *testing.T) {
 		const tries = 400 // a maker may first take steps towards its operation
 		for try := 0; !ops[op] && try < tries; try++ {
 			e := g.Make(m.FSM.Read(), op)
+			if e.Op != op && fsm.Secrets.Len(m.FSM.Read()) == 0 { // such a step may need one, as an LDAP provider does
+				e = g.Make(m.FSM.Read(), fsm.StoreSecret.Op())
+			}
 			if _, _, err := m.Append(e); err != nil {
 				t.Fatal(err)
 			}

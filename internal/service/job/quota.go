@@ -32,7 +32,7 @@ func warnAboutQuotas(plan *service.Plan, now time.Time) {
 		} else if job := fsm.Jobs.Get(plan.After, c.Key); c.Kind == api.KindJob && job != nil && !job.Disabled {
 			tenant = job.Tenant
 		}
-		for t := range fsm.TenantAndParents(plan.After, tenant) {
+		for _, t := range fsm.Lineage(plan.After, tenant) {
 			if t.Quota != nil && t.Quota.JobRunsPerDay != nil {
 				limits[t.Name] = *t.Quota.JobRunsPerDay
 			}
