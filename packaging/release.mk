@@ -15,12 +15,18 @@ COVER_MIN := 85
 coverage: check-go ## measure the coverage of the product in TIERS (test e2e lab); fails below 85 %
 	@packaging/coverage.sh $(COVER_MIN) '$(COVER_PKG)' $(TIERS) PKG='$(or $(PKG),./...)'
 
+# Mutations skip subdirectories, and the files of internal/service that are no admission checks.
+ADMISSION := admit.go owner.go selector.go target.go
+NOT_ADMISSION = $(filter-out $(ADMISSION),$(notdir $(wildcard internal/service/*.go)))
+
 # Gremlins derives its timeout from one run of the tests, so that run must not come from the cache.
-mutation: check-go ## run mutation tests on fsm and api/authz, or on PKG
+mutation: check-go ## run mutation tests on api/authz, the admission checks and fsm, or on PKG
 	@mkdir -p build/reports
-	for pkg in $(patsubst ./%,%,$(or $(PKG),api/authz fsm)); do \
+	for pkg in $(patsubst ./%,%,$(or $(PKG),api/authz internal/service fsm)); do \
+	  skip=(--exclude-files=/); \
+	  if [[ $$pkg == internal/service ]]; then skip+=($(NOT_ADMISSION:%=--exclude-files=^%)); fi; \
 	  GOFLAGS="$$GOFLAGS -count=1" RAPID_SEED=1 go run github.com/go-gremlins/gremlins/cmd/gremlins@v0.6.0 unleash "./$$pkg" \
-	    --exclude-files=fsmtest/ --timeout-coefficient=10 --output-statuses=lct --output="build/reports/mutation-$${pkg//\//-}.json"; \
+	    "$${skip[@]}" --timeout-coefficient=10 --output-statuses=lct --output="build/reports/mutation-$${pkg//\//-}.json"; \
 	done
 
 lint-sarif: setup-jq ## run golangci-lint and write build/reports/lint.sarif
