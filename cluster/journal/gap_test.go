@@ -90,3 +90,16 @@ func TestNothingIsToldAcrossAGap(t *testing.T) {
 		t.Errorf("the changes before the gap: %d, %v", len(list), err)
 	}
 }
+
+func TestAGapWhoseRecordsWereAllPrunedIsClosed(t *testing.T) {
+	t.Parallel()
+	entries := chain(11)
+	last := entries[9].Record
+	j, _ := written(t, false, nil)
+	must(t, j.Expect(t.Context(), last.Index+1, last.Hash))
+	must(t, j.StartAt(last.Index, last.Hash))
+	j.Append(entries[10:])
+	if verified, err := j.Verify(t.Context(), 0, nil); err != nil || verified.Records != 1 {
+		t.Errorf("%+v, %v", verified, err)
+	}
+}

@@ -317,6 +317,9 @@ func (j *Journal) StartAt(index uint64, hash api.Hash) (err error) {
 	floor := position{index, hash}
 	gaps := append([]gap(nil), j.gaps...)
 	gaps[0].from = floor
+	if hash == gaps[0].end { // every missing record was pruned
+		gaps = gaps[1:]
+	}
 	err = j.update(func(tx *bbolt.Tx, _ *recordCursor) error {
 		meta := tx.Bucket([]byte(bucketMeta))
 		if err := meta.Put([]byte(keyFloor), encodePosition(floor)); err != nil {
