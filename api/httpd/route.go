@@ -18,7 +18,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/series"
-	"github.com/debvisor/debvisor/internal/release"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -175,7 +174,7 @@ func (s *Server) humaConfig() huma.Config {
 	return huma.Config{
 		OpenAPI: &huma.OpenAPI{
 			OpenAPI: "3.1.0",
-			Info: &huma.Info{Title: "debvisor", Version: release.Version(),
+			Info: &huma.Info{Title: "debvisor", Version: apiVersion,
 				Description: "Manage a debvisor cluster. Every change supports a dry run with plan=true, can be retried safely with an " +
 					"Idempotency-Key, and is recorded in the audit log."},
 			Components: &huma.Components{
