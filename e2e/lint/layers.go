@@ -87,7 +87,8 @@ var layers = []layer{
 
 	{"PluginContract", "plugins", "api Helper", "", "contracts bring no library with them"},
 	{"Library", "plugins/acme plugins/anomaly plugins/backup* plugins/bitmaps plugins/history plugins/hostnet plugins/image* plugins/nbd " +
-		"plugins/notify internal/plugins/clusterbackup internal/plugins/diskio internal/plugins/vmsource/...", basics + "plugins Library", anyLibrary,
+		"plugins/notify internal/plugins/clusterbackup internal/plugins/diskio internal/plugins/vmsource/...",
+		basics + "plugins Library", anyLibrary,
 		"formats and protocols work without a cluster"},
 	{"Adapter", "plugins/... internal/plugins/...", basics + "plugins Library plugins/sdk ha/cgroup ha/process", anyLibrary,
 		"adapters do not know each other, nor the cluster that they serve"},

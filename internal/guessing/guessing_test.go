@@ -107,7 +107,8 @@ func TestTheWordListsAreInLowerCase(t *testing.T) {
 }
 
 func FuzzGuesses(f *testing.F) {
-	for _, seed := range []string{strings.Repeat("1", 64), strings.Repeat("p4$$w0rd1|7!(<69abcdefghijklmnop", 2), "İ\u212a\ufffd\x00", "1..2"} {
+	for _, seed := range []string{strings.Repeat("1", 64), strings.Repeat("p4$$w0rd1|7!(<69abcdefghijklmnop", 2),
+		"İ\u212a\ufffd\x00", "1..2"} {
 		f.Add(seed, "\xff")
 	}
 	f.Fuzz(func(t *testing.T, password, word string) {
