@@ -80,6 +80,46 @@ func (m *maintenance) noteClusterDamage(ctx context.Context, repo *backupstore.R
 	return nil
 }
 
+// noteScrubbedCluster finds out whether the damaged manifests leave a recent cluster backup.
+func (m *maintenance) noteScrubbedCluster(ctx context.Context, repo *backupstore.Repo, damaged []string) error {
+	m.clusterDamaged = len(damaged)
+	if len(damaged) == 0 {
+		return nil
+	}
+	ids, err := repo.Manifests(ctx)
+	if err != nil {
+		return err
+	}
+	own := fsm.Settings(m.task.View()).ClusterID
+	m.clusterLost = !slices.ContainsFunc(ids, func(id string) bool {
+		manifest, err := repo.Manifest(ctx, id)
+		if err != nil || slices.Contains(damaged, id) {
+			return false
+		}
+		return manifest.ClusterID == own && m.task.ClusterTime().Sub(manifest.Time) <= clusterBackupGap
+	})
+	return nil
+}
+
+// replaceLostClusterBackup does not wait for the next day, because damage to a shared block affects all cluster backups.
+func (m *maintenance) replaceLostClusterBackup(ctx context.Context) error {
+	if !m.clusterLost {
+		return nil
+	}
+	err := m.backUpCluster(ctx)
+	m.clusterLost = err != nil
+	return err
+}
+
+func (m *maintenance) clusterDamageError() error {
+	text := "the store now has an intact one, and the others expire"
+	if m.clusterLost {
+		text = "the store is read-only, so it gets no new one"
+	}
+	return api.Errorf(api.CodeConflict, "damaged cluster backups: %d; %s", m.clusterDamaged, text).
+		Do("check the store's disks, then run: debvisor backup-store gc %s", m.store.Name)
+}
+
 // pruneClusterBackups deletes only this cluster's backups. One without an ID is its own if the store was never taken over.
 func pruneClusterBackups(ctx context.Context, repo *backupstore.Repo, clusterID string, epoch uint64, now time.Time) error {
 	ids, err := repo.Manifests(ctx)

@@ -42,6 +42,8 @@ type maintenance struct {
 	badPacks       []string
 	checked        int
 	damagedKeys    []string // of the damaged backups that the cluster lists
+	clusterDamaged int      // backups of the cluster itself
+	clusterLost    bool     // no recent one of them is intact
 	clusterWarning string   // about damage in the backups of the cluster itself
 }
 
@@ -68,6 +70,9 @@ func (c Config) maintain(ctx context.Context, t agent.Task) (err error) {
 	if m.args.Scrub && len(m.badPacks) > 0 && m.damaged == 0 {
 		return api.Errorf(api.CodeConflict, "no backup is damaged, but the store has bad packs: %s", strings.Join(m.badPacks, ", ")).
 			Do("to remove them, run: debvisor backup-store gc %s", name)
+	}
+	if m.args.Scrub && m.damaged > 0 && m.damaged == m.clusterDamaged {
+		return m.clusterDamageError()
 	}
 	if m.args.Scrub && m.damaged > 0 { // the daily share only marks the backups
 		return api.Errorf(api.CodeConflict, "%s; bad packs: %s", m.damagedText(), cmp.Or(strings.Join(m.badPacks, ", "), "none")).
@@ -114,6 +119,7 @@ func (m *maintenance) run(ctx context.Context) error {
 		{a.Daily && writer && clusterBackupDue, "backing up the cluster", m.backUpCluster},
 		{writer && m.isCheck(), "checking backups", m.eachTenant(m.checkBackups)},
 		{done.Scrubbed, "reading packs", m.eachTenant(m.scrub)},
+		{done.Scrubbed && writer, "checking cluster backups", m.replaceLostClusterBackup},
 		{collect, "collecting garbage", m.collect},
 	} {
 		if !step.wanted {
@@ -380,6 +386,9 @@ func (m *maintenance) scrub(ctx context.Context, tenant string, repo *backupstor
 		return err
 	}
 	m.scrubbed, m.damaged, m.badPacks = m.scrubbed+result.ReadBytes, m.damaged+len(result.Damaged), append(m.badPacks, result.BadPacks...)
+	if tenant == api.BackupScopeCluster {
+		return m.noteScrubbedCluster(ctx, repo, result.Damaged)
+	}
 	var checks []fsm.BackupCheck
 	for _, b := range known {
 		if b.Damage != "" || slices.Contains(result.Damaged, b.Manifest) { // later backups may have healed it

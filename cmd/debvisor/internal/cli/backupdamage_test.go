@@ -152,3 +152,23 @@ func TestABackupThatBlocksGCIsNamedAndMarked(t *testing.T) {
 	u.rename("vault/data/default/manifests/"+unlisted+".1", "moved")
 	u.must("backup-store gc vault")
 }
+
+func TestAScrubReplacesTheDamagedClusterBackup(t *testing.T) {
+	t.Parallel()
+	u := withVault(t)
+	packs, _ := filepath.Glob(u.dir + "/vault/data/_cluster/packs/*/*")
+	for _, pack := range packs {
+		data, _ := os.ReadFile(pack)
+		data[len(data)/4] ^= 1
+		writeIn(t, filepath.Dir(pack), filepath.Base(pack), string(data))
+	}
+	extract := "backup extract cluster --url " + u.dir + "/vault --recovery-key " + u.dir + "/key --out " + u.dir
+	u.fails("backup-store scrub vault", "damaged cluster backups: 1")
+	u.run(t, "backup-store", "scrub", "vault")
+	if manifests, _ := filepath.Glob(u.dir + "/vault/data/_cluster/manifests/*"); len(manifests) != 2 {
+		t.Errorf("two scrubs left %d cluster backups", len(manifests))
+	}
+	u.must("backup-store gc vault")
+	u.must(extract + "/x")
+	u.must("cluster restore " + u.dir + "/x/cluster.backup --verify --passphrase-file " + u.dir + "/x/cluster.passphrase")
+}
