@@ -89,13 +89,16 @@ func (s *Server) backup(ctx context.Context, open func() (io.WriteCloser, error)
 	if err != nil {
 		return err
 	}
+	floor, hash, err := s.journal.IntactFloor() // damage in old records must not cost the backups of the state
+	if err != nil {
+		return err
+	}
 	sealed, err := open()
 	if err != nil {
 		return err
 	}
 	out := &backupWriter{w: bufio.NewWriterSize(sealed, backupPiece), sum: sha256.New()}
 	out.raw([]byte(backupMagic))
-	floor, hash := s.journal.FloorHash()
 	out.json(frameInfo, BackupInfo{ClusterID: s.identity.ClusterID, Node: s.identity.Name, Version: s.cfg.Version, Created: time.Now().UTC(), JournalFloor: floor, FloorHash: hash})
 	out.frame(frameAuthority, append(encodeCertificate(a.cert.Raw), caKey...))
 	index, err := s.backupState(ctx, out)

@@ -2,12 +2,16 @@ package cluster_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/google/uuid"
+	"go.etcd.io/bbolt"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/plugins/clusterbackup"
@@ -67,6 +71,47 @@ func TestABackupInAStoreIsRestoredEvenWithoutItsSharedBlocks(t *testing.T) {
 		if records := restoreTenants(t, &file); (records == 1) != (lost != nil) {
 			t.Errorf("after the loss of %d packs, the backup has %d records", len(lost), records)
 		}
+	}
+}
+
+func TestANodeWithADamagedAuditLogStartsAndIsBackedUp(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1, nil)
+	n := c.nodes[0]
+	for i := range 30 {
+		c.must(n, tenant(fmt.Sprint("t", i)))
+		job, err := fsm.Jobs.Put(&api.Job{Meta: api.Meta{Name: fmt.Sprint("j", i), Tenant: "default"},
+			Host: &api.JobHost{Command: []string{"/bin/echo", strings.Repeat("x", 16000)}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.must(n, job)
+	}
+	if err := n.Journal().Flush(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	n.kill()
+	db, err := bbolt.Open(n.cfg.DataDir+"/journal.db", 0o600, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = db.Update(func(tx *bbolt.Tx) error {
+		blocks := tx.Bucket([]byte("blocks"))
+		key, block := blocks.Cursor().First()
+		return blocks.Put(key, block[:len(block)-1])
+	})
+	if err := errors.Join(err, db.Close()); err != nil {
+		t.Fatal(err)
+	}
+	n.restart()
+	c.ready(n)
+	c.must(n, tenant("later"))
+	var file bytes.Buffer
+	if err := n.Backup(t.Context(), &file, passphrase); err != nil || n.Journal().DamagedThrough() == 0 {
+		t.Fatalf("damaged through %d: %v", n.Journal().DamagedThrough(), err)
+	}
+	if restoreTenants(t, &file) == 0 {
+		t.Error("the records after the damage are missing")
 	}
 }
 

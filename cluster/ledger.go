@@ -91,6 +91,10 @@ func (s *Server) ExportJournal(ctx context.Context, w io.Writer, after, through 
 		return api.Errorf(api.CodeUnavailable, "this node is still fetching its audit log from other nodes").
 			Do("use another node, or retry shortly")
 	}
+	if damaged := s.journal.DamagedThrough(); after < damaged && damaged <= through {
+		return api.Errorf(api.CodeConflict, "this node's audit log is damaged at index %d", damaged).
+			Do("use another node, or export the records before and after the damage")
+	}
 	at, hash, err := s.journal.LastUpTo(after)
 	if err != nil {
 		return err

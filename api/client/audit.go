@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -60,7 +61,9 @@ func (c *Client) ExportAudit(ctx context.Context, w io.Writer, from, to uint64) 
 		}
 	}
 	return c.stream(ctx, &call{method: http.MethodGet, path: "/v1/audit/export", query: q}, func(resp *http.Response) error {
-		_, err := io.Copy(w, resp.Body)
-		return err
+		if _, err := io.Copy(w, resp.Body); err != nil {
+			return fmt.Errorf("the export was interrupted: %w", err)
+		}
+		return nil
 	})
 }

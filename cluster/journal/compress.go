@@ -60,7 +60,7 @@ func compress(tx *bbolt.Tx) error {
 }
 
 // fullRuns returns the oldest plain records, in runs that fill a block each. It stops at a gap, so that no record
-// is ever inserted among compressed ones.
+// is ever inserted among compressed ones. The last record stays plain, because Open needs it.
 func fullRuns(tx *bbolt.Tx) ([][]storedRecord, error) {
 	gaps, err := decodeGaps(metaValue(tx, keyGaps))
 	if err != nil {
@@ -78,13 +78,13 @@ func fullRuns(tx *bbolt.Tx) ([][]storedRecord, error) {
 		if len(gaps) > 0 && p.index > gaps[0].from.index {
 			break
 		}
-		run = append(run, storedRecord{key: key, value: value})
-		size += len(value)
 		if size >= blockBytes {
 			runs = append(runs, run)
 			run = nil
 			size = 0
 		}
+		run = append(run, storedRecord{key: key, value: value})
+		size += len(value)
 	}
 	return runs, nil
 }

@@ -3,6 +3,7 @@ package journal_test
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -121,7 +122,7 @@ func TestCompressionChangesNoAnswer(t *testing.T) {
 	entries := largeChain(600)
 	plain, _ := written(t, false, nil)
 	packed, path := written(t, true, nil)
-	for end := 20; end <= len(entries); end += 20 { // at 300 and 600, no plain record is left
+	for end := 20; end <= len(entries); end += 20 {
 		last := uint64(2 * end)
 		replayed := max(0, end-20-random.IntN(80))
 		trim := random.Uint64N(last / 2)
@@ -293,6 +294,44 @@ func TestSizeEstimatesTheGrowth(t *testing.T) {
 		must(t, err)
 		if ratio := float64(size.RecentBytes) / float64(size.UsedBytes-before.UsedBytes); ratio < 0.7 || ratio > 1.3 {
 			t.Errorf("compressed %v: %+v after %+v", compressed, size, before)
+		}
+	}
+}
+
+func TestDamageIsFoundAndDoesNotStopARestart(t *testing.T) {
+	t.Parallel()
+	entries := largeChain(1201)
+	for _, tail := range []bool{false, true} {
+		j, path := written(t, true, entries[:1200])
+		must(t, j.Scrub(t.Context()))
+		if j.DamagedThrough() != 0 {
+			t.Fatal("an intact log is damaged")
+		}
+		var last uint64
+		inFile(t, j, path, func(tx *bbolt.Tx) error {
+			var keys [][]byte
+			blocks := tx.Bucket([]byte("blocks"))
+			must(t, blocks.ForEach(func(key, _ []byte) error { keys = append(keys, key); return nil }))
+			if tail {
+				keys = keys[len(keys)-4:]
+			}
+			for _, i := range []int{0, 2, 3} {
+				last = binary.BigEndian.Uint64(keys[i])
+				must(t, blocks.Put(keys[i], []byte("not a block any more")))
+			}
+			return nil
+		})
+		j = open(t, path)
+		snapshot := entries[last/2-3].Record
+		if tail {
+			must(t, j.Expect(t.Context(), snapshot.Index, snapshot.Hash))
+			j.Append(entries[last/2-2:])
+			must(t, j.Flush(t.Context()))
+		}
+		must(t, j.Scrub(t.Context()))
+		index, hash, err := j.IntactFloor()
+		if j.DamagedThrough() != last || index != last+2 || hash != entries[last/2].Record.Hash {
+			t.Errorf("damaged through %d, not %d; intact after %d: %v", j.DamagedThrough(), last, index, err)
 		}
 	}
 }

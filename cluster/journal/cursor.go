@@ -121,8 +121,9 @@ func (c *recordCursor) enter(key, block []byte) bool {
 	}
 	if err := c.block.load(key, block); err != nil {
 		last := binary.BigEndian.Uint64(key)
-		c.err = api.Errorf(api.CodeInternal, "the audit log is damaged in the block that ends at index %d: %v", last, err).
-			Do("compare with another node's audit log: debvisor audit verify")
+		cause := api.Errorf(api.CodeInternal, "the audit log is damaged in the block that ends at index %d: %v", last, err).
+			Do("compare with another node's audit log: debvisor audit verify --addr NODE")
+		c.err = damageError{cause, last}
 		return false
 	}
 	c.inBlock = true

@@ -25,6 +25,7 @@ func (j *Journal) view(read func(*bbolt.Tx, *recordCursor) error) error {
 		db := j.db.Load()
 		err := db.View(func(tx *bbolt.Tx) error { return withCursor(tx, read) })
 		if !errors.Is(err, bbolterrors.ErrDatabaseNotOpen) || db == j.db.Load() {
+			j.noteDamage(err)
 			return err
 		}
 	}

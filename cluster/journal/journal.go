@@ -60,6 +60,7 @@ type Journal struct {
 	cfg Config
 	db  atomic.Pointer[bbolt.DB]
 
+	damaged     atomic.Uint64 // see DamagedThrough
 	compressing atomic.Bool
 	compacting  sync.Mutex // held by Compact
 	writing     sync.Mutex // held to change or replace the file; taken after mu
@@ -151,7 +152,14 @@ func (j *Journal) open() (err error) {
 	if err = db.Update(prepare); err != nil {
 		return err
 	}
-	return j.view(j.load)
+	if err = j.view(j.load); err != nil {
+		return err
+	}
+	err = j.view(func(_ *bbolt.Tx, cursor *recordCursor) error { return j.checkTail(cursor) })
+	if j.noteDamage(err) { // of a block: the log can continue from its last record, which is never in one
+		return nil
+	}
+	return err
 }
 
 func prepare(tx *bbolt.Tx) error {
@@ -193,7 +201,7 @@ func (j *Journal) load(tx *bbolt.Tx, cursor *recordCursor) error {
 		j.stored = p
 	}
 	j.offered, j.tip = j.stored.index, j.stored.hash
-	return j.checkTail(cursor)
+	return nil
 }
 
 // checkTail verifies the last records, where an interrupted write would show.
@@ -279,7 +287,9 @@ func (j *Journal) Expect(ctx context.Context, index uint64, hash api.Hash) error
 		return err
 	}
 	at, err := j.lastUpTo(index)
-	if err != nil {
+	if j.noteDamage(err) {
+		at.hash = hash // the records that follow are still compared with the replayed ones
+	} else if err != nil {
 		return err
 	}
 	j.mu.Lock()

@@ -274,7 +274,7 @@ func (j *Journal) Verify(ctx context.Context, from uint64, progress func(records
 				return brokenBecause(k, err)
 			}
 			if api.ChainHash(at.hash, canonical) != p.hash {
-				return brokenAt(p.index)
+				return damageError{brokenAt(p.index), p.index}
 			}
 			if out.First == 0 {
 				out.First = p.index

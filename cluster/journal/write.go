@@ -135,6 +135,8 @@ func (j *Journal) commit(batch []Entry, at position, gaps []gap, floor uint64) (
 				if err := compare(cursor, &batch[i], floor); err != nil {
 					return err
 				}
+				j.noteDamage(cursor.err)
+				cursor.err = nil // a damaged block must not stop new records
 				continue
 			}
 			if api.ChainHash(endOf(at, r.Index, gaps), batch[i].Canonical) != r.Hash {

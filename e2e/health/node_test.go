@@ -49,6 +49,7 @@ func nodePromises() []promise {
 				func(w *world) { w.register("node3") }}),
 		node3(api.EventNodeUnhealthy,
 			inReport("no hypervisor", "node3", func(r *fsm.NodeReport) { r.Hypervisor = api.HypervisorInfo{Reason: "connection refused"} }),
+			onHost("a damaged audit log", func(h *service.HostReport) { h.AuditLog.DamagedThrough = 320 }),
 			onHost("no rules", func(h *service.HostReport) { h.RulesProblem = "nft is not installed" }),
 			fault{"locked", func(w *world) { w.complaints["node3"] = "its seal keys are locked" }, func(w *world) { clear(w.complaints) }}),
 		node3(api.EventWritesFailing,

@@ -2,14 +2,15 @@ package service
 
 import "time"
 
-// AuditLogReport is the space that one node's audit log takes.
+// AuditLogReport is the size and the state of one node's audit log.
 type AuditLogReport struct {
 	FileBytes      int64  `json:"file_bytes"`
-	UsedBytes      int64  `json:"used_bytes"`        // of the file; the rest is filled before it grows
-	DailyBytes     int64  `json:"daily_bytes"`       // added in the last 24 hours
-	AvailableBytes int64  `json:"available_bytes"`   // on its file system
-	Unpruned       bool   `json:"unpruned,omitzero"` // it keeps expired records, so the retention does not limit it
-	Problem        string `json:"problem,omitzero"`  // why it could not be measured
+	UsedBytes      int64  `json:"used_bytes"`               // of the file; the rest is filled before it grows
+	DailyBytes     int64  `json:"daily_bytes"`              // added in the last 24 hours
+	AvailableBytes int64  `json:"available_bytes"`          // on its file system
+	Unpruned       bool   `json:"unpruned,omitzero"`        // it keeps expired records, so the retention does not limit it
+	DamagedThrough uint64 `json:"damaged_through,omitzero"` // index of the newest damaged record
+	Problem        string `json:"problem,omitzero"`         // why it could not be measured
 }
 
 // ForecastBytes is the size at which the log stops growing, if every day adds as much as the last one.

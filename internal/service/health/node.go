@@ -111,6 +111,7 @@ func outageText(r *service.Report, node *api.Node, member api.Member) string {
 
 func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 	c := r.Check(&node.Meta, api.EventNodeUnhealthy)
+	auditLog := r.Hosts[node.Name].AuditLog
 	switch {
 	case !r.Reachable(node.Name):
 		c.Unknown("node %s is not reporting", node.Name).Because(api.KindNode, node.Name)
@@ -123,6 +124,9 @@ func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 		c.Fail("the hypervisor of node %s is unavailable: %s", node.Name, node.Hypervisor.Reason)
 	case r.Hosts[node.Name].RulesProblem != "":
 		c.Fail("the firewalls of the VMs on node %s are outdated: %s", node.Name, r.Hosts[node.Name].RulesProblem)
+	case auditLog != nil && auditLog.DamagedThrough > 0:
+		c.Fail("the audit log of node %s is damaged, so its cluster backups omit the records up to index %d", node.Name, auditLog.DamagedThrough).
+			Do("audit verify --addr %s", node.Address)
 	case !node.Witness && !node.Hypervisor.Healthy:
 		c.Unknown("node %s has not reported on its hypervisor", node.Name)
 	default:

@@ -36,7 +36,7 @@ func (s Service) Report() *service.AuditLogReport { return s.space.report.Load()
 func New(node daemon.Node, config Config) Service {
 	s := Service{space: &space{node: node}}
 	s.Collectors = []prometheus.Collector{&auditMetrics{config.Keeper}, daemon.GaugeFunc(s.space.collect)}
-	s.Loops = append(s.Loops, repeat(s.space.refresh), repeat(s.space.compact))
+	s.Loops = append(s.Loops, repeat(0, s.space.refresh), repeat(0, s.space.compact), repeat(firstScrub, s.space.scrub))
 	for name, sink := range config.Sinks {
 		stream := &audit.Stream{Name: name, Journal: node.Cluster.Journal(), Sink: watchedSink{sink, node.Contacts, name},
 			Dir: filepath.Join(node.DataDir, Dir), Logger: node.Logger.Named("audit")}

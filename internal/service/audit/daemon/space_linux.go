@@ -17,27 +17,36 @@ const (
 	measureEvery   = 30 * time.Second
 	compactEvery   = 10 * time.Second
 	compactRetry   = time.Hour
-	pruningLateMax = 2 * day // a node with an archive prunes once a day
+	firstScrub     = 10 * time.Minute // after the start
+	pruningLateMax = 2 * day          // a node with an archive prunes once a day
 )
 
-// space compacts and measures this node's audit log.
+// space compacts, checks and measures this node's audit log.
 type space struct {
 	node   daemon.Node
 	report atomic.Pointer[service.AuditLogReport] // nil: not measured
 }
 
-// repeat calls step until ctx ends. step returns the pause before its next call.
-func repeat(step func(context.Context) time.Duration) daemon.Loop {
+// repeat calls step after a pause, until ctx ends. step returns the next pause.
+func repeat(pause time.Duration, step func(context.Context) time.Duration) daemon.Loop {
 	return func(ctx context.Context) error {
 		for {
-			pause := step(ctx)
 			select {
 			case <-ctx.Done():
 				return nil
 			case <-time.After(pause):
+				pause = step(ctx)
 			}
 		}
 	}
+}
+
+func (s *space) scrub(ctx context.Context) time.Duration {
+	err := s.node.Cluster.Journal().Scrub(ctx)
+	if err != nil && ctx.Err() == nil {
+		s.node.Logger.Named("audit").Warn("cannot check the audit log", "error", err)
+	}
+	return day
 }
 
 func (s *space) compact(ctx context.Context) time.Duration {
@@ -55,6 +64,7 @@ func (s *space) refresh(context.Context) time.Duration {
 	if err != nil {
 		report = service.AuditLogReport{Problem: err.Error()}
 	}
+	report.DamagedThrough = s.node.Cluster.Journal().DamagedThrough()
 	s.report.Store(&report)
 	return measureEvery
 }
