@@ -75,7 +75,11 @@ func TestRoutesRolesAndTenants(t *testing.T) {
 				if strings.HasPrefix(path, "/v1/proposals/{name}") && strings.HasPrefix(role, "all-but-") {
 					want = false // the object of a proposal that is gone is unknown, so any deny rule might apply to it
 				}
-				got := s.matrixAsk(t, key, method, strings.ReplaceAll(path, "{name}", absent), right, want)
+				body := "{}"
+				if method == http.MethodPut && right.Kind == api.KindRole && len(reach) > 0 {
+					body = `{"tenants":["` + reach[0] + `"]}` // the admin of a tenant may create only its roles
+				}
+				got := s.matrixAsk(t, key, method, strings.ReplaceAll(path, "{name}", absent), body, right, want)
 				switch {
 				case want && got != http.StatusForbidden:
 					let++
@@ -97,7 +101,7 @@ func TestRoutesRolesAndTenants(t *testing.T) {
 
 // matrixAsk sends a request about nothing that there is. One that may be let in has
 // ended before it begins, so that streams end and nothing is changed.
-func (s *server) matrixAsk(t *testing.T, key, method, path string, right authz.Right, want bool) int {
+func (s *server) matrixAsk(t *testing.T, key, method, path, body string, right authz.Right, want bool) int {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
@@ -109,7 +113,7 @@ func (s *server) matrixAsk(t *testing.T, key, method, path string, right authz.R
 	if right.Scope == authz.ScopeTenant {
 		target += "?tenant=default"
 	}
-	r := httptest.NewRequestWithContext(ctx, method, target, strings.NewReader("{}"))
+	r := httptest.NewRequestWithContext(ctx, method, target, strings.NewReader(body))
 	r.Header.Set("Authorization", "Bearer "+key)
 	r.Header.Set("Content-Type", "application/json")
 	w := httptest.NewRecorder()
