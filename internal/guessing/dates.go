@@ -15,29 +15,48 @@ const (
 	yearMin       = 1000
 	yearMax       = 2050
 	recentYearMin = 1900
+	recentYearMax = 2019
 )
 
-// dates finds years, and dates with the year first or last. An ambiguous date has one match for each possible year.
+// recentYears finds years that do not overlap.
+func recentYears(text string) (found []*match.Match) {
+	const digits = 4
+	for from := 0; from+digits <= len(text); from++ {
+		if year := number(text[from : from+digits]); year >= recentYearMin && year <= recentYearMax {
+			m := part("regex", text, from, from+digits)
+			m.RegexName = "recent_year"
+			found = append(found, m)
+			from = m.J
+		}
+	}
+	return found
+}
+
+// dates finds dates with the year first or last, except those within a longer one. An ambiguous date has several matches.
 func dates(text string) (found []*match.Match) {
+	end := 0
 	for from := range text {
-		for to := from + dateLengthMin; to <= min(from+dateLengthMax, len(text)); to++ {
-			if year := number(text[from:to]); year >= recentYearMin && year <= yearMax {
-				m := part("regex", text, from, to)
-				m.RegexName = "recent_year"
-				found = append(found, m)
-			}
+		for to := min(from+dateLengthMax, len(text)); to > end && to >= from+dateLengthMin; to-- {
 			separator, splits := dateFields(text[from:to])
 			for _, fields := range splits {
-				for _, year := range yearsOf(number(fields[0]), number(fields[1]), number(fields[2])) {
+				if year := yearOf(number(fields[0]), number(fields[1]), number(fields[2])); year != 0 {
 					m := part("date", text, from, to)
 					m.Separator = separator
 					m.Year = year
 					found = append(found, m)
+					end = to
 				}
 			}
 		}
 	}
 	return found
+}
+
+// fieldLengths are the forms of a date without separators.
+var fieldLengths = [][3]int{
+	{1, 1, 2}, {1, 2, 2}, {2, 1, 2}, {2, 2, 2}, {2, 1, 1},
+	{1, 1, 4}, {1, 2, 4}, {2, 1, 4}, {2, 2, 4},
+	{4, 1, 1}, {4, 1, 2}, {4, 2, 1}, {4, 2, 2},
 }
 
 // dateFields returns the ways to split a token into three fields.
@@ -46,17 +65,14 @@ func dateFields(token string) (separator string, splits [][]string) {
 		if !unicode.IsSpace(r) && !strings.ContainsRune(`-./\_`, r) {
 			continue
 		}
-		if fields := strings.Split(token, string(r)); len(fields) == 3 {
+		if fields := strings.Split(token, string(r)); len(fields) == 3 && len(fields[1]) <= 2 && len(token) >= len("1/1/91") {
 			return string(r), [][]string{fields}
 		}
 		return "", nil
 	}
-	if len(token) > len("11111991") {
-		return "", nil
-	}
-	for _, first := range []int{1, 2, 4} {
-		for last := first + 1; last <= min(first+2, len(token)-1); last++ {
-			splits = append(splits, []string{token[:first], token[first:last], token[last:]})
+	for _, n := range fieldLengths {
+		if n[0]+n[1]+n[2] == len(token) {
+			splits = append(splits, []string{token[:n[0]], token[n[0]:][:n[1]], token[n[0]+n[1]:]})
 		}
 	}
 	return "", splits
@@ -71,21 +87,21 @@ func number(digits string) int {
 	return int(n)
 }
 
-// yearsOf returns the years of the dates that three numbers can stand for.
-func yearsOf(first, middle, last int) (years []int) {
-	if first < 0 || middle < 1 || last < 0 {
-		return nil
+// yearOf returns the year of the date that three numbers stand for, or 0.
+func yearOf(first, middle, last int) int {
+	if first < 0 || middle < 1 || last < 0 || first+last == 0 {
+		return 0
 	}
-	for _, d := range []struct{ year, other int }{{first, last}, {last, first}} {
+	for _, d := range []struct{ year, other int }{{last, first}, {first, last}} {
 		switch {
 		case min(middle, d.other) > 12 || max(middle, d.other) > 31:
 		case d.year <= yearMax%100:
-			years = append(years, 2000+d.year)
+			return 2000 + d.year
 		case d.year < 100:
-			years = append(years, 1900+d.year)
+			return 1900 + d.year
 		case d.year >= yearMin && d.year <= yearMax:
-			years = append(years, d.year)
+			return d.year
 		}
 	}
-	return years
+	return 0
 }

@@ -2,7 +2,7 @@
 //
 // The word lists, keyboard layouts and scoring are those of github.com/trustelem/zxcvbn. The search for patterns is our own,
 // because importing the library's builds 10 MB of hash tables in every process, including each CLI command. This one reads the
-// lists once for each password. It also finds overlapping dates and repetitions, so its estimate can be lower.
+// lists once for each password. Its verdicts are the same, except for words with lookalikes that the library misses.
 package guessing
 
 import (
@@ -20,26 +20,14 @@ const Strong = 1e8 + 5
 // Guesses estimates the guesses for a password in valid UTF-8, if the attacker tries the known words first.
 // The caller limits its length: the work grows faster than the square of it.
 func Guesses(password string, known []string) float64 {
-	e := estimator{estimates: map[string]float64{}}
+	var lower []string
 	for _, word := range known {
-		e.known = append(e.known, strings.ToLower(word))
+		lower = append(lower, strings.ToLower(word))
 	}
-	return e.guesses(password)
-}
-
-type estimator struct {
-	known     []string
-	estimates map[string]float64 // of the units of repetitions
-}
-
-func (e estimator) guesses(text string) float64 {
-	if guesses, ok := e.estimates[text]; ok {
-		return guesses
-	}
-	found := slices.Concat(words(text, e.known), keyboardWalks(text), e.repetitions(text), progressions(text), dates(text))
+	found := slices.Concat(words(password, lower), keyboardWalks(password), repetitions(password), progressions(password),
+		recentYears(password), dates(password))
 	match.Sort(found)
-	e.estimates[text] = scoring.MostGuessableMatchSequence(text, found, false).Guesses
-	return e.estimates[text]
+	return scoring.MostGuessableMatchSequence(password, found, false).Guesses
 }
 
 // part is a match of text[from:to].
@@ -47,21 +35,47 @@ func part(pattern, text string, from, to int) *match.Match {
 	return &match.Match{Pattern: pattern, I: from, J: to - 1, Token: text[from:to]}
 }
 
-// repetitions finds units that occur several times in a row, e.g. "abcabc".
-func (e estimator) repetitions(text string) (found []*match.Match) {
+// repetitions finds units that occur several times in a row, e.g. "abcabc". They do not overlap.
+func repetitions(text string) (found []*match.Match) {
+	end := 0
 	for from := range text {
-		for size := range text[from:] {
-			unit := text[from : from+size]
-			if size == 0 || strings.Index(unit[1:]+unit, unit) < size-1 { // the unit is itself a repetition
-				continue
-			}
-			for at := from + size; strings.HasPrefix(text[at:], unit); at += size {
-				m := part("repeat", text, from, at+size)
-				m.BaseGuesses = e.guesses(unit)
-				m.RepeatCount = utf8.RuneCountInString(m.Token) / size // as in the library, multibyte units count for less
-				found = append(found, m)
-			}
+		if from < end {
+			continue
+		}
+		token := repeatedPrefix(text[from:])
+		if token == "" {
+			continue
+		}
+		unit := token[:1+strings.Index(token[1:]+token, token)]
+		_, lastBytes := utf8.DecodeLastRuneInString(token)
+		end = from + len(token)
+		m := part("repeat", text, from, end)
+		m.BaseGuesses = Guesses(unit, nil)
+		// As in the library, multibyte units count for less, and one that ends in a multibyte character ends the search.
+		m.RepeatCount = utf8.RuneCountInString(token) / len(unit)
+		m.J = end - lastBytes
+		found = append(found, m)
+		if lastBytes > 1 {
+			break
 		}
 	}
 	return found
+}
+
+// repeatedPrefix is the run of the shortest or of the longest unit that text begins with twice, whichever run is longer.
+func repeatedPrefix(text string) string {
+	var ends []int
+	for size := range text {
+		end := size
+		for size > 0 && strings.HasPrefix(text[end:], text[:size]) {
+			end += size
+		}
+		if end > size {
+			ends = append(ends, end)
+		}
+	}
+	if len(ends) == 0 {
+		return ""
+	}
+	return text[:max(ends[0], ends[len(ends)-1])]
 }

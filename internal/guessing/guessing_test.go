@@ -61,7 +61,7 @@ func fragment(r *rand.Rand) string {
 	return word
 }
 
-func TestEveryPasswordThatTheLibraryRatesWeakIsWeak(t *testing.T) {
+func TestTheVerdictsAreThoseOfTheLibrary(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var weak, stricter int
 	for range *samples {
@@ -72,18 +72,17 @@ func TestEveryPasswordThatTheLibraryRatesWeakIsWeak(t *testing.T) {
 		password = fmt.Sprintf("%.64s", password)
 		want := zxcvbn.PasswordStrength(password, known)
 		got := guessing.Guesses(password, known)
-		switch {
-		case want.Score < 3 && got >= guessing.Strong:
+		if want.Score >= 3 && got < guessing.Strong && strings.ContainsAny(password, "17|") {
+			stricter++ // the library misses some words with lookalikes that stand for two letters
+		} else if (want.Score < 3) != (got < guessing.Strong) {
 			t.Errorf("%q takes %g guesses, but %g according to the library", password, got, want.Guesses)
-		case want.Score < 3:
+		}
+		if want.Score < 3 {
 			weak++
-		case got < guessing.Strong:
-			stricter++
 		}
 	}
-	t.Logf("of %d passwords, %d are weak for both, and %d only here", *samples, weak, stricter)
-	if weak < *samples/4 || stricter > *samples/20 {
-		t.Error("want at least 25 % weak for both, and at most 5 % only here")
+	if weak < *samples/4 || stricter > *samples/50 {
+		t.Errorf("of %d passwords, %d are weak for both, and %d only here", *samples, weak, stricter)
 	}
 }
 

@@ -74,7 +74,7 @@ func (r *reading) search(list []string) (found []*match.Match) {
 		}
 		initial, _ := utf8.DecodeRuneInString(word)
 		for _, rest := range r.starts[initial] {
-			if spells(rest, word) {
+			if spells(rest, word) && consistent(rest, []rune(word)) {
 				found = append(found, r.match(rest, []rune(word), i+1))
 			}
 		}
@@ -92,6 +92,21 @@ func spells(rest []character, word string) bool {
 			return false
 		}
 		rest = rest[1:]
+	}
+	return true
+}
+
+// consistent reports whether each character stands for one letter throughout the word, and each letter has at most one lookalike.
+func consistent(rest []character, word []rune) bool {
+	for i := range word {
+		for k := range i {
+			sameCharacter := rest[i].lower == rest[k].lower
+			sameLetter := word[i] == word[k]
+			bothReplaced := rest[i].lower != word[i] && rest[k].lower != word[k]
+			if sameCharacter && !sameLetter || sameLetter && bothReplaced && !sameCharacter {
+				return false
+			}
+		}
 	}
 	return true
 }
