@@ -97,13 +97,18 @@ func spells(rest []character, word string) bool {
 }
 
 // consistent reports whether each character stands for one letter throughout the word, and each letter has at most one lookalike.
+// Unambiguous lookalikes are either all read as letters, or none.
 func consistent(rest []character, word []rune) bool {
 	for i := range word {
 		for k := range i {
 			sameCharacter := rest[i].lower == rest[k].lower
 			sameLetter := word[i] == word[k]
-			bothReplaced := rest[i].lower != word[i] && rest[k].lower != word[k]
-			if sameCharacter && !sameLetter || sameLetter && bothReplaced && !sameCharacter {
+			replaced := rest[i].lower != word[i]
+			otherReplaced := rest[k].lower != word[k]
+			if len(rest[i].letters) == 1 && len(rest[k].letters) == 1 && replaced != otherReplaced {
+				return false
+			}
+			if sameCharacter && !sameLetter || sameLetter && replaced && otherReplaced && !sameCharacter {
 				return false
 			}
 		}
