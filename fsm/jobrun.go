@@ -274,7 +274,7 @@ func startRun(tx *Tx, in *RunStart) *api.Error {
 		return api.Errorf(api.CodeConflict, "%s", obstacle).On(api.KindJobRun, in.Run)
 	}
 	if refusal := chargeJobRuns(tx, run.Tenant, int64(len(in.Targets)-1)); refusal != nil { // createRun has charged the first
-		run.Reason = fmt.Sprintf("it has %d targets, but %s", len(in.Targets), refusal.Message)
+		run.Reason = fmt.Sprintf("it needs %d more runs for its other targets, but %s", len(in.Targets)-1, refusal.Message)
 		endRun(tx, run, api.RunFailed)
 		return nil
 	}
