@@ -2,8 +2,11 @@ package lifecycle_test
 
 import (
 	"os"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
 
@@ -33,6 +36,9 @@ func (w *world) loseHost() {
 		return
 	}
 	host := pick(w, r.hosts[1:])
+	if r.holdsForeignStore(host) {
+		return
+	}
 	victims := filter(w.guests, func(g *guest) bool { return w.hostOf(g) == host })
 	if r == w.west && len(victims) > 0 {
 		return // they have no backups
@@ -56,4 +62,16 @@ func (w *world) loseHost() {
 		w.failOver() // to a region that still counts the dead host
 	}
 	w.confirm(r, "node remove %s --force", host.Name)
+}
+
+// holdsForeignStore reports whether another node's store is in a host's data directory. The leader chooses the path for recovery
+// points, and these nodes share one file system. On real hosts, the loss of one would not destroy the store of another.
+func (r *region) holdsForeignStore(host *harness.Node) bool {
+	type store struct {
+		URL   string
+		State api.BackupStoreState
+	}
+	return slices.ContainsFunc(list[store](r, "backup_stores"), func(s store) bool {
+		return strings.HasPrefix(s.URL, host.DataDir()) && s.State.Node != host.Name
+	})
 }
