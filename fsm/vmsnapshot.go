@@ -185,7 +185,7 @@ func submitRevert(tx *Tx, t *api.Task) *api.Error {
 	if err := api.Unsupported(vm.HypervisorType(), api.CapMemorySnapshot); err != nil && s.Memory {
 		return err.Do("set the VM's hypervisor back to %s first", s.Definition.HypervisorType())
 	}
-	after := Restored(vm, s)
+	after := rolledBack(tx, vm, s)
 	if err := tx.trial(func(tx *Tx) *api.Error {
 		if err := checkVM(tx, vm, &after); err != nil {
 			return err
@@ -201,6 +201,24 @@ func submitRevert(tx *Tx, t *api.Task) *api.Error {
 		return nil
 	}
 	return makeSnapshot(tx, t, vm, in.Safety, api.Snapshot{Why: api.SnapshotBySafety})
+}
+
+// rolledBack is Restored, but from cluster version 3 a disk keeps its declared size if the snapshot's is below that of its volume.
+// A volume can grow without a change of the VM, so that size may have been outdated when the snapshot was taken.
+func rolledBack(tx *Tx, vm *api.VM, s *api.Snapshot) api.VM {
+	after := Restored(vm, s)
+	if tx.ClusterVersion() < 3 {
+		return after
+	}
+	after.Disks = slices.Clone(after.Disks)
+	for i, then := range after.Disks {
+		volume := Volumes.Get(tx, api.Key(vm.Tenant, then.Volume))
+		now := slices.IndexFunc(vm.Disks, func(d api.Disk) bool { return d.Volume == then.Volume })
+		if volume != nil && now >= 0 && then.SizeBytes > 0 && then.SizeBytes < volume.SizeBytes {
+			after.Disks[i].SizeBytes = vm.Disks[now].SizeBytes
+		}
+	}
+	return after
 }
 
 // Restored is the VM as it was at the snapshot. Whether it runs, and how often
@@ -409,7 +427,7 @@ var RestoreSnapshot = transition("snapshot.restore", Snapshots, func(tx *Tx, in 
 		return nil, api.Errorf(api.CodeNotFound, "does not exist any more").On(api.KindVM, api.Key(s.Tenant, s.VM))
 	}
 	tx.restoring = true
-	_, err = VMs.applyPut(tx, Restored(vm, s))
+	_, err = VMs.applyPut(tx, rolledBack(tx, vm, s))
 	tx.restoring = false
 	if err != nil {
 		return nil, err
