@@ -106,6 +106,18 @@ func TestAnOlderBackupIsRestoredInFormAndNeverUnfiltered(t *testing.T) {
 	}
 }
 
+func TestRestoringADeletedVMKeepsItsSurvivingVolume(t *testing.T) {
+	t.Parallel()
+	c, _ := withDeclaredVM(t)
+	c.activateDeclaredForm()
+	ledger := c.diskIDs()[1]
+	c.do(fsm.VMs.Delete("default", "db", c.db().Modified))
+	c.restoreOld()
+	if kept := fsm.Volumes.Get(c.f.Read(), "default/ledger-before-restore"); kept == nil || kept.ID != ledger {
+		t.Errorf("the volume with the writes since the backup became %+v", kept)
+	}
+}
+
 func TestAReplacementKeepsWhatChangedSinceTheBackup(t *testing.T) {
 	t.Parallel()
 	c, file := withDeclaredVM(t)

@@ -208,6 +208,8 @@ func (p *restorePlanner) dispose(d *plannedDisk) (keepAs string) {
 	case VolumeRestores.Get(p.r, old.ID) != nil:
 		p.note("the incomplete volume %s of an earlier restore is deleted", old.Name)
 		return ""
+	case p.replaced == nil && first(Replicas.By(p.r, "of_id", old.ID)) != nil: // no safety backup holds it
+		why = "it may hold newer data than the backup"
 	case config.TrashFor() > 0:
 		p.note("the current volume %s goes to the trash", old.Name)
 		return ""
