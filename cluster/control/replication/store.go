@@ -78,7 +78,25 @@ func (s *Service) usableStore(ctx context.Context, peer *api.Region, plan string
 	if err := s.ensureStore(ctx, &moved); err != nil {
 		return err
 	}
-	return s.commit(ctx, fsm.UpdateRegion.Entry(moved))
+	return s.switchStore(ctx, peer, moved.Store)
+}
+
+// switchStore gives a peer a new store, unless another round or an administrator has replaced its store in the meantime.
+func (s *Service) switchStore(ctx context.Context, peer *api.Region, store string) (err error) {
+	const attemptsMax = 3
+	for range attemptsMax {
+		current := cmp.Or(fsm.RegionOf(s.State.Read(), peer.ClusterID), peer)
+		if current.Store != peer.Store {
+			return nil
+		}
+		moved := *current
+		moved.Store = store
+		err = s.commit(ctx, fsm.UpdateRegion.Entry(moved))
+		if api.CodeOf(err) != api.CodeConflict {
+			break
+		}
+	}
+	return err
 }
 
 func replaceStoreHint(peer *api.Region, why string) error {
