@@ -39,6 +39,7 @@ func TestLDAPProviders(t *testing.T) {
 	must("ldap", "create", "corp", "--url", "ldaps://"+silent.Addr().String(), "--schema", "openldap", "--base", "dc=corp",
 		"--bind-dn", "cn=reader,dc=corp", "--bind-secret-name", "ldap", "--grant", "group=cn=Domain Admins,dc=corp roles=operator")
 	u.says("ldap show corp", "cn=Domain Admins,dc=corp: operator")
+	must("ldap", "set", "corp", "--add-grant", "group=* roles=viewer") // stays the last grant
 	must("ldap", "set", "corp", "--add-grant", "group=CN=Dev, DC=corp roles=developer tenants=default")
 	u.says("ldap show corp -o json", `"CN=Dev, DC=corp"`)
 	u.speaks(t, "ldap list", "", "")

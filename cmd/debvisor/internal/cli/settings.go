@@ -186,7 +186,11 @@ func (s *settable) register(a *app, cmd, helpFrom *cobra.Command, kind string) [
 			cmd.Flags().StringArray("add-"+name, nil, "like --"+name+", but keeps the existing ones")
 			setsAttribute(cmd, "add-"+name, setting.Path)
 			flags = append(flags, settingFlag{"add-" + name, func(o api.Object, values []string) (api.Object, error) {
-				return setting.Edit(kind, o, values, true)
+				edited, err := setting.Edit(kind, o, values, true)
+				if provider, ok := edited.(*api.LDAPProvider); ok {
+					moveCatchAllGrantLast(provider)
+				}
+				return edited, err
 			}})
 		}
 	}
@@ -194,6 +198,14 @@ func (s *settable) register(a *app, cmd, helpFrom *cobra.Command, kind string) [
 		flags = append(flags, firewallRuleFlags(a, cmd)...)
 	}
 	return flags
+}
+
+// moveCatchAllGrantLast makes room for an added grant, because none may follow the one for all users.
+func moveCatchAllGrantLast(p *api.LDAPProvider) {
+	at := slices.IndexFunc(p.Grants, func(g api.LDAPGrant) bool { return g.Group == api.LDAPEveryone })
+	if at >= 0 {
+		p.Grants = slices.Concat(p.Grants[:at], p.Grants[at+1:], p.Grants[at:at+1])
+	}
 }
 
 // reservedFlags mean the same in every command, so no attribute gets their names.
