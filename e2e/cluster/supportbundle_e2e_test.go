@@ -167,7 +167,7 @@ func TestOnlyAdminsRecordProfilesOfNodes(t *testing.T) {
 	pprof := func(args string) []string {
 		return append([]string{"node", "pprof", "--addr", c.Nodes[0].Address, "--out", file}, strings.Fields(args)...)
 	}
-	for _, args := range []string{"--type threads", "--duration 61s", "--duration -1s", "--type heap --duration 1s"} {
+	for _, args := range []string{"--type threads", "--duration 0s", "--duration 61s", "--duration -1s", "--type heap --duration 1s"} {
 		c.Wants(1, pprof("node2 "+args)...)
 	}
 	c.Wants(3, pprof("node9")...)

@@ -131,7 +131,7 @@ func (a *app) verifyFiles(ctx context.Context, files []string, caFile string) er
 	if len(r.Signers) > 1 {
 		signed = "at least two nodes have signed the records"
 	}
-	a.say(2, fmt.Sprintf("%d valid signatures from %d nodes; %s up to index %d", r.Checkpoints, len(r.Signers), signed, r.Covered))
+	a.say(2, fmt.Sprintf("valid signatures: %d; signing nodes: %d; %s up to index %d", r.Checkpoints, len(r.Signers), signed, r.Covered))
 	if !r.CAGiven {
 		a.say(2, "verified with the CA certificate embedded in the files, SHA-256 "+r.CA.String()+
 			"; compare it with the cluster's CA, or use --ca ca.pem")

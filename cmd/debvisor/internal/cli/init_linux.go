@@ -345,6 +345,7 @@ and each node reclaims its own once it runs again.`,
 			if err := errors.Join(a.showBackup(info), p.keep()); err != nil {
 				return err
 			}
+			a.notef("the cluster is restored, with %s as its only node", p.name)
 			if start {
 				return a.startNode(cmd.Context(), p)
 			}

@@ -89,6 +89,9 @@ and counts, and no contents of memory. Only cluster admins may record one.`,
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(nodes()),
 	}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		if duration == 0 && cmd.Flags().Changed("duration") { // the client would ask for the default
+			return api.Invalid("duration", "must not be zero").Allow("%v to %v", telemetry.PprofDurationMin, telemetry.PprofDurationMax)
+		}
 		name, err := outFileName(cmd, out, args[0]+"-"+profileType+".pprof")
 		if err != nil {
 			return err
