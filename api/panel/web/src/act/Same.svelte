@@ -20,6 +20,7 @@
 <style>
   summary {
     color: var(--text-soft);
+    line-height: 24px;
     cursor: pointer;
   }
   .same {

@@ -45,6 +45,7 @@
 
 <style>
   summary {
+    line-height: 24px;
     cursor: pointer;
   }
   pre {
