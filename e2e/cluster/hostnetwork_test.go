@@ -27,7 +27,7 @@ func TestTheNetworkEditorWorksAt80Columns(t *testing.T) {
 		{"", "a review and apply  q quit"},
 		{"o Down Space eth1 Enter", "eth0,eth1"},
 		{"v Down Down 4095 Enter", "1 to 4094"},
-		{"C-u 20 Enter b Down Down Down Down 192.0.2.10/24", "New bridge interface"},
+		{"C-u 20 Enter b Down Down Down Down Down Down 192.0.2.10/24", "New bridge interface"},
 		{"Enter", "> br0"},
 		{"a", "apply this change?"},
 		{"y Enter", "keep it?"},

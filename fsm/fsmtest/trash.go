@@ -89,10 +89,10 @@ func checkTrash(view *fsm.View) error {
 	return nil
 }
 
-// checkProtected: no entry deletes a protected VM or volume.
+// checkProtected: no entry deletes a protected VM or volume. An incomplete import has no data to protect yet.
 func checkProtected(before, after *fsm.View) error {
 	for vm := range fsm.VMs.All(before) {
-		if vm.Protected && len(slices.Collect(fsm.VMs.By(after, "id_of", vm.ID))) == 0 {
+		if vm.Protected && !fsm.Importing(before, vm) && len(slices.Collect(fsm.VMs.By(after, "id_of", vm.ID))) == 0 {
 			return fmt.Errorf("the protected vm %s was deleted", vm.Name)
 		}
 	}
