@@ -74,8 +74,11 @@ func backupStores() *noun[storeRow] {
 		if state, _, err := client.Resource[api.BackupStoreState](c, api.KindBackupStoreState).Get(ctx, "", s.Name, o); err == nil {
 			row.State = *state // a custom role may lack the permission
 		}
-		if o.At == 0 { // without conditions, e.g. from an older server, the stored state is shown
-			row.Conditions, _ = c.Conditions(ctx, client.ConditionQuery{Kind: api.KindBackupStore, Name: s.Name, All: true})
+		conditions, err := tenantConditions(ctx, c, api.KindBackupStore, "", s.Name, o)
+		row.Conditions = conditions[s.Name] // without any, e.g. from an older server, the stored state is shown
+		if err != nil {
+			row.Conditions = []api.Condition{{Kind: api.KindBackupStore, Name: s.Name, Code: api.EventBackupFailed,
+				State: api.ConditionUnknown, Reason: err.Error()}}
 		}
 		return row
 	}
@@ -275,8 +278,11 @@ func maintainCommand(a *app, verb, short string, in api.MaintainArgs) *cobra.Com
 
 // storeFailure returns the reason why a store is failing. The task of a check succeeds even if it marks backups.
 func storeFailure(ctx context.Context, c *client.Client, name string) error {
-	var row storeRow
-	row.Conditions, _ = c.Conditions(ctx, client.ConditionQuery{Kind: api.KindBackupStore, Name: name}) // an older server has none
+	conditions, err := tenantConditions(ctx, c, api.KindBackupStore, "", name, client.ReadOptions{})
+	if err != nil {
+		return fmt.Errorf("read the result of the check: %w", err)
+	}
+	row := storeRow{Conditions: conditions[name]}
 	if v := row.verdict(); v.State == api.ConditionFailing {
 		return api.Errorf(api.CodeConflict, "%s", v.Reason).Do("run: %s", v.Next)
 	}

@@ -113,7 +113,7 @@ func (a *app) checkBoards(ctx context.Context) (out []check) {
 	}
 	all, err := client.Resource[api.Node](conn, api.KindNode).All(ctx, client.ListOptions{})
 	if err != nil {
-		return nil
+		return unchecked("BMCs", err)
 	}
 	for _, n := range all.Items {
 		if n.Board.At.IsZero() {

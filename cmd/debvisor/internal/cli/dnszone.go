@@ -109,7 +109,10 @@ func dnsZoneDetails(ctx context.Context, a *app, c *client.Client, z *api.DNSZon
 	if status, err := c.DNSSECStatus(ctx, z.Tenant, z.Name); err == nil && status.Phase != api.DNSSECOff {
 		text = "\n" + a.dnssecAdvice(status) + "\n"
 	}
-	conditions, _ := tenantConditions(ctx, c, api.KindDNSZone, z.Tenant, z.Name, o)
+	conditions, err := tenantConditions(ctx, c, api.KindDNSZone, z.Tenant, z.Name, o)
+	if err != nil {
+		a.notef("%sthe health of the zone is unknown: %s", api.PlanWarning, clean(err.Error()))
+	}
 	for line := range strings.Lines(problemLines(conditions[api.Key(z.Tenant, z.Name)])) {
 		text += wrap(strings.TrimSuffix(line, "\n"), a.limit(), 2, 0) + "\n"
 	}

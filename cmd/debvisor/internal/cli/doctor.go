@@ -132,7 +132,20 @@ func (a *app) checkCluster(ctx context.Context) []check {
 	for _, address := range a.addresses() {
 		checks = append(checks, a.checkNode(ctx, address))
 	}
-	return slices.Concat(checks, []check{a.checkStatus(ctx)}, a.checkBoards(ctx), a.checkReports(ctx), a.checkOverlays(ctx))
+	status := a.checkStatus(ctx)
+	objects := slices.Concat(a.checkBoards(ctx), a.checkReports(ctx), a.checkOverlays(ctx))
+	if status.State == checkFailed { // they would only repeat its error
+		objects = slices.DeleteFunc(objects, func(c check) bool { return c.State == checkSkipped })
+	}
+	return slices.Concat(checks, []check{status}, objects)
+}
+
+// unchecked reports objects that could not be listed, unless the user may not see them or the server does not have them.
+func unchecked(objects string, err error) []check {
+	if code := api.CodeOf(err); code == api.CodeForbidden || code == api.CodeNotFound {
+		return nil
+	}
+	return []check{{Name: objects, State: checkSkipped, Detail: clean(err.Error()), Next: "not checked; run debvisor doctor again"}}
 }
 
 // checkNode opens a connection to one node and judges its certificate.

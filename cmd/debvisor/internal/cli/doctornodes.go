@@ -20,7 +20,9 @@ func (a *app) checkReports(ctx context.Context) (checks []check) {
 	warn := func(name, detail, next string) {
 		checks = append(checks, check{Name: name, State: checkWarning, Detail: detail, Next: next})
 	}
-	if nodes, err := client.Resource[api.Node](conn, api.KindNode).All(ctx, client.ListOptions{}); err == nil {
+	if nodes, err := client.Resource[api.Node](conn, api.KindNode).All(ctx, client.ListOptions{}); err != nil {
+		checks = append(checks, unchecked("nodes", err)...)
+	} else {
 		for _, n := range nodes.Items {
 			next := "run debvisor doctor on " + n.Name + ", and read its log: journalctl -u debvisor"
 			for _, p := range n.Network.Problems {
@@ -33,14 +35,18 @@ func (a *app) checkReports(ctx context.Context) (checks []check) {
 			}
 		}
 	}
-	if stores, err := backupStores().list(ctx, conn, client.ListOptions{}); err == nil {
+	if stores, err := backupStores().list(ctx, conn, client.ListOptions{}); err != nil {
+		checks = append(checks, unchecked("backup stores", err)...)
+	} else {
 		for _, s := range stores.Items {
 			if s.State.Warning != "" {
 				warn("backup store "+s.Name, s.State.Warning, "copy its backups to a store on a permanent disk or share of its own")
 			}
 		}
 	}
-	if pools, err := client.Resource[api.Pool](conn, api.KindPool).All(ctx, client.ListOptions{}); err == nil {
+	if pools, err := client.Resource[api.Pool](conn, api.KindPool).All(ctx, client.ListOptions{}); err != nil {
+		checks = append(checks, unchecked("pools", err)...)
+	} else {
 		for _, p := range pools.Items {
 			if strings.HasPrefix(p.Path+"/", "/tmp/") || strings.HasPrefix(p.Path+"/", "/var/tmp/") {
 				warn("pool "+p.Name, p.Path+" is in a temporary directory",

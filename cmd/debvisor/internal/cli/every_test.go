@@ -115,6 +115,7 @@ func TestEveryCommandSpeaksEveryFormat(t *testing.T) {
 		decodeJSON(t, u.must("vm show mover -o json"), &mover)
 		u.says("node drain "+mover.node()+" --plan", "vm default/mover would run on", "vm default/mover has local disks")
 	})
+	t.Run("failed-requests", u.listsReportFailedRequests)
 	t.Run("examples", u.plansExamples)
 	t.Run("watch", u.watches)
 	t.Run("impatience", u.waits)
@@ -316,6 +317,7 @@ func (u *user) speaks(t *testing.T, name, args, key string) {
 			t.Errorf("-o %s is no single document: %v\n%s", format, err, got.out)
 		}
 	}
+	u.reportsFailedRequests(t, name, line)
 	switch name {
 	case "balance":
 		key = "summary" // there is nothing to even out

@@ -68,7 +68,7 @@ func (a *app) checkOverlays(ctx context.Context) []check {
 	options := client.ListOptions{Tenant: "*", ReadOptions: client.ReadOptions{Stale: true}}
 	list, err := client.Resource[api.Network](c, api.KindNetwork).All(within, options)
 	if err != nil {
-		return nil
+		return unchecked("networks", err)
 	}
 	spanning := slices.DeleteFunc(list.Items, func(n api.Network) bool { return !n.SpansCluster() })
 	checks := make([]check, len(spanning))
