@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -156,6 +158,26 @@ func TestAFloodKeepsItsHeadAndTail(t *testing.T) {
 		if len(text) > api.JobLogBytesMax+100 || !strings.HasPrefix(text, "first\n") || !strings.Contains(text, " bytes omitted]\n") ||
 			len(target.Tail) != api.JobTailBytesMax || !strings.HasSuffix(text, string(target.Tail)) || !strings.HasSuffix(text, "last\n") {
 			t.Errorf("kept %d bytes, and a tail of %d", len(text), len(target.Tail))
+		}
+	})
+}
+
+func TestOnlyLogsOfForgottenRunsAreDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &host{output: []string{"kept"}}
+		target, logs := execute(t, h, 0)
+		forgotten := filepath.Join(string(logs), "00000002-0000-4000-8000-000000000000")
+		if err := os.WriteFile(forgotten, []byte("old"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		job.Config{Runner: runner{h}, Logs: logs}.Run(ctx, h)
+		if _, err := os.Stat(forgotten); !os.IsNotExist(err) {
+			t.Errorf("the log of a forgotten run is still there: %v", err)
+		}
+		if log, err := logs.Read(target.ID, 0); err != nil || string(log.Data) != "kept" {
+			t.Errorf("the log of a known run is %q, %v", log.Data, err)
 		}
 	})
 }

@@ -108,6 +108,7 @@ func TestComplianceRulesWarnRefuseAndRemedy(t *testing.T) {
 	u.says("why compliance_rule/prod", "1 of 2")
 	u.must("compliance rule set prod --enforce refuse --require backup_policy")
 	u.must("compliance rule create shop --all-vms --tenants shop --require ha")
+	u.speaks(t, "compliance rule list", "", "")
 	u.must("tenant erase shop --yes")
 	const create = "compliance rule create x "
 	u.refuses(map[string]string{
