@@ -9,7 +9,9 @@ rm -rf "$GOCOVERDIR" "$report".*
 mkdir -p "$GOCOVERDIR" build/reports
 
 status=0
-make --jobs=1 --keep-going "${@:3}" || status=$?
+# go test would repeat the list of all measured packages after each result.
+make --jobs=1 --keep-going "${@:3}" 2>&1 |
+  sed -uE '/^warning: no packages being tested/d; s/ ?\(?coverage: .* of statements in .*//' || status=$?
 go tool covdata percent -i="$GOCOVERDIR" -pkg="$DEBVISOR_COVER" | tee "$report.txt"
 go tool covdata textfmt -i="$GOCOVERDIR" -pkg="$DEBVISOR_COVER" -o="$report.out"
 go tool cover -html="$report.out" -o="$report.html"

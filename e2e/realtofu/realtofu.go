@@ -28,6 +28,9 @@ func Program(root string) string {
 // BuildProvider brings bin/terraform-provider-debvisor of a checkout up to date.
 func BuildProvider(ctx context.Context, root string) error {
 	cmd := exec.CommandContext(ctx, "make", "provider")
+	if packages := os.Getenv("DEBVISOR_COVER"); packages != "" { // set by make coverage
+		cmd.Args = append(cmd.Args, "BUILD=go build -covermode=atomic -coverpkg=./cmd/terraform-provider-debvisor,"+packages)
+	}
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("make provider: %w\n%s", err, out)
