@@ -35,16 +35,22 @@ type codec struct {
 	decoded []byte
 }
 
-var codecs = sync.Pool{New: func() any {
+// codecPool belongs to one journal, because a codec has channels, which tests in virtual time cannot share.
+type codecPool struct{ sync.Pool }
+
+func (p *codecPool) take() *codec {
+	if c, ok := p.Get().(*codec); ok {
+		return c
+	}
 	// Both fail only on invalid options.
 	encoder, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(blockBytes), zstd.WithLowerEncoderMem(true))
 	decoder, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(blockBytesMax))
 	return &codec{encoder: encoder, decoder: decoder}
-}}
+}
 
 // encodeBlock checks its own result, because every node is about to replace the same records with it.
-func encodeBlock(records []storedRecord) (block []byte, err error) {
-	c := codecs.Get().(*codec)
+func encodeBlock(codecs *codecPool, records []storedRecord) (block []byte, err error) {
+	c := codecs.take()
 	defer codecs.Put(c)
 	c.content = c.content[:0]
 	for _, r := range records {
@@ -70,11 +76,11 @@ type decodedBlock struct {
 	records []storedRecord
 }
 
-func (d *decodedBlock) load(key, block []byte) (err error) {
+func (d *decodedBlock) load(codecs *codecPool, key, block []byte) (err error) {
 	if bytes.Equal(d.key, key) {
 		return nil
 	}
-	c := codecs.Get().(*codec)
+	c := codecs.take()
 	defer codecs.Put(c)
 	d.key = nil
 	d.records = d.records[:0]

@@ -72,7 +72,7 @@ func (j *Journal) compressOld(ctx context.Context) error {
 		if err != nil || !due {
 			return err
 		}
-		err = j.update(func(tx *bbolt.Tx, _ *recordCursor) error { return compress(tx) })
+		err = j.update(func(tx *bbolt.Tx, _ *recordCursor) error { return j.compress(tx) })
 		if err != nil && !isFull(err) && !errors.Is(err, errNotCompressed) {
 			j.mu.Lock()
 			j.fail(err)

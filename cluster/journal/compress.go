@@ -25,7 +25,7 @@ func (j *Journal) compressNew(tx *bbolt.Tx) error {
 	if !j.compressing.Load() {
 		return nil
 	}
-	err := compress(tx)
+	err := j.compress(tx)
 	if errors.Is(err, errNotCompressed) {
 		return nil
 	}
@@ -33,14 +33,14 @@ func (j *Journal) compressNew(tx *bbolt.Tx) error {
 }
 
 // compress moves the oldest plain records into blocks.
-func compress(tx *bbolt.Tx) error {
+func (j *Journal) compress(tx *bbolt.Tx) error {
 	runs, err := fullRuns(tx)
 	if err != nil {
 		return err
 	}
 	blocks := make([][]byte, len(runs))
 	for i, run := range runs {
-		blocks[i], err = encodeBlock(run)
+		blocks[i], err = encodeBlock(&j.codecs, run)
 		if err != nil {
 			return fmt.Errorf("%w: %w", errNotCompressed, err)
 		}
@@ -117,7 +117,7 @@ func lastCompressed(tx *bbolt.Tx) uint64 {
 func dropThrough(tx *bbolt.Tx, cursor *recordCursor, index uint64) error {
 	cursor.Seek(indexKey(index + 1))
 	if cursor.inBlock && cursor.offset > 0 {
-		rest, err := encodeBlock(cursor.block.records[cursor.offset:])
+		rest, err := encodeBlock(cursor.codecs, cursor.block.records[cursor.offset:])
 		if err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 type recordCursor struct {
 	plain   *bbolt.Cursor
 	blocks  *bbolt.Cursor // nil in format 1
+	codecs  *codecPool
 	block   decodedBlock
 	inBlock bool
 	offset  int // in block.records
@@ -22,8 +23,8 @@ type recordCursor struct {
 }
 
 // withCursor returns the error of a damaged block that use came across, or else the error of use.
-func withCursor(tx *bbolt.Tx, use func(*bbolt.Tx, *recordCursor) error) error {
-	c := &recordCursor{plain: tx.Bucket([]byte(bucketRecords)).Cursor()}
+func (j *Journal) withCursor(tx *bbolt.Tx, use func(*bbolt.Tx, *recordCursor) error) error {
+	c := &recordCursor{plain: tx.Bucket([]byte(bucketRecords)).Cursor(), codecs: &j.codecs}
 	if blocks := tx.Bucket([]byte(bucketBlocks)); blocks != nil {
 		c.blocks = blocks.Cursor()
 	}
@@ -119,7 +120,7 @@ func (c *recordCursor) enter(key, block []byte) bool {
 	if key == nil {
 		return false
 	}
-	if err := c.block.load(key, block); err != nil {
+	if err := c.block.load(c.codecs, key, block); err != nil {
 		last := binary.BigEndian.Uint64(key)
 		cause := api.Errorf(api.CodeInternal, "the audit log is damaged in the block that ends at index %d: %v", last, err).
 			Do("compare with another node's audit log: debvisor audit verify --addr NODE")

@@ -23,7 +23,7 @@ func openFile(path string) (*bbolt.DB, error) {
 func (j *Journal) view(read func(*bbolt.Tx, *recordCursor) error) error {
 	for {
 		db := j.db.Load()
-		err := db.View(func(tx *bbolt.Tx) error { return withCursor(tx, read) })
+		err := db.View(func(tx *bbolt.Tx) error { return j.withCursor(tx, read) })
 		if !errors.Is(err, bbolterrors.ErrDatabaseNotOpen) || db == j.db.Load() {
 			j.noteDamage(err)
 			return err
@@ -38,7 +38,7 @@ func (j *Journal) update(write func(*bbolt.Tx, *recordCursor) error) error {
 	if j.unwritable != nil {
 		return j.unwritable
 	}
-	return j.db.Load().Update(func(tx *bbolt.Tx) error { return withCursor(tx, write) })
+	return j.db.Load().Update(func(tx *bbolt.Tx) error { return j.withCursor(tx, write) })
 }
 
 func (j *Journal) closeFile() error {

@@ -62,6 +62,7 @@ type Journal struct {
 
 	damaged     atomic.Uint64 // see DamagedThrough
 	compressing atomic.Bool
+	codecs      codecPool
 	compacting  sync.Mutex // held by Compact
 	writing     sync.Mutex // held to change or replace the file; taken after mu
 	unwritable  error      // guarded by writing
