@@ -218,6 +218,7 @@ func TestBackupsFollowTheirVMAndNotItsName(t *testing.T) {
 	if got := u.run(t, "vm", "delete", "db"); got.status != 0 || !strings.Contains(got.err, "db.audit") {
 		t.Errorf("want a warning about the snapshot of the separate volume: %+v", got)
 	}
+	u.must("volume delete ledger")
 	u.must("backup restore good") // with a new ID, because the old one is in the trash
 	u.fails("trash restore vm/db --as former", "trash restore ledger.volume.")
 	u.must("vm rename db books")
@@ -233,6 +234,19 @@ func TestBackupsFollowTheirVMAndNotItsName(t *testing.T) {
 		t.Errorf("want the advice for the newest backup, and no restore of the older one: %+v", got)
 	}
 	u.exits(2, "backup list --vm=")
+}
+
+func TestADeletedVMReturnsWithItsVolumeAfterItsBackupWasRestored(t *testing.T) {
+	u := withLedger(t)
+	original := u.volumeID("ledger")
+	u.must("vm delete db")
+	u.must("backup restore good")
+	u.must("trash restore vm/db --as former")
+	var former api.VM
+	decodeJSON(t, u.must("vm show former -o json"), &former)
+	if volume := former.Disks[2].Volume; u.volumeID(volume) != original {
+		t.Errorf("the VM from the trash has volume %s, and not the one that it wrote", volume)
+	}
 }
 
 func TestTheNewestBackupAfterARestoreAndItsRevert(t *testing.T) {
