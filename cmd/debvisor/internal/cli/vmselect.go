@@ -26,7 +26,11 @@ func selectable(a *app, cmd *cobra.Command) {
 		case cmd.Flags().Changed("request-id"):
 			return usage(cmd, "--request-id identifies one change, so it cannot be combined with --label")
 		}
-		return checkArgs(cmd, append([]string{"NAME"}, args...))
+		err := checkArgs(cmd, append([]string{"NAME"}, args...))
+		if err != nil && checkArgs(cmd, args) == nil {
+			return usage(cmd, "--label selects VMs, so give either a name or --label")
+		}
+		return err
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !cmd.Flags().Changed("label") {
