@@ -26,6 +26,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/ldap"
 	"github.com/debvisor/debvisor/internal/service/license"
 	"github.com/debvisor/debvisor/internal/service/network"
+	"github.com/debvisor/debvisor/internal/service/oidc"
 	"github.com/debvisor/debvisor/internal/service/owner"
 	"github.com/debvisor/debvisor/internal/service/plugin"
 	"github.com/debvisor/debvisor/internal/service/recovery"
@@ -77,6 +78,7 @@ func Services() service.List {
 		assistant.Service(),
 		bmc.Service(),
 		ldap.Service(),
+		oidc.Service(),
 		telemetry.Service(),
 		runbook.Service(),
 		app.Service(),

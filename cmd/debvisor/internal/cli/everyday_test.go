@@ -41,6 +41,7 @@ func TestEverydayVMCommands(t *testing.T) {
 	u.refuses(map[string]string{
 		"vm delete -y -l env=": "requires a key and a value", "vm stop -l env=prod": "no VM of tenant default matches env=prod",
 		"vm stop c -l env=test": "either names or --label", "vm stop -l env=a,env=b": "names a key twice", "vm label c": "KEY=VALUE",
+		"vm set c --label env=test":         "either a name or --label",
 		"vm disk resize c data --size 3GiB": "has no disk data", "vm disk resize c root --size 1GiB": "--size",
 		"vm delete -y -l env=test": "protected", "vm delete -l env=test": "use --yes", "vm list -l env!=test": "only key=value",
 		"vm create x --cdrom ./x.iso": "image create x --file ./x.iso", "vm create x --os windows --tpm=false": "--secure-boot=false",
@@ -101,6 +102,12 @@ func TestSetAndCreateChangeOnlyWhatIsGiven(t *testing.T) {
 	}
 	u.run(t, "oidc", "create", "corp", "--issuer", "https://login.invalid", "--client-id", "x", "--grant", "group=Domain Admins roles=admin")
 	u.says("oidc show corp", "Domain Admins=admin")
+	for _, group := range []string{"*", "dev"} {
+		r := u.run(t, "oidc", "set", "corp", "--add-grant", "group="+group+" roles=viewer")
+		if r.status != statusDone || strings.Contains(r.err, "never") != (group == "dev") {
+			t.Errorf("only a grant after the one for everyone gets a warning; %s: %v", group, r)
+		}
+	}
 	u.must("software-license create db --vms app=db --metric vcpu --owned 16")
 	u.must("software-license set db --owned 32")
 	u.says("software-license show db", "app=db", "32")

@@ -1,0 +1,34 @@
+// Package oidc warns in plans about grants of OpenID Connect providers that never apply.
+package oidc
+
+import (
+	"fmt"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Service returns the service's part of the API.
+func Service() service.Service { return service.Service{PlanNotes: planNotes} }
+
+// planNotes only warns: to reorder the grants would give users roles that they do not have today.
+func planNotes(_ service.Caller, plan *service.Plan) error {
+	for _, change := range plan.Changes {
+		if change.Kind != api.KindOIDC {
+			continue
+		}
+		provider := fsm.OIDCProviders.Get(plan.After, change.Key)
+		if provider == nil {
+			continue
+		}
+		for i, grant := range provider.Grants {
+			if first := provider.Grant([]string{grant.Group}); first != &provider.Grants[i] {
+				plan.Notes = append(plan.Notes, fmt.Sprintf(
+					"warning: OIDC provider %s: the grant for %q never applies, because the one for %q comes first; reorder the grants",
+					provider.Name, grant.Group, first.Group))
+			}
+		}
+	}
+	return nil
+}
