@@ -17,8 +17,6 @@ const unlikePoolsVM = `
 vm "web" {
   cpus   = 1
   memory = "64MiB"
-
-  hardware_version = 2 # the emulated host has too few address bits for version 3
   disk "root" {
     size  = "16MiB"
     cache = "writeback" # the host's files are in memory, which has no direct I/O

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	emulatedAddressBits = 46 // software emulation does not depend on the host's CPU
+	emulatedAddressBits = 46 // the most under software emulation
 	guestAddressBitsMax = 48 // more need five levels of nested page tables, which some CPUs with 52 bits lack
 )
 
@@ -71,17 +71,6 @@ func readResources(capabilities, virtType string, host fs.FS) (api.NodeResources
 	for _, cell := range parsed.Cells {
 		out.NUMANodes = append(out.NUMANodes, cell.numaNode())
 	}
-	if virtType != "kvm" {
-		out.Nested = "svm" // QEMU emulates AMD's extension
-		out.AddressBits = emulatedAddressBits
-		return out, nil
-	}
-	for module, extension := range map[string]string{"kvm_intel": "vmx", "kvm_amd": "svm"} {
-		value, err := fs.ReadFile(host, "sys/module/"+module+"/parameters/nested")
-		if err == nil && strings.ContainsAny(string(value), "Y1") {
-			out.Nested = extension
-		}
-	}
 	info, err := fs.ReadFile(host, "proc/cpuinfo")
 	if err != nil {
 		return out, fmt.Errorf("read the CPU's address width: %w", err)
@@ -89,6 +78,20 @@ func readResources(capabilities, virtType string, host fs.FS) (api.NodeResources
 	if match := addressSizes.FindSubmatch(info); match != nil {
 		bits, _ := strconv.Atoi(string(match[1])) // two digits
 		out.AddressBits = min(bits, guestAddressBitsMax)
+	}
+	if virtType != "kvm" {
+		out.Nested = "svm" // QEMU emulates AMD's extension
+		// libvirt refuses more bits than the host's CPU has, even for an emulated guest.
+		if out.AddressBits == 0 || out.AddressBits > emulatedAddressBits {
+			out.AddressBits = emulatedAddressBits
+		}
+		return out, nil
+	}
+	for module, extension := range map[string]string{"kvm_intel": "vmx", "kvm_amd": "svm"} {
+		value, err := fs.ReadFile(host, "sys/module/"+module+"/parameters/nested")
+		if err == nil && strings.ContainsAny(string(value), "Y1") {
+			out.Nested = extension
+		}
 	}
 	return out, nil
 }

@@ -21,6 +21,9 @@ func TestAGuestGetsAddressBitsForOneTiBAndNesting(t *testing.T) {
 	if err != nil || len(host.NUMANodes) == 0 || len(host.NUMANodes[0].Cores) == 0 {
 		t.Fatalf("the host has %+v: %v", host, err)
 	}
+	if host.AddressBits < 42 {
+		t.Skip("requires a CPU with 42 address bits")
+	}
 	spec := m.spec(t)
 	spec.MemoryBytes = 512 * api.MiB // with addresses above 4 GiB, Linux reserves 64 MiB for bounce buffers
 	spec.MemoryHotplug = true

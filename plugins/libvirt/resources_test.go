@@ -23,3 +23,17 @@ func TestResourcesOfAKVMHost(t *testing.T) {
 		t.Errorf("got %+v: %v", got, err)
 	}
 }
+
+func TestEmulatedGuestsGetNoMoreAddressBitsThanTheHostHas(t *testing.T) {
+	t.Parallel()
+	for cpuinfo, want := range map[string]int{
+		"address sizes\t: 39 bits physical, 48 bits virtual\n": 39,
+		"address sizes\t: 52 bits physical, 57 bits virtual\n": 46,
+		"CPU architecture: 8\n":                                46,
+	} {
+		got, err := readResources("<capabilities/>", "qemu", fstest.MapFS{"proc/cpuinfo": {Data: []byte(cpuinfo)}})
+		if err != nil || got.AddressBits != want {
+			t.Errorf("%q: got %d bits, want %d: %v", cpuinfo, got.AddressBits, want, err)
+		}
+	}
+}
