@@ -91,7 +91,7 @@ func TestRealGuestLivesOnCeph(t *testing.T) {
 	guest, l := lab.TinyGuestFor(t), lab.StartLibvirt(t, 2)
 	ceph := lab.StartCeph(t, l.Nodes()...)
 	// The agents run where the cluster is not reached: their programs are sent there.
-	for _, program := range []string{"rbd", "ceph", "qemu-img"} {
+	for _, program := range []string{"rbd", "ceph", "qemu-img", "qemu-nbd"} {
 		if _, err := ceph.Program(program); err != nil {
 			t.Fatal(err)
 		}
@@ -153,7 +153,7 @@ func TestRealGuestLivesOnCeph(t *testing.T) {
 // deletedFromCeph deletes everything, restores the guest from the trash, and purges it.
 func (g *counting) deletedFromCeph(t *testing.T, ceph *lab.Ceph) {
 	t.Helper()
-	for _, row := range [][]string{{"vm", "web"}, {"vm", "copy"}, {"image", "tiny"}, {"image", "web-root"}} {
+	for _, row := range [][]string{{"vm", "web"}, {"vm", "copy"}, {"image", "tiny"}} {
 		g.Must(row[0], "delete", row[1], "--yes")
 	}
 	g.Must("trash", "restore", "vm/web") // without its image
