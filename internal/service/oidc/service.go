@@ -1,4 +1,3 @@
-// Package oidc warns in plans about grants of OpenID Connect providers that never apply.
 package oidc
 
 import (
