@@ -1,7 +1,9 @@
 package fsm
 
 import (
+	"flag"
 	"fmt"
+	"math"
 	"os"
 	"reflect"
 	"slices"
@@ -10,6 +12,11 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 )
+
+// newestFrozen is the last cluster version whose format is final. An addition needs a higher VersionMax.
+const newestFrozen = 3
+
+var freezeSchema = flag.Bool("freeze", false, "write the schema of a frozen cluster version that has none")
 
 // storedAt lists the tables, commands, task verbs and fields that may be stored at a cluster version.
 func storedAt(version uint32) []string {
@@ -51,13 +58,27 @@ func storedAt(version uint32) []string {
 // TestEverythingNewDeclaresItsClusterVersion compares each version with the list that was frozen for it.
 func TestEverythingNewDeclaresItsClusterVersion(t *testing.T) {
 	t.Parallel()
-	for version := VersionMin; version < VersionMax; version++ { // VersionMax is open
+	for version := VersionMin; version <= newestFrozen; version++ {
 		checkFrozenSchema(t, version)
 	}
 }
 
+// A cluster at VersionMax checks no versions, so it would store such an addition in a frozen format.
+func TestNothingDeclaresAVersionAboveTheNewest(t *testing.T) {
+	t.Parallel()
+	if !slices.Equal(storedAt(VersionMax), storedAt(math.MaxUint32)) {
+		t.Errorf("an addition declares a cluster version above %d: raise VersionMax", VersionMax)
+	}
+}
+
 func checkFrozenSchema(t *testing.T, version uint32) {
-	raw, err := os.ReadFile(fmt.Sprintf("testdata/v%d.schema", version))
+	path := fmt.Sprintf("testdata/v%d.schema", version)
+	if _, err := os.Stat(path); *freezeSchema && os.IsNotExist(err) {
+		if err := os.WriteFile(path, []byte(strings.Join(storedAt(version), "\n")+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	raw, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,15 +7,18 @@ import (
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
 
-func TestVersion1ExportIsImported(t *testing.T) {
+func TestFrozenExportsAreImported(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	if r := harness.RunProgram(t, nil, "tar", "--no-same-owner", "-xzf", "e2e/compat/testdata/v1/export.tar.gz", "-C", dir); r.Status != 0 {
-		t.Fatal(r)
-	}
 	c := harness.Start(t, harness.Options{Nodes: 1})
-	c.Must("vm", "import", dir)
-	if r := c.Must("vm", "start", "idle"); !strings.Contains(r.Stdout+r.Stderr, "running") {
-		t.Errorf("the imported VM does not run: %v", r)
+	for _, version := range []string{"v1", "v3"} {
+		dir := t.TempDir()
+		archive := "e2e/compat/testdata/" + version + "/export.tar.gz"
+		if r := harness.RunProgram(t, nil, "tar", "--no-same-owner", "-xzf", archive, "-C", dir); r.Status != 0 {
+			t.Fatal(r)
+		}
+		c.Must("vm", "import", dir, "--name", version)
+		if r := c.Must("vm", "start", version); !strings.Contains(r.Stdout+r.Stderr, "running") {
+			t.Errorf("the VM of %s does not run: %v", version, r)
+		}
 	}
 }

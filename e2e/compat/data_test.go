@@ -54,10 +54,7 @@ func (r release) checkSnapshotIsReadAndWrittenUnchanged(t *testing.T) {
 func (r release) checkDataDirectoryOpens(t *testing.T) {
 	t.Parallel()
 	atFixedDate(t, func(t *testing.T, cfg cluster.Config) {
-		unpack := exec.Command("tar", "--no-same-owner", "-xzf", r.frozen("data.tar.gz"), "-C", cfg.DataDir)
-		if out, err := unpack.CombinedOutput(); err != nil {
-			t.Fatalf("unpack the data directory: %v\n%s", err, out)
-		}
+		r.unpack(t, "data.tar.gz", cfg.DataDir)
 		last, err := cluster.Recover(cfg, "", true) // only reports where the log ends
 		check(t, err)
 		s := r.checkNode(t, cfg, "second value")
@@ -153,11 +150,25 @@ func (r release) checkObjects(t *testing.T, v *fsm.View) {
 		api.KindJob:        r == version1 || fsm.Jobs.Get(v, "default/report") != nil,
 		api.KindBackup:     r == version1 || fsm.Backups.Get(v, "default/monday") != nil,
 		api.KindTrash:      r == version1 || fsm.Trash.Len(v) > 0,
+		api.KindForward:    r < version3 || fsm.Forwards.Get(v, "default/ssh") != nil,
+		api.KindDNSZone:    r < version3 || fsm.DNSZones.Get(v, "default/shop") != nil,
+		api.KindDNSRecord:  r < version3 || fsm.DNSRecords.Get(v, "default/mail") != nil,
+		api.KindRunbook:    r < version3 || fsm.Runbooks.Get(v, "restart-db") != nil,
+		api.KindCatalog:    r < version3 || fsm.Catalogs.Get(v, "corp") != nil,
+		api.KindLDAP:       r < version3 || fsm.LDAPProviders.Get(v, "corp") != nil,
+		api.KindVulnConfig: r < version3 || fsm.VulnConfigs.Get(v, "cluster") != nil,
 		api.KindTask:       len(slices.Collect(fsm.Tasks.All(v))) > 0,
 	} {
 		if !found {
 			t.Errorf("the frozen %s is missing", kind)
 		}
+	}
+}
+
+func (r release) unpack(t *testing.T, name, dir string) {
+	t.Helper()
+	if out, err := exec.Command("tar", "--no-same-owner", "-xzf", r.frozen(name), "-C", dir).CombinedOutput(); err != nil {
+		t.Fatalf("unpack %s: %v\n%s", name, err, out)
 	}
 }
 

@@ -18,6 +18,7 @@ const risingVersion = "./fsm.VersionMax: value changed"
 
 // accepted holds prefixes of the findings of apidiff that do not fail the test.
 var accepted = map[release][]string{
+	version3: {risingVersion},
 	version2: {risingVersion},
 	version1: {
 		risingVersion,

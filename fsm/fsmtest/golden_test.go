@@ -52,6 +52,9 @@ func TestGoldenLogsLeadToTheRecordedState(t *testing.T) {
 	if *update {
 		writeGolden(t)
 	}
+	if *freeze {
+		freezeLogs(t)
+	}
 	logs, err := filepath.Glob(filepath.Join(goldenDir, "*.log*"))
 	if err != nil || len(logs) == 0 {
 		t.Fatalf("no golden log: %v", err)
