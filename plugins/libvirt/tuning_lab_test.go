@@ -125,7 +125,13 @@ func TestHotPluggedDisksFollowTheTuningOfTheStart(t *testing.T) {
 		spec.Disks = []plugins.DiskSpec{{Name: "large", Source: large.Source}}
 		for _, iso := range []plugins.Source{{Path: m.guest.Kernel, Format: api.FormatRaw}, {}} {
 			spec.CDROMs[0].Source = iso
-			succeed(t, h.Update(t.Context(), spec))
+			// The firmware resets the bus while it boots, which closes an open tray. The agent retries such a change too.
+			for range 3 {
+				succeed(t, h.Update(t.Context(), spec))
+				if len(undrifted(t, h).Pending) == 0 {
+					break
+				}
+			}
 			if d := undrifted(t, h); len(d.Pending) > 0 {
 				t.Errorf("got pending %q", d.Pending)
 			}
