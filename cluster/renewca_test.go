@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
 )
 
@@ -45,6 +46,8 @@ func TestTheCAIsRenewedWithoutARestart(t *testing.T) {
 			}
 		}
 	}
+	c.wantRecorded(before, api.CertificateCA)
+	c.wantRecorded(after, api.CertificateCA)
 	c.follower().restart()
 	c.join(newNode(t, "late", nil), false) // by a token that pins the new one
 	c.must(c.waitLeader(), tenant("after"))
