@@ -136,3 +136,28 @@ func TestALockedBucketOutlivesItsClusterAndAPlainDelete(t *testing.T) {
 		t.Error("the restored disk differs")
 	}
 }
+
+func TestAStoreOnADeadNodeSaysWhatItWaitsFor(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{})
+	dir := t.TempDir()
+	store, key := filepath.Join(dir, "vault"), filepath.Join(dir, "key")
+	disk := randomVM(t, c, "node3", api.MiB)
+	c.Nodes[2].Kill()
+	c.Leader(c.Nodes[:2]...)
+	r := c.Run("backup-store", "create", "vault", "--url", store, "--node", "node3", "--recovery-key-out", key, "--timeout", "15s")
+	if r.Status == 0 {
+		t.Fatal(r)
+	}
+	hasText(t, r.Stderr, "see: debvisor why node/node3")
+	hasText(t, r.Stderr, "keep its recovery key")
+
+	c.Nodes[2].Start()
+	harness.Until(t, 2*time.Minute, "the store takes a backup", func() (bool, string) {
+		r := c.Run("backup", "create", "web", "--name", "first")
+		return r.Status == 0, r.Stderr
+	})
+	if !bytes.Equal(extracted(t, nil, "first", store, key), disk) {
+		t.Error("the extracted disk differs")
+	}
+}

@@ -196,7 +196,7 @@ cluster, nothing else opens the store.`,
 		if !f.wait {
 			return a.result(s, "backup store %s is being created", s.Name)
 		}
-		row, err := a.waitStore(ctx, c, &f, s.Name)
+		row, err := a.waitStore(ctx, c, &f, s.Name, s.Node)
 		if row != nil && row.State.Generation == 0 { // nothing was stored, so the command can be repeated as it is
 			if err = errors.Join(err, backupStores().remove(ctx, c, "", s.Name)); keyFile != "" {
 				err = errors.Join(err, os.Remove(keyFile))
@@ -244,18 +244,29 @@ func (a *app) handOverKey(cmd *cobra.Command, secret, file string) error {
 }
 
 // waitStore blocks until a new store is open. If that fails, it returns the store and the reason.
-func (a *app) waitStore(ctx context.Context, c *client.Client, f *taskFlags, name string) (*storeRow, error) {
+func (a *app) waitStore(ctx context.Context, c *client.Client, f *taskFlags, name, node string) (*storeRow, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
+	p := a.progress()
+	defer p.end()
+	next := "task list"
+	if node != "" {
+		next = "why node/" + node
+	}
 	for o := (client.ReadOptions{}); ; {
 		state, _, err := client.Resource[api.BackupStoreState](c, api.KindBackupStoreState).Get(ctx, "", name, o)
 		switch {
+		case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
+			return nil, api.Errorf(api.CodeUnavailable, "is not open yet%s", onNodeNamed(node)).On(api.KindBackupStore, name).
+				Do("it is still being created, so keep its recovery key; run: debvisor %s", next)
 		case err != nil:
 			return nil, err
 		case state.Generation > 0:
 			return backupStores().get(ctx, c, "", name, client.ReadOptions{})
 		case state.Error != "":
 			return &storeRow{State: *state}, errors.New(clean(state.Error))
+		case state.Modified == o.Index:
+			p.step("the store is not open yet; see: debvisor %s", next)
 		}
 		o.Index, o.Wait = state.Modified, waitRound
 	}
