@@ -188,7 +188,7 @@ type AlertRequest struct {
 func requestedAlert(tx *Tx, in AlertRequest) (api.Alert, *api.Error) {
 	row := Alerts.Get(tx, in.Name)
 	if row == nil {
-		return api.Alert{}, Alerts.conflict(in.Name, 0, 0)
+		return api.Alert{}, Alerts.base.conflict(in.Name, 0, 0)
 	}
 	a := *row
 	if a.State != api.AlertFiring {
@@ -238,7 +238,7 @@ type Delivery struct {
 var RecordDelivery = effect("alert.delivered", func(tx *Tx, in Delivery) *api.Error {
 	receiver := Receivers.Get(tx, in.Receiver)
 	if receiver == nil {
-		return Receivers.conflict(in.Receiver, 0, 0)
+		return Receivers.base.conflict(in.Receiver, 0, 0)
 	}
 	recordOutcome(tx, receiver, in)
 	if in.Error != "" {

@@ -29,8 +29,8 @@ func saveApp(tx *Tx, app api.App) (*api.App, *api.Error) {
 	if err := wantTenant(tx, app.Tenant); err != nil {
 		return nil, err
 	}
-	if !Apps.isAt(tx, key, app.Modified) {
-		return nil, Apps.conflict(key, Apps.revision(tx, key), app.Modified)
+	if !Apps.base.isAt(tx, key, app.Modified) {
+		return nil, Apps.base.conflict(key, Apps.base.revision(tx, key), app.Modified)
 	}
 	if err := CheckInstallable(tx, app.Tenant, app.Catalog, app.App, app.Version, tx.Time); err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func identify(tx *Tx, tenant string, o *api.AppObject) *api.Error {
 
 // RemoveApp deletes the record of an installation.
 var RemoveApp = effect("app.remove", func(tx *Tx, in Deletion) *api.Error {
-	_, err := Apps.applyDelete(tx, in)
+	_, err := Apps.base.applyDelete(tx, in)
 	return err
 }).forUsers().from(3)
 
@@ -92,7 +92,7 @@ func (in AppUpgradeStep) app(tx *Tx) (api.App, *api.Error) {
 	key := api.Key(in.Tenant, in.Name)
 	app := Apps.Get(tx, key)
 	if app == nil || app.Modified != in.Modified {
-		return api.App{}, Apps.conflict(key, Apps.revision(tx, key), in.Modified)
+		return api.App{}, Apps.base.conflict(key, Apps.base.revision(tx, key), in.Modified)
 	}
 	return *app, nil
 }

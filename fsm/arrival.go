@@ -441,7 +441,7 @@ func removeClones(tx *Tx, rep *api.Replication) *api.Error {
 				unprotected.Protected = false
 				vm = VMs.put(tx, unprotected)
 			}
-			if _, err := VMs.applyDelete(tx, Deletion{Tenant: vm.Tenant, Name: name, Modified: vm.Modified, Purge: true}); err != nil {
+			if _, err := VMs.base.applyDelete(tx, Deletion{Tenant: vm.Tenant, Name: name, Modified: vm.Modified, Purge: true}); err != nil {
 				return err
 			}
 		}

@@ -158,7 +158,7 @@ func endBackup(tx *Tx, t *api.Task) {
 func readyBackup(r Reader, key string) (*api.Backup, *api.Error) {
 	b := Backups.Get(r, key)
 	if b == nil {
-		return nil, Backups.conflict(key, 0, 0).Do("see: debvisor backup list")
+		return nil, Backups.base.conflict(key, 0, 0).Do("see: debvisor backup list")
 	}
 	if b.State != api.BackupReady {
 		return nil, api.Errorf(api.CodeConflict, "is in state %s, not ready", b.State).On(api.KindBackup, key)
@@ -225,7 +225,7 @@ var DropBackups = effect("backup.drop", func(tx *Tx, in BackupDrop) *api.Error {
 	for _, key := range in.Backups {
 		row := Backups.Get(tx, key)
 		if row == nil {
-			return Backups.conflict(key, 0, 0)
+			return Backups.base.conflict(key, 0, 0)
 		}
 		if err := BackupHeld(tx, row, tx.Time); err != nil {
 			return err

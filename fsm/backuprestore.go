@@ -258,7 +258,7 @@ func detachForRestore(tx *Tx, vm *api.VM) *api.Error {
 	if _, err := VMs.applyPut(tx, bare); err != nil {
 		return err
 	}
-	vm.Modified = VMs.revision(tx, key)
+	vm.Modified = VMs.base.revision(tx, key)
 	return nil
 }
 

@@ -86,7 +86,7 @@ type LearnedBaselines struct {
 // LearnBaselines stores baselines that were learned automatically, and deletes those whose object is gone.
 var LearnBaselines = effect("baseline.learn", func(tx *Tx, in LearnedBaselines) *api.Error {
 	for _, b := range in.Items {
-		if Baselines.revision(tx, api.BaselineName(b.Kind, b.Object)) != b.Modified || BaselineSubject(tx, b.Kind, b.Object) == nil {
+		if Baselines.base.revision(tx, api.BaselineName(b.Kind, b.Object)) != b.Modified || BaselineSubject(tx, b.Kind, b.Object) == nil {
 			continue
 		}
 		if _, err := putBaseline(tx, b); err != nil {

@@ -35,12 +35,12 @@ type CertificateName struct {
 }
 
 func renewCommand[T any, P object[T]](t Table[T, P]) Command[CertificateName] {
-	return transition(t.kind+".renew", t, func(tx *Tx, in CertificateName) (*T, *api.Error) {
+	return transition(t.base.kind+".renew", t, func(tx *Tx, in CertificateName) (*T, *api.Error) {
 		row := t.Get(tx, in.Name)
 		if row == nil {
-			return nil, t.conflict(in.Name, 0, 0)
+			return nil, t.base.conflict(in.Name, 0, 0)
 		}
-		requestRenewal(tx, t.kind, in.Name)
+		requestRenewal(tx, t.base.kind, in.Name)
 		return row, nil
 	}).forUsers().from(2)
 }

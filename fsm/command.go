@@ -50,7 +50,7 @@ func transition[In any, T any, P object[T]](op string, t Table[T, P], run func(t
 		if err != nil || row == nil {
 			return nil, err
 		}
-		return result{t.kind, t.key(row), row}, nil
+		return result{t.base.kind, t.key(row), row}, nil
 	}}
 }
 
@@ -79,7 +79,7 @@ type Deletion struct {
 
 // Put makes the entry that creates v (Modified 0) or replaces the revision
 // v.Modified.
-func (t Table[T, P]) Put(v *T) (Entry, error) { return t.putEntry(v) }
+func (t Table[T, P]) Put(v *T) (Entry, error) { return t.base.putEntry(v) }
 
 func (t *untypedTable) putEntry(v any) (Entry, error) {
 	body, err := json.Marshal(v)
@@ -91,7 +91,7 @@ func (t *untypedTable) putEntry(v any) (Entry, error) {
 
 // Delete makes the entry that deletes the revision modified.
 func (t Table[T, P]) Delete(tenant, name string, modified uint64) Entry {
-	return t.deleteEntry(tenant, name, modified)
+	return t.base.deleteEntry(tenant, name, modified)
 }
 
 func (t *untypedTable) deleteEntry(tenant, name string, modified uint64) Entry {
@@ -116,7 +116,9 @@ func (t *untypedTable) revision(r Reader, key string) uint64 {
 	return 0
 }
 
-func (t Table[T, P]) applyPut(tx *Tx, after T) (any, *api.Error) { return t.checkedPut(tx, P(&after)) }
+func (t Table[T, P]) applyPut(tx *Tx, after T) (any, *api.Error) {
+	return t.base.checkedPut(tx, P(&after))
+}
 
 // checkedPut is <kind>.put. It writes into after.
 func (t *untypedTable) checkedPut(tx *Tx, after api.Object) (any, *api.Error) {

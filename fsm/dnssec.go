@@ -66,7 +66,7 @@ type DNSKeyRotation struct {
 func changeDNSState(tx *Tx, key string, run func(*api.DNSZone, *api.DNSState) *api.Error) *api.Error {
 	z := DNSZones.Get(tx, key)
 	if z == nil || DNSStates.Get(tx, z.Domain) == nil {
-		return DNSZones.conflict(key, 0, 0)
+		return DNSZones.base.conflict(key, 0, 0)
 	}
 	state := *DNSStates.Get(tx, z.Domain)
 	if err := run(z, &state); err != nil {

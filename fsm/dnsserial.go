@@ -48,7 +48,7 @@ func raiseSerial(tx *Tx, z *api.DNSZone) {
 	if state == nil { // the entry creates the zone
 		return
 	}
-	if at, changed := tx.changed(rowRef{DNSStates.kind, z.Domain}); changed {
+	if at, changed := tx.changed(rowRef{DNSStates.Kind(), z.Domain}); changed {
 		if before, _ := sides[api.DNSState](tx.changes[at]); before == nil || before.Serial != state.Serial {
 			return
 		}

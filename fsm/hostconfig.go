@@ -201,7 +201,7 @@ func steer(op string, change func(tx *Tx, r *rollout, to uint64) *api.Error) Com
 	return transition(op, HostRollouts, func(tx *Tx, in HostRolloutChange) (*api.HostRollout, *api.Error) {
 		config := HostConfigs.Get(tx, in.Config)
 		if config == nil {
-			return nil, HostConfigs.conflict(in.Config, 0, 0)
+			return nil, HostConfigs.base.conflict(in.Config, 0, 0)
 		}
 		r := loadRollout(tx, config, tx.Index)
 		if err := cmp.Or(change(tx, r, in.To), r.commit(tx)); err != nil {
@@ -272,7 +272,7 @@ var ReportHostConfig = effect("host_config.report", func(tx *Tx, in HostReport) 
 	key := in.Config + "." + in.Node
 	have := HostStates.Get(tx, key)
 	if have == nil {
-		return HostStates.conflict(key, 0, 0)
+		return HostStates.base.conflict(key, 0, 0)
 	}
 	if have.Attempt != in.Attempt || !mayReport(have, in.State) {
 		return api.Errorf(api.CodeConflict, "is %s in attempt %d", have.State, have.Attempt).On(api.KindHostState, key)

@@ -132,7 +132,7 @@ func steerNetwork(op string, change func(*Tx, *api.HostNetwork) *api.Error) Comm
 	return transition(op, HostNetworks, func(tx *Tx, in HostNetworkChange) (*api.HostNetwork, *api.Error) {
 		n := HostNetworks.Get(tx, in.Node)
 		if n == nil {
-			return nil, HostNetworks.conflict(in.Node, 0, 0)
+			return nil, HostNetworks.base.conflict(in.Node, 0, 0)
 		}
 		if err := change(tx, n); err != nil {
 			return nil, err.OnMissing(api.KindHostNetwork, in.Node)

@@ -129,7 +129,7 @@ type HostStep struct {
 var StepHostConfig = effect("host_config.step", func(tx *Tx, in HostStep) *api.Error {
 	config := RolloutConfig(tx, in.Config)
 	if config == nil {
-		return HostConfigs.conflict(in.Config, 0, 0)
+		return HostConfigs.base.conflict(in.Config, 0, 0)
 	}
 	r := loadRollout(tx, config, tx.Index)
 	if r.step(tx, in.Leader, tx.Time); !r.changed(tx) {

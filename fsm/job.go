@@ -213,8 +213,8 @@ type JobRequest struct {
 }
 
 func requestedJob(tx *Tx, in JobRequest) (*api.Job, *api.Error) {
-	if have := Jobs.revision(tx, in.Job); have == 0 || have != in.Revision {
-		return nil, Jobs.conflict(in.Job, have, in.Revision)
+	if have := Jobs.base.revision(tx, in.Job); have == 0 || have != in.Revision {
+		return nil, Jobs.base.conflict(in.Job, have, in.Revision)
 	}
 	if len(ActiveRuns(tx, in.Job)) >= api.JobRunsActiveMax {
 		return nil, api.Errorf(api.CodeLimit, "has %d active runs", api.JobRunsActiveMax).On(api.KindJob, in.Job).Do("wait, or cancel them")
@@ -287,7 +287,7 @@ var RetryJob = transition("job.retry", JobRuns, func(tx *Tx, in JobRequest) (*ap
 // CancelJob cancels one run of a job, or all that are active.
 var CancelJob = effect("job.cancel", func(tx *Tx, in JobRequest) *api.Error {
 	if Jobs.Get(tx, in.Job) == nil {
-		return Jobs.conflict(in.Job, 0, 0)
+		return Jobs.base.conflict(in.Job, 0, 0)
 	}
 	runs := slices.DeleteFunc(ActiveRuns(tx, in.Job), func(r *api.JobRun) bool { return in.Number != 0 && r.Number != in.Number })
 	if len(runs) == 0 {
@@ -308,7 +308,7 @@ type JobHostReport struct {
 // ReportJobHost records whether a node runs host commands. It only steers the choice of a node; the node itself decides.
 var ReportJobHost = effect("job_host.report", func(tx *Tx, in JobHostReport) *api.Error {
 	if Nodes.Get(tx, in.Node) == nil {
-		return Nodes.conflict(in.Node, 0, 0)
+		return Nodes.base.conflict(in.Node, 0, 0)
 	}
 	if JobHosts.delete(tx, in.Node); in.Enabled {
 		JobHosts.put(tx, api.JobHostNode{Meta: api.Meta{Name: in.Node}})

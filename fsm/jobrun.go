@@ -258,7 +258,7 @@ func NewTarget(run string, name TargetName) api.JobTarget {
 
 func startRun(tx *Tx, in *RunStart) *api.Error {
 	row := JobRuns.Get(tx, in.Run)
-	if row == nil || row.State != api.RunPending || Jobs.revision(tx, api.Key(row.Tenant, row.Job)) != in.Revision {
+	if row == nil || row.State != api.RunPending || Jobs.base.revision(tx, api.Key(row.Tenant, row.Job)) != in.Revision {
 		return api.Errorf(api.CodeConflict, "has changed").On(api.KindJobRun, in.Run)
 	}
 	run, key := *row, api.Key(row.Tenant, row.Job)

@@ -35,7 +35,7 @@ func activeTarget(tx *Tx, in TargetUpdate) (api.JobTarget, *api.Error) {
 }
 
 func staleTarget(in TargetUpdate) *api.Error {
-	return api.Errorf(api.CodeConflict, "attempt %d cannot become %q now", in.Attempt, in.State).On(JobTargets.kind, in.Target)
+	return api.Errorf(api.CodeConflict, "attempt %d cannot become %q now", in.Attempt, in.State).On(JobTargets.Kind(), in.Target)
 }
 
 // steerTarget applies an update of the leader.

@@ -14,32 +14,32 @@ import (
 // journal is kept and whoever is given it.
 func Journaled(kind string, row json.RawMessage) json.RawMessage {
 	switch kind {
-	case Credentials.kind:
+	case Credentials.Kind():
 		return masked(row, func(c *api.Credential) { c.Password = veil(c.Password) })
-	case Sessions.kind:
+	case Sessions.Kind():
 		return masked(row, func(s *api.Session) { s.Hash = veil(s.Hash) })
-	case APIKeys.kind:
+	case APIKeys.Kind():
 		return masked(row, func(k *api.APIKey) {
 			k.Hash, k.PreviousHash, k.NextHash = veil(k.Hash), veil(k.PreviousHash), veil(k.NextHash)
 		})
-	case Factors.kind:
+	case Factors.Kind():
 		return masked(row, func(f *api.Factor) {
 			f.Secret = []byte(veil(string(f.Secret)))
 			for i := range f.Codes {
 				f.Codes[i] = veil(f.Codes[i])
 			}
 		})
-	case JoinTokens.kind:
+	case JoinTokens.Kind():
 		return masked(row, func(t *api.JoinToken) { t.Hash = veil(t.Hash) })
-	case SealedSecrets.kind:
+	case SealedSecrets.Kind():
 		return masked(row, func(s *api.SealedSecret) {
 			s.Ciphertext, s.DataKey = []byte(veil(string(s.Ciphertext))), []byte(veil(string(s.DataKey)))
 		})
-	case Preferences.kind: // nobody else's business, and no part of what the cluster did
+	case Preferences.Kind(): // nobody else's business, and no part of what the cluster did
 		return masked(row, func(p *api.Preferences) { p.Document = json.RawMessage(`"` + veil(string(p.Document)) + `"`) })
 	case "job_target": // output may hold what masking missed
 		return masked(row, func(t *api.JobTarget) { t.Tail = []byte(veil(string(t.Tail))) })
-	case Seals.kind:
+	case Seals.Kind():
 		return masked(row, func(s *api.Seal) { s.Ciphertext = []byte(veil(string(s.Ciphertext))) })
 	}
 	return row
@@ -47,7 +47,7 @@ func Journaled(kind string, row json.RawMessage) json.RawMessage {
 
 // journaled is Journaled for the active version. In version 1, the hash chain includes MFA enrollments as they are stored.
 func (tx *Tx) journaled(kind string, r anyRow) json.RawMessage {
-	if kind == Factors.kind && tx.ClusterVersion() == VersionMin {
+	if kind == Factors.Kind() && tx.ClusterVersion() == VersionMin {
 		return r.encoded()
 	}
 	return Journaled(kind, r.encoded())

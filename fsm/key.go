@@ -195,7 +195,7 @@ func rotateKey(tx *Tx, in KeyRotate) (*api.APIKey, *api.Error) {
 		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindAPIKey, in.Name)
 	}
 	if in.Revision != 0 && in.Revision != have.Modified {
-		return nil, APIKeys.conflict(in.Name, have.Modified, in.Revision)
+		return nil, APIKeys.base.conflict(in.Name, have.Modified, in.Revision)
 	}
 	if in.Hash == have.Hash || first(APIKeys.By(tx, "hash", in.Hash)) != nil {
 		return nil, api.Errorf(api.CodeConflict, "has this secret already").On(api.KindAPIKey, in.Name)
@@ -251,7 +251,7 @@ var ChangeKey = transition("api_key.change", APIKeys, func(tx *Tx, in KeyChange)
 		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindAPIKey, in.Name)
 	}
 	if in.Revision != 0 && in.Revision != have.Modified {
-		return nil, APIKeys.conflict(in.Name, have.Modified, in.Revision)
+		return nil, APIKeys.base.conflict(in.Name, have.Modified, in.Revision)
 	}
 	k := in.Of(have)
 	owner := Users.Get(tx, k.Owner)
@@ -331,7 +331,7 @@ var DeleteKey = effect("api_key.delete", func(tx *Tx, in KeyDelete) *api.Error {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindAPIKey, in.Name)
 	}
 	if in.Revision != 0 && in.Revision != key.Modified {
-		return APIKeys.conflict(in.Name, key.Modified, in.Revision)
+		return APIKeys.base.conflict(in.Name, key.Modified, in.Revision)
 	}
 	if key.Admin() && !otherAdmin(tx, key) {
 		return lastAdmin(in.Name)

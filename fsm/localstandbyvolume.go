@@ -289,7 +289,7 @@ func evacuateStandbys(tx *Tx, node string, force bool) *api.Error {
 		if len(held) > 0 {
 			continue
 		}
-		if _, err := BackupStores.applyDelete(tx, Deletion{Name: store.Name, Modified: store.Modified}); err != nil {
+		if _, err := BackupStores.base.applyDelete(tx, Deletion{Name: store.Name, Modified: store.Modified}); err != nil {
 			return err
 		}
 	}

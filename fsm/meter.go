@@ -31,7 +31,7 @@ func meter(entry *Tx) {
 		return
 	}
 	tx := &Tx{Index: entry.Index, Time: entry.Time, b: entry.b}
-	if tx.counted(Meterings.kind) == 0 {
+	if tx.counted(Meterings.Kind()) == 0 {
 		if wantsMetering(entry) {
 			Meterings.put(tx, api.Metering{Meta: api.Meta{Name: api.ConfigName}, Month: tx.Time.Format(api.MonthLayout), Seen: tx.Time.Unix()})
 			meterAll(tx)

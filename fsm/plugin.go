@@ -52,7 +52,7 @@ func PluginStatus(r Reader, p *api.Plugin) (states []api.PluginState) {
 func EnabledPlugin(r Reader, name string) (*api.Plugin, *api.Error) {
 	switch p := Plugins.Get(r, name); {
 	case p == nil:
-		return nil, Plugins.conflict(name, 0, 0)
+		return nil, Plugins.base.conflict(name, 0, 0)
 	case !p.Enabled:
 		return nil, api.Errorf(api.CodeConflict, "is disabled").On(api.KindPlugin, name).Do("run: debvisor plugin enable %s", name)
 	default:
@@ -105,8 +105,8 @@ var ReportPlugin = effect("plugin_state.report", func(tx *Tx, in PluginReport) *
 		return err
 	}
 	s := in.State
-	if have := Plugins.revision(tx, s.Plugin); have == 0 || have != s.Revision {
-		return Plugins.conflict(s.Plugin, have, s.Revision)
+	if have := Plugins.base.revision(tx, s.Plugin); have == 0 || have != s.Revision {
+		return Plugins.base.conflict(s.Plugin, have, s.Revision)
 	}
 	if err := s.Validate(); err != nil {
 		return api.AsError(err)

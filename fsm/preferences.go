@@ -40,7 +40,7 @@ var SetPreferences = transition("preferences.set", Preferences, func(tx *Tx, in 
 		return nil, err
 	}
 	if (in.New || in.Revision != 0) && in.Revision != have.Written() {
-		return nil, Preferences.conflict(in.Of, have.Written(), in.Revision)
+		return nil, Preferences.base.conflict(in.Of, have.Written(), in.Revision)
 	}
 	if have == nil && Preferences.Len(tx) >= api.PreferencesMax {
 		return nil, api.Errorf(api.CodeLimit, "%d callers keep preferences", api.PreferencesMax).Do("keep them where you are, or have users deleted who are gone")

@@ -72,15 +72,15 @@ func ProposalStale(r Reader, p *api.Proposal, now time.Time) string {
 		return p.Kind + " " + p.Object + " has changed since the steps were planned"
 	case p.Alert != "" && (alert == nil || alert.State != api.AlertFiring):
 		return "the alert has resolved"
-	case p.Alert != "" && AlertRules.revision(r, alert.Rule) != p.RuleRevision:
+	case p.Alert != "" && AlertRules.base.revision(r, alert.Rule) != p.RuleRevision:
 		return "the alert's rule was changed or deleted"
-	case Runbooks.revision(r, p.Runbook) != p.RunbookRevision:
+	case Runbooks.base.revision(r, p.Runbook) != p.RunbookRevision:
 		return "runbook " + p.Runbook + " was changed or deleted"
 	case now.Sub(p.CreatedAt) >= api.ProposalLifetime:
 		return "nobody approved it within a day"
 	}
 	for _, step := range p.Steps {
-		if Jobs.revision(r, step.Job) != step.JobRevision {
+		if Jobs.base.revision(r, step.Job) != step.JobRevision {
 			return "job " + step.Job + " was changed or deleted"
 		}
 		if reason := RetryObstacle(r, p, &step); reason != "" {
@@ -317,12 +317,12 @@ func decidedProposal(tx *Tx, in ProposalVerdict, states ...string) (api.Proposal
 	row := Proposals.Get(tx, in.Name)
 	switch {
 	case row == nil:
-		return api.Proposal{}, Proposals.conflict(in.Name, 0, 0)
+		return api.Proposal{}, Proposals.base.conflict(in.Name, 0, 0)
 	case !slices.Contains(states, row.State):
 		return api.Proposal{}, api.Errorf(api.CodeConflict, "is %s", strings.TrimSuffix(row.State+": "+row.Reason, ": ")).
 			On(api.KindProposal, in.Name).Do("see the current proposals: debvisor proposal list")
 	case in.Revision != 0 && in.Revision != row.Modified:
-		return api.Proposal{}, Proposals.conflict(in.Name, row.Modified, in.Revision)
+		return api.Proposal{}, Proposals.base.conflict(in.Name, row.Modified, in.Revision)
 	}
 	p := cloneProposal(row)
 	p.Comment = cmp.Or(in.Comment, p.Comment)

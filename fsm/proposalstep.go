@@ -39,7 +39,7 @@ func ProposalOfRequest(requestID string) string {
 // recordStep runs after every accepted entry of a user.
 func recordStep(tx *Tx) *api.Error {
 	name := ProposalOfRequest(tx.RequestID)
-	if name == "" || tx.ClusterVersion() < Proposals.since {
+	if name == "" || tx.ClusterVersion() < Proposals.base.since {
 		return nil
 	}
 	row := Proposals.Get(tx, name)
@@ -84,7 +84,7 @@ func recordStepStart(tx *Tx, p api.Proposal) *api.Error {
 	switch {
 	case tx.By != p.RunAs.Principal || PrincipalID(tx, tx.By) != p.RunAs.PrincipalID:
 		return api.Errorf(api.CodeForbidden, "may only run as %s", p.RunAs.Principal).On(api.KindProposal, p.Name)
-	case Jobs.revision(tx, step.Job) != step.JobRevision:
+	case Jobs.base.revision(tx, step.Job) != step.JobRevision:
 		return api.Errorf(api.CodeConflict, "has changed since the step was planned").On(api.KindJob, step.Job)
 	}
 	step.State = api.RunRunning

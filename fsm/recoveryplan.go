@@ -74,7 +74,7 @@ func FailoverOf(r Reader, rep *api.Replication) *api.Failover {
 func editPlan(r Reader, key string) (*api.Replication, *api.Error) {
 	have := Replications.Get(r, key)
 	if have == nil {
-		return nil, RecoveryPlans.conflict(key, 0, 0)
+		return nil, RecoveryPlans.base.conflict(key, 0, 0)
 	}
 	rep := *have
 	rep.Targets, rep.Points, rep.Secrets = slices.Clone(rep.Targets), slices.Clone(rep.Points), maps.Clone(rep.Secrets)

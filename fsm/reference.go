@@ -42,7 +42,7 @@ type Reference struct {
 
 // References lists the declared references of an object of this table. Its own tenant is not among them.
 func (t Table[T, P]) References(o api.Object) []Reference {
-	return t.referencesOf(o)
+	return t.base.referencesOf(o)
 }
 
 func (t *untypedTable) referencesOf(o api.Object) []Reference {
@@ -59,7 +59,7 @@ func (t *untypedTable) referencesOf(o api.Object) []Reference {
 
 // ReferenceFields lists the declared references, without keys.
 func (t Table[T, P]) ReferenceFields() []Reference {
-	return t.referenceFields()
+	return t.base.referenceFields()
 }
 
 func (t *untypedTable) referenceFields() []Reference {

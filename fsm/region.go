@@ -45,7 +45,7 @@ func Peer(r Reader, name string) (*api.Region, *api.Error) {
 	region := Regions.Get(r, name)
 	switch {
 	case region == nil:
-		return nil, Regions.conflict(api.CleanText(name, api.NameLengthMax), 0, 0).Do("see: debvisor region list")
+		return nil, Regions.base.conflict(api.CleanText(name, api.NameLengthMax), 0, 0).Do("see: debvisor region list")
 	case region.ClusterID == "":
 		return nil, api.Errorf(api.CodeInvalid, "is this cluster, not a peer").On(api.KindRegion, name).Do("see: debvisor region list")
 	}
@@ -129,7 +129,7 @@ func putRegion(tx *Tx, r api.Region) (*api.Region, *api.Error) {
 var UpdateRegion = transition("region.update", Regions, func(tx *Tx, in api.Region) (*api.Region, *api.Error) {
 	have := Regions.Get(tx, in.Name)
 	if have == nil || have.Modified != in.Modified {
-		return nil, Regions.conflict(in.Name, Regions.revision(tx, in.Name), in.Modified)
+		return nil, Regions.base.conflict(in.Name, Regions.base.revision(tx, in.Name), in.Modified)
 	}
 	in.ClusterID, in.CA, in.State, in.Reason, in.StateSince = have.ClusterID, have.CA, have.State, have.Reason, have.StateSince
 	return putRegion(tx, in)

@@ -23,8 +23,8 @@ var RenameVM = transition("vm.rename", VMs, renameVM).forUsers().from(2)
 func renameVM(tx *Tx, in VMRename) (*api.VM, *api.Error) {
 	key := api.Key(in.Tenant, in.Name)
 	have := VMs.Get(tx, key)
-	if have == nil || in.Modified != 0 && !VMs.isAt(tx, key, in.Modified) {
-		return nil, VMs.conflict(key, VMs.revision(tx, key), in.Modified)
+	if have == nil || in.Modified != 0 && !VMs.base.isAt(tx, key, in.Modified) {
+		return nil, VMs.base.conflict(key, VMs.base.revision(tx, key), in.Modified)
 	}
 	vm, err := Renamed(tx, have, in.RenameArgs)
 	if err != nil {
@@ -199,7 +199,7 @@ func (t Table[T, P]) putAgain(tx *Tx, v T) *T {
 	r := &row[T]{value: v}
 	m := P(&r.value).Head()
 	m.Modified, m.ModifiedAt = tx.Index, tx.Time
-	t.seal(r)
-	tx.write(t.kind, r.key, r)
+	t.base.seal(r)
+	tx.write(t.base.kind, r.key, r)
 	return &r.value
 }

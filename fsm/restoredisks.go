@@ -268,8 +268,8 @@ func setAside(tx *Tx, v *api.Volume, name string) *api.Error {
 func restoreDeclared(tx *Tx, b *api.Backup, in BackupRestore) *api.Error {
 	vm := *in.VM
 	key := keyOf(&vm.Meta)
-	if now := VMs.revision(tx, key); now != vm.Modified {
-		return VMs.conflict(key, now, vm.Modified)
+	if now := VMs.base.revision(tx, key); now != vm.Modified {
+		return VMs.base.conflict(key, now, vm.Modified)
 	}
 	have := VMs.Get(tx, key)
 	if err := checkReplaceable(tx, have, in.Form); err != nil {
@@ -381,7 +381,7 @@ func retireVolume(tx *Tx, vm *api.VM, old *api.Volume, planned RestoredVolume) *
 		return setAside(tx, old, planned.KeepAs)
 	}
 	tx.dropping = vm.ID
-	_, err := Volumes.applyDelete(tx, Deletion{Tenant: old.Tenant, Name: old.Name, Modified: old.Modified})
+	_, err := Volumes.base.applyDelete(tx, Deletion{Tenant: old.Tenant, Name: old.Name, Modified: old.Modified})
 	tx.dropping = ""
 	return err
 }

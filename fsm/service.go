@@ -72,10 +72,10 @@ func (f *FSM) Table(kind string) AnyTable {
 }
 
 // Since is the cluster version that brings the table.
-func (t Table[T, P]) Since() uint32 { return t.since }
+func (t Table[T, P]) Since() uint32 { return t.base.since }
 
 // Object is Get without the type.
-func (t Table[T, P]) Object(r Reader, key string) api.Object { return t.find(r, key) }
+func (t Table[T, P]) Object(r Reader, key string) api.Object { return t.base.find(r, key) }
 
 // PutObject is Put without the type. It panics on an object of another kind.
-func (t Table[T, P]) PutObject(o api.Object) (Entry, error) { return t.putEntry(o.(P)) }
+func (t Table[T, P]) PutObject(o api.Object) (Entry, error) { return t.base.putEntry(o.(P)) }

@@ -85,7 +85,7 @@ func assignServiceCertificate(tx *Tx, c *api.ServiceCertificate) {
 var AssignServiceCertificate = effect("service_certificate.assign", func(tx *Tx, in CertificateName) *api.Error {
 	c := ServiceCertificates.Get(tx, in.Name)
 	if c == nil {
-		return ServiceCertificates.conflict(in.Name, 0, 0)
+		return ServiceCertificates.base.conflict(in.Name, 0, 0)
 	}
 	assignServiceCertificate(tx, c)
 	return nil

@@ -227,7 +227,7 @@ func holdLicenses(tx *Tx) {
 
 // formerRow is a row as it was before the entry.
 func formerRow[T any, P object[T]](tx *Tx, t Table[T, P], key string) *T {
-	if at, ok := tx.changed(rowRef{t.kind, key}); ok {
+	if at, ok := tx.changed(rowRef{t.base.kind, key}); ok {
 		before, _ := sides[T](tx.changes[at])
 		return before
 	}

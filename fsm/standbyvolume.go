@@ -162,7 +162,7 @@ func keepSeparately(tx *Tx, v *api.Volume) *api.Volume {
 // discardVolume deletes a volume. One that is protected, or that a clone needs, is set aside instead.
 func discardVolume(tx *Tx, v *api.Volume, purge bool) {
 	refused := tx.attempt(func(tx *Tx) *api.Error {
-		_, err := Volumes.applyDelete(tx, Deletion{Tenant: v.Tenant, Name: v.Name, Modified: v.Modified, Purge: purge})
+		_, err := Volumes.base.applyDelete(tx, Deletion{Tenant: v.Tenant, Name: v.Name, Modified: v.Modified, Purge: purge})
 		return err
 	})
 	if refused != nil {

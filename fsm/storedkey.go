@@ -75,7 +75,7 @@ func outsideKey(tx *Tx, name string, revision uint64) (api.APIKey, *api.Error) {
 		return api.APIKey{}, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindAPIKey, name)
 	}
 	if revision != 0 && revision != have.Modified {
-		return api.APIKey{}, APIKeys.conflict(name, have.Modified, revision)
+		return api.APIKey{}, APIKeys.base.conflict(name, have.Modified, revision)
 	}
 	if _, _, stored := have.Outside(); !stored {
 		return api.APIKey{}, api.Errorf(api.CodeConflict, "is put into no store outside of the cluster").On(api.KindAPIKey, name)

@@ -66,8 +66,8 @@ type Table[T any, P object[T]] struct {
 }
 
 type tableSchema[T any] struct {
-	untypedTable
-	key func(*T) string
+	base untypedTable // not embedded: the compiler would generate a wrapper of each of its methods for every kind
+	key  func(*T) string
 }
 
 // untypedTable does the work of a Table. The compiler copies each method of Table for every kind,
@@ -84,7 +84,7 @@ type untypedTable struct {
 	check   func(tx *Tx, before, after api.Object) *api.Error // runs the kind's rule, if it has one
 }
 
-func (t *untypedTable) untyped() *untypedTable { return t }
+func (t Table[T, P]) untyped() *untypedTable { return &t.base }
 
 // rule is what a user's put (after set) and delete (after nil) of a kind must
 // pass. It sees the other rows, may fill in fields of after that the kernel
@@ -118,16 +118,16 @@ func since[T any](version uint32) option[T] {
 
 func table[T any, P object[T]](kind string, options ...option[T]) Table[T, P] {
 	t := &tableSchema[T]{}
-	t.describe(kind, reflect.TypeFor[T]())
-	t.key = func(v *T) string { return t.keyOf(P(v)) }
-	t.newRow = func(from api.Object) anyRow {
+	t.base.describe(kind, reflect.TypeFor[T]())
+	t.key = func(v *T) string { return t.base.keyOf(P(v)) }
+	t.base.newRow = func(from api.Object) anyRow {
 		r := &row[T]{}
 		if from != nil {
 			r.value = *from.(P)
 		}
 		return r
 	}
-	t.check = func(tx *Tx, before, after api.Object) *api.Error {
+	t.base.check = func(tx *Tx, before, after api.Object) *api.Error {
 		r, ok := tx.b.registry.rules[kind].(rule[T])
 		if !ok {
 			return nil
@@ -137,7 +137,7 @@ func table[T any, P object[T]](kind string, options ...option[T]) Table[T, P] {
 		return r(tx, typedBefore, typedAfter)
 	}
 	for _, o := range options {
-		o(&t.declaration)
+		o(&t.base.declaration)
 	}
 	return Table[T, P]{t}
 }
@@ -167,11 +167,11 @@ func (t *untypedTable) find(r Reader, key string) api.Object {
 }
 
 // Kind is the kind's name.
-func (t Table[T, P]) Kind() string { return t.kind }
+func (t Table[T, P]) Kind() string { return t.base.kind }
 
 // Get returns the row of that key, or nil. It must not be written into.
 func (t Table[T, P]) Get(r Reader, key string) *T {
-	raw := r.row(t.kind, key)
+	raw := r.row(t.base.kind, key)
 	if raw == nil {
 		return nil
 	}
@@ -181,7 +181,7 @@ func (t Table[T, P]) Get(r Reader, key string) *T {
 // JSON returns the encoding of the row of that key, made when it was written,
 // or nil. It must not be written into.
 func (t Table[T, P]) JSON(r Reader, key string) json.RawMessage {
-	raw := r.row(t.kind, key)
+	raw := r.row(t.base.kind, key)
 	if raw == nil {
 		return nil
 	}
@@ -207,7 +207,7 @@ func (t Table[T, P]) By(r Reader, index, value string) iter.Seq[*T] {
 
 func (t Table[T, P]) scan(r Reader, index, value string) iter.Seq[*T] {
 	return func(yield func(*T) bool) {
-		it := t.search(r, index, value)
+		it := t.base.search(r, index, value)
 		for raw := it.Next(); raw != nil; raw = it.Next() {
 			if !yield(&raw.(*row[T]).value) {
 				return
@@ -239,7 +239,7 @@ func (noRows) Next() any { return nil }
 // After yields the encodings of rows whose key is greater than key, in order,
 // for pages. The key of each comes with it.
 func (t Table[T, P]) After(r Reader, key string) iter.Seq2[string, json.RawMessage] {
-	return t.after(r, key)
+	return t.base.after(r, key)
 }
 
 func (t *untypedTable) after(r Reader, key string) iter.Seq2[string, json.RawMessage] {
@@ -261,7 +261,7 @@ func (t *untypedTable) after(r Reader, key string) iter.Seq2[string, json.RawMes
 }
 
 // Len is how many rows there are. It is known without looking at them.
-func (t Table[T, P]) Len(r Reader) int { return r.counted(t.kind) }
+func (t Table[T, P]) Len(r Reader) int { return r.counted(t.base.kind) }
 
 // Ordered yields the rows that have a value in the index of that name, in the
 // order of the values.
@@ -277,7 +277,7 @@ func moment(at time.Time) []string {
 // Watch returns a channel that closes when any row of the kind is written
 // after the view was taken, or when the state is restored.
 func (t Table[T, P]) Watch(v *View) <-chan struct{} {
-	return t.watch(v)
+	return t.base.watch(v)
 }
 
 func (t *untypedTable) watch(v *View) <-chan struct{} {
@@ -290,7 +290,7 @@ func (t *untypedTable) watch(v *View) <-chan struct{} {
 
 // WatchKey is Watch for the row of one key.
 func (t Table[T, P]) WatchKey(v *View, key string) <-chan struct{} {
-	return t.watchKey(v, key)
+	return t.base.watchKey(v, key)
 }
 
 func (t *untypedTable) watchKey(v *View, key string) <-chan struct{} {

@@ -237,7 +237,7 @@ func purgeItems(tx *Tx, in TrashPurge) *api.Error {
 	for _, key := range in.Items {
 		item := Trash.Get(tx, key)
 		if item == nil {
-			return Trash.conflict(key, 0, 0)
+			return Trash.base.conflict(key, 0, 0)
 		}
 		items = append(items, item)
 	}

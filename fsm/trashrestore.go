@@ -18,7 +18,7 @@ type TrashRestore struct {
 var RestoreTrash = effect("trash.restore", func(tx *Tx, in TrashRestore) *api.Error {
 	item := Trash.Get(tx, api.Key(in.Tenant, in.Item))
 	if item == nil {
-		return Trash.conflict(api.Key(in.Tenant, in.Item), 0, 0)
+		return Trash.base.conflict(api.Key(in.Tenant, in.Item), 0, 0)
 	}
 	name := cmp.Or(in.Name, item.Of)
 	if item.Kind == api.KindVolume {
@@ -93,15 +93,15 @@ func restoreVM(tx *Tx, in VMRevert) *api.Error {
 	if have != nil && vm.Modified == 0 {
 		return nameTaken(api.KindVM, vm.Tenant, vm.Name).Do("restore under another name with --as, or rename that VM")
 	}
-	if now := VMs.revision(tx, key); now != vm.Modified {
-		return VMs.conflict(key, now, vm.Modified)
+	if now := VMs.base.revision(tx, key); now != vm.Modified {
+		return VMs.base.conflict(key, now, vm.Modified)
 	}
 	if have != nil {
 		in.VolumeIDs = promotedIDs(tx, have, in.VolumeIDs)
 		if err := makeWay(tx, have, in); err != nil {
 			return err
 		}
-		vm.ID, vm.Modified = have.ID, VMs.revision(tx, key)
+		vm.ID, vm.Modified = have.ID, VMs.base.revision(tx, key)
 	}
 	own, err := restoreDisks(tx, &vm, in.VolumeIDs)
 	if err != nil {
@@ -210,7 +210,7 @@ func reclaimName(tx *Tx, item *api.TrashItem) *api.Error {
 	if row := VolumeRestores.Get(tx, holder.ID); row == nil || row.Live || row.Stale {
 		return setAside(tx, holder, asideName(tx, holder))
 	}
-	_, err := Volumes.applyDelete(tx, Deletion{Tenant: holder.Tenant, Name: holder.Name, Modified: holder.Modified})
+	_, err := Volumes.base.applyDelete(tx, Deletion{Tenant: holder.Tenant, Name: holder.Name, Modified: holder.Modified})
 	return err
 }
 

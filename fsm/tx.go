@@ -133,7 +133,7 @@ func (tx *Tx) NewID(kind, key string) string {
 }
 
 // put is store with types.
-func (t Table[T, P]) put(tx *Tx, v T) *T { return t.store(tx, &row[T]{value: v}).(P) }
+func (t Table[T, P]) put(tx *Tx, v T) *T { return t.base.store(tx, &row[T]{value: v}).(P) }
 
 // store writes a row. The kernel's fields of Meta are filled in: a new row gets
 // its ID, unless it brings one.
@@ -155,6 +155,8 @@ func (t *untypedTable) store(tx *Tx, r anyRow) api.Object {
 	tx.write(t.kind, key, r)
 	return value
 }
+
+func (t Table[T, P]) delete(tx *Tx, key string) { t.base.delete(tx, key) }
 
 // delete removes the row of that key, if there is one.
 func (t *untypedTable) delete(tx *Tx, key string) {

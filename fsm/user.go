@@ -76,7 +76,7 @@ var SetPassword = effect("credential.password", func(tx *Tx, in PasswordSet) *ap
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindUser, in.User)
 	}
 	if in.Revision != 0 && in.Revision != user.Modified {
-		return Users.conflict(in.User, user.Modified, in.Revision)
+		return Users.base.conflict(in.User, user.Modified, in.Revision)
 	}
 	if user.Provider != "" {
 		return api.Errorf(api.CodeConflict, "signs in at %s, which has the password", user.Provider).On(api.KindUser, in.User).Do("set it there")

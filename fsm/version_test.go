@@ -51,15 +51,15 @@ func rigInit(version uint32) Entry {
 func newRig(t *testing.T) rig {
 	t.Helper()
 	f, table := New(), widgets
-	table.edits = true
+	table.base.edits = true
 	careless := effect("careless", func(tx *Tx, _ struct{}) *api.Error {
 		widgets.put(tx, widget{Meta: api.Meta{Name: "w"}})
 		return nil
 	})
 	drive := effect("drive", func(*Tx, gadget) *api.Error { return nil })
 	r := f.registry
-	r.tables, r.byKind["widget"], r.schema.Tables["widget"] = append(r.tables, table), table, table.schema()
-	for _, c := range append(table.commands(), careless.erase(), drive.erase()) {
+	r.tables, r.byKind["widget"], r.schema.Tables["widget"] = append(r.tables, table), table, table.base.schema()
+	for _, c := range append(table.base.commands(), careless.erase(), drive.erase()) {
 		r.commands[c.op] = &c
 	}
 	f.current.Store(f.newGeneration())

@@ -464,7 +464,7 @@ func dropMadeVolumes(tx *Tx, vm *api.VM, keep map[string]bool) *api.Error {
 	tx.dropping = vm.ID
 	defer func() { tx.dropping = "" }()
 	for _, v := range gone {
-		if _, err := Volumes.applyDelete(tx, Deletion{Tenant: v.Tenant, Name: v.Name, Modified: v.Modified}); err != nil {
+		if _, err := Volumes.base.applyDelete(tx, Deletion{Tenant: v.Tenant, Name: v.Name, Modified: v.Modified}); err != nil {
 			return err
 		}
 	}

@@ -182,5 +182,5 @@ func renamedAlert(a api.Alert, formerKey string, vm *api.VM) api.Alert {
 
 // FollowsVM reports whether rows of a kind change by themselves when a VM gets or loses its name.
 func FollowsVM(kind string) bool {
-	return kind == Baselines.kind || kind == parkedBaselines.kind || kind == silencedVMs.kind || kind == Alerts.kind
+	return kind == Baselines.Kind() || kind == parkedBaselines.base.kind || kind == silencedVMs.base.kind || kind == Alerts.Kind()
 }

@@ -191,13 +191,13 @@ var AbortImport = effect("import.abort", func(tx *Tx, in ImportAttempt) *api.Err
 	}
 	have := first(VMs.By(tx, "id_of", in.Import))
 	if v := volumes[0]; have == nil || v.OwnerVM == "" {
-		_, err = Volumes.applyDelete(tx, Deletion{Tenant: v.Tenant, Name: v.Name, Modified: v.Modified})
+		_, err = Volumes.base.applyDelete(tx, Deletion{Tenant: v.Tenant, Name: v.Name, Modified: v.Modified})
 		return err
 	}
 	vm := *have
 	vm.Protected = false
 	stored := VMs.put(tx, vm)
-	_, err = VMs.applyDelete(tx, Deletion{Tenant: vm.Tenant, Name: vm.Name, Modified: stored.Modified})
+	_, err = VMs.base.applyDelete(tx, Deletion{Tenant: vm.Tenant, Name: vm.Name, Modified: stored.Modified})
 	return err
 }).forUsers().from(VersionImport)
 

@@ -66,7 +66,7 @@ func setVulnFeed(tx *Tx, in VulnFeedChange) (*api.VulnFeed, *api.Error) {
 	if old == nil || old.ID == image.ID || imageInUse(tx, old) {
 		return stored, nil
 	}
-	_, err := Images.applyDelete(tx, Deletion{Tenant: old.Tenant, Name: old.Name, Modified: old.Modified})
+	_, err := Images.base.applyDelete(tx, Deletion{Tenant: old.Tenant, Name: old.Name, Modified: old.Modified})
 	return stored, err
 }
 
