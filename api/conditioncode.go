@@ -61,6 +61,11 @@ const (
 	EventStandbyBlocked      = "standby_blocked"
 	EventWritesLeftBehind    = "writes_left_behind"
 	EventAppFailing          = "app_failing"
+	EventAuditLogDamaged     = "audit_log_damaged"
+	EventBackupStoreFilling  = "backup_store_filling"
+	EventVolumeUnknown       = "volume_unknown"
+	EventVMDisksOutdated     = "vm_disks_outdated"
+	EventCopiesOnOneHost     = "copies_on_one_host"
 )
 
 // Codes of safeguards that were never configured. They never fail, so they have no alert rule.
@@ -141,6 +146,11 @@ var conditionCodes = []ConditionCode{
 	{EventCatalogFailing, SeverityWarning, 5 * time.Minute, 3, "", "The index of a catalog is expired or untrusted, or cannot be updated."},
 	{EventAppWithdrawn, SeverityWarning, 0, 3, "", "The installed version of an app was withdrawn."},
 	{EventAppFailing, SeverityWarning, time.Minute, 3, "", "The upgrade of an app was aborted, or one of its VMs or volumes is missing."},
+	{EventAuditLogDamaged, SeverityWarning, 0, 4, "", "The audit log of a node is damaged, or lacks records."},
+	{EventBackupStoreFilling, SeverityWarning, time.Minute, 4, "", "The file system of a backup store is nearly full."},
+	{EventVolumeUnknown, SeverityWarning, time.Minute, 4, "", "A pool holds a volume that the cluster does not know."},
+	{EventVMDisksOutdated, SeverityCritical, 0, 4, "", "A VM waits, because it last ran on other disks than the restored cluster knows."},
+	{EventCopiesOnOneHost, SeverityWarning, 15 * time.Minute, 4, "", "The disks of a VM and all of its backups are on one host."},
 }
 
 // LookupConditionCode returns the zero value for an unknown code.

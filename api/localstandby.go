@@ -108,6 +108,9 @@ type LocalStandby struct {
 	Writing bool          `json:"writing,omitzero"` // the volumes hold a mix of Held and Next
 	Held    *StandbyPoint `json:"held,omitzero"`
 
+	VerifiedAt time.Time `json:"verified_at,omitzero" since:"4"` // when all blocks of the volumes last matched their checksums
+	Damaged    string    `json:"damaged,omitzero" since:"4"`     // damage that a verification found, and that is not repaired yet
+
 	Error    string    `json:"error,omitzero"`  // of the last attempt
 	Failed   uint64    `json:"failed,omitzero"` // log index at which that attempt began
 	FailedAt time.Time `json:"failed_at,omitzero"`

@@ -55,6 +55,8 @@ type Volume struct {
 	StandbyOf string `json:"standby_of,omitzero" since:"3"`
 	// space-separated IDs of the last volumes whose place it has taken when a standby was promoted; set by the cluster
 	Continues string `json:"continues,omitzero" since:"3"`
+	// the disk that it held before an operation took it from its VM; set by the cluster
+	SetAside *VolumeSetAside `json:"set_aside,omitzero" since:"4"`
 }
 
 // VolumeImport is the state of an incomplete import.
@@ -72,6 +74,7 @@ func (v *Volume) Restored() bool { return v.RestoredFrom != "" }
 func (v *Volume) KeepRestored(stored *Volume) {
 	v.Import = stored.Import
 	v.Continues = stored.Continues
+	v.SetAside = stored.SetAside
 	v.StandbyOf = stored.StandbyOf
 	v.OriginSHA256 = stored.OriginSHA256
 	v.RestoredFrom = stored.RestoredFrom

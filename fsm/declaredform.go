@@ -27,6 +27,7 @@ func DefinitionOf(r Reader, vm *api.VM, hardwareVersion int) api.BackupDefinitio
 			recorded.Meta = declaredMeta(v.Meta)
 			recorded.ID = v.ID
 			recorded.Continues = ""
+			recorded.SetAside = nil
 			def.Volumes = append(def.Volumes, recorded)
 		}
 	}

@@ -29,7 +29,7 @@ import (
 // refuses what the replicated cluster version does not allow yet.
 const (
 	VersionMin uint32 = 1
-	VersionMax uint32 = 3 // the highest that this binary understands
+	VersionMax uint32 = 4 // the highest that this binary understands
 )
 
 // ErrUpgrade is wrapped by what ApplyBatch returns for an entry that this

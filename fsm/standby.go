@@ -231,7 +231,8 @@ func refill(tx *Tx, v *api.Volume, row api.VolumeRestore) {
 
 // dropStandbyVolume deletes a volume whose content is in the store. One that a VM may have used here goes to the trash.
 func dropStandbyVolume(tx *Tx, s *api.Standby, v *api.Volume) *api.Error {
-	_, err := Volumes.base.applyDelete(tx, Deletion{Tenant: v.Tenant, Name: v.Name, Modified: v.Modified, Purge: s.Former == nil && !s.Stale})
+	purge := s.Former == nil && !s.Stale
+	_, err := Volumes.base.applyDelete(tx, Deletion{Tenant: v.Tenant, Name: v.Name, Modified: v.Modified, Purge: purge})
 	return err
 }
 

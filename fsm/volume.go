@@ -25,6 +25,7 @@ func checkVolume(tx *Tx, before, after *api.Volume) *api.Error {
 	}
 	after.StandbyOf = ""
 	after.Continues = ""
+	after.SetAside = nil
 	if after.Restored() && tx.making {
 		return checkPoolSize(tx, pool, after.SizeBytes)
 	}

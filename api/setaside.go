@@ -1,0 +1,21 @@
+package api
+
+import "time"
+
+// The operations that set a volume aside.
+const (
+	SetAsideRestore   = "restore"   // a restore replaced it
+	SetAsideStandby   = "standby"   // it was the VM's standby
+	SetAsidePromotion = "promotion" // the VM left it for its standby
+	SetAsideAdoption  = "adoption"  // a restored cluster knew it, but the VM had moved on to another volume
+	SetAsideRecovery  = "recovery"  // the VM was recovered from another volume
+)
+
+// VolumeSetAside records which disk a volume held before an operation took it from its VM.
+type VolumeSetAside struct {
+	VMID   string    `json:"vm_id"`
+	VM     string    `json:"vm"`            // name of the VM at that time
+	Disk   string    `json:"disk"`          // name of the disk
+	Origin string    `json:"origin"`        // restore, standby, promotion, adoption or recovery
+	Time   time.Time `json:"time,omitzero"` // the instant that it holds; omitted: it is incomplete, or the instant is unknown
+}
