@@ -385,7 +385,9 @@ type Volume struct {
 	// ID of the VM whose standby or former disk this is.
 	StandbyOf string `protobuf:"bytes,25,opt,name=standby_of,json=standbyOf,proto3" json:"standby_of,omitempty"`
 	// Space-separated IDs of the volumes that it replaced when a standby was promoted.
-	Continues     string `protobuf:"bytes,26,opt,name=continues,proto3" json:"continues,omitempty"`
+	Continues string `protobuf:"bytes,26,opt,name=continues,proto3" json:"continues,omitempty"`
+	// The disk that it held before an operation took it from its VM.
+	SetAside      *VolumeSetAside `protobuf:"bytes,27,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -602,6 +604,93 @@ func (x *Volume) GetContinues() string {
 	return ""
 }
 
+func (x *Volume) GetSetAside() *VolumeSetAside {
+	if x != nil {
+		return x.SetAside
+	}
+	return nil
+}
+
+// VolumeSetAside records which disk a volume held before an operation took it from its VM.
+type VolumeSetAside struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	VmId  string                 `protobuf:"bytes,1,opt,name=vm_id,json=vmId,proto3" json:"vm_id,omitempty"`
+	// The name of the VM at that time.
+	Vm   string `protobuf:"bytes,2,opt,name=vm,proto3" json:"vm,omitempty"`
+	Disk string `protobuf:"bytes,3,opt,name=disk,proto3" json:"disk,omitempty"`
+	// restore, standby, promotion, adoption or recovery.
+	Origin string `protobuf:"bytes,4,opt,name=origin,proto3" json:"origin,omitempty"`
+	// The instant that it holds. Absent if it is incomplete, or the instant is unknown.
+	Time          *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeSetAside) Reset() {
+	*x = VolumeSetAside{}
+	mi := &file_debvisor_v1_storage_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeSetAside) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeSetAside) ProtoMessage() {}
+
+func (x *VolumeSetAside) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_storage_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeSetAside.ProtoReflect.Descriptor instead.
+func (*VolumeSetAside) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *VolumeSetAside) GetVmId() string {
+	if x != nil {
+		return x.VmId
+	}
+	return ""
+}
+
+func (x *VolumeSetAside) GetVm() string {
+	if x != nil {
+		return x.Vm
+	}
+	return ""
+}
+
+func (x *VolumeSetAside) GetDisk() string {
+	if x != nil {
+		return x.Disk
+	}
+	return ""
+}
+
+func (x *VolumeSetAside) GetOrigin() string {
+	if x != nil {
+		return x.Origin
+	}
+	return ""
+}
+
+func (x *VolumeSetAside) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
 // VolumeImport is the state of an incomplete import.
 type VolumeImport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -617,7 +706,7 @@ type VolumeImport struct {
 
 func (x *VolumeImport) Reset() {
 	*x = VolumeImport{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[3]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -629,7 +718,7 @@ func (x *VolumeImport) String() string {
 func (*VolumeImport) ProtoMessage() {}
 
 func (x *VolumeImport) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[3]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -642,7 +731,7 @@ func (x *VolumeImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImport.ProtoReflect.Descriptor instead.
 func (*VolumeImport) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{3}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *VolumeImport) GetFingerprint() string {
@@ -704,7 +793,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -716,7 +805,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -729,7 +818,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{4}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Replica) GetId() string {
@@ -915,7 +1004,7 @@ type Salvage struct {
 
 func (x *Salvage) Reset() {
 	*x = Salvage{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -927,7 +1016,7 @@ func (x *Salvage) String() string {
 func (*Salvage) ProtoMessage() {}
 
 func (x *Salvage) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -940,7 +1029,7 @@ func (x *Salvage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Salvage.ProtoReflect.Descriptor instead.
 func (*Salvage) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{5}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Salvage) GetCopiedBytes() int64 {
@@ -982,7 +1071,7 @@ type ByteRange struct {
 
 func (x *ByteRange) Reset() {
 	*x = ByteRange{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -994,7 +1083,7 @@ func (x *ByteRange) String() string {
 func (*ByteRange) ProtoMessage() {}
 
 func (x *ByteRange) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1007,7 +1096,7 @@ func (x *ByteRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ByteRange.ProtoReflect.Descriptor instead.
 func (*ByteRange) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{6}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ByteRange) GetOffsetBytes() int64 {
@@ -1039,7 +1128,7 @@ type SnapshotSpec struct {
 
 func (x *SnapshotSpec) Reset() {
 	*x = SnapshotSpec{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1051,7 +1140,7 @@ func (x *SnapshotSpec) String() string {
 func (*SnapshotSpec) ProtoMessage() {}
 
 func (x *SnapshotSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1064,7 +1153,7 @@ func (x *SnapshotSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpec.ProtoReflect.Descriptor instead.
 func (*SnapshotSpec) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{7}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SnapshotSpec) GetName() string {
@@ -1101,7 +1190,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1202,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1215,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{8}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListSnapshotsRequest) GetName() string {
@@ -1160,7 +1249,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1172,7 +1261,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1185,7 +1274,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{9}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListSnapshotsResponse) GetItems() []*Snapshot {
@@ -1215,7 +1304,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1316,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1329,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{10}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CreateSnapshotRequest) GetName() string {
@@ -1281,7 +1370,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1382,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1395,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{11}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CreateSnapshotResponse) GetTask() *Task {
@@ -1338,7 +1427,7 @@ type RevertSnapshotRequest struct {
 
 func (x *RevertSnapshotRequest) Reset() {
 	*x = RevertSnapshotRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1350,7 +1439,7 @@ func (x *RevertSnapshotRequest) String() string {
 func (*RevertSnapshotRequest) ProtoMessage() {}
 
 func (x *RevertSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1363,7 +1452,7 @@ func (x *RevertSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RevertSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{12}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RevertSnapshotRequest) GetName() string {
@@ -1411,7 +1500,7 @@ type RevertSnapshotResponse struct {
 
 func (x *RevertSnapshotResponse) Reset() {
 	*x = RevertSnapshotResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1423,7 +1512,7 @@ func (x *RevertSnapshotResponse) String() string {
 func (*RevertSnapshotResponse) ProtoMessage() {}
 
 func (x *RevertSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1436,7 +1525,7 @@ func (x *RevertSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RevertSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{13}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RevertSnapshotResponse) GetTask() *Task {
@@ -1467,7 +1556,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1479,7 +1568,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1492,7 +1581,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{14}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -1533,7 +1622,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1545,7 +1634,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1558,7 +1647,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{15}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteSnapshotResponse) GetTask() *Task {
@@ -1593,7 +1682,7 @@ type PruneSnapshotsRequest struct {
 
 func (x *PruneSnapshotsRequest) Reset() {
 	*x = PruneSnapshotsRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1605,7 +1694,7 @@ func (x *PruneSnapshotsRequest) String() string {
 func (*PruneSnapshotsRequest) ProtoMessage() {}
 
 func (x *PruneSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1618,7 +1707,7 @@ func (x *PruneSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*PruneSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{16}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PruneSnapshotsRequest) GetName() string {
@@ -1676,7 +1765,7 @@ type PruneSnapshotsResponse struct {
 
 func (x *PruneSnapshotsResponse) Reset() {
 	*x = PruneSnapshotsResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1688,7 +1777,7 @@ func (x *PruneSnapshotsResponse) String() string {
 func (*PruneSnapshotsResponse) ProtoMessage() {}
 
 func (x *PruneSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1701,7 +1790,7 @@ func (x *PruneSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*PruneSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{17}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PruneSnapshotsResponse) GetTasks() []*Task {
@@ -1737,7 +1826,7 @@ type GetVolumeRequest struct {
 
 func (x *GetVolumeRequest) Reset() {
 	*x = GetVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1749,7 +1838,7 @@ func (x *GetVolumeRequest) String() string {
 func (*GetVolumeRequest) ProtoMessage() {}
 
 func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1762,7 +1851,7 @@ func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{18}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetVolumeRequest) GetName() string {
@@ -1802,7 +1891,7 @@ type GetVolumeResponse struct {
 
 func (x *GetVolumeResponse) Reset() {
 	*x = GetVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1814,7 +1903,7 @@ func (x *GetVolumeResponse) String() string {
 func (*GetVolumeResponse) ProtoMessage() {}
 
 func (x *GetVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1827,7 +1916,7 @@ func (x *GetVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeResponse.ProtoReflect.Descriptor instead.
 func (*GetVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{19}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetVolumeResponse) GetVolume() *Volume {
@@ -1852,7 +1941,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1864,7 +1953,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1877,7 +1966,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{20}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListVolumesRequest) GetTenant() string {
@@ -1935,7 +2024,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1947,7 +2036,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1960,7 +2049,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{21}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListVolumesResponse) GetItems() []*Volume {
@@ -2009,7 +2098,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2021,7 +2110,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2034,7 +2123,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{22}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CreateVolumeRequest) GetTenant() string {
@@ -2068,7 +2157,7 @@ type CreateVolumeResponse struct {
 
 func (x *CreateVolumeResponse) Reset() {
 	*x = CreateVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2169,7 @@ func (x *CreateVolumeResponse) String() string {
 func (*CreateVolumeResponse) ProtoMessage() {}
 
 func (x *CreateVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2182,7 @@ func (x *CreateVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeResponse.ProtoReflect.Descriptor instead.
 func (*CreateVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{23}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CreateVolumeResponse) GetVolume() *Volume {
@@ -2122,7 +2211,7 @@ type UpdateVolumeRequest struct {
 
 func (x *UpdateVolumeRequest) Reset() {
 	*x = UpdateVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2134,7 +2223,7 @@ func (x *UpdateVolumeRequest) String() string {
 func (*UpdateVolumeRequest) ProtoMessage() {}
 
 func (x *UpdateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2147,7 +2236,7 @@ func (x *UpdateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{24}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UpdateVolumeRequest) GetName() string {
@@ -2188,7 +2277,7 @@ type UpdateVolumeResponse struct {
 
 func (x *UpdateVolumeResponse) Reset() {
 	*x = UpdateVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2200,7 +2289,7 @@ func (x *UpdateVolumeResponse) String() string {
 func (*UpdateVolumeResponse) ProtoMessage() {}
 
 func (x *UpdateVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2213,7 +2302,7 @@ func (x *UpdateVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolumeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{25}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UpdateVolumeResponse) GetVolume() *Volume {
@@ -2245,7 +2334,7 @@ type DeleteVolumeRequest struct {
 
 func (x *DeleteVolumeRequest) Reset() {
 	*x = DeleteVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2257,7 +2346,7 @@ func (x *DeleteVolumeRequest) String() string {
 func (*DeleteVolumeRequest) ProtoMessage() {}
 
 func (x *DeleteVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2270,7 +2359,7 @@ func (x *DeleteVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DeleteVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{26}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteVolumeRequest) GetName() string {
@@ -2317,7 +2406,7 @@ type DeleteVolumeResponse struct {
 
 func (x *DeleteVolumeResponse) Reset() {
 	*x = DeleteVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2329,7 +2418,7 @@ func (x *DeleteVolumeResponse) String() string {
 func (*DeleteVolumeResponse) ProtoMessage() {}
 
 func (x *DeleteVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2342,7 +2431,7 @@ func (x *DeleteVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteVolumeResponse.ProtoReflect.Descriptor instead.
 func (*DeleteVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{27}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteVolumeResponse) GetPlan() *Plan {
@@ -2364,7 +2453,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2376,7 +2465,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2389,7 +2478,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{28}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MoveVolumeRequest) GetName() string {
@@ -2430,7 +2519,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2442,7 +2531,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2455,7 +2544,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{29}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MoveVolumeResponse) GetTask() *Task {
@@ -2492,7 +2581,7 @@ type CreateTemplateRequest struct {
 
 func (x *CreateTemplateRequest) Reset() {
 	*x = CreateTemplateRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2504,7 +2593,7 @@ func (x *CreateTemplateRequest) String() string {
 func (*CreateTemplateRequest) ProtoMessage() {}
 
 func (x *CreateTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2517,7 +2606,7 @@ func (x *CreateTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTemplateRequest.ProtoReflect.Descriptor instead.
 func (*CreateTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{30}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CreateTemplateRequest) GetName() string {
@@ -2586,7 +2675,7 @@ type CreateTemplateResponse struct {
 
 func (x *CreateTemplateResponse) Reset() {
 	*x = CreateTemplateResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2598,7 +2687,7 @@ func (x *CreateTemplateResponse) String() string {
 func (*CreateTemplateResponse) ProtoMessage() {}
 
 func (x *CreateTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2611,7 +2700,7 @@ func (x *CreateTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTemplateResponse.ProtoReflect.Descriptor instead.
 func (*CreateTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{31}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CreateTemplateResponse) GetTask() *Task {
@@ -2647,7 +2736,7 @@ type CloneTemplateRequest struct {
 
 func (x *CloneTemplateRequest) Reset() {
 	*x = CloneTemplateRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2659,7 +2748,7 @@ func (x *CloneTemplateRequest) String() string {
 func (*CloneTemplateRequest) ProtoMessage() {}
 
 func (x *CloneTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2672,7 +2761,7 @@ func (x *CloneTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneTemplateRequest.ProtoReflect.Descriptor instead.
 func (*CloneTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{32}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CloneTemplateRequest) GetTenant() string {
@@ -2741,7 +2830,7 @@ type CloneTemplateResponse struct {
 
 func (x *CloneTemplateResponse) Reset() {
 	*x = CloneTemplateResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2753,7 +2842,7 @@ func (x *CloneTemplateResponse) String() string {
 func (*CloneTemplateResponse) ProtoMessage() {}
 
 func (x *CloneTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2766,7 +2855,7 @@ func (x *CloneTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneTemplateResponse.ProtoReflect.Descriptor instead.
 func (*CloneTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{33}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CloneTemplateResponse) GetVolume() *Volume {
@@ -2795,7 +2884,7 @@ type ReplicationStatusRequest struct {
 
 func (x *ReplicationStatusRequest) Reset() {
 	*x = ReplicationStatusRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +2896,7 @@ func (x *ReplicationStatusRequest) String() string {
 func (*ReplicationStatusRequest) ProtoMessage() {}
 
 func (x *ReplicationStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +2909,7 @@ func (x *ReplicationStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationStatusRequest.ProtoReflect.Descriptor instead.
 func (*ReplicationStatusRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{34}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReplicationStatusRequest) GetName() string {
@@ -2854,7 +2943,7 @@ type ReplicationStatusResponse struct {
 
 func (x *ReplicationStatusResponse) Reset() {
 	*x = ReplicationStatusResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[35]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2866,7 +2955,7 @@ func (x *ReplicationStatusResponse) String() string {
 func (*ReplicationStatusResponse) ProtoMessage() {}
 
 func (x *ReplicationStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[35]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2879,7 +2968,7 @@ func (x *ReplicationStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationStatusResponse.ProtoReflect.Descriptor instead.
 func (*ReplicationStatusResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{35}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReplicationStatusResponse) GetItems() []*Replica {
@@ -2942,7 +3031,7 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x1b\n" +
 	"\tvolume_id\x18\x03 \x01(\tR\bvolumeId\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\xf8\x06\n" +
+	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\xb2\a\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2974,10 +3063,17 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\rorigin_sha256\x18\x18 \x01(\tR\foriginSha256\x12\x1d\n" +
 	"\n" +
 	"standby_of\x18\x19 \x01(\tR\tstandbyOf\x12\x1c\n" +
-	"\tcontinues\x18\x1a \x01(\tR\tcontinues\x1a9\n" +
+	"\tcontinues\x18\x1a \x01(\tR\tcontinues\x128\n" +
+	"\tset_aside\x18\x1b \x01(\v2\x1b.debvisor.v1.VolumeSetAsideR\bsetAside\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\\\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x91\x01\n" +
+	"\x0eVolumeSetAside\x12\x13\n" +
+	"\x05vm_id\x18\x01 \x01(\tR\x04vmId\x12\x0e\n" +
+	"\x02vm\x18\x02 \x01(\tR\x02vm\x12\x12\n" +
+	"\x04disk\x18\x03 \x01(\tR\x04disk\x12\x16\n" +
+	"\x06origin\x18\x04 \x01(\tR\x06origin\x12.\n" +
+	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\\\n" +
 	"\fVolumeImport\x12 \n" +
 	"\vfingerprint\x18\x01 \x01(\tR\vfingerprint\x12\x10\n" +
 	"\x03via\x18\x02 \x01(\tR\x03via\x12\x18\n" +
@@ -3203,132 +3299,135 @@ func file_debvisor_v1_storage_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_storage_proto_rawDescData
 }
 
-var file_debvisor_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_debvisor_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_debvisor_v1_storage_proto_goTypes = []any{
 	(*Snapshot)(nil),                  // 0: debvisor.v1.Snapshot
 	(*SnapshotDisk)(nil),              // 1: debvisor.v1.SnapshotDisk
 	(*Volume)(nil),                    // 2: debvisor.v1.Volume
-	(*VolumeImport)(nil),              // 3: debvisor.v1.VolumeImport
-	(*Replica)(nil),                   // 4: debvisor.v1.Replica
-	(*Salvage)(nil),                   // 5: debvisor.v1.Salvage
-	(*ByteRange)(nil),                 // 6: debvisor.v1.ByteRange
-	(*SnapshotSpec)(nil),              // 7: debvisor.v1.SnapshotSpec
-	(*ListSnapshotsRequest)(nil),      // 8: debvisor.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),     // 9: debvisor.v1.ListSnapshotsResponse
-	(*CreateSnapshotRequest)(nil),     // 10: debvisor.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),    // 11: debvisor.v1.CreateSnapshotResponse
-	(*RevertSnapshotRequest)(nil),     // 12: debvisor.v1.RevertSnapshotRequest
-	(*RevertSnapshotResponse)(nil),    // 13: debvisor.v1.RevertSnapshotResponse
-	(*DeleteSnapshotRequest)(nil),     // 14: debvisor.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),    // 15: debvisor.v1.DeleteSnapshotResponse
-	(*PruneSnapshotsRequest)(nil),     // 16: debvisor.v1.PruneSnapshotsRequest
-	(*PruneSnapshotsResponse)(nil),    // 17: debvisor.v1.PruneSnapshotsResponse
-	(*GetVolumeRequest)(nil),          // 18: debvisor.v1.GetVolumeRequest
-	(*GetVolumeResponse)(nil),         // 19: debvisor.v1.GetVolumeResponse
-	(*ListVolumesRequest)(nil),        // 20: debvisor.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),       // 21: debvisor.v1.ListVolumesResponse
-	(*CreateVolumeRequest)(nil),       // 22: debvisor.v1.CreateVolumeRequest
-	(*CreateVolumeResponse)(nil),      // 23: debvisor.v1.CreateVolumeResponse
-	(*UpdateVolumeRequest)(nil),       // 24: debvisor.v1.UpdateVolumeRequest
-	(*UpdateVolumeResponse)(nil),      // 25: debvisor.v1.UpdateVolumeResponse
-	(*DeleteVolumeRequest)(nil),       // 26: debvisor.v1.DeleteVolumeRequest
-	(*DeleteVolumeResponse)(nil),      // 27: debvisor.v1.DeleteVolumeResponse
-	(*MoveVolumeRequest)(nil),         // 28: debvisor.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),        // 29: debvisor.v1.MoveVolumeResponse
-	(*CreateTemplateRequest)(nil),     // 30: debvisor.v1.CreateTemplateRequest
-	(*CreateTemplateResponse)(nil),    // 31: debvisor.v1.CreateTemplateResponse
-	(*CloneTemplateRequest)(nil),      // 32: debvisor.v1.CloneTemplateRequest
-	(*CloneTemplateResponse)(nil),     // 33: debvisor.v1.CloneTemplateResponse
-	(*ReplicationStatusRequest)(nil),  // 34: debvisor.v1.ReplicationStatusRequest
-	(*ReplicationStatusResponse)(nil), // 35: debvisor.v1.ReplicationStatusResponse
-	nil,                               // 36: debvisor.v1.Snapshot.LabelsEntry
-	nil,                               // 37: debvisor.v1.Volume.LabelsEntry
-	nil,                               // 38: debvisor.v1.Replica.LabelsEntry
-	nil,                               // 39: debvisor.v1.CreateTemplateRequest.LabelsEntry
-	nil,                               // 40: debvisor.v1.CloneTemplateRequest.LabelsEntry
-	(*timestamppb.Timestamp)(nil),     // 41: google.protobuf.Timestamp
-	(*structpb.Struct)(nil),           // 42: google.protobuf.Struct
-	(*Task)(nil),                      // 43: debvisor.v1.Task
-	(*Plan)(nil),                      // 44: debvisor.v1.Plan
+	(*VolumeSetAside)(nil),            // 3: debvisor.v1.VolumeSetAside
+	(*VolumeImport)(nil),              // 4: debvisor.v1.VolumeImport
+	(*Replica)(nil),                   // 5: debvisor.v1.Replica
+	(*Salvage)(nil),                   // 6: debvisor.v1.Salvage
+	(*ByteRange)(nil),                 // 7: debvisor.v1.ByteRange
+	(*SnapshotSpec)(nil),              // 8: debvisor.v1.SnapshotSpec
+	(*ListSnapshotsRequest)(nil),      // 9: debvisor.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),     // 10: debvisor.v1.ListSnapshotsResponse
+	(*CreateSnapshotRequest)(nil),     // 11: debvisor.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),    // 12: debvisor.v1.CreateSnapshotResponse
+	(*RevertSnapshotRequest)(nil),     // 13: debvisor.v1.RevertSnapshotRequest
+	(*RevertSnapshotResponse)(nil),    // 14: debvisor.v1.RevertSnapshotResponse
+	(*DeleteSnapshotRequest)(nil),     // 15: debvisor.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),    // 16: debvisor.v1.DeleteSnapshotResponse
+	(*PruneSnapshotsRequest)(nil),     // 17: debvisor.v1.PruneSnapshotsRequest
+	(*PruneSnapshotsResponse)(nil),    // 18: debvisor.v1.PruneSnapshotsResponse
+	(*GetVolumeRequest)(nil),          // 19: debvisor.v1.GetVolumeRequest
+	(*GetVolumeResponse)(nil),         // 20: debvisor.v1.GetVolumeResponse
+	(*ListVolumesRequest)(nil),        // 21: debvisor.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),       // 22: debvisor.v1.ListVolumesResponse
+	(*CreateVolumeRequest)(nil),       // 23: debvisor.v1.CreateVolumeRequest
+	(*CreateVolumeResponse)(nil),      // 24: debvisor.v1.CreateVolumeResponse
+	(*UpdateVolumeRequest)(nil),       // 25: debvisor.v1.UpdateVolumeRequest
+	(*UpdateVolumeResponse)(nil),      // 26: debvisor.v1.UpdateVolumeResponse
+	(*DeleteVolumeRequest)(nil),       // 27: debvisor.v1.DeleteVolumeRequest
+	(*DeleteVolumeResponse)(nil),      // 28: debvisor.v1.DeleteVolumeResponse
+	(*MoveVolumeRequest)(nil),         // 29: debvisor.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),        // 30: debvisor.v1.MoveVolumeResponse
+	(*CreateTemplateRequest)(nil),     // 31: debvisor.v1.CreateTemplateRequest
+	(*CreateTemplateResponse)(nil),    // 32: debvisor.v1.CreateTemplateResponse
+	(*CloneTemplateRequest)(nil),      // 33: debvisor.v1.CloneTemplateRequest
+	(*CloneTemplateResponse)(nil),     // 34: debvisor.v1.CloneTemplateResponse
+	(*ReplicationStatusRequest)(nil),  // 35: debvisor.v1.ReplicationStatusRequest
+	(*ReplicationStatusResponse)(nil), // 36: debvisor.v1.ReplicationStatusResponse
+	nil,                               // 37: debvisor.v1.Snapshot.LabelsEntry
+	nil,                               // 38: debvisor.v1.Volume.LabelsEntry
+	nil,                               // 39: debvisor.v1.Replica.LabelsEntry
+	nil,                               // 40: debvisor.v1.CreateTemplateRequest.LabelsEntry
+	nil,                               // 41: debvisor.v1.CloneTemplateRequest.LabelsEntry
+	(*timestamppb.Timestamp)(nil),     // 42: google.protobuf.Timestamp
+	(*structpb.Struct)(nil),           // 43: google.protobuf.Struct
+	(*Task)(nil),                      // 44: debvisor.v1.Task
+	(*Plan)(nil),                      // 45: debvisor.v1.Plan
 }
 var file_debvisor_v1_storage_proto_depIdxs = []int32{
-	36, // 0: debvisor.v1.Snapshot.labels:type_name -> debvisor.v1.Snapshot.LabelsEntry
-	41, // 1: debvisor.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	41, // 2: debvisor.v1.Snapshot.modified_at:type_name -> google.protobuf.Timestamp
-	41, // 3: debvisor.v1.Snapshot.slot:type_name -> google.protobuf.Timestamp
-	41, // 4: debvisor.v1.Snapshot.taken_at:type_name -> google.protobuf.Timestamp
+	37, // 0: debvisor.v1.Snapshot.labels:type_name -> debvisor.v1.Snapshot.LabelsEntry
+	42, // 1: debvisor.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	42, // 2: debvisor.v1.Snapshot.modified_at:type_name -> google.protobuf.Timestamp
+	42, // 3: debvisor.v1.Snapshot.slot:type_name -> google.protobuf.Timestamp
+	42, // 4: debvisor.v1.Snapshot.taken_at:type_name -> google.protobuf.Timestamp
 	1,  // 5: debvisor.v1.Snapshot.disks:type_name -> debvisor.v1.SnapshotDisk
-	42, // 6: debvisor.v1.Snapshot.definition:type_name -> google.protobuf.Struct
-	37, // 7: debvisor.v1.Volume.labels:type_name -> debvisor.v1.Volume.LabelsEntry
-	41, // 8: debvisor.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	41, // 9: debvisor.v1.Volume.modified_at:type_name -> google.protobuf.Timestamp
-	3,  // 10: debvisor.v1.Volume.import:type_name -> debvisor.v1.VolumeImport
-	38, // 11: debvisor.v1.Replica.labels:type_name -> debvisor.v1.Replica.LabelsEntry
-	41, // 12: debvisor.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	41, // 13: debvisor.v1.Replica.modified_at:type_name -> google.protobuf.Timestamp
-	5,  // 14: debvisor.v1.Replica.salvage:type_name -> debvisor.v1.Salvage
-	6,  // 15: debvisor.v1.Salvage.zeroed:type_name -> debvisor.v1.ByteRange
-	0,  // 16: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
-	7,  // 17: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
-	43, // 18: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
-	44, // 19: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	43, // 20: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
-	44, // 21: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	43, // 22: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
-	44, // 23: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	43, // 24: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
-	44, // 25: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 26: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	2,  // 27: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
-	2,  // 28: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 29: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	44, // 30: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 31: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 32: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	44, // 33: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	44, // 34: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	43, // 35: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
-	44, // 36: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	39, // 37: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
-	43, // 38: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
-	44, // 39: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	40, // 40: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
-	2,  // 41: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
-	44, // 42: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	4,  // 43: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
-	8,  // 44: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
-	10, // 45: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
-	12, // 46: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
-	14, // 47: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
-	16, // 48: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
-	18, // 49: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
-	20, // 50: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
-	22, // 51: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
-	24, // 52: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
-	26, // 53: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
-	28, // 54: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
-	30, // 55: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
-	32, // 56: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
-	34, // 57: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
-	9,  // 58: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
-	11, // 59: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
-	13, // 60: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
-	15, // 61: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
-	17, // 62: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
-	19, // 63: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
-	21, // 64: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
-	23, // 65: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
-	25, // 66: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
-	27, // 67: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
-	29, // 68: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
-	31, // 69: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
-	33, // 70: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
-	35, // 71: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
-	58, // [58:72] is the sub-list for method output_type
-	44, // [44:58] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	43, // 6: debvisor.v1.Snapshot.definition:type_name -> google.protobuf.Struct
+	38, // 7: debvisor.v1.Volume.labels:type_name -> debvisor.v1.Volume.LabelsEntry
+	42, // 8: debvisor.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	42, // 9: debvisor.v1.Volume.modified_at:type_name -> google.protobuf.Timestamp
+	4,  // 10: debvisor.v1.Volume.import:type_name -> debvisor.v1.VolumeImport
+	3,  // 11: debvisor.v1.Volume.set_aside:type_name -> debvisor.v1.VolumeSetAside
+	42, // 12: debvisor.v1.VolumeSetAside.time:type_name -> google.protobuf.Timestamp
+	39, // 13: debvisor.v1.Replica.labels:type_name -> debvisor.v1.Replica.LabelsEntry
+	42, // 14: debvisor.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	42, // 15: debvisor.v1.Replica.modified_at:type_name -> google.protobuf.Timestamp
+	6,  // 16: debvisor.v1.Replica.salvage:type_name -> debvisor.v1.Salvage
+	7,  // 17: debvisor.v1.Salvage.zeroed:type_name -> debvisor.v1.ByteRange
+	0,  // 18: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
+	8,  // 19: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
+	44, // 20: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
+	45, // 21: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	44, // 22: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
+	45, // 23: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	44, // 24: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
+	45, // 25: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	44, // 26: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
+	45, // 27: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 28: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	2,  // 29: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
+	2,  // 30: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 31: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	45, // 32: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 33: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 34: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	45, // 35: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	45, // 36: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	44, // 37: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
+	45, // 38: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	40, // 39: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
+	44, // 40: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
+	45, // 41: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	41, // 42: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
+	2,  // 43: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
+	45, // 44: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	5,  // 45: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
+	9,  // 46: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
+	11, // 47: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
+	13, // 48: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
+	15, // 49: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
+	17, // 50: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
+	19, // 51: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
+	21, // 52: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
+	23, // 53: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
+	25, // 54: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
+	27, // 55: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
+	29, // 56: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
+	31, // 57: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
+	33, // 58: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
+	35, // 59: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
+	10, // 60: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
+	12, // 61: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
+	14, // 62: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
+	16, // 63: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
+	18, // 64: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
+	20, // 65: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
+	22, // 66: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
+	24, // 67: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
+	26, // 68: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
+	28, // 69: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
+	30, // 70: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
+	32, // 71: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
+	34, // 72: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
+	36, // 73: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
+	60, // [60:74] is the sub-list for method output_type
+	46, // [46:60] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_storage_proto_init() }
@@ -3344,7 +3443,7 @@ func file_debvisor_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_storage_proto_rawDesc), len(file_debvisor_v1_storage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   41,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
