@@ -8,7 +8,7 @@ const (
 	SetAsideStandby   = "standby"   // it was the VM's standby
 	SetAsidePromotion = "promotion" // the VM left it for its standby
 	SetAsideAdoption  = "adoption"  // a restored cluster knew it, but the VM had moved on to another volume
-	SetAsideRecovery  = "recovery"  // the VM was recovered from another volume
+	SetAsideRecovery  = "recovery"  // it could not be read, so the VM was recovered from another copy
 )
 
 // VolumeSetAside records which disk a volume held before an operation took it from its VM.

@@ -23,9 +23,12 @@ func Restoring(r Reader, vm *api.VM) bool {
 	})
 }
 
-// HeldForRestore reports whether an item is a former disk of a VM whose restore is not complete. It may be the only good copy,
-// so it neither expires nor makes room in a full pool.
+// HeldForRestore reports whether an item is a former disk of a VM that has lost a disk, or whose restore is not complete.
+// It may be the only good copy, so it neither expires nor makes room in a full pool.
 func HeldForRestore(r Reader, item *api.TrashItem) bool {
+	if heldForRecovery(r, item) {
+		return true
+	}
 	if item.Volume == nil || item.With != "" || VolumeRestores.Len(r) == 0 {
 		return false
 	}
@@ -40,6 +43,9 @@ func HeldForRestore(r Reader, item *api.TrashItem) bool {
 func ReplacedVolume(r Reader, v *api.Volume) (newest *api.TrashItem) {
 	for item := range Trash.Prefix(r, v.Tenant+"/") {
 		if item.Volume == nil || newest != nil && newest.Created > item.Created {
+			continue
+		}
+		if aside := item.Volume.SetAside; aside != nil && aside.Origin != api.SetAsideRestore {
 			continue
 		}
 		if lineage(item.Volume) == v.RestoredFrom || item.Of == v.Name && item.Created == v.Created {
@@ -89,7 +95,7 @@ func suspendBackups(tx *Tx) {
 
 // BackupRestore is the body of backup.restore. PlanRestore computes it.
 type BackupRestore struct {
-	Backup string      `json:"backup"`          // key
+	Backup string      `json:"backup"`          // key; empty: each volume of the form has its own source
 	VM     *api.VM     `json:"vm,omitzero"`     // as in vm.put; its disks have the names of the backup's
 	Volume *api.Volume `json:"volume,omitzero"` // or one new volume
 	Disk   string      `json:"disk,omitzero"`   // for that volume
@@ -188,6 +194,9 @@ func (p *restorePlanner) volume() (*api.Volume, *api.Error) {
 var RestoreBackup = effect("backup.restore", restoreBackup).forUsers().from(2)
 
 func restoreBackup(tx *Tx, in BackupRestore) *api.Error {
+	if tx.ClusterVersion() >= VersionDiskRecovery && in.Backup == "" && in.VM != nil && in.Form != nil {
+		return recoverDisks(tx, in)
+	}
 	b, err := readyBackup(tx, in.Backup)
 	if err != nil {
 		return err

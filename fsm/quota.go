@@ -19,6 +19,9 @@ func usageOf(counted anyRow) (tenant string, u api.Usage, ok bool) {
 			return r.value.Tenant, *r.value.Reserves, true
 		}
 	case *row[api.Volume]:
+		if aside := r.value.SetAside; aside != nil && aside.Origin == api.SetAsideRecovery { // a full quota must not block a recovery
+			return r.value.Tenant, u, true
+		}
 		return r.value.Tenant, api.Usage{Volumes: 1, DiskBytes: r.value.SizeBytes}, true
 	case *row[api.Snapshot]:
 		return r.value.Tenant, api.Usage{Snapshots: 1}, true

@@ -12,6 +12,8 @@ import (
 type RestoreForm struct {
 	Volumes   []RestoredVolume `json:"volumes,omitzero"`
 	Firewalls []api.Firewall   `json:"firewalls,omitzero"`
+
+	Relocate bool `json:"relocate,omitzero" since:"4"` // the VM leaves its node, which cannot hold these volumes
 }
 
 // RestoredVolume is a new volume for a disk of the restored VM.
@@ -21,6 +23,8 @@ type RestoredVolume struct {
 	Disk     string     `json:"disk,omitzero"`     // in the backup; empty: the volume stays blank
 	Replaces string     `json:"replaces,omitzero"` // ID of the volume that makes way for it
 	KeepAs   string     `json:"keep_as,omitzero"`  // new name of that volume; empty: it is deleted
+
+	Source DiskSource `json:"source,omitzero" since:"4"` // in a restore that names no backup
 }
 
 // plannedDisk is a disk of the backup's VM, of the replaced VM, or of both.
@@ -205,7 +209,9 @@ func (p *restorePlanner) dispose(d *plannedDisk) (keepAs string) {
 		why = "it is unreachable, and the backup does not hold it"
 	case lineage(old) != d.volume.RestoredFrom && first(Replicas.By(p.r, "of_id", old.ID)) != nil:
 		why = "it is not the volume that was backed up"
-	case VolumeRestores.Get(p.r, old.ID) != nil:
+	case p.r.ClusterVersion() >= VersionDiskRecovery && volumeUnreadable(p.r, old) && mayHoldWrites(p.r, old):
+		why = "it has newer data if it ever returns"
+	case VolumeRestores.Get(p.r, old.ID) != nil && (p.r.ClusterVersion() < VersionDiskRecovery || !mayHoldWrites(p.r, old)):
 		p.note("the incomplete volume %s of an earlier restore is deleted", old.Name)
 		return ""
 	case p.replaced == nil && first(Replicas.By(p.r, "of_id", old.ID)) != nil: // no safety backup holds it
@@ -275,6 +281,9 @@ func restoreDeclared(tx *Tx, b *api.Backup, in BackupRestore) *api.Error {
 	if err := checkReplaceable(tx, have, in.Form); err != nil {
 		return err.OnMissing(api.KindVM, key)
 	}
+	if err := leaveLostDisks(tx, have, in.Form); err != nil {
+		return err
+	}
 	if vm.ID == "" {
 		vm.ID = tx.NewID(api.KindVM, key)
 	}
@@ -302,10 +311,7 @@ func restoreDeclared(tx *Tx, b *api.Backup, in BackupRestore) *api.Error {
 		hostState = false
 	}
 	yieldAddresses(tx, &vm)
-	tx.reviving = have != nil
-	_, err := VMs.applyPut(tx, vm)
-	tx.reviving = false
-	if err != nil {
+	if err := putRestoredVM(tx, vm, have); err != nil {
 		return err
 	}
 	restoreHardware(tx, b, &vm)
@@ -377,6 +383,7 @@ func retireVolume(tx *Tx, vm *api.VM, old *api.Volume, planned RestoredVolume) *
 	if t := movedBy(tx, key); t != nil {
 		return api.Errorf(api.CodeConflict, "is being moved, by task %s", t.Name).Do("wait for it, or cancel it")
 	}
+	old = markReplaced(tx, vm, old)
 	if planned.KeepAs != "" {
 		return setAside(tx, old, planned.KeepAs)
 	}

@@ -69,7 +69,9 @@ func guestMayRun(i *api.Instance) bool {
 }
 
 // AwaitsRestore reports whether only a restore can bring a VM back. Such a VM can be replaced without being stopped.
-func AwaitsRestore(r Reader, vm *api.VM) bool { return LostWithHost(r, vm) || RestoreFailed(r, vm) }
+func AwaitsRestore(r Reader, vm *api.VM) bool {
+	return LostWithHost(r, vm) || RestoreFailed(r, vm) || r.ClusterVersion() >= VersionDiskRecovery && LostInLiveHost(r, vm)
+}
 
 // checkHostReachable refuses to replace a VM whose node could not fill the new disks, and may still run its guest.
 func checkHostReachable(r Reader, vm *api.VM) *api.Error {
@@ -192,15 +194,19 @@ func (p *restorePlanner) replace(vm, have *api.VM) *api.Error {
 	if p.b.HostState {
 		p.note("the UEFI variables and TPM state of vm %s are replaced too, and do not go to the trash", vm.Name)
 	}
+	p.noteSnapshots(have)
+	return checkHostReachable(p.r, have)
+}
+
+func (p *restorePlanner) noteSnapshots(vm *api.VM) {
 	var snapshots []string
-	for s := range Snapshots.By(p.r, "vm_id", have.ID) {
+	for s := range Snapshots.By(p.r, "vm_id", vm.ID) {
 		snapshots = append(snapshots, s.Name)
 	}
 	if len(snapshots) > 0 {
 		p.note("%svm %s can no longer be rolled back to these snapshots, which belong to the replaced volumes: %s", api.PlanWarning,
 			vm.Name, strings.Join(snapshots, ", "))
 	}
-	return checkHostReachable(p.r, have)
 }
 
 // keepBackupSettings gives a former definition of a VM the current settings for backups.

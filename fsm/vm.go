@@ -98,6 +98,7 @@ func settleStorage(tx *Tx, before, after *api.VM) *api.Error {
 	if err := checkStandbyPolicy(tx, before, after); err != nil {
 		return err
 	}
+	forgetSetAside(tx, after)
 	return placeDisks(tx, after)
 }
 

@@ -20,6 +20,9 @@ func backupMakers() map[string]func(*Generator) fsm.Entry {
 			return fsm.KeepBackup.Entry(fsm.BackupKeep{Backup: g.backupKey(), Keep: g.chance(2), Note: g.text()})
 		},
 		fsm.RestoreBackup.Op(): func(g *Generator) fsm.Entry {
+			if vm := row(g, list(fsm.VMs, g.view)); vm != nil && len(vm.Disks) > 0 && g.chance(3) {
+				return g.recoverDisk(vm)
+			}
 			plan, _, _ := fsm.PlanRestore(g.view, g.backupKey(), api.RestoreBackupArgs{Name: pick(g, "", "restored"), Replace: g.chance(2),
 				Disk: pick(g, "", "", "root"), NoNetwork: true, Live: g.chance(3)})
 			return fsm.RestoreBackup.Entry(plan)
@@ -34,6 +37,14 @@ func backupMakers() map[string]func(*Generator) fsm.Entry {
 		return p
 	})
 	return m
+}
+
+func (g *Generator) recoverDisk(vm *api.VM) fsm.Entry {
+	source := pick(g, fsm.DiskSource{Backup: g.backupKey()}, fsm.DiskSource{Standby: true},
+		fsm.DiskSource{Volume: pick(g, list(fsm.Volumes, g.view)...).ID})
+	source.Disk = pick(g, vm.Disks...).Name
+	plan, _, _ := fsm.PlanDiskRecovery(g.view, vm, map[string]fsm.DiskSource{source.Disk: source}, "")
+	return fsm.RestoreBackup.Entry(plan)
 }
 
 func (g *Generator) backupStore() api.BackupStore {

@@ -1,0 +1,161 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// VersionDiskRecovery is the cluster version from which a restore can give each disk a source of its own, and keeps the
+// volumes that it could not read.
+const VersionDiskRecovery = 4
+
+// PoolProblem says why the node of a replica cannot use its local pool; empty: it can, or the pool is shared.
+func PoolProblem(r Reader, stored *api.Replica) string {
+	node := Nodes.Get(r, stored.Node)
+	pool := Pools.Get(r, stored.Pool)
+	if node == nil || pool == nil || pool.SeenByAll() {
+		return ""
+	}
+	return poolReason(node, pool.Name)
+}
+
+func poolReason(node *api.Node, pool string) string {
+	for _, status := range node.Pools {
+		if status.Pool == pool {
+			return status.Reason
+		}
+	}
+	return ""
+}
+
+// volumeUnreadable reports whether a volume is lost, or its node or local pool has failed.
+func volumeUnreadable(r Reader, v *api.Volume) bool {
+	stored := standbyReplica(r, v)
+	return volumeUnreachable(r, v) || stored != nil && PoolProblem(r, stored) != ""
+}
+
+// LostInLiveHost reports whether a disk of a VM has failed in a node that still works. A guest that keeps running outweighs
+// the report that its pool is unavailable.
+func LostInLiveHost(r Reader, vm *api.VM) bool {
+	i := cmp.Or(Instances.Get(r, vm.ID), &api.Instance{})
+	if i.Migration != nil || i.Owner != "" && !nodeIsLive(r, i.Owner) {
+		return false
+	}
+	return slices.ContainsFunc(diskVolumes(r, vm), func(v *api.Volume) bool {
+		if v == nil {
+			return false
+		}
+		if volumeUnreachable(r, v) {
+			return i.Owner != ""
+		}
+		return i.State != api.InstanceRunning && volumeUnreadable(r, v)
+	})
+}
+
+// LastWriteTo is the last time at which a VM may have written to one of its volumes.
+func LastWriteTo(r Reader, vm *api.VM, v *api.Volume, now time.Time) time.Time {
+	last := lastWrite(r, vm.ID, now)
+	if stored := standbyReplica(r, v); stored != nil && stored.State == api.ReplicaLost && stored.ModifiedAt.Before(last) {
+		return stored.ModifiedAt
+	}
+	return last
+}
+
+// mayHoldWrites is false for a volume that a restore has yet to fill.
+func mayHoldWrites(r Reader, v *api.Volume) bool {
+	row := VolumeRestores.Get(r, v.ID)
+	return row == nil || row.Stale || row.Update
+}
+
+// markReplaced records which disk a volume has held, before a restore replaces it.
+func markReplaced(tx *Tx, vm *api.VM, old *api.Volume) *api.Volume {
+	at := slices.IndexFunc(vm.Disks, func(d api.Disk) bool { return d.Volume == old.Name })
+	if tx.ClusterVersion() < VersionDiskRecovery || at < 0 {
+		return old
+	}
+	marked := *old
+	marked.SetAside = &api.VolumeSetAside{VMID: vm.ID, VM: vm.Name, Disk: vm.Disks[at].Name, Origin: api.SetAsideRestore}
+	if mayHoldWrites(tx, old) {
+		VolumeRestores.delete(tx, old.ID)
+		marked.SetAside.Time = LastWriteTo(tx, vm, old, tx.Time)
+		if volumeUnreadable(tx, old) {
+			marked.SetAside.Origin = api.SetAsideRecovery
+		}
+	}
+	return Volumes.put(tx, marked)
+}
+
+// forgetSetAside ends the record of a volume that a VM uses again, because the volume no longer holds that instant.
+func forgetSetAside(tx *Tx, vm *api.VM) {
+	for _, v := range diskVolumes(tx, vm) {
+		if v != nil && v.SetAside != nil {
+			used := *v
+			used.SetAside = nil
+			Volumes.put(tx, used)
+		}
+	}
+}
+
+// heldForRecovery reports whether an item in the trash is a copy of a VM that has lost a disk.
+func heldForRecovery(r Reader, item *api.TrashItem) bool {
+	if item.Volume == nil || item.Volume.SetAside == nil {
+		return false
+	}
+	vm := first(VMs.By(r, "id_of", item.Volume.SetAside.VMID))
+	return vm != nil && slices.ContainsFunc(diskVolumes(r, vm), func(v *api.Volume) bool { return volumeUnreadable(r, v) })
+}
+
+// leaveLostDisks ends whatever still uses the disks that a restore is about to replace. vm may be nil.
+func leaveLostDisks(tx *Tx, vm *api.VM, form *RestoreForm) *api.Error {
+	if vm == nil || tx.ClusterVersion() < VersionDiskRecovery {
+		return nil
+	}
+	if err := checkHostReachable(tx, vm); err != nil {
+		return err
+	}
+	if LostWithHost(tx, vm) {
+		abortTasksOf(tx, vm)
+	}
+	have := Instances.Get(tx, vm.ID)
+	if have == nil || have.Owner == "" {
+		return nil
+	}
+	if form.Relocate {
+		// A node that keeps trying to start the guest must not share a disk with its successor.
+		if guestMayRun(have) || vm.On() && len(form.Volumes) < len(vm.Disks) {
+			return vmConflict(vm, "has to leave node %s, and may still be running there", have.Owner).
+				Do("stop it first: debvisor vm stop %s", vm.Name)
+		}
+		Instances.put(tx, ownerless(*have, "its disks are being recovered on another node"))
+		return nil
+	}
+	if LostInLiveHost(tx, vm) {
+		i := *have
+		i.Gen += 2 // its node shuts down a guest of an older generation first
+		i.State = api.InstanceAssigned
+		i.Reason = "its disks are being recovered"
+		i.Addresses = nil
+		i.GivenUp = nil
+		i.Pause = nil
+		i.Resuming = false
+		i.Shutdown = &api.ShutdownOptions{Grace: vm.OwnShutdownTimeout(have)}
+		Instances.put(tx, i)
+	}
+	return nil
+}
+
+// abortTasksOf ends the tasks that wait for the former disks of a VM. They must not run on the restored ones.
+func abortTasksOf(tx *Tx, vm *api.VM) {
+	tasks := slices.Collect(Tasks.By(tx, "object", api.KindVM+"/"+keyOf(&vm.Meta)))
+	for _, key := range volumesOf(vm) {
+		tasks = slices.AppendSeq(tasks, Tasks.By(tx, "object", api.KindVolume+"/"+key))
+	}
+	for _, t := range tasks {
+		if !t.Ended() {
+			abortTask(tx, *t)
+		}
+	}
+}

@@ -1,0 +1,235 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// DiskSource says where a recovered disk gets its data. One of Backup, Standby and Volume is set, or none for a blank disk.
+type DiskSource struct {
+	Backup  string `json:"backup,omitzero"`  // key
+	Standby bool   `json:"standby,omitzero"` // the newest point in the store of the VM's standby
+	Volume  string `json:"volume,omitzero"`  // ID of a volume that no VM uses, also in the trash; it becomes the disk
+	Disk    string `json:"disk,omitzero"`    // name in the backup or the point
+}
+
+// PlanDiskRecovery plans a restore that replaces only the named disks of a VM, and keeps its definition. pool may be empty.
+func PlanDiskRecovery(r Reader, have *api.VM, sources map[string]DiskSource, pool string) (BackupRestore, []string, *api.Error) {
+	p := restorePlanner{r: r, replaced: have, form: &RestoreForm{}, args: api.RestoreBackupArgs{Pool: pool}}
+	vm := *have
+	p.placement(&vm)
+	p.images(&vm)
+	p.dedicated(&vm)
+	if err := p.hypervisor(&vm); err != nil {
+		return BackupRestore{}, nil, err
+	}
+	for i, current := range diskVolumes(r, have) {
+		source, replaced := sources[vm.Disks[i].Name]
+		if !replaced {
+			continue
+		}
+		if err := p.planSource(&vm, vm.Disks[i], current, source); err != nil {
+			return BackupRestore{}, nil, err
+		}
+	}
+	p.noteSnapshots(have)
+	err := p.chooseNode(&vm)
+	return BackupRestore{VM: &vm, Form: p.form}, p.notes, err
+}
+
+func (p *restorePlanner) planSource(vm *api.VM, disk api.Disk, current *api.Volume, source DiskSource) *api.Error {
+	d := plannedDisk{Disk: disk, held: source.Disk}
+	d.volume.SizeBytes = volumeBytes(p.r, current)
+	if content := sourceContent(p.r, vm, source); content != nil && content.Disk(source.Disk) != nil {
+		d.volume.SizeBytes = max(d.volume.SizeBytes, content.Disk(source.Disk).SizeBytes)
+	}
+	d.pair(disk, current)
+	planned := len(p.form.Volumes)
+	if err := p.planVolume(vm, &d); err != nil {
+		return err
+	}
+	if len(p.form.Volumes) > planned {
+		p.form.Volumes[planned].Source = source
+	}
+	return nil
+}
+
+// sourceContent is nil unless the source is in a store.
+func sourceContent(r Reader, vm *api.VM, source DiskSource) *api.BackupContent {
+	if b := Backups.Get(r, source.Backup); b != nil {
+		return &b.BackupContent
+	}
+	if point := newestPoint(r, vm); point != nil && source.Standby {
+		return &point.Content
+	}
+	return nil
+}
+
+func newestPoint(r Reader, vm *api.VM) *api.StandbyPoint {
+	s := cmp.Or(LocalStandbys.Get(r, vm.ID), &api.LocalStandby{})
+	return cmp.Or(s.Next, s.Held)
+}
+
+// chooseNode lets a VM leave its node if that cannot hold the recovered disks.
+func (p *restorePlanner) chooseNode(vm *api.VM) *api.Error {
+	owner := Nodes.Get(p.r, cmp.Or(Instances.Get(p.r, vm.ID), &api.Instance{}).Owner)
+	if owner == nil {
+		return nil
+	}
+	staying := slices.ContainsFunc(LocalVolumes(p.r, vm), func(v *api.Volume) bool {
+		return !slices.ContainsFunc(p.form.Volumes, func(planned RestoredVolume) bool { return planned.Replaces == v.ID })
+	})
+	for _, planned := range p.form.Volumes {
+		if stored := first(Replicas.By(p.r, "of_id", planned.Source.Volume)); stored != nil {
+			p.form.Relocate = p.form.Relocate || stored.Node != owner.Name && !Pools.Get(p.r, stored.Pool).SeenByAll()
+			continue
+		}
+		pool := Pools.Get(p.r, planned.Volume.Pool)
+		if pool == nil || poolReason(owner, pool.Name) == "" {
+			continue
+		}
+		if staying || !p.anyNode(func(n *api.Node) bool { return pool.On(n.Name) && poolReason(n, pool.Name) == "" }) {
+			return vmConflict(vm, "cannot be restored to pool %s on node %s: %s", pool.Name, owner.Name, poolReason(owner, pool.Name)).
+				Do("repair that pool, or choose another one with --pool")
+		}
+		p.form.Relocate = true
+	}
+	if p.form.Relocate {
+		p.note("vm %s leaves node %s", vm.Name, owner.Name)
+		vm.Placement.Node = ""
+		for i := range p.form.Volumes {
+			p.form.Volumes[i].Volume.Node = ""
+		}
+	}
+	return nil
+}
+
+// recoverDisks is backup.restore for a form whose volumes have sources of their own.
+func recoverDisks(tx *Tx, in BackupRestore) *api.Error {
+	vm := *in.VM
+	key := keyOf(&vm.Meta)
+	have := VMs.Get(tx, key)
+	if have == nil || have.Modified != vm.Modified {
+		return VMs.base.conflict(key, VMs.base.revision(tx, key), vm.Modified)
+	}
+	if err := checkReplaceable(tx, have, in.Form); err != nil {
+		return err.OnMissing(api.KindVM, key)
+	}
+	if err := leaveLostDisks(tx, have, in.Form); err != nil {
+		return err
+	}
+	for _, planned := range in.Form.Volumes {
+		if err := recoverDisk(tx, have, planned); err != nil {
+			return err
+		}
+	}
+	return putRestoredVM(tx, vm, have)
+}
+
+func recoverDisk(tx *Tx, vm *api.VM, planned RestoredVolume) *api.Error {
+	source := planned.Source
+	if !hasVolume(vm, planned.Volume.Name) {
+		return vmConflict(vm, "has no disk on volume %.64q", planned.Volume.Name)
+	}
+	if source.Volume != "" {
+		return reinstateVolume(tx, vm, planned)
+	}
+	if source.Standby {
+		saved, err := backupOfPoint(tx, vm)
+		if err != nil {
+			return err
+		}
+		source.Backup = saved
+	}
+	v, err := replaceVolume(tx, vm, planned)
+	if err != nil || source.Backup == "" {
+		return err
+	}
+	b, err := readyBackup(tx, source.Backup)
+	if err != nil {
+		return err
+	}
+	if held := b.Disk(source.Disk); b.Tenant != vm.Tenant || held == nil || v.SizeBytes < held.SizeBytes {
+		return vmConflict(vm, "backup %s has no disk %.64q that fits volume %s", b.Name, source.Disk, v.Name)
+	}
+	hostState := b.HostState && vm.Disks[0].Volume == v.Name // the firmware's state has to match the system disk
+	VolumeRestores.put(tx, api.VolumeRestore{Meta: api.Meta{Name: v.ID}, Backup: source.Backup, Disk: source.Disk, HostState: hostState})
+	return nil
+}
+
+// backupOfPoint records the newest point of a standby as a backup, so that single disks can be restored from it.
+// It returns the backup's key.
+func backupOfPoint(tx *Tx, vm *api.VM) (string, *api.Error) {
+	point := newestPoint(tx, vm)
+	if point == nil || BackupStores.Get(tx, point.Store) == nil {
+		return "", vmConflict(vm, "has no standby with a complete round in a store")
+	}
+	if b := BackupOfManifest(tx, point.Store, point.Content.Manifest); b != nil {
+		return keyOf(&b.Meta), nil
+	}
+	if Backups.Len(tx) >= api.BackupsMax {
+		return "", api.Errorf(api.CodeLimit, "the cluster has %d backups", api.BackupsMax).Do("delete some: debvisor backup prune --help")
+	}
+	def := formerDefinition(tx, vm)
+	def.VM.Disks = nil
+	volumes := diskVolumes(tx, vm)
+	for _, held := range point.Content.Disks {
+		d := api.Disk{Pool: held.Pool, SizeBytes: held.SizeBytes}
+		if at := slices.IndexFunc(volumes, func(v *api.Volume) bool { return v.ID == held.VolumeID }); at >= 0 {
+			d = vm.Disks[at]
+		}
+		d.Name = held.Name
+		def.VM.Disks = append(def.VM.Disks, d)
+	}
+	name := freeBackupName(tx, vm.Tenant, vm.Name, point.Time.UTC().Format("-standby-20060102-150405"))
+	b := api.Backup{Meta: api.Meta{Tenant: vm.Tenant, Name: name, Labels: vm.Labels}, VM: vm.Name, VMID: vm.ID, Store: point.Store,
+		State: api.BackupReady, BackupContent: point.Content}
+	b.Time = point.Time
+	return keyOf(&b.Meta), putBackup(tx, b, &def)
+}
+
+// reinstateVolume makes a volume that was set aside a disk again, under the name and in the form of the one that it replaces.
+func reinstateVolume(tx *Tx, vm *api.VM, planned RestoredVolume) *api.Error {
+	id := planned.Source.Volume
+	if item := TrashOf(tx, api.KindVolume, vm.Tenant, id); item != nil {
+		if err := restoreVolume(tx, item, freeVolumeName(tx, vm.Tenant, item.Of), ""); err != nil {
+			return err
+		}
+	}
+	aside := first(Volumes.By(tx, "id_of", id))
+	if aside == nil || aside.Tenant != vm.Tenant || aside.StandbyOf != "" || madeReplica(tx, aside) == nil ||
+		first(VMs.By(tx, "volume", keyOf(&aside.Meta))) != nil {
+		return vmConflict(vm, "cannot use the volume with the ID %.64q: it is gone, not ready or in use", id)
+	}
+	form := planned.Volume
+	if err := retireVolume(tx, vm, Volumes.Get(tx, api.Key(vm.Tenant, form.Name)), planned); err != nil {
+		return err
+	}
+	v, err := renameVolume(tx, aside, form.Name)
+	if err != nil {
+		return err
+	}
+	v.Labels = form.Labels
+	v.OwnerVM = form.OwnerVM
+	v.Protected = form.Protected
+	v.SizeBytes = max(v.SizeBytes, form.SizeBytes)
+	if v.Restored() {
+		form = successor(form, 0, v.Pool)
+		copyOrigin(&v, &form)
+		v.DeclaredPool = form.DeclaredPool
+		v.DeclaredNode = form.DeclaredNode
+	}
+	Volumes.put(tx, v)
+	return nil
+}
+
+// putRestoredVM stores a VM whose volumes a restore has replaced. have is nil for a new VM.
+func putRestoredVM(tx *Tx, vm api.VM, have *api.VM) *api.Error {
+	vm.Modified = VMs.base.revision(tx, keyOf(&vm.Meta)) // an aborted task may have written the row
+	tx.reviving = have != nil
+	_, err := VMs.applyPut(tx, vm)
+	tx.reviving = false
+	return err
+}
