@@ -67,6 +67,7 @@ var layers = []layer{
 	{"Vocabulary", "api/... internal/querylimit internal/schema internal/setplan internal/appcatalog internal/service/vm/vmdefaults",
 		basics, anyLibrary, "clients and nodes share it, so it needs no cluster"},
 
+	{"Engine", "internal/service/copies/inventory", basics + "fsm", "", "it is derived from the state, for services and controllers alike"},
 	{"Contract", "internal/service", basics + "fsm", anyLibrary, "the contract knows none of its services"},
 	{"ServiceList", "internal/service/all", basics + "fsm Contract Service", "", "the HTTP API imports the list, so it has no wiring"},
 	{"Service", "internal/service/*", stateful + "Contract Service Controller Loop", anyLibrary,

@@ -1,0 +1,162 @@
+package inventory
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// indexBackups follows a VM to the new ID that a restore may have given it.
+func (in *Inventory) indexBackups(tenant string) map[string][]*api.Backup {
+	recorded := map[string][]*api.Backup{}
+	var ids []string
+	for b := range fsm.Backups.Prefix(in.view, tenant+"/") {
+		if b.State != api.BackupReady {
+			continue
+		}
+		if recorded[b.VMID] == nil {
+			ids = append(ids, b.VMID)
+		}
+		recorded[b.VMID] = append(recorded[b.VMID], b)
+	}
+	byVM := map[string][]*api.Backup{}
+	for _, id := range ids {
+		backups := recorded[id]
+		newest := slices.MaxFunc(backups, func(a, b *api.Backup) int { return a.Time.Compare(b.Time) })
+		if vm := fsm.VMOfBackup(in.view, newest); vm != nil {
+			id = vm.ID
+		}
+		byVM[id] = append(byVM[id], backups...)
+	}
+	return byVM
+}
+
+func (in *Inventory) backups(vm *api.VM) (copies []*Copy) {
+	for _, b := range in.index(vm.Tenant).backups[vm.ID] {
+		c := newCopy(api.CopyBackup, b.Name, api.KindBackup, &b.Meta)
+		c.Stored = b
+		c.Time = b.Time
+		c.VerifiedAt = b.VerifiedAt
+		c.Location = "store " + b.Store
+		c.Origin = backupOrigin(b)
+		c.Diverged = Diverged(in.view, vm, b)
+		if store := fsm.BackupStores.Get(in.view, b.Store); store != nil && store.Directory() {
+			c.Node = fsm.BackupStoreStates.Get(in.view, b.Store).Node
+		}
+		for _, d := range b.Disks {
+			c.Parts = append(c.Parts, Part{Name: d.Name, lineage: in.lineageIn(b, d)})
+			c.SizeBytes += d.SizeBytes
+		}
+		if b.Damage != "" {
+			c.setState(api.CopyDamaged, b.Damage)
+		}
+		if problem := StoreProblem(in.view, b.Store); problem != "" {
+			c.setState(api.CopyUnreachable, problem)
+		}
+		copies = append(copies, c)
+	}
+	return copies
+}
+
+func backupOrigin(b *api.Backup) string {
+	switch {
+	case b.Diverged:
+		return "left behind by a failover"
+	case b.Safety:
+		return "saved before a restore"
+	case b.Point != 0:
+		return fmt.Sprintf("recovery point %d of plan %s", b.Point, b.Plan)
+	case b.Policy != "":
+		return "policy " + b.Policy
+	}
+	return ""
+}
+
+func (in *Inventory) lineageIn(b *api.Backup, d api.BackupDisk) string {
+	if def := fsm.BackupDefinitions.Get(in.view, b.Definition); def != nil {
+		for i := range def.Volumes {
+			if def.Volumes[i].ID == d.VolumeID {
+				return lineage(&def.Volumes[i])
+			}
+		}
+	}
+	return d.VolumeID
+}
+
+// Diverged reports whether a VM has continued without writes that a backup holds. That is not so for a safety backup whose
+// volumes have come back from the trash, which undid the restore. vm is nil if it was deleted.
+func Diverged(view *fsm.View, vm *api.VM, b *api.Backup) bool {
+	if !b.Safety || vm == nil {
+		return b.Diverged || b.Safety
+	}
+	var volumes []*api.Volume
+	for _, d := range vm.Disks {
+		volumes = append(volumes, fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Volume)))
+	}
+	for _, d := range b.Disks {
+		if !slices.ContainsFunc(volumes, func(v *api.Volume) bool { return v.ID == d.VolumeID }) {
+			return true
+		}
+	}
+	return !slices.ContainsFunc(volumes, func(v *api.Volume) bool { return v.ModifiedAt.After(b.Time) && v.Modified > b.Created })
+}
+
+// StoreProblem says why a store may be unreadable; empty: no reason is known. The directory of an unreachable node can still be
+// read if other nodes have it mounted.
+func StoreProblem(view *fsm.View, store string) string {
+	state := fsm.BackupStoreStates.Get(view, store)
+	if state == nil {
+		return "store " + store + " was deleted"
+	}
+	node := fsm.Nodes.Get(view, state.Node)
+	switch {
+	case state.Node != "" && (node == nil || node.Lease != api.NodeLive):
+		return fmt.Sprintf("store %s is on node %s, which is unreachable", store, state.Node)
+	case state.Outage != "":
+		return "store " + store + " is unavailable"
+	case state.Error != "" && view.ClusterVersion() < fsm.VersionStoreReports: // an outage looks like any other failure
+		return "the maintenance of store " + store + " has failed"
+	}
+	return ""
+}
+
+// UnlistedStores names the read-only stores, which may have backups that the state does not know, e.g. after a cluster restore.
+func UnlistedStores(view *fsm.View) (names []string) {
+	for store := range fsm.BackupStores.All(view) {
+		state := fsm.BackupStoreStates.Get(view, store.Name)
+		if !state.Writable() && state.Generation > 0 && !store.ForStandbys() && store.Labels[api.LabelFromRegion] == "" {
+			names = append(names, store.Name)
+		}
+	}
+	return names
+}
+
+// regions lists the newest point that each target of the VM's recovery plan has confirmed.
+func (in *Inventory) regions(vm *api.VM) (copies []*Copy) {
+	rep := fsm.ReplicationOf(in.view, vm.ID)
+	if rep == nil || rep.Role != api.RoleOwner || rep.Tenant != vm.Tenant {
+		return nil
+	}
+	for _, target := range rep.Targets {
+		c := newCopy(api.CopyRegion, target.Region, api.KindReplication, &rep.Meta)
+		c.Location = "region " + target.Region
+		c.Origin = "plan " + rep.Name
+		copies = append(copies, c)
+		if target.Point == nil || vm.CreatedAt.After(target.Point.Time) {
+			c.setState(api.CopyIncomplete, "the region has not confirmed a point with this VM")
+			continue
+		}
+		if peer := fsm.Regions.Get(in.view, target.Region); peer == nil || peer.State == api.RegionUnreachable {
+			c.setState(api.CopyUnreachable, "region "+target.Region+" is unreachable")
+		}
+		c.Time = target.Point.Time
+		for _, d := range vm.Disks {
+			if v := in.volumeOf(vm, d); v.Restored() || !v.CreatedAt.After(c.Time) {
+				c.Parts = append(c.Parts, Part{Name: d.Name, lineage: lineage(v)})
+			}
+		}
+	}
+	return copies
+}

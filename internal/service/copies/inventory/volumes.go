@@ -1,0 +1,170 @@
+package inventory
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// Disks lists the VM's own disks, in their order.
+func (in *Inventory) Disks(vm *api.VM) (copies []*Copy) {
+	for _, d := range vm.Disks {
+		v := in.volumeOf(vm, d)
+		c := newCopy(api.CopyDisk, d.Name, api.KindVM, &vm.Meta)
+		in.addVolume(c, v, d.Name)
+		c.Parts[0].Disk = d.Name
+		if in.unfilled(v) {
+			c.setState(api.CopyIncomplete, "it is being restored")
+		} else {
+			c.Time = fsm.LastWriteTo(in.view, vm, v, in.now)
+			c.Current = c.MayExist()
+		}
+		in.complete(c, vm)
+		copies = append(copies, c)
+	}
+	return copies
+}
+
+// unfilled reports whether a restore has yet to write a volume.
+func (in *Inventory) unfilled(v *api.Volume) bool {
+	row := fsm.VolumeRestores.Get(in.view, v.ID)
+	return row != nil && !row.Update && !row.Stale
+}
+
+func newCopy(kind, name, objectKind string, object *api.Meta) *Copy {
+	return &Copy{DataCopy: api.DataCopy{ID: kind + "/" + name, Kind: kind, State: api.CopyReachable}, ObjectKind: objectKind, Object: object}
+}
+
+// setState records a problem, unless the copy has one already.
+func (c *Copy) setState(state, reason string) {
+	if c.Reachable() {
+		c.State = state
+		c.Reason = reason
+	}
+}
+
+// replica is where a volume is stored; nil: no node has it.
+func (in *Inventory) replica(volumeID string) *api.Replica {
+	for stored := range fsm.Replicas.By(in.view, "of_id", volumeID) {
+		if !stored.Delete && stored.From == "" {
+			return stored
+		}
+	}
+	return nil
+}
+
+// addVolume adds a volume to a copy, which is only as reachable as that volume.
+func (in *Inventory) addVolume(c *Copy, v *api.Volume, disk string) {
+	c.Parts = append(c.Parts, Part{Name: disk, Volume: v.ID, lineage: lineage(v)})
+	c.Location = "pool " + v.Pool
+	stored := in.replica(v.ID)
+	if stored == nil {
+		c.setState(api.CopyIncomplete, "no node has created it yet")
+		return
+	}
+	c.SizeBytes += cmp.Or(stored.SizeBytes, v.SizeBytes)
+	if pool := fsm.Pools.Get(in.view, stored.Pool); pool == nil || !pool.SeenByAll() {
+		c.Node = stored.Node
+	}
+	problem := fsm.PoolProblem(in.view, stored)
+	switch {
+	case stored.State == api.ReplicaLost:
+		c.setState(api.CopyLost, api.Reword(stored.Reason))
+	case c.Node != "" && !in.nodeIsLive(c.Node):
+		c.setState(api.CopyUnreachable, "node "+c.Node+" is unreachable")
+	case problem != "":
+		c.setState(api.CopyUnreachable, "pool "+stored.Pool+" is unavailable: "+problem)
+	case stored.State != api.ReplicaReady || v.Import != nil:
+		c.setState(api.CopyIncomplete, cmp.Or(stored.Reason, "it is being written"))
+	}
+}
+
+// volumeByID also looks in the trash; nil: the volume is gone.
+func (in *Inventory) volumeByID(tenant, id string) *api.Volume {
+	for v := range fsm.Volumes.By(in.view, "id_of", id) {
+		return v
+	}
+	if item := fsm.TrashOf(in.view, api.KindVolume, tenant, id); item != nil {
+		return item.Volume
+	}
+	return nil
+}
+
+func (in *Inventory) snapshots(vm *api.VM) (copies []*Copy) {
+	all := slices.Collect(fsm.Snapshots.By(in.view, "vm_id", vm.ID))
+	left := slices.Clone(cmp.Or(fsm.LocalStandbys.Get(in.view, vm.ID), &api.LocalStandby{}).Snapshots)
+	for f := range fsm.FormerCopies.By(in.view, "vm_id", vm.ID) {
+		left = append(left, f.Snapshots...)
+	}
+	own := len(all)
+	for i := range left {
+		all = append(all, &left[i])
+	}
+	for i, s := range all {
+		if s.State != api.SnapshotReady || s.Tenant != vm.Tenant {
+			continue
+		}
+		c := newCopy(api.CopySnapshot, s.OwnName(), api.KindSnapshot, &s.Meta)
+		c.Time = s.TakenAt
+		if i >= own {
+			c.Origin = "left behind by a promotion"
+		}
+		for _, d := range s.Disks {
+			if v := in.volumeByID(vm.Tenant, d.VolumeID); v != nil {
+				in.addVolume(c, v, d.Name)
+			} else {
+				c.setState(api.CopyLost, "the volume of disk "+d.Name+" was deleted")
+			}
+		}
+		copies = append(copies, c)
+	}
+	return copies
+}
+
+func (in *Inventory) standby(vm *api.VM) []*Copy {
+	s := fsm.LocalStandbys.Get(in.view, vm.ID)
+	if s == nil || len(s.Disks) == 0 || len(vm.Disks) == 0 {
+		return nil
+	}
+	c := newCopy(api.CopyStandby, "", api.KindVM, &vm.Meta)
+	c.ID = api.CopyStandby
+	c.Node = s.Node
+	c.VerifiedAt = s.VerifiedAt
+	c.Undated = s.Unconfirmed
+	point := s.Held
+	if fsm.StandbyBeingWritten(s) { // a promotion waits for it
+		point = s.Next
+	}
+	for _, d := range s.Disks {
+		name := d.Holds
+		if point != nil && point.Content.DiskOfVolume(d.Source) != nil {
+			name = point.Content.DiskOfVolume(d.Source).Name
+		}
+		if v := fsm.StandbyVolumeOf(in.view, d); v != nil && name != "" {
+			in.addVolume(c, v, name)
+			c.Diverged = c.Diverged || in.wasRestoredSince(vm, v, d.Source)
+		}
+	}
+	if point == nil || len(c.Parts) == 0 || s.Writing && point != s.Next {
+		c.setState(api.CopyIncomplete, "it holds no complete round")
+		return []*Copy{c}
+	}
+	if s.Damaged != "" {
+		c.setState(api.CopyDamaged, s.Damaged)
+	}
+	c.Time = point.Time
+	c.Diverged = c.Diverged || point.Number == 0
+	c.Current = fsm.StandbyCurrent(in.view, vm, s) && c.MayExist()
+	c.Stored = &api.Backup{Meta: api.Meta{Tenant: vm.Tenant}, Store: point.Store, BackupContent: point.Content}
+	return []*Copy{c}
+}
+
+// wasRestoredSince reports whether a completed restore has replaced the volume that a standby's volume was copied from.
+func (in *Inventory) wasRestoredSince(vm *api.VM, standby *api.Volume, sourceID string) bool {
+	return slices.ContainsFunc(vm.Disks, func(d api.Disk) bool {
+		v := in.volumeOf(vm, d)
+		return lineage(v) == lineage(standby) && v.ID != sourceID && !in.unfilled(v)
+	})
+}
