@@ -21,6 +21,9 @@ var RestoreTrash = effect("trash.restore", func(tx *Tx, in TrashRestore) *api.Er
 		return Trash.base.conflict(api.Key(in.Tenant, in.Item), 0, 0)
 	}
 	name := cmp.Or(in.Name, item.Of)
+	if name != item.Of && tx.ClusterVersion() >= VersionRescuedUnmanaged {
+		item = undeclared(item)
+	}
 	if item.Kind == api.KindVolume {
 		return restoreVolume(tx, item, name, "")
 	}
@@ -28,6 +31,22 @@ var RestoreTrash = effect("trash.restore", func(tx *Tx, in TrashRestore) *api.Er
 	vm.Name, vm.Modified = name, 0
 	return restoreVM(tx, VMRevert{VM: vm, VolumeIDs: item.VolumeIDs})
 }).forUsers().from(2)
+
+// VersionRescuedUnmanaged is the cluster version from which an object that leaves the trash under another name belongs to no file.
+const VersionRescuedUnmanaged = 4
+
+// undeclared is a copy of an item whose object no apply --prune deletes.
+func undeclared(item *api.TrashItem) *api.TrashItem {
+	rescued := *item
+	if item.VM != nil {
+		rescued.VM = new(*item.VM)
+		rescued.VM.Labels = unmanaged(item.VM.Labels)
+	} else {
+		rescued.Volume = new(*item.Volume)
+		rescued.Volume.Labels = unmanaged(item.Volume.Labels)
+	}
+	return &rescued
+}
 
 // VMRevert is the body of vm.revert.
 type VMRevert struct {

@@ -96,9 +96,22 @@ func (x *exchange) restoreTrash(in *trashInput) error {
 		}
 	}
 	entry := fsm.RestoreTrash.Entry(fsm.TrashRestore{Tenant: x.tenant, Item: in.Name, Name: body.Name})
+	warnings := pruneWarning(x.s.cfg.Cluster.State().Read(), item, body.Name)
+	x.lost = append(x.lost, warnings...)
 	return x.change(in.Plan, entry, func(out fsm.Outcome) error {
-		return x.answer(http.StatusOK, api.Applied{Index: out.Index, Changed: 1, Lost: notRestored(x.s.cfg.Cluster.State().Read(), item)})
+		lost := append(notRestored(x.s.cfg.Cluster.State().Read(), item), warnings...)
+		return x.answer(http.StatusOK, api.Applied{Index: out.Index, Changed: 1, Lost: lost})
 	})
+}
+
+// pruneWarning is for an object that gets another name, and that an older cluster version leaves in its set of files.
+func pruneWarning(view *fsm.View, item *api.TrashItem, name string) []string {
+	if item == nil || name == "" || name == item.Of || item.Labels[api.ManagedLabel] == "" ||
+		view.ClusterVersion() >= fsm.VersionRescuedUnmanaged {
+		return nil
+	}
+	return []string{fmt.Sprintf("%sapply --prune will delete %s %s, unless you remove its label %s or add it to the files of %s",
+		api.PlanWarning, item.Kind, name, api.ManagedLabel, item.Labels[api.ManagedLabel])}
 }
 
 // notRestored lists what a VM that came out of the trash has lost.
