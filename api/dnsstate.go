@@ -35,6 +35,8 @@ type DNSState struct {
 	DSReady   bool            `json:"ds_ready,omitzero"`   // no resolver has unsigned answers in its cache
 	// when the old key of a rotation is removed, or all keys of a zone without dnssec; zero: not confirmed yet
 	RetireAt time.Time `json:"retire_at,omitzero"`
+	// the cluster was restored, and nobody has compared the DS records at the registrar with the keys since
+	DSUnchecked bool `json:"ds_unchecked,omitzero" since:"4"`
 }
 
 // Validate implements Object.
@@ -134,6 +136,8 @@ type DSConfirmation struct {
 	Removed bool   `json:"removed,omitzero"` // all DS records are removed
 	// TTL of DS records in the parent zone; default: that of a hosted parent, or else 48 hours
 	TTL time.Duration `json:"ttl_ns,omitzero"`
+	// after a restore of the cluster, the DS records were compared with the keys; it confirms nothing else
+	Checked bool `json:"checked,omitzero" since:"4"`
 }
 
 // DNSStatus compares the serials of the zones that the caller may read on all nodes and secondaries.

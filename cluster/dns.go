@@ -31,7 +31,7 @@ func dnsRestoreNotes(view *fsm.View) (notes []string) {
 		notes = append(notes,
 			fmt.Sprintf("DNS zones (%d) get higher serials, so that secondaries transfer them again; check with: debvisor dns status", zones),
 			"DNSSEC keys that were created after the backup are lost, and confirmations must be repeated; "+
-				"compare the DS records of each signed zone at its parent with: debvisor dns zone ds NAME")
+				"compare the DS records of each zone at its parent with: debvisor dns zone ds NAME")
 	}
 	return notes
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -146,6 +147,9 @@ type DSConfirm struct {
 // ConfirmDS starts the wait after which no resolver needs the old key, or any key.
 var ConfirmDS = effect("dns_zone.confirm_ds", func(tx *Tx, in DSConfirm) *api.Error {
 	return changeDNSState(tx, api.Key(in.Tenant, in.Name), func(z *api.DNSZone, state *api.DNSState) *api.Error {
+		if in.Checked {
+			return confirmChecked(state, in.DSConfirmation)
+		}
 		if in.TTL < 0 || in.TTL > api.DNSCacheMax {
 			return api.Invalid("ttl_ns", "is %v", in.TTL).Allow("1s to %s", api.TimeSpan(api.DNSCacheMax))
 		}
@@ -168,6 +172,28 @@ var ConfirmDS = effect("dns_zone.confirm_ds", func(tx *Tx, in DSConfirm) *api.Er
 		return nil
 	})
 }).forUsers().from(3)
+
+// versionDSCheck is the cluster version from which a restore of the cluster asks for a check of the DS records.
+const versionDSCheck = 4
+
+// mayHaveLostKey reports whether a registrar may have the DS record of a key that a restored state lacks. That includes a zone
+// which was not signed yet. A hosted parent was restored too, and a private domain has no registrar.
+func mayHaveLostKey(tx *Tx, state *api.DNSState) bool {
+	z := DNSZoneOf(tx, state.Name)
+	if tx.ClusterVersion() < versionDSCheck || z == nil || DelegatingDNSZone(tx, z) != nil {
+		return false
+	}
+	private := []string{".internal", ".local", ".lan", ".home.arpa", ".10.in-addr.arpa", ".168.192.in-addr.arpa", ".d.f.ip6.arpa"}
+	return len(state.Keys) > 0 || !slices.ContainsFunc(private, func(suffix string) bool { return strings.HasSuffix("."+z.Domain, suffix) })
+}
+
+func confirmChecked(state *api.DNSState, in api.DSConfirmation) *api.Error {
+	if in != (api.DSConfirmation{Checked: true}) {
+		return api.Invalid("checked", "cannot be combined with another confirmation").Do("send them one after the other")
+	}
+	state.DSUnchecked = false
+	return nil
+}
 
 // Steps that the leader takes for a domain when their time has come.
 const (

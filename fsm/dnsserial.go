@@ -246,6 +246,7 @@ func jumpDNSSerials(tx *Tx) {
 		state := *stored
 		state.Serial += min(serialJumpMin+dnsSeconds(tx.Time.Sub(state.ModifiedAt)), serialJumpMax)
 		state.RetireAt = time.Time{} // the lost history may have withdrawn the confirmation
+		state.DSUnchecked = mayHaveLostKey(tx, &state)
 		DNSStates.put(tx, state)
 	}
 }

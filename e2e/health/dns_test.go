@@ -48,7 +48,16 @@ func signedAt(offset time.Duration) func(*world) {
 	}
 }
 
+func (w *world) rewindCluster() {
+	w.do(fsm.RecoverCluster.Entry(fsm.ClusterRecover{Node: "node1"}))
+	w.register("node2")
+	w.register("node3")
+}
+
 func dnsPromises() []promise {
+	checked := func(w *world) {
+		w.do(fsm.ConfirmDS.Entry(fsm.DSConfirm{Tenant: api.DefaultTenant, Name: "shop", DSConfirmation: api.DSConfirmation{Checked: true}}))
+	}
 	repair := (*world).repairDNS
 	of := func(code string, faults []fault) promise {
 		return promise{kind: api.KindDNSZone, name: "shop", code: code, setUp: (*world).addDNSZone, faults: faults}
@@ -65,6 +74,19 @@ func dnsPromises() []promise {
 			{"ahead", secondaryAt(1000, ""), repair},
 			{"down", secondaryAt(0, "no response"), repair},
 		}),
+		{kind: api.KindDNSZone, name: "shop", code: api.EventDSUnchecked, lossOnly: true, faults: []fault{
+			{"signed", func(w *world) {
+				w.addDNSZone()
+				w.rewindCluster()
+			}, checked},
+			{"not signed yet", func(w *world) {
+				w.must(fsm.DNSZones.Put(&api.DNSZone{Meta: owned("shop"), Domain: shopDomain}))
+				w.must(fsm.DNSZones.Put(&api.DNSZone{Meta: owned("child"), Domain: "child." + shopDomain}))
+				w.must(fsm.DNSZones.Put(&api.DNSZone{Meta: owned("private"), Domain: "office.internal"}))
+				w.repairDNS()
+				w.rewindCluster()
+			}, checked},
+		}},
 		of(api.EventDNSSECExpiring, []fault{
 			{"not renewed", signedAt(-15 * 24 * time.Hour), signedAt(0)},
 			{"from the future", signedAt(24 * time.Hour), signedAt(0)},

@@ -52,12 +52,23 @@ func dnssecStatus(view *fsm.View, z *api.DNSZone) api.DNSSECStatus {
 	status.Unconfirmed = changing && !state.KeyWanted && state.RetireAt.IsZero()
 	status.Advice = dnssecAdvice(&status, state, parent)
 	switch {
+	case state.DSUnchecked:
+		status.Advice = uncheckedAdvice(state)
+		status.Next = "debvisor dns zone ds " + z.Name + " --checked" + service.TenantFlag(z.Tenant)
 	case status.Unconfirmed:
 		status.Next = "debvisor dns zone ds " + z.Name + " --confirm" + service.TenantFlag(z.Tenant)
 	case status.Phase == api.DNSSECOff:
 		status.Next = "debvisor dns zone set " + z.Name + " --dnssec" + service.TenantFlag(z.Tenant)
 	}
 	return status
+}
+
+func uncheckedAdvice(state *api.DNSState) string {
+	const lost = "The cluster was restored, and any DNSSEC key created after its backup is lost. Validating resolvers reject the domain "
+	if len(state.Keys) == 0 {
+		return lost + "if the registrar has a DS record for it. Remove any that you find there."
+	}
+	return lost + "if the registrar has only DS records of lost keys. Replace those with: " + state.Keys[len(state.Keys)-1].DS(state.Name)
 }
 
 func dnssecAdvice(status *api.DNSSECStatus, state *api.DNSState, parent *api.DNSZone) string {

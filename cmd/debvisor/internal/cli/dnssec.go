@@ -22,6 +22,7 @@ type dnssecFlags struct {
 	waiting
 	confirm, dnskey bool
 	parentTTL       string
+	checked         bool
 }
 
 func dsCommand(a *app) *cobra.Command {
@@ -32,7 +33,10 @@ The next step goes to standard error.
 
 After a key rotation or after turning DNSSEC off, change the DS records at the
 registrar, and then run this command with --confirm. The old key keeps signing
-until the TTL of the old DS record has passed.`,
+until the TTL of the old DS record has passed.
+
+After a cluster restore, compare the DS records at the registrar with these,
+correct them, and then run this command with --checked.`,
 		Example: "  debvisor dns zone ds shop\n  debvisor dns zone ds shop --confirm --ds-ttl 1d",
 	})
 }
@@ -55,9 +59,16 @@ func (f *dnssecFlags) complete(a *app, rotate bool, cmd *cobra.Command) *cobra.C
 	cmd.Flags().BoolVar(&f.dnskey, "dnskey", false, "print DNSKEY records, for registrars that ask for the public key")
 	cmd.Flags().StringVar(&f.parentTTL, "ds-ttl", "", "TTL of DS records in the parent zone (default: that of a hosted parent, or else 48h)")
 	setsAttribute(cmd, "ds-ttl", "ttl")
+	if !rotate {
+		cmd.Flags().BoolVar(&f.checked, "checked", false, "confirm that you have checked the DS records after a cluster restore")
+	}
 	cmd.RunE = a.withDNSZone(func(ctx context.Context, c *client.Client, z *api.DNSZone) (err error) {
 		planned := false
 		switch {
+		case f.checked && (f.confirm || f.parentTTL != ""):
+			return usage(cmd, "--checked cannot be combined with --confirm or --ds-ttl")
+		case f.checked:
+			return f.confirmChecked(ctx, a, c, z)
 		case f.confirm:
 			planned, err = f.confirmDS(ctx, a, c, z, rotate)
 		case f.parentTTL != "":
@@ -103,6 +114,29 @@ func (f *dnssecFlags) confirmDS(ctx context.Context, a *app, c *client.Client, z
 		_, err := c.ConfirmDS(ctx, z.Tenant, z.Name, confirmation, o...)
 		return err
 	})
+}
+
+func (f *dnssecFlags) confirmChecked(ctx context.Context, a *app, c *client.Client, z *api.DNSZone) error {
+	if !f.yes && !f.plan {
+		status, err := c.DNSSECStatus(ctx, z.Tenant, z.Name)
+		if err != nil {
+			return err
+		}
+		a.notef("%s", wrap(clean(status.Advice), a.limit(), 0, 0))
+		ok, err := a.confirm("are the DS records at the registrar correct now?", true)
+		if err != nil || !ok {
+			return err
+		}
+	}
+	var applied *api.Applied
+	planned, err := f.do(a, func(o ...client.Option) (err error) {
+		applied, err = c.ConfirmDS(ctx, z.Tenant, z.Name, api.DSConfirmation{Checked: true}, o...)
+		return err
+	})
+	if err != nil || planned {
+		return err
+	}
+	return a.result(applied, "the DS records of %s are confirmed", clean(z.Domain))
 }
 
 func (f *dnssecFlags) awaitKey(ctx context.Context, c *client.Client, z *api.DNSZone) (*api.DNSSECStatus, error) {
