@@ -45,6 +45,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/debvisor/debvisor/agent/internal/diskrecord"
 	"github.com/debvisor/debvisor/agent/internal/firmware"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -274,6 +275,8 @@ type Agent struct {
 	regions  regionLeases
 	firmware *firmware.Keeper
 
+	diskRecords *diskrecord.Keeper // nil on a witness
+
 	underway underway
 	opening  underway      // guests that their storage guards, from before they are started until they execute
 	leaving  chan struct{} // closed once Leave has begun
@@ -347,6 +350,7 @@ func New(config Config) (*Agent, error) {
 		return nil, err
 	}
 	a.records = records
+	a.diskRecords = diskrecord.Open(Node{a})
 	a.networks.saved = loadProtection(filepath.Join(config.DataDir, protectionFile))
 	if a.asks, err = openAsks(records.root); err != nil {
 		return nil, err

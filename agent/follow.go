@@ -92,6 +92,9 @@ func (a *Agent) addChanges(changes []api.Change) {
 			a.addReplica(c.Key)
 		case api.KindVolume:
 			a.addVolume(c.Key)
+		case fsm.VMRecords.Kind():
+			a.addInstance(c.Key)
+			a.addVolumeChecks(true)
 		case api.KindTrash:
 			a.addPurged(c)
 		case api.KindTask:
@@ -259,7 +262,7 @@ func (a *Agent) dropKept(ctx context.Context) {
 	}
 	kept, err := a.config.Migrator.Kept(ctx)
 	for _, id := range kept {
-		if err == nil && vmByID(a.view(), id) == nil && !inTrash(a.view(), id) {
+		if err == nil && vmByID(a.view(), id) == nil && !inTrash(a.view(), id) && !a.diskRecords.KeepsFirmware(id) {
 			a.log.Info("removing saved TPM and UEFI state of deleted VM", "id", id)
 			err = a.config.Migrator.DropKept(ctx, id)
 		}
@@ -319,6 +322,7 @@ func (a *Agent) handle(ctx context.Context, j job) verdict {
 		v.err = a.reconcileReplica(ctx, name)
 	case keyVolumes:
 		v.err = a.checkVolumes(ctx, name)
+		scanPool(ctx, a, name)
 	case keySpare:
 		v.err = a.keepSpare(ctx, name)
 	case keyTask:

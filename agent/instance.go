@@ -165,6 +165,9 @@ func (a *Agent) evict(ctx context.Context, s *sight) error {
 // keepsState reports whether a guest that is another node's now has left something here
 // that did not go along: it lies with the domain, and is used again if the VM comes back.
 func (a *Agent) keepsState(s *sight) bool {
+	if a.diskRecords.KeepsFirmware(s.id) {
+		return true
+	}
 	if s.vm == nil {
 		return a.keptForTrash(s)
 	}

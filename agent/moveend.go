@@ -367,7 +367,7 @@ func (a *Agent) endLeftMove(ctx context.Context, s *sight) error {
 // dropLeftover removes what a move left under a volume's ID in another pool than
 // its row names, once nobody moves the volume.
 func (a *Agent) dropLeftover(ctx context.Context, pool string, found plugins.Stored) (gone bool, err error) {
-	if found.Kind != api.KindVolume {
+	if found.Kind != api.KindVolume || a.diskRecords.KeepsVolume(found.ID, pool) {
 		return false, nil
 	}
 	leftover := func() *api.Volume {

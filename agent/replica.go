@@ -225,8 +225,15 @@ func (a *Agent) deleteVolume(ctx context.Context, view *fsm.View, r *api.Replica
 		return err
 	}
 	a.stored.drop(r.OfID)
+	if a.diskRecords.KeepsVolume(r.OfID, r.Pool) {
+		a.log.Warn("keeping a deleted volume, because it was in use before the cluster was restored", "volume", r.Of, "id", r.OfID)
+		return nil
+	}
 	a.removeCheckpoint(r.OfID)
 	if err := storage.DeleteVolume(ctx, pool, r.OfID); err != nil {
+		return err
+	}
+	if err := a.diskRecords.Deleted(r.OfID); err != nil {
 		return err
 	}
 	return standbyfile.Written(a.config.DataDir).Remove(r.OfID)

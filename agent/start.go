@@ -173,6 +173,9 @@ func (a *Agent) mayStart(ctx context.Context, s *sight) error {
 	if err := a.settleGuard(ctx, s); err != nil {
 		return err
 	}
+	if why := a.diskRecords.Hold(s.id); why != "" {
+		return &waitingError{why}
+	}
 	if err := a.planWait(s); err != nil {
 		return err
 	}
@@ -486,6 +489,9 @@ func (a *Agent) baseline(view *fsm.View) string {
 
 // clearToStart makes the last checks before a guest runs.
 func (a *Agent) clearToStart(ctx context.Context, s *sight) error {
+	if err := noteDisks(a, s); err != nil {
+		return err
+	}
 	if err := a.protect(ctx); err != nil {
 		return err
 	}

@@ -80,6 +80,9 @@ func (a *Agent) tryUpdate(ctx context.Context, s *sight) error {
 	if err := a.protect(ctx); err != nil {
 		return err
 	}
+	if err := noteDisks(a, s); err != nil {
+		return err
+	}
 	a.log.Info("updating VM", "vm", s.row.VM, "id", s.id, "revision", s.vm.Modified)
 	within, cancel := context.WithTimeout(ctx, actTimeout)
 	defer cancel()

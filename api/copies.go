@@ -11,6 +11,7 @@ const (
 	CopyRegion   = "region"   // the newest recovery point in another region
 	CopyVolume   = "volume"   // a volume that was set aside, or that no VM uses
 	CopyTrash    = "trash"    // a deleted volume
+	CopyUnknown  = "unknown"  // a volume in a pool that the cluster does not account for
 )
 
 // The states of a DataCopy.
@@ -28,7 +29,7 @@ const DataCopiesMax = 10_000
 // DataCopy is one copy of a VM's data. It is derived when it is read, and never stored.
 type DataCopy struct {
 	ID     string   `json:"id"`   // KIND/NAME, or standby
-	Kind   string   `json:"kind"` // disk, standby, snapshot, backup, region, volume or trash
+	Kind   string   `json:"kind"` // disk, standby, snapshot, backup, region, volume, trash or unknown
 	Tenant string   `json:"tenant"`
 	VM     string   `json:"vm,omitzero"`     // current or last name; empty: no VM is known to have used it
 	Disks  []string `json:"disks,omitzero"`  // names of the disks that it holds

@@ -64,7 +64,16 @@ func restoreNotes(state *fsm.FSM, rehome fsm.ClusterRehome) ([]string, error) {
 	} else {
 		note("volumes that become ready when a node that has their files runs", lost)
 	}
-	return notes, nil
+	return append(notes, newerDisksNote(before)), nil
+}
+
+func newerDisksNote(view *fsm.View) string {
+	if view.ClusterVersion() >= fsm.VersionDiskRecords {
+		return "a VM whose disks were replaced, added or moved after the backup waits; once the nodes have joined, run: debvisor health"
+	}
+	return api.PlanWarning + "a VM whose disks were replaced, added or moved after the backup starts on its outdated disks, " +
+		"unless its node ran a release after 1.0.0 before the restore; to find newer volumes, run debvisor upgrade activate " +
+		"once the nodes have joined, and then: debvisor health"
 }
 
 func standbyVMs(view *fsm.View) (keys []string) {

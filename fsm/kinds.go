@@ -151,6 +151,7 @@ func services() []service {
 		updateService(),
 		localStandbyService(),
 		ldapService(),
+		diskRecordService(),
 	}
 }
 

@@ -6,9 +6,12 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// StartRefusal says why a VM may not start, because another region or its standby may have newer disks; nil: it may.
+// StartRefusal says why a VM may not start, because another region, its standby or a node may have newer disks; nil: it may.
 func StartRefusal(r Reader, vm *api.VM) *api.Error {
 	if err := planStartRefusal(r, vm); err != nil {
+		return err
+	}
+	if err := DisksOutdated(r, vm); err != nil {
 		return err
 	}
 	return unconfirmedCopy(r, vm)

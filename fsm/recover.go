@@ -22,6 +22,10 @@ var RecoverCluster = effect("cluster.recover", func(tx *Tx, in ClusterRecover) *
 		n.Recovered = "the majority of the voters was lost"
 	}
 	Nodes.put(tx, n)
+	noteRewind(tx)
+	if tx.ClusterVersion() >= VersionDiskRecords {
+		prolongTrash(tx)
+	}
 	distrustPlans(tx)
 	distrustLocalStandbys(tx)
 	rewindFirmware(tx)

@@ -125,6 +125,11 @@ func (tx *Tx) NewID(kind, key string) string {
 		h.Write([]byte(c.ClusterID))
 	}
 	fmt.Fprintf(h, "\x00%d\x00%s\x00%s", tx.Index, kind, key)
+	if rewinds.Len(tx) > 0 { // the undone history used the same indexes, and its volumes may still exist
+		for row := range rewinds.All(tx) {
+			fmt.Fprintf(h, "\x00%d", row.CreatedAt.UnixNano())
+		}
+	}
 	sum := h.Sum(nil)[:16]
 	sum[6] = sum[6]&0x0f | 0x80
 	sum[8] = sum[8]&0x3f | 0x80

@@ -31,6 +31,9 @@ func CheckOwners(before, after *fsm.View, op string) error {
 		if op == fsm.PromoteStandby.Op() && !fsm.VMOfStandby(before, fsm.LocalStandbys.Get(before, was.Name)).On() {
 			continue // its owner has stopped it
 		}
+		if (op == fsm.AdoptDisks.Op() || op == fsm.AdoptVolume.Op()) && !was.Executing() {
+			continue // its owner has reported that no guest runs
+		}
 		if !mayLose(was, op) {
 			return fmt.Errorf("%s took %s from %s at gen %d: guard %q, migration %+v", op, was.Name, was.Owner, was.Gen, was.Guard, was.Migration)
 		}

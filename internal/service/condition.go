@@ -55,8 +55,22 @@ func (l List) ConditionsOf(e *Evidence, kind, key string) []*Condition {
 			}
 		}
 	}
+	for _, c := range r.conditions {
+		l.advise(e.View, c)
+	}
 	slices.SortStableFunc(r.conditions, func(a, b *Condition) int { return a.rank() - b.rank() })
 	return r.conditions
+}
+
+func (l List) advise(view *fsm.View, c *Condition) {
+	if c.State != api.ConditionFailing {
+		return
+	}
+	for _, s := range l {
+		if s.Advise != nil {
+			s.Advise(view, c)
+		}
+	}
 }
 
 // Judges reports whether a kind has conditions.

@@ -19,7 +19,9 @@ type Service struct {
 	Why       map[string]Why
 	// Conditions judges the promises of each kind. Several services may judge one kind, under different codes.
 	Conditions map[string]Judge
-	Routes     []Route
+	// Advise may replace the next command of any failing condition, if it knows of a step that has to come first.
+	Advise func(view *fsm.View, c *Condition)
+	Routes []Route
 }
 
 // Admit refuses an object that the caller may not save. before is nil for a new object.

@@ -35,7 +35,7 @@ func New() control.Service {
 func Due(view *fsm.View, now time.Time, limit int) (keys []string) {
 	var kept []*api.TrashItem
 	for item := range fsm.Trash.Ordered(view, "expires") {
-		if fsm.HeldForRestore(view, item) {
+		if fsm.HeldForRestore(view, item) || fsm.TrashInUse(view, item) {
 			continue
 		}
 		if !item.Expires.After(now) {

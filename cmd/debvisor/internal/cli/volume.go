@@ -160,7 +160,7 @@ func getVolume(ctx context.Context, c *client.Client, tenant, name string, o cli
 func volumeCommand(a *app) *cobra.Command {
 	n := volumes()
 	cmd := n.command(a, createVolumeCommand(a), growVolumeCommand(a), cloneVolumeCommand(a), moveVolumeCommand(a),
-		importVolumeCommand(a), trashingDelete(a, n, " and their data"))
+		importVolumeCommand(a), adoptVolumeCommand(a), discardVolumeCommand(a), trashingDelete(a, n, " and their data"))
 	cmd.AddCommand(protectCommands(a, api.KindVolume, n, func(v *api.Volume) *bool { return &v.Protected })...)
 	return cmd
 }

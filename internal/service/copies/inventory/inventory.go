@@ -79,6 +79,8 @@ func (c *Copy) String() string {
 		return "the standby on " + c.Node
 	case api.CopyRegion:
 		return "the recovery point in region " + c.Name()
+	case api.CopyUnknown:
+		return "the unknown volume " + c.Name()
 	case api.CopyTrash:
 		return "the deleted volume " + c.Name()
 	}
@@ -99,6 +101,7 @@ type Inventory struct {
 	now  time.Time
 
 	tenants map[string]*tenantIndex
+	unknown []api.UnknownVolume // nil: not read yet
 }
 
 // tenantIndex has the copies of one tenant that no index of the state leads to. Its keys are IDs of VMs.
@@ -122,7 +125,7 @@ func (in *Inventory) index(tenant string) *tenantIndex {
 // Of lists every copy of a VM's data: its disks, and then the other copies from the newest to the oldest. A deleted VM is given
 // without disks.
 func (in *Inventory) Of(vm *api.VM) []*Copy {
-	others := slices.Concat(in.standby(vm), in.backups(vm), in.unusedVolumes(vm), in.regions(vm), in.snapshots(vm))
+	others := slices.Concat(in.standby(vm), in.backups(vm), in.unusedVolumes(vm), in.unknownOf(vm), in.regions(vm), in.snapshots(vm))
 	lineages := in.lineages(vm)
 	for _, c := range others {
 		matchDisks(c, vm, lineages)

@@ -22,6 +22,9 @@ func (in *Inventory) LostDisks(vm *api.VM) []*Copy {
 
 // NeedsRecovery reports whether a VM has lost a disk, and no unreachable node may still be running it.
 func NeedsRecovery(view *fsm.View, vm *api.VM) bool {
+	if fsm.DisksOutdated(view, vm) != nil { // it has newer disks to adopt
+		return false
+	}
 	return fsm.AwaitsRestore(view, vm) || fsm.LostInLiveHost(view, vm)
 }
 
@@ -72,7 +75,7 @@ func (in *Inventory) Owners(tenant string) []*api.VM {
 	return owners
 }
 
-// Unowned lists the data of all tenants that belongs to no VM, newest first: volumes that are set aside, detached or deleted,
+// Unowned lists the data of all tenants that belongs to no VM, newest first: volumes that are set aside, detached, deleted or unknown,
 // the backups of deleted VMs, and those with writes that a failover has left behind.
 func (in *Inventory) Unowned() (unowned []*Copy) {
 	in.each(func(vm *api.VM, c *Copy) {
@@ -80,7 +83,8 @@ func (in *Inventory) Unowned() (unowned []*Copy) {
 		if c.Kind == api.CopyBackup && deleted && !c.Diverged {
 			c.Origin = "its VM was deleted"
 		}
-		if c.Kind == api.CopyVolume || c.Kind == api.CopyTrash || c.Kind == api.CopyBackup && (deleted || c.Stored.Diverged) {
+		volume := c.Kind == api.CopyVolume || c.Kind == api.CopyTrash || c.Kind == api.CopyUnknown
+		if volume || c.Kind == api.CopyBackup && (deleted || c.Stored.Diverged) {
 			unowned = append(unowned, c)
 		}
 	})
@@ -99,6 +103,7 @@ func (in *Inventory) OnNode(node string) (copies []*Copy) {
 }
 
 func (in *Inventory) each(visit func(*api.VM, *Copy)) {
+	in.eachStray(visit)
 	for tenant := range fsm.Tenants.All(in.view) {
 		for _, vm := range in.Owners(tenant.Name) {
 			for _, c := range in.Of(vm) {
@@ -113,6 +118,10 @@ func (in *Inventory) Holds(c *Copy, part Part) bool {
 	switch c.Kind {
 	case api.CopyRegion:
 		return true // only that region can delete it
+	case api.CopyUnknown:
+		if len(fsm.UnknownWithID(in.view, part.Volume)) > 0 {
+			return true
+		}
 	case api.CopyBackup:
 		b := fsm.Backups.Get(in.view, api.Key(c.Tenant, c.Name()))
 		return b != nil && b.State == api.BackupReady

@@ -20,6 +20,7 @@ var origins = map[string]string{
 	api.SetAsideStandby:   "former standby",
 	api.SetAsidePromotion: "left behind by a promotion",
 	api.SetAsideAdoption:  "replaced by an adopted volume",
+	api.SetAsideUnknown:   "adopted from its pool",
 	api.SetAsideRecovery:  "replaced by a recovery",
 }
 
@@ -91,6 +92,8 @@ func (in *Inventory) unusedVolumes(vm *api.VM) (copies []*Copy) {
 		if u.item != nil {
 			c = newCopy(api.CopyTrash, u.item.Name, api.KindTrash, &u.item.Meta)
 			c.Origin = cmp.Or(origins[record.Origin], "deleted")
+		}
+		if u.item != nil && !fsm.TrashInUse(in.view, u.item) {
 			c.Expires = u.item.Expires
 		}
 		in.addVolume(c, u.Volume, record.Disk)

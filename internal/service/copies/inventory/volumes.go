@@ -21,6 +21,11 @@ func (in *Inventory) Disks(vm *api.VM) (copies []*Copy) {
 			c.Time = fsm.LastWriteTo(in.view, vm, v, in.now)
 			c.Current = c.MayExist()
 		}
+		if in.outdated(vm, v) {
+			c.Origin = "outdated since the cluster was restored"
+			c.Time = v.ModifiedAt
+			c.Current = false
+		}
 		in.complete(c, vm)
 		copies = append(copies, c)
 	}

@@ -1,0 +1,58 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/debvisor/debvisor/fsm"
+)
+
+const (
+	diskRecordsPause = 100 * time.Millisecond // at least, between two passes over the records
+	diskRecordsRest  = 10                     // the pause is so many times as long as the pass, which bounds its share of a core
+	diskRecordsAgain = 5 * time.Second        // at most, between two passes
+)
+
+// keepDiskRecords makes this node's records of its disks follow the state.
+func keepDiskRecords(ctx context.Context, n Node) error {
+	for {
+		view := n.a.view()
+		began := time.Now()
+		if err := n.a.diskRecords.Sync(ctx); err != nil && ctx.Err() == nil && n.a.seen.first("disk-records") {
+			n.Log().Warn("cannot update the records of this node's disks; retrying", "error", err)
+		}
+		if !wait(ctx, min(diskRecordsAgain, max(diskRecordsPause, diskRecordsRest*time.Since(began)))) {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-fsm.VMs.Watch(view):
+		case <-fsm.Volumes.Watch(view):
+		case <-fsm.Replicas.Watch(view):
+		case <-fsm.PoolScans.Watch(view):
+		case <-fsm.Nodes.WatchKey(view, n.Name()):
+		case <-time.After(diskRecordsAgain):
+		}
+	}
+}
+
+// scanPool reports the unknown volumes of a pool. The status of a pool that cannot be listed shows the error.
+func scanPool(ctx context.Context, a *Agent, pool string) {
+	if !a.isSynced() {
+		return
+	}
+	a.apart(func() {
+		if err := a.diskRecords.Scan(ctx, pool); err != nil {
+			a.log.Debug("cannot report the unknown volumes of a pool", "pool", pool, "error", err)
+		}
+	})
+}
+
+// noteDisks records the disks that a guest is about to write to. A replica that may be outdated changes no record.
+func noteDisks(a *Agent, s *sight) error {
+	if !a.isSynced() {
+		return nil
+	}
+	return a.diskRecords.Note(s.id, volumeIDs(s.view, s.vm))
+}

@@ -1,0 +1,302 @@
+// Package diskrecord keeps a node's own records of the volumes in its pools, and of the VMs that use them. They follow the
+// cluster's state, and survive a reset of the node. A record that is ahead of a restored state is kept and reported instead.
+package diskrecord
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+// Node is the part of the agent that a Keeper uses.
+type Node interface {
+	Name() string
+	DataDir() string
+	Epoch() uint64
+	Log() hclog.Logger
+	State() *fsm.FSM
+	Propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error)
+	ListPool(ctx context.Context, pool string) ([]plugins.Stored, error)
+}
+
+type vmFile struct {
+	Record   api.VMRecord `json:"record"`
+	Revision uint64       `json:"revision"`
+	Ahead    bool         `json:"ahead,omitzero"` // it was ahead of the state, which a later edit of the VM must not hide
+}
+
+type volumeFile struct {
+	Record api.VolumeRecord `json:"record"`
+	Ahead  bool             `json:"ahead,omitzero"` // it was in use, although the state had it in the trash
+}
+
+// Keeper has the records of one node. Except for Hold, its methods need a state that was read through the leader once.
+type Keeper struct {
+	node Node
+
+	mu      sync.Mutex // guards below; the state is read under it, so that no record is newer than the view
+	vms     folder[vmFile]
+	volumes folder[volumeFile]
+	listed  map[string]map[string]bool // by pool, the IDs that were unknown in its last listing
+}
+
+// Open reads the records in the node's data directory.
+func Open(node Node) *Keeper {
+	dir := filepath.Join(node.DataDir(), "disk-records")
+	return &Keeper{node: node, listed: map[string]map[string]bool{},
+		vms:     openFolder(filepath.Join(dir, "vms"), node.Log(), func(f vmFile) error { return f.Record.Validate() }),
+		volumes: openFolder(filepath.Join(dir, "volumes"), node.Log(), checkVolumeFile)}
+}
+
+func checkVolumeFile(f volumeFile) error {
+	if err := api.CheckName("pool", f.Record.Pool); err != nil {
+		return err
+	}
+	return nil
+}
+
+// lock must be followed by k.mu.Unlock.
+func (k *Keeper) lock() *fsm.View {
+	k.mu.Lock()
+	return k.node.State().Read()
+}
+
+// ahead reports whether the record is newer than the state, and the cluster has not settled it.
+func (f *vmFile) ahead(view *fsm.View) bool {
+	if row := fsm.VMRecords.Get(view, f.Record.Name); row != nil && row.Settled && !row.Time.Before(f.Record.Time) {
+		return false
+	}
+	vm := fsm.RecordedVM(view, &f.Record)
+	if view.ClusterVersion() < fsm.VersionDiskRecords && vm != nil && fsm.DiskDifference(view, vm, &f.Record) == "" {
+		return false
+	}
+	return f.Ahead || fsm.RecordIsAhead(view, &f.Record)
+}
+
+// Hold says why a VM must not start on the disks that the state gives it; empty: it may.
+func (k *Keeper) Hold(vmID string) string {
+	view := k.lock()
+	defer k.mu.Unlock()
+	for vm := range fsm.VMs.By(view, "id_of", vmID) {
+		if refusal := fsm.DisksOutdated(view, vm); refusal != nil {
+			return refusal.Message + "; " + refusal.Next
+		}
+		f, ok := k.vms.values[vmID]
+		if !ok || !f.ahead(view) || fsm.DiskDifference(view, vm, &f.Record) == "" {
+			continue
+		}
+		why := "this node's cluster state has outdated disks for it: " + fsm.DiskDifference(view, vm, &f.Record)
+		if view.ClusterVersion() < fsm.VersionDiskRecords {
+			why += fmt.Sprintf("; if the cluster was restored, run: debvisor upgrade activate, and then: debvisor vm adopt-disks %s", vm.Name)
+		}
+		return why
+	}
+	return ""
+}
+
+// KeepsFirmware reports whether this node has the UEFI variables or TPM state of a VM that may be adopted, or placed here again.
+func (k *Keeper) KeepsFirmware(vmID string) bool {
+	view := k.lock()
+	defer k.mu.Unlock()
+	f, ok := k.vms.values[vmID]
+	if !ok || f.Record.Definition.VM.HostState() == "" {
+		return false
+	}
+	if f.ahead(view) {
+		return true
+	}
+	if fsm.RecordedVM(view, &f.Record) != nil {
+		return f.Record.Owner == k.node.Name() && ownerOf(view, vmID) == ""
+	}
+	return slices.ContainsFunc(f.Record.Definition.Volumes, func(v api.Volume) bool { return k.orphaned(view, v.ID) })
+}
+
+// KeepsVolume reports whether a volume was in use in a pool after the time of the state, which therefore must not delete it.
+func (k *Keeper) KeepsVolume(id, pool string) bool {
+	view := k.lock()
+	defer k.mu.Unlock()
+	f, ok := k.volumes.values[id]
+	if !ok || f.Record.Pool != pool {
+		return false
+	}
+	for stored := range fsm.Replicas.By(view, "of_id", id) {
+		if stored.CreatedAt.After(f.Record.Time) && stored.Node == k.node.Name() { // it was adopted or discarded since
+			return false
+		}
+	}
+	return f.Ahead || fsm.Undone(view, f.Record.Time)
+}
+
+// Deleted drops the record of a volume that this node has deleted.
+func (k *Keeper) Deleted(id string) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.volumes.drop(id)
+}
+
+func ownerOf(view *fsm.View, vmID string) string {
+	if i := fsm.Instances.Get(view, vmID); i != nil {
+		return i.Owner
+	}
+	return ""
+}
+
+// sees reports whether a replica is in one of this node's pools.
+func (k *Keeper) sees(view *fsm.View, stored *api.Replica) bool {
+	pool := fsm.Pools.Get(view, stored.Pool)
+	return stored.Kind == api.KindVolume && (stored.Node == k.node.Name() || pool != nil && pool.SeenByAll() && pool.On(k.node.Name()))
+}
+
+// orphaned reports whether a volume has a record, but no replica in this node's pools.
+func (k *Keeper) orphaned(view *fsm.View, id string) bool {
+	for stored := range fsm.Replicas.By(view, "of_id", id) {
+		if k.sees(view, stored) {
+			return false
+		}
+	}
+	_, ok := k.volumes.values[id]
+	return ok
+}
+
+// Note records a VM and its volumes before its guest writes to them.
+func (k *Keeper) Note(vmID string, volumes []string) error {
+	for _, id := range volumes {
+		if _, err := k.followVolume(id); err != nil {
+			return err
+		}
+	}
+	_, err := k.followVM(vmID)
+	return err
+}
+
+// Sync brings all records up to date, and reports those that are ahead of the state.
+func (k *Keeper) Sync(ctx context.Context) error {
+	view := k.lock()
+	vms := slices.Collect(maps.Keys(k.vms.values))
+	k.mu.Unlock()
+	var failed error
+	for stored := range fsm.Replicas.All(view) {
+		if k.sees(view, stored) {
+			vmID, err := k.followVolume(stored.OfID)
+			failed = cmp.Or(failed, err)
+			vms = append(vms, vmID)
+		}
+	}
+	vms = append(vms, recoveredVMs(view)...)
+	slices.Sort(vms)
+	for _, id := range slices.Compact(vms) {
+		unreported, err := k.followVM(id)
+		failed = cmp.Or(failed, err)
+		if unreported != nil && k.node.Epoch() != 0 {
+			report := fsm.VMRecordReport{Node: k.node.Name(), Epoch: k.node.Epoch(), Record: *unreported}
+			_, err := k.node.Propose(ctx, fsm.ReportVMRecord.Entry(report))
+			failed = cmp.Or(failed, err)
+		}
+	}
+	return errors.Join(failed, ctx.Err())
+}
+
+// recoveredVMs lists the VMs with a disk from a restore or a failover. Every node records them, because the node that has their
+// former disks may have been down.
+func recoveredVMs(view *fsm.View) (ids []string) {
+	for v := range fsm.Volumes.All(view) {
+		if !v.Restored() && v.Continues == "" {
+			continue
+		}
+		for vm := range fsm.VMs.By(view, "volume", api.Key(v.Tenant, v.Name)) {
+			ids = append(ids, vm.ID)
+		}
+	}
+	return ids
+}
+
+// followVolume updates the record of a volume, and returns the ID of the VM that uses it now.
+func (k *Keeper) followVolume(id string) (vmID string, err error) {
+	view := k.lock()
+	defer k.mu.Unlock()
+	have := k.volumes.values[id]
+	if !have.Ahead && fsm.UsedAfterDeletion(view, id, have.Record) {
+		have.Ahead = true
+		return "", k.volumes.put(id, have)
+	}
+	for stored := range fsm.Replicas.By(view, "of_id", id) {
+		v := fsm.Volumes.Get(view, stored.Of)
+		if !k.sees(view, stored) || stored.Delete || stored.From != "" || v == nil || v.ID != id {
+			continue
+		}
+		next := volumeFile{Record: fsm.RecordOfVolume(view, v, stored)}
+		elsewhere := have.Record.Pool != "" && have.Record.Pool != v.Pool
+		if elsewhere && (have.Record.Time.After(next.Record.Time) || stored.State == api.ReplicaLost) {
+			next = volumeFile{Record: have.Record, Ahead: true}
+		}
+		if next == have {
+			return next.Record.VMID, nil
+		}
+		return next.Record.VMID, k.volumes.put(id, next)
+	}
+	return "", nil
+}
+
+// followVM updates the record of a VM. It returns a record that the cluster has yet to learn of.
+func (k *Keeper) followVM(id string) (unreported *api.VMRecord, err error) {
+	view := k.lock()
+	defer k.mu.Unlock()
+	have, recorded := k.vms.values[id]
+	if recorded && have.ahead(view) {
+		row := fsm.VMRecords.Get(view, id)
+		if view.ClusterVersion() >= fsm.VersionDiskRecords && (row == nil || row.Time.Before(have.Record.Time)) {
+			unreported = &have.Record
+		}
+		if have.Ahead {
+			return unreported, nil
+		}
+		have.Ahead = true
+		return unreported, k.vms.put(id, have)
+	}
+	for vm := range fsm.VMs.By(view, "id_of", id) {
+		return nil, k.writeVM(view, vm, have)
+	}
+	if recorded {
+		return nil, k.followDeletedVM(view, have)
+	}
+	return nil, nil
+}
+
+func (k *Keeper) writeVM(view *fsm.View, vm *api.VM, have vmFile) error {
+	revision := fsm.VMRecordRevision(view, vm)
+	owner := cmp.Or(ownerOf(view, vm.ID), have.Record.Owner)
+	current := revision == have.Revision && owner == have.Record.Owner && !have.Ahead
+	needless := vm.Temporary() || len(vm.Disks) == 0 && have.Revision == 0
+	if current || needless || revision == 0 || fsm.OpenRecord(view, vm.ID) != nil {
+		return nil
+	}
+	record := fsm.RecordOfVM(view, vm)
+	record.Owner = owner
+	return k.vms.put(vm.ID, vmFile{Record: record, Revision: revision})
+}
+
+// followDeletedVM keeps the record for as long as this node has one of the VM's volumes.
+func (k *Keeper) followDeletedVM(view *fsm.View, f vmFile) error {
+	vm := &f.Record.Definition.VM
+	trashed := fsm.TrashOf(view, api.KindVM, vm.Tenant, vm.ID) != nil
+	if trashed && vm.On() { // an adoption must not start it
+		vm.Power = api.PowerOff
+		return k.vms.put(vm.ID, f)
+	}
+	stored := func(v api.Volume) bool { return k.volumes.values[v.ID].Record.VMID == vm.ID }
+	if trashed || slices.ContainsFunc(f.Record.Definition.Volumes, stored) {
+		return nil
+	}
+	return k.vms.drop(vm.ID)
+}

@@ -1,0 +1,96 @@
+package diskrecord
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+// Scan lists a pool, and reports the volumes that the state does not account for. It changes no volume.
+func (k *Keeper) Scan(ctx context.Context, pool string) error {
+	before := k.node.State().Read()
+	if before.ClusterVersion() < fsm.VersionDiskRecords || k.node.Epoch() == 0 {
+		return nil
+	}
+	listed, err := k.node.ListPool(ctx, pool)
+	if err != nil {
+		return fmt.Errorf("list pool %s: %w", pool, err)
+	}
+	files := map[string]plugins.Stored{}
+	for _, file := range listed {
+		if file.Kind == api.KindVolume && api.IsUUID(file.ID) {
+			files[file.ID] = file
+		}
+	}
+	report := fsm.PoolScanReport{Node: k.node.Name(), Epoch: k.node.Epoch(), Pool: pool, Volumes: k.unknown(before, pool, files)}
+	for i, found := range report.Volumes {
+		if info, err := os.Stat(files[found.ID].Source.Path); err == nil && info.Mode().IsRegular() {
+			report.Volumes[i].WrittenAt = info.ModTime().UTC()
+		}
+	}
+	if !reported(k.node.State().Read(), report) {
+		if _, err := k.node.Propose(ctx, fsm.ReportPoolScan.Entry(report)); err != nil {
+			return err
+		}
+	}
+	return k.dropVanished(before, pool, files)
+}
+
+// unknown selects the files that were unknown both before and after the listing. One without a record must be in two listings,
+// because the adoption of a libvirt domain links its files before it writes their rows.
+func (k *Keeper) unknown(before *fsm.View, pool string, files map[string]plugins.Stored) (all []api.UnknownVolume) {
+	after := k.lock()
+	defer k.mu.Unlock()
+	seen := map[string]bool{}
+	for _, id := range slices.Sorted(maps.Keys(files)) {
+		file := files[id]
+		found := api.UnknownVolume{ID: id, Node: k.node.Name(), Pool: pool, Format: file.Source.Format, SizeBytes: file.SizeBytes,
+			UsedBytes: file.UsedBytes, Damaged: file.Damage != ""}
+		if record := k.volumes.values[id].Record; record.Pool == pool {
+			found.Record = record
+			found.WrittenAt = record.Time
+		}
+		if !fsm.IsUnknown(before, found) || !fsm.IsUnknown(after, found) {
+			continue
+		}
+		seen[id] = true
+		certain := found.Record.Pool != "" || k.listed[pool][id] || len(fsm.UnknownWithID(after, id)) > 0
+		if certain && len(all) < api.UnknownVolumesMax {
+			all = append(all, found)
+		}
+	}
+	k.listed[pool] = seen
+	return all
+}
+
+// reported ignores sizes and times, so that a volume which something else writes to does not fill the log.
+func reported(view *fsm.View, report fsm.PoolScanReport) bool {
+	row := fsm.PoolScans.Get(view, report.Key())
+	if row == nil {
+		return len(report.Volumes) == 0
+	}
+	return slices.EqualFunc(row.Volumes, report.Volumes, func(a, b api.UnknownVolume) bool { return a.ID == b.ID && a.Damaged == b.Damaged })
+}
+
+// dropVanished drops the records of volumes that another node or an administrator has deleted. One that is ahead of the state
+// stays, because its file system may not be mounted yet.
+func (k *Keeper) dropVanished(before *fsm.View, pool string, files map[string]plugins.Stored) error {
+	after := k.lock()
+	defer k.mu.Unlock()
+	for id, f := range k.volumes.values {
+		_, exists := files[id]
+		if exists || f.Record.Pool != pool || fsm.Undone(after, f.Record.Time) || !k.orphaned(before, id) || !k.orphaned(after, id) {
+			continue
+		}
+		if err := k.volumes.drop(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}

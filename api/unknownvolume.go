@@ -1,0 +1,112 @@
+package api
+
+import "time"
+
+// UnknownVolumesMax is how many unknown volumes a node reports for one pool. The others appear as these are adopted or discarded.
+const UnknownVolumesMax = 200
+
+// VolumeRecord is a node's own note about a volume in its pools. It survives a restore of the cluster.
+type VolumeRecord struct {
+	Tenant     string    `json:"tenant"`
+	Name       string    `json:"name"`
+	Pool       string    `json:"pool"`
+	VMID       string    `json:"vm_id,omitzero"`
+	VM         string    `json:"vm,omitzero"`
+	Disk       string    `json:"disk,omitzero"`
+	Unreliable bool      `json:"unreliable,omitzero"` // it was a standby or was still being filled, so it may be incomplete
+	Time       time.Time `json:"time"`                // when the cluster last changed or placed it
+}
+
+// UnknownVolume is a volume in a pool that the cluster's state lacks, expects elsewhere, or wrongly has in the trash.
+type UnknownVolume struct {
+	ID        string       `json:"id"`
+	Node      string       `json:"node"`
+	Pool      string       `json:"pool"`
+	Format    string       `json:"format,omitzero"`
+	SizeBytes int64        `json:"size_bytes,omitzero"`
+	UsedBytes int64        `json:"used_bytes,omitzero"`
+	Damaged   bool         `json:"damaged,omitzero"`
+	WrittenAt time.Time    `json:"written_at,omitzero"` // last change of its file, or else of its record
+	Record    VolumeRecord `json:"record,omitzero"`     // omitted: its node has none
+}
+
+// PoolScan lists the unknown volumes that one node has found in one pool. Its name is POOL.NODE.
+type PoolScan struct {
+	Meta
+	Volumes []UnknownVolume `json:"volumes"`
+}
+
+// Validate implements Object.
+func (s *PoolScan) Validate() error {
+	var p problems
+	if len(s.Volumes) > UnknownVolumesMax {
+		p.add("volumes", "has %d", len(s.Volumes)).Allow("at most %d", UnknownVolumesMax)
+	}
+	for _, v := range s.Volumes {
+		if !IsUUID(v.ID) {
+			p.add("id", "is %.64q", v.ID).Allow("a UUID")
+		}
+		checkFormat(&p, "format", v.Format, true)
+		for _, text := range []string{v.Record.Tenant, v.Record.Name, v.Record.Pool, v.Record.VMID, v.Record.VM, v.Record.Disk} {
+			checkText(&p, "record", text, TextLengthMax)
+		}
+	}
+	return p.err()
+}
+
+// VMRecord is a node's own note about a VM and its disks. It enters the state only if a restore or a recovery of the cluster has
+// undone it. Its name is the ID of the VM.
+type VMRecord struct {
+	Meta
+	Time       time.Time         `json:"time"` // when the cluster last changed the VM or its volumes
+	Definition BackupDefinition  `json:"definition"`
+	Pools      []Pool            `json:"pools,omitzero"`
+	Nodes      map[string]string `json:"nodes,omitzero"`   // node of each volume, by its ID
+	Owner      string            `json:"owner,omitzero"`   // node that last had the VM
+	Settled    bool              `json:"settled,omitzero"` // it agrees with the state, or was adopted or declined; only its time is kept
+}
+
+// Validate implements Object.
+func (r *VMRecord) Validate() error {
+	if r.Settled {
+		return nil
+	}
+	var p problems
+	vm := &r.Definition.VM
+	p.addErr(CheckName("tenant", vm.Tenant))
+	p.addErr(CheckName("vm", vm.Name))
+	if !IsUUID(r.Name) || r.Name != vm.ID || len(vm.Disks) != len(r.Definition.Volumes) {
+		_ = p.add("definition", "needs the ID of the VM, and one volume for each disk")
+	}
+	seen := map[string]bool{}
+	for _, v := range r.Definition.Volumes {
+		if !IsUUID(v.ID) || seen[v.ID] || v.Tenant != vm.Tenant {
+			_ = p.add("volumes", "each needs its own ID, and the tenant of the VM")
+		}
+		seen[v.ID] = true
+		p.addErr(CheckName("nodes", r.Nodes[v.ID]))
+	}
+	return p.err()
+}
+
+// Rewind records that a restore or a recovery of the cluster has undone all changes between Since and its own creation.
+type Rewind struct {
+	Meta
+	Since time.Time `json:"since"` // last change of a VM or volume that the state still has
+}
+
+// Validate implements Object.
+func (r *Rewind) Validate() error { return nil }
+
+// AdoptDisksArgs is the body of a request to give a VM the disks that it had before the cluster was restored.
+type AdoptDisksArgs struct {
+	Name         string `json:"name,omitzero"`          // new name for a VM that is brought back; default: its former name
+	KeepRestored bool   `json:"keep_restored,omitzero"` // keep the VM as the restored state has it; its newer volumes stay unknown
+}
+
+// UnknownVolumeArgs is the body of a request to adopt or discard an unknown volume.
+type UnknownVolumeArgs struct {
+	Node string `json:"node,omitzero"` // required if several nodes have a volume with this ID
+	Pool string `json:"pool,omitzero"` // required if several pools have a volume with this ID
+	Name string `json:"name,omitzero"` // name for the volume; default: its former name
+}

@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+)
+
+// adoptionChange is a change that shows the notes of its plan, and asks before it is applied.
+type adoptionChange struct {
+	change
+	yes bool
+}
+
+func (ch *adoptionChange) addFlags(cmd *cobra.Command) {
+	ch.flags(cmd)
+	cmd.Flags().BoolVarP(&ch.yes, "yes", "y", false, "do not ask for confirmation")
+}
+
+// run needs --yes without a terminal if the change gives up data.
+func (ch *adoptionChange) run(a *app, givesUp bool, done string, send func(...client.Option) (*api.Applied, error)) error {
+	if !ch.plan {
+		var plan api.Plan
+		if _, err := send(client.AsPlan(&plan)); err != nil {
+			return err
+		}
+		for _, note := range plan.Notes {
+			a.notef("%s", clean(note))
+		}
+	}
+	if !ch.plan && !ch.yes {
+		confirmed, err := a.confirm("continue?", !givesUp)
+		if err != nil {
+			return err
+		}
+		if !confirmed {
+			return api.Errorf(api.CodeConflict, "not confirmed, so nothing was changed").Do("repeat the command with --yes")
+		}
+	}
+	var applied *api.Applied
+	planned, err := ch.do(a, func(o ...client.Option) (err error) {
+		applied, err = send(o...)
+		return err
+	})
+	if err != nil || planned {
+		return err
+	}
+	return a.result(applied, "%s", clean(done))
+}
+
+func adoptDisksCommand(a *app) *cobra.Command {
+	var ch adoptionChange
+	var in api.AdoptDisksArgs
+	cmd := &cobra.Command{Use: "adopt-disks NAME", Short: "Give a VM its newer disks after a cluster restore",
+		Long: `After "cluster restore" or "recover", a VM that last had other disks waits.
+This command gives it those disks, and keeps the outdated ones as volumes. It
+also brings back a VM that was created, or taken from the trash, after the
+backup. It deletes no data. NAME may also be the VM's ID.`,
+		Example: "  debvisor vm adopt-disks db --plan\n  debvisor vm adopt-disks db\n  debvisor vm adopt-disks db --keep-restored --yes",
+		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
+		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
+			done := "the disks of vm " + args[0] + " are adopted"
+			if in.KeepRestored {
+				done = "vm " + args[0] + " stays as the restored cluster has it"
+			}
+			return ch.run(a, in.KeepRestored, done, func(o ...client.Option) (*api.Applied, error) {
+				return c.AdoptDisks(ctx, a.tenantName(), args[0], in, o...)
+			})
+		})}
+	ch.addFlags(cmd)
+	cmd.Flags().StringVar(&in.Name, "as", "", "bring the VM back under this name (default: its former name)")
+	cmd.Flags().BoolVar(&in.KeepRestored, "keep-restored", false, "keep the disks of the restored cluster, and decline the newer ones")
+	return cmd
+}
+
+func unknownVolumeFlags(cmd *cobra.Command, in *api.UnknownVolumeArgs) {
+	cmd.Args = exactly("ID")
+	cmd.ValidArgsFunction = cobra.NoFileCompletions
+	cmd.Flags().StringVar(&in.Node, "node", "", "node of the volume, if several have one with this ID")
+	cmd.Flags().StringVar(&in.Pool, "pool", "", "pool of the volume, if several have one with this ID")
+}
+
+func adoptVolumeCommand(a *app) *cobra.Command {
+	var ch adoptionChange
+	var in api.UnknownVolumeArgs
+	cmd := &cobra.Command{Use: "adopt ID", Short: "Adopt an unknown volume that a node has found in a pool",
+		Long: `Adds an unknown volume to the cluster, in its former tenant. If the cluster has
+it in the trash or expects it in another place, that is corrected. List unknown
+volumes with "vm copies --unowned". For the disks of a VM, use "vm adopt-disks".`,
+		Example: "  debvisor volume adopt 6f1c0a52-7d0e-4b7a-9c55-0e8d3f1a2b44 --as old-data",
+		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
+			return ch.run(a, false, "volume "+args[0]+" is adopted", func(o ...client.Option) (*api.Applied, error) {
+				return c.AdoptVolume(ctx, a.tenantName(), args[0], in, o...)
+			})
+		})}
+	ch.addFlags(cmd)
+	unknownVolumeFlags(cmd, &in)
+	cmd.Flags().StringVar(&in.Name, "as", "", "adopt the volume under this name (default: derived from its former name)")
+	return cmd
+}
+
+func discardVolumeCommand(a *app) *cobra.Command {
+	var ch adoptionChange
+	var in api.UnknownVolumeArgs
+	cmd := &cobra.Command{Use: "discard ID", Short: "Delete an unknown volume that a node has found in a pool",
+		Long: `Moves an unknown volume to the trash. An older copy of a volume that the cluster
+has elsewhere is deleted permanently. List unknown volumes with
+"vm copies --unowned".`,
+		Example: "  debvisor volume discard 6f1c0a52-7d0e-4b7a-9c55-0e8d3f1a2b44 --yes",
+		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
+			return ch.run(a, true, "volume "+args[0]+" is discarded", func(o ...client.Option) (*api.Applied, error) {
+				return c.DiscardVolume(ctx, a.tenantName(), args[0], in, o...)
+			})
+		})}
+	ch.addFlags(cmd)
+	unknownVolumeFlags(cmd, &in)
+	return cmd
+}

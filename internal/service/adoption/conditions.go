@@ -1,0 +1,135 @@
+package adoption
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+func judgeVMs(r *service.Report) {
+	for vm := range r.VMs() {
+		if refusal := fsm.DisksOutdated(r.View, vm); refusal != nil {
+			r.Check(&vm.Meta, api.EventVMDisksOutdated).Fail("vm %s %s", api.Key(vm.Tenant, vm.Name), refusal.Message)
+		}
+	}
+}
+
+// advise puts the adoption before any other repair of a VM or volume, which would use older data.
+func advise(view *fsm.View, c *service.Condition) {
+	if vm := fsm.VMs.Get(view, c.Key()); c.Kind == api.KindVM && vm != nil {
+		c.Next = cmp.Or(nextForVM(view, vm.ID), c.Next)
+	}
+	v := fsm.Volumes.Get(view, c.Key())
+	if c.Kind != api.KindVolume || v == nil {
+		return
+	}
+	if found := fsm.UnknownWithID(view, v.ID); len(found) > 0 && found[0].Record.Name != "" && !fsm.Superseded(view, found[0]) {
+		c.Next = nextForVolume(view, found[0])
+	}
+	for vm := range fsm.VMs.By(view, "volume", c.Key()) {
+		c.Next = cmp.Or(nextForVM(view, vm.ID), c.Next)
+	}
+}
+
+func judgePools(r *service.Report) {
+	for _, found := range fsm.UnknownVolumes(r.View) {
+		c := r.Check(&fsm.Pools.Get(r.View, found.Pool).Meta, api.EventVolumeUnknown).With("node", found.Node).With("volume", found.ID)
+		c.Fail("pool %s on %s has the unknown volume %s: %s", found.Pool, found.Node, found.ID, describe(r.View, found))
+		c.Reveals = api.KindVolume
+		c.Next = nextForVolume(r.View, found)
+	}
+}
+
+func describe(view *fsm.View, found api.UnknownVolume) string {
+	text := api.FormatSize(found.SizeBytes)
+	if found.Damaged {
+		text = "damaged"
+	}
+	if record := found.Record; record.Name != "" {
+		text += ", formerly " + api.Key(record.Tenant, record.Name)
+	}
+	if found.Record.VM != "" {
+		text += " of vm " + found.Record.VM
+	}
+	if !found.WrittenAt.IsZero() {
+		text += ", changed at " + service.TimeText(found.WrittenAt)
+	}
+	if fsm.Superseded(view, found) {
+		text += "; the cluster has a newer copy of it"
+	}
+	return text
+}
+
+// judgeMissingVMs reports the VMs that the state lacks and no unknown volume leads to, e.g. because it lacks their pool too.
+func judgeMissingVMs(r *service.Report) {
+	listed := func(v api.Volume) bool { return len(fsm.UnknownWithID(r.View, v.ID)) > 0 }
+	for record := range fsm.VMRecords.All(r.View) {
+		if record.Settled || fsm.RecordedVM(r.View, record) != nil || slices.ContainsFunc(record.Definition.Volumes, listed) {
+			continue
+		}
+		vm := &record.Definition.VM
+		c := r.Check(r.Cluster(), api.EventVolumeUnknown).With("vm_id", vm.ID)
+		c.Fail("the restored cluster lacks vm %s, which had disks at %s", api.Key(vm.Tenant, vm.Name), service.TimeText(record.Time))
+		c.Reveals = api.KindVM
+		c.Next = nextForVM(r.View, vm.ID)
+	}
+}
+
+// nextForVM is the next command on the way to a VM's newer disks; empty: it has none.
+func nextForVM(view fsm.Reader, vmID string) string {
+	record := fsm.OpenRecord(view, vmID)
+	if record == nil {
+		return ""
+	}
+	vm := cmp.Or(fsm.RecordedVM(view, record), &record.Definition.VM)
+	command := "debvisor vm adopt-disks " + vm.Name
+	switch {
+	case fsm.Tenants.Get(view, vm.Tenant) == nil:
+		return "debvisor tenant create " + vm.Tenant
+	case fsm.Instances.Get(view, vmID).Executing():
+		command = "debvisor vm stop " + vm.Name
+	case findRecord(view, vm.Tenant, vm.Name) != record:
+		command = "debvisor vm adopt-disks " + vmID
+	}
+	if vm.Tenant != api.DefaultTenant {
+		command += " --tenant " + vm.Tenant
+	}
+	return command
+}
+
+// nextForVolume is the command that adopts an unknown volume, or that discards it if the cluster has a newer copy.
+func nextForVolume(view fsm.Reader, found api.UnknownVolume) string {
+	if record := fsm.OpenRecordWith(view, found.ID); record != nil {
+		return nextForVM(view, record.Name)
+	}
+	command := "debvisor volume adopt " + found.ID
+	if fsm.Superseded(view, found) {
+		command = "debvisor volume discard " + found.ID
+	} else if tenant := found.Record.Tenant; tenant != "" && fsm.Tenants.Get(view, tenant) == nil {
+		return "debvisor tenant create " + tenant
+	}
+	if len(fsm.UnknownWithID(view, found.ID)) > 1 {
+		command += fmt.Sprintf(" --node %s --pool %s", found.Node, found.Pool)
+	}
+	return command
+}
+
+// findRecord finds an open record by the name or ID of its VM. Of several with one name, that of an existing VM comes first, and
+// then the newest.
+func findRecord(view fsm.Reader, tenant, name string) (newest *api.VMRecord) {
+	if vm := fsm.VMs.Get(view, api.Key(tenant, name)); vm != nil && fsm.OpenRecord(view, vm.ID) != nil {
+		return fsm.OpenRecord(view, vm.ID)
+	}
+	for record := range fsm.VMRecords.All(view) {
+		vm := &record.Definition.VM
+		named := vm.Tenant == tenant && (vm.Name == name || vm.ID == name)
+		if named && fsm.OpenRecord(view, vm.ID) != nil && (newest == nil || record.Time.After(newest.Time)) {
+			newest = record
+		}
+	}
+	return newest
+}

@@ -1,0 +1,112 @@
+package adoption
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+type notes struct{ *service.Plan }
+
+func (n notes) add(format string, args ...any) {
+	n.Notes = append(n.Notes, fmt.Sprintf(format, args...))
+}
+
+func (n notes) warn(format string, args ...any) { n.add(api.PlanWarning+format, args...) }
+
+func planNotes(_ service.Caller, plan *service.Plan) error {
+	for _, o := range plan.Operations {
+		switch o.Op {
+		case fsm.AdoptDisks.Op():
+			var in fsm.DiskAdoption
+			if err := json.Unmarshal(o.Body, &in); err != nil {
+				return err
+			}
+			notes{plan}.adoption(in)
+		case fsm.AdoptVolume.Op(), fsm.DiscardVolume.Op():
+			var in fsm.UnknownChoice
+			if err := json.Unmarshal(o.Body, &in); err != nil {
+				return err
+			}
+			found, err := in.Find(plan.Before)
+			if err != nil {
+				return err
+			}
+			notes{plan}.volume(found, o.Op == fsm.DiscardVolume.Op())
+		}
+	}
+	return nil
+}
+
+func (n notes) adoption(in fsm.DiskAdoption) {
+	record := fsm.OpenRecord(n.Before, in.Record)
+	if record == nil {
+		return
+	}
+	if in.KeepRestored {
+		n.warn("vm %s does not get the disks that it had at %s; they stay in their pools, see: debvisor vm copies --unowned",
+			record.Definition.VM.Name, service.TimeText(record.Time))
+		return
+	}
+	vm := fsm.RecordedVM(n.After, record)
+	if had := fsm.RecordedVM(n.Before, record); had != nil {
+		n.outdated(had, record)
+	} else {
+		n.add("vm %s is brought back as it was defined at %s", vm.Name, service.TimeText(record.Time))
+		_, omitted := fsm.PlanDiskAdoption(n.Before, record, api.AdoptDisksArgs{Name: vm.Name})
+		n.Notes = append(n.Notes, omitted...)
+	}
+	for i, v := range record.Definition.Volumes {
+		for stored := range fsm.Replicas.By(n.After, "of_id", v.ID) {
+			n.add("disk %s is volume %s in pool %s on node %s", vm.Disks[i].Name, v.ID, stored.Pool, stored.Node)
+			if stored.State == api.ReplicaLost {
+				n.warn("the VM cannot start until node %s has reported that volume", stored.Node)
+			}
+		}
+	}
+}
+
+// outdated names what a VM leaves behind.
+func (n notes) outdated(vm *api.VM, record *api.VMRecord) {
+	left := func(id string) bool { return record.Nodes[id] == "" }
+	for _, d := range vm.Disks {
+		for v := range fsm.Volumes.By(n.After, "id_of", fsm.Volumes.Get(n.Before, api.Key(vm.Tenant, d.Volume)).ID) {
+			if left(v.ID) {
+				n.add("the outdated disk %s is kept as volume %s", d.Name, v.Name)
+			}
+		}
+	}
+	if vm.ModifiedAt.After(record.Time) {
+		n.warn("if vm %s has run since the cluster was restored, those writes are only on its outdated disks", vm.Name)
+	}
+	for s := range fsm.Snapshots.By(n.Before, "vm_id", vm.ID) {
+		if slices.ContainsFunc(s.Disks, func(d api.SnapshotDisk) bool { return left(d.VolumeID) }) {
+			n.warn("vm %s can no longer be rolled back to snapshot %s, which belongs to its outdated disks", vm.Name, s.OwnName())
+		}
+	}
+}
+
+func (n notes) volume(found api.UnknownVolume, discarded bool) {
+	n.add("volume %s is in pool %s on node %s: %s", found.ID, found.Pool, found.Node, describe(n.Before, found))
+	if found.Record.Name == "" {
+		n.warn("its node has no record of it; make sure that it is complete, and that no other cluster uses it")
+	}
+	trashed := len(slices.Collect(fsm.Trash.By(n.After, "of_id", found.ID))) > 0
+	switch {
+	case discarded && trashed && !fsm.Superseded(n.Before, found):
+		n.add("it goes to the trash")
+	case discarded:
+		n.warn("it is deleted permanently")
+	default:
+		for v := range fsm.Volumes.By(n.After, "id_of", found.ID) {
+			n.add("it becomes volume %s", api.Key(v.Tenant, v.Name))
+		}
+		if found.Record.Unreliable {
+			n.warn("it was a standby or was still being filled, so it may be incomplete")
+		}
+	}
+}
