@@ -35,8 +35,8 @@ func checkImageFits(tx *Tx, v *api.Volume) *api.Error {
 		Allow("at least %s", api.FormatSize(needed)).Do("increase the size, or omit it")
 }
 
-// imagesOnlyOn lists the images that are in use, cannot be downloaded, and have no complete copy on another node.
-func imagesOnlyOn(r Reader, node string) (images []*api.Image) {
+// ImagesOnlyOn lists the images that are in use, cannot be downloaded, and have no complete copy on another node.
+func ImagesOnlyOn(r Reader, node string) (images []*api.Image) {
 	elsewhere := func(other *api.Replica) bool { return other.Node != node && other.State == api.ReplicaReady }
 	for stored := range Replicas.By(r, "node", node) {
 		image := first(Images.By(r, "id_of", stored.OfID))
@@ -61,7 +61,7 @@ func imageInUse(r Reader, image *api.Image) bool {
 
 // CheckImagesRemain refuses the removal of a node that has the only copy of an image which a VM or volume needs.
 func CheckImagesRemain(r Reader, node string) *api.Error {
-	images := imagesOnlyOn(r, node)
+	images := ImagesOnlyOn(r, node)
 	if len(images) == 0 {
 		return nil
 	}
@@ -84,7 +84,7 @@ func copyImagesAway(tx *Tx, node string) {
 		return
 	}
 	promised := map[string]int64{} // bytes by node
-	for _, image := range imagesOnlyOn(tx, node) {
+	for _, image := range ImagesOnlyOn(tx, node) {
 		to := imageKeeper(tx, image, node, promised)
 		if to == "" {
 			continue

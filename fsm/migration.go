@@ -17,6 +17,9 @@ func MigrationObstacles(r Reader, vm *api.VM) []*api.Error {
 	if err := disksComplete(r, vm, nil); err != nil {
 		return []*api.Error{err.On(api.KindVM, api.Key(vm.Tenant, vm.Name))}
 	}
+	if err := DisksOutdated(r, vm); err != nil {
+		return []*api.Error{err}
+	}
 	if !Runnable(r, vm).On() {
 		if why := notAtRest(r, vm); why != nil {
 			return []*api.Error{why}
@@ -124,7 +127,7 @@ func MigrationAsked(r Reader, vm *api.VM, node string) []*api.Error {
 	if node != "" {
 		if Nodes.Get(r, node) == nil {
 			out = append(out, api.Errorf(api.CodeNotFound, "is not a member").On(api.KindNode, node).Do("see: debvisor node list"))
-		} else if i != nil && i.Owner == node {
+		} else if MigrationSource(r, vm) == node {
 			out = append(out, api.Errorf(api.CodeConflict, "the VM is there already").On(api.KindNode, node))
 		}
 	}
@@ -180,7 +183,11 @@ func submitMigration(tx *Tx, t *api.Task) *api.Error {
 	if err := LiveRefusal(tx, vm, api.CapMigrationTuning); err != nil && (args.AutoConverge || args.DowntimeLimitMS != 0) {
 		return err.Do("migrate it without these options")
 	}
-	return oneRefusal(vm, append(MigrationObstacles(tx, vm), MigrationAsked(tx, vm, args.Node)...))
+	if err := oneRefusal(vm, append(MigrationObstacles(tx, vm), MigrationAsked(tx, vm, args.Node)...)); err != nil {
+		return err
+	}
+	from := Nodes.Get(tx, MigrationSource(tx, vm))
+	return assignStopped(tx, vm, from, from.Name+" has the VM's disks, and sends them to another node")
 }
 
 // migrateArgs reads the arguments of a vm.migrate task.

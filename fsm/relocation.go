@@ -114,19 +114,8 @@ func submitRelocation(tx *Tx, vm *api.VM, from *api.Node) *api.Error {
 		return vmConflict(vm, "cannot move to another hypervisor while its node %s is unreachable", from.Name).
 			Do("wait for the node, or restore a backup with --hypervisor %s", vm.HypervisorType())
 	}
-	var have api.Instance
-	if i := Instances.Get(tx, vm.ID); i != nil {
-		have = *i
-	}
-	if have.Owner == "" {
-		decision := api.Decision{Node: from.Name, Summary: from.Name + " has the VM's disks, and sends them to a node with its hypervisor"}
-		assigned, err := assignInstance(tx, Assignment{VM: vm.ID, Gen: have.Gen, Node: from.Name, Epoch: from.Epoch, Decision: decision})
-		if err != nil {
-			return err
-		}
-		stopped := *assigned
-		stopped.State = api.InstanceStopped
-		Instances.put(tx, stopped)
+	if err := assignStopped(tx, vm, from, from.Name+" has the VM's disks, and sends them to a node with its hypervisor"); err != nil {
+		return err
 	}
 	_, err := submitTask(tx, TaskSubmit{Name: vm.RelocationTask(), Verb: api.TaskMigrate, Kind: api.KindVM, Object: keyOf(&vm.Meta),
 		Args: encodeArgs(api.MigrateArgs{CopyStorage: true})})

@@ -1,6 +1,42 @@
 package fsm
 
-import "github.com/debvisor/debvisor/api"
+import (
+	"cmp"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// VersionUnassignedMigration is the cluster version from which a stopped VM without a node can be migrated.
+const VersionUnassignedMigration = 4
+
+// MigrationSource is the node that a VM would migrate from: its owner, or else the node with the local disks of a stopped VM.
+// Empty: there is none.
+func MigrationSource(r Reader, vm *api.VM) string {
+	if i := Instances.Get(r, vm.ID); i != nil && i.Owner != "" {
+		return i.Owner
+	}
+	if vm.On() || r.ClusterVersion() < VersionUnassignedMigration {
+		return ""
+	}
+	return DiskNode(r, vm)
+}
+
+// assignStopped gives a VM without a node to the node of its disks, because only an owner can send them.
+func assignStopped(tx *Tx, vm *api.VM, n *api.Node, summary string) *api.Error {
+	have := cmp.Or(Instances.Get(tx, vm.ID), &api.Instance{})
+	if have.Owner != "" {
+		return nil
+	}
+	decision := api.Decision{Node: n.Name, Summary: summary}
+	assigned, err := assignInstance(tx, Assignment{VM: vm.ID, Gen: have.Gen, Node: n.Name, Epoch: n.Epoch, Decision: decision})
+	if err != nil {
+		return err
+	}
+	stopped := *assigned
+	stopped.State = api.InstanceStopped
+	Instances.put(tx, stopped)
+	return nil
+}
 
 // StoppedObstacle says why a VM that is off cannot leave its node at once; nil: it can,
 // since nothing has to be copied.
@@ -18,6 +54,9 @@ func StoppedObstacle(r Reader, vm *api.VM) *api.Error {
 func notAtRest(r Reader, vm *api.VM) *api.Error {
 	key, i := api.Key(vm.Tenant, vm.Name), Instances.Get(r, vm.ID)
 	if i == nil || i.Owner == "" {
+		i = &api.Instance{Owner: MigrationSource(r, vm), State: api.InstanceStopped}
+	}
+	if i.Owner == "" {
 		return api.Errorf(api.CodeConflict, "is off, and on no node").On(api.KindVM, key).Do("start it: it gets a node then")
 	}
 	if m := i.Migration; m != nil && m.Off {

@@ -64,9 +64,9 @@ func (x *exchange) migrate(in *vmInput) error {
 func (x *exchange) movable(view *fsm.View, vm *api.VM, args *api.MigrateArgs) (*api.Decision, error) {
 	reasons := append(fsm.MigrationObstacles(view, vm), fsm.MigrationAsked(view, vm, args.Node)...)
 	var decision *api.Decision
-	i := fsm.Instances.Get(view, vm.ID)
-	possible := args.Node == "" || i != nil && args.Node != i.Owner && fsm.Nodes.Get(view, args.Node) != nil
-	if i != nil && i.Owner != "" && possible && len(vm.Devices) == 0 {
+	from := fsm.MigrationSource(view, vm)
+	possible := args.Node == "" || args.Node != from && fsm.Nodes.Get(view, args.Node) != nil
+	if from != "" && possible && len(vm.Devices) == 0 {
 		if x.s.cfg.Moves != nil {
 			d := x.s.cfg.Moves(view, vm, *args)
 			decision = &d

@@ -19,7 +19,7 @@ func (t *tasks) routeMigration(s *survey, task *api.Task) route {
 	if i.Migration != nil || vm.On() && i.State != api.InstanceRunning && i.State != api.InstanceStopped && i.State != api.InstanceFailed {
 		return route{wait: true} // a former try is being given up, or the guest starts
 	}
-	if fsm.Misplaced(s.view, vm) != "" && awaitsDisks(s.view, vm) {
+	if !fsm.Runnable(s.view, vm).On() && awaitsDisks(s.view, vm) {
 		return route{wait: true}
 	}
 	var args api.MigrateArgs

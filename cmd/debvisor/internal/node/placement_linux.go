@@ -159,11 +159,7 @@ func arrivingIn(view *fsm.View) []place.Placed {
 
 // decidedMove tells where the running guest of a VM would migrate to.
 func decidedMove(view *fsm.View, vm *api.VM, args api.MigrateArgs) api.Decision {
-	from := ""
-	if i := fsm.Instances.Get(view, vm.ID); i != nil {
-		from = i.Owner
-	}
-	return placer{}.Begin(view).Move(vm, from, args, time.Now().UTC())
+	return placer{}.Begin(view).Move(vm, fsm.MigrationSource(view, vm), args, time.Now().UTC())
 }
 
 func plannedDrain(view *fsm.View, node string) ([]api.PlannedPlacement, []string) {
