@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -70,6 +71,35 @@ func (a *Agent) growDisks(ctx context.Context, s *sight) error {
 		release()
 	}
 	return errors.Join(all...)
+}
+
+// regrowDisks gives the disks of a VM their recorded sizes again. In most pools, a rollback also restores the size that a disk had
+// at the snapshot. A guest that resumes from its memory expects that size, so its disks grow afterwards.
+func regrowDisks(ctx context.Context, a *Agent, s *sight) error {
+	d, here, err := a.domains.find(s.id)
+	if err != nil {
+		return err
+	}
+	for _, disk := range s.vm.Disks {
+		volume := *fsm.Volumes.Get(s.view, api.Key(s.vm.Tenant, disk.Volume))
+		r := madeReplica(s.view, &volume)
+		if r == nil || disk.ReadOnly {
+			continue
+		}
+		volume.SizeBytes = r.SizeBytes
+		stored, err := a.findStored(ctx, s.view, &volume)
+		switch {
+		case err != nil || stored.SizeBytes >= r.SizeBytes:
+		case here && executing(d):
+			err = a.growOnline(ctx, s, &volume, r)
+		default:
+			err = a.growOffline(ctx, s.view, &volume, r)
+		}
+		if err != nil {
+			return fmt.Errorf("resize disk %s after the rollback: %w", disk.Name, err)
+		}
+	}
+	return nil
 }
 
 func madeReplica(view *fsm.View, volume *api.Volume) *api.Replica {

@@ -300,6 +300,9 @@ func (a *Agent) revertSnapshot(ctx context.Context, o *operation) error {
 			return err
 		}
 	}
+	if err := regrowDisks(ctx, a, o.sight); err != nil {
+		return err
+	}
 	if o.guest.forced && o.guest.askedBy == o.task.Name {
 		done := *o.task
 		done.Result, err = api.EncodeResult(map[string]string{"guest": o.guest.ending})
@@ -405,6 +408,9 @@ func (a *Agent) settleRevert(ctx context.Context, s *sight) error {
 			continue
 		}
 		if err := a.abortRevert(ctx, &operation{a: a, view: s.view, task: t, sight: s}); err != nil {
+			return err
+		}
+		if err := regrowDisks(ctx, a, s); err != nil {
 			return err
 		}
 	}

@@ -95,7 +95,7 @@ func checkMoment(tx *Tx, source *api.Volume, name string) *api.Error {
 		return api.Errorf(api.CodeConflict, "%s is %s", name, s.State).Do("wait until it is ready, or take another one").At("snapshot")
 	case i < 0:
 		return api.Invalid("snapshot", "%s does not hold volume %s", name, source.Name)
-	case s.Disks[i].SizeBytes != source.SizeBytes:
+	case s.Disks[i].SizeBytes != source.SizeBytes && tx.ClusterVersion() < VersionLastingSnapshots:
 		return api.Errorf(api.CodeConflict, "%s was taken before volume %s was grown", name, source.Name).Do("take another snapshot").At("snapshot")
 	}
 	return nil

@@ -359,6 +359,7 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 		followHardware(tx)
 		followVMs(tx)
 		followLocalStandbys(tx)
+		followSnapshots(tx)
 		followFirmware(tx)
 		followDNS(tx)
 		followTenants(tx)

@@ -240,7 +240,7 @@ func Restored(vm *api.VM, s *api.Snapshot) api.VM {
 
 // sameDisks refuses a revert that would leave some disk at another time than
 // the others, or delete one.
-func sameDisks(tx *Tx, vm *api.VM, s *api.Snapshot) *api.Error {
+func sameDisks(tx Reader, vm *api.VM, s *api.Snapshot) *api.Error {
 	now, read := map[string]string{}, map[string]bool{} // ID of the volume to the disk, and to whether the guest only reads it
 	for _, d := range vm.Disks {
 		switch v := Volumes.Get(tx, api.Key(vm.Tenant, d.Volume)); {
@@ -260,7 +260,7 @@ func sameDisks(tx *Tx, vm *api.VM, s *api.Snapshot) *api.Error {
 			return api.Errorf(api.CodeConflict, "disk %s (volume %s) was made read-only since", d.Name, d.Volume).Do("let the VM write to volume %s again first", v.Name)
 		case now[d.VolumeID] == "":
 			return api.Errorf(api.CodeConflict, "disk %s (volume %s) was detached since", d.Name, d.Volume).Do("attach volume %s again first", v.Name)
-		case v.SizeBytes != d.SizeBytes:
+		case v.SizeBytes != d.SizeBytes && tx.ClusterVersion() < VersionLastingSnapshots:
 			return api.Errorf(api.CodeConflict, "disk %s was grown since, from %s to %s, and a disk cannot shrink", d.Name,
 				api.FormatSize(d.SizeBytes), api.FormatSize(v.SizeBytes)).Do("the snapshot can only be deleted")
 		}
@@ -506,7 +506,7 @@ func endSnapshotTask(tx *Tx, t *api.Task) {
 		case s.State == api.SnapshotCreating && t.StartedAt.IsZero():
 			dropSnapshot(tx, s)
 			continue
-		case s.State == api.SnapshotDeleting && t.StartedAt.IsZero() && s.Reason == "":
+		case s.State == api.SnapshotDeleting && t.StartedAt.IsZero() && ownReason(s) == "":
 			after.State = api.SnapshotReady
 		case s.State == api.SnapshotCreating || s.State == api.SnapshotDeleting:
 			after.State = api.SnapshotFailed

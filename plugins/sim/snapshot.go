@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,7 +23,8 @@ var _ plugins.Snapshotter = (*Hypervisor)(nil)
 
 // volumeSnapshot is what a simulated volume was.
 type volumeSnapshot struct {
-	Name string `json:"name"`
+	Name      string `json:"name"`
+	SizeBytes int64  `json:"size_bytes,omitzero"` // a rollback restores it, as in qcow2, LVM and Ceph
 	content
 }
 
@@ -105,7 +107,7 @@ func (diskFiles) TakeDisk(_ context.Context, disk plugins.DiskSpec, name string)
 		return api.Invalid("disks", "%s has format %s, which does not support snapshots", disk.Name, disk.Source.Format).Allow("qcow2")
 	}
 	return alterVolume(disk.Source.Path, func(v *volumeRecord) error {
-		v.Snapshots = append(v.Snapshots, volumeSnapshot{Name: name, content: v.content})
+		v.Snapshots = append(v.Snapshots, volumeSnapshot{Name: name, SizeBytes: v.SizeBytes, content: v.content})
 		return nil
 	})
 }
@@ -116,6 +118,7 @@ func (diskFiles) ApplyDisk(_ context.Context, disk plugins.DiskSpec, name string
 		for _, s := range v.Snapshots {
 			if s.Name == name {
 				v.content = s.content
+				v.SizeBytes = cmp.Or(s.SizeBytes, v.SizeBytes)
 				return nil
 			}
 		}

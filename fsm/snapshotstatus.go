@@ -1,0 +1,67 @@
+package fsm
+
+import (
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// VersionLastingSnapshots is the cluster version from which snapshots survive the growth of a disk, and say what prevents a rollback.
+const VersionLastingSnapshots = 4
+
+// noRollback begins the last part of the reason of a snapshot whose disks the VM no longer has.
+const noRollback = "cannot be rolled back: "
+
+// RollbackObstacle says which change of its VM's disks prevents a rollback to a snapshot; nil: none does.
+func RollbackObstacle(r Reader, vm *api.VM, s *api.Snapshot) *api.Error { return sameDisks(r, vm, s) }
+
+// ownReason is the reason of a snapshot without the part that followSnapshots maintains.
+func ownReason(s *api.Snapshot) string {
+	own, _, found := strings.Cut(s.Reason, noRollback)
+	if !found {
+		return own
+	}
+	return strings.TrimSuffix(own, "; ")
+}
+
+// followSnapshots runs after every accepted entry, and keeps the reasons of snapshots true.
+func followSnapshots(tx *Tx) {
+	if tx.ClusterVersion() < VersionLastingSnapshots || Snapshots.Len(tx) == 0 {
+		return
+	}
+	seen := map[string]bool{}
+	for _, c := range tx.changes {
+		var vm *api.VM
+		switch c.kind {
+		case api.KindVM:
+			vm = VMs.Get(tx, c.key)
+		case api.KindVolume:
+			vm = first(VMs.By(tx, "volume", c.key))
+		case api.KindSnapshot:
+			if s := Snapshots.Get(tx, c.key); s != nil {
+				vm = first(VMs.By(tx, "id_of", s.VMID))
+			}
+		}
+		if vm != nil && !seen[vm.ID] {
+			seen[vm.ID] = true
+			noteRollbackObstacles(tx, vm)
+		}
+	}
+}
+
+func noteRollbackObstacles(tx *Tx, vm *api.VM) {
+	for _, row := range snapshotsOf(tx, vm.ID) {
+		if row.State != api.SnapshotReady {
+			continue
+		}
+		s := *row
+		s.Reason = ownReason(row)
+		if err := sameDisks(tx, vm, row); err != nil {
+			own := api.CleanText(s.Reason, api.TextLengthMax/2)
+			s.Reason = strings.TrimPrefix(own+"; ", "; ") + noRollback + err.Message
+		}
+		if s.Reason != row.Reason {
+			Snapshots.put(tx, s)
+		}
+	}
+}
