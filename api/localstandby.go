@@ -111,6 +111,12 @@ type LocalStandby struct {
 	VerifiedAt time.Time `json:"verified_at,omitzero" since:"4"` // when all blocks of the volumes last matched their checksums
 	Damaged    string    `json:"damaged,omitzero" since:"4"`     // damage that a verification found, and that is not repaired yet
 
+	Unrepairable bool `json:"unrepairable,omitzero" since:"4"` // the repair has failed, so the standby needs new volumes
+
+	Unfit    string           `json:"unfit,omitzero" since:"4"`    // why the VM could not start on Node
+	UnfitAt  time.Time        `json:"unfit_at,omitzero" since:"4"` // when that began
+	Previous *PreviousStandby `json:"previous,omitzero" since:"4"` // set while the standby moves
+
 	Error    string    `json:"error,omitzero"`  // of the last attempt
 	Failed   uint64    `json:"failed,omitzero"` // log index at which that attempt began
 	FailedAt time.Time `json:"failed_at,omitzero"`
@@ -130,6 +136,16 @@ func (s *LocalStandby) Disk(source string) *StandbyDisk {
 		return &s.Disks[i]
 	}
 	return nil
+}
+
+// PreviousStandby is the copy that a moving standby keeps until its new one is complete. It becomes the standby again if the VM
+// loses its disks before that.
+type PreviousStandby struct {
+	Node       string        `json:"node"`
+	Pool       string        `json:"pool,omitzero"`
+	Disks      []StandbyDisk `json:"disks"`
+	Held       *StandbyPoint `json:"held"`
+	VerifiedAt time.Time     `json:"verified_at,omitzero"`
 }
 
 // StandbyDisk pairs a volume of a VM with its copy.

@@ -27,7 +27,7 @@ func localStandbyService() service {
 	return service{tables: []anyTable{LocalStandbys, FormerCopies, StandbyGarbage},
 		transitions: []erasable{PrepareStandby, OpenStandbyRound, FailStandby, ReportStandbyPoint, ReportStandbyWrite,
 			HaltForPromotion, PromoteStandby, OpenFormerCopy, FailFormerCopy, SaveFormerCopy, KeepFormerCopy,
-			CreateStandbyStore, CollectStandbyGarbage},
+			CreateStandbyStore, CollectStandbyGarbage, RateStandbyNode, EndStandbyMove, ReportStandbyVerification},
 		tasks: map[string]taskHooks{
 			api.TaskStandbySync:    {submit: submitStandbySync},
 			api.TaskStandbyPromote: {submit: submitPromotion, ended: endPromotion},
@@ -98,7 +98,7 @@ func StandbyUnfit(r Reader, vm *api.VM) *api.Error {
 func checkStandbyPolicy(tx *Tx, before, after *api.VM) *api.Error {
 	policy := after.Standby
 	if policy == nil {
-		dropLocalStandby(tx, after.ID)
+		endLocalStandby(tx, after)
 		return nil
 	}
 	recovered := before == nil && slices.ContainsFunc(diskVolumes(tx, after), (*api.Volume).Restored)
@@ -144,8 +144,29 @@ func unconfirmedCopy(r Reader, vm *api.VM) *api.Error {
 	if s := LocalStandbys.Get(r, vm.ID); s == nil || !s.Unconfirmed {
 		return nil
 	}
+	if err := ConfirmObstacle(r, vm); err != nil && safeStandbys(r) {
+		return err
+	}
 	return vmConflict(vm, "may have failed over to its standby after the state that the cluster was restored to").
 		Do("if it has not, run: debvisor standby sync %[1]s --confirm; otherwise run: debvisor standby promote %[1]s --accept-loss", vm.Name)
+}
+
+// ConfirmObstacle says why the VM's own disks cannot be confirmed as current after a cluster restore; nil: they can, or need not be.
+func ConfirmObstacle(r Reader, vm *api.VM) *api.Error {
+	s := LocalStandbys.Get(r, vm.ID)
+	if s == nil || !s.Unconfirmed || UnreachableDisk(r, vm) == "" {
+		return nil
+	}
+	return vmConflict(vm, "cannot continue from its own disks, because disk %s is unreachable or lost", UnreachableDisk(r, vm)).
+		Do("bring its node back, or %s", recoverAdvice(vm))
+}
+
+func recoverAdvice(vm *api.VM) string {
+	advice := "run: debvisor vm recover " + vm.Name
+	if vm.Tenant != api.DefaultTenant {
+		advice += " --tenant " + vm.Tenant
+	}
+	return advice
 }
 
 func optionalArgs(t *api.Task, into any) *api.Error {
@@ -164,8 +185,14 @@ func submitStandbySync(tx *Tx, t *api.Task) *api.Error {
 	if err != nil {
 		return err
 	}
+	if args.Confirm && !s.Unconfirmed && safeStandbys(tx) { // the arguments of a task say whether it has confirmed anything
+		t.Args = nil
+	}
 	if !s.Unconfirmed || !args.Confirm {
 		return unconfirmedCopy(tx, vm)
+	}
+	if err := ConfirmObstacle(tx, vm); err != nil && safeStandbys(tx) {
+		return err
 	}
 	setAsideStandby(tx, vm, s)
 	s.Unconfirmed = false
@@ -178,6 +205,7 @@ func distrustLocalStandbys(tx *Tx) {
 	for _, row := range slices.Collect(LocalStandbys.All(tx)) {
 		s := *row
 		s.Unconfirmed = true
+		endStandbyMove(tx, VMOfStandby(tx, row), &s)
 		s.Round = nil
 		s.Next = nil
 		s.Writing = false

@@ -22,7 +22,7 @@ func followLocalStandbys(tx *Tx) {
 			before, after := sides[api.VM](c)
 			for _, vm := range []*api.VM{before, after} {
 				if vm != nil && vm.Standby != nil {
-					followStandbyVM(tx, vm.ID)
+					followStandbyVM(tx, vm)
 				}
 			}
 			if before != nil && after != nil && after.Standby != nil && !slices.Equal(volumesOf(before), volumesOf(after)) {
@@ -33,8 +33,11 @@ func followLocalStandbys(tx *Tx) {
 				expectWrites(tx, VMs.Get(tx, t.Object).ID)
 			}
 		case api.KindVolume:
-			if before, _ := sides[api.Volume](c); before != nil && before.StandbyOf != "" {
-				followFormerVolumes(tx, before.StandbyOf)
+			followStandbyVolume(tx, c)
+		case api.KindReplica:
+			before, after := sides[api.Replica](c)
+			if safeStandbys(tx) && before != nil && before.State == api.ReplicaLost && (after == nil || after.State == api.ReplicaReady) {
+				followReclaimedVolume(tx, before.OfID)
 			}
 		case api.KindBackupStore:
 			if c.after == nil {
@@ -44,11 +47,26 @@ func followLocalStandbys(tx *Tx) {
 	}
 }
 
-func followStandbyVM(tx *Tx, id string) {
+func followStandbyVolume(tx *Tx, c change) {
+	before, after := sides[api.Volume](c)
+	if before != nil && before.StandbyOf != "" {
+		followFormerVolumes(tx, before.StandbyOf)
+	}
+	if !safeStandbys(tx) || after == nil {
+		return
+	}
+	swapped := before != nil && before.ID != after.ID && lineage(before) == lineage(after)
+	if swapped || after.Created == tx.Index && awaitsBackupData(tx, after) {
+		followReplacedDisk(tx, c.key)
+	}
+}
+
+func followStandbyVM(tx *Tx, changed *api.VM) {
+	id := changed.ID
 	vm := first(VMs.By(tx, "id_of", id))
 	switch {
 	case vm == nil || vm.Standby == nil || vm.Temporary():
-		dropLocalStandby(tx, id)
+		endLocalStandby(tx, changed)
 	case LocalStandbys.Get(tx, id) == nil:
 		LocalStandbys.put(tx, api.LocalStandby{Meta: api.Meta{Name: id}})
 	case vm.On():
@@ -69,7 +87,11 @@ func expectWrites(tx *Tx, vmID string) {
 	}
 	s.Next = notFinal(s.Next, tx.Time)
 	s.Held = notFinal(s.Held, tx.Time)
-	if s.Round != was.Round || s.Next != was.Next || s.Held != was.Held {
+	if s.Previous != nil && s.Previous.Held.Final {
+		s.Previous = new(*s.Previous)
+		s.Previous.Held = notFinal(s.Previous.Held, tx.Time)
+	}
+	if s.Previous != was.Previous || s.Round != was.Round || s.Next != was.Next || s.Held != was.Held {
 		LocalStandbys.put(tx, *s)
 	}
 }
@@ -122,8 +144,9 @@ func mayChangeCopy(tx *Tx, before, after *api.Volume) bool {
 	if after != nil && after.StandbyOf != "" {
 		return followsRenamedSource(tx, *before, after)
 	}
-	s := LocalStandbys.Get(tx, before.StandbyOf)
-	return s == nil || !slices.ContainsFunc(s.Disks, func(d api.StandbyDisk) bool { return d.Volume == before.ID })
+	s := cmp.Or(LocalStandbys.Get(tx, before.StandbyOf), &api.LocalStandby{})
+	previous := cmp.Or(s.Previous, &api.PreviousStandby{})
+	return !slices.ContainsFunc(slices.Concat(s.Disks, previous.Disks), func(d api.StandbyDisk) bool { return d.Volume == before.ID })
 }
 
 // StandbyVolumeError explains why users cannot use a volume whose StandbyOf is set.

@@ -12,7 +12,8 @@ import (
 func leaveCopy(tx *Tx, f api.FormerCopy) {
 	f.Name = fmt.Sprintf("%s.%d", f.Definition.VM.ID, tx.Index)
 	f.Node = copyNode(tx, f.Disks)
-	if f.Node == "" {
+	incomplete := func(d api.StandbyDisk) bool { return awaitsBackupData(tx, StandbyVolumeOf(tx, d)) }
+	if f.Node == "" || safeStandbys(tx) && slices.ContainsFunc(f.Disks, incomplete) {
 		keepFormerVolumes(tx, &f)
 		return
 	}
@@ -28,7 +29,7 @@ func setAsideStandby(tx *Tx, vm *api.VM, s *api.LocalStandby) {
 		}
 	}
 	if len(f.Disks) != len(vm.Disks) || len(f.Disks) != len(s.Disks) {
-		emptyStandby(tx, s)
+		emptyStandby(tx, vm, s)
 		return
 	}
 	leaveCopy(tx, f)
@@ -47,7 +48,16 @@ func keepFormerVolumes(tx *Tx, f *api.FormerCopy) {
 	FormerCopies.delete(tx, f.Name)
 	for _, d := range f.Disks {
 		v := StandbyVolumeOf(tx, d)
-		releaseCopy(tx, d, f.Snapshots, f.Diverged && v != nil && standbyReplica(tx, v) != nil)
+		if v == nil {
+			continue
+		}
+		content := formerContent(f)
+		content.unique = f.Diverged && standbyReplica(tx, v) != nil
+		if safeStandbys(tx) && awaitsBackupData(tx, v) {
+			deleteCopy(tx, v)
+			continue
+		}
+		content.release(tx, d)
 	}
 }
 
@@ -156,13 +166,19 @@ func addDivergedBackup(tx *Tx, f *api.FormerCopy, point *api.StandbyPoint) *api.
 
 func reuseFormerCopy(tx *Tx, f *api.FormerCopy, point *api.StandbyPoint) {
 	vm, s, err := editLocalStandby(tx, f.Definition.VM.ID)
-	wanted := err == nil && s.Node == "" && !s.Unconfirmed && vm.Tenant == f.Definition.VM.Tenant && DiskNode(tx, vm) != f.Node
+	wanted := err == nil && !s.Unconfirmed && vm.Tenant == f.Definition.VM.Tenant && DiskNode(tx, vm) != f.Node
+	if wanted && returnsForSnapshots(tx, vm, s, f) {
+		leaveVolumes(tx, vm, s, false)
+	}
+	wanted = wanted && s.Node == ""
+	content := formerContent(f)
+	content.backedUp = f.Diverged
 	var disks []api.StandbyDisk
 	for _, d := range f.Disks {
 		if wanted && dependent(tx, StandbyVolumeOf(tx, d)) == nil {
 			disks = append(disks, d)
 		} else {
-			releaseCopy(tx, d, f.Snapshots, false)
+			content.release(tx, d)
 		}
 	}
 	if len(disks) == 0 {
@@ -174,6 +190,21 @@ func reuseFormerCopy(tx *Tx, f *api.FormerCopy, point *api.StandbyPoint) {
 	s.Disks = disks
 	s.Snapshots = f.Snapshots
 	s.Held = point
+	if safeStandbys(tx) { // the point was read from these volumes
+		s.VerifiedAt = tx.Time
+	}
 	s.Error = ""
 	LocalStandbys.put(tx, *s)
+}
+
+// returnsForSnapshots reports whether a former copy replaces the standby that another node got while it was unreachable. Its
+// snapshots would end otherwise.
+func returnsForSnapshots(r Reader, vm *api.VM, s *api.LocalStandby, f *api.FormerCopy) bool {
+	if !safeStandbys(r) || len(f.Snapshots) == 0 || len(s.Snapshots) > 0 || s.HaltedBy != "" || !DisksIntact(r, vm) {
+		return false
+	}
+	unusable := func(d api.StandbyDisk) bool {
+		return s.Disk(d.Source) == nil || dependent(r, StandbyVolumeOf(r, d)) != nil
+	}
+	return vm.Standby.Node != s.Node && !slices.ContainsFunc(f.Disks, unusable)
 }

@@ -32,6 +32,9 @@ func PromotionObstacle(r Reader, vm *api.VM, args api.StandbyPromoteArgs, now ti
 	if s.Node != "" && !s.Unconfirmed && !nodeIsLive(r, s.Node) {
 		return vmConflict(vm, "its standby's node %s is unreachable", s.Node).Do("see: debvisor standby list")
 	}
+	if s.Damaged != "" && !args.AcceptLoss {
+		return damagedStandby(vm, s)
+	}
 	if LastRoundPossible(r, vm) || StandbyBeingWritten(s) {
 		return nil
 	}
@@ -40,7 +43,15 @@ func PromotionObstacle(r Reader, vm *api.VM, args api.StandbyPromoteArgs, now ti
 
 // LastRoundPossible reports whether a promotion should first replicate the VM's own disks.
 func LastRoundPossible(r Reader, vm *api.VM) bool {
+	if s := LocalStandbys.Get(r, vm.ID); s != nil && StandbyPrecedesRestore(r, vm, s) {
+		return false
+	}
 	return UnreachableDisk(r, vm) == "" && unconfirmedCopy(r, vm) == nil
+}
+
+func damagedStandby(vm *api.VM, s *api.LocalStandby) *api.Error {
+	return vmConflict(vm, "its standby is damaged: %s", s.Damaged).
+		Do("wait for its repair; to start from it anyway, run: debvisor standby promote %s --accept-loss", vm.Name)
 }
 
 // StandbyBeingWritten reports whether a promotion has to wait for the next point.
@@ -58,6 +69,9 @@ func lossObstacle(r Reader, vm *api.VM, s *api.LocalStandby, accepted bool, now 
 	if why := standbyNodeProblem(r, vm, s); why != "" {
 		return vmConflict(vm, "%s", why).Do(otherwise)
 	}
+	if s.Damaged != "" && !accepted {
+		return damagedStandby(vm, s)
+	}
 	if s.Unconfirmed && accepted {
 		return nil
 	}
@@ -72,6 +86,8 @@ func lossObstacle(r Reader, vm *api.VM, s *api.LocalStandby, accepted bool, now 
 		return vmConflict(vm, "its standby has no complete copy yet").Do(otherwise)
 	case accepted:
 		return nil
+	case StandbyPrecedesRestore(r, vm, s):
+		return vmConflict(vm, "its standby holds the disks from before a restore, which a promotion would undo").Do("%s", accept)
 	case len(uncopied) > 0:
 		return vmConflict(vm, "disk %s is not replicated yet, and would be blank", uncopied[0]).Do("%s", accept)
 	}
@@ -190,6 +206,7 @@ var PromoteStandby = transition("standby.promote", Instances, func(tx *Tx, in Pr
 	if n := Nodes.Get(tx, in.Node); lacksHypervisor(tx, n, vm) {
 		return nil, vmConflict(vm, "%s", wrongHypervisor(n, vm).Message)
 	}
+	releasePrevious(tx, vm, s)
 	s.Node = in.Node
 	s.Promoted = &api.StandbyPromotion{From: DiskNode(tx, vm), To: in.Node, At: tx.Time, Loss: StandbyLoss(tx, s, tx.Time), Task: in.Task}
 	if err := swapCopies(tx, vm, s); err != nil {
@@ -249,9 +266,13 @@ func authorizePromotion(tx *Tx, vm *api.VM, s *api.LocalStandby, task string) (*
 func swapCopies(tx *Tx, vm *api.VM, s *api.LocalStandby) *api.Error {
 	former := api.FormerCopy{Definition: formerDefinition(tx, vm), Time: lastWrite(tx, vm.ID, tx.Time), Diverged: !StandbyCurrent(tx, vm, s)}
 	former.Snapshots = takeSnapshots(tx, vm)
+	former.Diverged = former.Diverged || s.Damaged != ""
 	var promoted []string
+	for _, own := range diskVolumes(tx, vm) {
+		promoted = append(promoted, cmp.Or(StandbyCopyOf(tx, vm, s, own), &api.StandbyDisk{}).Volume)
+	}
 	for i, own := range diskVolumes(tx, vm) {
-		id := cmp.Or(s.Disk(own.ID), &api.StandbyDisk{}).Volume
+		id := promoted[i]
 		if id == "" { // the user has accepted a blank disk
 			var err *api.Error
 			if id, err = createCopy(tx, vm, own, s.Node); err != nil {
@@ -259,12 +280,12 @@ func swapCopies(tx *Tx, vm *api.VM, s *api.LocalStandby) *api.Error {
 			}
 		}
 		swapVolumes(tx, first(Volumes.By(tx, "id_of", own.ID)), first(Volumes.By(tx, "id_of", id)))
-		promoted = append(promoted, id)
+		promoted[i] = id
 		former.Disks = append(former.Disks, api.StandbyDisk{Source: id, Volume: own.ID, Holds: vm.Disks[i].Name})
 	}
 	for _, d := range s.Disks {
 		if !slices.Contains(promoted, d.Volume) {
-			releaseCopy(tx, d, s.Snapshots, s.Unconfirmed)
+			standbyContent(tx, vm, s).release(tx, d)
 		}
 	}
 	restoreSnapshots(tx, &api.TrashItem{Snapshots: s.Snapshots}, vm, promoted)

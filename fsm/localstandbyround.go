@@ -28,7 +28,7 @@ func StandbySourceProblem(r Reader, vm *api.VM) (why string, passing bool) {
 	case i.Migration != nil:
 		return "the VM is migrating", true
 	case Restoring(r, vm) || Importing(r, vm) || reverting(r, keyOf(&vm.Meta), "") != nil:
-		return "the VM's disks are being restored", true
+		return "the VM's disks are being restored", !RestoreFailed(r, vm)
 	}
 	for _, v := range diskVolumes(r, vm) {
 		if replica := standbyReplica(r, v); replica != nil && replica.State == api.ReplicaFailed {

@@ -11,7 +11,7 @@ import (
 // UncopiedDisks names the disks of a VM of which its standby has no copy to start from.
 func UncopiedDisks(r Reader, vm *api.VM, s *api.LocalStandby) (names []string) {
 	for i, source := range diskVolumes(r, vm) {
-		if d := s.Disk(source.ID); d == nil || d.Holds == "" || s.Held == nil || s.Held.Number == 0 {
+		if d := StandbyCopyOf(r, vm, s, source); d == nil || d.Holds == "" || s.Held == nil || s.Held.Number == 0 {
 			names = append(names, vm.Disks[i].Name)
 		}
 	}
@@ -60,6 +60,9 @@ func StandbyFailover(r Reader, vm *api.VM, now time.Time) StandbyHold {
 		return blocked("%s; %s", err.Message, err.Next)
 	}
 	promote := "to start from the standby, run: debvisor standby promote " + vm.Name
+	if safeStandbys(r) {
+		promote = "to start from the newest copy, " + recoverAdvice(vm)
+	}
 	switch until := lost.Since.Add(vm.Standby.WaitTime()); {
 	case nodeIsLive(r, DiskNode(r, vm)):
 		return blocked("disk %s is lost; %s", UnreachableDisk(r, vm), promote)
@@ -83,7 +86,7 @@ func automaticObstacle(r Reader, vm *api.VM, s *api.LocalStandby, now time.Time)
 	return lossObstacle(r, vm, s, false, now)
 }
 
-// StandbyStatusOf is the verdict on the standby of a VM. It says nothing about fencing, or about room for the guest.
+// StandbyStatusOf is the verdict on the standby of a VM. It says nothing about fencing.
 func StandbyStatusOf(r Reader, s *api.LocalStandby, now time.Time) api.StandbyStatus {
 	vm := VMOfStandby(r, s)
 	status := api.StandbyStatus{Tenant: vm.Tenant, VM: vm.Name, From: DiskNode(r, vm), Node: cmp.Or(copyNode(r, s.Disks), s.Node),
@@ -123,6 +126,8 @@ func judgeStandby(r Reader, vm *api.VM, s *api.LocalStandby, loss *time.Duration
 	former := first(FormerCopies.By(r, "vm_id", vm.ID))
 	owner := Nodes.Get(r, cmp.Or(Instances.Get(r, vm.ID), &api.Instance{}).Owner)
 	switch {
+	case ConfirmObstacle(r, vm) != nil:
+		return api.StandbyBlocked, "the VM " + ConfirmObstacle(r, vm).Message + "; " + ConfirmObstacle(r, vm).Next
 	case hold.Blocked || s.Unconfirmed:
 		return api.StandbyBlocked, cmp.Or(hold.Reason, source)
 	case hold != StandbyHold{}:
@@ -132,8 +137,12 @@ func judgeStandby(r Reader, vm *api.VM, s *api.LocalStandby, loss *time.Duration
 			"debvisor node confirm-off %[1]s", owner.Name)
 	case owner != nil && owner.Lease != api.NodeLive:
 		return api.StandbyFailing, source
+	case s.Damaged != "":
+		return api.StandbyFailing, damagedStandby(vm, s).Message
 	case UnreachableDisk(r, vm) != "" && loss != nil:
-		return api.StandbyFailing, source + "; to start from the standby, run: debvisor standby promote " + vm.Name
+		return api.StandbyFailing, source + "; to start from the newest copy, " + recoverAdvice(vm)
+	case RestoreFailed(r, vm):
+		return api.StandbyFailing, "the restore of the VM has failed; to start from the newest copy, " + recoverAdvice(vm)
 	case source != "" && !sourcePasses:
 		return api.StandbyFailing, source
 	case target != "" && !targetPasses:
@@ -144,12 +153,34 @@ func judgeStandby(r Reader, vm *api.VM, s *api.LocalStandby, loss *time.Duration
 		return api.StandbyFailing, "the VM has no standby since it left node " + former.Node + ", which is unreachable"
 	case s.Error != "":
 		return api.StandbyFailing, s.Error
-	case loss == nil:
+	case unfitNode(r, s) != "":
+		return api.StandbyFailing, "the VM could not start from its standby, because node " + s.Node + " " + unfitNode(r, s)
+	case loss == nil && s.Previous != nil:
+		return api.StandbyCopying, "the standby is moving; the copy on node " + s.Previous.Node + " stays until the new one is complete"
+	case loss == nil || StandbyPrecedesRestore(r, vm, s):
 		return api.StandbyCopying, cmp.Or(source, target, roundDelay(r, vm, s))
 	case *loss > vm.Standby.RPOLimit():
 		return api.StandbyLagging, cmp.Or(source, target, roundDelay(r, vm, s))
 	}
 	return api.StandbyReady, ""
+}
+
+// unfitNode says why a VM could not start on its standby's node; empty: it could, or a host update has the node for a while.
+func unfitNode(r Reader, s *api.LocalStandby) string {
+	n := Nodes.Get(r, s.Node)
+	switch {
+	case n == nil || NodeUpdating(r, s.Node):
+		return ""
+	case n.Unschedulable:
+		return "is cordoned"
+	}
+	return s.Unfit
+}
+
+// NodeUpdating reports whether a rolling update has taken a node out of service.
+func NodeUpdating(r Reader, node string) bool {
+	u := ActiveUpdate(r, node)
+	return u != nil && u.Phase != api.UpdatePending && u.Phase != api.UpdateDownload
 }
 
 // roundDelay says what the next point waits for.

@@ -13,6 +13,7 @@ import (
 type StandbyPlacement struct {
 	VM   string `json:"vm"` // ID
 	Node string `json:"node"`
+	Hold bool   `json:"hold,omitzero" since:"4"` // a standby that moves keeps its present copy until the new one is complete
 }
 
 // PrepareStandby gives a standby a volume of the right size for each disk of its VM. It discards a copy only while the VM's own
@@ -29,8 +30,7 @@ var PrepareStandby = effect("standby.prepare", func(tx *Tx, in StandbyPlacement)
 		return vmConflict(vm, "cannot have its standby on node %.64q", in.Node)
 	}
 	if in.Node != s.Node || needsRebuild(tx, vm, s) {
-		trashCopies(tx, s)
-		emptyStandby(tx, s)
+		leaveVolumes(tx, vm, s, in.Hold)
 	}
 	if s.Next != nil {
 		return vmConflict(vm, "has a round that is being written to its standby")
@@ -46,7 +46,7 @@ var PrepareStandby = effect("standby.prepare", func(tx *Tx, in StandbyPlacement)
 	return checkQuotas(tx)
 }).from(VersionLocalStandby)
 
-// needsRebuild reports whether the volumes of a standby are lost, hold a mix that cannot be completed, or are in the wrong pool.
+// needsRebuild reports whether the volumes of a standby are lost, cannot be completed or repaired, or are in the wrong pool.
 func needsRebuild(r Reader, vm *api.VM, s *api.LocalStandby) bool {
 	wrongPool := func(d api.StandbyDisk) bool { return StandbyVolumeOf(r, d).Pool != vm.Standby.Pool }
 	if vm.Standby.Pool != "" && vm.Standby.Pool != s.Pool && slices.ContainsFunc(s.Disks, wrongPool) {
@@ -55,7 +55,7 @@ func needsRebuild(r Reader, vm *api.VM, s *api.LocalStandby) bool {
 	if vm.Standby.Pool == "" && slices.ContainsFunc(s.Disks, func(d api.StandbyDisk) bool { return sourceHasMoved(r, d, s.Node) }) {
 		return true
 	}
-	return s.Writing && s.Next == nil || CopyLost(r, s.Disks)
+	return s.Unrepairable || s.Writing && s.Next == nil || CopyLost(r, s.Disks)
 }
 
 // sourceHasMoved reports whether a copy should follow its source to another pool. After a promotion between unlike pools, the
@@ -105,10 +105,12 @@ func copyName(source *api.Volume) string { return fmt.Sprintf("%.48s-standby", s
 // matchDisks creates, grows, renames and releases the volumes of a standby, so that they match the VM's disks in their order.
 func matchDisks(tx *Tx, vm *api.VM, s *api.LocalStandby) *api.Error {
 	sources := diskVolumes(tx, vm)
-	for _, d := range s.Disks {
-		if !slices.ContainsFunc(sources, func(v *api.Volume) bool { return v.ID == d.Source }) {
-			releaseCopy(tx, d, s.Snapshots, s.Unconfirmed)
-		}
+	unused := slices.DeleteFunc(slices.Clone(s.Disks), func(d api.StandbyDisk) bool {
+		return slices.ContainsFunc(sources, func(v *api.Volume) bool { return v.ID == d.Source })
+	})
+	standbyContent(tx, vm, s).release(tx, unused...)
+	if safeStandbys(tx) {
+		s.Snapshots = snapshotsOutside(s.Snapshots, unused)
 	}
 	var disks []api.StandbyDisk
 	for _, source := range sources {
@@ -126,6 +128,19 @@ func matchDisks(tx *Tx, vm *api.VM, s *api.LocalStandby) *api.Error {
 	}
 	s.Disks = disks
 	return nil
+}
+
+// snapshotsOutside lists the snapshots that need none of these copies.
+func snapshotsOutside(all []api.Snapshot, copies []api.StandbyDisk) (rest []api.Snapshot) {
+	needed := func(held api.SnapshotDisk) bool {
+		return slices.ContainsFunc(copies, func(d api.StandbyDisk) bool { return d.Volume == held.VolumeID })
+	}
+	for _, s := range all {
+		if !slices.ContainsFunc(s.Disks, needed) {
+			rest = append(rest, s)
+		}
+	}
+	return rest
 }
 
 // createCopy creates a blank volume that can take the place of source, and returns its ID.
@@ -156,6 +171,7 @@ func asCopy(r Reader, v api.Volume, vmID string) api.Volume {
 	v.OwnerVM = ""
 	v.Protected = false
 	v.Continues = ""
+	v.SetAside = nil
 	v.StandbyOf = vmID
 	return v
 }
@@ -201,16 +217,11 @@ func putRenamed(tx *Tx, v api.Volume) {
 	Volumes.putAgain(tx, v)
 }
 
-// releaseCopy deletes a copy. It becomes a separate volume instead if it may hold data that no other volume has.
-func releaseCopy(tx *Tx, d api.StandbyDisk, snapshots []api.Snapshot, keep bool) {
+// releaseCopyV3 deletes a copy in cluster version 3. It becomes a separate volume instead if it may hold data that no other volume has.
+func releaseCopyV3(tx *Tx, d api.StandbyDisk, snapshots []api.Snapshot, keep bool) {
 	have := StandbyVolumeOf(tx, d)
-	if have == nil {
-		return
-	}
 	if !keep && !uniqueCopy(tx, d, snapshots) {
-		VolumeRestores.delete(tx, have.ID)
-		markReplicas(tx, have.ID)
-		Volumes.delete(tx, keyOf(&have.Meta))
+		deleteCopy(tx, have)
 		return
 	}
 	v := *have
@@ -234,9 +245,9 @@ func uniqueCopy(r Reader, d api.StandbyDisk, snapshots []api.Snapshot) bool {
 	return dependent(r, StandbyVolumeOf(r, d)) != nil
 }
 
-// trashCopies moves a complete standby to the trash, because the VM's own disks may fail before the next one is complete.
-func trashCopies(tx *Tx, s *api.LocalStandby) {
-	if s.Writing || CopyLost(tx, s.Disks) {
+// trashCopiesV3 moves a complete standby to the trash in cluster version 3, which deletes the copies that it releases.
+func trashCopiesV3(tx *Tx, s *api.LocalStandby) {
+	if safeStandbys(tx) || s.Writing || CopyLost(tx, s.Disks) {
 		return
 	}
 	for _, d := range s.Disks {
@@ -247,10 +258,14 @@ func trashCopies(tx *Tx, s *api.LocalStandby) {
 }
 
 // emptyStandby releases all volumes of a standby.
-func emptyStandby(tx *Tx, s *api.LocalStandby) {
-	for _, d := range s.Disks {
-		releaseCopy(tx, d, s.Snapshots, s.Unconfirmed)
-	}
+func emptyStandby(tx *Tx, vm *api.VM, s *api.LocalStandby) {
+	releasePrevious(tx, vm, s)
+	emptyCurrent(tx, vm, s)
+}
+
+// emptyCurrent is emptyStandby without the previous copy of a standby that moves.
+func emptyCurrent(tx *Tx, vm *api.VM, s *api.LocalStandby) {
+	standbyContent(tx, vm, s).release(tx, s.Disks...)
 	unplaceStandby(tx, s)
 }
 
@@ -259,13 +274,21 @@ func unplaceStandby(tx *Tx, s *api.LocalStandby) {
 	if p := cmp.Or(s.Next, s.Held); p != nil {
 		addGarbage(tx, p.Store, p.Content.DataBytes)
 	}
-	*s = api.LocalStandby{Meta: s.Meta, ShutDown: s.ShutDown, Unconfirmed: s.Unconfirmed, HaltedBy: s.HaltedBy, Promoted: s.Promoted}
+	*s = api.LocalStandby{Meta: s.Meta, ShutDown: s.ShutDown, Unconfirmed: s.Unconfirmed, HaltedBy: s.HaltedBy, Promoted: s.Promoted,
+		Previous: s.Previous}
 }
 
+// dropLocalStandby ends the standby of a VM that is being deleted.
 func dropLocalStandby(tx *Tx, vmID string) {
-	if row := LocalStandbys.Get(tx, vmID); row != nil {
-		emptyStandby(tx, new(*row))
-		LocalStandbys.delete(tx, vmID)
+	if vm := first(VMs.By(tx, "id_of", vmID)); vm != nil {
+		endLocalStandby(tx, vm)
+	}
+}
+
+func endLocalStandby(tx *Tx, vm *api.VM) {
+	if row := LocalStandbys.Get(tx, vm.ID); row != nil {
+		emptyStandby(tx, vm, new(*row))
+		LocalStandbys.delete(tx, vm.ID)
 	}
 }
 
@@ -274,9 +297,14 @@ func evacuateStandbys(tx *Tx, node string, force bool) *api.Error {
 	if tx.ClusterVersion() < VersionLocalStandby {
 		return nil
 	}
+	if err := evacuatePrevious(tx, node, force); err != nil {
+		return err
+	}
 	for _, row := range slices.Collect(LocalStandbys.By(tx, "node", node)) {
 		s := *row
-		emptyStandby(tx, &s)
+		vm := VMOfStandby(tx, row)
+		emptyCurrent(tx, vm, &s)
+		endStandbyMove(tx, vm, &s)
 		LocalStandbys.put(tx, s)
 	}
 	for _, store := range slices.Collect(BackupStores.By(tx, "standby_node", node)) {

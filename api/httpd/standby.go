@@ -95,6 +95,13 @@ func syncStandby(x *exchange, in *vmInput) error {
 		if err := x.alsoMay(x.verb(authz.Revert), api.KindVM, x.tenant, in.Name); err != nil {
 			return err
 		}
+		view, vm, err := x.freshVM(in.Name)
+		if err != nil {
+			return err
+		}
+		if err := fsm.ConfirmObstacle(view, vm); err != nil { // cluster version 3 would accept it
+			return err
+		}
 	}
 	return x.vmTask(in, api.TaskStandbySync, args)
 }

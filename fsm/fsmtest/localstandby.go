@@ -24,6 +24,10 @@ func standbyMakers() map[string]func(*Generator) fsm.Entry {
 		store := cmp.Or(row(g, list(fsm.BackupStores, g.view)), &api.BackupStore{})
 		return fsm.CollectStandbyGarbage.Entry(fsm.StandbyCollection{Store: store.Name})
 	}
+	m[fsm.EndStandbyMove.Op()] = func(g *Generator) fsm.Entry {
+		s := cmp.Or(row(g, list(fsm.LocalStandbys, g.view)), &api.LocalStandby{})
+		return fsm.EndStandbyMove.Entry(fsm.StandbyStep{Name: s.Name, Revision: s.Modified})
+	}
 	return m
 }
 
@@ -43,7 +47,7 @@ func (g *Generator) advanceStandby() fsm.Entry {
 	switch {
 	case s != nil && fsm.StandbyFailover(g.view, fsm.VMOfStandby(g.view, s), g.now).Due:
 		return standbytest.Promotion(g.view, s, "")
-	case live < 2 || g.chance(20):
+	case live < 2 || g.chance(20) || live == 2 && g.chance(4):
 		return g.makers[pick(g, fsm.CreateToken.Op(), fsm.JoinNode.Op(), fsm.RegisterNode.Op(), fsm.RegisterNode.Op())](g)
 	case f != nil && !g.chance(6):
 		return g.advanceFormerCopy(f)
@@ -77,6 +81,10 @@ func (g *Generator) advanceRound(vm *api.VM, s *api.LocalStandby) fsm.Entry {
 	case i.Owner == "" && !g.chance(3):
 		n := cmp.Or(fsm.Nodes.Get(g.view, cmp.Or(fsm.DiskNode(g.view, vm), g.node())), &api.Node{})
 		return fsm.AssignInstance.Entry(fsm.Assignment{VM: vm.ID, Gen: i.Gen, Node: n.Name, Epoch: n.Epoch})
+	case fsm.StandbyMoveOver(g.view, vm, s):
+		return fsm.EndStandbyMove.Entry(fsm.StandbyStep{Name: s.Name, Revision: s.Modified})
+	case g.view.ClusterVersion() >= fsm.VersionSafeStandby && s.Held != nil && g.chance(4):
+		return g.maintainStandby(s)
 	case s.Unconfirmed || s.Held != nil && g.chance(2):
 		return g.advancePromotion(vm, s, i)
 	case s.Next != nil:
@@ -92,6 +100,19 @@ func (g *Generator) advanceRound(vm *api.VM, s *api.LocalStandby) fsm.Entry {
 		return fsm.FailStandby.Entry(fsm.StandbyStep{Name: s.Name, Revision: s.Modified, Error: g.text()})
 	}
 	return standbytest.Lead(g.view, s)
+}
+
+// maintainStandby rates, verifies or moves a complete standby.
+func (g *Generator) maintainStandby(s *api.LocalStandby) fsm.Entry {
+	finding := pick(g, fsm.VerifyIntact, fsm.VerifyIntact, fsm.VerifyDamaged, fsm.VerifyUnrepairable, fsm.VerifyFailed)
+	move := g.makers[pick(g, fsm.CreateToken.Op(), fsm.JoinNode.Op(), fsm.RegisterNode.Op())](g)
+	for n := range fsm.Nodes.All(g.view) {
+		if n.Lease == api.NodeLive && n.Name != s.Node && n.Name != fsm.DiskNode(g.view, fsm.VMOfStandby(g.view, s)) {
+			move = fsm.PrepareStandby.Entry(fsm.StandbyPlacement{VM: s.Name, Node: n.Name, Hold: true})
+		}
+	}
+	return pick(g, move, move, standbytest.Verification(g.view, s, finding),
+		fsm.RateStandbyNode.Entry(fsm.StandbyStep{Name: s.Name, Revision: s.Modified, Error: g.text()}))
 }
 
 func (g *Generator) advancePromotion(vm *api.VM, s *api.LocalStandby, i *api.Instance) fsm.Entry {
@@ -134,7 +155,7 @@ func checkLocalStandbys(view *fsm.View) error {
 		if vm == nil || vm.Standby == nil || s.Held != nil && s.Held.Final && vm.On() {
 			return fmt.Errorf("the standby %s has no VM with the block, or a final point of one that is on", s.Name)
 		}
-		copies = append(copies, s.Disks...)
+		copies = slices.Concat(copies, s.Disks, cmp.Or(s.Previous, &api.PreviousStandby{}).Disks)
 	}
 	for f := range fsm.FormerCopies.All(view) {
 		copies = append(copies, f.Disks...)

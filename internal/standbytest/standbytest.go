@@ -94,6 +94,12 @@ func Write(view *fsm.View, s *api.LocalStandby) fsm.WriteReport {
 	return out
 }
 
+// Verification reports a finding about the point that a standby holds.
+func Verification(view *fsm.View, s *api.LocalStandby, finding string) fsm.Entry {
+	return fsm.ReportStandbyVerification.Entry(fsm.VerifyReport{VM: s.Name, Manifest: s.Held.Content.Manifest, Node: s.Node,
+		Epoch: cmp.Or(fsm.Nodes.Get(view, s.Node), &api.Node{}).Epoch, Finding: finding})
+}
+
 // Promotion moves a VM to its standby. An empty task makes it an automatic failover.
 func Promotion(view *fsm.View, s *api.LocalStandby, task string) fsm.Entry {
 	to := fsm.Assignment{VM: s.Name, Node: s.Node}
