@@ -36,6 +36,8 @@ type maintenance struct {
 	wasWritable bool     // if not, no task of this cluster is about to report a manifest
 	newTenants  []string // tenants that are younger than a backup that they got
 
+	standbyNotes []string // what a scrub has found in the standbys of its node
+
 	found, damaged int
 	gc             backupstore.GCStats
 	scrubbed       int64
@@ -119,13 +121,14 @@ func (m *maintenance) run(ctx context.Context) error {
 		{a.Daily && writer && clusterBackupDue, "backing up the cluster", m.backUpCluster},
 		{writer && m.isCheck(), "checking backups", m.eachTenant(m.checkBackups)},
 		{done.Scrubbed, "reading packs", m.eachTenant(m.scrub)},
+		{a.Scrub && m.store.ForStandbys(), "verifying standbys", m.verifyStandbys},
 		{done.Scrubbed && writer, "checking cluster backups", m.replaceLostClusterBackup},
 		{collect, "collecting garbage", m.collect},
 	} {
 		if !step.wanted {
 			continue
 		}
-		m.task.Step(ctx, 11*i, step.text)
+		m.task.Step(ctx, 9*i, step.text)
 		failed = cmp.Or(failed, step.run(ctx))
 	}
 	if failed != nil || a == (api.MaintainArgs{}) && m.state.UsedBytes > 0 {
@@ -151,6 +154,7 @@ func (m *maintenance) summary() string {
 	if m.scrubbed > 0 {
 		parts = append(parts, "checked "+api.FormatSize(m.scrubbed))
 	}
+	parts = append(parts, m.standbyNotes...)
 	if m.args.GC || m.args.Rewrite || m.gc.FreedBytes > 0 {
 		parts = append(parts, "deleted "+api.FormatSize(m.gc.FreedBytes), "repacked "+api.FormatSize(m.gc.RepackedBytes))
 	}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/debvisor/debvisor/plugins"
@@ -12,9 +13,9 @@ import (
 )
 
 const (
-	compareBytes       = 256 << 10 // a block of a store
-	compareWindowBytes = 1024 * compareBytes
-	roomCheckBytes     = 256 << 20 // written between two checks of a pool's free space
+	compareBytes       = 256 << 10          // a block of a store
+	compareWindowBytes = 128 * compareBytes // a round waits for at most one window of a verification
+	roomCheckBytes     = 256 << 20          // written between two checks of a pool's free space
 )
 
 // patch is the writes that make a volume equal to a stored disk, followed by zeros if the volume is larger.
@@ -59,28 +60,38 @@ func (p patch) dataBytes(ctx context.Context) (sum int64, _ error) {
 
 // compareDisks lists the blocks in which two disks differ. The smaller one counts as padded with zeros. Common holes are not read.
 func compareDisks(ctx context.Context, a, b plugins.DiskView) (ranges []plugins.Range, _ error) {
-	size := max(a.Size(), b.Size())
-	ofA := make([]byte, compareBytes)
-	ofB := make([]byte, compareBytes)
-	for start := int64(0); start < size; start += compareWindowBytes {
-		used, err := usedBlocks(ctx, start, a, b)
+	for start := int64(0); start < max(a.Size(), b.Size()); start += compareWindowBytes {
+		found, err := compareWindow(ctx, start, a, b)
 		if err != nil {
 			return nil, err
 		}
-		for i := range used {
-			if !used[i] {
-				continue
-			}
-			at := start + int64(i)*compareBytes
-			if err := readPadded(a, ofA, at); err != nil {
-				return nil, err
-			}
-			if err := readPadded(b, ofB, at); err != nil {
-				return nil, err
-			}
-			if !bytes.Equal(ofA, ofB) {
-				ranges = append(ranges, plugins.Range{Offset: at, Length: min(compareBytes, size-at)})
-			}
+		ranges = append(ranges, found...)
+	}
+	return ranges, nil
+}
+
+// compareWindow is compareDisks for the window at start.
+func compareWindow(ctx context.Context, start int64, a, b plugins.DiskView) (ranges []plugins.Range, _ error) {
+	used, err := usedBlocks(ctx, start, a, b)
+	if err != nil || !slices.Contains(used, true) {
+		return nil, err
+	}
+	size := max(a.Size(), b.Size())
+	ofA := make([]byte, compareBytes)
+	ofB := make([]byte, compareBytes)
+	for i := range used {
+		if !used[i] {
+			continue
+		}
+		at := start + int64(i)*compareBytes
+		if err := readPadded(a, ofA, at); err != nil {
+			return nil, err
+		}
+		if err := readPadded(b, ofB, at); err != nil {
+			return nil, err
+		}
+		if !bytes.Equal(ofA, ofB) {
+			ranges = append(ranges, plugins.Range{Offset: at, Length: min(compareBytes, size-at)})
 		}
 	}
 	return ranges, nil

@@ -35,12 +35,13 @@ type rounds struct {
 	sent, written standbyfile.Dir
 
 	sending, writing, saving *roundSlots
+	verifying                chan struct{} // one routine verification at a time
 }
 
 // runRounds keeps one goroutine for each piece of work that the tables ask of this node.
 func (c Config) runRounds(ctx context.Context, n agent.Node) {
 	r := &rounds{Config: c, node: n, sent: standbyfile.Sent(n.DataDir()), written: standbyfile.Written(n.DataDir()),
-		sending: newRoundSlots(), writing: newRoundSlots(), saving: newRoundSlots()}
+		sending: newRoundSlots(), writing: newRoundSlots(), saving: newRoundSlots(), verifying: make(chan struct{}, 1)}
 	grants := &grantCache{state: n.State(), ask: c.Grant}
 	r.Grant = grants.get
 	var workers sync.WaitGroup
@@ -88,6 +89,10 @@ func (r *rounds) jobs(view *fsm.View) map[string]func(context.Context) {
 	}
 	for s := range fsm.LocalStandbys.By(view, "node", r.node.Name()) {
 		jobs["store"] = r.keepStore
+		if due, urgent := verificationDue(view, s, view.Time()); due {
+			name := fmt.Sprint("verify ", s.Name, " ", s.VerifiedAt.UnixNano(), " ", urgent)
+			jobs[name] = func(ctx context.Context) { r.verifyInBackground(ctx, s.Name, urgent) }
+		}
 		if s.Next != nil {
 			jobs[fmt.Sprint("write ", s.Name, " ", s.Next.Number)] = func(ctx context.Context) { r.writePoint(ctx, s) }
 		}
