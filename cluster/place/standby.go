@@ -70,33 +70,76 @@ func (c *Cluster) decidePromotion(vm *api.VM, now time.Time) api.Decision {
 	return d
 }
 
-// StandbyNodes lists the nodes other than from that suit a VM's standby, best first. The best has the most memory left after from
-// has failed. A node that is full may still get the copy. why explains an empty list.
-func (c *Cluster) StandbyNodes(vm *api.VM, from string) (nodes []string, why string) {
-	if own := c.guests[identity(vm)]; own != nil {
+// afterLossOf is the request of a VM whose node has failed, with the VMs that it wants to be with. The caller ends that with undo.
+func (c *Cluster) afterLossOf(vm *api.VM, from string) (r *request, undo func()) {
+	own := c.guests[identity(vm)]
+	if own != nil {
 		c.detach(own)
-		defer c.attach(own)
 	}
-	r := c.standbyRequest(vm)
-	r.affinity = nil // the VMs that it wants to be with fail together with it
+	home := cmp.Or(c.byName[from], &host{})
+	wasLost := home.lost
+	drilled := c.drilled
+	home.lost = true
+	c.drilled = nil // a drill excludes a node only for its own duration
+	return c.standbyRequest(vm), func() {
+		home.lost = wasLost
+		c.drilled = drilled
+		if own != nil {
+			c.attach(own)
+		}
+	}
+}
+
+// StandbyObstacle says why a VM could not start on a node after from has failed, e.g. "is cordoned"; empty: it could.
+func (c *Cluster) StandbyObstacle(vm *api.VM, from, node string) string {
+	r, undo := c.afterLossOf(vm, from)
+	defer undo()
+	h := c.byName[node]
+	if h == nil {
+		return "is not a member"
+	}
+	if first, misses := r.check(h); misses > 0 {
+		return filters[first].one
+	}
+	return ""
+}
+
+// StandbyNodes lists the nodes on which a VM could start after from has failed, best first: in another zone, beside the standbys
+// of the VMs that it must run with, and with the most memory left. why explains an empty list.
+func (c *Cluster) StandbyNodes(vm *api.VM, from string) (nodes []string, why string) {
+	r, undo := c.afterLossOf(vm, from)
+	defer undo()
 	left := map[string]int64{}
+	partners := map[string]int64{}
+	otherZone := map[string]int64{}
 	var refusals []string
 	for _, h := range c.standbyHosts(vm, from) {
-		if first, misses := r.check(h); misses > 0 && first < filterCount-capacityFilters {
+		if first, misses := r.check(h); misses > 0 {
 			refusals = append(refusals, h.row.Name+" "+filters[first].one)
 			continue
 		}
 		nodes = append(nodes, h.row.Name)
 		left[h.row.Name] = h.memoryLimit - h.memory
+		if home := c.byName[from]; home != nil && home.row.Zone != h.row.Zone {
+			otherZone[h.row.Name] = 1
+		}
 	}
 	for id, s := range c.standbys {
 		if g := c.guests[id]; g != nil && s.From == from && id != vm.ID {
 			left[s.Node] -= g.vm.OrdinaryMemory()
+			if hasAffinityTo(vm, g.vm) || hasAffinityTo(g.vm, vm) {
+				partners[s.Node]++
+			}
 		}
 	}
-	slices.SortStableFunc(nodes, func(a, b string) int { return cmp.Compare(left[b], left[a]) })
+	rank := func(node string) []int64 { return []int64{otherZone[node], partners[node], left[node]} }
+	slices.SortStableFunc(nodes, func(a, b string) int { return slices.Compare(rank(b), rank(a)) })
 	refusals = refusals[:min(len(refusals), api.CandidatesMax)]
 	return nodes, "no node can take the standby: " + cmp.Or(strings.Join(refusals, ", "), "the cluster has no other node that runs VMs")
+}
+
+func hasAffinityTo(vm, other *api.VM) bool {
+	return vm.Tenant == other.Tenant && len(vm.Placement.Affinity) > 0 && api.MatchLabels(other.Labels, vm.Placement.Affinity)
 }
 
 // standbyHosts applies the settings node and pool. A setting that leaves only the VM's own node is ignored, as after a failover.

@@ -32,15 +32,18 @@ func judgeVMs(r *service.Report) {
 }
 
 func judgeReplication(r *service.Report, vm *api.VM, s *api.LocalStandby, status *api.StandbyStatus) {
-	c := r.Check(&vm.Meta, api.EventStandbyFailing).Do("standby list %s", vm.Name)
+	c := r.Check(&vm.Meta, api.EventStandbyFailing).Do("%s", nextCommand(r, vm, s, status))
 	subject := "the standby of vm " + keyOf(vm)
 	switch {
 	case status.State == api.StandbyReady && r.Reachable(status.Node):
 		c.OK("%s on %s is ready; a failover would lose %s", subject, status.Node, lossText(*status.Loss))
 	case status.State == api.StandbyBlocked || status.State == api.StandbyFailingOver:
 		c.Unknown("%s gets no updates until the VM has a node again", subject)
-	case updating(r.View, status.From) || updating(r.View, status.Node) || movedByUpdate(r.View, vm):
+	case fsm.NodeUpdating(r.View, status.From) || fsm.NodeUpdating(r.View, status.Node) || movedByUpdate(r.View, vm):
 		c.Unknown("%s is waiting for a host update%s", subject, service.ReasonText(status.Reason))
+	case r.Down(status.Node) && len(s.Snapshots) > 0:
+		c.Fail("%s is on node %s, which is unreachable; a new standby would end the snapshots in it", subject, status.Node).
+			Because(api.KindNode, status.Node)
 	case r.Down(status.Node):
 		c.Fail("%s is on node %s, which is unreachable", subject, status.Node).Because(api.KindNode, status.Node)
 	case r.Down(status.From):
@@ -56,21 +59,32 @@ func judgeReplication(r *service.Report, vm *api.VM, s *api.LocalStandby, status
 	}
 }
 
+// nextCommand is the command that ends the problem of a standby. Only an operator knows which of two reachable copies is current
+// after a cluster restore, so that gets the command that shows both choices.
+func nextCommand(r *service.Report, vm *api.VM, s *api.LocalStandby, status *api.StandbyStatus) string {
+	node := fsm.Nodes.Get(r.View, status.Node)
+	switch {
+	case node != nil && node.Unschedulable && node.Lease == api.NodeLive:
+		return "node uncordon " + node.Name
+	case fsm.UnreachableDisk(r.View, vm) != "" || fsm.RestoreFailed(r.View, vm):
+		return "vm recover " + vm.Name
+	case s.Unconfirmed || status.State == api.StandbyReady:
+		return "standby list " + vm.Name
+	case s.Damaged != "" && !s.Unrepairable:
+		return "backup-store scrub " + s.Held.Store
+	}
+	return "standby sync " + vm.Name
+}
+
 // stalled reports whether a first copy has waited too long for the standby's node.
 func stalled(r *service.Report, vm *api.VM, s *api.LocalStandby) bool {
 	problem, _ := fsm.StandbyTargetProblem(r.View, vm, s)
 	return s.Node != "" && problem != "" && r.Now.Sub(s.ModifiedAt) > prepareGrace
 }
 
-// updating reports whether a rolling update has taken a node out of service.
-func updating(view *fsm.View, node string) bool {
-	u := fsm.ActiveUpdate(view, node)
-	return u != nil && u.Phase != api.UpdatePending && u.Phase != api.UpdateDownload
-}
-
 func movedByUpdate(view *fsm.View, vm *api.VM) bool {
 	for u := range fsm.NodeUpdates.All(view) {
-		if updating(view, u.Name) && slices.Contains(u.Moved, vm.ID) {
+		if fsm.NodeUpdating(view, u.Name) && slices.Contains(u.Moved, vm.ID) {
 			return true
 		}
 	}
@@ -79,9 +93,10 @@ func movedByUpdate(view *fsm.View, vm *api.VM) bool {
 
 // judgeFailover reports only a blocked failover. Whether a future one would work is the condition ha_not_ready.
 func judgeFailover(r *service.Report, vm *api.VM, s *api.LocalStandby, status *api.StandbyStatus) {
-	rebooting := s.ShutDown != nil && updating(r.View, status.From) || fsm.RebootExpected(r.View, status.From, r.Now)
+	rebooting := s.ShutDown != nil && fsm.NodeUpdating(r.View, status.From) || fsm.RebootExpected(r.View, status.From, r.Now)
 	if status.State == api.StandbyBlocked && !rebooting {
-		r.Check(&vm.Meta, api.EventStandbyBlocked).Fail("vm %s needs an operator: %s", keyOf(vm), status.Reason).Do("standby list %s", vm.Name)
+		c := r.Check(&vm.Meta, api.EventStandbyBlocked).Do("%s", nextCommand(r, vm, s, status))
+		c.Fail("vm %s needs an operator: %s", keyOf(vm), status.Reason)
 	}
 }
 

@@ -18,10 +18,11 @@ type notes struct {
 }
 
 func planNotes(caller service.Caller, plan *service.Plan) error {
+	n := notes{plan, caller}
+	n.blockedSnapshots()
 	if fsm.LocalStandbys.Len(plan.Before)+fsm.LocalStandbys.Len(plan.After)+fsm.FormerCopies.Len(plan.Before) == 0 {
 		return nil
 	}
-	n := notes{plan, caller}
 	for _, c := range plan.Changes {
 		deleted := len(c.After) == 0
 		switch {
@@ -35,10 +36,16 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 			n.node(c.Key)
 		}
 	}
+	for s := range fsm.LocalStandbys.All(plan.Before) {
+		if vm := fsm.VMOfStandby(plan.Before, s); caller.Sees(api.KindVM, keyOf(vm)) {
+			n.releasedCopies(vm, s)
+			n.endedSnapshots(vm, s)
+		}
+	}
 	for f := range fsm.FormerCopies.All(plan.Before) {
 		removed := fsm.Nodes.Get(plan.Before, f.Node) != nil && fsm.Nodes.Get(plan.After, f.Node) == nil
 		if f.Diverged && (removed || fsm.FormerCopies.Get(plan.After, f.Name) == nil) && caller.Sees(api.KindVM, keyOf(&f.Definition.VM)) {
-			n.warn(&f.Definition.VM, "may have writes on node %s that were not replicated; they will not be saved as a backup", f.Node)
+			n.warn(&f.Definition.VM, "may have writes on node %s that were not replicated; no backup holds them", f.Node)
 		}
 	}
 	return nil
@@ -60,13 +67,10 @@ func (n notes) edit(vm *api.VM) {
 		n.warn(vm, "loses its standby%s", service.OnNode(s.Node))
 	case vm.Standby != nil && before.Standby == nil:
 		n.say(vm, "gets a standby, which stores each disk twice (once compressed)")
+	case s != nil && n.moves(before, vm, s) && n.After.ClusterVersion() >= fsm.VersionSafeStandby:
+		n.warn(vm, "gets a new standby; the one on node %s is no longer updated, and goes to the trash", s.Node)
 	case s != nil && n.moves(before, vm, s):
 		n.warn(vm, "gets a new standby instead of the one on node %s, and cannot fail over until all disks are copied", s.Node)
-	}
-	if s != nil && (vm.Standby == nil || n.moves(before, vm, s)) {
-		for _, snapshot := range s.Snapshots {
-			n.warn(vm, "can no longer return to snapshot %s; the volumes that hold it are kept", snapshot.OwnName())
-		}
 	}
 	known := weaknesses(n.Before, before)
 	for _, text := range weaknesses(n.After, vm) {
@@ -143,9 +147,14 @@ func (n notes) promotion(vm *api.VM, s *api.LocalStandby, acceptLoss bool) {
 	default:
 		n.say(vm, "starts from %s", target)
 	}
+	if s.Damaged != "" {
+		n.warn(vm, "gets damaged disks: %s", s.Damaged)
+	}
 	switch replicates := fsm.LastRoundPossible(n.After, vm); {
 	case s.Unconfirmed:
 		n.warn(vm, "gets disks of unknown age, because the cluster was restored; node %s saves its present disks as a backup", from)
+	case fsm.StandbyPrecedesRestore(n.After, vm, s):
+		n.warn(vm, "returns to its disks of %s; the restore is undone, and its incomplete volumes are deleted", service.TimeText(s.Held.Time))
 	case fsm.StandbyCurrent(n.After, vm, s) || replicates && !acceptLoss:
 		n.say(vm, "loses no writes")
 	case replicates:
@@ -159,6 +168,10 @@ func (n notes) promotion(vm *api.VM, s *api.LocalStandby, acceptLoss bool) {
 func (n notes) snapshots(vm *api.VM) {
 	from := fsm.DiskNode(n.After, vm)
 	for snapshot := range fsm.Snapshots.By(n.After, "vm_id", vm.ID) {
+		if lostDisks(n.After, vm) {
+			n.warn(vm, "loses snapshot %s with its former disks", snapshot.OwnName())
+			continue
+		}
 		memory := ""
 		if snapshot.Memory {
 			memory = ", without its saved memory"
@@ -222,7 +235,6 @@ func (n notes) failover(vm *api.VM, s *api.LocalStandby) {
 	n.Placements = slices.DeleteFunc(n.Placements, func(p api.PlannedPlacement) bool { return p.VM == keyOf(vm) })
 	n.warn(vm, "fails over to its standby on %s after its wait of %s, if that node has room, and loses %s", status.Node,
 		api.TimeSpan(status.Wait), lossText(*status.Loss))
-	if fsm.Nodes.Get(n.After, status.From) != nil {
-		n.snapshots(vm)
-	}
+	n.say(vm, "waits for its own disks instead if you first run: debvisor vm stop %s --no-wait%s", vm.Name, service.TenantFlag(vm.Tenant))
+	n.snapshots(vm)
 }

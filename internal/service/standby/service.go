@@ -10,6 +10,7 @@ import (
 func Service() service.Service {
 	return service.Service{
 		Conditions: map[string]service.Judge{api.KindVM: judgeVMs, api.KindVolume: judgeOrphans},
+		Admit:      map[string]service.Admit{api.KindVM: admitVM},
 		PlanNotes:  planNotes,
 		Why:        map[string]service.Why{api.KindVM: {Related: addPromotions}, api.KindVolume: {Summary: explainVolume}},
 	}

@@ -24,7 +24,8 @@ func (l *look) needsNode(vm *api.VM, s *api.LocalStandby, urgent bool) bool {
 	case pinned != nil && !pinned.Witness && pinned.Name != from:
 		return pinned != node
 	case !l.live(s.Node):
-		return fsm.ActiveUpdate(l.view, s.Node) == nil && (urgent || l.now.Sub(node.ModifiedAt) >= replaceWait)
+		overdue := l.now.Sub(node.ModifiedAt) >= replaceWait && len(s.Snapshots) == 0 // only a user ends snapshots
+		return fsm.ActiveUpdate(l.view, s.Node) == nil && (urgent || overdue)
 	case node.Hypervisor.Healthy && !fsm.NodeRuns(l.view, node, vm):
 		return true
 	}
@@ -75,13 +76,13 @@ func (l *look) relocate(vm *api.VM, s *api.LocalStandby) bool {
 // dry run, because a refusal would be added to the audit log at every attempt.
 func (l *look) prepare(s *api.LocalStandby, nodes []string) (why string) {
 	for _, node := range nodes[:min(len(nodes), api.CandidatesMax)] {
-		entry := fsm.PrepareStandby.Entry(fsm.StandbyPlacement{VM: s.Name, Node: node})
-		trial := entry
-		trial.Time = l.now
-		trial.By = "control"
-		_, _, err := l.State.Plan([]fsm.Entry{trial})
+		placement := fsm.StandbyPlacement{VM: s.Name, Node: node, Hold: l.safe()}
+		err := l.try(placement)
+		if err != nil && placement.Hold { // the quota or the pool may have no room for both copies
+			placement.Hold = false
+			err = l.try(placement)
+		}
 		if err == nil {
-			l.due = append(l.due, entry)
 			return ""
 		}
 		refusal := api.AsError(err)
@@ -91,4 +92,74 @@ func (l *look) prepare(s *api.LocalStandby, nodes []string) (why string) {
 		why = cmp.Or(why, "node "+node+" cannot hold the standby: "+refusal.Message)
 	}
 	return why
+}
+
+// try adds a placement to the due entries, unless it would be refused.
+func (l *look) try(placement fsm.StandbyPlacement) error {
+	entry := fsm.PrepareStandby.Entry(placement)
+	trial := entry
+	trial.Time = l.now
+	trial.By = "control"
+	if _, _, err := l.State.Plan([]fsm.Entry{trial}); err != nil {
+		return err
+	}
+	l.due = append(l.due, entry)
+	return nil
+}
+
+func (l *look) safe() bool { return l.view.ClusterVersion() >= fsm.VersionSafeStandby }
+
+// awaitsActivation reports whether cluster version 3 would delete the last copy of a disk that a restore has replaced.
+func (l *look) awaitsActivation(vm *api.VM, s *api.LocalStandby) bool {
+	return !l.safe() && slices.ContainsFunc(s.Disks, func(d api.StandbyDisk) bool {
+		vanished := len(slices.Collect(fsm.Replicas.By(l.view, "of_id", d.Source))) == 0
+		return vanished && fsm.OutlivesSource(l.view, d) && slices.Contains(fsm.UncopiedDisks(l.view, vm, s), d.Holds)
+	})
+}
+
+// review records whether the VM could start on its standby's node, and moves the standby if it could not, or if that separates
+// their zones. It returns true if it has added an entry.
+func (l *look) review(vm *api.VM, s *api.LocalStandby, urgent bool) bool {
+	from := fsm.DiskNode(l.view, vm)
+	promoting := len(l.activeTasks(api.KindVM, api.Key(vm.Tenant, vm.Name), api.TaskStandbyPromote)) > 0
+	if !l.live(s.Node) || s.Node == from || promoting || fsm.NodeUpdating(l.view, s.Node) || l.returnsAfterUpdate(vm) {
+		return false
+	}
+	obstacle := l.cluster().StandbyObstacle(vm, from, s.Node)
+	if l.safe() && obstacle != s.Unfit {
+		l.due = append(l.due, fsm.RateStandbyNode.Entry(fsm.StandbyStep{Name: s.Name, Revision: s.Modified, Error: obstacle}))
+		return true
+	}
+	drained := len(l.activeTasks(api.KindNode, s.Node, api.TaskDrain)) > 0
+	if l.placed || fsm.StandbyBeingWritten(s) || !drained && (len(s.Snapshots) > 0 || !l.safe()) {
+		return false
+	}
+	cordoned := fsm.Nodes.Get(l.view, s.Node).Unschedulable
+	leaves := obstacle != "" && (cordoned || urgent || l.now.Sub(s.UnfitAt) >= unfitWait)
+	nodes := l.betterNodes(vm, s, leaves)
+	l.placed = len(nodes) > 0 && l.prepare(s, nodes) == ""
+	return l.placed
+}
+
+// betterNodes lists the nodes that a standby should move to. Unless it has to leave, only another zone is worth a full copy.
+func (l *look) betterNodes(vm *api.VM, s *api.LocalStandby, leaves bool) []string {
+	from := fsm.Nodes.Get(l.view, fsm.DiskNode(l.view, vm))
+	sameZone := func(node string) bool { return fsm.Nodes.Get(l.view, node).Zone == from.Zone }
+	if from == nil || !leaves && (!sameZone(s.Node) || !l.hasZones()) {
+		return nil
+	}
+	nodes, _ := l.cluster().StandbyNodes(vm, from.Name)
+	if leaves {
+		return nodes
+	}
+	return slices.DeleteFunc(nodes, sameZone)
+}
+
+func (l *look) hasZones() bool {
+	for n := range fsm.Nodes.All(l.view) {
+		if n.Zone != "" {
+			return true
+		}
+	}
+	return false
 }

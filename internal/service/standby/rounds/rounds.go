@@ -25,11 +25,14 @@ const (
 	retryPause   = 15 * time.Second // after a failure
 	saveRetryMax = 15 * time.Minute // each attempt at a former copy reads whole disks, so the pause grows to this
 	replaceWait  = 5 * time.Minute  // for a node to return, before another one gets a full copy
+	unfitWait    = time.Minute      // for a node to suit the VM again, before its standby leaves
+	surveyPause  = 2 * time.Second  // at least, between two checks that all standbys are in the right place
 )
 
 // Placement is a picture of the cluster. place.Cluster implements it.
 type Placement interface {
 	StandbyNodes(vm *api.VM, from string) (nodes []string, why string)
+	StandbyObstacle(vm *api.VM, from, node string) string
 	DecidePromotion(vm *api.VM, now time.Time) api.Decision
 }
 
@@ -45,12 +48,17 @@ func New(c Config) control.Service {
 }
 
 func (c Config) run(ctx context.Context, l control.Leader) error {
+	var nextSurvey time.Time
 	for {
 		advanced := c.State.Advanced()
 		view := c.State.Read()
 		began := time.Now()
-		due := c.Due(view, l.Now(view))
+		survey := began.After(nextSurvey)
+		due := c.entries(view, l.Now(view), survey)
 		rest := max(pause, restShare*time.Since(began))
+		if survey {
+			nextSurvey = began.Add(max(surveyPause, restShare*rest))
+		}
 		var flights errgroup.Group
 		flights.SetLimit(flightsMax)
 		for _, entry := range due {
@@ -81,12 +89,15 @@ type look struct {
 	now     time.Time
 	cluster func() Placement
 	due     []fsm.Entry
+	survey  bool // it also checks the standbys that have a node, which needs the picture
 	placed  bool // a standby has got a node, so the picture is out of date
 }
 
 // Due lists the entries to propose now.
-func (c Config) Due(view *fsm.View, now time.Time) []fsm.Entry {
-	l := &look{Config: c, view: view, now: now}
+func (c Config) Due(view *fsm.View, now time.Time) []fsm.Entry { return c.entries(view, now, true) }
+
+func (c Config) entries(view *fsm.View, now time.Time, survey bool) []fsm.Entry {
+	l := &look{Config: c, view: view, now: now, survey: survey}
 	l.cluster = sync.OnceValue(func() Placement { return c.Picture(view) })
 	for f := range fsm.FormerCopies.All(view) {
 		l.save(f)
@@ -123,6 +134,10 @@ func (l *look) requested(vm *api.VM, s *api.LocalStandby) (index uint64) {
 
 // advance takes the next step for one standby.
 func (l *look) advance(vm *api.VM, s *api.LocalStandby) {
+	if fsm.StandbyMoveOver(l.view, vm, s) {
+		l.due = append(l.due, fsm.EndStandbyMove.Entry(fsm.StandbyStep{Name: s.Name, Revision: s.Modified}))
+		return
+	}
 	requested := l.requested(vm, s)
 	if s.Error != "" && s.Failed > requested && l.now.Sub(s.FailedAt) < retryPause {
 		return
@@ -130,7 +145,14 @@ func (l *look) advance(vm *api.VM, s *api.LocalStandby) {
 	if why, _ := fsm.StandbySourceProblem(l.view, vm); why != "" {
 		return
 	}
+	if l.awaitsActivation(vm, s) {
+		l.fail(s, "it holds the only copy of the disks from before a restore; to keep that and continue, run: debvisor upgrade activate")
+		return
+	}
 	if l.needsNode(vm, s, requested != 0) && l.relocate(vm, s) || s.Node == "" {
+		return
+	}
+	if (l.survey || requested != 0) && l.review(vm, s, requested != 0) {
 		return
 	}
 	if l.live(s.Node) && s.Node != fsm.DiskNode(l.view, vm) && fsm.StandbyUnprepared(l.view, vm, s) {

@@ -54,10 +54,16 @@ func (c Config) Next(view *fsm.View, task *api.Task, now time.Time) Step {
 	if promotedSince(a.standby, task) {
 		return a.failure("has moved to its standby in the meantime")
 	}
-	if a.hasRoundAfter(task.Created) {
+	if a.hasRoundAfter(task.Created) && a.standby.Previous == nil {
 		return Step{Percent: done, Text: "the standby on node " + a.standby.Node + " is up to date"}
 	}
-	return a.awaitRound(task.Created, 50)
+	step := a.awaitRound(task.Created, 50)
+	var args api.StandbySyncArgs
+	_ = json.Unmarshal(task.Args, &args) // they are valid or absent
+	if step.Err != nil && args.Confirm { // the confirmation took effect when the task was submitted
+		return Step{Percent: done, Text: "its own disks are confirmed; " + api.PlanWarning + "it " + step.Err.Message}
+	}
+	return step
 }
 
 func (c Config) do(ctx context.Context, task *api.Task, report func(int, string)) error {
@@ -105,8 +111,9 @@ func (a *attempt) awaitRound(index uint64, percent int) Step {
 	s := a.standby
 	source, sourcePasses := fsm.StandbySourceProblem(a.view, a.vm)
 	target, targetPasses := fsm.StandbyTargetProblem(a.view, a.vm, s)
+	unplaced := cmp.Or(fsm.Instances.Get(a.view, a.vm.ID), &api.Instance{}).Owner == ""
 	switch {
-	case source != "" && !sourcePasses:
+	case source != "" && (!sourcePasses || unplaced && a.now.Sub(a.task.CreatedAt) > stallMax):
 		return a.failure("cannot be replicated: %s", source)
 	case s.Error != "" && (s.Failed > index || s.Next != nil && a.now.Sub(a.task.CreatedAt) > stallMax):
 		return a.failure("cannot be replicated: %s", s.Error)
@@ -131,6 +138,9 @@ func (a *attempt) promotion() Step {
 	s := a.standby
 	if promotedSince(s, a.task) {
 		return a.awaitGuest()
+	}
+	if fsm.StandbyMoveOver(a.view, a.vm, s) {
+		return Step{Percent: 20, Text: "preparing the standby"}
 	}
 	var args api.StandbyPromoteArgs
 	_ = json.Unmarshal(a.task.Args, &args) // they are valid or absent

@@ -26,14 +26,19 @@ type world struct {
 }
 
 func newWorld(t *testing.T, nodes int) *world {
+	return newWorldAt(t, fsm.VersionMax, make([]string, nodes)...)
+}
+
+// newWorldAt has one node for each of the zones.
+func newWorldAt(t *testing.T, version uint32, zones ...string) *world {
 	t.Parallel()
 	w := &world{T: t, Machine: fsmtest.NewMachine(), now: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
-	for n := 1; n <= nodes; n++ {
+	for n := 1; n <= len(zones); n++ {
 		hash := fmt.Sprintf("%064d", n)
 		join := fsm.NodeJoin{ID: fmt.Sprintf("%08d-0000-4000-8000-000000000000", n), Name: fmt.Sprint("n", n), Address: "127.0.0.1:7443",
-			TokenHash: hash}
+			TokenHash: hash, Zone: zones[n-1]}
 		if n == 1 {
-			w.must(fsm.InitCluster.Entry(fsm.ClusterInit{ClusterID: join.ID, Region: "here", Version: fsm.VersionMax, Node: join,
+			w.must(fsm.InitCluster.Entry(fsm.ClusterInit{ClusterID: join.ID, Region: "here", Version: version, Node: join,
 				Key: fsm.KeyCreate{Name: "root", Hash: hash, Role: api.RoleAdmin}}))
 		} else {
 			w.must(fsm.CreateToken.Entry(fsm.TokenCreate{Name: join.Name, Hash: hash, Expires: w.now.Add(time.Hour)}))
@@ -43,7 +48,7 @@ func newWorld(t *testing.T, nodes int) *world {
 	}
 	w.must(w.put(fsm.VMs.Put(&api.VM{Meta: api.Meta{Tenant: "default", Name: "db"}, CPUs: 1, MemoryBytes: api.GiB, HA: api.HALease,
 		Disks: []api.Disk{{Name: "root", SizeBytes: api.GiB}}, Standby: &api.StandbyPolicy{}})))
-	w.is(api.StandbyReady, "n1", "n2")
+	w.pass(0)
 	return w
 }
 
@@ -142,7 +147,7 @@ func (w *world) guestWork(vm *api.VM) *fsm.Entry {
 	switch {
 	case fsm.StandbyFailover(w.view(), vm, w.now).Due:
 		return new(standbytest.Promotion(w.view(), w.standby(), ""))
-	case home.Lease != api.NodeLive:
+	case home == nil || home.Lease != api.NodeLive:
 	case i.Owner == "":
 		return new(fsm.AssignInstance.Entry(fsm.Assignment{VM: vm.ID, Gen: i.Gen, Node: home.Name, Epoch: home.Epoch}))
 	case i.State != state:
@@ -191,7 +196,7 @@ func (w *world) nextEntry() *fsm.Entry {
 			point.Error = w.sendError
 			work = append(work, new(fsm.ReportStandbyPoint.Entry(point)))
 		}
-		if s.Next != nil && (!w.stalled || !s.Writing) {
+		if s.Next != nil && w.node(s.Node).Lease == api.NodeLive && (!w.stalled || !s.Writing) {
 			work = append(work, new(fsm.ReportStandbyWrite.Entry(standbytest.Write(view, s))))
 		}
 	}

@@ -1,0 +1,128 @@
+package standby
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// releasedCopies says what becomes of the volumes that a plan takes from a standby.
+func (n notes) releasedCopies(vm *api.VM, s *api.LocalStandby) {
+	for _, d := range s.Disks {
+		switch after := fsm.StandbyVolumeOf(n.After, d); {
+		case d.Holds == "" || after != nil && after.StandbyOf != "" || fsm.CopyLost(n.Before, []api.StandbyDisk{d}):
+		case after != nil && !fsm.CopyLost(n.After, []api.StandbyDisk{d}):
+			n.warn(vm, "may have no newer copy of disk %s than its standby, which is kept as volume %s", d.Holds, after.Name)
+		case fsm.TrashOf(n.After, api.KindVolume, vm.Tenant, d.Volume) != nil:
+			n.say(vm, "has a standby of disk %s, which goes to the trash", d.Holds)
+		case fsm.OutlivesSource(n.Before, d):
+			n.warn(vm, "permanently loses the standby of disk %s, which may be its last copy", d.Holds)
+		}
+	}
+}
+
+// blockedSnapshots names the snapshots that a change of disks makes unusable.
+func (n notes) blockedSnapshots() {
+	var keys []string
+	for _, c := range n.Changes {
+		switch c.Kind {
+		case api.KindVM:
+			keys = append(keys, c.Key)
+		case api.KindVolume:
+			for vm := range fsm.VMs.By(n.After, "volume", c.Key) {
+				keys = append(keys, keyOf(vm))
+			}
+		}
+	}
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		vm := fsm.VMs.Get(n.After, key)
+		if vm != nil && !fsm.Restoring(n.After, vm) && n.caller.Sees(api.KindVM, key) { // a restore names them itself
+			n.blockedSnapshotsOf(vm)
+		}
+	}
+}
+
+func (n notes) blockedSnapshotsOf(vm *api.VM) {
+	var names []string
+	var obstacle *api.Error
+	for s := range fsm.Snapshots.By(n.After, "vm_id", vm.ID) {
+		was := fsm.Snapshots.Get(n.Before, api.Key(s.Tenant, s.Name))
+		if was == nil || was.ID != s.ID || s.State != api.SnapshotReady || fsm.RollbackObstacle(n.Before, vmByID(n.Before, vm.ID), was) != nil {
+			continue
+		}
+		if err := fsm.RollbackObstacle(n.After, vm, s); err != nil {
+			obstacle = err
+			names = append(names, s.OwnName())
+		}
+	}
+	if obstacle != nil {
+		n.warn(vm, "can no longer be rolled back to snapshot %s: %s", strings.Join(names, ", "), api.Reword(obstacle.Message))
+	}
+}
+
+// endedSnapshots names the snapshots in a VM's former disks that no promotion will bring back.
+func (n notes) endedSnapshots(vm *api.VM, s *api.LocalStandby) {
+	holders := []*api.LocalStandby{s}
+	for f := range fsm.FormerCopies.By(n.Before, "vm_id", vm.ID) {
+		holders = append(holders, &api.LocalStandby{Node: f.Node, Disks: f.Disks, Snapshots: f.Snapshots})
+	}
+	for _, holder := range holders {
+		if len(holder.Snapshots) == 0 || !n.displaces(vm, holder) {
+			continue
+		}
+		var names []string
+		for _, snapshot := range holder.Snapshots {
+			names = append(names, snapshot.OwnName())
+		}
+		n.warn(vm, "loses snapshot %s with its former disks on node %s; only a promotion back restores snapshots: debvisor standby promote %s",
+			strings.Join(names, ", "), holder.Node, vm.Name)
+	}
+}
+
+// displaces reports whether the volumes of s stop being the VM's standby, now or once the planned tasks have run.
+func (n notes) displaces(before *api.VM, s *api.LocalStandby) bool {
+	vm := vmByID(n.After, before.ID)
+	if vm == nil || vm.Standby == nil || n.moves(before, vm, s) {
+		return true
+	}
+	for _, d := range s.Disks {
+		released := fsm.CopyLost(n.After, []api.StandbyDisk{d}) && !fsm.CopyLost(n.Before, []api.StandbyDisk{d})
+		if released || hasVolume(n.Before, before, d.Source) && !hasVolume(n.After, vm, d.Source) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(n.Changes, func(c api.Change) bool {
+		return c.Kind == api.KindTask && len(c.Before) == 0 && n.taskDisplaces(fsm.Tasks.Get(n.After, c.Key), vm, s)
+	})
+}
+
+func (n notes) taskDisplaces(t *api.Task, vm *api.VM, s *api.LocalStandby) bool {
+	arrives := slices.ContainsFunc(n.Placements, func(p api.PlannedPlacement) bool { return p.VM == keyOf(vm) && p.Decision.Node == s.Node })
+	switch t.Verb {
+	case api.TaskMigrate:
+		var args api.MigrateArgs
+		return arrives || t.Object == keyOf(vm) && json.Unmarshal(t.Args, &args) == nil && args.Node == s.Node
+	case api.TaskDrain:
+		return arrives || t.Object == s.Node
+	case api.TaskMoveVolume:
+		return vm.Standby.Pool == "" && hasVolume(n.After, vm, fsm.Volumes.Get(n.After, t.Object).ID)
+	case api.TaskStandbySync:
+		node := fsm.Nodes.Get(n.After, s.Node)
+		return t.Object == keyOf(vm) && s.Name != "" && node != nil && node.Lease != api.NodeLive
+	}
+	return false
+}
+
+func hasVolume(view *fsm.View, vm *api.VM, id string) bool {
+	return slices.ContainsFunc(fsm.LocalVolumes(view, vm), func(v *api.Volume) bool { return v.ID == id })
+}
+
+// lostDisks reports whether the disks that a VM would leave in a promotion cannot become its standby.
+func lostDisks(view *fsm.View, vm *api.VM) bool {
+	lost := func(v *api.Volume) bool { return fsm.CopyLost(view, []api.StandbyDisk{{Volume: v.ID}}) }
+	return fsm.Restoring(view, vm) || slices.ContainsFunc(fsm.LocalVolumes(view, vm), lost)
+}
