@@ -164,7 +164,7 @@ func leaveOutdatedDisks(tx *Tx, vm *api.VM, record *api.VMRecord) {
 	if _, s, err := editLocalStandby(tx, vm.ID); err == nil && slices.ContainsFunc(s.Disks, recorded) {
 		s.Disks = slices.DeleteFunc(s.Disks, recorded)
 		s.Unconfirmed = true // keeps its other volumes
-		emptyStandby(tx, s)
+		emptyStandby(tx, VMOfStandby(tx, s), s)
 		s.Unconfirmed = false
 		LocalStandbys.put(tx, *s)
 	}
