@@ -152,15 +152,19 @@ func (r *resource[T]) restore(view *fsm.View, past json.RawMessage, to uint64) (
 	m := v.Head()
 	key := r.k.Key(m.Tenant, m.Name)
 	if now := r.head(view, key); now != nil {
+		if r.k.Name == api.KindFlag && m.ID != now.ID {
+			lost = append(lost, "not restored: the assignment of users to percentages, because the flag was created again; "+
+				"to restore it, delete the flag before the revert")
+		}
 		m.ID, m.Modified = now.ID, now.Modified
 	} else {
 		m.Modified = 0
-		if r.k.Name != api.KindVM {
+		if r.k.Name != api.KindVM && r.k.Name != api.KindFlag { // the ID of a flag assigns users to its percentages
 			m.ID = "" // copies of the old one may still be going away under the old ID
 		}
 	}
 	if r.revive != nil {
-		lost = r.revive(view, v, to)
+		lost = append(lost, r.revive(view, v, to)...)
 	}
 	if now := r.head(view, key); dependents.Loss(r.k.Name) != "" && (now == nil || now.Created > to) {
 		lost = append(lost, "not restored: "+dependents.Loss(r.k.Name))

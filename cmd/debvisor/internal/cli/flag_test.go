@@ -29,6 +29,7 @@ func TestAFlagIsRolledOutAndTakenBack(t *testing.T) {
 	u.says("events --kind flag --after 1 --limit 1", "checkout")
 	u.must(fmt.Sprint("revert flag/checkout --to ", before))
 	u.says("flag show checkout -o wide", "on if user is ada or bob and appVersion is 2; on if in the first 0%")
+	u.revertsADeletedFlag()
 
 	file := " -f " + writeIn(t, t.TempDir(), "flags.hcl", `flag "layout" {
 		enabled  = true
@@ -91,4 +92,25 @@ func TestPruningWorksWithNodesThatKnowNoFlags(t *testing.T) {
 	if _, err := readExisting(t.Context(), c, []spec.Object{{Kind: api.KindFlag}}, true); api.CodeOf(err) != api.CodeNotFound {
 		t.Errorf("with a flag in the files: got %v", err)
 	}
+}
+
+func (u *user) revertsADeletedFlag() {
+	variants := func() (all string) {
+		for i := range 24 {
+			all += u.must(fmt.Sprint("flag eval half --user u", i)).out
+		}
+		return all
+	}
+	u.must("flag set half --enable --percent 50")
+	before := variants()
+	revert := fmt.Sprint("revert flag/half --to ", u.lastChange("flag/half"))
+	u.must("flag delete half --yes")
+	u.must("flag set half --enable --percent 10")
+	u.says(revert+" --plan", "not restored")
+	u.must("flag delete half --yes")
+	u.must(revert)
+	if variants() != before {
+		u.t.Error("users have other variants after the revert")
+	}
+	u.must("flag delete half --yes")
 }
