@@ -89,7 +89,7 @@ func (s *Server) backup(ctx context.Context, open func() (io.WriteCloser, error)
 	if err != nil {
 		return err
 	}
-	floor, hash, err := s.journal.IntactFloor() // damage in old records must not cost the backups of the state
+	floor, hash, err := s.backupFloor()
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func (s *Server) backupJournal(ctx context.Context, out *backupWriter, after, th
 	if err := s.journal.Sync(ctx, through); err != nil {
 		return err
 	}
-	if _, _, missing := s.journal.Gap(); missing {
+	if missing, _ := s.journal.LastMissing(); missing > after {
 		return api.Errorf(api.CodeUnavailable, "this node is still fetching its audit log from other nodes").
 			Do("back up another node, or retry shortly")
 	}

@@ -113,6 +113,7 @@ func TestANodeWithADamagedAuditLogStartsAndIsBackedUp(t *testing.T) {
 	if restoreTenants(t, &file) == 0 {
 		t.Error("the records after the damage are missing")
 	}
+	repairOldDamage(c, n)
 }
 
 func restoreTenants(t *testing.T, file io.Reader) (records uint64) {

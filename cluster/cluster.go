@@ -185,6 +185,7 @@ type Server struct {
 	state   *fsm.FSM
 	machine *machine
 	journal *journal.Journal
+	repair  journalRepair
 	stores  *stores
 	snaps   *snapshots
 	trans   *transport
@@ -296,7 +297,7 @@ func (s *Server) open() error {
 	opening := s.beginOpening()
 	defer opening.end()
 	s.journal, err = journal.Open(journal.Config{Path: s.dir.file(fileJournal), Logger: s.logger.Named("journal"), Failing: s.cfg.FailJournal,
-		FreeSpace: s.dir.reserve.Release})
+		FreeSpace: s.dir.reserve.Release, SetAsideDamaged: true})
 	if err != nil {
 		return err
 	}

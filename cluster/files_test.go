@@ -136,9 +136,9 @@ func flipMeta(t *testing.T, file, field string) {
 	}
 }
 
-func TestADamagedJournalOrStableStoreIsRefused(t *testing.T) {
+func TestADamagedStableStoreOrIdentityIsRefused(t *testing.T) {
 	t.Parallel()
-	for _, file := range []string{"journal.db", "raft-stable.db", "identity.json", "node-key.pem", "ca.pem"} {
+	for _, file := range []string{"raft-stable.db", "identity.json", "node-key.pem", "ca.pem"} {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
 			c := start(t, 1, nil)
@@ -163,7 +163,7 @@ func TestAMissingPageIsRefused(t *testing.T) {
 		c.must(n, tenant(fmt.Sprint("t", i)))
 	}
 	n.kill()
-	for _, file := range []string{"journal.db", "raft-stable.db", "raft-wal/wal-meta.db"} {
+	for _, file := range []string{"raft-stable.db", "raft-wal/wal-meta.db"} {
 		name := filepath.Join(n.cfg.DataDir, file)
 		whole, err := os.ReadFile(name)
 		if err != nil {

@@ -126,14 +126,14 @@ func (s *Server) ExportJournal(ctx context.Context, w io.Writer, after, through 
 }
 
 // archive writes the records up to an index, which are about to be dropped,
-// into a file of the directory that the configuration names. A file that
+// into a file of a directory. A file that
 // is there under its final name is whole.
-func (s *Server) archive(ctx context.Context, through uint64) error {
+func (s *Server) archive(ctx context.Context, dir string, through uint64) error {
 	after := s.journal.Floor()
-	if err := os.MkdirAll(s.cfg.Archive, 0o700); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("archive audit log: %w", err)
 	}
-	name := filepath.Join(s.cfg.Archive, fmt.Sprintf("journal-%020d-%020d.jsonl", after+1, through))
+	name := filepath.Join(dir, fmt.Sprintf("journal-%020d-%020d.jsonl", after+1, through))
 	f, err := os.OpenFile(name+".part", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, privateMode)
 	if err != nil {
 		return fmt.Errorf("archive audit log: %w", err)

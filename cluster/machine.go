@@ -145,7 +145,7 @@ func (m *machine) restore(r io.Reader) error {
 	if err := m.journal.Expect(ctx, v.Index(), v.Chain()); err != nil {
 		return &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("the audit log does not match the state at index %d: %v", v.Index(),
 			err),
-			Next: "move journal.db away so that the node fetches the audit log from other nodes; on a single-node cluster, restore a backup"}
+			Next: "move journal.db away and start the node again; it fetches the audit log from other nodes, or begins a new one"}
 	}
 	return nil
 }

@@ -49,18 +49,10 @@ func (s *Server) Snapshot(ctx context.Context) error {
 }
 
 // fillJournal fetches from peers what the journal lacks after a snapshot was
-// installed or its file was moved away.
+// installed or its file was set aside. Without peers, it salvages that file.
 func (s *Server) fillJournal(ctx context.Context) {
 	for waitFor(ctx, journalPoll) {
-		for {
-			after, through, missing := s.journal.Gap()
-			if !missing || ctx.Err() != nil {
-				break
-			}
-			if err := s.fillGap(ctx, after, through); err != nil {
-				s.logger.Warn("the audit log is not complete yet", "after", after, "through", through, "error", err)
-				break
-			}
+		for s.repairStep(ctx) {
 		}
 	}
 }
@@ -138,7 +130,7 @@ func (s *Server) trimJournalAt(ctx context.Context, now time.Time) error {
 		return nil
 	}
 	if s.cfg.Archive != "" {
-		if err := s.archive(ctx, index); err != nil {
+		if err := s.archive(ctx, s.cfg.Archive, index); err != nil {
 			return err // what cannot be archived is not dropped
 		}
 	}
@@ -164,6 +156,11 @@ func (s *Server) VerifyJournal(ctx context.Context, progress func(records uint64
 	view, err := s.recorded(ctx)
 	if err != nil {
 		return journal.Verified{}, err
+	}
+	if s.journal.DamagedThrough() == 0 { // otherwise Verify names the first bad record
+		if err := s.reportDamage(); err != nil {
+			return journal.Verified{}, err
+		}
 	}
 	out, err := s.journal.Verify(ctx, 0, progress)
 	if err != nil {

@@ -102,7 +102,7 @@ func TestANodeThatCannotOpenItsStoresReachesItsPeersOnce(t *testing.T) {
 	n := c.nodes[2]
 	c.keepsVoters(n)
 	n.kill()
-	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, "journal.db"), []byte("damaged"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, "raft-stable.db"), []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	calls, cfg := 0, n.cfg
@@ -110,7 +110,7 @@ func TestANodeThatCannotOpenItsStoresReachesItsPeersOnce(t *testing.T) {
 	for range 3 {
 		if s, err := cluster.Open(cfg); err == nil {
 			_ = s.Shutdown(t.Context())
-			t.Fatal("a damaged journal was opened")
+			t.Fatal("a damaged store was opened")
 		}
 	}
 	if calls != 1 {

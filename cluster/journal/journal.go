@@ -53,6 +53,9 @@ type Config struct {
 	Failing func() error
 	// FreeSpace, when set, is called after a write failed on a full disk. If it returns true, the write is retried at once.
 	FreeSpace func() bool
+	// SetAsideDamaged makes Open rename a damaged file, record an Incident and start a new file, instead of failing.
+	// The caller must have ruled out that a newer release wrote the file.
+	SetAsideDamaged bool
 }
 
 // Journal is an open journal. Its methods are safe for concurrent use.
@@ -66,6 +69,9 @@ type Journal struct {
 	compacting  sync.Mutex // held by Compact
 	writing     sync.Mutex // held to change or replace the file; taken after mu
 	unwritable  error      // guarded by writing
+
+	noting   sync.Mutex // guards incident; taken last
+	incident Incident
 
 	wake chan struct{} // cap 1: something was queued, or a flush is wanted
 	stop chan struct{}
@@ -125,7 +131,7 @@ func Open(cfg Config) (*Journal, error) {
 	if err := j.open(); err != nil {
 		return nil, &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("cannot open the audit log %s: %v", cfg.Path, err),
 			Next: cmp.Or(DiskTrouble(err),
-				"move the file away so that the node fetches the audit log from other nodes; on a single-node cluster, restore a backup")}
+				"check the file's permissions; if it is damaged, move it away and start the node again")}
 	}
 	go j.run()
 	return j, nil
@@ -133,6 +139,9 @@ func Open(cfg Config) (*Journal, error) {
 
 func (j *Journal) open() (err error) {
 	defer recovered(&err)
+	if err := j.setAsideIfDamaged(); err != nil {
+		return err
+	}
 	if err := Begin(j.cfg.Path); err != nil {
 		return err
 	}
@@ -156,7 +165,7 @@ func (j *Journal) open() (err error) {
 	if err = j.view(j.load); err != nil {
 		return err
 	}
-	err = j.view(func(_ *bbolt.Tx, cursor *recordCursor) error { return j.checkTail(cursor) })
+	err = j.view(func(_ *bbolt.Tx, cursor *recordCursor) error { return j.checkTail(cursor, 0) })
 	if j.noteDamage(err) { // of a block: the log can continue from its last record, which is never in one
 		return nil
 	}
@@ -192,7 +201,14 @@ func (j *Journal) load(tx *bbolt.Tx, cursor *recordCursor) error {
 	if err != nil {
 		return err
 	}
-	j.gaps = gaps
+	for _, g := range gaps {
+		if g.from.index < j.floor.index { // the writer saved an older list while StartAt ran
+			g.from = j.floor
+		}
+		if g.from.index < g.through && g.from.hash != g.end {
+			j.gaps = append(j.gaps, g)
+		}
+	}
 	j.stored = j.floor
 	if k, v := cursor.Last(); k != nil {
 		p, _, err := decodeRecord(k, v)
@@ -205,10 +221,10 @@ func (j *Journal) load(tx *bbolt.Tx, cursor *recordCursor) error {
 	return nil
 }
 
-// checkTail verifies the last records, where an interrupted write would show.
-func (j *Journal) checkTail(cursor *recordCursor) error {
+// checkTail verifies the last records, where an interrupted write would show, and up to plainMax uncompressed ones.
+func (j *Journal) checkTail(cursor *recordCursor, plainMax int) error {
 	k, v := cursor.Last()
-	for n := 0; k != nil && n < tailChecked; n++ {
+	for n := 0; k != nil && (n < tailChecked || n < plainMax && !cursor.inBlock); n++ {
 		next, canonical, err := decodeRecord(k, v)
 		if err != nil {
 			return err

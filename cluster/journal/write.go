@@ -212,6 +212,17 @@ func (j *Journal) Gap() (after, through uint64, ok bool) {
 	return j.gaps[0].from.index, j.gaps[0].through, true
 }
 
+// LastMissing is the end of the last gap, or zero.
+func (j *Journal) LastMissing() (index uint64, hash api.Hash) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if len(j.gaps) == 0 {
+		return 0, hash
+	}
+	last := j.gaps[len(j.gaps)-1]
+	return last.through, last.end
+}
+
 // Raw is a record as peers exchange it.
 type Raw struct {
 	Index     uint64

@@ -49,7 +49,6 @@ func TestNodeRefusesToGuess(t *testing.T) {
 		{"damaged identity", func(t *testing.T, n *harness.Node) { damage(t, n, "identity.json") }, []string{"identity.json", "damaged"}},
 		{"damaged votes", func(t *testing.T, n *harness.Node) { damage(t, n, "raft-stable.db") }, []string{"raft-stable.db"}},
 		{"damaged log", func(t *testing.T, n *harness.Node) { damage(t, n, "raft-wal") }, []string{"raft-wal"}},
-		{"damaged journal", func(t *testing.T, n *harness.Node) { damage(t, n, "journal.db") }, []string{"journal"}},
 		{"absent log", func(t *testing.T, n *harness.Node) { remove(t, n, "raft-wal") }, []string{"log"}},
 		{"no data directory", func(t *testing.T, n *harness.Node) { remove(t, n, "identity.json") }, []string{"debvisor join"}},
 	} {

@@ -1,0 +1,188 @@
+package journal
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+
+	"go.etcd.io/bbolt"
+)
+
+// The layout of bbolt's pages, in version 2 of its format.
+const (
+	pageHeadBytes   = 16 // ID, flags, number of elements, number of further pages
+	bucketHeadBytes = 16 // root page and sequence; with root 0, the only page follows
+	branchPage      = 1
+	leafPage        = 2
+	bucketElement   = 1
+	pageBytesLimit  = 256 << 20 // far above the largest record
+)
+
+// pageReader reads a bbolt file that may be damaged anywhere. bbolt trusts its pages: one wrong bit can make it loop, or
+// panic in a goroutine of its own. This reader skips what is invalid, and remembers the first problem.
+type pageReader struct {
+	file      *os.File
+	pageBytes uint64
+	pages     uint64
+	seen      map[uint64]bool
+	buckets   map[string][]byte
+	problem   error
+}
+
+// openPages trusts only the two meta pages, which have checksums. The caller closes the reader's file.
+func openPages(path string) (_ *pageReader, err error) {
+	defer recovered(&err)
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: openTimeout})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = db.Close() }() // it was only read
+	r := &pageReader{pageBytes: uint64(db.Info().PageSize), seen: map[uint64]bool{}, buckets: map[string][]byte{}}
+	var root uint64
+	err = db.View(func(tx *bbolt.Tx) error {
+		root = uint64(tx.Cursor().Bucket().Root())
+		r.pages = uint64(tx.Size()) / r.pageBytes
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	r.file, err = os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	walk := pageWalk{pageReader: r, flags: bucketElement, yield: func(name, head []byte) bool {
+		r.buckets[string(name)] = head
+		return true
+	}}
+	walk.page(r.read(root), nil)
+	return r, nil
+}
+
+func (r *pageReader) note(err error) {
+	if r.problem == nil {
+		r.problem = err
+	}
+}
+
+// bucket yields the readable keys and values of a bucket. Each bucket can be read once.
+func (r *pageReader) bucket(name string) iter.Seq2[[]byte, []byte] {
+	return func(yield func(key, value []byte) bool) {
+		walk := pageWalk{pageReader: r, yield: yield}
+		head, exists := r.buckets[name]
+		switch {
+		case !exists:
+		case len(head) < bucketHeadBytes:
+			r.note(errors.New("a bucket is truncated"))
+		case binary.NativeEndian.Uint64(head) == 0:
+			walk.page(head[bucketHeadBytes:], nil)
+		default:
+			walk.page(r.read(binary.NativeEndian.Uint64(head)), nil)
+		}
+	}
+}
+
+// read returns nil for a page that is invalid, or part of one that was read before.
+func (r *pageReader) read(id uint64) []byte {
+	head := make([]byte, pageHeadBytes)
+	if _, err := r.file.ReadAt(head, int64(id*r.pageBytes)); err != nil {
+		r.note(fmt.Errorf("read page %d: %w", id, err))
+		return nil
+	}
+	count := 1 + uint64(binary.NativeEndian.Uint32(head[12:]))
+	if binary.NativeEndian.Uint64(head) != id || id+count > r.pages || count*r.pageBytes > pageBytesLimit {
+		return nil
+	}
+	for n := range count {
+		if r.seen[id+n] {
+			return nil
+		}
+		r.seen[id+n] = true
+	}
+	page := make([]byte, count*r.pageBytes)
+	if _, err := r.file.ReadAt(page, int64(id*r.pageBytes)); err != nil {
+		r.note(fmt.Errorf("read page %d: %w", id, err))
+		return nil
+	}
+	return page
+}
+
+// pageWalk visits one tree of pages.
+type pageWalk struct {
+	*pageReader
+	flags   uint32 // of every leaf element
+	yield   func(key, value []byte) bool
+	last    []byte
+	stopped bool
+}
+
+// page visits a page whose first key must be first, unless that is nil.
+func (w *pageWalk) page(page, first []byte) {
+	elements, err := parsePage(page)
+	if err != nil {
+		w.note(err)
+	}
+	if first != nil && (len(elements) == 0 || !bytes.Equal(elements[0].key, first)) {
+		w.note(errors.New("a page does not match its parent"))
+	}
+	for _, e := range elements {
+		if w.stopped {
+			return
+		}
+		if e.branch {
+			w.page(w.read(e.child), e.key)
+			continue
+		}
+		if e.flags != w.flags || bytes.Compare(w.last, e.key) >= 0 {
+			w.note(errors.New("a key is invalid or out of order"))
+		}
+		w.last = e.key
+		w.stopped = !w.yield(e.key, e.value)
+	}
+}
+
+type pageElement struct {
+	key, value []byte
+	flags      uint32
+	branch     bool
+	child      uint64
+}
+
+// parsePage returns the elements before the first invalid one.
+func parsePage(page []byte) (elements []pageElement, _ error) {
+	invalid := errors.New("a page is invalid")
+	if len(page) < pageHeadBytes {
+		return nil, invalid
+	}
+	order := binary.NativeEndian
+	kind := order.Uint16(page[8:])
+	count := int(order.Uint16(page[10:]))
+	if kind != leafPage && (kind != branchPage || count == 0) || pageHeadBytes+count*elementBytes > len(page) {
+		return nil, invalid
+	}
+	for i := range count {
+		rest := page[pageHeadBytes+i*elementBytes:]
+		e := pageElement{branch: kind == branchPage}
+		place := rest // offset and length of the key
+		var valueBytes uint64
+		if e.branch {
+			e.child = order.Uint64(rest[8:])
+		} else {
+			e.flags = order.Uint32(rest)
+			place = rest[4:]
+			valueBytes = uint64(order.Uint32(rest[12:]))
+		}
+		start := uint64(order.Uint32(place))
+		end := start + uint64(order.Uint32(place[4:]))
+		if end+valueBytes > uint64(len(rest)) || i == 0 && start != uint64(count*elementBytes) {
+			return elements, invalid
+		}
+		e.key = rest[start:end]
+		e.value = rest[end : end+valueBytes]
+		elements = append(elements, e)
+	}
+	return elements, nil
+}
