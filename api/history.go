@@ -64,4 +64,6 @@ type AuditReport struct {
 	Last    uint64 `json:"last,omitzero"`  // index of the last record
 	Head    Hash   `json:"head,omitzero"`  // hash of the last record
 	Error   *Error `json:"error,omitzero"` // names the first bad record
+
+	LostThrough uint64 `json:"lost_through,omitzero"` // the log begins after this index because of acknowledged damage
 }

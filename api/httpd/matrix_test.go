@@ -124,7 +124,8 @@ func (s *server) matrixAsk(t *testing.T, key, method, path, body string, right a
 // mayAsk is what the rules say: the role counts in the tenants of the key. Of kinds
 // whose objects belong to none but act in tenants, a key has its own share.
 func mayAsk(policies *authz.Policies, path string, right authz.Right, role string, reach []string) bool {
-	if path == "/v1/users/{name}/export" || path == "/v1/users/{name}/forget" || path == "/v1/nodes/{name}/pprof" {
+	if path == "/v1/users/{name}/export" || path == "/v1/users/{name}/forget" || path == "/v1/nodes/{name}/pprof" ||
+		path == "/v1/nodes/{name}/repair-audit-log" {
 		return role == api.RoleAdmin && len(reach) == 0
 	}
 	q := authz.Request{Principal: "x", Verb: right.Verb, Kind: right.Kind, Time: time.Now()}

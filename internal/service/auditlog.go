@@ -11,6 +11,9 @@ type AuditLogReport struct {
 	Unpruned       bool   `json:"unpruned,omitzero"`        // it keeps expired records, so the retention does not limit it
 	DamagedThrough uint64 `json:"damaged_through,omitzero"` // index of the newest damaged record
 	Problem        string `json:"problem,omitzero"`         // why it could not be measured
+
+	Damage string `json:"damage,omitzero"` // that is not repaired or acknowledged
+	Lossy  bool   `json:"lossy,omitzero"`  // its repair gives up records
 }
 
 // ForecastBytes is the size at which the log stops growing, if every day adds as much as the last one.

@@ -6,6 +6,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/alert"
 	"github.com/debvisor/debvisor/internal/service/app"
 	"github.com/debvisor/debvisor/internal/service/assistant"
+	"github.com/debvisor/debvisor/internal/service/audit"
 	"github.com/debvisor/debvisor/internal/service/backup"
 	"github.com/debvisor/debvisor/internal/service/bmc"
 	"github.com/debvisor/debvisor/internal/service/certificate"
@@ -80,6 +81,7 @@ func Services() service.List {
 		ldap.Service(),
 		oidc.Service(),
 		telemetry.Service(),
+		audit.Service(),
 		runbook.Service(),
 		app.Service(),
 		vulnfeed.Service(),

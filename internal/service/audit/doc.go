@@ -1,2 +1,3 @@
-// Package audit records refusals and disclosures, and streams the audit log (cluster/audit). See docs/guide/audit.md.
+// Package audit records refusals and disclosures, streams the audit log (cluster/audit), and repairs a node's copy of it.
+// See docs/guide/audit.md.
 package audit

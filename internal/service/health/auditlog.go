@@ -38,3 +38,19 @@ func judgeAuditLog(r *service.Report, c *service.Condition, log *service.AuditLo
 		c.OK("%s", text)
 	}
 }
+
+func judgeAuditDamage(c *service.Condition, log *service.AuditLogReport) {
+	const text = "the audit log of node %s has damage: %s"
+	switch {
+	case log == nil:
+		c.Unknown("node %s has not reported on its audit log", c.Name)
+	case log.Lossy:
+		c.Fail(text, c.Name, log.Damage).Do("audit repair %s --accept-loss", c.Name)
+	case log.Damage != "":
+		c.Fail(text, c.Name, log.Damage).Do("audit repair %s", c.Name)
+	case log.DamagedThrough > 0: // release 1.0.0 reports only this
+		c.Fail(text, c.Name, "its cluster backups omit records; upgrade the node to repair it").Do("audit repair %s", c.Name)
+	default:
+		c.OK("the audit log of node %s has no known damage", c.Name)
+	}
+}

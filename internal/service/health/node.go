@@ -22,7 +22,8 @@ const (
 func judgeCluster(r *service.Report) {
 	c := r.Check(r.Cluster(), api.EventQuorumLost).Do("doctor")
 	if r.Status.Leader == "" {
-		c.Fail("the cluster has no leader, so changes, failover, backups and jobs have stopped; start a majority of the voters")
+		c.Fail("the cluster has no leader, so changes, failover, backups and jobs have stopped; start a majority of the voters. " +
+			"Until then, debvisor local vm starts and stops the VMs of the node that it runs on")
 	} else {
 		c.OK("the leader of the cluster is %s", r.Status.Leader)
 	}
@@ -58,7 +59,7 @@ func judgeNodes(r *service.Report) {
 		check := func(code string) *service.Condition { return r.Check(&node.Meta, code).At(host.At) }
 		if !reported {
 			for _, code := range []string{api.EventWritesFailing, api.EventHostMemoryLow, api.EventRootFilesystemFull, api.EventClockWrong,
-				api.EventAuditLogFilling} {
+				api.EventAuditLogFilling, api.EventAuditLogDamaged} {
 				check(code).Unknown("node %s has not reported on its host", node.Name).Because(api.KindNode, node.Name)
 			}
 			continue
@@ -69,6 +70,7 @@ func judgeNodes(r *service.Report) {
 		}
 		judgeRoot(r, check(api.EventRootFilesystemFull), host)
 		judgeAuditLog(r, check(api.EventAuditLogFilling), host.AuditLog)
+		judgeAuditDamage(check(api.EventAuditLogDamaged), host.AuditLog)
 		judgeClock(r, check(api.EventClockWrong), host, reference)
 	}
 }
@@ -111,7 +113,6 @@ func outageText(r *service.Report, node *api.Node, member api.Member) string {
 
 func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 	c := r.Check(&node.Meta, api.EventNodeUnhealthy)
-	auditLog := r.Hosts[node.Name].AuditLog
 	switch {
 	case !r.Reachable(node.Name):
 		c.Unknown("node %s is not reporting", node.Name).Because(api.KindNode, node.Name)
@@ -124,9 +125,6 @@ func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 		c.Fail("the hypervisor of node %s is unavailable: %s", node.Name, node.Hypervisor.Reason)
 	case r.Hosts[node.Name].RulesProblem != "":
 		c.Fail("the firewalls of the VMs on node %s are outdated: %s", node.Name, r.Hosts[node.Name].RulesProblem)
-	case auditLog != nil && auditLog.DamagedThrough > 0:
-		c.Fail("the audit log of node %s is damaged, so its cluster backups omit the records up to index %d", node.Name, auditLog.DamagedThrough).
-			Do("audit verify --addr %s", node.Address)
 	case !node.Witness && !node.Hypervisor.Healthy:
 		c.Unknown("node %s has not reported on its hypervisor", node.Name)
 	default:

@@ -15,7 +15,7 @@ const auditEvery = 2 * time.Second // of audit list --watch
 func auditCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "audit", Short: "Search, export and verify the audit log",
 		Example: "  debvisor audit verify\n  debvisor audit list --after 1200"}
-	cmd.AddCommand(verifyCommand(a), auditListCommand(a), auditShowCommand(a), auditExportCommand(a))
+	cmd.AddCommand(verifyCommand(a), auditListCommand(a), auditShowCommand(a), auditExportCommand(a), auditRepairCommand(a))
 	return cmd
 }
 
@@ -50,6 +50,9 @@ func (a *app) verifyNode(ctx context.Context, c *client.Client, _ []string) erro
 	p.end()
 	if err != nil {
 		return err
+	}
+	if report.LostThrough > 0 {
+		a.notef("%sthe records up to index %d were lost to damage, or exported because of it", api.PlanWarning, report.LostThrough)
 	}
 	return a.result(report, "the audit log is intact: %d records, index %d to %d\nhead %s", report.Records, report.First, report.Last,
 		report.Head)

@@ -176,6 +176,7 @@ func unplanned() map[string]string {
 		"image export":    "writes files here",
 		"login":           "begins a session, and keeps it here",
 		"logout":          "ends the session that is kept here",
+		"audit repair":    "changes a node's own file, and keeps the old one",
 		"node log-level":  "changes a running process, not the state",
 		"local vm start":  "acts while no leader could answer a plan",
 		"local vm stop":   "acts while no leader could answer a plan",

@@ -118,7 +118,11 @@ func (h history) Export(ctx context.Context, w io.Writer, after, through uint64)
 // Verify implements httpd.Journal.
 func (h history) Verify(ctx context.Context, progress func(records uint64)) (api.AuditReport, error) {
 	v, err := h.server.VerifyJournal(ctx, progress)
-	return api.AuditReport{Records: v.Records, Done: err == nil, First: v.First, Last: v.Last, Head: v.Head}, err
+	report := api.AuditReport{Records: v.Records, Done: err == nil, First: v.First, Last: v.Last, Head: v.Head}
+	if lost := h.Incident().LostThrough; lost == h.Floor() { // until retention has passed it
+		report.LostThrough = lost
+	}
+	return report, err
 }
 
 // unready is why this node should get no requests, if it should not.

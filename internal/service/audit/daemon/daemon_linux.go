@@ -29,12 +29,23 @@ type Service struct {
 	space *space
 }
 
-// Report returns the last measurement of the node's audit log, or nil.
-func (s Service) Report() *service.AuditLogReport { return s.space.report.Load() }
+// Report returns the last measurement of the node's audit log with its present damage, or nil.
+func (s Service) Report() *service.AuditLogReport {
+	measured := s.space.report.Load()
+	if measured == nil {
+		return nil
+	}
+	report := *measured
+	report.DamagedThrough = s.space.node.Cluster.Journal().DamagedThrough()
+	report.Damage, report.Lossy = s.space.node.Cluster.JournalDamage()
+	return &report
+}
 
 // New returns the audit service.
 func New(node daemon.Node, config Config) Service {
 	s := Service{space: &space{node: node}}
+	s.Backend = repairer{node}
+	s.Calls = append(s.Calls, repairCall.Handle(repairer{node}.serve))
 	s.Collectors = []prometheus.Collector{&auditMetrics{config.Keeper}, daemon.GaugeFunc(s.space.collect)}
 	s.Loops = append(s.Loops, repeat(0, s.space.refresh), repeat(0, s.space.compact), repeat(firstScrub, s.space.scrub))
 	for name, sink := range config.Sinks {

@@ -64,7 +64,6 @@ func (s *space) refresh(context.Context) time.Duration {
 	if err != nil {
 		report = service.AuditLogReport{Problem: err.Error()}
 	}
-	report.DamagedThrough = s.node.Cluster.Journal().DamagedThrough()
 	s.report.Store(&report)
 	return measureEvery
 }
