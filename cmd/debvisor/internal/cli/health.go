@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -77,12 +78,19 @@ func conditionState(c api.Condition) string {
 }
 
 // printHealth omits long runs of one problem, and what is unknown only because of a failure that it has shown.
+// Without a quorum, that is everything unknown, and one example stands for each kind of consequence.
 func (a *app) printHealth(conditions []api.Condition, all bool) {
 	failed := map[string]bool{}
 	printed := map[string]int{}
 	omitted := 0
+	noQuorum := slices.ContainsFunc(conditions, func(c api.Condition) bool {
+		return c.Code == api.EventQuorumLost && c.State == api.ConditionFailing
+	})
 	for _, c := range conditions {
-		explained := c.State == api.ConditionUnknown && failed[c.CausedBy]
+		explained := c.State == api.ConditionUnknown && (noQuorum || failed[c.CausedBy])
+		if noQuorum && failed[c.CausedBy] && (c.Code == api.EventQuorumLost || printed[c.Code+c.State] > 0) {
+			explained = true
+		}
 		if !all && (explained || printed[c.Code+c.State] >= conditionsPerCodeMax) {
 			omitted++
 			continue

@@ -133,6 +133,9 @@ func describe(err error) string {
 			text = strings.TrimSuffix(text, "; "+clean(api.Reword(e.Next))) + "; " + next
 		}
 	}
+	if api.CodeOf(err) == api.CodeNoLeader {
+		text += "; to manage a node's VMs without a leader, run on that node: debvisor local vm list"
+	}
 	return text + requestNote(err)
 }
 
