@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/diskreserve"
 )
 
 const (
@@ -27,12 +28,13 @@ const (
 // directory is a store in a file system. An unmounted share may leave an empty directory behind, so the store counts
 // as present only while its config object is.
 type directory struct {
-	root  string
-	calls chan struct{}
+	root    string
+	calls   chan struct{}
+	measure func(file string) diskreserve.Usage
 }
 
 func newDirectory(root string) *directory {
-	return &directory{root: filepath.Clean(root), calls: make(chan struct{}, directoryCallsMax)}
+	return &directory{root: filepath.Clean(root), calls: make(chan struct{}, directoryCallsMax), measure: measureDisk}
 }
 
 func (d *directory) Put(ctx context.Context, name string, data []byte, lockUntil time.Time) error {
@@ -56,7 +58,7 @@ func (d *directory) Put(ctx context.Context, name string, data []byte, lockUntil
 		if err := d.mkdir(path.Dir(name)); err != nil {
 			return nil, err
 		}
-		return nil, d.create(file, data)
+		return nil, d.create(ctx, file, data)
 	})
 	return err
 }
@@ -236,7 +238,7 @@ func (d *directory) mkdir(name string) error {
 }
 
 // create publishes a complete file with a hard link, which unlike a rename fails if the name exists.
-func (d *directory) create(file string, data []byte) error {
+func (d *directory) create(ctx context.Context, file string, data []byte) error {
 	f, err := os.CreateTemp(filepath.Join(d.root, temporaryDir), temporaryPrefix)
 	if err != nil {
 		return err
@@ -246,6 +248,9 @@ func (d *directory) create(file string, data []byte) error {
 		err = f.Sync()
 	}
 	if err := errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	if err := d.checkReserve(ctx, file); err != nil {
 		return err
 	}
 	err = os.Link(f.Name(), file)

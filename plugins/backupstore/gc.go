@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	livePercentMin  = 67     // a pack with less live data is repacked
-	recordPacksMax  = 10_000 // in one condemnation record
-	deletesPerCheck = 64     // between two checks of the writer epoch
+	livePercentMin        = 67     // a pack with less live data is repacked
+	livePercentNearlyFull = 95     // the same in a directory that is nearly full
+	recordPacksMax        = 10_000 // in one condemnation record
+	deletesPerCheck       = 64     // between two checks of the writer epoch
 )
 
 // CondemnOptions controls Condemn.
@@ -31,6 +32,8 @@ type GCStats struct {
 	FreedBytes    int64 // of deleted packs
 	RepackedBytes int64 // of new packs
 	LockedBytes   int64 // of condemned packs that object lock still protects
+	StuckBytes    int64 // of condemned packs that Sweep had to keep, because the store has no room for their live blocks
+	UnusedBytes   int64 // of garbage that Condemn left in packs that are mostly live
 }
 
 // BlockedError reports the backups whose manifest or tree is unreadable. Garbage collection cannot tell which blocks they need.
@@ -64,9 +67,12 @@ func (r *Repo) Condemn(ctx context.Context, options CondemnOptions) (stats GCSta
 	if err != nil {
 		return stats, err
 	}
-	victims := r.index.present(func(id packID, p packState) bool {
-		return !r.index.condemned[id] && (live[id]*100 < p.storedBytes*livePercentMin || r.index.damaged(id, p) ||
-			options.Rewrite && id.generation() < r.generation())
+	wasteful, err := r.wastefulPacks(ctx, live, &stats)
+	if err != nil {
+		return stats, err
+	}
+	victims := r.index.present(func(id packID, _ packState) bool {
+		return wasteful[id].present || !r.index.condemned[id] && options.Rewrite && id.generation() < r.generation()
 	})
 	r.index.mu.Lock()
 	for id := range victims {
@@ -82,7 +88,7 @@ func (r *Repo) Condemn(ctx context.Context, options CondemnOptions) (stats GCSta
 	}
 	var names []string
 	for id := range victims {
-		if e.full == nil || live[id] == 0 { // a full store can still get rid of unused packs
+		if e.full == nil || wasteful[id].present { // in a full store, Sweep repacks them one by one
 			names = append(names, id.String())
 		}
 	}
@@ -103,29 +109,77 @@ func (r *Repo) Condemn(ctx context.Context, options CondemnOptions) (stats GCSta
 	return stats, r.rewriteManifests(ctx, manifests)
 }
 
+// wastefulPacks returns the sparse and damaged packs that are not condemned yet, and counts the garbage in the others.
+func (r *Repo) wastefulPacks(ctx context.Context, live map[packID]int64, stats *GCStats) (map[packID]packState, error) {
+	percent, err := r.livePercent(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return r.index.present(func(id packID, p packState) bool {
+		if r.index.condemned[id] || r.settled != nil && !r.settled[r.packName(id)] {
+			return false
+		}
+		unused := p.storedBytes - live[id] - tagBytes - footerBytes
+		if unused > 0 && live[id]*100 < p.storedBytes*percent || r.index.damaged(id, p) {
+			return true
+		}
+		stats.UnusedBytes += unused
+		return false
+	}), nil
+}
+
 // Sweep is the second step. Call it only after every writer has ended that was opened before the end of any Condemn,
 // including a failed one. It copies out the blocks that backups need and that only condemned packs hold, and deletes
 // those packs. Locked packs stay for a later run, and so do damaged ones that may hold the last copy of a block.
+// A store that is too full to repack is reported in StuckBytes.
 func (r *Repo) Sweep(ctx context.Context) (stats GCStats, err error) {
 	records, manifests, err := r.beginGC(ctx)
 	if err != nil {
 		return stats, err
 	}
-	doomed := r.index.present(func(id packID, _ packState) bool { return r.index.condemned[id] })
-	if len(doomed) > 0 {
+	if doomed := r.condemnedPacks(); len(doomed) > 0 {
 		if err := r.checkSurvivors(ctx, manifests, doomed); err != nil {
 			return stats, err
 		}
-		e, err := r.evacuate(ctx, manifests)
-		if stats.RepackedBytes = e.packer.added; err != nil {
-			return stats, err
-		}
-		maps.DeleteFunc(doomed, e.keeps)
 	}
-	if err := r.deletePacks(ctx, doomed, &stats); err != nil {
+	if err := r.sweepAll(ctx, manifests, &stats); err != nil {
 		return stats, err
 	}
+	if stats.StuckBytes > 0 {
+		if err := r.sweepStepwise(ctx, manifests, &stats); err != nil {
+			return stats, err
+		}
+		if err := r.sweepAll(ctx, manifests, &stats); err != nil {
+			return stats, err
+		}
+	}
 	return stats, r.deleteObsoleteRecords(ctx, records)
+}
+
+func (r *Repo) condemnedPacks() map[packID]packState {
+	return r.index.present(func(id packID, _ packState) bool { return r.index.condemned[id] })
+}
+
+// sweepAll empties and deletes the condemned packs, and counts those that remain.
+func (r *Repo) sweepAll(ctx context.Context, manifests map[string][]uint32, stats *GCStats) error {
+	stats.StuckBytes = 0
+	stats.LockedBytes = 0
+	doomed := r.condemnedPacks()
+	if len(doomed) == 0 {
+		return nil
+	}
+	e, err := r.evacuate(ctx, manifests)
+	stats.RepackedBytes += e.packer.added
+	if err != nil {
+		return err
+	}
+	for id, p := range doomed {
+		if e.full != nil && e.keeps(id, p) {
+			stats.StuckBytes += p.storedBytes
+		}
+	}
+	maps.DeleteFunc(doomed, e.keeps)
+	return r.deletePacks(ctx, doomed, stats)
 }
 
 // beginGC lists the manifests before the packs, so that the index covers every listed backup.
@@ -217,7 +271,8 @@ func (r *Repo) checkSurvivors(ctx context.Context, manifests map[string][]uint32
 
 // evacuation copies each needed block that has no usable copy into a new pack.
 type evacuation struct {
-	packer *packer
+	packer   *packer
+	unlisted bool // movePack could not read a trailer
 
 	mu      sync.Mutex
 	sources map[packID]bool // hold blocks that had no usable copy
@@ -226,19 +281,41 @@ type evacuation struct {
 	full    error           // the store has no room for the copies
 }
 
+func (r *Repo) newEvacuation() *evacuation {
+	return &evacuation{packer: r.newPacker(), sources: map[packID]bool{}, stuck: map[packID]bool{}}
+}
+
+// evacuate goes pack by pack, so that the copies have emptied whole packs if the store becomes full. A walk of all backups
+// then finds the blocks of damaged packs.
 func (r *Repo) evacuate(ctx context.Context, manifests map[string][]uint32) (*evacuation, error) {
-	e := &evacuation{packer: r.newPacker(), sources: map[packID]bool{}, stuck: map[packID]bool{}}
-	err := r.walkAll(ctx, manifests, func(names []blockName) error {
-		return parallel(ctx, r.workers, names, e.move)
-	})
-	if err != nil || e.full != nil {
-		_ = e.packer.finish(ctx, cmp.Or(err, e.full)) // it returns what it is given
+	e := r.newEvacuation()
+	sources, err := r.repackSources(ctx, manifests)
+	if err != nil {
 		return e, err
 	}
-	if err = e.packer.finish(ctx, nil); is(err, api.CodeLimit) {
-		e.full, err = err, nil
+	for _, s := range sources {
+		if err := e.movePack(ctx, s); err != nil {
+			return e, e.finish(ctx, err)
+		}
 	}
-	return e, err
+	err = r.walkAll(ctx, manifests, func(names []blockName) error {
+		return parallel(ctx, r.workers, names, e.move)
+	})
+	return e, e.finish(ctx, err)
+}
+
+// finish uploads the last pack, unless the evacuation has failed.
+func (e *evacuation) finish(ctx context.Context, failure error) error {
+	if failure != nil || e.full != nil {
+		_ = e.packer.finish(ctx, cmp.Or(failure, e.full)) // it returns what it is given
+		return failure
+	}
+	err := e.packer.finish(ctx, nil)
+	if is(err, api.CodeLimit) {
+		e.full = err
+		return nil
+	}
+	return err
 }
 
 func (e *evacuation) move(ctx context.Context, name blockName) error {

@@ -70,6 +70,8 @@ type Repo struct {
 	sawNew     atomic.Bool // a pack had damage that was not recorded yet
 	salvaging  atomic.Bool
 
+	settled map[string]bool // see SpareNewerPacks; nil: all packs
+
 	verifying sync.Mutex
 	verified  map[packID]bool // nil: writers trust the packs that they reuse
 }
