@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control/backup"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 // backupTrouble is what the played agents do wrong.
@@ -182,6 +183,9 @@ func backupPromises() []promise {
 		{kind: api.KindBackupStore, name: "vault", code: api.EventBackupStoreUnsafe, ownStatus: unwarned, faults: []fault{
 			troubled("in memory", backupTrouble{warning: "/vault is in memory"}, 0),
 			troubled("in a pool", backupTrouble{warning: "/vault overlaps with pool local"}, 0)}},
+		{kind: api.KindBackupStore, name: "vault", code: api.EventBackupStoreFilling, faults: []fault{
+			onHost("nearly full", func(h *service.HostReport) { h.Stores["vault"] = service.Usage{Used: 90, Total: 100} }),
+			onHost("its quota is lowered", func(h *service.HostReport) { h.Stores["vault"] = service.Usage{Used: 50, Total: 50} })}},
 	}
 	for i := range all {
 		all[i].setUp = withBackups

@@ -119,6 +119,7 @@ func (w *world) register(name string) {
 func (w *world) repairHost(name string) {
 	half := service.Usage{Used: 50, Total: 100}
 	w.hosts[name] = &service.HostReport{Memory: half, Root: half, RootInodes: half,
+		Stores:   map[string]service.Usage{"vault": half, "offsite": half},
 		AuditLog: &service.AuditLogReport{FileBytes: 365 * api.MiB, UsedBytes: 365 * api.MiB, DailyBytes: api.MiB, AvailableBytes: 20 * api.MiB}}
 }
 

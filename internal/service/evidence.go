@@ -42,6 +42,8 @@ type HostReport struct {
 	DNS     *DNSReport     `json:"dns,omitzero"`     // nil: it has no dns_listen
 
 	AuditLog *AuditLogReport `json:"audit_log,omitzero"` // nil: not measured yet
+
+	Stores map[string]Usage `json:"stores,omitzero"` // bytes of the file systems of its backup stores, by name
 }
 
 // OverlayReport is one round of a node's probes through the overlay. Sizes are in bytes, as a guest counts them.

@@ -15,11 +15,12 @@ import (
 func Service() service.Service {
 	return service.Service{
 		Conditions: map[string]service.Judge{
-			authz.KindCluster: judgeCluster,
-			api.KindNode:      judgeNodes,
-			api.KindPool:      judgePools,
-			api.KindTenant:    judgeTenants,
-			api.KindVolume:    judgeVolumes,
+			authz.KindCluster:   judgeCluster,
+			api.KindBackupStore: judgeStoreSpace,
+			api.KindNode:        judgeNodes,
+			api.KindPool:        judgePools,
+			api.KindTenant:      judgeTenants,
+			api.KindVolume:      judgeVolumes,
 		},
 		Routes: []service.Route{
 			service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/conditions", Answer: []api.Condition{},

@@ -47,6 +47,8 @@ type reporter struct {
 	node   daemon.Node
 	config Config
 
+	measuring sync.Map // the paths of the backup stores that are being measured
+
 	mu       sync.Mutex // guards below, and is held during a round
 	askedAt  time.Time
 	reports  map[string]service.HostReport // replaced, never changed

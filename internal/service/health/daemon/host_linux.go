@@ -13,7 +13,7 @@ import (
 )
 
 // serveHost measures this host. In its answer, At is the time on the host's own clock.
-func (d *reporter) serveHost(context.Context, nodecall.Caller, nodecall.None) (service.HostReport, error) {
+func (d *reporter) serveHost(ctx context.Context, _ nodecall.Caller, _ nodecall.None) (service.HostReport, error) {
 	report := service.HostReport{Integrations: d.config.Integrations(), ClockSynced: d.config.Simulated || clockSynced()}
 	if stats, err := d.node.Agent().NodeStats(api.StatsQuery{}); err == nil {
 		report.Memory = service.Usage{Used: stats.Now.MemoryUsedBytes, Total: stats.MemoryBytes}
@@ -39,6 +39,7 @@ func (d *reporter) serveHost(context.Context, nodecall.Caller, nodecall.None) (s
 		report.RulesProblem = api.CleanText(err.Error(), api.TextLengthMax)
 	}
 	report.AuditLog = d.config.AuditLog()
+	report.Stores = d.storeUsage(ctx)
 	report.Overlay = d.config.Overlay()
 	report.ClusterAhead = d.node.Cluster.TimeAhead()
 	report.At = time.Now()
