@@ -12,6 +12,7 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -94,6 +95,9 @@ func final(store string, err error) error {
 	if known, ok := errors.AsType[*api.Error](err); ok {
 		out.Message, out.Next = known.Message, known.Next
 	}
+	if strings.HasSuffix(out.Next, "debvisor backup-store gc") { // a backend does not know the name of its store
+		out.Next += " " + store
+	}
 	if isDamage(err) {
 		out.Next = "to mark the affected backups, run: debvisor backup-store scrub " + store
 	}
@@ -157,7 +161,7 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 		return err
 	}
 	defer closeRepo(t.Node, w.repo)
-	if row.Safety { // it is about to be the only copy of the disks
+	if row.Safety || w.args.Full { // neither may depend on the health of earlier backups
 		w.repo.VerifyReuse()
 	}
 	finishHealing, err := c.beginHealing(ctx, t, w.repo, row)

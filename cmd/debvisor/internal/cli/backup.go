@@ -184,7 +184,7 @@ func createBackupCommand(a *app) *cobra.Command {
 		})}
 	f.flags(cmd)
 	cmd.Flags().StringVar(&bandwidth, "bandwidth", "", "write at most this much per second, e.g. 50MiB")
-	cmd.Flags().BoolVar(&in.Full, "full", false, "read all blocks, not only changed ones")
+	cmd.Flags().BoolVar(&in.Full, "full", false, "read all blocks, and verify those in the store")
 	cmd.Flags().StringVar(&in.Name, "name", "", "name of the backup (default: the VM's name and the time)")
 	cmd.Flags().StringVar(&in.Store, "store", "", "backup store to write to (default: the only one)")
 	_ = cmd.RegisterFlagCompletionFunc("store", a.completeNames(backupStores()))
