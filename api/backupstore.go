@@ -229,6 +229,8 @@ type MaintainArgs struct {
 	Generation int `json:"generation,omitzero"` // that a rotation leads to; set by the cluster
 
 	RecoveryKey string `json:"recovery_key,omitzero" since:"3"` // with rotate: public key that replaces all recovery keys
+
+	ClusterBackup bool `json:"cluster_backup,omitzero" since:"4"` // write a backup of the cluster's state now
 }
 
 // Validate checks the arguments on their own.

@@ -179,6 +179,9 @@ func submitMaintenance(tx *Tx, t *api.Task) *api.Error {
 	if err := checkKeyRotation(tx, t, args.RecoveryKey); err != nil {
 		return err
 	}
+	if err := checkClusterBackup(tx, t, args); err != nil {
+		return err
+	}
 	if args.Attach && SealedSecrets.Get(tx, RecoverySecret(t.Object)) == nil {
 		return api.Invalid("attach", "needs a recovery key").Do("run: debvisor backup-store attach %s", t.Object)
 	}
@@ -196,6 +199,19 @@ func submitMaintenance(tx *Tx, t *api.Task) *api.Error {
 	}
 	t.Args = encodeArgs(args)
 	return nil
+}
+
+func checkClusterBackup(tx *Tx, t *api.Task, args api.MaintainArgs) *api.Error {
+	if !args.ClusterBackup {
+		return nil
+	}
+	if tx.ClusterVersion() < 4 { // as releases without the argument refuse it
+		return api.Invalid("args", "are not understood").On(api.KindTask, t.Name)
+	}
+	if err := checkNotForStandbys(tx, t.Object); err != nil {
+		return err
+	}
+	return WritableStore(tx, t.Object)
 }
 
 func endMaintenance(tx *Tx, t *api.Task) {
@@ -345,7 +361,7 @@ func BackupNode(r Reader, t *api.Task) *api.Node {
 			if home && state.Generation == 0 {
 				return nil // no other node may create the directory
 			}
-		case home && (n.Voter || !maintainArgs(t).Daily): // only a voter can back up the cluster
+		case home && (n.Voter || !maintainArgs(t).Daily && !maintainArgs(t).ClusterBackup): // only a voter can back up the cluster
 			return n
 		case n.Voter:
 			nodes = append(nodes, n)

@@ -18,6 +18,16 @@ import (
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
+// clusterBackupDue is false for a retry of the daily task. A requested backup does not take the place of the next daily one.
+func (m *maintenance) clusterBackupDue() bool {
+	if !m.args.Daily || m.args.ClusterBackup || m.store.ForStandbys() {
+		return m.args.ClusterBackup
+	}
+	dailyDue := m.state.MaintainedAt.Add(24 * time.Hour)
+	now := m.task.ClusterTime()
+	return now.Sub(m.state.ClusterBackupAt) > clusterBackupGap || m.state.ClusterBackupAt.Before(dailyDue) && !now.Before(dailyDue)
+}
+
 // backUpCluster writes a backup of the cluster's state, and deletes the oldest ones.
 func (m *maintenance) backUpCluster(ctx context.Context) error {
 	return m.inTenant(ctx, api.BackupScopeCluster, func(ctx context.Context, _ string, repo *backupstore.Repo) error {
@@ -36,6 +46,7 @@ func (m *maintenance) backUpCluster(ctx context.Context) error {
 		if err := m.report(ctx, fsm.BackupWork{Store: &fsm.StoreUpdate{ClusterBackup: true}}); err != nil {
 			return err
 		}
+		m.clusterBackup = manifest.Name
 		if err := pruneClusterBackups(ctx, repo, manifest.ClusterID, m.state.Epoch, now); err != nil {
 			return err
 		}

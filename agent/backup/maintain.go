@@ -39,6 +39,8 @@ type maintenance struct {
 	standbyNotes []string // what a scrub has found in the standbys of its node
 
 	found, damaged int
+	known          int    // backups in the store that the cluster listed already
+	clusterBackup  string // name of the one that was written
 	gc             backupstore.GCStats
 	scrubbed       int64
 	badPacks       []string
@@ -107,7 +109,6 @@ func (m *maintenance) run(ctx context.Context) error {
 	writer, a := m.state.Writable(), m.args
 	collect := writer && (a.Daily || a.GC || a.Rewrite)
 	done := fsm.StoreUpdate{Collected: collect, Scrubbed: a.Scrub || a.Daily && writer}
-	clusterBackupDue := !m.store.ForStandbys() && m.task.ClusterTime().Sub(m.state.ClusterBackupAt) > clusterBackupGap
 	var failed error // does not stop later steps: a full store still needs its garbage collected
 	for i, step := range []struct {
 		wanted bool
@@ -118,7 +119,7 @@ func (m *maintenance) run(ctx context.Context) error {
 		{collect && m.store.ForStandbys(), "deleting replaced points", m.eachTenant(m.deletePoints)},
 		{a.Daily || a.Attach || a.GC || a.Scrub, "listing backups", m.eachTenant(m.scan)},
 		{writer && len(fsm.UnsavedHolds(m.task.View(), m.store.Name)) > 0, "marking kept backups", m.eachTenant(m.saveHolds)},
-		{a.Daily && writer && clusterBackupDue, "backing up the cluster", m.backUpCluster},
+		{writer && m.clusterBackupDue(), "backing up the cluster", m.backUpCluster},
 		{writer && m.isCheck(), "checking backups", m.eachTenant(m.checkBackups)},
 		{done.Scrubbed, "reading packs", m.eachTenant(m.scrub)},
 		{a.Scrub && m.store.ForStandbys(), "verifying standbys", m.verifyStandbys},
@@ -148,8 +149,13 @@ func (m *maintenance) summary() string {
 	} else if m.isCheck() {
 		parts = slices.Insert(parts, 0, "available", "read-only", "backups not checked")
 	}
-	if m.found > 0 || m.args.Attach {
+	if m.args.Attach {
+		parts = append(parts, fmt.Sprintf("backups found: %d (%d new to this cluster)", m.known+m.found, m.found))
+	} else if m.found > 0 {
 		parts = append(parts, fmt.Sprintf("backups found: %d", m.found))
+	}
+	if m.clusterBackup != "" {
+		parts = append(parts, "wrote "+m.clusterBackup)
 	}
 	if m.scrubbed > 0 {
 		parts = append(parts, "checked "+api.FormatSize(m.scrubbed))
@@ -157,6 +163,9 @@ func (m *maintenance) summary() string {
 	parts = append(parts, m.standbyNotes...)
 	if m.args.GC || m.args.Rewrite || m.gc.FreedBytes > 0 {
 		parts = append(parts, "deleted "+api.FormatSize(m.gc.FreedBytes), "repacked "+api.FormatSize(m.gc.RepackedBytes))
+	}
+	if m.args.GC && m.gc.UnusedBytes > 0 {
+		parts = append(parts, api.FormatSize(m.gc.UnusedBytes)+" of garbage stays in packs that are mostly in use")
 	}
 	if m.gc.LockedBytes > 0 {
 		parts = append(parts, api.FormatSize(m.gc.LockedBytes)+" of garbage is still locked")
@@ -295,6 +304,7 @@ func (m *maintenance) scan(ctx context.Context, tenant string, repo *backupstore
 			gone = append(gone, fsm.BackupCheck{Manifest: b.Manifest, Gone: true})
 		}
 	}
+	m.known += len(known) - len(gone)
 	secrets := map[string]*api.BackupMetadata{} // the newest backup that has each
 	for _, id := range ids {
 		meta, err := m.importBackup(ctx, tenant, repo, id)
@@ -408,23 +418,23 @@ func (m *maintenance) scrub(ctx context.Context, tenant string, repo *backupstor
 }
 
 // collect deletes unused blocks without locking backups out. The log orders it: writers that start after the commit
-// below see the condemned packs, and the sweep waits for all others.
+// that follows Condemn see the condemned packs, and the sweep waits for all others.
 func (m *maintenance) collect(ctx context.Context) error {
 	if !m.awaitRounds(ctx, true) { // the packs of a long copy look unused, and would be sent again
 		return ctx.Err()
 	}
-	add := func(stats backupstore.GCStats, err error) error {
-		m.gc.FreedBytes, m.gc.RepackedBytes = m.gc.FreedBytes+stats.FreedBytes, m.gc.RepackedBytes+stats.RepackedBytes
-		m.gc.LockedBytes += stats.LockedBytes
+	settled, err := m.backend.List(ctx, "data/")
+	if err != nil {
+		return err
+	}
+	if err := m.awaitWriters(ctx); err != nil {
 		return err
 	}
 	condemned := m.eachTenant(func(ctx context.Context, tenant string, repo *backupstore.Repo) error {
-		err := add(repo.Condemn(ctx, backupstore.CondemnOptions{Rewrite: m.args.Rewrite}))
+		repo.SpareNewerPacks(settled)
+		err := m.countGarbage(repo.Condemn(ctx, backupstore.CondemnOptions{Rewrite: m.args.Rewrite}))
 		return m.reportBlockers(ctx, tenant, err)
 	})(ctx)
-	if err := m.task.Commit(ctx, 80, "waiting for running backups"); err != nil {
-		return ofCluster(err)
-	}
 	if err := m.awaitWriters(ctx); err != nil {
 		return err
 	}
@@ -434,14 +444,45 @@ func (m *maintenance) collect(ctx context.Context) error {
 	if err := m.task.Commit(ctx, 90, "deleting unused packs"); err != nil {
 		return ofCluster(err)
 	}
-	return cmp.Or(condemned, m.eachTenant(func(ctx context.Context, tenant string, repo *backupstore.Repo) error {
-		err := add(repo.Sweep(ctx))
-		return m.reportBlockers(ctx, tenant, err)
-	})(ctx))
+	swept := m.sweep(ctx)
+	return cmp.Or(condemned, swept)
+}
+
+// sweep deletes the condemned packs of all tenants. In a full store, one tenant's garbage may make the room that another needs.
+func (m *maintenance) sweep(ctx context.Context) error {
+	for {
+		freed := m.gc.FreedBytes
+		m.gc.StuckBytes = 0
+		m.gc.LockedBytes = 0
+		err := m.eachTenant(func(ctx context.Context, tenant string, repo *backupstore.Repo) error {
+			err := m.countGarbage(repo.Sweep(ctx))
+			return m.reportBlockers(ctx, tenant, err)
+		})(ctx)
+		if err != nil || m.gc.StuckBytes == 0 {
+			return err
+		}
+		if m.gc.FreedBytes == freed {
+			return api.Errorf(api.CodeLimit, "is full: deleted %s, but there is no room to repack %s of partly used packs",
+				api.FormatSize(freed), api.FormatSize(m.gc.StuckBytes)).
+				Do("add 20 MiB of space or delete more backups, then run: debvisor backup-store gc %s", m.store.Name)
+		}
+	}
+}
+
+func (m *maintenance) countGarbage(stats backupstore.GCStats, err error) error {
+	m.gc.FreedBytes += stats.FreedBytes
+	m.gc.RepackedBytes += stats.RepackedBytes
+	m.gc.LockedBytes += stats.LockedBytes
+	m.gc.StuckBytes += stats.StuckBytes
+	m.gc.UnusedBytes += stats.UnusedBytes
+	return err
 }
 
 // awaitWriters blocks until the attempts that are writing to the store now have ended.
 func (m *maintenance) awaitWriters(ctx context.Context) error {
+	if err := m.task.Commit(ctx, 80, "waiting for running backups"); err != nil {
+		return ofCluster(err)
+	}
 	view := m.task.State().Read()
 	for _, t := range slices.Collect(fsm.Tasks.By(view, "state", api.TaskRunning)) {
 		if b := fsm.BackupOfTask(view, t); b == nil || b.Store != m.store.Name {

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -15,6 +16,10 @@ func CheckMaintenance(view *fsm.View, args *api.MaintainArgs) error {
 	if args.RecoveryKey != "" && view.ClusterVersion() < fsm.VersionStoreReports {
 		return api.Invalid("recovery_key", "needs cluster version %d", fsm.VersionStoreReports).
 			Do("finish the upgrade, or change the store's recovery_keys")
+	}
+	if args.ClusterBackup && view.ClusterVersion() < 4 {
+		return api.Invalid("cluster_backup", "needs cluster version 4").
+			Do("finish the upgrade, or write a file with: debvisor cluster backup --out FILE")
 	}
 	return args.Validate()
 }
@@ -106,6 +111,9 @@ func taskKeyNotes(view *fsm.View, t *api.Task) []string {
 		return []string{"the recovery keys of backup store " + store.Name + " stay valid"}
 	case args.Attach:
 		return []string{"backup store " + store.Name + " keeps the recovery keys that open it now; they replace its recovery_keys setting"}
+	case args.ClusterBackup:
+		return []string{fmt.Sprintf("backup store %s gets a new cluster backup; it keeps the newest %d, and older ones are deleted",
+			store.Name, api.ClusterBackupsKept)}
 	}
 	return nil
 }

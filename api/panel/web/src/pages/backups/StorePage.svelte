@@ -13,7 +13,7 @@
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/backups'
   import texts from '$/texts/en/stores'
-  import { look, maintain, span } from './backup'
+  import { look, maintain, span, takesBackups } from './backup'
   import { followStatus } from './status.svelte'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
@@ -50,6 +50,7 @@
   {#snippet actions(store)}
     <Button icon="check" {reason} onclick={() => maintain('scrub', name)}>{t.verbs.scrub}</Button>
     <Button icon="delete" {reason} onclick={() => maintain('gc', name)}>{t.verbs.gc}</Button>
+    {#if takesBackups(store)}<Button {reason} onclick={() => maintain('cluster_backup', name)}>{t.verbs.cluster_backup}</Button>{/if}
     <Button icon="secret" {reason} onclick={rotate}>{texts.rotate}</Button>
     <ObjectButtons kind="backup_store" object={store} then={() => route.go('/backups/settings')} />
   {/snippet}

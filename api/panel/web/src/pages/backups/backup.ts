@@ -189,13 +189,13 @@ export function perform(verb: 'verify' | 'test' | 'release' | 'delete', { name, 
   })
 }
 
-export function maintain(verb: 'scrub' | 'gc', name: string): void {
+export function maintain(verb: 'scrub' | 'gc' | 'cluster_backup', name: string): void {
   act({
     title: `${t.verbs[verb]}: ${name}`,
     verb: t.verbs[verb],
     done: `${name}: ${t.done[verb]}`,
     steps: [{ name, change: { method: 'POST', path: `/v1/backup_stores/${name}/maintain`, body: { [verb]: true } } }],
-    command: () => ['backup-store', verb, name],
+    command: () => ['backup-store', verb === 'cluster_backup' ? 'backup-cluster' : verb, name],
   })
 }
 

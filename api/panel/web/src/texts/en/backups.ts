@@ -97,8 +97,8 @@ export default {
   excludedDisks: 'Excluded disks',
   excludedDisk: (disk: string) => `disk ${disk}`,
   excludedFrom: (policy: string) => `from ${policy}`,
-  verbs: { release: 'Release', verify: 'Verify', test: 'Test restore', delete: 'Delete', scrub: 'Scrub', gc: 'Collect garbage' },
-  done: { release: 'released', verify: 'intact', test: 'restore test passed', delete: 'deleted', scrub: 'intact', gc: 'garbage collected' },
+  verbs: { release: 'Release', verify: 'Verify', test: 'Test restore', delete: 'Delete', scrub: 'Scrub', gc: 'Collect garbage', cluster_backup: 'Back up cluster' },
+  done: { release: 'released', verify: 'intact', test: 'restore test passed', delete: 'deleted', scrub: 'intact', gc: 'garbage collected', cluster_backup: 'backed up' },
 
   files: 'Files',
   filesAbout: 'A temporary VM without network reads the file systems in this backup. Starting it can take a minute.',
