@@ -28,6 +28,7 @@ import (
 const (
 	// frequentSnapshots makes a leader drop the entries that a stopped node lacks within writesPerSnapshot writes.
 	frequentSnapshots = "raft {\n  snapshot_threshold = 32\n  snapshot_interval = \"200ms\"\n  trailing_logs = 32\n}\n"
+	release3          = "9f101183" // 1.0.0, the first with a number and a compressed audit log
 	writesPerSnapshot = 200
 	backupPassphrase  = "canary upgrade passphrase"
 )
@@ -51,6 +52,11 @@ func TestRollingUpgradeFromVersion2(t *testing.T) {
 	checkRollingUpgrade(t, "d94af1b2")
 }
 
+func TestRollingUpgradeFromVersion3(t *testing.T) {
+	t.Parallel()
+	checkRollingUpgrade(t, release3)
+}
+
 func checkRollingUpgrade(t *testing.T, release string) {
 	u := &upgrade{t: t, release: release, old: buildRelease(t, release)}
 	u.Cluster = harness.Start(t, harness.Options{Program: []string{u.old}})
@@ -70,8 +76,11 @@ func checkRollingUpgrade(t *testing.T, release string) {
 		u.start(n, false)
 		u.load.Grow(50, time.Minute)
 	}
-	for journalBytes(t, first) < 6<<20 { // the old release must open a log that is worth compressing
+	for release != release3 && journalBytes(t, first) < 6<<20 { // the old release must open a log that is worth compressing
 		u.load.Grow(200, time.Minute)
+	}
+	if release == release3 {
+		u.abandonAndResume()
 	}
 	u.restartFromSnapshot(first, true) // both other nodes are new, so a new leader sends it
 	u.Must("vm", "create", "mixed", "--cpus", "1", "--memory", "64MiB")
@@ -101,10 +110,42 @@ func checkRollingUpgrade(t *testing.T, release string) {
 	u.Converge(time.Minute)
 	for _, n := range u.Nodes {
 		harness.Until(t, time.Minute, "the audit log of "+n.Name+" has shrunk", func() (bool, string) {
-			return journalBytes(t, n) < uncompressed/2, fmt.Sprint(journalBytes(t, n), " of ", uncompressed)
+			return release == release3 || journalBytes(t, n) < uncompressed/2, fmt.Sprint(journalBytes(t, n), " of ", uncompressed)
 		})
 		u.Must("audit", "verify", "--addr", n.Address)
 		u.Holds(u.Client(time.Minute, n), acked)
+	}
+}
+
+// abandonAndResume has upgraded nodes write a store, a standby and a replaced audit log, and lets the old release use them.
+func (u *upgrade) abandonAndResume() {
+	dir := u.t.TempDir()
+	u.Must("vm", "create", "db", "--memory", "64MiB", "--disk", "4MiB", "--standby-rpo", "1m")
+	u.Must("standby", "sync", "db")
+	u.Must("backup-store", "create", "vault", "--url", dir+"/vault", "--recovery-key-out", dir+"/key")
+	u.Must("backup", "create", "db", "--full", "--name", "upgraded")
+	u.Must("backup-store", "gc", "vault")
+	contains(u.t, u.Wants(1, "backup-store", "backup-cluster", "vault"), "cluster version 4")
+	damaged := u.Nodes[1]
+	u.stop(damaged)
+	if err := os.Truncate(journalFile(damaged), 10000); err != nil {
+		u.t.Fatal(err)
+	}
+	u.start(damaged, false)
+	u.Must("audit", "repair", damaged.Name, "--addr", u.Nodes[0].Address)
+
+	for _, n := range u.Nodes {
+		u.stop(n)
+		u.start(n, true)
+	}
+	u.Must("standby", "sync", "db")
+	u.Must("backup", "restore", "upgraded", "--name", "restored")
+	u.Must("backup-store", "scrub", "vault")
+	u.compareStates()
+	for _, n := range u.Nodes {
+		u.Must("audit", "verify", "--addr", n.Address)
+		u.stop(n)
+		u.start(n, false)
 	}
 }
 
@@ -154,7 +195,12 @@ func (u *upgrade) start(n *harness.Node, old bool) {
 	u.launch(n, old)
 	n.Ready(time.Minute)
 	for _, asked := range u.Nodes {
-		u.awaitMember(asked, n, "healthy", func(m api.Member) bool { return m.Healthy && (m.Version == u.release) == old })
+		u.awaitMember(asked, n, "healthy", func(m api.Member) bool {
+			if u.release == release3 { // until the next release, the binary under test has the same number
+				return m.Healthy && (m.ClusterVersion == 3) == old
+			}
+			return m.Healthy && (m.Version == u.release) == old
+		})
 	}
 }
 
