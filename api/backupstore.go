@@ -178,6 +178,8 @@ type BackupStoreState struct {
 
 	Outage     string    `json:"outage,omitzero" since:"3"`      // why the leader's probe cannot use the store; empty: it can
 	ReturnedAt time.Time `json:"returned_at,omitzero" since:"3"` // end of the last outage
+
+	Unlisted bool `json:"unlisted,omitzero" since:"4"` // the cluster was restored, and has not listed its backups since
 }
 
 // UsageSample is the size of a store at one time.

@@ -83,6 +83,7 @@ func snapshotsNeedNode(r Reader, vm *api.VM) bool {
 func suspendBackups(tx *Tx) {
 	for _, row := range slices.Collect(BackupStoreStates.All(tx)) {
 		state := *row
+		state.Unlisted = state.Unlisted || state.Writable() && tx.ClusterVersion() >= VersionDiskRecovery
 		state.Epoch = 0
 		BackupStoreStates.put(tx, state)
 	}

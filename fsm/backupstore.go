@@ -222,6 +222,7 @@ func endMaintenance(tx *Tx, t *api.Task) {
 	state, args := *have, maintainArgs(t)
 	if args.Attach {
 		SealedSecrets.delete(tx, RecoverySecret(t.Object))
+		state.Unlisted = state.Unlisted && t.State != api.TaskDone
 	}
 	if state.Error, state.FailedAt = "", (time.Time{}); t.State != api.TaskDone && !onlyFoundDamage(tx, t, have) {
 		state.Error, state.FailedAt = taskFailure(t), tx.Time

@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service/backup"
+	"github.com/debvisor/debvisor/internal/service/copies"
 )
 
 // recoveryKeyMax is the size of a recovery key file.
@@ -104,6 +105,9 @@ func (x *exchange) backUpVM(in *vmInput) error {
 		return api.Errorf(api.CodeConflict, "disk %s is lost, or its node is unreachable", fsm.UnreachableDisk(view, vm)).
 			On(api.KindVM, api.Key(x.tenant, in.Name)).Do("see: debvisor why vm/%s", in.Name)
 	}
+	if vm := fsm.VMs.Get(view, api.Key(x.tenant, in.Name)); vm != nil && body.Safety && fsm.LostInLiveHost(view, vm) {
+		return api.Errorf(api.CodeConflict, "has a disk that cannot be read").On(api.KindVM, api.Key(x.tenant, in.Name))
+	}
 	if body.Policy != "" { // it would push the policy's own backups out of retention
 		if err := x.alsoMay(x.verb(authz.Update), api.KindBackupPolicy, x.tenant, body.Policy); err != nil {
 			return err
@@ -168,6 +172,11 @@ func (x *exchange) restoreBackup(in *backupInput) error {
 	if err != nil {
 		return err
 	}
+	warnings, err := copies.CheckRestore(caller{x}, x.s.cfg.Cluster.State().Read(), &plan)
+	if err != nil {
+		return err
+	}
+	notes = append(warnings, notes...)
 	x.lost = notes
 	return x.change(in.Plan, fsm.RestoreBackup.Entry(plan), func(fsm.Outcome) error {
 		done := api.Restored{Notes: notes, Volumes: []string{}}

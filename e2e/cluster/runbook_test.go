@@ -5,8 +5,6 @@ package cluster_test
 import (
 	"bytes"
 	"os"
-	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,27 +13,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
-
-// runbookCommands lists the commands in the sh blocks of a runbook. Its variables get the test's values.
-func runbookCommands(t *testing.T, page string, values map[string]string) (commands [][]string) {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(harness.Root(t), "docs", "runbooks", page))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defined := map[string]string{}
-	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
-		for line := range strings.Lines(strings.TrimSpace(block[1])) {
-			words := strings.Fields(os.Expand(line, func(name string) string { return defined[name] }))
-			if name, _, assigns := strings.Cut(words[0], "="); assigns {
-				defined[name] = values[name]
-			} else {
-				commands = append(commands, words)
-			}
-		}
-	}
-	return commands
-}
 
 // backedUpVMs creates the VMs web and late on a node, and backs them up to a store in dir. Only web is in the store's cluster backup.
 func backedUpVMs(t *testing.T, c *harness.Cluster, node, dir string) (disk []byte) {
@@ -97,7 +74,7 @@ func TestRunbookOfALostNode(t *testing.T) {
 	c, dir := harness.Start(t, harness.Options{}), t.TempDir()
 	disk := backedUpVMs(t, c, "node3", dir)
 	destroyNode(t, c, "node3")
-	for _, words := range runbookCommands(t, "node-lost.md", map[string]string{"NODE": "node3"}) {
+	for _, words := range harness.RunbookCommands(t, "node-lost.md", map[string]string{"NODE": "node3"}) {
 		t.Log(c.Must(words[1:]...))
 	}
 	runWithTheirData(t, c, dir, disk)
@@ -139,7 +116,7 @@ func TestRunbookOfALostCluster(t *testing.T) {
 	}
 	host := c.Add("fresh", address)
 	values := map[string]string{"STORE": "vault", "URL": dir + "/store", "KEY": dir + "/key", "WORK": dir + "/rescue"}
-	for _, words := range runbookCommands(t, "cluster-lost.md", values) {
+	for _, words := range harness.RunbookCommands(t, "cluster-lost.md", values) {
 		switch line := strings.Join(words, " "); {
 		case line == "systemctl enable --now debvisor":
 			host.Start()

@@ -43,6 +43,8 @@ type HostReport struct {
 
 	AuditLog *AuditLogReport `json:"audit_log,omitzero"` // nil: not measured yet
 
+	LocalStores []string `json:"local_stores,omitzero"` // backup stores on its own disks
+
 	Stores map[string]Usage `json:"stores,omitzero"` // bytes of the file systems of its backup stores, by name
 }
 

@@ -3,6 +3,7 @@ package all
 
 import (
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/adoption"
 	"github.com/debvisor/debvisor/internal/service/alert"
 	"github.com/debvisor/debvisor/internal/service/app"
 	"github.com/debvisor/debvisor/internal/service/assistant"
@@ -11,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/bmc"
 	"github.com/debvisor/debvisor/internal/service/certificate"
 	"github.com/debvisor/debvisor/internal/service/compliance"
+	"github.com/debvisor/debvisor/internal/service/copies"
 	"github.com/debvisor/debvisor/internal/service/cost"
 	"github.com/debvisor/debvisor/internal/service/dependents"
 	"github.com/debvisor/debvisor/internal/service/device"
@@ -48,6 +50,7 @@ import (
 func Services() service.List {
 	return service.List{
 		health.Service(),
+		copies.Service(),
 		owner.Service(),
 		cost.Service(),
 		trash.Service(),
@@ -85,6 +88,7 @@ func Services() service.List {
 		runbook.Service(),
 		app.Service(),
 		vulnfeed.Service(),
+		adoption.Service(),
 		dependents.Service(),
 	}
 }

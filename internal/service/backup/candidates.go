@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
 
 // candidate is a VM, or a deleted one, with its backups.
@@ -16,6 +17,7 @@ type candidate struct {
 	vm         *api.VM       // nil: it does not exist
 	backups    []*api.Backup // newest first
 	nameHolder *candidate    // the VM that has this name now, or had it later; nil: none
+	inventory  *inventory.Inventory
 }
 
 func (c *candidate) definition(view *fsm.View) *api.VM {
@@ -49,6 +51,7 @@ func (c *candidate) ids() (ids []string) {
 // grouping sorts the backups of a tenant by VM.
 type grouping struct {
 	view   *fsm.View
+	known  *inventory.Inventory
 	all    []*candidate
 	byName map[string]*candidate
 	byID   map[string]*candidate
@@ -58,6 +61,7 @@ type grouping struct {
 // candidates lists the VMs of a tenant, and the deleted ones with a backup that the caller may read.
 func candidates(c service.Caller, view *fsm.View, tenant string) []*candidate {
 	g := grouping{view: view, byName: map[string]*candidate{}, byID: map[string]*candidate{}, byDisk: map[fsm.DiskIdentity]string{}}
+	g.known = inventory.New(view, c.Now())
 	for vm := range fsm.VMs.Prefix(view, tenant+"/") {
 		if !fsm.IsTestVM(view, vm) {
 			g.add(vm.Name, vm)
@@ -78,7 +82,7 @@ func candidates(c service.Caller, view *fsm.View, tenant string) []*candidate {
 }
 
 func (g *grouping) add(name string, vm *api.VM) *candidate {
-	added := &candidate{name: name, vm: vm, nameHolder: g.byName[name]}
+	added := &candidate{name: name, vm: vm, nameHolder: g.byName[name], inventory: g.known}
 	if added.nameHolder == nil {
 		g.byName[name] = added
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
 
 // Newest chooses a backup for each selected VM of a tenant, among those that the caller may read.
@@ -25,13 +27,13 @@ func Newest(c service.Caller, view *fsm.View, tenant string, s api.BackupSelecti
 			if fsm.RestoreFailed(view, vm) {
 				out.Notes = append(out.Notes, "the restore of vm "+vm.Name+" has failed; repeat it with --lost --replace")
 			}
-		case !s.Lost || found.vm != nil && fsm.AwaitsRestore(view, vm):
+		case !s.Lost || found.vm != nil && inventory.NeedsRecovery(view, vm):
 			priority[found.name] = vm.Priority
 			out.VMs = append(out.VMs, found.choose(view, s))
 		}
 	}
 	if s.Lost || s.Missing {
-		out.Notes = append(out.Notes, readOnlyStoreNotes(c, view)...)
+		out.Notes = append(out.Notes, copies.ReadOnlyStoreNotes(c, view)...)
 	}
 	slices.SortFunc(out.VMs, func(a, b api.NewestBackup) int { return cmp.Or(priority[b.VM]-priority[a.VM], cmp.Compare(a.VM, b.VM)) })
 	return out
@@ -41,7 +43,7 @@ func Newest(c service.Caller, view *fsm.View, tenant string, s api.BackupSelecti
 func (c *candidate) namesakeNotes(view *fsm.View, s api.BackupSelection) []string {
 	b := fsm.Backups.Get(view, api.Key(c.backups[0].Tenant, c.choose(view, s).Backup))
 	holder := c.nameHolder
-	if b == nil || s.Lost && (holder.vm == nil || !fsm.AwaitsRestore(view, holder.vm)) {
+	if b == nil || s.Lost && (holder.vm == nil || !inventory.NeedsRecovery(view, holder.vm)) {
 		return nil
 	}
 	which := "a later"
@@ -59,12 +61,12 @@ func (c *candidate) choose(view *fsm.View, s api.BackupSelection) api.NewestBack
 	out := api.NewestBackup{VM: c.name, Exists: c.vm != nil, VMIDs: c.ids()}
 	b, skipped := c.newestSuitable(view, s)
 	reasons := []string{skipped}
-	replicated, newer := c.replicationWarning(view, b)
-	if b != nil && (!newer || !s.Lost) {
+	alternative, refuse := c.lostWarning(view, b)
+	if b != nil && (!refuse || !s.Lost) {
 		out.Backup = b.Name
 		reasons = append(reasons, c.storeWarning(view, b, s), c.rollbackWarning(view, b))
 	}
-	reasons = append(reasons, replicated)
+	reasons = append(reasons, alternative)
 	out.Reason = strings.Join(slices.DeleteFunc(reasons, func(text string) bool { return text == "" }), "; ")
 	return out
 }
@@ -88,14 +90,10 @@ func (c *candidate) newestSuitable(view *fsm.View, s api.BackupSelection) (_ *ap
 func (c *candidate) bestCopy(view *fsm.View, b *api.Backup, s api.BackupSelection) *api.Backup {
 	best := b
 	for _, other := range c.backups {
-		if s.Store != "" || other.Manifest != b.Manifest || !other.Good() || lostStoreNode(view, other.Store) != "" {
+		if s.Store != "" || other.Manifest != b.Manifest || !other.Good() || inventory.StoreProblem(view, other.Store) != "" {
 			continue
 		}
-		state := fsm.BackupStoreStates.Get(view, other.Store)
-		if state.Outage != "" {
-			continue
-		}
-		if state.Error == "" {
+		if fsm.BackupStoreStates.Get(view, other.Store).Error == "" {
 			return other
 		}
 		best = other
@@ -105,7 +103,7 @@ func (c *candidate) bestCopy(view *fsm.View, b *api.Backup, s api.BackupSelectio
 
 func (c *candidate) unsuitable(view *fsm.View, b *api.Backup, s api.BackupSelection) string {
 	switch {
-	case b.Safety && !c.revertedTo(view, b):
+	case b.Safety && inventory.Diverged(view, c.vm, b):
 		return "it is a safety backup, which is restored only by its name"
 	case b.Diverged:
 		return "it is a diverged backup, which is restored only by its name"
@@ -113,15 +111,4 @@ func (c *candidate) unsuitable(view *fsm.View, b *api.Backup, s api.BackupSelect
 		return "it is damaged"
 	}
 	return ""
-}
-
-// revertedTo reports whether the disks of a safety backup have come back from the trash, which undid the restore.
-func (c *candidate) revertedTo(view *fsm.View, b *api.Backup) bool {
-	volumes := c.volumes(view)
-	for _, d := range b.Disks {
-		if !slices.ContainsFunc(volumes, func(v *api.Volume) bool { return v.ID == d.VolumeID }) {
-			return false
-		}
-	}
-	return slices.ContainsFunc(volumes, func(v *api.Volume) bool { return v.ModifiedAt.After(b.Time) && v.Modified > b.Created })
 }

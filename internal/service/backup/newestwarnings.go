@@ -8,50 +8,43 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
 
 // The newest backup that the cluster knows is not always the best data of a VM. These warnings name the alternatives.
 
 func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// readOnlyStoreNotes names the stores whose list of backups may be outdated, e.g. after a cluster restore.
-func readOnlyStoreNotes(c service.Caller, view *fsm.View) (notes []string) {
-	for store := range fsm.BackupStores.All(view) {
-		if store.ForStandbys() {
-			continue
-		}
-		state := fsm.BackupStoreStates.Get(view, store.Name)
-		if state.Writable() || state.Generation == 0 || store.Labels[api.LabelFromRegion] != "" || !c.Sees(api.KindBackupStore, store.Name) {
-			continue
-		}
-		notes = append(notes, fmt.Sprintf("store %s is read-only, and may have newer backups than this cluster knows; to list them, run: "+
-			"debvisor backup-store attach %[1]s --recovery-key FILE", store.Name))
-	}
-	return notes
-}
-
-// replicationWarning is about a lost VM that another region has a copy of, which a restore would overwrite with the next point.
-// newer reports that the copy is known to be newer than the backup. b may be nil.
-func (c *candidate) replicationWarning(view *fsm.View, b *api.Backup) (warning string, newer bool) {
-	if c.vm == nil || !fsm.LostWithHost(view, c.vm) {
+// lostWarning is about a VM with lost disks that has something better than a backup. With refuse, only a restore that names the
+// VM or the backup may replace it. b may be nil.
+func (c *candidate) lostWarning(view *fsm.View, b *api.Backup) (warning string, refuse bool) {
+	if c.vm == nil || !inventory.NeedsRecovery(view, c.vm) {
 		return "", false
 	}
-	rep := fsm.ReplicationOf(view, c.vm.ID)
-	if rep == nil || rep.Role != api.RoleOwner {
-		return "", false
+	flag := service.TenantFlag(c.vm.Tenant)
+	recoverIt := "run: debvisor vm recover " + c.name + flag
+	instead := ""
+	better := c.inventory.Of(c.vm)
+	if b != nil {
+		instead = fmt.Sprintf("; to use the backup of %s instead, run: debvisor backup restore %s --replace%s", timeText(b.Time), b.Name, flag)
+		better = inventory.NewerThan(better, api.CopyBackup+"/"+b.Name)
 	}
-	for _, target := range rep.Targets {
-		if target.Point == nil || b != nil && !target.Point.Time.After(b.Time) { // the time is outdated after a cluster restore
-			warning = fmt.Sprintf("replication then overwrites its standby in region %s; for the age of that, run there: "+
-				"debvisor replication status %s", target.Region, rep.Name)
-			continue
+	for _, other := range better {
+		switch {
+		case !other.Independent() || !other.MayExist() || other.Diverged || other.Kind == api.CopyBackup:
+		case other.Kind == api.CopyRegion:
+			return fmt.Sprintf("region %s has newer data, from %s; to use it, run there: debvisor failover execute %s --force%s%s", other.Name(),
+				timeText(other.Time), other.Object.Name, flag, instead), true
+		default:
+			return other.Dated() + " has newer data; " + recoverIt + instead, true
 		}
-		warning = fmt.Sprintf("region %s has newer data, from %s; to use it, run there: debvisor failover execute %s --force", target.Region,
-			timeText(target.Point.Time), rep.Name)
-		if b != nil {
-			warning += fmt.Sprintf("; to use the backup of %s instead, run: debvisor backup restore %s --replace", timeText(b.Time), b.Name)
-		}
-		return warning, true
+	}
+	if b != nil && fsm.LostInLiveHost(view, c.vm) && len(c.inventory.LostDisks(c.vm)) < len(c.vm.Disks) {
+		return "a restore would also replace its healthy disks; to keep those, " + recoverIt + instead, true
+	}
+	if rep := fsm.ReplicationOf(view, c.vm.ID); rep != nil && len(rep.Targets) > 0 { // its point may be newer than a restored cluster knows
+		warning = fmt.Sprintf("replication then overwrites its standby in region %s; for the age of that, run there: "+
+			"debvisor replication status %s", rep.Targets[0].Region, rep.Name)
 	}
 	return warning, false
 }
@@ -73,39 +66,15 @@ func (c *candidate) rollbackWarning(view *fsm.View, b *api.Backup) string {
 // storeWarning names the alternative to a backup in a store that may be gone. That backup is still tried first,
 // because the store may return or be mounted on other nodes, and an older backup loses more.
 func (c *candidate) storeWarning(view *fsm.View, b *api.Backup, s api.BackupSelection) string {
-	warning := storeProblem(view, b.Store)
+	warning := inventory.StoreProblem(view, b.Store)
 	if warning == "" {
 		return ""
 	}
 	for _, other := range c.backups {
-		if c.unsuitable(view, other, s) == "" && storeProblem(view, other.Store) == "" {
+		if c.unsuitable(view, other, s) == "" && inventory.StoreProblem(view, other.Store) == "" {
 			return fmt.Sprintf("%s; if the restore fails, repeat it with --store %s, which has a backup from %s", warning, other.Store,
 				timeText(other.Time))
 		}
 	}
 	return warning
-}
-
-// storeProblem says why a store may be unreadable; empty: no reason is known.
-func storeProblem(view *fsm.View, store string) string {
-	if node := lostStoreNode(view, store); node != "" {
-		return fmt.Sprintf("store %s is on node %s, which is unreachable", store, node)
-	}
-	state := fsm.BackupStoreStates.Get(view, store)
-	switch {
-	case state.Outage != "":
-		return "store " + store + " is unavailable"
-	case state.Error != "" && view.ClusterVersion() < fsm.VersionStoreReports: // an outage looks like any other failure
-		return "the maintenance of store " + store + " has failed"
-	}
-	return ""
-}
-
-// lostStoreNode names the node with a store's directory if it is unreachable or removed.
-func lostStoreNode(view *fsm.View, store string) string {
-	name := fsm.BackupStoreStates.Get(view, store).Node
-	if node := fsm.Nodes.Get(view, name); node != nil && node.Lease == api.NodeLive {
-		return ""
-	}
-	return name
 }

@@ -104,9 +104,6 @@ func warn(plan *service.Plan, format string, args ...any) {
 // noteRemoval covers a deletion or a rename.
 func noteRemoval(c service.Caller, plan *service.Plan, change *api.Change) {
 	noteMentions(c, plan, change)
-	if change.Kind == api.KindNode {
-		noteNode(c, plan, change.Key)
-	}
 	if loss := Loss(change.Kind); loss != "" {
 		plan.Notes = append(plan.Notes, fmt.Sprintf("%s %s: a revert does not restore %s", change.Kind, change.Key, loss))
 	}
@@ -135,34 +132,5 @@ func notePlugin(c service.Caller, plan *service.Plan, name string) {
 	}
 	if names := Referrers(c, plan.After, api.KindPlugin, name); len(names) > 0 {
 		warn(plan, "without plugin %s, these stop working: %s", name, List(names))
-	}
-}
-
-// noteNode names the data that becomes unreachable with a removed node.
-func noteNode(c service.Caller, plan *service.Plan, node string) {
-	lost := map[string][]string{} // by tenant
-	for stored := range fsm.Replicas.By(plan.Before, "node", node) {
-		if stored.Kind != api.KindVolume || stored.Delete || stored.Trashed {
-			continue
-		}
-		for vm := range fsm.VMs.By(plan.After, "volume", stored.Of) {
-			if s := fsm.LocalStandbys.Get(plan.After, vm.ID); s != nil && len(fsm.UncopiedDisks(plan.After, vm, s)) == 0 {
-				continue // it needs no backup
-			}
-			if key := api.Key(vm.Tenant, vm.Name); fsm.UnreachableDisk(plan.After, vm) != "" && c.Sees(api.KindVM, key) {
-				lost[vm.Tenant] = append(lost[vm.Tenant], key)
-			}
-		}
-	}
-	for _, tenant := range slices.Sorted(maps.Keys(lost)) {
-		vms := lost[tenant]
-		slices.Sort(vms)
-		warn(plan, "these VMs cannot start without their disks on node %s: %s; to use their backups, run: "+
-			"debvisor backup restore --lost --replace --tenant %s", node, List(slices.Compact(vms)), tenant)
-	}
-	for state := range fsm.BackupStoreStates.All(plan.Before) {
-		if state.Node == node && fsm.BackupStores.Get(plan.After, state.Name) != nil && c.Sees(api.KindBackupStore, state.Name) {
-			warn(plan, "backup store %s is on node %s; its backups are unavailable unless other nodes have its directory mounted", state.Name, node)
-		}
 	}
 }

@@ -20,7 +20,6 @@ func Service() service.Service {
 			api.KindNode:        judgeNodes,
 			api.KindPool:        judgePools,
 			api.KindTenant:      judgeTenants,
-			api.KindVolume:      judgeVolumes,
 		},
 		Routes: []service.Route{
 			service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/conditions", Answer: []api.Condition{},

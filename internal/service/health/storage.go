@@ -80,20 +80,3 @@ func judgeSpace(r *service.Report, pool *api.Pool, m measurement) {
 		filling.Because(api.KindPool, pool.Name)
 	}
 }
-
-// judgeVolumes reports only losses. A volume that nobody reads gives no evidence that it is intact.
-// The loss of a standby's volume is the condition standby_failing of its VM.
-func judgeVolumes(r *service.Report) {
-	for replica := range fsm.Replicas.All(r.View) {
-		if replica.Kind != api.KindVolume || replica.State != api.ReplicaLost {
-			continue
-		}
-		if v := fsm.Volumes.Get(r.View, replica.Of); v != nil && v.ID == replica.OfID && v.StandbyOf == "" {
-			c := r.Check(&v.Meta, api.EventVolumeLost).Fail("volume %s is lost: %s", replica.Of, replica.Reason).At(replica.ModifiedAt).
-				Do("volume delete %s --plan", v.Name)
-			for range fsm.VMs.By(r.View, "volume", replica.Of) {
-				c.Do("backup restore --lost --replace --plan")
-			}
-		}
-	}
-}

@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies"
 	"github.com/debvisor/debvisor/internal/spareimage"
 )
 
@@ -58,6 +59,7 @@ func judgeRunning(r *service.Report, vm *api.VM, i *api.Instance) {
 			reason = i.Decision.Summary
 		}
 		c.Fail("vm %s should be running but is %s%s", i.VM, i.State, service.ReasonText(reason))
+		copies.Advise(r, c, vm)
 	}
 }
 

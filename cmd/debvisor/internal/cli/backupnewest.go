@@ -13,7 +13,7 @@ import (
 
 func (r *restoring) selectionFlags(a *app, cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.BoolVar(&r.selection.Lost, "lost", false, "restore the VMs whose disks were lost with a node, or whose restore failed; needs --replace")
+	f.BoolVar(&r.selection.Lost, "lost", false, "restore the VMs that have lost disks, or whose restore failed; needs --replace")
 	f.BoolVar(&r.selection.Missing, "missing", false, "restore the VMs that have backups and do not exist")
 	f.StringVar(&r.selection.Store, "store", "", "choose the newest backups only from this store")
 	f.StringVar(&r.selection.VM, "vm", "", "restore the newest backup of this VM")

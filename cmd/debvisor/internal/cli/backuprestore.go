@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -21,6 +22,8 @@ type restoring struct {
 
 	selection api.BackupSelection
 	labels    []string
+
+	shown []string // notes that the user has seen
 }
 
 func restoreBackupCommand(a *app) *cobra.Command {
@@ -33,6 +36,7 @@ trash; --name restores a copy and leaves them alone.
 
 Instead of a backup, you can select VMs with --vm, --vms, --lost or --missing.
 Each is restored from its newest good backup, and those that fail are listed.
+After a failure, prefer "debvisor vm recover", which also considers standbys.
 
 --replace restores in place, also after a rename. The VM must be stopped, or
 lost with its host. It is backed up first if possible, and the replaced disks go
@@ -92,9 +96,7 @@ func (r *restoring) start(ctx context.Context, a *app, c *client.Client, name st
 	if err != nil || planned {
 		return nil, err
 	}
-	for _, note := range done.Notes {
-		a.notef("%s", clean(note))
-	}
+	a.showNotes(done.Notes, r.shown)
 	return done, nil
 }
 
@@ -170,6 +172,10 @@ func (r *restoring) prepare(ctx context.Context, a *app, c *client.Client, name 
 		if ok, err := a.confirmNotes(plan.Notes, question+" with those of "+slotText(b.Time)+"?"); err != nil || !ok {
 			return false, err
 		}
+	}
+	if r.yes || !a.asking {
+		r.shown = slices.DeleteFunc(slices.Clone(plan.Notes), func(note string) bool { return !strings.HasPrefix(note, api.PlanWarning) })
+		a.showNotes(r.shown, nil)
 	}
 	if vm == "" || r.noSafety {
 		return true, nil

@@ -24,7 +24,9 @@ with their data, two clusters run the same VMs. Before you recover:
     and, among those, the highest index.
  3. Ensure that the lost hosts never start with their old data.
 Then start the agent on this node, followed by the other survivors. For each
-lost host, run "debvisor node confirm-off" and then "debvisor node remove".`,
+lost host, run "debvisor node confirm-off" and then "debvisor node remove".
+
+To recover VMs that have lost their disks, use "debvisor vm recover" instead.`,
 		Example: "  debvisor recover --look\n  debvisor recover --reason 'two of three hosts destroyed'",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

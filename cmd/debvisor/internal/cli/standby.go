@@ -185,6 +185,11 @@ writes that were not replicated as a backup.`,
 				if err := confirmPromotion(a, args[0], start); err != nil {
 					return err
 				}
+			} else {
+				task.change.warn(a, func(o ...client.Option) error {
+					_, err := start(o...)
+					return err
+				})
 			}
 			return task.run(ctx, a, c, args[0], start)
 		})}

@@ -170,6 +170,9 @@ func purgeTrashCommand(a *app) *cobra.Command {
 		if len(found) == 0 {
 			return a.result([]removed{}, "the trash is empty")
 		}
+		for _, name := range found {
+			ch.warn(a, func(o ...client.Option) error { return c.PurgeTrash(ctx, a.tenantName(), name, o...) })
+		}
 		if !yes && !ch.plan {
 			if ok, err := a.confirm("delete "+strings.Join(found, ", ")+" permanently?", true); err != nil || !ok {
 				return err

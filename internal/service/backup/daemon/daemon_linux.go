@@ -62,7 +62,8 @@ func (d *Daemon) Service() daemon.Service {
 		Agent: backup.New(backup.Config{CacheDir: d.CacheDir(), Grant: d.node.Cluster.BackupGrant, Connect: d.connectBackupStore,
 			BackUpCluster: d.node.Cluster.Backup, Peer: d.config.PeerStore, VMSecret: d.vmSecret, Seal: d.seal, Marks: marks{d.node},
 			CheckDirectory: d.checkDirectory, Probe: d.askForProbe, ClusterContent: d.node.Cluster.BackupUnencrypted}),
-		Calls:        []nodecall.Handler{storeCall.Handle(d.serveBackupStore), probeCall.Handle(d.serveProbe)},
+		Calls:        []nodecall.Handler{storeCall.Handle(d.serveBackupStore), probeCall.Handle(d.serveProbe), openCall.Handle(d.serveOpen)},
+		Backend:      d,
 		Collectors:   []prometheus.Collector{newBackupMetrics(d.node)},
 		ConfigureAPI: func(c *httpd.Config) { c.BackupFiles = d.newBackupFiles() },
 	}

@@ -133,6 +133,14 @@ func UnlistedStores(view *fsm.View) (names []string) {
 	return names
 }
 
+// StoresToAttach names the stores that a restored cluster has not listed again, unless they are known to be unavailable.
+func StoresToAttach(view *fsm.View) []string {
+	return slices.DeleteFunc(UnlistedStores(view), func(name string) bool {
+		state := fsm.BackupStoreStates.Get(view, name)
+		return !state.Unlisted || state.Outage != ""
+	})
+}
+
 // regions lists the newest point that each target of the VM's recovery plan has confirmed.
 func (in *Inventory) regions(vm *api.VM) (copies []*Copy) {
 	rep := fsm.ReplicationOf(in.view, vm.ID)

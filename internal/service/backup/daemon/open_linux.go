@@ -1,0 +1,82 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/nodecall"
+	"github.com/debvisor/debvisor/internal/service/copies"
+	"github.com/debvisor/debvisor/plugins/backupstore"
+)
+
+const (
+	openTimeout  = 10 * time.Second // for finding a backup in its store
+	checkTimeout = 3 * time.Second  // for looking up its blocks; a large store may need longer, which is no failure
+	openBytesMax = 8 << 10
+)
+
+type openRequest struct {
+	Store    string `json:"store"`
+	Tenant   string `json:"tenant"`
+	Manifest string `json:"manifest"`
+}
+
+// openCall asks the leader, which has the keys of every store, whether a backup can be read.
+var openCall = nodecall.New[openRequest, copies.Opened]("backup-open", nodecall.AnyNode, openBytesMax)
+
+// OpenBackup implements copies.Opener.
+func (d *Daemon) OpenBackup(ctx context.Context, b *api.Backup) (copies.Opened, error) {
+	leader, ok := d.node.Cluster.Leader()
+	if !ok {
+		return copies.Opened{}, api.Errorf(api.CodeNoLeader, "the cluster has no leader")
+	}
+	ctx, cancel := context.WithTimeout(ctx, openTimeout+2*checkTimeout)
+	defer cancel()
+	return openCall.Ask(ctx, d.node.Calls, leader.Name, openRequest{Store: b.Store, Tenant: b.Tenant, Manifest: b.Manifest})
+}
+
+func (d *Daemon) serveOpen(ctx context.Context, _ nodecall.Caller, in openRequest) (copies.Opened, error) {
+	view := d.node.Cluster.State().Read()
+	known := fsm.BackupStoreStates.Get(view, in.Store) != nil && fsm.Tenants.Get(view, in.Tenant) != nil
+	if !known || in.Manifest != "" && !api.IsUUID(in.Manifest) {
+		return copies.Opened{}, api.Errorf(api.CodeNotFound, "there is no such backup")
+	}
+	found, err := d.findManifest(ctx, view, in)
+	if err != nil {
+		problem := "store " + in.Store + " cannot be opened: " + err.Error()
+		return copies.Opened{StoreProblem: api.CleanText(problem, api.TextLengthMax)}, nil
+	}
+	if !found {
+		return copies.Opened{Damage: "it is missing from store " + in.Store}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	b := &api.Backup{Meta: api.Meta{Tenant: in.Tenant}, Store: in.Store, BackupContent: api.BackupContent{Manifest: in.Manifest}}
+	return copies.Opened{Damage: api.CleanText(d.newBackupFiles().stores.FindDamage(ctx, view, b), api.TextLengthMax)}, nil
+}
+
+func (d *Daemon) findManifest(ctx context.Context, view *fsm.View, in openRequest) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	state := fsm.BackupStoreStates.Get(view, in.Store)
+	backend, err := d.connectForProbe(ctx, view, state)
+	if err != nil {
+		return false, err
+	}
+	info, err := backupstore.Stat(ctx, backend)
+	if err != nil {
+		return false, err
+	}
+	if info.ID != state.StoreID {
+		return false, errors.New("its location holds a different store")
+	}
+	if in.Manifest == "" {
+		return false, nil
+	}
+	ids, err := backupstore.ManifestIDs(ctx, backend, in.Tenant, in.Manifest[:2])
+	return slices.Contains(ids, in.Manifest), err
+}

@@ -1,0 +1,287 @@
+package copies
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
+)
+
+// recovery is the choice of copies for one VM.
+type recovery struct {
+	caller service.Caller
+	view   *fsm.View
+	vm     *api.VM
+	args   api.RecoverVMArgs
+
+	all      []*inventory.Copy // also those that the caller may not read
+	copies   []*inventory.Copy // that could be a source, best first
+	lost     []*inventory.Copy // disks of the VM
+	replaced []*inventory.Copy // the lost disks, or all if the user asks for that
+	kept     []*inventory.Copy // the other disks
+
+	sources  map[string]*inventory.Copy // by the name of the disk; nil: it has none
+	problems map[*inventory.Copy]string // of the copies that were tried; empty: it is usable
+	stores   map[string]string          // why a store could not be opened
+}
+
+// choose picks the newest usable copy of each disk that is to be replaced. It changes nothing.
+func choose(c service.Caller, view *fsm.View, vm *api.VM, args api.RecoverVMArgs) (*recovery, error) {
+	in := inventory.New(view, c.Now())
+	r := &recovery{caller: c, view: view, vm: vm, args: args, all: in.Of(vm), lost: in.LostDisks(vm),
+		sources: map[string]*inventory.Copy{}, problems: map[*inventory.Copy]string{}, stores: map[string]string{}}
+	r.copies = slices.DeleteFunc(Visible(c, r.all), func(one *inventory.Copy) bool { return !one.Independent() })
+	for _, d := range in.Disks(vm) {
+		if args.AllDisks || slices.Contains(diskNames(r.lost), d.Name()) {
+			r.replaced = append(r.replaced, d)
+		} else {
+			r.kept = append(r.kept, d)
+		}
+	}
+	if err := r.checkVM(); err != nil {
+		return nil, err
+	}
+	if err := r.checkStoresListed(); err != nil {
+		return nil, err
+	}
+	if err := r.useRequested(); err != nil {
+		return nil, err
+	}
+	for _, disk := range diskNames(r.replaced) {
+		if err := r.chooseFor(disk); err != nil {
+			return nil, err
+		}
+	}
+	if len(r.used()) == 0 {
+		return nil, r.noCopy()
+	}
+	r.keepHealthyWithoutSource()
+	return r, nil
+}
+
+func (r *recovery) refuse(format string, args ...any) *api.Error {
+	return api.Errorf(api.CodeConflict, format, args...).On(api.KindVM, keyOf(r.vm))
+}
+
+func (r *recovery) checkVM() error {
+	if err := fsm.DisksOutdated(r.view, r.vm); err != nil {
+		return err
+	}
+	if node := unfencedNode(r.view, r.vm); node != "" {
+		return r.refuse("may still be running on node %s, which is unreachable", node).
+			Do("start that node, or make sure that it is powered off and run: debvisor node confirm-off %s", node)
+	}
+	if len(r.lost) > 0 || r.args.AllDisks && r.args.From != "" {
+		return nil
+	}
+	if err := fsm.StartRefusal(r.view, r.vm); err != nil {
+		return err
+	}
+	return r.refuse("has no lost disk").Do("to replace healthy disks, add --from COPY --all-disks; see: %s", command("vm copies", r.vm, ""))
+}
+
+// checkStoresListed refuses to call a copy the newest while a store that works may have backups which the cluster has forgotten.
+func (r *recovery) checkStoresListed() error {
+	if r.args.From != "" {
+		return nil
+	}
+	for _, store := range inventory.StoresToAttach(r.view) {
+		if open(r.caller, r.view, &api.Backup{Meta: api.Meta{Tenant: r.vm.Tenant}, Store: store}).StoreProblem == "" {
+			return r.refuse("may have newer backups in store %s than the restored cluster knows", store).
+				Do("first run: debvisor backup-store attach %s --recovery-key FILE --take-over; or choose a copy with --from", store)
+		}
+	}
+	return nil
+}
+
+// unfencedNode names the unreachable node that may still be running a VM; empty: there is none.
+func unfencedNode(view *fsm.View, vm *api.VM) string {
+	i := cmp.Or(fsm.Instances.Get(view, vm.ID), &api.Instance{})
+	if i.Recovery != nil && i.Recovery.Unfenced {
+		return i.Recovery.From
+	}
+	if node := fsm.Nodes.Get(view, i.Owner); node != nil && node.Lease != api.NodeLive {
+		return node.Name
+	}
+	return ""
+}
+
+// useRequested gives the disks the copy that the user has named. Volumes that were set aside together count as one copy.
+func (r *recovery) useRequested() error {
+	if r.args.From == "" {
+		return nil
+	}
+	at := slices.IndexFunc(r.copies, func(c *inventory.Copy) bool { return c.ID == r.args.From || c.Name() == r.args.From })
+	if at < 0 {
+		return api.Invalid("from", "%q is not a standby, backup or set-aside volume of vm %s",
+			api.CleanText(r.args.From, api.TextLengthMax), r.vm.Name).Do("see: %s", command("vm copies", r.vm, ""))
+	}
+	wanted := r.copies[at]
+	if problem := r.problem(wanted); problem != "" {
+		return r.refuse("cannot be recovered from %s: %s", wanted, problem).Do("see: %s", command("vm copies", r.vm, ""))
+	}
+	if obstacle, next := r.obstacle(wanted); obstacle != "" {
+		return r.refuse("cannot be recovered from %s: %s", wanted, obstacle).Do("%s", next)
+	}
+	for _, c := range append([]*inventory.Copy{wanted}, r.copies...) {
+		together := c.Stored == nil && c.Origin == wanted.Origin && c.Node == wanted.Node && c.Time.Equal(wanted.Time)
+		for _, disk := range diskNames(r.replaced) {
+			if (c == wanted || together) && r.sources[disk] == nil && c.Part(disk) != nil && r.problem(c) == "" {
+				r.sources[disk] = c
+			}
+		}
+	}
+	if len(r.sources) == 0 {
+		return api.Invalid("from", "%s does not hold %s", wanted, disksText(diskNames(r.replaced))).
+			Do("see: %s", command("vm copies", r.vm, ""))
+	}
+	r.keepHealthyWithoutSource()
+	return nil
+}
+
+// keepHealthyWithoutSource spares the healthy disks that the chosen copy does not hold.
+func (r *recovery) keepHealthyWithoutSource() {
+	r.replaced = slices.DeleteFunc(r.replaced, func(d *inventory.Copy) bool {
+		if r.sources[d.Name()] != nil || slices.Contains(diskNames(r.lost), d.Name()) {
+			return false
+		}
+		delete(r.sources, d.Name())
+		r.kept = append(r.kept, d)
+		return true
+	})
+}
+
+// chooseFor picks the newest copy of a disk that needs no decision. If a newer one does, the user has to choose.
+func (r *recovery) chooseFor(disk string) error {
+	if r.sources[disk] != nil {
+		return nil
+	}
+	var best *inventory.Copy
+	var open []*inventory.Copy
+	for _, c := range r.copies {
+		if c.Part(disk) == nil || best != nil && !c.Newer(best) || r.problem(c) != "" {
+			continue
+		}
+		if obstacle, _ := r.obstacle(c); obstacle != "" || c.Diverged || best != nil {
+			open = append(open, c)
+		} else {
+			best = c
+		}
+	}
+	r.sources[disk] = best
+	if len(open) == 0 || r.args.From != "" {
+		return nil
+	}
+	if best != nil {
+		open = append(open, best)
+	}
+	return r.ask(disk, open)
+}
+
+// problem says why a copy cannot be read; empty: it can. It opens what is in a store, because the state may be behind.
+func (r *recovery) problem(c *inventory.Copy) string {
+	problem, tried := r.problems[c]
+	if tried {
+		return problem
+	}
+	problem = c.Reason
+	inStore := c.Kind == api.CopyBackup && c.MayExist() || c.Kind == api.CopyStandby && c.Reachable() && !r.promotable(c)
+	if inStore {
+		result := Opened{StoreProblem: r.stores[c.Stored.Store]}
+		if result.StoreProblem == "" {
+			result = open(r.caller, r.view, c.Stored)
+		}
+		r.stores[c.Stored.Store] = result.StoreProblem
+		problem = cmp.Or(result.StoreProblem, result.Damage)
+	}
+	r.problems[c] = problem
+	return problem
+}
+
+// promotable reports whether the VM can move to its standby without replacing a disk that is to stay.
+func (r *recovery) promotable(standby *inventory.Copy) bool {
+	s := fsm.LocalStandbys.Get(r.view, r.vm.ID)
+	if len(r.kept) > 0 || r.args.Pool != "" || standby.Diverged || fsm.LastRoundPossible(r.view, r.vm) {
+		return false
+	}
+	return fsm.PromotionObstacle(r.view, r.vm, api.StandbyPromoteArgs{AcceptLoss: true}, r.caller.Now()) == nil &&
+		(s.Next != nil || len(fsm.UncopiedDisks(r.view, r.vm, s)) < len(r.vm.Disks))
+}
+
+// obstacle says why a readable copy cannot be used as it is, and what to do about that; empty: it can be used.
+func (r *recovery) obstacle(c *inventory.Copy) (obstacle, next string) {
+	elsewhere := func(d *inventory.Copy) bool { return d.Node != "" && c.Node != "" && d.Node != c.Node }
+	switch {
+	case c.Kind == api.CopyRegion:
+		return "using it moves all VMs of its recovery plan to that region",
+			"run in region " + c.Name() + ": debvisor failover execute " + c.Object.Name + " --force" + service.TenantFlag(c.Tenant)
+	case c.Reserved:
+		return "node " + c.Node + " has yet to save it in its store", "wait for that, and run again: " + command("vm recover", r.vm, "")
+	case c.Stored == nil && slices.ContainsFunc(r.kept, elsewhere):
+		return "it is on another node than the healthy disks, so these would be replaced too",
+			"run: " + command("vm recover", r.vm, " --from "+c.ID+" --all-disks")
+	}
+	return "", ""
+}
+
+// ask refuses with one detail for each choice.
+func (r *recovery) ask(disk string, choices []*inventory.Copy) error {
+	refusal := r.refuse("you have to choose the copy of disk %s", disk).At("from")
+	options := ""
+	if r.args.AllDisks {
+		options = " --all-disks"
+	}
+	if r.args.Pool != "" {
+		options += " --pool " + r.args.Pool
+	}
+	for _, c := range choices {
+		text, next := r.obstacle(c)
+		switch {
+		case text != "":
+		case c.Undated:
+			text = "it may be newer than the restored cluster knows"
+		case c.Diverged:
+			text = "it has writes that the VM has continued without"
+		default:
+			text = "it is the newest copy that has not diverged"
+		}
+		if c.Origin != "" {
+			text = c.Origin + "; " + text
+		}
+		choice := api.Errorf(api.CodeConflict, "%s: %s", c.Dated(), text)
+		choice.Next = cmp.Or(next, "run: "+command("vm recover", r.vm, " --from "+c.ID+options))
+		refusal.Details = append(refusal.Details, choice)
+	}
+	return refusal
+}
+
+func (r *recovery) noCopy() error {
+	message := "has no usable copy of " + disksText(diskNames(r.replaced))
+	for _, c := range r.copies {
+		if r.problems[c] != "" {
+			message += fmt.Sprintf("; %s cannot be used: %s", c, r.problems[c])
+			break
+		}
+	}
+	return api.Errorf(api.CodeNotFound, "%s", message).On(api.KindVM, keyOf(r.vm)).
+		Do("bring back a node, pool or store that has one; see: %s", command("vm copies", r.vm, ""))
+}
+
+// used lists the chosen copies, in the order of the disks.
+func (r *recovery) used() (used []*inventory.Copy) {
+	for _, disk := range diskNames(r.replaced) {
+		if c := r.sources[disk]; c != nil && !slices.Contains(used, c) {
+			used = append(used, c)
+		}
+	}
+	return used
+}
+
+// disksFrom names the disks that get a copy.
+func (r *recovery) disksFrom(c *inventory.Copy) []string {
+	return slices.DeleteFunc(diskNames(r.replaced), func(disk string) bool { return r.sources[disk] != c })
+}

@@ -1,0 +1,147 @@
+package copies
+
+import (
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
+)
+
+func inventoryOf(r *service.Report) *inventory.Inventory { return inventory.New(r.View, r.Now) }
+
+// judgeVMs reports backups that would be lost together with their VM. A VM without any has the conditions of backups.
+func judgeVMs(r *service.Report) {
+	if fsm.Backups.Len(r.View) == 0 {
+		return
+	}
+	for vm := range r.VMs() {
+		if len(r.Hosts[fsm.DiskNode(r.View, vm)].LocalStores) == 0 {
+			continue
+		}
+		copies := service.Shared(r, inventoryOf).Of(vm)
+		if !slices.ContainsFunc(copies, func(c *inventory.Copy) bool { return c.Kind == api.CopyBackup && !c.Diverged }) {
+			continue
+		}
+		c := r.Check(&vm.Meta, api.EventCopiesOnOneHost)
+		c.Reveals = api.KindBackup
+		if host := onlyHost(r.Evidence, copies); host != "" {
+			c.Fail("vm %s and all of its backups are on node %s; back it up to a store elsewhere, or give it a standby", keyOf(vm), host).
+				Do("vm copies %s", vm.Name)
+		} else {
+			c.OK("vm %s has a copy that would survive the loss of its node", keyOf(vm))
+		}
+	}
+}
+
+// onlyHost names the node whose loss would destroy all lasting copies; empty: there is no such node.
+func onlyHost(e *service.Evidence, copies []*inventory.Copy) (host string) {
+	for _, c := range copies {
+		if !c.MayExist() || c.Diverged || c.Kind == api.CopyTrash {
+			continue
+		}
+		onShare := c.Kind == api.CopyBackup && !slices.Contains(e.Hosts[c.Node].LocalStores, c.Stored.Store)
+		if c.Node == "" || onShare || host != "" && c.Node != host {
+			return ""
+		}
+		host = c.Node
+	}
+	return host
+}
+
+// judgeVolumes reports only losses. A volume that nobody reads gives no evidence that it is intact.
+// The loss of a standby's volume is the condition standby_failing of its VM.
+func judgeVolumes(r *service.Report) {
+	for stored := range fsm.Replicas.All(r.View) {
+		v := fsm.Volumes.Get(r.View, stored.Of)
+		if stored.Kind != api.KindVolume || v == nil || v.ID != stored.OfID || v.StandbyOf != "" || stored.Delete || stored.From != "" {
+			continue
+		}
+		if v.SetAside != nil {
+			judgeSetAside(r, v, stored)
+		} else if stored.State != api.ReplicaReady || !r.Reachable(stored.Node) || fsm.PoolProblem(r.View, stored) != "" {
+			judgeLoss(r, v, stored)
+		}
+	}
+}
+
+func judgeLoss(r *service.Report, v *api.Volume, stored *api.Replica) {
+	users := slices.Collect(fsm.VMs.By(r.View, "volume", stored.Of))
+	if stored.State == api.ReplicaLost {
+		c := r.Check(&v.Meta, api.EventVolumeLost).Fail("volume %s is lost: %s", stored.Of, stored.Reason).At(stored.ModifiedAt).
+			Do("volume delete %s --plan", v.Name)
+		for _, vm := range users {
+			Advise(r, c, vm)
+		}
+		return
+	}
+	for _, vm := range users {
+		if vm.On() || !inventory.NeedsRecovery(r.View, vm) || awaitsItsNode(r, vm) { // a VM that is on has the condition vm_down
+			continue
+		}
+		for _, d := range service.Shared(r, inventoryOf).LostDisks(vm) {
+			if d.Parts[0].Volume != v.ID {
+				continue
+			}
+			c := r.Check(&v.Meta, api.EventVolumeLost).Fail("volume %s cannot be read: %s", stored.Of, d.Reason)
+			if r.Down(stored.Node) {
+				c.Because(api.KindNode, stored.Node)
+			}
+			Advise(r, c, vm)
+		}
+	}
+}
+
+// awaitsItsNode reports whether a VM's disks are on a node that is being updated, or that was shut down and has not been given up.
+func awaitsItsNode(r *service.Report, vm *api.VM) bool {
+	node := fsm.DiskNode(r.View, vm)
+	s := fsm.LocalStandbys.Get(r.View, vm.ID)
+	return fsm.LostWithHost(r.View, vm) && fsm.Nodes.Get(r.View, node) != nil &&
+		(fsm.RebootExpected(r.View, node, r.Now) || s != nil && s.ShutDown != nil)
+}
+
+// judgeSetAside reports a lost disk that has come back after its VM was recovered from an older copy.
+func judgeSetAside(r *service.Report, v *api.Volume, stored *api.Replica) {
+	readable := stored.State == api.ReplicaReady && r.Reachable(stored.Node) && fsm.PoolProblem(r.View, stored) == ""
+	if v.SetAside.Origin != api.SetAsideRecovery || !readable {
+		return
+	}
+	r.Check(&v.Meta, api.EventWritesLeftBehind).
+		Fail("volume %s has returned with writes that its VM was recovered without; attach it to read them, or delete it", stored.Of).
+		Do("vm copies --unowned")
+}
+
+// adviseNode tells how to give up a lost node on which VMs wait.
+func adviseNode(view *fsm.View, c *service.Condition) {
+	node := fsm.Nodes.Get(view, c.Name)
+	if c.Code != api.EventNodeDown || node == nil || !node.Lost || c.Next != "debvisor why node/"+node.Name {
+		return
+	}
+	for range fsm.Instances.By(view, "owner", node.Name) {
+		c.Reason += "; bring it back, or make sure that it is powered off and only then confirm that"
+		c.Do("node confirm-off %s", node.Name)
+		return
+	}
+}
+
+// Advise gives a failing condition the next step for a VM that has lost a disk. It leaves the conditions of other VMs alone.
+func Advise(r *service.Report, c *service.Condition, vm *api.VM) {
+	if r.Status.Leader == "" || !inventory.NeedsRecovery(r.View, vm) && unfencedNode(r.View, vm) == "" || awaitsItsNode(r, vm) {
+		return
+	}
+	known := service.Shared(r, inventoryOf)
+	if len(inventory.StoresToAttach(r.View)) > 0 {
+		c.Do("vm recover %s", vm.Name) // such a store may have backups, and the command says how to list them
+		return
+	}
+	c.Do("vm copies %s", vm.Name)
+	for _, d := range known.LostDisks(vm) {
+		holds := func(one *inventory.Copy) bool {
+			return one.Independent() && one.MayExist() && one.Part(d.Name()) != nil
+		}
+		if slices.ContainsFunc(known.Of(vm), holds) {
+			c.Do("vm recover %s", vm.Name)
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package copies
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
+)
+
+func warning(vm *api.VM, format string, args ...any) string {
+	return api.PlanWarning + "vm " + vm.Name + " " + fmt.Sprintf(format, args...)
+}
+
+// notes says which copies a recovery uses, and what it loses.
+func (r *recovery) notes() (notes []string) {
+	for _, d := range r.lost {
+		notes = append(notes, fmt.Sprintf("disk %s of vm %s is %s: %s", d.Name(), r.vm.Name, d.State, d.Reason))
+	}
+	for _, c := range r.used() {
+		notes = append(notes, r.lossNote(c))
+		notes = append(notes, r.skippedNotes(c)...)
+		for _, part := range c.Parts {
+			if part.Disk == "" && c.Kind == api.CopyBackup && r.wholeBackup() == nil {
+				notes = append(notes, fmt.Sprintf("%s also holds disk %s, which the VM does not have; for its data, run: "+
+					"debvisor backup restore %s --disk %[2]s%[4]s", c, part.Name, c.Name(), service.TenantFlag(c.Tenant)))
+			}
+		}
+	}
+	if i := fsm.Instances.Get(r.view, r.vm.ID); i != nil && i.Executing() {
+		notes = append(notes, warning(r.vm, "is shut down, and started again"))
+	}
+	if len(r.kept) > 0 {
+		notes = append(notes, "vm "+r.vm.Name+" keeps the healthy "+disksText(diskNames(r.kept)))
+	}
+	for _, note := range ReadOnlyStoreNotes(r.caller, r.view) {
+		notes = append(notes, api.PlanWarning+note)
+	}
+	return append(notes, r.ageNotes()...)
+}
+
+func (r *recovery) lossNote(c *inventory.Copy) string {
+	disks := r.disksFrom(c)
+	subject := fmt.Sprintf("gets %s from %s", disksText(disks), c.Dated())
+	if c.Current {
+		return "vm " + r.vm.Name + " " + subject + ", and loses no writes"
+	}
+	var loss time.Duration
+	for _, d := range r.replaced {
+		if slices.Contains(disks, d.Name()) {
+			loss = max(loss, d.Time.Sub(c.Time))
+		}
+	}
+	if loss == 0 || c.Undated || c.Diverged {
+		return warning(r.vm, "%s, and loses the writes that this copy lacks", subject)
+	}
+	return warning(r.vm, "%s, and loses up to %s of writes", subject, api.TimeSpan((loss + time.Second - 1).Truncate(time.Second)))
+}
+
+// skippedNotes names the newest copy that is passed over for an older one.
+func (r *recovery) skippedNotes(used *inventory.Copy) []string {
+	for _, c := range r.all {
+		holds := slices.ContainsFunc(r.disksFrom(used), func(disk string) bool { return c.Part(disk) != nil })
+		if !holds || !c.Independent() || c.State == api.CopyLost || !c.Newer(used) {
+			continue
+		}
+		if !slices.Contains(r.copies, c) {
+			return []string{warning(r.vm, "has a newer copy, which you have no permission to read")}
+		}
+		return []string{warning(r.vm, "has newer data in %s, which is not used%s", c.Dated(), service.ReasonText(r.problem(c)))}
+	}
+	return nil
+}
+
+// ageNotes warns of disks that hold different instants afterwards.
+func (r *recovery) ageNotes() []string {
+	used := r.used()
+	differs := func(c *inventory.Copy) bool { return !c.Time.Equal(used[0].Time) }
+	if !slices.ContainsFunc(used, differs) && (len(r.kept) == 0 || used[0].Current) {
+		return nil
+	}
+	text := warning(r.vm, "then has disks of different ages; check applications and volume groups that span them")
+	if len(r.kept) > 0 && !r.args.AllDisks {
+		text += "; to replace the healthy disks too, add --all-disks"
+	}
+	return []string{text}
+}
+
+// newerWarnings names the newest copy that has newer data than the one which a command is about to use.
+func newerWarnings(c service.Caller, in *inventory.Inventory, vm *api.VM, id string) []string {
+	newer := Visible(c, inventory.NewerThan(in.Of(vm), id))
+	if len(in.LostDisks(vm)) == 0 { // the user goes back on purpose, and has just saved the present
+		newer = slices.DeleteFunc(newer, func(one *inventory.Copy) bool { return one.Diverged })
+	}
+	if len(newer) == 0 {
+		return nil
+	}
+	return []string{warning(vm, "has newer data in %s%s; see: %s", newer[0].Dated(), service.ReasonText(newer[0].Reason),
+		command("vm copies", vm, ""))}
+}

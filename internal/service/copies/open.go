@@ -1,0 +1,71 @@
+package copies
+
+import (
+	"context"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
+)
+
+// Opened is the result of opening a backup. It is zero if the backup can be read.
+type Opened struct {
+	StoreProblem string `json:"store_problem,omitzero"` // no backup of its store can be read
+	Damage       string `json:"damage,omitzero"`
+}
+
+// Opener is the backend that opens a backup in its store.
+type Opener interface {
+	// OpenBackup returns within seconds, and reads no disk. Without a manifest, it opens only the store.
+	// An error means that it could not try.
+	OpenBackup(ctx context.Context, b *api.Backup) (Opened, error)
+}
+
+// open relies on the state if no node can try, e.g. because the leader runs an earlier release.
+func open(c service.Caller, view *fsm.View, b *api.Backup) Opened {
+	if opener, ok := service.Backend[Opener](c); ok {
+		if result, err := opener.OpenBackup(c.Context(), b); err == nil {
+			return result
+		}
+	}
+	return Opened{StoreProblem: inventory.StoreProblem(view, b.Store)}
+}
+
+// CheckRestore opens the backup of a restore that would replace volumes, and refuses the restore if that fails. It returns
+// warnings about newer copies.
+func CheckRestore(c service.Caller, view *fsm.View, plan *fsm.BackupRestore) (warnings []string, _ error) {
+	b := fsm.Backups.Get(view, plan.Backup)
+	if plan.VM == nil || b == nil {
+		return nil, nil
+	}
+	if replaces(plan) {
+		result := open(c, view, b)
+		problem := result.StoreProblem
+		if problem == "" && !plan.Salvage {
+			problem = result.Damage
+		}
+		if problem != "" {
+			return nil, api.Errorf(api.CodeConflict, "cannot be read, so nothing was replaced: %s", problem).On(api.KindBackup, plan.Backup).
+				Do("for other copies, see: %s", command("vm copies", plan.VM, ""))
+		}
+	}
+	vm := fsm.VMOfBackup(view, b)
+	if vm == nil {
+		vm = &api.VM{Meta: api.Meta{Tenant: b.Tenant, ID: b.VMID, Name: fsm.LastVMName(view, b), Labels: b.Labels}}
+	} else if vm.ID != plan.VM.ID {
+		return nil, nil // the result is another VM
+	}
+	return newerWarnings(c, inventory.New(view, c.Now()), vm, api.CopyBackup+"/"+b.Name), nil
+}
+
+func replaces(plan *fsm.BackupRestore) bool {
+	if plan.Form != nil {
+		for _, v := range plan.Form.Volumes {
+			if v.Replaces != "" {
+				return true
+			}
+		}
+	}
+	return plan.VM.Modified != 0
+}

@@ -1,0 +1,176 @@
+package copies
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
+)
+
+func recoverVM(request service.Request, in *recoverInput) error {
+	var args api.RecoverVMArgs
+	if err := request.Decode(&args); err != nil {
+		return err
+	}
+	view, err := request.Read()
+	if err != nil {
+		return err
+	}
+	vm := fsm.VMs.Get(view, api.Key(request.Tenant(), in.Name))
+	if vm == nil {
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindVM, api.Key(request.Tenant(), in.Name)).
+			Do("for the data of deleted VMs, see: debvisor vm copies --unowned%s", service.TenantFlag(request.Tenant()))
+	}
+	if args.Pool != "" && fsm.Pools.Get(view, args.Pool) == nil {
+		return api.Invalid("pool", "pool %q does not exist", api.CleanText(args.Pool, api.NameLengthMax)).Do("see: debvisor pool list")
+	}
+	r, err := choose(request, view, vm, args)
+	if err != nil {
+		return err
+	}
+	if call, ok := r.wholeVMCall(); ok {
+		call.RequestID = in.IdempotencyKey
+		return r.send(request, call, in.Plan)
+	}
+	return r.restoreDisks(request, in.WriteOptions)
+}
+
+// wholeVMCall is the request that promotes the standby or restores one backup, if either does the whole recovery.
+func (r *recovery) wholeVMCall() (call service.Call, ok bool) {
+	call = service.Call{Method: http.MethodPost, Tenant: r.vm.Tenant}
+	if used := r.used(); len(used) == 1 && used[0].Kind == api.CopyStandby && r.promotable(used[0]) {
+		call.Path = "/v1/vms/" + r.vm.Name + "/standby/promote"
+		call.Body = api.StandbyPromoteArgs{AcceptLoss: true}
+		return call, true
+	}
+	if backup := r.wholeBackup(); backup != nil {
+		call.Path = "/v1/backups/" + backup.Name() + "/restore"
+		call.Body = api.RestoreBackupArgs{Replace: true, Name: r.vm.Name, Pool: r.args.Pool}
+		return call, true
+	}
+	return call, false
+}
+
+// wholeBackup is the backup that also gives the VM its definition; nil: the VM keeps its own. The newer definition counts,
+// and after a cluster restore that can be the backup's. Earlier cluster versions can only restore both together.
+func (r *recovery) wholeBackup() *inventory.Copy {
+	used := r.used()
+	if len(used) != 1 || used[0].Kind != api.CopyBackup || len(r.kept) > 0 {
+		return nil
+	}
+	if r.view.ClusterVersion() < fsm.VersionDiskRecovery || fsm.LostWithHost(r.view, r.vm) && used[0].Time.After(r.vm.ModifiedAt) {
+		return used[0]
+	}
+	return nil
+}
+
+func (r *recovery) send(request service.Request, call service.Call, planOnly bool) error {
+	preview, err := request.Preview(call)
+	if err != nil {
+		return err
+	}
+	// The operation names a newer copy too, but does not know why it was passed over.
+	repeated := newerWarnings(request, inventory.New(r.view, request.Now()), r.vm, r.used()[0].ID)
+	preview.Notes = slices.DeleteFunc(preview.Notes, func(note string) bool { return slices.Contains(repeated, note) })
+	preview.Notes = append(r.notes(), preview.Notes...)
+	if planOnly {
+		return request.Answer(preview.Plan)
+	}
+	done := api.RecoveredVM{}
+	if err := request.Send(call, &done); err != nil { // both answers have their volumes or their task under the same names
+		return err
+	}
+	done.Notes = preview.Notes
+	return r.answer(request, done)
+}
+
+func (r *recovery) answer(request service.Request, done api.RecoveredVM) error {
+	if done.VM == nil {
+		done.VM = r.vm
+	}
+	for _, c := range r.used() {
+		done.Copies = append(done.Copies, c.ID)
+	}
+	return request.Answer(done)
+}
+
+// restoreDisks replaces single disks, each from its own source.
+func (r *recovery) restoreDisks(request service.Request, options service.WriteOptions) error {
+	if r.view.ClusterVersion() < fsm.VersionDiskRecovery {
+		return r.refuse("would get %s from %s, which needs cluster version %d", disksText(r.disksFrom(r.used()[0])), r.used()[0],
+			fsm.VersionDiskRecovery).
+			Do("run debvisor upgrade activate, or take all disks from one standby or backup with --all-disks --from COPY")
+	}
+	if err := service.RequireAll(request, r.permissions(options.Plan)); err != nil {
+		return err
+	}
+	restore, notes, refusal := fsm.PlanDiskRecovery(r.view, r.vm, r.diskSources(), r.args.Pool)
+	if refusal != nil {
+		return refusal
+	}
+	entry := fsm.RestoreBackup.Entry(restore)
+	plan, err := request.PlanOf(entry)
+	if err != nil {
+		return err
+	}
+	plan.Notes = slices.Concat(r.notes(), notes, plan.Notes)
+	if options.Plan {
+		return request.Answer(plan)
+	}
+	done := api.RecoveredVM{VM: restore.VM, Notes: plan.Notes}
+	for _, planned := range restore.Form.Volumes {
+		if planned.Source.Volume == "" && planned.Source.Disk != "" {
+			done.Volumes = append(done.Volumes, planned.Volume.Name)
+		}
+	}
+	return request.Change(options, entry, func(fsm.Outcome) error { return r.answer(request, done) })
+}
+
+func (r *recovery) diskSources() map[string]fsm.DiskSource {
+	sources := map[string]fsm.DiskSource{}
+	for disk, c := range r.sources {
+		switch {
+		case c == nil:
+			sources[disk] = fsm.DiskSource{}
+		case c.Kind == api.CopyBackup:
+			sources[disk] = fsm.DiskSource{Backup: api.Key(c.Tenant, c.Name()), Disk: c.Part(disk).Name}
+		case c.Kind == api.CopyStandby:
+			sources[disk] = fsm.DiskSource{Standby: true, Disk: c.Part(disk).Name}
+		default:
+			sources[disk] = fsm.DiskSource{Volume: c.Part(disk).Volume, Disk: disk}
+		}
+	}
+	return sources
+}
+
+// permissions lists what a restore of single disks needs besides the permission to revert the VM.
+func (r *recovery) permissions(planOnly bool) (needs []api.RequiredPermission) {
+	need := func(verb authz.Verb, kind, name string) {
+		if planOnly {
+			verb = authz.Plan
+		}
+		needs = append(needs, api.RequiredPermission{Verb: string(verb), Kind: kind, Tenant: r.vm.Tenant, Name: name})
+	}
+	if r.vm.On() {
+		need(authz.Stop, api.KindVM, r.vm.Name)
+	}
+	for _, c := range r.used() {
+		switch c.Kind {
+		case api.CopyBackup:
+			need(authz.Restore, api.KindBackup, c.Name())
+		case api.CopyVolume, api.CopyTrash:
+			need(authz.Delete, c.ObjectKind, c.Name()) // the VM will overwrite it
+		}
+	}
+	for _, d := range r.vm.Disks {
+		_, replaced := r.sources[d.Name]
+		if replaced && fsm.Volumes.Get(r.view, api.Key(r.vm.Tenant, d.Volume)).OwnerVM == "" {
+			need(authz.Delete, api.KindVolume, d.Volume)
+		}
+	}
+	return needs
+}
