@@ -165,7 +165,7 @@ func (c *claims) take(what string, ids ...string) (release func(), holder string
 // leftoverClaim is what is claimed for a moment, by nobody whom a user knows.
 const leftoverClaim = "a leftover of it is removed"
 
-// takeSoon is take, and waits while a leftover is looked at or removed: that
+// takeSoon is take, and waits while a leftover is looked at or removed, or a standby is verified: that
 // is no reason to refuse what a user asked for.
 func (c *claims) takeSoon(ctx context.Context, what string, ids ...string) (release func(), holder string) {
 	for {
@@ -173,7 +173,7 @@ func (c *claims) takeSoon(ctx context.Context, what string, ids ...string) (rele
 		freed := c.freed // before the look, so that no release is missed
 		c.mu.Unlock()
 		release, holder = c.take(what, ids...)
-		if holder != leftoverClaim {
+		if holder != leftoverClaim && holder != verifyClaim {
 			return release, holder
 		}
 		select {

@@ -41,6 +41,17 @@ type IdleVolumes struct {
 
 // ClaimCopies claims the volumes of a VM's standby or former copy. It returns CodeUnavailable while they are in use.
 func (n Node) ClaimCopies(ctx context.Context, vmID string, copies []api.StandbyDisk) (*IdleVolumes, error) {
+	return n.claimCopies(ctx, "it is being replicated", vmID, copies)
+}
+
+const verifyClaim = "it is being verified"
+
+// BorrowCopies is ClaimCopies for a verification, which releases the volumes within seconds. A start or a round waits for that.
+func (n Node) BorrowCopies(ctx context.Context, vmID string, copies []api.StandbyDisk) (*IdleVolumes, error) {
+	return n.claimCopies(ctx, verifyClaim, vmID, copies)
+}
+
+func (n Node) claimCopies(ctx context.Context, purpose, vmID string, copies []api.StandbyDisk) (*IdleVolumes, error) {
 	if n.a.config.Changes == nil {
 		return nil, api.Errorf(api.CodeConflict, "the hypervisor of node %s cannot replicate disks", n.Name())
 	}
@@ -48,7 +59,7 @@ func (n Node) ClaimCopies(ctx context.Context, vmID string, copies []api.Standby
 	for _, d := range copies {
 		ids = append(ids, d.Volume)
 	}
-	release, holder := n.a.claims.takeSoon(ctx, "it is being replicated", ids...)
+	release, holder := n.a.claims.takeSoon(ctx, purpose, ids...)
 	if release == nil {
 		return nil, api.Errorf(api.CodeUnavailable, "a volume is in use: %s", holder)
 	}

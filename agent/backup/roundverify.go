@@ -150,7 +150,7 @@ func (v *verification) takeTurn(ctx context.Context) (done bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	volumes, err := v.node.ClaimCopies(ctx, s.Name, s.Disks)
+	volumes, err := v.node.BorrowCopies(ctx, s.Name, s.Disks)
 	if api.CodeOf(err) == api.CodeUnavailable {
 		return false, errStandbyBusy
 	} else if err != nil {
@@ -209,7 +209,9 @@ func (t *verifyTurn) compareAll(ctx context.Context) (done bool, _ error) {
 		}
 		done, err := t.verifyDisk(ctx, i, repo.ReadDisk(ctx, *disk))
 		if isDamage(err) {
-			_ = repo.Verify(ctx, held.ID, true) // the store records all bad blocks, and the next round sends them again
+			search, cancel := context.WithTimeout(ctx, searchTimeout)
+			_ = repo.Verify(search, held.ID, true) // the store records the bad blocks, and the next round sends them again
+			cancel()
 		}
 		if err != nil || !done {
 			return false, err
