@@ -60,7 +60,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 	})
 	for _, c := range plan.Changes {
 		switch b, p := fsm.Backups.Get(plan.After, c.Key), fsm.BackupPolicies.Get(plan.After, c.Key); {
-		case c.Kind == api.KindBackupStore && c.Action() == "delete":
+		case c.Kind == api.KindBackupStore && c.Action() == "delete" && !holdsOnlyPoints(plan.Before, c.Key):
 			plan.Notes = append(plan.Notes, api.PlanWarning+"the cluster removes its keys and backup records for store "+c.Key+
 				"; the data stays in the store and can be opened only with the recovery key")
 		case c.Kind == api.KindBackup && b != nil && b.State == api.BackupDeleting:
@@ -189,4 +189,15 @@ func visibleNames(reader service.Caller, kind, prefix string, objects []*api.Met
 		return join(names)
 	}
 	return strings.TrimSpace(fmt.Sprintf("%s (%d hidden)", join(names), hidden))
+}
+
+// holdsOnlyPoints reports whether a store serves standbys and has no backup, so that nobody would attach it again.
+func holdsOnlyPoints(view *fsm.View, name string) bool {
+	for b := range fsm.Backups.By(view, "store", name) {
+		if b.State != api.BackupDeleting {
+			return false
+		}
+	}
+	store := fsm.BackupStores.Get(view, name)
+	return store != nil && store.ForStandbys()
 }

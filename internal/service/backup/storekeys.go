@@ -87,7 +87,7 @@ func keyNotes(plan *service.Plan) (notes []string) {
 			before, after := fsm.BackupStores.Get(plan.Before, c.Key), fsm.BackupStores.Get(plan.After, c.Key)
 			if before != nil && after != nil {
 				notes = append(notes, keyChangeNotes(plan.Before, before, fsm.RecoveryKeysOf(plan.After, after))...)
-			} else if before != nil && len(fsm.RecoveryKeysOf(plan.Before, before)) > 0 {
+			} else if before != nil && len(fsm.RecoveryKeysOf(plan.Before, before)) > 0 && !holdsOnlyPoints(plan.Before, c.Key) {
 				notes = append(notes, api.PlanWarning+"to attach backup store "+c.Key+" again, you need the recovery key of "+
 					strings.Join(fsm.BackupStoreStates.Get(plan.Before, c.Key).Recipients, " or "))
 			}

@@ -69,6 +69,9 @@ func backupStores() *noun[storeRow] {
 	plain := nounOf[api.BackupStore](api.KindBackupStore, "backup stores")
 	n := &noun[storeRow]{kind: plain.kind, word: "backup-store", many: plain.many, remove: plain.remove,
 		watches: []string{api.KindBackupStore, api.KindBackupStoreState}, head: func(r *storeRow) *api.Meta { return &r.Meta }}
+	n.hidden = func(r *storeRow) bool { // a node has created it for its standbys
+		return r.ForStandbys() && strings.HasPrefix(r.Name, "standby-") && r.verdict().State != api.ConditionFailing
+	}
 	withState := func(ctx context.Context, c *client.Client, s *api.BackupStore, o client.ReadOptions) *storeRow {
 		row := &storeRow{BackupStore: *s}
 		if state, _, err := client.Resource[api.BackupStoreState](c, api.KindBackupStoreState).Get(ctx, "", s.Name, o); err == nil {

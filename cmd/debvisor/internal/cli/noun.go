@@ -45,6 +45,8 @@ type noun[R any] struct {
 	// more adds to rows as they are now what wide tables and programs see
 	// besides; nil: nothing.
 	more func(ctx context.Context, c *client.Client, tenant string, rows []R) error
+	// hidden selects the rows that only wide tables and programs list; nil: none.
+	hidden func(row *R) bool
 	// details renders what show prints below the fields; nil: nothing.
 	details func(ctx context.Context, a *app, c *client.Client, row *R, o client.ReadOptions) string
 
@@ -333,6 +335,9 @@ func (a *app) limit() int {
 
 // render makes the table of rows.
 func (n *noun[R]) render(a *app, rows []R, tenants bool) string {
+	if n.hidden != nil && a.format != formatWide {
+		rows = slices.DeleteFunc(slices.Clone(rows), func(row R) bool { return n.hidden(&row) })
+	}
 	if len(rows) == 0 {
 		return "no " + n.many + "\n"
 	}
