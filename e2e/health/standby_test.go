@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/standbytest"
 )
 
 func (w *world) standby() *api.LocalStandby {
@@ -110,6 +111,9 @@ func standbyPromises() []promise {
 		w.loops = nil
 		w.pass(day, time.Hour)
 	}
+	verify := func(finding string) func(*world) {
+		return func(w *world) { w.do(standbytest.Verification(w.view(), w.standby(), finding)) }
+	}
 	save := func(w *world) {
 		w.do(fsm.SaveFormerCopy.Entry(w.openFormerCopy()))
 		w.keepStandbyCurrent()
@@ -117,6 +121,7 @@ func standbyPromises() []promise {
 	return []promise{
 		{kind: api.KindVM, name: "web", code: api.EventStandbyFailing, setUp: (*world).addStandby, ownStatus: ready, faults: []fault{
 			{"no rounds", lag, (*world).keepStandbyCurrent},
+			{"damage", verify(fsm.VerifyDamaged), verify(fsm.VerifyIntact)},
 			{"no space", func(w *world) { w.standbyRound("no space") }, (*world).keepStandbyCurrent}}},
 		{kind: api.KindVM, name: "web", code: api.EventStandbyBlocked, setUp: (*world).addStandby, lossOnly: true, faults: []fault{
 			{"beyond max_loss", func(w *world) {
@@ -154,6 +159,26 @@ func TestAFirstCopyFailsOnlyIfItCannotBegin(t *testing.T) {
 	w.addStandbyStore("node3")
 	w.do(fsm.OpenStandbyRound.Entry(fsm.StandbyStep{Name: w.standby().Name, Revision: w.standby().Modified}))
 	expect(api.ConditionUnknown)
+}
+
+func TestAnUnconfirmedStandbyAdvisesTheCommandThatHelps(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.addStandby()
+	w.loops = nil
+	expect := func(next string) {
+		t.Helper()
+		p := promise{kind: api.KindVM, name: "web", code: api.EventStandbyBlocked}
+		w.settle()
+		if c := p.worstOf(get[[]api.Condition](w, "/v1/conditions?all=true")); c.Next != next {
+			t.Errorf("got %+v, want %s", c, next)
+		}
+	}
+	w.do(fsm.RecoverCluster.Entry(fsm.ClusterRecover{Node: "node1"}))
+	w.register("node3")
+	expect("debvisor vm recover web")
+	w.register("node2")
+	expect("debvisor standby sync web --confirm")
 }
 
 func TestPlansWarnOfWhatAStandbyWouldLose(t *testing.T) {

@@ -59,11 +59,16 @@ func judgeReplication(r *service.Report, vm *api.VM, s *api.LocalStandby, status
 	}
 }
 
-// nextCommand is the command that ends the problem of a standby. Only an operator knows which of two reachable copies is current
-// after a cluster restore, so that gets the command that shows both choices.
+// nextCommand is the command that ends the problem of a standby. After a cluster restore, the nodes' records show a forgotten
+// failover. While those may be missing, it is the command that shows both choices.
 func nextCommand(r *service.Report, vm *api.VM, s *api.LocalStandby, status *api.StandbyStatus) string {
 	node := fsm.Nodes.Get(r.View, status.Node)
+	awaited := node != nil && (node.Lost || node.Lease == api.NodeLive && !r.Reachable(node.Name))
 	switch {
+	case fsm.DisksOutdated(r.View, vm) != nil:
+		return "vm adopt-disks " + vm.Name
+	case s.Unconfirmed && fsm.DisksIntact(r.View, vm) && !awaited && r.View.ClusterVersion() >= fsm.VersionDiskRecords:
+		return "standby sync " + vm.Name + " --confirm"
 	case node != nil && node.Unschedulable && node.Lease == api.NodeLive:
 		return "node uncordon " + node.Name
 	case fsm.UnreachableDisk(r.View, vm) != "" || fsm.RestoreFailed(r.View, vm):

@@ -133,6 +133,9 @@ func (in *Inventory) standby(vm *api.VM) []*Copy {
 	if s == nil || len(s.Disks) == 0 || len(vm.Disks) == 0 {
 		return nil
 	}
+	if p := s.Previous; p != nil && s.Held == nil && (!fsm.StandbyBeingWritten(s) || fsm.StandbyMoveOver(in.view, vm, s)) {
+		s = &api.LocalStandby{Meta: s.Meta, Node: p.Node, Disks: p.Disks, Held: p.Held, VerifiedAt: p.VerifiedAt} // a failover returns to it
+	}
 	c := newCopy(api.CopyStandby, "", api.KindVM, &vm.Meta)
 	c.ID = api.CopyStandby
 	c.Node = s.Node

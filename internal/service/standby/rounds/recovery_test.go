@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/fsm/fsmtest"
 	"github.com/debvisor/debvisor/internal/standbytest"
 )
 
@@ -269,4 +270,29 @@ func TestWritesOnReclaimedDisksBecomeABackup(t *testing.T) {
 	w.checkFile(id, "")
 	w.expect(len(fsm.StandbyStatusOf(w.view(), w.standby(), w.now).UnsavedOn) == 1, "its writes are reported")
 	w.expect(len(w.is(api.StandbyReady, "n2", "n1").Diverged) == 1, "they are a backup")
+}
+
+func TestAdoptingAForgottenPromotionLeavesAWorkingStandby(t *testing.T) {
+	w := newWorld(t, 2)
+	id := w.copyID()
+	earlier := fsmtest.NewMachine()
+	earlier.Log = slices.Clone(w.Log)
+	if _, _, err := earlier.FSM.ApplyBatch(earlier.Log); err != nil {
+		t.Fatal(err)
+	}
+	w.pass(time.Minute)
+	w.task(api.TaskStandbyPromote, "", api.TaskDone)
+	record := fsm.RecordOfVM(w.view(), w.vm())
+	w.Machine = earlier
+	w.now = w.now.Add(time.Minute)
+	w.must(fsm.RecoverCluster.Entry(fsm.ClusterRecover{Node: "n1"}))
+	w.boot("n2")
+	w.must(fsm.ReportVMRecord.Entry(fsm.VMRecordReport{Node: "n2", Epoch: w.node("n2").Epoch, Record: record}))
+	w.refused(w.submit(api.TaskStandbySync, confirm))
+	w.must(power(api.PowerOff))
+	w.pass(0)
+	adoption, _ := fsm.PlanDiskAdoption(w.view(), fsm.OpenRecord(w.view(), record.Name), api.AdoptDisksArgs{})
+	w.must(fsm.AdoptDisks.Entry(adoption))
+	w.is(api.StandbyReady, "n2", "n1")
+	w.expect(w.volume("db-root").ID == id, "the VM has the promoted volume")
 }
