@@ -311,7 +311,9 @@ func TestRoundsFollowTheVM(t *testing.T) {
 	r.sync()
 	r.Must("task", "wait", task.Name)
 
+	copyID := r.volumeID(r.status().Volumes[0])
 	r.Must("vm", "set", "web", "--no-standby")
+	r.Must("trash", "purge", r.trashItem(copyID), "--yes")
 	harness.Until(t, time.Minute, "only the backup's change mark is left", func() (bool, string) {
 		record, err := os.ReadFile(r.file("web-root"))
 		left := slices.Concat(r.glob(r.Dir, "node*/data/standby-sent/*"), r.glob(r.Dir, "node*/data/standby-written/*"))
