@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -47,6 +48,17 @@ func scanPool(ctx context.Context, a *Agent, pool string) {
 			a.log.Debug("cannot report the unknown volumes of a pool", "pool", pool, "error", err)
 		}
 	})
+}
+
+// checkNotOutdated refuses to create or fill a disk of a VM that has newer ones. A restored state may ask for a restore that had
+// finished, which would overwrite all writes since.
+func checkNotOutdated(a *Agent, view *fsm.View, r *api.Replica) error {
+	for vm := range fsm.VMs.By(view, "volume", r.Of) {
+		if why := a.diskRecords.Hold(vm.ID); why != "" && r.Kind == api.KindVolume {
+			return api.Errorf(api.CodeConflict, "%s", why).On(api.KindVM, api.Key(vm.Tenant, vm.Name))
+		}
+	}
+	return nil
 }
 
 // noteDisks records the disks that a guest is about to write to. A replica that may be outdated changes no record.

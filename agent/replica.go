@@ -31,6 +31,9 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 		return a.reportReplica(ctx, r, fsm.ReplicaReport{Kind: r.Kind, OfID: r.OfID, Pool: r.Pool, State: api.ReplicaPending,
 			Reason: fsm.ImportIdle})
 	}
+	if err := checkNotOutdated(a, view, r); err != nil {
+		return err
+	}
 	if again, err := a.retryClone(ctx, view, r); again || err != nil {
 		return err
 	}

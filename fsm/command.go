@@ -340,6 +340,9 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 	if err == nil && refusal == nil {
 		refusal = checkImports(tx)
 	}
+	if err == nil && refusal == nil {
+		refusal = followVMRecords(tx)
+	}
 	if err == nil && refusal == nil && cmd.users {
 		refusal = checkForwarding(tx)
 	}

@@ -59,6 +59,9 @@ func IsUnknown(r Reader, found api.UnknownVolume) bool {
 
 // Superseded reports whether the state has the same volume in another place, and nothing says that the found one is newer.
 func Superseded(r Reader, found api.UnknownVolume) bool {
+	if record := OpenRecordWith(r, found.ID); record != nil && record.Nodes[found.ID] == found.Node && found.Record.Pool != "" {
+		return false
+	}
 	v := first(Volumes.By(r, "id_of", found.ID))
 	for stored := range Replicas.By(r, "of_id", found.ID) {
 		if stored.State == api.ReplicaLost || stored.From != "" || stored.Delete && stored.Node != found.Node {

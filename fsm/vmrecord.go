@@ -149,7 +149,9 @@ func DiskDifference(r Reader, vm *api.VM, record *api.VMRecord) string {
 		case volumes[i].Pool != was.Pool:
 			return fmt.Sprintf("disk %s was moved to pool %s", disk, was.Pool)
 		case migratedSince(r, volumes[i], record):
-			return fmt.Sprintf("disk %s was migrated to node %s", disk, record.Nodes[was.ID])
+			return fmt.Sprintf("disk %s was on node %s", disk, record.Nodes[was.ID])
+		case volumes[i].Import != nil || VolumeRestores.Get(r, was.ID) != nil:
+			return fmt.Sprintf("the import or restore of disk %s had finished", disk)
 		}
 	}
 	for n, v := range volumes {
@@ -163,7 +165,15 @@ func DiskDifference(r Reader, vm *api.VM, record *api.VMRecord) string {
 // migratedSince reports whether a record has a later node for a local volume than the state.
 func migratedSince(r Reader, v *api.Volume, record *api.VMRecord) bool {
 	stored := standbyReplica(r, v)
-	return localVolume(r, v) && (stored == nil || stored.Node != record.Nodes[v.ID] && stored.CreatedAt.Before(record.Time))
+	node := record.Nodes[v.ID]
+	if !localVolume(r, v) || stored != nil && stored.Node == node {
+		return false
+	}
+	if stored == nil || stored.CreatedAt.Before(record.Time) {
+		return true
+	}
+	// The restored state has placed the volume since. Unless the recorded node has joined under a new name, that one is blank.
+	return Undone(r, record.Time) && Nodes.Get(r, node) != nil
 }
 
 // RecordIsAhead reports whether a node's record describes a later time than the state.

@@ -5,7 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/debvisor/debvisor/agent/internal/diskrecord"
 	"github.com/debvisor/debvisor/api"
@@ -96,6 +98,25 @@ func TestAnEditBeforeTheNodeReportsDoesNotReleaseTheVM(t *testing.T) {
 	w.do(w.adoption(w.vm("db").ID, api.AdoptDisksArgs{}))
 	if kept := w.volume("db-root-outdated"); kept == nil || kept.ID != old || kept.OwnerVM != "" || kept.SetAside.Disk != "root" {
 		t.Errorf("the outdated disk became %+v", kept)
+	}
+}
+
+func TestABlankDiskOnAnotherNodeDoesNotOutrankTheUsedOne(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, fsm.VersionMax)
+	backup := len(w.log) + 1 // the VM exists, but has no node yet
+	w.create("new", "")
+	id := w.vm("new").ID
+	w.rewind(backup, false)
+	hash := strings.Repeat("2", 64)
+	w.do(fsm.CreateToken.Entry(fsm.TokenCreate{Name: "t", Hash: hash, Expires: w.now.Add(time.Minute)}))
+	w.do(fsm.JoinNode.Entry(fsm.NodeJoin{ID: uuid(3), Name: "node2", Address: "127.0.0.1:2", TokenHash: hash}))
+	w.register(uuid(3))
+	w.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: id, Node: "node2", Epoch: 1}))
+	w.work()
+	unknown := fsm.UnknownVolumes(w.view())
+	if w.Hold(id) == "" || len(unknown) != 1 || fsm.Superseded(w.view(), unknown[0]) {
+		t.Errorf("the VM does not wait for %+v", unknown)
 	}
 }
 

@@ -109,6 +109,9 @@ func nextForVolume(view fsm.Reader, found api.UnknownVolume) string {
 	command := "debvisor volume adopt " + found.ID
 	if fsm.Superseded(view, found) {
 		command = "debvisor volume discard " + found.ID
+		if !fsm.Undone(view, found.Record.Time) { // otherwise it may have writes that the known volume lacks
+			command += " --yes"
+		}
 	} else if tenant := found.Record.Tenant; tenant != "" && fsm.Tenants.Get(view, tenant) == nil {
 		return "debvisor tenant create " + tenant
 	}
