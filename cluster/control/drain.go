@@ -18,6 +18,7 @@ import (
 // that are left have failed to leave it fails and names them. VMs that are off
 // are let go of by the node or, if only it has something of them, migrated last. Those that
 // cannot be are counted, and fail nothing: the machine can be switched off with them.
+// It then waits for images and standbys to leave, and names the data that stays.
 func (c *Control) drain(ctx context.Context, task *api.Task, report func(percent int, step string)) error {
 	var args api.DrainArgs
 	if len(task.Args) > 0 {
@@ -56,6 +57,8 @@ type drain struct {
 	shown string // what was reported last
 
 	moved time.Duration // when the last VM that ran had left, by the clock of this node; 0: not yet
+
+	standbyDeadline time.Duration // by that clock; 0: the wait for standbys has not begun
 }
 
 // offPatience is how long a node is given to let go of VMs that are off: one of an older
@@ -82,7 +85,9 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 		return false, api.Errorf(api.CodeConflict, "was uncordoned during the drain").On(api.KindNode, d.node).Do("drain it again")
 	}
 	moving, leaving, off := guestsOf(view, d.node)
-	if u := fsm.ActiveUpdate(view, d.node); u != nil && fsm.UpdateDrainTask(u) == d.task.Name {
+	u := fsm.ActiveUpdate(view, d.node)
+	updating := u != nil && fsm.UpdateDrainTask(u) == d.task.Name
+	if updating {
 		// The host returns soon, so the disks of stopped VMs are not worth copying.
 		moving = slices.DeleteFunc(moving, func(vm *api.VM) bool { return !vm.On() || slices.Contains(u.Unmovable, vm.ID) })
 	}
@@ -110,19 +115,21 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 			stay = append(stay, stuck(api.Key(vm.Tenant, vm.Name), s.reason))
 		}
 	}
-	d.tell(report, left, flying, len(stay), off)
-	switch {
-	case left == 0: // unless a migration was asked for, of which nobody knows yet what became
-		return !d.refused && (leaving == 0 || d.waited()), nil
-	case flying == 0 && len(stay) == left:
+	// After a refusal, nobody knows yet what became of a migration that was asked for.
+	done = left == 0 && !d.refused && (leaving == 0 || d.waited())
+	data := ""
+	if done && !updating {
+		data, done = d.dataText(view)
+	}
+	d.tell(report, left, drainText(left, flying, len(stay), off)+data)
+	if left > 0 && flying == 0 && len(stay) == left {
 		return false, naming(api.Errorf(api.CodeConflict, "%d of its VMs cannot be migrated", len(stay)).On(api.KindNode, d.node).
 			Do("fix the listed problems or stop these VMs, then drain the node again"), stay)
 	}
-	return false, nil
+	return done, nil
 }
 
-func (d *drain) tell(report func(int, string), left, flying, stuck, off int) {
-	text := drainText(left, flying, stuck, off)
+func (d *drain) tell(report func(int, string), left int, text string) {
 	if text == d.shown {
 		return
 	}
@@ -173,6 +180,13 @@ func guestsOf(view *fsm.View, node string) (moving []*api.VM, leaving, off int) 
 			}
 		}
 	}
+	for _, vm := range unassignedOn(view, node) {
+		if vm.Placement.Node == node {
+			off++
+		} else {
+			resting = append(resting, vm)
+		}
+	}
 	important := func(a, b *api.VM) int {
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Created, b.Created), cmp.Compare(a.ID, b.ID))
 	}
@@ -181,7 +195,7 @@ func guestsOf(view *fsm.View, node string) (moving []*api.VM, leaving, off int) 
 	return append(running, resting...), leaving, off
 }
 
-// PlanDrain predicts where a drain would migrate each VM. The notes name the local disks that it copies and the VMs that stay.
+// PlanDrain predicts where a drain would migrate each VM. The notes name the local disks that it copies and the data that stays.
 func PlanDrain(view *fsm.View, round Round, node string, now time.Time) (moves []api.PlannedPlacement, notes []string) {
 	moving, leaving, off := guestsOf(view, node)
 	for _, vm := range moving {
@@ -211,5 +225,5 @@ func PlanDrain(view *fsm.View, round Round, node string, now time.Time) (moves [
 	if off > 0 {
 		notes = append(notes, fmt.Sprintf("VMs that are not running and stay on the node: %d", off))
 	}
-	return moves, notes
+	return moves, append(notes, dataNotes(view, node, now, moves)...)
 }

@@ -189,11 +189,26 @@ func (m *moves) begin(ctx context.Context, view *fsm.View, vm *api.VM, to string
 		return err
 	}
 	submit := fsm.TaskSubmit{Name: m.child(vm, try), Verb: api.TaskMigrate, Kind: api.KindVM, Object: api.Key(vm.Tenant, vm.Name), Args: args}
+	if refusal := m.assignmentRefusal(view, vm, submit); refusal != nil {
+		return refusal
+	}
 	_, err = m.c.propose(ctx, fsm.SubmitTask.Entry(submit))
 	if err != nil && ctx.Err() == nil {
 		m.refused = true
 		m.c.log.Warn("cannot submit migration", "vm", submit.Object, "error", err)
 	}
+	return err
+}
+
+// assignmentRefusal tries the migration of a VM without a node in a dry run. The node of its disks has to take it first, and if it
+// cannot, a drain would otherwise ask forever.
+func (m *moves) assignmentRefusal(view *fsm.View, vm *api.VM, submit fsm.TaskSubmit) error {
+	if i := fsm.Instances.Get(view, vm.ID); i != nil && i.Owner != "" {
+		return nil
+	}
+	trial := fsm.SubmitTask.Entry(submit)
+	trial.Time = m.c.now(view)
+	_, _, err := m.c.cluster.State().Plan([]fsm.Entry{trial})
 	return err
 }
 

@@ -23,8 +23,9 @@ func drainCommand(a *app) *cobra.Command {
 		Use: "drain NAME", Short: "Migrate all VMs off a node and cordon it",
 		Long: `Live-migrates all running VMs off a node, highest priority first, and cordons
 the node until "debvisor node undrain". Stopped VMs are moved last, with their
-local data; those that cannot be moved stay, and their number is reported. If
-you cancel the task, VMs that have already moved stay on their new nodes.`,
+local data. The drain waits for standbys and images to leave, and names the data
+that stays, such as detached volumes, the trash and backup stores. If you cancel
+the task, VMs that have already moved stay on their new nodes.`,
 		Example: "  debvisor node drain node2 --reason 'new memory'\n  debvisor node drain node2 --plan",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(nodes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, names []string) error {
