@@ -39,6 +39,7 @@ func promises() []promise {
 		nodePromises(),
 		updatePromises(),
 		networkPromises(),
+		adoptionPromises(),
 		standbyPromises(),
 		jobPromises(),
 		scorePromises(),

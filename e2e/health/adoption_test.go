@@ -1,0 +1,86 @@
+package health_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/httpd"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+func posting(path, body string) func(*world) {
+	return func(w *world) { w.call("dvk_root_"+rootSecret, http.MethodPost, path, body) }
+}
+
+func (w *world) findUnknownVolume() {
+	record := api.VolumeRecord{Tenant: api.DefaultTenant, Name: "web-root", Pool: fsm.DefaultPool, VM: "web", Disk: "root",
+		VMID: fsm.VMs.Get(w.view(), web).ID, Time: w.now}
+	w.do(fsm.ReportPoolScan.Entry(fsm.PoolScanReport{Node: "node2", Epoch: w.epoch("node2"), Pool: fsm.DefaultPool,
+		Volumes: []api.UnknownVolume{{ID: uuid(900), SizeBytes: api.GiB, WrittenAt: w.now, Record: record}}}))
+}
+
+func (w *world) findNewerDisk() {
+	w.findUnknownVolume()
+	record := fsm.RecordOfVM(w.view(), fsm.VMs.Get(w.view(), web))
+	record.Definition.Volumes[0].ID = uuid(900)
+	record.Nodes = map[string]string{uuid(900): "node2"}
+	w.do(fsm.ReportVMRecord.Entry(fsm.VMRecordReport{Node: "node2", Epoch: w.epoch("node2"), Record: record}))
+}
+
+func adoptionPromises() []promise {
+	unknown := "/v1/unknown-volumes/" + uuid(900)
+	return []promise{
+		{kind: api.KindPool, name: fsm.DefaultPool, code: api.EventVolumeUnknown, lossOnly: true, faults: []fault{
+			{"adopted", (*world).findUnknownVolume, posting(unknown+"/adopt", "{}")},
+			{"discarded", (*world).findUnknownVolume, posting(unknown+"/discard", "{}")},
+		}},
+		{kind: api.KindVM, name: "web", code: api.EventVMDisksOutdated, lossOnly: true, setUp: (*world).addDiskToWeb, faults: []fault{
+			{"adopted", (*world).findNewerDisk, func(w *world) {
+				w.editWeb(func(vm *api.VM) { vm.Power = api.PowerOff })
+				w.reportVM(web, api.InstanceStopped, "")
+				posting("/v1/vms/web/adopt-disks", "{}")(w)
+			}},
+			{"declined", (*world).findNewerDisk, func(w *world) {
+				posting("/v1/vms/web/adopt-disks", `{"keep_restored":true}`)(w)
+				posting(unknown+"/adopt", "{}")(w)
+			}},
+		}},
+	}
+}
+
+func TestEveryConditionOfAVMWithOutdatedDisksLeadsToTheAdoption(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.addDiskToWeb()
+	w.findNewerDisk()
+	w.reportVM(web, api.InstanceFailed, "")
+	var codes []string
+	for _, c := range w.conditions() {
+		if c.State == api.ConditionFailing && c.Next == "debvisor vm adopt-disks web" {
+			codes = append(codes, c.Code)
+		}
+	}
+	for _, code := range []string{api.EventVMDown, api.EventVMDisksOutdated, api.EventVolumeUnknown} {
+		if !strings.Contains(strings.Join(codes, " "), code) {
+			t.Errorf("%s does not advise the adoption", code)
+		}
+	}
+}
+
+func TestOnlyAClusterAdminAdoptsOrDiscards(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.addDiskToWeb()
+	w.findNewerDisk()
+	secret := rootSecret[:len(rootSecret)-2] + "00"
+	w.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "own", Hash: httpd.HashSecret(secret), Role: api.RoleAdmin,
+		Tenants: []string{api.DefaultTenant}}))
+	unknown := "unknown-volumes/" + uuid(900)
+	for _, path := range []string{"vms/web/adopt-disks", unknown + "/adopt", unknown + "/discard"} {
+		if got := w.request("dvk_own_"+secret, http.MethodPost, "/v1/"+path, "{}"); got.Code != http.StatusForbidden {
+			t.Errorf("%s: got %d %s", path, got.Code, got.Body)
+		}
+	}
+}
