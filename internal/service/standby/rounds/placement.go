@@ -122,16 +122,20 @@ func (l *look) awaitsActivation(vm *api.VM, s *api.LocalStandby) bool {
 func (l *look) review(vm *api.VM, s *api.LocalStandby, urgent bool) bool {
 	from := fsm.DiskNode(l.view, vm)
 	promoting := len(l.activeTasks(api.KindVM, api.Key(vm.Tenant, vm.Name), api.TaskStandbyPromote)) > 0
-	if !l.live(s.Node) || s.Node == from || promoting || fsm.NodeUpdating(l.view, s.Node) || l.returnsAfterUpdate(vm) {
+	if !l.live(s.Node) || s.Node == from || promoting {
 		return false
 	}
-	obstacle := l.cluster().StandbyObstacle(vm, from, s.Node)
+	obstacle := ""
+	updating := fsm.NodeUpdating(l.view, s.Node) || l.returnsAfterUpdate(vm)
+	if !updating {
+		obstacle = l.cluster().StandbyObstacle(vm, from, s.Node)
+	}
 	if l.safe() && obstacle != s.Unfit {
 		l.due = append(l.due, fsm.RateStandbyNode.Entry(fsm.StandbyStep{Name: s.Name, Revision: s.Modified, Error: obstacle}))
 		return true
 	}
 	drained := len(l.activeTasks(api.KindNode, s.Node, api.TaskDrain)) > 0
-	if l.placed || fsm.StandbyBeingWritten(s) || !drained && (len(s.Snapshots) > 0 || !l.safe()) {
+	if updating || l.placed || fsm.StandbyBeingWritten(s) || !drained && (len(s.Snapshots) > 0 || !l.safe()) {
 		return false
 	}
 	cordoned := fsm.Nodes.Get(l.view, s.Node).Unschedulable

@@ -16,12 +16,21 @@ const standbyProblem = "standby "
 // failingStandbys lists the keys of the VMs whose standbys would not catch up without help.
 func failingStandbys(view *fsm.View, now time.Time) (keys []string) {
 	for s := range fsm.LocalStandbys.All(view) {
-		if status := fsm.StandbyStatusOf(view, s, now); status.State == api.StandbyFailing || status.State == api.StandbyBlocked {
+		status := fsm.StandbyStatusOf(view, s, now)
+		if status.State == api.StandbyFailing && !getsRounds(view, s) || status.State == api.StandbyBlocked {
 			keys = append(keys, api.Key(status.Tenant, status.VM))
 		}
 	}
 	slices.Sort(keys)
 	return keys
+}
+
+// getsRounds is also true for a standby that fails only because it is damaged, or its VM could not start on its node.
+func getsRounds(view *fsm.View, s *api.LocalStandby) bool {
+	vm := fsm.VMOfStandby(view, s)
+	source, _ := fsm.StandbySourceProblem(view, vm)
+	target, _ := fsm.StandbyTargetProblem(view, vm, s)
+	return source == "" && target == "" && s.Error == ""
 }
 
 // affectedStandbys lists the keys of the VMs that have their disks or their standby on a node of an update.
@@ -46,8 +55,10 @@ func (t *turn) sync() Step {
 	}
 	vm := fsm.VMs.Get(t.view, behind[0])
 	name := fmt.Sprintf("update-sync-%d-%.13s", t.u.Step, vm.ID)
-	status := fsm.StandbyStatusOf(t.view, fsm.LocalStandbys.Get(t.view, vm.ID), t.now)
-	if fsm.Tasks.Get(t.view, name) == nil && status.State == api.StandbyReady {
+	s := fsm.LocalStandbys.Get(t.view, vm.ID)
+	status := fsm.StandbyStatusOf(t.view, s, t.now)
+	idle := status.State == api.StandbyReady || status.State == api.StandbyFailing && getsRounds(t.view, s)
+	if fsm.Tasks.Get(t.view, name) == nil && idle {
 		entry := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: name, Verb: api.TaskStandbySync, Kind: api.KindVM, Object: behind[0]})
 		return Step{Entry: &entry}
 	}
