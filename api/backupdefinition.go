@@ -62,8 +62,16 @@ func (d *BackupDefinition) AllDisks() []Disk {
 
 // ForVersion returns the definition without the fields that a cluster of that version cannot store.
 func (d *BackupDefinition) ForVersion(version uint32) *BackupDefinition {
-	if d == nil || version >= 3 {
+	if d == nil || version >= 4 {
 		return d
+	}
+	if version == 3 {
+		old := *d
+		old.Volumes = slices.Clone(d.Volumes)
+		for i := range old.Volumes {
+			old.Volumes[i].SetAside = nil
+		}
+		return &old
 	}
 	old := &BackupDefinition{Meta: d.Meta, VM: d.VM, HardwareVersion: d.HardwareVersion}
 	old.VM.Freeze = ""
