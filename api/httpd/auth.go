@@ -161,7 +161,7 @@ func (x *exchange) authenticate() (err error) {
 func (x *exchange) unknownCredential() error {
 	if x.s.cfg.LeaderContact() > StaleLimit {
 		return api.Errorf(api.CodeUnavailable, "this node has lost contact with the leader and cannot verify the key").
-			Do("use another node, or try again in a moment")
+			Do("use another node, or try again in a moment; to manage its VMs without a leader, run on the node: debvisor local vm list")
 	}
 	return badKey()
 }
