@@ -14,6 +14,7 @@ func (n notes) releasedCopies(vm *api.VM, s *api.LocalStandby) {
 	for _, d := range s.Disks {
 		switch after := fsm.StandbyVolumeOf(n.After, d); {
 		case d.Holds == "" || after != nil && after.StandbyOf != "" || fsm.CopyLost(n.Before, []api.StandbyDisk{d}):
+		case after != nil && fsm.OpenRecordWith(n.Before, after.ID) != nil && fsm.OpenRecord(n.After, vm.ID) == nil: // it is adopted
 		case after != nil && !fsm.CopyLost(n.After, []api.StandbyDisk{d}):
 			n.warn(vm, "may have no newer copy of disk %s than its standby, which is kept as volume %s", d.Holds, after.Name)
 		case fsm.TrashOf(n.After, api.KindVolume, vm.Tenant, d.Volume) != nil:

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -76,6 +77,9 @@ backup. It deletes no data. NAME may also be the VM's ID.`,
 	return cmd
 }
 
+// unknownID also accepts the form that "vm copies" prints.
+func unknownID(arg string) string { return strings.TrimPrefix(arg, api.CopyUnknown+"/") }
+
 func unknownVolumeFlags(cmd *cobra.Command, in *api.UnknownVolumeArgs) {
 	cmd.Args = exactly("ID")
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
@@ -93,7 +97,7 @@ volumes with "vm copies --unowned". For the disks of a VM, use "vm adopt-disks".
 		Example: "  debvisor volume adopt 6f1c0a52-7d0e-4b7a-9c55-0e8d3f1a2b44 --as old-data",
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			return ch.run(a, false, "volume "+args[0]+" is adopted", func(o ...client.Option) (*api.Applied, error) {
-				return c.AdoptVolume(ctx, a.tenantName(), args[0], in, o...)
+				return c.AdoptVolume(ctx, a.tenantName(), unknownID(args[0]), in, o...)
 			})
 		})}
 	ch.addFlags(cmd)
@@ -112,7 +116,7 @@ has elsewhere is deleted permanently. List unknown volumes with
 		Example: "  debvisor volume discard 6f1c0a52-7d0e-4b7a-9c55-0e8d3f1a2b44 --yes",
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			return ch.run(a, true, "volume "+args[0]+" is discarded", func(o ...client.Option) (*api.Applied, error) {
-				return c.DiscardVolume(ctx, a.tenantName(), args[0], in, o...)
+				return c.DiscardVolume(ctx, a.tenantName(), unknownID(args[0]), in, o...)
 			})
 		})}
 	ch.addFlags(cmd)

@@ -49,8 +49,7 @@ func (in *Inventory) unknownCopy(found api.UnknownVolume) *Copy {
 	c.Location = "pool " + found.Pool
 	c.Time = found.WrittenAt
 	c.SizeBytes = found.SizeBytes
-	c.Current = fsm.OpenRecordWith(in.view, found.ID) != nil && !fsm.Superseded(in.view, found)
-	c.Diverged = !c.Current && in.vmByID(record.Tenant, record.VMID) != nil
+	c.Diverged = fsm.OpenRecordWith(in.view, found.ID) == nil && in.vmByID(record.Tenant, record.VMID) != nil
 	if !fsm.Pools.Get(in.view, found.Pool).SeenByAll() {
 		c.Node = found.Node
 	}
