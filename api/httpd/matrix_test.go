@@ -125,6 +125,7 @@ func (s *server) matrixAsk(t *testing.T, key, method, path, body string, right a
 // whose objects belong to none but act in tenants, a key has its own share.
 func mayAsk(policies *authz.Policies, path string, right authz.Right, role string, reach []string) bool {
 	if path == "/v1/users/{name}/export" || path == "/v1/users/{name}/forget" || path == "/v1/nodes/{name}/pprof" ||
+		path == "/v1/vms/{name}/adopt-disks" || strings.HasPrefix(path, "/v1/unknown-volumes/") ||
 		path == "/v1/nodes/{name}/repair-audit-log" {
 		return role == api.RoleAdmin && len(reach) == 0
 	}

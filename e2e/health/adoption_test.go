@@ -11,7 +11,7 @@ import (
 )
 
 func posting(path, body string) func(*world) {
-	return func(w *world) { w.call("dvk_root_"+rootSecret, http.MethodPost, path, body) }
+	return func(w *world) { w.call("root", http.MethodPost, path, body) }
 }
 
 func (w *world) findUnknownVolume() {
@@ -74,12 +74,11 @@ func TestOnlyAClusterAdminAdoptsOrDiscards(t *testing.T) {
 	w := newWorld(t)
 	w.addDiskToWeb()
 	w.findNewerDisk()
-	secret := rootSecret[:len(rootSecret)-2] + "00"
-	w.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "own", Hash: httpd.HashSecret(secret), Role: api.RoleAdmin,
+	w.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "own", Hash: httpd.HashSecret(rootSecret), Role: api.RoleAdmin,
 		Tenants: []string{api.DefaultTenant}}))
 	unknown := "unknown-volumes/" + uuid(900)
 	for _, path := range []string{"vms/web/adopt-disks", unknown + "/adopt", unknown + "/discard"} {
-		if got := w.request("dvk_own_"+secret, http.MethodPost, "/v1/"+path, "{}"); got.Code != http.StatusForbidden {
+		if got := w.request("own", http.MethodPost, "/v1/"+path, "{}"); got.Code != http.StatusForbidden {
 			t.Errorf("%s: got %d %s", path, got.Code, got.Body)
 		}
 	}
