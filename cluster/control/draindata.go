@@ -139,7 +139,8 @@ func (r remains) addOthers(view *fsm.View, node string) {
 		}
 	}
 	for store := range fsm.BackupStores.All(view) { // it may hold only backups of the cluster
-		if state := fsm.BackupStoreStates.Get(view, store.Name); store.Directory() && !store.ForStandbys() && state != nil && state.Node == node {
+		state := fsm.BackupStoreStates.Get(view, store.Name)
+		if store.Directory() && !store.ForStandbys() && state != nil && state.Node == node {
 			r.add("backup stores", store.Name)
 		}
 	}
@@ -196,7 +197,8 @@ func dataNotes(view *fsm.View, node string, now time.Time, moves []api.PlannedPl
 		}
 	}
 	for _, image := range fsm.ImagesOnlyOn(view, node) {
-		notes = append(notes, fmt.Sprintf("image %s/%s is only on %s, and is copied if another node can take it", image.Tenant, image.Name, node))
+		key := api.Key(image.Tenant, image.Name)
+		notes = append(notes, fmt.Sprintf("image %s is only on %s, and is copied if another node can take it", key, node))
 	}
 	for _, text := range remainsOn(view, node, now, leaving).sentences(plannedNamesMax) {
 		notes = append(notes, fmt.Sprintf("%sdata stays on %s (%s)", api.PlanWarning, node, text))

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -98,7 +97,7 @@ func (k *Keeper) Hold(vmID string) string {
 		}
 		why := "this node's cluster state has outdated disks for it: " + fsm.DiskDifference(view, vm, &f.Record)
 		if view.ClusterVersion() < fsm.VersionDiskRecords {
-			why += fmt.Sprintf("; if the cluster was restored, run: debvisor upgrade activate, and then: debvisor vm adopt-disks %s", vm.Name)
+			why += "; if the cluster was restored, run: debvisor upgrade activate, and then: debvisor vm adopt-disks " + vm.Name
 		}
 		return why
 	}

@@ -75,7 +75,8 @@ func reported(view *fsm.View, report fsm.PoolScanReport) bool {
 	if row == nil {
 		return len(report.Volumes) == 0
 	}
-	return slices.EqualFunc(row.Volumes, report.Volumes, func(a, b api.UnknownVolume) bool { return a.ID == b.ID && a.Damaged == b.Damaged })
+	same := func(a, b api.UnknownVolume) bool { return a.ID == b.ID && a.Damaged == b.Damaged }
+	return slices.EqualFunc(row.Volumes, report.Volumes, same)
 }
 
 // dropVanished drops the records of volumes that another node or an administrator has deleted. One that is ahead of the state

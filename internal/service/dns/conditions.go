@@ -45,7 +45,8 @@ func judgeZones(r *service.Report) {
 		j.state = fsm.DNSStates.Get(r.View, z.Domain)
 		j.judgeServing(j.check(api.EventDNSNotServed))
 		if j.state.DSUnchecked {
-			j.Check(&z.Meta, api.EventDSUnchecked).Fail("zone %s: %s", z.Domain, uncheckedAdvice(j.state)).Do("dns zone ds %s --checked", z.Name)
+			j.Check(&z.Meta, api.EventDSUnchecked).Fail("zone %s: %s", z.Domain, uncheckedAdvice(j.state)).
+				Do("dns zone ds %s --checked", z.Name)
 		}
 		if len(z.Notify) > 0 {
 			j.judgeSecondaries(j.check(api.EventDNSSecondaryLag))
