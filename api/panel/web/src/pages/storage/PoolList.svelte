@@ -9,6 +9,7 @@
   import Table from '$/parts/Table.svelte'
   import type { Column } from '$/parts/table'
   import t from '$/texts/en/storage'
+  import { storageTabs } from './tabs'
   import { type Space, spaceOf } from './space'
 
   interface Row {
@@ -39,7 +40,7 @@
 {#snippet full({ space }: Row)}{#if space.total}<Meter bare label={t.pool.full} used={space.total - space.free} whole={space.total} text={t.pool.of(bytes(space.total - space.free), bytes(space.total))} />{/if}{/snippet}
 {#snippet free({ space }: Row)}{space.nodes.length ? bytes(space.free) : ''}{/snippet}
 
-<Page title={t.title} fill base="/storage" tabs={[{ id: '', title: t.pools, count: pools.items.length }, { id: 'volumes', title: t.volumes, count: volumes.items.length }]}>
+<Page title={t.title} fill base="/storage" tabs={storageTabs(pools.items.length, volumes.items.length)}>
   {#snippet actions()}<CreateButton kind="pool" />{/snippet}
   {#if pools.problem}<ProblemView problem={pools.problem} retry={() => pools.read()} />{/if}
   <Table name="pools" label={t.pools} {rows} {columns} loaded={pools.loaded} keyOf={({ pool }) => pool.name} href={({ pool }) => `/pools/${pool.name}`}>

@@ -12,6 +12,7 @@
   import VMNetworks from './VMNetworks.svelte'
   import VMOverview from './VMOverview.svelte'
   import VMBackups from '../backups/VMBackups.svelte'
+  import VMCopies from '../copies/VMCopies.svelte'
   import Vulnerabilities from '../vulnerabilities/Report.svelte'
   import VMSnapshots from './VMSnapshots.svelte'
   import VMMenu from './VMMenu.svelte'
@@ -50,6 +51,7 @@
     { id: 'networks', title: one.tabs.networks, count: vm?.nics?.length },
     { id: 'snapshots', title: one.tabs.snapshots, count: taken },
     { id: 'backups', title: one.tabs.backups },
+    { id: 'copies', title: one.tabs.copies },
     { id: 'vulnerabilities', title: areas.vulnerabilities.title },
   ]}
 >
@@ -70,6 +72,7 @@
     {:else if tab === 'disks'}<VMDisks vm={guest.vm} />
     {:else if tab === 'networks'}<VMNetworks {guest} />
     {:else if tab === 'snapshots'}<VMSnapshots vm={guest.vm} />
+    {:else if tab === 'copies'}<VMCopies {tenant} {name} />
     {:else if tab === 'vulnerabilities'}<Vulnerabilities kind="vm" {tenant} {name} />
     {:else if tab === 'backups'}<VMBackups vm={guest.vm} />{/if}
   {/snippet}

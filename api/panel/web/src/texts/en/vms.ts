@@ -62,6 +62,7 @@ export const one = {
     networks: 'Networks',
     snapshots: 'Snapshots',
     backups: areas.backups.title,
+    copies: 'Copies',
     history: 'History',
     why: 'Why',
   },

@@ -1,0 +1,87 @@
+import { type Chosen, act } from '../../act/act.svelte'
+import { tenantFlag } from '../../act/flags'
+import type { Objects } from '../../api/client'
+import { moment } from '../../format'
+import type { Tone } from '../../parts/tone'
+import t from '../../texts/en/copies'
+
+export type Copy = Objects['DataCopy']
+export type Copies = Objects['DataCopies']
+
+const tones: Record<string, Tone> = { reachable: 'good', diverged: 'warn', unreachable: 'warn', incomplete: 'busy' }
+
+const nameOf = (copy: Copy): string => copy.id.split('/')[1] ?? ''
+
+export function titleOf(copy: Copy): string {
+  return `${t.kinds[copy.kind] ?? copy.kind} ${nameOf(copy)}`.trim()
+}
+
+export function hrefOf(copy: Copy): string | undefined {
+  if (copy.kind === 'backup' || copy.kind === 'volume') return `/${copy.kind}s/${copy.tenant}/${nameOf(copy)}`
+  return copy.kind === 'trash' ? '/trash' : undefined
+}
+
+export function stateOf(copy: Copy): { text: string; tone: Tone } {
+  const state = copy.diverged && copy.state === 'reachable' ? 'diverged' : copy.state
+  return { text: t.states[state] ?? state, tone: tones[state] ?? 'bad' }
+}
+
+export function timeOf(copy: Copy): string {
+  return copy.current ? t.current : moment(copy.time)
+}
+
+export function placeOf(copy: Copy): string {
+  const node = copy.zone ? `${copy.node} (${copy.zone})` : copy.node
+  return [node, copy.location].filter(Boolean).join(', ')
+}
+
+/** reasonsOf explains each problem once, although it may affect many copies. */
+export function reasonsOf(copies: Copy[]): string[] {
+  const first = copies.filter((copy) => copy.reason && copies.find((other) => other.reason === copy.reason) === copy)
+  return first.map((copy) => `${titleOf(copy)}: ${copy.reason}`)
+}
+
+export function recover(tenant: string, vm: string, copies: Copy[]): void {
+  const sources = copies.filter((copy) => ['standby', 'backup', 'volume', 'trash'].includes(copy.kind))
+  const options = sources.map((copy) => ({ value: copy.id, label: `${titleOf(copy)}, ${timeOf(copy)}, ${stateOf(copy).text}` }))
+  const flags = (chosen: Chosen): string[] => [
+    ...(chosen.from ? ['--from', String(chosen.from)] : []),
+    ...(chosen.all_disks ? ['--all-disks'] : []),
+  ]
+  act({
+    title: t.recoverTitle(vm),
+    about: t.recoverAbout,
+    verb: t.recover,
+    done: t.recoverDone,
+    danger: true,
+    choices: [
+      { name: 'from', label: t.copy, value: '', options: [{ value: '', label: t.newest }, ...options] },
+      { name: 'all_disks', label: t.allDisks, hint: t.allDisksHint },
+    ],
+    steps: [{ name: vm, change: (body) => ({ method: 'POST', path: `/v1/vms/${vm}/recover`, query: { tenant }, body }) }],
+    command: (_, chosen) => ['vm', 'recover', vm, ...flags(chosen), ...tenantFlag(tenant)],
+  })
+}
+
+export function adoptDisks(tenant: string, vm: string): void {
+  act({
+    title: t.adoptDisksTitle(vm),
+    verb: t.adopt,
+    done: t.adoptDone,
+    steps: [{ name: vm, change: { method: 'POST', path: `/v1/vms/${vm}/adopt-disks`, query: { tenant }, body: {} } }],
+    command: () => ['vm', 'adopt-disks', vm, ...tenantFlag(tenant)],
+  })
+}
+
+/** settleUnknown adopts or discards a volume that the cluster does not know. */
+export function settleUnknown(copy: Copy, verb: 'adopt' | 'discard'): void {
+  const id = nameOf(copy)
+  act({
+    title: t[`${verb}Title`](id),
+    verb: t[verb],
+    done: t[`${verb}Done`],
+    danger: verb === 'discard',
+    steps: [{ name: id, change: { method: 'POST', path: `/v1/unknown-volumes/${id}/${verb}`, body: {} } }],
+    command: () => ['volume', verb, id],
+  })
+}

@@ -1,0 +1,10 @@
+import copies from '../../texts/en/copies'
+import t from '../../texts/en/storage'
+
+export function storageTabs(pools: number, volumes: number): { id: string; title: string; count?: number }[] {
+  return [
+    { id: '', title: t.pools, count: pools },
+    { id: 'volumes', title: t.volumes, count: volumes },
+    { id: 'unowned', title: copies.unowned },
+  ]
+}
