@@ -47,7 +47,7 @@ func (w *world) replace(b *backup) {
 
 func (w *world) restoreCopy() {
 	b := pick(w, w.backups)
-	if b == nil || len(w.guests) == guestsMax {
+	if b == nil || len(w.guests) >= guestsMax {
 		return
 	}
 	g := &guest{name: w.newName("copy"), region: b.region, disks: maps.Clone(b.disks), running: w.coin()}

@@ -30,7 +30,6 @@ func (w *world) check() {
 		if g.file != "" && !w.atHome(g) {
 			w.checkPlan(w.east, w.path(g.file))
 		}
-		g.snapshots = filter(g.snapshots, func(s snapshot) bool { return !w.warnedOf(s.name) })
 	}
 	w.checkNothingIsGone()
 	w.checkPlan(w.east, w.path("stores.hcl"))
@@ -81,6 +80,7 @@ func compare(rule, subject string, got, want []byte) {
 
 // diskFile is where the simulator stores a disk.
 type diskFile struct {
+	id   string // of the volume
 	path string
 	host *harness.Node
 }
@@ -97,13 +97,16 @@ func (w *world) locate(g *guest) map[string]diskFile {
 			fail("a disk is not ready", "volume %s: %+v", d.Volume, copies)
 		}
 		host := g.region.Node(copies[0].Node)
-		files[d.Name] = diskFile{filepath.Join(host.DataDir(), "pools/local/volumes", id+".qcow2"), host}
+		files[d.Name] = diskFile{id, g.region.volumePath(copies[0]), host}
 	}
 	running := w.runningDomains(vm.ID)
 	if len(running) > 1 || g.running != (len(running) == 1) {
 		fail("a VM runs on the wrong number of hosts", "vm %s runs on %d; expected to run: %t", g.name, len(running), g.running)
 	}
 	for _, domain := range running {
+		if len(domain.Disks) != len(files) {
+			fail("a guest lacks a disk", "vm %s has %d of its %d disks", g.name, len(domain.Disks), len(files))
+		}
 		for _, d := range domain.Disks {
 			if d.Source.Path != files[d.Name].path {
 				fail("a guest uses another volume", "disk %s of vm %s is %s, want %s", d.Name, g.name, d.Source.Path, files[d.Name].path)
@@ -119,7 +122,11 @@ func (w *world) runningDomains(id string) (running []plugins.DomainSpec) {
 		Spec  plugins.DomainSpec
 		State string
 	}
-	for _, host := range slices.Concat(w.east.hosts, w.west.hosts) {
+	var hosts []*harness.Node
+	for _, r := range w.regions() {
+		hosts = append(hosts, r.hosts...)
+	}
+	for _, host := range hosts {
 		raw, err := os.ReadFile(filepath.Join(host.DataDir(), "sim/domains", id+".json"))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -197,11 +204,14 @@ func (w *world) checkNothingIsGone() {
 	for _, g := range w.guests {
 		vm := g.vm()
 		for _, d := range vm.Disks {
-			volume := get[api.Meta](g.region, "volumes/"+d.Volume)
+			volume := get[api.Volume](g.region, "volumes/"+d.Volume)
+			for former := range strings.FieldsSeq(volume.Continues) { // its standby has taken its place, with the bytes that were checked
+				delete(w.inventory, item{g.region.name, "volume", former})
+			}
 			now[item{g.region.name, "volume", volume.ID}] = d.Volume
 		}
 		for _, s := range list[api.Snapshot](g.region, "snapshots") {
-			if _, name, _ := strings.Cut(s.Name, "."); s.VMID == vm.ID && strings.HasPrefix(name, "snap") {
+			if _, name, _ := strings.Cut(s.Name, "."); s.VMID == vm.ID && s.State == api.SnapshotReady && strings.HasPrefix(name, "snap") {
 				now[item{g.region.name, "snapshot", name}] = name
 			}
 		}

@@ -4,74 +4,73 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
 
 func (w *world) hostOf(g *guest) *harness.Node { return w.locate(g)[g.disks.names()[0]].host }
 
+func movable(g *guest) bool { return len(g.region.hosts) > 1 }
+
+// drain keeps a host empty while other things happen.
 func (w *world) drain() {
-	g := pick(w, w.guests)
+	g := pick(w, w.guests, movable)
+	if g == nil {
+		return
+	}
 	host := w.hostOf(g)
-	w.run(g.region, "node drain %s", host.Name)
+	w.empty(g.region, host)
+	w.write()
+	w.backUp()
+	if len(g.region.hosts) > 2 {
+		w.promoteStandby()
+	}
 	w.run(g.region, "node undrain %s", host.Name)
 }
 
-func (w *world) crashAgent() {
-	r := pick(w, w.regions())
-	host := pick(w, r.hosts)
-	w.note("# the agent of %s in %s crashes and restarts", host.Name, r.name)
-	host.Kill()
-	host.Start()
-	host.Ready(time.Minute)
-	eventually(func() { succeeded(r.Run("cluster", "status")) })
+// empty drains a host. No disk may stay on it, and no standby that the drain has not named.
+func (w *world) empty(r *region, host *harness.Node) {
+	w.allowed(r, "node drain %s", host.Name)
+	result := succeeded(w.try(r, "node drain %s", host.Name))
+	for _, g := range w.guests {
+		w.checkDisks(g)
+		standby := g.region == r && hasStandby(g) && g.standbyStatus().Node == host.Name
+		if w.hostOf(g) == host || standby && len(r.hosts) > 2 && !strings.Contains(result.Stdout+result.Stderr, g.name) {
+			fail("a drain forgets data", "of vm %s: %v", g.name, result)
+		}
+	}
 }
 
-// loseHost destroys a host with its disks, and restores its VMs. The first node stays, because it has the stores.
-func (w *world) loseHost() {
-	r := pick(w, w.regions(), func(r *region) bool { return len(r.hosts) == 3 })
-	if r == nil {
+// reinstallHost drains and removes a host, wipes it, and lets it join again. Its stores are on disks that stay.
+func (w *world) reinstallHost() {
+	r := w.east
+	host := pick(w, r.hosts)
+	if len(r.hosts) == 1 || w.west != nil {
 		return
 	}
-	host := pick(w, r.hosts[1:])
-	if r.holdsForeignStore(host) {
+	w.empty(r, host)
+	if !w.allowed(r, "node remove %s", host.Name) { // it has data that belongs to no VM
+		w.run(r, "node undrain %s", host.Name)
 		return
 	}
-	victims := filter(w.guests, func(g *guest) bool { return w.hostOf(g) == host })
-	if r == w.west && len(victims) > 0 {
-		return // they have no backups
-	}
-	for _, g := range victims {
-		if hasStandby(g) { // it would fail over instead
-			g.standby = false
-			w.run(r, "vm set %s --no-standby", g.name)
-		}
-		w.backUpGuest(g)
-	}
-	w.note("# %s in %s is destroyed, and confirmed to be off", host.Name, r.name)
-	host.Kill()
+	w.confirm(r, "node remove %s", host.Name)
+	host.Process().Kill()
 	check(os.RemoveAll(host.DataDir()))
-	r.hosts = filter(r.hosts, func(n *harness.Node) bool { return n != host })
-	eventually(func() { succeeded(r.Run("node", "confirm-off", host.Name, "--reason", "destroyed", "--yes")) })
-	if len(victims) > 0 {
-		w.confirm(r, "backup restore --lost --replace")
+	w.join(r, host)
+}
+
+func (w *world) updateHost() {
+	r := pick(w, w.regions())
+	line := "node update " + pick(w, r.hosts).Name + " --reboot never --unmovable shutdown"
+	if w.allowed(r, "%s", line) {
+		w.confirm(r, "%s", line)
 	}
-	if w.owner != r && w.coin() {
-		w.failOver() // to a region that still counts the dead host
-	}
-	w.confirm(r, "node remove %s --force", host.Name)
 }
 
 // holdsForeignStore reports whether another node's store is in a host's data directory. The leader chooses the path for recovery
 // points, and these nodes share one file system. On real hosts, the loss of one would not destroy the store of another.
 func (r *region) holdsForeignStore(host *harness.Node) bool {
-	type store struct {
-		URL   string
-		State api.BackupStoreState
-	}
-	return slices.ContainsFunc(list[store](r, "backup_stores"), func(s store) bool {
+	return slices.ContainsFunc(r.stores(), func(s storeRow) bool {
 		return strings.HasPrefix(s.URL, host.DataDir()) && s.State.Node != host.Name
 	})
 }

@@ -1,7 +1,8 @@
-// Package lifecycle_test plays an administrator on two simulated regions, and compares the product with a model after each step.
+// Package lifecycle_test plays an administrator on simulated hosts, and compares the product with a model after each step.
 //
 // To add an operation, write a method of world that returns at once if it does not apply, runs commands, and updates the
-// model. List it in operations. To add an invariant, extend world.check.
+// model. List it in operations. To add an invariant, extend world.check. After a fault, recover only with world.followAdvice.
+// docs/testing.md lists what the scenarios leave out, and why.
 package lifecycle_test
 
 import (
@@ -11,6 +12,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,17 +25,20 @@ import (
 )
 
 var (
-	duration   = flag.Duration("lifecycle.time", 0, "Play scenarios with new seeds for this long (default: one short, fixed scenario)")
+	duration   = flag.Duration("lifecycle.time", 0, "Play scenarios with new seeds for this long (default: two short, fixed scenarios)")
 	firstSeed  = flag.Int("lifecycle.seed", 0, "Seed of the first scenario with -lifecycle.time (default: random)")
 	replay     = flag.String("lifecycle.steps", "", "Play exactly these steps, as a failure prints them")
 	shrinkTime = flag.Duration("lifecycle.shrink", 3*time.Minute, "Maximum time for shortening a failing scenario")
 	settleTime = flag.Duration("lifecycle.settle", 90*time.Second, "Maximum time to wait for background work")
+	keepDir    = flag.String("lifecycle.keep", "", "Directory for the logs and the state of failed scenarios")
 )
 
-// The scenario of the gate.
+// The scenarios of the gate.
 const (
 	gateSeed  = 1
 	gateSteps = 60
+
+	gateFaults = "layout:1 restore-cluster:2 lose-disk:1 lose-host:3"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -46,6 +51,7 @@ func TestNoSequenceOfEventsLosesData(t *testing.T) {
 	if *duration == 0 {
 		steps := slices.DeleteFunc(scenarios.Example(gateSeed), func(s step) bool { return operations[s.name].slow })
 		examine(t, "gate", append(steps[:gateSteps], step{name: "lose-store"}))
+		examine(t, "gate-faults", parseSteps(t, gateFaults))
 		return
 	}
 	first := cmp.Or(*firstSeed, rand.IntN(1e9))
@@ -53,7 +59,8 @@ func TestNoSequenceOfEventsLosesData(t *testing.T) {
 	played := map[string]int{}
 	total := 0
 	for began := time.Now(); time.Since(began) < *duration; seed++ {
-		for _, s := range examine(t, fmt.Sprint("seed-", seed), scenarios.Example(seed)) {
+		steps := append([]step{{layoutStep, uint64(seed % len(layouts))}}, scenarios.Example(seed)...)
+		for _, s := range examine(t, fmt.Sprint("seed-", seed), steps) {
 			played[s.name]++
 			total++
 		}
@@ -119,7 +126,7 @@ func examine(t *testing.T, name string, steps []step) []step {
 	return first.played
 }
 
-// shrink omits ever smaller runs of steps while the same rule breaks. Each attempt starts two clusters, which is too slow
+// shrink omits ever smaller runs of steps while the same rule breaks. Each attempt starts new clusters, which is too slow
 // for the thousands of attempts of rapid's own shrinker.
 func shrink(best outcome, attempt func([]step) outcome) outcome {
 	for size := len(best.played) / 2; size > 0; size /= 2 {
@@ -154,7 +161,12 @@ func play(t *testing.T, name string, steps []step) (out outcome) {
 	t.Run(name, func(t *testing.T) {
 		w := newWorld(t)
 		out.broken = catch(func() {
-			w.setUp()
+			l := layouts[0]
+			if steps[0].name == layoutStep {
+				l = layouts[steps[0].choice%uint64(len(layouts))]
+				out.played = append(out.played, steps[0])
+			}
+			w.setUp(l)
 			w.commands = nil
 			for _, s := range steps {
 				out.played = append(out.played, s)
@@ -166,8 +178,27 @@ func play(t *testing.T, name string, steps []step) (out outcome) {
 			w.checkInSync()
 		})
 		out.commands = w.commands
+		if out.broken != nil && *keepDir != "" {
+			w.keepEvidence(filepath.Join(*keepDir, name))
+		}
 	})
 	return out
+}
+
+// keepEvidence saves what a failure cannot be explained without, because a scenario's files go with it.
+func (w *world) keepEvidence(dir string) {
+	check(os.MkdirAll(dir, 0o700))
+	for _, r := range w.regions() {
+		var state strings.Builder
+		for _, line := range []string{"health", "vm list", "volume list", "standby list", "backup list", "task list", "vm copies --unowned"} {
+			state.WriteString(r.Run(append(strings.Fields(line), "-o", "wide")...).String() + "\n")
+		}
+		check(os.WriteFile(filepath.Join(dir, r.name+".txt"), []byte(state.String()), 0o600))
+		for _, n := range r.Nodes {
+			log, _ := os.ReadFile(n.LogFile()) // a node that has never started has none
+			check(os.WriteFile(filepath.Join(dir, r.name+"-"+n.Name+".log"), log, 0o600))
+		}
+	}
 }
 
 // violation is a broken rule. It travels as a panic, because a failed test could not go on to shrink its scenario.

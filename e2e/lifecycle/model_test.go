@@ -13,6 +13,8 @@ type model struct {
 	owner   *region // of the recovery plan; nil: there is no plan
 	points  []point // since the last failover
 	keyFile string  // newest recovery key of the store "vault"
+
+	formerOwner *region // of the recovery plan, from an advised failover until its hosts are replaced
 }
 
 // disks are the bytes of a VM's disks, by name. A slice is never written to, so copies of the map share them.
@@ -28,7 +30,8 @@ type guest struct {
 	running    bool
 	gold       bool // it has the label that the policy selects
 	replicated bool
-	standby    bool // its file declares one
+	standby    standbySettings // that its file declares; zero: none
+	victim     *victim         // from a fault until its recovery
 	snapshots  []snapshot
 	history    []moment
 	stranded   disks // in the other region, because no point had them at a forced failover
@@ -74,8 +77,8 @@ func (g *guest) hcl() string {
 	if g.gold {
 		text += "  labels = { tier = \"gold\" }\n"
 	}
-	if g.standby {
-		text += "  standby {\n    rpo = \"24h\"\n    wait = \"0s\"\n  }\n"
+	if s := g.standby; s.rpo != "" {
+		text += fmt.Sprintf("  standby {\n    rpo = %q\n    wait = %q\n    max_loss = %q\n  }\n", s.rpo, s.wait, s.maxLoss)
 	}
 	volumes := ""
 	for _, name := range g.disks.names() {

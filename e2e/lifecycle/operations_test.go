@@ -50,7 +50,34 @@ var operations = map[string]operation{
 	"standby-remove":   {run: (*world).removeStandby, weight: 1},
 	"standby-failover": {run: (*world).failOverToStandby, weight: 2, slow: true},
 
+	"move-volume":     {run: (*world).moveVolume, weight: 2},
+	"detach":          {run: (*world).detachDisk, weight: 1},
+	"rename-disk":     {run: (*world).renameDisk, weight: 1},
+	"linked-clone":    {run: (*world).linkedClone, weight: 1},
+	"export-import":   {run: (*world).exportAndImport, weight: 1},
+	"delete-snapshot": {run: (*world).deleteSnapshot, weight: 1},
+	"rescue":          {run: (*world).rescueFromTrash, weight: 1},
+	"purge":           {run: (*world).purgeTrash, weight: 1},
+
 	"drain":     {run: (*world).drain, weight: 1},
-	"crash":     {run: (*world).crashAgent, weight: 1, slow: true},
-	"lose-host": {run: (*world).loseHost, weight: 1, slow: true},
+	"reinstall": {run: (*world).reinstallHost, weight: 1, slow: true},
+	"update":    {run: (*world).updateHost, weight: 1, slow: true},
+
+	"crash":          {run: (*world).crashAgent, weight: 1, slow: true},
+	"crash-in-task":  {run: (*world).crashDuringTask, weight: 3, slow: true},
+	"lose-quorum":    {run: (*world).loseQuorum, weight: 1, slow: true},
+	"power-cut":      {run: (*world).powerCut, weight: 1, slow: true},
+	"damage-standby": {run: (*world).damageStandby, weight: 1},
+	"full-pool":      {run: (*world).fillPool, weight: 1, slow: true},
+
+	"lose-disk":       {run: (*world).loseDisk, weight: 2, slow: true},
+	"lose-host":       {run: (*world).loseHost, weight: 2, slow: true},
+	"lose-majority":   {run: (*world).loseMajority, weight: 1, slow: true},
+	"lose-cluster":    {run: (*world).loseCluster, weight: 1, slow: true},
+	"restore-cluster": {run: (*world).restoreCluster, weight: 2, slow: true},
+
+	layoutStep: {run: func(*world) {}},
 }
+
+// layoutStep, as the first step, chooses one of the layouts. The default is the first.
+const layoutStep = "layout"

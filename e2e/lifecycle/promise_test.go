@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -45,9 +44,7 @@ func (w *world) restoreDisk(r *region, backup, disk string) []byte {
 	if result := w.try(r, "backup restore %s --disk %s --name %s", backup, disk, name); result.Status != 0 {
 		fail("a protected VM cannot be restored", "%v", result)
 	}
-	id := get[api.Meta](r, "volumes/"+name).ID
-	replica := filter(list[api.Replica](r, "replicas"), func(replica api.Replica) bool { return replica.OfID == id })[0]
-	data, err := sim.ReadBytes(filepath.Join(r.Node(replica.Node).DataDir(), "pools/local/volumes", id+".qcow2"))
+	data, err := sim.ReadBytes(r.volumePath(r.replicaOf(name)))
 	check(err)
 	w.run(r, "volume delete %s --purge --yes", name)
 	return data

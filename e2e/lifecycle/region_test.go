@@ -14,7 +14,7 @@ func (r *region) replication() api.Replication {
 // replicate adds a VM to the recovery plan.
 func (w *world) replicate() {
 	g := pick(w, w.guests, w.atHome, unreplicated)
-	if g == nil || w.owner == w.west {
+	if g == nil || w.west == nil || w.owner == w.west {
 		return
 	}
 	g.replicated = true

@@ -2,12 +2,9 @@ package lifecycle_test
 
 import (
 	"maps"
-	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/plugins/sim"
 )
 
 func hasStandby(g *guest) bool { return g.vm().Standby != nil }
@@ -16,24 +13,34 @@ func (g *guest) standbyStatus() api.StandbyStatus {
 	return get[api.StandbyStatus](g.region, "vms/"+g.name+"/standby")
 }
 
-// addStandby uses an RPO that no scenario reaches, so that the model knows what the standby holds.
+type standbySettings struct{ rpo, wait, maxLoss string }
+
+// automatic has an RPO that no scenario reaches, so that the model knows what the standby holds.
+var automatic = standbySettings{"24h", "0s", "120h"}
+
 func (w *world) addStandby() {
-	g := pick(w, w.guests, func(g *guest) bool { return !hasStandby(g) })
-	if g == nil {
-		return
+	if g := pick(w, w.guests, movable, func(g *guest) bool { return !hasStandby(g) }); g != nil {
+		w.addStandbyTo(g)
 	}
-	g.standby = true
+}
+
+func (w *world) addStandbyTo(g *guest) {
+	w.setStandby(g, pick(w, []standbySettings{automatic, {"1m", "2m", "5m"}, {"24h", "0s", "0s"}}))
+}
+
+func (w *world) setStandby(g *guest, s standbySettings) {
+	g.standby = s
 	if declared(g) && w.coin() {
 		w.apply(g)
 	} else {
-		w.run(g.region, "vm set %s --standby-rpo 24h --standby-wait 0s", g.name)
+		w.run(g.region, "vm set %s --standby-rpo %s --standby-wait %s --standby-max-loss %s", g.name, s.rpo, s.wait, s.maxLoss)
 	}
 	w.checkStandby(g)
 }
 
 func (w *world) removeStandby() {
 	if g := pick(w, w.guests, hasStandby); g != nil {
-		g.standby = false
+		g.standby = standbySettings{}
 		w.run(g.region, "vm set %s --no-standby", g.name)
 	}
 }
@@ -51,11 +58,8 @@ func (w *world) checkStandby(g *guest) {
 	if status.State != api.StandbyReady || status.Node == w.hostOf(g).Name || len(status.Volumes) != len(g.disks) {
 		fail("a standby is not ready after a sync", "%+v", status)
 	}
-	for i, d := range g.vm().Disks {
-		id := get[api.Meta](g.region, "volumes/"+status.Volumes[i]).ID
-		got, err := sim.ReadBytes(filepath.Join(g.region.Node(status.Node).DataDir(), "pools/local/volumes", id+".qcow2"))
-		check(err)
-		compare("a standby has other bytes", "disk "+d.Name+" of vm "+g.name, got, g.disks[d.Name])
+	for _, s := range g.standbyCopies() {
+		compare("a standby has other bytes", "disk "+s.disk+" of vm "+g.name, s.data, g.disks[s.disk])
 	}
 }
 
@@ -69,17 +73,9 @@ func (w *world) promoteStandby() {
 		w.writeTo(g, w.noise(mib/4))
 	}
 	former := w.hostOf(g)
-	w.expectOtherVolumes(g)
-	w.confirm(g.region, "standby promote %s", g.name)
+	w.confirm(g.region, "standby promote %s --accept-loss=%t", g.name, w.coin())
 	if w.hostOf(g) == former {
 		fail("a promotion does not move the VM", "vm %s is on %s", g.name, former.Name)
-	}
-}
-
-// expectOtherVolumes takes a guest's volumes out of the inventory, because those of its standby get their names.
-func (w *world) expectOtherVolumes(g *guest) {
-	for _, d := range g.vm().Disks {
-		delete(w.inventory, item{g.region.name, "volume", get[api.Meta](g.region, "volumes/"+d.Volume).ID})
 	}
 }
 
@@ -88,15 +84,14 @@ func (w *world) failOverToStandby() {
 	g := pick(w, w.guests, running, hasStandby, func(g *guest) bool {
 		host := w.hostOf(g)
 		neighbor := func(other *guest) bool { return other != g && w.hostOf(other) == host }
-		return len(g.region.hosts) == 3 && host != g.region.hosts[0] && !slices.ContainsFunc(w.guests, neighbor)
+		return !slices.ContainsFunc(w.guests, neighbor)
 	})
 	if g == nil {
 		return
 	}
-	w.checkStandby(g)
+	w.setStandby(g, automatic)
 	sent := maps.Clone(g.disks)
 	w.writeTo(g, w.noise(mib/4))
-	w.expectOtherVolumes(g)
 	host := w.hostOf(g)
 	w.note("# %s in %s is cut, confirmed to be off, and returns after the failover", host.Name, g.region.name)
 	host.Kill()
@@ -106,8 +101,8 @@ func (w *world) failOverToStandby() {
 			fail("a VM does not fail over to its standby", "%+v", status)
 		}
 	})
-	host.Start()
-	host.Ready(time.Minute)
+	boot(host)
+	g.region.awaitNodes()
 	eventually(func() { w.findDiverged(g) })
 	diverged := w.backups[len(w.backups)-1]
 	w.backups = w.backups[:len(w.backups)-1] // a later step may destroy its host

@@ -13,12 +13,6 @@ func replicated(g *guest) bool   { return g.replicated }
 func unreplicated(g *guest) bool { return !g.replicated }
 func declared(g *guest) bool     { return g.file != "" }
 
-// placed reports whether the guest has a node. A new or undeleted one gets it with its first start.
-func placed(g *guest) bool {
-	id := g.vm().ID
-	return slices.ContainsFunc(list[api.Instance](g.region, "instances"), func(i api.Instance) bool { return i.Name == id && i.Owner != "" })
-}
-
 func (w *world) atHome(g *guest) bool { return g.region == w.east }
 
 func (w *world) write() {
@@ -33,10 +27,11 @@ func (w *world) write() {
 	w.writeTo(g, data)
 }
 
-func (w *world) writeTo(g *guest, data []byte) {
+func (w *world) writeTo(g *guest, data []byte) { w.writeToDisk(g, pick(w, g.disks.names()), data) }
+
+func (w *world) writeToDisk(g *guest, name string, data []byte) {
 	g.remember()
 	defer g.remember()
-	name := pick(w, g.disks.names())
 	content := slices.Clone(g.disks[name])
 	offset := w.random.IntN(len(content) - len(data) + 1)
 	w.note("# vm %s writes %d bytes to disk %s at %d", g.name, len(data), name, offset)
@@ -81,7 +76,7 @@ func (w *world) relabel() {
 
 // clone leaves a VM that has never been started.
 func (w *world) clone() {
-	if len(w.guests) == guestsMax {
+	if len(w.guests) >= guestsMax {
 		return
 	}
 	source := pick(w, w.guests)
@@ -99,16 +94,19 @@ func (w *world) addGuest(g *guest) {
 func (g *guest) readLabel() { g.gold = g.vm().Labels["tier"] == "gold" }
 
 func (w *world) migrate() {
-	if g := pick(w, w.guests, placed); g != nil {
+	if g := pick(w, w.guests, movable); g != nil {
+		w.allowed(g.region, "vm migrate %s --copy-storage", g.name)
 		w.run(g.region, "vm migrate %s --copy-storage", g.name)
 	}
 }
 
 func (w *world) addDisk() {
-	g := pick(w, w.guests, running)
-	if g == nil {
-		return
+	if g := pick(w, w.guests, running); g != nil {
+		w.addDiskTo(g)
 	}
+}
+
+func (w *world) addDiskTo(g *guest) {
 	name := w.newName("x") // sorts last, as the file lists it
 	g.disks[name] = make([]byte, mib)
 	if declared(g) && w.coin() {
@@ -140,16 +138,21 @@ func (w *world) snapshot() {
 	g.snapshots = append(g.snapshots, snapshot{name, g.region, maps.Clone(g.disks)})
 }
 
+// listed reports whether the product lists a snapshot as ready. A rollback to it must then work, or the list says why not.
+func (w *world) listed(s snapshot) bool {
+	return w.inventory[item{s.region.name, "snapshot", s.name}] != ""
+}
+
 func (w *world) rollBack() {
-	exists := func(s snapshot) bool { return w.inventory[item{s.region.name, "snapshot", s.name}] != "" }
-	g := pick(w, w.guests, func(g *guest) bool { return slices.ContainsFunc(g.snapshots, exists) })
+	g := pick(w, w.guests, func(g *guest) bool { return slices.ContainsFunc(g.snapshots, w.listed) })
 	if g == nil {
 		return
 	}
-	s := pick(w, g.snapshots, exists)
-	if !maps.EqualFunc(s.disks, g.disks, func(then, now []byte) bool { return len(then) == len(now) }) &&
-		w.try(g.region, "vm snapshot revert %s %s --plan", g.name, s.name).Status == statusConflict {
-		return // a disk cannot shrink
+	s := pick(w, g.snapshots, w.listed)
+	explained := func(row api.Snapshot) bool { return row.OwnName() == s.name && row.Reason != "" }
+	if slices.ContainsFunc(list[api.Snapshot](g.region, "snapshots"), explained) &&
+		!w.allowed(g.region, "vm snapshot revert %s %s", g.name, s.name) {
+		return
 	}
 	w.confirm(g.region, "vm snapshot revert %s %s", g.name, s.name)
 	if w.warnedOf("tier=gold") {
@@ -193,7 +196,7 @@ func (w *world) trashAndRestore() {
 
 func (w *world) deleteCopy() {
 	g := pick(w, w.guests, unreplicated, func(g *guest) bool { return !declared(g) })
-	if g == nil {
+	if g == nil || len(w.guests) == 1 {
 		return
 	}
 	w.confirm(g.region, "vm delete %s", g.name)

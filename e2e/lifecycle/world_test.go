@@ -11,10 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
 
@@ -24,12 +22,12 @@ const (
 	statusConflict = 4 // exit status
 )
 
-// world is two running regions, and the model of what they must hold.
+// world is one or two running regions, and the model of what they must hold.
 type world struct {
 	model
 	t          *testing.T
 	dir        string
-	east, west *region // east has the stores and the policy
+	east, west *region // east has the stores and the policy; west may be nil
 	random     *rand.Rand
 	serial     int             // of the last generated name
 	commands   []string        // for the report of a failure
@@ -38,40 +36,43 @@ type world struct {
 	restored   map[string]bool // BACKUP/DISK that checkProtected has compared
 }
 
-type region struct {
-	*harness.Cluster
-	name   string
-	client *client.Client
-	hosts  []*harness.Node // without lost ones
-}
+// stores are the directory stores of the region east. Each is on a disk of one host.
+var stores = []string{"vault", "offsite"}
 
 func newWorld(t *testing.T) *world {
-	start := func(name string) *region {
-		c := harness.Start(t, harness.Options{Args: []string{"--region", name}})
-		return &region{Cluster: c, name: name, client: c.Client(time.Minute), hosts: c.Nodes}
-	}
-	return &world{t: t, dir: t.TempDir(), east: start("east"), west: start("west"), random: rand.New(rand.NewPCG(0, 0)),
-		restored: map[string]bool{}}
+	return &world{t: t, dir: t.TempDir(), random: rand.New(rand.NewPCG(0, 0)), restored: map[string]bool{}}
 }
 
-func (w *world) setUp() {
-	const allowed = "view,operate,replicate"
-	invitation := decode[struct{ Token string }](w.run(w.east, "region invite --allow %s -o json", allowed))
-	w.run(w.west, "region add --token-file %s --allow %s", w.save("token", invitation.Token), allowed)
-	image := w.noise(mib)
-	for _, r := range w.regions() {
-		w.run(r, "image create base --file %s --format raw", w.save("base.raw", string(image)))
-	}
-
-	for _, name := range []string{"vault", "offsite"} {
-		w.run(w.east, "backup-store create %s --node node1 --url %s --recovery-key-out %[2]s.key", name, w.path(name))
+func (w *world) createStore(name string) {
+	host := w.east.hosts[slices.Index(stores, name)%len(w.east.hosts)]
+	w.run(w.east, "backup-store create %s --node %s --url %s --recovery-key-out %[3]s.key", name, host.Name, w.path(name))
+	if name == "offsite" {
+		w.run(w.east, "backup-policy create gold --store offsite --vms tier=gold --every 24h")
+		return
 	}
 	w.keyFile = w.path("vault.key")
 	store := get[api.BackupStore](w.east, "backup_stores/vault")
-	const stores = "backup_store \"vault\" {\n  url = %q\n  node = \"node1\"\n  recovery_keys = %q\n}\n"
-	w.run(w.east, "apply --yes -f %s", w.save("stores.hcl", fmt.Sprintf(stores, store.URL, store.RecoveryKeys)))
-	w.run(w.east, "backup-policy create gold --store offsite --vms tier=gold --every 24h")
+	const text = "backup_store \"vault\" {\n  url = %q\n  node = \"node1\"\n  recovery_keys = %q\n}\n"
+	w.run(w.east, "apply --yes -f %s", w.save("stores.hcl", fmt.Sprintf(text, store.URL, store.RecoveryKeys)))
+}
 
+func (w *world) setUp(l layout) {
+	w.east = w.startRegion("east", l)
+	if l.west {
+		w.west = w.startRegion("west", l)
+		const allowed = "view,operate,replicate"
+		invitation := decode[struct{ Token string }](w.run(w.east, "region invite --allow %s -o json", allowed))
+		w.run(w.west, "region add --token-file %s --allow %s", w.save("token", invitation.Token), allowed)
+	}
+	image := w.noise(mib)
+	for _, r := range w.regions() {
+		w.run(r, "image create base --file %s --format raw", w.save("base.raw", string(image)))
+		w.run(r, "pool create fast")
+		r.awaitNodes()
+	}
+	for _, name := range stores {
+		w.createStore(name)
+	}
 	w.guests = []*guest{
 		{name: "web", file: "web.hcl", region: w.east, running: true, disks: disks{"root": image}},
 		{name: "db", file: "db.hcl", region: w.east, running: true, disks: disks{"data": make([]byte, mib), "log": make([]byte, mib)}},
@@ -95,7 +96,9 @@ func (w *world) perform(s step) bool {
 	return true
 }
 
-func (w *world) regions() []*region { return []*region{w.east, w.west} }
+func (w *world) regions() []*region {
+	return filter([]*region{w.east, w.west}, func(r *region) bool { return r != nil })
+}
 
 func (w *world) other(r *region) *region {
 	if r == w.east {
@@ -127,6 +130,16 @@ func (w *world) confirm(r *region, format string, args ...any) {
 	plan := succeeded(r.Run(append(strings.Fields(line), "--plan")...))
 	w.plans += plan.Stdout + plan.Stderr
 	w.run(r, "%s --yes", line)
+}
+
+// allowed reads the plan of a command, and reports whether the product accepts it in this state.
+func (w *world) allowed(r *region, format string, args ...any) bool {
+	plan := r.Run(append(strings.Fields(fmt.Sprintf(format, args...)), "--plan")...)
+	if plan.Status == statusConflict {
+		return false
+	}
+	w.plans += succeeded(plan).Stdout + plan.Stderr
+	return true
 }
 
 func succeeded(result harness.Result) harness.Result {

@@ -1,0 +1,287 @@
+package lifecycle_test
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/e2e/cluster/harness"
+)
+
+// loseDisk destroys one volume, or all volumes in a pool of a host that stays up.
+func (w *world) loseDisk() {
+	g := pick(w, w.guests)
+	w.spreadCopies(g)
+	file := w.locate(g)[pick(w, g.disks.names())]
+	prefix := file.path
+	if w.coin() {
+		prefix = filepath.Dir(file.path) + "/"
+	}
+	w.markVictimsBelow(prefix)
+	w.note("# %s in %s loses %s", file.host.Name, g.region.name, strings.TrimPrefix(prefix, file.host.DataDir()))
+	paths, err := filepath.Glob(prefix + "*")
+	check(err)
+	for _, path := range paths {
+		check(os.RemoveAll(path))
+	}
+	w.recoverVictims(g.region)
+	w.finishForcedFailover()
+	w.giveUpVictims()
+}
+
+func (w *world) markVictimsBelow(prefix string) {
+	for _, g := range w.guests {
+		files := w.locate(g)
+		if lost := filter(g.disks.names(), func(name string) bool { return strings.HasPrefix(files[name].path, prefix) }); len(lost) > 0 {
+			w.markVictim(g, lost)
+		}
+	}
+}
+
+// destroy burns hosts with their disks, and with their stores except the one that is spared.
+func (w *world) destroy(r *region, hosts []*harness.Node, spared string) {
+	for _, host := range hosts {
+		w.markVictimsBelow(host.DataDir())
+	}
+	for _, store := range r.stores() {
+		if store.Name != spared && slices.Contains(stores, store.Name) && slices.Contains(hosts, r.Node(store.State.Node)) {
+			w.note("# the store %s is destroyed", store.Name)
+			check(os.Rename(store.URL, w.path(w.newName("ashes"))))
+		}
+	}
+	for _, host := range hosts {
+		w.note("# %s in %s is destroyed", host.Name, r.name)
+		host.Kill()
+		check(os.RemoveAll(host.DataDir()))
+	}
+}
+
+func (w *world) loseHost() {
+	g := pick(w, w.guests)
+	r := g.region
+	host := w.hostOf(g)
+	if w.random.IntN(4) == 0 {
+		r = pick(w, w.regions())
+		host = pick(w, r.Nodes)
+	}
+	if len(r.Nodes) == 1 || r.holdsForeignStore(host) {
+		return
+	}
+	w.spreadCopies(g)
+	w.destroy(r, []*harness.Node{host}, "")
+	w.recoverVictims(r)
+	if w.owner != r && w.formerOwner == nil && w.coin() {
+		w.confirmOff(r, host)
+		w.failOver() // to a region that still counts the dead host
+	}
+	w.replaceHosts(r, host)
+}
+
+// loseMajority leaves one host. Without a leader, the first step comes from the runbook.
+func (w *world) loseMajority() {
+	r := w.east
+	if len(r.Nodes) == 1 || w.west != nil {
+		return
+	}
+	w.spreadCopies(pick(w, w.guests))
+	last := pick(w, r.hosts)
+	r.awaitReplica(last)
+	w.destroy(r, r.others(last), "")
+	last.Kill()
+	w.run(r, "recover --config %s --reason fire --yes", last.ConfigFile())
+	boot(last)
+	w.recoverVictims(r)
+	w.replaceHosts(r, r.others(last)...)
+	w.settleStandbys()
+}
+
+// awaitReplica lets a node apply every change so far, through a linearizable read.
+func (r *region) awaitReplica(n *harness.Node) { succeeded(r.Run("vm", "list", "--addr", n.Address)) }
+
+// loseCluster leaves only one store. The steps until there is a cluster again come from the runbook.
+func (w *world) loseCluster() {
+	r := w.east
+	if w.west != nil {
+		return
+	}
+	g := pick(w, w.guests)
+	w.spreadCopies(g)
+	spared := pick(w, stores)
+	w.run(r, "backup-store backup-cluster %s", spared)
+	if g.running {
+		w.writeTo(g, w.noise(4096))
+	}
+	w.run(r, "backup create %s --store %s", g.name, spared) // the cluster backup does not know this one
+	w.destroy(r, r.Nodes, spared)
+	work := w.path(w.newName("rescue"))
+	w.run(r, "backup extract cluster --url %s --recovery-key %s --out %s", w.path(spared), w.keyOf(spared), work)
+	w.restoreState(work+"/cluster.backup", work+"/cluster.passphrase")
+	w.recoverVictims(r)
+	w.giveUpVictims()
+	w.repairStores()
+	w.settleStandbys()
+}
+
+func (w *world) restoreState(file, passphrase string) {
+	r := w.east
+	w.run(r, "cluster restore %s --passphrase-file %s %s", file, passphrase, r.flags[r.Nodes[0]])
+	boot(r.Nodes[0])
+	w.join(r, r.Nodes[1:]...)
+}
+
+// restoreCluster goes back to a state from before a guest changed its disks. All disks survive, so nothing may be lost.
+func (w *world) restoreCluster() {
+	r := w.east
+	g := pick(w, w.guests, running)
+	if w.west != nil || g == nil {
+		return
+	}
+	change := w.prepareChange(g)
+	file := w.path(w.newName("state"))
+	passphrase := w.save("passphrase", "a sufficiently long phrase")
+	w.run(r, "cluster backup --out %s --passphrase-file %s", file, passphrase)
+	change()
+	eventually(w.checkIdle)
+	for _, writer := range filter(w.guests, running) {
+		w.checkDisks(writer)
+		w.writeTo(writer, w.noise(4096))
+	}
+	cutPower(r.Nodes...)
+	for _, n := range r.Nodes {
+		w.run(r, "reset --config %s --yes", n.ConfigFile())
+	}
+	w.restoreState(file, passphrase)
+	w.followAdvice(r, func() {
+		for _, g := range w.guests {
+			vm := g.vm()
+			g.running = vm.On() // a VM that the state did not have may return stopped
+			w.locate(g)
+		}
+	})
+	w.repairStores()
+	w.settleStandbys()
+}
+
+// prepareChange returns something that gives a guest other volumes.
+func (w *world) prepareChange(g *guest) func() {
+	switch choice := w.random.IntN(7); {
+	case choice == 0:
+		return func() { w.addDiskTo(g) }
+	case choice == 1:
+		return func() { w.moveVolumeOf(g) }
+	case choice == 2:
+		return w.createGuest
+	case choice == 3:
+		w.confirm(w.east, "vm delete %s", g.name)
+		return func() { w.run(w.east, "trash restore vm/%s", g.name) }
+	case choice == 4 && hasStandby(g):
+		return func() { w.confirm(w.east, "standby promote %s", g.name) }
+	case choice == 5 && len(w.east.hosts) > 1:
+		return func() { w.run(w.east, "vm migrate %s --copy-storage", g.name) }
+	}
+	b := w.backUpGuest(g)
+	return func() {
+		w.setPower(g, false)
+		w.replace(b)
+	}
+}
+
+// settleStandbys follows the advice about standbys that a restored cluster does not trust.
+func (w *world) settleStandbys() {
+	w.followAdvice(w.east, func() {
+		for _, g := range filter(w.guests, hasStandby) {
+			if status := g.standbyStatus(); status.State == api.StandbyBlocked {
+				fail("a standby stays blocked", "%+v", status)
+			}
+		}
+	})
+}
+
+func (w *world) confirmOff(r *region, host *harness.Node) {
+	eventually(func() { succeeded(r.Run("node", "confirm-off", host.Name, "--reason", "destroyed", "--yes")) })
+}
+
+// replaceHosts brings new hardware, once the VMs are recovered.
+func (w *world) replaceHosts(r *region, hosts ...*harness.Node) {
+	for _, host := range hosts {
+		w.confirmOff(r, host)
+		eventually(func() { w.confirm(r, "node remove %s --force", host.Name) })
+	}
+	w.join(r, hosts...)
+	w.finishForcedFailover()
+	w.giveUpVictims()
+	w.repairStores()
+}
+
+type storeRow struct {
+	Name, URL string
+	State     api.BackupStoreState
+}
+
+func (r *region) stores() []storeRow {
+	rows := list[storeRow](r, "backup_stores")
+	for i, row := range rows {
+		rows[i].State = get[api.BackupStoreState](r, "backup_store_states/"+row.Name)
+	}
+	return rows
+}
+
+// repairStores takes over the stores that have survived, and replaces the others.
+func (w *world) repairStores() {
+	for _, name := range stores {
+		if _, err := os.Stat(w.path(name)); err != nil {
+			w.replaceStore(name)
+		} else if store := get[api.BackupStoreState](w.east, "backup_store_states/"+name); !store.Writable() {
+			w.run(w.east, "backup-store attach %s --recovery-key %s --take-over", name, w.keyOf(name))
+		}
+	}
+	w.backups = filter(w.backups, func(b *backup) bool { return !b.diverged }) // their stores are in the data directories of hosts
+}
+
+func (w *world) replaceStore(name string) {
+	for _, b := range list[api.Backup](w.east, "backups") {
+		if b.Store != name {
+			continue
+		}
+		delete(w.inventory, item{w.east.name, "backup", b.Name})
+		w.backups = filter(w.backups, func(known *backup) bool { return known.name != b.Name })
+		if b.Kept {
+			w.run(w.east, "backup release %s", b.Name)
+		}
+	}
+	if name == "offsite" {
+		w.confirm(w.east, "backup-policy delete gold")
+	}
+	eventually(func() { w.confirm(w.east, "backup-store delete %s", name) })
+	check(os.Remove(w.path(name + ".key")))
+	w.createStore(name)
+}
+
+// followForcedFailover updates the model after the advice to use the other region's newest point.
+func (w *world) followForcedFailover() {
+	w.formerOwner = w.owner
+	for _, g := range filter(w.guests, replicated) {
+		sent := w.points[len(w.points)-1].guests[g]
+		unsent := maps.Clone(g.disks)
+		g.disks = maps.Clone(sent.disks)
+		g.moveTo(w.other(w.owner))
+		g.running = sent.running
+		g.gold = sent.gold
+		w.rewind(g, sent.disks)
+		maps.DeleteFunc(unsent, func(name string, _ []byte) bool {
+			return g.disks[name] != nil || struck(g) && slices.Contains(g.victim.lost, name)
+		})
+		g.stranded = unsent
+		g.victim = nil // the administrator has chosen this point for the whole plan
+	}
+}
+
+func (w *world) finishForcedFailover() {
+	if w.formerOwner != nil {
+		w.formerOwner = nil
+		w.changeOwner()
+	}
+}

@@ -1,0 +1,133 @@
+package lifecycle_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/e2e/cluster/harness"
+)
+
+// layout is the hardware of a scenario.
+type layout struct {
+	zones   []string // of the hosts
+	witness bool
+	west    bool // there is a second region of the same kind
+}
+
+var layouts = []layout{
+	{zones: []string{"", "", ""}, west: true},
+	{zones: []string{"cellar", "cellar", "attic"}},
+	{zones: []string{"", ""}, witness: true},
+	{zones: []string{""}},
+}
+
+type region struct {
+	*harness.Cluster
+	name   string
+	client *client.Client
+	hosts  []*harness.Node          // the nodes without the witness
+	flags  map[*harness.Node]string // with which a node is set up
+}
+
+func (w *world) startRegion(name string, l layout) *region {
+	var addresses []string
+	for range l.zones {
+		addresses = append(addresses, harness.FreeAddress(w.t))
+	}
+	key := w.path(name + "-admin.key")
+	c := harness.Own(w.t, w.t.TempDir(), "DEBVISOR_ADDR="+strings.Join(addresses, ","), "DEBVISOR_CACERT="+w.path(name+"-ca.pem"),
+		"DEBVISOR_KEY_FILE="+key)
+	r := &region{Cluster: c, name: name, flags: map[*harness.Node]string{}}
+	for i, zone := range l.zones {
+		r.hosts = append(r.hosts, r.addNode(addresses[i], "--zone="+zone))
+	}
+	if l.witness {
+		r.addNode(harness.FreeAddress(w.t), "--witness")
+	}
+	first := r.hosts[0]
+	w.run(r, "init %s --region %s --key-file %s --profile dir", r.flags[first], name, key)
+	ca, err := os.ReadFile(filepath.Join(first.DataDir(), "ca.pem"))
+	check(err)
+	w.save(name+"-ca.pem", string(ca))
+	c.ReadKey(key)
+	r.client = c.Client(time.Minute)
+	boot(first)
+	w.join(r, r.Nodes[1:]...)
+	return r
+}
+
+func (r *region) addNode(address, flag string) *harness.Node {
+	n := r.Add(fmt.Sprint("node", len(r.Nodes)+1), address)
+	const config = "data_dir = %q\nlisten = %q\nadvertise = %[2]q\nhypervisor = \"sim\"\nhost_commands = true\n"
+	check(os.WriteFile(n.ConfigFile(), fmt.Appendf(nil, config, n.DataDir(), address), 0o600))
+	r.flags[n] = fmt.Sprintf("--name %s --data-dir %s --listen %s --advertise %[3]s %s", n.Name, n.DataDir(), address, flag)
+	return n
+}
+
+func boot(nodes ...*harness.Node) {
+	for _, n := range nodes {
+		n.Start()
+	}
+	for _, n := range nodes {
+		n.Ready(time.Minute)
+	}
+}
+
+func alive(n *harness.Node) bool { return n.Process() != nil && n.Alive() }
+
+// join adds hosts that have no identity, and waits until the cluster is complete.
+func (w *world) join(r *region, nodes ...*harness.Node) {
+	member := filter(r.Nodes, alive)[0]
+	for _, n := range nodes {
+		eventually(func() { // a removed node keeps its address until it no longer votes
+			token := decode[struct{ Token string }](succeeded(r.Run("node", "token", "-o", "json")).Stdout).Token
+			succeeded(r.Run(append([]string{"join", token + "@" + member.Address}, strings.Fields(r.flags[n])...)...))
+		})
+		w.note("# %s joins %s", n.Name, r.name)
+		boot(n)
+	}
+	r.awaitNodes()
+}
+
+func (r *region) awaitNodes() {
+	eventually(func() {
+		pools := len(list[api.Pool](r, "pools"))
+		for _, n := range list[api.Node](r, "nodes") {
+			if !n.Voter || n.Unheard || !n.Witness && (n.Lease != api.NodeLive || len(n.Pools) < pools) {
+				fail("a node does not become ready", "%+v", n)
+			}
+		}
+	})
+}
+
+// cutPower ends agents together with their guests.
+func cutPower(nodes ...*harness.Node) {
+	for _, n := range nodes {
+		n.Kill()
+		check(os.RemoveAll(filepath.Join(n.DataDir(), "sim/domains")))
+	}
+}
+
+func (r *region) others(nodes ...*harness.Node) []*harness.Node {
+	return filter(r.Nodes, func(n *harness.Node) bool { return !slices.Contains(nodes, n) })
+}
+
+func (r *region) volumePath(stored api.Replica) string {
+	return filepath.Join(r.Node(stored.Node).DataDir(), "pools", stored.Pool, "volumes", stored.OfID+".qcow2")
+}
+
+// replicaOf is where the volume with that name is stored.
+func (r *region) replicaOf(volume string) api.Replica {
+	id := get[api.Meta](r, "volumes/"+volume).ID
+	found := filter(list[api.Replica](r, "replicas"), func(stored api.Replica) bool { return stored.OfID == id && !stored.Delete })
+	if len(found) != 1 {
+		fail("a disk is not ready", "volume %s: %+v", volume, found)
+	}
+	return found[0]
+}

@@ -1,0 +1,117 @@
+package lifecycle_test
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+func (w *world) createGuest() {
+	g := &guest{name: w.newName("new"), region: w.east, running: true, disks: disks{"root": make([]byte, mib)}}
+	w.run(w.east, "vm create %s --memory 64MiB --disk 1MiB %s", g.name, pick(w, []string{"", "--firmware uefi --tpm"}))
+	w.addGuest(g)
+}
+
+func (w *world) moveVolume() { w.moveVolumeOf(pick(w, w.guests)) }
+
+// moveVolumeOf moves a disk whose pool no file declares.
+func (w *world) moveVolumeOf(g *guest) {
+	d := pick(w, g.vm().Disks, func(d api.Disk) bool { return d.Name != "data" })
+	pool := "fast"
+	if g.region.replicaOf(d.Volume).Pool == pool {
+		pool = "local"
+	}
+	if w.allowed(g.region, "volume move %s --pool %s", d.Volume, pool) {
+		w.run(g.region, "volume move %s --pool %s", d.Volume, pool)
+	}
+}
+
+func (w *world) detachDisk() {
+	g := pick(w, w.guests, unreplicated)
+	if g == nil {
+		return
+	}
+	if last := slices.Max(g.disks.names()); strings.HasPrefix(last, "x") {
+		w.detach(g, last)
+	}
+}
+
+func (w *world) detach(g *guest, disk string) {
+	w.allowed(g.region, "vm disk detach %s %s --delete", g.name, disk)
+	w.run(g.region, "vm disk detach %s %s --delete", g.name, disk)
+	delete(g.disks, disk)
+}
+
+// renameDisk gives a disk another name while copies of it are made.
+func (w *world) renameDisk() {
+	g := pick(w, w.guests, unreplicated)
+	if g == nil {
+		return
+	}
+	disk := pick(w, g.disks.names())
+	w.setPower(g, false)
+	w.run(g.region, "vm disk rename %s %s renamed", g.name, disk)
+	if hasStandby(g) {
+		w.run(g.region, "standby sync %s", g.name)
+	}
+	eventually(func() { w.run(g.region, "vm disk rename %s renamed %s", g.name, disk) }) // a policy may be backing it up
+	w.setPower(g, true)
+}
+
+// linkedClone checks that a clone keeps its bytes while its source is written to or replaced.
+func (w *world) linkedClone() {
+	source := pick(w, w.guests)
+	w.setPower(source, false)
+	clone := &guest{name: w.newName("linked"), region: source.region, disks: maps.Clone(source.disks), running: true}
+	if !w.allowed(source.region, "vm clone %s %s --linked", source.name, clone.name) {
+		return
+	}
+	w.run(source.region, "vm clone %s %s --linked --start", source.name, clone.name)
+	w.writeTo(clone, w.noise(mib/4))
+	if b := pick(w, w.backups, w.besideItsVM, func(b *backup) bool { return b.of == source }); b != nil {
+		w.replace(b)
+	}
+	w.setPower(source, true)
+	w.writeTo(source, w.noise(mib/4))
+	w.checkDisks(clone)
+	w.confirm(clone.region, "vm delete %s --purge", clone.name)
+}
+
+func (w *world) exportAndImport() {
+	if len(w.guests) >= guestsMax {
+		return
+	}
+	source := pick(w, w.guests)
+	name := w.newName("imported")
+	w.run(source.region, "vm export %s --out %s", source.name, w.path(name))
+	w.run(w.east, "vm import %s --name %s --new-macs", w.path(name), name)
+	w.addGuest(&guest{name: name, region: w.east, disks: maps.Clone(source.disks)})
+}
+
+func (w *world) deleteSnapshot() {
+	g := pick(w, w.guests)
+	if s := pick(w, g.snapshots, w.listed); s.name != "" {
+		w.confirm(g.region, "vm snapshot delete %s %s", g.name, s.name)
+	}
+}
+
+// rescueFromTrash takes a guest from the trash under another name. No file may delete it then.
+func (w *world) rescueFromTrash() {
+	g := pick(w, w.guests, unreplicated, func(g *guest) bool { return g.disks["data"] == nil || !declared(g) })
+	if g == nil {
+		return
+	}
+	w.plans += succeeded(w.try(g.region, "vm delete %s --yes", g.name)).Stderr
+	name := w.newName("rescued")
+	w.run(g.region, "trash restore vm/%s --as %s", g.name, name)
+	if declared(g) {
+		w.apply(new(*g))
+		w.confirm(g.region, "vm delete %s --purge", g.name)
+	}
+	g.name = name
+	g.file = ""
+}
+
+func (w *world) purgeTrash() { w.confirm(pick(w, w.regions()), "trash purge --all") }
