@@ -125,7 +125,8 @@ func leaveLostDisks(tx *Tx, vm *api.VM, form *RestoreForm) *api.Error {
 	}
 	if form.Relocate {
 		// A node that keeps trying to start the guest must not share a disk with its successor.
-		if guestMayRun(have) || vm.On() && len(form.Volumes) < len(vm.Disks) {
+		stopped := !vm.On() && have.State == api.InstanceStopped
+		if guestMayRun(have) || have.Executing() || !stopped && len(disksSeenByAll(tx, vm)) > 0 {
 			return vmConflict(vm, "has to leave node %s, and may still be running there", have.Owner).
 				Do("stop it first: debvisor vm stop %s", vm.Name)
 		}
@@ -143,8 +144,14 @@ func leaveLostDisks(tx *Tx, vm *api.VM, form *RestoreForm) *api.Error {
 		i.Resuming = false
 		i.Shutdown = &api.ShutdownOptions{Grace: vm.OwnShutdownTimeout(have)}
 		Instances.put(tx, i)
+		shared := slices.DeleteFunc(disksSeenByAll(tx, vm), func(id string) bool { return !form.replaces(id) })
+		return leaveOpen(tx, vm.ID, shared, nil)
 	}
 	return nil
+}
+
+func (f *RestoreForm) replaces(volumeID string) bool {
+	return slices.ContainsFunc(f.Volumes, func(planned RestoredVolume) bool { return planned.Replaces == volumeID })
 }
 
 // abortTasksOf ends the tasks that wait for the former disks of a VM. They must not run on the restored ones.

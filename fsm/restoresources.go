@@ -78,9 +78,7 @@ func (p *restorePlanner) chooseNode(vm *api.VM) *api.Error {
 	if owner == nil {
 		return nil
 	}
-	staying := slices.ContainsFunc(LocalVolumes(p.r, vm), func(v *api.Volume) bool {
-		return !slices.ContainsFunc(p.form.Volumes, func(planned RestoredVolume) bool { return planned.Replaces == v.ID })
-	})
+	staying := slices.ContainsFunc(LocalVolumes(p.r, vm), func(v *api.Volume) bool { return !p.form.replaces(v.ID) })
 	for _, planned := range p.form.Volumes {
 		if stored := first(Replicas.By(p.r, "of_id", planned.Source.Volume)); stored != nil {
 			p.form.Relocate = p.form.Relocate || stored.Node != owner.Name && !Pools.Get(p.r, stored.Pool).SeenByAll()

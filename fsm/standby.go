@@ -174,6 +174,9 @@ func stageStandby(tx *Tx, plan *api.RecoveryPlan, b *api.Backup, node string) *a
 	} else if node == "" {
 		return nil
 	}
+	if tx.ClusterVersion() >= VersionDiskRecovery && VMs.Get(tx, api.Key(b.Tenant, b.VM)) != nil {
+		return nameTaken(api.KindVM, b.Tenant, b.VM)
+	}
 	held, volumes := Backups.Get(tx, s.Backup), map[string]string{}
 	for _, disk := range slices.Sorted(maps.Keys(s.Volumes)) {
 		v := Volumes.Get(tx, api.Key(b.Tenant, s.Volumes[disk]))

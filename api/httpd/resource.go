@@ -91,6 +91,8 @@ func resources() map[string]resourceOf {
 	forwards.revive = reviveForward
 	proposals := of[*api.Proposal](fsm.Proposals)
 	proposals.hide = hideApproverAddress
+	snapshots := of[*api.Snapshot](fsm.Snapshots)
+	snapshots.know = func(view *fsm.View, s *api.Snapshot) { *s = withCurrentState(view, *s) }
 	all := map[string]resourceOf{}
 	for _, table := range fsm.Tables() {
 		if k, shown := api.LookupKind(table.Kind()); shown {
@@ -98,7 +100,7 @@ func resources() map[string]resourceOf {
 		}
 	}
 	for _, r := range []resourceOf{roles, users, sessions, images, volumes, vms, instances, replicas, tasks, keys, tokens, factors, trash,
-		stores, forwards, proposals} {
+		stores, forwards, proposals, snapshots} {
 		all[r.kind().Name] = r
 	}
 	return all

@@ -77,10 +77,11 @@ func (x *exchange) snapshots(in *snapshotsInput) error {
 	return x.answer(http.StatusOK, out)
 }
 
-// withCurrentState shows a snapshot as failed while one of its volumes is gone. That is not stored: the volume may leave the trash.
+// withCurrentState shows a snapshot as failed while one of its volumes is gone or set aside. That is not stored: it may return.
 func withCurrentState(view *fsm.View, s api.Snapshot) api.Snapshot {
 	for _, d := range s.Disks {
-		if s.State == api.SnapshotReady && len(slices.Collect(fsm.Volumes.By(view, "id_of", d.VolumeID))) == 0 {
+		volumes := slices.Collect(fsm.Volumes.By(view, "id_of", d.VolumeID))
+		if s.State == api.SnapshotReady && (len(volumes) == 0 || volumes[0].SetAside != nil) {
 			s.State = api.SnapshotFailed
 			s.Reason = "disk " + d.Name + " was replaced or deleted"
 		}

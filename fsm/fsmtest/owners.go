@@ -34,6 +34,9 @@ func CheckOwners(before, after *fsm.View, op string) error {
 		if (op == fsm.AdoptDisks.Op() || op == fsm.AdoptVolume.Op()) && !was.Executing() {
 			continue // its owner has reported that no guest runs
 		}
+		if op == fsm.RestoreBackup.Op() && i != nil && (i.Owner == was.Owner || !was.Executing()) {
+			continue // its owner ends the old guest, or has reported that none runs
+		}
 		if !mayLose(was, op) {
 			return fmt.Errorf("%s took %s from %s at gen %d: guard %q, migration %+v", op, was.Name, was.Owner, was.Gen, was.Guard, was.Migration)
 		}

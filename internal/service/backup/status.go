@@ -5,6 +5,8 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
 
 // Status reports the protection of the VMs that the caller may read, in the tenants that includes selects.
@@ -22,11 +24,17 @@ func Status(c service.Caller, view *fsm.View, includes func(tenant string) bool)
 			status.Warnings = append(status.Warnings, api.KindBackupPolicy+" "+key+": "+warning)
 		}
 	}
-	protection := Protection(c.Evidence(c.Context(), view))
+	evidence := c.Evidence(c.Context(), view)
+	protection := Protection(evidence)
+	known := inventory.New(view, c.Now())
 	for vm := range fsm.VMs.All(view) {
 		if includes(vm.Tenant) && !fsm.IsTestVM(view, vm) && c.Decide(authz.Read, api.KindVM, &vm.Meta).Allowed &&
 			c.Decide(authz.List, api.KindBackup, &api.Meta{Tenant: vm.Tenant}).Allowed {
-			status.VMs = append(status.VMs, protection.Of(vm))
+			one := protection.Of(vm)
+			if host := copies.OnlyHost(evidence, known, vm); host != "" && one.Protection == api.ProtectionOK && one.Reason == "" {
+				one.Reason = "all copies are on node " + host
+			}
+			status.VMs = append(status.VMs, one)
 		}
 	}
 	for state := range fsm.BackupStoreStates.All(view) {

@@ -75,6 +75,12 @@ func (r *recovery) checkVM() error {
 		return r.refuse("may still be running on node %s, which is unreachable", node).
 			Do("start that node, or make sure that it is powered off and run: debvisor node confirm-off %s", node)
 	}
+	for _, d := range r.lost {
+		if beingSearched(r.view, d) {
+			return r.refuse("may still have disk %s: node %s has joined, and has not checked its pool yet", d.Name(), d.Node).
+				Do("try again in a minute")
+		}
+	}
 	if len(r.lost) > 0 || r.args.AllDisks && r.args.From != "" {
 		return nil
 	}
@@ -82,6 +88,16 @@ func (r *recovery) checkVM() error {
 		return err
 	}
 	return r.refuse("has no lost disk").Do("to replace healthy disks, add --from COPY --all-disks; see: %s", command("vm copies", r.vm, ""))
+}
+
+// beingSearched reports whether a disk is only lost because its node was removed, and a node of that name is about to look for it.
+func beingSearched(view *fsm.View, disk *inventory.Copy) bool {
+	stored := fsm.Replicas.Get(view, api.ReplicaName(disk.Parts[0].Volume, disk.Node))
+	node := fsm.Nodes.Get(view, disk.Node)
+	if stored == nil || node == nil || node.Witness || node.Lease != api.NodeLive {
+		return false
+	}
+	return !stored.Missing && fsm.MayReclaim(view, stored, node.Name) && fsm.PoolProblem(view, stored) == ""
 }
 
 // checkStoresListed refuses to call a copy the newest while a store that works may have backups which the cluster has forgotten.

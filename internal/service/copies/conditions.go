@@ -35,6 +35,14 @@ func judgeVMs(r *service.Report) {
 	}
 }
 
+// OnlyHost names the node that has a VM's disks, and its other copies in a store; empty: there is no such node.
+func OnlyHost(e *service.Evidence, known *inventory.Inventory, vm *api.VM) string {
+	if len(e.Hosts[fsm.DiskNode(e.View, vm)].LocalStores) == 0 {
+		return ""
+	}
+	return onlyHost(e, known.Of(vm))
+}
+
 // onlyHost names the node whose loss would destroy all lasting copies; empty: there is no such node.
 func onlyHost(e *service.Evidence, copies []*inventory.Copy) (host string) {
 	for _, c := range copies {

@@ -20,6 +20,9 @@ func (r *recovery) notes() (notes []string) {
 	for _, d := range r.lost {
 		notes = append(notes, fmt.Sprintf("disk %s of vm %s is %s: %s", d.Name(), r.vm.Name, d.State, d.Reason))
 	}
+	if len(r.lost) > 0 && r.lost[0].State != api.CopyIncomplete {
+		notes = append(notes, "if that node or disk can come back, bring it back instead, which loses nothing")
+	}
 	for _, c := range r.used() {
 		notes = append(notes, r.lossNote(c))
 		notes = append(notes, r.skippedNotes(c)...)

@@ -46,9 +46,13 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	return nil
 }
 
-// destroysDataOf names the tenant that loses a stored volume or a backup through a change; empty: none does.
+// destroysDataOf names the tenant that may lose a volume, a backup or a recovery point through a change; empty: none does.
 func destroysDataOf(plan *service.Plan, change api.Change) (tenant string) {
 	switch change.Kind {
+	case api.KindRecoveryPlan:
+		if was := fsm.RecoveryPlans.Get(plan.Before, change.Key); was != nil {
+			tenant = was.Tenant
+		}
 	case api.KindBackup:
 		was := fsm.Backups.Get(plan.Before, change.Key)
 		is := fsm.Backups.Get(plan.After, change.Key)

@@ -264,6 +264,11 @@ Policies prune their own backups. Garbage collection frees the space.`,
 			if ok, err := a.confirmNotes(plan.Notes, "permanently delete all backups that these rules do not keep?"); err != nil || !ok {
 				return err
 			}
+		} else {
+			ch.warn(a, func(o ...client.Option) error {
+				_, err := c.PruneBackups(ctx, a.tenantName(), in, o...)
+				return err
+			})
 		}
 		all := api.PrunedBackups{Backups: []string{}, More: true}
 		for ; all.More; ch.requestID = "" {

@@ -43,16 +43,20 @@ func (ch *change) do(a *app, f func(o ...client.Option) error) (planned bool, er
 }
 
 // warn shows the warnings in the plan of a change that is about to be made. If it is refused, the change itself reports why.
-func (ch *change) warn(a *app, f func(o ...client.Option) error) {
+// It reports whether the change deletes a volume without the trash.
+func (ch *change) warn(a *app, f func(o ...client.Option) error) (destroys bool) {
 	var plan api.Plan
 	if ch.plan || f(client.AsPlan(&plan)) != nil {
-		return
+		return false
 	}
 	for _, note := range plan.Notes {
 		if strings.HasPrefix(note, api.PlanWarning) {
 			a.notef("%s", clean(note))
 		}
 	}
+	return slices.ContainsFunc(plan.Changes, func(c api.Change) bool {
+		return c.Kind == api.KindVolume && len(c.After) == 0 && !slices.Contains(plan.Trashed, c.Kind+"/"+c.Key)
+	})
 }
 
 // edit is do for a change that names the revision which was read just before. When it is

@@ -35,7 +35,7 @@ func reading() map[string]string {
 		"node log-level": "node1", "node info": "node2", "node updates": "", "cluster show": "", "integration status": "",
 		"cost optimize": "", "cost power": "",
 		"image catalog": "", "vm ip": "web", "security scan": "--fail-on none",
-		"trash list": "", "trash show": "volume/gone",
+		"vm copies": "web", "trash list": "", "trash show": "volume/gone",
 	}
 }
 
@@ -82,7 +82,7 @@ func elsewhere() []string {
 		"agent", "mfa codes", "mfa confirm", "mfa disable", "mfa enable", "audit export", "certificate renew", "cluster backup",
 		"cluster restore", "dev", "image export", "image upload", "init", "join", "local key create", "local vm console", "local vm list",
 		"local vm start", "local vm stop", "login", "logout", "password", "recover", "supervisor",
-		"vm adopt-disks", "volume adopt", "volume discard",
+		"vm adopt-disks", "volume adopt", "volume discard", "vm recover",
 		"vm ssh", "device list", "device scan", "node pprof", "support-bundle", "audit repair",
 		"node log", "node update", "oidc create", "reset", "vm adopt", "vm replicate", "vm console", "vm export", "vm screenshot"}
 }

@@ -15,8 +15,8 @@ import (
 func vmCopiesCommand(a *app) *cobra.Command {
 	var unowned, all bool
 	cmd := &cobra.Command{Use: "copies [NAME]", Short: "List every copy of a VM's data",
-		Long: `Lists a VM's disks, and then its standby, snapshots, backups, recovery points and
-set-aside volumes, newest first. A diverged copy has writes that the VM has
+		Long: `Lists a VM's disks, and then its standby, snapshots, backups, recovery points
+and set-aside volumes, newest first. A diverged copy has writes that the VM has
 continued without.
 
 This command changes nothing. To create a copy of a VM, use "debvisor vm clone",

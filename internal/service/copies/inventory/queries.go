@@ -117,7 +117,9 @@ func (in *Inventory) each(visit func(*api.VM, *Copy)) {
 func (in *Inventory) Holds(c *Copy, part Part) bool {
 	switch c.Kind {
 	case api.CopyRegion:
-		return true // only that region can delete it
+		plan := fsm.RecoveryPlans.Get(in.view, api.Key(c.Tenant, c.Object.Name))
+		vm := in.vmByID(c.Tenant, c.Owner.ID)
+		return plan != nil && slices.Contains(plan.To, c.Name()) && (vm == nil || plan.Covers(vm))
 	case api.CopyUnknown:
 		if len(fsm.UnknownWithID(in.view, part.Volume)) > 0 {
 			return true

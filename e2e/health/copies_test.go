@@ -1,0 +1,37 @@
+package health_test
+
+import (
+	"net/http"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// withStoreBesideVM backs up the VM db to a disk of its own node, and to a share that this node has mounted.
+func withStoreBesideVM(w *world) {
+	for _, name := range []string{"usb", "share"} {
+		w.must(fsm.BackupStores.Put(&api.BackupStore{Meta: named(name), URL: "/" + name, Node: "node2"}))
+	}
+	w.hosts["node2"].LocalStores = []string{"usb"}
+	w.startVM(goldVM("db"))
+	w.loops = append(w.loops, w.runBackups)
+	w.settle()
+	w.backUpDB("usb")
+	w.backUpDB("share")
+}
+
+func (w *world) backUpDB(store string) {
+	w.call("root", http.MethodPost, "/v1/vms/db/backup", `{"store": "`+store+`", "name": "`+store+`"}`)
+	w.settle()
+}
+
+func copyPromises() []promise {
+	return []promise{{kind: api.KindVM, name: "db", code: api.EventCopiesOnOneHost, setUp: withStoreBesideVM, faults: []fault{
+		{"the backup on the share is deleted",
+			func(w *world) { w.call("root", http.MethodDelete, "/v1/backups/share", "") },
+			func(w *world) { w.backUpDB("share") }},
+		{"a local disk is mounted instead of the share",
+			func(w *world) { w.hosts["node2"].LocalStores = []string{"usb", "share"} },
+			func(w *world) { w.hosts["node2"].LocalStores = []string{"usb"} }},
+	}}}
+}
