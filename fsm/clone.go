@@ -110,7 +110,7 @@ func copiedFrom(tx *Tx, s *api.Snapshot) string {
 			continue
 		}
 		for clone := range Volumes.By(tx, "source", api.Key(v.Tenant, v.Name)) {
-			if clone.Snapshot == s.Name && madeReplica(tx, clone) == nil {
+			if clone.Snapshot == s.Name && awaitsSource(tx, clone) {
 				return "volume " + clone.Name
 			}
 		}
@@ -178,7 +178,7 @@ func cloneNode(tx *Tx, source *api.Volume, made *api.Replica) string {
 // that is still being copied.
 func dependent(tx Reader, source *api.Volume) *api.Volume {
 	for v := range Volumes.By(tx, "source", api.Key(source.Tenant, source.Name)) {
-		if v.Clone == api.CloneLinked && !v.Whole || madeReplica(tx, v) == nil {
+		if v.Clone == api.CloneLinked && !v.Whole || awaitsSource(tx, v) {
 			return v
 		}
 	}

@@ -325,7 +325,7 @@ func swapVolumes(tx *Tx, own, standby *api.Volume) {
 	Volumes.delete(tx, keyOf(&standby.Meta))
 	left := asCopy(tx, *own, standby.StandbyOf)
 	for _, row := range slices.Collect(Volumes.By(tx, "source", keyOf(&own.Meta))) {
-		if row.Clone == api.CloneLinked && !row.Whole || madeReplica(tx, row) == nil { // it needs that very volume
+		if row.Clone == api.CloneLinked && !row.Whole || awaitsSource(tx, row) { // it needs that very volume
 			clone := *row
 			clone.Source = left.Name
 			Volumes.put(tx, clone)

@@ -101,7 +101,7 @@ func busy(tx *Tx, vm *api.VM) *api.Error {
 	for _, key := range volumesOf(vm) {
 		objects = append(objects, api.KindVolume+"/"+key)
 		for clone := range Volumes.By(tx, "source", key) {
-			if madeReplica(tx, clone) == nil {
+			if awaitsSource(tx, clone) {
 				return api.Errorf(api.CodeConflict, "is being copied to volume %s", clone.Name).Do("wait until that volume is ready")
 			}
 		}

@@ -249,7 +249,8 @@ func renameVolume(tx *Tx, v *api.Volume, name string) (api.Volume, *api.Error) {
 	if err := api.CheckName("volume", name); err != nil {
 		return *v, err
 	}
-	if err := busy(tx, using(v.Name)); err != nil {
+	lost := v.SetAside != nil && volumeUnreadable(tx, v) // whatever waits for it would block the recovery permanently
+	if err := busy(tx, using(v.Name)); err != nil && !lost {
 		return *v, err.On(api.KindVolume, keyOf(&v.Meta))
 	}
 	if err := renameVolumes(tx, using(v.Name), using(name)); err != nil {

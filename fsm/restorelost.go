@@ -70,6 +70,13 @@ func mayHoldWrites(r Reader, v *api.Volume) bool {
 	return row == nil || row.Stale || row.Update
 }
 
+// awaitsSource reports whether a clone has yet to be filled from its source. Nothing fills a lost one again.
+func awaitsSource(r Reader, clone *api.Volume) bool {
+	stored := standbyReplica(r, clone)
+	lost := stored != nil && stored.State == api.ReplicaLost && r.ClusterVersion() >= VersionDiskRecovery
+	return madeReplica(r, clone) == nil && !lost
+}
+
 // markReplaced records which disk a volume has held, before a restore replaces it.
 func markReplaced(tx *Tx, vm *api.VM, old *api.Volume) *api.Volume {
 	at := slices.IndexFunc(vm.Disks, func(d api.Disk) bool { return d.Volume == old.Name })

@@ -148,7 +148,7 @@ func StandbyIdle(r Reader, s *api.Standby) bool {
 	filling, _ := Filling(r, s)
 	return !filling && !slices.ContainsFunc(standbyVolumes(s), func(key string) bool {
 		for clone := range Volumes.By(r, "source", key) {
-			if madeReplica(r, clone) == nil {
+			if awaitsSource(r, clone) {
 				return true
 			}
 		}

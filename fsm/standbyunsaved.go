@@ -15,7 +15,8 @@ func MissingNode(r Reader, vm *api.VM) string {
 		return ""
 	}
 	if i := Instances.Get(r, vm.ID); i != nil && i.KeepsDisks() {
-		if nodeIsLive(r, i.Owner) {
+		diskLost := r.ClusterVersion() >= VersionDiskRecovery && GuestOff(r, vm) && UnreachableDisk(r, vm) != ""
+		if nodeIsLive(r, i.Owner) && !diskLost {
 			return ""
 		}
 		return i.Owner // none while its storage fences the former one
@@ -77,8 +78,13 @@ func setAsideVM(tx *Tx, vm *api.VM) *api.Error {
 		Instances.delete(tx, vm.ID)
 	}
 	VMs.delete(tx, keyOf(&vm.Meta))
-	for _, key := range volumesOf(vm) {
-		keepSeparately(tx, Volumes.Get(tx, key))
+	for n, key := range volumesOf(vm) {
+		kept := *keepSeparately(tx, Volumes.Get(tx, key))
+		if tx.ClusterVersion() >= VersionDiskRecovery { // the failover that stopped the VM was its last change
+			kept.SetAside = &api.VolumeSetAside{VMID: vm.ID, VM: vm.Name, Disk: vm.Disks[n].Name,
+				Origin: api.SetAsidePromotion, Time: vm.ModifiedAt}
+			Volumes.put(tx, kept)
+		}
 	}
 	return nil
 }

@@ -187,7 +187,7 @@ func (l *look) surveyRetirement(rep *api.Replication) (r retirement) {
 		if node := fsm.MissingNode(l.view, vm); node != "" {
 			r.failure = fmt.Sprintf("the former disks of vm %s cannot be saved, because node %s is unreachable", vm.Name, node)
 			switch {
-			case rep.Unsaved || handingOver(l.view, rep):
+			case rep.Unsaved || handingOver(l.view, rep) || fileIsMissing(l.view, vm):
 				r.skipped++
 			case len(unsavedSnapshots(l.view, vm)) > 0:
 				r.waits = true
@@ -214,6 +214,18 @@ func (l *look) surveyRetirement(rep *api.Replication) (r retirement) {
 		}
 	}
 	return r
+}
+
+// fileIsMissing reports whether a node has looked for a disk of the VM in vain. Waiting for that node would save nothing.
+func fileIsMissing(view *fsm.View, vm *api.VM) bool {
+	for _, v := range fsm.LocalVolumes(view, vm) {
+		for stored := range fsm.Replicas.By(view, "of_id", v.ID) {
+			if stored.Missing {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // handingOver reports whether a graceful failover waits for a point.

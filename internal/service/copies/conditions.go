@@ -17,7 +17,7 @@ func judgeVMs(r *service.Report) {
 		return
 	}
 	for vm := range r.VMs() {
-		if len(r.Hosts[fsm.DiskNode(r.View, vm)].LocalStores) == 0 {
+		if len(r.Hosts[fsm.DiskNode(r.View, vm)].LocalStores) == 0 || inventory.FailedOver(r.View, vm) {
 			continue
 		}
 		copies := service.Shared(r, inventoryOf).Of(vm)
@@ -76,11 +76,14 @@ func judgeVolumes(r *service.Report) {
 
 func judgeLoss(r *service.Report, v *api.Volume, stored *api.Replica) {
 	users := slices.Collect(fsm.VMs.By(r.View, "volume", stored.Of))
+	if len(users) > 0 && inventory.FailedOver(r.View, users[0]) {
+		return
+	}
 	if stored.State == api.ReplicaLost {
 		c := r.Check(&v.Meta, api.EventVolumeLost).Fail("volume %s is lost: %s", stored.Of, stored.Reason).At(stored.ModifiedAt).
 			Do("volume delete %s --plan", v.Name)
 		for _, vm := range users {
-			Advise(r, c, vm)
+			Advise(r, c.Do("vm copies %s", vm.Name), vm)
 		}
 		return
 	}

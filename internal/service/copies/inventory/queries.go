@@ -11,6 +11,9 @@ import (
 
 // LostDisks lists the disks of a VM that cannot be read, or whose restore has failed.
 func (in *Inventory) LostDisks(vm *api.VM) []*Copy {
+	if FailedOver(in.view, vm) {
+		return nil
+	}
 	failed := fsm.RestoreFailed(in.view, vm)
 	return slices.DeleteFunc(in.Disks(vm), func(c *Copy) bool {
 		if c.State == api.CopyIncomplete {
@@ -20,9 +23,15 @@ func (in *Inventory) LostDisks(vm *api.VM) []*Copy {
 	})
 }
 
+// FailedOver reports whether a VM belongs to another region now, so that its disks here are only what it has left behind.
+func FailedOver(view *fsm.View, vm *api.VM) bool {
+	rep := fsm.ReplicationOf(view, vm.ID)
+	return rep != nil && rep.Role != api.RoleOwner
+}
+
 // NeedsRecovery reports whether a VM has lost a disk, and no unreachable node may still be running it.
 func NeedsRecovery(view *fsm.View, vm *api.VM) bool {
-	if fsm.DisksOutdated(view, vm) != nil { // it has newer disks to adopt
+	if fsm.DisksOutdated(view, vm) != nil || FailedOver(view, vm) { // it has newer disks
 		return false
 	}
 	return fsm.AwaitsRestore(view, vm) || fsm.LostInLiveHost(view, vm)
