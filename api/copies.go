@@ -84,5 +84,6 @@ type RecoveredVM struct {
 	Copies  []string `json:"copies"`           // IDs of the copies that are used
 	Volumes []string `json:"volumes,omitzero"` // that are being restored
 	Task    *Task    `json:"task,omitzero"`    // that promotes the standby
+	Blank   []string `json:"blank,omitzero"`   // lost disks of which no copy was usable
 	Notes   []string `json:"notes,omitzero"`   // as in the plan
 }

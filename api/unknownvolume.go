@@ -40,11 +40,11 @@ type PoolScan struct {
 func (s *PoolScan) Validate() error {
 	var p problems
 	if len(s.Volumes) > UnknownVolumesMax {
-		p.add("volumes", "has %d", len(s.Volumes)).Allow("at most %d", UnknownVolumesMax)
+		_ = p.add("volumes", "has %d", len(s.Volumes)).Allow("at most %d", UnknownVolumesMax)
 	}
 	for _, v := range s.Volumes {
 		if !IsUUID(v.ID) {
-			p.add("id", "is %.64q", v.ID).Allow("a UUID")
+			_ = p.add("id", "is %.64q", v.ID).Allow("a UUID")
 		}
 		checkFormat(&p, "format", v.Format, true)
 		for _, text := range []string{v.Record.Tenant, v.Record.Name, v.Record.Pool, v.Record.VMID, v.Record.VM, v.Record.Disk} {

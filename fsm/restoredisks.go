@@ -140,7 +140,7 @@ func (p *restorePlanner) planVolume(vm *api.VM, d *plannedDisk) *api.Error {
 		v.Node = node
 	}
 	if d.held == "" {
-		p.note("%sdisk %s is blank, because the backup does not hold it", api.PlanWarning, d.Name)
+		p.note("%svm %s: disk %s is blank, because the backup does not hold it", api.PlanWarning, vm.Name, d.Name)
 	}
 	d.Volume = v.Name
 	planned := RestoredVolume{Volume: v, Own: v.OwnerVM != "", Disk: d.held}
@@ -209,7 +209,7 @@ func (p *restorePlanner) dispose(d *plannedDisk) (keepAs string) {
 		why = "it is unreachable, and the backup does not hold it"
 	case lineage(old) != d.volume.RestoredFrom && first(Replicas.By(p.r, "of_id", old.ID)) != nil:
 		why = "it is not the volume that was backed up"
-	case p.r.ClusterVersion() >= VersionDiskRecovery && volumeUnreadable(p.r, old) && mayHoldWrites(p.r, old):
+	case keptForItsReturn(p.r, old):
 		why = "it has newer data if it ever returns"
 	case VolumeRestores.Get(p.r, old.ID) != nil && (p.r.ClusterVersion() < VersionDiskRecovery || !mayHoldWrites(p.r, old)):
 		p.note("the incomplete volume %s of an earlier restore is deleted", old.Name)

@@ -70,6 +70,18 @@ func mayHoldWrites(r Reader, v *api.Volume) bool {
 	return row == nil || row.Stale || row.Update
 }
 
+// keptForItsReturn reports whether a restore keeps a volume that it cannot read. Earlier cluster versions do so only while its
+// node may return, and only without a quota, because the volume counts against that.
+func keptForItsReturn(r Reader, v *api.Volume) bool {
+	if !volumeUnreadable(r, v) || !mayHoldWrites(r, v) {
+		return false
+	}
+	if r.ClusterVersion() >= VersionDiskRecovery {
+		return true
+	}
+	return madeReplica(r, v) != nil && VolumeRestores.Get(r, v.ID) == nil && cmp.Or(Tenants.Get(r, v.Tenant), &api.Tenant{}).Quota == nil
+}
+
 // awaitsSource reports whether a clone has yet to be filled from its source. Nothing fills a lost one again.
 func awaitsSource(r Reader, clone *api.Volume) bool {
 	stored := standbyReplica(r, clone)

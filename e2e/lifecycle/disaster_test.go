@@ -21,6 +21,9 @@ func (w *world) loseDisk() {
 		prefix = filepath.Dir(file.path) + "/"
 	}
 	w.markVictimsBelow(prefix)
+	if w.coin() {
+		w.loseStandbyVolumes(g)
+	}
 	w.note("# %s in %s loses %s", file.host.Name, g.region.name, strings.TrimPrefix(prefix, file.host.DataDir()))
 	paths, err := filepath.Glob(prefix + "*")
 	check(err)
@@ -30,6 +33,17 @@ func (w *world) loseDisk() {
 	w.recoverVictims(g.region)
 	w.finishForcedFailover()
 	w.giveUpVictims()
+}
+
+// loseStandbyVolumes leaves only the last round, in the store of the standby's node.
+func (w *world) loseStandbyVolumes(g *guest) {
+	for i, s := range g.victim.copies {
+		if s.standby {
+			w.note("# the standby of vm %s loses disk %s", g.name, s.disk)
+			check(os.Remove(s.path))
+			g.victim.copies[i].path = filepath.Dir(s.path)
+		}
+	}
 }
 
 func (w *world) markVictimsBelow(prefix string) {

@@ -81,6 +81,13 @@ func (r *recovery) checkVM() error {
 				Do("try again in a minute")
 		}
 	}
+	if len(r.lost) > 0 && r.vm.On() && !inventory.NeedsRecovery(r.view, r.vm) {
+		return r.refuse("is still running, so it may still be able to use disk %s (%s)", r.lost[0].Name(), r.lost[0].Reason).
+			Do("check that in the guest, and if it cannot, first run: %s", command("vm stop", r.vm, ""))
+	}
+	if len(r.lost) == 0 && r.vm.Protected && r.args.From != "" {
+		return r.refuse("is protected, so its healthy disks cannot be replaced").Do("first run: %s", command("vm unprotect", r.vm, ""))
+	}
 	if len(r.lost) > 0 || r.args.AllDisks && r.args.From != "" {
 		return nil
 	}
@@ -205,7 +212,7 @@ func (r *recovery) problem(c *inventory.Copy) string {
 		return problem
 	}
 	problem = c.Reason
-	inStore := c.Kind == api.CopyBackup && c.MayExist() || c.Kind == api.CopyStandby && c.Reachable() && !r.promotable(c)
+	inStore := c.Kind == api.CopyBackup && c.MayExist() || c.OnlyStored || c.Kind == api.CopyStandby && c.Reachable() && !r.promotable(c)
 	if inStore {
 		result := Opened{StoreProblem: r.stores[c.Stored.Store]}
 		if result.StoreProblem == "" {
@@ -221,7 +228,7 @@ func (r *recovery) problem(c *inventory.Copy) string {
 // promotable reports whether the VM can move to its standby without replacing a disk that is to stay.
 func (r *recovery) promotable(standby *inventory.Copy) bool {
 	s := fsm.LocalStandbys.Get(r.view, r.vm.ID)
-	if len(r.kept) > 0 || r.args.Pool != "" || standby.Diverged || fsm.LastRoundPossible(r.view, r.vm) {
+	if len(r.kept) > 0 || r.args.Pool != "" || standby.Diverged || standby.OnlyStored || fsm.LastRoundPossible(r.view, r.vm) {
 		return false
 	}
 	return fsm.PromotionObstacle(r.view, r.vm, api.StandbyPromoteArgs{AcceptLoss: true}, r.caller.Now()) == nil &&
@@ -246,7 +253,7 @@ func (r *recovery) obstacle(c *inventory.Copy) (obstacle, next string) {
 
 // ask refuses with one detail for each choice.
 func (r *recovery) ask(disk string, choices []*inventory.Copy) error {
-	refusal := r.refuse("you have to choose the copy of disk %s", disk).At("from")
+	refusal := r.refuse("is needed, because only you can choose between these copies of disk %s", disk).At("from")
 	options := ""
 	if r.args.AllDisks {
 		options = " --all-disks"
@@ -260,6 +267,8 @@ func (r *recovery) ask(disk string, choices []*inventory.Copy) error {
 		case text != "":
 		case c.Undated:
 			text = "it may be newer than the restored cluster knows"
+		case c.Unrecorded:
+			text = "it may be the newest copy, but there is no record of what it holds"
 		case c.Diverged:
 			text = "it has writes that the VM has continued without"
 		default:
@@ -284,7 +293,7 @@ func (r *recovery) noCopy() error {
 		}
 	}
 	return api.Errorf(api.CodeNotFound, "%s", message).On(api.KindVM, keyOf(r.vm)).
-		Do("bring back a node, pool or store that has one; see: %s", command("vm copies", r.vm, ""))
+		Do("bring back a node, pool or store that has one; if none will ever return, detach the disk or delete the VM")
 }
 
 // used lists the chosen copies, in the order of the disks.

@@ -88,6 +88,10 @@ func judgeLoss(r *service.Report, v *api.Volume, stored *api.Replica) {
 		return
 	}
 	for _, vm := range users {
+		if problem := fsm.PoolProblem(r.View, stored); problem != "" && r.Reachable(stored.Node) && !inventory.NeedsRecovery(r.View, vm) {
+			r.Check(&v.Meta, api.EventVolumeLost).Do("vm recover %s --plan", vm.Name).
+				Unknown("volume %s is in use, but its pool is unavailable: %s", stored.Of, problem)
+		}
 		if vm.On() || !inventory.NeedsRecovery(r.View, vm) || awaitsItsNode(r, vm) { // a VM that is on has the condition vm_down
 			continue
 		}
@@ -119,7 +123,8 @@ func judgeSetAside(r *service.Report, v *api.Volume, stored *api.Replica) {
 		return
 	}
 	r.Check(&v.Meta, api.EventWritesLeftBehind).
-		Fail("volume %s has returned with writes that its VM was recovered without; attach it to read them, or delete it", stored.Of).
+		Fail("volume %s has returned with writes that its VM was recovered without; attach it to read them, delete it, or stop the VM "+
+			"and continue from it with: debvisor vm recover VM --from volume/%s --all-disks", stored.Of, v.Name).
 		Do("vm copies --unowned")
 }
 

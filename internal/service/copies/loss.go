@@ -21,7 +21,7 @@ func (r *recovery) notes() (notes []string) {
 		notes = append(notes, fmt.Sprintf("disk %s of vm %s is %s: %s", d.Name(), r.vm.Name, d.State, d.Reason))
 	}
 	if len(r.lost) > 0 && r.lost[0].State != api.CopyIncomplete {
-		notes = append(notes, "if that node or disk can come back, bring it back instead, which loses nothing")
+		notes[len(notes)-1] += "; bringing it back instead would lose nothing"
 	}
 	for _, c := range r.used() {
 		notes = append(notes, r.lossNote(c))
@@ -51,6 +51,9 @@ func (r *recovery) lossNote(c *inventory.Copy) string {
 	if c.Current {
 		return "vm " + r.vm.Name + " " + subject + ", and loses no writes"
 	}
+	if r.promotes() { // the plan of the promotion has the loss
+		return "vm " + r.vm.Name + " " + subject
+	}
 	var loss time.Duration
 	for _, d := range r.replaced {
 		if slices.Contains(disks, d.Name()) {
@@ -58,7 +61,7 @@ func (r *recovery) lossNote(c *inventory.Copy) string {
 		}
 	}
 	if loss == 0 || c.Undated || c.Diverged {
-		return warning(r.vm, "%s, and loses the writes that this copy lacks", subject)
+		return warning(r.vm, "%s, and loses all writes that are not in it", subject)
 	}
 	return warning(r.vm, "%s, and loses up to %s of writes", subject, api.TimeSpan((loss + time.Second - 1).Truncate(time.Second)))
 }
@@ -67,7 +70,7 @@ func (r *recovery) lossNote(c *inventory.Copy) string {
 func (r *recovery) skippedNotes(used *inventory.Copy) []string {
 	for _, c := range r.all {
 		holds := slices.ContainsFunc(r.disksFrom(used), func(disk string) bool { return c.Part(disk) != nil })
-		if !holds || !c.Independent() || c.State == api.CopyLost || !c.Newer(used) {
+		if !holds || !c.Independent() || c.State == api.CopyLost && c.Kind != api.CopyStandby || !c.Newer(used) {
 			continue
 		}
 		if !slices.Contains(r.copies, c) {

@@ -2,6 +2,7 @@ package copies
 
 import (
 	"context"
+	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -56,7 +57,29 @@ func CheckRestore(c service.Caller, view *fsm.View, plan *fsm.BackupRestore) (wa
 	} else if vm.ID != plan.VM.ID {
 		return nil, nil // the result is another VM
 	}
-	return newerWarnings(c, inventory.New(view, c.Now()), vm, api.CopyBackup+"/"+b.Name), nil
+	known := inventory.New(view, c.Now())
+	return append(newerWarnings(c, known, vm, api.CopyBackup+"/"+b.Name), replacedWarnings(known, vm, plan.Form)...), nil
+}
+
+// replacedWarnings is about a VM that has lost disks. It names the newer data that a restore sends to the trash.
+func replacedWarnings(known *inventory.Inventory, vm *api.VM, form *fsm.RestoreForm) (warnings []string) {
+	if form == nil || len(known.LostDisks(vm)) == 0 {
+		return nil
+	}
+	for _, d := range known.Disks(vm) {
+		at := slices.IndexFunc(form.Volumes, func(v fsm.RestoredVolume) bool { return v.Replaces == d.Parts[0].Volume })
+		switch {
+		case at < 0 || d.State == api.CopyIncomplete:
+		case d.Reachable():
+			warnings = append(warnings, warning(vm, "also loses the newer data of its healthy disk %s; to keep that, run instead: %s", d.Name(),
+				command("vm recover", vm, "")))
+		case form.Volumes[at].KeepAs == "":
+			warnings = append(warnings, warning(vm, "has newer data on disk %s if that returns, but before cluster version %d it expires in the "+
+				"trash; to keep it, then run: debvisor trash restore volume/%s --as NAME%s", d.Name(), fsm.VersionDiskRecovery,
+				form.Volumes[at].Volume.Name, service.TenantFlag(vm.Tenant)))
+		}
+	}
+	return warnings
 }
 
 func replaces(plan *fsm.BackupRestore) bool {

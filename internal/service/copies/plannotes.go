@@ -98,7 +98,7 @@ func lossText(c service.Caller, gone *inventory.Copy, part inventory.Part, copie
 	if gone.Kind == api.CopyDisk {
 		subject = "its volume" + service.OnNode(gone.Node)
 	}
-	if gone.Diverged && gone.Kind == api.CopyVolume {
+	if gone.Diverged && gone.Kind != api.CopyStandby && (gone.Stored == nil || gone.Stored.Diverged) {
 		return fmt.Sprintf("loses %s, which may have writes that no other copy of %s has", subject, disk)
 	}
 	for _, other := range copies {

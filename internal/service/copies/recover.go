@@ -23,7 +23,8 @@ func recoverVM(request service.Request, in *recoverInput) error {
 	vm := fsm.VMs.Get(view, api.Key(request.Tenant(), in.Name))
 	if vm == nil {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindVM, api.Key(request.Tenant(), in.Name)).
-			Do("for the data of deleted VMs, see: debvisor vm copies --unowned%s", service.TenantFlag(request.Tenant()))
+			Do("a deleted VM returns with trash restore or backup restore; see: debvisor vm copies --unowned%s",
+				service.TenantFlag(request.Tenant()))
 	}
 	if args.Pool != "" && fsm.Pools.Get(view, args.Pool) == nil {
 		return api.Invalid("pool", "pool %q does not exist", api.CleanText(args.Pool, api.NameLengthMax)).Do("see: debvisor pool list")
@@ -42,7 +43,7 @@ func recoverVM(request service.Request, in *recoverInput) error {
 // wholeVMCall is the request that promotes the standby or restores one backup, if either does the whole recovery.
 func (r *recovery) wholeVMCall() (call service.Call, ok bool) {
 	call = service.Call{Method: http.MethodPost, Tenant: r.vm.Tenant}
-	if used := r.used(); len(used) == 1 && used[0].Kind == api.CopyStandby && r.promotable(used[0]) {
+	if r.promotes() {
 		call.Path = "/v1/vms/" + r.vm.Name + "/standby/promote"
 		call.Body = api.StandbyPromoteArgs{AcceptLoss: true}
 		return call, true
@@ -53,6 +54,11 @@ func (r *recovery) wholeVMCall() (call service.Call, ok bool) {
 		return call, true
 	}
 	return call, false
+}
+
+func (r *recovery) promotes() bool {
+	used := r.used()
+	return len(used) == 1 && used[0].Kind == api.CopyStandby && r.promotable(used[0])
 }
 
 // wholeBackup is the backup that also gives the VM its definition; nil: the VM keeps its own. The newer definition counts,
@@ -95,6 +101,7 @@ func (r *recovery) answer(request service.Request, done api.RecoveredVM) error {
 	for _, c := range r.used() {
 		done.Copies = append(done.Copies, c.ID)
 	}
+	done.Blank = r.disksFrom(nil)
 	return request.Answer(done)
 }
 

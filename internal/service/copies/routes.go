@@ -79,7 +79,7 @@ func listCopies(r service.Request, in *vmInput) error {
 	if len(list.LostDisks) > 0 {
 		list.Notes = append(list.Notes, warning(vm, "cannot read %s", disksText(list.LostDisks)))
 	} else if host := onlyHost(r.Evidence(r.Context(), view), all); host != "" {
-		list.Notes = append(list.Notes, warning(vm, "has all its copies on node %s", host))
+		list.Notes = append(list.Notes, warning(vm, "has its disks and all copies that a recovery would use on node %s", host))
 	}
 	return r.Answer(list)
 }
@@ -113,6 +113,9 @@ func listLost(r service.Request, _ *listInput) error {
 	view, err := r.Read()
 	if err != nil {
 		return err
+	}
+	if r.Tenant() != "*" && fsm.Tenants.Get(view, r.Tenant()) == nil {
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, r.Tenant()).Do("see: debvisor tenant list")
 	}
 	known := inventory.New(view, r.Now())
 	list := api.LostVMs{Items: []api.LostVM{}}

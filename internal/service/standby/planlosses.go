@@ -16,7 +16,7 @@ func (n notes) releasedCopies(vm *api.VM, s *api.LocalStandby) {
 		case d.Holds == "" || after != nil && after.StandbyOf != "" || fsm.CopyLost(n.Before, []api.StandbyDisk{d}):
 		case after != nil && fsm.OpenRecordWith(n.Before, after.ID) != nil && fsm.OpenRecord(n.After, vm.ID) == nil: // it is adopted
 		case after != nil && !fsm.CopyLost(n.After, []api.StandbyDisk{d}):
-			n.warn(vm, "may have no newer copy of disk %s than its standby, which is kept as volume %s", d.Holds, after.Name)
+			n.warn(vm, "keeps the standby of disk %s as volume %s, because that may be its newest copy", d.Holds, after.Name)
 		case fsm.TrashOf(n.After, api.KindVolume, vm.Tenant, d.Volume) != nil:
 			n.say(vm, "has a standby of disk %s, which goes to the trash", d.Holds)
 		case fsm.OutlivesSource(n.Before, d):

@@ -68,7 +68,7 @@ func (n notes) edit(vm *api.VM) {
 	case vm.Standby != nil && before.Standby == nil:
 		n.say(vm, "gets a standby, which stores each disk twice (once compressed)")
 	case s != nil && n.moves(before, vm, s) && n.After.ClusterVersion() >= fsm.VersionSafeStandby:
-		n.warn(vm, "gets a new standby; the one on node %s is no longer updated, and goes to the trash", s.Node)
+		n.warn(vm, "gets a new standby; the one on node %s is no longer updated, and goes to the trash unless that is turned off", s.Node)
 	case s != nil && n.moves(before, vm, s):
 		n.warn(vm, "gets a new standby instead of the one on node %s, and cannot fail over until all disks are copied", s.Node)
 	}

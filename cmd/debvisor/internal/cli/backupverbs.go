@@ -59,15 +59,16 @@ func deleteBackupsCommand(a *app) *cobra.Command {
 		Example: "  debvisor backup delete NAME --plan\n  debvisor backup delete NAME",
 		Args:    atLeastOne("NAME"), ValidArgsFunction: a.completeArgs(backups())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
-		if !yes && !ch.plan {
+		if !yes && !ch.plan && len(args) > 1 {
 			if ok, err := a.confirm("delete backup "+clean(strings.Join(args, ", "))+" permanently?", true); err != nil || !ok {
 				return err
 			}
 		}
 		return a.forEach(args, func(name string) error {
 			remove := func(o ...client.Option) error { return c.DeleteBackup(ctx, a.tenantName(), name, o...) }
-			if !ch.plan && a.warnOfDeletion(remove) && !yes {
-				if ok, err := a.confirm("delete it anyway?", true); err != nil || !ok {
+			warned := !ch.plan && a.warnOfDeletion(remove)
+			if !yes && !ch.plan && (warned || len(args) == 1) {
+				if ok, err := a.confirm("delete backup "+clean(name)+" permanently?", true); err != nil || !ok {
 					return err
 				}
 			}

@@ -101,14 +101,19 @@ func copiesTable(a *app, copies []api.DataCopy) table {
 }
 
 func unownedTable(a *app, copies []api.DataCopy) table {
-	t := table{titles: []string{"DATA", "VM", "ORIGIN", "AGE", "SIZE", "NODE", "STATE"},
-		keep: []bool{true, false, false, true, true, false, true}}
+	t := table{titles: []string{"DATA", "AGE", "SIZE", "ORIGIN"}, keep: []bool{true, true, true, false}, wrap: true}
 	for _, c := range copies {
-		if c.Tenant != a.tenantName() {
-			c.VM = api.Key(c.Tenant, dash(c.VM))
+		origin := c.Origin + ", on " + cmp.Or(c.Node, c.Location)
+		if c.VM != "" {
+			origin = "vm " + c.VM + ": " + origin
 		}
-		t.rows = append(t.rows, copyCells([]string{c.ID, c.VM, c.Origin, copyAge(a, &c), api.FormatSize(c.SizeBytes),
-			cmp.Or(c.Node, c.Location), c.State}))
+		if c.Tenant != a.tenantName() && c.Tenant != "" {
+			origin += ", in tenant " + c.Tenant
+		}
+		if c.State != api.CopyReachable {
+			origin += " (" + c.State + ")"
+		}
+		t.rows = append(t.rows, copyCells([]string{c.ID, copyAge(a, &c), api.FormatSize(c.SizeBytes), origin}))
 	}
 	return t
 }

@@ -116,12 +116,16 @@ func (r *vmRecovery) start(ctx context.Context, a *app, c *client.Client, ch cha
 		return nil, a.showPlan(&plan)
 	}
 	if r.plan {
+		a.printf("vm %s:\n", clean(key))
 		for _, note := range plan.Notes {
-			a.say(2, note)
+			a.say(4, "  "+note)
 		}
 		return nil, nil
 	}
-	a.showNotes(plan.Notes, nil)
+	a.notef("vm %s:", clean(key))
+	for _, note := range plan.Notes {
+		a.notef("%s", wrap("  "+clean(note), a.limit(), 4, 0))
+	}
 	if !r.yes {
 		confirmed, err := a.confirm("recover vm "+clean(name)+"?", true)
 		if err != nil {
@@ -155,6 +159,9 @@ func (a *app) showNotes(notes, seen []string) {
 func (r *vmRecovery) finish(ctx context.Context, a *app, c *client.Client, done *api.RecoveredVM) error {
 	vm := done.VM
 	from := clean(strings.Join(done.Copies, " and "))
+	if len(done.Blank) > 0 {
+		from += " (disks without a copy are blank: " + clean(strings.Join(done.Blank, ", ")) + ")"
+	}
 	if !r.wait {
 		return a.result(done, "vm %s is being recovered from %s", vm.Name, from)
 	}

@@ -103,7 +103,7 @@ func TestADeadDiskIsRecoveredAloneAndKeptForItsReturn(t *testing.T) {
 	u.must("tenant set default --quota-volumes 2")
 	putBack := u.lose("logs")
 	u.fails("backup restore --lost --replace --yes", "vm recover db")
-	u.says(u.adviceFor(api.EventVolumeLost), "backup tuesday", "different ages")
+	u.says(u.adviceFor(api.EventVolumeLost), "backup/tuesday", "ages")
 	u.hold("today", "tuesday")
 	if advice := u.adviceFor(api.EventVolumeLost); advice != "" {
 		t.Errorf("health still advises: %s", advice)
@@ -133,7 +133,7 @@ func TestABackupIsOpenedBeforeItReplacesAnything(t *testing.T) {
 
 	u.lose("root")
 	u.exits(4, "vm recover db --from backup/tuesday")
-	u.says("vm recover --lost --all-disks", "newer data in backup tuesday")
+	u.says("vm recover --lost --all-disks", "tuesday")
 	u.hold("monday", "monday")
 	u.says("vm recover --lost", "no VM")
 }

@@ -26,7 +26,7 @@ func (f *standbyFlags) flags(a *app, cmd *cobra.Command) {
 	s.StringVar(&f.node, "standby-node", "", "node of the standby (default: chosen by the cluster)")
 	s.StringVar(&f.pool, "standby-pool", "", "local pool of the standby (default: the pool of each disk)")
 	if cmd.Name() == "set" {
-		s.BoolVar(&f.none, "no-standby", false, "remove the standby and delete its volumes")
+		s.BoolVar(&f.none, "no-standby", false, "remove the standby and move its volumes to the trash")
 	}
 	_ = cmd.RegisterFlagCompletionFunc("standby-node", a.completeNames(nodes()))
 	_ = cmd.RegisterFlagCompletionFunc("standby-pool", a.completeNames(pools()))

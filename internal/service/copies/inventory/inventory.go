@@ -24,6 +24,10 @@ type Copy struct {
 	Object     *api.Meta
 	// Stored is the backup, or the standby's point, that a store has of it; nil: it is in no store.
 	Stored *api.Backup
+	// OnlyStored marks a standby whose volumes cannot be used, but whose store can.
+	OnlyStored bool
+	// Unrecorded marks a volume whose time is only that of its last change in the state.
+	Unrecorded bool
 	// Reserved marks former disks that their node has yet to save in its store.
 	Reserved bool
 	// Undated marks a standby that may be newer than its time, because the cluster was restored.
@@ -61,7 +65,9 @@ func (c *Copy) Same(other Part) *Part {
 func (c *Copy) Reachable() bool { return c.State == api.CopyReachable }
 
 // MayExist reports whether the copy is complete, and not known to be lost or damaged.
-func (c *Copy) MayExist() bool { return c.Reachable() || c.State == api.CopyUnreachable }
+func (c *Copy) MayExist() bool {
+	return c.Reachable() || c.State == api.CopyUnreachable || c.OnlyStored
+}
 
 // Independent reports whether the copy can outlast the VM's own volumes.
 func (c *Copy) Independent() bool { return c.Kind != api.CopyDisk && c.Kind != api.CopySnapshot }
@@ -89,7 +95,7 @@ func (c *Copy) String() string {
 
 // Dated is String with the instant that the copy holds.
 func (c *Copy) Dated() string {
-	if c.Undated {
+	if c.Undated || c.Unrecorded {
 		return c.String() + " (of unknown age)"
 	}
 	return c.String() + " (" + c.Time.UTC().Format(time.RFC3339) + ")"

@@ -101,6 +101,7 @@ func (in *Inventory) unusedVolumes(vm *api.VM) (copies []*Copy) {
 			c.setState(api.CopyIncomplete, "it is not known to hold one instant")
 		}
 		c.Time = record.Time
+		c.Unrecorded = record.Origin == "" && u.item == nil
 		c.Reserved = u.former != nil
 		continued := record.Origin == api.SetAsideStandby || record.Origin == api.SetAsideAdoption || c.Reserved && !u.former.Diverged
 		c.Diverged = !continued && len(vm.Disks) > 0

@@ -142,7 +142,7 @@ func (in *Inventory) standby(vm *api.VM) []*Copy {
 	c.VerifiedAt = s.VerifiedAt
 	c.Undated = s.Unconfirmed
 	point := s.Held
-	if fsm.StandbyBeingWritten(s) { // a promotion waits for it
+	if s.Next != nil { // it is complete in the store, and a promotion waits until it is written
 		point = s.Next
 	}
 	for _, d := range s.Disks {
@@ -155,12 +155,19 @@ func (in *Inventory) standby(vm *api.VM) []*Copy {
 			c.Diverged = c.Diverged || in.wasRestoredSince(vm, v, d.Source)
 		}
 	}
-	if point == nil || len(c.Parts) == 0 || s.Writing && point != s.Next {
+	if point == nil || len(c.Parts) == 0 {
 		c.setState(api.CopyIncomplete, "it holds no complete round")
 		return []*Copy{c}
 	}
+	if s.Next != nil && !fsm.StandbyBeingWritten(s) || s.Next == nil && s.Writing {
+		c.setState(api.CopyIncomplete, "its last round was not written to its volumes")
+	}
 	if s.Damaged != "" {
 		c.setState(api.CopyDamaged, s.Damaged)
+	}
+	if !c.Reachable() && StoreProblem(in.view, point.Store) == "" {
+		c.OnlyStored = true
+		c.Reason += "; store " + point.Store + " still has its last round"
 	}
 	c.Time = point.Time
 	c.Diverged = c.Diverged || point.Number == 0
