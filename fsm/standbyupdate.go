@@ -438,5 +438,10 @@ func StoreUnreachable(r Reader, name string) string {
 	if node := BackupStoreStates.Get(r, name).Node; node != "" && !nodeIsLive(r, node) {
 		return "backup store " + name + " is on node " + node + ", which is unreachable"
 	}
+	state := BackupStoreStates.Get(r, name)
+	node := Nodes.Get(r, state.Node)
+	if r.ClusterVersion() >= VersionDiskRecovery && node != nil && node.Created > store.Created && state.Outage != "" {
+		return "backup store " + name + " was on the host that node " + node.Name + " has replaced"
+	}
 	return ""
 }

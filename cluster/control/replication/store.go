@@ -67,7 +67,7 @@ func (s *Service) usableStore(ctx context.Context, peer *api.Region, plan string
 	}
 	node := fsm.Nodes.Get(view, fsm.BackupStoreStates.Get(view, peer.StoreName()).Node)
 	urgent = urgent || run.Running() && run.Mode == api.FailoverGraceful
-	if node != nil && !urgent && s.clusterTime().Sub(node.ModifiedAt) < strandedFor {
+	if node != nil && node.Lease != api.NodeLive && !urgent && s.clusterTime().Sub(node.ModifiedAt) < strandedFor {
 		return replaceStoreHint(peer, why+"; it is replaced after "+api.TimeSpan(strandedFor))
 	}
 	moved := *peer

@@ -71,11 +71,11 @@ func replacedWarnings(known *inventory.Inventory, vm *api.VM, form *fsm.RestoreF
 		switch {
 		case at < 0 || d.State == api.CopyIncomplete:
 		case d.Reachable():
-			warnings = append(warnings, warning(vm, "also loses the newer data of its healthy disk %s; to keep that, run instead: %s", d.Name(),
-				command("vm recover", vm, "")))
+			warnings = append(warnings, warning(vm, "also loses the newer data of its healthy disk %s; to keep that, run instead: %s",
+				d.Name(), command("vm recover", vm, "")))
 		case form.Volumes[at].KeepAs == "":
-			warnings = append(warnings, warning(vm, "has newer data on disk %s if that returns, but before cluster version %d it expires in the "+
-				"trash; to keep it, then run: debvisor trash restore volume/%s --as NAME%s", d.Name(), fsm.VersionDiskRecovery,
+			warnings = append(warnings, warning(vm, "has newer data on disk %s if that returns, but before cluster version %d it "+
+				"expires in the trash; to keep it, then run: debvisor trash restore volume/%s --as NAME%s", d.Name(), fsm.VersionDiskRecovery,
 				form.Volumes[at].Volume.Name, service.TenantFlag(vm.Tenant)))
 		}
 	}
