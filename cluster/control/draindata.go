@@ -198,7 +198,7 @@ func dataNotes(view *fsm.View, node string, now time.Time, moves []api.PlannedPl
 	}
 	for _, image := range fsm.ImagesOnlyOn(view, node) {
 		key := api.Key(image.Tenant, image.Name)
-		notes = append(notes, fmt.Sprintf("image %s is only on %s, and is copied if another node can take it", key, node))
+		notes = append(notes, fmt.Sprintf("image %s is only on %s, and is copied elsewhere if possible", key, node))
 	}
 	for _, text := range remainsOn(view, node, now, leaving).sentences(plannedNamesMax) {
 		notes = append(notes, fmt.Sprintf("%sdata stays on %s (%s)", api.PlanWarning, node, text))

@@ -16,8 +16,8 @@ func withStoreBesideVM(w *world) {
 	w.startVM(goldVM("db"))
 	w.loops = append(w.loops, w.runBackups)
 	w.settle()
-	w.backUpDB("usb")
 	w.backUpDB("share")
+	w.backUpDB("usb")
 }
 
 func (w *world) backUpDB(store string) {

@@ -94,13 +94,15 @@ func TestGoldenLogsLeadToTheRecordedState(t *testing.T) {
 	}
 }
 
-func writeGolden(t *testing.T) {
+// logOfEveryOperation returns nil if the seed leads to a state from which some operation cannot be reached.
+func logOfEveryOperation(t *testing.T, seed uint64) *fsmtest.Machine {
 	t.Helper()
 	ops := map[string]bool{}
-	m := grow(t, newGenerator(t, seeded(7)), goldenSize, func(_ *fsmtest.Machine, _ *fsm.View, e fsm.Entry, _ fsm.Outcome, _ *fsm.Yield) {
+	g := newGenerator(t, seeded(seed))
+	m := grow(t, g, goldenSize, func(_ *fsmtest.Machine, _ *fsm.View, e fsm.Entry, _ fsm.Outcome, _ *fsm.Yield) {
 		ops[e.Op] = true
 	})
-	g := newGenerator(t, seeded(8))
+	g = newGenerator(t, seeded(seed+1))
 	for _, op := range fsm.Ops() { // whatever chance left out
 		const tries = 400 // a maker may first take steps towards its operation
 		for try := 0; !ops[op] && try < tries; try++ {
@@ -113,6 +115,24 @@ func writeGolden(t *testing.T) {
 			}
 			ops[e.Op] = true
 		}
+	}
+	for _, op := range fsm.Ops() {
+		if !ops[op] {
+			return nil
+		}
+	}
+	return m
+}
+
+func writeGolden(t *testing.T) {
+	t.Helper()
+	const seedsMax = 100
+	var m *fsmtest.Machine
+	for seed := uint64(0); m == nil && seed < seedsMax; seed++ {
+		m = logOfEveryOperation(t, seed)
+	}
+	if m == nil {
+		t.Fatalf("none of %d seeds leads to every operation", seedsMax)
 	}
 	for _, e := range ownedKey(t) {
 		if out, _, err := m.Append(e); err != nil || out.Err != nil {

@@ -141,17 +141,16 @@ func adviseNode(view *fsm.View, c *service.Condition) {
 	}
 }
 
-// Advise gives a failing condition the next step for a VM that has lost a disk. It leaves the conditions of other VMs alone.
+// Advise gives a failing condition the next step for a VM that has lost a disk, and has a copy of it. It leaves other conditions alone.
 func Advise(r *service.Report, c *service.Condition, vm *api.VM) {
 	if r.Status.Leader == "" || !inventory.NeedsRecovery(r.View, vm) && unfencedNode(r.View, vm) == "" || awaitsItsNode(r, vm) {
 		return
 	}
-	known := service.Shared(r, inventoryOf)
 	if len(inventory.StoresToAttach(r.View)) > 0 {
 		c.Do("vm recover %s", vm.Name) // such a store may have backups, and the command says how to list them
 		return
 	}
-	c.Do("vm copies %s", vm.Name)
+	known := service.Shared(r, inventoryOf)
 	for _, d := range known.LostDisks(vm) {
 		holds := func(one *inventory.Copy) bool {
 			return one.Independent() && one.MayExist() && one.Part(d.Name()) != nil

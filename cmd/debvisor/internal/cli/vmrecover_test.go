@@ -145,9 +145,12 @@ func TestARecoveryAsksWhereCopiesHaveDiverged(t *testing.T) {
 	u.lose("root")
 	lost := u.volumeID("db-root")
 	u.fails("vm recover db --yes", "--from trash/db-root", "--from backup/tuesday")
-	for _, args := range []string{"", "db --lost", "db --from=", "--lost --from standby", "db -A", "db --from nope", "db --pool nope"} {
+	for _, args := range []string{"", "db --lost", "db --from=", "--lost --from standby", "db -A"} {
 		u.exits(2, "vm recover "+args)
 	}
+	u.fails("vm recover db --from nope", "--from")
+	u.fails("vm recover db --pool nope", "--pool")
+	u.exits(3, "vm recover --lost --tenant nope")
 	if u.volumeID("db-root") != lost {
 		t.Fatal("a refused recovery has replaced the disk")
 	}
