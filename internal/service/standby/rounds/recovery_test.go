@@ -1,6 +1,7 @@
 package rounds_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -259,6 +260,29 @@ func TestASnapshotSaysWhenItCannotBeRolledBack(t *testing.T) {
 	}))
 	w.expect(reason() == "", "a larger disk does not")
 	w.must(w.submit(api.TaskSnapshotRevert, `{"name":"good"}`))
+}
+
+func TestAPromotionWithoutALastRoundVerifiesTheStandbyFirst(t *testing.T) {
+	for want, outcome := range map[string]func(*world){
+		api.TaskFailed: func(w *world) { w.checkFile(w.copyID(), "missing") },
+		api.TaskDone:   func(w *world) { w.pass(2 * time.Minute) },
+	} {
+		t.Run(want, func(t *testing.T) {
+			w := newWorld(t, 2)
+			w.must(power(api.PowerOff))
+			w.pass(0)
+			own := w.volume("db-root").ID
+			w.lose("n1")
+			w.stalled = true
+			name := fmt.Sprint("t", w.FSM.Index())
+			w.task(api.TaskStandbyPromote, acceptLoss, api.TaskRunning)
+
+			outcome(w)
+			w.pass(0)
+			w.expect(fsm.Tasks.Get(w.view(), name).State == want, "the promotion is "+want)
+			w.expect((w.volume("db-root").ID == own) == (want == api.TaskFailed), "only a completed promotion replaces the disk")
+		})
+	}
 }
 
 func TestWritesOnReclaimedDisksBecomeABackup(t *testing.T) {

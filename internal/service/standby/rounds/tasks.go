@@ -153,6 +153,9 @@ func (a *attempt) promotion() Step {
 	if replicates && (!args.AcceptLoss || !hasCopy) && !a.hasRoundAfter(a.task.Created) {
 		return a.withAdvice(a.awaitRound(a.task.Created, 20), hasCopy)
 	}
+	if step, waits := a.awaitVerification(); waits && !replicates {
+		return step
+	}
 	if a.vm.On() && instance.Owner != "" {
 		if decision := a.decide(); decision.Node == "" {
 			return a.failure("%s", decision.Summary)
@@ -175,6 +178,27 @@ func (a *attempt) promotion() Step {
 		}
 	}
 	return a.swap(instance)
+}
+
+// verificationMax is how long a promotion lets the standby's node read volumes in which it finds no damage. That is enough
+// to notice a missing one in any pool.
+const verificationMax = 75 * time.Second
+
+// awaitVerification has the standby opened before it replaces anything.
+func (a *attempt) awaitVerification() (_ Step, waits bool) {
+	s := a.standby
+	storeProblem, _ := fsm.StandbyStoreProblem(a.view, s.Node)
+	possible := a.view.ClusterVersion() >= fsm.VersionSafeStandby && fsm.StandbyVerifiable(a.view, s) && storeProblem == ""
+	if !possible || s.HaltedBy == a.task.Name || !s.VerifiedAt.Before(a.task.CreatedAt) {
+		return Step{}, false
+	}
+	if s.Damaged != "" && (s.Unrepairable || s.Error != "") { // the user can only have accepted what was known before
+		step := a.failure("its standby is damaged: %s", s.Damaged)
+		step.Err.Next = "for the best intact copy, run: debvisor vm recover " + a.vm.Name
+		return step, s.Modified > a.task.Created
+	}
+	step := Step{Percent: 30, Text: "verifying the standby on node " + s.Node}
+	return step, s.Damaged != "" || a.now.Sub(a.task.CreatedAt) < verificationMax
 }
 
 func (a *attempt) withAdvice(step Step, hasCopy bool) Step {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,7 +23,7 @@ type world struct {
 	now       time.Time
 	records   int
 	sendError string // of every round
-	stalled   bool   // standbys begin to write, and do not finish
+	stalled   bool   // standbys begin to write or to verify, and do not finish
 }
 
 func newWorld(t *testing.T, nodes int) *world {
@@ -167,6 +168,9 @@ func (w *world) taskWork(t *api.Task) *fsm.Entry {
 		return new(fsm.FinishTask.Entry(end))
 	}
 	step := w.leader().Next(w.view(), t, w.now)
+	if strings.HasPrefix(step.Text, "verifying") && !w.stalled {
+		return new(standbytest.Verification(w.view(), w.standby(), fsm.VerifyIntact))
+	}
 	if step.Err != nil {
 		end.State = api.TaskFailed
 		end.Error = step.Err
