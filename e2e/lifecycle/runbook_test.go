@@ -51,7 +51,11 @@ func (w *world) followRunbook(page string, host *harness.Node, values map[string
 		case words[1] == "node": // the cluster needs a moment to notice a loss, and to hand over a vote
 			eventually(func() { w.run(r, "%s", line) })
 		default:
-			w.t.Log(succeeded(w.try(r, "%s", line)))
+			result := w.try(r, "%s", line)
+			offered := "run: debvisor vm recover " + values["VM"] + " --from " + values["COPY"]
+			if !strings.Contains(result.Stderr, offered) { // the page has that command next
+				succeeded(result)
+			}
 		}
 	}
 	for _, g := range w.guests {
@@ -68,9 +72,11 @@ func TestTheRunbooksRecoverTheNewestData(t *testing.T) {
 			w.followRunbook(page, w.east.hosts[1], map[string]string{"NODE": "node1"})
 		},
 		"majority-lost.md": func(w *world, page string) {
+			w.run(w.east, "backup create db --store offsite --name newest")
 			w.east.awaitReplica(w.east.hosts[2])
 			w.destroy(w.east, w.east.hosts[:2], "offsite")
-			w.followRunbook(page, w.east.hosts[2], map[string]string{"FIRST": "node1", "SECOND": "node2"})
+			w.followRunbook(page, w.east.hosts[2],
+				map[string]string{"FIRST": "node1", "SECOND": "node2", "VM": "db", "COPY": "backup/newest"})
 		},
 		"cluster-lost.md": func(w *world, page string) {
 			w.destroy(w.east, w.east.hosts, "offsite")

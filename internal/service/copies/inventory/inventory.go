@@ -95,10 +95,14 @@ func (c *Copy) String() string {
 
 // Dated is String with the instant that the copy holds.
 func (c *Copy) Dated() string {
-	if c.Undated || c.Unrecorded {
-		return c.String() + " (of unknown age)"
+	date := c.Time.UTC().Format(time.RFC3339)
+	switch {
+	case c.Unrecorded || c.Undated && c.Time.IsZero():
+		date = "of unknown age"
+	case c.Undated:
+		date += " or later"
 	}
-	return c.String() + " (" + c.Time.UTC().Format(time.RFC3339) + ")"
+	return c.String() + " (" + date + ")"
 }
 
 // Inventory answers for one state. It builds its indexes on first use, so it is for one goroutine.
