@@ -34,7 +34,7 @@ func (r *recovery) notes() (notes []string) {
 		}
 	}
 	if i := fsm.Instances.Get(r.view, r.vm.ID); i != nil && i.Executing() {
-		notes = append(notes, warning(r.vm, "is shut down, and started again"))
+		notes = append(notes, warning(r.vm, "is shut down, and started again; first copy out any newer data that its guest can still read"))
 	}
 	if len(r.kept) > 0 {
 		notes = append(notes, "vm "+r.vm.Name+" keeps the healthy "+disksText(diskNames(r.kept)))
