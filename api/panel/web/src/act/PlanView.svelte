@@ -54,6 +54,7 @@
     <section>
       <h3>{unchanged ? t.act.nothing : t.act.plan}</h3>
       <ul class="changes">
+        {#each notes as note (note)}<li>{note}</li>{/each}
         {#each kept.slice(0, shownMax) as change (change.kind + change.key)}
           <li>
             <p>{wordsOf(change.kind)} <strong>{short(change.key)}</strong> <span class="soft">{change.before ? t.act.update : t.act.create}</span></p>
@@ -68,7 +69,6 @@
             <p class="soft">{placement.decision.summary}</p>
           </li>
         {/each}
-        {#each notes as note (note)}<li>{note}</li>{/each}
       </ul>
     </section>
   {/if}
