@@ -78,7 +78,7 @@ func TestADrainWaitsForItsImageAndNamesTheDataThatStays(t *testing.T) {
 		image := fsm.Images.Get(c.f.Read(), "default/base")
 		c.stored(api.KindImage, image.ID, 2)
 		c.volumeOn(2, "detached", "base")
-		c.volumeOn(3, "elsewhere", "")
+		c.volumeOn(3, "on-node3", "")
 		c.do(fsm.Volumes.Delete("default", "deleted", c.volumeOn(2, "deleted", "").Modified))
 		c.do(fsm.ReportPoolScan.Entry(fsm.PoolScanReport{Node: "node2", Epoch: c.node(2).Epoch, Pool: fsm.DefaultPool,
 			Volumes: []api.UnknownVolume{{ID: nodeID(9)}}}))
@@ -93,7 +93,7 @@ func TestADrainWaitsForItsImageAndNamesTheDataThatStays(t *testing.T) {
 		c.stored(api.KindImage, image.ID, 1)
 		newMovers(c).until(l, "the drain is done", func() bool { return c.task("drain").State == api.TaskDone })
 		for _, text := range []string{strings.Join(notes, "\n"), c.task("drain").Step} {
-			for name, stays := range map[string]bool{"detached": true, "deleted": true, nodeID(9): true, "elsewhere": false} {
+			for name, stays := range map[string]bool{"detached": true, "deleted": true, nodeID(9): true, "on-node3": false} {
 				if strings.Contains(text, name) != stays {
 					t.Errorf("%s stays: %t, but got %q", name, stays, text)
 				}
