@@ -128,10 +128,23 @@ func judgeSetAside(r *service.Report, v *api.Volume, stored *api.Replica) {
 		Do("vm copies --unowned")
 }
 
+// mayStillRun reports whether a node was lost, or has lost its vote in a cluster that was recovered without its majority.
+func mayStillRun(view *fsm.View, node *api.Node) bool {
+	if node.Lost || node.Voter || node.Lease != api.NodeFenced {
+		return node.Lost
+	}
+	for survivor := range fsm.Nodes.All(view) {
+		if survivor.Recovered != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // adviseNode tells how to give up a lost node on which VMs wait.
 func adviseNode(view *fsm.View, c *service.Condition) {
 	node := fsm.Nodes.Get(view, c.Name)
-	if c.Code != api.EventNodeDown || node == nil || !node.Lost || c.Next != "debvisor why node/"+node.Name {
+	if c.Code != api.EventNodeDown || node == nil || !mayStillRun(view, node) || c.Next != "debvisor why node/"+node.Name {
 		return
 	}
 	for range fsm.Instances.By(view, "owner", node.Name) {
