@@ -243,8 +243,11 @@ func (r *region) stores() []storeRow {
 	return rows
 }
 
-// repairStores takes over the stores that have survived, and replaces the others.
+// repairStores takes over the stores that have survived, and replaces the others. The image may have lost its only copy too.
 func (w *world) repairStores() {
+	for _, r := range w.regions() {
+		eventually(func() { w.run(r, "image upload base --file %s", w.path("base.raw")) })
+	}
 	for _, name := range stores {
 		if _, err := os.Stat(w.path(name)); err != nil {
 			w.replaceStore(name)

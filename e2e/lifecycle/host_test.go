@@ -30,6 +30,11 @@ func (w *world) drain() {
 
 // empty drains a host. No disk may stay on it, and no standby that the drain has not named.
 func (w *world) empty(r *region, host *harness.Node) {
+	for _, g := range w.guests {
+		if w.hostOf(g) == host {
+			w.prepareMigration(g)
+		}
+	}
 	w.allowed(r, "node drain %s", host.Name)
 	result := succeeded(w.try(r, "node drain %s", host.Name))
 	for _, g := range w.guests {

@@ -3,6 +3,7 @@ package lifecycle_test
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins/sim"
@@ -95,8 +96,20 @@ func (g *guest) readLabel() { g.gold = g.vm().Labels["tier"] == "gold" }
 
 func (w *world) migrate() {
 	if g := pick(w, w.guests, movable); g != nil {
-		w.allowed(g.region, "vm migrate %s --copy-storage", g.name)
+		w.prepareMigration(g)
 		w.run(g.region, "vm migrate %s --copy-storage", g.name)
+	}
+}
+
+// prepareMigration deletes the snapshots that a refusal names, because they include a disk that was replaced.
+func (w *world) prepareMigration(g *guest) {
+	for !w.allowed(g.region, "vm migrate %s --copy-storage", g.name) {
+		refusal := g.region.Run("vm", "migrate", g.name, "--copy-storage", "--plan").Stderr
+		_, advice, found := strings.Cut(refusal, "debvisor vm snapshot delete "+g.name)
+		if !found {
+			return
+		}
+		w.confirm(g.region, "vm snapshot delete %s %s", g.name, strings.Fields(advice)[0])
 	}
 }
 
