@@ -113,7 +113,7 @@ func TestDeletedDataComesBack(t *testing.T) {
 	u.must("vm delete shop")
 	u.eventually("its guest is gone", func() bool { return strings.Contains(u.must("why instance/"+id).out, "does not exist") })
 	u.must("trash restore vm/shop")
-	u.says("vm list", "stopped")
+	u.eventually("its node reports it as stopped", func() bool { return strings.Contains(u.must("vm list").out, "stopped") })
 	u.says("vm start shop", "running")
 
 	u.must("vm protect shop")
