@@ -10,7 +10,7 @@ import (
 
 const (
 	diskRecordsPause = 100 * time.Millisecond // at least, between two passes over the records
-	diskRecordsRest  = 10                     // the pause is so many times as long as the pass, which bounds its share of a core
+	diskRecordsRest  = 10                     // ratio of the pause to the pass, which limits its share of a core
 	diskRecordsAgain = 5 * time.Second        // at most, between two passes
 )
 

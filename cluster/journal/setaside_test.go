@@ -11,7 +11,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/journal"
 )
 
-// restartOn does what a single node does with this file: it restores a snapshot of so many entries, replays the others, and
+// restartOn does what a single node does with this file: it restores a snapshot of the first entries, replays the others, and
 // salvages. The journal must then verify. It returns the number of records that were archived.
 func restartOn(t *testing.T, content []byte, entries []journal.Entry, snapshot int) (j *journal.Journal, archived int) {
 	t.Helper()

@@ -31,7 +31,7 @@ func (q quota) Put(ctx context.Context, name string, data []byte, until time.Tim
 	return q.Backend.Put(ctx, name, data, until)
 }
 
-// partlyUsedPacks leaves one backup, which needs so many of the four blocks in each of five packs.
+// partlyUsedPacks leaves one backup, which needs the given number of the four blocks in each of five packs.
 func partlyUsedPacks(f *fixture, needed uint64) (m *backupstore.Manifest, d *disk, usedBytes int64) {
 	var seeds []uint64
 	for first := uint64(10); first <= 50; first += 10 {

@@ -128,7 +128,7 @@ func (w *world) work() {
 	w.check(w.Sync(w.Context()))
 }
 
-// rewind goes back to the state after so many entries, by a restore or a recovery.
+// rewind goes back to the state after the given number of entries, by a restore or a recovery.
 func (w *world) rewind(entries int, recovery bool) {
 	w.log = slices.Clone(w.log[:entries])
 	w.machine = fsmtest.NewMachine()
