@@ -9,7 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/dedicated"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/dedicated"
 	"github.com/debvisor/debvisor/plugins"
 )
 

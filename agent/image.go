@@ -13,7 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/filesum"
+	"github.com/debvisor/debvisor/internal/service/image/lib/filesum"
 	"github.com/debvisor/debvisor/plugins"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/debvisor/debvisor/internal/atomicfile"
+	"github.com/debvisor/debvisor/internal/lib/atomicfile"
 	"github.com/debvisor/debvisor/plugins"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/spareimage"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/spareimage"
 )
 
 const keySpare = "spare/" // + key of the image

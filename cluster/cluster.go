@@ -29,7 +29,7 @@ import (
 	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/cluster/journal"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/diskreserve"
+	"github.com/debvisor/debvisor/internal/lib/diskreserve"
 )
 
 // Exit statuses of a process that must end.

@@ -1,6 +1,6 @@
 package cluster
 
-import "github.com/debvisor/debvisor/internal/diskreserve"
+import "github.com/debvisor/debvisor/internal/lib/diskreserve"
 
 // ReserveOn keeps the reserve on a simulated disk.
 func (c *Config) ReserveOn(disk diskreserve.Disk) { c.reserveDisk = disk }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/journal"
-	"github.com/debvisor/debvisor/internal/diskreserve"
+	"github.com/debvisor/debvisor/internal/lib/diskreserve"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/diskreserve"
+	"github.com/debvisor/debvisor/internal/lib/diskreserve"
 )
 
 const spacePoll = time.Second

@@ -9,7 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/diskreserve"
+	"github.com/debvisor/debvisor/internal/lib/diskreserve"
 )
 
 // tightDisk is a simulated disk on which each write of the journal takes 3 MiB.

@@ -8,7 +8,7 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/diskreserve"
+	"github.com/debvisor/debvisor/internal/lib/diskreserve"
 )
 
 // fullDisk never has free space, and records the largest release.

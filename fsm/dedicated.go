@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/dedicated"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/dedicated"
 )
 
 const (

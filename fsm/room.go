@@ -2,7 +2,7 @@ package fsm
 
 import (
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/dedicated"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/dedicated"
 )
 
 // checkNodeRoom refuses an edit that makes a VM larger than the node that owns it

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/diskuse"
+	"github.com/debvisor/debvisor/plugins/internal/diskuse"
 )
 
 // Bounds of one run of qemu-img.

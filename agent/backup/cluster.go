@@ -14,7 +14,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/plugins/clusterbackup"
+	"github.com/debvisor/debvisor/internal/service/backup/lib/clusterbackup"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/debvisor/debvisor/agent/internal/standbyfile"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/backoff"
+	"github.com/debvisor/debvisor/internal/lib/backoff"
 )
 
 // Limits of each kind of work for standbys on one node.

@@ -10,7 +10,7 @@ import (
 	"github.com/debvisor/debvisor/agent/internal/standbyfile"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/headroom"
+	"github.com/debvisor/debvisor/internal/service/backup/lib/headroom"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/atomicfile"
-	"github.com/debvisor/debvisor/internal/backoff"
+	"github.com/debvisor/debvisor/internal/lib/atomicfile"
+	"github.com/debvisor/debvisor/internal/lib/backoff"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/crypto/argon2"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/guessing"
+	"github.com/debvisor/debvisor/api/authn/internal/guessing"
 )
 
 // Cost is what hashing a password takes, as RFC 9106 names it.

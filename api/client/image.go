@@ -15,7 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/catalog"
-	"github.com/debvisor/debvisor/internal/filesum"
+	"github.com/debvisor/debvisor/internal/service/image/lib/filesum"
 )
 
 // Limits of moving images.

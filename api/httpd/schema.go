@@ -6,7 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
-	"github.com/debvisor/debvisor/internal/schema"
+	"github.com/debvisor/debvisor/internal/lib/schema"
 )
 
 func (s *Server) registerKindSchemas() error {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/schema"
+	"github.com/debvisor/debvisor/internal/lib/schema"
 )
 
 func TestEveryWritableKindHasAForm(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/querylimit"
+	"github.com/debvisor/debvisor/internal/service/history/lib/querylimit"
 )
 
 func normalizeAlerting(o api.Object) {

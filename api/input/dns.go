@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/dnstext"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/dnstext"
 )
 
 func normalizeDNSZone(z *api.DNSZone) {

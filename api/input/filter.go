@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/emptyfilter"
+	"github.com/debvisor/debvisor/internal/lib/emptyfilter"
 )
 
 // emptyFilters refuses filters without entries. They are counted, so that a stored one does not excuse a second.

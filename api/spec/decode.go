@@ -13,7 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/input"
-	"github.com/debvisor/debvisor/internal/emptyfilter"
+	"github.com/debvisor/debvisor/internal/lib/emptyfilter"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/input"
-	"github.com/debvisor/debvisor/internal/dnstext"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/dnstext"
 )
 
 // withDNSSeconds lets the durations of DNS objects be written as in a zone file, e.g. 300 or "1W".

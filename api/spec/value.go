@@ -12,7 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/input"
-	"github.com/debvisor/debvisor/internal/emptyfilter"
+	"github.com/debvisor/debvisor/internal/lib/emptyfilter"
 )
 
 // ValueField is an attribute of an object that is written as a single value, as in Terraform. Names and units are those of

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/atomicfile"
+	"github.com/debvisor/debvisor/internal/lib/atomicfile"
 )
 
 // Limits of Compact.

@@ -16,7 +16,7 @@ import (
 	bbolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/atomicfile"
+	"github.com/debvisor/debvisor/internal/lib/atomicfile"
 )
 
 // incidentSuffix names the file that holds the Incident, beside the journal's file.

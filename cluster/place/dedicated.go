@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/dedicated"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/dedicated"
 )
 
 // dedicate returns the CPUs and huge pages that a VM has or would get on a host, or the reason why it gets none.

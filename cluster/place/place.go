@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/dedicated"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/dedicated"
 )
 
 // DefaultPool holds the disks of a VM that name no pool.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/directory"
+	"github.com/debvisor/debvisor/internal/service/ldap/lib/directory"
 )
 
 // ldapAttemptsMax bounds the concurrent sign-ins at one provider. They never wait in the queue of local users.

@@ -19,7 +19,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/querylimit"
+	"github.com/debvisor/debvisor/internal/service/history/lib/querylimit"
 	"github.com/debvisor/debvisor/plugins/history"
 )
 

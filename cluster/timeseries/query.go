@@ -18,7 +18,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/series"
-	"github.com/debvisor/debvisor/internal/querylimit"
+	"github.com/debvisor/debvisor/internal/service/history/lib/querylimit"
 	"github.com/debvisor/debvisor/plugins/history"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/debvisor/debvisor/internal/client/terraform"
 	"github.com/debvisor/debvisor/internal/release"
-	"github.com/debvisor/debvisor/internal/terraform"
 )
 
 func main() {

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/plugins/diskio"
+	"github.com/debvisor/debvisor/internal/lib/diskio"
 	"github.com/debvisor/debvisor/plugins"
 )
 

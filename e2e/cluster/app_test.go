@@ -16,7 +16,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/internal/inventory/inventorytest"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/inventory/inventorytest"
 )
 
 const wikiApp = `# Wiki

@@ -13,9 +13,9 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/localfs"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/remote"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/localfs"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/remote"
 )
 
 const importDiskBytes = 64 * api.MiB

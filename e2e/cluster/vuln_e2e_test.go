@@ -13,8 +13,8 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/internal/inventory/inventorytest"
-	"github.com/debvisor/debvisor/internal/vuln/vulntest"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/inventory/inventorytest"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/vuln/vulntest"
 )
 
 const probeCVE = "CVE-2026-0001"

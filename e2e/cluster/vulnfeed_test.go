@@ -17,7 +17,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/internal/vuln/vulntest"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/vuln/vulntest"
 )
 
 // feedMirror serves feeds to a cluster.

@@ -21,6 +21,7 @@ var (
 // metricSources match the files that declare metrics, including those of any service and its engines.
 var metricSources = []string{
 	nodePackage + "/*.go", "api/httpd/*.go", "api/grpcd/*.go", "internal/service/*/*.go", "internal/service/*/*/*.go",
+	"internal/service/*/*/daemon/*.go",
 }
 
 // metricsPage lists the metrics of /metrics from their declarations. A scrape would miss those of unused services.

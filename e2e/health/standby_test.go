@@ -11,7 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/standbytest"
+	"github.com/debvisor/debvisor/internal/service/standby/standbytest"
 )
 
 func (w *world) standby() *api.LocalStandby {

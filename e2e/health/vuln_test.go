@@ -7,7 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/vuln"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
 
 func scorePromises() []promise {

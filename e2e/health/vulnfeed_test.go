@@ -7,8 +7,8 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/service/vulnfeed/update"
-	"github.com/debvisor/debvisor/internal/vuln"
+	"github.com/debvisor/debvisor/internal/service/vuln/feed/update"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
 
 func (w *world) uploadFeedImage() *api.Image {

@@ -20,8 +20,8 @@ import (
 	"github.com/debvisor/debvisor/cluster/signin"
 	"github.com/debvisor/debvisor/e2e/ldap"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/directory"
 	"github.com/debvisor/debvisor/internal/service/ldap/check"
+	"github.com/debvisor/debvisor/internal/service/ldap/lib/directory"
 )
 
 // offline is a world whose directory is down. It opens no socket.

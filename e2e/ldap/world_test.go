@@ -19,7 +19,7 @@ import (
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 	"github.com/debvisor/debvisor/e2e/ldap"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/directory"
+	"github.com/debvisor/debvisor/internal/service/ldap/lib/directory"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }

@@ -152,7 +152,7 @@ var reflecting = map[string]string{
 	"api/spec/derive.go":           "the block of a kind follows from its Go type",
 	"api/spec/merge.go":            "it copies an object of any kind",
 	"api/spec/secret.go":           "the values of HCL take a type of Go for what is no text",
-	"internal/emptyfilter":         "the API and the HCL reader share one table of fields, named as in JSON",
+	"internal/lib/emptyfilter":     "the API and the HCL reader share one table of fields, named as in JSON",
 	"plugins/libvirt/domainxml.go": "what was written is compared with what reads back, whatever fields it has",
 }
 

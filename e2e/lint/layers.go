@@ -33,19 +33,23 @@ const (
 	basics      = "api Helper Vocabulary "
 	stateful    = basics + "fsm Engine Library Failover plugins "
 	belowDaemon = "api/... fsm ha/... plugins/... cluster/... agent/... internal/... "
+
+	adapterImports = basics + "plugins Library plugins/sdk ha/cgroup ha/process"
+	adapterReason  = "adapters do not know each other, nor the cluster that they serve"
 )
 
 // layers puts each package into the first layer that matches it. Within a layer, a package may also import the packages
 // above and below its own directory.
 var layers = []layer{
 	{"Test", "e2e/...", "*/...", anyLibrary, "tests see everything, and nothing that ships depends on them"},
-	{"Simulation", "fsm/fsmtest ha/hatest internal/standbytest", "api fsm Helper Failover internal/standbytest", anyLibrary,
+	{"Simulation", "fsm/fsmtest ha/hatest internal/service/standby/standbytest",
+		"api fsm Helper Failover internal/service/standby/standbytest", anyLibrary,
 		"a simulation drives production rules without a machine"},
 
 	{"Domain", "api", "", "", "everything may import the domain, and Apply runs it"},
-	{"State", "fsm", "api ha/ownership ha/timing internal/dedicated", "github.com/hashicorp/go-memdb",
+	{"State", "fsm", "api ha/ownership ha/timing internal/service/vm/lib/dedicated", "github.com/hashicorp/go-memdb",
 		"Apply is a function of the state and the entry"},
-	{"Helper", "internal/dedicated", "api", "", "Apply and placement share these rules"},
+	{"Helper", "internal/service/vm/lib/dedicated", "api", "", "Apply and placement share these rules"},
 	{"Failover", "ha/ownership", "api", "", "Apply and the simulation share these rules"},
 	{"Failover", "ha/lease ha/recovery ha/supervisor ha/timing ha/watch", "", "", "failover is decided by functions of events and times"},
 	{"Fencing", "ha/... cmd/supervisor", "Fencing ha/supervisor ha/timing", "golang.org/x/sys",
@@ -53,24 +57,38 @@ var layers = []layer{
 	{"Standalone", "plugins/sdk/... api/rpc/debvisor/... api/panel", "", anyLibrary, "it needs nothing else of this module"},
 
 	{"CLI", "cmd/debvisor cmd/debvisor/internal/cli/...", belowDaemon + "Node Tool", anyLibrary, "nothing that ships depends on tests"},
-	{"Provider", "cmd/terraform-provider-debvisor internal/terraform", basics + "Client Provider", anyLibrary, "it is a client of the API"},
+	{"Provider", "cmd/terraform-provider-debvisor internal/client/terraform", basics + "Client Provider", anyLibrary,
+		"it is a client of the API"},
 	{"Node", "cmd/debvisor/internal/node/...", belowDaemon + "Tool", anyLibrary, "the daemon knows nothing of the command line"},
 	{"Tool", "cmd/debvisor/internal/...", basics + "Client Library plugins", anyLibrary, "these tools work without a server"},
-	{"Wiring", "internal/service/daemon/... internal/service/*/daemon/...", belowDaemon, anyLibrary, "the node imports its services"},
+	{"Wiring", "internal/service/daemon/... internal/service/*/daemon/... internal/service/vuln/feed/daemon", belowDaemon, anyLibrary,
+		"the node imports its services"},
 
 	{"HTTP", "api/httpd", basics + "fsm api/authn Engine Contract Service internal/service/all", anyLibrary,
 		"the HTTP API reaches the cluster through interfaces"},
 	{"GRPC", "api/grpcd", basics + "api/rpc/debvisor/...", anyLibrary, "gRPC reaches the cluster only through the HTTP handler"},
-	{"Client", "api/client/... internal/awayplan", basics + "api/client api/rpc/debvisor/...", anyLibrary,
+	{"Client", "api/client/... internal/client/awayplan", basics + "api/client api/rpc/debvisor/...", anyLibrary,
 		"a client brings no server with it"},
 	{"Server", "api/authn api/rpc", basics, anyLibrary, "passwords and messages between nodes are checked without a cluster"},
-	{"Vocabulary", "api/... internal/querylimit internal/schema internal/setplan internal/appcatalog internal/service/vm/vmdefaults",
+	{"Vocabulary", "api/... internal/service/history/lib/querylimit internal/lib/schema internal/client/setplan " +
+		"internal/service/app/lib/appcatalog internal/service/vm/vmdefaults",
 		basics, anyLibrary, "clients and nodes share it, so it needs no cluster"},
+
+	{"PluginContract", "plugins", "api Helper", "", "contracts bring no library with them"},
+	{"Library", "plugins/acme plugins/anomaly plugins/backup* plugins/bitmaps plugins/history plugins/hostnet plugins/image* plugins/nbd " +
+		"plugins/notify internal/service/backup/lib/clusterbackup internal/lib/diskio internal/service/vmimport/lib/vmsource/...",
+		basics + "plugins Library", anyLibrary,
+		"formats and protocols work without a cluster"},
+	{"Adapter", "internal/service/forward/lib/floating", adapterImports, anyLibrary, adapterReason},
+	{"Helper", "internal/lib/... internal/service/*/lib/... internal/client/... internal/release plugins/internal/diskuse " +
+		"plugins/internal/xenport", "api Helper", anyLibrary, "nearly every layer imports helpers"},
+	{"Adapter", "plugins/...", adapterImports, anyLibrary, adapterReason},
 
 	{"Engine", "internal/service/copies/inventory", basics + "fsm", "", "it is derived from the state, for services and controllers alike"},
 	{"Contract", "internal/service", basics + "fsm", anyLibrary, "the contract knows none of its services"},
 	{"ServiceList", "internal/service/all", basics + "fsm Contract Service", "", "the HTTP API imports the list, so it has no wiring"},
-	{"Service", "internal/service/*", stateful + "Contract Service Controller Loop", anyLibrary,
+	{"Service", "internal/service/* internal/service/vuln/feed internal/service/runbook/builtin",
+		stateful + "Contract Service Controller Loop", anyLibrary,
 		"the rules of a service need no HTTP server, Raft or daemon"},
 	{"Loop", "internal/service/*/...", stateful + "Contract Controller Agent Loop", anyLibrary, "loops are given their adapters"},
 
@@ -85,15 +103,6 @@ var layers = []layer{
 	{"Raft", "cluster", basics + "fsm api/rpc cluster/journal", anyLibrary, "Raft carries entries and does not know what they mean"},
 	{"Stateless", "cluster/gossip cluster/journal cluster/place", basics, anyLibrary, "it is given its input, and cannot reach the state"},
 	{"Engine", "cluster/...", stateful + "api/authn", anyLibrary, "an engine reads the state, and reaches Raft through interfaces"},
-
-	{"PluginContract", "plugins", "api Helper", "", "contracts bring no library with them"},
-	{"Library", "plugins/acme plugins/anomaly plugins/backup* plugins/bitmaps plugins/history plugins/hostnet plugins/image* plugins/nbd " +
-		"plugins/notify internal/plugins/clusterbackup internal/plugins/diskio internal/plugins/vmsource/...",
-		basics + "plugins Library", anyLibrary,
-		"formats and protocols work without a cluster"},
-	{"Adapter", "plugins/... internal/plugins/...", basics + "plugins Library plugins/sdk ha/cgroup ha/process", anyLibrary,
-		"adapters do not know each other, nor the cluster that they serve"},
-	{"Helper", "internal/...", "api Helper", anyLibrary, "nearly every layer imports helpers"},
 }
 
 // Package is what the layer check needs to know of a package.

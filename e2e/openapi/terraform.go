@@ -8,8 +8,8 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/openapi"
 	"github.com/debvisor/debvisor/api/spec"
-	"github.com/debvisor/debvisor/internal/schema"
-	"github.com/debvisor/debvisor/internal/terraform"
+	"github.com/debvisor/debvisor/internal/client/terraform"
+	"github.com/debvisor/debvisor/internal/lib/schema"
 )
 
 const terraformPage = "docs/reference/terraform.md"

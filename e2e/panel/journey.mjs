@@ -239,7 +239,7 @@ async function scheduleJob() {
 
 /** uploadAppliance offers an OVA as an image: under another extension the node refuses it, and under its own it is imported. */
 async function uploadAppliance() {
-  const samples = join(web, '../../../internal/plugins/vmsource/testdata')
+  const samples = join(web, '../../../internal/service/vmimport/lib/vmsource/testdata')
   const ova = execFileSync('tar', ['--format=ustar', '-cf', '-', '-C', samples, 'appliances.ovf'])
   await go(page, '/images/upload')
   await field('File').setInputFiles(write('appliance.img', ova))

@@ -18,9 +18,9 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/internal/appcatalog"
-	"github.com/debvisor/debvisor/internal/inventory/inventorytest"
-	"github.com/debvisor/debvisor/internal/vuln/vulntest"
+	"github.com/debvisor/debvisor/internal/service/app/lib/appcatalog"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/inventory/inventorytest"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/vuln/vulntest"
 )
 
 func TestAnAppIsScannedInstalledUpgradedAndRemoved(t *testing.T) {

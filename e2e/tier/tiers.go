@@ -31,7 +31,7 @@ var (
 	// racePackages share memory between goroutines. ./ha/... is omitted: under the race detector it
 	// needs more than eight minutes on two cores.
 	racePackages = []string{"./fsm", "./cluster/...", "./agent/...", "./api/...", "./plugins/...", "./internal/service/dns/...",
-		"./internal/service/vuln/...", "./internal/vuln"}
+		"./internal/service/vuln/...", "./internal/service/vuln/lib/vuln"}
 
 	serial = []string{"-p=1", "-parallel=1"}
 )

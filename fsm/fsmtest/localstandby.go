@@ -9,7 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/standbytest"
+	"github.com/debvisor/debvisor/internal/service/standby/standbytest"
 )
 
 // standbyMakers all take the next step of some standby, because each operation needs the ones before it.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/standbytest"
+	"github.com/debvisor/debvisor/internal/service/standby/standbytest"
 )
 
 // In a plan with standbys, every VM has two local disks. The leader proposes a promotion whenever a VM has no host, so only

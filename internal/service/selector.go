@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/emptyfilter"
+	"github.com/debvisor/debvisor/internal/lib/emptyfilter"
 )
 
 // EmptySelector is a label without a value in a selector. api.MatchLabels takes it for every object that lacks the label.

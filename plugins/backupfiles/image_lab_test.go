@@ -13,8 +13,8 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/lab"
-	"github.com/debvisor/debvisor/internal/inventory"
-	"github.com/debvisor/debvisor/internal/vuln"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/inventory"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 	"github.com/debvisor/debvisor/plugins/backupfiles"
 )
 

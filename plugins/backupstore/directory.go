@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/diskreserve"
+	"github.com/debvisor/debvisor/internal/lib/diskreserve"
 )
 
 const (

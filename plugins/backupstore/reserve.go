@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/diskreserve"
+	"github.com/debvisor/debvisor/internal/lib/diskreserve"
 )
 
 // Packs leave a part of a directory's file system free, because garbage collection has to write before it can delete.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/debvisor/debvisor/internal/overlay"
+	"github.com/debvisor/debvisor/internal/service/network/lib/overlay"
 )
 
 func TestOverlayProbesFindTheMTUAndABlockedPort(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/xenport"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/internal/xenport"
 )
 
 // Limits of one set of rules. They are far above what a machine runs.
@@ -18,7 +18,7 @@ const (
 	groupAddressesMax = 1 << 16
 )
 
-// forwardMark is on the connections of forwards, which internal/plugins/floating translates in its own table.
+// forwardMark is on the connections of forwards, which internal/service/forward/lib/floating translates in its own table.
 const forwardMark = 0x64766677
 
 // announcement matches the RARP broadcast with which QEMU tells bridges and switches where a migrated guest is.

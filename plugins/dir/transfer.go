@@ -14,9 +14,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/diskuse"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
+	"github.com/debvisor/debvisor/plugins/internal/diskuse"
 )
 
 // A volume travels as its file, and those that it lies on, which become bases of it alone.

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/xenport"
+	"github.com/debvisor/debvisor/plugins/internal/xenport"
 )
 
 const (

@@ -3,7 +3,7 @@ package hostnet
 import (
 	"strings"
 
-	"github.com/debvisor/debvisor/internal/lazy"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 const notShown = "(not shown)"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/lazy"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 var addsAddress = lazy.Regexp(`\bip (-[46] )?a\w* add `)

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/compression"
+	"github.com/debvisor/debvisor/internal/lib/compression"
 )
 
 const sectorBytes = 512

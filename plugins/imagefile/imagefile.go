@@ -8,7 +8,7 @@ import (
 	"io"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/compression"
+	"github.com/debvisor/debvisor/internal/lib/compression"
 )
 
 // Formats that have to be converted, by qemu-img's names.

@@ -11,9 +11,9 @@ import (
 	"sync"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/diskuse"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
+	"github.com/debvisor/debvisor/plugins/internal/diskuse"
 	"github.com/debvisor/debvisor/plugins/nbd"
 )
 

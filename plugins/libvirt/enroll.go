@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/uefivars"
+	"github.com/debvisor/debvisor/internal/lib/uefivars"
 	"github.com/debvisor/debvisor/plugins"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/zfsarc"
+	"github.com/debvisor/debvisor/internal/lib/zfsarc"
 	"github.com/debvisor/debvisor/plugins"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/diskuse"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/internal/diskuse"
 )
 
 // imageTimeout bounds one run of qemu-img: to delete a snapshot of a large disk.

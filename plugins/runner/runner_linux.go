@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/ha/cgroup"
-	"github.com/debvisor/debvisor/internal/lazy"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 	"github.com/debvisor/debvisor/plugins"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/debvisor/debvisor/internal/overlay"
+	"github.com/debvisor/debvisor/internal/service/network/lib/overlay"
 	"github.com/debvisor/debvisor/plugins"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/debvisor/debvisor/agent/hostconfig"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/renewal"
+	"github.com/debvisor/debvisor/internal/service/certificate/lib/renewal"
 	"github.com/debvisor/debvisor/plugins"
 )
 

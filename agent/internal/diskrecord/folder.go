@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/atomicfile"
+	"github.com/debvisor/debvisor/internal/lib/atomicfile"
 )
 
 // folder is a map with one JSON file for each value, named by its ID.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/atomicfile"
-	"github.com/debvisor/debvisor/internal/backoff"
+	"github.com/debvisor/debvisor/internal/lib/atomicfile"
+	"github.com/debvisor/debvisor/internal/lib/backoff"
 	"github.com/debvisor/debvisor/plugins"
 )
 

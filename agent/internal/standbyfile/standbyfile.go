@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/atomicfile"
+	"github.com/debvisor/debvisor/internal/lib/atomicfile"
 )
 
 // Partial is the value in Written of a volume that holds a mix of two points.

@@ -16,7 +16,7 @@ import (
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/renewal"
+	"github.com/debvisor/debvisor/internal/service/certificate/lib/renewal"
 	"github.com/debvisor/debvisor/plugins/acme"
 )
 

@@ -43,7 +43,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/vm"
 	"github.com/debvisor/debvisor/internal/service/vmimport"
 	"github.com/debvisor/debvisor/internal/service/vuln"
-	"github.com/debvisor/debvisor/internal/service/vulnfeed"
+	"github.com/debvisor/debvisor/internal/service/vuln/feed"
 )
 
 // Services returns every service that has a part in the API.
@@ -87,7 +87,7 @@ func Services() service.List {
 		audit.Service(),
 		runbook.Service(),
 		app.Service(),
-		vulnfeed.Service(),
+		feed.Service(),
 		adoption.Service(),
 		dependents.Service(),
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/appcatalog"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/app/lib/appcatalog"
 )
 
 // downloadTimeout covers an index and its signature.

@@ -8,8 +8,8 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/client/setplan"
 	"github.com/debvisor/debvisor/internal/service"
-	"github.com/debvisor/debvisor/internal/setplan"
 )
 
 // newPlanner reads a request. An empty action stands for the one in its body.

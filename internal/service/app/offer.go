@@ -7,8 +7,8 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/appcatalog"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/app/lib/appcatalog"
 )
 
 // offers are the catalogs as one tenant sees them.

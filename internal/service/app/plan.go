@@ -14,8 +14,8 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/appcatalog"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/app/lib/appcatalog"
 	"github.com/debvisor/debvisor/internal/service/vm/vmdefaults"
 )
 

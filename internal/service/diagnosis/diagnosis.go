@@ -10,7 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
-	"github.com/debvisor/debvisor/internal/service/runbooklist"
+	"github.com/debvisor/debvisor/internal/service/runbook/builtin"
 )
 
 // Limits of one diagnosis.
@@ -130,7 +130,7 @@ func (q *inquiry) result() *api.Diagnosis {
 	d.Facts = q.ranked()
 	if q.alert != nil {
 		d.Alert = q.alert.Name
-		if book := runbooklist.For(q.view, q.alert); book != nil && q.caller.Decide(authz.Read, api.KindRunbook, &book.Meta).Allowed {
+		if book := builtin.For(q.view, q.alert); book != nil && q.caller.Decide(authz.Read, api.KindRunbook, &book.Meta).Allowed {
 			d.Runbook = book.Name
 			d.Advice = book.Advice
 		}

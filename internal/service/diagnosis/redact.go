@@ -9,7 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/commandoutput"
+	"github.com/debvisor/debvisor/internal/lib/commandoutput"
 )
 
 func pattern(expr string) func() *regexp.Regexp {

@@ -7,8 +7,8 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/dnstext"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/dnstext"
 )
 
 func admitZone(c service.Caller, view *fsm.View, before, after api.Object) error {

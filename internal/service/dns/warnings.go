@@ -8,8 +8,8 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/dnstext"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/dnstext"
 )
 
 // recordWarnings lists where a valid record probably does not do what its author meant.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/commandoutput"
+	"github.com/debvisor/debvisor/internal/lib/commandoutput"
 	"github.com/debvisor/debvisor/internal/service"
 )
 

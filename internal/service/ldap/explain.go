@@ -8,8 +8,8 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/directory"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/ldap/lib/directory"
 )
 
 // planNotes names the users that a change of a provider affects, and removes the internal records of accounts from a plan.

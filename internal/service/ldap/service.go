@@ -8,8 +8,8 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/directory"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/ldap/lib/directory"
 )
 
 // Service returns the service's part of the API.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/overlay"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/network/lib/overlay"
 )
 
 // judgeNetworks omits the nodes that are down: node_down reports them, and the other paths still have a verdict.

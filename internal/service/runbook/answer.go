@@ -14,7 +14,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/alert"
-	"github.com/debvisor/debvisor/internal/service/runbooklist"
+	"github.com/debvisor/debvisor/internal/service/runbook/builtin"
 )
 
 // Limits of answering alerts.
@@ -37,7 +37,7 @@ func (e *Engine) Answer(ctx context.Context) (again bool, err error) {
 	})
 	attempts := 0
 	for _, a := range alerts {
-		book := runbooklist.For(view, a)
+		book := builtin.For(view, a)
 		s := subject{a.Kind, fsm.ObjectOf(view, a.Kind, a.Object), a}
 		if book == nil || len(book.Steps) == 0 || s.object == nil || !e.due(ctx, view, book, s) {
 			continue
@@ -145,7 +145,7 @@ func (s subject) selectedBy(view *fsm.View, book *api.Runbook) bool {
 		return false
 	}
 	rule := fsm.AlertRules.Get(view, s.alert.Rule)
-	return book.Answers(runbooklist.Relabeled(view, s.alert, s.object)) && (rule == nil || analysis.Selects(view, rule, s.labels()))
+	return book.Answers(builtin.Relabeled(view, s.alert, s.object)) && (rule == nil || analysis.Selects(view, rule, s.labels()))
 }
 
 // builtInHelps keeps the built-in runbook from proposing to start a VM that the cluster is already trying to start.

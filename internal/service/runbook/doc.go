@@ -5,5 +5,5 @@
 // (advance.go) and checks the result (verify.go). It keeps no progress in memory: Apply records a step in the entry that carries it
 // out (fsm/proposalstep.go).
 //
-// Package diagnosis gathers the evidence, runbooklist has the built-in runbooks, and assistant asks the language model.
+// Package diagnosis gathers the evidence, builtin has the built-in runbooks, and assistant asks the language model.
 package runbook

@@ -10,7 +10,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/alert"
-	"github.com/debvisor/debvisor/internal/service/runbooklist"
+	"github.com/debvisor/debvisor/internal/service/runbook/builtin"
 )
 
 // problems lists the parts of a runbook that cannot work. Each is allowed, because the rule or job may be created later.
@@ -99,7 +99,7 @@ func runbookNotes(c service.Caller, view *fsm.View, name string) (notes []string
 	}
 	var objects []string
 	for a := range fsm.Alerts.Ordered(view, "firing") {
-		if runbooklist.For(view, a) == book && c.Sees(api.KindAlert, a.Name) && a.Object != "" {
+		if builtin.For(view, a) == book && c.Sees(api.KindAlert, a.Name) && a.Object != "" {
 			objects = append(objects, a.Kind+" "+a.Object)
 		}
 	}
@@ -111,14 +111,14 @@ func runbookNotes(c service.Caller, view *fsm.View, name string) (notes []string
 }
 
 func presentBuiltIn(s *service.Story, name string) string {
-	if book := runbooklist.Get(s.View, name); book == nil || book.Modified != 0 {
+	if book := builtin.Get(s.View, name); book == nil || book.Modified != 0 {
 		return ""
 	}
 	return "the built-in " + presentRunbook(s, name)
 }
 
 func presentRunbook(s *service.Story, name string) string {
-	book := runbooklist.Get(s.View, name)
+	book := builtin.Get(s.View, name)
 	suspended := suspension(s.Caller, s.View, book)
 	switch {
 	case book.Disabled:
@@ -135,7 +135,7 @@ func presentRunbook(s *service.Story, name string) string {
 func firingText(s *service.Story, book *api.Runbook) string {
 	var alerts []string
 	for a := range fsm.Alerts.Ordered(s.View, "firing") {
-		a = runbooklist.Relabeled(s.View, a, fsm.ObjectOf(s.View, a.Kind, a.Object))
+		a = builtin.Relabeled(s.View, a, fsm.ObjectOf(s.View, a.Kind, a.Object))
 		if book.Answers(a) && s.Caller.Sees(api.KindAlert, a.Name) && (a.Object == "" || s.Caller.Sees(a.Kind, a.Object)) {
 			alerts = append(alerts, a.Name+" ("+standing(s, book, a)+")")
 		}
@@ -151,7 +151,7 @@ func standing(s *service.Story, book *api.Runbook, a *api.Alert) string {
 	if about.object == nil {
 		return "it has no object to act on"
 	}
-	if chosen := runbooklist.For(s.View, a); chosen != nil && chosen.Name != book.Name {
+	if chosen := builtin.For(s.View, a); chosen != nil && chosen.Name != book.Name {
 		return "runbook " + chosen.Name + " answers it"
 	}
 	return cmp.Or(holdReason(s.Caller, s.View, book, about, s.Caller.Now()),

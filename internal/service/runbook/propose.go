@@ -9,7 +9,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/diagnosis"
-	"github.com/debvisor/debvisor/internal/service/runbooklist"
+	"github.com/debvisor/debvisor/internal/service/runbook/builtin"
 )
 
 // Suggestion is what a language model or an API client proposes.
@@ -109,7 +109,7 @@ func targetOf(c service.Caller, view *fsm.View, t api.ProposalTarget) (subject, 
 func runbookTarget(c service.Caller, view *fsm.View, book *api.Runbook, t api.ProposalTarget) (subject, error) {
 	var alerts []*api.Alert
 	for a := range fsm.Alerts.Ordered(view, "firing") {
-		a = runbooklist.Relabeled(view, a, fsm.ObjectOf(view, a.Kind, a.Object))
+		a = builtin.Relabeled(view, a, fsm.ObjectOf(view, a.Kind, a.Object))
 		if api.MatchAlert(a.Labels, book.Match, book.Matchers) && c.Sees(api.KindAlert, a.Name) {
 			alerts = append(alerts, a)
 		}
@@ -160,8 +160,8 @@ func detailOf(c service.Caller, view *fsm.View, p *api.Proposal, evidence *api.P
 		d.Summary = evidence.Summary
 		d.Cites = evidence.Cites
 	}
-	if book := runbooklist.Get(view, p.Runbook); book != nil && c.Sees(api.KindRunbook, book.Name) {
-		d.Advice = runbooklist.Advice(book, p.Kind, p.Object)
+	if book := builtin.Get(view, p.Runbook); book != nil && c.Sees(api.KindRunbook, book.Name) {
+		d.Advice = builtin.Advice(book, p.Kind, p.Object)
 	}
 	mayDecide := c.Decide(authz.Execute, api.KindProposal, &p.Meta).Allowed
 	if p.State != api.ProposalPending && p.Name != "" {

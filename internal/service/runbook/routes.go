@@ -7,7 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
-	"github.com/debvisor/debvisor/internal/service/runbooklist"
+	"github.com/debvisor/debvisor/internal/service/runbook/builtin"
 )
 
 type namedInput struct {
@@ -55,7 +55,7 @@ func routes() []service.Route {
 func status(r service.Request, _ *struct{}) error {
 	view := r.ReadAvailable()
 	items := []api.RunbookStatus{}
-	for _, book := range runbooklist.All(view) {
+	for _, book := range builtin.All(view) {
 		if r.Decide(authz.Read, api.KindRunbook, &book.Meta).Allowed {
 			items = append(items, api.RunbookStatus{Runbook: *book, BuiltIn: book.Modified == 0, Suspended: suspension(r, view, book)})
 		}
@@ -69,7 +69,7 @@ func planRunbook(r service.Request, view *fsm.View, name string) (*fsm.NewPropos
 	if err := r.Decode(&target); err != nil {
 		return nil, err
 	}
-	book := runbooklist.Get(view, name)
+	book := builtin.Get(view, name)
 	if book == nil || !r.Sees(api.KindRunbook, name) {
 		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRunbook, name).Do("see: debvisor runbook list")
 	}
@@ -109,7 +109,7 @@ func run(r service.Request, in *changeInput) error {
 	if err != nil {
 		return err
 	}
-	if len(draft.Proposal.Steps) == 0 || runbooklist.Get(view, in.Name).Disabled {
+	if len(draft.Proposal.Steps) == 0 || builtin.Get(view, in.Name).Disabled {
 		return api.Errorf(api.CodeConflict, "is disabled, or has no steps").On(api.KindRunbook, in.Name)
 	}
 	same := fsm.ActiveProposal(view, draft.Proposal.ObjectID)

@@ -10,7 +10,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies"
-	"github.com/debvisor/debvisor/internal/spareimage"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/spareimage"
 )
 
 const (

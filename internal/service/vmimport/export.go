@@ -7,9 +7,9 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/remote"
 	"github.com/debvisor/debvisor/internal/service"
-	"github.com/debvisor/debvisor/internal/vmexport"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmexport"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/remote"
 )
 
 // ExportStatus says what the export of a VM still needs.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/remote"
-	"github.com/debvisor/debvisor/internal/vmexport"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmexport"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/remote"
 )
 
 // volumeDisk names the only disk of a source that becomes a volume.

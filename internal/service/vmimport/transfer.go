@@ -9,8 +9,8 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/remote"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/remote"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/backoff"
-	"github.com/debvisor/debvisor/internal/inventory"
-	matcher "github.com/debvisor/debvisor/internal/vuln"
+	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/inventory"
+	matcher "github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
 
 // The schedule of scans.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	matcher "github.com/debvisor/debvisor/internal/vuln"
+	matcher "github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
 
 func first[T any](rows iter.Seq[*T]) *T {

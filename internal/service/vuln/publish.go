@@ -10,7 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	matcher "github.com/debvisor/debvisor/internal/vuln"
+	matcher "github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
 
 const batchBytesMax = fsm.EntrySizeMax / 2

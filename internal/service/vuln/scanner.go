@@ -11,8 +11,8 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/backoff"
-	matcher "github.com/debvisor/debvisor/internal/vuln"
+	"github.com/debvisor/debvisor/internal/lib/backoff"
+	matcher "github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
 
 // Limits of a Scanner.

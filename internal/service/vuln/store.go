@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/atomicfile"
-	matcher "github.com/debvisor/debvisor/internal/vuln"
+	"github.com/debvisor/debvisor/internal/lib/atomicfile"
+	matcher "github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
 
 // record is the outcome of the last scan of an object.

@@ -14,10 +14,10 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/fsm/fsmtest"
-	"github.com/debvisor/debvisor/internal/inventory/inventorytest"
 	"github.com/debvisor/debvisor/internal/service/vuln"
-	matcher "github.com/debvisor/debvisor/internal/vuln"
-	"github.com/debvisor/debvisor/internal/vuln/vulntest"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/inventory/inventorytest"
+	matcher "github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/vuln/vulntest"
 )
 
 const (

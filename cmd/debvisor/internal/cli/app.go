@@ -15,7 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
-	"github.com/debvisor/debvisor/internal/clientenv"
+	"github.com/debvisor/debvisor/internal/client/clientenv"
 )
 
 // Widths of output, in columns.

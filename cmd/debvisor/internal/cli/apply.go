@@ -17,8 +17,8 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
-	"github.com/debvisor/debvisor/internal/awayplan"
-	"github.com/debvisor/debvisor/internal/setplan"
+	"github.com/debvisor/debvisor/internal/client/awayplan"
+	"github.com/debvisor/debvisor/internal/client/setplan"
 )
 
 // fileFlags are the flags of commands that read files.

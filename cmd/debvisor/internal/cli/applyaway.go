@@ -5,7 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/spec"
-	"github.com/debvisor/debvisor/internal/awayplan"
+	"github.com/debvisor/debvisor/internal/client/awayplan"
 )
 
 // skipAway removes the changes of objects that a failover has taken elsewhere. The cluster would refuse them, and with them the

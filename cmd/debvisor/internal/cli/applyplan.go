@@ -10,7 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
-	"github.com/debvisor/debvisor/internal/setplan"
+	"github.com/debvisor/debvisor/internal/client/setplan"
 )
 
 // rename plans the renames that moved blocks ask for, and changes the inventory to what it is after them.

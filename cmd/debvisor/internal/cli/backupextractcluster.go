@@ -5,7 +5,7 @@ import (
 	"crypto/rand"
 	"os"
 
-	"github.com/debvisor/debvisor/internal/plugins/clusterbackup"
+	"github.com/debvisor/debvisor/internal/service/backup/lib/clusterbackup"
 )
 
 // writeCluster assembles a deduplicated cluster backup into the same two files that the older layout holds.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
-	"github.com/debvisor/debvisor/internal/appcatalog"
+	"github.com/debvisor/debvisor/internal/service/app/lib/appcatalog"
 )
 
 const catalogSettings = `

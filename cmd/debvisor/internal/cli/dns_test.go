@@ -14,7 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-const exampleZoneFile = "../../../../internal/zonefile/testdata/example.zone"
+const exampleZoneFile = "../../../../internal/service/dns/lib/zonefile/testdata/example.zone"
 
 const booksRecord = `
 dns_record "%s" {

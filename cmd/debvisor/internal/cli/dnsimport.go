@@ -14,7 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/api/spec"
-	"github.com/debvisor/debvisor/internal/zonefile"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/zonefile"
 )
 
 // dnsImport has the flags of "dns zone import".

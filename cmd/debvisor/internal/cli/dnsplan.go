@@ -13,7 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/zonefile"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/zonefile"
 )
 
 // Limits of a change to a whole zone, which may be larger than any one request.

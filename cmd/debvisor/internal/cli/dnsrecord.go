@@ -12,7 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
-	"github.com/debvisor/debvisor/internal/dnstext"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/dnstext"
 )
 
 // dnsRecordRow is a stored record set, or an automatic one, which has no name.

@@ -11,7 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/input"
-	"github.com/debvisor/debvisor/internal/dnstext"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/dnstext"
 )
 
 // dnsRecordEdit is a command that addresses a record set by its name, or by its zone, host and type. It is not generated, also

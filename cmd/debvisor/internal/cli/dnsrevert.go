@@ -7,7 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
-	"github.com/debvisor/debvisor/internal/zonefile"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/zonefile"
 )
 
 // dnsHistoryPage is the largest page of the API. The server reads the history again for each page.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
-	"github.com/debvisor/debvisor/internal/dnstext"
-	"github.com/debvisor/debvisor/internal/zonefile"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/dnstext"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/zonefile"
 )
 
 const dnsZoneSettings = `

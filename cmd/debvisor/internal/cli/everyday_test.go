@@ -124,7 +124,7 @@ func TestImportOfAnOVAAndAProxmoxVM(t *testing.T) {
 	t.Parallel()
 	u, dir := userOfDev(t, t.TempDir()), t.TempDir()
 	for _, name := range []string{"virtualbox.ovf", "100.conf"} {
-		text, err := os.ReadFile("../../../../internal/plugins/vmsource/testdata/" + name)
+		text, err := os.ReadFile("../../../../internal/service/vmimport/lib/vmsource/testdata/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
-	"github.com/debvisor/debvisor/internal/clientenv"
+	"github.com/debvisor/debvisor/internal/client/clientenv"
 )
 
 func loginCommand(a *app) *cobra.Command {

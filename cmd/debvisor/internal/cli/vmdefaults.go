@@ -18,8 +18,8 @@ import (
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource"
 	"github.com/debvisor/debvisor/internal/service/vm/vmdefaults"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
 )
 
 // noNetwork, as the value of a network flag, stands for no network.

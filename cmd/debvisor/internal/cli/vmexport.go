@@ -15,7 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
-	"github.com/debvisor/debvisor/internal/vmexport"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmexport"
 )
 
 // The files of an exported VM, beside its disks.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/localfs"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/remote"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/localfs"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/remote"
 )
 
 // importVersion is the cluster version from which disks are imported straight into volumes.

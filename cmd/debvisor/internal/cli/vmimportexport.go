@@ -15,9 +15,9 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/localfs"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/remote"
-	"github.com/debvisor/debvisor/internal/vmexport"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmexport"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/localfs"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/remote"
 )
 
 // Limits of an exported VM that is read.

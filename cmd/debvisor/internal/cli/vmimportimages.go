@@ -11,7 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/input"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
 )
 
 // Before cluster version 3, an import uploads each disk as an image, and the VM gets linked clones of them.

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/localfs"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/remote"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/localfs"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/remote"
 )
 
 // runFiles imports the VM of another hypervisor, or one disk.

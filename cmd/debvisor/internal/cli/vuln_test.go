@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/debvisor/debvisor/internal/vuln/vulntest"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/vuln/vulntest"
 )
 
 func TestVulnMatchPrintsEachPackageAndAdvisoryOnce(t *testing.T) {

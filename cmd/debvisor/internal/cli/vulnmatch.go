@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/vuln"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
 
 // vulnMatch is one advisory for one listed package, with the score of its worst CVE.

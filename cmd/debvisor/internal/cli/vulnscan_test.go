@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/inventory/inventorytest"
-	"github.com/debvisor/debvisor/internal/vuln/vulntest"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/inventory/inventorytest"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/vuln/vulntest"
 )
 
 func TestScansShowEachUserTheirOwnObjects(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
-	"github.com/debvisor/debvisor/internal/redact"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
 const (

@@ -28,7 +28,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/loglevel"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/backoff"
+	"github.com/debvisor/debvisor/internal/lib/backoff"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	auditdaemon "github.com/debvisor/debvisor/internal/service/audit/daemon"
 	"github.com/debvisor/debvisor/internal/service/daemon"

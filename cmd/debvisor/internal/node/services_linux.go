@@ -44,7 +44,7 @@ import (
 	vmdaemon "github.com/debvisor/debvisor/internal/service/vm/daemon"
 	importdaemon "github.com/debvisor/debvisor/internal/service/vmimport/daemon"
 	vulndaemon "github.com/debvisor/debvisor/internal/service/vuln/daemon"
-	vulnfeeddaemon "github.com/debvisor/debvisor/internal/service/vulnfeed/daemon"
+	vulnfeeddaemon "github.com/debvisor/debvisor/internal/service/vuln/feed/daemon"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/libvirt"
 )

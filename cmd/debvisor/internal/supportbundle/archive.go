@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/debvisor/debvisor/internal/redact"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
 const topDirectory = "debvisor-support/"

@@ -21,7 +21,7 @@ import (
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/backoff"
+	"github.com/debvisor/debvisor/internal/lib/backoff"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/daemon"

@@ -3,9 +3,9 @@ package daemon
 import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/plugins/floating"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/internal/service/dns/guest"
+	"github.com/debvisor/debvisor/internal/service/forward/lib/floating"
 )
 
 // GuestConfig has the node's settings for ForGuests.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/plugins/floating"
+	"github.com/debvisor/debvisor/internal/service/forward/lib/floating"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bridge"
 )

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/debvisor/debvisor/internal/atomicfile"
+	"github.com/debvisor/debvisor/internal/lib/atomicfile"
 	"github.com/debvisor/debvisor/internal/service/dns/zone"
 )
 

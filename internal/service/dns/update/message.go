@@ -5,7 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/dnstext"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/dnstext"
 	"github.com/debvisor/debvisor/internal/service/dns/server"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/debvisor/debvisor/api/rate"
-	"github.com/debvisor/debvisor/internal/backoff"
+	"github.com/debvisor/debvisor/internal/lib/backoff"
 	"github.com/debvisor/debvisor/internal/service/dns/server"
 )
 

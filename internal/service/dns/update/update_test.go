@@ -14,7 +14,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/dnstext"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/dnstext"
 	"github.com/debvisor/debvisor/internal/service/dns/loader"
 	"github.com/debvisor/debvisor/internal/service/dns/server"
 	"github.com/debvisor/debvisor/internal/service/dns/statetest"

@@ -11,7 +11,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/dnstext"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/dnstext"
 	"github.com/debvisor/debvisor/internal/service/dns/wire"
 )
 

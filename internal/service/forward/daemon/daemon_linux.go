@@ -15,10 +15,10 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
-	"github.com/debvisor/debvisor/internal/plugins/floating"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/internal/service/forward"
+	"github.com/debvisor/debvisor/internal/service/forward/lib/floating"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/backoff"
-	"github.com/debvisor/debvisor/internal/directory"
+	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/service/ldap/lib/directory"
 )
 
 // retryFirst is the wait after a failed check. It doubles up to the provider's interval.

@@ -12,7 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/signin"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/directory"
+	"github.com/debvisor/debvisor/internal/service/ldap/lib/directory"
 )
 
 // groupsShownMax is the number of a user's groups that a test lists.

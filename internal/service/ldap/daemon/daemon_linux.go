@@ -12,11 +12,11 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/directory"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/internal/service/ldap"
 	"github.com/debvisor/debvisor/internal/service/ldap/check"
+	"github.com/debvisor/debvisor/internal/service/ldap/lib/directory"
 	"github.com/debvisor/debvisor/plugins/outbound"
 )
 

@@ -15,9 +15,9 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
-	"github.com/debvisor/debvisor/internal/overlay"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/daemon"
+	"github.com/debvisor/debvisor/internal/service/network/lib/overlay"
 	"github.com/debvisor/debvisor/plugins"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/place"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/standbytest"
+	"github.com/debvisor/debvisor/internal/service/standby/standbytest"
 )
 
 const acceptLoss = `{"accept_loss":true}`

@@ -13,7 +13,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/fsm/fsmtest"
 	"github.com/debvisor/debvisor/internal/service/standby/rounds"
-	"github.com/debvisor/debvisor/internal/standbytest"
+	"github.com/debvisor/debvisor/internal/service/standby/standbytest"
 )
 
 // world is a cluster whose nodes do at once what the state asks. The VM db starts on n1, with its standby on n2.

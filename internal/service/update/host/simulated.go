@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/atomicfile"
+	"github.com/debvisor/debvisor/internal/lib/atomicfile"
 )
 
 const simulatedPhaseTime = 200 * time.Millisecond

@@ -11,8 +11,8 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/tunnel"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource"
 	"github.com/debvisor/debvisor/internal/service/vmimport"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
 )
 
 // The receiver sends two replies as JSON lines: when the volumes are prepared, and at the end. Between them, the sender sends

@@ -14,7 +14,7 @@ import (
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/internal/service/vuln"
-	matcher "github.com/debvisor/debvisor/internal/vuln"
+	matcher "github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 	"github.com/debvisor/debvisor/plugins"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/backoff"
-	"github.com/debvisor/debvisor/internal/inventory"
+	"github.com/debvisor/debvisor/internal/lib/backoff"
 	"github.com/debvisor/debvisor/internal/service/daemon"
+	"github.com/debvisor/debvisor/internal/service/vuln/lib/inventory"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupfiles"
 )

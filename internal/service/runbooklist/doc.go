@@ -1,3 +1,0 @@
-// Package runbooklist has the built-in runbooks, and chooses the runbook that answers an alert. It is separate from package
-// runbook, because the diagnosis needs it too. See docs/guide/runbooks.md.
-package runbooklist
