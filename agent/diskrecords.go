@@ -19,7 +19,7 @@ func keepDiskRecords(ctx context.Context, n Node) error {
 	for {
 		view := n.a.view()
 		began := time.Now()
-		if err := n.a.diskRecords.Sync(ctx); err != nil && ctx.Err() == nil && n.a.seen.first("disk-records") {
+		if err := n.a.diskRecords.Sync(ctx); err != nil && ctx.Err() == nil && n.Epoch() != 0 && n.a.seen.first("disk-records") {
 			n.Log().Warn("cannot update the records of this node's disks; retrying", "error", err)
 		}
 		if !wait(ctx, min(diskRecordsAgain, max(diskRecordsPause, diskRecordsRest*time.Since(began)))) {
@@ -32,7 +32,9 @@ func keepDiskRecords(ctx context.Context, n Node) error {
 		case <-fsm.Volumes.Watch(view):
 		case <-fsm.Replicas.Watch(view):
 		case <-fsm.PoolScans.Watch(view):
-		case <-fsm.Nodes.WatchKey(view, n.Name()):
+		case <-fsm.Snapshots.Watch(view):
+		case <-fsm.RestoreWaits.Watch(view):
+		case <-fsm.Nodes.Watch(view):
 		case <-time.After(diskRecordsAgain):
 		}
 	}

@@ -95,6 +95,9 @@ func (a *Agent) addChanges(changes []api.Change) {
 		case fsm.VMRecords.Kind():
 			a.addInstance(c.Key)
 			a.addVolumeChecks(true)
+		case fsm.RestoreWaits.Kind():
+			a.addAll()
+			a.addVolumeChecks(true)
 		case api.KindTrash:
 			a.addPurged(c)
 		case api.KindTask:

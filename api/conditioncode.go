@@ -65,6 +65,7 @@ const (
 	EventBackupStoreFilling  = "backup_store_filling"
 	EventVolumeUnknown       = "volume_unknown"
 	EventVMDisksOutdated     = "vm_disks_outdated"
+	EventRestoreUnconfirmed  = "restore_unconfirmed"
 	EventDSUnchecked         = "dnssec_ds_unchecked"
 	EventCopiesOnOneHost     = "copies_on_one_host"
 )
@@ -151,6 +152,7 @@ var conditionCodes = []ConditionCode{
 	{EventBackupStoreFilling, SeverityWarning, time.Minute, 4, "", "The file system of a backup store is nearly full."},
 	{EventVolumeUnknown, SeverityWarning, time.Minute, 4, "", "A pool holds a volume that the cluster does not know."},
 	{EventVMDisksOutdated, SeverityCritical, 0, 4, "", "A VM waits, because it last ran on other disks than the restored cluster knows."},
+	{EventRestoreUnconfirmed, SeverityCritical, 0, 4, "", "The VMs of a restored cluster wait, because a host may have newer disks."},
 	{EventDSUnchecked, SeverityWarning, 0, 4, "", "The cluster was restored, so the DS record of a zone may belong to a lost key."},
 	{EventCopiesOnOneHost, SeverityWarning, 15 * time.Minute, 4, "", "The disks of a VM and all of its backups are on one host."},
 }

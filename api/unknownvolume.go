@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // UnknownVolumesMax is how many unknown volumes a node reports for one pool. The others appear as these are adopted or discarded.
 const UnknownVolumesMax = 200
@@ -64,6 +67,8 @@ type VMRecord struct {
 	Nodes      map[string]string `json:"nodes,omitzero"`   // node of each volume, by its ID
 	Owner      string            `json:"owner,omitzero"`   // node that last had the VM
 	Settled    bool              `json:"settled,omitzero"` // it agrees with the state, or was adopted or declined; only its time is kept
+
+	Inferred bool `json:"inferred,omitzero"` // its node ran release 1.0.0, which noted only the IDs of the volumes
 }
 
 // Validate implements Object.
@@ -92,11 +97,39 @@ func (r *VMRecord) Validate() error {
 // Rewind records that a restore or a recovery of the cluster has undone all changes between Since and its own creation.
 type Rewind struct {
 	Meta
-	Since time.Time `json:"since"` // last change of a VM or volume that the state still has
+	Since time.Time `json:"since"` // last change of a VM, volume or snapshot that the state still has
 }
 
 // Validate implements Object.
 func (r *Rewind) Validate() error { return nil }
+
+// restoreHostsMax leaves room for the nodes that have joined after a backup.
+const restoreHostsMax = 4 * NodesMax
+
+// RestoreWait holds back the VMs of a restored cluster until its former hosts have reported their disks.
+type RestoreWait struct {
+	Meta
+	Index      uint64   `json:"index"`            // of the restore
+	Awaited    []string `json:"awaited,omitzero"` // hosts that have yet to report
+	Reported   []string `json:"reported,omitzero"`
+	Renamed    []string `json:"renamed,omitzero"`    // former names of hosts that have reported
+	Signed     []string `json:"signed,omitzero"`     // domains that a host knew as signed
+	Unrecorded bool     `json:"unrecorded,omitzero"` // a host may lack records, so an administrator has to confirm
+	Confirmed  bool     `json:"confirmed,omitzero"`
+}
+
+// Validate implements Object.
+func (w *RestoreWait) Validate() error {
+	var p problems
+	hosts := slices.Concat(w.Awaited, w.Reported, w.Renamed)
+	if len(hosts) > restoreHostsMax {
+		_ = p.add("hosts", "has %d", len(hosts)).Allow("at most %d", restoreHostsMax)
+	}
+	for _, name := range hosts {
+		p.addErr(CheckName("hosts", name))
+	}
+	return p.err()
+}
 
 // AdoptDisksArgs is the body of a request to give a VM the disks that it had before the cluster was restored.
 type AdoptDisksArgs struct {

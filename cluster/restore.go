@@ -199,6 +199,9 @@ func (m *restoring) finish(form string, o RestoreOptions) error {
 	if err != nil {
 		return err
 	}
+	if m.state.Read().ClusterVersion() < fsm.VersionDiskRecords {
+		o.Reason = api.CleanText(o.Reason, api.TextLengthMax/2) + fsm.RestoreMark
+	}
 	p := pending{RequestID: "rehome-" + m.nodeID, Rehome: &fsm.ClusterRehome{Reason: o.Reason, Seals: seals,
 		Node: fsm.NodeJoin{ID: m.nodeID, Name: o.Name, Zone: o.Zone, Witness: o.Witness}}}
 	id := Identity{ClusterID: m.info.ClusterID, NodeID: m.nodeID, Name: o.Name, LogStore: form, Restored: true}

@@ -69,11 +69,10 @@ func restoreNotes(state *fsm.FSM, rehome fsm.ClusterRehome) ([]string, error) {
 
 func newerDisksNote(view *fsm.View) string {
 	if view.ClusterVersion() >= fsm.VersionDiskRecords {
-		return "a VM whose disks were replaced, added or moved after the backup waits; once the nodes have joined, run: debvisor health"
+		return "VMs with disks wait until every former host has joined, or you confirm that it is lost; then run: debvisor health"
 	}
-	return api.PlanWarning + "a VM whose disks were replaced, added or moved after the backup starts on its outdated disks, " +
-		"unless its node ran a release after 1.0.0 before the restore; to find newer volumes, run debvisor upgrade activate " +
-		"once the nodes have joined, and then: debvisor health"
+	return api.PlanWarning + "VMs with disks wait until you run debvisor upgrade activate, and then follow debvisor health; " +
+		"activate before other hosts join, because a host with release 1.0.0 may start VMs on outdated disks"
 }
 
 func standbyVMs(view *fsm.View) (keys []string) {

@@ -69,7 +69,8 @@ type ClusterRehome struct {
 // RehomeCluster makes a restored state the state of a new cluster of one node:
 // every former node is removed, and what ran there waits for a place.
 var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api.Error {
-	noteRewind(tx)
+	noteRewind(tx, tx.Time)
+	beginRestoreWait(tx)
 	var names []string
 	for n := range Nodes.All(tx) {
 		names = append(names, n.Name)
@@ -123,7 +124,11 @@ var ActivateVersion = effect("cluster.activate", func(tx *Tx, in VersionActivate
 				On(api.KindNode, n.Name).Do("upgrade the node, or remove it")
 		}
 	}
+	recorded := tx.ClusterVersion() >= VersionDiskRecords
 	tx.b.sys.ClusterVersion = in.Version
+	if !recorded && in.Version >= VersionDiskRecords {
+		resumeMarkedRestore(tx)
+	}
 	return nil
 }).forUsers()
 

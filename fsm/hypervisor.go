@@ -278,7 +278,7 @@ func CaptureObstacle(r Reader, vm *api.VM) *api.Error {
 
 // CaptureRefusal is CaptureObstacle for a VM that is running now. It also refuses outdated disks.
 func CaptureRefusal(r Reader, vm *api.VM) *api.Error {
-	if err := DisksOutdated(r, vm); err != nil {
+	if err := DisksInDoubt(r, vm); err != nil {
 		return err
 	}
 	if err := CaptureObstacle(r, vm); err != nil && Instances.Get(r, vm.ID).Executing() {

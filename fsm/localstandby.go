@@ -194,6 +194,9 @@ func submitStandbySync(tx *Tx, t *api.Task) *api.Error {
 	if err := ConfirmObstacle(tx, vm); err != nil && safeStandbys(tx) {
 		return err
 	}
+	if err := DisksInDoubt(tx, vm); err != nil {
+		return err
+	}
 	setAsideStandby(tx, vm, s)
 	s.Unconfirmed = false
 	LocalStandbys.put(tx, *s)

@@ -17,7 +17,7 @@ func MigrationObstacles(r Reader, vm *api.VM) []*api.Error {
 	if err := disksComplete(r, vm, nil); err != nil {
 		return []*api.Error{err.On(api.KindVM, api.Key(vm.Tenant, vm.Name))}
 	}
-	if err := DisksOutdated(r, vm); err != nil {
+	if err := DisksInDoubt(r, vm); err != nil {
 		return []*api.Error{err}
 	}
 	if !Runnable(r, vm).On() {

@@ -54,7 +54,9 @@ func addNode(tx *Tx, in NodeJoin) (*api.Node, *api.Error) {
 	if Nodes.Len(tx) >= api.NodesMax {
 		return nil, api.Errorf(api.CodeLimit, "the cluster has %d nodes", api.NodesMax).Allow("at most %d", api.NodesMax)
 	}
-	return Nodes.put(tx, n), nil
+	added := Nodes.put(tx, n)
+	awaitNewMember(tx)
+	return added, nil
 }
 
 // liveNode finds a node whose lease holds at that epoch.

@@ -112,8 +112,11 @@ func samePlace(r Reader, a, b api.UnknownVolume) bool {
 	return a.Pool == b.Pool && (a.Node == b.Node || Pools.Get(r, a.Pool).SeenByAll())
 }
 
-// TrashInUse reports whether an item had left the trash before the cluster was restored. It must not expire.
+// TrashInUse reports whether an item had left the trash before the cluster was restored, or may have. It must not expire.
 func TrashInUse(r Reader, item *api.TrashItem) bool {
+	if wait := PendingRestore(r); wait != nil && item.Created < wait.Index {
+		return true
+	}
 	if item.Kind == api.KindVM {
 		inUse := func(volume *api.TrashItem) bool { return TrashInUse(r, volume) }
 		return OpenRecord(r, item.OfID) != nil || slices.ContainsFunc(TrashedWith(r, item), inUse)

@@ -38,41 +38,51 @@ var (
 )
 
 func diskRecordService() service {
-	return service{tables: []anyTable{VMRecords, PoolScans, rewinds},
-		transitions: []erasable{ReportVMRecord, ReportPoolScan, AdoptDisks, AdoptVolume, DiscardVolume}}
+	return service{tables: []anyTable{VMRecords, PoolScans, rewinds, RestoreWaits},
+		transitions: []erasable{ReportVMRecord, ReportPoolScan, AdoptDisks, AdoptVolume, DiscardVolume, ReportRestore, ConfirmRestore,
+			ReturnSnapshot}}
 }
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
-// noteRewind is the first step of a restore or a recovery of the cluster.
-func noteRewind(tx *Tx) {
+// noteRewind stores the span that a restore or a recovery of the cluster at that time has undone.
+func noteRewind(tx *Tx, at time.Time) {
 	if tx.ClusterVersion() < VersionDiskRecords {
 		return
 	}
-	row := api.Rewind{Meta: api.Meta{Name: fmt.Sprintf("%020d", tx.Index)}}
+	row := api.Rewind{Meta: api.Meta{Name: fmt.Sprintf("%020d", tx.Index), Created: tx.Index, CreatedAt: at}}
+	row.ID = tx.NewID(rewinds.Kind(), row.Name)
+	kept := func(changed time.Time) {
+		if changed.Before(at) {
+			row.Since = latest(row.Since, changed)
+		}
+	}
+	for s := range Snapshots.All(tx) {
+		kept(s.ModifiedAt)
+	}
 	for vm := range VMs.All(tx) {
-		row.Since = latest(row.Since, vm.ModifiedAt)
+		kept(vm.ModifiedAt)
 	}
 	for v := range Volumes.All(tx) {
-		row.Since = latest(row.Since, v.ModifiedAt)
+		kept(v.ModifiedAt)
 	}
 	for r := range Replicas.All(tx) {
-		row.Since = latest(row.Since, r.CreatedAt)
+		kept(r.CreatedAt)
 	}
 	for item := range Trash.All(tx) {
-		row.Since = latest(row.Since, item.CreatedAt)
+		kept(item.CreatedAt)
 	}
 	if rewinds.Len(tx) >= rewindsMax {
 		rewinds.delete(tx, first(rewinds.All(tx)).Name)
 	}
-	rewinds.put(tx, row)
+	rewinds.putAgain(tx, row)
 	for _, scan := range slices.Collect(PoolScans.All(tx)) {
 		PoolScans.delete(tx, scan.Name)
 	}
 }
 
-// Undone reports whether a restore or a recovery of the cluster has undone a change to a VM or volume at that time.
-// It is false for one that happened before cluster version 4.
+// Undone reports whether a restore or a recovery of the cluster has undone a change to a VM, volume or snapshot at that time.
+// It is false before cluster version 4.
 func Undone(r Reader, changed time.Time) bool {
 	for row := range rewinds.All(r) {
 		if changed.After(row.Since) && changed.Before(row.CreatedAt) {

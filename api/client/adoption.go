@@ -25,3 +25,8 @@ func (c *Client) DiscardVolume(ctx context.Context, tenant, id string, args api.
 	path := "/v1/unknown-volumes/" + url.PathEscape(id) + "/discard"
 	return result[api.Applied](ctx, c, &call{method: http.MethodPost, path: path, query: tenantQuery(tenant), in: args}, o)
 }
+
+// ConfirmRestore lets the VMs of a restored cluster start, although former hosts or their records are missing.
+func (c *Client) ConfirmRestore(ctx context.Context, o ...Option) (*api.Applied, error) {
+	return result[api.Applied](ctx, c, &call{method: http.MethodPost, path: "/v1/cluster/confirm-restore"}, o)
+}

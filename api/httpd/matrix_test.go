@@ -126,7 +126,7 @@ func (s *server) matrixAsk(t *testing.T, key, method, path, body string, right a
 func mayAsk(policies *authz.Policies, path string, right authz.Right, role string, reach []string) bool {
 	if path == "/v1/users/{name}/export" || path == "/v1/users/{name}/forget" || path == "/v1/nodes/{name}/pprof" ||
 		path == "/v1/vms/{name}/adopt-disks" || strings.HasPrefix(path, "/v1/unknown-volumes/") ||
-		path == "/v1/nodes/{name}/repair-audit-log" {
+		path == "/v1/nodes/{name}/repair-audit-log" || path == "/v1/cluster/confirm-restore" {
 		return role == api.RoleAdmin && len(reach) == 0
 	}
 	q := authz.Request{Principal: "x", Verb: right.Verb, Kind: right.Kind, Time: time.Now()}

@@ -76,7 +76,7 @@ func TestHealthLeadsToTheNewestDisksAfterARestore(t *testing.T) {
 	first.Start()
 	first.Ready(time.Minute)
 	conn := c.Client(10*time.Second, first)
-	waitRunning(t, conn, "unchanged", time.Minute)
+	awaitMissingHost(t, c, "node2", "unchanged")
 	run("join %s@%s %s", token(t, c), first.Address, strings.Join(place(second), " "))
 	second.Start()
 	second.Ready(time.Minute)
@@ -103,6 +103,91 @@ func TestHealthLeadsToTheNewestDisksAfterARestore(t *testing.T) {
 	}
 	run("volume show replaced-root-outdated")
 	run("standby sync promoted")
+}
+
+// TestASharedPoolKeepsItsNewestDisksWithoutTheirHost restores a cluster after the loss of the host that ran all VMs.
+func TestASharedPoolKeepsItsNewestDisksWithoutTheirHost(t *testing.T) {
+	t.Parallel()
+	c := harness.Single(t)
+	first := c.Nodes[0]
+	second := joins(t, c, first, 2)
+	dir := t.TempDir()
+	run := func(format string, args ...any) harness.Result {
+		t.Helper()
+		return c.Must(strings.Fields(fmt.Sprintf(format, args...))...)
+	}
+	idOf := func(command string) string {
+		var object api.Meta
+		decode(t, run("%s -o json", command), &object)
+		return object.ID
+	}
+	if err := os.WriteFile(filepath.Join(dir, "phrase"), []byte("canary correct horse battery"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	run("backup-store create vault --url %[1]s/vault --node node1 --recovery-key-out %[1]s/vault.key", dir)
+	run("pool create nfs --shared --path %s", t.TempDir())
+	run("node cordon node1")
+	run("vm create unchanged --memory 64MiB --disk 4MiB --pool nfs")
+	run("vm create replaced --memory 64MiB --disk 4MiB --pool nfs")
+	run("backup create replaced --name good --store vault")
+	run("cluster backup --out %[1]s/state --passphrase-file %[1]s/phrase", dir)
+
+	run("vm stop replaced")
+	run("backup restore good --replace --start --yes")
+	run("vm create created --memory 64MiB --disk 4MiB --pool nfs")
+	want := map[string]string{}
+	for _, name := range []string{"unchanged", "replaced", "created"} {
+		run("vm snapshot create %s late", name)
+		want[name] = idOf("volume show " + name + "-root")
+	}
+	harness.Until(t, time.Minute, "node1 has recorded the snapshots", func() (bool, string) {
+		files, err := os.ReadDir(filepath.Join(first.DataDir(), "disk-records", "snapshots"))
+		return len(files) == len(want), fmt.Sprint(files, err)
+	})
+
+	end(t, first, second)
+	if err := os.RemoveAll(second.DataDir()); err != nil {
+		t.Fatal(err)
+	}
+	run("reset --data-dir %s --yes", first.DataDir())
+	run("cluster restore %[1]s/state --passphrase-file %[1]s/phrase %s", dir, strings.Join(place(first), " "))
+	first.Start()
+	first.Ready(time.Minute)
+	awaitMissingHost(t, c, "node2", "unchanged")
+	c.Wants(4, "cluster", "confirm-restore")
+	run("cluster confirm-restore --yes")
+	conn := c.Client(10*time.Second, first)
+	waitRunning(t, conn, "unchanged", time.Minute)
+	followAdviceOnDisks(t, c)
+	for name, id := range want {
+		waitRunning(t, conn, name, time.Minute)
+		if got := idOf("volume show " + name + "-root"); got != id {
+			t.Errorf("vm %s has volume %s, want %s", name, got, id)
+		}
+		harness.Until(t, time.Minute, "the snapshot has returned", func() (bool, string) {
+			r := run("vm snapshot list %s", name)
+			return strings.Contains(r.Stdout, "late"), r.Stdout
+		})
+		run("vm snapshot revert %s late --yes", name)
+	}
+}
+
+// awaitMissingHost waits until node1 holds a VM back, and checks that health names the host and the way out.
+func awaitMissingHost(t *testing.T, c *harness.Cluster, host, vm string) {
+	t.Helper()
+	conn := c.Client(10*time.Second, c.Nodes[0])
+	harness.Until(t, time.Minute, "the VM is held back", func() (bool, string) {
+		i := instanceOf(t, conn, vm)
+		return i.State == api.InstanceStarting && strings.Contains(i.Reason, "debvisor health"), fmt.Sprint(i)
+	})
+	var all []api.Condition
+	decode(t, c.Run("health", "-o", "json"), &all)
+	advises := func(c api.Condition) bool {
+		return c.Code == api.EventRestoreUnconfirmed && strings.Contains(c.Reason, host) && c.Next == "debvisor cluster confirm-restore"
+	}
+	if !slices.ContainsFunc(all, advises) {
+		t.Fatalf("health does not name %s: %+v", host, all)
+	}
 }
 
 // followAdviceOnDisks runs the next command of each condition about outdated or unknown disks, until none fails.

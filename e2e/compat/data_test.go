@@ -79,6 +79,9 @@ func (r release) checkBackupIsRestored(t *testing.T) {
 		info, err := cluster.RestoreBackup(t.Context(), cfg, r.open(t, "cluster.backup"), passphrase, cluster.RestoreOptions{Name: "node1"})
 		check(t, err)
 		s := r.checkNode(t, cfg, "first value")
+		if fsm.PendingRestore(s.State().Read()) == nil {
+			t.Error("the restored cluster does not wait for the disks of its hosts")
+		}
 		chain, err := s.Journal().HashUpTo(info.Index)
 		check(t, err)
 		r.checkHashes(t, "snapshot.txt", info.Index, info.StateHash, chain)

@@ -29,9 +29,24 @@ func (w *world) findNewerDisk() {
 	w.do(fsm.ReportVMRecord.Entry(fsm.VMRecordReport{Node: "node2", Epoch: w.epoch("node2"), Record: record}))
 }
 
+// restoringOnNode1 leaves a cluster whose other hosts are missing. The former name is empty for a host without records.
+func restoringOnNode1(former string) func(*world) {
+	return func(w *world) {
+		w.do(fsm.RehomeCluster.Entry(fsm.ClusterRehome{Node: fsm.NodeJoin{ID: uuid(11), Name: "node1", Address: "127.0.0.1:1"}}))
+		w.register("node1")
+		w.do(fsm.ReportRestore.Entry(fsm.RestoreReport{Node: "node1", Epoch: w.epoch("node1"), Former: former}))
+	}
+}
+
 func adoptionPromises() []promise {
 	unknown := "/v1/unknown-volumes/" + uuid(900)
 	return []promise{
+		{kind: "cluster", name: "here", code: api.EventRestoreUnconfirmed, lossOnly: true,
+			setUp: func(w *world) { w.do(fsm.VMs.Delete(api.DefaultTenant, "web", fsm.VMs.Get(w.view(), web).Modified)) },
+			faults: []fault{
+				{"hosts lost", restoringOnNode1("node1"), posting("/v1/cluster/confirm-restore", "")},
+				{"all records lost", restoringOnNode1(""), posting("/v1/cluster/confirm-restore", "")},
+			}},
 		{kind: api.KindPool, name: fsm.DefaultPool, code: api.EventVolumeUnknown, lossOnly: true, faults: []fault{
 			{"adopted", (*world).findUnknownVolume, posting(unknown+"/adopt", "{}")},
 			{"discarded", (*world).findUnknownVolume, posting(unknown+"/discard", "{}")},
@@ -77,7 +92,7 @@ func TestOnlyAClusterAdminAdoptsOrDiscards(t *testing.T) {
 	w.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "own", Hash: httpd.HashSecret(rootSecret), Role: api.RoleAdmin,
 		Tenants: []string{api.DefaultTenant}}))
 	unknown := "unknown-volumes/" + uuid(900)
-	for _, path := range []string{"vms/web/adopt-disks", unknown + "/adopt", unknown + "/discard"} {
+	for _, path := range []string{"vms/web/adopt-disks", unknown + "/adopt", unknown + "/discard", "cluster/confirm-restore"} {
 		if got := w.request("own", http.MethodPost, "/v1/"+path, "{}"); got.Code != http.StatusForbidden {
 			t.Errorf("%s: got %d %s", path, got.Code, got.Body)
 		}

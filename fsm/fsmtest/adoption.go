@@ -9,6 +9,9 @@ func adoptionMakers() map[string]func(*Generator) fsm.Entry {
 	return map[string]func(*Generator) fsm.Entry{
 		fsm.ReportVMRecord.Op(): (*Generator).reportVMRecord,
 		fsm.ReportPoolScan.Op(): (*Generator).reportPoolScan,
+		fsm.ReportRestore.Op():  (*Generator).reportRestore,
+		fsm.ConfirmRestore.Op(): (*Generator).confirmRestore,
+		fsm.ReturnSnapshot.Op(): (*Generator).returnSnapshot,
 		fsm.AdoptDisks.Op():     (*Generator).adoptDisks,
 		fsm.AdoptVolume.Op():    func(g *Generator) fsm.Entry { return fsm.AdoptVolume.Entry(g.unknownChoice()) },
 		fsm.DiscardVolume.Op():  func(g *Generator) fsm.Entry { return fsm.DiscardVolume.Entry(g.unknownChoice()) },
@@ -64,4 +67,35 @@ func (g *Generator) unknownChoice() fsm.UnknownChoice {
 		in.Node = found.Node
 	}
 	return in
+}
+
+func (g *Generator) reportRestore() fsm.Entry {
+	in := fsm.RestoreReport{Former: pick(g, "", g.node(), g.name("n", 6)), Hosts: []string{g.node()}}
+	in.Node, in.Epoch = g.liveNode()
+	return fsm.ReportRestore.Entry(in)
+}
+
+func (g *Generator) confirmRestore() fsm.Entry {
+	var in fsm.RestoreConfirm
+	if wait := fsm.PendingRestore(g.view); wait != nil {
+		in.Lost = fsm.MissingHosts(g.view, wait)
+	}
+	if g.chance(8) {
+		in.Lost = []string{g.node()}
+	}
+	return fsm.ConfirmRestore.Entry(in)
+}
+
+// returnSnapshot reports a snapshot that the state has, or a namesake of it.
+func (g *Generator) returnSnapshot() fsm.Entry {
+	var in fsm.SnapshotReturn
+	in.Node, in.Epoch = g.liveNode()
+	if s := row(g, list(fsm.Snapshots, g.view)); s != nil {
+		in.Snapshot = *s
+		in.Snapshot.ID = pick(g, s.ID, g.uuid(100_000+g.serial))
+		in.Snapshot.State = api.SnapshotReady
+		in.Snapshot.Task = ""
+		in.Snapshot.TakenAt = g.now
+	}
+	return fsm.ReturnSnapshot.Entry(in)
 }

@@ -1,4 +1,4 @@
-// Package diskrecord keeps a node's own records of the volumes in its pools, and of the VMs that use them. They follow the
+// Package diskrecord keeps a node's own records of the volumes in its pools, their snapshots, and their VMs. They follow the
 // cluster's state, and survive a reset of the node. A record that is ahead of a restored state is kept and reported instead.
 package diskrecord
 
@@ -44,18 +44,28 @@ type volumeFile struct {
 type Keeper struct {
 	node Node
 
-	mu      sync.Mutex // guards below; the state is read under it, so that no record is newer than the view
-	vms     folder[vmFile]
-	volumes folder[volumeFile]
-	listed  map[string]map[string]bool // by pool, the IDs that were unknown in its last listing
+	mu        sync.Mutex // guards below; the state is read under it, so that no record is newer than the view
+	vms       folder[vmFile]
+	volumes   folder[volumeFile]
+	snapshots folder[api.Snapshot]
+	guests    folder[guestFile]
+	clusters  folder[clusterFile]
+	listed    map[string]map[string]bool // by pool, the IDs that were unknown in its last listing
 }
 
 // Open reads the records in the node's data directory.
 func Open(node Node) *Keeper {
 	dir := filepath.Join(node.DataDir(), "disk-records")
-	return &Keeper{node: node, listed: map[string]map[string]bool{},
-		vms:     openFolder(filepath.Join(dir, "vms"), node.Log(), func(f vmFile) error { return f.Record.Validate() }),
-		volumes: openFolder(filepath.Join(dir, "volumes"), node.Log(), checkVolumeFile)}
+	k := &Keeper{node: node, listed: map[string]map[string]bool{},
+		vms:       openFolder(filepath.Join(dir, "vms"), node.Log(), func(f vmFile) error { return f.Record.Validate() }),
+		volumes:   openFolder(filepath.Join(dir, "volumes"), node.Log(), checkVolumeFile),
+		snapshots: openFolder(filepath.Join(dir, "snapshots"), node.Log(), func(s api.Snapshot) error { return s.Validate() }),
+		guests:    openFolder(filepath.Join(dir, "guests"), node.Log(), checkGuestFile),
+		clusters:  openFolder(filepath.Join(dir, "clusters"), node.Log(), checkClusterFile)}
+	if err := k.saveGuests(filepath.Join(node.DataDir(), "guests")); err != nil {
+		node.Log().Error("cannot record the volumes of this node's guests", "error", err)
+	}
+	return k
 }
 
 func checkVolumeFile(f volumeFile) error {
@@ -91,17 +101,30 @@ func (k *Keeper) Hold(vmID string) string {
 		if refusal := fsm.DisksOutdated(view, vm); refusal != nil {
 			return refusal.Message + "; " + refusal.Next
 		}
-		f, ok := k.vms.values[vmID]
-		if !ok || !f.ahead(view) || fsm.DiskDifference(view, vm, &f.Record) == "" {
-			continue
+		if why := k.contradiction(view, vm); why != "" {
+			return why
 		}
-		why := "this node's cluster state has outdated disks for it: " + fsm.DiskDifference(view, vm, &f.Record)
-		if view.ClusterVersion() < fsm.VersionDiskRecords {
-			why += "; if the cluster was restored, run: debvisor upgrade activate, and then: debvisor vm adopt-disks " + vm.Name
+		if refusal := fsm.AwaitsHosts(view, vm); refusal != nil {
+			return refusal.Message + "; " + refusal.Next
 		}
-		return why
 	}
 	return ""
+}
+
+// contradiction says what this node knows against the disks of a VM, and has not reported yet.
+func (k *Keeper) contradiction(view *fsm.View, vm *api.VM) string {
+	if guest, ok := k.guests.values[vm.ID]; ok && fsm.Undone(view, guest.Time) {
+		return "this node is checking which disks it had before the cluster was restored"
+	}
+	f, ok := k.vms.values[vm.ID]
+	if !ok || !f.ahead(view) || fsm.DiskDifference(view, vm, &f.Record) == "" {
+		return ""
+	}
+	why := "this node's cluster state has outdated disks for it: " + fsm.DiskDifference(view, vm, &f.Record)
+	if view.ClusterVersion() < fsm.VersionDiskRecords {
+		why += "; if the cluster was restored, run: debvisor upgrade activate, and then: debvisor vm adopt-disks " + vm.Name
+	}
+	return why
 }
 
 // KeepsFirmware reports whether this node has the UEFI variables or TPM state of a VM that may be adopted, or placed here again.
@@ -164,8 +187,7 @@ func (k *Keeper) orphaned(view *fsm.View, id string) bool {
 			return false
 		}
 	}
-	_, ok := k.volumes.values[id]
-	return ok
+	return k.hasVolume(id)
 }
 
 // Note records a VM and its volumes before its guest writes to them.
@@ -181,6 +203,27 @@ func (k *Keeper) Note(vmID string, volumes []string) error {
 
 // Sync brings all records up to date, and reports those that are ahead of the state.
 func (k *Keeper) Sync(ctx context.Context) error {
+	before := k.node.State().Read()
+	guestsErr := k.convertGuests(ctx)
+	disksErr := k.syncDisks(ctx)
+	snapshotsErr := k.syncSnapshots(ctx)
+	var reportErr error
+	if guestsErr == nil && disksErr == nil && (snapshotsErr == nil || api.CodeOf(snapshotsErr) == api.CodeLimit) {
+		reportErr = k.reportRestore(ctx, before)
+	}
+	clusterErr := k.followCluster()
+	return errors.Join(guestsErr, disksErr, snapshotsErr, reportErr, clusterErr)
+}
+
+func (k *Keeper) report(ctx context.Context, e fsm.Entry) error {
+	if k.node.Epoch() == 0 {
+		return errors.New("the node is not registered")
+	}
+	_, err := k.node.Propose(ctx, e)
+	return err
+}
+
+func (k *Keeper) syncDisks(ctx context.Context) error {
 	view := k.lock()
 	vms := slices.Collect(maps.Keys(k.vms.values))
 	k.mu.Unlock()
@@ -197,9 +240,9 @@ func (k *Keeper) Sync(ctx context.Context) error {
 	for _, id := range slices.Compact(vms) {
 		unreported, err := k.followVM(id)
 		failed = cmp.Or(failed, err)
-		if unreported != nil && k.node.Epoch() != 0 {
+		if unreported != nil {
 			report := fsm.VMRecordReport{Node: k.node.Name(), Epoch: k.node.Epoch(), Record: *unreported}
-			_, err := k.node.Propose(ctx, fsm.ReportVMRecord.Entry(report))
+			err := k.report(ctx, fsm.ReportVMRecord.Entry(report))
 			failed = cmp.Or(failed, err)
 		}
 	}

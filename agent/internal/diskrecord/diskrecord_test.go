@@ -55,8 +55,8 @@ func TestAdoptionReturnsTheDisksThatAVMLastHad(t *testing.T) {
 				}
 				w.work()
 				if version < fsm.VersionMax {
-					w.do(fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
-					w.work()
+					w.activate()
+					w.confirm()
 				}
 				for item := range fsm.Trash.All(w.view()) {
 					if !fsm.TrashInUse(w.view(), item) {
@@ -209,9 +209,11 @@ func TestAVolumeWithoutARecordIsAdoptedAfterTwoListings(t *testing.T) {
 func TestAPurgedVMLeavesNoRecord(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, fsm.VersionMax)
+	w.takeSnapshot("monday")
 	w.deleteDB()
 	w.emptyTrash()
-	if left, err := filepath.Glob(filepath.Join(w.dir, "disk-records", "*", "*")); err != nil || len(left) > 0 {
+	want := []string{filepath.Join(w.dir, "disk-records", "clusters", uuid(0))}
+	if left, err := filepath.Glob(filepath.Join(w.dir, "disk-records", "*", "*")); err != nil || !slices.Equal(left, want) {
 		t.Errorf("got %v and %v", left, err)
 	}
 }

@@ -141,8 +141,17 @@ func (w *world) rewind(entries int, recovery bool) {
 		w.do(fsm.RecoverCluster.Entry(fsm.ClusterRecover{Node: "node1"}))
 		return
 	}
-	w.do(fsm.RehomeCluster.Entry(fsm.ClusterRehome{Node: fsm.NodeJoin{ID: uuid(2), Name: "node1", Address: "127.0.0.1:1"}}))
+	rehome := fsm.ClusterRehome{Node: fsm.NodeJoin{ID: uuid(2), Name: "node1", Address: "127.0.0.1:1"}}
+	if w.view().ClusterVersion() < fsm.VersionDiskRecords {
+		rehome.Reason = "restored" + fsm.RestoreMark
+	}
+	w.do(fsm.RehomeCluster.Entry(rehome))
 	w.register(uuid(2))
+}
+
+func (w *world) activate() {
+	w.do(fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
+	w.work()
 }
 
 func (w *world) vm(name string) *api.VM { return fsm.VMs.Get(w.view(), "default/"+name) }

@@ -310,7 +310,7 @@ func (r *round) backUp(p *api.BackupPolicy, s series) {
 		return
 	}
 	if r.blocked(p, s, p.Store) || r.writers["node/"+node] >= api.BackupsPerNode || fsm.Restoring(r.view, s.vm) ||
-		fsm.Importing(r.view, s.vm) || fsm.DisksOutdated(r.view, s.vm) != nil {
+		fsm.Importing(r.view, s.vm) || fsm.DisksInDoubt(r.view, s.vm) != nil {
 		return
 	}
 	if r.submit(api.TaskBackup, api.KindVM, api.Key(p.Tenant, s.vm.Name), api.BackupArgs{Store: p.Store, Bandwidth: p.Bandwidth,

@@ -20,6 +20,7 @@ func judgeVMs(r *service.Report) {
 
 // advise puts the adoption before any other repair of a VM or volume, which would use older data.
 func advise(view *fsm.View, c *service.Condition) {
+	adviseWait(view, c)
 	if vm := fsm.VMs.Get(view, c.Key()); c.Kind == api.KindVM && vm != nil {
 		c.Next = cmp.Or(nextForVM(view, vm.ID), c.Next)
 	}

@@ -4,6 +4,9 @@
 // it reports the records that are ahead of the state, and the volumes that the state does not account for. A VM whose record has
 // other disks waits (fsm/vmrecord.go). This package has the conditions, and the routes that adopt or decline what was found
 // (fsm/adoptdisks.go and fsm/unknownvolume.go). Package copies lists the unknown volumes.
+//
+// After a restore, all VMs with disks wait until the former hosts have reported, or an administrator confirms (fsm/restorewait.go).
+// Newer snapshots return automatically (fsm/snapshotrecord.go).
 package adoption
 
 import (
@@ -18,6 +21,6 @@ func Service() service.Service {
 		Routes:     routes(),
 		Advise:     advise,
 		PlanNotes:  planNotes,
-		Conditions: map[string]service.Judge{api.KindVM: judgeVMs, api.KindPool: judgePools, authz.KindCluster: judgeMissingVMs},
+		Conditions: map[string]service.Judge{api.KindVM: judgeVMs, api.KindPool: judgePools, authz.KindCluster: judgeCluster},
 	}
 }

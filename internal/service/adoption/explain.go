@@ -21,6 +21,8 @@ func (n notes) warn(format string, args ...any) { n.add(api.PlanWarning+format, 
 func planNotes(_ service.Caller, plan *service.Plan) error {
 	for _, o := range plan.Operations {
 		switch o.Op {
+		case fsm.ConfirmRestore.Op():
+			notes{plan}.confirmation()
 		case fsm.AdoptDisks.Op():
 			var in fsm.DiskAdoption
 			if err := json.Unmarshal(o.Body, &in); err != nil {
@@ -51,6 +53,9 @@ func (n notes) adoption(in fsm.DiskAdoption) {
 		n.warn("vm %s does not get the disks that it had at %s; they stay in their pools, see: debvisor vm copies --unowned",
 			record.Definition.VM.Name, service.TimeText(record.Time))
 		return
+	}
+	if record.Inferred {
+		n.warn("node %s ran release 1.0.0, so the volumes are matched to the disks by their order; check them in the guest", record.Owner)
 	}
 	vm := fsm.RecordedVM(n.After, record)
 	if had := fsm.RecordedVM(n.Before, record); had != nil {

@@ -27,7 +27,11 @@ func routes() []service.Route {
 			Right:       authz.Right{Verb: verb, Kind: kind, Scope: authz.ScopeTenant},
 			Description: "Needs the role admin in all tenants, because the data may belong to any of them."}
 	}
+	confirm := route("/v1/cluster/confirm-restore", authz.Update, authz.KindCluster, nil,
+		"Let the VMs of a restored cluster start without the missing hosts")
+	confirm.Right.Scope = authz.ScopeCluster
 	return []service.Route{
+		service.Handle(confirm, confirmRestore),
 		service.Handle(route("/v1/vms/{name}/adopt-disks", authz.Update, api.KindVM, api.AdoptDisksArgs{},
 			"Give a VM the disks that it had before the cluster was restored"), adoptDisks),
 		service.Handle(route("/v1/unknown-volumes/{name}/adopt", authz.Create, api.KindVolume, api.UnknownVolumeArgs{},
@@ -37,21 +41,23 @@ func routes() []service.Route {
 	}
 }
 
-// begin checks the caller and the cluster version, and decodes the body.
+// begin checks the caller and the cluster version, and decodes the body unless it is nil.
 func begin(r service.Request, body any) (*fsm.View, error) {
 	if !r.ClusterAdmin() {
-		return nil, api.Errorf(api.CodeForbidden, "only a cluster admin may adopt or discard volumes").
+		return nil, api.Errorf(api.CodeForbidden, "only a cluster admin may decide about the disks of a restored cluster").
 			Do("use a key with the role admin in all tenants")
 	}
-	if err := r.Decode(body); err != nil {
-		return nil, err
+	if body != nil {
+		if err := r.Decode(body); err != nil {
+			return nil, err
+		}
 	}
 	view, err := r.Read()
 	if err != nil {
 		return nil, err
 	}
 	if view.ClusterVersion() < fsm.VersionDiskRecords {
-		return nil, api.Errorf(api.CodeConflict, "adoption needs cluster version %d, but version %d is active", fsm.VersionDiskRecords,
+		return nil, api.Errorf(api.CodeConflict, "this needs cluster version %d, but version %d is active", fsm.VersionDiskRecords,
 			view.ClusterVersion()).Do("upgrade every node, then run: debvisor upgrade activate")
 	}
 	return view, nil

@@ -123,3 +123,21 @@ has elsewhere is deleted permanently. List unknown volumes with
 	unknownVolumeFlags(cmd, &in)
 	return cmd
 }
+
+func confirmRestoreCommand(a *app) *cobra.Command {
+	var ch adoptionChange
+	cmd := &cobra.Command{Use: "confirm-restore", Short: "Start the VMs of a restored cluster without the missing hosts",
+		Long: `After "cluster restore", VMs with disks wait until every former host has joined
+and reported its disks, because one may have newer disks than the backup names.
+Run this command if the missing hosts are lost, or if a host has no records of
+its disks. It deletes no data, and the hosts can still join later.`,
+		Example: "  debvisor cluster confirm-restore --plan\n  debvisor cluster confirm-restore --yes",
+		Args:    exactly(),
+		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
+			return ch.run(a, true, "the restore is confirmed", func(o ...client.Option) (*api.Applied, error) {
+				return c.ConfirmRestore(ctx, o...)
+			})
+		})}
+	ch.addFlags(cmd)
+	return cmd
+}

@@ -1,0 +1,86 @@
+package adoption
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+func judgeCluster(r *service.Report) {
+	if wait := fsm.PendingRestore(r.View); wait != nil {
+		reason, next := explainWait(r.View, wait)
+		r.Check(r.Cluster(), api.EventRestoreUnconfirmed).Fail("the VMs of the restored cluster wait, because %s", reason).Do("%s", next)
+	}
+	judgeMissingVMs(r)
+}
+
+// explainWait says why a restored cluster waits, and gives the next command without the program's name.
+func explainWait(view *fsm.View, wait *api.RestoreWait) (reason, next string) {
+	missing := fsm.MissingHosts(view, wait)
+	switch {
+	case view.ClusterVersion() < fsm.VersionDiskRecords:
+		return fmt.Sprintf("hosts cannot report newer disks before cluster version %d; install this release on all of them",
+			fsm.VersionDiskRecords), "upgrade activate"
+	case len(missing) > 0:
+		return "former hosts may have newer disks; join them (debvisor node token), and confirm only if they are lost: " +
+			strings.Join(missing, ", "), "cluster confirm-restore"
+	case len(wait.Awaited) > 0:
+		return "nodes have not reported their disks yet; start their agents, or remove them: " + strings.Join(wait.Awaited, ", "),
+			"why node/" + wait.Awaited[0]
+	}
+	return "a host is new or may have run release 1.0.0, so the records of their disks may be incomplete", "cluster confirm-restore"
+}
+
+// adviseWait puts the end of the wait before the repair of a VM or volume, whose data may be on a host that has yet to join.
+func adviseWait(view *fsm.View, c *service.Condition) {
+	wait := fsm.PendingRestore(view)
+	if wait == nil {
+		return
+	}
+	vm := fsm.VMs.Get(view, c.Key())
+	if c.Code == api.EventVolumeLost || c.Kind == api.KindVM && vm != nil && fsm.AwaitsHosts(view, vm) != nil {
+		_, next := explainWait(view, wait)
+		c.Next = "debvisor " + next
+	}
+}
+
+func confirmRestore(r service.Request, in *struct{ service.WriteOptions }) error {
+	view, err := begin(r, nil)
+	if err != nil {
+		return err
+	}
+	var confirmation fsm.RestoreConfirm
+	if wait := fsm.PendingRestore(view); wait != nil {
+		confirmation.Lost = fsm.MissingHosts(view, wait)
+	}
+	return change(r, in.WriteOptions, fsm.ConfirmRestore.Entry(confirmation))
+}
+
+// confirmation names the risks that an administrator accepts.
+func (n notes) confirmation() {
+	wait := fsm.PendingRestore(n.Before)
+	if wait == nil {
+		n.add("the cluster is not waiting for any host, so nothing changes")
+		return
+	}
+	if missing := fsm.MissingHosts(n.Before, wait); len(missing) > 0 {
+		n.warn("these hosts count as lost: %s; a VM that had moved to one of them starts on outdated disks; "+
+			"if they still have their disks, join them instead", strings.Join(missing, ", "))
+	}
+	if wait.Unrecorded {
+		n.warn("a host without records cannot list the snapshots that were taken after the backup; " +
+			"they stay in their volumes, but a migration or a volume move may drop them")
+	}
+	for _, found := range fsm.UnknownVolumes(n.Before) {
+		if found.Record.Name == "" && fsm.OpenRecordWith(n.Before, found.ID) == nil {
+			n.warn("the unknown volume %s on node %s may be a newer disk of a VM (%s); adopt and attach it first if so", found.ID,
+				found.Node, describe(n.Before, found))
+		}
+	}
+	if rest := fsm.PendingRestore(n.After); rest != nil {
+		n.add("VMs start once these nodes have reported their disks: %s", strings.Join(rest.Awaited, ", "))
+	}
+}
