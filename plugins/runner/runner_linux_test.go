@@ -1,6 +1,9 @@
 package runner_test
 
 import (
+	"errors"
+	"fmt"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -67,5 +70,24 @@ func TestAProcessThatLeavesItsSessionIsKilled(t *testing.T) {
 	_, output := run(t, shell("setsid sh -c 'sleep 600 & echo $!'"))
 	if stat, _ := os.ReadFile("/proc/" + strings.TrimSpace(output) + "/cmdline"); output == "" || len(stat) > 0 {
 		t.Errorf("process %q still runs: %q", output, stat)
+	}
+}
+
+func TestACommandThatIsStoppedAsItStartsEnds(t *testing.T) {
+	t.Parallel()
+	r := runner.New(runner.Config{Dir: t.TempDir()})
+	for i := range 100 {
+		c := shell("sleep 600")
+		c.ID = fmt.Sprint("early-", i)
+		if err := r.Start(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+		if err := r.Stop(c.ID); err != nil {
+			t.Error(err)
+		}
+		result, err := r.Wait(t.Context(), c.ID, io.Discard)
+		if err := errors.Join(err, r.Forget(c.ID)); err != nil || result.TimedOut || result.Exit == 0 {
+			t.Fatalf("attempt %d: got %+v, %v", i, result, err)
+		}
 	}
 }

@@ -25,12 +25,13 @@ const (
 	cgroupFile = "cgroup"
 )
 
-// The braces make the shell parse everything before the script empties itself.
+// The braces make the shell parse everything before the script empties itself. A subshell loses a signal that arrives
+// before it has reset the trap, so it also looks for the stop file.
 const scriptFormat = `{
 cd %s && exec 1<>` + outputFile + ` 2>/dev/null 3<` + stdinFile + ` || exit
 : >` + scriptFile + `
 trap 't=1; kill -TERM $p' TERM
-(cd / && export %s && exec /usr/bin/timeout -k %.0f %.3f %s) 2>&1 <&3 3<&- &
+([ -e ` + stopFile + ` ] && exit 143; cd / && export %s && exec /usr/bin/timeout -k %.0f %.3f %s) 2>&1 <&3 3<&- &
 p=$!
 echo $$ %d >` + pidFile + `
 [ -e ` + stopFile + ` ] && kill -TERM $p
