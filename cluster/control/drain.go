@@ -94,6 +94,7 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 	d.most = max(d.most, len(moving))
 	left, flying, busy := len(moving), 0, busyMoves(view)[d.node]
 	var stay []*api.Error
+	offReason := ""
 	for _, vm := range moving {
 		s := d.state(view, vm)
 		if !s.flying && !s.given && busy < d.parallel {
@@ -111,6 +112,7 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 			flying++
 		case s.given && !vm.On():
 			left, off = left-1, off+1
+			offReason = cmp.Or(offReason, " ("+stuck(api.Key(vm.Tenant, vm.Name), s.reason).Reworded().Error()+")")
 		case s.given:
 			stay = append(stay, stuck(api.Key(vm.Tenant, vm.Name), s.reason))
 		}
@@ -121,7 +123,7 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 	if done && !updating {
 		data, done = d.dataText(view)
 	}
-	d.tell(report, left, drainText(left, flying, len(stay), off)+data)
+	d.tell(report, left, done, drainText(left, flying, len(stay), off)+offReason+data)
 	if left > 0 && flying == 0 && len(stay) == left {
 		return false, naming(api.Errorf(api.CodeConflict, "%d of its VMs cannot be migrated", len(stay)).On(api.KindNode, d.node).
 			Do("fix the listed problems or stop these VMs, then drain the node again"), stay)
@@ -129,7 +131,7 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 	return done, nil
 }
 
-func (d *drain) tell(report func(int, string), left int, text string) {
+func (d *drain) tell(report func(int, string), left int, done bool, text string) {
 	if text == d.shown {
 		return
 	}
@@ -137,6 +139,9 @@ func (d *drain) tell(report func(int, string), left int, text string) {
 	percent := 100
 	if d.most > 0 {
 		percent = 100 * (d.most - left) / d.most
+	}
+	if !done {
+		percent = min(percent, 99)
 	}
 	report(percent, text)
 }

@@ -159,6 +159,9 @@ func TestADrainMovesTheImportantFirstAndFewAtATime(t *testing.T) {
 		if task.State != api.TaskDone || !strings.Contains(task.Step, "0 VMs remaining, 0 migrating; 1 stopped VM stays on the node") {
 			t.Fatalf("got %+v", task)
 		}
+		if !strings.Contains(task.Step, "vm/default/stuck: its device cannot move") {
+			t.Errorf("%q does not say why the stopped VM stays", task.Step)
+		}
 		if got := m.most["node2"]; got != 2 {
 			t.Errorf("%d moves at a time, want 2", got)
 		}
