@@ -241,7 +241,8 @@ func (l *look) retire(rep *api.Replication) {
 		return
 	}
 	owner := fsm.RegionOf(l.view, rep.Ownership.Owner)
-	cause := []any{r.waits, r.due, r.skipped, r.failure, cmp.Or(owner, &api.Region{}).Store, rep.Failover}
+	store := cmp.Or(owner, &api.Region{}).StoreName()
+	cause := []any{r.waits, r.due, r.skipped, r.failure, store, fsm.StoreUnreachable(l.view, store), rep.Failover}
 	l.start("retire "+keyOf(rep), cause, retry, func(ctx context.Context) error {
 		var err error
 		if owner != nil {
