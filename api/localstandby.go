@@ -185,6 +185,8 @@ type StandbyPromotion struct {
 	At   time.Time     `json:"at"`
 	Loss time.Duration `json:"loss_ns"`       // span of the writes that may not have been replicated
 	Task string        `json:"task,omitzero"` // empty: it was an automatic failover
+
+	Backup string `json:"backup,omitzero" since:"4"` // name of the backup of the last round, if the volumes were not verified first
 }
 
 // FormerCopy is the volumes that a VM has left in a promotion, until their node has saved them in its store. It outlives the VM.

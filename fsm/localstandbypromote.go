@@ -209,6 +209,7 @@ var PromoteStandby = transition("standby.promote", Instances, func(tx *Tx, in Pr
 	releasePrevious(tx, vm, s)
 	s.Node = in.Node
 	s.Promoted = &api.StandbyPromotion{From: DiskNode(tx, vm), To: in.Node, At: tx.Time, Loss: StandbyLoss(tx, s, tx.Time), Task: in.Task}
+	s.Promoted.Backup = keepUnverifiedPoint(tx, vm, s, task)
 	if err := swapCopies(tx, vm, s); err != nil {
 		return nil, err
 	}

@@ -59,3 +59,28 @@ var ReportStandbyVerification = effect("standby.verify", func(tx *Tx, in VerifyR
 	LocalStandbys.put(tx, *s)
 	return nil
 }).forAgents().from(VersionSafeStandby)
+
+// keepUnverifiedPoint records the last round as a backup if a VM is about to start on volumes that were not compared with it
+// since the promotion became necessary. Damage in them would otherwise outlast the only intact copy of those writes.
+// task is nil for an automatic failover. The result is the name of the backup, or empty.
+func keepUnverifiedPoint(tx *Tx, vm *api.VM, s *api.LocalStandby, task *api.Task) string {
+	if !safeStandbys(tx) || !StandbyVerifiable(tx, s) {
+		return ""
+	}
+	since := lastWrite(tx, vm.ID, tx.Time)
+	if task != nil {
+		if s.Held.Number > task.Created && s.Damaged == "" { // the promotion's own round has compared them
+			return ""
+		}
+		since = task.CreatedAt
+	}
+	if !s.VerifiedAt.Before(since) && s.Damaged == "" {
+		return ""
+	}
+	key, err := backupOfPoint(tx, vm)
+	if err != nil { // a missing store or the limit of backups must not keep the VM down
+		return ""
+	}
+	_, name := api.SplitKey(key)
+	return name
+}

@@ -55,11 +55,21 @@ func LostInLiveHost(r Reader, vm *api.VM) bool {
 	})
 }
 
-// LastWriteTo is the last time at which a VM may have written to one of its volumes.
+// LastWriteTo is the last time at which a VM may have written to one of its volumes. A guest keeps writing to a deleted
+// file until it stops.
 func LastWriteTo(r Reader, vm *api.VM, v *api.Volume, now time.Time) time.Time {
 	last := lastWrite(r, vm.ID, now)
-	if stored := standbyReplica(r, v); stored != nil && stored.State == api.ReplicaLost && stored.ModifiedAt.Before(last) {
-		return stored.ModifiedAt
+	stored := standbyReplica(r, v)
+	i := Instances.Get(r, vm.ID)
+	if stored == nil || stored.State != api.ReplicaLost || i.Executing() {
+		return last
+	}
+	closed := stored.ModifiedAt
+	if i != nil && i.ReportedAt.After(closed) {
+		closed = i.ReportedAt
+	}
+	if closed.Before(last) {
+		return closed
 	}
 	return last
 }

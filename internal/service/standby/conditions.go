@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
 
 // prepareGrace is how long a node may take to create the volumes and the store of a standby.
@@ -17,7 +18,7 @@ func judgeVMs(r *service.Report) {
 		return
 	}
 	for vm := range r.VMs() {
-		if s := fsm.LocalStandbys.Get(r.View, vm.ID); s != nil {
+		if s := fsm.LocalStandbys.Get(r.View, vm.ID); s != nil && !inventory.FailedOver(r.View, vm) {
 			status := Status(r.View, s, r.Now)
 			judgeReplication(r, vm, s, &status)
 			judgeFailover(r, vm, s, &status)

@@ -30,6 +30,9 @@ func addPromotions(s *service.Story, key string) error {
 			if _, after := service.Sides[api.LocalStandby](&c); after.Promoted != nil {
 				p := after.Promoted
 				s.Add(r, "the standby on %s was promoted; %s stayed behind on %s", p.To, lossText(p.Loss), p.From)
+				if p.Backup != "" {
+					s.Add(r, "its volumes were not verified first, so backup %s keeps the last round", p.Backup)
+				}
 			}
 		}
 	})

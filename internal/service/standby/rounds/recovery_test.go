@@ -320,3 +320,36 @@ func TestAdoptingAForgottenPromotionLeavesAWorkingStandby(t *testing.T) {
 	w.is(api.StandbyReady, "n2", "n1")
 	w.expect(w.volume("db-root").ID == id, "the VM has the promoted volume")
 }
+
+func TestAFailoverWithoutAVerificationKeepsTheLastRound(t *testing.T) {
+	for name, verified := range map[string]bool{"verified": true, "not verified": false} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 2)
+			w.must(standbytest.Verification(w.view(), w.standby(), fsm.VerifyIntact))
+			w.pass(time.Minute)
+			held := w.standby().Held
+			w.lose("n1")
+			if verified {
+				w.must(standbytest.Verification(w.view(), w.standby(), fsm.VerifyIntact))
+			}
+			w.pass(time.Hour)
+			promoted := w.is(api.StandbyFailing, "n2", "").Promoted
+			kept := fsm.BackupOfManifest(w.view(), held.Store, held.Content.Manifest)
+			w.expect((kept == nil) == verified, "only an unverified round is kept")
+			w.expect(verified || kept.Name == promoted.Backup && kept.Time.Equal(held.Time), "the promotion names the backup")
+		})
+	}
+}
+
+func TestAGuestWritesToADeletedFileUntilItStops(t *testing.T) {
+	w := newWorld(t, 2)
+	lastWrite := func() time.Time { return fsm.LastWriteTo(w.view(), w.vm(), w.volume("db-root"), w.now) }
+	w.checkFile(w.volume("db-root").ID, "gone")
+	w.pass(time.Hour)
+	w.expect(lastWrite().Equal(w.now), "the running guest may have written until now")
+	w.must(power(api.PowerOff))
+	w.pass(0)
+	stopped := w.now
+	w.pass(time.Hour)
+	w.expect(lastWrite().Equal(stopped), "its writes ended when it stopped")
+}

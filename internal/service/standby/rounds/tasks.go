@@ -247,6 +247,9 @@ func (a *attempt) awaitGuest() Step {
 		if moved.Loss > 0 {
 			loss = "up to " + api.TimeSpan(moved.Loss) + " of writes stayed on node " + moved.From
 		}
+		if moved.Backup != "" {
+			loss += "; its volumes were not verified completely, so backup " + moved.Backup + " keeps the last round"
+		}
 		if a.leftSnapshots() {
 			loss += "; its snapshots stay on node " + moved.From + ", and return with a promotion back"
 		}
