@@ -61,6 +61,7 @@ const (
 	EventStandbyBlocked      = "standby_blocked"
 	EventWritesLeftBehind    = "writes_left_behind"
 	EventAppFailing          = "app_failing"
+	EventImageMissing        = "image_missing"
 	EventAuditLogDamaged     = "audit_log_damaged"
 	EventBackupStoreFilling  = "backup_store_filling"
 	EventVolumeUnknown       = "volume_unknown"
@@ -148,6 +149,7 @@ var conditionCodes = []ConditionCode{
 	{EventCatalogFailing, SeverityWarning, 5 * time.Minute, 3, "", "The index of a catalog is expired or untrusted, or cannot be updated."},
 	{EventAppWithdrawn, SeverityWarning, 0, 3, "", "The installed version of an app was withdrawn."},
 	{EventAppFailing, SeverityWarning, time.Minute, 3, "", "The upgrade of an app was aborted, or one of its VMs or volumes is missing."},
+	{EventImageMissing, SeverityWarning, 15 * time.Minute, 4, "", "No node has the file of an image that cannot be downloaded."},
 	{EventAuditLogDamaged, SeverityWarning, 0, 4, "", "The audit log of a node is damaged, or lacks records."},
 	{EventBackupStoreFilling, SeverityWarning, time.Minute, 4, "", "The file system of a backup store is nearly full."},
 	{EventVolumeUnknown, SeverityWarning, time.Minute, 4, "", "A pool holds a volume that the cluster does not know."},

@@ -2,6 +2,7 @@ package health_test
 
 import (
 	"net/http"
+	"testing"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -34,4 +35,19 @@ func copyPromises() []promise {
 			func(w *world) { w.hosts["node2"].LocalStores = []string{"usb", "share"} },
 			func(w *world) { w.hosts["node2"].LocalStores = []string{"usb"} }},
 	}}}
+}
+
+func TestARecoveredClusterAdvisesGivingUpOnlyNodesWithVMs(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.do(fsm.RecoverCluster.Entry(fsm.ClusterRecover{Node: "node1"}))
+	w.silent = map[string]bool{"node2": true, "node3": true}
+	w.settle()
+	for node, hasVMs := range map[string]bool{"node2": true, "node3": false} {
+		p := promise{kind: api.KindNode, name: node, code: api.EventNodeDown}
+		c := p.worstOf(get[[]api.Condition](w, "/v1/conditions"))
+		if c.State != api.ConditionFailing || (c.Next == "debvisor node confirm-off "+node) != hasVMs {
+			t.Errorf("%s: got %+v", node, c)
+		}
+	}
 }

@@ -16,7 +16,7 @@ var withoutConditions = map[string]string{
 	"records of the work for another object, whose conditions read them": "instance replica task snapshot certificate backup " +
 		"backup_store_state certificate_state config_version host_rollout host_state job_state job_run plugin_state replication " +
 		"failover device_inventory alert proposal",
-	"a VM that cannot get one does not start, which vm_down reports":             "image firewall device_pool",
+	"a VM that cannot get one does not start, which vm_down reports":             "firewall device_pool",
 	"it is served as part of its zone, which has the conditions":                 "dns_record",
 	"a rule that cannot be evaluated fires an alert itself":                      "alert_rule",
 	"they describe other objects, and promise nothing":                           "baseline compliance_rule compliance_report",

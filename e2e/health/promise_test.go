@@ -51,6 +51,7 @@ func promises() []promise {
 		recoveryPromises(), hostConfigPromises(),
 		backupPromises(),
 		importPromises(),
+		imagePromises(),
 		copyPromises(),
 	)
 }

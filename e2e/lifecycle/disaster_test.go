@@ -194,6 +194,7 @@ func (w *world) prepareChange(g *guest) func() {
 	case choice == 4 && hasStandby(g):
 		return func() { w.confirm(w.east, "standby promote %s", g.name) }
 	case choice == 5 && len(w.east.hosts) > 1:
+		w.prepareMigration(g)
 		return func() { w.run(w.east, "vm migrate %s --copy-storage", g.name) }
 	}
 	b := w.backUpGuest(g)
@@ -243,11 +244,9 @@ func (r *region) stores() []storeRow {
 	return rows
 }
 
-// repairStores takes over the stores that have survived, and replaces the others. The image may have lost its only copy too.
+// repairStores takes over the stores that have survived, and replaces the others.
 func (w *world) repairStores() {
-	for _, r := range w.regions() {
-		eventually(func() { w.run(r, "image upload base --file %s", w.path("base.raw")) })
-	}
+	w.uploadMissingImages()
 	for _, name := range stores {
 		if _, err := os.Stat(w.path(name)); err != nil {
 			w.replaceStore(name)
@@ -256,6 +255,18 @@ func (w *world) repairStores() {
 		}
 	}
 	w.backups = filter(w.backups, func(b *backup) bool { return !b.diverged }) // their stores are in the data directories of hosts
+}
+
+// uploadMissingImages follows the advice about images. These are so new that health calls their state unknown.
+func (w *world) uploadMissingImages() {
+	for _, r := range w.regions() {
+		for _, c := range get[[]api.Condition](r, "conditions?all=true") {
+			if c.Code == api.EventImageMissing {
+				line := strings.Replace(strings.TrimPrefix(c.Next, "debvisor "), "FILE", w.path(c.Name+".raw"), 1)
+				eventually(func() { w.run(r, "%s", line) })
+			}
+		}
+	}
 }
 
 func (w *world) replaceStore(name string) {

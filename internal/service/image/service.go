@@ -8,7 +8,8 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		Admit:     map[string]service.Admit{api.KindVM: admitVM},
-		PlanNotes: planNotes,
+		Admit:      map[string]service.Admit{api.KindVM: admitVM},
+		Conditions: map[string]service.Judge{api.KindImage: judgeImages},
+		PlanNotes:  planNotes,
 	}
 }

@@ -48,6 +48,7 @@ var builtins = []struct{ rule, command, advice string }{
 	{"volume-unknown", "vm copies --unowned", "Adopt the volume, or discard it if you are certain that nobody needs its data."},
 	{"vm-disks-outdated", "vm adopt-disks --plan NAME", "Give the VM its newer disks, unless the restore was meant to undo that change."},
 	{"restore-unconfirmed", "cluster confirm-restore --plan", "Join the former hosts. Confirm only if the missing ones are lost."},
+	{"image-missing", "image show NAME", "Upload the file of the image again, or delete the image."},
 	{"copies-on-one-host", "vm copies NAME", "Back the VM up to a store on another host, or give it a standby."},
 	{"dnssec-ds-unchecked", "dns zone ds NAME", "Compare the DS records at the registrar with these, and then confirm with --checked."},
 	{"import-incomplete", "why KIND/NAME", "Run the same import again to resume it, or delete the incomplete object."},
