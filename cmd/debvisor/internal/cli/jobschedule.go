@@ -20,6 +20,8 @@ type jobEdit struct {
 	at     string
 	manual bool
 
+	replaceEnv bool
+
 	labels, nodes, vms, env, secrets, args []string
 }
 
@@ -36,7 +38,8 @@ A new command runs where the old one did, with the same options. To move a job,
 give the command with --vms (guests), or with --on or --nodes (hosts).
 
 --label, --env, --secret-env and --arg change only the given keys. An empty
-flag, such as --env "", removes all keys first.`,
+flag, such as --env "", removes all keys first. --replace-env removes all
+variables and secrets that are not given.`,
 		Example: `  debvisor job schedule trim --cron @weekly --on each -- fstrim -a
   debvisor job schedule dump --every 6h --vms app=db -- /usr/local/bin/dump
   debvisor job schedule night --cron '0 20 * * *' --action stop --vms env=test`,
@@ -58,6 +61,9 @@ flag, such as --env "", removes all keys first.`,
 		}
 		if err := e.applyWork(cmd, job, args[1:]); err != nil {
 			return err
+		}
+		for _, note := range e.keptNotes(job, len(args) > 1) {
+			a.notef("%s", note)
 		}
 		ch.warn(a, func(o ...client.Option) error {
 			_, err := client.Resource[api.Job](c, api.KindJob).Put(ctx, job, o...)
@@ -90,6 +96,7 @@ func (e *jobEdit) flags(cmd *cobra.Command) {
 	f.IntVar(&e.host.Parallel, "parallel", 0, "work on N nodes or VMs at a time (default 10)")
 	f.StringVar(&e.action.Plugin, "plugin", "", "plugin that provides the action")
 	f.StringVar(&e.job.Priority, "priority", "", "priority: low, normal (default), high or critical")
+	f.BoolVar(&e.replaceEnv, "replace-env", false, "remove the variables and secrets that are not given")
 	f.StringSliceVar(&e.job.Requires, "requires", nil, "jobs that must succeed first")
 	f.DurationVar(&e.retry.Delay, "retry-delay", 0, "wait before the second attempt, then doubled (default 30s)")
 	f.BoolVar(&e.retry.OnLost, "retry-lost", false, "also retry attempts whose outcome is unknown")

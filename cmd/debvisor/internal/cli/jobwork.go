@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -71,7 +72,7 @@ func (e *jobEdit) applyGuest(cmd *cobra.Command, job *api.Job, argv []string) er
 }
 
 func (e *jobEdit) applyAction(cmd *cobra.Command, job *api.Job) error {
-	if err := refuseFlags(cmd, "an action", "nodes on user env secret-env"); err != nil {
+	if err := refuseFlags(cmd, "an action", "nodes on user env secret-env replace-env"); err != nil {
 		return err
 	}
 	action := cmp.Or(job.Action, &api.JobAction{})
@@ -94,6 +95,10 @@ func (e *jobEdit) applyAction(cmd *cobra.Command, job *api.Job) error {
 
 // applyEnv sets the given variables. A plain value replaces a secret of the same name, and the reverse.
 func (e *jobEdit) applyEnv(cmd *cobra.Command, plain, secrets *map[string]string) error {
+	if e.replaceEnv {
+		*plain = nil
+		*secrets = nil
+	}
 	for _, pair := range slices.Concat(e.env, e.secrets) {
 		name, _, _ := strings.Cut(pair, "=")
 		delete(*plain, name)
@@ -109,6 +114,44 @@ func (e *jobEdit) applyEnv(cmd *cobra.Command, plain, secrets *map[string]string
 		(*secrets)[name] = api.SecretName(secret)
 	}
 	return nil
+}
+
+// keptNotes names the keys that an edited job keeps although the command sets others, or gives it new work. A script that
+// declares the whole job expects them to be gone.
+func (e *jobEdit) keptNotes(job *api.Job, newCommand bool) (notes []string) {
+	add := func(noun string, have map[string]string, given []string, remedy string) {
+		kept := maps.Clone(have)
+		for _, pair := range given {
+			name, _, _ := strings.Cut(pair, "=")
+			delete(kept, name)
+		}
+		if len(kept) > 0 {
+			names := clean(strings.Join(slices.Sorted(maps.Keys(kept)), ", "))
+			notes = append(notes, fmt.Sprintf("job %s keeps these %s: %s; to remove them, add %s", job.Name, noun, names, remedy))
+		}
+	}
+	if newCommand || len(e.env)+len(e.secrets) > 0 {
+		plain, secrets := jobEnv(job)
+		add("variables", plain, e.env, "--replace-env")
+		add("variables from secrets", secrets, e.secrets, "--replace-env")
+	}
+	if job.Action != nil && (e.action.Verb != "" || len(e.args) > 0) {
+		add("arguments", job.Action.Args, e.args, `--arg ""`)
+	}
+	if len(e.labels) > 0 {
+		add("labels", job.Labels, e.labels, "--label KEY=")
+	}
+	return notes
+}
+
+func jobEnv(job *api.Job) (plain, secrets map[string]string) {
+	switch {
+	case job.Host != nil:
+		return job.Host.Env, job.Host.EnvSecrets
+	case job.Guest != nil:
+		return job.Guest.Env, job.Guest.EnvSecrets
+	}
+	return nil, nil
 }
 
 // refuseFlags fails if one of the flags, which are separated by spaces, was given.

@@ -34,6 +34,7 @@ func Main(linked string) int {
 func run(ctx context.Context, a *app, args []string) int {
 	a.ended = ctx.Done()
 	root := rootFor(a, args)
+	preferRotation(root, args)
 	if err := checkSubcommand(root, args); err != nil {
 		return a.finish(err)
 	}

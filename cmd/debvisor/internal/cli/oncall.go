@@ -84,3 +84,19 @@ func overrideCommand(a *app) *cobra.Command {
 	cmd.AddCommand(n.listCommand(a), n.deleteCommand(a, ""))
 	return cmd
 }
+
+// preferRotation reads "oncall override show USER --for 1h" as an override of a rotation named show. The word names a rotation
+// if the line has a flag of the period that the subcommand lacks.
+func preferRotation(root *cobra.Command, args []string) {
+	sub, _, err := root.Find(args)
+	if err != nil || !sub.HasParent() || sub.Parent().CommandPath() != root.Name()+" oncall override" {
+		return
+	}
+	for _, arg := range args {
+		name, _, _ := strings.Cut(arg, "=")
+		if (name == "--for" || name == "--start") && sub.Flag(name[2:]) == nil {
+			sub.Parent().RemoveCommand(sub)
+			return
+		}
+	}
+}

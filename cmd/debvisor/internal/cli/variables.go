@@ -18,12 +18,14 @@ import (
 // variableFlags give values to the variables of HCL files and apps.
 type variableFlags struct {
 	vars     []string
+	texts    []string
 	varFiles []string
 }
 
 func (f *variableFlags) flags(cmd *cobra.Command) {
 	s := cmd.Flags()
-	s.StringArrayVar(&f.vars, "var", nil, "set a variable, as NAME=VALUE or NAME=@FILE; may be repeated")
+	s.StringArrayVar(&f.vars, "var", nil, "set a variable, as NAME=VALUE or NAME=@./FILE; may be repeated")
+	s.StringArrayVar(&f.texts, "var-text", nil, "set a variable, as NAME=TEXT; @ never reads a file")
 	s.StringArrayVar(&f.varFiles, "var-file", nil, "read variables from an HCL or JSON file; may be repeated")
 }
 
@@ -76,6 +78,16 @@ func (f *variableFlags) read(a *app, cmd *cobra.Command, others []string) (spec.
 		}
 		o.Vars[name] = value
 	}
+	for _, pair := range f.texts {
+		name, text, ok := strings.Cut(pair, "=")
+		if !ok {
+			return o, usage(cmd, "--var-text needs NAME=TEXT")
+		}
+		if _, set := o.Vars[name]; set {
+			return o, usage(cmd, "--var-text sets the variable %q a second time", name)
+		}
+		o.Vars[name] = text
+	}
 	return o, nil
 }
 
@@ -88,11 +100,13 @@ func (f *variableFlags) isVarFile(file spec.File) bool {
 	})
 }
 
-// looksLikeFile matches paths, and names with a common extension.
-var looksLikeFile = regexp.MustCompile(`(?i)^(\.{0,2}|~|[a-z]:)[/\\]|\.(txt|pub|pem|crt|key|ya?ml|json|conf|cfg|sh|hcl)$`)
+var (
+	explicitPath  = regexp.MustCompile(`(?i)^(\.{0,2}|~|[a-z]:)[/\\]`)
+	fileExtension = regexp.MustCompile(`(?i)\.[a-z][a-z0-9]{0,5}$`)
+)
 
 // variableValue resolves @FILE. Scripts also pass text such as "@daily" and "@example.com", so a value that names no file
-// stays as it is, unless it looks like a mistyped file name.
+// stays as it is, unless it is an explicit path.
 func (a *app) variableValue(name, given string) (string, error) {
 	path, marked := strings.CutPrefix(given, "@")
 	if !marked || path == "" {
@@ -100,8 +114,11 @@ func (a *app) variableValue(name, given string) (string, error) {
 	}
 	stat, err := os.Stat(path)
 	missing := err != nil && !errors.Is(err, os.ErrPermission) || err == nil && stat.IsDir()
-	if missing && path != "-" && !looksLikeFile.MatchString(path) {
-		a.notef("%s--var %s names no file after @, so it is used as text", api.PlanWarning, clean(name))
+	if missing && path != "-" && !explicitPath.MatchString(path) {
+		if fileExtension.MatchString(path) {
+			a.notef("%s--var %s names no file after @, so it is used as text; write @./FILE for a file, or use --var-text",
+				api.PlanWarning, clean(name))
+		}
 		return given, nil
 	}
 	if rest, ok := strings.CutPrefix(path, "~/"); ok { // the shell does not expand it after @
@@ -113,7 +130,7 @@ func (a *app) variableValue(name, given string) (string, error) {
 	}
 	file, err := a.readOneFile(path)
 	if err != nil {
-		return "", fmt.Errorf("%w; use --var-file for text that starts with @", err)
+		return "", fmt.Errorf("%w; use --var-text for text that starts with @", err)
 	}
 	if len(file.Data) > spec.FileSizeMax {
 		return "", fmt.Errorf("%s is larger than %s", path, api.FormatSize(spec.FileSizeMax))
@@ -122,6 +139,11 @@ func (a *app) variableValue(name, given string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s %s", path, err.Error())
 	}
+	source := "the file " + clean(path)
+	if path == "-" {
+		source = "standard input"
+	}
+	a.notef("--var %s was read from %s", clean(name), source)
 	return api.UnixLines(text), nil
 }
 

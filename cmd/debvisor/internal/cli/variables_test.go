@@ -4,6 +4,7 @@ package cli
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -35,6 +36,7 @@ func TestFilesTakeVariablesAndObjectsReturnAsHCL(t *testing.T) {
 	u.says("apply"+files, "note = prod")
 	for given, want := range map[string]string{
 		"@" + writeIn(t, dir, "note.txt", "\ufeffa\r\nb\r\n"): "a\nb\n", "@@a": "@@a", "@a.com/b": "@a.com/b", "@": "@",
+		"@corp.sh": "@corp.sh",
 	} {
 		var got struct{ Outputs map[string]string }
 		err := json.Unmarshal([]byte(u.must("apply -o json --var note="+given+files).out), &got)
@@ -42,7 +44,14 @@ func TestFilesTakeVariablesAndObjectsReturnAsHCL(t *testing.T) {
 			t.Errorf("%s: got %q and %v, want %q", given, got.Outputs, err, want)
 		}
 	}
-	u.exits(statusUsage, "plan --var note=@missing.txt"+files, "missing.txt")
+	u.exits(statusUsage, "plan --var note=@./missing.txt"+files, "missing.txt")
+	u.says("plan --var-text note=@main.go"+files, "note = @main.go")
+	u.exits(statusUsage, "plan --var note=a --var-text note=b"+files, "note")
+	for given, announced := range map[string]bool{"@main.go": true, "@corp.sh": true, "@daily": false} {
+		if got := u.must("plan --var note=" + given + files); strings.Contains(got.err, "--var note") != announced {
+			t.Errorf("%s: standard error is %q", given, got.err)
+		}
+	}
 	u.exits(statusUsage, "plan -f - --var note=@-", "standard input")
 	u.exits(statusUsage, "vm list --watch -o hcl", "--watch")
 
