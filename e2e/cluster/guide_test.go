@@ -24,36 +24,45 @@ import (
 // end with that status.
 func TestGuideCommandsWork(t *testing.T) {
 	t.Parallel()
-	pages, err := filepath.Glob(filepath.Join(harness.Root(t), "docs/guide/*.md"))
-	if err != nil {
-		t.Fatal(err)
+	runGuides(t, filepath.Join(harness.Root(t), "docs"), nil)
+}
+
+// runGuides runs the guides below docs. exceptions has the commands that end with another status than their page shows.
+func runGuides(t *testing.T, docs string, exceptions []guideException) {
+	pages, err := filepath.Glob(filepath.Join(docs, "guide/*.md"))
+	if err != nil || len(pages) == 0 {
+		t.Fatalf("%s has no guides: %v", docs, err)
 	}
 	for _, page := range pages {
-		t.Run(strings.TrimSuffix(filepath.Base(page), ".md"), func(t *testing.T) {
-			raw, err := os.ReadFile(page)
-			if err != nil {
-				t.Fatal(err)
-			}
-			commands := consoleCommands(string(raw))
+		name := strings.TrimSuffix(filepath.Base(page), ".md")
+		t.Run(name, func(t *testing.T) {
+			commands := consoleCommands(string(fileBytes(t, page)))
 			if len(commands) == 0 {
 				t.Fatalf("%s shows no command", page)
 			}
 			args := []string{"--host-commands"}
-			if filepath.Base(page) == "xen.md" {
+			if name == "xen" {
 				args = append(args, "--xen-nodes", "2")
 			}
-			c, folder := harness.Start(t, harness.Options{Args: args}), guideFolder(t)
-			if filepath.Base(page) == "adopt.md" {
+			c := harness.Start(t, harness.Options{Args: args})
+			folder := guideFolder(t, docs)
+			if name == "adopt" || name == "foreign" {
 				haveGuestsOfOthers(t, c.Nodes[0])
 			}
 			session := readmeShell(t, c, folder)
 			for _, command := range commands {
 				command, status := wantedStatus(command)
+				for _, e := range exceptions {
+					if e.page == name && e.command == command {
+						t.Logf("%s exits with status %d: %s", command, e.status, e.reason)
+						status = e.status
+					}
+				}
 				if r := session(command); r.Status != status {
-					t.Fatalf("$ %s\n%s%sexit status %d, want %d", command, r.Stdout, r.Stderr, r.Status, status)
+					t.Errorf("$ %s\n%s%sexit status %d, want %d", command, r.Stdout, r.Stderr, r.Status, status)
 				}
 			}
-			if filepath.Base(page) == "export.md" {
+			if name == "export" {
 				takeInElsewhere(t, filepath.Join(folder, "web-export"))
 			}
 		})
@@ -61,9 +70,9 @@ func TestGuideCommandsWork(t *testing.T) {
 }
 
 // guideFolder holds the examples where a checkout has them, and nothing else.
-func guideFolder(t *testing.T) string {
+func guideFolder(t *testing.T, docs string) string {
 	folder := t.TempDir()
-	if err := os.Symlink(filepath.Join(harness.Root(t), "docs"), filepath.Join(folder, "docs")); err != nil {
+	if err := os.Symlink(docs, filepath.Join(folder, "docs")); err != nil {
 		t.Fatal(err)
 	}
 	return folder

@@ -152,19 +152,14 @@ func (u *upgrade) abandonAndResume() {
 // buildRelease returns the binary of a commit, which is cached in the build directory.
 func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
-	root, source := harness.Root(t), t.TempDir()
+	root := harness.Root(t)
 	binary := filepath.Join(root, "build", "releases", "debvisor-"+commit)
 	if _, err := os.Stat(binary); err == nil {
 		return binary
 	}
-	git := []string{"git", "-c", "safe.directory=" + root, "-C", root}
-	if r := harness.RunProgram(t, nil, git[0], append(git[1:], "cat-file", "-e", commit+"^{commit}")...); r.Status != 0 {
-		t.Skipf("requires commit %s in the git history: %s", commit, r.Stderr)
-	}
+	source := checkOutRelease(t, commit, ".")
 	partial := fmt.Sprintf("%s.%d", binary, os.Getpid())
 	for _, words := range [][]string{
-		append(git, "archive", "-o", filepath.Join(source, "source.tar"), commit),
-		{"tar", "-xf", "source.tar"},
 		{"go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w -X main.version=" + commit, "-o", partial, "./cmd/debvisor"},
 		{"mv", partial, binary},
 	} {
