@@ -215,9 +215,10 @@ func TestUnsentWritesOutliveTheirVM(t *testing.T) {
 	w.must(fsm.VMs.Delete("default", "db", w.vm().Modified))
 	w.boot("n1")
 	w.pass(0)
-	w.expect(fsm.Backups.Len(w.view()) == 1 && fsm.Volumes.Len(w.view()) == 0, "they are a backup")
+	saved := slices.DeleteFunc(slices.Collect(fsm.Backups.All(w.view())), func(b *api.Backup) bool { return !b.Diverged })
+	w.expect(len(saved) == 1 && fsm.Volumes.Len(w.view()) == 0, "they are a backup")
 	w.refused(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "n1"}))
-	w.must(fsm.DropBackups.Entry(fsm.BackupDrop{Backups: []string{"default/" + slices.Collect(fsm.Backups.All(w.view()))[0].Name}}))
+	w.must(fsm.DropBackups.Entry(fsm.BackupDrop{Backups: []string{"default/" + saved[0].Name}}))
 	w.must(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "n1"}))
 }
 
