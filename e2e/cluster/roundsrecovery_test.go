@@ -94,3 +94,26 @@ func TestStandbyPlansNameTheSnapshotsThatTheyEnd(t *testing.T) {
 	r.Must("standby", "sync", "web")
 	r.trashItem(former)
 }
+
+func TestAnImmediateFailoverLeavesAnIntactCopyOfADamagedStandby(t *testing.T) {
+	t.Parallel()
+	r := startReplicated(t, "")
+	r.Must("vm", "set", "web", "--standby-wait", "0s")
+	s := r.sync()
+	want := r.read("web-root")
+	r.check(sim.WriteBytes(r.file(s.Volumes[0]), api.MiB, randomBytes(10)))
+	r.Node(s.From).Kill()
+	harness.Until(t, time.Minute, "the node is confirmed off", func() (bool, string) {
+		result := r.Run("node", "confirm-off", s.From, "--yes")
+		return result.Status == 0, result.String()
+	})
+	harness.Until(t, time.Minute, "the VM has failed over", func() (bool, string) { return r.status().Promoted != nil, "" })
+	r.Must("vm", "stop", "web")
+	if kept := r.status().Promoted.Backup; kept != "" { // otherwise the repair was faster than the failover
+		r.Must("backup-store", "gc", "standby-"+s.Node)
+		t.Log(r.Must("vm", "recover", "web", "--from", kept, "--all-disks", "--yes"))
+	}
+	if !bytes.Equal(want, r.read("web-root")) {
+		t.Error("the VM has damaged data")
+	}
+}
