@@ -7,7 +7,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/cluster/control/board"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/timing"
 )
@@ -288,5 +292,19 @@ func TestABoardIsLeftAloneWhereItWouldHarm(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestAControllerWithoutTheBMCServiceSaysSo(t *testing.T) {
+	t.Parallel()
+	for _, services := range [][]control.Service{nil, {board.New()}} {
+		var logged strings.Builder
+		newControl(t, newCluster(t), func(conf *control.Config) {
+			conf.Services = services
+			conf.Logger = hclog.New(&hclog.LoggerOptions{Output: &logged})
+		})
+		if strings.Contains(logged.String(), "BMC") != (services == nil) {
+			t.Errorf("with %d services, the log is %q", len(services), &logged)
+		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -101,6 +102,9 @@ func New(c Config) (*Control, error) {
 			}
 			made.doers[name] = do
 		}
+	}
+	if !slices.ContainsFunc(c.Services, func(s Service) bool { return s.WatchesBMCs }) {
+		made.log.Warn("this controller does not watch or fence nodes through BMCs; add board.New() to control.Config.Services")
 	}
 	return made, nil
 }

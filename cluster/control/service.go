@@ -22,6 +22,8 @@ type Service struct {
 	Tasks map[string]Doer
 	// CheckTask is asked about every pending task. An error fails the task before it starts. It may be nil.
 	CheckTask func(view *fsm.View, task *api.Task) error
+	// WatchesBMCs marks the service that fences through BMCs. New logs a warning without one.
+	WatchesBMCs bool
 }
 
 func (c *Control) checkTask(view *fsm.View, task *api.Task) error {
