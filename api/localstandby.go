@@ -116,6 +116,8 @@ type LocalStandby struct {
 	Unfit    string           `json:"unfit,omitzero" since:"4"`    // why the VM could not start on Node
 	UnfitAt  time.Time        `json:"unfit_at,omitzero" since:"4"` // when that began
 	Previous *PreviousStandby `json:"previous,omitzero" since:"4"` // set while the standby moves
+	// the last round of lost or damaged volumes, which stays in its store until new ones are complete
+	Stored *StandbyPoint `json:"stored,omitzero" since:"4"`
 
 	Error    string    `json:"error,omitzero"`  // of the last attempt
 	Failed   uint64    `json:"failed,omitzero"` // log index at which that attempt began

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -28,8 +29,10 @@ func leaveVolumes(tx *Tx, vm *api.VM, s *api.LocalStandby, hold bool) {
 		releasePrevious(tx, vm, s)
 	}
 	if !usable || !hold {
+		stored := onlyStoredPoint(tx, s)
 		trashCopiesV3(tx, s)
 		emptyCurrent(tx, vm, s)
+		s.Stored = stored
 		return
 	}
 	for _, d := range s.Disks {
@@ -40,6 +43,15 @@ func leaveVolumes(tx *Tx, vm *api.VM, s *api.LocalStandby, hold bool) {
 	}
 	s.Previous = &api.PreviousStandby{Node: s.Node, Pool: s.Pool, Disks: s.Disks, Held: s.Held, VerifiedAt: s.VerifiedAt}
 	unplaceStandby(tx, s)
+}
+
+// onlyStoredPoint is the newest point of a standby if its volumes do not hold that intact; otherwise nil.
+func onlyStoredPoint(r Reader, s *api.LocalStandby) *api.StandbyPoint {
+	intact := s.Held != nil && s.Next == nil && !s.Writing && s.Damaged == "" && !CopyLost(r, s.Disks)
+	if intact || !safeStandbys(r) {
+		return nil
+	}
+	return cmp.Or(s.Next, s.Held, s.Stored)
 }
 
 // StandbyMoveOver reports whether EndStandbyMove is due: the new copy is complete, or the VM needs the previous one.

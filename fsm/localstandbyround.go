@@ -234,6 +234,10 @@ var ReportStandbyWrite = effect("standby.write", func(tx *Tx, in WriteReport) *a
 		for i, d := range s.Disks {
 			s.Disks[i].Holds = s.Next.Content.DiskOfVolume(d.Source).Name
 		}
+		if s.Stored != nil {
+			addGarbage(tx, s.Stored.Store, s.Stored.Content.DataBytes)
+			s.Stored = nil
+		}
 		s.Held = s.Next
 		s.Next = nil
 		s.Writing = false

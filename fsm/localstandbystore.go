@@ -147,7 +147,7 @@ func OpenStandbyRounds(r Reader, store string) (numbers []uint64) {
 func StandbyManifests(r Reader) map[string]bool {
 	var points []*api.StandbyPoint
 	for s := range LocalStandbys.All(r) {
-		points = append(points, s.Held, s.Next, cmp.Or(s.Previous, &api.PreviousStandby{}).Held)
+		points = append(points, s.Held, s.Next, s.Stored, cmp.Or(s.Previous, &api.PreviousStandby{}).Held)
 	}
 	for row := range VolumeRestores.All(r) {
 		points = append(points, row.Point)

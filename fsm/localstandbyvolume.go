@@ -271,7 +271,7 @@ func emptyCurrent(tx *Tx, vm *api.VM, s *api.LocalStandby) {
 
 // unplaceStandby makes a standby forget its node, volumes and points.
 func unplaceStandby(tx *Tx, s *api.LocalStandby) {
-	if p := cmp.Or(s.Next, s.Held); p != nil {
+	if p := cmp.Or(s.Next, s.Held, s.Stored); p != nil {
 		addGarbage(tx, p.Store, p.Content.DataBytes)
 	}
 	*s = api.LocalStandby{Meta: s.Meta, ShutDown: s.ShutDown, Unconfirmed: s.Unconfirmed, HaltedBy: s.HaltedBy, Promoted: s.Promoted,

@@ -69,7 +69,7 @@ func sourceContent(r Reader, vm *api.VM, source DiskSource) *api.BackupContent {
 
 func newestPoint(r Reader, vm *api.VM) *api.StandbyPoint {
 	s := cmp.Or(LocalStandbys.Get(r, vm.ID), &api.LocalStandby{})
-	return cmp.Or(s.Next, s.Held)
+	return cmp.Or(s.Next, s.Held, s.Stored)
 }
 
 // chooseNode lets a VM leave its node if that cannot hold the recovered disks.

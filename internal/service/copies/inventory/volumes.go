@@ -141,7 +141,7 @@ func (in *Inventory) standby(vm *api.VM) []*Copy {
 	c.Node = s.Node
 	c.VerifiedAt = s.VerifiedAt
 	c.Undated = s.Unconfirmed
-	point := s.Held
+	point := cmp.Or(s.Held, s.Stored)
 	if s.Next != nil { // it is complete in the store, and a promotion waits until it is written
 		point = s.Next
 	}
@@ -161,6 +161,10 @@ func (in *Inventory) standby(vm *api.VM) []*Copy {
 	}
 	if s.Next != nil && !fsm.StandbyBeingWritten(s) || s.Next == nil && s.Writing {
 		c.setState(api.CopyIncomplete, "its last round was not written to its volumes")
+	}
+	if point == s.Stored {
+		c.Node = cmp.Or(fsm.BackupStores.Get(in.view, point.Store), &api.BackupStore{}).Node
+		c.setState(api.CopyIncomplete, "its volumes are being replaced")
 	}
 	if s.Damaged != "" {
 		c.setState(api.CopyDamaged, s.Damaged)

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/fsm/fsmtest"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 	"github.com/debvisor/debvisor/internal/service/standby/standbytest"
 )
 
@@ -352,4 +353,26 @@ func TestAGuestWritesToADeletedFileUntilItStops(t *testing.T) {
 	stopped := w.now
 	w.pass(time.Hour)
 	w.expect(lastWrite().Equal(stopped), "its writes ended when it stopped")
+}
+
+func TestARebuiltStandbyKeepsItsLastRoundUntilTheNextOne(t *testing.T) {
+	for name, harm := range map[string]func(*world){
+		"lost":         func(w *world) { w.checkFile(w.copyID(), "gone") },
+		"unrepairable": func(w *world) { w.must(standbytest.Verification(w.view(), w.standby(), fsm.VerifyUnrepairable)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 2)
+			manifest := w.standby().Held.Content.Manifest
+			offered := func(c *inventory.Copy) bool { return c.OnlyStored && c.Stored.Manifest == manifest && c.Part("root") != nil }
+			w.sendError = "the disk is dead"
+			harm(w)
+			w.pass(time.Minute)
+			w.expect(w.standby().Held == nil && fsm.StandbyManifests(w.view())[manifest], "the store keeps the round of the old volumes")
+			w.expect(slices.ContainsFunc(inventory.New(w.view(), w.now).Of(w.vm()), offered), "the inventory offers it")
+
+			w.sendError = ""
+			w.pass(time.Minute)
+			w.expect(!fsm.StandbyManifests(w.view())[manifest], "a complete round releases it")
+		})
+	}
 }

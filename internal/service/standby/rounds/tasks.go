@@ -241,8 +241,9 @@ func (a *attempt) swap(instance *api.Instance) Step {
 func (a *attempt) awaitGuest() Step {
 	moved := a.standby.Promoted
 	i := fsm.Instances.Get(a.view, a.vm.ID)
+	stopped := i.State == api.InstanceStopped && !a.vm.On() && !fsm.Restoring(a.view, a.vm) // its firmware state comes from the store
 	switch {
-	case i.State == api.InstanceRunning || i.State == api.InstanceStopped && !a.vm.On():
+	case i.State == api.InstanceRunning || stopped:
 		loss := "no writes were lost"
 		if moved.Loss > 0 {
 			loss = "up to " + api.TimeSpan(moved.Loss) + " of writes stayed on node " + moved.From
