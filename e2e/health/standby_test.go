@@ -229,3 +229,23 @@ func TestEachUseOfAStandbyNeedsAllItsPermissions(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplacedStoreForStandbysThatIsGoneCanBeForgotten(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.addStandby()
+	w.failOverToStandby() // it leaves a backup in the store
+	storeOutage("standby-node3").cause(w)
+	successor := api.BackupStore{Meta: named("successor"), URL: "/successor", Node: "node3"}
+	successor.Labels = map[string]string{api.LabelStandbyStore: "true"}
+	w.must(fsm.BackupStores.Put(&successor))
+
+	p := promise{kind: api.KindBackupStore, name: "standby-node3", code: api.EventBackupFailed}
+	if c := p.worstOf(get[[]api.Condition](w, "/v1/conditions")); c.Next != "debvisor backup-store delete standby-node3 --plan" {
+		t.Fatalf("got %+v", c)
+	}
+	w.call("root", http.MethodDelete, "/v1/backup_stores/standby-node3", "")
+	if c := p.worstOf(get[[]api.Condition](w, "/v1/conditions")); c.State != "" {
+		t.Errorf("after the deletion: %+v", c)
+	}
+}

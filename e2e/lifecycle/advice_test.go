@@ -18,7 +18,7 @@ const (
 
 var (
 	// onlyLooks matches advice that changes nothing.
-	onlyLooks = regexp.MustCompile(`^(why|doctor|diagnose|health)\b|^\S+ (list|show|status|stats|copies|verify)\b|--(plan|help)\b`)
+	onlyLooks = regexp.MustCompile(`^(why|doctor|diagnose|health)\b|^\S+ (list|show|status|stats|copies|verify|wait)\b|--(plan|help)\b`)
 	// namedCommand matches a command in a refusal, with the region that it is for.
 	namedCommand = regexp.MustCompile(`(?:in region (\S+): )?debvisor ([a-z][^;,\n]*)`)
 )
@@ -26,12 +26,13 @@ var (
 // followAdvice plays a tired administrator: until the checks pass, it runs the first thing that health advises.
 func (w *world) followAdvice(r *region, checks func()) {
 	followed := map[string]time.Time{}
+	limit := *settleTime * 2 // commands that wait for a dead node use up some of it
 	for began := time.Now(); ; harness.Pause(200 * time.Millisecond) {
 		broken := catch(checks)
 		if broken == nil {
 			return
 		}
-		if time.Since(began) > *settleTime {
+		if time.Since(began) > limit {
 			fail("the advice does not recover a VM", "%s: %s\n%s\n%s", broken.rule, broken.detail, r.Run("health"), w.plans)
 		}
 		for _, c := range r.failing() {

@@ -174,6 +174,11 @@ func judgeStores(r *service.Report) {
 			continue
 		}
 		_, verdict := protection.Store(state)
+		if replacedAndGone(r.View, state) {
+			verdict.Reason = "backup store " + state.Name + " cannot be read, and its node has a new store for standbys; " +
+				"bring its directory back and run backup-store check, or delete the store to forget its backups"
+			verdict.Next = "backup-store delete " + state.Name + " --plan"
+		}
 		report(r, &state.Meta, verdict, api.KindNode)
 		if state.Generation == 0 || !fsm.BackupStores.Get(r.View, state.Name).Directory() ||
 			r.View.ClusterVersion() < fsm.VersionStoreReports {
@@ -189,6 +194,12 @@ func judgeStores(r *service.Report) {
 			c.At(state.CreatedAt)
 		}
 	}
+}
+
+// replacedAndGone reports whether a store for standbys is unavailable and has a successor, as after a host was reinstalled.
+func replacedAndGone(view *fsm.View, state *api.BackupStoreState) bool {
+	store := fsm.BackupStores.Get(view, state.Name)
+	return store.ForStandbys() && state.Outage != "" && fsm.StandbyStore(view, store.Node).Name != store.Name
 }
 
 // Judged is false for a store for standbys whose problems the conditions of those standbys or of its node report.
