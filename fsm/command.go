@@ -244,13 +244,14 @@ type registry struct {
 	commands map[string]*anyCommand
 	rules    map[string]any // rule[T] of a kind
 	tasks    map[string]taskHooks
+	stages   []stage
 	schema   *memdb.DBSchema
 }
 
 func newRegistry() *registry {
 	all := everything()
 	r := &registry{tables: all.tables, byKind: map[string]anyTable{}, commands: map[string]*anyCommand{}, rules: all.rules, tasks: all.tasks,
-		schema: &memdb.DBSchema{Tables: map[string]*memdb.TableSchema{systemTable: systemSchema()}}}
+		stages: stages(), schema: &memdb.DBSchema{Tables: map[string]*memdb.TableSchema{systemTable: systemSchema()}}}
 	add := func(c anyCommand) {
 		if r.commands[c.op] != nil {
 			panic("op declared twice: " + c.op)
@@ -318,59 +319,6 @@ func (b *batch) apply(c Committed, e *Entry) (Outcome, *Yield, error) {
 	}
 	yield := b.record(c, e, tx, refusal)
 	return outcome, &yield, nil
-}
-
-// within runs the command, and refuses what takes a tenant beyond its quota.
-func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error, err error) {
-	if out, refusal, err = cmd.run(tx, body); err == nil && refusal == nil && cmd.users {
-		refusal = checkQuotas(tx)
-	}
-	if err == nil && refusal == nil {
-		refusal = checkHeld(tx, cmd.users)
-	}
-	if err == nil && refusal == nil && cmd.users {
-		refusal = checkJobRelations(tx)
-	}
-	if err == nil && refusal == nil && cmd.users {
-		refusal = checkStandbyVolumes(tx)
-	}
-	if err == nil && refusal == nil && cmd.users {
-		refusal = checkNewUse(tx, cmd.op)
-	}
-	if err == nil && refusal == nil {
-		refusal = checkImports(tx)
-	}
-	if err == nil && refusal == nil {
-		refusal = followVMRecords(tx)
-	}
-	if err == nil && refusal == nil && cmd.users {
-		refusal = checkForwarding(tx)
-	}
-	if err == nil && refusal == nil {
-		refusal = checkDNS(tx)
-	}
-	if err == nil && refusal == nil && cmd.users {
-		refusal = relocateVMs(tx)
-	}
-	if err == nil && refusal == nil {
-		refusal = checkChanges(tx)
-	}
-	if err == nil && refusal == nil && cmd.users {
-		refusal = recordStep(tx)
-	}
-	if err == nil && refusal == nil {
-		followHardware(tx)
-		followVMs(tx)
-		followLocalStandbys(tx)
-		followSnapshots(tx)
-		followFirmware(tx)
-		followDNS(tx)
-		followTenants(tx)
-		followScanned(tx)
-		holdLicenses(tx)
-		meter(tx)
-	}
-	return out, refusal, err
 }
 
 // admit is what every entry must pass before its command looks at it. passing
