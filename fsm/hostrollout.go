@@ -146,7 +146,11 @@ func HostStepDue(view *View, config *api.HostConfig, leader string, now time.Tim
 	return r.changed(view)
 }
 
-const hostUnreachable = "the node is unreachable"
+// Reasons why a node waits for its turn.
+const (
+	hostUnreachable = "the node is unreachable"
+	hostUpdating    = "the node is being updated"
+)
 
 func (r *rollout) step(in Reader, leader string, now time.Time) {
 	r.selectNodes(in)
@@ -223,6 +227,8 @@ func (r *rollout) refresh(in Reader, s *api.HostState, now time.Time) {
 	if s.State == api.HostPending {
 		if s.Reason = ""; !live {
 			s.Reason = hostUnreachable
+		} else if in.ClusterVersion() >= versionDisturbance && heldByUpdate(in, s.Node) {
+			s.Reason = hostUpdating
 		}
 	}
 }
@@ -242,6 +248,10 @@ func (r *rollout) assignBatch(in Reader, waiting []*api.HostState, size int, lea
 		return 0
 	}
 	slices.SortStableFunc(waiting, func(a, b *api.HostState) int { return cmp.Compare(votes(a), votes(b)) })
+	if in.ClusterVersion() >= versionDisturbance {
+		r.assignAvailable(in, waiting, size)
+		return
+	}
 	spare := r.spareVoters(in)
 	for _, s := range waiting[:min(size, len(waiting))] {
 		if spare -= votes(s); spare < 0 && votes(s) > 0 {
@@ -251,8 +261,20 @@ func (r *rollout) assignBatch(in Reader, waiting []*api.HostState, size int, lea
 	}
 }
 
+// assignAvailable assigns the first nodes that may be disturbed together, up to size.
+func (r *rollout) assignAvailable(in Reader, waiting []*api.HostState, size int) {
+	d := Disturbance{config: r.Name}
+	for _, s := range waiting {
+		d.Node = s.Node
+		if len(d.batch) < size && d.Obstacle(in) == nil {
+			r.assign(s)
+			d.batch = append(d.batch, s.Node)
+		}
+	}
+}
+
 // spareVoters is how many more voters may change without risking the quorum, counting those that are
-// unreachable or that other configurations are changing. One voter at a time is always allowed.
+// unreachable or that other configurations are changing. One voter at a time is always allowed. Only cluster versions 2 and 3 use it.
 func (r *rollout) spareVoters(in Reader) int {
 	voters, down, changing := 0, 0, 0
 	for n := range Nodes.All(in) {

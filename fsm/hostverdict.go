@@ -34,6 +34,9 @@ func HostVerdicts(r Reader, config *api.HostConfig, now time.Time, reporting fun
 		if s.ModifiedAt.After(progress) {
 			progress = s.ModifiedAt
 		}
+		if s.Reason == hostUpdating && !rollout.Paused { // the update has its own time limits
+			progress = now
+		}
 	}
 	for n := range Nodes.All(r) {
 		if !config.Selects(n) {

@@ -160,30 +160,7 @@ func failUpdate(tx *Tx, u *api.NodeUpdate, reason string) {
 // UpdateQuorumObstacle says why the cluster cannot do without a node now; nil: it can. silent names further voters that are
 // known to be unreachable. A cluster of one node has no quorum to protect.
 func UpdateQuorumObstacle(r Reader, node string, reboots bool, silent ...string) *api.Error {
-	if n := Nodes.Get(r, node); n == nil || !n.Voter || Nodes.Len(r) == 1 {
-		return nil
-	}
-	voters, remaining := 0, 0
-	for n := range Nodes.All(r) {
-		if !n.Voter {
-			continue
-		}
-		voters++
-		reachable := !n.Unheard && (n.Witness || n.Lease == api.NodeLive) && !slices.Contains(silent, n.Name)
-		changing := slices.ContainsFunc(slices.Collect(HostStates.By(r, "node", n.Name)), (*api.HostState).Busy)
-		if n.Name != node && reachable && !changing {
-			remaining++
-		}
-	}
-	switch allUp := remaining == voters-1; {
-	case remaining > voters/2, allUp && !reboots:
-		return nil
-	case allUp:
-		return api.Errorf(api.CodeConflict, "the cluster has fewer than 3 voters, and would lose quorum during the reboot").
-			On(api.KindNode, node).Do("add a witness, or use --reboot never and reboot the host yourself")
-	}
-	return api.Errorf(api.CodeConflict, "only %d of %d voters would remain available; the cluster would lose quorum", remaining, voters).
-		On(api.KindNode, node).Do("bring the other voters back, and let host configuration rollouts finish")
+	return Disturbance{Node: node, Reboots: reboots, Silent: silent}.quorumObstacle(r)
 }
 
 // PackageReport is the body of host_packages.report.

@@ -100,15 +100,18 @@ func enterPhase(tx *Tx, u *api.NodeUpdate, in UpdateAdvance) *api.Error {
 			u.Problems = in.Problems
 		}
 		u.StartedAt = tx.Time
+		if tx.ClusterVersion() >= versionDisturbance { // a rollout may have taken the node since the leader looked
+			return Disturbance{Node: u.Name}.Obstacle(tx)
+		}
 	case api.UpdateDrain:
 		return drainForUpdate(tx, u, in)
 	case api.UpdateShutdown:
 		return stopUnmovable(tx, u)
 	case api.UpdateUpgrade:
-		return disruptionObstacle(tx, u)
+		return disruptionObstacle(tx, u, false)
 	case api.UpdateReboot:
 		u.BootID = bootID(tx, u.Name)
-		return disruptionObstacle(tx, u)
+		return disruptionObstacle(tx, u, false)
 	case api.UpdateRefill:
 		uncordonAfterUpdate(tx, u)
 		return startUnmovable(tx, u)
@@ -118,8 +121,8 @@ func enterPhase(tx *Tx, u *api.NodeUpdate, in UpdateAdvance) *api.Error {
 	return nil
 }
 
-// disruptionObstacle says why a host must not be upgraded or rebooted now.
-func disruptionObstacle(tx *Tx, u *api.NodeUpdate) *api.Error {
+// disruptionObstacle says why a host must not be upgraded or rebooted now. claimed says that the host itself asks.
+func disruptionObstacle(tx *Tx, u *api.NodeUpdate, claimed bool) *api.Error {
 	if !Nodes.Get(tx, u.Name).Unschedulable {
 		return updateConflict(u, "was uncordoned during the update")
 	}
@@ -131,7 +134,11 @@ func disruptionObstacle(tx *Tx, u *api.NodeUpdate) *api.Error {
 	if i := first(Instances.By(tx, "arriving", u.Name)); i != nil {
 		return updateConflict(u, "is the target of a migration of vm %s", i.VM)
 	}
-	return UpdateQuorumObstacle(tx, u.Name, u.Phase == api.UpdateReboot)
+	d := Disturbance{Node: u.Name, Reboots: u.Phase == api.UpdateReboot, claimed: claimed}
+	if tx.ClusterVersion() < versionDisturbance {
+		return d.quorumObstacle(tx)
+	}
+	return d.Obstacle(tx)
 }
 
 func cordonForUpdate(tx *Tx, u *api.NodeUpdate) {
@@ -225,7 +232,7 @@ var ReportUpdate = effect("node_update.report", func(tx *Tx, in UpdateReport) *a
 		return nil
 	}
 	if u.Phase == api.UpdateReboot {
-		if err := disruptionObstacle(tx, &u); err != nil {
+		if err := disruptionObstacle(tx, &u, true); err != nil {
 			failUpdate(tx, &u, "the reboot was aborted: "+err.Message)
 			return nil
 		}

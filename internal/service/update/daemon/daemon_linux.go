@@ -23,7 +23,6 @@ import (
 
 const (
 	askTimeout     = 3 * time.Second
-	domainsTimeout = 30 * time.Second
 	answerBytesMax = 1 << 10
 )
 
@@ -119,16 +118,20 @@ func (d *updates) networkProblems(ctx context.Context, view *fsm.View) map[strin
 	return problems
 }
 
-func (d *updates) unmanaged(ctx context.Context) (names []string) {
-	ctx, cancel := context.WithTimeout(ctx, domainsTimeout)
-	defer cancel()
-	domains, _ := d.node.Agent().ForeignDomains(ctx) // an update may be the fix for a hypervisor that does not answer
+func (d *updates) unmanaged(ctx context.Context) (names []string, err error) {
+	if self := fsm.Nodes.Get(d.node.Cluster.State().Read(), d.node.Name); self != nil && self.Witness { // it has no hypervisor
+		return nil, nil
+	}
+	domains, err := d.node.Agent().ForeignDomains(ctx)
+	if err != nil {
+		return nil, err
+	}
 	for _, domain := range domains.Items {
 		if domain.State == api.InstanceRunning || domain.State == api.InstancePaused {
 			names = append(names, domain.Name)
 		}
 	}
-	return names
+	return names, nil
 }
 
 func (d *updates) collect(g daemon.Gauges) {

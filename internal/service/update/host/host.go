@@ -19,6 +19,7 @@ const (
 	statusEvery    = 30 * time.Second
 	reportEvery    = 6 * time.Hour // although nothing has changed
 	retryPause     = 500 * time.Millisecond
+	listTimeout    = 30 * time.Second // for unmanaged VMs; an upgrade may just have restarted the hypervisor
 	proposeTimeout = 10 * time.Second
 )
 
@@ -48,7 +49,7 @@ type Config struct {
 	// CatchUp returns once State has everything that was committed before the call.
 	CatchUp func(context.Context) error
 	// Unmanaged lists the running VMs that the cluster does not manage.
-	Unmanaged func(context.Context) []string
+	Unmanaged func(context.Context) ([]string, error)
 }
 
 type loop struct {
@@ -140,8 +141,8 @@ func (l *loop) work(ctx context.Context, u *api.NodeUpdate) error {
 	l.Log.Info("updating this host", "phase", u.Phase, "task", u.Task)
 	beforeReboot := u.Phase == api.UpdateReboot || u.Phase == api.UpdateDownload && args.Reboot != api.RebootNever
 	if beforeReboot && args.Unmovable != api.UnmovableShutdown {
-		if names := l.Unmanaged(ctx); len(names) > 0 {
-			return fmt.Errorf("a reboot would stop unmanaged VMs: %s; adopt or stop them, or use --unmovable shutdown", service.FirstOf(names))
+		if err := l.checkUnmanaged(ctx); err != nil {
+			return err
 		}
 	}
 	if err := l.System.Do(ctx, Work{Phase: u.Phase, Step: u.Step, Args: args, Wanted: func() bool { return l.wanted(u) }}); err != nil {
@@ -149,6 +150,24 @@ func (l *loop) work(ctx context.Context, u *api.NodeUpdate) error {
 	}
 	if reason := l.System.Status(ctx).Error; reason != "" && u.Phase != api.UpdateReboot {
 		return errors.New(reason)
+	}
+	return nil
+}
+
+// checkUnmanaged refuses a reboot unless the hypervisor confirms that it runs no unmanaged VM.
+func (c Config) checkUnmanaged(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	names, err := c.Unmanaged(ctx)
+	for err != nil && pause(ctx, retryPause) {
+		names, err = c.Unmanaged(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot check whether a reboot would stop unmanaged VMs; repair the hypervisor, or use --unmovable shutdown "+
+			"or --reboot never: %w", err)
+	}
+	if len(names) > 0 {
+		return fmt.Errorf("a reboot would stop unmanaged VMs: %s; adopt or stop them, or use --unmovable shutdown", service.FirstOf(names))
 	}
 	return nil
 }

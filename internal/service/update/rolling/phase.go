@@ -89,7 +89,7 @@ func (t *turn) notBefore(event time.Time) {
 }
 
 func (t *turn) waitForHost(text string) Step {
-	if unreachable(t.node, nil) {
+	if !fsm.NodeReachable(t.node, nil) {
 		t.notBefore(t.node.ModifiedAt)
 		return t.wait(t.limit(healthTimeout), "waiting for the node, which is unreachable")
 	}
@@ -201,7 +201,7 @@ func (t *turn) problems(ctx context.Context) map[string]string {
 }
 
 func (t *turn) verify(ctx context.Context) Step {
-	if unreachable(t.node, t.Silent(ctx, t.view, t.node.Name)) {
+	if !fsm.NodeReachable(t.node, t.Silent(ctx, t.view, t.node.Name)) {
 		return t.wait(t.limit(healthTimeout), "waiting for the node to rejoin")
 	}
 	problems := t.problems(ctx)

@@ -114,20 +114,14 @@ func plannedReboot(view *fsm.View, args *api.UpdateArgs, node string) string {
 
 // unavailable says why a node cannot be taken out of service now; empty: it can.
 func unavailable(view *fsm.View, node *api.Node, args *api.UpdateArgs, silent ...string) string {
-	if unreachable(node, silent) {
-		return "the node is unreachable"
+	obstacle := fsm.Disturbance{Node: node.Name, Reboots: args.Reboot != api.RebootNever, Silent: silent}.Obstacle(view)
+	switch {
+	case obstacle == nil:
+		return ""
+	case obstacle.Next == "":
+		return obstacle.Message
 	}
-	if slices.ContainsFunc(slices.Collect(fsm.HostStates.By(view, "node", node.Name)), (*api.HostState).Busy) {
-		return "a host configuration is being applied"
-	}
-	if err := fsm.UpdateQuorumObstacle(view, node.Name, args.Reboot != api.RebootNever, silent...); err != nil {
-		return err.Message + "; " + err.Next
-	}
-	return ""
-}
-
-func unreachable(node *api.Node, silent []string) bool {
-	return node.Unheard || !node.Witness && node.Lease != api.NodeLive || slices.Contains(silent, node.Name)
+	return obstacle.Message + "; " + obstacle.Next
 }
 
 func unmovableProblem(args *api.UpdateArgs, vms []api.UnmovableVM) string {
