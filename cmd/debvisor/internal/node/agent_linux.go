@@ -138,7 +138,7 @@ func openNode(process Process, config Config) (*node, error) {
 		DataDir: config.DataDir, Listen: config.Listen, Advertise: config.Advertise, LogStore: config.LogStore, Timing: config.raftTiming(),
 		Version: process.Version, Logger: n.logger, OnFatal: func(f cluster.Fatal) { n.fatal <- f },
 		Opening: n.holdLease, VotersFile: config.votersFile(), SignIn: n.letIn, Prove: n.proves, SecretGiven: n.noteSecret, Federate: n.letFederatedIn, OwnCert: config.TLSCert, OwnKey: config.TLSKey,
-		Tracer: n.tracer, Applied: n.applied, ReserveBytes: config.reserveBytes(),
+		Tracer: n.tracer, Applied: n.applied, ReserveBytes: config.reserveBytes(), StoreDeadline: config.diskDeadline(),
 		Safe: safe, LeaveSafe: config.Seal != nil && config.Seal.Off,
 	}
 	if err := config.Raft.into(&settings); err != nil {

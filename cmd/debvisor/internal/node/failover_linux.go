@@ -71,3 +71,18 @@ func (c *Config) checkTimes() error {
 	}
 	return err
 }
+
+// Bounds of the time after which a call of the Raft log's disk counts as hung.
+const (
+	diskDeadlineMin       = 2 * time.Second
+	diskDeadlineElections = 4 // election timeouts, at most
+)
+
+// diskDeadline grows with the timing, as far as fencing allows. No lease is renewed while the leader's disk hangs, so the next
+// leader must renew them before they expire, when hosts kill their frozen VMs.
+func (c *Config) diskDeadline() time.Duration {
+	t, _, _ := c.Times()                 // Validate has checked them
+	t.Lease = max(t.Lease, t.LeaseMin()) // checkTimes requires this of the slow nodes that can freeze VMs
+	spare := max(t.Expiry, t.ExpiryMin()) - t.LeaderChange - t.Renew - t.Try
+	return max(diskDeadlineMin, min(spare.Truncate(time.Second), diskDeadlineElections*c.raftTiming().Election))
+}
