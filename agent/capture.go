@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/supervisor"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -70,7 +71,7 @@ func (n Node) ReadVM(ctx context.Context, vmID string, spec plugins.CaptureSpec,
 	if r.err != nil {
 		return r.err
 	}
-	err := read(ctx, &r.captured)
+	err := panics.Call(ctx, func(ctx context.Context) error { return read(ctx, &r.captured) }) // the disks must be released
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}

@@ -62,6 +62,7 @@ const (
 	EventWritesLeftBehind    = "writes_left_behind"
 	EventAppFailing          = "app_failing"
 	EventImageMissing        = "image_missing"
+	EventServicePanicked     = "service_panicked"
 	EventAuditLogDamaged     = "audit_log_damaged"
 	EventBackupStoreFilling  = "backup_store_filling"
 	EventVolumeUnknown       = "volume_unknown"
@@ -150,6 +151,7 @@ var conditionCodes = []ConditionCode{
 	{EventAppWithdrawn, SeverityWarning, 0, 3, "", "The installed version of an app was withdrawn."},
 	{EventAppFailing, SeverityWarning, time.Minute, 3, "", "The upgrade of an app was aborted, or one of its VMs or volumes is missing."},
 	{EventImageMissing, SeverityWarning, 15 * time.Minute, 4, "", "No node has the file of an image that cannot be downloaded."},
+	{EventServicePanicked, SeverityWarning, 0, 4, "", "A service of a node has hit an internal error since its agent started."},
 	{EventAuditLogDamaged, SeverityWarning, 0, 4, "", "The audit log of a node is damaged, or lacks records."},
 	{EventBackupStoreFilling, SeverityWarning, time.Minute, 4, "", "The file system of a backup store is nearly full."},
 	{EventVolumeUnknown, SeverityWarning, time.Minute, 4, "", "A pool holds a volume that the cluster does not know."},

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 )
 
 const (
@@ -56,6 +57,10 @@ func New(config Config) *Responder {
 // Run follows the state until ctx ends.
 func (r *Responder) Run(ctx context.Context) error {
 	defer r.stop()
+	return panics.Loop(ctx, r.follow)
+}
+
+func (r *Responder) follow(ctx context.Context) error {
 	for pause := retryFirst; ctx.Err() == nil; {
 		view := r.config.State.Read()
 		if err := r.Listen(); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/backup/lib/clusterbackup"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
@@ -65,7 +66,7 @@ func (c Config) writeCluster(ctx context.Context, repo *backupstore.Repo, manife
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
-		w.CloseWithError(c.BackUpCluster(ctx, w, meta.Passphrase))
+		w.CloseWithError(panics.Call(ctx, func(ctx context.Context) error { return c.BackUpCluster(ctx, w, meta.Passphrase) }))
 	}()
 	disk, _, err := repo.WriteStream(ctx, "cluster", r)
 	_ = r.Close() // ends the writer after a failure

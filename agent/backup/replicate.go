@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
@@ -31,6 +32,7 @@ const (
 func (c Config) replicate(ctx context.Context, n agent.Node) error {
 	var workers sync.WaitGroup
 	defer workers.Wait()
+	defer panics.Catch(ctx)
 	var busy sync.Map // by transfer: the function that ends its worker
 	type worker struct {
 		round  uint64
@@ -54,7 +56,7 @@ func (c Config) replicate(ctx context.Context, n agent.Node) error {
 			if _, running := busy.Load(x.Name); !running {
 				within, cancel := context.WithCancel(ctx)
 				busy.Store(x.Name, worker{x.Round, cancel})
-				workers.Go(func() {
+				panics.Go(ctx, &workers, func() {
 					defer busy.Delete(x.Name)
 					defer cancel()
 					c.transfer(within, n, x, slots)

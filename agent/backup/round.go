@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 )
 
 // Limits of each kind of work for standbys on one node.
@@ -46,6 +47,7 @@ func (c Config) runRounds(ctx context.Context, n agent.Node) {
 	r.Grant = grants.get
 	var workers sync.WaitGroup
 	defer workers.Wait()
+	defer panics.Catch(ctx)
 	started := map[string]context.CancelFunc{}
 	for n.Wait(ctx, standbyRest) {
 		view := r.view()
@@ -61,7 +63,7 @@ func (c Config) runRounds(ctx context.Context, n agent.Node) {
 			if started[name] == nil {
 				within, cancel := context.WithCancel(ctx)
 				started[name] = cancel
-				workers.Go(func() { job(within) })
+				panics.Go(ctx, &workers, func() { job(within) })
 			}
 		}
 		var again <-chan time.Time

@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/atomicfile"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 )
 
 const (
@@ -28,8 +29,9 @@ var fetchRetry = backoff.Policy{First: time.Second, Max: 30 * time.Second}
 func (c Config) runRecovery(ctx context.Context, n agent.Node) error {
 	var standbys sync.WaitGroup
 	defer standbys.Wait()
-	standbys.Go(func() { c.prepareStandbys(ctx, n) })
-	standbys.Go(func() { c.runRounds(ctx, n) })
+	defer panics.Catch(ctx)
+	panics.Go(ctx, &standbys, func() { c.prepareStandbys(ctx, n) })
+	panics.Go(ctx, &standbys, func() { c.runRounds(ctx, n) })
 	return c.replicate(ctx, n)
 }
 
@@ -37,6 +39,7 @@ func (c Config) runRecovery(ctx context.Context, n agent.Node) error {
 func (c Config) prepareStandbys(ctx context.Context, n agent.Node) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
+	defer panics.Catch(ctx)
 	started := map[string]context.CancelFunc{}
 	slots := make(chan struct{}, fetchesMax)
 	for n.Wait(ctx, standbyRest) {
@@ -52,7 +55,7 @@ func (c Config) prepareStandbys(ctx context.Context, n agent.Node) {
 			if started[name] == nil {
 				within, cancel := context.WithCancel(ctx)
 				started[name] = cancel
-				workers.Go(func() { repeatUntilDone(within, slots, job) })
+				panics.Go(ctx, &workers, func() { repeatUntilDone(within, slots, job) })
 			}
 		}
 		if n.Epoch() != 0 { // before the node has registered, its state may be old

@@ -17,6 +17,7 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/sdk"
 )
@@ -87,6 +88,7 @@ func queueOf(t *api.JobTarget) (tenant string) {
 func (c Config) Run(ctx context.Context, n Node) {
 	l := &loop{Config: c, node: n, attempts: map[string]*attempt{}, ended: make(chan struct{}, 1)}
 	defer l.workers.Wait()
+	defer panics.Catch(ctx)
 	l.stopOrphans(ctx)
 	tick := time.NewTicker(idleCheck)
 	defer tick.Stop()
@@ -160,7 +162,7 @@ func (l *loop) follow(ctx context.Context, view *fsm.View, t *api.JobTarget, a *
 			stop()
 		}
 		c := &command{loop: l, target: t, run: fsm.JobRuns.Get(view, t.Run), fresh: a.epoch == t.Epoch, stopped: stopped}
-		l.workers.Go(func() {
+		panics.Go(ctx, &l.workers, func() {
 			if result := c.execute(ctx); ctx.Err() == nil {
 				a.result.Store(&result)
 			}
@@ -204,7 +206,7 @@ func (l *loop) stopOrphans(ctx context.Context) {
 		if !strings.HasPrefix(id, commandPrefix) {
 			continue
 		}
-		l.workers.Go(func() {
+		panics.Go(ctx, &l.workers, func() {
 			_ = l.Runner.Stop(id)
 			if _, _ = l.Runner.Wait(ctx, id, &plugins.Beginning{}); ctx.Err() == nil {
 				_ = l.Runner.Forget(id)

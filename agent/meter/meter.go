@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/cost"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -108,7 +109,8 @@ func (m *Meter) Run(ctx context.Context, n Node) error {
 	}
 	var bmc sync.WaitGroup
 	defer bmc.Wait()
-	bmc.Go(func() { m.pollBMC(ctx, n) })
+	defer panics.Catch(ctx)
+	panics.Go(ctx, &bmc, func() { m.pollBMC(ctx, n) })
 	for running := true; running; running = m.tick(ctx) {
 		m.step(n.State().Read(), n.Name())
 		m.send(ctx, n)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/series"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/plugins/sdk"
 )
 
@@ -43,7 +44,7 @@ func (h *Host) launch(p *api.Plugin, revision uint64) *instance {
 	i := &instance{host: h, spec: p, revision: revision, wake: make(chan struct{}, 1),
 		status: status{PluginState: api.PluginState{Plugin: p.Name, Revision: p.Modified}, changed: make(chan struct{})}}
 	i.life, i.stop = context.WithCancelCause(h.life)
-	h.workers.Go(i.supervise)
+	h.workers.Go(func() { panics.Retry(i.life, i.supervise) })
 	return i
 }
 

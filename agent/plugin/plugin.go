@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/plugins/sdk"
 )
 
@@ -82,6 +83,12 @@ func (h *Host) Service() agent.Service {
 func (h *Host) Run(ctx context.Context, n Node) {
 	h.life, h.node = ctx, n
 	close(h.ready)
+	panics.Retry(ctx, func() { h.follow(ctx, n) })
+	h.reconcile() // no worker is added after this
+	h.workers.Wait()
+}
+
+func (h *Host) follow(ctx context.Context, n Node) {
 	for ctx.Err() == nil {
 		view := h.reconcile()
 		var labels, secrets, states <-chan struct{}
@@ -102,8 +109,6 @@ func (h *Host) Run(ctx context.Context, n Node) {
 		case <-retry:
 		}
 	}
-	h.reconcile() // no worker is added after this
-	h.workers.Wait()
 }
 
 // reconcile keeps one instance for the current revision of each plugin of this node, and returns the state that it used.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -30,7 +31,7 @@ func (s *Server) Evidence(ctx context.Context, view *fsm.View) *service.Evidence
 // storedEvidence is the evidence for which no other node has to be asked.
 func (s *Server) storedEvidence(view *fsm.View, status *api.ClusterStatus) *service.Evidence {
 	now := s.cfg.Cluster.Time()
-	return &service.Evidence{View: view, Now: now, Authority: s, Status: *status,
+	return &service.Evidence{View: view, Now: now, Authority: s, Status: *status, Panics: s.panics(),
 		Fates: func() ([]api.Fate, error) { return s.cfg.Fates(view, FateQuery{}) },
 		Try: func(entry fsm.Entry) error {
 			entry.Time = now
@@ -67,4 +68,14 @@ func (x *exchange) conditionsOf(view *fsm.View, kind, key string) (out []api.Con
 		}
 	}
 	return out
+}
+
+// panics returns the node's monitor; nil: it has none.
+func (s *Server) panics() *panics.Monitor {
+	for _, backend := range s.cfg.Backends {
+		if monitor, ok := backend.(*panics.Monitor); ok {
+			return monitor
+		}
+	}
+	return nil
 }

@@ -165,7 +165,7 @@ func (w *recorder) SetWriteDeadline(at time.Time) error {
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r = s.stripOwnRegion(r)
 	x := &exchange{s: s, w: &recorder{ResponseWriter: w}, began: time.Now()}
-	x.r = r.WithContext(context.WithValue(r.Context(), exchangeKey{}, x))
+	x.r = r.WithContext(context.WithValue(s.panics().Watch(r.Context()), exchangeKey{}, x))
 	x.requestID = rand.Text()
 	defer x.finish(r.Context())
 	h := w.Header()
@@ -299,6 +299,7 @@ func (x *exchange) finish(caller context.Context) {
 	x.leaveSlot()
 	x.holdNoMoreThan(0)
 	if panicked {
+		x.s.panics().Note(caught)
 		x.s.log.Error("handler panicked", "request_id", x.requestID, "path", x.r.URL.Path, "panic", caught)
 		if x.w.status == 0 {
 			x.problem(problemOf(api.AsError(errPanic{}), x.requestID))

@@ -100,10 +100,7 @@ type kept struct {
 // serve has h answer. One that it gives up half way is an error without a body.
 func (a *kept) serve(h http.Handler, r *http.Request) {
 	defer func() {
-		caught := recover()
-		if caught != nil && caught != http.ErrAbortHandler { //nolint:errorlint // panics compare by identity
-			panic(caught)
-		}
+		caught := recover() // the handler has reported it, and no HTTP server is there to catch it
 		if caught != nil || !json.Valid(a.body.Bytes()) {
 			a.status = http.StatusInternalServerError
 			a.body.Reset()

@@ -94,6 +94,9 @@ func (c caller) serve(call service.Call, query url.Values, answer any) (x *excha
 	defer x.holdNoMoreThan(0)
 	defer func() {
 		if caught := recover(); caught != nil { // no HTTP server is there to catch it
+			if caught != http.ErrAbortHandler { //nolint:errorlint // panics compare by identity
+				x.s.panics().Note(caught)
+			}
 			err = fmt.Errorf("%s %s was aborted: %v", call.Method, call.Path, caught)
 		}
 	}()

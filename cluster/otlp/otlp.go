@@ -25,6 +25,7 @@ import (
 	"github.com/debvisor/debvisor/api/telemetry"
 	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/cluster/audit"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 )
 
 // The signals.
@@ -139,13 +140,13 @@ func offer[T any](s *signal, queue chan T, encode func() T) {
 func (e *Exporter) Run(ctx context.Context, metrics prometheus.Gatherer) error {
 	var group sync.WaitGroup
 	if s := e.signals[Traces]; s != nil {
-		group.Go(func() { drain(ctx, e, s, e.spans, e.traceRequest) })
+		panics.Go(ctx, &group, func() { drain(ctx, e, s, e.spans, e.traceRequest) })
 	}
 	if s := e.signals[Logs]; s != nil {
-		group.Go(func() { drain(ctx, e, s, e.logs, e.logRequest) })
+		panics.Go(ctx, &group, func() { drain(ctx, e, s, e.logs, e.logRequest) })
 	}
 	if s := e.signals[Metrics]; s != nil {
-		group.Go(func() { e.pushMetrics(ctx, s, metrics) })
+		panics.Go(ctx, &group, func() { e.pushMetrics(ctx, s, metrics) })
 	}
 	group.Wait()
 	e.cfg.Client.CloseIdleConnections()

@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api/peering"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 )
 
 const (
@@ -134,6 +135,7 @@ func (l *Link) Probe(ctx context.Context) {
 func (l *Link) forEachPeer(ctx context.Context, key func(*api.Region) string, loop func(ctx context.Context, region string)) {
 	var group sync.WaitGroup
 	defer group.Wait()
+	defer panics.Catch(ctx)
 	running := map[[2]string]context.CancelFunc{}
 	for ctx.Err() == nil {
 		view, wanted := l.view(), map[[2]string]bool{}
@@ -142,7 +144,7 @@ func (l *Link) forEachPeer(ctx context.Context, key func(*api.Region) string, lo
 			if wanted[id] = peer.ClusterID != "" && id[1] != ""; wanted[id] && running[id] == nil {
 				within, cancel := context.WithCancel(ctx)
 				running[id] = cancel
-				group.Go(func() { loop(within, peer.Name) })
+				panics.Go(ctx, &group, func() { loop(within, peer.Name) })
 			}
 		}
 		for id, cancel := range running {

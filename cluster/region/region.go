@@ -22,6 +22,7 @@ import (
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/nodecall"
 )
 
@@ -107,8 +108,8 @@ func (l *Link) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = l.listener.Close() })
-	group.Go(func() { l.dropRemoved(ctx) })
-	group.Go(func() { l.renewCertificates(ctx) })
+	group.Go(func() { panics.Retry(ctx, func() { l.dropRemoved(ctx) }) })
+	group.Go(func() { panics.Retry(ctx, func() { l.renewCertificates(ctx) }) })
 	for {
 		accepted, err := l.listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -117,7 +118,12 @@ func (l *Link) Run(ctx context.Context) error {
 			return fmt.Errorf("accept other regions: %w", err)
 		}
 		if c, ok := accepted.(*cluster.RegionConn); ok {
-			group.Go(func() { l.serve(ctx, &conn{RegionConn: c, link: l}) })
+			group.Go(func() {
+				_ = panics.Call(ctx, func(ctx context.Context) error { // the peer sees its connection close
+					l.serve(ctx, &conn{RegionConn: c, link: l})
+					return nil
+				})
+			})
 		}
 	}
 }

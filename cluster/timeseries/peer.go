@@ -19,6 +19,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/history/lib/querylimit"
 	"github.com/debvisor/debvisor/plugins/history"
 )
@@ -155,7 +156,8 @@ func matches(matchers []*labels.Matcher, set map[string]string) bool {
 }
 
 // call sends a request to a node, which may be this one, and passes its replies to receive.
-func (s *Service) call(ctx context.Context, node string, in *request, receive func(*reply) error) error {
+func (s *Service) call(ctx context.Context, node string, in *request, receive func(*reply) error) (err error) {
+	defer panics.CatchError(ctx, &err)
 	if node == s.config.Node {
 		return s.handle(ctx, in, receive)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/plugins/history"
 )
 
@@ -88,12 +89,12 @@ func (s *Service) Run(ctx context.Context) error {
 	s.trim()
 	var loops sync.WaitGroup
 	if !s.config.Passive {
-		loops.Go(func() { every(ctx, recordEvery, s.Record) })
-		loops.Go(func() { every(ctx, tenantsEvery, func() { s.RecordTenants(ctx) }) })
+		panics.Go(ctx, &loops, func() { every(ctx, recordEvery, s.Record) })
+		panics.Go(ctx, &loops, func() { every(ctx, tenantsEvery, func() { s.RecordTenants(ctx) }) })
 	}
-	loops.Go(func() { every(ctx, tenantsEvery, s.trim) })
-	loops.Go(func() { every(ctx, flushEvery, func() { s.Flush(ctx) }) })
-	loops.Go(func() { s.keepSpread(ctx) })
+	panics.Go(ctx, &loops, func() { every(ctx, tenantsEvery, s.trim) })
+	panics.Go(ctx, &loops, func() { every(ctx, flushEvery, func() { s.Flush(ctx) }) })
+	panics.Go(ctx, &loops, func() { s.keepSpread(ctx) })
 	loops.Wait()
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastCopyWait)
 	defer cancel()

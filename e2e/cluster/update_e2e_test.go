@@ -252,3 +252,21 @@ func TestTwoHostsAndAWitnessAreUpdatedWithTheirStandby(t *testing.T) {
 	c.finished(before)
 	hasText(t, c.Must("standby", "list", "-o", "json").Stdout, `"state": "ready"`)
 }
+
+func TestAPanicInAServiceFailsAConditionAndSparesTheAgent(t *testing.T) {
+	c := startUpdating(t)
+	pid := c.Node("node2").PID()
+	repair := c.inject("node2", "panic-"+api.UpdateDownload)
+	c.Must("node", "update", "node2", "--no-wait")
+	harness.Until(t, time.Minute, "the condition fails", func() (bool, string) {
+		conditions, err := c.Client(time.Minute).Conditions(t.Context(), client.ConditionQuery{})
+		return slices.ContainsFunc(conditions, func(c api.Condition) bool {
+			return c.Code == api.EventServicePanicked && c.Name == "node2" && c.State == api.ConditionFailing
+		}), fmt.Sprint(conditions, err)
+	})
+	repair()
+	c.reaches("node2", api.UpdateDone)
+	if c.Node("node2").PID() != pid || len(c.running()) != 3 {
+		t.Errorf("the agent restarted, or VMs stopped: %v", c.running())
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -66,6 +67,9 @@ func nodePromises() []promise {
 		node3(api.EventAuditLogDamaged,
 			onHost("its file was set aside", func(h *service.HostReport) { h.AuditLog.Damage = "a page is invalid" }),
 			onHost("on release 1.0.0", func(h *service.HostReport) { h.AuditLog.DamagedThrough = 320 })),
+		node3(api.EventServicePanicked,
+			onHost("once", func(h *service.HostReport) { h.Panics = panics.Report{Count: 1, Function: "job.schedule", At: h.At} }),
+			onHost("long ago", func(h *service.HostReport) { h.Panics = panics.Report{Count: 9, At: h.At.AddDate(0, -1, 0)} })),
 		node3(api.EventClockWrong,
 			onHost("ahead", func(h *service.HostReport) { h.ClockOffset = time.Minute }),
 			onHost("behind", func(h *service.HostReport) { h.ClockOffset = -time.Minute }),

@@ -26,6 +26,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/tunnel"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 )
 
 const answerWriteTimeout = 30 * time.Second
@@ -70,6 +71,32 @@ type Handler struct {
 	declaration
 	open  func(ctx context.Context, r *Router, from Caller, argument json.RawMessage) (Serve, error)
 	local localFunc
+}
+
+// Contained returns a handler whose panic fails only the call.
+func (h Handler) Contained(m *panics.Monitor) Handler {
+	contained := h
+	contained.open = func(ctx context.Context, r *Router, from Caller, argument json.RawMessage) (_ Serve, err error) {
+		ctx = m.Watch(ctx)
+		defer panics.CatchError(ctx, &err)
+		serve, err := h.open(ctx, r, from, argument)
+		if err != nil {
+			return nil, err
+		}
+		return func(ctx context.Context, conn net.Conn) {
+			ctx = m.Watch(ctx)
+			defer panics.Catch(ctx)
+			serve(ctx, conn)
+		}, nil
+	}
+	if h.local != nil {
+		contained.local = func(ctx context.Context, from Caller, argument, body any) (_ any, err error) {
+			ctx = m.Watch(ctx)
+			defer panics.CatchError(ctx, &err)
+			return h.local(ctx, from, argument, body)
+		}
+	}
+	return contained
 }
 
 // Register adds calls. A node registers all of them before it makes or accepts one. Register panics if a name is taken, or if a

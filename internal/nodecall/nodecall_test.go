@@ -20,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/fsm/fsmtest"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/nodecall"
 )
 
@@ -281,5 +282,28 @@ func TestTheWireFormatIsThatOfEarlierReleases(t *testing.T) {
 			t.Errorf("%s: got %q, %v", request, got, err)
 		}
 		sending.Wait()
+	}
+}
+
+func TestAContainedPanicFailsOnlyItsCall(t *testing.T) {
+	t.Parallel()
+	monitor := panics.New(hclog.NewNullLogger())
+	call := nodecall.New[int, int]("call", nodecall.AnyNode, bytesMax)
+	exchange := nodecall.NewExchange[int, int, int]("exchange", nodecall.AnyNode, bytesMax, bytesMax)
+	nodes := start(t,
+		call.Handle(func(_ context.Context, _ nodecall.Caller, n int) (int, error) { return 1 / n, nil }).Contained(monitor),
+		exchange.Handle(func(_ context.Context, _ nodecall.Caller, _, n int) int { return 1 / n }).Contained(monitor))
+	for _, from := range []string{"voter", "target"} {
+		for n := range 2 {
+			if _, err := call.Ask(t.Context(), nodes[from].router, "target", n); (err != nil) != (n == 0) {
+				t.Errorf("call %d from %s: got %v", n, from, err)
+			}
+			if _, err := exchange.Ask(t.Context(), nodes[from].router, "target", n, n); (err != nil) != (n == 0) {
+				t.Errorf("exchange %d from %s: got %v", n, from, err)
+			}
+		}
+	}
+	if got := monitor.Report(); got.Count != 4 {
+		t.Errorf("got %+v", got)
 	}
 }

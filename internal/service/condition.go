@@ -28,6 +28,7 @@ type Report struct {
 	alerting   map[[3]string][]*api.Alert // by code, kind and key
 	conditions []*Condition
 	shared     []any
+	incomplete bool
 }
 
 // Condition is an api.Condition with what only the server needs. Its methods return it, so that calls can be chained.
@@ -39,6 +40,8 @@ type Condition struct {
 	Superseded bool
 	// Reveals is a further kind that a reader must be allowed to list, because the reason describes its objects.
 	Reveals string
+	// Incomplete marks the condition that stands in for those that a judge did not report, because it panicked.
+	Incomplete bool
 }
 
 // Conditions judges every object, worst first.
@@ -51,15 +54,37 @@ func (l List) ConditionsOf(e *Evidence, kind, key string) []*Condition {
 		for _, judged := range slices.Sorted(maps.Keys(s.Conditions)) {
 			if kind == "" || kind == judged {
 				r.kind = judged
-				s.Conditions[judged](r)
+				r.contain(func() { s.Conditions[judged](r) })
 			}
 		}
 	}
 	for _, c := range r.conditions {
-		l.advise(e.View, c)
+		r.kind = c.Kind
+		r.contain(func() { l.advise(e.View, c) })
 	}
 	slices.SortStableFunc(r.conditions, func(a, b *Condition) int { return a.rank() - b.rank() })
 	return r.conditions
+}
+
+// contain keeps the panic of one service from hiding the conditions of all others, and from reading as good health.
+func (r *Report) contain(judge func()) {
+	defer func() {
+		if r.Panics == nil || !r.Panics.Note(recover()) || r.incomplete {
+			return
+		}
+		r.incomplete = true
+		judged := r.kind
+		object := r.Cluster()
+		if r.only == "" {
+			r.kind = authz.KindCluster
+		} else {
+			object.Tenant, object.Name = api.SplitKey(r.only)
+		}
+		c := r.Check(object, api.EventServicePanicked).Do("support-bundle")
+		c.Unknown("some conditions of the kind %s are missing, because their check panicked", judged)
+		c.Incomplete = true
+	}()
+	judge()
 }
 
 func (l List) advise(view *fsm.View, c *Condition) {

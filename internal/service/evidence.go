@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/telemetry"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 )
 
 // Evidence is everything that conditions are derived from. Only View and Now are required.
@@ -20,6 +21,8 @@ type Evidence struct {
 	Fates func() ([]api.Fate, error)
 	// Try returns the refusal that an entry would get now. It may be nil.
 	Try func(fsm.Entry) error
+	// Panics contains the panic of a judge. It may be nil.
+	Panics *panics.Monitor
 }
 
 // HostReport is what a node knows about itself. It never enters the log, so it also arrives when nothing can be written.
@@ -42,6 +45,8 @@ type HostReport struct {
 	DNS     *DNSReport     `json:"dns,omitzero"`     // nil: it has no dns_listen
 
 	AuditLog *AuditLogReport `json:"audit_log,omitzero"` // nil: not measured yet
+
+	Panics panics.Report `json:"panics,omitzero"`
 
 	LocalStores []string `json:"local_stores,omitzero"` // backup stores on its own disks
 

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 )
 
 const (
@@ -267,7 +268,8 @@ func parallel[T any](ctx context.Context, limit int, items []T, do func(context.
 	var next atomic.Int64
 	group, ctx := errgroup.WithContext(ctx)
 	for range min(limit, len(items)) {
-		group.Go(func() error {
+		group.Go(func() (err error) {
+			defer panics.CatchError(ctx, &err)
 			for i := next.Add(1) - 1; i < int64(len(items)); i = next.Add(1) - 1 {
 				if err := ctx.Err(); err != nil {
 					return err

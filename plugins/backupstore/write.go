@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -129,6 +130,7 @@ func (w *diskWriter) streamLeaf(ctx context.Context, source io.Reader) ([]blockN
 		name := &names[count]
 		count++
 		group.Go(func() (err error) {
+			defer panics.CatchError(ctx, &err)
 			defer w.r.scratch.Put(s)
 			w.count(Stats{ReadBytes: int64(n)})
 			*name, err = w.store(running, s.plain[:n], 0, s)
@@ -204,6 +206,7 @@ func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, pare
 		}
 		if !done && err == nil {
 			group.Go(func() (err error) {
+				defer panics.CatchError(ctx, &err)
 				if patches {
 					names[i], err = w.patchAndStore(running, block, parent[i], overlapping(changed, block), parts)
 				} else {

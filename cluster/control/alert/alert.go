@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/plugins/notify"
 )
@@ -43,7 +44,7 @@ func New(c Config) control.Service {
 func (c Config) run(ctx context.Context, l control.Leader) error {
 	var loops sync.WaitGroup
 	for _, events := range []bool{true, false} {
-		loops.Go(func() {
+		panics.Go(ctx, &loops, func() {
 			rules, view := NewRules(c, events), c.State.Read()
 			for l.Wait(ctx, fsm.Monitoring(view).EvaluateEvery, fsm.MonitoringConfigs.Watch(view)) {
 				view = c.State.Read()
@@ -55,7 +56,7 @@ func (c Config) run(ctx context.Context, l control.Leader) error {
 			}
 		})
 	}
-	loops.Go(func() { c.deliver(ctx, l) })
+	panics.Go(ctx, &loops, func() { c.deliver(ctx, l) })
 	loops.Wait()
 	return nil
 }

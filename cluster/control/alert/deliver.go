@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/plugins/notify"
 )
 
@@ -73,10 +74,10 @@ func (o *Outbox) Round(ctx context.Context, now time.Time, load func(*fsm.View) 
 		retry := l.nextDeferred(r, alerts, now)
 		if len(messages) > 0 {
 			l.busy.Store(true)
-			o.running.Go(func() { o.send(ctx, l, r, messages, now) })
+			panics.Go(ctx, &o.running, func() { o.send(ctx, l, r, messages, now) })
 		} else if retry != nil {
 			l.busy.Store(true)
-			o.running.Go(func() { o.sendDeferred(ctx, l, r, retry, now) })
+			panics.Go(ctx, &o.running, func() { o.sendDeferred(ctx, l, r, retry, now) })
 		}
 	}
 }
@@ -191,6 +192,7 @@ func (c Config) outbox(l control.Leader) *Outbox {
 func (c Config) deliver(ctx context.Context, l control.Leader) {
 	out := c.outbox(l)
 	defer out.Wait()
+	defer panics.Catch(ctx)
 	for {
 		view := c.State.Read()
 		if silences, overrides := fsm.ExpiredSilences(view, l.Now(view)); len(silences)+len(overrides) > 0 {

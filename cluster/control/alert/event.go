@@ -3,6 +3,7 @@ package alert
 import (
 	"context"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,8 +57,9 @@ func (p *pass) observe(rule *api.AlertRule) (out []analysis.Observation) {
 		}
 		out = append(out, o)
 	}
+	incomplete := slices.ContainsFunc(p.conditions[api.EventServicePanicked], func(c *service.Condition) bool { return c.Incomplete })
 	for a := range fsm.Alerts.By(p.view, "firing", rule.Name) {
-		if unknown[[2]string{a.Kind, a.Object}] && a.Labels["event"] == rule.Event {
+		if (incomplete || unknown[[2]string{a.Kind, a.Object}]) && a.Labels["event"] == rule.Event {
 			out = append(out, analysis.Observation{State: analysis.Unchanged, Labels: subjectLabels(a)})
 		}
 	}

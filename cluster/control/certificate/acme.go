@@ -16,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/certificate/lib/renewal"
 	"github.com/debvisor/debvisor/plugins/acme"
 )
@@ -90,7 +91,7 @@ func (o *order) run(ctx context.Context) {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	defer cancel()
-	watcher.Go(func() {
+	panics.Go(ctx, &watcher, func() {
 		o.awaitChange(ctx)
 		cancel()
 	})

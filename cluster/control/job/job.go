@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 )
 
 const retryPause = 100 * time.Millisecond
@@ -31,9 +32,10 @@ func New(c Config) control.Service {
 	return control.Service{Tasks: map[string]control.Doer{api.TaskJobWebhook: c.callWebhook},
 		Run: func(ctx context.Context, l control.Leader) error {
 			var loops sync.WaitGroup
-			loops.Go(func() { schedule(ctx, l) })
+			defer loops.Wait()
+			defer panics.Catch(ctx)
+			panics.Go(ctx, &loops, func() { schedule(ctx, l) })
 			c.dispatch(ctx, l)
-			loops.Wait()
 			return nil
 		}}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
@@ -125,6 +126,7 @@ func (s *Service) run(ctx context.Context, l control.Leader) error {
 	defer s.leader.Store(nil)
 	j := &jobs{leader: l, all: map[string]*job{}, ended: make(chan struct{}, 1)}
 	defer j.running.Wait()
+	defer panics.Catch(ctx)
 	timer := time.NewTimer(idle)
 	defer timer.Stop()
 	for {
@@ -209,7 +211,7 @@ func (l *look) start(name string, cause any, rest time.Duration, work func(ctx c
 	}
 	this := &job{busy: true, cause: text}
 	j.all[name] = this
-	j.running.Go(func() {
+	panics.Go(l.ctx, &j.running, func() {
 		if err := work(l.ctx); err != nil && l.ctx.Err() == nil {
 			j.leader.Log().Debug("work on a recovery plan failed", "work", name, "error", err)
 		}

@@ -151,9 +151,22 @@ func (c *Cluster) cleanUp() {
 		}
 	}
 	c.lookForSecrets()
+	c.lookForPanics()
 	for _, n := range c.Nodes {
 		if c.t.Failed() {
 			c.t.Log(tail(n.LogFile()))
+		}
+	}
+}
+
+// lookForPanics fails the test if a node has survived a panic that the test did not inject.
+func (c *Cluster) lookForPanics() {
+	for _, n := range c.Nodes {
+		log, _ := os.ReadFile(n.LogFile()) // a node that never started has none
+		for line := range strings.Lines(string(log)) {
+			if strings.Contains(line, "a service panicked") && !strings.Contains(line, "simulated bug") {
+				c.t.Errorf("%s: %s", n.Name, line)
+			}
 		}
 	}
 }

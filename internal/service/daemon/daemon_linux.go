@@ -21,6 +21,7 @@ import (
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/plugins/outbound"
 )
@@ -33,6 +34,7 @@ type Node struct {
 	Calls    *nodecall.Router
 	Contacts *Contacts
 	Logger   hclog.Logger
+	Panics   *panics.Monitor // for goroutines whose context does not come from a loop, a task or a call
 	// Outbound returns the rules for connections to addresses that users supply.
 	Outbound func() (outbound.Config, error)
 	// Agent and API are built from the services, so they return nil during New. Loops, handlers and collectors can use them.
@@ -52,6 +54,8 @@ type Service struct {
 	Collectors []prometheus.Collector
 	// Backend is given to the HTTP API, where a route of the service finds it by an interface type.
 	Backend any
+	// Fencing marks a service that decides where a VM may run. Its panic ends the process; that of any other is contained.
+	Fencing bool
 
 	// These set the fields that the API, the agent and the leader have for the service. They run after the node has set its own.
 	ConfigureAPI    func(*httpd.Config)

@@ -59,11 +59,12 @@ func judgeNodes(r *service.Report) {
 		check := func(code string) *service.Condition { return r.Check(&node.Meta, code).At(host.At) }
 		if !reported {
 			for _, code := range []string{api.EventWritesFailing, api.EventHostMemoryLow, api.EventRootFilesystemFull, api.EventClockWrong,
-				api.EventAuditLogFilling, api.EventAuditLogDamaged} {
+				api.EventAuditLogFilling, api.EventAuditLogDamaged, api.EventServicePanicked} {
 				check(code).Unknown("node %s has not reported on its host", node.Name).Because(api.KindNode, node.Name)
 			}
 			continue
 		}
+		judgePanics(check(api.EventServicePanicked), host)
 		judgeWrites(check(api.EventWritesFailing), host)
 		if !node.Witness { // it collects no metrics
 			judgeMemory(r, check(api.EventHostMemoryLow), host)
@@ -129,6 +130,16 @@ func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 		c.Unknown("node %s has not reported on its hypervisor", node.Name)
 	default:
 		c.OK("node %s is healthy", node.Name)
+	}
+}
+
+// judgePanics fails until the agent restarts, because a panic may have left a lock held or a cache half written.
+func judgePanics(c *service.Condition, host service.HostReport) {
+	if p := host.Panics; p.Count > 0 {
+		c.Fail("a service of node %s panicked at %s in %s (panics since its start: %d); collect a support bundle, then restart the agent",
+			c.Name, service.TimeText(p.At), p.Function, p.Count).Do("support-bundle")
+	} else {
+		c.OK("no service of node %s has panicked", c.Name)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/vuln/lib/inventory"
 	matcher "github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
@@ -153,6 +154,7 @@ func (s *Scanner) start(ctx context.Context, view *fsm.View, o Object, requests 
 }
 
 func (s *Scanner) collect(ctx context.Context, view *fsm.View, o Object) (inv matcher.Inventory, err error) {
+	defer panics.CatchError(ctx, &err)
 	var output []byte
 	switch {
 	case o.Kind == api.KindNode:

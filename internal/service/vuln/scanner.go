@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	matcher "github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
 
@@ -90,6 +91,11 @@ func NewScanner(config Config) *Scanner {
 // Run scans, matches and reports until ctx ends.
 func (s *Scanner) Run(ctx context.Context) error {
 	defer s.workers.Wait()
+	panics.Retry(ctx, func() { s.keepScanning(ctx) })
+	return nil
+}
+
+func (s *Scanner) keepScanning(ctx context.Context) {
 	for failures := 0; ctx.Err() == nil; {
 		view := s.config.State.Read()
 		waiting := s.requests.waiting()
@@ -107,7 +113,6 @@ func (s *Scanner) Run(ctx context.Context) error {
 		s.config.Logger.Warn("cannot update vulnerability scores", "error", err)
 		s.gather(ctx, passRetry.Delay(failures))
 	}
-	return nil
 }
 
 func (s *Scanner) isIdle(view *fsm.View) bool {

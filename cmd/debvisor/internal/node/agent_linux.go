@@ -29,6 +29,7 @@ import (
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/loglevel"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	auditdaemon "github.com/debvisor/debvisor/internal/service/audit/daemon"
 	"github.com/debvisor/debvisor/internal/service/daemon"
@@ -51,6 +52,7 @@ type node struct {
 	tunnels  *tunnel.Tunnels
 	calls    *nodecall.Router
 	services daemon.Services
+	panics   *panics.Monitor
 
 	gossip   *gossiper
 	stamps   *control.Stamps
@@ -122,7 +124,7 @@ func openNode(process Process, config Config) (*node, error) {
 	logger := config.Logger(process)
 	n := &node{
 		process: process, config: config, logger: logger, levels: logger, tracer: trace.New(),
-		stopping: make(chan struct{}), fatal: make(chan cluster.Fatal, 1),
+		stopping: make(chan struct{}), fatal: make(chan cluster.Fatal, 1), panics: panics.New(logger),
 	}
 	safe, err := config.safe()
 	if err != nil {
@@ -181,6 +183,7 @@ func (n *node) assemble() error {
 		return err
 	}
 	n.services = n.listServices(sinks)
+	n.services.ContainPanics(n.panics)
 	applyParts := httpd.ApplyParts(replica{n.server}, history{n.server.Journal(), n.server})
 	if err := n.newControl(map[string]control.Doer{api.TaskApply: applyParts}); err != nil {
 		return err
@@ -215,7 +218,7 @@ func (n *node) assemble() error {
 func (n *node) forServices() daemon.Node {
 	return daemon.Node{
 		Name: n.server.Self().Name, DataDir: n.config.DataDir, Cluster: n.server, Calls: n.calls, Contacts: &n.contacts,
-		Logger: n.logger, Outbound: n.outboundConfig,
+		Logger: n.logger, Panics: n.panics, Outbound: n.outboundConfig,
 		Agent: func() *agent.Agent { return n.agent },
 		API:   func() *httpd.Server { return n.api },
 	}

@@ -63,6 +63,7 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		pages.Nodes = func() []string { return httpd.NodeOrigins(n.server.State().Read()) }
 		cfg.Panel = pages
 	}
+	cfg.Backends = append(cfg.Backends, n.panics)
 	n.services.ConfigureAPI(&cfg)
 	s, err := httpd.New(cfg)
 	if err != nil {

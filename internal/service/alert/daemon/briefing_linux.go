@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 )
 
 const (
@@ -22,7 +23,7 @@ func (d *service) withBriefings(s control.Service) control.Service {
 		defer loop.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		loop.Go(func() { d.prepareBriefings(ctx, l) })
+		panics.Go(ctx, &loop, func() { d.prepareBriefings(ctx, l) })
 		return run(ctx, l)
 	}
 	return s

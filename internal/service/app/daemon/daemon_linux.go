@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/app"
 	"github.com/debvisor/debvisor/internal/service/daemon"
@@ -25,9 +26,10 @@ func New(node daemon.Node) daemon.Service {
 	from := downloader{node}
 	run := func(ctx context.Context, l control.Leader) error {
 		var loops sync.WaitGroup
-		loops.Go(func() { updateCatalogs(ctx, l, from) })
+		defer loops.Wait()
+		defer panics.Catch(ctx)
+		panics.Go(ctx, &loops, func() { updateCatalogs(ctx, l, from) })
 		continueUpgrades(ctx, l, node.API())
-		loops.Wait()
 		return nil
 	}
 	collect := func(g daemon.Gauges) { gauges(g, node.Cluster.State().Read()) }

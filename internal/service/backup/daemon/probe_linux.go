@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
@@ -35,7 +36,7 @@ func (d *Daemon) withProbes(s control.Service) control.Service {
 		defer probes.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		probes.Go(func() { d.prober.Run(ctx, l) })
+		panics.Go(ctx, &probes, func() { d.prober.Run(ctx, l) })
 		return schedule(ctx, l)
 	}
 	return s

@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
@@ -76,6 +77,7 @@ func (p *Prober) Check(ctx context.Context, store string) {
 func (p *Prober) Run(ctx context.Context, l Leader) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
+	defer panics.Catch(ctx)
 	targets := map[string]*target{} // by the ID of the store
 	finished := make(chan *target)
 	var asked request
@@ -94,7 +96,7 @@ func (p *Prober) Run(ctx context.Context, l Leader) {
 				t.waiting = append(t.waiting, asked)
 			}
 			if !t.busy && (len(t.waiting) > 0 || t.revision != store.Modified || !time.Now().Before(t.due)) {
-				probes.Go(p.begin(ctx, l, t, store, finished))
+				panics.Go(ctx, &probes, p.begin(ctx, l, t, store, finished))
 			}
 		}
 		maps.DeleteFunc(targets, func(id string, _ *target) bool { return !exists[id] })

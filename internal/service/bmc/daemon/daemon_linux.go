@@ -33,7 +33,7 @@ func New(node daemon.Node, config Config) *Daemon { return &Daemon{node: node, c
 
 // Service returns the parts that the node runs.
 func (d *Daemon) Service() daemon.Service {
-	return daemon.Service{Leader: watcher.New(), Agent: board.New(board.Config{Open: d.openBoard})}
+	return daemon.Service{Fencing: true, Leader: watcher.New(), Agent: board.New(board.Config{Open: d.openBoard})}
 }
 
 // OpenOwn opens the BMC of this node. It keeps the password in memory, so that

@@ -80,12 +80,12 @@ func New(node daemon.Node, config Config) *Daemon {
 		return d
 	}
 	var relay *update.Relay
-	d.server = server.New(server.Config{RateLimit: config.RateLimit, Log: d.logger,
+	d.server = server.New(server.Config{RateLimit: config.RateLimit, Log: d.logger, Panics: node.Panics,
 		Update: func(ctx context.Context, message []byte, client netip.AddrPort) []byte {
 			return relay.Handle(ctx, client.Addr(), message)
 		}})
 	d.outbound = sync.OnceValues(node.Outbound)
-	d.secondaries = secondary.New(secondary.Config{Listen: config.Listen, Check: d.checkSecondary})
+	d.secondaries = secondary.New(secondary.Config{Listen: config.Listen, Check: d.checkSecondary, Panics: node.Panics})
 	d.loader = loader.New(loader.Config{Dir: filepath.Join(node.DataDir, copiesDir), Node: node.Name, NodeID: node.Cluster.Self().ID,
 		State: node.Cluster.State(), CatchUp: node.CatchUp, HasLeader: d.hasLeader, Secrets: secrets, Server: d.server,
 		Notify: d.secondaries.Set, Logger: d.logger})

@@ -20,6 +20,7 @@ func ForGuests(node daemon.Node, config GuestConfig) daemon.Service {
 		return daemon.Service{}
 	}
 	resolver := guest.New(guest.Config{
+		Panics: node.Panics,
 		State:  func() *fsm.View { return node.Cluster.State().Read() },
 		Within: func(run func() error) error { return floating.Within(config.Namespace(), run) },
 		Log:    node.Logger.Named("dns"),

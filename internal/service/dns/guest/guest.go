@@ -20,6 +20,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/dns/server"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -37,6 +38,8 @@ type Config struct {
 	// Upstreams lists the resolvers of the host; default: those in /etc/resolv.conf, which dnsmasq uses too.
 	Upstreams func() []netip.AddrPort
 	Log       hclog.Logger
+
+	Panics *panics.Monitor // may be nil
 }
 
 // Resolver runs the listeners of this node's networks. It is safe for concurrent use.
@@ -100,7 +103,7 @@ func (r *Resolver) listen(key string) (*listener, error) {
 		return l, nil
 	}
 	l.scope.Store(&scope{})
-	l.server = server.New(server.Config{Intercept: l.intercept, Workers: 1, Log: r.config.Log})
+	l.server = server.New(server.Config{Intercept: l.intercept, Workers: 1, Log: r.config.Log, Panics: r.config.Panics})
 	if err := r.config.Within(l.bind); err != nil {
 		l.server.Close()
 		return nil, err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/dns/server"
 	"github.com/debvisor/debvisor/internal/service/dns/zone"
 )
@@ -23,6 +24,10 @@ type compiled struct {
 // Run keeps the zones of all listeners current, and closes them when ctx ends. Without listeners, it watches nothing.
 func (r *Resolver) Run(ctx context.Context) error {
 	defer r.close()
+	return panics.Loop(ctx, r.follow)
+}
+
+func (r *Resolver) follow(ctx context.Context) error {
 	var tables map[string]compiled
 	for {
 		began := time.Now()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/internal/lib/atomicfile"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/dns/zone"
 )
 
@@ -91,7 +92,8 @@ func (l *Loader) restore(ctx context.Context) {
 	}
 }
 
-func (l *Loader) restoreFile(ctx context.Context, path string) error {
+func (l *Loader) restoreFile(ctx context.Context, path string) (err error) {
+	defer panics.CatchError(ctx, &err)
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return err

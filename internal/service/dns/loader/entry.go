@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/dns/secondary"
 	"github.com/debvisor/debvisor/internal/service/dns/server"
 	"github.com/debvisor/debvisor/internal/service/dns/zone"
@@ -147,7 +148,7 @@ func (l *Loader) start(e *entry) {
 	wake(e.changed)
 	if !e.working {
 		e.working = true
-		l.work.Go(func() { l.keepLoading(e) })
+		l.work.Go(func() { panics.Retry(e.ctx, func() { l.keepLoading(e) }) })
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/dns/secondary"
 	"github.com/debvisor/debvisor/internal/service/dns/server"
 )
@@ -74,10 +75,12 @@ func New(config Config) *Loader {
 func (l *Loader) Run(ctx context.Context, ready func()) {
 	l.restore(ctx)
 	ready()
-	l.work.Go(func() { l.keepSaving(ctx) })
-	if l.catchUp(ctx) {
-		l.follow(ctx)
-	}
+	l.work.Go(func() { panics.Retry(ctx, func() { l.keepSaving(ctx) }) })
+	panics.Retry(ctx, func() {
+		if l.catchUp(ctx) {
+			l.follow(ctx)
+		}
+	})
 	l.work.Wait()
 	l.save()
 }
@@ -93,14 +96,18 @@ func (l *Loader) catchUp(ctx context.Context) bool {
 			l.confirm(ctx)
 			return true
 		}
-		l.mu.Lock()
-		if view := l.config.State.Read(); view.Index() > l.index && !l.config.HasLeader() {
-			l.contactAt = later(l.contactAt, view.Time())
-			l.dispatch(ctx, view)
-		}
-		l.mu.Unlock()
+		l.useNewerReplica(ctx)
 	}
 	return false
+}
+
+func (l *Loader) useNewerReplica(ctx context.Context) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if view := l.config.State.Read(); view.Index() > l.index && !l.config.HasLeader() {
+		l.contactAt = later(l.contactAt, view.Time())
+		l.dispatch(ctx, view)
+	}
 }
 
 // confirm accepts the replica even if its index is below that of the copies, as it can be after `debvisor recover`.
@@ -118,9 +125,7 @@ func (l *Loader) follow(ctx context.Context) {
 	for ctx.Err() == nil {
 		view := l.config.State.Read()
 		began := time.Now()
-		l.mu.Lock()
-		l.dispatch(ctx, view)
-		l.mu.Unlock()
+		l.lockAndDispatch(ctx, view)
 		sleep(ctx, time.Since(began)) // with many zones, leave time for the workers
 		select {
 		case <-ctx.Done():
@@ -131,6 +136,12 @@ func (l *Loader) follow(ctx context.Context) {
 		case <-fsm.Nodes.WatchKey(view, l.config.Node):
 		}
 	}
+}
+
+func (l *Loader) lockAndDispatch(ctx context.Context, view *fsm.View) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.dispatch(ctx, view)
 }
 
 // dispatch applies access rules at once, and leaves keys and content to a worker for each changed zone. It needs mu.

@@ -15,6 +15,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/dns/server"
 )
@@ -42,6 +43,7 @@ type peer struct {
 
 // round updates a report. Unless it sets Problem, it sets Serial.
 func (p *peer) round(ctx context.Context, z *Zone, notify bool, report *service.DNSSecondaryReport) {
+	defer panics.Catch(ctx)
 	defer func() { report.CheckedAt = time.Now().UTC() }()
 	if err := p.config.Check(p.address); err != nil {
 		report.Problem = problemText(err)

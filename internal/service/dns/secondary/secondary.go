@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/dns/server"
 )
@@ -35,6 +36,8 @@ type Config struct {
 	Listen []netip.AddrPort           // secondaries know this node by these addresses
 	Check  func(netip.AddrPort) error // refuses an address that the node may not contact
 	Dial   DialFunc                   // nil: UDP
+
+	Panics *panics.Monitor // may be nil
 }
 
 // Monitor follows the secondaries of all zones. It runs goroutines only while it sends. It is safe for concurrent use.
@@ -75,7 +78,7 @@ func New(config Config) *Monitor {
 	if config.Dial == nil {
 		config.Dial = dialUDP
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(config.Panics.Watch(context.Background()))
 	return &Monitor{config: config, ctx: ctx, cancel: cancel, zones: map[string][]*target{}}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/debvisor/debvisor/api/rate"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 )
 
 // Limits of a server.
@@ -44,6 +45,8 @@ type Config struct {
 	Workers   int // responses that are computed at once; default: half of the processors, at most 8
 	Now       func() time.Time
 	Log       hclog.Logger
+
+	Panics *panics.Monitor // may be nil
 }
 
 // Server answers queries over UDP and TCP. It is safe for concurrent use.
@@ -150,7 +153,7 @@ func (s *Server) pause() bool {
 
 // recoverPanic is deferred wherever a request is handled, because the end of the process would fence the node's VMs.
 func (s *Server) recoverPanic() {
-	if cause := recover(); cause != nil && s.panics.Add(1) <= panicsLoggedMax {
+	if cause := recover(); s.config.Panics.Note(cause) && s.panics.Add(1) <= panicsLoggedMax {
 		s.config.Log.Error("panic while handling a DNS request", "panic", cause, "stack", string(debug.Stack()))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/forward/lib/floating"
 )
@@ -57,8 +58,9 @@ func (h *apiHolder) run(ctx context.Context) {
 	defer h.work.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	defer h.stop() // the listener must close before the wait, also after a panic
 	address := h.address.String()
-	h.work.Go(func() { h.certify(ctx, address) })
+	panics.Go(ctx, &h.work, func() { h.certify(ctx, address) })
 	var refreshed time.Time
 	led := false
 	for sleep(ctx, leaderPoll) && h.configured() {
@@ -70,6 +72,9 @@ func (h *apiHolder) run(ctx context.Context) {
 		refreshed = time.Now()
 		h.report(leads, h.refresh(ctx, leads))
 	}
+}
+
+func (h *apiHolder) stop() {
 	if err := h.release(); err != nil {
 		h.node.Logger.Warn("cannot release the cluster address; it expires in a few seconds", "error", err)
 	}
@@ -140,7 +145,7 @@ func (h *apiHolder) listen(ctx context.Context) error {
 		return fmt.Errorf("open the API port: %w", err)
 	}
 	h.listener = listener
-	h.work.Go(func() { h.node.Cluster.ServeAlso(listener) })
+	panics.Go(ctx, &h.work, func() { h.node.Cluster.ServeAlso(listener) })
 	return nil
 }
 

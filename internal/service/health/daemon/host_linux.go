@@ -38,6 +38,7 @@ func (d *reporter) serveHost(ctx context.Context, _ nodecall.Caller, _ nodecall.
 	if err := agent.RulesProblem(d.node.Agent()); err != nil {
 		report.RulesProblem = api.CleanText(err.Error(), api.TextLengthMax)
 	}
+	report.Panics = d.node.Panics.Report()
 	report.AuditLog = d.config.AuditLog()
 	report.Stores = d.storeUsage(ctx)
 	report.LocalStores = d.localStores()

@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/ldap/lib/directory"
 )
 
@@ -46,7 +47,7 @@ func Run(ctx context.Context, l Leader, d Directories) {
 		round, cancel := context.WithCancel(ctx)
 		var workers sync.WaitGroup
 		for p := range fsm.LDAPProviders.All(view) {
-			workers.Go(func() { keepChecking(round, l, d, p) })
+			panics.Go(ctx, &workers, func() { keepChecking(round, l, d, p) })
 		}
 		watchOrphans(ctx, l, changed)
 		cancel()

@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/signin"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/ldap/lib/directory"
 )
 
@@ -64,6 +65,7 @@ func probeOtherServers(ctx context.Context, d Directories, p *api.LDAPProvider, 
 		single := *p
 		single.URLs = []string{server}
 		probes.Go(func() {
+			defer panics.CatchError(ctx, &failures[i])
 			c, err := d.Open(ctx, &single, nil)
 			failures[i] = err
 			if err == nil {

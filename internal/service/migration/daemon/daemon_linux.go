@@ -30,6 +30,7 @@ type service struct{ node daemon.Node }
 func New(node daemon.Node) daemon.Service {
 	d := &service{node}
 	return daemon.Service{
+		Fencing: true,
 		Calls: []nodecall.Handler{
 			migrateCall.Handle(d.serveMigration), moveFromCall.Handle(d.serveMoveFrom), moveToCall.Handle(d.serveMoveTo),
 			addressCall.Handle(d.serveAddress),

@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/daemon"
@@ -166,7 +167,7 @@ func (d *Daemon) probe(ctx context.Context, view *fsm.View) *service.OverlayRepo
 		if !address.IsValid() {
 			continue
 		}
-		probes.Go(func() {
+		panics.Go(ctx, &probes, func() {
 			largest, err := d.tunnels.ProbePath(ctx, address, report.Sizes)
 			mu.Lock()
 			defer mu.Unlock()

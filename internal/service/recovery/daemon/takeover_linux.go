@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/region"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/ownership"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 )
 
@@ -32,7 +33,8 @@ func NewTakeover(node daemon.Node, regions *region.Link, propose func(context.Co
 		return s.Revoke(ctx, from, in)
 	}))
 	return daemon.Service{
-		Leader: s.Leader(),
+		Fencing: true,
+		Leader:  s.Leader(),
 		ConfigureAgent: func(c *agent.Config) {
 			c.Renew = reportRenewals(s, c.Renew)
 			c.RegionLease = func(ctx context.Context, peer string, in ownership.Request) error {
@@ -45,6 +47,7 @@ func NewTakeover(node daemon.Node, regions *region.Link, propose func(context.Co
 // aboutPlan decodes a request, and holds a host to the plan of its certificate.
 func aboutPlan(answer func(context.Context, *api.Region, ownership.Request) (any, error)) region.Handler {
 	return func(ctx context.Context, from region.Peer, argument json.RawMessage) (any, func(context.Context, net.Conn), error) {
+		defer panics.Escalate()
 		var in ownership.Request
 		if err := json.Unmarshal(argument, &in); err != nil {
 			return nil, nil, api.Invalid("argument", "cannot be parsed: %v", err)

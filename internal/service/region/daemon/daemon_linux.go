@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/cluster/region"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 )
@@ -46,8 +47,8 @@ func New(node daemon.Node, regions *region.Link, images region.Images) daemon.Se
 
 func (d *service) lead(ctx context.Context, _ control.Leader) error {
 	var group sync.WaitGroup
-	group.Go(func() { d.regions.Probe(ctx) })
-	group.Go(func() { d.regionSync.Run(ctx) })
+	panics.Go(ctx, &group, func() { d.regions.Probe(ctx) })
+	panics.Go(ctx, &group, func() { d.regionSync.Run(ctx) })
 	group.Wait()
 	return nil
 }

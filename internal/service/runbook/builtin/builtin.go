@@ -34,6 +34,7 @@ var builtins = []struct{ rule, command, advice string }{
 	{"writes-failing", "node info NAME", "Free space in the node's data directory, or replace its disk."},
 	{"node-unhealthy", "node log NAME", "Check libvirt and the agent on the host."},
 	{"host-memory-low", "balance", "Migrate VMs to other nodes, or lower the memory overcommit ratio."},
+	{"service-panicked", "health node/NAME", "Collect a support bundle for a bug report, then restart the node's agent."},
 	{"audit-log-damaged", "health node/NAME", "Check the node's disk, then run the repair that the condition names."},
 	{"audit-log-filling", "audit list --last 50", "Slow down the busiest job or client, shorten journal_retention, or grow the disk."},
 	{"root-filesystem-full", "node info NAME", "Delete old logs and packages on the host."},

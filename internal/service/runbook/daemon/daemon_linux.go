@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/internal/service/runbook"
 )
@@ -27,10 +28,11 @@ func New(node daemon.Node, metrics series.Querier) daemon.Service {
 		engine := runbook.NewEngine(runbook.Config{State: l.State(), API: node.API(), Metrics: metrics, Propose: l.Propose,
 			Now: func() time.Time { return l.Now(l.State().Read()) }})
 		var loops sync.WaitGroup
-		loops.Go(func() { repeat(ctx, l, fsm.Alerts, answerEvery, engine.Answer) })
-		loops.Go(func() { repeat(ctx, l, fsm.Proposals, advanceEvery, engine.Verify) })
+		defer loops.Wait()
+		defer panics.Catch(ctx)
+		panics.Go(ctx, &loops, func() { repeat(ctx, l, fsm.Alerts, answerEvery, engine.Answer) })
+		panics.Go(ctx, &loops, func() { repeat(ctx, l, fsm.Proposals, advanceEvery, engine.Verify) })
 		repeat(ctx, l, fsm.Proposals, advanceEvery, engine.Advance)
-		loops.Wait()
 		return nil
 	}
 	collect := func(g daemon.Gauges) { gauges(g, node.Cluster.State().Read()) }

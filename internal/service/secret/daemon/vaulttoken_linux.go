@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/plugins/vault"
 )
 
@@ -18,8 +19,9 @@ const leaderCheckInterval = 10 * time.Second
 func (d *Daemon) renewVaultTokens(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
+	defer panics.Catch(ctx)
 	for name, client := range d.config.Vaults {
-		running.Go(func() { d.keepTokenAlive(ctx, name, client) })
+		panics.Go(ctx, &running, func() { d.keepTokenAlive(ctx, name, client) })
 	}
 	for ctx.Err() == nil {
 		d.renewStoreTokens(ctx, d.node.Cluster.State().Read())
@@ -47,7 +49,7 @@ func (d *Daemon) renewStoreTokens(ctx context.Context, view *fsm.View) {
 			if row.Auth.File == "" {
 				client = leaderRenewer{client, d.node.Cluster.IsLeader}
 			}
-			running.Go(func() { d.keepTokenAlive(ctx, name, client) })
+			panics.Go(ctx, &running, func() { d.keepTokenAlive(ctx, name, client) })
 		}
 	}
 	select {

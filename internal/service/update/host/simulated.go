@@ -18,7 +18,7 @@ const simulatedPhaseTime = 200 * time.Millisecond
 var failingCheck = regexp.MustCompile(`^\s*((/usr)?(/bin/)?false|exit [1-9]\d*)\s*$`)
 
 // Simulated is a System that runs no command. It starts with three pending updates, of which one needs a reboot. While Dir has
-// a file fail-PHASE, that phase fails, and while it has hold-PHASE, that phase does not end.
+// a file fail-PHASE, that phase fails, and while it has hold-PHASE, that phase does not end. With panic-PHASE, it panics.
 type Simulated struct {
 	Dir     string
 	Started time.Time
@@ -67,6 +67,8 @@ func (s Simulated) Do(ctx context.Context, work Work) error {
 	}
 	state := s.load()
 	switch {
+	case s.has("panic-" + work.Phase):
+		panic("simulated bug")
 	case s.has("fail-" + work.Phase), work.Phase == api.UpdateCheck && failingCheck.MatchString(work.Args.Check):
 		return fmt.Errorf("the simulated %s failed", work.Phase)
 	case work.Phase == api.UpdateDownload:
