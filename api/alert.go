@@ -52,11 +52,11 @@ type Alert struct {
 
 	StartedAt  time.Time `json:"started_at"`
 	AckedAt    time.Time `json:"acked_at,omitzero"` // an acknowledged alert is not repeated or escalated
-	AckedBy    string    `json:"acked_by,omitzero"`
-	Comment    string    `json:"comment,omitzero"`
+	AckedBy    string    `json:"acked_by,omitzero" private:"personal"`
+	Comment    string    `json:"comment,omitzero" private:"personal"`
 	ResolvedAt time.Time `json:"resolved_at,omitzero"`
-	ResolvedBy string    `json:"resolved_by,omitzero"` // empty: its condition ended
-	Muted      bool      `json:"muted,omitzero"`       // it was silenced or suppressed when it resolved
+	ResolvedBy string    `json:"resolved_by,omitzero" private:"personal"` // empty: its condition ended
+	Muted      bool      `json:"muted,omitzero"`                          // it was silenced or suppressed when it resolved
 
 	Deliveries []AlertDelivery `json:"deliveries,omitzero"`
 }
@@ -90,7 +90,7 @@ type Silence struct {
 	Match  map[string]string `json:"match"`          // labels of alerts, e.g. { rule = "vm-down", vm = "web" }
 	Start  time.Time         `json:"start,omitzero"` // RFC 3339; default: at once
 	End    time.Time         `json:"end"`            // RFC 3339
-	Reason string            `json:"reason,omitzero"`
+	Reason string            `json:"reason,omitzero" private:"personal"`
 	// Further conditions that must all hold: key!=value, key=~regexp, key!~regexp, key in (a, b) or key not in (a, b).
 	Matchers []string `json:"matchers,omitzero" since:"3"`
 }

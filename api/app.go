@@ -30,10 +30,10 @@ type App struct {
 	Catalog   string            `json:"catalog"`
 	App       string            `json:"app"`
 	Version   string            `json:"version"`
-	Variables map[string]string `json:"variables,omitzero"` // those that the user has set
-	Outputs   []AppOutput       `json:"outputs,omitzero"`
+	Variables map[string]string `json:"variables,omitzero" private:"secret"` // those that the user has set
+	Outputs   []AppOutput       `json:"outputs,omitzero" private:"secret"`
 	Objects   []AppObject       `json:"objects,omitzero"`
-	HCL       string            `json:"hcl"` // of this version; an upgrade tells the user's edits from the publisher's by it
+	HCL       string            `json:"hcl" private:"secret"` // of this version; an upgrade tells the user's edits from the publisher's by it
 
 	Upgrade *AppUpgrade `json:"upgrade,omitzero"` // under way
 	Error   string      `json:"error,omitzero"`   // why the last upgrade was aborted

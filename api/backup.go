@@ -72,10 +72,10 @@ type Backup struct {
 	PowerOn  bool   `json:"power_on,omitzero"` // a failover to that point starts the VM
 	Diverged bool   `json:"diverged,omitzero"` // it has the writes that a forced failover left behind, and is kept until a user deletes it
 
-	Kept          bool     `json:"kept,omitzero" since:"3"`           // nothing deletes it until a user releases it
-	Note          string   `json:"note,omitzero" since:"3"`           // why it is kept
-	ExcludedDisks []string `json:"excluded_disks,omitzero" since:"3"` // disks of the VM that it does not hold
-	Safety        bool     `json:"safety,omitzero" since:"3"`         // it holds what a restore was about to replace
+	Kept          bool     `json:"kept,omitzero" since:"3"`                    // nothing deletes it until a user releases it
+	Note          string   `json:"note,omitzero" since:"3" private:"personal"` // why it is kept
+	ExcludedDisks []string `json:"excluded_disks,omitzero" since:"3"`          // disks of the VM that it does not hold
+	Safety        bool     `json:"safety,omitzero" since:"3"`                  // it holds what a restore was about to replace
 
 	StoredHold BackupHold `json:"stored_hold,omitzero" since:"3"` // kept, note and diverged as the store has recorded them
 }
@@ -190,9 +190,9 @@ func (d *BackupDefinition) Validate() error {
 type BackupMetadata struct {
 	Backup     Backup            `json:"backup,omitzero"`
 	Definition *BackupDefinition `json:"definition,omitzero"`
-	Secrets    map[string][]byte `json:"secrets,omitzero"`      // that the VM refers to, by name
-	FullReadAt time.Time         `json:"full_read_at,omitzero"` // when change tracking was last checked
-	Passphrase string            `json:"passphrase,omitzero"`   // of a cluster backup, which has none of the above
+	Secrets    map[string][]byte `json:"secrets,omitzero"`                     // that the VM refers to, by name
+	FullReadAt time.Time         `json:"full_read_at,omitzero"`                // when change tracking was last checked
+	Passphrase string            `json:"passphrase,omitzero" private:"secret"` // of a cluster backup, which has none of the above
 
 	// Only in recovery points.
 	SecretVersions map[string]uint64 `json:"secret_versions,omitzero"`

@@ -14,19 +14,19 @@ type CloudInit struct {
 	Users    []CloudInitUser `json:"users,omitzero"`
 	Packages []string        `json:"packages,omitzero"`
 	Files    []CloudInitFile `json:"files,omitzero"`
-	Commands [][]string      `json:"commands,omitzero"` // run at first boot, each an argument vector
-	Network  string          `json:"network,omitzero"`  // network-config document, as text; empty: DHCP by the image's default
+	Commands [][]string      `json:"commands,omitzero" private:"command"` // run at first boot, each an argument vector
+	Network  string          `json:"network,omitzero"`                    // network-config document, as text; empty: DHCP by the image's default
 
-	UserData       string `json:"user_data,omitzero" since:"2"`        // cloud-config, script, multipart file or Jinja template
-	UserDataSecret string `json:"user_data_secret,omitzero" since:"2"` // name of the secret that holds it, instead of user_data
+	UserData       string `json:"user_data,omitzero" since:"2" private:"credential"` // cloud-config, script, multipart file or Jinja template
+	UserDataSecret string `json:"user_data_secret,omitzero" since:"2"`               // name of the secret that holds it, instead of user_data
 }
 
 // CloudInitUser is an account that cloud-init creates.
 type CloudInitUser struct {
 	Name         string   `json:"name"`
 	SSHKeys      []string `json:"ssh_keys,omitzero"`
-	Sudo         bool     `json:"sudo,omitzero"`          // allow sudo without a password
-	PasswordHash string   `json:"password_hash,omitzero"` // crypt(5); never a password
+	Sudo         bool     `json:"sudo,omitzero"`                               // allow sudo without a password
+	PasswordHash string   `json:"password_hash,omitzero" private:"credential"` // crypt(5); never a password
 
 	PasswordHashSecret string `json:"password_hash_secret,omitzero"` // name of the secret that holds the hash, instead of password_hash
 }

@@ -42,7 +42,7 @@ type Flag struct {
 	Meta
 	Enabled bool `json:"enabled"` // a disabled flag ignores its rules and its default
 	// Values by name: all booleans, all strings, all numbers or all objects. If omitted, on is true and off is false.
-	Variants map[string]any `json:"variants,omitzero"`
+	Variants map[string]any `json:"variants,omitzero" private:"secret"`
 	// Variant that is served when no rule matches. Without variants it may be omitted: on if there are no rules, otherwise off.
 	Default     string     `json:"default,omitzero"`
 	Rules       []FlagRule `json:"rules,omitzero" hcl:"rule"` // the first rule that matches decides
@@ -53,11 +53,11 @@ type Flag struct {
 
 // FlagRule serves a variant to the contexts that meet all of its conditions.
 type FlagRule struct {
-	Tenants    []string          `json:"tenants,omitzero"`    // the context's attribute "tenant" is one of these
-	Users      []string          `json:"users,omitzero"`      // the context's targetingKey is one of these
-	Attributes map[string]string `json:"attributes,omitzero"` // the context has all of these, compared as text
-	Percent    *float64          `json:"percent,omitzero"`    // share of targeting keys, 0 to 100
-	Variant    string            `json:"variant,omitzero"`    // may be omitted in a flag without variants: on
+	Tenants    []string          `json:"tenants,omitzero"`                  // the context's attribute "tenant" is one of these
+	Users      []string          `json:"users,omitzero" private:"personal"` // the context's targetingKey is one of these
+	Attributes map[string]string `json:"attributes,omitzero"`               // the context has all of these, compared as text
+	Percent    *float64          `json:"percent,omitzero"`                  // share of targeting keys, 0 to 100
+	Variant    string            `json:"variant,omitzero"`                  // may be omitted in a flag without variants: on
 }
 
 // Values are the declared variants, or on and off.

@@ -69,19 +69,19 @@ type HostConfig struct {
 // HostFile is a regular file on a host.
 type HostFile struct {
 	Path          string   `json:"path"`
-	Content       string   `json:"content,omitzero"`
-	ContentSecret string   `json:"content_secret,omitzero"` // the secret whose value is the content
-	Mode          string   `json:"mode,omitzero"`           // octal; empty: 0600 for a secret, else unchanged, or 0644 for a new file
-	Validate      []string `json:"validate,omitzero"`       // command that must accept the new file, whose path replaces %s
-	Restart       []string `json:"restart,omitzero"`        // systemd units to restart when the file changes
+	Content       string   `json:"content,omitzero" private:"secret"`
+	ContentSecret string   `json:"content_secret,omitzero"`             // the secret whose value is the content
+	Mode          string   `json:"mode,omitzero"`                       // octal; empty: 0600 for a secret, else unchanged, or 0644 for a new file
+	Validate      []string `json:"validate,omitzero" private:"command"` // command that must accept the new file, whose path replaces %s
+	Restart       []string `json:"restart,omitzero"`                    // systemd units to restart when the file changes
 }
 
 // RolloutPolicy says how a version reaches the nodes.
 type RolloutPolicy struct {
-	Canary int           `json:"canaries,omitzero"` // number of nodes that get it first; 0: one
-	Batch  string        `json:"batch,omitzero"`    // number or percentage of nodes in each later batch; empty: 25%
-	Check  []string      `json:"check,omitzero"`    // command that must succeed on a node after the change
-	Watch  time.Duration `json:"watch_ns,omitzero"` // how long the check must keep succeeding
+	Canary int           `json:"canaries,omitzero"`                // number of nodes that get it first; 0: one
+	Batch  string        `json:"batch,omitzero"`                   // number or percentage of nodes in each later batch; empty: 25%
+	Check  []string      `json:"check,omitzero" private:"command"` // command that must succeed on a node after the change
+	Watch  time.Duration `json:"watch_ns,omitzero"`                // how long the check must keep succeeding
 }
 
 // BatchSize is the number of nodes in one batch, given their total; 0 if Batch is invalid.

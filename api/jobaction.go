@@ -22,7 +22,7 @@ const (
 type JobAction struct {
 	Verb     string            `json:"verb"`                            // start, stop, webhook, or a task verb such as snapshot or vm.restart
 	VMs      map[string]string `json:"vms,omitzero"`                    // labels; a webhook without them is called once
-	Args     map[string]string `json:"args,omitzero"`                   // of the verb, e.g. quiesce = true
+	Args     map[string]string `json:"args,omitzero" private:"command"` // of the verb, e.g. quiesce = true
 	URL      string            `json:"url,omitzero"`                    // of a webhook; https
 	SignWith string            `json:"sign_with,omitzero" hcl:"secret"` // secret that signs the webhook's calls
 	Parallel int               `json:"parallel,omitzero"`               // VMs at a time; default 10

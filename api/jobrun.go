@@ -145,9 +145,9 @@ type JobTarget struct {
 	NotBefore time.Time `json:"not_before,omitzero"`
 	StartedAt time.Time `json:"started_at,omitzero"` // of the attempt
 	EndedAt   time.Time `json:"ended_at,omitzero"`
-	LogNode   string    `json:"log_node,omitzero"`  // has the output
-	LogBytes  int64     `json:"log_bytes,omitzero"` // size of the output on that node
-	Tail      []byte    `json:"tail,omitzero"`      // end of the output, with secrets masked
+	LogNode   string    `json:"log_node,omitzero"`              // has the output
+	LogBytes  int64     `json:"log_bytes,omitzero"`             // size of the output on that node
+	Tail      []byte    `json:"tail,omitzero" private:"secret"` // end of the output, with secrets masked
 }
 
 // Validate implements Object. Only transitions write the kind.

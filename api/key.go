@@ -26,15 +26,15 @@ const (
 // permissions and tenants that both the key and its owner have, and is deleted with its owner.
 type APIKey struct {
 	Meta
-	Hash  string `json:"hash,omitzero"`  // SHA-256 of the secret part, hexadecimal; the secret has 256 random bits; never sent to clients
-	Owner string `json:"owner,omitzero"` // user or service account; empty: the cluster itself
+	Hash  string `json:"hash,omitzero" private:"secret"` // SHA-256 of the secret part, hexadecimal; the secret has 256 random bits; never sent to clients
+	Owner string `json:"owner,omitzero"`                 // user or service account; empty: the cluster itself
 	Role  string `json:"role"`
 	// tenants in which the role applies; empty: all tenants and cluster-wide objects
 	Tenants         []string  `json:"tenants,omitzero"`
-	Addresses       []string  `json:"addresses,omitzero"`        // networks from which the key may be used; empty: any
-	Expires         time.Time `json:"expires,omitzero"`          // zero: never
-	PreviousHash    string    `json:"previous_hash,omitzero"`    // of the secret before the last rotation
-	PreviousExpires time.Time `json:"previous_expires,omitzero"` // when the previous secret expires
+	Addresses       []string  `json:"addresses,omitzero"`                      // networks from which the key may be used; empty: any
+	Expires         time.Time `json:"expires,omitzero"`                        // zero: never
+	PreviousHash    string    `json:"previous_hash,omitzero" private:"secret"` // of the secret before the last rotation
+	PreviousExpires time.Time `json:"previous_expires,omitzero"`               // when the previous secret expires
 	By              string    `json:"by,omitzero"`
 	Rate            int       `json:"rate,omitzero"` // requests per minute and node, if lower than the cluster's key_rate; 0: use key_rate
 
@@ -44,7 +44,7 @@ type APIKey struct {
 	Delivered time.Time     `json:"delivered,omitzero"` // when the key was last stored there; zero: not yet
 
 	// hash of the pending secret that is being written to an external store; it is already valid
-	NextHash string        `json:"next_hash,omitzero"`
+	NextHash string        `json:"next_hash,omitzero" private:"secret"`
 	Wanted   bool          `json:"wanted,omitzero"`     // an early rotation was requested
 	Overlap  time.Duration `json:"overlap_ns,omitzero"` // overlap that was requested for that rotation
 
@@ -181,7 +181,7 @@ func (t *JoinToken) Validate() error {
 // ciphertext, sealed to a key that voters receive when they join.
 type Seal struct {
 	Meta
-	Ciphertext []byte `json:"ciphertext"`
+	Ciphertext []byte `json:"ciphertext" private:"secret"`
 	KeyID      string `json:"key_id,omitzero"` // which sealing key opens it
 
 	// Of the seal "ca", which is written last when the secrets are changed:

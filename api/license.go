@@ -96,7 +96,7 @@ func LicenseKeyID(key ed25519.PublicKey) string {
 // License grants features and limits to its tenant and to the tenants below it. It matters only where license_required is set.
 type License struct {
 	Meta
-	Token string `json:"token"` // the JWT that debvisor license issue writes
+	Token string `json:"token" private:"secret"` // the JWT that debvisor license issue writes
 }
 
 // LicenseClaims is the payload of a license. Times are Unix seconds.

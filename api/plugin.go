@@ -49,11 +49,11 @@ type Plugin struct {
 	Meta
 	Description     string            `json:"description,omitzero"`
 	Enabled         bool              `json:"enabled,omitzero"`
-	SHA256          []string          `json:"sha256"`                            // allowed checksums of the file, e.g. one per architecture
-	Nodes           map[string]string `json:"nodes,omitzero"`                    // labels; empty: every node
-	Settings        map[string]string `json:"settings,omitzero" hcl:"secrets"`   // in files, a value may be secret("NAME")
-	SettingsSecrets map[string]string `json:"settings_secrets,omitzero" hcl:"-"` // names of secrets, by setting
-	CollectEvery    time.Duration     `json:"collect_every_ns,omitzero"`         // interval of its metrics; default: none are collected
+	SHA256          []string          `json:"sha256"`                                           // allowed checksums of the file, e.g. one per architecture
+	Nodes           map[string]string `json:"nodes,omitzero"`                                   // labels; empty: every node
+	Settings        map[string]string `json:"settings,omitzero" hcl:"secrets" private:"secret"` // in files, a value may be secret("NAME")
+	SettingsSecrets map[string]string `json:"settings_secrets,omitzero" hcl:"-"`                // names of secrets, by setting
+	CollectEvery    time.Duration     `json:"collect_every_ns,omitzero"`                        // interval of its metrics; default: none are collected
 }
 
 // RunsOn reports whether the plugin is enabled for a node. Either may be nil.

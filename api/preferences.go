@@ -21,8 +21,8 @@ const (
 // the journal names it, as "user:ada".
 type Preferences struct {
 	Meta
-	Document json.RawMessage `json:"document"`          // a JSON object
-	Revision uint64          `json:"revision,omitzero"` // log index at which the document was written; 0: that of the row
+	Document json.RawMessage `json:"document" private:"secret"` // a JSON object
+	Revision uint64          `json:"revision,omitzero"`         // log index at which the document was written; 0: that of the row
 
 	Read *NoticeMark `json:"read,omitzero"` // up to where its owner has read notices; nil: none
 }

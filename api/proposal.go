@@ -66,13 +66,13 @@ type Proposal struct {
 	State  string         `json:"state"`
 	Reason string         `json:"reason,omitzero"` // explains the state
 
-	Automatic   bool      `json:"automatic,omitzero"` // it started without approval
-	RunAs       *RunAs    `json:"run_as,omitzero"`    // the approver, or the runbook's owner
-	Comment     string    `json:"comment,omitzero"`   // of the approval or rejection
+	Automatic   bool      `json:"automatic,omitzero"`                 // it started without approval
+	RunAs       *RunAs    `json:"run_as,omitzero" private:"personal"` // the approver, or the runbook's owner
+	Comment     string    `json:"comment,omitzero"`                   // of the approval or rejection
 	StartedAt   time.Time `json:"started_at,omitzero"`
 	StepsDoneAt time.Time `json:"steps_done_at,omitzero"`
 	EndedAt     time.Time `json:"ended_at,omitzero"`
-	EndedBy     string    `json:"ended_by,omitzero"` // who rejected or undid it
+	EndedBy     string    `json:"ended_by,omitzero" private:"personal"` // who rejected or undid it
 }
 
 // RunAs is the user or API key whose current permissions the steps of a proposal use.

@@ -41,11 +41,11 @@ type Receiver struct {
 	URLSecret string `json:"url_secret,omitzero" hcl:"secret"` // secret that holds the URL, instead of url
 	// Signing key of a webhook, routing key of pagerduty, password of user, or else a bearer token.
 	Secret    string        `json:"secret,omitzero" hcl:"secret"`
-	User      string        `json:"user,omitzero"`         // for SMTP or HTTP basic authentication
-	From      string        `json:"from,omitzero"`         // mail address
-	To        []string      `json:"to,omitzero"`           // mail addresses
-	Plaintext bool          `json:"plaintext,omitzero"`    // mail without TLS, e.g. to a local relay
-	Heartbeat time.Duration `json:"heartbeat_ns,omitzero"` // a webhook is also called this often while the cluster has a leader
+	User      string        `json:"user,omitzero" private:"personal"` // for SMTP or HTTP basic authentication
+	From      string        `json:"from,omitzero"`                    // mail address
+	To        []string      `json:"to,omitzero"`                      // mail addresses
+	Plaintext bool          `json:"plaintext,omitzero"`               // mail without TLS, e.g. to a local relay
+	Heartbeat time.Duration `json:"heartbeat_ns,omitzero"`            // a webhook is also called this often while the cluster has a leader
 }
 
 // Secrets are the keys of the secrets that the receiver uses.

@@ -80,11 +80,11 @@ type Runbook struct {
 	// Further conditions that must all hold: key!=value, key=~regexp, key!~regexp, key in (a, b) or key not in (a, b).
 	Matchers []string `json:"matchers,omitzero"`
 
-	Advice   string         `json:"advice,omitzero"`           // instructions for people, shown with the diagnosis
-	Approval string         `json:"approval,omitzero"`         // required (default), or none to run with the owner's permissions
-	Cooldown time.Duration  `json:"cooldown_ns,omitzero"`      // pause after a run, for each object; default 1h
-	Steps    []RunbookStep  `json:"steps,omitzero" hcl:"step"` // in order; without steps the runbook only gives advice
-	Verify   *RunbookVerify `json:"verify,omitzero"`           // how the result is checked
+	Advice   string         `json:"advice,omitzero" private:"personal"` // instructions for people, shown with the diagnosis
+	Approval string         `json:"approval,omitzero"`                  // required (default), or none to run with the owner's permissions
+	Cooldown time.Duration  `json:"cooldown_ns,omitzero"`               // pause after a run, for each object; default 1h
+	Steps    []RunbookStep  `json:"steps,omitzero" hcl:"step"`          // in order; without steps the runbook only gives advice
+	Verify   *RunbookVerify `json:"verify,omitzero"`                    // how the result is checked
 }
 
 // RunbookStep has exactly one of set, increase, job and verb.

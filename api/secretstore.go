@@ -35,7 +35,7 @@ type SecretStore struct {
 	Namespace   string          `json:"namespace,omitzero"` // of Vault Enterprise or OpenBao; empty: the root
 	Mount       string          `json:"mount,omitzero"`     // of the KV engine; empty: "secret"
 	Prefix      string          `json:"prefix,omitzero"`    // path prefix before the tenant's name; empty: "debvisor"
-	Auth        SecretStoreAuth `json:"auth"`
+	Auth        SecretStoreAuth `json:"auth" private:"secret"`
 	Description string          `json:"description,omitzero"`
 }
 

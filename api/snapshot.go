@@ -48,8 +48,8 @@ type Snapshot struct {
 	RestoredTask string         `json:"restored_task,omitzero"` // last task that rolled the VM's configuration back to this snapshot
 	SizeBytes    int64          `json:"size_bytes,omitzero"`    // size of the saved memory; disk usage is not included
 	Disks        []SnapshotDisk `json:"disks,omitzero"`
-	Definition   *VM            `json:"definition,omitzero"` // the VM at that time
-	Machine      string         `json:"machine,omitzero"`    // with memory: the hypervisor's own description of the guest
+	Definition   *VM            `json:"definition,omitzero" private:"secret"` // the VM at that time
+	Machine      string         `json:"machine,omitzero"`                     // with memory: the hypervisor's own description of the guest
 }
 
 // SnapshotDisk is one disk that a snapshot holds.

@@ -58,8 +58,8 @@ type Task struct {
 	Verb      string          `json:"verb"`
 	Kind      string          `json:"kind,omitzero"`   // of the object that it is about
 	Object    string          `json:"object,omitzero"` // its key
-	Args      json.RawMessage `json:"args,omitzero"`
-	By        string          `json:"by,omitzero"`
+	Args      json.RawMessage `json:"args,omitzero" private:"command"`
+	By        string          `json:"by,omitzero" private:"personal"`
 	Deadline  time.Time       `json:"deadline"`
 	State     string          `json:"state"`
 	Node      string          `json:"node,omitzero"`  // node that runs it; empty for a running task: the leader
@@ -69,7 +69,7 @@ type Task struct {
 	Percent   int             `json:"percent,omitzero"`    // 0 to 100
 	Step      string          `json:"step,omitzero"`       // description of the current step
 	Cancel    bool            `json:"cancel,omitzero"`     // cancellation was requested
-	Error     *Error          `json:"error,omitzero"`
+	Error     *Error          `json:"error,omitzero" private:"personal"`
 	Decision  *Decision       `json:"decision,omitzero"` // target of a vm.migrate, chosen by the leader for each attempt
 	Drill     *Drill          `json:"drill,omitzero"`    // progress of a vm.drill
 	Board     *BoardAnswer    `json:"board,omitzero"`    // BMC result of a node.power
@@ -77,8 +77,8 @@ type Task struct {
 	StartedAt time.Time       `json:"started_at,omitzero"`
 	EndedAt   time.Time       `json:"ended_at,omitzero"`
 
-	Result json.RawMessage `json:"result,omitzero" since:"2"` // what the task produced; its form depends on the verb
-	Trace  string          `json:"trace,omitzero" since:"2"`  // W3C traceparent of the request that created it
+	Result json.RawMessage `json:"result,omitzero" since:"2" private:"secret"` // what the task produced; its form depends on the verb
+	Trace  string          `json:"trace,omitzero" since:"2"`                   // W3C traceparent of the request that created it
 }
 
 // Ended reports whether the task reached an end state.

@@ -89,7 +89,7 @@ func checkReach(p *problems, tenants, addresses []string) {
 // client ever sees one.
 type Credential struct {
 	Meta
-	Password  string    `json:"password"` // Argon2id in the PHC string format
+	Password  string    `json:"password" private:"secret"` // Argon2id in the PHC string format
 	ChangedAt time.Time `json:"changed_at"`
 	First     bool      `json:"first,omitzero"` // somebody else has set it: the user has to choose another one
 }

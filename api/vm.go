@@ -38,7 +38,7 @@ const (
 // survives a rename.
 type VM struct {
 	Meta
-	Description string      `json:"description,omitzero"`
+	Description string      `json:"description,omitzero" private:"personal"`
 	Power       string      `json:"power,omitzero"`        // on (default) or off
 	CPUs        int         `json:"cpus"`                  // virtual CPUs
 	CPUsMax     int         `json:"cpus_max,omitzero"`     // limit for vCPU hot-plug; 0: no hot-plug
@@ -56,7 +56,7 @@ type VM struct {
 	Disks        []Disk      `json:"disks,omitzero"`
 	CDROMs       []CDROM     `json:"cdroms,omitzero"`
 	NICs         []NIC       `json:"nics,omitzero"`
-	CloudInit    *CloudInit  `json:"cloud_init,omitzero"` // seed for the guest (NoCloud); nil: none
+	CloudInit    *CloudInit  `json:"cloud_init,omitzero" private:"secret"` // seed for the guest (NoCloud); nil: none
 	Placement    Placement   `json:"placement,omitzero"`
 	Graphics     string      `json:"graphics,omitzero"` // display protocol: vnc (default) or none
 	Video        string      `json:"video,omitzero"`    // virtio (default with graphics), vga or none
@@ -96,9 +96,9 @@ type VM struct {
 	MachineVersion string `json:"machine_version,omitzero" since:"3"`
 	// controller of the disks on bus scsi: virtio (default), lsi, megasas or pvscsi; only virtio supports hot-plug and UEFI boot
 	SCSIController string `json:"scsi_controller,omitzero" since:"3"`
-	SMBIOS         SMBIOS `json:"smbios,omitzero" since:"3"` // system information that the guest sees
+	SMBIOS         SMBIOS `json:"smbios,omitzero" since:"3" private:"secret"` // system information that the guest sees
 	// settings of a virtual appliance, instead of cloud_init
-	OVFProperties []OVFProperty `json:"ovf_properties,omitzero" since:"3"`
+	OVFProperties []OVFProperty `json:"ovf_properties,omitzero" since:"3" private:"secret,ovf_property"`
 
 	// kvm (default) or xen; changing it moves the stopped VM to a node with that hypervisor
 	Hypervisor string `json:"hypervisor,omitzero" since:"3"`
@@ -111,9 +111,9 @@ type VM struct {
 
 // DirectBoot starts a kernel without a boot loader.
 type DirectBoot struct {
-	Kernel string `json:"kernel"`          // image name
-	Initrd string `json:"initrd,omitzero"` // image name
-	Args   string `json:"args,omitzero"`   // kernel command line
+	Kernel string `json:"kernel"`                          // image name
+	Initrd string `json:"initrd,omitzero"`                 // image name
+	Args   string `json:"args,omitzero" private:"command"` // kernel command line
 }
 
 // Placement restricts and orders the nodes on which a VM may run.

@@ -25,7 +25,7 @@ func (b *block) fields() []Field {
 	var fields []Field
 	for _, a := range b.attrs {
 		named := a.reference == a.json()
-		fields = append(fields, Field{JSON: a.json(), HCL: a.name, Default: a.fallback, Sensitive: a.shape == secret, Secret: named})
+		fields = append(fields, Field{JSON: a.json(), HCL: a.name, Default: a.fallback, Sensitive: a.sensitive(), Secret: named})
 		if a.reference != "" && !named {
 			fields = append(fields, Field{JSON: a.reference, HCL: a.name, Secret: true})
 		}

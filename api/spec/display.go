@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
 // Attribute is an attribute or a nested block of a kind. Its paths have no list indexes.
@@ -73,9 +74,9 @@ func RenderField(kind, action string, f api.FieldChange) string {
 	return fmt.Sprintf("~ %s = %s -> %s", name, show(s, f.Before), show(s, f.After))
 }
 
-// shapeByName is for the fields that no file has, such as those of a task or of a VM in the trash.
+// shapeByName is for credentials, and for the fields that no file has, such as those of a task or of a VM in the trash.
 func shapeByName(name string, f api.FieldChange) (string, shape) {
-	if strings.HasSuffix(name, ".password_hash") || strings.HasSuffix(name, ".user_data") {
+	if redact.Credential.Hides(f.Field) {
 		return name, secret
 	}
 	var n int64
@@ -97,7 +98,7 @@ func show(s shape, value json.RawMessage) string {
 	var n int64
 	switch {
 	case s == secret:
-		return "(not shown)"
+		return redact.NotShown
 	case s == reference && json.Unmarshal(value, &name) == nil && name != "":
 		return secretText(name)
 	case s == size && json.Unmarshal(value, &n) == nil && n != 0 && n%api.KiB == 0:

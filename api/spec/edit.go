@@ -173,7 +173,7 @@ func (b *block) textAttributes() *block {
 		flat.attrs = append(flat.attrs, attribute{name: b.label})
 	}
 	for _, a := range b.attrs {
-		if a.shape != secret {
+		if !a.sensitive() {
 			flat.attrs = append(flat.attrs, a)
 		}
 		if a.reference != "" && a.reference != a.json() {

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
 // shape is what an attribute's value looks like.
@@ -35,6 +36,9 @@ type attribute struct {
 	reference string // field in JSON of the secret's name, where secret("NAME") may stand; empty: it may not
 	secrets   bool   // the values of this map may be secret("NAME")
 }
+
+// sensitive reports whether plans hide the value.
+func (a *attribute) sensitive() bool { return redact.Credential.Hides(a.json()) }
 
 func (a *attribute) json() string {
 	if a.field != "" {
@@ -275,10 +279,10 @@ func vmBlock() *block {
 			{name: "sockets", shape: integer}, {name: "cores", shape: integer}, {name: "threads", shape: integer}}},
 		{name: "cloud_init", field: "cloud_init",
 			attrs: []attribute{{name: "hostname"}, {name: "packages", shape: texts}, {name: "commands", shape: argvs}, {name: "network"},
-				{name: "user_data", shape: secret, reference: "user_data_secret"}},
+				{name: "user_data", reference: "user_data_secret"}},
 			blocks: []block{
 				{name: "user", field: "users", label: "name", many: true, attrs: []attribute{
-					{name: "ssh_keys", shape: texts}, {name: "sudo", shape: boolean}, {name: "password_hash", shape: secret, reference: "password_hash_secret"}}},
+					{name: "ssh_keys", shape: texts}, {name: "sudo", shape: boolean}, {name: "password_hash", reference: "password_hash_secret"}}},
 				{name: "file", field: "files", label: "path", many: true, attrs: []attribute{{name: "content", reference: "content_secret"}, {name: "mode"}}},
 			}},
 		{name: "ovf_property", field: "ovf_properties", label: "key", many: true, attrs: []attribute{{name: "value", reference: "value_secret"}}},

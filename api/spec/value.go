@@ -47,7 +47,7 @@ func (b *block) valueFields() []ValueField {
 	}
 	for _, a := range b.attrs {
 		named := a.reference == a.json()
-		fields = append(fields, ValueField{Name: a.name, JSON: a.json(), Type: a.shape.valueType(), Sensitive: a.shape == secret,
+		fields = append(fields, ValueField{Name: a.name, JSON: a.json(), Type: a.shape.valueType(), Sensitive: a.sensitive(),
 			shape: a.shape, fallback: a.fallback, namesSecret: named})
 		if a.reference != "" && !named {
 			fields = append(fields, ValueField{Name: a.reference, JSON: a.reference, Type: cty.String, namesSecret: true})

@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/analysis"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 	"github.com/debvisor/debvisor/plugins/notify"
 )
 
@@ -213,6 +214,7 @@ func message(view *fsm.View, seed string, alerts ...*api.Alert) notify.Message {
 		_, _ = fmt.Fprintln(id, a.Name, a.State)
 		public := *a // a receiver may belong to a tenant
 		public.Deliveries, public.AckedBy, public.ResolvedBy, public.Comment = nil, "", "", ""
+		public.Summary = redact.Reason(a.Summary)
 		alerts[i] = &public
 	}
 	return notify.Message{ID: fmt.Sprintf("%.12x", id.Sum(nil)), Cluster: config.ClusterID, Region: config.Region, Alerts: alerts}

@@ -1,113 +1,89 @@
-// Package redact removes private values from API responses and logs before they are passed to a third party.
+// Package redact removes private values from plans, support bundles, MCP results, prompts and notifications.
+//
+// A field in package api declares its [Level] with the tag private:"LEVEL", or private:"LEVEL,NAME" if HCL spells it differently.
+// History, logs and sentences carry no types, so a declaration covers every field of that JSON name.
 package redact
 
 import (
 	"bytes"
 	"encoding/json"
-	"regexp"
-	"slices"
-	"strings"
-	"sync"
-
-	"github.com/debvisor/debvisor/internal/lib/commandoutput"
+	"fmt"
 )
 
-const (
-	omitted      = "(omitted)"
-	textBytesMax = 2 << 10
+const omitted = "(omitted)"
 
-	// privateFields hold credentials, or free-form content into which people put them.
-	privateFields = "cloud_init|user_data|ovf_properties|ovf_property|definition|command|commands|args|content|validate|check|reload|" +
-		"settings|ifupdown_options|tail|token|password|password_hash|passphrase|hash|previous_hash|next_hash|ciphertext|hcl|variables|outputs"
-)
+// NotShown stands for a credential in a plan.
+const NotShown = "(not shown)"
 
-var (
-	// privateText matches the start of the value of a private field in a sentence.
-	privateText = sync.OnceValue(func() *regexp.Regexp {
-		const (
-			field  = `(?:` + privateFields + `|(?:host|guest)\.env)`
-			change = `(?:^|[:,;] |\.|\b(?:change|set|remove|and) )` + field + `(?:[.\[]\S+| "[^"]*"\S*)?`
-			inJSON = `[".]` + field + `(?:\.[^"]*)?":|"env":\{`
-		)
-		return regexp.MustCompile(`(?s)(` + change + `) (?:from|=) .*|(` + inJSON + `).+`)
-	})
-	// credential matches the keys, sessions, tickets and tokens that debvisor issues, and private keys.
-	credential = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`(?s)(?:dv[kstr]_|debvisor1-|AGE-SECRET-KEY-)[\w-]{40,}|-----BEGIN [A-Z ]*PRIVATE KEY.*`)
-	})
-	// address matches a URL. All but its scheme and host can be a credential, as in a webhook or a signed download.
-	address = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`(?i)([a-z][a-z0-9+]*://)(?:[^\s/"]*@)?([^\s/?#"]*)(?:([/?#])[^\s"]+)?`)
-	})
-)
-
-// JSON removes private values from a JSON document, at any depth, because backups, the trash and history embed other objects.
+// JSON prepares a document for a third party. It works at any depth, because backups, the trash and history embed other objects.
 func JSON(raw []byte) ([]byte, error) {
+	f := filter{level: Command, marker: omitted, text: Text}
+	return f.document(raw)
+}
+
+// PlanRow removes the credentials from a row of a plan. A row without any keeps its bytes.
+func PlanRow(row json.RawMessage) json.RawMessage {
+	f := filter{level: Credential, marker: NotShown, text: func(text string) string { return text }}
+	redacted, err := f.document(row)
+	if err != nil || !f.found { // a plan has no row before a creation
+		return row
+	}
+	return redacted
+}
+
+type filter struct {
+	level  Level
+	marker string
+	text   func(string) string
+	found  bool
+}
+
+func (f *filter) document(raw []byte) ([]byte, error) {
 	decoder := json.NewDecoder(bytes.NewReader(raw))
 	decoder.UseNumber()
 	var value any
 	if err := decoder.Decode(&value); err != nil {
 		return nil, err
 	}
-	return json.Marshal(redactValue(value))
+	return json.Marshal(f.value("", value))
 }
 
-func redactValue(value any) any {
+func (f *filter) value(field string, value any) any {
 	switch v := value.(type) {
 	case string:
-		return Text(v)
+		return f.text(v)
 	case []any:
 		for i := range v {
-			v[i] = redactValue(v[i])
+			v[i] = f.value(field, v[i])
 		}
 	case map[string]any:
-		redactObject(v)
+		f.object(field, v)
 	}
 	return value
 }
 
-func redactObject(object map[string]any) {
-	path, _ := object["path"].([]any) // of an api.StepChange
-	privateChange := slices.ContainsFunc(path, func(part any) bool {
-		name, _ := part.(string)
-		return isPrivate(name) || name == "env"
-	})
+func (f *filter) object(block string, object map[string]any) {
+	changed := changedField(object)
 	for name, value := range object {
-		_, nested := value.(map[string]any) // a job's environment, unlike the label env
-		if isPrivate(name) || name == "env" && nested || privateChange && (name == "before" || name == "after") {
-			object[name] = omitted
+		field := name
+		if changed != "" && (name == "before" || name == "after") {
+			field = changed
+		}
+		if f.level.Hides(block + "." + field) {
+			object[name] = f.marker
+			f.found = true
 		} else {
-			object[name] = redactValue(value)
+			object[name] = f.value(field, value)
 		}
 	}
 }
 
-// isPrivate also takes the path of a field, as in the set of a runbook's step.
-func isPrivate(field string) bool {
-	for part := range strings.SplitSeq(field, ".") {
-		if strings.Contains("|"+privateFields+"|", "|"+part+"|") || part == "env" && part != field {
-			return true
-		}
+// changedField is the path in an api.FieldChange or an api.StepChange.
+func changedField(object map[string]any) string {
+	field, _ := object["field"].(string)
+	parts, _ := object["path"].([]any)
+	for _, part := range parts {
+		field += fmt.Sprint(".", part)
 	}
-	return false
-}
-
-// Text removes private values from one message or log line, and shortens a long one.
-func Text(text string) string {
-	if cut := commandoutput.Cut(text); cut != text {
-		text = cut + ": " + omitted
-	}
-	text = credential().ReplaceAllString(text, omitted)
-	text = privateText().ReplaceAllString(text, "$1$2 "+omitted)
-	text = address().ReplaceAllStringFunc(text, func(url string) string {
-		parts := address().FindStringSubmatch(url)
-		if parts[3] == "" {
-			return parts[1] + parts[2]
-		}
-		return parts[1] + parts[2] + "/" + omitted
-	})
-	if len(text) > textBytesMax {
-		return strings.ToValidUTF8(text[:textBytesMax], "") + " " + omitted
-	}
-	return text
+	return field
 }

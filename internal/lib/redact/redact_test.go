@@ -23,6 +23,13 @@ func TestPrivateValuesAreOmitted(t *testing.T) {
 		`"kept dvk_admin_` + strings.Repeat("canary", 9) + `"`,
 		`"debvisor1-` + strings.Repeat("canary", 17) + `@kept"`,
 		`"kept -----BEGIN EC PRIVATE KEY-----\ncanary"`,
+		`{"before": {"variants": {"a": "canary"}}, "after": {"smbios": {"serial": "canary"}, "os": "kept"}}`,
+		`"kept was changed: variants.a from \"canary\" to nothing"`,
+		`"kept was changed: host from nothing to {\"env\":{\"A\":\"canary..."`,
+		`"kept: change ovf_property \"pin\".value = \"canary\""`,
+		`{"path": ["host"], "after": {"env": {"A": "canary"}, "on": "kept"}}`,
+		`{"field": "guest.env.kept", "after": "canary"}`,
+		`"s3://canary@kept/canary"`,
 		`"the last check from node1 was kept"`,
 	} {
 		got, err := JSON([]byte(document))

@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -277,8 +278,8 @@ func (q *inquiry) relevance(s *subject, f api.FieldChange) int {
 		if q.competes(s) && (q.mentions(f.Field) || f.Field == "power") {
 			return fieldMatches
 		}
-	case secretPart(f.Field) != "":
-		return q.scoreIf(secretPart(f.Field), fieldMatches, fieldFunctional)
+	case redact.Secret.Hides(f.Field):
+		return q.scoreIf(redact.Secret.Part(f.Field), fieldMatches, fieldFunctional)
 	case q.mentions(f.Field + " " + string(f.After)), pathThrough(f.Field, "vms", "nodes") != "" && q.mentions("selector"):
 		return fieldMatches
 	}
@@ -317,7 +318,7 @@ func (q *inquiry) addEdit(s *subject, c Change, changedAgain map[string]bool) {
 	}
 	fields := slices.Concat(byRelevance[fieldMatches], byRelevance[fieldFunctional], byRelevance[fieldCosmetic])
 	f := changeFact(s, c, " was changed "+q.author(c)+": ")
-	f.Redacted = f.Text + fieldsText(fields, func(field string) bool { return private(s.kind, field) })
+	f.Redacted = f.Text + fieldsText(fields, func(field string) bool { return redact.StaysInCluster(s.kind, field) })
 	f.Text += fieldsText(fields, func(string) bool { return false })
 	if kind, _ := api.LookupKind(s.kind); kind.UserEdits && best == fieldMatches && inEffect {
 		f.Next = s.command("history")
@@ -332,8 +333,8 @@ func fieldsText(fields []api.FieldChange, withoutValues func(field string) bool)
 	var parts []string
 	for _, f := range fields {
 		switch {
-		case secretPart(f.Field) != "":
-			parts = append(parts, secretPart(f.Field)+" (values not shown)")
+		case redact.Secret.Hides(f.Field):
+			parts = append(parts, redact.Secret.Part(f.Field)+" (values not shown)")
 		case withoutValues(f.Field):
 			parts = append(parts, fieldName(f.Field)+" (values not shown)")
 		default:
@@ -369,7 +370,7 @@ func valueText(field string, raw json.RawMessage) string {
 	if json.Unmarshal(raw, &text) != nil {
 		return string(raw)
 	}
-	return strconv.Quote(shorten(withoutCredentials(text), valueBytesMax))
+	return strconv.Quote(shorten(redact.URLs(text), valueBytesMax))
 }
 
 func numberText(field string, n int64) string {

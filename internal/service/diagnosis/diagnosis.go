@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/runbook/builtin"
 )
@@ -160,7 +161,7 @@ func about(factType string, s *subject, format string, args ...any) api.Diagnosi
 
 // add keeps a fact if the caller may read it and it is new.
 func (q *inquiry) add(score int, f api.DiagnosisFact) bool {
-	f.Text = withoutCredentials(f.Text)
+	f.Text = redact.URLs(f.Text)
 	if !Visible(q.caller, q.view, &f) || slices.ContainsFunc(q.facts, func(known scored) bool { return known.Text == f.Text }) {
 		return false
 	}

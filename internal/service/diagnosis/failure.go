@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/job"
 )
@@ -77,7 +78,7 @@ func (q *inquiry) symptom(f api.DiagnosisFact, since time.Time) {
 	}
 	q.learn(f.Text)
 	if q.problem == "" {
-		q.problem = shorten(withoutCredentials(f.Text), textBytesMax)
+		q.problem = shorten(redact.URLs(f.Text), textBytesMax)
 		q.onset = cmp.Or(q.onset, since)
 	}
 }

@@ -2,36 +2,22 @@ package diagnosis
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/lib/commandoutput"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
-func pattern(expr string) func() *regexp.Regexp {
-	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })
-}
-
-var (
-	// Any part of a web address after its host may be a token, as in the webhooks of chat services.
-	webPath  = pattern(`(?i)(https?://[^\s"/?#]*)[/?#][^\s"]*[^\s":,;]`)
-	userInfo = pattern(`://[^\s"/]*@`)
-	// A name, with the word before it if that announces a person.
-	namePattern = pattern(`(?:\b((?:owner |by )?(?:user[: ]|key[: ])|owner |by ))?(\w(?:[\w.@+-]*\w)?)`)
-)
-
-func withoutCredentials(text string) string {
-	return webPath().ReplaceAllString(userInfo().ReplaceAllString(text, "://"), "$1/...")
-}
+// A name, with the word before it if that announces a person.
+var namePattern = lazy.Regexp(`(?:\b((?:owner |by )?(?:user[: ]|key[: ])|owner |by ))?(\w(?:[\w.@+-]*\w)?)`)
 
 // redact replaces the names of users and API keys, and mail addresses. An object may share its name with a user.
 func (q *inquiry) redact(f *api.DiagnosisFact) string {
 	_, author, _ := strings.Cut(f.By, ":")
-	text := commandoutput.Cut(withoutCredentials(cmp.Or(f.Redacted, f.Text)))
+	text := redact.Reason(cmp.Or(f.Redacted, f.Text))
 	return namePattern().ReplaceAllStringFunc(text, func(match string) string {
 		parts := namePattern().FindStringSubmatch(match)
 		lead, name := parts[1], parts[2]
@@ -44,27 +30,10 @@ func (q *inquiry) redact(f *api.DiagnosisFact) string {
 }
 
 func (q *inquiry) namesObject(name string) bool {
-	return slices.ContainsFunc(q.subjects, func(s *subject) bool { return s.name() == name && !personalKind(s.kind) })
-}
-
-func personalKind(kind string) bool {
-	return slices.Contains([]string{api.KindUser, api.KindAPIKey, api.KindSession, api.KindFactor, api.KindToken, api.KindRotation,
-		api.KindOnCallOverride}, kind)
+	return slices.ContainsFunc(q.subjects, func(s *subject) bool { return s.name() == name && !redact.PersonalKind(s.kind) })
 }
 
 func byPerson(by string) bool { return strings.HasPrefix(by, "user:") || strings.HasPrefix(by, "key:") }
-
-// secretPart cuts the path of a field after the part whose content may be a secret; empty if there is none.
-func secretPart(field string) string {
-	return pathThrough(field, "cloud_init", "ovf_properties", "smbios", "env", "files", "content", "settings", "headers", "password",
-		"token", "hash", "key", "definition", "document", "tail", "result", "auth", "variants", "value", "hcl", "variables", "outputs")
-}
-
-// private reports whether the values of a field must stay in the cluster: they are free text, or name people.
-func private(kind, field string) bool {
-	return personalKind(kind) || kind == api.KindHostConfig || pathThrough(field, "command", "commands", "args", "description", "comment",
-		"note", "advice", "reason", "error", "user", "users", "by", "acked_by", "resolved_by", "ended_by", "run_as") != ""
-}
 
 func pathThrough(field string, names ...string) string {
 	offset := 0

@@ -5,7 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/lib/commandoutput"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -53,7 +53,7 @@ func JudgeRollout(r *service.Report, object *api.Meta, config *api.HostConfig, c
 	case len(verdicts) == 0:
 		c.Fail("%s selects no node", name).Do("node list -o wide")
 	case f.failure != "":
-		c.Fail("%s: %s", name, commandoutput.Cut(f.failure)) // viewers read the alert, but not the configuration
+		c.Fail("%s: %s", name, redact.Reason(f.failure)) // viewers read the alert, but not the configuration
 	case f.silent != "":
 		c.Unreported(f.silent)
 	case f.pending != "":

@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
 // change is what the commands that change something share.
@@ -89,7 +90,7 @@ func (a *app) showPlan(plan *api.Plan) error {
 	if a.structured() {
 		for i := range plan.Changes {
 			c := &plan.Changes[i]
-			c.Before, c.After = withoutHashes(c.Before), withoutHashes(c.After)
+			c.Before, c.After = redact.PlanRow(c.Before), redact.PlanRow(c.After)
 		}
 		return a.emit(plan)
 	}
@@ -199,47 +200,6 @@ func (a *app) paint(color, line string) {
 		line = color + line + colorEnd
 	}
 	a.printf("%s\n", line)
-}
-
-// hashField is the field of a VM's accounts that somebody could guess a password by.
-const hashField = "password_hash"
-
-// userDataField often holds passwords and tokens, so plans hide it as they hide hashes.
-const userDataField = "user_data"
-
-func withoutHash(value json.RawMessage) json.RawMessage {
-	if len(value) == 0 {
-		return value
-	}
-	return json.RawMessage(`"(not shown)"`)
-}
-
-// withoutHashes is a row without the hashes of passwords.
-func withoutHashes(row json.RawMessage) json.RawMessage {
-	if !bytes.Contains(row, []byte(`"`+hashField+`"`)) && !bytes.Contains(row, []byte(`"`+userDataField+`"`)) {
-		return row
-	}
-	var fields map[string]json.RawMessage
-	var list []json.RawMessage
-	var into any = &list
-	if json.Unmarshal(row, &fields) == nil {
-		into = &fields
-	} else if json.Unmarshal(row, &list) != nil {
-		return row // a text that holds the word
-	}
-	for name, value := range fields {
-		if fields[name] = withoutHashes(value); name == hashField || name == userDataField {
-			fields[name] = withoutHash(value)
-		}
-	}
-	for i := range list {
-		list[i] = withoutHashes(list[i])
-	}
-	out, err := json.Marshal(into)
-	if err != nil {
-		return row
-	}
-	return out
 }
 
 // bookkeeping are the fields that every write changes.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
 // proposalWaitDefault is how long a command follows the steps of a proposal.
@@ -110,8 +111,8 @@ func showProposalDetail(a *app, d *api.ProposalDetail, facts int) error {
 		for _, step := range d.Plans {
 			for i := range cmp.Or(step.Plan, &api.Plan{}).Changes {
 				c := &step.Plan.Changes[i]
-				c.Before = withoutHashes(c.Before)
-				c.After = withoutHashes(c.After)
+				c.Before = redact.PlanRow(c.Before)
+				c.After = redact.PlanRow(c.After)
 			}
 		}
 		return a.emit(d)

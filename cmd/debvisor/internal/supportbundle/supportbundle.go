@@ -112,20 +112,7 @@ func (b bundle) collectCluster(ctx context.Context, group *sync.WaitGroup) {
 	group.Go(func() { addList(ctx, b, api.KindNode, client.Resource[api.Node](c, api.KindNode).List) })
 	group.Go(func() { addList(ctx, b, api.KindInstance, client.Resource[api.Instance](c, api.KindInstance).List) })
 	group.Go(func() { addList(ctx, b, api.KindAlert, client.Resource[api.Alert](c, api.KindAlert).List) })
-	group.Go(func() { addList(ctx, b, api.KindTask, b.listTasks) })
-}
-
-// listTasks omits arguments and results, which are free-form.
-func (b bundle) listTasks(ctx context.Context, options client.ListOptions) (*client.List[api.Task], error) {
-	tasks, err := client.Resource[api.Task](b.config.Cluster, api.KindTask).List(ctx, options)
-	if err != nil {
-		return nil, err
-	}
-	for i := range tasks.Items {
-		tasks.Items[i].Args = nil
-		tasks.Items[i].Result = nil
-	}
-	return tasks, nil
+	group.Go(func() { addList(ctx, b, api.KindTask, client.Resource[api.Task](c, api.KindTask).List) })
 }
 
 func addList[T any](ctx context.Context, b bundle, kind string, list func(context.Context, client.ListOptions) (*client.List[T], error)) {

@@ -7,12 +7,14 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service/app"
+	"github.com/debvisor/debvisor/internal/service/app/lib/appcatalog"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/plugins/outbound"
 )
@@ -22,7 +24,7 @@ const catalogRetryEvery = 2 * time.Minute
 
 type downloader struct{ node daemon.Node }
 
-// DownloadCatalogFile implements app.Downloader. Its errors omit the query of the address, which may hold a token.
+// DownloadCatalogFile implements app.Downloader. Its errors omit the path and query of the address, which may hold a token.
 func (d downloader) DownloadCatalogFile(ctx context.Context, address *url.URL, limit int64) ([]byte, error) {
 	config, err := d.node.Outbound()
 	if err != nil {
@@ -35,7 +37,11 @@ func (d downloader) DownloadCatalogFile(ctx context.Context, address *url.URL, l
 		err = wrapped.Err
 	}
 	if err != nil {
-		return nil, api.Errorf(api.CodeConflict, "cannot download %s%s: %v", address.Host, address.EscapedPath(), err)
+		file := "index"
+		if strings.HasSuffix(address.Path, appcatalog.SignatureSuffix) {
+			file = appcatalog.SignatureSuffix + " file"
+		}
+		return nil, api.Errorf(api.CodeConflict, "cannot download the %s from %s: %v", file, address.Host, err)
 	}
 	return raw, nil
 }
