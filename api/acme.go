@@ -46,13 +46,14 @@ type ACMECertificate struct {
 
 // DNSUpdate says how to change a zone with RFC 2136 updates that are signed with TSIG.
 type DNSUpdate struct {
-	Server       string        `json:"server"`                  // primary name server, as HOST or HOST:PORT
-	Zone         string        `json:"zone"`                    // that contains all names of the certificate
-	KeyName      string        `json:"key_name"`                // name of the TSIG key
-	Algorithm    string        `json:"algorithm,omitzero"`      // hmac-sha256 (default), hmac-sha384 or hmac-sha512
-	Secret       string        `json:"secret" hcl:"secret"`     // name of the secret that holds the TSIG key in base64
-	SecretTenant string        `json:"secret_tenant,omitzero"`  // tenant of that secret; empty: default
-	Propagation  time.Duration `json:"propagation_ns,omitzero"` // time for an update to reach the secondary servers; default: 1 minute
+	Server       string `json:"server"`                                 // primary name server, as HOST or HOST:PORT
+	Zone         string `json:"zone"`                                   // that contains all names of the certificate
+	KeyName      string `json:"key_name"`                               // name of the TSIG key
+	Algorithm    string `json:"algorithm,omitzero"`                     // hmac-sha256 (default), hmac-sha384 or hmac-sha512
+	Secret       string `json:"secret" hcl:"secret"`                    // name of the secret that holds the TSIG key in base64
+	SecretTenant string `json:"secret_tenant,omitzero" refers:"tenant"` // tenant of that secret; empty: default
+	// time for an update to reach the secondary servers; default: 1 minute
+	Propagation time.Duration `json:"propagation_ns,omitzero"`
 }
 
 // ChallengeType is Challenge, with its default.

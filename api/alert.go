@@ -92,7 +92,7 @@ type Silence struct {
 	End    time.Time         `json:"end"`            // RFC 3339
 	Reason string            `json:"reason,omitzero" private:"personal"`
 	// Further conditions that must all hold: key!=value, key=~regexp, key!~regexp, key in (a, b) or key not in (a, b).
-	Matchers []string `json:"matchers,omitzero" since:"3"`
+	Matchers []string `json:"matchers,omitzero" since:"3" refers:"@matchers"`
 }
 
 // Mutes reports whether the silence applies to an alert's labels at a time.

@@ -22,22 +22,23 @@ const (
 type AlertRoute struct {
 	Meta
 	Description string            `json:"description,omitzero"`
-	Match       map[string]string `json:"match,omitzero"`         // labels of alerts; empty: all alerts
-	GroupBy     []string          `json:"group_by,omitzero"`      // alerts that agree in these labels share a message; default: rule
-	GroupWait   *time.Duration    `json:"group_wait_ns,omitzero"` // time to collect a group; default 10s
-	Repeat      time.Duration     `json:"repeat_ns,omitzero"`     // send again until acknowledged; default: never
-	To          []string          `json:"to,omitzero"`            // receivers
-	Rotation    string            `json:"rotation,omitzero"`      // also notifies whoever is on call
+	Match       map[string]string `json:"match,omitzero" refers:"@matchers"` // labels of alerts; empty: all alerts
+	// alerts that agree in these labels share a message; default: rule
+	GroupBy     []string          `json:"group_by,omitzero"`
+	GroupWait   *time.Duration    `json:"group_wait_ns,omitzero"`              // time to collect a group; default 10s
+	Repeat      time.Duration     `json:"repeat_ns,omitzero"`                  // send again until acknowledged; default: never
+	To          []string          `json:"to,omitzero" refers:"receiver"`       // receivers
+	Rotation    string            `json:"rotation,omitzero" refers:"rotation"` // also notifies whoever is on call
 	Escalations []AlertEscalation `json:"escalations,omitzero" hcl:"escalate"`
 	// Further conditions that must all hold: key!=value, key=~regexp, key!~regexp, key in (a, b) or key not in (a, b).
-	Matchers []string `json:"matchers,omitzero" since:"3"`
+	Matchers []string `json:"matchers,omitzero" since:"3" refers:"@matchers"`
 }
 
 // AlertEscalation notifies further people of an alert that nobody has acknowledged.
 type AlertEscalation struct {
 	After    time.Duration `json:"after_ns"` // since the alert fired
-	To       []string      `json:"to,omitzero"`
-	Rotation string        `json:"rotation,omitzero"`
+	To       []string      `json:"to,omitzero" refers:"receiver"`
+	Rotation string        `json:"rotation,omitzero" refers:"rotation"`
 }
 
 // Matches reports whether the route takes an alert with these labels.

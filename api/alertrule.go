@@ -38,9 +38,9 @@ type AlertRule struct {
 	Description string `json:"description,omitzero"`
 	Disabled    bool   `json:"disabled,omitzero"`
 
-	Metric string `json:"metric,omitzero"` // e.g. vm_cpu_percent; exactly one of metric, expr and event
-	Expr   string `json:"expr,omitzero"`   // PromQL; without above or below, every series that it returns fires
-	Event  string `json:"event,omitzero"`  // the code of a condition, e.g. node_down
+	Metric string `json:"metric,omitzero"`               // e.g. vm_cpu_percent; exactly one of metric, expr and event
+	Expr   string `json:"expr,omitzero" refers:"@query"` // PromQL; without above or below, every series that it returns fires
+	Event  string `json:"event,omitzero"`                // the code of a condition, e.g. node_down
 
 	VMs   map[string]string `json:"vms,omitzero"`   // only VMs with these labels
 	Nodes map[string]string `json:"nodes,omitzero"` // only nodes with these labels

@@ -40,7 +40,7 @@ type AppCatalog struct {
 	// address of the index; its signature is at the same address with .minisig appended; omitted: offline imports only
 	URL       string            `json:"url,omitzero"`
 	Keys      []string          `json:"keys,omitzero"`                     // minisign public keys of the trusted publishers
-	Tenants   []string          `json:"tenants,omitzero"`                  // tenants that may install its apps; default: all
+	Tenants   []string          `json:"tenants,omitzero" refers:"tenant"`  // tenants that may install its apps; default: all
 	Approved  []string          `json:"approved,omitzero"`                 // APP@VERSION, or APP for every version; default: all
 	Approvals []CatalogApproval `json:"approvals,omitzero" hcl:"approval"` // replace approved for single tenants
 	Withdrawn []string          `json:"withdrawn,omitzero"`                // APP@VERSION or APP, in addition to the publisher's withdrawals
@@ -49,8 +49,8 @@ type AppCatalog struct {
 
 // CatalogApproval lists the versions that one tenant may install.
 type CatalogApproval struct {
-	Name     string   `json:"name" hcl:"label"` // the tenant
-	Approved []string `json:"approved"`         // APP@VERSION, or APP for every version
+	Name     string   `json:"name" hcl:"label" refers:"tenant"` // the tenant
+	Approved []string `json:"approved"`                         // APP@VERSION, or APP for every version
 }
 
 // Serves reports whether a tenant may use the catalog.

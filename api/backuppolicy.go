@@ -30,8 +30,8 @@ type BackupPolicy struct {
 	Disabled    bool              `json:"disabled,omitzero"` // it neither creates nor deletes backups
 	VMs         map[string]string `json:"vms,omitzero"`      // labels that select VMs
 	AllVMs      bool              `json:"all_vms,omitzero"`  // every VM of the tenant, instead of those with the labels in vms
-	Store       string            `json:"store"`
-	CopyTo      string            `json:"copy_to,omitzero"` // a second store, which gets a copy of each backup
+	Store       string            `json:"store" refers:"backup_store"`
+	CopyTo      string            `json:"copy_to,omitzero" refers:"backup_store"` // a second store, which gets a copy of each backup
 
 	Every     time.Duration `json:"every_ns,omitzero"`        // or cron
 	Cron      string        `json:"cron,omitzero"`            // five fields, or e.g. @daily

@@ -44,10 +44,11 @@ const (
 // BackupStore is a directory or an S3 bucket that holds encrypted, deduplicated backups.
 type BackupStore struct {
 	Meta
-	Description  string   `json:"description,omitzero"`
-	URL          string   `json:"url"`                    // absolute path, s3://HOST/BUCKET[/PREFIX], or s3+http://... without TLS
-	RecoveryKeys []string `json:"recovery_keys,omitzero"` // public age keys (age1...) whose private keys open the store without the cluster
-	Node         string   `json:"node,omitzero"`          // has the directory and serves it to nodes that lack it; default: a voter
+	Description string `json:"description,omitzero"`
+	URL         string `json:"url"` // absolute path, s3://HOST/BUCKET[/PREFIX], or s3+http://... without TLS
+	// public age keys (age1...) whose private keys open the store without the cluster
+	RecoveryKeys []string `json:"recovery_keys,omitzero"`
+	Node         string   `json:"node,omitzero" refers:"node"` // has the directory and serves it to nodes that lack it; default: a voter
 
 	Region          string `json:"region,omitzero"`                        // of the bucket
 	Credential      string `json:"credential,omitzero" hcl:"secret"`       // secret of the default tenant: ACCESS_KEY:SECRET_KEY

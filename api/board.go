@@ -39,12 +39,12 @@ const (
 // recovered.
 type Board struct {
 	Meta
-	Driver       string `json:"driver"`                 // "redfish" or "ipmi"
-	Address      string `json:"address"`                // IP address, with an optional port
-	User         string `json:"user"`                   // BMC user name
-	Secret       string `json:"secret" hcl:"secret"`    // name of the secret that holds the BMC password
-	SecretTenant string `json:"secret_tenant,omitzero"` // tenant of that secret; empty: default
-	Fingerprint  string `json:"fingerprint,omitzero"`   // SHA-256 fingerprint of the Redfish certificate, in hexadecimal
+	Driver       string `json:"driver"`                                 // "redfish" or "ipmi"
+	Address      string `json:"address"`                                // IP address, with an optional port
+	User         string `json:"user"`                                   // BMC user name
+	Secret       string `json:"secret" hcl:"secret"`                    // name of the secret that holds the BMC password
+	SecretTenant string `json:"secret_tenant,omitzero" refers:"tenant"` // tenant of that secret; empty: default
+	Fingerprint  string `json:"fingerprint,omitzero"`                   // SHA-256 fingerprint of the Redfish certificate, in hexadecimal
 	// CA certificates (PEM) for Redfish; without ca or fingerprint, the node's trust store is used
 	CA          string `json:"ca,omitzero"`
 	System      string `json:"system,omitzero"` // system ID, for a Redfish BMC that manages several hosts

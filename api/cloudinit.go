@@ -15,7 +15,8 @@ type CloudInit struct {
 	Packages []string        `json:"packages,omitzero"`
 	Files    []CloudInitFile `json:"files,omitzero"`
 	Commands [][]string      `json:"commands,omitzero" private:"command"` // run at first boot, each an argument vector
-	Network  string          `json:"network,omitzero"`                    // network-config document, as text; empty: DHCP by the image's default
+	// network-config document, as text; empty: DHCP by the image's default
+	Network string `json:"network,omitzero"`
 
 	UserData       string `json:"user_data,omitzero" since:"2" private:"credential"` // cloud-config, script, multipart file or Jinja template
 	UserDataSecret string `json:"user_data_secret,omitzero" since:"2"`               // name of the secret that holds it, instead of user_data

@@ -43,10 +43,10 @@ const (
 type ComplianceRule struct {
 	Meta
 	Description string            `json:"description,omitzero"`
-	VMs         map[string]string `json:"vms,omitzero"`     // labels that select VMs
-	AllVMs      bool              `json:"all_vms,omitzero"` // every VM, instead of those with the labels in vms
-	Except      map[string]string `json:"except,omitzero"`  // VMs with all these labels are exempt
-	Tenants     []string          `json:"tenants,omitzero"` // only VMs of these tenants; default: all tenants
+	VMs         map[string]string `json:"vms,omitzero"`                     // labels that select VMs
+	AllVMs      bool              `json:"all_vms,omitzero"`                 // every VM, instead of those with the labels in vms
+	Except      map[string]string `json:"except,omitzero"`                  // VMs with all these labels are exempt
+	Tenants     []string          `json:"tenants,omitzero" refers:"tenant"` // only VMs of these tenants; default: all tenants
 
 	Require       []string `json:"require,omitzero"`        // any of backup_policy, ha, firewall, protected, secure_boot and signed_image
 	RequireLabels []string `json:"require_labels,omitzero"` // keys of labels that must have a value

@@ -82,7 +82,7 @@ type Config struct {
 	APIAddress string `json:"api_address,omitzero" since:"3"`
 
 	// nodes that may hold the DNSSEC and TSIG keys of all zones, also while they are not voters
-	DNSNodes []string `json:"dns_nodes,omitzero" since:"3"`
+	DNSNodes []string `json:"dns_nodes,omitzero" since:"3" refers:"node"`
 }
 
 // Validate implements Object.

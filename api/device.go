@@ -86,9 +86,9 @@ func (inv *DeviceInventory) Validate() error {
 type DevicePool struct {
 	Meta
 	Description string   `json:"description,omitzero"`
-	Models      []string `json:"models,omitzero"`    // vendor and product IDs, e.g. 10de:27b8
-	Addresses   []string `json:"addresses,omitzero"` // e.g. node1/0000:01:00.0 or node1/usb-1-2
-	Tenants     []string `json:"tenants,omitzero"`   // tenants that may use it, or "*" for all; empty: only the default tenant
+	Models      []string `json:"models,omitzero"`                  // vendor and product IDs, e.g. 10de:27b8
+	Addresses   []string `json:"addresses,omitzero"`               // e.g. node1/0000:01:00.0 or node1/usb-1-2
+	Tenants     []string `json:"tenants,omitzero" refers:"tenant"` // tenants that may use it, or "*" for all; empty: only the default tenant
 }
 
 // Validate implements Object.

@@ -8,20 +8,23 @@ import (
 // Disk is one disk of a VM. With Volume it attaches an existing volume. Otherwise the cluster creates a volume named VM-DISK,
 // which is deleted with the VM, and sets Volume.
 type Disk struct {
-	Name      string `json:"name"`
-	Volume    string `json:"volume,omitzero"`
-	Pool      string `json:"pool,omitzero"`       // pool of the new volume; empty: local
-	Image     string `json:"image,omitzero"`      // image of which the new volume is a linked clone
-	Source    string `json:"source,omitzero"`     // volume to clone; the clone is in the same pool unless pool is set
-	Clone     string `json:"clone,omitzero"`      // with a source: full (default) or linked
-	Snapshot  string `json:"snapshot,omitzero"`   // with a source: clone its state at this snapshot (VM.NAME); its VM may be running
+	Name   string `json:"name"`
+	Volume string `json:"volume,omitzero" refers:"volume"`
+	Pool   string `json:"pool,omitzero" refers:"pool,once"`     // pool of the new volume; empty: local
+	Image  string `json:"image,omitzero" refers:"image,once"`   // image of which the new volume is a linked clone
+	Source string `json:"source,omitzero" refers:"volume,once"` // volume to clone; the clone is in the same pool unless pool is set
+	Clone  string `json:"clone,omitzero"`                       // with a source: full (default) or linked
+	// with a source: clone its state at this snapshot (VM.NAME); its VM may be running
+	Snapshot  string `json:"snapshot,omitzero" refers:"snapshot,once"`
 	SizeBytes int64  `json:"size_bytes,omitzero"` // size of the new volume; increase it to resize the volume
-	Bus       string `json:"bus,omitzero"`        // virtio (default), scsi (virtio-scsi), sata, or ide with machine i440fx
-	Cache     string `json:"cache,omitzero"`      // none (default), writeback, writethrough
-	Discard   string `json:"discard,omitzero"`    // handling of discard (TRIM) requests: unmap (default) or ignore
-	Serial    string `json:"serial,omitzero"`     // serial number that the guest sees in /dev/disk/by-id
-	BootOrder int    `json:"boot_order,omitzero"` // 1 boots first; if no device has a boot order, the disks are tried in order
-	ReadOnly  bool   `json:"read_only,omitzero"`
+	// virtio (default), scsi (virtio-scsi), sata, or ide with machine i440fx
+	Bus     string `json:"bus,omitzero"`
+	Cache   string `json:"cache,omitzero"`   // none (default), writeback, writethrough
+	Discard string `json:"discard,omitzero"` // handling of discard (TRIM) requests: unmap (default) or ignore
+	Serial  string `json:"serial,omitzero"`  // serial number that the guest sees in /dev/disk/by-id
+	// 1 boots first; if no device has a boot order, the disks are tried in order
+	BootOrder int  `json:"boot_order,omitzero"`
+	ReadOnly  bool `json:"read_only,omitzero"`
 	IOLimits
 
 	ExcludeFromBackup bool `json:"exclude_from_backup,omitzero" since:"3"` // backup policies omit this disk
@@ -41,9 +44,9 @@ type IOLimits struct {
 // CDROM is a CD-ROM drive. Its ISO can be inserted and ejected while the VM runs.
 type CDROM struct {
 	Name      string `json:"name"`
-	Image     string `json:"image,omitzero"`      // ISO image (raw format); empty: no media
-	Bus       string `json:"bus,omitzero"`        // sata (default), scsi (virtio-scsi), or ide with machine i440fx
-	BootOrder int    `json:"boot_order,omitzero"` // 1 first
+	Image     string `json:"image,omitzero" refers:"image"` // ISO image (raw format); empty: no media
+	Bus       string `json:"bus,omitzero"`                  // sata (default), scsi (virtio-scsi), or ide with machine i440fx
+	BootOrder int    `json:"boot_order,omitzero"`           // 1 first
 }
 
 // Limits of drives.

@@ -24,9 +24,9 @@ var dnsRecordKind = describe[DNSRecord](
 // DNSRecord is a record set: all records of one host and type in a zone.
 type DNSRecord struct {
 	Meta
-	Zone string `json:"zone"` // name of the dns_zone
-	Host string `json:"host"` // name relative to the zone, e.g. www or *.dev; @ is the domain itself
-	Type string `json:"type"` // e.g. A, AAAA, CAA, CNAME, MX, NS, PTR, SRV or TXT
+	Zone string `json:"zone" refers:"dns_zone"` // name of the dns_zone
+	Host string `json:"host"`                   // name relative to the zone, e.g. www or *.dev; @ is the domain itself
+	Type string `json:"type"`                   // e.g. A, AAAA, CAA, CNAME, MX, NS, PTR, SRV or TXT
 	// record data as in a zone file, e.g. "10 mail.example.com."; a name without a final dot is relative to the zone
 	Values      []string       `json:"values"`
 	TTL         *time.Duration `json:"ttl_ns,omitzero"` // default: the zone's TTL

@@ -40,7 +40,7 @@ type DNSZone struct {
 	NameserverTTL time.Duration `json:"nameserver_ttl_ns,omitzero"` // TTL of the NS records; default: the zone's TTL
 
 	// networks whose VMs and forwards get A and AAAA records; in a reverse zone, the only networks that get PTR records
-	Networks   []string `json:"networks,omitzero"`
+	Networks   []string `json:"networks,omitzero" refers:"network"`
 	Forwards   bool     `json:"forwards,omitzero"`    // give every forward with a floating address a record, whatever its network
 	GuestCIDRs []string `json:"guest_cidrs,omitzero"` // also publish the addresses within these networks that guest agents report
 

@@ -42,12 +42,13 @@ type Firewall struct {
 
 // FirewallRule allows matching traffic.
 type FirewallRule struct {
-	Direction   string   `json:"direction"`           // ingress or egress
-	Protocol    string   `json:"protocol,omitzero"`   // any (default), tcp, udp, icmp or icmpv6
-	Ports       []string `json:"ports,omitzero"`      // TCP or UDP destination ports, e.g. 443 or 8000-8099; empty: all
-	ICMPTypes   []string `json:"icmp_types,omitzero"` // ICMP types by number or name, e.g. echo-request; empty: all
-	CIDRs       []string `json:"cidrs,omitzero"`      // remote networks; without cidrs and groups, any address matches
-	Groups      []string `json:"groups,omitzero"`     // firewall names; matches remote interfaces that have one of these firewalls
+	Direction string   `json:"direction"`           // ingress or egress
+	Protocol  string   `json:"protocol,omitzero"`   // any (default), tcp, udp, icmp or icmpv6
+	Ports     []string `json:"ports,omitzero"`      // TCP or UDP destination ports, e.g. 443 or 8000-8099; empty: all
+	ICMPTypes []string `json:"icmp_types,omitzero"` // ICMP types by number or name, e.g. echo-request; empty: all
+	CIDRs     []string `json:"cidrs,omitzero"`      // remote networks; without cidrs and groups, any address matches
+	// firewall names; matches remote interfaces that have one of these firewalls
+	Groups      []string `json:"groups,omitzero" refers:"firewall"`
 	Description string   `json:"description,omitzero"`
 }
 

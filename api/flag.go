@@ -53,11 +53,13 @@ type Flag struct {
 
 // FlagRule serves a variant to the contexts that meet all of its conditions.
 type FlagRule struct {
-	Tenants    []string          `json:"tenants,omitzero"`                  // the context's attribute "tenant" is one of these
-	Users      []string          `json:"users,omitzero" private:"personal"` // the context's targetingKey is one of these
-	Attributes map[string]string `json:"attributes,omitzero"`               // the context has all of these, compared as text
-	Percent    *float64          `json:"percent,omitzero"`                  // share of targeting keys, 0 to 100
-	Variant    string            `json:"variant,omitzero"`                  // may be omitted in a flag without variants: on
+	// the context's attribute "tenant" is one of these
+	Tenants []string `json:"tenants,omitzero" refers:"tenant"`
+	Users   []string `json:"users,omitzero" private:"personal" refers:"user,free"` // the context's targetingKey is one of these
+	// the context has all of these, compared as text
+	Attributes map[string]string `json:"attributes,omitzero"`
+	Percent    *float64          `json:"percent,omitzero"` // share of targeting keys, 0 to 100
+	Variant    string            `json:"variant,omitzero"` // may be omitted in a flag without variants: on
 }
 
 // Values are the declared variants, or on and off.

@@ -28,9 +28,9 @@ var forwardKind = describe[Forward](
 // the permission to update the VM.
 type Forward struct {
 	Meta
-	VM      string `json:"vm,omitzero"`            // name of the VM; follows a rename, and is empty while the VM is deleted
-	VMID    string `json:"vm_id,omitzero" hcl:"-"` // ID of that VM; set by the cluster
-	Address string `json:"address,omitzero"`       // floating address from the cluster's floating_ranges; empty: the nodes' addresses
+	VM      string `json:"vm,omitzero" refers:"vm"` // name of the VM; follows a rename, and is empty while the VM is deleted
+	VMID    string `json:"vm_id,omitzero" hcl:"-"`  // ID of that VM; set by the cluster
+	Address string `json:"address,omitzero"`        // floating address from the cluster's floating_ranges; empty: the nodes' addresses
 	// e.g. tcp/443, udp/5000-5010, or tcp/2222:22 for port 22 of the VM; omitted: all traffic of the address, in both directions
 	Ports       []string `json:"ports,omitzero"`
 	From        []string `json:"from,omitzero"` // client networks that may connect, e.g. 198.51.100.0/24; omitted: all

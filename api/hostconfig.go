@@ -56,24 +56,26 @@ var (
 // its content creates a version and rolls it out. Saving it needs the permission to execute host_command.
 type HostConfig struct {
 	Meta
-	Nodes        map[string]string `json:"nodes,omitzero"`         // labels of the nodes; empty: all. Witnesses are never selected
-	Packages     []string          `json:"packages,omitzero"`      // Debian packages to install
-	Sysctl       map[string]string `json:"sysctl,omitzero"`        // set at once and at every boot
-	Files        []HostFile        `json:"files,omitzero"`         // to write
-	Rollout      RolloutPolicy     `json:"rollout,omitzero"`       // how a change reaches the nodes
-	Drift        string            `json:"drift,omitzero"`         // report (default) or repair
-	SecretTenant string            `json:"secret_tenant,omitzero"` // tenant of the secrets that files refer to; empty: default
+	// labels of the nodes; empty: all. Witnesses are never selected
+	Nodes        map[string]string `json:"nodes,omitzero"`
+	Packages     []string          `json:"packages,omitzero"`                      // Debian packages to install
+	Sysctl       map[string]string `json:"sysctl,omitzero"`                        // set at once and at every boot
+	Files        []HostFile        `json:"files,omitzero"`                         // to write
+	Rollout      RolloutPolicy     `json:"rollout,omitzero"`                       // how a change reaches the nodes
+	Drift        string            `json:"drift,omitzero"`                         // report (default) or repair
+	SecretTenant string            `json:"secret_tenant,omitzero" refers:"tenant"` // tenant of the secrets that files refer to; empty: default
 	Description  string            `json:"description,omitzero"`
 }
 
 // HostFile is a regular file on a host.
 type HostFile struct {
-	Path          string   `json:"path"`
-	Content       string   `json:"content,omitzero" private:"secret"`
-	ContentSecret string   `json:"content_secret,omitzero"`             // the secret whose value is the content
-	Mode          string   `json:"mode,omitzero"`                       // octal; empty: 0600 for a secret, else unchanged, or 0644 for a new file
-	Validate      []string `json:"validate,omitzero" private:"command"` // command that must accept the new file, whose path replaces %s
-	Restart       []string `json:"restart,omitzero"`                    // systemd units to restart when the file changes
+	Path          string `json:"path"`
+	Content       string `json:"content,omitzero" private:"secret"`
+	ContentSecret string `json:"content_secret,omitzero"` // the secret whose value is the content
+	// octal; empty: 0600 for a secret, else unchanged, or 0644 for a new file
+	Mode     string   `json:"mode,omitzero"`
+	Validate []string `json:"validate,omitzero" private:"command"` // command that must accept the new file, whose path replaces %s
+	Restart  []string `json:"restart,omitzero"`                    // systemd units to restart when the file changes
 }
 
 // RolloutPolicy says how a version reaches the nodes.

@@ -65,11 +65,13 @@ type Job struct {
 	TimeZone string        `json:"time_zone,omitzero"` // of cron; default UTC
 	Spread   time.Duration `json:"spread_ns,omitzero"` // delays all slots by a fixed offset below this, derived from the job's ID
 
-	Priority  string   `json:"priority,omitzero"`  // low, normal (default), high or critical
-	Overlap   string   `json:"overlap,omitzero"`   // if a slot comes while a run is active: skip (default), queue, replace or allow
-	Misfire   string   `json:"misfire,omitzero"`   // for slots missed by over a minute: once (default), skip or all (the last 100)
-	Requires  []string `json:"requires,omitzero"`  // jobs whose newest run must have succeeded, after this job last started
-	Conflicts []string `json:"conflicts,omitzero"` // jobs that never run at the same time as this one
+	Priority string `json:"priority,omitzero"` // low, normal (default), high or critical
+	// if a slot comes while a run is active: skip (default), queue, replace or allow
+	Overlap string `json:"overlap,omitzero"`
+	// for slots missed by over a minute: once (default), skip or all (the last 100)
+	Misfire   string   `json:"misfire,omitzero"`
+	Requires  []string `json:"requires,omitzero" refers:"job"`  // jobs whose newest run must have succeeded, after this job last started
+	Conflicts []string `json:"conflicts,omitzero" refers:"job"` // jobs that never run at the same time as this one
 
 	Timeout time.Duration `json:"timeout_ns,omitzero"` // of each attempt, and of the wait for required jobs; default 1h
 	Retry   *JobRetry     `json:"retry,omitzero"`

@@ -27,7 +27,7 @@ type JobAction struct {
 	SignWith string            `json:"sign_with,omitzero" hcl:"secret"` // secret that signs the webhook's calls
 	Parallel int               `json:"parallel,omitzero"`               // VMs at a time; default 10
 
-	Plugin string `json:"plugin,omitzero"` // provides the verb; needs the permission to execute this plugin
+	Plugin string `json:"plugin,omitzero" refers:"plugin"` // provides the verb; needs the permission to execute this plugin
 }
 
 // JobWebhookArgs are the arguments of TaskJobWebhook, and the body of its call.

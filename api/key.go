@@ -26,11 +26,12 @@ const (
 // permissions and tenants that both the key and its owner have, and is deleted with its owner.
 type APIKey struct {
 	Meta
-	Hash  string `json:"hash,omitzero" private:"secret"` // SHA-256 of the secret part, hexadecimal; the secret has 256 random bits; never sent to clients
-	Owner string `json:"owner,omitzero"`                 // user or service account; empty: the cluster itself
-	Role  string `json:"role"`
+	// SHA-256 of the secret part, hexadecimal; the secret has 256 random bits; never sent to clients
+	Hash  string `json:"hash,omitzero" private:"secret"`
+	Owner string `json:"owner,omitzero"` // user or service account; empty: the cluster itself
+	Role  string `json:"role" refers:"role"`
 	// tenants in which the role applies; empty: all tenants and cluster-wide objects
-	Tenants         []string  `json:"tenants,omitzero"`
+	Tenants         []string  `json:"tenants,omitzero" refers:"tenant"`
 	Addresses       []string  `json:"addresses,omitzero"`                      // networks from which the key may be used; empty: any
 	Expires         time.Time `json:"expires,omitzero"`                        // zero: never
 	PreviousHash    string    `json:"previous_hash,omitzero" private:"secret"` // of the secret before the last rotation

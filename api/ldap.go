@@ -48,14 +48,15 @@ const LDAPProviderPrefix = "ldap:"
 // groups sets that user's roles; a user without a matching grant cannot sign in.
 type LDAPProvider struct {
 	Meta
-	URLs         []string `json:"urls"`                     // servers of one directory: ldaps://HOST, or ldap://HOST for StartTLS
-	Schema       string   `json:"schema"`                   // type of the directory
-	Base         string   `json:"base"`                     // DN below which users are searched, e.g. dc=example,dc=com
-	BindDN       string   `json:"bind_dn"`                  // service account that reads users and groups
-	BindSecret   string   `json:"bind_secret" hcl:"secret"` // secret that holds the password of the service account
-	SecretTenant string   `json:"secret_tenant,omitzero"`   // tenant of bind_secret; empty: default
-	CA           string   `json:"ca,omitzero"`              // CA certificates (PEM); empty: the node's trust store
-	GroupBase    string   `json:"group_base,omitzero"`      // DN below which groups are searched; empty: the same as for users
+	// servers of one directory: ldaps://HOST, or ldap://HOST for StartTLS
+	URLs         []string `json:"urls"`
+	Schema       string   `json:"schema"`                                 // type of the directory
+	Base         string   `json:"base"`                                   // DN below which users are searched, e.g. dc=example,dc=com
+	BindDN       string   `json:"bind_dn"`                                // service account that reads users and groups
+	BindSecret   string   `json:"bind_secret" hcl:"secret"`               // secret that holds the password of the service account
+	SecretTenant string   `json:"secret_tenant,omitzero" refers:"tenant"` // tenant of bind_secret; empty: default
+	CA           string   `json:"ca,omitzero"`                            // CA certificates (PEM); empty: the node's trust store
+	GroupBase    string   `json:"group_base,omitzero"`                    // DN below which groups are searched; empty: the same as for users
 	// attribute with the sign-in name; empty: uid, or sAMAccountName and userPrincipalName in Active Directory
 	UserAttribute string        `json:"user_attribute,omitzero"`
 	CheckInterval time.Duration `json:"check_interval_ns,omitzero"` // time between checks of the known users; default 15m
@@ -64,9 +65,9 @@ type LDAPProvider struct {
 
 // LDAPGrant assigns roles to the direct and nested members of a group.
 type LDAPGrant struct {
-	Group   string   `json:"group" hcl:"label"` // DN of the group; "*" matches all users
-	Roles   []string `json:"roles"`             // roles of its members
-	Tenants []string `json:"tenants,omitzero"`  // tenants in which the roles apply; empty: all tenants and cluster-wide objects
+	Group   string   `json:"group" hcl:"label"`                // DN of the group; "*" matches all users
+	Roles   []string `json:"roles" refers:"role"`              // roles of its members
+	Tenants []string `json:"tenants,omitzero" refers:"tenant"` // tenants in which the roles apply; empty: all tenants and cluster-wide objects
 }
 
 // Credential is the key of the secret with the service account's password.

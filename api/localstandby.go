@@ -39,8 +39,8 @@ type StandbyPolicy struct {
 	MaxLoss *time.Duration `json:"max_loss_ns,omitzero"`
 	// time that a failed node gets to return before the VM fails over; default: 2 minutes
 	Wait *time.Duration `json:"wait_ns,omitzero"`
-	Node string         `json:"node,omitzero"` // node of the copy, unless the VM runs there; default: chosen by the cluster
-	Pool string         `json:"pool,omitzero"` // local pool of the copy; default: the pool of each disk, if the node has it
+	Node string         `json:"node,omitzero" refers:"node"` // node of the copy, unless the VM runs there; default: chosen by the cluster
+	Pool string         `json:"pool,omitzero" refers:"pool"` // local pool of the copy; default: the pool of each disk, if the node has it
 }
 
 // RPOLimit is the RPO or its default.

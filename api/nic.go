@@ -28,11 +28,12 @@ const (
 
 // NIC is one network interface of a VM.
 type NIC struct {
-	Network string `json:"network"`
+	Network string `json:"network" refers:"network"`
 	MAC     string `json:"mac,omitzero"` // empty: derived from the VM's ID
 	// at most one IPv4 and one IPv6 address; omitted ones are assigned from the network's subnets
 	Addresses []string `json:"addresses,omitzero"`
-	Firewalls []string `json:"firewalls,omitzero"`  // firewall names; if there are any, incoming traffic must match one of their rules
+	// firewall names; if there are any, incoming traffic must match one of their rules
+	Firewalls []string `json:"firewalls,omitzero" refers:"firewall"`
 	AntiSpoof string   `json:"anti_spoof,omitzero"` // on or off; empty: the network's
 	Model     string   `json:"model,omitzero"`      // virtio (default), e1000e, e1000 or rtl8139
 	MTU       int      `json:"mtu,omitzero"`        // MTU advertised to the guest; 0: the network's

@@ -19,10 +19,11 @@ const (
 // that user's roles; a user without a matching grant cannot sign in.
 type OIDCProvider struct {
 	Meta
-	Issuer       string `json:"issuer"`                 // issuer URL (HTTPS), exactly as the provider publishes it
-	ClientID     string `json:"client_id"`              // client ID of this cluster at the provider
-	ClientSecret string `json:"client_secret,omitzero"` // name of the secret that holds the client secret; empty: a public client
-	SecretTenant string `json:"secret_tenant,omitzero"` // of that secret; empty: default
+	Issuer   string `json:"issuer"`    // issuer URL (HTTPS), exactly as the provider publishes it
+	ClientID string `json:"client_id"` // client ID of this cluster at the provider
+	// name of the secret that holds the client secret; empty: a public client
+	ClientSecret string `json:"client_secret,omitzero"`
+	SecretTenant string `json:"secret_tenant,omitzero" refers:"tenant"` // of that secret; empty: default
 	// https://PANEL/v1/oidc/callback, as registered at the provider; empty: device flow only
 	RedirectURL   string      `json:"redirect_url,omitzero"`
 	Scopes        []string    `json:"scopes,omitzero"`         // scopes in addition to openid and profile
@@ -34,8 +35,8 @@ type OIDCProvider struct {
 // OIDCGrant assigns roles to the members of a group.
 type OIDCGrant struct {
 	Group   string   `json:"group"` // group at the provider; "*" matches all of its users
-	Roles   []string `json:"roles"`
-	Tenants []string `json:"tenants,omitzero"` // tenants in which the roles apply; empty: all tenants and cluster-wide objects
+	Roles   []string `json:"roles" refers:"role"`
+	Tenants []string `json:"tenants,omitzero" refers:"tenant"` // tenants in which the roles apply; empty: all tenants and cluster-wide objects
 }
 
 // Credential is the key of the secret that this cluster proves itself with;

@@ -47,13 +47,15 @@ const (
 // Plugin allows nodes to run the program of the same name in their plugin directory. Its secrets belong to the default tenant.
 type Plugin struct {
 	Meta
-	Description     string            `json:"description,omitzero"`
-	Enabled         bool              `json:"enabled,omitzero"`
-	SHA256          []string          `json:"sha256"`                                           // allowed checksums of the file, e.g. one per architecture
+	Description string `json:"description,omitzero"`
+	Enabled     bool   `json:"enabled,omitzero"`
+	// allowed checksums of the file, e.g. one per architecture
+	SHA256          []string          `json:"sha256"`
 	Nodes           map[string]string `json:"nodes,omitzero"`                                   // labels; empty: every node
 	Settings        map[string]string `json:"settings,omitzero" hcl:"secrets" private:"secret"` // in files, a value may be secret("NAME")
 	SettingsSecrets map[string]string `json:"settings_secrets,omitzero" hcl:"-"`                // names of secrets, by setting
-	CollectEvery    time.Duration     `json:"collect_every_ns,omitzero"`                        // interval of its metrics; default: none are collected
+	// interval of its metrics; default: none are collected
+	CollectEvery time.Duration `json:"collect_every_ns,omitzero"`
 }
 
 // RunsOn reports whether the plugin is enabled for a node. Either may be nil.

@@ -56,8 +56,8 @@ type PriceRate struct {
 	VMHour         string            `json:"vm_hour,omitzero"`
 	CPUHour        string            `json:"cpu_hour,omitzero"`
 	MemoryGiBHour  string            `json:"memory_gib_hour,omitzero"`
-	DiskGiBMonth   string            `json:"disk_gib_month,omitzero"` // a month is 720 hours
-	Pools          map[string]string `json:"pools,omitzero"`          // replaces disk_gib_month in these pools
+	DiskGiBMonth   string            `json:"disk_gib_month,omitzero"`    // a month is 720 hours
+	Pools          map[string]string `json:"pools,omitzero" keys:"pool"` // replaces disk_gib_month in these pools
 	SnapshotMonth  string            `json:"snapshot_month,omitzero"`
 	EgressGiB      string            `json:"egress_gib,omitzero"`      // all traffic that a VM sends
 	StoppedPercent *int              `json:"stopped_percent,omitzero"` // share of the CPU and memory price for a stopped VM; default 100

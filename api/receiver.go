@@ -34,8 +34,8 @@ const MailRecipientsMax = 32
 type Receiver struct {
 	Meta
 	Description string `json:"description,omitzero"`
-	Type        string `json:"type"`            // webhook, slack, teams, ntfy, pagerduty, alertmanager, mail or plugin
-	Plugin      string `json:"plugin,omitzero"` // delivers the messages of type plugin
+	Type        string `json:"type"`                            // webhook, slack, teams, ntfy, pagerduty, alertmanager, mail or plugin
+	Plugin      string `json:"plugin,omitzero" refers:"plugin"` // delivers the messages of type plugin
 	// For mail: smtp://HOST:PORT (STARTTLS) or smtps://HOST:PORT. Optional for pagerduty.
 	URL       string `json:"url,omitzero"`
 	URLSecret string `json:"url_secret,omitzero" hcl:"secret"` // secret that holds the URL, instead of url

@@ -51,9 +51,9 @@ const (
 type RecoveryPlan struct {
 	Meta
 	Description string            `json:"description,omitzero"`
-	VMs         []string          `json:"vms,omitzero"`      // names
-	Selector    map[string]string `json:"selector,omitzero"` // labels that select VMs, instead of vms
-	To          []string          `json:"to"`                // regions, in order of preference
+	VMs         []string          `json:"vms,omitzero" refers:"vm"` // names
+	Selector    map[string]string `json:"selector,omitzero"`        // labels that select VMs, instead of vms
+	To          []string          `json:"to" refers:"region"`       // regions, in order of preference
 
 	RPO       time.Duration `json:"rpo_ns,omitzero"`          // maximum age of the newest recovery point; default 5m
 	Keep      int           `json:"keep,omitzero"`            // newest recovery points to keep; default 12
@@ -66,11 +66,12 @@ type RecoveryPlan struct {
 	KeepWeekly  int `json:"keep_weekly,omitzero" since:"3"`  // keep the newest point of each of the last N weeks
 	KeepMonthly int `json:"keep_monthly,omitzero" since:"3"` // keep the newest point of each of the last N months
 
-	Strategy string        `json:"strategy,omitzero"`    // graceful, manual (default), automatic or cascading
-	Witness  string        `json:"witness,omitzero"`     // third region, for the automatic strategy
-	MaxLoss  time.Duration `json:"max_loss_ns,omitzero"` // an automatic failover that would lose more waits for a person; default: twice rpo
+	Strategy string `json:"strategy,omitzero"`                // graceful, manual (default), automatic or cascading
+	Witness  string `json:"witness,omitzero" refers:"region"` // third region, for the automatic strategy
+	// an automatic failover that would lose more waits for a person; default: twice rpo
+	MaxLoss time.Duration `json:"max_loss_ns,omitzero"`
 
-	Pools    map[string]string `json:"pools,omitzero"` // the target's pool for each pool; default: the same name, or else local
+	Pools    map[string]string `json:"pools,omitzero" keys:"pool"` // the target's pool for each pool; default: the same name, or else local
 	Networks []NetworkMapping  `json:"networks,omitzero" hcl:"network"`
 	Steps    []BootStep        `json:"steps,omitzero" hcl:"step"` // VMs start in this order, those without a step last; they stop in reverse
 	Hook     *FailoverHook     `json:"hook,omitzero"`
@@ -79,7 +80,7 @@ type RecoveryPlan struct {
 
 // NetworkMapping moves interfaces to another network at the target. Addresses keep their host part.
 type NetworkMapping struct {
-	Name    string            `json:"name" hcl:"label"`
+	Name    string            `json:"name" hcl:"label" refers:"network"`
 	To      string            `json:"to,omitzero"`      // default: the same name
 	Subnets map[string]string `json:"subnets,omitzero"` // the target's subnet for each subnet, of the same size
 }
@@ -87,7 +88,7 @@ type NetworkMapping struct {
 // BootStep is a group of VMs that start together.
 type BootStep struct {
 	Name    string        `json:"name" hcl:"label"`
-	VMs     []string      `json:"vms"`
+	VMs     []string      `json:"vms" refers:"vm"`
 	Wait    string        `json:"wait,omitzero"`       // before the next step: running (default), agent, or tcp:PORT
 	Timeout time.Duration `json:"timeout_ns,omitzero"` // of that wait; default 10m
 }

@@ -47,10 +47,11 @@ type Region struct {
 	Addresses []string `json:"addresses,omitzero" since:"2"`  // HOST:PORT of its voters
 	CA        string   `json:"ca,omitzero" since:"2"`         // its CA certificate, PEM; the key is what is trusted
 
-	Allow   []string `json:"allow,omitzero" since:"2"`   // what the peer may do here: view, operate, replicate, witness
-	Tenants []string `json:"tenants,omitzero" since:"2"` // that it may reach; empty: all
-	Sync    []string `json:"sync,omitzero" since:"2"`    // kinds of objects that are copied from the peer
-	Store   string   `json:"store,omitzero" since:"2"`   // backup store for its recovery points; default: from-NAME, created when needed
+	Allow   []string `json:"allow,omitzero" since:"2"`                   // what the peer may do here: view, operate, replicate, witness
+	Tenants []string `json:"tenants,omitzero" since:"2" refers:"tenant"` // that it may reach; empty: all
+	Sync    []string `json:"sync,omitzero" since:"2"`                    // kinds of objects that are copied from the peer
+	// backup store for its recovery points; default: from-NAME, created when needed
+	Store string `json:"store,omitzero" since:"2" refers:"backup_store"`
 
 	State      string    `json:"state,omitzero" since:"2"` // healthy, degraded, unreachable, recovering or unknown
 	Reason     string    `json:"reason,omitzero" since:"2"`

@@ -39,10 +39,11 @@ const (
 // it, and a deny rule overrides all allow rules.
 type Role struct {
 	Meta
-	Description string     `json:"description,omitzero"`
-	Tenants     []string   `json:"tenants,omitzero"`  // tenants in which the role exists; the list can only be reduced; empty: cluster-wide
-	Inherits    []string   `json:"inherits,omitzero"` // names of built-in or custom roles
-	Rules       []RoleRule `json:"rules,omitzero"`
+	Description string `json:"description,omitzero"`
+	// tenants in which the role exists; the list can only be reduced; empty: cluster-wide
+	Tenants  []string   `json:"tenants,omitzero" refers:"tenant"`
+	Inherits []string   `json:"inherits,omitzero" refers:"role"` // names of built-in or custom roles
+	Rules    []RoleRule `json:"rules,omitzero" refers:"@rules"`
 
 	FactorRequired bool `json:"factor_required,omitzero"` // users with this role, or with a role that inherits it, must use MFA
 }

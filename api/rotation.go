@@ -31,12 +31,15 @@ const RotationStartLayout = "2006-01-02 15:04"
 // Rotation says who is on call. Handovers follow the local clock, also when daylight saving time begins or ends.
 type Rotation struct {
 	Meta
-	Description string            `json:"description,omitzero"`
-	Users       []string          `json:"users"`              // in the order of their shifts; they need no account
-	Receivers   map[string]string `json:"receivers,omitzero"` // by user; default: the receiver with the user's name
-	Start       string            `json:"start"`              // local time of the first user's first shift, e.g. 2027-01-04 09:00
-	Shift       time.Duration     `json:"shift_ns,omitzero"`  // default 7d
-	TimeZone    string            `json:"time_zone,omitzero"` // default UTC
+	Description string `json:"description,omitzero"`
+	// in the order of their shifts; they need no account
+	Users []string `json:"users" refers:"user,free"`
+	// by user; default: the receiver with the user's name
+	Receivers map[string]string `json:"receivers,omitzero" refers:"receiver" keys:"user"`
+	// local time of the first user's first shift, e.g. 2027-01-04 09:00
+	Start    string        `json:"start"`
+	Shift    time.Duration `json:"shift_ns,omitzero"`  // default 7d
+	TimeZone string        `json:"time_zone,omitzero"` // default UTC
 }
 
 // ReceiverOf is the receiver that reaches a user.
@@ -98,8 +101,8 @@ func (r *Rotation) Validate() error {
 // OnCallOverride puts another member of a rotation on call for a time. It is deleted a week after its end.
 type OnCallOverride struct {
 	Meta
-	Rotation string    `json:"rotation"`
-	User     string    `json:"user"`
+	Rotation string    `json:"rotation" refers:"rotation"`
+	User     string    `json:"user" refers:"user,free"`
 	Start    time.Time `json:"start,omitzero"` // RFC 3339; default: at once
 	End      time.Time `json:"end"`            // RFC 3339
 }

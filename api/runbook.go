@@ -76,9 +76,9 @@ type Runbook struct {
 	Description string `json:"description,omitzero"`
 	Disabled    bool   `json:"disabled,omitzero"`
 
-	Match map[string]string `json:"match,omitzero"` // labels of alerts, e.g. { rule = "memory-high", app = "db" }
+	Match map[string]string `json:"match,omitzero" refers:"@matchers"` // labels of alerts, e.g. { rule = "memory-high", app = "db" }
 	// Further conditions that must all hold: key!=value, key=~regexp, key!~regexp, key in (a, b) or key not in (a, b).
-	Matchers []string `json:"matchers,omitzero"`
+	Matchers []string `json:"matchers,omitzero" refers:"@matchers"`
 
 	Advice   string         `json:"advice,omitzero" private:"personal"` // instructions for people, shown with the diagnosis
 	Approval string         `json:"approval,omitzero"`                  // required (default), or none to run with the owner's permissions
@@ -93,8 +93,10 @@ type RunbookStep struct {
 	Set      map[string]string `json:"set,omitzero"`      // new values by HCL attribute, e.g. cpus, memory or disk.root.size
 	Increase map[string]string `json:"increase,omitzero"` // amounts to add by HCL attribute, e.g. { memory = "1GiB" }
 	UpTo     map[string]string `json:"up_to,omitzero"`    // highest values that increase may reach
-	Job      string            `json:"job,omitzero"`      // job to run on the object alone: NAME in the object's tenant, or TENANT/NAME
-	Verb     string            `json:"verb,omitzero"`     // start, restart, snapshot, backup, migrate, cordon, drain, retry or revert
+	// job to run on the object alone: NAME in the object's tenant, or TENANT/NAME
+	Job string `json:"job,omitzero" refers:"job,free"`
+	// start, restart, snapshot, backup, migrate, cordon, drain, retry or revert
+	Verb string `json:"verb,omitzero"`
 }
 
 // RunbookVerify says how long the alert's condition may take to clear, and what happens if it does not.

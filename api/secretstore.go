@@ -47,8 +47,8 @@ type SecretStoreAuth struct {
 
 	// name of the cluster secret that holds the credential; set either secret or file
 	Secret string `json:"secret,omitzero"`
-	Tenant string `json:"tenant,omitzero"` // of the secret; empty: default
-	File   string `json:"file,omitzero"`   // name of a file in each node's credentials directory that holds the credential
+	Tenant string `json:"tenant,omitzero" refers:"tenant"` // of the secret; empty: default
+	File   string `json:"file,omitzero"`                   // name of a file in each node's credentials directory that holds the credential
 }
 
 // MountPath is where the KV engine is.

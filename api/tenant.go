@@ -4,12 +4,12 @@ package api
 type Tenant struct {
 	Meta
 	Description string `json:"description,omitzero"`
-	Parent      string `json:"parent,omitzero"` // parent tenant, whose quota also applies to this one
-	Quota       *Quota `json:"quota,omitzero"`  // omitted: no quota of its own
-	Price       *Price `json:"price,omitzero"`  // omitted: the parent's price, if any
+	Parent      string `json:"parent,omitzero" refers:"tenant"` // parent tenant, whose quota also applies to this one
+	Quota       *Quota `json:"quota,omitzero"`                  // omitted: no quota of its own
+	Price       *Price `json:"price,omitzero"`                  // omitted: the parent's price, if any
 
-	PriceBook       string `json:"price_book,omitzero" since:"2"`       // instead of price
-	LicenseRequired bool   `json:"license_required,omitzero" since:"2"` // its users need a license for new use, here and below
+	PriceBook       string `json:"price_book,omitzero" since:"2" refers:"price_book"` // instead of price
+	LicenseRequired bool   `json:"license_required,omitzero" since:"2"`               // its users need a license for new use, here and below
 
 	// domains at or below which it may create DNS zones; the most specific grant of all tenants counts
 	DNSDomains []string `json:"dns_domains,omitzero" since:"3"`

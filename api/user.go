@@ -25,9 +25,10 @@ const (
 // tenants, or cluster-wide if none is listed.
 type User struct {
 	Meta
-	FullName  string   `json:"full_name,omitzero"`
-	Roles     []string `json:"roles"`
-	Tenants   []string `json:"tenants,omitzero"`   // tenants in which the roles apply; empty: all tenants and cluster-wide objects
+	FullName string   `json:"full_name,omitzero"`
+	Roles    []string `json:"roles" refers:"role"`
+	// tenants in which the roles apply; empty: all tenants and cluster-wide objects
+	Tenants   []string `json:"tenants,omitzero" refers:"tenant"`
 	Addresses []string `json:"addresses,omitzero"` // networks from which the user may connect; empty: any
 	Disabled  bool     `json:"disabled,omitzero"`  // may not sign in; sessions have ended
 

@@ -74,12 +74,12 @@ type VM struct {
 	OS         string `json:"os,omitzero" since:"2"`
 	SecureBoot string `json:"secure_boot,omitzero" since:"2"` // UEFI Secure Boot with Microsoft's keys: on or off (default)
 
-	Devices []string `json:"devices,omitzero" since:"2"` // device pools; each entry passes one PCI or USB device through
+	Devices []string `json:"devices,omitzero" since:"2" refers:"device_pool"` // device pools; each entry passes one PCI or USB device through
 
 	// freeze the guest's file systems (fsfreeze, VSS) for backups, replication and quiesced snapshots: on (default) or off
 	Freeze string `json:"freeze,omitzero" since:"3"`
 	// names of the backup policies that skip this VM, or * for all
-	ExcludeFromBackup []string `json:"exclude_from_backup,omitzero" since:"3"`
+	ExcludeFromBackup []string `json:"exclude_from_backup,omitzero" since:"3" refers:"backup_policy"`
 
 	// time that the guest gets to shut down before it is force stopped; default: 1 minute, or 10 for Windows with hardware version 3
 	ShutdownTimeout time.Duration `json:"shutdown_timeout_ns,omitzero" since:"3"`
@@ -111,18 +111,18 @@ type VM struct {
 
 // DirectBoot starts a kernel without a boot loader.
 type DirectBoot struct {
-	Kernel string `json:"kernel"`                          // image name
-	Initrd string `json:"initrd,omitzero"`                 // image name
+	Kernel string `json:"kernel" refers:"image"`           // image name
+	Initrd string `json:"initrd,omitzero" refers:"image"`  // image name
 	Args   string `json:"args,omitzero" private:"command"` // kernel command line
 }
 
 // Placement restricts and orders the nodes on which a VM may run.
 type Placement struct {
-	Strategy     string            `json:"strategy,omitzero"`      // spread or pack; empty: the cluster's
-	Node         string            `json:"node,omitzero"`          // only this node
-	Nodes        map[string]string `json:"nodes,omitzero"`         // only nodes with these labels
-	Affinity     map[string]string `json:"affinity,omitzero"`      // only where a VM with these labels runs, if any runs
-	AntiAffinity map[string]string `json:"anti_affinity,omitzero"` // never where another VM with these labels runs
+	Strategy     string            `json:"strategy,omitzero"`           // spread or pack; empty: the cluster's
+	Node         string            `json:"node,omitzero" refers:"node"` // only this node
+	Nodes        map[string]string `json:"nodes,omitzero"`              // only nodes with these labels
+	Affinity     map[string]string `json:"affinity,omitzero"`           // only where a VM with these labels runs, if any runs
+	AntiAffinity map[string]string `json:"anti_affinity,omitzero"`      // never where another VM with these labels runs
 }
 
 // On reports whether the user wants the VM to run.

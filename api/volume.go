@@ -24,16 +24,19 @@ const (
 // uses it.
 type Volume struct {
 	Meta
-	Pool string `json:"pool"`
+	Pool string `json:"pool" refers:"pool"`
 	// 0: the size of the image or source; increase it to resize the volume, even while its VM runs
-	SizeBytes int64  `json:"size_bytes,omitzero"`
-	Format    string `json:"format,omitzero"`   // file format in a directory pool: qcow2 (default) or raw; other pools use raw devices
-	Image     string `json:"image,omitzero"`    // image of the same tenant, of which this volume is a linked clone
-	Source    string `json:"source,omitzero"`   // volume of the same tenant to clone; its VM must be stopped
-	Clone     string `json:"clone,omitzero"`    // with a source: full (default) or linked
-	Snapshot  string `json:"snapshot,omitzero"` // with a source: clone its state at this snapshot (VM.NAME); its VM may be running
-	Node      string `json:"node,omitzero"`     // node for a volume in a local pool; empty: the node of its first VM
-	OwnerVM   string `json:"owner_vm,omitzero"` // ID of the VM that it was created for and is deleted with; set by the cluster
+	SizeBytes int64 `json:"size_bytes,omitzero"`
+	// file format in a directory pool: qcow2 (default) or raw; other pools use raw devices
+	Format string `json:"format,omitzero"`
+	Image  string `json:"image,omitzero" refers:"image,once"`   // image of the same tenant, of which this volume is a linked clone
+	Source string `json:"source,omitzero" refers:"volume,once"` // volume of the same tenant to clone; its VM must be stopped
+	Clone  string `json:"clone,omitzero"`                       // with a source: full (default) or linked
+	// with a source: clone its state at this snapshot (VM.NAME); its VM may be running
+	Snapshot string `json:"snapshot,omitzero" refers:"snapshot,once"`
+	Node     string `json:"node,omitzero" refers:"node"` // node for a volume in a local pool; empty: the node of its first VM
+	// ID of the VM that it was created for and is deleted with; set by the cluster
+	OwnerVM string `json:"owner_vm,omitzero"`
 	// it has been copied in full and no longer depends on its image or source; set by the cluster
 	Whole bool `json:"whole,omitzero"`
 

@@ -92,8 +92,6 @@ func (d *document) field(p property, declared spec.Field) FieldSchema {
 		field.Fields = d.fields(d.resolve(p), declared.Fields)
 	case declared.Secret:
 		field.Refers = api.KindSecret
-	case field.Type == Text && field.Enum == nil:
-		field.Refers = kindNamedBy(field.Name)
 	}
 	return field
 }
@@ -122,13 +120,4 @@ func typeOf(name string, p property) string {
 		return JSONMap
 	}
 	return ""
-}
-
-// kindNamedBy returns the kind that a field is named after, e.g. pool, nodes or secret_tenant; "" if there is none.
-func kindNamedBy(field string) string {
-	kind, _ := api.LookupKind(strings.TrimPrefix(field, "secret_"))
-	if kind.Name == api.KindUser || kind.Name == api.KindRegion { // most such fields are about another system
-		return ""
-	}
-	return kind.Name
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/reference"
 )
 
 // kindHints improve the description of a kind. Lists of names and values are separated by spaces.
@@ -29,7 +30,7 @@ type fieldHints map[string]hint
 // hint overrides parts of a FieldSchema.
 type hint struct {
 	label, help string
-	refers      string // a kind, or noKind
+	namedAfter  string // for the name: the kind whose names the objects share
 	selects     string
 	when        string // FIELD=VALUE|VALUE, as in FieldCondition
 	oneOf       string
@@ -40,9 +41,6 @@ type hint struct {
 
 	required, optional, immutable, multiline, command bool
 }
-
-// noKind says that a field is no reference, although it is named after a kind.
-const noKind = "-"
 
 func allHints() map[string]kindHints {
 	all := map[string]kindHints{}
@@ -62,10 +60,12 @@ func (k *KindSchema) complete(kind api.Kind, hints kindHints) error {
 		k.Singleton = api.ConfigName
 	}
 	k.describeMeta(kind)
+	k.describeReferences()
 	var failures []error
 	for _, path := range kind.Selectors() {
 		if field, _ := find(k.Fields, path); field != nil {
-			field.Selects = kindNamedBy(field.Name)
+			selected, _ := api.LookupKind(field.Name)
+			field.Selects = selected.Name
 		}
 	}
 	for _, paths := range slices.Sorted(maps.Keys(hints.fields)) {
@@ -94,6 +94,15 @@ func (k *KindSchema) describeMeta(kind api.Kind) {
 	}
 }
 
+// describeReferences marks the fields for which a form can list the choices.
+func (k *KindSchema) describeReferences() {
+	for _, r := range slices.Concat(reference.Fields(k.Kind), []reference.Field{{Path: "tenant", Kind: api.KindTenant}}) {
+		if f, _ := find(k.Fields, r.Path); f != nil && !r.Keys && !r.Free && !r.AnyKind() {
+			f.Refers = r.Kind
+		}
+	}
+}
+
 // find returns the field at a path, or nil, and its siblings.
 func find(fields []FieldSchema, path string) (*FieldSchema, []FieldSchema) {
 	name, rest, nested := strings.Cut(path, ".")
@@ -114,7 +123,7 @@ func (h hint) apply(fields []FieldSchema, path string) error {
 	}
 	f.Label = cmp.Or(h.label, f.Label)
 	f.Help = cmp.Or(h.help, f.Help)
-	f.Refers = strings.TrimPrefix(cmp.Or(h.refers, f.Refers), noKind)
+	f.Refers = cmp.Or(h.namedAfter, f.Refers)
 	f.Selects = cmp.Or(h.selects, f.Selects)
 	f.OneOf = cmp.Or(h.oneOf, f.OneOf)
 	f.Suggested = append(f.Suggested, strings.Fields(h.suggested)...)

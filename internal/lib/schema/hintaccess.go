@@ -6,7 +6,6 @@ func accessHints() map[string]kindHints {
 	return map[string]kindHints{
 		"tenant": {summary: "A tenant owns VMs, networks and volumes, and can have a quota.",
 			common: "parent description quota", fields: fieldHints{
-				"parent":          {refers: "tenant"},
 				"quota":           {help: "limits of the tenant and its descendants; an empty field means no limit"},
 				"quota.cpus":      {label: "vCPUs"},
 				"quota.keys":      {label: "API keys"},
@@ -15,7 +14,7 @@ func accessHints() map[string]kindHints {
 		"role": {summary: "A role is a set of rules that allow or deny actions.",
 			common: "description inherits tenants rules", fields: fieldHints{
 				"tenants":             {help: "empty: cluster-wide; later, tenants can only be removed, which cannot be undone"},
-				"inherits":            {refers: "role", suggested: builtInRoles},
+				"inherits":            {suggested: builtInRoles},
 				"factor_required":     {label: "Require MFA"},
 				"rules":               {common: "effect verbs kinds"},
 				"rules.verbs":         {label: "Actions", help: "* stands for all actions"},
@@ -67,7 +66,7 @@ func secretHints() map[string]kindHints {
 				"ca":                    {multiline: true},
 				"auth":                  {label: "Authentication", common: "method role secret file"},
 				"auth.method":           {initial: "token"},
-				"auth.role":             {refers: noKind, when: "method=approle|jwt"},
+				"auth.role":             {when: "method=approle|jwt"},
 				"auth.secret auth.file": {oneOf: "Credential"},
 			}},
 		"secret_hook": {summary: "A secret hook calls a webhook or restarts VMs when a secret changes.",
@@ -115,7 +114,6 @@ func costHints() map[string]kindHints {
 				"owned":                       {label: "Units owned"},
 				"enforce":                     {label: "Enforcement"},
 				"cost_month":                  {label: "Monthly cost"},
-				"factor":                      {refers: noKind},
 				"min_per_host min_per_socket": {when: "metric=host_core"},
 			}},
 		"license_issuer": {summary: "A license issuer is a public key that verifies the licenses of tenants.",

@@ -29,7 +29,7 @@ func clusterHints() map[string]kindHints {
 			}},
 		"board": {summary: "A BMC powers a node on and off, and fences it after a failure.",
 			common: "driver address user secret fingerprint manual", fields: fieldHints{
-				"name":   {label: "Node", refers: "node"},
+				"name":   {label: "Node", namedAfter: "node"},
 				"driver": {label: "Protocol", initial: "redfish", titles: map[string]string{"redfish": "Redfish", "ipmi": "IPMI"}},
 				"secret": {label: "Password"},
 				"manual": {label: "Manual power control only", initial: true,
@@ -56,7 +56,7 @@ func hostHints() map[string]kindHints {
 			}},
 		"host_network": {summary: "The bonds, bridges, VLANs and addresses of a node. A change that cuts the node off is reverted.",
 			common: "interfaces", fields: fieldHints{
-				"name": {label: "Node", refers: "node"},
+				"name": {label: "Node", namedAfter: "node"},
 				"interfaces": {common: "name type ports parent vlan bond_mode ssid passphrase_secret addresses gateway4 " +
 					"dhcp4 vlan_aware vlans"},
 				"interfaces.type": {titles: map[string]string{
@@ -95,7 +95,7 @@ func storageHints() map[string]kindHints {
 			"pool image source clone snapshot format node": {immutable: true},
 
 			"pool":           {initial: "local"},
-			"source":         {label: "Source volume", refers: "volume"},
+			"source":         {label: "Source volume"},
 			"clone snapshot": {when: "source=*"},
 		}},
 		"image": {summary: "An image is a disk template or an ISO.", common: "url checksum format description", fields: fieldHints{
@@ -128,7 +128,7 @@ func networkHints() map[string]kindHints {
 			"rules.ports":      {when: "protocol=tcp|udp"},
 			"rules.icmp_types": {when: "protocol=icmp|icmpv6"},
 			"rules.cidrs":      {label: "Remote networks", help: "e.g. 10.0.0.0/8; without remote networks or firewalls, any address matches"},
-			"rules.groups":     {label: "Remote firewalls", refers: "firewall"},
+			"rules.groups":     {label: "Remote firewalls"},
 		}},
 		"forward": {summary: "A forward makes a VM reachable from outside, on ports of the nodes or on a floating address.",
 			common: "vm ports address from", fields: fieldHints{
@@ -156,12 +156,10 @@ func vmHints() map[string]kindHints {
 			"cpus_max":                   {label: "Maximum vCPUs"},
 			"memory_bytes":               {initial: int64(api.GiB)},
 			"memory_max_bytes":           {label: "Maximum memory"},
-			"devices":                    {refers: "device_pool"},
-			"exclude_from_backup":        {refers: "backup_policy", suggested: "*"},
+			"exclude_from_backup":        {suggested: "*"},
 			"boot":                       {label: "Direct kernel boot"},
-			"boot.kernel boot.initrd":    {refers: "image"},
 			"disks":                      {common: "name size_bytes pool image"},
-			"disks.source":               {label: "Source volume", refers: "volume"},
+			"disks.source":               {label: "Source volume"},
 			"disks.clone disks.snapshot": {when: "source=*"},
 			"nics":                       {common: "network firewalls"},
 			"restart":                    {label: "Restart policy"},
@@ -170,7 +168,7 @@ func vmHints() map[string]kindHints {
 			"standby.rpo_ns":             {label: "RPO"},
 			"standby.max_loss_ns":        {label: "Maximum loss"},
 			"cloud_init":                 {label: "Cloud-init", common: "hostname packages users"},
-			"cloud_init.network":         {refers: noKind, multiline: true},
+			"cloud_init.network":         {multiline: true},
 
 			"disks.read_bytes_per_second_max":                                         {label: "Read limit per second"},
 			"disks.write_bytes_per_second_max":                                        {label: "Write limit per second"},

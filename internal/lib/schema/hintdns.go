@@ -18,7 +18,7 @@ func dnsHints() map[string]kindHints {
 				"domain":         {immutable: true},
 				"nameservers":    {label: "Name servers"},
 				"dnssec":         {label: "DNSSEC"},
-				"forwards":       {label: "Publish all forwards", refers: noKind},
+				"forwards":       {label: "Publish all forwards"},
 				"guest_cidrs":    {label: "Networks of reported addresses"},
 				"notify":         {label: "Secondaries"},
 				"allow_transfer": {label: "Allow transfers from"},
@@ -30,7 +30,6 @@ func dnsHints() map[string]kindHints {
 		"dns_record": {summary: "A DNS record has all values of one host and type in a zone.",
 			common: "zone host type values ttl_ns",
 			fields: fieldHints{
-				"zone":   {refers: api.KindDNSZone},
 				"type":   {suggested: strings.Join(api.DNSRecordTypes(), " ")},
 				"values": {required: true, multiline: true},
 			}},

@@ -9,7 +9,7 @@ func marketplaceHints() map[string]kindHints {
 				"keys":                        {label: "Public keys"},
 				"approved approvals.approved": {label: "Approved versions"},
 				"approvals":                   {label: "Tenant approvals", help: "replace the approved versions for single tenants"},
-				"approvals.name":              {label: "Tenant", refers: "tenant"},
+				"approvals.name":              {label: "Tenant"},
 				"withdrawn":                   {label: "Withdrawn versions"},
 			}},
 		"vuln_config": {summary: "Settings of the vulnerability feed, its alerts and cluster-wide exceptions.",

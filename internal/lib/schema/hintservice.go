@@ -11,7 +11,6 @@ func backupHints() map[string]kindHints {
 			}},
 		"backup_policy": {summary: "A backup policy backs up VMs on a schedule, and deletes old backups.",
 			common: "store all_vms vms cron every_ns keep_last keep_daily keep_weekly keep_monthly", fields: fieldHints{
-				"store copy_to":   {refers: "backup_store"},
 				"all_vms":         {help: "every VM of the tenant; otherwise, select VMs by their labels"},
 				"vms":             {when: "all_vms=", required: true},
 				"cron every_ns":   {oneOf: "Schedule"},
@@ -21,14 +20,13 @@ func backupHints() map[string]kindHints {
 			}},
 		"recovery_plan": {summary: "A recovery plan replicates VMs to another region, and starts them there after a disaster.",
 			common: "to vms selector rpo_ns strategy", fields: fieldHints{
-				"to witness":      {refers: "region"},
 				"to":              {label: "Target regions"},
 				"vms selector":    {oneOf: "Select by"},
 				"vms":             {label: "VM names"},
 				"selector":        {label: "VM labels", help: "VMs with all these labels are protected", selects: "vm"},
 				"bandwidth_bytes": {label: "Bandwidth limit"},
 				"networks":        {label: "Network mappings"},
-				"networks.name":   {label: "Network", refers: "network"},
+				"networks.name":   {label: "Network"},
 				"networks.to":     {label: "Target network"},
 				"pools":           {label: "Pool mappings"},
 				"steps":           {label: "Boot steps"},
@@ -61,7 +59,6 @@ func automationHints() map[string]kindHints {
 				"guest.command host.command":  {command: true},
 				"retry.on_lost":               {label: "Retry if the outcome is unknown"},
 				"misfire":                     {label: "Missed runs"},
-				"requires conflicts":          {refers: "job"},
 			}},
 		"flag": {summary: "A feature flag serves a value to applications, depending on who asks.",
 			common: "description enabled rules", fields: fieldHints{
@@ -99,7 +96,7 @@ func alertHints() map[string]kindHints {
 				"above below full_within_ns anomaly absent": {oneOf: "Condition", when: "event="},
 			}},
 		"alert_route": {summary: "An alert route sends matching alerts to receivers.", common: "to match", fields: fieldHints{
-			"to escalations.to": {label: "Receivers", help: "each of them is notified", refers: "receiver"},
+			"to escalations.to": {label: "Receivers", help: "each of them is notified"},
 			"match":             match,
 			"matchers":          {multiline: true},
 		}},
@@ -111,8 +108,7 @@ func alertHints() map[string]kindHints {
 				"end":      {help: "notifications resume at this time"},
 			}},
 		"rotation": {summary: "A rotation says who is on call.", common: "users start shift_ns time_zone", fields: fieldHints{
-			"receivers": {refers: "receiver"},
-			"shift_ns":  {label: "Shift length"},
+			"shift_ns": {label: "Shift length"},
 		}},
 		"oncall_override": {summary: "An override puts another person on call for some time.", fields: fieldHints{
 			"start": {help: "default: now"},
@@ -130,7 +126,6 @@ func runbookHints(match hint) kindHints {
 			"steps":            {common: "name verb set increase job up_to"},
 			"steps.verb":       {label: "Action"},
 			"steps.up_to":      {when: "increase=*"},
-			"steps.job":        {refers: noKind}, // it can be in any tenant
 			"verify":           {label: "Verification"},
 			"verify.otherwise": {label: "After a failure"},
 

@@ -1,4 +1,4 @@
 // Package dependents names, in plans, the objects that a deletion or a rename affects, and what a revert cannot bring back.
-// A reference that a table declares (package fsm) refuses the deletion of its target; mentions.go lists the names that do not.
+// Apply refuses some deletions and updates some names. Every declared reference (package reference) that is left gets a warning.
 // See docs/guide/trash.md.
 package dependents

@@ -76,21 +76,22 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 			return fsm.FollowsVM(kind)
 		})
 	}
+	named := mentions{}
 	for i := range plan.Changes {
 		change := &plan.Changes[i]
 		switch {
 		case len(change.Before) == 0:
 		case len(change.After) == 0:
-			noteRemoval(c, plan, change)
+			noteRemoval(c, plan, named, change)
 		case change.Kind == api.KindVM:
 			if was, is := service.Sides[api.Meta](change); was.Name != is.Name {
-				noteRemoval(c, plan, &api.Change{Kind: change.Kind, Key: api.Key(was.Tenant, was.Name), Before: change.Before})
+				noteRemoval(c, plan, named, &api.Change{Kind: change.Kind, Key: api.Key(was.Tenant, was.Name), Before: change.Before})
 			}
 		case change.Kind == api.KindPlugin:
 			notePlugin(c, plan, change.Key)
 		case change.Kind == api.KindUser:
 			if was, is := service.Sides[api.User](change); is.Disabled && !was.Disabled {
-				noteMentions(c, plan, change)
+				named.note(c, plan, change)
 			}
 		}
 	}
@@ -102,24 +103,14 @@ func warn(plan *service.Plan, format string, args ...any) {
 }
 
 // noteRemoval covers a deletion or a rename.
-func noteRemoval(c service.Caller, plan *service.Plan, change *api.Change) {
-	noteMentions(c, plan, change)
+func noteRemoval(c service.Caller, plan *service.Plan, named mentions, change *api.Change) {
+	named.note(c, plan, change)
 	if loss := Loss(change.Kind); loss != "" {
 		plan.Notes = append(plan.Notes, fmt.Sprintf("%s %s: a revert does not restore %s", change.Kind, change.Key, loss))
 	}
 	baseline := fsm.BaselineOf(plan.Before, change.Kind, change.Key)
 	if baseline != nil && baseline.Pinned && (change.Kind != api.KindVM || plan.Before.ClusterVersion() < fsm.VersionVMIdentity) {
 		warn(plan, "the pinned baseline of %s %s is deleted", change.Kind, change.Key)
-	}
-}
-
-func noteMentions(c service.Caller, plan *service.Plan, change *api.Change) {
-	target, _ := service.Sides[api.Meta](change)
-	for _, m := range mentions() {
-		names := matching(c, plan.After, m.table, func(o api.Object) bool { return m.names(o, change.Kind, &target) })
-		if len(names) > 0 {
-			warn(plan, "the name of %s %s stays in %s; %s", change.Kind, change.Key, List(names), m.effect)
-		}
 	}
 }
 

@@ -1,82 +1,64 @@
 package dependents
 
 import (
+	"maps"
 	"slices"
-	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/reference"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
-// mention is a way in which the objects of one table name others that need not exist.
+// mention is an object that names others.
 type mention struct {
-	table  fsm.AnyTable
-	effect string // when the name is gone
-	names  func(o api.Object, kind string, target *api.Meta) bool
+	kind, key string
+	names     reference.Names
 }
 
-func mentionIn[T api.Object](table fsm.AnyTable, effect string, names func(o T, kind string, target *api.Meta) bool) mention {
-	return mention{table, effect, func(o api.Object, kind string, target *api.Meta) bool { return names(o.(T), kind, target) }}
-}
+// mentions indexes the state after a plan by the kind and the name that are mentioned. A kind is indexed when it is first needed.
+type mentions map[string]map[string][]mention
 
-func mentions() []mention {
-	return []mention{
-		mentionIn(fsm.Rotations, "alerts still go to that person", func(r *api.Rotation, kind string, m *api.Meta) bool {
-			return kind == api.KindUser && slices.Contains(r.Members(), m.Name)
-		}),
-		mentionIn(fsm.OnCallOverrides, "alerts still go to that person", func(o *api.OnCallOverride, kind string, m *api.Meta) bool {
-			return kind == api.KindUser && o.User == m.Name
-		}),
-		mentionIn(fsm.AlertRoutes, "a route matches the name, not the object", routeNames),
-		mentionIn(fsm.Silences, "its matchers compare the name, not the object", silenceNames),
-		mentionIn(fsm.AlertRules, "a query matches the name, not the object", func(r *api.AlertRule, kind string, m *api.Meta) bool {
-			return strings.Contains(queryPunctuation.Replace(r.Expr), ","+alertLabel(kind)+`="`+m.Name+`"`)
-		}),
-		mentionIn(fsm.Roles, "its rules apply to the name, not the object", func(r *api.Role, kind string, m *api.Meta) bool {
-			return slices.ContainsFunc(r.Rules, func(rule api.RoleRule) bool {
-				return slices.Contains(rule.Names, m.Name) && (slices.Contains(rule.Kinds, kind) || slices.Contains(rule.Kinds, "*"))
-			})
-		}),
-		mentionIn(fsm.Flags, "its rules apply to the name, not the object", func(f *api.Flag, kind string, m *api.Meta) bool {
-			return slices.ContainsFunc(f.Rules, func(rule api.FlagRule) bool {
-				return kind == api.KindUser && slices.Contains(rule.Users, m.Name) || kind == api.KindTenant && slices.Contains(rule.Tenants, m.Name)
-			})
-		}),
-		mentionIn(fsm.PriceBooks, "its price applies to any pool of that name", func(b *api.PriceBook, kind string, m *api.Meta) bool {
-			return kind == api.KindPool && slices.ContainsFunc(b.Rates, func(rate api.PriceRate) bool { return rate.Pools[m.Name] != "" })
-		}),
-		mentionIn(fsm.RecoveryPlans, "check: debvisor replication status", func(p *api.RecoveryPlan, kind string, m *api.Meta) bool {
-			return kind == api.KindVM && p.Tenant == m.Tenant && slices.Contains(p.VMs, m.Name) || kind == api.KindPool && p.Pools[m.Name] != ""
-		}),
+// note warns of the objects that still name the object of a change.
+func (m mentions) note(c service.Caller, plan *service.Plan, change *api.Change) {
+	if m[change.Kind] == nil {
+		m[change.Kind] = mentionsOf(plan.After, change.Kind)
 	}
-}
-
-// queryPunctuation gives every matcher in a query the form ,label="value".
-var queryPunctuation = strings.NewReplacer(" ", "", "\n", "", "\t", "", "'", `"`, "{", ",")
-
-// alertLabel is the label by which alerts and series name objects of a kind.
-func alertLabel(kind string) string {
-	if kind == api.KindAlertRule {
-		return "rule"
-	}
-	return kind
-}
-
-func routeNames(r *api.AlertRoute, kind string, m *api.Meta) bool {
-	return matchersName(api.AlertMatchers(r.Match, r.Matchers), kind, m)
-}
-
-// silenceNames omits match, which follows a renamed VM.
-func silenceNames(s *api.Silence, kind string, m *api.Meta) bool {
-	return matchersName(api.AlertMatchers(nil, s.Matchers), kind, m)
-}
-
-func matchersName(matchers []api.AlertMatcher, kind string, m *api.Meta) (named bool) {
-	for _, matcher := range matchers {
-		if matcher.Label == api.KindTenant && m.Tenant != "" && !matcher.Accepts(m.Tenant) {
-			return false
+	target, _ := service.Sides[api.Meta](change)
+	byKind := map[string][]string{}
+	for _, one := range slices.Concat(m[change.Kind][target.Name], m[change.Kind][target.Tenant+"/"+target.Name]) {
+		if one.names.Reach(target.Tenant) && c.Sees(one.kind, one.key) {
+			byKind[one.kind] = append(byKind[one.kind], one.kind+" "+one.key)
 		}
-		named = named || matcher.Label == alertLabel(kind) && slices.Contains(matcher.Values, m.Name)
 	}
-	return named
+	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
+		warn(plan, "the name of %s %s stays in %s; %s", change.Kind, change.Key, List(byKind[kind]), effect(kind))
+	}
+}
+
+func mentionsOf(view *fsm.View, target string) map[string][]mention {
+	byName := map[string][]mention{}
+	for _, table := range fsm.Tables() {
+		if !slices.ContainsFunc(reference.Fields(table.Kind()), func(f reference.Field) bool { return f.MayName(target) }) {
+			continue
+		}
+		for key := range table.After(view, "") {
+			names := reference.NamesIn(table.Kind(), table.Object(view, key), target)
+			for _, name := range names.List {
+				byName[name] = append(byName[name], mention{table.Kind(), key, names})
+			}
+		}
+	}
+	return byName
+}
+
+// effect says what a name without an object means to the objects of a kind.
+func effect(kind string) string {
+	switch kind {
+	case api.KindRotation, api.KindOnCallOverride:
+		return "alerts still go to that person"
+	case api.KindRecoveryPlan:
+		return "check: debvisor replication status"
+	}
+	return "it refers to the name, not the object"
 }

@@ -62,24 +62,8 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 		if change.Kind == api.KindRunbook {
 			plan.Notes = append(plan.Notes, runbookNotes(c, plan.After, change.Key)...)
 		}
-		if change.Action() != "delete" || change.Kind != api.KindJob && change.Kind != api.KindAlertRule {
-			continue
-		}
-		for book := range fsm.Runbooks.All(plan.After) {
-			if uses(book, change.Kind, change.Key) && c.Sees(api.KindRunbook, book.Name) {
-				plan.Notes = append(plan.Notes, fmt.Sprintf("warning: runbook %s uses %s %s", book.Name, change.Kind, change.Key))
-			}
-		}
 	}
 	return nil
-}
-
-func uses(book *api.Runbook, kind, key string) bool {
-	if kind == api.KindAlertRule {
-		return book.Match["rule"] == key
-	}
-	_, name := api.SplitKey(key)
-	return slices.ContainsFunc(book.Steps, func(s api.RunbookStep) bool { return s.Job == key || s.Job == name })
 }
 
 func runbookNotes(c service.Caller, view *fsm.View, name string) (notes []string) {

@@ -36,7 +36,8 @@ func TestADeletionOrRenameNamesItsDependents(t *testing.T) {
 	u.must("vm create web --memory 64MiB")
 	u.must("apply -f " + writeIn(t, dir, "alerts.hcl", dependentsFile))
 
-	u.says("vm rename web shop", "alert_route front")
+	u.must("runbook create boot --match vm=web --match rule=vm-down --advice wait")
+	u.says("vm rename web shop", "alert_route front", "runbook boot")
 	u.exits(4, "secret delete signing --yes", "receiver ada", "receiver desk")
 
 	u.withNewKey("nightly --role admin").must("job schedule snap --cron @monthly --action snapshot --vms app=shop")

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
@@ -67,20 +68,34 @@ func (a *app) about(f referring) func(*cobra.Command, []string) error {
 	}
 }
 
+// kindCompleter lists the names of any kind.
+type kindCompleter struct{ kind api.Kind }
+
+func (k kindCompleter) names(ctx context.Context, c *client.Client, tenant func(api.Kind) string) ([]string, error) {
+	list, err := c.Objects(ctx, k.kind, client.ListOptions{ReadOptions: client.ReadOptions{Stale: true}, Tenant: tenant(k.kind)})
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, item := range list.Items {
+		var head api.Meta
+		if err := json.Unmarshal(item, &head); err != nil {
+			return nil, err
+		}
+		names = append(names, head.Name)
+	}
+	return names, nil
+}
+
 // completeReferences completes KIND/NAME.
 func (a *app) completeReferences() cobra.CompletionFunc {
-	nouns := map[string]completer{
-		api.KindForward: forwards(),
-		api.KindVM:      vms(), api.KindImage: images(), api.KindNetwork: networks(), api.KindFirewall: firewalls(), api.KindPool: pools(), api.KindVolume: volumes(),
-		api.KindTenant: tenants(), api.KindNode: nodes(), api.KindTask: tasks(), api.KindAPIKey: keys(), api.KindRole: roles(),
-	}
 	return func(cmd *cobra.Command, given []string, typed string) ([]string, cobra.ShellCompDirective) {
 		if len(given) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		kind, name, cut := strings.Cut(typed, "/")
-		if n, ok := nouns[kind]; ok && cut {
-			names, directive := a.completeNames(n)(cmd, nil, name)
+		if k, ok := api.LookupKind(kind); ok && cut {
+			names, directive := a.completeNames(kindCompleter{k})(cmd, nil, name)
 			for i := range names {
 				names[i] = kind + "/" + names[i]
 			}
@@ -88,7 +103,7 @@ func (a *app) completeReferences() cobra.CompletionFunc {
 		}
 		var kinds []string
 		for _, k := range kindNames() {
-			if strings.HasPrefix(k, typed) && nouns[k] != nil {
+			if strings.HasPrefix(k, typed) {
 				kinds = append(kinds, k+"/")
 			}
 		}

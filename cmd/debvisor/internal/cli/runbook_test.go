@@ -12,6 +12,8 @@ func TestARunbookIsPlannedApprovedDiagnosedAndUndone(t *testing.T) {
 	if r := u.run(t, "runbook", "create", "grow", "--match", "rule=vm-down", "--step", step); r.status != 0 {
 		t.Fatalf("got %+v", r)
 	}
+	u.says("__complete why runb", "runbook/")
+	u.says("__complete history runbook/g", "runbook/grow")
 	u.says("runbook list", "grow", "node-down")
 	u.says("runbook show node-down", `runbook "node-down"`)
 	u.says("runbook run grow vm/web --plan", "128MiB")
