@@ -159,6 +159,8 @@ func (w *world) restoreCluster() {
 	w.run(r, "cluster backup --out %s --passphrase-file %s", file, passphrase)
 	change()
 	eventually(w.checkIdle)
+	w.snapshot()
+	kept := list[api.Snapshot](r, "snapshots")
 	for _, writer := range filter(w.guests, running) {
 		w.checkDisks(writer)
 		w.writeTo(writer, w.noise(4096))
@@ -174,9 +176,21 @@ func (w *world) restoreCluster() {
 			g.running = vm.On() // a VM that the state did not have may return stopped
 			w.locate(g)
 		}
+		r.checkSnapshotsListed(kept)
 	})
 	w.repairStores()
 	w.settleStandbys()
+}
+
+// checkSnapshotsListed ignores the snapshots that could not be rolled back to.
+func (r *region) checkSnapshotsListed(want []api.Snapshot) {
+	listed := list[api.Snapshot](r, "snapshots")
+	for _, s := range want {
+		usable := s.State == api.SnapshotReady && s.Reason == ""
+		if usable && !slices.ContainsFunc(listed, func(other api.Snapshot) bool { return other.ID == s.ID }) {
+			fail("a snapshot does not return", "%s", s.Name)
+		}
+	}
 }
 
 // prepareChange returns something that gives a guest other volumes.
