@@ -116,10 +116,6 @@ func (t *untypedTable) revision(r Reader, key string) uint64 {
 	return 0
 }
 
-func (t Table[T, P]) applyPut(tx *Tx, after T) (any, *api.Error) {
-	return t.base.checkedPut(tx, P(&after))
-}
-
 // checkedPut is <kind>.put. It writes into after.
 func (t *untypedTable) checkedPut(tx *Tx, after api.Object) (any, *api.Error) {
 	key := t.keyOf(after)

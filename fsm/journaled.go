@@ -48,9 +48,9 @@ func Journaled(kind string, row json.RawMessage) json.RawMessage {
 // journaled is Journaled for the active version. In version 1, the hash chain includes MFA enrollments as they are stored.
 func (tx *Tx) journaled(kind string, r anyRow) json.RawMessage {
 	if kind == Factors.Kind() && tx.ClusterVersion() == VersionMin {
-		return r.encoded()
+		return r.head().json
 	}
-	return Journaled(kind, r.encoded())
+	return Journaled(kind, r.head().json)
 }
 
 // veil is a hash of a secret's hash.

@@ -194,12 +194,11 @@ func (t *untypedTable) isAt(tx *Tx, key string, revision uint64) bool {
 	return row.Head().Modified == revision || tx.renamed[row.Head().ID] == revision
 }
 
-// putAgain writes a row that was renamed or restored. It keeps its ID and the time of its creation.
-func (t Table[T, P]) putAgain(tx *Tx, v T) *T {
-	r := &row[T]{value: v}
-	m := P(&r.value).Head()
+// storeAgain writes a row that was renamed or restored. It keeps its ID and the time of its creation.
+func (t *untypedTable) storeAgain(tx *Tx, r anyRow) api.Object {
+	m := r.object().Head()
 	m.Modified, m.ModifiedAt = tx.Index, tx.Time
-	t.base.seal(r)
-	tx.write(t.base.kind, r.key, r)
-	return &r.value
+	t.seal(r)
+	tx.write(t.kind, r.head().key, r)
+	return r.object()
 }

@@ -66,7 +66,7 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 		}
 		out.frame(frameTable, []byte(t.Kind()))
 		for _, row := range t.untyped().rowsOf(s.view.txn) {
-			out.frame(frameRow, row.encoded())
+			out.frame(frameRow, row.head().json)
 		}
 	}
 	out.frame(frameEnd, out.sum.Sum(nil))
@@ -167,7 +167,7 @@ func (f *FSM) readSnapshot(r io.Reader) (*generation, error) {
 			}
 			var row anyRow
 			if row, err = t.untyped().decodeRow(&decoder, body); err == nil {
-				rows.add(row.sum())
+				rows.add(row.head().hash)
 				sys.count(t.Kind(), row, 1)
 				err = txn.Insert(t.Kind(), row)
 			}

@@ -47,16 +47,12 @@ type rowHead struct {
 
 func (r *row[T]) object() api.Object { return any(&r.value).(api.Object) }
 
-func (r *rowHead) head() *rowHead  { return r }
-func (r *rowHead) encoded() []byte { return r.json }
-func (r *rowHead) sum() api.Hash   { return r.hash }
+func (r *rowHead) head() *rowHead { return r }
 
 // anyRow is a row of any kind.
 type anyRow interface {
 	object() api.Object
 	head() *rowHead
-	encoded() []byte
-	sum() api.Hash
 }
 
 // Table is the typed access to the rows of one kind. Tables are declared in
@@ -68,6 +64,20 @@ type Table[T any, P object[T]] struct {
 type tableSchema[T any] struct {
 	base untypedTable // not embedded: the compiler would generate a wrapper of each of its methods for every kind
 	key  func(*T) string
+
+	// The writes are fields, because every package that reads a table compiles all methods of its type again.
+	put      func(tx *Tx, v T) *T
+	putAgain func(tx *Tx, v T) *T
+	applyPut func(tx *Tx, v T) (any, *api.Error)
+	delete   func(tx *Tx, key string)
+}
+
+// tableWriter is an untypedTable. Its writes use other tables, so naming them directly would be an initialization cycle.
+type tableWriter interface {
+	store(tx *Tx, r anyRow) api.Object
+	storeAgain(tx *Tx, r anyRow) api.Object
+	checkedPut(tx *Tx, after api.Object) (any, *api.Error)
+	delete(tx *Tx, key string)
 }
 
 // untypedTable does the work of a Table. The compiler copies each method of Table for every kind,
@@ -120,6 +130,11 @@ func table[T any, P object[T]](kind string, options ...option[T]) Table[T, P] {
 	t := &tableSchema[T]{}
 	t.base.describe(kind, reflect.TypeFor[T]())
 	t.key = func(v *T) string { return t.base.keyOf(P(v)) }
+	var writer tableWriter = &t.base
+	t.put = func(tx *Tx, v T) *T { return writer.store(tx, &row[T]{value: v}).(P) }
+	t.putAgain = func(tx *Tx, v T) *T { return writer.storeAgain(tx, &row[T]{value: v}).(P) }
+	t.applyPut = func(tx *Tx, v T) (any, *api.Error) { return writer.checkedPut(tx, P(&v)) }
+	t.delete = writer.delete
 	t.base.newRow = func(from api.Object) anyRow {
 		r := &row[T]{}
 		if from != nil {

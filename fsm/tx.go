@@ -137,9 +137,6 @@ func (tx *Tx) NewID(kind, key string) string {
 	return s[:8] + "-" + s[8:12] + "-" + s[12:16] + "-" + s[16:20] + "-" + s[20:]
 }
 
-// put is store with types.
-func (t Table[T, P]) put(tx *Tx, v T) *T { return t.base.store(tx, &row[T]{value: v}).(P) }
-
 // store writes a row. The kernel's fields of Meta are filled in: a new row gets
 // its ID, unless it brings one.
 func (t *untypedTable) store(tx *Tx, r anyRow) api.Object {
@@ -160,8 +157,6 @@ func (t *untypedTable) store(tx *Tx, r anyRow) api.Object {
 	tx.write(t.kind, key, r)
 	return value
 }
-
-func (t Table[T, P]) delete(tx *Tx, key string) { t.base.delete(tx, key) }
 
 // delete removes the row of that key, if there is one.
 func (t *untypedTable) delete(tx *Tx, key string) {
@@ -224,14 +219,14 @@ func (tx *Tx) note(c change) {
 // set moves one row of the batch from before to after.
 func (b *batch) set(ref rowRef, before, after anyRow) {
 	if before != nil {
-		b.sys.Rows.subtract(before.sum())
+		b.sys.Rows.subtract(before.head().hash)
 	}
 	if after == nil {
 		if err := b.txn.Delete(ref.kind, before); err != nil {
 			panic(fmt.Sprintf("delete %s/%s: %v", ref.kind, ref.key, err))
 		}
 	} else {
-		b.sys.Rows.add(after.sum())
+		b.sys.Rows.add(after.head().hash)
 		b.insert(ref.kind, after)
 	}
 	b.count(ref.kind, before, after)

@@ -64,7 +64,7 @@ func checkChanges(tx *Tx) *api.Error {
 			return tooNew(c.kind, t.Since(), active)
 		}
 		if c.after != nil {
-			if err := checkFields(c.kind, t.untyped().rowType, c.after.encoded(), active); err != nil {
+			if err := checkFields(c.kind, t.untyped().rowType, c.after.head().json, active); err != nil {
 				return err
 			}
 		}
