@@ -10,7 +10,7 @@ import (
 	"github.com/debvisor/debvisor/agent/internal/standbyfile"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/service/backup/lib/headroom"
+	"github.com/debvisor/debvisor/internal/lib/diskreserve"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
@@ -234,7 +234,7 @@ func (u *update) checkPool(ctx context.Context, name string, neededBytes int64) 
 	if err != nil || pool == nil || status.TotalBytes == 0 {
 		return err
 	}
-	keep := headroom.Bytes(status.TotalBytes)
+	keep := diskreserve.Headroom(status.TotalBytes)
 	if u.begun() {
 		keep /= 2
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/service/backup/lib/headroom"
+	"github.com/debvisor/debvisor/internal/lib/diskreserve"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
@@ -44,7 +44,7 @@ func (s reservingStore) Put(ctx context.Context, name string, data []byte, lockU
 		return s.Backend.Put(ctx, name, data, lockUntil)
 	}
 	inBytes := func(blocks uint64) int64 { return int64(float64(blocks) * float64(space.Bsize)) }
-	keep := headroom.Bytes(inBytes(space.Blocks))
+	keep := diskreserve.Headroom(inBytes(space.Blocks))
 	if s.own {
 		keep /= 2
 	}
