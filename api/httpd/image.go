@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/fsm"
+	imageservice "github.com/debvisor/debvisor/internal/service/image"
 	"github.com/debvisor/debvisor/internal/service/image/lib/filesum"
 )
 
@@ -111,7 +112,7 @@ func (x *exchange) upload(in *uploadInput) error {
 	if _, total, ok := strings.Cut(in.ContentRange, "/"); ok && size == 0 && image.Checksum != "" {
 		size, _ = strconv.ParseInt(total, 10, 64) // uploadOffset refuses what is not a size
 	}
-	offset, err := uploadOffset(in.ContentRange, size)
+	offset, err := imageservice.UploadOffset(in.ContentRange, size)
 	if err != nil {
 		return err
 	}
@@ -140,22 +141,6 @@ func (x *exchange) upload(in *uploadInput) error {
 	}
 	x.index(view.Index())
 	return x.answer(http.StatusOK, image)
-}
-
-// uploadOffset reads "bytes FROM-TO/SIZE", where TO is the last byte: an upload
-// goes on to the end.
-func uploadOffset(header string, sizeBytes int64) (int64, error) {
-	if header == "" {
-		return 0, nil
-	}
-	wrong := api.Invalid("Content-Range", "invalid value %.100q", header).Allow("bytes FROM-%d/%d", sizeBytes-1, sizeBytes)
-	span, total, ok := strings.Cut(strings.TrimPrefix(header, "bytes "), "/")
-	from, to, dash := strings.Cut(span, "-")
-	offset, err := strconv.ParseUint(from, 10, 62)
-	if !ok || !dash || err != nil || sizeBytes == 0 || total != strconv.FormatInt(sizeBytes, 10) || to != strconv.FormatInt(sizeBytes-1, 10) || int64(offset) >= sizeBytes {
-		return 0, wrong
-	}
-	return int64(offset), nil
 }
 
 func (x *exchange) arrived(in *imageInput) error {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/httpd"
+	"github.com/debvisor/debvisor/internal/service/image"
 )
 
 func TestBadBodiesAreRefused(t *testing.T) {
@@ -269,7 +270,7 @@ func FuzzRangesOfUploads(f *testing.F) {
 		if size < 0 {
 			return // no image
 		}
-		from, err := httpd.UploadOffset(header, size)
+		from, err := image.UploadOffset(header, size)
 		switch {
 		case err != nil && (api.CodeOf(err) != api.CodeInvalid || from != 0 || header == ""):
 			t.Fatalf("%q of %d: got %d, %v", header, size, from, err)

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -106,9 +107,20 @@ func TestATicketOpensOneConsoleOnce(t *testing.T) {
 	}
 }
 
+// consoleServerWithClock returns a server whose clock moves only when the test advances it.
+func consoleServerWithClock(t *testing.T) (s *server, advance func(time.Duration)) {
+	t.Helper()
+	began := time.Now()
+	var passed atomic.Int64
+	s = consoleServer(t, func(c *httpd.Config) {
+		c.Now = func() time.Time { return began.Add(time.Duration(passed.Load())) }
+	})
+	return s, func(d time.Duration) { passed.Add(int64(d)) }
+}
+
 func TestATicketIsBoundToKeyVMKindAndPage(t *testing.T) {
 	t.Parallel()
-	s := consoleServer(t)
+	s, advance := consoleServerWithClock(t)
 	var key api.ShownSecret
 	s.want(201, "POST", "/v1/api_keys", `{"name":"ci","role":"admin"}`).into(t, &key)
 	mine := []string{"Authorization", "Bearer " + key.Key}
@@ -136,7 +148,7 @@ func TestATicketIsBoundToKeyVMKindAndPage(t *testing.T) {
 		if got := s.shows("/v1/vms/web/console", nil, "debvisor.ticket."+k.Ticket); name != "a bad key" && got != 401 {
 			t.Errorf("after %s: got %d, want 401", name, got)
 		}
-		httpd.ForgetGuesses(s.api) // this test shows bad ones on purpose
+		advance(httpd.GuessWindow) // this test shows bad ones on purpose
 	}
 	k := s.ticket("web", "serial", mine...)
 	s.want(204, "DELETE", "/v1/api_keys/ci", "")
@@ -174,9 +186,9 @@ func TestConsolesOpenedWithATicketEndWithItsKey(t *testing.T) {
 
 func TestTicketsExpire(t *testing.T) {
 	t.Parallel()
-	s := consoleServer(t)
+	s, advance := consoleServerWithClock(t)
 	k := s.ticket("web", "serial")
-	httpd.AgeTickets(s.api, api.TicketLife)
+	advance(api.TicketLife)
 	if got := s.shows(k.Path, nil, "debvisor.ticket."+k.Ticket); got != 401 {
 		t.Errorf("got %d, want 401", got)
 	}
@@ -184,7 +196,7 @@ func TestTicketsExpire(t *testing.T) {
 
 func TestTicketsAreNotGuessed(t *testing.T) {
 	t.Parallel()
-	s := consoleServer(t, still)
+	s, advance := consoleServerWithClock(t)
 	good := s.ticket("web", "serial")
 	bad := []string{"x", "dvt_", "dvt_node1_", "dvt_node1_" + strings.Repeat("A", 52), "dvt_other_" + strings.Repeat("A", 52),
 		good.Ticket[:len(good.Ticket)-1], good.Ticket + "A", strings.ToLower(good.Ticket)}
@@ -196,7 +208,7 @@ func TestTicketsAreNotGuessed(t *testing.T) {
 	if got := s.shows("/v1/vms/web/console", nil, "debvisor.ticket."+good.Ticket); got != 429 {
 		t.Errorf("after %d guesses: got %d, want 429", httpd.GuessesMax, got)
 	}
-	httpd.AgeTickets(s.api, httpd.GuessWindow) // the good one ends, too
+	advance(httpd.GuessWindow) // the good one ends, too
 	good = s.ticket("web", "serial")
 	if got := s.shows("/v1/vms/web/console", nil, "debvisor.ticket."+good.Ticket); got != 101 {
 		t.Errorf("after the window: got %d", got)
@@ -205,12 +217,12 @@ func TestTicketsAreNotGuessed(t *testing.T) {
 
 func TestUnusedTicketsAreBounded(t *testing.T) {
 	t.Parallel()
-	s := consoleServer(t, still)
+	s, advance := consoleServerWithClock(t)
 	for range httpd.TicketsPerKeyMax {
 		s.ticket("web", "serial")
 	}
 	s.want(429, "POST", "/v1/vms/web/console-ticket", `{"kind":"serial"}`)
-	httpd.AgeTickets(s.api, api.TicketLife)
+	advance(api.TicketLife)
 	s.ticket("web", "serial")
 }
 
