@@ -38,8 +38,11 @@ const groupNode = "This host"
 func rootCommand(a *app) *cobra.Command { return buildRoot(a, "") }
 
 // rootFor builds only the branch that a command line names, because the whole tree takes longer than most commands.
-// Aliases, leading flags, help, completion and typos get the whole tree.
+// Aliases, leading flags, help, typos and the completion of the first word get the whole tree.
 func rootFor(a *app, args []string) *cobra.Command {
+	if len(args) > 2 && args[0] == cobra.ShellCompRequestCmd {
+		args = args[1:]
+	}
 	for _, g := range commandGroups() {
 		if len(args) > 0 && g.commands[args[0]] != nil {
 			return buildRoot(a, args[0])
