@@ -86,7 +86,7 @@ func Files(root string) ([]*File, error) {
 			return err
 		}
 		if entry.IsDir() {
-			if slices.Contains(ignoredFolders, entry.Name()) {
+			if name != root && slices.Contains(ignoredFolders, entry.Name()) {
 				return filepath.SkipDir
 			}
 			return nil

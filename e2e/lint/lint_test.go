@@ -38,6 +38,13 @@ func TestModuleKeepsTheHouseRules(t *testing.T) {
 	if len(files) < 20 {
 		t.Fatalf("read only %d files below %s; the check is blind", len(files), root)
 	}
+	routes, err := os.ReadFile("testdata/routes.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range lint.Routes(files, strings.Fields(string(routes))) {
+		t.Error(f)
+	}
 	for name, check := range checks {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -61,7 +68,7 @@ func TestImportsGoDown(t *testing.T) {
 	if len(packages) < 9 {
 		t.Fatalf("go list names only %d packages; the check is blind", len(packages))
 	}
-	for _, f := range lint.Layers(packages) {
+	for _, f := range slices.Concat(lint.Layers(packages), lint.Owners(packages)) {
 		t.Error(f)
 	}
 	public, err := os.ReadFile("testdata/public.txt")
