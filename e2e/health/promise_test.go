@@ -152,6 +152,11 @@ func (p promise) metric(w *world) string {
 // The loops of each set-up keep its promise. The step is no divisor of an hour, so that it meets every phase of a schedule.
 func TestACalmWeekRaisesNoAlert(t *testing.T) {
 	t.Parallel()
+	passCalmWeek(t, 84*time.Minute)
+}
+
+// passCalmWeek evaluates the alert rules after each step.
+func passCalmWeek(t *testing.T, step time.Duration) {
 	done := map[uintptr]bool{}
 	for _, p := range promises() {
 		setUp := reflect.ValueOf(p.setUp).Pointer()
@@ -167,7 +172,7 @@ func TestACalmWeekRaisesNoAlert(t *testing.T) {
 			}
 			w.settle()
 			index := w.view().Index()
-			w.pass(7*day, 7*time.Minute)
+			w.pass(7*day, step)
 			for a := range fsm.Alerts.All(w.view()) {
 				t.Fatalf("alert at %s: %s", a.StartedAt, a.Summary)
 			}

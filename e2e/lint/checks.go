@@ -199,12 +199,14 @@ func Groups(files []*File) []Finding {
 // wordRules are words that have no place in any file. The expressions are
 // written so that they do not match themselves.
 var wordRules = []struct {
+	hints  []string // each match contains one of these, in any case; they are much quicker to find
 	expr   *regexp.Regexp
 	reason string
 }{
-	{regexp.MustCompile(`\b(T[O]DO|F[I]XME|X[X]X)\b`), "work left undone belongs into an issue"},
-	{regexp.MustCompile(`(?i)\bnot (yet )?imp[l]emented\b|\bfor n[o]w\b`), "what is delivered works; what is missing belongs into an issue"},
-	{regexp.MustCompile(`/w[o]rk/[a-z.]|\.\./sha[r]ed/`), "a path of one machine means nothing to others"},
+	{[]string{"todo", "fixme", "xxx"}, regexp.MustCompile(`\b(T[O]DO|F[I]XME|X[X]X)\b`), "work left undone belongs into an issue"},
+	{[]string{"implemented", "for no"}, regexp.MustCompile(`(?i)\bnot (yet )?imp[l]emented\b|\bfor n[o]w\b`),
+		"what is delivered works; what is missing belongs into an issue"},
+	{[]string{"work/", "shared/"}, regexp.MustCompile(`/w[o]rk/[a-z.]|\.\./sha[r]ed/`), "a path of one machine means nothing to others"},
 }
 
 // Words finds words that have no place in the project.
@@ -215,7 +217,11 @@ func Words(files []*File) []Finding {
 			continue
 		}
 		for i, line := range bytes.Split(f.Source, []byte("\n")) {
+			lower := strings.ToLower(string(line))
 			for _, rule := range wordRules {
+				if !slices.ContainsFunc(rule.hints, func(hint string) bool { return strings.Contains(lower, hint) }) {
+					continue
+				}
 				if word := rule.expr.Find(line); word != nil {
 					found = append(found, Finding{File: f.Path, Line: i + 1, Text: fmt.Sprintf("%q: %s", word, rule.reason)})
 				}

@@ -13,7 +13,8 @@ import (
 var (
 	codeBlock = regexp.MustCompile("(?ms)^ *```.*?^ *```$|`[^`\n]+`")
 	pageLink  = regexp.MustCompile(`\]\(([^)\s:]*?)(?:#([^)\s]*))?\)`)
-	heading   = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	heading   = regexp.MustCompile(`^#+ (.*)`)
+	dropped   = regexp.MustCompile(`[^a-z0-9_ -]`) // from a heading, to make its anchor
 )
 
 // manual returns the pages at the top level and below docs, by their paths in the repository.
@@ -37,9 +38,9 @@ func manual(t *testing.T) map[string]string {
 }
 
 func hasAnchor(page, anchor string) bool {
-	dropped := regexp.MustCompile(`[^a-z0-9_ -]`)
-	for _, h := range heading.FindAllStringSubmatch(page, -1) {
-		if strings.ReplaceAll(dropped.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == anchor {
+	for line := range strings.Lines(page) {
+		h := heading.FindStringSubmatch(line)
+		if h != nil && strings.ReplaceAll(dropped.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == anchor {
 			return true
 		}
 	}

@@ -82,5 +82,6 @@ export default defineConfig({
     },
   },
   server: node ? { proxy: { '^/(v1|ofrep)': { target: `https://${node}`, secure: false, changeOrigin: true, ws: true, headers: { origin: `https://${node}` } } } } : {},
-  test: { include: ['src/**/*.test.ts'], environment: 'node' },
+  // Each test file gets a new thread, which starts faster than a new process.
+  test: { include: ['src/**/*.test.ts'], environment: 'node', pool: 'threads' },
 })
