@@ -1,4 +1,5 @@
-# Run this with `make lint`: it counts errcheck and lll only on new lines (see e2e/newcode).
+# For editors and `make lint-sarif`. `make lint` runs the same checks with e2e/tools/lint, so change both together.
+# Both targets count errcheck and lll only on new lines (see e2e/newcode).
 version: "2"
 run:
   build-tags: [e2e, lab, soak, planted] # every tier has to compile

@@ -1,4 +1,4 @@
-// Command newcode prints the findings of golangci-lint that count, and fails if there are any:
+// Command newcode prints the findings of go vet -json or golangci-lint that count, and fails if there are any:
 //
 //	newcode REVISION FINDINGS.json
 //
@@ -8,7 +8,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,8 +17,8 @@ import (
 	"strings"
 )
 
-// everywhere are the linters that judge old code too.
-var everywhere = []string{"typecheck", "govet", "staticcheck", "unused"}
+// newOnly are the linters that do not judge old code.
+var newOnly = []string{"errcheck", "lll"}
 
 type position struct {
 	Filename string
@@ -55,8 +54,8 @@ func judge(revision, report string) ([]finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	var all struct{ Issues []finding }
-	if err := json.Unmarshal(raw, &all); err != nil {
+	all, err := parseReport(raw)
+	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", report, err)
 	}
 	isNew := func(position) bool { return false }
@@ -65,7 +64,7 @@ func judge(revision, report string) ([]finding, error) {
 	} else if isNew, err = newLines(revision); err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(all.Issues, func(f finding) bool { return !slices.Contains(everywhere, f.FromLinter) && !isNew(f.Pos) }), nil
+	return slices.DeleteFunc(all, func(f finding) bool { return slices.Contains(newOnly, f.FromLinter) && !isNew(f.Pos) }), nil
 }
 
 var hunkHeader = regexp.MustCompile(`^@@ -\S+ \+(\d+)`)
