@@ -31,16 +31,15 @@ type clusterProcess struct {
 	cmd     *exec.Cmd
 	ended   chan struct{}     // closed when the process has ended
 	env     map[string]string // what the commands find in their environment
+
+	simulated bool
 }
 
 // startCluster starts the cluster and waits until it is ready. After an error
 // it does not run.
-func startCluster(ctx context.Context, dir string, sockets, addresses []string) (*clusterProcess, error) {
+func startCluster(ctx context.Context, dir string, flags ...string) (*clusterProcess, error) {
 	c := &clusterProcess{dir: filepath.Join(dir, clusterFolder), logName: filepath.Join(dir, "cluster.log"), ended: make(chan struct{})}
-	args := []string{"dev", "--nodes", fmt.Sprint(len(sockets)), "--dir", c.dir, "--hypervisor", "libvirt", "--image", "tiny=" + image}
-	for i, socket := range sockets {
-		args = append(args, "--libvirt-socket", socket, "--overlay-address", addresses[i])
-	}
+	args := append([]string{"dev", "--nodes", fmt.Sprint(nodes), "--dir", c.dir}, flags...)
 	fmt.Printf("$ %s %s\n", programPath, strings.Join(args, " "))
 	log, err := os.Create(c.logName)
 	if err != nil {

@@ -54,6 +54,21 @@ func TestDemoBootsAGuestAndCleansUp(t *testing.T) {
 	}
 }
 
+func TestDemoRunsOnTheSimulatorAndSaysSo(t *testing.T) {
+	t.Parallel()
+	if _, err := os.Stat("../../bin/debvisor"); err != nil {
+		t.Skip("requires bin/debvisor: run make build")
+	}
+	dir := filepath.Join(t.TempDir(), "demo")
+	out, err := exec.CommandContext(t.Context(), "go", "run", ".", "-sim", "-dir", dir).CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "It runs on the simulator") {
+		t.Fatalf("demo: %v\n%s", err, out)
+	}
+	if _, err := os.Stat(dir); !os.IsNotExist(err) {
+		t.Errorf("the demo leaves %s: %v", dir, err)
+	}
+}
+
 // TestDemoLeavesForeignFoldersAlone plants a folder that is not the demo's.
 func TestDemoLeavesForeignFoldersAlone(t *testing.T) {
 	t.Parallel()

@@ -2,7 +2,8 @@
 // three isolated libvirt daemons and a cluster of three nodes over them,
 // applies docs/examples/first-vm.hcl, waits until the guest has booted, shows
 // its console, lets two guests on different nodes ping each other, and says what
-// to try next. Every command is printed before it runs.
+// to try next. Every command is printed before it runs. With -sim it needs
+// no root, and the VMs are simulated.
 //
 // On a terminal it then keeps the cluster until Ctrl-C; elsewhere, or with
 // DEMO_EXIT=1, it ends. Either way it takes down and removes what it made.
@@ -52,11 +53,13 @@ func main() {
 	// The cluster's process is bound to the thread that starts it (Pdeathsig),
 	// and must not outlive the demo.
 	runtime.LockOSThread()
-	dir := flag.String("dir", filepath.Join(tempDir(), "debvisor-demo"), "a folder for all files of the demo; removed at its end")
+	defaultDir := filepath.Join(tempDir(), fmt.Sprint("debvisor-demo-", os.Getuid()))
+	dir := flag.String("dir", defaultDir, "a folder for all files of the demo; removed at its end")
+	simulated := flag.Bool("sim", false, "use the simulated hypervisor, which needs no root")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	stay := term.IsTerminal(int(os.Stdout.Fd())) && os.Getenv("DEMO_EXIT") != "1"
-	err := run(ctx, *dir, stay)
+	err := run(ctx, *dir, *simulated, stay)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
@@ -80,7 +83,7 @@ func openToOthers(dir string) bool {
 	return filepath.Dir(dir) == dir || openToOthers(filepath.Dir(dir))
 }
 
-func run(ctx context.Context, dir string, stay bool) (err error) {
+func run(ctx context.Context, dir string, simulated, stay bool) (err error) {
 	root, err := lint.Root(".")
 	if err != nil {
 		return err
@@ -92,6 +95,28 @@ func run(ctx context.Context, dir string, stay bool) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if simulated {
+		return runSimulated(ctx, dir, stay)
+	}
+	return runReal(ctx, dir, stay)
+}
+
+func runSimulated(ctx context.Context, dir string, stay bool) error {
+	say("Starting a cluster of %d nodes on the simulator: the cluster is real, but no guest boots", nodes)
+	say("For real guests, run make demo as root, or with sudo that needs no password")
+	blank := filepath.Join(dir, "blank.raw")
+	if err := os.WriteFile(blank, make([]byte, api.MiB), 0o644); err != nil {
+		return err
+	}
+	c, err := startCluster(ctx, dir, "--hypervisor", "sim", "--image", "tiny="+blank)
+	if err != nil {
+		return err
+	}
+	c.simulated = true
+	return c.present(ctx, stay)
+}
+
+func runReal(ctx context.Context, dir string, stay bool) (err error) {
 	if err := prepared(); err != nil {
 		return err
 	}
@@ -108,10 +133,19 @@ func run(ctx context.Context, dir string, stay bool) (err error) {
 	}
 
 	say("Starting a cluster of %d nodes over them", nodes)
-	c, err := startCluster(ctx, dir, daemons.Sockets(), addresses)
+	flags := []string{"--hypervisor", "libvirt", "--image", "tiny=" + image}
+	for i, socket := range daemons.Sockets() {
+		flags = append(flags, "--libvirt-socket", socket, "--overlay-address", addresses[i])
+	}
+	c, err := startCluster(ctx, dir, flags...)
 	if err != nil {
 		return err
 	}
+	return c.present(ctx, stay)
+}
+
+// present runs the demo's commands, and then stops the cluster.
+func (c *clusterProcess) present(ctx context.Context, stay bool) (err error) {
 	defer func() { err = errors.Join(err, c.stop()) }()
 	if err := c.show(ctx); err != nil {
 		if ctx.Err() != nil {
@@ -182,11 +216,14 @@ func (c *clusterProcess) show(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if instance.Acceleration == "tcg" {
+	if instance.Acceleration == "tcg" && !c.simulated {
 		say("This machine has no KVM: the guest runs under software emulation, many times slower than on a real host")
 	}
 	if err := c.command(ctx, "vm", "show", vmName); err != nil {
 		return err
+	}
+	if c.simulated {
+		return c.command(ctx, "why", "vm/"+vmName)
 	}
 	if err := c.command(ctx, "vm", "console", vmName, "--replay", "--no-input", "--until", guestReady, "--timeout", bootTimeout.String()); err != nil {
 		return err
@@ -231,8 +268,12 @@ func (c *clusterProcess) waitRunning(ctx context.Context, vm string) (*api.Insta
 }
 
 func tryNext(c *clusterProcess) {
+	intro := "It runs. In another terminal, as root"
+	if c.simulated {
+		intro = "It runs on the simulator. In another terminal"
+	}
 	fmt.Printf(`
-It runs. In another terminal, as root, in this folder:
+%s, in this folder:
 
     source %s
     bin/debvisor vm list -o wide
@@ -243,7 +284,7 @@ It runs. In another terminal, as root, in this folder:
     echo "https://${DEBVISOR_ADDR%%%%,*}/  $DEBVISOR_KEY"   # the web panel, and the key to sign in with
     kill -9 "$(cat %s/node1/pid)"   # then: bin/debvisor cluster status
 
-`, c.envFile(), vmName, vmName, vmName, c.dir)
+`, intro, c.envFile(), vmName, vmName, vmName, c.dir)
 }
 
 func say(format string, args ...any) { fmt.Printf("\n-- "+format+"\n", args...) }
