@@ -87,9 +87,10 @@ func (r release) incompatible(t *testing.T, frozen, root string) (changes []stri
 // apidiff runs the tool on the module at root, whose types it reads from the build cache. Findings do not change its exit status.
 func apidiff(t *testing.T, root, flag, file string) string {
 	t.Helper()
-	program := goCommand(t, "tool", "-modfile=e2e/tools/go.mod", "-n", "apidiff")
+	program := filepath.Join(t.TempDir(), "apidiff")
+	goCommand(t, "build", "-modfile=e2e/tools/go.mod", "-o", program, "golang.org/x/exp/cmd/apidiff")
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), strings.TrimSpace(string(program)), "-m", flag, file, lint.Module)
+	cmd := exec.CommandContext(t.Context(), program, "-m", flag, file, lint.Module)
 	cmd.Dir = root
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -30,7 +30,7 @@ const protoPackage = "debvisor/v1"
 func plugins() [][]string {
 	return [][]string{
 		{"go", "run", "google.golang.org/protobuf/cmd/protoc-gen-go"},
-		{"go", "tool", "-modfile=e2e/tools/go.mod", "protoc-gen-go-grpc"},
+		{"go", "run", "-modfile=e2e/tools/go.mod", "google.golang.org/grpc/cmd/protoc-gen-go-grpc"},
 	}
 }
 

@@ -184,11 +184,11 @@ func TestRunAndPkgNarrowAStep(t *testing.T) {
 }
 
 func TestAStepReportsEveryKindOfFailure(t *testing.T) {
-	find := exec.CommandContext(t.Context(), "go", "tool", "-modfile=e2e/tools/go.mod", "-n", "gotestsum")
-	find.Dir = moduleRoot(t)
-	gotestsum, err := find.Output()
-	if err != nil {
-		t.Fatalf("build gotestsum: %v", err)
+	gotestsum := filepath.Join(t.TempDir(), "gotestsum")
+	build := exec.CommandContext(t.Context(), "go", "build", "-modfile=e2e/tools/go.mod", "-o", gotestsum, "gotest.tools/gotestsum")
+	build.Dir = moduleRoot(t)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build gotestsum: %v\n%s", err, out)
 	}
 	t.Chdir(plant(t, map[string]string{
 		"mixed/x_test.go": `
@@ -202,7 +202,7 @@ func TestAStepReportsEveryKindOfFailure(t *testing.T) {
 	}))
 	run := func(pkg string) *summary {
 		sum := &summary{}
-		runStep(t.Context(), strings.TrimSpace(string(gotestsum)), nil, "log.json", []string{"-vet=off", pkg}, sum)
+		runStep(t.Context(), gotestsum, nil, "log.json", []string{"-vet=off", pkg}, sum)
 		return sum
 	}
 	sum := run("./mixed")

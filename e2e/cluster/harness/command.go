@@ -43,6 +43,7 @@ func RunProgram(t testing.TB, env []string, program string, args ...string) Resu
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir = Root(t)
 	cmd.Env = slices.Concat([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "LC_ALL=C.UTF-8", "TZ=UTC", "DEBVISOR_TIMEOUT=1m"}, env) // the machine may be busy
+	cmd.Env = append(cmd.Env, "GORACE="+os.Getenv("GORACE"))
 	if os.Getenv(coverEnv) != "" {
 		cmd.Env = append(cmd.Env, "GOCOVERDIR="+os.Getenv("GOCOVERDIR"))
 	}

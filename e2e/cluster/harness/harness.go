@@ -64,7 +64,7 @@ func build(binary string) error {
 		return err
 	}
 	// With -trimpath, as "make build" has it: what that has compiled is not compiled again.
-	args := []string{"build", "-trimpath", "-buildvcs=false", "-o", binary}
+	args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", binary}
 	if packages := os.Getenv(coverEnv); packages != "" {
 		// A program writes its counters only if its main package is instrumented.
 		args = append(args, "-covermode=atomic", "-coverpkg=./cmd/debvisor,"+packages)
