@@ -70,7 +70,7 @@ func runTiers(ctx context.Context, gotestsum string, names []string, f filter) e
 			if args != nil {
 				log := filepath.Join(logDir, name+"-"+s.name+".json")
 				fmt.Printf("\n== %s: %s (log: %s)\n", name, s.name, log)
-				runStep(ctx, gotestsum, os.Stdout, log, withCoverage(args), sum)
+				runStep(ctx, gotestsum, os.Stdout, log, withCoverage(args), sum, s.env...)
 			}
 		}
 		fmt.Printf("\n== %s took %s\n", name, time.Since(began).Round(time.Second))
@@ -93,13 +93,14 @@ func withCoverage(args []string) []string {
 }
 
 // runStep runs go test with args and adds its results to the summary.
-func runStep(ctx context.Context, gotestsum string, out io.Writer, log string, args []string, sum *summary) {
+func runStep(ctx context.Context, gotestsum string, out io.Writer, log string, args []string, sum *summary, env ...string) {
 	_ = os.Remove(log) // a step that cannot start must not report the previous run
 	own := []string{"--format=pkgname", "--format-hide-empty-pkg", "--format-icons=text", "--jsonfile=" + log, "--"}
 	cmd := exec.CommandContext(ctx, gotestsum, append(own, args...)...)
 	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Env = append(os.Environ(), env...)
 	if slices.Contains(args, "-race") {
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=1")
+		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }

@@ -16,6 +16,7 @@ type step struct {
 	only     *regexp.Regexp // names of tests; nil: all
 	skip     *regexp.Regexp // names of tests to omit; nil: none
 	flags    []string       // for go test
+	env      []string       // added to its environment
 }
 
 // A tier also builds the files of the tiers below it, so that it can use their helpers.
@@ -30,8 +31,7 @@ var (
 	smokePackages = []string{"./e2e/cluster", "./e2e/demo", "./e2e/lifecycle"}
 	// racePackages share memory between goroutines. ./ha/... is omitted: under the race detector it
 	// needs more than eight minutes on two cores.
-	racePackages = []string{"./fsm", "./cluster/...", "./agent/...", "./api/...", "./plugins/...", "./internal/service/dns/...",
-		"./internal/service/vuln/...", "./internal/service/vuln/lib/vuln"}
+	racePackages = []string{"./fsm", "./cluster/...", "./agent/...", "./api/...", "./plugins/...", "./internal/...", "./cmd/..."}
 
 	serial = []string{"-p=1", "-parallel=1"}
 )
@@ -62,11 +62,12 @@ var labParts = []string{"lab-libvirt", "lab-storage", "lab-guests", "lab-hosts",
 // tiers are named after their make targets.
 var tiers = map[string][]step{
 	"test": {
-		{name: "unit", except: smokePackages, flags: []string{"-p=3", "-parallel=4", "-timeout=15m"}},
+		// These tests have small heaps, so they would spend much of their time collecting garbage.
+		{name: "unit", except: smokePackages, flags: []string{"-p=3", "-parallel=4", "-timeout=15m"}, env: []string{"GOGC=400"}},
 		{name: "smoke", packages: smokePackages, flags: append([]string{"-timeout=15m"}, serial...)},
 	},
 	"race": {
-		{name: "race", tags: []string{"e2e", "race"}, packages: racePackages, flags: []string{"-race", "-timeout=40m"}},
+		{name: "race", tags: []string{"e2e", "race"}, packages: racePackages, flags: []string{"-race", "-timeout=90m"}},
 	},
 	"e2e": {
 		{name: "packages", tags: e2eTags, requires: "e2e", except: []string{"./e2e/..."}, flags: []string{"-timeout=30m"}},
