@@ -8,11 +8,23 @@ MAKEFLAGS += --no-print-directory
 # Builds, linters and tests share these settings, so that the dependencies are compiled once.
 # VCS stamping is off: git refuses to answer in a checkout that belongs to another user.
 export CGO_ENABLED := 0
-# The project's own packages instantiate many generics. Without inlining, debug information and long type names in their
-# symbols, they compile about three times faster into a smaller binary. Go and the dependencies are compiled as usual.
 export GOFLAGS := $(strip $(GOFLAGS) $(filter-out $(GOFLAGS),-trimpath -buildvcs=false))
-ifeq ($(findstring -gcflags,$(GOFLAGS)),)
-GOFLAGS += '-gcflags=github.com/debvisor/debvisor/...=-l -dwarf=false -d=maxshapelen=64'
+
+# Binaries that are shipped or measured use Go's default compiler flags, as does any target with OPTIMIZE=1.
+export OPTIMIZE := $(or $(OPTIMIZE),$(filter deb release image image-scan bench bench-compare,$(MAKECMDGOALS)))
+
+# All other builds omit debug information, long type names and inlining, which halves the compiler's work (docs/building.md).
+# The packages in which tests and linters spend their time keep inlining. A GOFLAGS that has -gcflags is left as it is.
+QUICK := -dwarf=false -d=maxshapelen=64
+INLINED := std golang.org/x/crypto/... golang.org/x/tools/... honnef.co/... github.com/klauspost/... \
+  github.com/hashicorp/go-immutable-radix/...
+ifeq ($(OPTIMIZE)$(findstring -gcflags,$(GOFLAGS)),)
+GOFLAGS += '-gcflags=all=-l $(QUICK)' $(foreach pattern,$(INLINED),'-gcflags=$(pattern)=$(QUICK)')
+endif
+
+# The compiler, the linker and vet collect garbage less often. This does not change their output.
+ifeq ($(OPTIMIZE)$(findstring -toolexec,$(GOFLAGS)),)
+GOFLAGS += '-toolexec=env GOGC=400 GOMEMLIMIT=3GiB'
 endif
 
 BUILD := go build -ldflags '-s -w'
@@ -24,7 +36,7 @@ LINT_SINCE := 5d6e580
 # only on the command line, so that a variable in the environment cannot narrow the gate.
 RUN :=
 PKG :=
-TIER = build/tier -run '$(value RUN)' -pkg '$(PKG)' -gotestsum "$$(go tool -modfile=e2e/tools/go.mod -n gotestsum)"
+TIER = build/tier -run '$(value RUN)' -pkg '$(PKG)' -gotestsum build/gotestsum
 
 # The HashiCorp Vault that tests ask, where the machine has none of its own.
 VAULT := 1.21.4
@@ -48,7 +60,7 @@ ifeq ($(shell uname -s)-$(shell id -u),Linux-0)
 export DEBVISOR_REQUIRE_LIBVIRT ?= 1
 endif
 
-.PHONY: help panel build build-clients deb demo test test-all race e2e lab lint lint-go gosec holes fmt bench fuzz soak prove lifecycle
+.PHONY: help panel build build-clients deb demo unit test test-all race e2e lab lint lint-go gosec holes fmt bench fuzz soak prove lifecycle
 .PHONY: generate guest setup setup-test setup-race setup-e2e setup-lab setup-zfs setup-browser setup-vault setup-s3 setup-bench check-go clean build/tier
 
 help: ## list the targets
@@ -69,7 +81,8 @@ panel: ## build the web panel, which bin/debvisor embeds
 	@if e2e/setup/node.sh true; then $(MAKE) api/panel/dist/index.html.gz; \
 	  else echo "make: building without the panel: it needs Node 20.19 or newer, with npm"; fi
 
-api/panel/dist/index.html.gz: $(WEB)/node_modules/.package-lock.json $(shell find $(WEB) -path $(WEB)/node_modules -prune -o -type f -print)
+WEB_SOURCES := $(WEB)/node_modules/.package-lock.json $(shell find $(WEB) -path $(WEB)/node_modules -prune -o -type f -print)
+api/panel/dist/index.html.gz: $(WEB_SOURCES)
 	cd $(WEB) && $(CURDIR)/e2e/setup/node.sh npm run --silent build -- --logLevel warn
 
 $(WEB)/node_modules/.package-lock.json: $(WEB)/package.json $(WEB)/package-lock.json
@@ -80,21 +93,43 @@ build-clients: check-go ## check that the client commands build for macOS and Wi
 	GOOS=darwin GOARCH=arm64 $(BUILD) -o build/darwin/debvisor ./cmd/debvisor
 	GOOS=windows GOARCH=amd64 $(BUILD) -o build/windows/debvisor.exe ./cmd/debvisor
 
+# make build tolerates a missing panel. Packages and releases do not.
+.PHONY: build-with-panel
+build-with-panel: api/panel/dist/index.html.gz
+	@$(MAKE) build
+
 DEB_ARCH := amd64 arm64
 DEB_VERSION = $(shell packaging/version.sh)
-deb: build ## build the Debian packages in build/; DEB_ARCH=amd64 builds only that one
+deb: build-with-panel ## build the Debian packages in build/; DEB_ARCH=amd64 builds only that one
 	rm -f $(DEB_ARCH:%=build/debvisor_*_%.deb)
 	packaging/build.sh build '$(DEB_VERSION)' $(DEB_ARCH)
 
-demo: setup build guest ## start three nodes here and boot a real guest from an HCL file
-	go build -o build/demo ./e2e/demo
-	build/demo
+# make demo and make test first say what they will install. Without root or sudo, they omit the steps that need it.
+HAS_ROOT = $(shell e2e/setup/root.sh echo yes 2>/dev/null)
+define announce
+@e2e/setup/install.sh --plan $(1:%=e2e/setup/%-packages.txt)
+@e2e/setup/node.sh --plan
+@echo "setup: will download any missing Go modules into Go's cache, and npm packages into $(WEB)/node_modules"
+@$(if $(HAS_ROOT),test -e bin/guest/tiny.qcow2 || echo "setup: will download Debian's kernel and BusyBox for the guest in bin/guest")
+endef
+
+demo: check-go ## start three nodes here and boot a real guest from an HCL file; without root, a simulated one
+	$(call announce,guest)
+	@$(MAKE) $(if $(HAS_ROOT),guest) build
+	$(BUILD) -o build/demo ./e2e/demo
+	$(if $(HAS_ROOT),e2e/setup/root.sh env DEMO_EXIT=$(DEMO_EXIT) build/demo,build/demo -sim)
 
 # The gate has to give the same answer every time, so its property tests use one seed.
-test test-all: export RAPID_SEED ?= 1
+unit test test-all: export RAPID_SEED ?= 1
 
-test: build ## run the gate: linters, quick tests and one real guest; RUN=pattern and PKG=path select tests
-	@$(MAKE) -j2 guest setup-tofu build/tier $(if $(value RUN)$(PKG),,lint)
+unit: check-go ## run go test on PKG with the flags of the gate; installs nothing
+	go test -vet=off -run '$(value RUN)' $(or $(PKG),./...)
+
+test: check-go ## run the gate: linters, quick tests and one real guest; RUN=pattern and PKG=path select tests
+	$(call announce,guest test)
+	@test -d bin/opentofu-$(OPENTOFU) || echo "setup: will download OpenTofu into bin, if micromamba is installed"
+	@$(MAKE) $(if $(HAS_ROOT),guest setup-test) build
+	@$(MAKE) -j2 setup-tofu build/tier $(if $(value RUN)$(PKG),,lint)
 	@$(TIER) test
 
 race: setup-race setup-e2e setup-vault setup-s3 build/tier $(if $(value RUN)$(PKG),,build-clients) ## run tests under the race detector
@@ -104,9 +139,15 @@ e2e: setup-e2e setup-browser setup-vault setup-s3 setup-tofu build build/tier ##
 	@$(TIER) e2e
 
 TIME := 20m
-lifecycle: build ## play random administrator scenarios for TIME (20m); SEED=N or STEPS='...' repeats one
-	DEBVISOR_BINARY=$(CURDIR)/bin/debvisor go test -vet=off -count=1 -timeout=0 -v ./e2e/lifecycle \
+RACE :=
+lifecycle: $(if $(RACE),build-race,build) ## play random administrator scenarios for TIME (20m); SEED=N or STEPS='...' repeats one; RACE=1
+	$(if $(RACE),e2e/setup/races.sh build/races) env DEBVISOR_BINARY=$(CURDIR)/bin/debvisor$(if $(RACE),-race) \
+	  go test -vet=off -count=1 -timeout=0 -v ./e2e/lifecycle \
 	  -lifecycle.time=$(TIME) -lifecycle.seed=$(or $(SEED),0) -lifecycle.steps='$(STEPS)'
+
+.PHONY: build-race
+build-race: setup-race
+	CGO_ENABLED=1 $(BUILD) -race -o bin/debvisor-race ./cmd/debvisor
 
 LAB_PARTS := lab-libvirt lab-storage lab-guests lab-hosts lab-kvm lab-xen lab-xen-adapter lab-apps
 .PHONY: $(LAB_PARTS)
@@ -126,23 +167,30 @@ test-all: setup-lab setup-zfs setup-race setup-browser setup-vault setup-s3 setu
 	@$(MAKE) guest build/tier $(if $(value RUN)$(PKG),,lint build-clients)
 	@$(TIER) test race e2e lab
 
-lint: lint-go check-panel scripts ## run golangci-lint, the panel's type check and shellcheck
+lint: lint-go scripts ## run the Go linters, the panel's type check and shellcheck
+	@$(if $(HAS_ROOT)$(shell command -v npm),$(MAKE) check-panel,echo "make: skipping the panel's checks, which require Node and npm")
 
-GOLANGCI := go tool -modfile=e2e/tools/lint/go.mod golangci-lint run --issues-exit-code=0 --show-stats=false \
-  --output.json.path=build/lint.json
+# The tag planted is limited to its own package, because it would recompile everything that imports it.
+VET := go vet -vettool=$(CURDIR)/build/vettool -json
 lint-go: check-go
-	@mkdir -p build
-	$(GOLANGCI)
+	go build -C e2e/tools/lint -o $(CURDIR)/build/vettool
+	$(VET) -tags=e2e,lab,soak ./... >build/lint.json
+	$(VET) -tags=e2e,lab,soak,planted ./cluster >>build/lint.json
 	go run ./e2e/newcode $(LINT_SINCE) build/lint.json
 
 .PHONY: check-panel
-check-panel: $(WEB)/node_modules/.package-lock.json # types, and the tests of what needs no browser
-	cd $(WEB) && $(CURDIR)/e2e/setup/node.sh npm run --silent check
+check-panel: build/panel-types.ok # and the tests that need no browser
 	cd $(WEB) && $(CURDIR)/e2e/setup/node.sh npm run --silent test -- --reporter=dot
 
+build/panel-types.ok: $(WEB_SOURCES) $(shell find $(WEB)/src -type d)
+	cd $(WEB) && $(CURDIR)/e2e/setup/node.sh npm run --silent check
+	@mkdir -p build && touch $@
+
 .PHONY: scripts
-scripts: setup-test
-	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh e2e/lab/stock-*.sh packaging/{*.sh,postinst,prerm,postrm,guests-*,ansible-inventory}; fi
+scripts:
+	@$(if $(HAS_ROOT),$(MAKE) setup-test)
+	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh e2e/lab/stock-*.sh packaging/{*.sh,postinst,prerm,postrm,guests-*,ansible-inventory}; \
+	  else echo "make: skipping the check of the scripts, which requires shellcheck"; fi
 
 # Left out, since each names dozens of places that are right, see docs/security/scanners.md:
 # G115, whole numbers that may not fit: they are bounded before.
@@ -240,7 +288,9 @@ check-go:
 	@[[ "$$(go env GOVERSION)" =~ ^go1\.(2[1-9]|[3-9][0-9]) || "$$(go env GOVERSION)" == devel* ]] || \
 	  { echo "make: $$(go env GOVERSION) is too old; install Go 1.26, or any from 1.21 on, which fetches 1.26 by itself"; exit 1; }
 
+# go tool would ignore the flags above, and so compile the standard library again.
 build/tier: check-go
+	@go build -modfile=e2e/tools/go.mod -o build/gotestsum gotest.tools/gotestsum
 	@go build -o $@ ./e2e/tier
 
 include packaging/release.mk

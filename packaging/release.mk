@@ -33,7 +33,8 @@ mutation: check-go ## run mutation tests on api/authz, the admission checks and 
 
 lint-sarif: setup-jq ## run golangci-lint and write build/reports/lint.sarif
 	@mkdir -p build/reports
-	$(GOLANGCI) --output.sarif.path=build/lint-all.sarif $(PKG)
+	go tool -modfile=e2e/tools/lint/go.mod golangci-lint run --issues-exit-code=0 --show-stats=false \
+	  --output.json.path=build/lint.json --output.sarif.path=build/lint-all.sarif $(PKG)
 	status=0; go run ./e2e/newcode $(LINT_SINCE) build/lint.json | tee build/lint.txt || status=$$?; \
 	  jq --rawfile counted build/lint.txt -f packaging/lint-sarif.jq build/lint-all.sarif >build/reports/lint.sarif; exit $$status
 
@@ -50,9 +51,8 @@ BENCH_FLAGS := -count=6
 bench-compare: check-go ## compare the Go benchmarks with the last release, and report those above 110 %
 	packaging/bench-compare.sh $(LAST_RELEASE) '$(or $(PKG),./...)' -bench='$(or $(value RUN),.)' $(BENCH_FLAGS)
 
-# make build tolerates a missing panel; a release does not.
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
-release: setup-release api/panel/dist/index.html.gz build ## build a release in build/release; GPG_KEY=ID signs it
+release: setup-release build-with-panel ## build a release in build/release; GPG_KEY=ID signs it
 	packaging/release.sh $(LAST_RELEASE) $(PLATFORMS)
 
 IMAGE := debvisor:local

@@ -82,12 +82,13 @@ func TestEveryChangePassesAllChecks(t *testing.T) {
 		runs  []string
 		omits string
 	}{
-		"test": {[]string{"golangci-lint run", "./e2e/newcode", "npm run --silent check", "shellcheck", "build/tier -run"}, heavySetup},
+		"test": {[]string{"go vet -vettool", "./e2e/newcode", "npm run --silent check", "shellcheck", "build/tier -run"}, heavySetup},
 		"demo": {[]string{"guest-packages.txt"}, heavySetup},
 		"race": {[]string{"GOOS=darwin", "GOOS=windows"}, `lab/packages|browser`},
 	} {
 		// Even a dry run executes the recipe of the panel, which may install Node.
-		cmd := exec.CommandContext(t.Context(), "make", "--dry-run", "--always-make", "--old-file=panel", target)
+		cmd := exec.CommandContext(t.Context(), "make", "--dry-run", "--always-make", "HAS_ROOT=yes", "MAKE=make --old-file=panel",
+			"--old-file=panel", target)
 		cmd.Dir, cmd.Env = root, []string{"PATH=" + os.Getenv("PATH")}
 		out, err := cmd.CombinedOutput()
 		if err != nil {

@@ -6,6 +6,8 @@
 #
 # Installing needs root or sudo. No service is started by it, and one that
 # runs already is left alone.
+#
+# install.sh --plan LIST... only says what would be installed.
 set -euo pipefail
 
 say() { printf 'setup: %s\n' "$*"; }
@@ -14,13 +16,7 @@ installed() {
   [ "$(dpkg-query --show --showformat='${db:Status-Status}' "$1" 2>/dev/null)" = installed ]
 }
 
-as_root() {
-  if [ "$(id -u)" -eq 0 ]; then
-    "$@"
-  else
-    sudo -n "$@"
-  fi
-}
+as_root() { "$(dirname "$0")/root.sh" "$@"; }
 
 apt() {
   as_root env DEBIAN_FRONTEND=noninteractive DEBCONF_NOWARNINGS=yes apt-get -q -o DPkg::Lock::Timeout=300 "$@" </dev/null
@@ -101,10 +97,30 @@ libvirt_user() {
   fi
 }
 
+plan() {
+  local names
+  names=$(missing "$@" | cut -f1 | xargs)
+  if [ -z "$names" ]; then
+    return
+  elif ! as_root true 2>/dev/null; then
+    say "will not install these Debian packages, which needs root or sudo without a password: $names"
+    return
+  fi
+  say "will install these Debian packages and their dependencies: $names"
+  [ -e /usr/sbin/policy-rc.d ] || say "will write a temporary /usr/sbin/policy-rc.d, so that they start no service"
+  if [[ $names == *libvirt-daemon-driver-qemu* ]] && ! getent passwd libvirt-qemu >/dev/null; then
+    say "will add the system user libvirt-qemu"
+  fi
+}
+
 main() {
   local list
   if ! command -v apt-get >/dev/null; then
     say "this machine has no apt-get; the tests that need Debian packages say so and are skipped"
+    return
+  fi
+  if [ "$1" = --plan ]; then
+    plan "${@:2}"
     return
   fi
   # make -j may run this script twice at once, and apt-get update does not wait for its lock.
@@ -113,7 +129,7 @@ main() {
   list=$(missing "$@")
   if [ -z "$list" ]; then
     say "all packages of $* are installed"
-  elif [ "$(id -u)" -ne 0 ] && ! sudo -n true 2>/dev/null; then
+  elif ! as_root true 2>/dev/null; then
     say "missing, and installing needs root or sudo without a password:"
     cut -f1 <<<"$list"
     say "run: sudo $0 $*"
