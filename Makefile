@@ -10,20 +10,24 @@ MAKEFLAGS += --no-print-directory
 export CGO_ENABLED := 0
 export GOFLAGS := $(strip $(GOFLAGS) $(filter-out $(GOFLAGS),-trimpath -buildvcs=false))
 
-# Binaries that are shipped or measured use Go's default compiler flags, as does any target with OPTIMIZE=1.
+# Binaries that are shipped or measured compile Go and the dependencies as usual, as does any target with OPTIMIZE=1.
 export OPTIMIZE := $(or $(OPTIMIZE),$(filter deb release image image-scan bench bench-compare,$(MAKECMDGOALS)))
 
-# All other builds omit debug information, long type names and inlining, which halves the compiler's work (docs/building.md).
+# Everything else is compiled without debug information, long type names and inlining, which is much quicker (docs/building.md).
 # The packages in which tests and linters spend their time keep inlining. A GOFLAGS that has -gcflags is left as it is.
 QUICK := -dwarf=false -d=maxshapelen=64
 INLINED := std golang.org/x/crypto/... golang.org/x/tools/... honnef.co/... github.com/klauspost/... \
   github.com/hashicorp/go-immutable-radix/...
-ifeq ($(OPTIMIZE)$(findstring -gcflags,$(GOFLAGS)),)
+ifeq ($(findstring -gcflags,$(GOFLAGS)),)
+ifeq ($(OPTIMIZE),)
 GOFLAGS += '-gcflags=all=-l $(QUICK)' $(foreach pattern,$(INLINED),'-gcflags=$(pattern)=$(QUICK)')
+else
+GOFLAGS += '-gcflags=github.com/debvisor/debvisor/...=-l $(QUICK)'
+endif
 endif
 
 # The compiler, the linker and vet collect garbage less often. This does not change their output.
-ifeq ($(OPTIMIZE)$(findstring -toolexec,$(GOFLAGS)),)
+ifeq ($(findstring -toolexec,$(GOFLAGS)),)
 GOFLAGS += '-toolexec=env GOGC=400 GOMEMLIMIT=3GiB'
 endif
 
