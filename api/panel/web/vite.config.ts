@@ -82,6 +82,5 @@ export default defineConfig({
     },
   },
   server: node ? { proxy: { '^/(v1|ofrep)': { target: `https://${node}`, secure: false, changeOrigin: true, ws: true, headers: { origin: `https://${node}` } } } } : {},
-  // Each test file gets a new thread, which starts faster than a new process.
-  test: { include: ['src/**/*.test.ts'], environment: 'node', pool: 'threads' },
+  test: { include: ['src/**/*.test.ts'], environment: 'node' },
 })
