@@ -16,11 +16,11 @@ import (
 // plantedFaults has one fault on each of its lines 4 to 11. That of line 6 is found only with the facts about a dependency.
 var plantedFaults = `package x_test
 import ("fmt"; "os"; "strings")
-func Faults(ok bool) error {
+func Faults() error {
 	os.Remove("x")
 	fmt.Fprintf(os.Stdout, "%d", "x")
 	_ = strings.Title("x")
-	if ok == true { return nil }
+	for _ = range os.Args { return nil }
 	if 1 == len(os.Args) { return nil }; return nil
 } // ` + strings.Repeat("x", 136) + `
 func spare() {}
@@ -58,7 +58,7 @@ func TestEachLinterFindsItsFault(t *testing.T) {
 		}
 		got = append(got, fmt.Sprint(f.Pos.Line, " ", f.FromLinter))
 	}
-	for _, want := range []string{"4 errcheck", "5 printf", "6 SA1019", "7 S1002", "8 ST1017", "9 lll", "10 unused", "11 structtag"} {
+	for _, want := range []string{"4 errcheck", "5 printf", "6 SA1019", "7 S1005", "8 ST1017", "9 lll", "10 unused", "11 structtag"} {
 		if !slices.Contains(got, want) {
 			t.Errorf("%q is not among %q", want, got)
 		}
