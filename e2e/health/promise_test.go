@@ -152,7 +152,7 @@ func (p promise) metric(w *world) string {
 // The loops of each set-up keep its promise. The step is no divisor of an hour, so that it meets every phase of a schedule.
 func TestACalmWeekRaisesNoAlert(t *testing.T) {
 	t.Parallel()
-	passCalmWeek(t, 84*time.Minute)
+	passCalmWeek(t, 56*time.Minute) // a played task takes one step, and must meet an RTO of one hour
 }
 
 // passCalmWeek evaluates the alert rules after each step.
