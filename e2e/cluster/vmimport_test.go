@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -32,6 +33,9 @@ type importSource struct {
 
 func newImportSource(t *testing.T, c *harness.Cluster, name string) *importSource {
 	t.Helper()
+	if _, err := exec.LookPath("qemu-img"); err != nil {
+		t.Skip("requires qemu-img: install the Debian package qemu-utils")
+	}
 	dir := t.TempDir()
 	s := &importSource{t: t, c: c, name: name, conf: filepath.Join(dir, "100.conf"), disk: filepath.Join(dir, "vm-100-disk-0")}
 	s.check(os.WriteFile(s.conf, fmt.Appendf(nil, "name: %s\nmemory: 128\nvirtio0: tank:vm-100-disk-0\n", name), 0o600))

@@ -50,6 +50,9 @@ type store struct {
 // on is what a host has. keys is where it remembers those.
 func (s *san) on(t testing.TB, host, keys string) store {
 	t.Helper()
+	if _, err := exec.LookPath("qemu-img"); err != nil {
+		t.Skip("requires qemu-img: install the Debian package qemu-utils")
+	}
 	files, err := dir.Open(dir.Config{})
 	if err != nil {
 		t.Fatal(err)

@@ -122,6 +122,9 @@ func TestSetAndCreateChangeOnlyWhatIsGiven(t *testing.T) {
 
 func TestImportOfAnOVAAndAProxmoxVM(t *testing.T) {
 	t.Parallel()
+	if _, err := exec.LookPath("qemu-img"); err != nil {
+		t.Skip("requires qemu-img: install the Debian package qemu-utils")
+	}
 	u, dir := userOfDev(t, t.TempDir()), t.TempDir()
 	for _, name := range []string{"virtualbox.ovf", "100.conf"} {
 		text, err := os.ReadFile("../../../../internal/service/vmimport/lib/vmsource/testdata/" + name)
