@@ -119,13 +119,6 @@ func (c *copies) why(turn *copyTurn, l copyLimits) string {
 	return fmt.Sprintf("queued: %d of %d allowed copies are running on this node", c.running, l.node)
 }
 
-// inPool is how many copies into the pool run now.
-func (c *copies) inPool(pool string) int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.pools[pool]
-}
-
 // claims says which volumes are being worked on, so that no guest starts on one
 // that is being read, and none is read that a guest is about to write to. Any
 // number may read one at a time. Its zero value is ready.

@@ -59,7 +59,7 @@ func TestCopiesTakeTurns(t *testing.T) {
 	second()
 	third()
 	wg.Wait()
-	if c.running != 0 || c.inPool("a") != 0 || len(c.waiting) != 0 {
+	if c.running != 0 || c.pools["a"] != 0 || len(c.waiting) != 0 {
 		t.Errorf("places are lost: %+v", &c)
 	}
 }

@@ -54,7 +54,7 @@ func (c Config) run(ctx context.Context, l control.Leader) error {
 		view := c.State.Read()
 		began := time.Now()
 		survey := began.After(nextSurvey)
-		due := c.entries(view, l.Now(view), survey)
+		due := c.Due(view, l.Now(view), survey)
 		rest := max(pause, restShare*time.Since(began))
 		if survey {
 			nextSurvey = began.Add(max(surveyPause, restShare*rest))
@@ -93,10 +93,8 @@ type look struct {
 	placed  bool // a standby has got a node, so the picture is out of date
 }
 
-// Due lists the entries to propose now.
-func (c Config) Due(view *fsm.View, now time.Time) []fsm.Entry { return c.entries(view, now, true) }
-
-func (c Config) entries(view *fsm.View, now time.Time, survey bool) []fsm.Entry {
+// Due lists the entries to propose now. A survey also checks the standbys that have a node.
+func (c Config) Due(view *fsm.View, now time.Time, survey bool) []fsm.Entry {
 	l := &look{Config: c, view: view, now: now, survey: survey}
 	l.cluster = sync.OnceValue(func() Placement { return c.Picture(view) })
 	for f := range fsm.FormerCopies.All(view) {

@@ -209,7 +209,7 @@ func (w *world) nextEntry() *fsm.Entry {
 			work = append(work, new(fsm.SaveFormerCopy.Entry(standbytest.Saved(view, f))))
 		}
 	}
-	for _, e := range w.leader().Due(view, w.now) {
+	for _, e := range w.leader().Due(view, w.now, true) {
 		work = append(work, &e)
 	}
 	return cmp.Or(work...)
