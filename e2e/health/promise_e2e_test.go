@@ -2,12 +2,9 @@
 
 package health_test
 
-import (
-	"testing"
-	"time"
-)
+import "testing"
 
-func TestACalmWeekInShortStepsRaisesNoAlert(t *testing.T) {
+func TestACalmWeekRaisesNoAlert(t *testing.T) {
 	t.Parallel()
-	passCalmWeek(t, 7*time.Minute)
+	stayCalm(t, 7*day)
 }

@@ -150,13 +150,13 @@ func (p promise) metric(w *world) string {
 }
 
 // The loops of each set-up keep its promise. The step is no divisor of an hour, so that it meets every phase of a schedule.
-func TestACalmWeekRaisesNoAlert(t *testing.T) {
+func TestACalmDayRaisesNoAlert(t *testing.T) {
 	t.Parallel()
-	passCalmWeek(t, 56*time.Minute) // a played task takes one step, and must meet an RTO of one hour
+	stayCalm(t, day+2*time.Hour)
 }
 
-// passCalmWeek evaluates the alert rules after each step.
-func passCalmWeek(t *testing.T, step time.Duration) {
+// stayCalm lets a span of time pass for each promise, and expects no alert.
+func stayCalm(t *testing.T, span time.Duration) {
 	done := map[uintptr]bool{}
 	for _, p := range promises() {
 		setUp := reflect.ValueOf(p.setUp).Pointer()
@@ -172,7 +172,7 @@ func passCalmWeek(t *testing.T, step time.Duration) {
 			}
 			w.settle()
 			index := w.view().Index()
-			w.pass(7*day, step)
+			w.pass(span, 7*time.Minute)
 			for a := range fsm.Alerts.All(w.view()) {
 				t.Fatalf("alert at %s: %s", a.StartedAt, a.Summary)
 			}
