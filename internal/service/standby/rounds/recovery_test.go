@@ -363,7 +363,9 @@ func TestARebuiltStandbyKeepsItsLastRoundUntilTheNextOne(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 2)
 			manifest := w.standby().Held.Content.Manifest
-			offered := func(c *inventory.Copy) bool { return c.OnlyStored && c.Stored.Manifest == manifest && c.Part("root") != nil }
+			offered := func(c *inventory.Copy) bool {
+				return c.OnlyStored && c.Stored.Manifest == manifest && c.Part("root") != nil
+			}
 			w.sendError = "the disk is dead"
 			harm(w)
 			w.pass(time.Minute)
