@@ -12,10 +12,11 @@ import (
 )
 
 // TestRandomLogsKeepEveryPromise is a few long logs; together they must have
-// met every operation both carried out and refused.
+// met every operation both carried out and refused. The checks cost thirty times as much as a log, so further logs, which search for
+// rare outcomes, check only the operations that are still missing one.
 func TestRandomLogsKeepEveryPromise(t *testing.T) {
 	t.Parallel()
-	const logs, logsMax, long = 24, 96, 1400
+	const logs, logsMax, long = 24, 400, 1400
 	accepted, refused := map[string]int{}, map[string]int{}
 	never := map[string]bool{ // by their nature
 		"accepted " + fsm.ActivateVersion.Op():       true, // a new cluster has the newest version
@@ -33,6 +34,9 @@ func TestRandomLogsKeepEveryPromise(t *testing.T) {
 	}
 	for seed := uint64(0); seed < logs || seed < logsMax && slices.ContainsFunc(fsm.Ops(), unseen); seed++ {
 		grow(t, newGenerator(t, seeded(seed)), long, func(m *fsmtest.Machine, before *fsm.View, e fsm.Entry, out fsm.Outcome, y *fsm.Yield) {
+			if seed >= logs && !unseen(e.Op) {
+				return
+			}
 			if out.Err == nil {
 				accepted[e.Op]++
 			} else {
