@@ -58,6 +58,9 @@ func Settings(kind string) []Setting {
 
 func settingsOf(b *block, prefix string, fields []string) (out []Setting) {
 	for _, a := range b.attrs {
+		if a.sensitive() {
+			a.shape = secret // it has no syntax, and so no flag
+		}
 		out = append(out, Setting{Path: prefix + a.name, Boolean: a.shape == boolean, shape: a.shape, secret: a.reference == a.json(),
 			List: a.shape == texts || a.shape == integers || a.shape == labels, fields: append(slices.Clone(fields), a.json())})
 	}
