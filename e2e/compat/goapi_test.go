@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -72,11 +73,24 @@ func TestIncompatibleGoChangesAreDetected(t *testing.T) {
 	}
 }
 
+// internalFolders matches the path of an internal package up to its name.
+var internalFolders = regexp.MustCompile(`/internal/(\w+/)*`)
+
+// onlyMovesInternalType reports whether two signatures differ only in the folder of a package that other modules cannot import.
+func onlyMovesInternalType(change string) bool {
+	_, signatures, _ := strings.Cut(change, ": changed from ")
+	before, after, _ := strings.Cut(signatures, " to ")
+	return before != after && internalFolders.ReplaceAllString(before, "/internal/") == internalFolders.ReplaceAllString(after, "/internal/")
+}
+
 // incompatible compares the module at root with a file that apidiff wrote, and omits the accepted changes.
 func (r release) incompatible(t *testing.T, frozen, root string) (changes []string) {
 	t.Helper()
 	for line := range strings.Lines(apidiff(t, root, "-incompatible", frozen)) {
 		change := strings.TrimPrefix(strings.TrimSpace(line), "- ")
+		if onlyMovesInternalType(change) {
+			continue
+		}
 		if !slices.ContainsFunc(accepted[r], func(prefix string) bool { return strings.HasPrefix(change, prefix) }) {
 			changes = append(changes, change)
 		}
