@@ -17,7 +17,9 @@ type guideException struct {
 }
 
 var guideExceptions = map[string][]guideException{
-	"5d6e580":  nil,
+	"5d6e580": {
+		{"export", "debvisor image delete web-root --yes", 3, "an import creates no image for a disk, because that could lose data"},
+	},
 	"d94af1b2": nil,
 	release3:   nil,
 }
