@@ -38,6 +38,8 @@ const (
 	EventForwardFailed       = "forward_failed"
 	EventAPIAddressFailed    = "api_address_failed"
 	EventOverlayBroken       = "overlay_broken"
+	EventBridgeMissing       = "bridge_missing"
+	EventFirewallUnavailable = "firewall_unavailable"
 	EventDNSNotServed        = "dns_not_served"
 	EventDNSSecondaryLag     = "dns_secondary_lag"
 	EventDNSSECExpiring      = "dnssec_expiring"
@@ -151,6 +153,8 @@ var conditionCodes = []ConditionCode{
 	{EventAppWithdrawn, SeverityWarning, 0, 3, "", "The installed version of an app was withdrawn."},
 	{EventAppFailing, SeverityWarning, time.Minute, 3, "", "The upgrade of an app was aborted, or one of its VMs or volumes is missing."},
 	{EventImageMissing, SeverityWarning, 15 * time.Minute, 4, "", "No node has the file of an image that cannot be downloaded."},
+	{EventBridgeMissing, SeverityWarning, 15 * time.Minute, 4, "", "A node lacks the bridge of a network, so VMs have no uplink there."},
+	{EventFirewallUnavailable, SeverityCritical, time.Minute, 4, "", "The node of a VM cannot apply its firewall."},
 	{EventServicePanicked, SeverityWarning, 0, 4, "", "A service of a node has hit an internal error since its agent started."},
 	{EventAuditLogDamaged, SeverityWarning, 0, 4, "", "The audit log of a node is damaged, or lacks records."},
 	{EventBackupStoreFilling, SeverityWarning, time.Minute, 4, "", "The file system of a backup store is nearly full."},

@@ -53,6 +53,7 @@ type FieldChange struct {
 	Field  string          `json:"field"` // as "disks[0].size_bytes"
 	Before json.RawMessage `json:"before,omitzero"`
 	After  json.RawMessage `json:"after,omitzero"`
+	Item   string          `json:"item,omitzero"` // name of the list item that has this field, if the item's index has changed
 }
 
 // AuditReport is the progress of a verification of the journal, and with Done
