@@ -2,6 +2,7 @@ package api
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -123,6 +124,11 @@ type RestoreTest struct {
 	Passed   bool          `json:"passed"`
 	Duration time.Duration `json:"duration_ns"` // from the request until the guest was up: the measured RTO
 	Detail   string        `json:"detail,omitzero"`
+}
+
+// BootUnconfirmed reports whether a test has passed without a sign of life from the guest. Every release stores that in Detail.
+func (t *RestoreTest) BootUnconfirmed() bool {
+	return t != nil && t.Passed && strings.HasPrefix(t.Detail, "restored and started")
 }
 
 // Good reports whether the backup can be restored, as far as the cluster knows.

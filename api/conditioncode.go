@@ -63,6 +63,8 @@ const (
 	EventStandbyBlocked      = "standby_blocked"
 	EventWritesLeftBehind    = "writes_left_behind"
 	EventAppFailing          = "app_failing"
+	EventVMsFailedOver       = "vms_failed_over"
+	EventComplianceViolated  = "compliance_violated"
 	EventImageMissing        = "image_missing"
 	EventServicePanicked     = "service_panicked"
 	EventAuditLogDamaged     = "audit_log_damaged"
@@ -155,6 +157,8 @@ var conditionCodes = []ConditionCode{
 	{EventImageMissing, SeverityWarning, 15 * time.Minute, 4, "", "No node has the file of an image that cannot be downloaded."},
 	{EventBridgeMissing, SeverityWarning, 15 * time.Minute, 4, "", "A node lacks the bridge of a network, so VMs have no uplink there."},
 	{EventFirewallUnavailable, SeverityCritical, time.Minute, 4, "", "The node of a VM cannot apply its firewall."},
+	{EventVMsFailedOver, SeverityWarning, 0, 4, "", "A node was lost, and its VMs were restarted elsewhere or are still down."},
+	{EventComplianceViolated, SeverityInfo, 15 * time.Minute, 4, "", "VMs violate a compliance rule."},
 	{EventServicePanicked, SeverityWarning, 0, 4, "", "A service of a node has hit an internal error since its agent started."},
 	{EventAuditLogDamaged, SeverityWarning, 0, 4, "", "The audit log of a node is damaged, or lacks records."},
 	{EventBackupStoreFilling, SeverityWarning, time.Minute, 4, "", "The file system of a backup store is nearly full."},

@@ -15,6 +15,11 @@ type HistoryItem struct {
 	Action    string          `json:"action"` // create, update or delete
 	Before    json.RawMessage `json:"before,omitzero"`
 	After     json.RawMessage `json:"after,omitzero"`
+
+	Through string `json:"through,omitzero"` // the job, or the proposal and its runbook, that made the change
+	// with parts=true: the changed parts, e.g. the records of a zone; before and after are omitted if only parts have changed
+	Parts     []Change `json:"parts,omitzero"`
+	PartsMore int      `json:"parts_more,omitzero"` // number of changed parts that are not listed
 }
 
 // Explanation tells in plain sentences why an object is as it is, oldest

@@ -75,6 +75,8 @@ type Instance struct {
 	Asked    *Asked          `json:"asked,omitzero"`     // last local start or stop while the cluster had no leader
 	Told     Told            `json:"told,omitzero"`      // position of the node's latest report; older reports are rejected
 
+	Recovered *Recovery `json:"recovered,omitzero" since:"4"` // the host failure that led to the VM's last placement
+
 	StoredSecrets map[string]uint64 `json:"stored_secrets,omitzero"` // versions of external secrets that the node last saw, by reference
 
 	Migration     *Migration `json:"migration,omitzero"`      // set during a migration

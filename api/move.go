@@ -20,6 +20,8 @@ type Survival struct {
 	Down     []string `json:"down,omitzero"`  // keys of VMs that would stay down then, at most SurvivalDownMax
 
 	NoRoom int `json:"no_room,omitzero"` // most VMs that would stay down for lack of capacity alone; never those on local disks
+	// most VMs on local disks for which the other nodes would then lack the memory or CPUs, after a migration or a restore
+	NoRoomLocal int `json:"no_room_local,omitzero"`
 }
 
 // SurvivalText is one line for people: "survives the loss of: any 1 node yes,

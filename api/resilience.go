@@ -63,12 +63,16 @@ func QuorumText(all []Survival) string {
 	})
 }
 
-// CapacityText says in one line whether the remaining nodes have room for the VMs that can move.
+// CapacityText says in one line whether the remaining nodes have room for the VMs.
 func CapacityText(all []Survival) string {
 	return eachFailure(all, "none, there is no other node", func(s Survival) string {
 		switch {
 		case !s.Known:
 			return "unknown"
+		case s.NoRoom > 0 && s.NoRoomLocal > 0:
+			return fmt.Sprintf("no room for %s and %d on local disks", vmCount(s.NoRoom), s.NoRoomLocal)
+		case s.NoRoomLocal > 0:
+			return "no room for " + vmCount(s.NoRoomLocal) + " on local disks"
 		case s.NoRoom > 0:
 			return "no room for " + vmCount(s.NoRoom)
 		}

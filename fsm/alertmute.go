@@ -39,7 +39,7 @@ func AlertOutage(r Reader, a *api.Alert, now time.Time) *api.Alert {
 }
 
 func outageOf(r Reader, node *api.Node, a *api.Alert, now time.Time) *api.Alert {
-	if a.Labels["event"] == api.EventNodeDown {
+	if a.Labels["event"] == api.EventNodeDown || a.Labels["event"] == api.EventVMsFailedOver && r.ClusterVersion() >= versionRecovered {
 		return nil
 	}
 	for down := range Alerts.By(r, "node_down", node.Name) {

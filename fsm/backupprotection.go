@@ -49,6 +49,8 @@ type BackupVerdict struct {
 	Cause  string // the store that explains a VM's verdict, or the node that explains a store's
 	// Inherited marks a failure of a VM that only repeats that of its store.
 	Inherited bool
+	// Unbooted is the backup whose restore test has passed without a sign of life from the guest.
+	Unbooted string
 }
 
 func (v BackupVerdict) ok(reason string) BackupVerdict { return v.with(api.ConditionOK, reason, "") }

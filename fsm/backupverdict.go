@@ -256,6 +256,10 @@ func (d *backupDestination) restoreTest(tested *api.Backup) BackupVerdict {
 		return v.failing("its last restore test took longer than the RTO of policy "+d.policy.Name, next)
 	}
 	v = v.ok("its last restore test passed")
+	if tested.Test.BootUnconfirmed() {
+		v = v.ok("its last restore test restored its disks")
+		v.Unbooted = tested.Name
+	}
 	if d.policy.Test == nil || d.now.Sub(v.At) < d.policy.Test.Every+testDueGrace {
 		return v
 	}

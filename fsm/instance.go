@@ -90,7 +90,7 @@ func assignInstance(tx *Tx, in Assignment) (*api.Instance, *api.Error) {
 	return Instances.put(tx, api.Instance{
 		Meta: api.Meta{Name: in.VM, ID: in.VM}, VM: api.Key(vm.Tenant, vm.Name), Gen: gen,
 		Owner: in.Node, OwnerEpoch: in.Epoch, Decision: &decision, AssignedAt: tx.Time,
-		Guard: GuardOn(tx, node, vm), HardwareVersion: i.HardwareVersion, Devices: devices, Dedicated: claim,
+		Guard: GuardOn(tx, node, vm), HardwareVersion: i.HardwareVersion, Devices: devices, Dedicated: claim, Recovered: recovered(tx, &i),
 		State: api.InstanceAssigned, Restarts: i.Restarts, SnapshotSlot: i.SnapshotSlot, GivenUp: tried, Drill: i.Drill, StoredSecrets: i.StoredSecrets,
 	}), nil
 }

@@ -188,3 +188,14 @@ func StandingOf(n *api.Node) timing.Standing {
 func timesOf(f api.FailoverTimes) timing.Times {
 	return timing.Times{Renew: f.Renew, Lease: f.Lease, Watchdog: f.Watchdog, Expiry: f.Expiry}
 }
+
+// versionRecovered is the cluster version from which an instance remembers its failover.
+const versionRecovered = 4
+
+// recovered is the host failure that a new assignment ends; nil: there was none.
+func recovered(tx *Tx, i *api.Instance) *api.Recovery {
+	if tx.ClusterVersion() < versionRecovered || i.Drill != nil {
+		return nil
+	}
+	return i.Recovery
+}

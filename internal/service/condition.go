@@ -40,6 +40,8 @@ type Condition struct {
 	Superseded bool
 	// Reveals is a further kind that a reader must be allowed to list, because the reason describes its objects.
 	Reveals string
+	// Names are further objects that a reader must be allowed to see, because the reason names them.
+	Names []Ref
 	// Incomplete marks the condition that stands in for those that a judge did not report, because it panicked.
 	Incomplete bool
 }
@@ -58,6 +60,7 @@ func (l List) ConditionsOf(e *Evidence, kind, key string) []*Condition {
 			}
 		}
 	}
+	r.contain(func() { l.sumUp(r, kind == "") })
 	for _, c := range r.conditions {
 		r.kind = c.Kind
 		r.contain(func() { l.advise(e.View, c) })
@@ -273,6 +276,8 @@ func (c *Condition) VisibleTo(reader Caller) bool {
 	case reader.TenantBound() && c.Tenant == "" && c.Kind != api.KindTenant:
 		return false
 	case c.Reveals != "" && !reader.Decide(authz.List, c.Reveals, &api.Meta{Tenant: c.OwningTenant()}).Allowed:
+		return false
+	case slices.ContainsFunc(c.Names, func(named Ref) bool { return !reader.Sees(named.Kind, named.Key) }):
 		return false
 	case c.Kind == authz.KindCluster:
 		return reader.Decide(authz.Read, authz.KindCluster, &api.Meta{}).Allowed

@@ -17,6 +17,7 @@ type Service struct {
 	// PlanNotes adds to every plan what its rows do not say. An error refuses the plan.
 	PlanNotes func(c Caller, plan *Plan) error
 	Why       map[string]Why
+	Parts     map[string]Parts
 	// Conditions judges the promises of each kind. Several services may judge one kind, under different codes.
 	Conditions map[string]Judge
 	// Advise may replace the next command of any failing condition, if it knows of a step that has to come first.

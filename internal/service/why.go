@@ -60,11 +60,57 @@ func ByText(r *api.Record) string {
 	case kind == api.KindToken:
 		return "with a join token"
 	case fsm.ProposalOfRequest(r.RequestID) != "":
-		return "by " + name + " through proposal " + fsm.ProposalOfRequest(r.RequestID)
+		return "by " + name + " through " + proposalText(r)
 	case found:
 		return "by " + name
 	}
 	return "by " + r.By
+}
+
+// AuthorText is ByText for one change of a record, with the job that made it.
+func AuthorText(r *api.Record, c *api.Change) string {
+	if job := jobText(r, c); job != "" {
+		return "by " + job
+	}
+	return ByText(r)
+}
+
+// ThroughText names the job, or the proposal and its runbook, that made a change; empty: none did.
+func ThroughText(r *api.Record, c *api.Change) string {
+	if fsm.ProposalOfRequest(r.RequestID) != "" {
+		return proposalText(r)
+	}
+	return jobText(r, c)
+}
+
+func proposalText(r *api.Record) string {
+	name := fsm.ProposalOfRequest(r.RequestID)
+	for _, c := range r.Changes {
+		if c.Kind != api.KindProposal || c.Key != name {
+			continue
+		}
+		if _, p := Sides[api.Proposal](&c); p.Runbook != "" {
+			return "proposal " + name + " of runbook " + p.Runbook
+		}
+	}
+	return "proposal " + name
+}
+
+// jobText finds the action that started with a change of its VM or task. One record can start the actions of several jobs.
+func jobText(r *api.Record, c *api.Change) string {
+	_, changed := Sides[api.Meta](c)
+	for _, other := range r.Changes {
+		if other.Kind != fsm.JobTargets.Kind() {
+			continue
+		}
+		was, is := Sides[api.JobTarget](&other)
+		concerned := c.Kind == api.KindTask && is.Task == c.Key || c.Kind == api.KindVM && is.VMID == changed.ID && is.Task == ""
+		if concerned && was.State == api.RunPending && is.State == api.RunRunning {
+			job, number, _ := strings.Cut(is.Run, ".")
+			return "job " + job + " (run " + number + ")"
+		}
+	}
+	return ""
 }
 
 // ReasonText is a reason as the end of a sentence; empty if there is none.

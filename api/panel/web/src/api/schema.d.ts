@@ -15505,6 +15505,7 @@ export interface components {
             known: boolean;
             /** Format: int64 */
             no_room?: number;
+            no_room_local?: number;
             /** Format: int64 */
             nodes: number;
             quorum: boolean;
