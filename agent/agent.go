@@ -286,6 +286,8 @@ type Agent struct {
 	synced   chan struct{}   // closed once the tables were read through the leader
 	syncOnce sync.Once
 	running  atomic.Bool
+
+	awaitsSupervisor atomic.Bool
 }
 
 // New makes an agent. It reads the records that an earlier one left in the

@@ -85,10 +85,15 @@ func (a *Agent) awaitSupervisor(ctx context.Context) (supervisor.Status, error) 
 	if a.config.Supervisor == nil {
 		return supervisor.Status{}, nil
 	}
+	defer a.awaitsSupervisor.Store(false)
 	return awaitStatus(ctx, a.config.Supervisor, func() {
+		a.awaitsSupervisor.Store(true)
 		a.log.Error("the supervisor is not responding; this node cannot register until you start it")
 	})
 }
+
+// AwaitsSupervisor reports whether the node cannot register, because its supervisor is not responding.
+func AwaitsSupervisor(a *Agent) bool { return a.awaitsSupervisor.Load() }
 
 // awaitStatus blocks until a supervisor has said what it guards, and complains once if that
 // takes long.

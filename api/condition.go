@@ -21,10 +21,27 @@ type Condition struct {
 	Severity string `json:"severity"` // of that problem: info, warning or critical
 	Reason   string `json:"reason"`
 	Next     string `json:"next,omitzero"` // the command to run next
+	Advice   Advice `json:"advice,omitzero"`
 
 	ObservedAt time.Time `json:"observed_at,omitzero"` // time of the evidence; absent: there is none
 	CausedBy   string    `json:"caused_by,omitzero"`   // KIND/NAME of an object whose own condition explains this one
 	NotSetUp   bool      `json:"not_set_up,omitzero"`  // the state is unknown because a safeguard was never configured
+}
+
+// Advice says how to end a problem: first the manual step, then the command. A failing condition has at least one of them.
+type Advice struct {
+	Manual  string        `json:"manual,omitzero"`  // what a person has to do or decide, in full sentences
+	Command string        `json:"command,omitzero"` // that repairs; words in capitals stand for values that only the user knows
+	Action  *AdviceAction `json:"action,omitzero"`  // absent: the command needs values, or a confirmation of its own
+}
+
+// AdviceAction is the API request that does the same as an advised command. It accepts plan=true.
+type AdviceAction struct {
+	Label  string `json:"label"` // for a button
+	Method string `json:"method"`
+	Path   string `json:"path"`
+	Tenant string `json:"tenant,omitzero"` // for the query parameter of that name
+	Body   string `json:"body,omitzero"`   // JSON
 }
 
 // Key is the key of the condition's object.

@@ -34,6 +34,7 @@ type DiagnosisFact struct {
 	Fact
 	Type    string       `json:"type"`             // failure, change, metric, affected or state
 	Next    string       `json:"next,omitzero"`    // command to run
+	Manual  string       `json:"manual,omitzero"`  // what a person has to do before that
 	Sources []FactSource `json:"sources,omitzero"` // objects that the text describes, the main one first
 
 	// Redacted is Text for use outside the cluster: without user names, cloud-init data and the output of commands.

@@ -49,6 +49,8 @@ type BackupVerdict struct {
 	Cause  string // the store that explains a VM's verdict, or the node that explains a store's
 	// Inherited marks a failure of a VM that only repeats that of its store.
 	Inherited bool
+	Manual    string // what a person does before Next
+	Inspects  bool   // Next only shows more, and repairs nothing
 	// Unbooted is the backup whose restore test has passed without a sign of life from the guest.
 	Unbooted string
 }
@@ -61,6 +63,18 @@ func (v BackupVerdict) failing(reason, next string) BackupVerdict {
 
 func (v BackupVerdict) unknown(reason, next string) BackupVerdict {
 	return v.with(api.ConditionUnknown, reason, next)
+}
+
+// after adds a manual step before the command.
+func (v BackupVerdict) after(manual string) BackupVerdict {
+	v.Manual = manual
+	return v
+}
+
+// inspecting marks the command as one that only shows more.
+func (v BackupVerdict) inspecting() BackupVerdict {
+	v.Inspects = true
+	return v
 }
 
 func (v BackupVerdict) with(state, reason, next string) BackupVerdict {
@@ -304,29 +318,34 @@ func (p *Protection) judgeStore(state *api.BackupStoreState, damaged int) Backup
 	})
 	switch maintained := laterOf(state.MaintainedAt, state.CreatedAt); {
 	case p.nodeRemoved(state):
-		return v.failing(subject+" is on node "+state.Node+", which was removed", "backup-store set "+state.Name+" --node NODE")
+		return v.failing(subject+" is on node "+state.Node+", which was removed", "backup-store set "+state.Name+" --node NODE").
+			after("Make the store's directory available on another node.")
 	case access.downNode != "":
-		return v.failing(subject+" is on node "+state.Node+", which is unreachable", "why node/"+state.Node)
+		return v.failing(subject+" is on node "+state.Node+", which is unreachable", "why node/"+state.Node).inspecting()
 	case state.Outage != "":
-		return v.failing(subject+" is unavailable: "+state.Outage, check)
+		return v.failing(subject+" is unavailable: "+state.Outage, check).
+			after("Mount the store's directory again, or restore the access to its bucket.")
 	case state.Error != "":
 		v.At = state.FailedAt
 		if state.Writable() {
 			check = "backup-store gc " + state.Name
 		}
-		return v.failing("the maintenance of "+subject+" failed: "+state.Error, check)
+		return v.failing("the maintenance of "+subject+" failed: "+state.Error, check).
+			after("Fix the cause of the error in the store.")
 	case access.readOnly && used:
 		return v.failing(subject+" is read-only, but a policy writes to it",
-			"backup-store attach "+state.Name+" --recovery-key FILE --take-over")
+			"backup-store attach "+state.Name+" --recovery-key FILE --take-over").
+			after("Make sure that no other cluster writes to the store any more.")
 	case damaged > 0:
-		return v.failing(fmt.Sprintf("%s has damaged backups: %d; back up their VMs again, and delete those that stay damaged",
-			subject, damaged), "backup list --all-tenants")
+		return v.failing(fmt.Sprintf("%s has damaged backups: %d", subject, damaged), "backup list --all-tenants").inspecting().
+			after("Check the store's disks and back up the affected VMs again. Only then delete the backups that stay damaged.")
 	case p.now.Sub(maintained) > maintenanceAgeMax:
-		return v.failing(subject+" has had no daily maintenance since "+maintained.UTC().Format(time.RFC3339), "task list")
+		return v.failing(subject+" has had no daily maintenance since "+maintained.UTC().Format(time.RFC3339), "task list").inspecting().
+			after("Find the store's unfinished task, and repair the node or storage that it waits for.")
 	case state.Generation == 0:
 		return v.unknown(subject+" is not open yet", check)
 	case access.problem != "":
-		return v.unknown(access.problem, "cluster status")
+		return v.unknown(access.problem, "cluster status").inspecting()
 	}
 	return v.ok(subject + " is available")
 }

@@ -17,6 +17,13 @@ const (
 	testTriesPerPolicy = 4
 )
 
+// Manual steps that several verdicts share.
+const (
+	fixBackup      = "Fix the cause of the error, on the VM's node or in the store."
+	fixRestoreTest = "Fix what kept the restored VM from passing. If the cause is inside the guest, take a new backup and test that one."
+	unblockBackups = "If an earlier task is stuck (debvisor task list), repair the node or store that it waits for."
+)
+
 // testQueue is what is known about restore tests that are due.
 type testQueue struct {
 	busy  map[string]bool // tenants in which a test uses up quota, or just has
@@ -85,12 +92,13 @@ func (j *vmJudgment) judgeManualWork() {
 			reason += "; " + err.Next
 		}
 		j.verdicts = append(j.verdicts,
-			v.failing("backup "+last.Name+" failed: "+reason, "backup create "+j.vm.Name+" --store "+last.Store))
+			v.failing("backup "+last.Name+" failed: "+reason, "backup create "+j.vm.Name+" --store "+last.Store).after(fixBackup))
 	}
 	if tested := j.lastTested(""); tested != nil && !tested.Test.Passed && !slices.Contains(j.reported, tested) {
 		v := BackupVerdict{Code: api.EventBackupFailed, Check: api.CheckRestoreTest, At: tested.Test.Time}
 		j.verdicts = append(j.verdicts,
-			v.failing("its last restore test failed: "+tested.Test.Detail, "backup test "+cmp.Or(j.newest(protects), tested).Name))
+			v.failing("its last restore test failed: "+tested.Test.Detail, "backup test "+cmp.Or(j.newest(protects), tested).Name).
+				after(fixRestoreTest))
 	}
 }
 
@@ -188,7 +196,8 @@ func (d *backupDestination) age() BackupVerdict {
 		attempted := d.last != nil && d.last.State != api.BackupCreating
 		if d.waited() > rpo || d.alerted(v) || attempted && d.now.Sub(laterOf(d.vm.CreatedAt, d.policy.CreatedAt)) > rpo {
 			v.At = d.now
-			return v.failing("it has no good "+d.check+" in store "+d.store+", although policy "+d.policy.Name+" covers it", d.retry())
+			return v.failing("it has no good "+d.check+" in store "+d.store+", although policy "+d.policy.Name+" covers it", d.retry()).
+				after(unblockBackups)
 		}
 		return v.unknown("it has no good "+d.check+" in store "+d.store+" yet", d.retry())
 	}
@@ -196,10 +205,10 @@ func (d *backupDestination) age() BackupVerdict {
 	age := d.now.Sub(v.At)
 	if age > rpo {
 		return v.failing("its newest "+d.check+" in store "+d.store+" is from "+v.At.UTC().Format(time.RFC3339)+
-			", older than the RPO of policy "+d.policy.Name, d.retry())
+			", older than the RPO of policy "+d.policy.Name, d.retry()).after(unblockBackups)
 	}
 	if problem := d.accessTo(d.store).problem; problem != "" {
-		return v.unknown(problem, "backup status")
+		return v.unknown(problem, "backup status").inspecting()
 	}
 	if disk := d.missingDisk(d.good); disk != "" {
 		return v.unknown("its newest "+d.check+" in store "+d.store+" lacks disk "+strconv.Quote(disk), d.retry())
@@ -214,21 +223,22 @@ func (d *backupDestination) lastRun() BackupVerdict {
 	v.At = d.now
 	if err := CaptureRefusal(d.r, d.vm); err != nil && d.check == api.CheckBackup {
 		d.reported = append(d.reported, d.last)
-		return v.failing("policy "+d.policy.Name+" cannot back it up: "+err.Message+"; "+err.Next, "volume move --help")
+		return v.failing("policy "+d.policy.Name+" cannot back it up: "+err.Message+"; "+err.Next, "volume move --help").inspecting().
+			after("Move the VM's volumes to a pool that can be backed up while it runs, or stop the VM.")
 	}
 	switch access := d.accessTo(d.store); {
 	case d.last != nil && d.last.State == api.BackupFailed:
 		d.reported = append(d.reported, d.last)
 		v.At = d.last.ModifiedAt
-		return v.failing(d.check+" "+d.last.Name+" of policy "+d.policy.Name+" failed: "+d.last.Reason, d.retry())
+		return v.failing(d.check+" "+d.last.Name+" of policy "+d.policy.Name+" failed: "+d.last.Reason, d.retry()).after(fixBackup)
 	case access.lost || access.cutOff || access.readOnly:
 		v.Inherited = true
-		return v.failing(cmp.Or(access.problem, "backup store "+d.store+" is read-only"), "backup status")
+		return v.failing(cmp.Or(access.problem, "backup store "+d.store+" is read-only"), "backup status").inspecting()
 	case d.last != nil && d.last.Damage != "":
 		v.At = d.last.ModifiedAt
 		return v.failing(d.check+" "+d.last.Name+" is damaged: "+d.last.Damage, d.retry())
 	case d.last != d.good && d.alerted(v): // a retry replaces the row of the failure
-		return v.failing("its last "+d.check+" to store "+d.store+" failed, and is being retried", "task list")
+		return v.failing("its last "+d.check+" to store "+d.store+" failed, and is being retried", "task list").inspecting().after(fixBackup)
 	case d.good == nil:
 		return v.unknown("policy "+d.policy.Name+" has not completed its first "+d.check, d.retry())
 	}
@@ -250,10 +260,11 @@ func (d *backupDestination) restoreTest(tested *api.Backup) BackupVerdict {
 	v.At = tested.Test.Time
 	if !tested.Test.Passed {
 		d.reported = append(d.reported, tested)
-		return v.failing("its last restore test failed: "+tested.Test.Detail, next)
+		return v.failing("its last restore test failed: "+tested.Test.Detail, next).after(fixRestoreTest)
 	}
 	if d.policy.RTO > 0 && tested.Test.Duration > d.policy.RTO {
-		return v.failing("its last restore test took longer than the RTO of policy "+d.policy.Name, next)
+		return v.failing("its last restore test took longer than the RTO of policy "+d.policy.Name, next).
+			after("Make restores faster, or raise the RTO of the policy.")
 	}
 	v = v.ok("its last restore test passed")
 	if tested.Test.BootUnconfirmed() {
@@ -283,12 +294,14 @@ func (d *backupDestination) dueTest(v BackupVerdict, late time.Duration) BackupV
 	}
 	if refusal := d.testRefusal(); refusal != "" {
 		if d.tests.quota[d.policy] != "" {
-			next = "tenant show " + d.vm.Tenant
+			return fresh.failing("its restore test cannot start: "+refusal, "tenant usage "+d.vm.Tenant).inspecting().
+				after("Raise the tenant's quota, so that it has room for a temporary copy of the VM.")
 		}
-		return fresh.failing("its restore test cannot start: "+refusal, next)
+		return fresh.failing("its restore test cannot start: "+refusal, next).
+			after("Remove the obstacle to the test.")
 	}
 	if late > grace || d.alerted(v) {
-		return fresh.failing("its restore test of policy "+d.policy.Name+" is overdue", next)
+		return fresh.failing("its restore test of policy "+d.policy.Name+" is overdue", next).after(unblockBackups)
 	}
 	return v
 }

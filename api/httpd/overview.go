@@ -81,7 +81,7 @@ func (x *exchange) overview(s *api.ClusterStatus) {
 
 // attentionOf calls a failing condition an error if something does not work now, and a warning if it is at risk.
 func attentionOf(c *service.Condition) api.Attention {
-	a := api.Attention{Level: api.NoticeWarning, Kind: c.Kind, Text: c.Reason, Next: "run: " + c.Next}
+	a := api.Attention{Level: api.NoticeWarning, Kind: c.Kind, Text: c.Reason, Next: c.AdviceText()}
 	if c.Kind != authz.KindCluster {
 		a.Object = c.Key()
 	}

@@ -83,7 +83,7 @@ func (r *Report) contain(judge func()) {
 		} else {
 			object.Tenant, object.Name = api.SplitKey(r.only)
 		}
-		c := r.Check(object, api.EventServicePanicked).Do("support-bundle")
+		c := r.Check(object, api.EventServicePanicked).See("support-bundle")
 		c.Unknown("some conditions of the kind %s are missing, because their check panicked", judged)
 		c.Incomplete = true
 	}()
@@ -208,6 +208,7 @@ func (c *Condition) set(state, format string, args []any) *Condition {
 // OK says that the promise is kept. Every reason names its object, because it is also the summary of an alert.
 func (c *Condition) OK(format string, args ...any) *Condition {
 	c.Next = ""
+	c.Advice = api.Advice{}
 	return c.set(api.ConditionOK, format, args)
 }
 
@@ -237,16 +238,55 @@ func (c *Condition) withDefaultNext() *Condition {
 	if c.Next != "" {
 		return c
 	}
-	return c.Do("why %s/%s", c.Kind, c.Name)
+	if c.Kind == authz.KindCluster {
+		return c.See("cluster status")
+	}
+	return c.See("why %s/%s", c.Kind, c.Name)
 }
 
-// Do sets the next command, given without the program's name and the tenant.
+// Do advises a command that repairs, given without the program's name and the tenant.
 func (c *Condition) Do(format string, args ...any) *Condition {
+	c.See(format, args...)
+	c.Advice.Command = c.Next
+	return c
+}
+
+// See is Do for a command that only shows more. A failing condition then needs Manually or Because.
+func (c *Condition) See(format string, args ...any) *Condition {
+	c.Advice.Command = ""
 	c.Next = "debvisor " + fmt.Sprintf(format, args...)
 	if c.Tenant != "" && c.Tenant != api.DefaultTenant {
 		c.Next += " --tenant " + c.Tenant
 	}
 	return c
+}
+
+// Manually says in full sentences what a person does, before the command of Do if there is one. Alerts carry the text outside
+// the cluster, so it quotes no errors or output.
+func (c *Condition) Manually(format string, args ...any) *Condition {
+	c.Advice.Manual = fmt.Sprintf(format, args...)
+	return c
+}
+
+// Instead replaces all earlier advice, unless the new one is empty. Its command is complete.
+func (c *Condition) Instead(advice api.Advice) *Condition {
+	if advice == (api.Advice{}) {
+		return c
+	}
+	c.Advice = advice
+	c.Next = advice.Command
+	return c.withDefaultNext()
+}
+
+// AdviceText is the advice in one line; without any, it names the next command.
+func (c *Condition) AdviceText() string {
+	switch {
+	case c.Advice.Manual == "":
+		return "run: " + c.Next
+	case c.Advice.Command == "":
+		return c.Advice.Manual + " See: " + c.Next
+	}
+	return c.Advice.Manual + " Then run: " + c.Next
 }
 
 // At sets the time of the evidence, which is otherwise the present.

@@ -48,6 +48,8 @@ type HostReport struct {
 
 	Panics panics.Report `json:"panics,omitzero"`
 
+	AwaitsSupervisor bool `json:"awaits_supervisor,omitzero"` // it cannot register until its supervisor responds
+
 	LocalStores []string `json:"local_stores,omitzero"` // backup stores on its own disks
 
 	Stores map[string]Usage `json:"stores,omitzero"` // bytes of the file systems of its backup stores, by name

@@ -109,7 +109,7 @@ func (c *Condition) inherit(part *Condition) {
 	name := strings.ReplaceAll(part.Kind, "_", " ") + " " + part.Name
 	c.Superseded = true
 	c.With("check", "parts") // without a label, it would keep an alert about the whole itself firing
-	c.Because(part.Kind, part.Key()).Do("diagnose %s/%s", c.Kind, c.Name)
+	c.Because(part.Kind, part.Key()).See("diagnose %s/%s", c.Kind, c.Name)
 	switch {
 	case part.State == api.ConditionUnknown:
 		c.Unknown("%s %s: a check of its %s has no result", c.Kind, c.Key(), name)

@@ -20,7 +20,7 @@ type Service struct {
 	Parts     map[string]Parts
 	// Conditions judges the promises of each kind. Several services may judge one kind, under different codes.
 	Conditions map[string]Judge
-	// Advise may replace the next command of any failing condition, if it knows of a step that has to come first.
+	// Advise may replace the advice of any failing condition, if it knows of a step that has to come first.
 	Advise func(view *fsm.View, c *Condition)
 	Routes []Route
 }

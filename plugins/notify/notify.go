@@ -43,6 +43,7 @@ type Diagnosis struct {
 	Facts    []string `json:"facts,omitzero"`    // most relevant first
 	Proposal string   `json:"proposal,omitzero"` // that is active for the alert's object
 	Next     string   `json:"next"`              // command to run
+	Advice   string   `json:"advice,omitzero"`   // how to end the condition behind the alert
 }
 
 // addTo adds the diagnosis to the annotations or details of an alert.
@@ -53,6 +54,9 @@ func (d Diagnosis) addTo(fields map[string]string) map[string]string {
 	}
 	if d.Next != "" {
 		out["next"] = d.Next
+	}
+	if d.Advice != "" {
+		out["advice"] = d.Advice
 	}
 	maps.Copy(out, fields)
 	return out
@@ -118,6 +122,9 @@ func (m Message) diagnosisText(room int) string {
 	next := "Next: " + best.Next + "\n"
 	if name == "" || len(next) > room {
 		return ""
+	}
+	if advised := "Advice: " + best.Advice + "\n" + next; best.Advice != "" && len(advised) <= room {
+		next = advised
 	}
 	for facts := best.Facts; len(facts) > 0; facts = facts[:len(facts)-1] {
 		if text := "Diagnosis of " + name + ":\n- " + strings.Join(facts, "\n- ") + "\n" + next; len(text) <= room {

@@ -22,17 +22,17 @@ func judgeVMs(r *service.Report) {
 func advise(view *fsm.View, c *service.Condition) {
 	adviseWait(view, c)
 	if vm := fsm.VMs.Get(view, c.Key()); c.Kind == api.KindVM && vm != nil {
-		c.Next = cmp.Or(nextForVM(view, vm.ID), c.Next)
+		c.Instead(api.Advice{Command: nextForVM(view, vm.ID)})
 	}
 	v := fsm.Volumes.Get(view, c.Key())
 	if c.Kind != api.KindVolume || v == nil {
 		return
 	}
 	if found := fsm.UnknownWithID(view, v.ID); len(found) > 0 && found[0].Record.Name != "" && !fsm.Superseded(view, found[0]) {
-		c.Next = nextForVolume(view, found[0])
+		c.Instead(adviceForVolume(view, found[0]))
 	}
 	for vm := range fsm.VMs.By(view, "volume", c.Key()) {
-		c.Next = cmp.Or(nextForVM(view, vm.ID), c.Next)
+		c.Instead(api.Advice{Command: nextForVM(view, vm.ID)})
 	}
 }
 
@@ -41,7 +41,7 @@ func judgePools(r *service.Report) {
 		c := r.Check(&fsm.Pools.Get(r.View, found.Pool).Meta, api.EventVolumeUnknown).With("node", found.Node).With("volume", found.ID)
 		c.Fail("pool %s on %s has the unknown volume %s: %s", found.Pool, found.Node, found.ID, describe(r.View, found))
 		c.Reveals = api.KindVolume
-		c.Next = nextForVolume(r.View, found)
+		c.Instead(adviceForVolume(r.View, found))
 	}
 }
 
@@ -76,7 +76,7 @@ func judgeMissingVMs(r *service.Report) {
 		c := r.Check(r.Cluster(), api.EventVolumeUnknown).With("vm_id", vm.ID)
 		c.Fail("the restored cluster lacks vm %s, which had disks at %s", api.Key(vm.Tenant, vm.Name), service.TimeText(record.Time))
 		c.Reveals = api.KindVM
-		c.Next = nextForVM(r.View, vm.ID)
+		c.Instead(api.Advice{Command: nextForVM(r.View, vm.ID)})
 	}
 }
 
@@ -100,6 +100,14 @@ func nextForVM(view fsm.Reader, vmID string) string {
 		command += " --tenant " + vm.Tenant
 	}
 	return command
+}
+
+func adviceForVolume(view fsm.Reader, found api.UnknownVolume) api.Advice {
+	advice := api.Advice{Command: nextForVolume(view, found)}
+	if fsm.OpenRecordWith(view, found.ID) == nil && fsm.Superseded(view, found) && fsm.Undone(view, found.Record.Time) {
+		advice.Manual = "The volume may have writes that the known one lacks. Continue only if nobody needs them."
+	}
+	return advice
 }
 
 // nextForVolume is the command that adopts an unknown volume, or that discards it if the cluster has a newer copy.

@@ -11,27 +11,29 @@ import (
 
 func judgeCluster(r *service.Report) {
 	if wait := fsm.PendingRestore(r.View); wait != nil {
-		reason, next := explainWait(r.View, wait)
-		r.Check(r.Cluster(), api.EventRestoreUnconfirmed).Fail("the VMs of the restored cluster wait, because %s", reason).Do("%s", next)
+		reason, advice := explainWait(r.View, wait)
+		r.Check(r.Cluster(), api.EventRestoreUnconfirmed).Fail("the VMs of the restored cluster wait, because %s", reason).Instead(advice)
 	}
 	judgeMissingVMs(r)
 }
 
-// explainWait says why a restored cluster waits, and gives the next command without the program's name.
-func explainWait(view *fsm.View, wait *api.RestoreWait) (reason, next string) {
+// explainWait says why a restored cluster waits, and how to end that.
+func explainWait(view *fsm.View, wait *api.RestoreWait) (reason string, advice api.Advice) {
+	const confirm = "debvisor cluster confirm-restore"
 	missing := fsm.MissingHosts(view, wait)
 	switch {
 	case view.ClusterVersion() < fsm.VersionDiskRecords:
-		return fmt.Sprintf("hosts cannot report newer disks before cluster version %d; install this release on all of them",
-			fsm.VersionDiskRecords), "upgrade activate"
+		return fmt.Sprintf("hosts cannot report newer disks before cluster version %d", fsm.VersionDiskRecords),
+			api.Advice{Manual: "Install this release on all hosts.", Command: "debvisor upgrade activate"}
 	case len(missing) > 0:
-		return "former hosts may have newer disks; join them (debvisor node token), and confirm only if they are lost: " +
-			strings.Join(missing, ", "), "cluster confirm-restore"
+		return "former hosts may have newer disks: " + strings.Join(missing, ", "),
+			api.Advice{Manual: "Join the former hosts (debvisor node token). Confirm only if the missing ones are lost.", Command: confirm}
 	case len(wait.Awaited) > 0:
-		return "nodes have not reported their disks yet; start their agents, or remove them: " + strings.Join(wait.Awaited, ", "),
-			"why node/" + wait.Awaited[0]
+		return "nodes have not reported their disks yet: " + strings.Join(wait.Awaited, ", "),
+			api.Advice{Manual: "Start the agents of the nodes that have not reported. Remove a node only if it is lost."}
 	}
-	return "a host is new or may have run release 1.0.0, so the records of their disks may be incomplete", "cluster confirm-restore"
+	return "a host is new or may have run release 1.0.0, so the records of their disks may be incomplete",
+		api.Advice{Manual: "Check whether an unknown volume is the newer disk of a VM (debvisor vm copies --unowned).", Command: confirm}
 }
 
 // adviseWait puts the end of the wait before the repair of a VM or volume, whose data may be on a host that has yet to join.
@@ -42,8 +44,8 @@ func adviseWait(view *fsm.View, c *service.Condition) {
 	}
 	vm := fsm.VMs.Get(view, c.Key())
 	if c.Code == api.EventVolumeLost || c.Kind == api.KindVM && vm != nil && fsm.AwaitsHosts(view, vm) != nil {
-		_, next := explainWait(view, wait)
-		c.Next = "debvisor " + next
+		_, advice := explainWait(view, wait)
+		c.Instead(advice)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 func judgeSetup(r *service.Report) {
 	if fsm.Receivers.Len(r.View) == 0 {
 		r.Check(r.Cluster(), api.NotSetUpAlerts).Missing("there is no alert receiver, so nobody is notified of failures").
-			Do("alert receiver create --help")
+			Do("alert receiver create NAME --type TYPE --url URL")
 		return
 	}
 	routes := slices.Collect(fsm.AlertRoutes.All(r.View))
@@ -24,7 +24,7 @@ func judgeSetup(r *service.Report) {
 		}
 		for s := range fsm.Silences.All(r.View) {
 			if s.Mutes(map[string]string{"severity": severity, "rule": "any"}, r.Now) {
-				r.Check(r.Cluster(), api.NotSetUpAlerts).Do("why silence/%s", s.Name).
+				r.Check(r.Cluster(), api.NotSetUpAlerts).Do("alert silence delete %s", s.Name).
 					Missing("silence %s mutes alerts with the severity %s until %s", s.Name, severity, service.TimeText(s.End))
 				return
 			}
@@ -39,6 +39,7 @@ func judgeReceivers(r *service.Report) {
 		switch {
 		case state == api.ConditionFailing:
 			c.Fail("the last message to receiver %s failed: %s", receiver.Name, failure)
+			c.Manually("Bring the receiver's service back, or correct its address and credentials.")
 		case state == api.ConditionOK:
 			c.OK("receiver %s accepted its last message", receiver.Name)
 		case at.IsZero():
@@ -52,9 +53,10 @@ func judgeReceivers(r *service.Report) {
 
 func judgeRoutes(r *service.Report) {
 	for route := range fsm.AlertRoutes.All(r.View) {
-		c := r.Check(&route.Meta, api.EventRouteMisconfigured).Do("alert route show %s", route.Name)
+		c := r.Check(&route.Meta, api.EventRouteMisconfigured).See("alert route show %s", route.Name)
 		if problems := MatcherProblems(r.View, api.AlertMatchers(route.Match, route.Matchers)); len(problems) > 0 {
 			c.Fail("alert route %s: %s", route.Name, problems[0])
+			c.Manually("Correct the labels that the route matches.")
 		} else {
 			c.OK("alert route %s can match alerts", route.Name)
 		}

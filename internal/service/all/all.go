@@ -4,6 +4,7 @@ package all
 import (
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/adoption"
+	"github.com/debvisor/debvisor/internal/service/advice"
 	"github.com/debvisor/debvisor/internal/service/alert"
 	"github.com/debvisor/debvisor/internal/service/app"
 	"github.com/debvisor/debvisor/internal/service/assistant"
@@ -90,5 +91,6 @@ func Services() service.List {
 		feed.Service(),
 		adoption.Service(),
 		dependents.Service(),
+		advice.Service(), // after every service that changes advice
 	}
 }

@@ -39,6 +39,10 @@ func report(r *service.Report, object *api.Meta, v fsm.BackupVerdict, causeKind 
 	default:
 		c.Do("%s", v.Next).Unknown("%s", v.Reason)
 	}
+	c.Advice.Manual = v.Manual
+	if v.Inspects {
+		c.See("%s", v.Next)
+	}
 	if v.Cause != "" {
 		c.Because(causeKind, v.Cause)
 	}
@@ -137,6 +141,7 @@ func judgePolicies(r *service.Report) {
 			c.Do("backup-policy set %s --disabled=false", p.Name).Fail("backup policy %s is disabled", c.Key())
 		case runs == nil:
 			c.Fail("backup policy %s covers no VM", c.Key())
+			c.Manually("Correct the labels of the VMs or the policy's selector, or delete the policy if it is obsolete.")
 		default:
 			c.OK("backup policy %s is enabled; VMs covered: %d", c.Key(), runs.all.n)
 			runs.rollUp(r.Check(&p.Meta, api.EventBackupFailed), "a failed backup, copy or restore test")
@@ -150,7 +155,7 @@ func judgePolicies(r *service.Report) {
 // rollUp names no VM, because the reader may not see them all. It alerts only where the VMs do not: when a store fails them all.
 func (t *tally) rollUp(c *service.Condition, problem string) {
 	c.Reveals = api.KindBackup
-	c.Do("backup status")
+	c.See("backup status")
 	if !t.storeTrouble && t.failing.n+t.unknown.n > 0 {
 		c.With("check", "vms") // without a label, it would keep the alert about a repaired store firing
 	}
@@ -159,6 +164,7 @@ func (t *tally) rollUp(c *service.Condition, problem string) {
 		c.Fail("backup policy %s: %s", c.Key(), t.inherited.Reason).Because(api.KindBackupStore, t.inherited.Cause)
 	case t.failing.n > 0:
 		c.Fail("backup policy %s: %d of %d VMs have %s", c.Key(), t.failing.n, t.all.n, problem)
+		c.Manually("Follow the advice for each of these VMs.")
 		c.Superseded = true
 	case t.unknown.n > 0:
 		c.Unknown("backup policy %s: %d of %d VMs have no current result", c.Key(), t.unknown.n, t.all.n)
@@ -175,8 +181,9 @@ func judgeStores(r *service.Report) {
 		}
 		_, verdict := protection.Store(state)
 		if replacedAndGone(r.View, state) {
-			verdict.Reason = "backup store " + state.Name + " cannot be read, and its node has a new store for standbys; " +
-				"bring its directory back and run backup-store check, or delete the store to forget its backups"
+			verdict.Reason = "backup store " + state.Name + " cannot be read, and its node has a new store for standbys"
+			verdict.Manual = "Bring its directory back and check the store. If it is gone for good, delete the store to forget its backups."
+			verdict.Inspects = true
 			verdict.Next = "backup-store delete " + state.Name + " --plan"
 		}
 		report(r, &state.Meta, verdict, api.KindNode)
@@ -187,6 +194,7 @@ func judgeStores(r *service.Report) {
 		c := r.Check(&state.Meta, api.EventBackupStoreUnsafe).At(state.MaintainedAt)
 		if state.Warning != "" {
 			c.Do("backup-store check %s", state.Name).Fail("backup store %s: %s", state.Name, state.Warning)
+			c.Manually("Move the store's files to permanent storage outside all pools, and mount that at the same path.")
 		} else {
 			c.OK("backup store %s is in a permanent location", state.Name)
 		}

@@ -26,8 +26,10 @@ func judgeBMCs(r *service.Report) {
 			c.Unknown("the BMC of node %s has not been checked with its current settings", b.Name)
 		case answer.Reason != "":
 			c.Fail("the BMC of node %s failed: %s", b.Name, answer.Reason)
+			c.Manually("Check the BMC's network connection, address and password.")
 		case answer.Warning != "":
 			c.Fail("the BMC of node %s has a problem: %s", b.Name, answer.Warning)
+			c.Manually("Make sure that the BMC's address belongs to this host, and correct its settings.")
 		case r.Now.Sub(answer.At) > answerAgeMax:
 			c.Unknown("the BMC of node %s has not been checked recently", b.Name)
 		default:

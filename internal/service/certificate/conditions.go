@@ -26,7 +26,8 @@ func judgeNodes(r *service.Report) {
 		case !reported:
 			c.Unknown("node %s has not reported on its browser certificate", node.Name).Because(api.KindNode, node.Name)
 		case !host.CertificateEnd.IsZero() && host.CertificateEnd.Sub(r.Now) < browserWarning:
-			c.Fail("the browser certificate of node %s expires at %s", node.Name, service.TimeText(host.CertificateEnd)).Do("doctor")
+			c.Fail("the browser certificate of node %s expires at %s", node.Name, service.TimeText(host.CertificateEnd)).See("doctor")
+			c.Manually("Replace the browser certificate that agent.hcl names on %s, or renew its ACME certificate.", node.Name)
 		case own == nil:
 			c.Unknown("the certificate of node %s is not on record yet", node.Name).Do("node renew %s", node.Name)
 		default:
@@ -46,18 +47,18 @@ func newestOf(view *fsm.View, node *api.Node) (newest *api.Certificate) {
 
 func judgeACME(r *service.Report) {
 	for c := range fsm.ACMECertificates.All(r.View) {
-		judgeRenewals(r, r.Check(&c.Meta, api.EventCertificateFailed))
+		judgeRenewals(r, r.Check(&c.Meta, api.EventCertificateFailed), "acme-cert")
 	}
 }
 
 func judgeServices(r *service.Report) {
 	for c := range fsm.ServiceCertificates.All(r.View) {
-		judgeRenewals(r, r.Check(&c.Meta, api.EventCertificateFailed))
+		judgeRenewals(r, r.Check(&c.Meta, api.EventCertificateFailed), "service-cert")
 	}
 }
 
 // judgeRenewals lets the worst node speak for a certificate.
-func judgeRenewals(r *service.Report, c *service.Condition) {
+func judgeRenewals(r *service.Report, c *service.Condition, noun string) {
 	states := fsm.CertificateStatesOf(r.View, c.Kind, c.Name)
 	if len(states) == 0 {
 		c.Unknown("%s %s: no node has the labels that it selects", c.Kind, c.Name)
@@ -68,9 +69,14 @@ func judgeRenewals(r *service.Report, c *service.Condition) {
 		switch {
 		case s.Failures > 0 || s.Serial != "" && r.Now.After(s.NotAfter):
 			c.Fail("%s %s: %s", c.Kind, c.Name, s.Summary(r.Now)).At(s.ModifiedAt)
+			c.Do("%s renew %s", noun, c.Name)
+			if s.Failures > 0 {
+				c.Manually("Fix the cause of the last attempt's error.")
+			}
 			return
 		case r.Now.Sub(cmp.Or(s.RenewAt, s.ModifiedAt)) > issueGrace:
 			c.Fail("%s %s was not renewed on time: %s", c.Kind, c.Name, s.Summary(r.Now)).At(s.ModifiedAt)
+			c.Do("%s renew %s", noun, c.Name)
 			return
 		case s.RenewAt.IsZero():
 			c.Unknown("%s %s: %s", c.Kind, c.Name, s.Summary(r.Now))

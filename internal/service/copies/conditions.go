@@ -27,8 +27,9 @@ func judgeVMs(r *service.Report) {
 		c := r.Check(&vm.Meta, api.EventCopiesOnOneHost)
 		c.Reveals = api.KindBackup
 		if host := onlyHost(r.Evidence, copies); host != "" {
-			c.Fail("vm %s and all of its backups are on node %s; back it up to a store elsewhere, or give it a standby", keyOf(vm), host).
-				Do("vm copies %s", vm.Name)
+			c.Fail("vm %s and all of its backups are on node %s", keyOf(vm), host)
+			c.Manually("Choose a store that is not on node %s, also for the VM's backup policy.", host)
+			c.Do("backup create %s --store STORE", vm.Name)
 		} else {
 			c.OK("vm %s has a copy that would survive the loss of its node", keyOf(vm))
 		}
@@ -81,15 +82,16 @@ func judgeLoss(r *service.Report, v *api.Volume, stored *api.Replica) {
 	}
 	if stored.State == api.ReplicaLost {
 		c := r.Check(&v.Meta, api.EventVolumeLost).Fail("volume %s is lost: %s", stored.Of, stored.Reason).At(stored.ModifiedAt).
-			Do("volume delete %s --plan", v.Name)
+			See("volume delete %s --plan", v.Name)
+		c.Manually("Bring its storage back. Only if that is impossible and no copy exists, delete the volume or its VM.")
 		for _, vm := range users {
-			Advise(r, c.Do("vm copies %s", vm.Name), vm)
+			Advise(r, c.See("vm copies %s", vm.Name), vm)
 		}
 		return
 	}
 	for _, vm := range users {
 		if problem := fsm.PoolProblem(r.View, stored); problem != "" && r.Reachable(stored.Node) && !inventory.NeedsRecovery(r.View, vm) {
-			r.Check(&v.Meta, api.EventVolumeLost).Do("vm recover %s --plan", vm.Name).
+			r.Check(&v.Meta, api.EventVolumeLost).See("vm recover %s --plan", vm.Name).
 				Unknown("volume %s is in use, but its pool is unavailable: %s", stored.Of, problem)
 		}
 		if vm.On() || !inventory.NeedsRecovery(r.View, vm) || awaitsItsNode(r, vm) { // a VM that is on has the condition vm_down
@@ -100,6 +102,7 @@ func judgeLoss(r *service.Report, v *api.Volume, stored *api.Replica) {
 				continue
 			}
 			c := r.Check(&v.Meta, api.EventVolumeLost).Fail("volume %s cannot be read: %s", stored.Of, d.Reason)
+			c.Manually("Bring its node or storage back.")
 			if r.Down(stored.Node) {
 				c.Because(api.KindNode, stored.Node)
 			}
@@ -123,9 +126,10 @@ func judgeSetAside(r *service.Report, v *api.Volume, stored *api.Replica) {
 		return
 	}
 	r.Check(&v.Meta, api.EventWritesLeftBehind).
-		Fail("volume %s has returned with writes that its VM was recovered without; attach it to read them, delete it, or stop the VM "+
-			"and continue from it with: debvisor vm recover VM --from volume/%s --all-disks", stored.Of, v.Name).
-		Do("vm copies --unowned")
+		Fail("volume %s has returned with writes that its VM was recovered without", stored.Of).
+		Manually("Attach the volume to copy what you need, and only then delete it. To continue from it instead, stop the VM and run: "+
+			"debvisor vm recover VM --from volume/%s --all-disks", v.Name).
+		See("vm copies --unowned")
 }
 
 // mayStillRun reports whether a node was lost, or has lost its vote in a cluster that was recovered without its majority.
@@ -148,7 +152,8 @@ func adviseNode(view *fsm.View, c *service.Condition) {
 		return
 	}
 	for range fsm.Instances.By(view, "owner", node.Name) {
-		c.Reason += "; bring it back, or make sure that it is powered off and only then confirm that"
+		c.Manually("Power on node %s and start its agent. If it cannot return, make sure that it is powered off before you confirm that.",
+			node.Name)
 		c.Do("node confirm-off %s", node.Name)
 		return
 	}
@@ -160,7 +165,7 @@ func Advise(r *service.Report, c *service.Condition, vm *api.VM) {
 		return
 	}
 	if len(inventory.StoresToAttach(r.View)) > 0 {
-		c.Do("vm recover %s", vm.Name) // such a store may have backups, and the command says how to list them
+		AdviseRecovery(c, vm) // such a store may have backups, and the command says how to list them
 		return
 	}
 	known := service.Shared(r, inventoryOf)
@@ -169,7 +174,13 @@ func Advise(r *service.Report, c *service.Condition, vm *api.VM) {
 			return one.Independent() && one.MayExist() && one.Part(d.Name()) != nil
 		}
 		if slices.ContainsFunc(known.Of(vm), holds) {
-			c.Do("vm recover %s", vm.Name)
+			AdviseRecovery(c, vm)
 		}
 	}
+}
+
+// AdviseRecovery advises going back to a copy, as the second choice.
+func AdviseRecovery(c *service.Condition, vm *api.VM) {
+	c.Manually("If the VM's node or storage can be brought back, do that instead, because a copy lacks the newest writes.")
+	c.Do("vm recover %s", vm.Name)
 }

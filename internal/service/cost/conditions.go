@@ -29,7 +29,7 @@ func judgeBudgets(r *service.Report) {
 		}
 		if s.Currency == "" {
 			c := r.Check(&b.Meta, api.EventBudgetReached)
-			c.Unknown("budget %s counts nothing, because its tenant has no price book", c.Key()).Do("tenant set --help")
+			c.Unknown("budget %s counts nothing, because its tenant has no price book", c.Key()).Do("tenant set %s --price-book BOOK", b.Tenant)
 			continue
 		}
 		limit := cost.Round(s.Month) + " " + s.Currency
@@ -49,7 +49,9 @@ func judgeThresholds(r *service.Report, b *api.Budget, basis, subject, amounts s
 			continue
 		}
 		c := r.Check(&b.Meta, api.EventBudgetReached).With("basis", basis).With("percent", strconv.Itoa(threshold))
-		c.Fail("%s has reached %d%% of budget %s: %s", subject, threshold, key, amounts).Do("budget list")
+		c.Fail("%s has reached %d%% of budget %s: %s", subject, threshold, key, amounts)
+		c.Manually("Reduce the largest costs (debvisor cost report --by vm), or decide on a higher budget.")
+		c.Do("budget set %s --month AMOUNT", b.Name)
 		if threshold < reached {
 			c.Because(api.KindBudget, b.Name)
 			c.Superseded = true

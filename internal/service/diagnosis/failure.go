@@ -46,6 +46,7 @@ func conditionFact(s *subject, c *service.Condition) api.DiagnosisFact {
 	f := about(api.FactFailure, s, "%s", c.Reason)
 	f.Time = c.ObservedAt
 	f.Next = c.Next
+	f.Manual = c.Advice.Manual
 	if c.State == api.ConditionUnknown {
 		f.Type = api.FactState
 	}

@@ -46,6 +46,7 @@ func judgeZones(r *service.Report) {
 		j.judgeServing(j.check(api.EventDNSNotServed))
 		if j.state.DSUnchecked {
 			j.Check(&z.Meta, api.EventDSUnchecked).Fail("zone %s: %s", z.Domain, uncheckedAdvice(j.state)).
+				Manually("Compare the DS records at the registrar with those of the zone, and correct them there.").
 				Do("dns zone ds %s --checked", z.Name)
 		}
 		if len(z.Notify) > 0 {
@@ -58,7 +59,7 @@ func judgeZones(r *service.Report) {
 }
 
 func (j *zoneJudge) check(code string) *service.Condition {
-	return j.Check(&j.zone.Meta, code).Do("dns status %s", j.zone.Name)
+	return j.Check(&j.zone.Meta, code).See("dns status %s", j.zone.Name)
 }
 
 // covers reports whether the report of a server would list a problem of the zone with its current settings.
@@ -83,6 +84,7 @@ func (j *zoneJudge) judgeServing(c *service.Condition) {
 	for _, s := range j.servers {
 		if problem := j.problemOn(s); problem != "" {
 			c.Fail("zone %s has a problem on %s: %s", domain, s.node, problem).At(s.at)
+			c.Manually("Repair the name server on %s: it needs its port, the zone's keys and contact with the leader.", s.node)
 			return
 		}
 		if !j.covers(s) {
@@ -100,6 +102,7 @@ func (j *zoneJudge) judgeServing(c *service.Condition) {
 		c.Unreported(j.unreported)
 	default:
 		c.Fail("zone %s is not served, because no reachable node has dns_listen in its agent.hcl", domain)
+		c.Manually("Set dns_listen in agent.hcl on at least one node, and restart its agent.")
 	}
 }
 
@@ -128,9 +131,11 @@ func (j *zoneJudge) judgeSecondaries(c *service.Condition) {
 		case api.DNSServerLagging:
 			lag := fmt.Sprintf("has serial %d instead of %d", status.Serial, j.state.Serial)
 			c.Fail("secondary %s of zone %s %s", address, domain, joinProblems(lag, status.Problem)).At(status.CheckedAt)
+			c.Manually("Allow the secondary to transfer the zone, and force a transfer there.")
 			return
 		case api.DNSServerFailing:
 			c.Fail("secondary %s of zone %s: %s", address, domain, status.Problem).At(status.CheckedAt)
+			c.Manually("Make sure that the secondary runs and is reachable, and force a transfer there.")
 			return
 		case api.DNSServerUnknown:
 			unchecked = address
@@ -159,6 +164,7 @@ func (j *zoneJudge) judgeSignatures(c *service.Condition) {
 			where = " on " + s.node
 		}
 	}
+	c.Manually("Correct the clocks, and make sure that the leader and the name servers can read the zone's keys.")
 	switch start := j.state.SignedAt.Add(-api.DNSSignatureBackdate); {
 	case start.After(now):
 		c.Fail("the signatures of zone %s are not valid before %s; check the clocks of the nodes", domain, service.TimeText(start))

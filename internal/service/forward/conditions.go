@@ -16,13 +16,16 @@ func judgeForwards(r *service.Report) {
 		case path.Off:
 			c.OK("%s", describe(f, path))
 		case path.Down:
-			c.Fail("%s", describe(f, path)).Because(api.KindVM, api.Key(f.Tenant, f.VM)).Do("why vm/%s", f.VM)
+			c.Fail("%s", describe(f, path)).Because(api.KindVM, api.Key(f.Tenant, f.VM)).See("why vm/%s", f.VM)
 		case f.VM == "":
-			c.Fail("%s; restore it from the trash, or name another VM", describe(f, path)).Do("forward set %s --vm VM", f.Name)
+			c.Fail("%s", describe(f, path)).Do("forward set %s --vm VM", f.Name)
+			c.Manually("Restore the VM from the trash, or choose another one.")
 		case path.Node == "":
 			c.Fail("%s", describe(f, path))
+			c.Manually("Give vm %s a NIC on a NAT network, and make sure that the forward's owner may change the VM.", f.VM)
 		case disconnected(fsm.ForwardedVM(r.View, f), path):
-			c.Fail("forward %s leads to a NIC of vm %s whose link is down", keyOf(f), f.VM).Do("vm nic list %s", f.VM)
+			c.Fail("forward %s leads to a NIC of vm %s whose link is down", keyOf(f), f.VM).See("vm nic list %s", f.VM)
+			c.Manually("Set the link of that NIC to up, unless the VM was disconnected on purpose.")
 		default:
 			judgeNodes(r, c, f, path.Node)
 		}
@@ -51,6 +54,7 @@ func judgeNodes(r *service.Report, c *service.Condition, f *api.Forward, owner s
 			pending = node.Name
 		} else if problem := cmp.Or(host.Forwarding.Problems[keyOf(f)], host.Forwarding.Problem); problem != "" {
 			c.Fail("forward %s does not work on %s: %s", keyOf(f), node.Name, problem).At(host.At)
+			c.Manually("Repair forwarding on %s: it needs nftables, and no other program may use the address or port.", node.Name)
 			return
 		}
 	}
@@ -74,9 +78,10 @@ func judgeAPIAddress(r *service.Report) {
 	if address == "" {
 		return
 	}
-	c := r.Check(r.Cluster(), api.EventAPIAddressFailed).Do("cluster show")
+	c := r.Check(r.Cluster(), api.EventAPIAddressFailed).See("cluster show")
 	if r.Status.Leader == "" {
-		c.Fail("the cluster address %s is down, because there is no leader", address).Do("doctor")
+		c.Fail("the cluster address %s is down, because there is no leader", address).See("doctor")
+		c.Manually("Start a majority of the voters.")
 		c.Superseded = true // by quorum_lost
 		return
 	}
@@ -84,6 +89,7 @@ func judgeAPIAddress(r *service.Report) {
 		host := r.Hosts[m.Name]
 		if report := host.APIAddress; (m.Voter || m.Leader) && !r.Down(m.Name) && report.Address == address && report.Problem != "" {
 			c.Fail("%s cannot hold the cluster address: %s", m.Name, report.Problem).At(host.At)
+			c.Manually("Give %s an interface that is up, in the subnet of the cluster address.", m.Name)
 			return
 		}
 	}

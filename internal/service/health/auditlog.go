@@ -17,7 +17,7 @@ func judgeAuditLog(r *service.Report, c *service.Condition, log *service.AuditLo
 		return
 	}
 	if log.Problem != "" {
-		c.Unknown("node %s cannot measure its audit log: %s", c.Name, log.Problem).Do("audit verify")
+		c.Unknown("node %s cannot measure its audit log: %s", c.Name, log.Problem).See("audit verify")
 		return
 	}
 	retention := fsm.Settings(r.View).JournalRetention
@@ -33,7 +33,11 @@ func judgeAuditLog(r *service.Report, c *service.Condition, log *service.AuditLo
 		text += fmt.Sprintf("; the disk is full in %d days", days)
 	}
 	if fills && days < auditLogDaysMin {
-		c.Fail("%s", text).Do("audit list --last 50")
+		c.Fail("%s", text).See("audit list --last 50")
+		c.Manually("Slow down the busiest job or client, or grow the disk of the data directory.")
+		if log.Unpruned {
+			c.Manually("Repair the archive of the audit log, so that expired records are pruned again, or grow the disk.")
+		}
 	} else {
 		c.OK("%s", text)
 	}
@@ -46,10 +50,12 @@ func judgeAuditDamage(c *service.Condition, log *service.AuditLogReport) {
 		c.Unknown("node %s has not reported on its audit log", c.Name)
 	case log.Lossy:
 		c.Fail(text, c.Name, log.Damage).Do("audit repair %s --accept-loss", c.Name)
+		c.Manually("Start every node that may have the missing records, and continue only if none has them.")
 	case log.Damage != "":
 		c.Fail(text, c.Name, log.Damage).Do("audit repair %s", c.Name)
 	case log.DamagedThrough > 0: // release 1.0.0 reports only this
-		c.Fail(text, c.Name, "its cluster backups omit records; upgrade the node to repair it").Do("audit repair %s", c.Name)
+		c.Fail(text, c.Name, "its cluster backups omit records").Do("audit repair %s", c.Name)
+		c.Manually("Install this release on node %s.", c.Name)
 	default:
 		c.OK("the audit log of node %s has no known damage", c.Name)
 	}

@@ -26,7 +26,8 @@ func judgeStoreSpace(r *service.Report) {
 		case usage.Total == 0:
 			c.Unknown("node %s has not measured the file system of backup store %s", state.Node, c.Name).Because(api.KindBackupStore, c.Name)
 		case r.Reached(c, usage.Percent(), storePercentMax):
-			c.Fail(text+"; add space, or delete backups and collect the garbage", c.Name, usage.Percent(), free).Do("backup-store gc %s", c.Name)
+			c.Fail(text, c.Name, usage.Percent(), free).Do("backup-store gc %s", c.Name)
+			c.Manually("Add space to the file system, or delete backups that you no longer need.")
 		default:
 			c.OK(text, c.Name, usage.Percent(), free)
 		}

@@ -20,16 +20,18 @@ const (
 )
 
 func judgeCluster(r *service.Report) {
-	c := r.Check(r.Cluster(), api.EventQuorumLost).Do("doctor")
+	c := r.Check(r.Cluster(), api.EventQuorumLost).See("doctor")
 	if r.Status.Leader == "" {
-		c.Fail("the cluster has no leader, so changes, failover, backups and jobs have stopped; start a majority of the voters. " +
-			"Until then, debvisor local vm starts and stops the VMs of the node that it runs on")
+		c.Fail("the cluster has no leader, so changes, failover, backups and jobs have stopped")
+		c.Manually("Start a majority of the voters, and repair the network between them. " +
+			"Until then, debvisor local vm starts and stops the VMs of the node that it runs on.")
 	} else {
 		c.OK("the leader of the cluster is %s", r.Status.Leader)
 	}
 	c = r.Check(r.Cluster(), api.EventFailoverDisabled).Do("cluster arm")
 	if why := fsm.FailoverOff(r.View); why != "" {
 		c.Fail("HA failover is disabled: %s. VMs on a failed node are not restarted", why)
+		c.Manually("Finish the work for which failover was disabled.")
 	} else {
 		c.OK("HA failover is enabled")
 	}
@@ -81,8 +83,11 @@ func judgeContact(r *service.Report, node *api.Node, member api.Member) {
 	switch {
 	case r.Reachable(node.Name):
 		c.OK("node %s is reachable", node.Name).At(lastContact(r, member))
+	case r.Down(node.Name) && r.Hosts[node.Name].AwaitsSupervisor:
+		failForSupervisor(c)
 	case r.Down(node.Name):
 		c.Fail("node %s is unreachable%s", node.Name, outageText(r, node, member))
+		c.Manually("Power on node %s, check its network, and start its agent: systemctl start debvisor", node.Name)
 	default:
 		c.Unknown("node %s has not been in contact recently", node.Name)
 	}
@@ -117,15 +122,22 @@ func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 	switch {
 	case !r.Reachable(node.Name):
 		c.Unknown("node %s is not reporting", node.Name).Because(api.KindNode, node.Name)
+	case r.Hosts[node.Name].AwaitsSupervisor:
+		failForSupervisor(c)
 	case member.Reason != "" && r.Hosts[node.Name].WriteProblem != "":
 		c.Fail("node %s is not ready", node.Name).Because(api.KindNode, node.Name)
+		c.Manually("Free space in the data directory of node %s, or repair its disk.", node.Name)
 		c.Superseded = true
 	case member.Reason != "":
 		c.Fail("node %s: %s", node.Name, member.Reason)
+		c.Manually("Restore the connection of node %s to the other nodes, and to its key service if it has one.", node.Name)
+		c.See("node log %s", node.Name)
 	case !node.Witness && !node.Hypervisor.Healthy && node.Hypervisor.Reason != "":
 		c.Fail("the hypervisor of node %s is unavailable: %s", node.Name, node.Hypervisor.Reason)
+		c.Manually("Start or repair libvirt on node %s; debvisor doctor, run there, checks it.", node.Name)
 	case r.Hosts[node.Name].RulesProblem != "":
 		c.Fail("the firewalls of the VMs on node %s are outdated: %s", node.Name, r.Hosts[node.Name].RulesProblem)
+		c.Manually("Install or repair nftables on node %s.", node.Name)
 	case !node.Witness && !node.Hypervisor.Healthy:
 		c.Unknown("node %s has not reported on its hypervisor", node.Name)
 	default:
@@ -133,11 +145,17 @@ func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 	}
 }
 
+func failForSupervisor(c *service.Condition) {
+	c.Fail("node %s cannot run VMs, because it has a watchdog and its supervisor is not responding", c.Name).See("node log %s", c.Name)
+	c.Manually("Start the supervisor on node %s: systemctl enable --now debvisor-supervisor", c.Name)
+}
+
 // judgePanics fails until the agent restarts, because a panic may have left a lock held or a cache half written.
 func judgePanics(c *service.Condition, host service.HostReport) {
 	if p := host.Panics; p.Count > 0 {
-		c.Fail("a service of node %s panicked at %s in %s (panics since its start: %d); collect a support bundle, then restart the agent",
-			c.Name, service.TimeText(p.At), p.Function, p.Count).Do("support-bundle")
+		c.Fail("a service of node %s panicked at %s in %s (panics since its start: %d)",
+			c.Name, service.TimeText(p.At), p.Function, p.Count).See("support-bundle")
+		c.Manually("Collect a support bundle for a bug report, then restart the agent on node %s: systemctl restart debvisor", c.Name)
 	} else {
 		c.OK("no service of node %s has panicked", c.Name)
 	}
@@ -145,7 +163,8 @@ func judgePanics(c *service.Condition, host service.HostReport) {
 
 func judgeWrites(c *service.Condition, host service.HostReport) {
 	if host.WriteProblem != "" {
-		c.Fail("node %s: %s", c.Name, host.WriteProblem).Do("doctor")
+		c.Fail("node %s: %s", c.Name, host.WriteProblem).See("doctor")
+		c.Manually("Free space in the data directory of node %s, or repair its disk. Delete none of the cluster's own files.", c.Name)
 	} else {
 		c.OK("node %s can write to its data directory", c.Name)
 	}
@@ -157,7 +176,8 @@ func judgeMemory(r *service.Report, c *service.Condition, host service.HostRepor
 	case host.Memory.Total == 0:
 		c.Unknown("node %s has not measured its memory recently", c.Name)
 	case r.Reached(c, percent, memoryPercentMax):
-		c.Fail(text, c.Name, percent).Do("top")
+		c.Fail(text, c.Name, percent).See("top")
+		c.Manually("Migrate VMs away from node %s, or add memory to it.", c.Name)
 	default:
 		c.OK(text, c.Name, percent)
 	}
@@ -165,7 +185,8 @@ func judgeMemory(r *service.Report, c *service.Condition, host service.HostRepor
 
 func judgeRoot(r *service.Report, c *service.Condition, host service.HostReport) {
 	const text = "the root file system of node %s is %d%% full"
-	c.Do("doctor")
+	c.See("doctor")
+	c.Manually("Free space on the root file system of node %s, e.g. old logs and packages. Delete no files in pools.", c.Name)
 	switch {
 	case host.Root.Total == 0:
 		c.Unknown("node %s has not measured its root file system", c.Name)
@@ -199,7 +220,8 @@ func medianOffset(hosts map[string]service.HostReport) time.Duration {
 }
 
 func judgeClock(r *service.Report, c *service.Condition, host service.HostReport, reference time.Duration) {
-	c.Do("doctor")
+	c.See("doctor")
+	c.Manually("Synchronize the clock of node %s: timedatectl set-ntp true", c.Name)
 	switch offset := (host.ClockOffset - reference).Round(time.Second); {
 	case offset > clockOffsetMax:
 		c.Fail("the clock of node %s is %s ahead of the other nodes", c.Name, offset)
@@ -207,6 +229,7 @@ func judgeClock(r *service.Report, c *service.Condition, host service.HostReport
 		c.Fail("the clock of node %s is %s behind the other nodes", c.Name, -offset)
 	case host.ClusterAhead > clusterAheadMax:
 		c.Fail("the cluster's time is %s ahead of the clock of node %s: a clock is or was wrong", host.ClusterAhead.Round(time.Second), c.Name)
+		c.Manually("Synchronize the clocks of all nodes, and wait: the cluster's time runs 10%% slow until they have caught up.")
 	case len(r.Hosts) > 1:
 		c.OK("the clock of node %s agrees with the other nodes", c.Name)
 	case host.ClockSynced:

@@ -48,7 +48,8 @@ func judgeAccess(r *service.Report, pool *api.Pool, m measurement) {
 	case !r.Reachable(m.node):
 		c.Unreported(m.node)
 	case m.Reason != "":
-		c.Fail("pool %s on %s is unavailable: %s", pool.Name, m.node, m.Reason).Do("pool show %s", pool.Name)
+		c.Fail("pool %s on %s is unavailable: %s", pool.Name, m.node, m.Reason).See("pool show %s", pool.Name)
+		c.Manually("Repair the storage of the pool, and its mount or device on %s.", m.node)
 	default:
 		c.OK("pool %s on %s is available", pool.Name, m.node)
 	}
@@ -56,7 +57,7 @@ func judgeAccess(r *service.Report, pool *api.Pool, m measurement) {
 
 func judgeSpace(r *service.Report, pool *api.Pool, m measurement) {
 	judge := func(code string, limit int) *service.Condition {
-		c := r.Check(&pool.Meta, code).Do("pool stats %s", pool.Name)
+		c := r.Check(&pool.Meta, code).See("pool stats %s", pool.Name)
 		name := pool.Name
 		if !pool.SeenByAll() {
 			c.With("node", m.node)
@@ -68,6 +69,7 @@ func judgeSpace(r *service.Report, pool *api.Pool, m measurement) {
 		case !m.usable:
 			return c.Unknown("pool %s cannot be measured", name).Because(api.KindPool, pool.Name)
 		case r.Reached(c, m.UsedPercent(), limit):
+			c.Manually("Add space to the pool, move volumes to another one, or delete snapshots and images that you no longer need.")
 			return c.Fail("pool %s is %d%% full", name, m.UsedPercent())
 		}
 		return c.OK("pool %s is %d%% full", name, m.UsedPercent())

@@ -47,13 +47,15 @@ func JudgeRollout(r *service.Report, object *api.Meta, config *api.HostConfig, c
 	verdicts := fsm.HostVerdicts(r.View, config, r.Now, r.Reachable)
 	f := summarize(verdicts)
 
-	c := r.Check(object, api.EventHostConfigFailed).Do("%s %s", command, object.Name)
+	c := r.Check(object, api.EventHostConfigFailed).See("%s %s", command, object.Name)
 	name := c.Kind + " " + c.Name
 	switch {
 	case len(verdicts) == 0:
-		c.Fail("%s selects no node", name).Do("node list -o wide")
+		c.Fail("%s selects no node", name).See("node list -o wide")
+		c.Manually("Correct its selector, or the labels of the nodes.")
 	case f.failure != "":
 		c.Fail("%s: %s", name, redact.Reason(f.failure)) // viewers read the alert, but not the configuration
+		adviseRollout(r, c, rollout)
 	case f.silent != "":
 		c.Unreported(f.silent)
 	case f.pending != "":
@@ -64,18 +66,45 @@ func JudgeRollout(r *service.Report, object *api.Meta, config *api.HostConfig, c
 		c.OK("%s has version %d on all its nodes", name, rollout.Target)
 	}
 
-	c = r.Check(object, api.EventHostConfigDrifted).Do("%s %s", command, object.Name)
+	c = r.Check(object, api.EventHostConfigDrifted).See("%s %s", command, object.Name)
 	switch {
 	case len(f.drifted) > 0:
 		c.Fail("%s has drifted on %s: %s", name, service.FirstOf(f.drifted), service.FirstOf(f.drift))
-		if c.Kind == api.KindHostConfig {
-			c.Reason += `; to undo that, apply it with drift = "repair"`
-		}
+		adviseDrift(c, config)
 	case f.silent != "":
 		c.Unreported(f.silent)
 	case f.pending != "":
 		c.Unknown("%s is not checked for drift until its rollout ends", name)
 	default:
 		c.OK("no node reports drift from %s", name)
+	}
+}
+
+func adviseRollout(r *service.Report, c *service.Condition, rollout *api.HostRollout) {
+	failed := rollout.Reason != "" && rollout.Target != rollout.Latest
+	for s := range fsm.HostStates.Prefix(r.View, rollout.Name+".") {
+		failed = failed || s.State == api.HostFailed
+	}
+	switch {
+	case !failed && !rollout.Paused:
+		c.Manually("Repair the node that is stuck or skipped. The rollout then continues.")
+	case c.Kind == api.KindHostNetwork:
+		c.Manually("Fix the cause on the host, or correct the declared network.").Do("host-network retry %s", c.Name)
+	case failed:
+		c.Manually("Fix the cause on the host, or correct the configuration.").Do("host-config promote %s", c.Name)
+	default:
+		c.Manually("Decide whether the remaining nodes should get this version. If not, roll it back.").Do("host-config promote %s", c.Name)
+	}
+}
+
+func adviseDrift(c *service.Condition, config *api.HostConfig) {
+	c.Manually("Declare the host's changes that you want to keep, because the repair overwrites them.")
+	switch {
+	case c.Kind == api.KindHostNetwork:
+		c.Do("host-network retry %s", c.Name)
+	case config.Drift == api.DriftRepair:
+		c.Manually("Stop the program that keeps changing the host, or that blocks the repair.").See("host-config drift %s", c.Name)
+	default:
+		c.Do("host-config set %s --drift repair", c.Name)
 	}
 }

@@ -16,6 +16,8 @@ const (
 	grace       = 2 * time.Minute      // for the leader to fire a slot, start a run, or end an attempt
 	runLimitMax = 366 * 24 * time.Hour // keeps the product of the limits of a run from overflowing
 	overdueText = "job %s is overdue: %s"
+
+	unblockAdvice = "Finish or remove what the run waits for, or cancel the run."
 )
 
 // history is what the state knows about the runs of a job. It has only the last api.JobRunsKept that ended.
@@ -78,12 +80,14 @@ func judgeJobs(r *service.Report) {
 }
 
 func (h *history) judgeResult(r *service.Report) {
-	c := r.Check(&h.job.Meta, api.EventJobFailed).At(h.state.LastEndedAt).Do("job status %s", h.job.Name)
+	c := r.Check(&h.job.Meta, api.EventJobFailed).At(h.state.LastEndedAt).See("job status %s", h.job.Name)
 	switch {
 	case h.failure != nil:
-		c.Fail("job %s: %s", c.Key(), RunText(h.failure)).At(h.failure.EndedAt).Do("job status %s --run %d", h.job.Name, h.failure.Number)
+		c.Fail("job %s: %s", c.Key(), RunText(h.failure)).At(h.failure.EndedAt)
+		h.adviseRun(c)
 	case h.failed():
-		c.Fail("job %s failed, and has not succeeded since", c.Key()).Do("job history %s --limit %d", h.job.Name, api.JobHistoryMax)
+		c.Fail("job %s failed, and has not succeeded since", c.Key())
+		h.adviseRun(c)
 	case h.success != nil:
 		c.OK("job %s: %s", c.Key(), RunText(h.success)).At(h.success.EndedAt)
 	case h.state.Done == 0:
@@ -95,12 +99,22 @@ func (h *history) judgeResult(r *service.Report) {
 	}
 }
 
+func (h *history) adviseRun(c *service.Condition) {
+	c.Manually("Fix the cause (debvisor job logs %s%s), and make sure that the job is safe to repeat.", h.job.Name,
+		service.TenantFlag(h.job.Tenant))
+	c.Do("job execute %s", h.job.Name)
+	if h.failure != nil && h.failure.Targets > 1 { // the others have done their work
+		c.Do("job retry %s --run %d", h.job.Name, h.failure.Number)
+	}
+}
+
 // judgeSchedule expects every slot to lead to a success, or to overlap with a run that does.
 func (h *history) judgeSchedule(r *service.Report) {
-	c := r.Check(&h.job.Meta, api.EventJobOverdue).Do("job status %s", h.job.Name)
+	c := r.Check(&h.job.Meta, api.EventJobOverdue).See("job status %s", h.job.Name)
 	schedule, err := h.job.Schedule()
 	if err != nil {
 		c.Fail("the slots of job %s cannot be computed: %v", c.Key(), err)
+		c.Manually("Correct the job's schedule, or install its time zone on the nodes.")
 		return
 	}
 	next := schedule.Next(h.state.LastSlot)
@@ -108,14 +122,17 @@ func (h *history) judgeSchedule(r *service.Report) {
 	succeeded := h.success != nil && !h.success.EndedAt.Before(h.job.At)
 	switch stuck := h.stuckRun(r, schedule); {
 	case h.state.OverQuota:
-		c.Fail(overdueText, c.Key(), overQuotaText(r.View, h.job, r.Now)).Do("tenant usage %s", h.job.Tenant)
+		c.Fail(overdueText, c.Key(), overQuotaText(r.View, h.job, r.Now)).See("tenant usage %s", h.job.Tenant)
+		c.Manually("Raise the tenant's quota of job runs, or run its jobs less often.")
 	case !next.IsZero() && r.Now.Sub(next) > grace:
 		c.Fail(overdueText, c.Key(), "no run was created for its slot "+service.TimeText(next))
+		c.Manually("Make sure that the cluster has a leader. If it has one, restart the leader's agent.")
 		if r.Status.Leader == "" && len(r.Status.Members) > 0 {
 			c.Because(authz.KindCluster, r.Cluster().Name)
 		}
 	case stuck != nil:
 		c.Fail(overdueText, c.Key(), RunText(Explained(r.View, stuck, r.Now)))
+		c.Manually(unblockAdvice)
 	case len(h.misses) > 0:
 		h.judgeMisses(r, c, expired)
 	case succeeded:
@@ -124,8 +141,10 @@ func (h *history) judgeSchedule(r *service.Report) {
 		c.Fail(overdueText, c.Key(), "it did not run at its only slot "+service.TimeText(h.job.At)).Do("job execute %s", h.job.Name)
 	case len(h.active) > 0 && r.Alerting(c): // overlapping slots have pushed the cause out of the history
 		c.Fail(overdueText, c.Key(), RunText(Explained(r.View, h.active[0], r.Now)))
+		c.Manually(unblockAdvice)
 	case h.limited && h.success == nil && r.Alerting(c): // so have limited runs
 		c.Fail(overdueText, c.Key(), "it has no recent success on all its targets")
+		c.Do("job execute %s", h.job.Name)
 	case len(h.active) > 0 && h.active[0].State == api.RunRunning && h.state.Done > 0 && !h.failed():
 		c.OK("job %s: run %d is within its time limit", c.Key(), h.active[0].Number)
 	default:
@@ -143,6 +162,7 @@ func (h *history) judgeMisses(r *service.Report, c *service.Condition, expired b
 		return
 	}
 	c.Fail(overdueText, c.Key(), RunText(last)).At(last.EndedAt)
+	c.Manually("Correct the job's command, targets, requirements or interval, so that its next run can finish.")
 	c.Superseded = api.RunWentWrong(last.State) // by job_failed
 }
 

@@ -15,15 +15,17 @@ const (
 
 func judge(r *service.Report) {
 	for p := range fsm.LDAPProviders.All(r.View) {
-		c := r.Check(&p.Meta, api.EventIntegrationFailed).Do("ldap test %s USER", p.Name)
+		c := r.Check(&p.Meta, api.EventIntegrationFailed).See("ldap test %s USER", p.Name)
 		c.Reveals = api.KindUser
 		check := newestCall(r, p.Name, PartCheck)
 		signIn := newestCall(r, p.Name, PartSignIn)
 		switch {
 		case check.State == telemetry.StateFailing:
 			c.Fail("the last check of ldap_provider %s failed: %s", p.Name, check.Detail).At(check.At)
+			c.Manually("Bring the directory back, or correct the provider's address and credentials. The next check ends this.")
 		case signIn.State == telemetry.StateFailing:
 			c.Fail("the last sign-in through ldap_provider %s failed: %s", p.Name, signIn.Detail).At(signIn.At)
+			c.Manually("Bring the directory back, or correct the provider's address and credentials. Then sign in through it.")
 		case check.State == telemetry.StateOK:
 			c.OK("the users of ldap_provider %s match the directory", p.Name).At(check.At)
 		default:

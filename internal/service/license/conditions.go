@@ -23,12 +23,16 @@ func judgeSoftware(r *service.Report) {
 		c := r.Check(&l.Meta, api.EventLicenseExceeded)
 		if used := fsm.LicenseUnits(r.View, l, fsm.LicenseLoads(r.View, l, now)); used > l.Owned {
 			c.Fail(units, l.Name, used, l.Owned)
+			c.Manually("Buy more units and record the new total, or stop VMs that use the license.")
+			c.Do("software-license set %s --owned UNITS", l.Name)
 		} else {
 			c.OK(units, l.Name, used, l.Owned)
 		}
 		c = r.Check(&l.Meta, api.EventLicenseExpiring)
 		if fsm.SoftwareLicenseExpiring(l, now) {
 			c.Fail("software license %s is valid through %s", l.Name, l.Expires)
+			c.Manually("Renew the license with its vendor.")
+			c.Do("software-license set %s --expires DATE", l.Name)
 		} else {
 			c.OK("software license %s needs no renewal", l.Name)
 		}
@@ -40,6 +44,8 @@ func judgeLicenses(r *service.Report) {
 	for stored := range fsm.Licenses.All(r.View) {
 		l := fsm.LicenseAt(r.View, stored, now)
 		c := r.Check(&stored.Meta, api.EventLicenseExpiring)
+		c.Manually("Get a renewed license from its issuer.")
+		c.Do("license install FILE")
 		mismatch := ""
 		if l.Mismatch {
 			mismatch = "; no node matches its fingerprints"

@@ -23,12 +23,14 @@ func judgeNetworks(r *service.Report) {
 		if !n.SpansCluster() {
 			continue
 		}
-		c := r.Check(&n.Meta, api.EventOverlayBroken).Do("network check %s", n.Name)
+		c := r.Check(&n.Meta, api.EventOverlayBroken).See("network check %s", n.Name)
 		switch result := s.check(n); result.State {
 		case api.ConditionOK:
 			c.OK("%s", result.Summary)
 		case api.ConditionFailing:
 			c.Fail("%s", result.Summary)
+			c.Manually("Repair the path between the nodes: it needs VXLAN, an open UDP port %d, and room "+
+				"for the network's MTU.", api.OverlayPort)
 		default:
 			c.Unknown("%s", result.Summary)
 		}

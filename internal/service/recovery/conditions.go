@@ -24,12 +24,13 @@ func judgePlans(r *service.Report) {
 }
 
 func judgeRPO(r *service.Report, plan *api.RecoveryPlan, rep *api.Replication) {
-	c := r.Check(&plan.Meta, api.EventRPOMissed).Do("replication status %s", plan.Name)
+	c := r.Check(&plan.Meta, api.EventRPOMissed).See("replication status %s", plan.Name)
 	lag, hasPoint := rep.Lag(r.Now)
 	switch {
 	case lag > plan.RPOLimit():
 		missed := []string{"the RPO of " + api.TimeSpan(plan.RPOLimit()) + " is missed", newestText(rep)}
 		c.Fail(planReason, c.Key(), strings.Join(append(missed, recovery.Errors(rep)...), "; "))
+		adviseSync(c, rep)
 	case !hasPoint:
 		c.Unknown(planReason, c.Key(), "it has no recovery point yet")
 	default:
@@ -43,6 +44,8 @@ func judgeFailover(c *service.Condition, run *api.Failover) {
 		c.OK(planReason, c.Key(), "no failover or test has run")
 	case run.State == api.TaskFailed:
 		c.Fail(planReason, c.Key(), recovery.Outcome(run)).At(run.EndedAt)
+		c.Manually("Fix the cause of the failure. A test then shows whether a failover would work.")
+		c.Do("failover test %s", c.Name)
 	case run.Running() && !run.Held():
 		c.Unknown(planReason, c.Key(), "a failover or test is running")
 	default:
@@ -52,7 +55,7 @@ func judgeFailover(c *service.Condition, run *api.Failover) {
 
 // judgeReadiness takes stored checks as current while there is a leader, which repeats them and records every change.
 func judgeReadiness(r *service.Report, plan *api.RecoveryPlan, rep *api.Replication) {
-	c := r.Check(&plan.Meta, api.EventRecoveryNotReady).Do("replication status %s", plan.Name)
+	c := r.Check(&plan.Meta, api.EventRecoveryNotReady).See("replication status %s", plan.Name)
 	run := fsm.FailoverOf(r.View, rep)
 	problems := slices.Concat(recovery.Problems(rep), recovery.Errors(rep))
 	for _, t := range rep.Targets {
@@ -67,6 +70,7 @@ func judgeReadiness(r *service.Report, plan *api.RecoveryPlan, rep *api.Replicat
 	switch doubt := uncheckedText(r.View, rep); {
 	case len(problems) > 0:
 		c.Fail(planReason, c.Key(), strings.Join(problems, "; "))
+		adviseReadiness(r, c, rep)
 	case r.Status.Leader == "":
 		c.Unknown(planReason, c.Key(), "its standby is not checked without a leader").Because(authz.KindCluster, r.Cluster().Name)
 	case run.Running() && !run.Held():
@@ -75,6 +79,32 @@ func judgeReadiness(r *service.Report, plan *api.RecoveryPlan, rep *api.Replicat
 		c.Unknown(planReason, c.Key(), doubt)
 	default:
 		c.OK(planReason, c.Key(), "its VMs would start in a failover")
+	}
+}
+
+// adviseSync has a command only in the region that sends.
+func adviseSync(c *service.Condition, rep *api.Replication) {
+	c.Manually("Repair the link between the regions, and make sure that the target's store is available and has space.")
+	if rep.Role == api.RoleOwner {
+		c.Do("replication sync %s", c.Name)
+	}
+}
+
+func adviseReadiness(r *service.Report, c *service.Condition, rep *api.Replication) {
+	switch {
+	case c.CausedBy != "":
+	case len(rep.Awaited) > 0:
+		c.Manually("Restore the connection to the other regions, which may be running the plan's VMs.")
+	case len(rep.Waiting) > 0:
+		c.Manually("Provide what the waiting VMs need, and retry the failover in the region that owns the plan.")
+	case len(rep.Omitted) > 0 && rep.Role == api.RoleOwner:
+		c.Do("owner take recovery_plan/%s", c.Name)
+	case len(recovery.Problems(rep)) > 0:
+		c.Manually("Provide the storage, networks and capacity that the VMs need in the standby region.")
+	case fsm.SelectsNoVM(r.View, rep):
+		c.Manually("Correct the labels of the VMs, or the plan's selector.")
+	default:
+		adviseSync(c, rep)
 	}
 }
 

@@ -41,8 +41,10 @@ func judge(r *service.Report) {
 		c := r.Check(&book.Meta, api.EventRunbookFailing)
 		if reason := fsm.RunbookSuspension(r.View, book); reason != "" {
 			c.Fail("%s, so it needs approval until it is saved again or an approved run is verified", reason)
+			c.Manually("Find out why its proposals failed, then correct the runbook and save it.")
 		} else if found := problems(r.View, book); len(found) > 0 {
-			c.Do("runbook show %s", book.Name).Fail("runbook %s: %s", book.Name, found[0])
+			c.See("runbook show %s", book.Name).Fail("runbook %s: %s", book.Name, found[0])
+			c.Manually("Correct the runbook, or create the rule or job that it names.")
 		} else {
 			c.OK("runbook %s is ready", book.Name)
 		}

@@ -23,7 +23,8 @@ func judgeHooks(r *service.Report) {
 		if last.State == api.TaskDone {
 			c.OK("the last call of secret hook %s succeeded", key)
 		} else {
-			c.Fail("the last call of secret hook %s failed", key).Do("task show %s", last.Name)
+			c.Fail("the last call of secret hook %s failed", key).See("task show %s", last.Name)
+			c.Manually("Repair the hook's endpoint. Then store the secret again, with the same value, which calls the hook.")
 		}
 	}
 }

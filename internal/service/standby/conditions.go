@@ -33,7 +33,8 @@ func judgeVMs(r *service.Report) {
 }
 
 func judgeReplication(r *service.Report, vm *api.VM, s *api.LocalStandby, status *api.StandbyStatus) {
-	c := r.Check(&vm.Meta, api.EventStandbyFailing).Do("%s", nextCommand(r, vm, s, status))
+	c := r.Check(&vm.Meta, api.EventStandbyFailing)
+	advise(r, c, vm, s, status)
 	subject := "the standby of vm " + keyOf(vm)
 	switch {
 	case status.State == api.StandbyReady && r.Reachable(status.Node):
@@ -60,28 +61,6 @@ func judgeReplication(r *service.Report, vm *api.VM, s *api.LocalStandby, status
 	}
 }
 
-// nextCommand is the command that ends the problem of a standby. After a cluster restore, the nodes' records show a forgotten
-// failover. While those may be missing, it is the command that shows both choices.
-func nextCommand(r *service.Report, vm *api.VM, s *api.LocalStandby, status *api.StandbyStatus) string {
-	node := fsm.Nodes.Get(r.View, status.Node)
-	awaited := node != nil && (node.Lost || node.Lease == api.NodeLive && !r.Reachable(node.Name))
-	switch {
-	case fsm.DisksOutdated(r.View, vm) != nil:
-		return "vm adopt-disks " + vm.Name
-	case s.Unconfirmed && fsm.DisksIntact(r.View, vm) && !awaited && r.View.ClusterVersion() >= fsm.VersionDiskRecords:
-		return "standby sync " + vm.Name + " --confirm"
-	case node != nil && node.Unschedulable && node.Lease == api.NodeLive:
-		return "node uncordon " + node.Name
-	case fsm.UnreachableDisk(r.View, vm) != "" || fsm.RestoreFailed(r.View, vm):
-		return "vm recover " + vm.Name
-	case s.Unconfirmed || status.State == api.StandbyReady:
-		return "standby list " + vm.Name
-	case s.Damaged != "" && !s.Unrepairable:
-		return "backup-store scrub " + s.Held.Store
-	}
-	return "standby sync " + vm.Name
-}
-
 // stalled reports whether a first copy has waited too long for the standby's node.
 func stalled(r *service.Report, vm *api.VM, s *api.LocalStandby) bool {
 	problem, _ := fsm.StandbyTargetProblem(r.View, vm, s)
@@ -101,7 +80,8 @@ func movedByUpdate(view *fsm.View, vm *api.VM) bool {
 func judgeFailover(r *service.Report, vm *api.VM, s *api.LocalStandby, status *api.StandbyStatus) {
 	rebooting := s.ShutDown != nil && fsm.NodeUpdating(r.View, status.From) || fsm.RebootExpected(r.View, status.From, r.Now)
 	if status.State == api.StandbyBlocked && !rebooting {
-		c := r.Check(&vm.Meta, api.EventStandbyBlocked).Do("%s", nextCommand(r, vm, s, status))
+		c := r.Check(&vm.Meta, api.EventStandbyBlocked)
+		advise(r, c, vm, s, status)
 		c.Fail("vm %s needs an operator: %s", keyOf(vm), status.Reason)
 	}
 }
@@ -121,9 +101,12 @@ func judgeFormerCopy(r *service.Report, object *api.Meta, vm string, f *api.Form
 	switch {
 	case f.Error != "":
 		c.Fail(text, vm, f.Node, "saving them as a backup has failed: "+f.Error)
+		c.Manually("Free space on node %s, or repair its storage. It then saves the writes.", f.Node)
 	case r.Reachable(f.Node):
 		c.Fail(text, vm, f.Node, "the node has not saved them as a backup yet")
+		c.Manually("Keep node %s running until it has saved the writes.", f.Node)
 	default:
 		c.Fail(text, vm, f.Node, "keep its disks, because it saves them as a backup when it returns")
+		c.Manually("Bring node %s back with its disks. Do not reinstall or remove it.", f.Node)
 	}
 }

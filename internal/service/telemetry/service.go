@@ -67,10 +67,11 @@ func judgeStreams(r *service.Report) {
 }
 
 func judgeCall(r *service.Report, c *service.Condition, name string, call telemetry.Integration) {
-	c.Do("integration status")
+	c.See("integration status")
 	switch {
 	case call.State == telemetry.StateFailing:
 		c.Fail("the last call to %s failed%s%s", name, service.OnNode(call.Node), service.ReasonText(call.Detail))
+		c.Manually("Bring the external service back, or correct its address and credentials. The next successful call ends this.")
 	case call.State == telemetry.StateOK && r.Now.Sub(call.At) < successAgeMax:
 		c.OK("the last call to %s succeeded%s", name, service.OnNode(call.Node))
 	default:

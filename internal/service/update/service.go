@@ -53,6 +53,8 @@ func judge(r *service.Report) {
 	for u := range fsm.NodeUpdates.All(r.View) {
 		node := fsm.Nodes.Get(r.View, u.Name)
 		c := r.Check(&node.Meta, api.EventUpdateFailed)
+		c.Manually("Fix the cause on the host. The update then resumes, and may reboot it.")
+		c.Do("node update %s", u.Name)
 		switch off := stillOff(r.View, u); {
 		case u.Error == "":
 			c.OK("the last update of node %s has not failed", u.Name)

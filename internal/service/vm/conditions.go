@@ -59,6 +59,7 @@ func judgeRunning(r *service.Report, vm *api.VM, i *api.Instance) {
 			reason = i.Decision.Summary
 		}
 		c.Fail("vm %s should be running but is %s%s", i.VM, i.State, service.ReasonText(reason))
+		adviseStart(c, vm, i)
 		copies.Advise(r, c, vm)
 	}
 }
@@ -121,16 +122,17 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 		c.Fail(text, i.VM, "the cluster has no leader").Because(authz.KindCluster, r.Cluster().Name)
 	case fsm.FailoverOff(r.View) != "":
 		c.Fail(text, i.VM, "failover is disabled").Because(authz.KindCluster, r.Cluster().Name)
-	case simulated && !fate.Survives && vm.Standby == nil && fsm.StandbyUnfit(r.View, vm) == nil:
-		c.Fail(text, i.VM, fate.Reason).Do("vm set %s --standby-rpo 1m --plan", vm.Name)
 	case simulated && !fate.Survives:
 		c.Fail(text, i.VM, fate.Reason)
+		adviseFailover(r.View, c, vm, i)
 	case f.needed[i.Owner]:
 		c.Fail(text, i.VM, "the cluster would lose quorum without its node "+i.Owner)
+		c.Manually("Start the voters that are down. With fewer than three voters, join another node or a witness.")
 	case image != "" && starting(vm, i, r.Now) && !r.Alerting(c):
 		c.Unknown("vm %s cannot fail over until another node has copied its image %s", i.VM, image)
 	case image != "":
-		c.Fail(text, i.VM, "no other reachable node has its image "+image+"; check their free space in the pool local")
+		c.Fail(text, i.VM, "no other reachable node has its image "+image)
+		c.Manually("Free space in the pool local of another node, which then copies the image.")
 	case fate.Loss != nil: // the standby has the firmware state too
 		c.OK("vm %s would fail over to its standby on %s, losing up to %s of writes", i.VM, fate.To, api.TimeSpan(*fate.Loss))
 	case unsaved != "":
@@ -139,6 +141,7 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 		c.OK("vm %s would fail over to %s", i.VM, fate.To)
 	case f.err != nil && i.Guard == "":
 		c.Fail(text, i.VM, "it was started without HA protection")
+		adviseFencing(r.View, c, vm, i)
 	case f.err != nil:
 		c.Unknown("the failover of vm %s was not simulated: %s", i.VM, api.AsError(f.err).Message)
 	default:
@@ -167,10 +170,13 @@ func judgeUnsaved(r *service.Report, c *service.Condition, vm *api.VM, i *api.In
 	switch {
 	case r.View.ClusterVersion() < fsm.VersionFirmware:
 		c.Fail("vm %s would fail over without %s until cluster version 3 is active", i.VM, state)
+		c.Manually("Install this release on all hosts.")
+		c.Do("upgrade activate")
 	case fsm.FirmwareCopies.Get(r.View, fsm.FirmwareKey(vm)) == nil && starting(vm, i, r.Now) && !r.Alerting(c):
 		c.Unknown(text, i.VM, state, reason)
 	default:
 		c.Fail(text, i.VM, state, reason)
+		c.Manually("Make sure that node %s reaches the voters, and that their seal keys are unlocked.", i.Owner)
 	}
 }
 
@@ -179,6 +185,7 @@ func judgeSnapshots(r *service.Report, vm *api.VM, i *api.Instance) {
 	c := r.Check(&vm.Meta, api.EventSnapshotOverdue)
 	if err := fsm.CaptureRefusal(r.View, vm); err != nil {
 		c.Fail("vm %s gets no scheduled snapshots: %s; %s", i.VM, err.Message, err.Next)
+		c.Manually("Move the VM's volumes to a pool that takes snapshots while it runs, or stop the VM.")
 		return
 	}
 	var newest time.Time
@@ -192,6 +199,7 @@ func judgeSnapshots(r *service.Report, vm *api.VM, i *api.Instance) {
 		c.OK("vm %s has its scheduled snapshot of %s", i.VM, service.TimeText(newest)).At(newest)
 	case due.After(vm.ModifiedAt) && due.After(i.AssignedAt) || r.Alerting(c):
 		c.Fail("vm %s has no snapshot for its scheduled time %s", i.VM, service.TimeText(due))
+		c.Manually("Fix what failed or held up its snapshot task, e.g. a full pool or quota. The next scheduled snapshot ends this.")
 	default:
 		c.Unknown("vm %s is waiting for its next scheduled snapshot", i.VM)
 	}

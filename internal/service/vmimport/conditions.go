@@ -30,5 +30,6 @@ func judge(r *service.Report, object *api.Meta, v *api.Volume) {
 			return
 		}
 	}
-	c.Fail("the import of %s %s is incomplete; repeat it to resume, or delete the %s", c.Kind, c.Key(), c.Kind)
+	c.Fail("the import of %s %s is incomplete", c.Kind, c.Key())
+	c.Manually("Repeat the import to resume it, or delete the incomplete %s. Keep the source until then.", c.Kind)
 }

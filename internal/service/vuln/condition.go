@@ -55,13 +55,15 @@ func judge(r *service.Report, kind string, object *api.Meta, expected bool) *ser
 	if !expected && verdict.Score == nil {
 		return nil
 	}
-	c := r.Check(object, api.EventVulnerable).Do("vuln show %s/%s", kind, object.Name)
+	c := r.Check(object, api.EventVulnerable).See("vuln show %s/%s", kind, object.Name)
 	switch {
 	case verdict.Score == nil:
 		c.Unknown("the vulnerability score of %s %s is unknown: %s", kind, c.Key(), verdict.Reason)
 	case verdict.Exceeds(verdict.Limit):
 		c.Fail("%s %s has vulnerability score %g (%s); the limit is %g", kind, c.Key(), *verdict.Score,
 			cmp.Or(verdict.Worst, "several findings"), verdict.Limit)
+		c.Manually("Upgrade the affected packages (%s), or accept the findings for a limited time.", c.Next)
+		c.Do("vuln scan %s/%s", kind, object.Name)
 	default:
 		c.OK("%s %s has vulnerability score %g; the limit is %g", kind, c.Key(), *verdict.Score, verdict.Limit)
 	}

@@ -104,6 +104,10 @@ func factsText(a *app, facts []api.DiagnosisFact) string {
 			text += " (" + f.Time.Local().Format(timeLayout) + ")"
 		}
 		b.WriteString(wrappedLine(a, 4, text))
+		if !suggested[f.Manual] {
+			suggested[f.Manual] = true
+			b.WriteString(wrappedLine(a, 9, "    fix: "+f.Manual))
+		}
 		if !suggested[f.Next] {
 			suggested[f.Next] = true
 			b.WriteString(wrappedLine(a, 10, "    next: "+f.Next))

@@ -113,17 +113,19 @@ func (a *app) printCondition(c api.Condition) {
 	}
 	a.say(2, head)
 	a.say(2, "  "+c.Reason)
-	if c.Next != "" {
-		a.printf("  next: %s\n", clean(c.Next))
-	}
+	a.printAdvice("  ", c)
 	a.printf("\n")
 }
 
-// printProblems prints the conditions that are not ok, one sentence each.
+// printProblems prints the conditions that are not ok, and how to repair the failing ones.
 func (a *app) printProblems(conditions []api.Condition) {
 	for _, c := range conditions {
 		if c.State != api.ConditionOK {
 			a.say(2, conditionState(c)+": "+c.Reason)
+		}
+		if c.State == api.ConditionFailing {
+			c.Next = c.Advice.Command // one that only looks may be the command that is running
+			a.printAdvice("  ", c)
 		}
 	}
 }

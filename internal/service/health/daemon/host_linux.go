@@ -39,6 +39,7 @@ func (d *reporter) serveHost(ctx context.Context, _ nodecall.Caller, _ nodecall.
 		report.RulesProblem = api.CleanText(err.Error(), api.TextLengthMax)
 	}
 	report.Panics = d.node.Panics.Report()
+	report.AwaitsSupervisor = agent.AwaitsSupervisor(d.node.Agent())
 	report.AuditLog = d.config.AuditLog()
 	report.Stores = d.storeUsage(ctx)
 	report.LocalStores = d.localStores()

@@ -25,15 +25,21 @@ func judge(r *service.Report) {
 	if feed.Image == "" && !config.AutoUpdate {
 		return
 	}
-	c := r.Check(&config.Meta, api.EventVulnFeedFailing).Do("vuln feed status")
+	c := r.Check(&config.Meta, api.EventVulnFeedFailing).See("vuln feed status")
 	problems := problemsOf(r.View, r.Now)
 	switch {
 	case config.AutoUpdate && feed.Failures > 0:
 		c.Fail("the vulnerability feed cannot be updated: %s", feed.Error)
+		c.Manually("Correct the feed's address, or let the leader reach it.")
+		c.Do("vuln feed update")
 	case feed.Image == "":
 		c.Unknown("the vulnerability feed has not been downloaded yet")
 	case len(problems) > 0:
 		c.Fail("vulnerability feed: %s", strings.Join(problems, "; "))
+		c.Do("vuln feed update")
+		if !config.AutoUpdate { // the cluster may have no internet access
+			c.Manually("Download current feeds.").Do("vuln feed import FILE")
+		}
 	default:
 		c.OK("the vulnerability feed was updated at %s", service.TimeText(feed.UpdatedAt))
 	}

@@ -1,0 +1,14 @@
+package cli
+
+import "github.com/debvisor/debvisor/api"
+
+// printAdvice prints the manual step of a condition, and then its command. That is not wrapped, so that it can be copied.
+func (a *app) printAdvice(indent string, c api.Condition) {
+	if c.Advice.Manual != "" {
+		lead := indent + "fix: "
+		a.say(len(lead), lead+c.Advice.Manual)
+	}
+	if c.Next != "" {
+		a.printf("%snext: %s\n", indent, clean(c.Next))
+	}
+}

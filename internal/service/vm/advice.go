@@ -1,0 +1,57 @@
+package vm
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// adviseStart never advises a restart of a paused guest, which would lose its pending writes.
+func adviseStart(c *service.Condition, vm *api.VM, i *api.Instance) {
+	switch {
+	case i.Owner == "":
+		c.Manually("Provide a node that can run the VM: bring its node back, free capacity, or relax its placement rules.")
+	case i.State == api.InstancePaused:
+		c.Manually("If its storage is full or has failed, repair that first.").Do("vm resume %s", vm.Name)
+	case i.GivenUp.On(vm, i.Owner):
+		c.Manually("Fix what keeps stopping the guest.").Do("vm start %s", vm.Name)
+	default:
+		c.Manually("Fix the cause on node %s, or in the VM's settings. The node keeps trying to start it.", i.Owner)
+	}
+}
+
+// adviseFailover follows the order of the simulation: fencing, then disks, then capacity.
+func adviseFailover(view *fsm.View, c *service.Condition, vm *api.VM, i *api.Instance) {
+	switch {
+	case i.Guard == "":
+		adviseFencing(view, c, vm, i)
+	case vm.Standby != nil:
+		c.Manually("Make sure that its standby is current, and on a node with room for the VM.").See("standby list %s", vm.Name)
+	case fsm.StandbyUnfit(view, vm) == nil:
+		c.Do("vm set %s --standby-rpo 1m", vm.Name)
+	case vm.Placement.Node != "":
+		c.Manually("Remove the VM's pin to node %s.", vm.Placement.Node)
+	case len(fsm.LocalVolumes(view, vm)) > 0:
+		c.Manually("Move all of the VM's volumes to shared pools.")
+	default:
+		c.Manually("Free capacity on another node, add a node, or relax the VM's placement rules.")
+	}
+}
+
+func adviseFencing(view *fsm.View, c *service.Condition, vm *api.VM, i *api.Instance) {
+	node := fsm.Nodes.Get(view, i.Owner)
+	volume := func(key string) *api.Volume { return fsm.Volumes.Get(view, key) }
+	switch {
+	case vm.HA == api.HALease && node.Guard(vm.HA) == "":
+		c.Manually("Give node %s a working watchdog: add a watchdog block to its agent.hcl, start debvisor-supervisor, "+
+			"and restart its agent.", node.Name).See("doctor")
+	case vm.HA == api.HALease && len(fsm.LocalVolumes(view, vm)) > 0:
+		c.Do("vm migrate %s --copy-storage", vm.Name)
+	case vm.HA == api.HALease: // only an assignment or a migration puts a VM under the lease
+		c.Do("vm migrate %s", vm.Name)
+	case node.Guard(vm.HA) == "" || node.UnfencedDisk(vm, volume) != "":
+		c.Manually("Move all of the VM's volumes to a pool that supports fencing, or use ha = lease with a watchdog.")
+	default:
+		c.Manually("Choose a time at which the guest may reboot.").Do("vm restart %s", vm.Name)
+	}
+}
