@@ -352,7 +352,7 @@ func New(config Config) (*Agent, error) {
 		return nil, err
 	}
 	a.records = records
-	a.diskRecords = diskrecord.Open(Node{a})
+	a.diskRecords = diskrecord.Open(recordedNode{Node{a}})
 	a.networks.saved = loadProtection(filepath.Join(config.DataDir, protectionFile))
 	if a.asks, err = openAsks(records.root); err != nil {
 		return nil, err

@@ -2,10 +2,12 @@ package agent
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
 )
 
 const (
@@ -13,6 +15,27 @@ const (
 	diskRecordsRest  = 10                     // ratio of the pause to the pass, which limits its share of a core
 	diskRecordsAgain = 5 * time.Second        // at most, between two passes
 )
+
+// recordedNode implements diskrecord.Node.
+type recordedNode struct{ Node }
+
+func (n recordedNode) UnlistedSnapshots(ctx context.Context, v *api.Volume) ([]plugins.StoredSnapshot, error) {
+	leased, _ := n.a.config.Snapshots.(leasedSnapshots)
+	lister, ok := leased.Snapshotter.(plugins.SnapshotLister)
+	if !ok {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, actTimeout)
+	defer cancel()
+	before := n.a.view()
+	source, err := n.a.volumeSource(ctx, before, v)
+	if err != nil {
+		return nil, err
+	}
+	stored, err := lister.ListSnapshots(ctx, plugins.DiskSpec{Name: v.Name, Source: source})
+	known := slices.Concat(keptIn(before, v.ID), keptIn(n.a.view(), v.ID)) // one may have been taken or deleted meanwhile
+	return slices.DeleteFunc(stored, func(s plugins.StoredSnapshot) bool { return slices.Contains(known, s.ID) }), err
+}
 
 // keepDiskRecords makes this node's records of its disks follow the state.
 func keepDiskRecords(ctx context.Context, n Node) error {

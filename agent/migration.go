@@ -135,8 +135,11 @@ func (a *Agent) planMove(ctx context.Context, o *operation) (*move, error) {
 		if !file.Copy {
 			continue
 		}
+		if err := a.diskRecords.CheckListed(ctx, file.ID); err != nil {
+			return nil, err
+		}
 		m.copies = append(m.copies, file.ID)
-		if v := volumeByID(o.view, file.ID); m.offer.Off || v != nil && fsm.HoldsSnapshots(o.view, v) {
+		if v := volumeByID(o.view, file.ID); m.offer.Off || v != nil && fsm.HoldsSnapshots(a.view(), v) {
 			m.offer.Transfers = append(m.offer.Transfers, file.ID)
 		}
 	}

@@ -120,6 +120,12 @@ func (a *Agent) moveVolume(ctx context.Context, o *operation) error {
 	case m.volume.Pool != m.args.From:
 		return api.Errorf(api.CodeConflict, "is now in pool %s", m.volume.Pool)
 	}
+	if err := a.diskRecords.CheckListed(ctx, m.volume.ID); err != nil {
+		return err
+	}
+	if fsm.HoldsSnapshots(a.view(), m.volume) { // one has returned since the move was submitted
+		return api.Errorf(api.CodeConflict, "holds snapshots, which do not move with it").Do("delete its snapshots first")
+	}
 	release, err := m.turn(ctx)
 	if err != nil {
 		return err

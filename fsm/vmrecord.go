@@ -92,6 +92,14 @@ func Undone(r Reader, changed time.Time) bool {
 	return false
 }
 
+// RestoredTo is the time of the state from which the last restore or recovery continued; zero: there was none.
+func RestoredTo(r Reader) (at time.Time) {
+	for row := range rewinds.All(r) {
+		at = row.Since
+	}
+	return at
+}
+
 // definedAt is when a VM or one of its volumes was last changed.
 func definedAt(r Reader, vm *api.VM) time.Time {
 	at := vm.ModifiedAt

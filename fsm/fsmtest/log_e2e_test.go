@@ -12,7 +12,7 @@ import (
 )
 
 // TestRandomLogsKeepEveryPromise is a few long logs; together they must have
-// met every operation both carried out and refused. The checks cost thirty times as much as a log, so further logs, which search for
+// met every operation both accepted and refused. The checks cost thirty times as much as a log, so further logs, which search for
 // rare outcomes, check only the operations that are still missing one.
 func TestRandomLogsKeepEveryPromise(t *testing.T) {
 	t.Parallel()

@@ -162,6 +162,7 @@ type block struct {
 type imageSnapshot struct {
 	Name        string `json:"name"`
 	MemoryBytes int64  `json:"vm-state-size"`
+	UnixTime    int64  `json:"date-sec"`
 }
 
 func (b *block) snapshot(name string) *imageSnapshot {

@@ -61,7 +61,15 @@ func (i images) SnapshotNames(ctx context.Context, disk plugins.DiskSpec) ([]str
 	return i.names(ctx, disk)
 }
 
-func (i images) names(ctx context.Context, disk plugins.DiskSpec, flags ...string) ([]string, error) {
+func (i images) names(ctx context.Context, disk plugins.DiskSpec, flags ...string) (names []string, _ error) {
+	all, err := i.snapshots(ctx, disk, flags...)
+	for _, s := range all {
+		names = append(names, s.Name)
+	}
+	return names, err
+}
+
+func (i images) snapshots(ctx context.Context, disk plugins.DiskSpec, flags ...string) ([]imageSnapshot, error) {
 	if _, err := os.Stat(disk.Source.Path); err != nil {
 		return nil, api.Errorf(api.CodeNotFound, "the file of disk %s is missing", disk.Name)
 	}
@@ -76,11 +84,7 @@ func (i images) names(ctx context.Context, disk plugins.DiskSpec, flags ...strin
 	if err := json.Unmarshal(raw, &info); err != nil {
 		return nil, fmt.Errorf("parse qemu-img output for disk %s: %w", disk.Name, err)
 	}
-	var names []string
-	for _, s := range info.Snapshots {
-		names = append(names, s.Name)
-	}
-	return names, nil
+	return info.Snapshots, nil
 }
 
 // TakeDisk implements plugins.DiskSnapshots.

@@ -216,12 +216,26 @@ func (r *snapshotRun) deleted(t *testing.T) {
 		}
 	}
 	r.want(t, "old-text")
+	r.listed(t, r.off1.ID, r.mem1.ID)
 	r.stop(t)
 	r.code(t, "a revert to what was deleted", r.s.RevertSnapshot(t.Context(), r.run1), api.CodeNotFound)
 	left := []string{r.off1.ID, r.mem1.ID}
 	for _, d := range r.spec.Disks {
 		if names := r.Names(t, d); !slices.Equal(names, left) {
 			t.Errorf("disk %s holds %v", d.Name, names)
+		}
+	}
+}
+
+func (r *snapshotRun) listed(t *testing.T, ids ...string) {
+	lister, ok := r.s.(plugins.SnapshotLister)
+	if !ok {
+		return
+	}
+	for _, d := range r.spec.Disks {
+		got, err := lister.ListSnapshots(t.Context(), d)
+		if err != nil || !slices.EqualFunc(got, ids, func(s plugins.StoredSnapshot, id string) bool { return s.ID == id }) {
+			t.Errorf("disk %s lists %v, want %v: %v", d.Name, got, ids, err)
 		}
 	}
 }

@@ -276,6 +276,17 @@ func (h *Hypervisor) PruneSnapshots(ctx context.Context, disks []plugins.DiskSpe
 	return plugins.PruneDisks(ctx, diskFiles{}, disks, func(name string) bool { return uuid.Validate(name) == nil }, keep)
 }
 
+// ListSnapshots implements plugins.SnapshotLister.
+func (h *Hypervisor) ListSnapshots(ctx context.Context, disk plugins.DiskSpec) (all []plugins.StoredSnapshot, _ error) {
+	names, err := diskFiles{}.SnapshotNames(ctx, disk)
+	for _, name := range names {
+		if api.IsUUID(name) {
+			all = append(all, plugins.StoredSnapshot{ID: name})
+		}
+	}
+	return all, err
+}
+
 // Remember plays a guest that holds a text in its memory.
 func (h *Hypervisor) Remember(id, text string) error {
 	return h.alter(id, "written", func(r *record) *record {

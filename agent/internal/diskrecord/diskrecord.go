@@ -27,6 +27,8 @@ type Node interface {
 	State() *fsm.FSM
 	Propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error)
 	ListPool(ctx context.Context, pool string) ([]plugins.Stored, error)
+	// UnlistedSnapshots reads the snapshots in a volume that the state does not know.
+	UnlistedSnapshots(ctx context.Context, v *api.Volume) ([]plugins.StoredSnapshot, error)
 }
 
 type vmFile struct {
@@ -44,24 +46,27 @@ type volumeFile struct {
 type Keeper struct {
 	node Node
 
-	mu        sync.Mutex // guards below; the state is read under it, so that no record is newer than the view
-	vms       folder[vmFile]
-	volumes   folder[volumeFile]
-	snapshots folder[api.Snapshot]
-	guests    folder[guestFile]
-	clusters  folder[clusterFile]
-	listed    map[string]map[string]bool // by pool, the IDs that were unknown in its last listing
+	mu         sync.Mutex // guards below; the state is read under it, so that no record is newer than the view
+	vms        folder[vmFile]
+	volumes    folder[volumeFile]
+	snapshots  folder[api.Snapshot]
+	guests     folder[guestFile]
+	clusters   folder[clusterFile]
+	unsearched folder[struct{}]           // by ID, the volumes that may hold snapshots without a record
+	marked     bool                       // unsearched is complete
+	listed     map[string]map[string]bool // by pool, the IDs that were unknown in its last listing
 }
 
 // Open reads the records in the node's data directory.
 func Open(node Node) *Keeper {
 	dir := filepath.Join(node.DataDir(), "disk-records")
 	k := &Keeper{node: node, listed: map[string]map[string]bool{},
-		vms:       openFolder(filepath.Join(dir, "vms"), node.Log(), func(f vmFile) error { return f.Record.Validate() }),
-		volumes:   openFolder(filepath.Join(dir, "volumes"), node.Log(), checkVolumeFile),
-		snapshots: openFolder(filepath.Join(dir, "snapshots"), node.Log(), func(s api.Snapshot) error { return s.Validate() }),
-		guests:    openFolder(filepath.Join(dir, "guests"), node.Log(), checkGuestFile),
-		clusters:  openFolder(filepath.Join(dir, "clusters"), node.Log(), checkClusterFile)}
+		vms:        openFolder(filepath.Join(dir, "vms"), node.Log(), func(f vmFile) error { return f.Record.Validate() }),
+		volumes:    openFolder(filepath.Join(dir, "volumes"), node.Log(), checkVolumeFile),
+		snapshots:  openFolder(filepath.Join(dir, "snapshots"), node.Log(), func(s api.Snapshot) error { return s.Validate() }),
+		guests:     openFolder(filepath.Join(dir, "guests"), node.Log(), checkGuestFile),
+		unsearched: openFolder(filepath.Join(dir, "unsearched"), node.Log(), func(struct{}) error { return nil }),
+		clusters:   openFolder(filepath.Join(dir, "clusters"), node.Log(), checkClusterFile)}
 	if err := k.saveGuests(filepath.Join(node.DataDir(), "guests")); err != nil {
 		node.Log().Error("cannot record the volumes of this node's guests", "error", err)
 	}
@@ -164,6 +169,9 @@ func (k *Keeper) KeepsVolume(id, pool string) bool {
 func (k *Keeper) Deleted(id string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if err := k.unsearched.drop(id); err != nil {
+		return err
+	}
 	return k.volumes.drop(id)
 }
 
@@ -204,15 +212,19 @@ func (k *Keeper) Note(vmID string, volumes []string) error {
 // Sync brings all records up to date, and reports those that are ahead of the state.
 func (k *Keeper) Sync(ctx context.Context) error {
 	before := k.node.State().Read()
+	if err := k.markUnsearched(ctx); err != nil {
+		return err
+	}
 	guestsErr := k.convertGuests(ctx)
 	disksErr := k.syncDisks(ctx)
 	snapshotsErr := k.syncSnapshots(ctx)
+	searchErr := k.searchSnapshots(ctx)
 	var reportErr error
 	if guestsErr == nil && disksErr == nil && (snapshotsErr == nil || api.CodeOf(snapshotsErr) == api.CodeLimit) {
 		reportErr = k.reportRestore(ctx, before)
 	}
 	clusterErr := k.followCluster()
-	return errors.Join(guestsErr, disksErr, snapshotsErr, reportErr, clusterErr)
+	return errors.Join(guestsErr, disksErr, snapshotsErr, searchErr, reportErr, clusterErr)
 }
 
 func (k *Keeper) report(ctx context.Context, e fsm.Entry) error {

@@ -24,7 +24,8 @@ type world struct {
 	log     []fsm.Entry
 	now     time.Time
 	dir     string
-	files   map[string]string // pool, by the ID of the volume
+	files   map[string]string                   // pool, by the ID of the volume
+	held    map[string][]plugins.StoredSnapshot // by the ID of the volume
 }
 
 // node is the world as its Keeper sees it.
@@ -48,6 +49,11 @@ func (n node) ListPool(_ context.Context, pool string) (listed []plugins.Stored,
 		}
 	}
 	return listed, nil
+}
+
+func (n node) UnlistedSnapshots(_ context.Context, v *api.Volume) ([]plugins.StoredSnapshot, error) {
+	listed := func(s plugins.StoredSnapshot) bool { return n.snapshots()[s.ID] != "" }
+	return slices.DeleteFunc(slices.Clone(n.held[v.ID]), listed), nil
 }
 
 func uuid(n int) string { return fmt.Sprintf("%08d-0000-4000-8000-000000000000", n) }

@@ -73,8 +73,7 @@ func (n notes) confirmation() {
 			"if they still have their disks, join them instead", strings.Join(missing, ", "))
 	}
 	if wait.Unrecorded {
-		n.warn("a host without records cannot list the snapshots that were taken after the backup; " +
-			"they stay in their volumes, but a migration or a volume move may drop them")
+		n.add("on a host without records, snapshots that were taken after the backup are listed as found-ID, without their memory")
 	}
 	for _, found := range fsm.UnknownVolumes(n.Before) {
 		if found.Record.Name == "" && fsm.OpenRecordWith(n.Before, found.ID) == nil {
