@@ -16,6 +16,7 @@ const (
 	EventBackupFailed        = "backup_failed"
 	EventBackupOverdue       = "backup_overdue"
 	EventBackupPolicyIdle    = "backup_policy_idle"
+	EventBackupsEnded        = "backups_ended"
 	EventBackupStoreUnsafe   = "backup_store_unsafe"
 	EventBudgetReached       = "budget_reached"
 	EventLicenseExpiring     = "license_expiring"
@@ -106,6 +107,7 @@ var conditionCodes = []ConditionCode{
 	{EventBackupFailed, SeverityWarning, 0, 2, NoticeBackupFailed, "A backup, a restore test or the maintenance of a store failed."},
 	{EventBackupOverdue, SeverityWarning, 0, 2, "", "The newest backup of a VM is older than its RPO."},
 	{EventBackupPolicyIdle, SeverityWarning, 15 * time.Minute, 3, "", "A backup policy is disabled, or covers no VM."},
+	{EventBackupsEnded, SeverityWarning, 15 * time.Minute, 4, "", "A policy used to back up a VM, and none covers it any more."},
 	{EventBackupStoreUnsafe, SeverityWarning, time.Minute, 3, "", "The location of a backup store may lose its backups."},
 	{EventBudgetReached, SeverityWarning, 0, 2, "", "A month's cost or its forecast has reached a threshold of a budget."},
 	{EventLicenseExpiring, SeverityWarning, 0, 2, "", "A license expires within 30 days, or has expired."},

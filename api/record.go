@@ -248,6 +248,8 @@ type Plan struct {
 	Costs []PlannedCost `json:"costs,omitzero"` // of the tenants whose monthly cost changes
 
 	HostNetworks []HostNetworkPlan `json:"host_networks,omitzero"` // of the nodes whose network changes
+
+	Risks []Risk `json:"risks,omitzero"` // the protections that it ends, and the conditions that it makes fail
 }
 
 // PlannedEffect is when an edit of a VM reaches its guest, which runs.

@@ -194,19 +194,7 @@ func (p *restorePlanner) replace(vm, have *api.VM) *api.Error {
 	if p.b.HostState {
 		p.note("the UEFI variables and TPM state of vm %s are replaced too, and do not go to the trash", vm.Name)
 	}
-	p.noteSnapshots(have)
 	return checkHostReachable(p.r, have)
-}
-
-func (p *restorePlanner) noteSnapshots(vm *api.VM) {
-	var snapshots []string
-	for s := range Snapshots.By(p.r, "vm_id", vm.ID) {
-		snapshots = append(snapshots, s.Name)
-	}
-	if len(snapshots) > 0 {
-		p.note("%svm %s can no longer be rolled back to these snapshots, which belong to the replaced volumes: %s", api.PlanWarning,
-			vm.Name, strings.Join(snapshots, ", "))
-	}
 }
 
 // keepBackupSettings gives a former definition of a VM the current settings for backups.

@@ -34,7 +34,6 @@ func PlanDiskRecovery(r Reader, have *api.VM, sources map[string]DiskSource, poo
 			return BackupRestore{}, nil, err
 		}
 	}
-	p.noteSnapshots(have)
 	err := p.chooseNode(&vm)
 	return BackupRestore{VM: &vm, Form: p.form}, p.notes, err
 }

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	mathrand "math/rand/v2"
 	"net"
 	"net/http"
@@ -30,6 +31,12 @@ func AsPlan(into *api.Plan) Option {
 	return func(c *call) { c.plan = into; c.query.Set("plan", "true") }
 }
 
+// WithPreview asks for the plan of a change before the change is sent, and gives review that plan or the reason why there is none.
+// If review returns an error, the change is not sent.
+func WithPreview(review func(*api.Plan, error) error) Option {
+	return func(c *call) { c.review = review }
+}
+
 // WithRequestID sets the idempotency key of a change, for one that is repeated
 // by a later call.
 func WithRequestID(id string) Option { return func(c *call) { c.requestID = id } }
@@ -48,6 +55,7 @@ type call struct {
 	in        any // body, encoded as JSON; nil: none
 	out       any // receives the answer; nil: it is dropped
 	plan      *api.Plan
+	review    func(*api.Plan, error) error
 	requestID string
 	wait      time.Duration // that the server may take on top
 	round     bool          // that a node is silent is an answer, once every address was tried
@@ -82,6 +90,9 @@ func (c *Client) do(ctx context.Context, call *call, options ...Option) (Answer,
 	for _, o := range options {
 		o(call)
 	}
+	if err := c.preview(ctx, call); err != nil {
+		return Answer{}, err
+	}
 	if call.requestID == "" && call.method != http.MethodGet {
 		call.requestID = rand.Text()
 	}
@@ -95,7 +106,26 @@ func (c *Client) do(ctx context.Context, call *call, options ...Option) (Answer,
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout+call.wait)
 	defer cancel()
-	return c.try(ctx, call, body)
+	answer, err := c.try(ctx, call, body)
+	if err == nil && call.plan != nil && c.cfg.OnPlan != nil {
+		err = c.cfg.OnPlan(call.plan)
+	}
+	return answer, err
+}
+
+// preview asks only one node that can be reached, so that an outage does not delay the change by a second timeout.
+func (c *Client) preview(ctx context.Context, change *call) error {
+	if change.review == nil || change.plan != nil || change.method == http.MethodGet {
+		return nil
+	}
+	var plan api.Plan
+	dryRun := &call{method: change.method, path: change.path, query: maps.Clone(change.query), header: change.header.Clone(),
+		in: change.in, once: true}
+	_, err := c.do(ctx, dryRun, AsPlan(&plan))
+	if err != nil && !dryRun.reached.Load() {
+		return err
+	}
+	return change.review(&plan, err)
 }
 
 // try sends the call to one address after the other until one gives a final

@@ -59,6 +59,8 @@ type Config struct {
 
 	// OnTime, if set, receives the cluster's time from each response of a node whose clock differs from it. Calls may be concurrent.
 	OnTime func(time.Time)
+	// OnPlan, if set, receives each plan that the cluster returns. Its error fails that call. Calls may be concurrent.
+	OnPlan func(*api.Plan) error
 }
 
 // Client talks to one cluster. It is safe for concurrent use.

@@ -44,6 +44,8 @@ type Condition struct {
 	Names []Ref
 	// Incomplete marks the condition that stands in for those that a judge did not report, because it panicked.
 	Incomplete bool
+	// Object has the ID and the labels of the condition's object.
+	Object *api.Meta
 }
 
 // Conditions judges every object, worst first.
@@ -125,7 +127,7 @@ func (c *Condition) rank() int {
 
 // Check adds a condition of an object. It is unknown until one of its methods says otherwise.
 func (r *Report) Check(object *api.Meta, code string) *Condition {
-	c := &Condition{Condition: api.Condition{Kind: r.kind, Tenant: object.Tenant, Name: object.Name, Code: code,
+	c := &Condition{Object: object, Condition: api.Condition{Kind: r.kind, Tenant: object.Tenant, Name: object.Name, Code: code,
 		State: api.ConditionUnknown, Severity: cmp.Or(api.LookupConditionCode(code).Severity, api.SeverityInfo), ObservedAt: r.Now}}
 	if r.Status.Leader == "" {
 		c.Next = "debvisor doctor" // the default, why, needs a leader

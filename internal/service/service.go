@@ -18,6 +18,8 @@ type Service struct {
 	PlanNotes func(c Caller, plan *Plan) error
 	Why       map[string]Why
 	Parts     map[string]Parts
+	// Safeguards lists the protections that a plan must not end without a warning.
+	Safeguards func(s *Survey)
 	// Conditions judges the promises of each kind. Several services may judge one kind, under different codes.
 	Conditions map[string]Judge
 	// Advise may replace the advice of any failing condition, if it knows of a step that has to come first.
@@ -37,6 +39,11 @@ type Plan struct {
 	Before, After *fsm.View
 	Operations    []fsm.Operation
 	Applicable    bool // the caller may also apply it
+
+	// Foresee is fsm.FSM.Foresee on the state before the change.
+	Foresee func(*api.Task) *fsm.View
+	// Fates is Evidence.Fates for any state.
+	Fates func(*fsm.View) ([]api.Fate, error)
 }
 
 // PlanNotes lets every service complete a plan.
