@@ -43,3 +43,11 @@ func VMIn(view *fsm.View, vm *api.VM) *api.VM {
 	}
 	return nil
 }
+
+// ShortKey names an object in a sentence, with its tenant unless that is the default one.
+func ShortKey(object *api.Meta) string {
+	if object.Tenant == "" || object.Tenant == api.DefaultTenant {
+		return object.Name
+	}
+	return api.Key(object.Tenant, object.Name)
+}
