@@ -31,21 +31,24 @@ func licensePromises() []promise {
 		start(w)
 		start(w)
 	}
-	install := func(w *world, id string) {
-		claims := api.LicenseClaims{Tenant: api.DefaultTenant, ID: id, Expires: w.now.Add(60 * day).Unix()}
-		w.must(fsm.Licenses.Put(&api.License{Meta: owned(id), Token: fsmtest.LicenseToken("one", claims)}))
+	token := func(w *world, id string) string {
+		return fsmtest.LicenseToken("one", api.LicenseClaims{Tenant: api.DefaultTenant, ID: id, Expires: w.now.Add(60 * day).Unix()})
 	}
-	ageing := func(renew func(*world)) []fault {
+	ageing := func(renew remedy) []fault {
 		return []fault{{"soon", func(w *world) { w.pass(40*day, day) }, renew}, {"expired", func(w *world) { w.pass(70*day, day) }, renew}}
 	}
+	buyMore := agreeing("Buy more units").run("software-license set db --owned 3")
+	fetch := func(w *world) { w.writeFile("new.license", []byte(token(w, "new"))) }
 	return []promise{
 		{kind: api.KindSoftwareLicense, name: "db", code: api.EventLicenseExceeded, setUp: useTwo,
-			faults: []fault{{"one more VM", start, buy(3)}, {"fewer units", buy(1), buy(2)}}},
-		{kind: api.KindSoftwareLicense, name: "db", code: api.EventLicenseExpiring, setUp: useTwo, faults: ageing(buy(2))},
-		{kind: api.KindLicense, name: "old", code: api.EventLicenseExpiring, faults: ageing(func(w *world) { install(w, "new") }),
+			faults: []fault{{"one more VM", start, buyMore}, {"fewer units", buy(1), buyMore}}},
+		{kind: api.KindSoftwareLicense, name: "db", code: api.EventLicenseExpiring, setUp: useTwo,
+			faults: ageing(agreeing("Renew the license").run("software-license set db --expires 2028-03-01"))},
+		{kind: api.KindLicense, name: "old", code: api.EventLicenseExpiring,
+			faults: ageing(byHand("Get a renewed license", fetch).run("license install new.license")),
 			setUp: func(w *world) {
 				w.must(fsm.LicenseIssuers.Put(&api.LicenseIssuer{Meta: named("provider"), PublicKey: fsmtest.LicenseKey("one")}))
-				install(w, "old")
+				w.must(fsm.Licenses.Put(&api.License{Meta: owned("old"), Token: token(w, "old")}))
 			}},
 	}
 }
@@ -58,6 +61,7 @@ func budgetPromise() promise {
 			w.must(fsm.Budgets.Put(&b))
 		}
 	}
+	raise := agreeing("a higher budget").run("budget set month --month 5000")
 	return promise{kind: api.KindBudget, name: "month", code: api.EventBudgetReached,
 		setUp: func(w *world) {
 			w.must(fsm.PriceBooks.Put(&api.PriceBook{Meta: named("default"), Currency: "EUR", Rates: []api.PriceRate{{CPUHour: "1"}}}))
@@ -66,6 +70,6 @@ func budgetPromise() promise {
 			w.must(fsm.Tenants.Put(&tenant))
 			allow("1000")(w)
 		},
-		faults: []fault{{"one more VM", func(w *world) { w.startVM(api.VM{Meta: owned("second")}) }, allow("5000")},
-			{"a lower budget", allow("0.1"), allow("1000")}}}
+		faults: []fault{{"one more VM", func(w *world) { w.startVM(api.VM{Meta: owned("second")}) }, raise},
+			{"a lower budget", allow("0.1"), raise}}}
 }

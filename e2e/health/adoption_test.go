@@ -10,10 +10,6 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 )
 
-func posting(path, body string) func(*world) {
-	return func(w *world) { w.call("root", http.MethodPost, path, body) }
-}
-
 func (w *world) findUnknownVolume() {
 	record := api.VolumeRecord{Tenant: api.DefaultTenant, Name: "web-root", Pool: fsm.DefaultPool, VM: "web", Disk: "root",
 		VMID: fsm.VMs.Get(w.view(), web).ID, Time: w.now}
@@ -39,29 +35,43 @@ func restoringOnNode1(former string) func(*world) {
 }
 
 func adoptionPromises() []promise {
-	unknown := "/v1/unknown-volumes/" + uuid(900)
+	adopt := run("volume adopt " + uuid(900))
+	confirm := agreeing("Confirm only if the missing ones are lost").run("cluster confirm-restore")
+	stopped := func(w *world) { w.reportVM(web, api.InstanceStopped, "") }
 	return []promise{
 		{kind: "cluster", name: "here", code: api.EventRestoreUnconfirmed, lossOnly: true,
 			setUp: func(w *world) { w.do(fsm.VMs.Delete(api.DefaultTenant, "web", fsm.VMs.Get(w.view(), web).Modified)) },
 			faults: []fault{
-				{"hosts lost", restoringOnNode1("node1"), posting("/v1/cluster/confirm-restore", "")},
-				{"all records lost", restoringOnNode1(""), posting("/v1/cluster/confirm-restore", "")},
+				{"hosts lost", restoringOnNode1("node1"), confirm},
+				{"all records lost", restoringOnNode1(""), confirm},
 			}},
 		{kind: api.KindPool, name: fsm.DefaultPool, code: api.EventVolumeUnknown, lossOnly: true, faults: []fault{
-			{"adopted", (*world).findUnknownVolume, posting(unknown+"/adopt", "{}")},
-			{"discarded", (*world).findUnknownVolume, posting(unknown+"/discard", "{}")},
+			{"with a record", (*world).findUnknownVolume, adopt},
+			{"without a record", func(w *world) {
+				w.do(fsm.ReportPoolScan.Entry(fsm.PoolScanReport{Node: "node2", Epoch: w.epoch("node2"), Pool: fsm.DefaultPool,
+					Volumes: []api.UnknownVolume{{ID: uuid(900), SizeBytes: api.GiB}}}))
+			}, adopt},
 		}},
 		{kind: api.KindVM, name: "web", code: api.EventVMDisksOutdated, lossOnly: true, setUp: (*world).addDiskToWeb, faults: []fault{
-			{"adopted", (*world).findNewerDisk, func(w *world) {
+			{"running", (*world).findNewerDisk, run("vm stop web").then(stopped).next(run("vm adopt-disks web"))},
+			{"stopped", func(w *world) {
 				w.editWeb(func(vm *api.VM) { vm.Power = api.PowerOff })
-				w.reportVM(web, api.InstanceStopped, "")
-				posting("/v1/vms/web/adopt-disks", "{}")(w)
-			}},
-			{"declined", (*world).findNewerDisk, func(w *world) {
-				posting("/v1/vms/web/adopt-disks", `{"keep_restored":true}`)(w)
-				posting(unknown+"/adopt", "{}")(w)
-			}},
+				stopped(w)
+				w.findNewerDisk()
+			}, run("vm adopt-disks web")},
 		}},
+	}
+}
+
+func TestDecliningNewerDisksEndsTheirConditions(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.addDiskToWeb()
+	w.findNewerDisk()
+	w.cli("vm", "adopt-disks", "web", "--keep-restored")
+	w.cli("volume", "discard", uuid(900))
+	if worst := w.conditions()[0]; worst.State == api.ConditionFailing {
+		t.Errorf("got %+v", worst)
 	}
 }
 

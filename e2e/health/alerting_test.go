@@ -21,10 +21,9 @@ func alertingPromises() []promise {
 		return fault{name, func(w *world) {
 			w.refusals["pager"] = err
 			w.silent["node3"] = true // something to send
-		}, func(w *world) {
-			clear(w.refusals)
-			reconnect(w)
-		}}
+		}, byHand("Bring the receiver's service back", func(w *world) { clear(w.refusals) }).run("alert test pager").
+			then(forTask(api.TaskReceiverTest, func(w *world) { w.do(fsm.RecordDelivery.Entry(fsm.Delivery{Receiver: "pager"})) })).
+			next(powerOn().on(api.KindNode, "node3", api.EventNodeDown))}
 	}
 	setMatch := func(w *world, match map[string]string) {
 		route := *fsm.AlertRoutes.Get(w.view(), "pager")
@@ -32,7 +31,8 @@ func alertingPromises() []promise {
 		w.must(fsm.AlertRoutes.Put(&route))
 	}
 	match := func(label, value string) fault {
-		return fault{value, func(w *world) { setMatch(w, map[string]string{label: value}) }, func(w *world) { setMatch(w, nil) }}
+		return fault{value, func(w *world) { setMatch(w, map[string]string{label: value}) },
+			byHand("Correct the labels", func(w *world) { setMatch(w, nil) })}
 	}
 	return []promise{
 		{kind: api.KindReceiver, name: "pager", code: api.EventReceiverFailed, setUp: addPager, ownStatus: alertingControlPasses,

@@ -1,14 +1,50 @@
 package health_test
 
 import (
-	"strings"
+	"crypto/rand"
+	"encoding/json"
 	"time"
+
+	"aead.dev/minisign"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 )
 
-var publisherKey = "RWQ" + strings.Repeat("A", 53)
+const month = 30 * day
+
+var publisherKey, signingKey = newPublisher()
+
+func newPublisher() (string, minisign.PrivateKey) {
+	public, private, err := minisign.GenerateKey(rand.Reader)
+	if err != nil {
+		panic(err)
+	}
+	return public.String(), private
+}
+
+func (w *world) catalogIndex(valid time.Duration, withdrawn ...api.CatalogWithdrawal) api.CatalogIndex {
+	const source = `network "docs" { driver = "isolated" }`
+	return api.CatalogIndex{Format: api.CatalogFormat, Name: "corp", Serial: w.view().Index(), Expires: w.now.Add(valid),
+		Apps: []api.CatalogApp{{Name: "wiki", Version: "1.0", HCL: source}, {Name: "wiki", Version: "1.1", HCL: source}}, Withdrawn: withdrawn}
+}
+
+func fetchIndex(w *world) {
+	index, err := json.Marshal(w.catalogIndex(month))
+	if err != nil {
+		w.Fatal(err)
+	}
+	w.writeFile("index.json", index)
+	w.writeFile("index.json.minisig", minisign.Sign(signingKey, index))
+}
+
+func trashAppVolume(w *world) {
+	w.addDiskToWeb()
+	w.editWeb(func(vm *api.VM) { vm.Power = api.PowerOff })
+	w.reportVM(web, api.InstanceStopped, "")
+	saveApp(api.AppObject{Kind: api.KindVolume, Name: "web-root", ID: fsm.Volumes.Get(w.view(), web+"-root").ID})(w)
+	w.cli("vm", "delete", "web")
+}
 
 func putCatalog(withdrawn ...string) func(*world) {
 	return func(w *world) {
@@ -22,8 +58,7 @@ func putCatalog(withdrawn ...string) func(*world) {
 
 func publish(valid time.Duration, withdrawn ...api.CatalogWithdrawal) func(*world) {
 	return func(w *world) {
-		index := api.CatalogIndex{Format: api.CatalogFormat, Name: "corp", Serial: w.view().Index(), Expires: w.now.Add(valid),
-			Apps: []api.CatalogApp{{Name: "wiki", Version: "1.0", HCL: "# wiki"}}, Withdrawn: withdrawn}
+		index := w.catalogIndex(valid, withdrawn...)
 		w.do(fsm.StoreCatalogIndex.Entry(fsm.VerifiedIndex{Name: "corp", Index: index, Key: publisherKey, SHA256: w.view().Chain().String()}))
 	}
 }
@@ -47,7 +82,8 @@ func abortUpgrade(w *world) {
 }
 
 func appPromises() []promise {
-	const month = 30 * 24 * time.Hour
+	importIndex := byHand("publisher", fetchIndex).run("catalog import corp index.json")
+	upgrade := agreeing("a newer approved version").run("app upgrade docs")
 	install := func(w *world) {
 		putCatalog()(w)
 		publish(month)(w)
@@ -56,16 +92,16 @@ func appPromises() []promise {
 	failUpdate := func(w *world) { w.do(fsm.ReportCatalog.Entry(fsm.CatalogOutcome{Name: "corp", Error: "HTTP 404"})) }
 	return []promise{
 		{kind: api.KindCatalog, name: "corp", code: api.EventCatalogFailing, setUp: install, faults: []fault{
-			{"its index expires", publish(time.Minute), publish(month)},
-			{"its update fails", failUpdate, publish(month)},
+			{"its index expires", publish(time.Minute), importIndex},
+			{"its update fails", failUpdate, importIndex},
 		}},
 		{kind: api.KindApp, name: "docs", code: api.EventAppWithdrawn, setUp: install, faults: []fault{
-			{"the publisher withdraws it", publish(month, api.CatalogWithdrawal{Name: "wiki", Version: "1.0"}), publish(month)},
-			{"an admin withdraws it", putCatalog("wiki@1.0"), putCatalog()},
+			{"the publisher withdraws it", publish(month, api.CatalogWithdrawal{Name: "wiki", Version: "1.0"}), upgrade},
+			{"an admin withdraws it", putCatalog("wiki@1.0"), upgrade},
 		}},
 		{kind: api.KindApp, name: "docs", code: api.EventAppFailing, setUp: install, faults: []fault{
-			{"its volume is gone", saveApp(api.AppObject{Kind: api.KindVolume, Name: "data", ID: "gone"}), saveApp()},
-			{"its upgrade is aborted", abortUpgrade, saveApp()},
+			{"its volume is gone", trashAppVolume, byHand("from the trash", func(w *world) { w.cli("trash", "restore", "vm/web") })},
+			{"its upgrade is aborted", abortUpgrade, agreeing("Fix the cause").run("app upgrade docs")},
 		}},
 	}
 }

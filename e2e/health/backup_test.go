@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/control/backup"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
 // backupTrouble is what the played agents do wrong.
@@ -100,55 +101,77 @@ func (w *world) backupsOfDB() []*api.Backup {
 	return fsm.BackupsOf(w.view(), api.DefaultTenant, fsm.VMs.Get(w.view(), "default/db").ID)
 }
 
-// troubled lasts for a span. Its repair runs the commands that the conditions name.
-func troubled(name string, trouble backupTrouble, span time.Duration) fault {
+// troubled lasts for a span.
+func troubled(name string, trouble backupTrouble, span time.Duration, r remedy) fault {
 	return fault{name, func(w *world) {
 		w.backups = trouble
 		w.checkVault()
 		w.pass(span, 30*time.Minute)
-	}, func(w *world) {
-		w.backups = backupTrouble{}
-		w.checkVault()
-		if trouble.fails == api.TaskTestBackup || trouble.hangs == api.TaskTestBackup {
-			w.pass(time.Minute, time.Minute)
-			w.call("root", http.MethodPost, "/v1/backups/"+w.backupsOfDB()[0].CopyOf+"/test", "")
-		}
-	}}
+	}, r}
+}
+
+func endTrouble(says string) remedy {
+	return byHand(says, func(w *world) { w.backups = backupTrouble{} })
+}
+
+func probeStore(store, outage string) func(*world) {
+	return func(w *world) {
+		w.do(fsm.ReportStoreProbe.Entry(fsm.StoreProbe{Name: store, Revision: fsm.BackupStores.Get(w.view(), store).Modified, Outage: outage}))
+	}
 }
 
 func storeOutage(store string) fault {
-	probe := func(outage string) func(*world) {
-		return func(w *world) {
-			w.do(fsm.ReportStoreProbe.Entry(fsm.StoreProbe{Name: store, Revision: fsm.BackupStores.Get(w.view(), store).Modified,
-				Outage: outage}))
-		}
-	}
-	return fault{store + " is gone", probe("it is not mounted"), probe("")}
+	return fault{store + " is gone", probeStore(store, "it is not mounted"),
+		atCause(byHand("Mount", probeStore(store, "")).run("backup-store check " + store))}
 }
 
-func damageIn(store string) fault {
-	mark := func(damage string) func(*world) {
-		return func(w *world) {
-			end := fsm.TaskReport{Name: fmt.Sprint("scrub", w.view().Index()), Node: "node2", Epoch: w.epoch("node2"), Attempt: 1,
-				State: api.TaskDone}
-			w.do(fsm.SubmitTask.Entry(fsm.MaintenanceTask(end.Name, store, api.MaintainArgs{})))
-			w.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: end.Name, Node: end.Node, Epoch: end.Epoch}))
-			for b := range fsm.Backups.By(w.view(), "store", store) {
-				w.do(fsm.ReportBackupDamage.Entry(fsm.DamageReport{Node: end.Node, Epoch: end.Epoch, Store: store, Tenant: b.Tenant,
-					Checked: []fsm.BackupCheck{{Manifest: b.Manifest, Damage: damage}}}))
+func damageIn(store string) func(*world) {
+	return func(w *world) {
+		end := fsm.TaskReport{Name: fmt.Sprint("scrub", w.view().Index()), Node: "node2", Epoch: w.epoch("node2"), Attempt: 1,
+			State: api.TaskDone}
+		w.do(fsm.SubmitTask.Entry(fsm.MaintenanceTask(end.Name, store, api.MaintainArgs{})))
+		w.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: end.Name, Node: end.Node, Epoch: end.Epoch}))
+		for b := range fsm.Backups.By(w.view(), "store", store) {
+			w.do(fsm.ReportBackupDamage.Entry(fsm.DamageReport{Node: end.Node, Epoch: end.Epoch, Store: store, Tenant: b.Tenant,
+				Checked: []fsm.BackupCheck{{Manifest: b.Manifest, Damage: "a block is corrupt"}}}))
+		}
+		w.do(fsm.FinishTask.Entry(end))
+	}
+}
+
+func replaceDamagedBackups(store string) remedy {
+	return byHand("back up the affected VMs again", func(w *world) {
+		w.backUpDB(store)
+		for _, b := range w.backupsOfDB() {
+			if b.Damage != "" {
+				w.call("root", http.MethodDelete, "/v1/backups/"+b.Name, "")
 			}
-			w.do(fsm.FinishTask.Entry(end))
 		}
-	}
-	return fault{"damage in " + store, mark("a block is corrupt"), mark("")}
+	}).on(api.KindBackupStore, store, api.EventBackupFailed)
 }
 
-// backupEdit patches an object, lets a span pass, and undoes the patch as its repair.
-func backupEdit(name, path, patch, undo string, span time.Duration) fault {
-	return fault{name, func(w *world) {
+// patching edits an object, and lets a span pass.
+func patching(path, patch string, span time.Duration) func(*world) {
+	return func(w *world) {
 		w.call("root", http.MethodPatch, path, patch)
 		w.pass(span, 30*time.Minute)
-	}, func(w *world) { w.call("root", http.MethodPatch, path, undo) }}
+	}
+}
+
+func readOnlyVault() fault {
+	return troubled("read-only", backupTrouble{readOnly: true}, 0, atCause(byHand("no other cluster writes", func(w *world) {
+		w.backups = backupTrouble{}
+		secret, _ := backupstore.NewRecoveryKey()
+		w.writeFile("vault.key", []byte(secret))
+	}).run("backup-store attach vault --recovery-key vault.key --take-over")))
+}
+
+// lateBackups follows the advice for the VM, after that of a condition that sums it up.
+func lateBackups(first remedy) []fault {
+	unblock := first.next(endTrouble("task is stuck").on(api.KindVM, "db", api.EventBackupOverdue))
+	return []fault{
+		troubled("backups hang", backupTrouble{hangs: api.TaskBackup}, 13*time.Hour, unblock.run("backup create db --store vault")),
+		troubled("copies hang", backupTrouble{hangs: api.TaskCopyBackup}, 13*time.Hour, unblock.run("backup copy * --to offsite"))}
 }
 
 func backupPromises() []promise {
@@ -156,36 +179,38 @@ func backupPromises() []promise {
 	protected := func(w *world) bool { return w.protectionOfDB().Protection == api.ProtectionOK }
 	ready := func(w *world) bool { return get[api.BackupStatus](w, "/v1/backup_status").Stores[1].State == "ready" }
 	unwarned := func(w *world) bool { return len(get[api.BackupStatus](w, "/v1/backup_status").Warnings) == 0 }
-	readOnly := troubled("read-only", backupTrouble{readOnly: true}, 0)
-	late := []fault{
-		troubled("backups hang", backupTrouble{hangs: api.TaskBackup}, 13*time.Hour),
-		troubled("copies hang", backupTrouble{hangs: api.TaskCopyBackup}, 13*time.Hour)}
+	relocate := endTrouble("permanent storage").run("backup-store check vault")
+	addSpace := fixHost("Add space").run("backup-store gc vault")
 	all := []promise{
-		{kind: api.KindVM, name: "db", code: api.EventBackupOverdue, ownStatus: protected, faults: late},
+		{kind: api.KindVM, name: "db", code: api.EventBackupOverdue, ownStatus: protected, faults: lateBackups(nil)},
 		{kind: api.KindVM, name: "db", code: api.EventBackupFailed, ownStatus: protected, faults: []fault{
-			troubled("backups fail", backupTrouble{fails: api.TaskBackup}, 7*time.Hour),
-			troubled("copies fail", backupTrouble{fails: api.TaskCopyBackup}, 7*time.Hour),
-			troubled("tests fail", backupTrouble{fails: api.TaskTestBackup}, 7*time.Hour),
-			troubled("tests hang", backupTrouble{hangs: api.TaskTestBackup}, 13*time.Hour),
-			backupEdit("over the RTO", gold, `{"rto_ns":1000000000}`, `{"rto_ns":null}`, 0),
-			backupEdit("no quota for tests", "/v1/tenants/default", `{"quota":{"vms":2}}`, `{"quota":null}`, 7*time.Hour),
-			damageIn("offsite")}},
-		{kind: api.KindBackupPolicy, name: "gold", code: api.EventBackupOverdue, alertOf: "db", ownStatus: protected, faults: late},
+			troubled("backups fail", backupTrouble{fails: api.TaskBackup}, 7*time.Hour, endTrouble("Fix").run("backup create db --store vault")),
+			troubled("copies fail", backupTrouble{fails: api.TaskCopyBackup}, 7*time.Hour, endTrouble("Fix").run("backup copy * --to offsite")),
+			troubled("tests fail", backupTrouble{fails: api.TaskTestBackup}, 7*time.Hour, endTrouble("restored VM").run("backup test *")),
+			troubled("tests hang", backupTrouble{hangs: api.TaskTestBackup}, 13*time.Hour, endTrouble("stuck").run("backup test *")),
+			{"over the RTO", patching(gold, `{"rto_ns":1000000000}`, 0),
+				byHand("raise the RTO", patching(gold, `{"rto_ns":3600000000000}`, 0)).run("backup test *")},
+			{"no quota for tests", patching("/v1/tenants/default", `{"quota":{"vms":2}}`, 7*time.Hour),
+				byHand("Raise the tenant's quota", patching("/v1/tenants/default", `{"quota":{"vms":3}}`, 0))},
+			{"damage", damageIn("offsite"), run("backup create db --store offsite").next(replaceDamagedBackups("offsite"))}}},
+		{kind: api.KindBackupPolicy, name: "gold", code: api.EventBackupOverdue, alertOf: "db", ownStatus: protected,
+			faults: lateBackups(agreeing("the advice for each of these VMs"))},
 		{kind: api.KindBackupPolicy, name: "gold", code: api.EventBackupFailed, ownStatus: protected, faults: []fault{
-			storeOutage("vault"), storeOutage("offsite"), silence("node3"), readOnly}},
+			storeOutage("vault"), storeOutage("offsite"), silence("node3"), readOnlyVault()}},
 		{kind: api.KindBackupPolicy, name: "gold", code: api.EventBackupPolicyIdle, ownStatus: protected, faults: []fault{
-			backupEdit("disabled", gold, `{"disabled":true}`, `{"disabled":false}`, 0),
-			backupEdit("relabelled", "/v1/vms/db", `{"labels":{"tier":"tin"}}`, `{"labels":{"tier":"gold"}}`, 0)}},
+			{"disabled", patching(gold, `{"disabled":true}`, 0), run("backup-policy set gold --disabled=false")},
+			{"relabelled", patching("/v1/vms/db", `{"labels":{"tier":"tin"}}`, 0),
+				byHand("Correct the labels", patching("/v1/vms/db", `{"labels":{"tier":"gold"}}`, 0))}}},
 		{kind: api.KindBackupStore, name: "vault", code: api.EventBackupFailed, ownStatus: ready, faults: []fault{
-			storeOutage("vault"), silence("node3"), damageIn("vault"), readOnly,
-			troubled("maintenance fails", backupTrouble{fails: api.TaskMaintainStore}, 0),
-			troubled("maintenance hangs", backupTrouble{hangs: api.TaskMaintainStore}, 73*time.Hour)}},
+			storeOutage("vault"), silence("node3"), {"damage", damageIn("vault"), replaceDamagedBackups("vault")}, readOnlyVault(),
+			troubled("maintenance fails", backupTrouble{fails: api.TaskMaintainStore}, 0, endTrouble("Fix").run("backup-store gc vault")),
+			troubled("maintenance hangs", backupTrouble{hangs: api.TaskMaintainStore}, 73*time.Hour, endTrouble("unfinished task"))}},
 		{kind: api.KindBackupStore, name: "vault", code: api.EventBackupStoreUnsafe, ownStatus: unwarned, faults: []fault{
-			troubled("in memory", backupTrouble{warning: "/vault is in memory"}, 0),
-			troubled("in a pool", backupTrouble{warning: "/vault overlaps with pool local"}, 0)}},
+			troubled("in memory", backupTrouble{warning: "/vault is in memory"}, 0, relocate),
+			troubled("in a pool", backupTrouble{warning: "/vault overlaps with pool local"}, 0, relocate)}},
 		{kind: api.KindBackupStore, name: "vault", code: api.EventBackupStoreFilling, faults: []fault{
-			onHost("nearly full", func(h *service.HostReport) { h.Stores["vault"] = service.Usage{Used: 90, Total: 100} }),
-			onHost("its quota is lowered", func(h *service.HostReport) { h.Stores["vault"] = service.Usage{Used: 50, Total: 50} })}},
+			onHost("nearly full", addSpace, func(h *service.HostReport) { h.Stores["vault"] = service.Usage{Used: 90, Total: 100} }),
+			onHost("its quota is lowered", addSpace, func(h *service.HostReport) { h.Stores["vault"] = service.Usage{Used: 50, Total: 50} })}},
 	}
 	for i := range all {
 		all[i].setUp = withBackups
@@ -203,7 +228,7 @@ func TestOnlyACompleteUsableBackupProtects(t *testing.T) {
 		"its node is down":  {silence("node3").cause, api.ProtectionAtRisk},
 		"one is gone and one damaged": {func(w *world) {
 			storeOutage("vault").cause(w)
-			damageIn("offsite").cause(w)
+			damageIn("offsite")(w)
 		}, api.ProtectionNone},
 		"a new disk": {func(w *world) {
 			vm := *fsm.VMs.Get(w.view(), "default/db")
@@ -211,8 +236,8 @@ func TestOnlyACompleteUsableBackupProtects(t *testing.T) {
 			w.must(fsm.VMs.Put(&vm))
 		}, api.ProtectionAtRisk},
 		"only a safety backup": {func(w *world) {
-			damageIn("vault").cause(w)
-			damageIn("offsite").cause(w)
+			damageIn("vault")(w)
+			damageIn("offsite")(w)
 			w.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "safety", Verb: api.TaskBackup, Kind: api.KindVM, Object: "default/db",
 				Args: []byte(`{"store":"vault","safety":true}`)}))
 			w.finishBackupTask(fsm.Tasks.Get(w.view(), "safety"))
@@ -270,9 +295,12 @@ func TestBackupsThatWereNeverSetUpAreListed(t *testing.T) {
 	}
 	w.startVM(goldVM("mail"))
 	expect("cluster", api.KindTenant)
-	withBackups(w)
+	run("backup-store create vault --url /vault --recovery-key-out vault.key").
+		follow(w, promise{kind: "cluster", name: "here", code: api.NotSetUpBackups})
+	run("backup-policy create all --store vault --all-vms --every 24h --tenant default").
+		follow(w, promise{kind: api.KindTenant, name: api.DefaultTenant, code: api.NotSetUpBackups})
 	expect()
-	w.call("root", http.MethodPatch, "/v1/vms/mail", `{"labels":null}`)
+	w.call("root", http.MethodDelete, "/v1/backup_policies/all", "")
 	expect(api.KindTenant)
 }
 
@@ -293,7 +321,7 @@ func TestThePolicyAlertEndsWithTheOutageOfItsStore(t *testing.T) {
 	}
 	storeOutage("vault").cause(w)
 	expect(true)
-	storeOutage("vault").repair(w)
+	probeStore("vault", "")(w)
 	expect(false)
 	silence("node3").cause(w)
 	expect(true)

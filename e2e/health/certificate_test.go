@@ -32,21 +32,26 @@ func (w *world) endRenewals(reason string) {
 
 func certificatePromises() []promise {
 	issue := func(w *world) { w.endRenewals("") }
-	faults := []fault{
-		{"refused", func(w *world) { w.endRenewals("refused") }, issue},
-		{"never attempted", func(w *world) { w.pass(28*day, day) }, issue},
-		{"expired", func(w *world) { w.pass(31*day, day) }, issue},
+	faults := func(renew string) []fault {
+		return []fault{
+			{"refused", func(w *world) { w.endRenewals("refused") }, agreeing("Fix the cause").run(renew).then(issue)},
+			{"never attempted", func(w *world) { w.pass(28*day, day) }, run(renew).then(issue)},
+			{"expired", func(w *world) { w.pass(31*day, day) }, run(renew).then(issue)},
+		}
 	}
+	renewNode := run("node renew node3").then(forTask(api.TaskRenew, (*world).renewNode3))
+	acme := faults("acme-cert renew panel")
+	own := faults("service-cert renew ldap")
 	return []promise{
 		{kind: api.KindNode, name: "node3", code: api.EventCertificateExpiring, setUp: (*world).renewNode3, faults: []fault{
-			{"not renewed", func(w *world) { w.pass(26*day, day) }, (*world).renewNode3},
-			onHost("for browsers", func(h *service.HostReport) { h.CertificateEnd = h.At.Add(10 * day) })}},
-		{kind: api.KindACMECertificate, name: "panel", code: api.EventCertificateFailed, faults: faults, setUp: func(w *world) {
+			{"not renewed", func(w *world) { w.pass(26*day, day) }, renewNode},
+			onHost("for browsers", fixHost("Replace"), func(h *service.HostReport) { h.CertificateEnd = h.At.Add(10 * day) })}},
+		{kind: api.KindACMECertificate, name: "panel", code: api.EventCertificateFailed, faults: acme, setUp: func(w *world) {
 			w.must(fsm.ACMECertificates.Put(&api.ACMECertificate{Meta: named("panel"), Names: []string{"www.test"},
 				Directory: "https://ca.test/directory", AcceptTerms: true}))
 			issue(w)
 		}},
-		{kind: api.KindServiceCertificate, name: "ldap", code: api.EventCertificateFailed, faults: faults, setUp: func(w *world) {
+		{kind: api.KindServiceCertificate, name: "ldap", code: api.EventCertificateFailed, faults: own, setUp: func(w *world) {
 			w.must(fsm.ServiceCertificates.Put(&api.ServiceCertificate{Meta: named("ldap"), Names: []string{"{node}.test"}, Directory: "/etc/tls"}))
 			issue(w)
 		}},

@@ -30,10 +30,13 @@ func copyPromises() []promise {
 	return []promise{{kind: api.KindVM, name: "db", code: api.EventCopiesOnOneHost, setUp: withStoreBesideVM, faults: []fault{
 		{"the backup on the share is deleted",
 			func(w *world) { w.call("root", http.MethodDelete, "/v1/backups/share", "") },
-			func(w *world) { w.backUpDB("share") }},
+			agreeing("not on node node2").run("backup create db --store share")},
 		{"a local disk is mounted instead of the share",
 			func(w *world) { w.hosts["node2"].LocalStores = []string{"usb", "share"} },
-			func(w *world) { w.hosts["node2"].LocalStores = []string{"usb"} }},
+			byHand("not on node node2", func(w *world) {
+				w.must(fsm.BackupStores.Put(&api.BackupStore{Meta: named("vault"), URL: "/vault", Node: "node3"}))
+				w.settle()
+			}).run("backup create db --store vault")},
 	}}}
 }
 

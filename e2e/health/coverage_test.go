@@ -36,7 +36,7 @@ func TestEveryKindHasConditionsOrAReason(t *testing.T) {
 	}
 }
 
-func TestEveryCodeIsBrokenInTwoWays(t *testing.T) {
+func TestEveryCodeIsBrokenAndRepairedInTwoWays(t *testing.T) {
 	t.Parallel()
 	oneInput := []string{api.EventFailoverDisabled, api.EventVolumeLost, api.EventSecretHookFailed, api.EventRegionUnreachable}
 	ways := map[string]int{}

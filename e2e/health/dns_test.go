@@ -55,24 +55,23 @@ func (w *world) rewindCluster() {
 }
 
 func dnsPromises() []promise {
-	checked := func(w *world) {
-		w.do(fsm.ConfirmDS.Entry(fsm.DSConfirm{Tenant: api.DefaultTenant, Name: "shop", DSConfirmation: api.DSConfirmation{Checked: true}}))
-	}
-	repair := (*world).repairDNS
+	checked := agreeing("Compare the DS records").run("dns zone ds shop --checked")
+	repair := func(says string) remedy { return byHand(says, (*world).repairDNS) }
+	resign := byHand("Correct the clocks", signedAt(0))
 	of := func(code string, faults []fault) promise {
 		return promise{kind: api.KindDNSZone, name: "shop", code: code, setUp: (*world).addDNSZone, faults: faults}
 	}
 	return []promise{
 		of(api.EventDNSNotServed, []fault{
-			{"no server", func(w *world) { w.hosts["node2"].DNS = nil }, repair},
-			{"port in use", func(w *world) { w.hosts["node2"].DNS.Problem = "address already in use" }, repair},
-			{"no key", func(w *world) { w.reportZone(service.DNSZoneReport{Problem: "cannot read signing key"}) }, repair},
-			{"old replica", func(w *world) { w.hosts["node2"].DNS.Index = 1 }, repair},
+			{"no server", func(w *world) { w.hosts["node2"].DNS = nil }, repair("Set dns_listen")},
+			{"port in use", func(w *world) { w.hosts["node2"].DNS.Problem = "address already in use" }, repair("its port")},
+			{"no key", func(w *world) { w.reportZone(service.DNSZoneReport{Problem: "cannot read signing key"}) }, repair("keys")},
+			{"old replica", func(w *world) { w.hosts["node2"].DNS.Index = 1 }, repair("contact with the leader")},
 		}),
 		of(api.EventDNSSecondaryLag, []fault{
-			{"behind", secondaryAt(-1, ""), repair},
-			{"ahead", secondaryAt(1000, ""), repair},
-			{"down", secondaryAt(0, "no response"), repair},
+			{"behind", secondaryAt(-1, ""), repair("force a transfer")},
+			{"ahead", secondaryAt(1000, ""), repair("force a transfer")},
+			{"down", secondaryAt(0, "no response"), repair("the secondary runs")},
 		}),
 		{kind: api.KindDNSZone, name: "shop", code: api.EventDSUnchecked, lossOnly: true, faults: []fault{
 			{"signed", func(w *world) {
@@ -88,11 +87,11 @@ func dnsPromises() []promise {
 			}, checked},
 		}},
 		of(api.EventDNSSECExpiring, []fault{
-			{"not renewed", signedAt(-15 * 24 * time.Hour), signedAt(0)},
-			{"from the future", signedAt(24 * time.Hour), signedAt(0)},
+			{"not renewed", signedAt(-15 * 24 * time.Hour), resign},
+			{"from the future", signedAt(24 * time.Hour), resign},
 			{"on one node", func(w *world) {
 				w.reportZone(service.DNSZoneReport{Served: true, SignaturesExpire: w.now.Add(time.Hour)})
-			}, repair},
+			}, repair("can read the zone's keys")},
 		}),
 	}
 }

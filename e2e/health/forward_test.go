@@ -39,18 +39,20 @@ func (w *world) repairForwarding() {
 }
 
 func forwardPromises() []promise {
-	repair := (*world).repairForwarding
+	repair := func(says string) remedy { return byHand(says, (*world).repairForwarding) }
+	connect := func(w *world) { w.connectWeb(api.NIC{Network: "inside"}) }
 	return []promise{
 		{kind: api.KindForward, name: "ssh", code: api.EventForwardFailed, setUp: (*world).addForward, faults: []fault{
-			{"no rules", func(w *world) { w.hosts["node2"].Forwarding.Problem = "nft is not installed" }, repair},
-			{"no relay", func(w *world) { w.hosts["node3"].Forwarding.Problems = map[string]string{"default/ssh": "port in use"} }, repair},
+			{"no rules", func(w *world) { w.hosts["node2"].Forwarding.Problem = "nft is not installed" }, repair("nftables")},
+			{"no relay", func(w *world) { w.hosts["node3"].Forwarding.Problems = map[string]string{"default/ssh": "port in use"} },
+				repair("no other program")},
 			{"link down", func(w *world) { w.connectWeb(api.NIC{Network: "inside", Link: api.LinkDown}) },
-				func(w *world) { w.connectWeb(api.NIC{Network: "inside"}) }},
-			{"no interface", func(w *world) { w.connectWeb() }, func(w *world) { w.connectWeb(api.NIC{Network: "inside"}) }},
+				byHand("link of that NIC to up", connect)},
+			{"no interface", func(w *world) { w.connectWeb() }, byHand("a NIC on a NAT network", connect)},
 		}},
 		{kind: authz.KindCluster, name: "here", code: api.EventAPIAddressFailed, setUp: (*world).addForward, faults: []fault{
-			{"on the leader", func(w *world) { w.hosts["node1"].APIAddress.Problem = "the interface is down" }, repair},
-			{"on a voter", func(w *world) { w.hosts["node3"].APIAddress.Problem = "no interface is in the subnet" }, repair},
+			{"on the leader", func(w *world) { w.hosts["node1"].APIAddress.Problem = "the interface is down" }, repair("Give node1")},
+			{"on a voter", func(w *world) { w.hosts["node3"].APIAddress.Problem = "no interface is in the subnet" }, repair("Give node3")},
 		}},
 	}
 }

@@ -65,7 +65,7 @@ func steerSite(command fsm.Command[fsm.HostRolloutChange], to uint64) func(*worl
 }
 
 // rolloutFaults lets a change fail, hang or be skipped on node3.
-func rolloutFaults(change, retry func(*world)) []fault {
+func rolloutFaults(change func(*world), retry string) []fault {
 	ending := func(state string, span time.Duration) func(*world) {
 		return func(w *world) {
 			hostAgents{ends: state}.play(w)
@@ -74,42 +74,52 @@ func rolloutFaults(change, retry func(*world)) []fault {
 		}
 	}
 	return []fault{
-		{"rolled back", ending(api.HostFailed, 0), func(w *world) {
-			hostAgents{}.play(w)
-			retry(w)
-		}},
-		{"stuck", ending(api.HostApplying, 3*time.Hour), hostAgents{}.play},
-		{"skipped", ending(api.HostSkipped, 0), hostAgents{}.play},
+		{"rolled back", ending(api.HostFailed, 0), byHand("Fix the cause on the host", hostAgents{}.play).run(retry)},
+		{"stuck", ending(api.HostApplying, 3*time.Hour), byHand("Repair the node", hostAgents{}.play)},
+		{"skipped", ending(api.HostSkipped, 0), byHand("Repair the node", hostAgents{}.play)},
 	}
 }
 
-func driftFaults(config string) []fault {
+func driftFaults(config, command string) []fault {
 	report := func(drift ...string) func(*world) {
 		return func(w *world) { w.reportHost(fsm.HostStates.Get(w.view(), config+".node3"), "", drift...) }
 	}
+	repair := agreeing("the repair overwrites them").run(command).then(func(w *world) {
+		if fsm.RolloutConfig(w.view(), config).Drift == api.DriftRepair {
+			report()(w)
+		}
+	})
 	return []fault{
-		{"edited", report("a file has different content"), report()},
-		{"unreadable", report("the host could not be checked"), report()}}
+		{"edited", report("a file has different content"), repair},
+		{"unreadable", report("the host could not be checked"), repair}}
 }
 
 func hostConfigPromises() []promise {
+	const promote, retry = "host-config promote site", "host-network retry node3"
 	edit := patchSite(`{"packages":["ntpsec"]}`)
-	retry := func(w *world) { w.do(fsm.RetryHostNetwork.Entry(fsm.HostNetworkChange{Node: "node3"})) }
-	failures := append(rolloutFaults(edit, steerSite(fsm.PromoteHostConfig, 0)),
-		fault{"no node", patchSite(`{"nodes":{"rack":"typo"}}`), patchSite(`{"nodes":null}`)},
-		fault{"left paused", func(w *world) {
-			steerSite(fsm.PauseHostConfig, 0)(w)
-			edit(w)
-			w.pass(day, time.Hour)
-		}, steerSite(fsm.RollBackHostConfig, 0)})
-	accepted := rolloutFaults(edit, steerSite(fsm.RollBackHostConfig, 1))[0]
-	accepted.name = "a user accepts the rollback"
+	reapply := func(w *world) { w.do(fsm.RetryHostNetwork.Entry(fsm.HostNetworkChange{Node: "node3"})) }
+	pause := func(w *world) {
+		steerSite(fsm.PauseHostConfig, 0)(w)
+		edit(w)
+		w.pass(day, time.Hour)
+	}
+	failures := rolloutFaults(edit, promote)
+	failures = append(failures,
+		fault{"no node", patchSite(`{"nodes":{"rack":"typo"}}`), byHand("Correct its selector", patchSite(`{"nodes":null}`))},
+		fault{"left paused", pause, agreeing("Decide").run(promote)},
+		fault{"paused and unwanted", pause, byHand("roll it back", steerSite(fsm.RollBackHostConfig, 0)).instead()},
+		fault{"a user accepts the rollback", failures[0].cause, byHand("correct the configuration", func(w *world) {
+			hostAgents{}.play(w)
+			steerSite(fsm.RollBackHostConfig, 1)(w)
+		}).instead()})
 	return []promise{
-		{kind: api.KindHostConfig, name: "site", code: api.EventHostConfigFailed, setUp: withHostConfig, faults: append(failures, accepted)},
-		{kind: api.KindHostConfig, name: "site", code: api.EventHostConfigDrifted, setUp: withHostConfig, faults: driftFaults("site")},
-		{kind: api.KindHostNetwork, name: "node3", code: api.EventHostConfigFailed, setUp: withHostNetwork, faults: rolloutFaults(retry, retry)},
+		{kind: api.KindHostConfig, name: "site", code: api.EventHostConfigFailed, setUp: withHostConfig, faults: failures},
+		{kind: api.KindHostConfig, name: "site", code: api.EventHostConfigDrifted, setUp: withHostConfig,
+			faults: driftFaults("site", "host-config set site --drift repair")},
+		{kind: api.KindHostNetwork, name: "node3", code: api.EventHostConfigFailed, setUp: withHostNetwork,
+			faults: rolloutFaults(reapply, retry)},
 		{kind: api.KindHostNetwork, name: "node3", code: api.EventHostConfigDrifted, setUp: withHostNetwork,
-			faults: driftFaults(api.HostNetworkConfig("node3"))},
+			faults: driftFaults(api.HostNetworkConfig("node3"), retry)},
 	}
 }
 

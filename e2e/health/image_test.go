@@ -1,7 +1,8 @@
 package health_test
 
 import (
-	"strings"
+	"crypto/sha256"
+	"fmt"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -10,13 +11,16 @@ import (
 
 func imagePromises() []promise {
 	declare := func(w *world) {
-		w.must(fsm.Images.Put(&api.Image{Meta: owned("golden"), Format: api.FormatRaw, SHA256: strings.Repeat("a", 64), SizeBytes: api.MiB}))
+		content := make([]byte, api.MiB)
+		w.writeFile("golden.raw", content)
+		sum := fmt.Sprintf("%x", sha256.Sum256(content))
+		w.must(fsm.Images.Put(&api.Image{Meta: owned("golden"), Format: api.FormatRaw, SHA256: sum, SizeBytes: api.MiB}))
 	}
 	uploadTo := func(w *world, node string) {
 		w.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindImage, OfID: fsm.Images.Get(w.view(), "default/golden").ID, Node: node,
 			Epoch: w.epoch(node), Pool: fsm.DefaultPool, State: api.ReplicaReady}))
 	}
-	upload := func(w *world) { uploadTo(w, "node1") }
+	upload := run("image upload golden --file golden.raw")
 	return []promise{{kind: api.KindImage, name: "golden", code: api.EventImageMissing, lossOnly: true, faults: []fault{
 		{"it is never uploaded", func(w *world) {
 			declare(w)

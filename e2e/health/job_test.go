@@ -76,8 +76,8 @@ func repairJob(w *world) {
 	}
 }
 
-func inJob(name string, change func(j *api.Job)) fault {
-	return fault{name, func(w *world) { w.putJob("dump", change) }, repairJob}
+func inJob(name string, r remedy, change func(j *api.Job)) fault {
+	return fault{name, func(w *world) { w.putJob("dump", change) }, r}
 }
 
 func matchNoNode(j *api.Job) { j.Host.Nodes = map[string]string{"rack": "gone"} }
@@ -90,10 +90,13 @@ func jobPromises() []promise {
 			})
 		}}
 	}
+	rerun := byHand("Fix the cause", repairJob).run("job execute dump")
+	correct := byHand("Correct the job", repairJob)
+	unblock := byHand("what the run waits for", repairJob)
 	return []promise{
 		dump(api.EventJobFailed,
-			inJob("exit code", func(j *api.Job) { j.Host.Command[0] = api.RunFailed }),
-			inJob("no result", func(j *api.Job) { j.Host.Command[0] = "hang" }),
+			inJob("exit code", rerun, func(j *api.Job) { j.Host.Command[0] = api.RunFailed }),
+			inJob("no result", rerun, func(j *api.Job) { j.Host.Command[0] = "hang" }),
 			fault{"then canceled and skipped", func(w *world) {
 				w.putJob("dump", func(j *api.Job) { j.Host.Command[0] = api.RunFailed })
 				w.requestJob(fsm.ExecuteJob, "dump")
@@ -101,25 +104,26 @@ func jobPromises() []promise {
 				w.requestJob(fsm.ExecuteJob, "dump")
 				w.requestJob(fsm.CancelJob, "dump")
 				w.putJob("dump", matchNoNode)
-			}, repairJob}),
+			}, rerun}),
 		dump(api.EventJobOverdue,
-			inJob("no targets", matchNoNode),
-			inJob("requires", func(j *api.Job) { j.Requires = []string{"manual"} }),
-			inJob("requires, among many slots", func(j *api.Job) {
+			inJob("no targets", correct, matchNoNode),
+			inJob("requires", correct, func(j *api.Job) { j.Requires = []string{"manual"} }),
+			inJob("requires, among many slots", unblock, func(j *api.Job) {
 				j.Requires, j.Every, j.Timeout = []string{"manual"}, 10*time.Second, 11*time.Minute
 			}),
-			inJob("always replaced", func(j *api.Job) { j.Every, j.Overlap, j.Host.Command[0] = time.Minute, api.OverlapReplace, "hang" }),
+			inJob("always replaced", correct,
+				func(j *api.Job) { j.Every, j.Overlap, j.Host.Command[0] = time.Minute, api.OverlapReplace, "hang" }),
 			fault{"a conflicting job hangs", func(w *world) {
 				w.requestJob(fsm.ExecuteJob, "manual")
 				w.putJob("dump", func(j *api.Job) { j.Every, j.Conflicts = time.Minute, []string{"manual"} })
-			}, repairJob},
+			}, unblock},
 			fault{"enabled after its only slot", func(w *world) {
 				at := w.now.Add(time.Minute)
 				w.putJob("dump", func(j *api.Job) { j.Every, j.At, j.Disabled = 0, at, true })
 				w.settle()
 				w.putJob("dump", func(j *api.Job) { j.Every, j.At = 0, at })
-			}, repairJob},
-			fault{"no scheduler", func(w *world) { w.loops = nil }, repairJob}),
+			}, run("job execute dump")},
+			fault{"no scheduler", func(w *world) { w.loops = nil }, byHand("restart the leader's agent", repairJob)}),
 	}
 }
 
@@ -134,8 +138,7 @@ func TestJobsAreJudgedAtClusterVersion2(t *testing.T) {
 				f.cause(w)
 				w.settle()
 				p.expect(w, "after the fault", api.ConditionFailing, api.AlertFiring)
-				f.repair(w)
-				w.settle()
+				f.remedy.follow(w, p)
 				p.expect(w, "after the repair", api.ConditionOK, api.AlertResolved)
 			})
 		}

@@ -67,23 +67,32 @@ func TestAlertsThatReachNobodyAreNotSetUp(t *testing.T) {
 	noRoute := func(w *world) {
 		w.do(fsm.AlertRoutes.Delete("", "chat", fsm.AlertRoutes.Get(w.view(), "chat").Modified))
 	}
-	for name, change := range map[string]func(*world){
-		"no route": noRoute,
-		"only critical ones": func(w *world) {
+	addRoute := run("alert route create all --to chat")
+	for _, f := range []fault{
+		{"no receiver", func(w *world) {
+			noRoute(w)
+			w.call("root", http.MethodDelete, "/v1/receivers/chat", "")
+		}, run("alert receiver create chat --type webhook --url https://chat.test/").next(addRoute)},
+		{"no route", noRoute, addRoute},
+		{"only critical ones", func(w *world) {
 			noRoute(w)
 			w.addReceiver("pager", map[string]string{"severity": api.SeverityCritical})
-		},
-		"all silenced": func(w *world) {
+		}, addRoute},
+		{"all silenced", func(w *world) {
 			w.must(fsm.Silences.Put(&api.Silence{Meta: named("quiet"), Matchers: []string{"severity=~.+"}, End: w.now.Add(day)}))
-		},
+		}, run("alert silence delete quiet")},
 	} {
 		w := newWorld(t)
 		if c := alerts.worstOf(get[[]api.Condition](w, "/v1/conditions")); c.NotSetUp {
 			t.Errorf("with a route: %+v", c)
 		}
-		change(w)
+		f.cause(w)
 		if c := alerts.worstOf(get[[]api.Condition](w, "/v1/conditions")); !c.NotSetUp || c.State != api.ConditionUnknown {
-			t.Errorf("%s: %+v", name, c)
+			t.Errorf("%s: %+v", f.name, c)
+		}
+		f.remedy.follow(w, alerts)
+		if c := alerts.worstOf(get[[]api.Condition](w, "/v1/conditions")); c.NotSetUp {
+			t.Errorf("%s, after the advice: %+v", f.name, c)
 		}
 	}
 }

@@ -26,9 +26,9 @@ func networkPromises() []promise {
 			repair(w)
 		},
 		faults: []fault{
-			{"blocked port", probesOfNode3(0), repair},
-			{"small MTU", probesOfNode3(64), repair},
-			inReport("no VXLAN", "node3", func(r *fsm.NodeReport) {
+			{"blocked port", probesOfNode3(0), byHand("open UDP port", repair)},
+			{"small MTU", probesOfNode3(64), byHand("MTU", repair)},
+			inReport("no VXLAN", "node3", "needs VXLAN", func(r *fsm.NodeReport) {
 				r.Network.Problems = []api.NetworkProblem{{Network: "default/inside", Reason: "the kernel does not support VXLAN"}}
 			}),
 		}}}

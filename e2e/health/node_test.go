@@ -19,8 +19,12 @@ func silence(nodes ...string) fault {
 		if len(nodes) > 1 {
 			w.leader = ""
 		}
-	}, reconnect}
+	}, atCause(powerOn())}
 }
+
+func powerOn() remedy { return byHand("Power on node", reconnect) }
+
+func fixHost(says string) remedy { return byHand(says, func(w *world) { w.repairHost("node3") }) }
 
 func reconnect(w *world) {
 	clear(w.silent)
@@ -28,13 +32,14 @@ func reconnect(w *world) {
 }
 
 // onHost changes what node3 says about its host.
-func onHost(name string, change func(h *service.HostReport)) fault {
-	return fault{name, func(w *world) { change(w.hosts["node3"]) }, func(w *world) { w.repairHost("node3") }}
+func onHost(name string, r remedy, change func(h *service.HostReport)) fault {
+	return fault{name, func(w *world) { change(w.hosts["node3"]) }, r}
 }
 
 // inReport changes what a node reports to the log.
-func inReport(name, node string, change func(r *fsm.NodeReport)) fault {
-	return fault{name, func(w *world) { w.reportNode(node, change) }, func(w *world) { w.reportNode(node, func(*fsm.NodeReport) {}) }}
+func inReport(name, node, says string, change func(r *fsm.NodeReport)) fault {
+	return fault{name, func(w *world) { w.reportNode(node, change) },
+		byHand(says, func(w *world) { w.reportNode(node, func(*fsm.NodeReport) {}) })}
 }
 
 func nodePromises() []promise {
@@ -43,36 +48,48 @@ func nodePromises() []promise {
 	}
 	return []promise{
 		{kind: authz.KindCluster, name: "here", code: api.EventQuorumLost, faults: []fault{
-			silence("node2", "node3"),
-			{"no election succeeds", func(w *world) { w.leader = "" }, reconnect}}},
+			{"two voters are off", silence("node2", "node3").cause, byHand("Start a majority", reconnect)},
+			{"no election succeeds", func(w *world) { w.leader = "" }, byHand("repair the network", reconnect)}}},
 		node3(api.EventNodeDown, silence("node3"),
 			fault{"powered off", func(w *world) { w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node3", Epoch: 1})) },
-				func(w *world) { w.register("node3") }}),
+				byHand("Power on node node3", func(w *world) { w.register("node3") })},
+			fault{"rebooted without its supervisor", func(w *world) {
+				w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node3", Epoch: 1}))
+				w.hosts["node3"].AwaitsSupervisor = true
+			}, fixHost("debvisor-supervisor").then(func(w *world) { w.register("node3") })}),
 		node3(api.EventNodeUnhealthy,
-			inReport("no hypervisor", "node3", func(r *fsm.NodeReport) { r.Hypervisor = api.HypervisorInfo{Reason: "connection refused"} }),
-			onHost("no rules", func(h *service.HostReport) { h.RulesProblem = "nft is not installed" }),
-			fault{"locked", func(w *world) { w.complaints["node3"] = "its seal keys are locked" }, func(w *world) { clear(w.complaints) }}),
+			onHost("no supervisor", fixHost("debvisor-supervisor"), func(h *service.HostReport) { h.AwaitsSupervisor = true }),
+			inReport("no hypervisor", "node3", "libvirt",
+				func(r *fsm.NodeReport) { r.Hypervisor = api.HypervisorInfo{Reason: "connection refused"} }),
+			onHost("no rules", fixHost("nftables"), func(h *service.HostReport) { h.RulesProblem = "nft is not installed" }),
+			fault{"locked", func(w *world) { w.complaints["node3"] = "its seal keys are locked" },
+				byHand("key service", func(w *world) { clear(w.complaints) })}),
 		node3(api.EventWritesFailing,
-			onHost("full", func(h *service.HostReport) { h.WriteProblem = "its data directory is full" }),
-			onHost("read-only", func(h *service.HostReport) { h.WriteProblem = "read-only file system" })),
+			onHost("full", fixHost("Free space"), func(h *service.HostReport) { h.WriteProblem = "its data directory is full" }),
+			onHost("read-only", fixHost("repair its disk"), func(h *service.HostReport) { h.WriteProblem = "read-only file system" })),
 		node3(api.EventHostMemoryLow,
-			onHost("used up", func(h *service.HostReport) { h.Memory.Used = 96 }),
-			onHost("a module is lost", func(h *service.HostReport) { h.Memory.Total = 51 })),
+			onHost("used up", fixHost("Migrate VMs"), func(h *service.HostReport) { h.Memory.Used = 96 }),
+			onHost("a module is lost", fixHost("add memory"), func(h *service.HostReport) { h.Memory.Total = 51 })),
 		node3(api.EventRootFilesystemFull,
-			onHost("bytes", func(h *service.HostReport) { h.Root.Used = 90 }),
-			onHost("inodes", func(h *service.HostReport) { h.RootInodes.Used = 99 })),
+			onHost("bytes", fixHost("Free space"), func(h *service.HostReport) { h.Root.Used = 90 }),
+			onHost("inodes", fixHost("Free space"), func(h *service.HostReport) { h.RootInodes.Used = 99 })),
 		node3(api.EventAuditLogFilling,
-			onHost("a busy job", func(h *service.HostReport) { h.AuditLog.DailyBytes *= 2 }),
-			onHost("its archive is gone", func(h *service.HostReport) { h.AuditLog.Unpruned = true })),
+			onHost("a busy job", fixHost("busiest job"), func(h *service.HostReport) { h.AuditLog.DailyBytes *= 2 }),
+			onHost("its archive is gone", fixHost("Repair the archive"), func(h *service.HostReport) { h.AuditLog.Unpruned = true })),
 		node3(api.EventAuditLogDamaged,
-			onHost("its file was set aside", func(h *service.HostReport) { h.AuditLog.Damage = "a page is invalid" }),
-			onHost("on release 1.0.0", func(h *service.HostReport) { h.AuditLog.DamagedThrough = 320 })),
+			onHost("records are lost", agreeing("only if none has them").run("audit repair node3 --accept-loss"),
+				func(h *service.HostReport) { h.AuditLog.Lossy = true }),
+			onHost("its file was set aside", run("audit repair node3"), func(h *service.HostReport) { h.AuditLog.Damage = "a page is invalid" }),
+			onHost("on release 1.0.0", agreeing("Install this release").run("audit repair node3"),
+				func(h *service.HostReport) { h.AuditLog.DamagedThrough = 320 })),
 		node3(api.EventServicePanicked,
-			onHost("once", func(h *service.HostReport) { h.Panics = panics.Report{Count: 1, Function: "job.schedule", At: h.At} }),
-			onHost("long ago", func(h *service.HostReport) { h.Panics = panics.Report{Count: 9, At: h.At.AddDate(0, -1, 0)} })),
+			onHost("once", fixHost("restart the agent"),
+				func(h *service.HostReport) { h.Panics = panics.Report{Count: 1, Function: "job.schedule", At: h.At} }),
+			onHost("long ago", fixHost("restart the agent"),
+				func(h *service.HostReport) { h.Panics = panics.Report{Count: 9, At: h.At.AddDate(0, -1, 0)} })),
 		node3(api.EventClockWrong,
-			onHost("ahead", func(h *service.HostReport) { h.ClockOffset = time.Minute }),
-			onHost("behind", func(h *service.HostReport) { h.ClockOffset = -time.Minute }),
-			onHost("once ahead", func(h *service.HostReport) { h.ClusterAhead = 8 * time.Hour })),
+			onHost("ahead", fixHost("Synchronize"), func(h *service.HostReport) { h.ClockOffset = time.Minute }),
+			onHost("behind", fixHost("Synchronize"), func(h *service.HostReport) { h.ClockOffset = -time.Minute }),
+			onHost("once ahead", fixHost("and wait"), func(h *service.HostReport) { h.ClusterAhead = 8 * time.Hour })),
 	}
 }

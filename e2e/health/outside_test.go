@@ -35,14 +35,15 @@ func pluginPromise() promise {
 			}
 		}
 	}
-	run := report(api.PluginRunning, "")
+	start := report(api.PluginRunning, "")
+	reload := agreeing("Correct the plugin").run("plugin reload ups").then(start)
 	return promise{kind: api.KindPlugin, name: "ups", code: api.EventPluginFailed,
 		setUp: func(w *world) {
 			w.must(fsm.Plugins.Put(&api.Plugin{Meta: named("ups"), Enabled: true, SHA256: []string{strings.Repeat("ab", 32)}}))
-			run(w)
+			start(w)
 		},
-		faults: []fault{{"crashed", report(api.PluginFailed, "exit status 2"), run},
-			{"its metrics are refused", report(api.PluginRunning, "too many series"), run}}}
+		faults: []fault{{"crashed", report(api.PluginFailed, "exit status 2"), reload},
+			{"its metrics are refused", report(api.PluginRunning, "too many series"), reload}}}
 }
 
 func bmcPromise() promise {
@@ -54,7 +55,8 @@ func bmcPromise() promise {
 			w.runTask(name, "node1", answer)
 		}
 	}
-	on := ask(func(end *fsm.TaskReport) { end.Board = &api.BoardAnswer{Power: api.PowerOn} })
+	on := func(end *fsm.TaskReport) { end.Board = &api.BoardAnswer{Power: api.PowerOn} }
+	recheck := agreeing("address").run("node power node3").then(func(w *world) { w.runTask(w.requested(api.TaskPower), "node1", on) })
 	doubtful := ask(func(end *fsm.TaskReport) {
 		end.Board = &api.BoardAnswer{Power: api.PowerOn, Warning: "its UUID differs"}
 	})
@@ -62,9 +64,9 @@ func bmcPromise() promise {
 		setUp: func(w *world) {
 			w.storeSecret("bmc")
 			w.must(fsm.Boards.Put(&api.Board{Meta: named("node3"), Driver: api.BoardRedfish, Address: "192.0.2.1", User: "ops", Secret: "bmc"}))
-			on(w)
+			ask(on)(w)
 		},
-		faults: []fault{{"no answer", ask(failTask), on}, {"another machine", doubtful, on}}}
+		faults: []fault{{"no answer", ask(failTask), recheck}, {"another machine", doubtful, recheck}}}
 }
 
 const hookBody = `{"secrets":["db"],"url":"https://example.net/","sign_with":"sign"}`
@@ -86,11 +88,11 @@ func hookPromise() promise {
 			w.call("root", http.MethodPut, "/v1/secret_hooks/tell", hookBody)
 			succeed(w)
 		},
-		faults: []fault{{"refused", rotate(failTask), succeed}}}
+		faults: []fault{{"refused", rotate(failTask), byHand("store the secret again", succeed)}}}
 }
 
 func ownerPromise() promise {
-	take := func(w *world) { w.call("root", http.MethodPost, "/v1/owners/secret_hook/restart", "") }
+	take := run("owner take secret_hook/restart")
 	return promise{kind: api.KindSecretHook, name: "restart", code: api.EventOwnerMissing,
 		setUp: func(w *world) {
 			w.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "ci", Hash: httpd.HashSecret(rootSecret), Role: api.RoleAdmin,
@@ -114,7 +116,7 @@ func regionPromise() promise {
 			report(api.RegionHealthy)(w)
 		},
 		ownStatus: func(w *world) bool { return get[api.Region](w, "/v1/regions/west").State == api.RegionHealthy },
-		faults:    []fault{{"no answer", report(api.RegionUnreachable), report(api.RegionHealthy)}}}
+		faults:    []fault{{"no answer", report(api.RegionUnreachable), byHand("repair the network", report(api.RegionHealthy))}}}
 }
 
 func integrationPromise(kind, name, system string, create func(*world)) promise {
@@ -128,7 +130,7 @@ func integrationPromise(kind, name, system string, create func(*world)) promise 
 			create(w)
 			call(telemetry.StateOK)(w)
 		},
-		faults: []fault{{"the call fails", call(telemetry.StateFailing), call(telemetry.StateOK)}}}
+		faults: []fault{{"the call fails", call(telemetry.StateFailing), byHand("service back", call(telemetry.StateOK))}}}
 }
 
 func ldapPromise() promise {
@@ -148,6 +150,6 @@ func ldapPromise() promise {
 				`"bind_dn":"cn=reader","bind_secret":"ldap","grants":[{"group":"*","roles":["viewer"]}]}`)
 			healthy(w)
 		},
-		faults: []fault{{"the check fails", report(telemetry.StateFailing, telemetry.StateOK), healthy},
-			{"a sign-in finds no server", report(telemetry.StateOK, telemetry.StateFailing), healthy}}}
+		faults: []fault{{"the check fails", report(telemetry.StateFailing, telemetry.StateOK), byHand("Bring the directory back", healthy)},
+			{"a sign-in finds no server", report(telemetry.StateOK, telemetry.StateFailing), byHand("Bring the directory back", healthy)}}}
 }

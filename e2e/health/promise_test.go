@@ -27,10 +27,11 @@ type promise struct {
 	alertOf   string // name of the object that alerts instead, if this condition only sums up others
 }
 
-// fault breaks a promise, and repairs it. Twenty minutes pass after each.
+// fault breaks a promise, and repairs it as advised. Twenty minutes pass after each.
 type fault struct {
-	name          string
-	cause, repair func(w *world)
+	name   string
+	cause  func(w *world)
+	remedy remedy
 }
 
 func promises() []promise {
@@ -56,27 +57,41 @@ func promises() []promise {
 	)
 }
 
-func TestABrokenPromiseIsReportedEverywhereUntilItsRepair(t *testing.T) {
+func TestABrokenPromiseIsReportedEverywhereUntilItsAdviceIsFollowed(t *testing.T) {
 	t.Parallel()
 	for _, p := range promises() {
 		for _, f := range p.faults {
 			t.Run(p.kind+"/"+p.code+"/"+f.name, func(t *testing.T) {
 				t.Parallel()
 				w := newWorld(t)
-				if p.setUp != nil {
-					p.setUp(w)
+				p.prove(w, f)
+				if w.sawButton {
+					t.Log("again, with the panel's buttons")
+					w = newWorld(t)
+					w.usesButtons = true
+					p.prove(w, f)
 				}
-				w.settle()
-				p.expect(w, "at first", api.ConditionOK, "")
-				f.cause(w)
-				w.settle()
-				p.expect(w, "after the fault", api.ConditionFailing, api.AlertFiring)
-				f.repair(w)
-				w.settle()
-				p.expect(w, "after the repair", api.ConditionOK, api.AlertResolved)
 			})
 		}
 	}
+}
+
+func (p promise) prove(w *world, f fault) {
+	if p.setUp != nil {
+		p.setUp(w)
+	}
+	w.settle()
+	p.expect(w, "at first", api.ConditionOK, "")
+	f.cause(w)
+	w.settle()
+	p.expect(w, "after the fault", api.ConditionFailing, api.AlertFiring)
+	for _, c := range w.conditions() {
+		if c.State == api.ConditionFailing && c.Advice == (api.Advice{}) {
+			w.Errorf("%s has no advice: %s", c.Code, c.Reason)
+		}
+	}
+	f.remedy.follow(w, p)
+	p.expect(w, "after the repair", api.ConditionOK, api.AlertResolved)
 }
 
 func (p promise) expect(w *world, when, state, message string) {

@@ -108,32 +108,36 @@ func asPlanStandby(w *world) {
 	replicator{}.play(w)
 }
 
-func (r replicator) fault(name string, span time.Duration) fault {
+func (r replicator) fault(name string, span time.Duration, advised remedy) fault {
 	return fault{name, func(w *world) {
 		r.play(w)
 		w.pass(span, time.Hour)
-	}, replicator{}.play}
+	}, advised}
 }
 
 // failoverEnds begins a failover, which ends with a failure or, without one, succeeds.
 func failoverEnds(mode, failure string) func(*world) {
 	return func(w *world) {
 		w.do(fsm.BeginFailover.Entry(fsm.FailoverRequest{PlanKey: shopPlan, Mode: mode, To: "far"}))
-		run := *fsm.FailoverOf(w.view(), w.shop())
-		if mode == api.FailoverGraceful {
-			w.do(fsm.AdvanceFailover.Entry(fsm.FailoverAdvance{PlanKey: shopPlan, Failover: run.Name, Seq: run.Seq, Error: failure}))
-			return
-		}
-		run.Seq++
-		run.State = api.TaskDone
-		run.EndedAt = w.now
-		if failure != "" {
-			run.State = api.TaskFailed
-			run.Error = failure
-		}
-		word := fsm.PlanWord{Plan: shopPlan.Plan, ID: w.shop().PlanID, Ownership: w.shop().Ownership, Failover: &run}
-		w.do(fsm.HearRegion.Entry(fsm.Heard{Region: "far", Word: word}))
+		w.endFailover(mode, failure)
 	}
+}
+
+func (w *world) endFailover(mode, failure string) {
+	run := *fsm.FailoverOf(w.view(), w.shop())
+	if mode == api.FailoverGraceful {
+		w.do(fsm.AdvanceFailover.Entry(fsm.FailoverAdvance{PlanKey: shopPlan, Failover: run.Name, Seq: run.Seq, Error: failure}))
+		return
+	}
+	run.Seq++
+	run.State = api.TaskDone
+	run.EndedAt = w.now
+	if failure != "" {
+		run.State = api.TaskFailed
+		run.Error = failure
+	}
+	word := fsm.PlanWord{Plan: shopPlan.Plan, ID: w.shop().PlanID, Ownership: w.shop().Ownership, Failover: &run}
+	w.do(fsm.HearRegion.Entry(fsm.Heard{Region: "far", Word: word}))
 }
 
 func recoveryPromises() []promise {
@@ -141,21 +145,26 @@ func recoveryPromises() []promise {
 		return promise{kind: api.KindRecoveryPlan, name: "shop", code: code, setUp: setUp, faults: faults}
 	}
 	inBothRoles := func(role string, setUp func(*world)) []promise {
+		resend := byHand("Repair the link", replicator{}.play)
+		if role == api.RoleOwner {
+			resend = resend.run("replication sync shop")
+		}
 		return []promise{
 			shop(setUp, api.EventRPOMissed,
-				replicator{hangs: true}.fault(role+": rounds hang", shopRPO),
-				replicator{roundError: "no space"}.fault(role+": rounds fail", shopRPO)),
+				replicator{hangs: true}.fault(role+": rounds hang", shopRPO, resend),
+				replicator{roundError: "no space"}.fault(role+": rounds fail", shopRPO, resend)),
 			shop(setUp, api.EventRecoveryNotReady,
-				replicator{standbyFailure: "a volume is lost"}.fault(role+": unusable standby", 0),
-				replicator{roundError: "no space"}.fault(role+": the last round failed", 0))}
+				replicator{standbyFailure: "a volume is lost"}.fault(role+": unusable standby", 0, byHand("Provide the storage", replicator{}.play)),
+				replicator{roundError: "no space"}.fault(role+": the last round failed", 0, resend))}
 	}
+	test := agreeing("Fix the cause").run("failover test shop").then(func(w *world) { w.endFailover(api.FailoverTest, "") })
 	return slices.Concat(inBothRoles(api.RoleOwner, asPlanOwner), inBothRoles(api.RoleStandby, asPlanStandby), []promise{
 		shop(asPlanOwner, api.EventRecoveryNotReady,
-			fault{"unreachable target", farRegionIs(api.RegionUnreachable), farRegionIs(api.RegionHealthy)},
-			fault{"no VM", labelWeb("other"), labelWeb("shop")}),
+			fault{"unreachable target", farRegionIs(api.RegionUnreachable), atCause(byHand("Start the nodes", farRegionIs(api.RegionHealthy)))},
+			fault{"no VM", labelWeb("other"), byHand("Correct the labels", labelWeb("shop"))}),
 		shop(asPlanOwner, api.EventFailoverFailed,
-			fault{"failover", failoverEnds(api.FailoverGraceful, "no room"), failoverEnds(api.FailoverTest, "")},
-			fault{"test", failoverEnds(api.FailoverTest, "no boot"), failoverEnds(api.FailoverTest, "")})})
+			fault{"failover", failoverEnds(api.FailoverGraceful, "no room"), test},
+			fault{"test", failoverEnds(api.FailoverTest, "no boot"), test})})
 }
 
 func TestARecoveryPlanIsUnknownUntilItsStandbyIsChecked(t *testing.T) {

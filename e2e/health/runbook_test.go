@@ -19,7 +19,7 @@ func runbookPromises() []promise {
 	start := api.RunbookStep{Name: "start", Verb: api.VerbStart}
 	good := putRunbook("vm-down", start)
 	return []promise{{kind: api.KindRunbook, name: "fix", code: api.EventRunbookFailing, setUp: good, faults: []fault{
-		{"its rule is misspelled", putRunbook("vm_down", start), good},
-		{"its job does not exist", putRunbook("vm-down", api.RunbookStep{Name: "dump", Job: "gone"}), good},
+		{"its rule is misspelled", putRunbook("vm_down", start), byHand("Correct the runbook", good)},
+		{"its job does not exist", putRunbook("vm-down", api.RunbookStep{Name: "dump", Job: "gone"}), byHand("Correct the runbook", good)},
 	}}}
 }

@@ -22,6 +22,10 @@ func (w *world) standby() *api.LocalStandby {
 func (w *world) prepareStandby() {
 	w.addDiskToWeb()
 	w.editWeb(func(vm *api.VM) { vm.Standby = &api.StandbyPolicy{RPO: 4 * time.Hour, Wait: new(time.Duration(0))} })
+	w.placeStandby()
+}
+
+func (w *world) placeStandby() {
 	w.do(fsm.PrepareStandby.Entry(fsm.StandbyPlacement{VM: w.standby().Name, Node: "node3"}))
 	w.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: w.standby().Disks[0].Volume, Node: "node3",
 		Epoch: w.epoch("node3"), State: api.ReplicaReady, SizeBytes: api.GiB}))
@@ -37,6 +41,10 @@ func (w *world) addStandbyStore(node string) {
 
 func (w *world) addStandby() {
 	w.prepareStandby()
+	w.fillStandby()
+}
+
+func (w *world) fillStandby() {
 	w.addStandbyStore("node3")
 	w.keepStandbyCurrent()
 }
@@ -105,6 +113,25 @@ func (w *world) openFormerCopy() fsm.PointReport {
 		Content: w.pointOf(f.Disks[0].Volume)}
 }
 
+func noNodeForStandby() fault {
+	return fault{"its node is down, and no other suits", func(w *world) {
+		w.do(fsm.ScheduleNode.Entry(fsm.NodeSchedule{Node: "node1", Unschedulable: true}))
+		w.silent["node3"] = true
+	}, byHand("Bring node node3 back", reconnect)}
+}
+
+func TestNoSyncIsAdvisedForAStandbyThatNoNodeTakes(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.addDiskToWeb()
+	w.editWeb(func(vm *api.VM) { vm.Standby = &api.StandbyPolicy{RPO: time.Hour} })
+	w.do(fsm.FailStandby.Entry(fsm.StandbyStep{Name: w.standby().Name, Revision: w.standby().Modified, Error: "no node has enough space"}))
+	p := promise{kind: api.KindVM, name: "web", code: api.EventStandbyFailing}
+	w.settle()
+	byHand("Provide a second node", (*world).placeStandby).then((*world).fillStandby).follow(w, p)
+	p.expect(w, "after the repair", api.ConditionOK, api.AlertResolved)
+}
+
 func standbyPromises() []promise {
 	ready := func(w *world) bool { return get[api.StandbyStatus](w, "/v1/vms/web/standby").State == api.StandbyReady }
 	lag := func(w *world) {
@@ -114,33 +141,35 @@ func standbyPromises() []promise {
 	verify := func(finding string) func(*world) {
 		return func(w *world) { w.do(standbytest.Verification(w.view(), w.standby(), finding)) }
 	}
+	synced := forTask(api.TaskStandbySync, (*world).keepStandbyCurrent)
 	save := func(w *world) {
 		w.do(fsm.SaveFormerCopy.Entry(w.openFormerCopy()))
 		w.keepStandbyCurrent()
 	}
 	return []promise{
 		{kind: api.KindVM, name: "web", code: api.EventStandbyFailing, setUp: (*world).addStandby, ownStatus: ready, faults: []fault{
-			{"no rounds", lag, (*world).keepStandbyCurrent},
-			{"damage", verify(fsm.VerifyDamaged), verify(fsm.VerifyIntact)},
-			{"no space", func(w *world) { w.standbyRound("no space") }, (*world).keepStandbyCurrent}}},
+			{"no rounds", lag, run("standby sync web").then(synced)},
+			noNodeForStandby(),
+			{"damage", verify(fsm.VerifyDamaged), run("backup-store scrub standby-node3").then(verify(fsm.VerifyIntact))},
+			{"no space", func(w *world) { w.standbyRound("no space") }, agreeing("free space").run("standby sync web").then(synced)}}},
 		{kind: api.KindVM, name: "web", code: api.EventStandbyBlocked, setUp: (*world).addStandby, lossOnly: true, faults: []fault{
 			{"beyond max_loss", func(w *world) {
 				lag(w)
 				w.loseNode2()
-			}, (*world).restartOnNode2},
+			}, byHand("can be brought back, do that instead", (*world).restartOnNode2).instead()},
 			{"no room", func(w *world) {
 				w.loseNode2()
 				full := api.Decision{Summary: "not enough memory", Candidates: []api.Candidate{{Node: "node3"}}}
 				w.do(fsm.HoldInstance.Entry(fsm.Hold{VM: w.standby().Name, Gen: w.webOn("node3").Gen, Decision: full}))
-			}, (*world).restartOnNode2}}},
+			}, byHand("own node back", (*world).restartOnNode2)}}},
 		{kind: api.KindVM, name: "web", code: api.EventWritesLeftBehind, setUp: (*world).addStandby, lossOnly: true, faults: []fault{
-			{"the node stays away", (*world).failOverToStandby, save},
+			{"the node stays away", (*world).failOverToStandby, byHand("Bring node node2 back with its disks", save)},
 			{"saving fails", func(w *world) {
 				w.failOverToStandby()
 				report := w.openFormerCopy()
 				report.Error = "no space"
 				w.do(fsm.FailFormerCopy.Entry(report))
-			}, save}}},
+			}, byHand("Free space on node node2", save)}}},
 	}
 }
 

@@ -3,6 +3,7 @@ package health_test
 import (
 	"encoding/json"
 	"fmt"
+	"testing"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -12,6 +13,10 @@ import (
 func (w *world) updateNode3(phases ...string) *api.NodeUpdate {
 	w.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: fmt.Sprint("update-", w.view().Index()), Verb: api.TaskUpdate,
 		Args: json.RawMessage(`{"nodes":["node3"]}`)}))
+	return w.advanceNode3(phases...)
+}
+
+func (w *world) advanceNode3(phases ...string) *api.NodeUpdate {
 	for _, phase := range phases {
 		w.do(fsm.AdvanceUpdate.Entry(fsm.UpdateAdvance{Node: "node3", Step: fsm.NodeUpdates.Get(w.view(), "node3").Step, Phase: phase}))
 	}
@@ -19,8 +24,8 @@ func (w *world) updateNode3(phases ...string) *api.NodeUpdate {
 }
 
 func updatePromises() []promise {
-	succeed := func(w *world) {
-		task := w.updateNode3(api.UpdateRefill, api.UpdateDone).Task
+	finish := func(w *world) {
+		task := w.advanceNode3(api.UpdateRefill, api.UpdateDone).Task
 		w.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: task}))
 		w.do(fsm.FinishTask.Entry(fsm.TaskReport{Name: task, Attempt: 1, State: api.TaskDone}))
 	}
@@ -28,9 +33,21 @@ func updatePromises() []promise {
 		w.do(fsm.ReportUpdate.Entry(fsm.UpdateReport{Node: "node3", Step: w.updateNode3(api.UpdateDownload).Step, Error: "HTTP 404"}))
 	}
 	cancel := func(w *world) { w.do(fsm.CancelTask.Entry(fsm.TaskName{Name: w.updateNode3(api.UpdateDrain).Task})) }
-	uncordon := func(w *world) { w.do(fsm.ScheduleNode.Entry(fsm.NodeSchedule{Node: "node3"})) }
+	succeed := func(w *world) {
+		w.updateNode3()
+		finish(w)
+	}
+	resume := agreeing("Fix the cause").run("node update node3").then(finish)
 	return []promise{{kind: api.KindNode, name: "node3", code: api.EventUpdateFailed, setUp: succeed, faults: []fault{
-		{"the download fails", fail, succeed},
-		{"it is cancelled during the drain", cancel, uncordon},
+		{"the download fails", fail, resume},
+		{"it is cancelled during the drain", cancel, resume},
 	}}}
+}
+
+func TestUncordoningEndsTheFailureOfAnUpdate(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.do(fsm.CancelTask.Entry(fsm.TaskName{Name: w.updateNode3(api.UpdateDrain).Task}))
+	w.cli("node", "uncordon", "node3")
+	promise{kind: api.KindNode, name: "node3", code: api.EventUpdateFailed}.expect(w, "uncordoned", api.ConditionOK, "")
 }

@@ -33,12 +33,8 @@ func failTask(end *fsm.TaskReport) {
 }
 
 func disarmed(reason string) fault {
-	set := func(w *world, reason string) {
-		config := *fsm.Configs.Get(w.view(), api.ConfigName)
-		config.FailoverOff = reason
-		w.must(fsm.Configs.Put(&config))
-	}
-	return fault{"disarmed for " + reason, func(w *world) { set(w, reason) }, func(w *world) { set(w, "") }}
+	return fault{"disarmed for " + reason, func(w *world) { w.cli("cluster", "disarm", reason) },
+		atCause(agreeing("Finish the work").run("cluster arm"))}
 }
 
 // takeSnapshots plays the schedule of web.
@@ -69,25 +65,40 @@ func (w *world) addDiskToWeb() {
 		Epoch: w.epoch("node2"), State: api.ReplicaReady, SizeBytes: api.GiB}))
 }
 
-func vmPromises() []promise {
-	inState := func(state string) fault {
-		return fault{state, func(w *world) { w.reportVM(web, state, "I/O error") }, func(w *world) { w.reportVM(web, api.InstanceRunning, "") }}
+func downFaults() []fault {
+	inState := func(state string) func(*world) { return func(w *world) { w.reportVM(web, state, "I/O error") } }
+	giveUp := func(w *world) {
+		i := w.webInstance()
+		w.do(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: i.Name, Gen: i.Gen, Node: i.Owner, Epoch: i.OwnerEpoch,
+			State: api.InstanceFailed, GaveUp: fsm.VMs.Get(w.view(), web).Modified}))
 	}
-	resume := func(w *world) {
+	agent := func(w *world) {
+		i := w.webInstance()
+		if !i.GivenUp.On(fsm.VMs.Get(w.view(), web), i.Owner) && (i.State != api.InstancePaused || i.Resuming) {
+			w.reportVM(web, api.InstanceRunning, "")
+		}
+	}
+	return []fault{
+		{"failed", inState(api.InstanceFailed), byHand("Fix the cause on node node2", agent)},
+		{"given up", giveUp, agreeing("stopping the guest").run("vm start web").then(agent)},
+		{"paused", inState(api.InstancePaused), agreeing("storage").run("vm resume web").then(agent)}}
+}
+
+func (w *world) webInstance() *api.Instance {
+	return fsm.Instances.Get(w.view(), fsm.VMs.Get(w.view(), web).ID)
+}
+
+func vmPromises() []promise {
+	resume := byHand("its snapshot task", func(w *world) {
 		w.takeSnapshots(true)
 		w.pass(day, time.Hour)
-	}
+	})
 	return []promise{
-		{kind: api.KindVM, name: "web", code: api.EventVMDown, faults: []fault{inState(api.InstanceFailed), inState(api.InstancePaused)},
+		{kind: api.KindVM, name: "web", code: api.EventVMDown, faults: downFaults(),
 			ownStatus: func(w *world) bool {
 				return get[api.Instance](w, "/v1/instances/"+fsm.VMs.Get(w.view(), web).ID).State == api.InstanceRunning
 			}},
-		{kind: api.KindVM, name: "web", code: api.EventHANotReady,
-			setUp: func(w *world) { w.editWeb(func(vm *api.VM) { vm.HA = api.HALease }) },
-			faults: []fault{silence("node3"), disarmed("a new switch"),
-				{"unsaved TPM state", func(w *world) { w.saveTPM("the keys are locked") }, func(w *world) { w.saveTPM("") }},
-				{"ISO on one node", (*world).insertISO, func(w *world) { w.storeISO("node1") }},
-				{"no room", func(w *world) { w.noFailover = "no node has enough memory" }, func(w *world) { w.noFailover = "" }}}},
+		haPromise(),
 		{kind: authz.KindCluster, name: "here", code: api.EventFailoverDisabled, faults: []fault{disarmed("a new switch")}},
 		{kind: api.KindVM, name: "web", code: api.EventSnapshotOverdue,
 			setUp: func(w *world) {
@@ -109,10 +120,11 @@ func vmPromises() []promise {
 
 func storagePromises() []promise {
 	free := func(node string, gib int64) fault {
-		return inReport(fmt.Sprint(gib, " GiB free"), node, func(r *fsm.NodeReport) { r.Pools[0].FreeBytes = gib * api.GiB })
+		return inReport(fmt.Sprint(gib, " GiB free"), node, "Add space", func(r *fsm.NodeReport) { r.Pools[0].FreeBytes = gib * api.GiB })
 	}
 	broken := func(node, reason string) fault {
-		return inReport(reason, node, func(r *fsm.NodeReport) { r.Pools[0] = api.PoolStatus{Pool: r.Pools[0].Pool, Reason: reason} })
+		return inReport(reason, node, "Repair the storage",
+			func(r *fsm.NodeReport) { r.Pools[0] = api.PoolStatus{Pool: r.Pools[0].Pool, Reason: reason} })
 	}
 	shared := func(w *world) {
 		w.must(fsm.Pools.Put(&api.Pool{Meta: named("filer"), Driver: api.PoolDir, Path: "/mnt/filer", Shared: true}))
@@ -131,7 +143,7 @@ func storagePromises() []promise {
 			{"its node was removed", func(w *world) {
 				w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node2", Epoch: 1}))
 				w.do(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2", Force: true}))
-			}, func(w *world) { w.do(fsm.VMs.Delete(api.DefaultTenant, "web", fsm.VMs.Get(w.view(), web).Modified)) }}}},
+			}, byHand("no copy exists, delete the volume or its VM", func(w *world) { w.cli("vm", "delete", "web", "--purge") })}}},
 	}
 }
 

@@ -9,9 +9,7 @@ func importPromises() []promise {
 	meta := api.Meta{Tenant: api.DefaultTenant, Name: "moved", ID: "00000077-0000-4000-8000-000000000000"}
 	abandoned := func(kind string, in fsm.ImportBegin) promise {
 		in.ImportTransfer = fsm.ImportTransfer{Fingerprint: "source", Via: "node1", Target: "node2"}
-		abort := func(w *world) {
-			w.do(fsm.AbortImport.Entry(fsm.ImportAttempt{Import: meta.ID, Attempt: fsm.ImportVolumes(w.view(), meta.ID)[0].Import.Attempt}))
-		}
+		abort := byHand("delete the incomplete "+kind, func(w *world) { w.cli(kind, "delete", meta.Name) })
 		return promise{kind: kind, name: meta.Name, code: api.EventImportIncomplete, lossOnly: true,
 			faults: []fault{{"its client has gone", func(w *world) { w.do(fsm.BeginImport.Entry(in)) }, abort}}}
 	}

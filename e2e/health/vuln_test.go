@@ -19,11 +19,17 @@ func scorePromises() []promise {
 
 func scorePromise(kind, name string, id func(*world) string) promise {
 	const cve = "CVE-2027-0001"
-	report := func(score float64) func(*world) {
+	install := func(score float64) func(*world) {
 		return func(w *world) {
 			summary := api.VulnSummary{Kind: kind, ObjectID: id(w), OS: "debian:13", Packages: 1, ScannedAt: w.now,
 				ValidUntil: w.now.Add(api.VulnDataAgeMax), Top: []api.ScoredVuln{{ID: cve, Score: score}}}
-			w.do(fsm.ReportVulns.Entry(fsm.VulnResults{Node: "node2", Epoch: w.epoch("node2"), Summaries: []api.VulnSummary{summary}}))
+			w.nextScan = fsm.ReportVulns.Entry(fsm.VulnResults{Node: "node2", Epoch: w.epoch("node2"), Summaries: []api.VulnSummary{summary}})
+		}
+	}
+	report := func(score float64) func(*world) {
+		return func(w *world) {
+			install(score)(w)
+			w.do(w.nextScan)
 		}
 	}
 	limit := 7.0
@@ -45,7 +51,9 @@ func scorePromise(kind, name string, id func(*world) string) promise {
 				}
 			})
 		},
-		faults: []fault{{"a finding is exploited", report(10), report(3)}, {"the limit is lowered", lowerLimit, accept}}}
+		faults: []fault{
+			{"a finding is exploited", report(10), byHand("Upgrade the affected packages", install(3)).run("vuln scan " + kind + "/" + name)},
+			{"the limit is lowered", lowerLimit, byHand("accept the findings", accept).instead()}}}
 }
 
 func (w *world) enableScores() {

@@ -68,7 +68,9 @@ func vulnFeedPromises() []promise {
 	}
 	importOld := func(w *world) { w.storeFeedSources(w.now.Add(-60*day), "debian", api.VulnSourceKEV) }
 	return []promise{{kind: api.KindVulnConfig, name: api.ConfigName, code: api.EventVulnFeedFailing, setUp: scheduleFeedUpdates,
-		faults: []fault{{"its mirror is gone", breakMirror, useFeedMirror("")}, {"an old copy was imported", importOld, waitADay}}}}
+		faults: []fault{
+			{"its mirror is gone", breakMirror, byHand("Correct the feed's address", useFeedMirror("")).run("vuln feed update")},
+			{"an old copy was imported", importOld, run("vuln feed update")}}}}
 }
 
 func TestFailedFeedUpdatesBackOffAndLeaveNoImages(t *testing.T) {

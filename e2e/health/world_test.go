@@ -45,8 +45,15 @@ type world struct {
 	complaints map[string]string // of the leader about reachable nodes
 	hosts      map[string]*service.HostReport
 	backups    backupTrouble
-	noFailover string   // the result of simulating a failover
-	loops      []func() // play agents and controllers at each step
+	noFailover func(i *api.Instance) string // why a simulated failover fails; nil or empty: it succeeds
+	loops      []func()                     // play agents and controllers at each step
+
+	home        string            // directory of the CLI
+	nextScan    fsm.Entry         // the result of a vulnerability scan
+	hostRepairs uint64            // calls that have changed a host, and not the state
+	classes     map[string]string // fencing classes with which nodes register
+	usesButtons bool              // advice is followed as in the panel
+	sawButton   bool
 
 	mu        sync.Mutex
 	refusals  map[string]error        // by receiver
@@ -85,9 +92,11 @@ func newWorldAt(t *testing.T, version uint32) *world {
 }
 
 func (w *world) serve() {
+	daemon := backend{w: w}
 	var err error
-	w.api, err = httpd.New(httpd.Config{Cluster: w, Journal: w, Status: w.status, Fates: w.fates, Backends: []any{w}, Now: w.Time,
-		Consoles: struct{ httpd.Consoles }{}, Stats: struct{ httpd.Stats }{}, Images: struct{ httpd.Images }{},
+	w.api, err = httpd.New(httpd.Config{Cluster: w, Journal: w, Status: w.status, Fates: w.fates, Now: w.Time,
+		Backends: []any{w, daemon}, Secrets: daemon, Recovery: daemon,
+		Consoles: struct{ httpd.Consoles }{}, Stats: struct{ httpd.Stats }{}, Images: daemon,
 		Ready:      func() []string { return nil },
 		Placements: func(*fsm.View, []*api.VM) []api.PlannedPlacement { return nil },
 		Balance:    func(*fsm.View, time.Time, int) api.Balance { return api.Balance{} },
@@ -112,7 +121,7 @@ func (w *world) addNode(n int) {
 func (w *world) register(name string) {
 	node := fsm.Nodes.Get(w.view(), name)
 	w.do(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: node.ID, PrevEpoch: node.Epoch, Nonce: fmt.Sprint(node.Epoch), Address: node.Address,
-		ClusterVersion: fsm.VersionMax}))
+		ClusterVersion: fsm.VersionMax, HostClass: w.classes[name]}))
 	w.reportNode(name, func(*fsm.NodeReport) {})
 }
 
@@ -288,7 +297,11 @@ func (w *world) HostReports(context.Context, *api.ClusterStatus) map[string]serv
 
 func (w *world) fates(view *fsm.View, _ httpd.FateQuery) (all []api.Fate, _ error) {
 	for i := range fsm.Instances.All(view) {
-		all = append(all, api.Fate{VM: i.VM, From: i.Owner, To: "node1", Survives: w.noFailover == "", Reason: w.noFailover})
+		reason := ""
+		if w.noFailover != nil {
+			reason = w.noFailover(i)
+		}
+		all = append(all, api.Fate{VM: i.VM, From: i.Owner, To: "node1", Survives: reason == "", Reason: reason})
 	}
 	return all, nil
 }

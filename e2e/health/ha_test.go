@@ -1,0 +1,54 @@
+package health_test
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// rebootNode2 brings the node back with a fencing class, and places web there again.
+func rebootNode2(class string) func(*world) {
+	return func(w *world) {
+		w.classes = map[string]string{"node2": class}
+		w.loseNode2()
+		w.register("node2")
+		i := w.webInstance()
+		w.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: i.Name, Gen: i.Gen, Node: "node2", Epoch: w.epoch("node2")}))
+		w.reportVM(web, api.InstanceRunning, "")
+	}
+}
+
+// protectWeb gives web HA. As in the real simulation, it survives only with fencing, and with a standby for its local disks.
+func protectWeb(w *world) {
+	w.editWeb(func(vm *api.VM) { vm.HA = api.HALease })
+	rebootNode2(api.HostClassB)(w)
+	w.noFailover = func(i *api.Instance) string {
+		switch vm := fsm.VMs.Get(w.view(), i.VM); {
+		case i.Guard == "":
+			return "it has no fencing"
+		case len(vm.Disks) > 0 && vm.Standby == nil:
+			return "its disks are local"
+		}
+		return ""
+	}
+}
+
+func haPromise() promise {
+	addStandby := run("vm set web --standby-rpo 1m").then(func(w *world) {
+		w.placeStandby()
+		w.fillStandby()
+		w.loops = append(w.loops, func() { w.standbyRound("") })
+	})
+	return promise{kind: api.KindVM, name: "web", code: api.EventHANotReady, setUp: protectWeb, faults: []fault{
+		disarmed("a new switch"),
+		{"a voter is down", silence("node3").cause, byHand("Start the voters", reconnect)},
+		{"local disks", (*world).addDiskToWeb, addStandby},
+		{"local disks and no watchdog", func(w *world) {
+			w.addDiskToWeb()
+			rebootNode2(api.HostClassD)(w)
+		}, byHand("watchdog", rebootNode2(api.HostClassB)).next(addStandby)},
+		{"unsaved TPM state", func(w *world) { w.saveTPM("the keys are locked") }, byHand("unlocked", func(w *world) { w.saveTPM("") })},
+		{"ISO on one node", (*world).insertISO, byHand("Free space", func(w *world) { w.storeISO("node1") })},
+		{"no room", func(w *world) { w.noFailover = func(*api.Instance) string { return "no node has enough memory" } },
+			byHand("Free capacity", func(w *world) { w.noFailover = nil })},
+	}}
+}
