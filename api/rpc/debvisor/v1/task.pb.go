@@ -784,7 +784,9 @@ type Plan struct {
 	// "kind/key" of the deleted VMs and volumes that go to the trash.
 	Trashed []string `protobuf:"bytes,7,rep,name=trashed,proto3" json:"trashed,omitempty"`
 	// Of the tenants whose monthly cost changes.
-	Costs         []*PlannedCost `protobuf:"bytes,8,rep,name=costs,proto3" json:"costs,omitempty"`
+	Costs []*PlannedCost `protobuf:"bytes,8,rep,name=costs,proto3" json:"costs,omitempty"`
+	// The protections that it ends, and the conditions that it makes fail.
+	Risks         []*Risk `protobuf:"bytes,9,rep,name=risks,proto3" json:"risks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -875,6 +877,93 @@ func (x *Plan) GetCosts() []*PlannedCost {
 	return nil
 }
 
+func (x *Plan) GetRisks() []*Risk {
+	if x != nil {
+		return x.Risks
+	}
+	return nil
+}
+
+// Risk is a protection that a change ends, a condition that it makes fail, or both.
+type Risk struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Key   string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// backups, replication, standby, ha, snapshots, forward or alert_route.
+	Protection string `protobuf:"bytes,3,opt,name=protection,proto3" json:"protection,omitempty"`
+	// Its code.
+	Condition string `protobuf:"bytes,4,opt,name=condition,proto3" json:"condition,omitempty"`
+	// Also a warning among the plan's notes.
+	Text          string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Risk) Reset() {
+	*x = Risk{}
+	mi := &file_debvisor_v1_task_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Risk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Risk) ProtoMessage() {}
+
+func (x *Risk) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_task_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Risk.ProtoReflect.Descriptor instead.
+func (*Risk) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Risk) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Risk) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Risk) GetProtection() string {
+	if x != nil {
+		return x.Protection
+	}
+	return ""
+}
+
+func (x *Risk) GetCondition() string {
+	if x != nil {
+		return x.Condition
+	}
+	return ""
+}
+
+func (x *Risk) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // PlannedCost is how a plan changes the cost of a month of 720 hours. Amounts are decimal numbers.
 type PlannedCost struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -893,7 +982,7 @@ type PlannedCost struct {
 
 func (x *PlannedCost) Reset() {
 	*x = PlannedCost{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[7]
+	mi := &file_debvisor_v1_task_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -905,7 +994,7 @@ func (x *PlannedCost) String() string {
 func (*PlannedCost) ProtoMessage() {}
 
 func (x *PlannedCost) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[7]
+	mi := &file_debvisor_v1_task_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -918,7 +1007,7 @@ func (x *PlannedCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedCost.ProtoReflect.Descriptor instead.
 func (*PlannedCost) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{7}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PlannedCost) GetTenant() string {
@@ -978,7 +1067,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[8]
+	mi := &file_debvisor_v1_task_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -990,7 +1079,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[8]
+	mi := &file_debvisor_v1_task_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1003,7 +1092,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{8}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Change) GetKind() string {
@@ -1045,7 +1134,7 @@ type PlannedPlacement struct {
 
 func (x *PlannedPlacement) Reset() {
 	*x = PlannedPlacement{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[9]
+	mi := &file_debvisor_v1_task_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1146,7 @@ func (x *PlannedPlacement) String() string {
 func (*PlannedPlacement) ProtoMessage() {}
 
 func (x *PlannedPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[9]
+	mi := &file_debvisor_v1_task_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1159,7 @@ func (x *PlannedPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedPlacement.ProtoReflect.Descriptor instead.
 func (*PlannedPlacement) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{9}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PlannedPlacement) GetVm() string {
@@ -1099,7 +1188,7 @@ type PlannedEffect struct {
 
 func (x *PlannedEffect) Reset() {
 	*x = PlannedEffect{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[10]
+	mi := &file_debvisor_v1_task_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1200,7 @@ func (x *PlannedEffect) String() string {
 func (*PlannedEffect) ProtoMessage() {}
 
 func (x *PlannedEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[10]
+	mi := &file_debvisor_v1_task_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1213,7 @@ func (x *PlannedEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedEffect.ProtoReflect.Descriptor instead.
 func (*PlannedEffect) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{10}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PlannedEffect) GetVm() string {
@@ -1161,7 +1250,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[11]
+	mi := &file_debvisor_v1_task_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1262,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[11]
+	mi := &file_debvisor_v1_task_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1275,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{11}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetTaskRequest) GetName() string {
@@ -1219,7 +1308,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[12]
+	mi := &file_debvisor_v1_task_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1320,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[12]
+	mi := &file_debvisor_v1_task_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1333,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{12}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -1272,7 +1361,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[13]
+	mi := &file_debvisor_v1_task_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1284,7 +1373,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[13]
+	mi := &file_debvisor_v1_task_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1297,7 +1386,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{13}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListTasksRequest) GetTenant() string {
@@ -1357,7 +1446,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[14]
+	mi := &file_debvisor_v1_task_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1369,7 +1458,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[14]
+	mi := &file_debvisor_v1_task_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1382,7 +1471,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{14}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListTasksResponse) GetItems() []*Task {
@@ -1429,7 +1518,7 @@ type WatchTaskRequest struct {
 
 func (x *WatchTaskRequest) Reset() {
 	*x = WatchTaskRequest{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[15]
+	mi := &file_debvisor_v1_task_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1441,7 +1530,7 @@ func (x *WatchTaskRequest) String() string {
 func (*WatchTaskRequest) ProtoMessage() {}
 
 func (x *WatchTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[15]
+	mi := &file_debvisor_v1_task_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1454,7 +1543,7 @@ func (x *WatchTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTaskRequest.ProtoReflect.Descriptor instead.
 func (*WatchTaskRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{15}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchTaskRequest) GetName() string {
@@ -1474,7 +1563,7 @@ type WatchTaskResponse struct {
 
 func (x *WatchTaskResponse) Reset() {
 	*x = WatchTaskResponse{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[16]
+	mi := &file_debvisor_v1_task_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1575,7 @@ func (x *WatchTaskResponse) String() string {
 func (*WatchTaskResponse) ProtoMessage() {}
 
 func (x *WatchTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[16]
+	mi := &file_debvisor_v1_task_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1588,7 @@ func (x *WatchTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTaskResponse.ProtoReflect.Descriptor instead.
 func (*WatchTaskResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{16}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchTaskResponse) GetTask() *Task {
@@ -1526,7 +1615,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[17]
+	mi := &file_debvisor_v1_task_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +1627,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[17]
+	mi := &file_debvisor_v1_task_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1551,7 +1640,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{17}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CancelTaskRequest) GetName() string {
@@ -1578,7 +1667,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[18]
+	mi := &file_debvisor_v1_task_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1590,7 +1679,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[18]
+	mi := &file_debvisor_v1_task_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1603,7 +1692,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{18}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CancelTaskResponse) GetTask() *Task {
@@ -1707,7 +1796,7 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04fits\x18\x02 \x01(\bR\x04fits\x12\x14\n" +
 	"\x05score\x18\x03 \x01(\x01R\x05score\x12\x18\n" +
-	"\areasons\x18\x04 \x03(\tR\areasons\"\x9e\x03\n" +
+	"\areasons\x18\x04 \x03(\tR\areasons\"\xc7\x03\n" +
 	"\x04Plan\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12-\n" +
 	"\achanges\x18\x02 \x03(\v2\x13.debvisor.v1.ChangeR\achanges\x12=\n" +
@@ -1718,10 +1807,19 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\x05notes\x18\x05 \x03(\tR\x05notes\x12>\n" +
 	"\trevisions\x18\x06 \x03(\v2 .debvisor.v1.Plan.RevisionsEntryR\trevisions\x12\x18\n" +
 	"\atrashed\x18\a \x03(\tR\atrashed\x12.\n" +
-	"\x05costs\x18\b \x03(\v2\x18.debvisor.v1.PlannedCostR\x05costs\x1a<\n" +
+	"\x05costs\x18\b \x03(\v2\x18.debvisor.v1.PlannedCostR\x05costs\x12'\n" +
+	"\x05risks\x18\t \x03(\v2\x11.debvisor.v1.RiskR\x05risks\x1a<\n" +
 	"\x0eRevisionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xa8\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"~\n" +
+	"\x04Risk\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1e\n" +
+	"\n" +
+	"protection\x18\x03 \x01(\tR\n" +
+	"protection\x12\x1c\n" +
+	"\tcondition\x18\x04 \x01(\tR\tcondition\x12\x12\n" +
+	"\x04text\x18\x05 \x01(\tR\x04text\"\xa8\x01\n" +
 	"\vPlannedCost\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1a\n" +
 	"\bcurrency\x18\x02 \x01(\tR\bcurrency\x12\x16\n" +
@@ -1796,7 +1894,7 @@ func file_debvisor_v1_task_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_task_proto_rawDescData
 }
 
-var file_debvisor_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_debvisor_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_debvisor_v1_task_proto_goTypes = []any{
 	(*Task)(nil),                  // 0: debvisor.v1.Task
 	(*Usage)(nil),                 // 1: debvisor.v1.Usage
@@ -1805,70 +1903,72 @@ var file_debvisor_v1_task_proto_goTypes = []any{
 	(*Decision)(nil),              // 4: debvisor.v1.Decision
 	(*Candidate)(nil),             // 5: debvisor.v1.Candidate
 	(*Plan)(nil),                  // 6: debvisor.v1.Plan
-	(*PlannedCost)(nil),           // 7: debvisor.v1.PlannedCost
-	(*Change)(nil),                // 8: debvisor.v1.Change
-	(*PlannedPlacement)(nil),      // 9: debvisor.v1.PlannedPlacement
-	(*PlannedEffect)(nil),         // 10: debvisor.v1.PlannedEffect
-	(*GetTaskRequest)(nil),        // 11: debvisor.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),       // 12: debvisor.v1.GetTaskResponse
-	(*ListTasksRequest)(nil),      // 13: debvisor.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),     // 14: debvisor.v1.ListTasksResponse
-	(*WatchTaskRequest)(nil),      // 15: debvisor.v1.WatchTaskRequest
-	(*WatchTaskResponse)(nil),     // 16: debvisor.v1.WatchTaskResponse
-	(*CancelTaskRequest)(nil),     // 17: debvisor.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),    // 18: debvisor.v1.CancelTaskResponse
-	nil,                           // 19: debvisor.v1.Task.LabelsEntry
-	nil,                           // 20: debvisor.v1.Plan.RevisionsEntry
-	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
-	(*structpb.Struct)(nil),       // 22: google.protobuf.Struct
-	(*Error)(nil),                 // 23: debvisor.v1.Error
-	(*structpb.Value)(nil),        // 24: google.protobuf.Value
+	(*Risk)(nil),                  // 7: debvisor.v1.Risk
+	(*PlannedCost)(nil),           // 8: debvisor.v1.PlannedCost
+	(*Change)(nil),                // 9: debvisor.v1.Change
+	(*PlannedPlacement)(nil),      // 10: debvisor.v1.PlannedPlacement
+	(*PlannedEffect)(nil),         // 11: debvisor.v1.PlannedEffect
+	(*GetTaskRequest)(nil),        // 12: debvisor.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),       // 13: debvisor.v1.GetTaskResponse
+	(*ListTasksRequest)(nil),      // 14: debvisor.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),     // 15: debvisor.v1.ListTasksResponse
+	(*WatchTaskRequest)(nil),      // 16: debvisor.v1.WatchTaskRequest
+	(*WatchTaskResponse)(nil),     // 17: debvisor.v1.WatchTaskResponse
+	(*CancelTaskRequest)(nil),     // 18: debvisor.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),    // 19: debvisor.v1.CancelTaskResponse
+	nil,                           // 20: debvisor.v1.Task.LabelsEntry
+	nil,                           // 21: debvisor.v1.Plan.RevisionsEntry
+	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
+	(*structpb.Struct)(nil),       // 23: google.protobuf.Struct
+	(*Error)(nil),                 // 24: debvisor.v1.Error
+	(*structpb.Value)(nil),        // 25: google.protobuf.Value
 }
 var file_debvisor_v1_task_proto_depIdxs = []int32{
-	19, // 0: debvisor.v1.Task.labels:type_name -> debvisor.v1.Task.LabelsEntry
-	21, // 1: debvisor.v1.Task.created_at:type_name -> google.protobuf.Timestamp
-	21, // 2: debvisor.v1.Task.modified_at:type_name -> google.protobuf.Timestamp
-	22, // 3: debvisor.v1.Task.args:type_name -> google.protobuf.Struct
-	21, // 4: debvisor.v1.Task.deadline:type_name -> google.protobuf.Timestamp
-	21, // 5: debvisor.v1.Task.not_before:type_name -> google.protobuf.Timestamp
-	23, // 6: debvisor.v1.Task.error:type_name -> debvisor.v1.Error
+	20, // 0: debvisor.v1.Task.labels:type_name -> debvisor.v1.Task.LabelsEntry
+	22, // 1: debvisor.v1.Task.created_at:type_name -> google.protobuf.Timestamp
+	22, // 2: debvisor.v1.Task.modified_at:type_name -> google.protobuf.Timestamp
+	23, // 3: debvisor.v1.Task.args:type_name -> google.protobuf.Struct
+	22, // 4: debvisor.v1.Task.deadline:type_name -> google.protobuf.Timestamp
+	22, // 5: debvisor.v1.Task.not_before:type_name -> google.protobuf.Timestamp
+	24, // 6: debvisor.v1.Task.error:type_name -> debvisor.v1.Error
 	4,  // 7: debvisor.v1.Task.decision:type_name -> debvisor.v1.Decision
-	21, // 8: debvisor.v1.Task.started_at:type_name -> google.protobuf.Timestamp
-	21, // 9: debvisor.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
+	22, // 8: debvisor.v1.Task.started_at:type_name -> google.protobuf.Timestamp
+	22, // 9: debvisor.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
 	3,  // 10: debvisor.v1.Task.drill:type_name -> debvisor.v1.Drill
 	2,  // 11: debvisor.v1.Task.board:type_name -> debvisor.v1.BoardAnswer
 	1,  // 12: debvisor.v1.Task.reserves:type_name -> debvisor.v1.Usage
-	24, // 13: debvisor.v1.Task.result:type_name -> google.protobuf.Value
-	21, // 14: debvisor.v1.BoardAnswer.at:type_name -> google.protobuf.Timestamp
-	21, // 15: debvisor.v1.Drill.since:type_name -> google.protobuf.Timestamp
+	25, // 13: debvisor.v1.Task.result:type_name -> google.protobuf.Value
+	22, // 14: debvisor.v1.BoardAnswer.at:type_name -> google.protobuf.Timestamp
+	22, // 15: debvisor.v1.Drill.since:type_name -> google.protobuf.Timestamp
 	5,  // 16: debvisor.v1.Decision.candidates:type_name -> debvisor.v1.Candidate
-	21, // 17: debvisor.v1.Decision.at:type_name -> google.protobuf.Timestamp
-	8,  // 18: debvisor.v1.Plan.changes:type_name -> debvisor.v1.Change
-	9,  // 19: debvisor.v1.Plan.placements:type_name -> debvisor.v1.PlannedPlacement
-	10, // 20: debvisor.v1.Plan.effects:type_name -> debvisor.v1.PlannedEffect
-	20, // 21: debvisor.v1.Plan.revisions:type_name -> debvisor.v1.Plan.RevisionsEntry
-	7,  // 22: debvisor.v1.Plan.costs:type_name -> debvisor.v1.PlannedCost
-	22, // 23: debvisor.v1.Change.before:type_name -> google.protobuf.Struct
-	22, // 24: debvisor.v1.Change.after:type_name -> google.protobuf.Struct
-	4,  // 25: debvisor.v1.PlannedPlacement.decision:type_name -> debvisor.v1.Decision
-	0,  // 26: debvisor.v1.GetTaskResponse.task:type_name -> debvisor.v1.Task
-	0,  // 27: debvisor.v1.ListTasksResponse.items:type_name -> debvisor.v1.Task
-	0,  // 28: debvisor.v1.WatchTaskResponse.task:type_name -> debvisor.v1.Task
-	0,  // 29: debvisor.v1.CancelTaskResponse.task:type_name -> debvisor.v1.Task
-	6,  // 30: debvisor.v1.CancelTaskResponse.plan:type_name -> debvisor.v1.Plan
-	11, // 31: debvisor.v1.TaskService.GetTask:input_type -> debvisor.v1.GetTaskRequest
-	13, // 32: debvisor.v1.TaskService.ListTasks:input_type -> debvisor.v1.ListTasksRequest
-	15, // 33: debvisor.v1.TaskService.WatchTask:input_type -> debvisor.v1.WatchTaskRequest
-	17, // 34: debvisor.v1.TaskService.CancelTask:input_type -> debvisor.v1.CancelTaskRequest
-	12, // 35: debvisor.v1.TaskService.GetTask:output_type -> debvisor.v1.GetTaskResponse
-	14, // 36: debvisor.v1.TaskService.ListTasks:output_type -> debvisor.v1.ListTasksResponse
-	16, // 37: debvisor.v1.TaskService.WatchTask:output_type -> debvisor.v1.WatchTaskResponse
-	18, // 38: debvisor.v1.TaskService.CancelTask:output_type -> debvisor.v1.CancelTaskResponse
-	35, // [35:39] is the sub-list for method output_type
-	31, // [31:35] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	22, // 17: debvisor.v1.Decision.at:type_name -> google.protobuf.Timestamp
+	9,  // 18: debvisor.v1.Plan.changes:type_name -> debvisor.v1.Change
+	10, // 19: debvisor.v1.Plan.placements:type_name -> debvisor.v1.PlannedPlacement
+	11, // 20: debvisor.v1.Plan.effects:type_name -> debvisor.v1.PlannedEffect
+	21, // 21: debvisor.v1.Plan.revisions:type_name -> debvisor.v1.Plan.RevisionsEntry
+	8,  // 22: debvisor.v1.Plan.costs:type_name -> debvisor.v1.PlannedCost
+	7,  // 23: debvisor.v1.Plan.risks:type_name -> debvisor.v1.Risk
+	23, // 24: debvisor.v1.Change.before:type_name -> google.protobuf.Struct
+	23, // 25: debvisor.v1.Change.after:type_name -> google.protobuf.Struct
+	4,  // 26: debvisor.v1.PlannedPlacement.decision:type_name -> debvisor.v1.Decision
+	0,  // 27: debvisor.v1.GetTaskResponse.task:type_name -> debvisor.v1.Task
+	0,  // 28: debvisor.v1.ListTasksResponse.items:type_name -> debvisor.v1.Task
+	0,  // 29: debvisor.v1.WatchTaskResponse.task:type_name -> debvisor.v1.Task
+	0,  // 30: debvisor.v1.CancelTaskResponse.task:type_name -> debvisor.v1.Task
+	6,  // 31: debvisor.v1.CancelTaskResponse.plan:type_name -> debvisor.v1.Plan
+	12, // 32: debvisor.v1.TaskService.GetTask:input_type -> debvisor.v1.GetTaskRequest
+	14, // 33: debvisor.v1.TaskService.ListTasks:input_type -> debvisor.v1.ListTasksRequest
+	16, // 34: debvisor.v1.TaskService.WatchTask:input_type -> debvisor.v1.WatchTaskRequest
+	18, // 35: debvisor.v1.TaskService.CancelTask:input_type -> debvisor.v1.CancelTaskRequest
+	13, // 36: debvisor.v1.TaskService.GetTask:output_type -> debvisor.v1.GetTaskResponse
+	15, // 37: debvisor.v1.TaskService.ListTasks:output_type -> debvisor.v1.ListTasksResponse
+	17, // 38: debvisor.v1.TaskService.WatchTask:output_type -> debvisor.v1.WatchTaskResponse
+	19, // 39: debvisor.v1.TaskService.CancelTask:output_type -> debvisor.v1.CancelTaskResponse
+	36, // [36:40] is the sub-list for method output_type
+	32, // [32:36] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_task_proto_init() }
@@ -1884,7 +1984,7 @@ func file_debvisor_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_task_proto_rawDesc), len(file_debvisor_v1_task_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
