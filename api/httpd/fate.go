@@ -23,6 +23,7 @@ type FateQuery struct {
 	VM        string   // key; those beside it may be told of as well; empty: of all
 	Lost      []string // nodes that are lost together; none: each VM's own
 	Confirmed bool     // that the machines of Lost are off
+	Planned   bool     // the view is part of a plan, so no answer may be reused or remembered
 }
 
 // fatesList is what becomes of VMs.

@@ -126,16 +126,15 @@ func (s socket) NewSecret(name, description string, value []byte) (fsm.Entry, er
 
 func (s socket) Plan(entries ...fsm.Entry) ([]string, *fsm.View, error) {
 	x := s.x
-	before := x.s.cfg.Cluster.State().Read()
-	plan, after, err := x.s.cfg.Cluster.State().Plan(x.stamped(slices.Clone(entries)))
+	state := x.s.cfg.Cluster.State().Copy()
+	plan, after, err := state.Plan(x.stamped(slices.Clone(entries)))
 	if err != nil {
 		return nil, nil, x.unlessSeen(err)
 	}
 	if x.barred != nil {
 		plan.Notes = append(plan.Notes, "You do not have permission to apply this plan: "+api.AsError(x.barred).Error())
 	}
-	noted := &service.Plan{Plan: plan, Before: before, After: after, Operations: operationsIn(entries), Applicable: x.barred == nil}
-	if err := x.s.services.PlanNotes(s.caller, noted); err != nil {
+	if err := notePlan(x, state, plan, after, entries); err != nil {
 		return nil, nil, err
 	}
 	return plan.Notes, after, nil

@@ -182,7 +182,8 @@ func (x *exchange) computePlan(more *api.Plan, entries ...fsm.Entry) (*api.Plan,
 	if err != nil {
 		return nil, err
 	}
-	plan, after, err := x.s.cfg.Cluster.State().Plan(x.stamped(append(imports, entries...)))
+	state := x.s.cfg.Cluster.State().Copy() // so that no other change comes between the two states
+	plan, after, err := state.Plan(x.stamped(append(imports, entries...)))
 	if err != nil {
 		return nil, x.suggestImage(x.unlessSeen(err))
 	}
@@ -191,16 +192,21 @@ func (x *exchange) computePlan(more *api.Plan, entries ...fsm.Entry) (*api.Plan,
 	if x.barred != nil {
 		plan.Notes = append(plan.Notes, "You do not have permission to apply this plan: "+api.AsError(x.barred).Error())
 	}
-	before := x.s.cfg.Cluster.State().Read()
-	plan.Effects = effects(before, after, plan.Changes)
+	plan.Effects = effects(state.Read(), after, plan.Changes)
 	plan.Changes = byIdentity(plan.Changes)
-	noted := &service.Plan{Plan: plan, Before: before, After: after, Operations: operationsIn(entries), Applicable: x.barred == nil}
-	if err := x.s.services.PlanNotes(caller{x}, noted); err != nil {
+	if err := notePlan(x, state, plan, after, entries); err != nil {
 		return nil, err
 	}
 	plan.Changes = x.s.showChanges(plan.Changes)
 	x.index(plan.Index)
 	return plan, nil
+}
+
+// notePlan lets the services complete a plan that was computed on state, which must not change.
+func notePlan(x *exchange, state *fsm.FSM, plan *api.Plan, after *fsm.View, entries []fsm.Entry) error {
+	return x.s.services.PlanNotes(caller{x}, &service.Plan{Plan: plan, Before: state.Read(), After: after,
+		Operations: operationsIn(entries), Applicable: x.barred == nil, Foresee: state.Foresee,
+		Fates: func(view *fsm.View) ([]api.Fate, error) { return x.s.cfg.Fates(view, FateQuery{Planned: true}) }})
 }
 
 // settle completes and checks the Meta of a body: the path and the query name

@@ -88,11 +88,7 @@ func (n notes) outdated(vm *api.VM, record *api.VMRecord) {
 	if vm.ModifiedAt.After(record.Time) {
 		n.warn("if vm %s has run since the cluster was restored, those writes are only on its outdated disks", vm.Name)
 	}
-	for s := range fsm.Snapshots.By(n.Before, "vm_id", vm.ID) {
-		if slices.ContainsFunc(s.Disks, func(d api.SnapshotDisk) bool { return left(d.VolumeID) }) {
-			n.warn("vm %s can no longer be rolled back to snapshot %s, which belongs to its outdated disks", vm.Name, s.OwnName())
-		}
-	}
+
 }
 
 func (n notes) volume(found api.UnknownVolume, discarded bool) {

@@ -8,12 +8,9 @@ import (
 	"github.com/debvisor/debvisor/internal/service"
 )
 
-// planNotes warns of routes, silences and rules that cannot work.
+// planNotes warns of silences and rules that cannot work.
 func planNotes(caller service.Caller, plan *service.Plan) error {
 	for _, c := range plan.Changes {
-		if r := fsm.AlertRoutes.Get(plan.After, c.Key); c.Kind == api.KindAlertRoute && r != nil {
-			warn(plan, c.Kind, c.Key, MatcherProblems(plan.After, api.AlertMatchers(r.Match, r.Matchers))...)
-		}
 		if s := fsm.Silences.Get(plan.After, c.Key); c.Kind == api.KindSilence && s != nil {
 			warn(plan, c.Kind, c.Key, silenceProblems(plan.After, s)...)
 		}

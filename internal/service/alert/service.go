@@ -16,6 +16,7 @@ func Service() service.Service {
 		},
 		Conditions: map[string]service.Judge{authz.KindCluster: judgeSetup, api.KindReceiver: judgeReceivers, api.KindAlertRoute: judgeRoutes},
 		PlanNotes:  planNotes,
+		Safeguards: safeguards,
 		Why: map[string]service.Why{
 			api.KindAlert: {Summary: presentAlert},
 		},

@@ -35,6 +35,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/plugin"
 	"github.com/debvisor/debvisor/internal/service/recovery"
 	"github.com/debvisor/debvisor/internal/service/region"
+	"github.com/debvisor/debvisor/internal/service/risk"
 	"github.com/debvisor/debvisor/internal/service/runbook"
 	"github.com/debvisor/debvisor/internal/service/secret"
 	"github.com/debvisor/debvisor/internal/service/standby"
@@ -51,6 +52,7 @@ import (
 func Services() service.List {
 	return service.List{
 		health.Service(),
+		risk.Service(),
 		copies.Service(),
 		owner.Service(),
 		cost.Service(),

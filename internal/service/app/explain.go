@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -13,19 +12,8 @@ import (
 
 func planNotes(c service.Caller, plan *service.Plan) error {
 	for _, change := range plan.Changes {
-		switch change.Kind {
-		case api.KindCatalog, fsm.CatalogContents.Kind():
+		if change.Kind == api.KindCatalog || change.Kind == fsm.CatalogContents.Kind() {
 			plan.Notes = append(plan.Notes, catalogNotes(c, plan, change.Key)...)
-		case api.KindVM, api.KindVolume:
-			before, _ := service.Sides[api.Meta](&change)
-			label := before.Labels[api.LabelApp]
-			key := api.Key(before.Tenant, label[strings.LastIndex(label, "/")+1:])
-			was, is := fsm.Apps.Get(plan.Before, key), fsm.Apps.Get(plan.After, key)
-			if was == nil || is == nil || problemOf(plan.Before, was) != "" || problemOf(plan.After, is) == "" || !c.Sees(api.KindApp, key) {
-				continue
-			}
-			plan.Notes = append(plan.Notes, fmt.Sprintf("%s%s %s belongs to app %s, which would be degraded", api.PlanWarning,
-				change.Kind, change.Key, is.Name))
 		}
 	}
 	return nil

@@ -53,6 +53,7 @@ type judgedVM struct {
 	*api.VM
 	verdicts  []fsm.BackupVerdict
 	uncovered bool
+	scheduled *api.Backup // of an uncovered VM: the newest that a policy has made
 }
 
 // survey judges each VM once for its own conditions, and those of its policies and its tenant.
@@ -61,7 +62,11 @@ func survey(r *service.Report) (all []judgedVM) {
 	for vm := range r.VMs() {
 		verdicts := protection.Verdicts(vm)
 		covered := len(verdicts) > 0 && verdicts[0].Policy != ""
-		all = append(all, judgedVM{vm, verdicts, !covered && protection.Uncovered(vm)})
+		judged := judgedVM{VM: vm, verdicts: verdicts, uncovered: !covered && protection.Uncovered(vm)}
+		if judged.uncovered {
+			judged.scheduled = protection.LastScheduled(vm)
+		}
+		all = append(all, judged)
 	}
 	return all
 }
@@ -71,6 +76,7 @@ func judgeVMs(r *service.Report) {
 		return
 	}
 	for _, vm := range service.Shared(r, survey) {
+		judgeCoverage(r, vm.VM, vm.scheduled)
 		for _, v := range vm.verdicts {
 			v.Reason = "vm " + vm.Tenant + "/" + vm.Name + ": " + v.Reason
 			c := report(r, &vm.Meta, v, api.KindBackupStore).With("check", v.Check)

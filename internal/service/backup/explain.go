@@ -69,7 +69,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		case c.Kind == api.KindBackup && b != nil && expiresOnRelease(plan, b, caller.Now()):
 			plan.Notes = append(plan.Notes, api.PlanWarning+"backup_policy "+b.Policy+" then permanently deletes backup "+c.Key)
 		case c.Kind == api.KindTask:
-			plan.Notes = append(plan.Notes, rollbackNotes(caller, plan.After, fsm.Tasks.Get(plan.After, c.Key))...)
+			plan.Notes = append(plan.Notes, rollbackNotes(plan.After, fsm.Tasks.Get(plan.After, c.Key))...)
 		case c.Kind == api.KindVM:
 			plan.Notes = append(plan.Notes, vmNotes(plan, c.Key)...)
 		case c.Kind == api.KindBackupPolicy && p != nil && !p.Disabled:

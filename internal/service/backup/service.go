@@ -14,8 +14,9 @@ func Service() service.Service {
 		Actors: map[string]service.Actor{
 			api.KindBackupPolicy: {Targets: targets, Unattended: unattended},
 		},
-		Admit:     map[string]service.Admit{api.KindBackupPolicy: admit, api.KindVM: admitVM},
-		PlanNotes: planNotes,
+		Admit:      map[string]service.Admit{api.KindBackupPolicy: admit, api.KindVM: admitVM},
+		PlanNotes:  planNotes,
+		Safeguards: safeguards,
 		Why: map[string]service.Why{
 			api.KindBackup:           {Summary: presentBackup},
 			api.KindBackupPolicy:     {Summary: presentPolicy},

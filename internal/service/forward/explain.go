@@ -36,33 +36,13 @@ func summary(s *service.Story, key string) string {
 }
 
 func planNotes(c service.Caller, plan *service.Plan) error {
-	for i := range plan.Changes {
-		switch change := &plan.Changes[i]; change.Kind {
-		case api.KindVM:
-			vm, _ := service.Sides[api.Meta](change)
-			noteLostTarget(c, plan, vm.ID)
-		case api.KindForward:
+	for _, change := range plan.Changes {
+		if change.Kind == api.KindForward {
 			noteExposure(c, plan, change.Key)
 			noteUnreachable(c, plan, change.Key)
 		}
 	}
 	return nil
-}
-
-// noteLostTarget names the forwards that the deletion of a VM, or a change of its interfaces, makes inactive.
-func noteLostTarget(c service.Caller, plan *service.Plan, vmID string) {
-	for f := range fsm.Forwards.By(plan.After, "vm_id", vmID) {
-		was := fsm.ForwardedVM(plan.Before, f)
-		if was == nil || !c.Sees(api.KindForward, keyOf(f)) {
-			continue
-		}
-		if vm := fsm.ForwardedVM(plan.After, f); vm == nil {
-			plan.Notes = append(plan.Notes, fmt.Sprintf("%sforward %s (%s) stops working without vm %s; it stays reserved until you delete it",
-				api.PlanWarning, keyOf(f), entrance(f), was.Name))
-		} else if len(fsm.ForwardTargets(plan.After, f, vm)) == 0 {
-			plan.Notes = append(plan.Notes, api.PlanWarning+describe(f, PathOf(nil, plan.After, f)))
-		}
-	}
 }
 
 func noteExposure(c service.Caller, plan *service.Plan, key string) {

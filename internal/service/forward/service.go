@@ -12,6 +12,7 @@ func Service() service.Service {
 		Actors:     map[string]service.Actor{api.KindForward: {Targets: targets}},
 		Admit:      map[string]service.Admit{api.KindForward: admitForward, api.KindConfig: admitAPIAddress},
 		PlanNotes:  planNotes,
+		Safeguards: safeguards,
 		Why:        map[string]service.Why{api.KindForward: {Summary: summary}},
 		Conditions: map[string]service.Judge{api.KindForward: judgeForwards, authz.KindCluster: judgeAPIAddress},
 	}

@@ -3,13 +3,14 @@ package ha
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
-// planNotes warns of the obstacles to a failover that a plan introduces.
+// planNotes warns of the obstacles to a failover that a plan introduces, unless one of its risks says the same.
 func planNotes(_ service.Caller, plan *service.Plan) error {
 	for _, c := range plan.Changes {
 		vm := fsm.VMs.Get(plan.After, c.Key)
@@ -30,7 +31,9 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 			}
 		}
 		for _, text := range warnings {
-			plan.Notes = append(plan.Notes, api.PlanWarning+"vm "+vm.Name+" "+text)
+			if !slices.ContainsFunc(plan.Risks, func(r api.Risk) bool { return r.Key == c.Key && strings.HasSuffix(r.Text, text) }) {
+				plan.Notes = append(plan.Notes, api.PlanWarning+"vm "+vm.Name+" "+text)
+			}
 		}
 	}
 	return nil

@@ -5,4 +5,4 @@ import (
 )
 
 // Service returns the service's part of the API.
-func Service() service.Service { return service.Service{PlanNotes: planNotes} }
+func Service() service.Service { return service.Service{PlanNotes: planNotes, Safeguards: safeguards} }

@@ -11,14 +11,11 @@ import (
 	"github.com/debvisor/debvisor/internal/service"
 )
 
-// planNotes replaces the records of owners in a plan with the warnings of the objects that it saves, and names the objects
-// that a change of a user or key leaves without their permissions.
+// planNotes replaces the records of owners in a plan with the warnings of the objects that it saves.
 func planNotes(c service.Caller, plan *service.Plan) error {
 	plan.Changes = slices.DeleteFunc(plan.Changes, func(change api.Change) bool { return change.Kind == fsm.Owners.Kind() })
 	maps.DeleteFunc(plan.Revisions, func(ref string, _ uint64) bool { return strings.HasPrefix(ref, fsm.Owners.Kind()+"/") })
-	changesOwners := false
 	for _, change := range plan.Changes {
-		changesOwners = changesOwners || (change.Kind == api.KindUser || change.Kind == api.KindAPIKey) && len(change.Before) > 0
 		if change.Kind == api.KindRole && len(change.After) == 0 {
 			noteLiftedRules(c, plan, change.Key)
 		}
@@ -36,33 +33,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 			plan.Notes = append(plan.Notes, api.PlanWarning+change.Kind+" "+change.Key+": "+warning)
 		}
 	}
-	if changesOwners {
-		noteOrphans(c, plan)
-	}
 	return nil
-}
-
-// orphansMax is how many objects that lose their owner one plan names.
-const orphansMax = 20
-
-func noteOrphans(c service.Caller, plan *service.Plan) {
-	count := 0
-	for kind, o := range Objects(plan.After) {
-		key := kind.Key(o.Head().Tenant, o.Head().Name)
-		if !Orphaned(c, plan.After, kind.Name, o) || Orphaned(c, plan.Before, kind.Name, o) || !c.Sees(kind.Name, key) {
-			continue
-		}
-		count++
-		if count > orphansMax {
-			continue
-		}
-		plan.Notes = append(plan.Notes, fmt.Sprintf("%s%s %s loses its owner's permissions: %s; %s", api.PlanWarning, kind.Name, key,
-			c.Services().Actor(kind.Name).Unattended(o), service.TakeOverAdvice(kind.Name, o)))
-	}
-	if count > orphansMax {
-		plan.Notes = append(plan.Notes, fmt.Sprintf("%s%d more objects lose their owner's permissions; see: debvisor owner list -A",
-			api.PlanWarning, count-orphansMax))
-	}
 }
 
 // noteLiftedRules names the objects without a current owner that only the deny rules of a deleted role still limit.

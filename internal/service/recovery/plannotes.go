@@ -12,11 +12,11 @@ import (
 )
 
 // planNotes says what a change does to standbys and recovery points, and removes the cluster's own records from its plan.
-func planNotes(c service.Caller, plan *service.Plan) error {
+func planNotes(_ service.Caller, plan *service.Plan) error {
 	for _, change := range plan.Changes {
 		switch change.Kind {
 		case api.KindRecoveryPlan:
-			for _, text := range editWarnings(c, plan, change.Key) {
+			for _, text := range editWarnings(plan, change.Key) {
 				plan.Notes = append(plan.Notes, api.PlanWarning+text)
 			}
 		case api.KindFailover:
@@ -31,7 +31,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	return nil
 }
 
-func editWarnings(c service.Caller, plan *service.Plan, key string) (texts []string) {
+func editWarnings(plan *service.Plan, key string) (texts []string) {
 	before := fsm.RecoveryPlans.Get(plan.Before, key)
 	after := fsm.RecoveryPlans.Get(plan.After, key)
 	if before == nil {
@@ -50,16 +50,6 @@ func editWarnings(c service.Caller, plan *service.Plan, key string) (texts []str
 	if after == nil {
 		texts = append(texts, standbyWarnings(plan, rep)...)
 		return append(texts, deletionWarning(plan.Before, rep, before))
-	}
-	fate := "move to the trash"
-	if plan.After.ClusterVersion() < fsm.VersionPartialFailover {
-		fate = "are deleted"
-	}
-	for _, vm := range fsm.CoveredVMs(plan.Before, before) {
-		if !after.Covers(vm) && c.Sees(api.KindVM, api.Key(vm.Tenant, vm.Name)) {
-			texts = append(texts, fmt.Sprintf("vm %s is no longer replicated; its standby volumes in region %s %s, and its recovery points "+
-				"stay as backups", vm.Name, strings.Join(before.To, ", "), fate))
-		}
 	}
 	if keepsFewer(plan.After, before, after) {
 		texts = append(texts, "recovery plan "+rep.Name+" keeps fewer points; the next round permanently deletes those that no rule keeps")

@@ -12,9 +12,10 @@ func Service() service.Service {
 		Actors: map[string]service.Actor{
 			api.KindRecoveryPlan: {Targets: targets, Unattended: unattended},
 		},
-		Admit:     map[string]service.Admit{api.KindRecoveryPlan: admit, api.KindVM: admitVM},
-		Routes:    routes(),
-		PlanNotes: planNotes,
+		Admit:      map[string]service.Admit{api.KindRecoveryPlan: admit, api.KindVM: admitVM},
+		Routes:     routes(),
+		PlanNotes:  planNotes,
+		Safeguards: safeguards,
 		Why: map[string]service.Why{
 			api.KindVM:           {Elsewhere: presentStandby},
 			api.KindRecoveryPlan: {Summary: presentRecovery, Related: failovers},

@@ -25,46 +25,6 @@ func (n notes) releasedCopies(vm *api.VM, s *api.LocalStandby) {
 	}
 }
 
-// blockedSnapshots names the snapshots that a change of disks makes unusable.
-func (n notes) blockedSnapshots() {
-	var keys []string
-	for _, c := range n.Changes {
-		switch c.Kind {
-		case api.KindVM:
-			keys = append(keys, c.Key)
-		case api.KindVolume:
-			for vm := range fsm.VMs.By(n.After, "volume", c.Key) {
-				keys = append(keys, keyOf(vm))
-			}
-		}
-	}
-	slices.Sort(keys)
-	for _, key := range slices.Compact(keys) {
-		vm := fsm.VMs.Get(n.After, key)
-		if vm != nil && !fsm.Restoring(n.After, vm) && n.caller.Sees(api.KindVM, key) { // a restore names them itself
-			n.blockedSnapshotsOf(vm)
-		}
-	}
-}
-
-func (n notes) blockedSnapshotsOf(vm *api.VM) {
-	var names []string
-	var obstacle *api.Error
-	for s := range fsm.Snapshots.By(n.After, "vm_id", vm.ID) {
-		was := fsm.Snapshots.Get(n.Before, api.Key(s.Tenant, s.Name))
-		if was == nil || was.ID != s.ID || s.State != api.SnapshotReady || fsm.RollbackObstacle(n.Before, vmByID(n.Before, vm.ID), was) != nil {
-			continue
-		}
-		if err := fsm.RollbackObstacle(n.After, vm, s); err != nil {
-			obstacle = err
-			names = append(names, s.OwnName())
-		}
-	}
-	if obstacle != nil {
-		n.warn(vm, "can no longer be rolled back to snapshot %s: %s", strings.Join(names, ", "), api.Reword(obstacle.Message))
-	}
-}
-
 // endedSnapshots names the snapshots in a VM's former disks that no promotion will bring back.
 func (n notes) endedSnapshots(vm *api.VM, s *api.LocalStandby) {
 	holders := []*api.LocalStandby{s}

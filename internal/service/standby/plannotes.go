@@ -19,7 +19,6 @@ type notes struct {
 
 func planNotes(caller service.Caller, plan *service.Plan) error {
 	n := notes{plan, caller}
-	n.blockedSnapshots()
 	if fsm.LocalStandbys.Len(plan.Before)+fsm.LocalStandbys.Len(plan.After)+fsm.FormerCopies.Len(plan.Before) == 0 {
 		return nil
 	}
@@ -63,9 +62,8 @@ func (n notes) edit(vm *api.VM) {
 	before := cmp.Or(vmByID(n.Before, vm.ID), &api.VM{})
 	s := fsm.LocalStandbys.Get(n.Before, vm.ID)
 	switch {
-	case vm.Standby == nil && s != nil:
-		n.warn(vm, "loses its standby%s", service.OnNode(s.Node))
-	case vm.Standby != nil && before.Standby == nil:
+	case vm.Standby == nil:
+	case before.Standby == nil:
 		n.say(vm, "gets a standby, which stores each disk twice (once compressed)")
 	case s != nil && n.moves(before, vm, s) && n.After.ClusterVersion() >= fsm.VersionSafeStandby:
 		n.warn(vm, "gets a new standby; the one on node %s is no longer updated, and goes to the trash unless that is turned off", s.Node)
@@ -215,11 +213,7 @@ func (n notes) node(name string) {
 	for before := range fsm.LocalStandbys.All(n.Before) {
 		vm := vmByID(n.After, before.Name)
 		s := fsm.LocalStandbys.Get(n.After, before.Name)
-		switch {
-		case s == nil || !n.caller.Sees(api.KindVM, keyOf(vm)):
-		case before.Node == name:
-			n.warn(vm, "has its standby on node %s, and cannot fail over until a reachable node has a complete copy", name)
-		case fsm.DiskNode(n.After, vm) == name:
+		if s != nil && before.Node != name && fsm.DiskNode(n.After, vm) == name && n.caller.Sees(api.KindVM, keyOf(vm)) {
 			n.failover(vm, s)
 		}
 	}

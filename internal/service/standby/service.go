@@ -12,6 +12,7 @@ func Service() service.Service {
 		Conditions: map[string]service.Judge{api.KindVM: judgeVMs, api.KindVolume: judgeOrphans},
 		Admit:      map[string]service.Admit{api.KindVM: admitVM},
 		PlanNotes:  planNotes,
+		Safeguards: safeguards,
 		Why:        map[string]service.Why{api.KindVM: {Related: addPromotions}, api.KindVolume: {Summary: explainVolume}},
 	}
 }

@@ -11,6 +11,7 @@ func Service() service.Service {
 		Conditions: map[string]service.Judge{api.KindVM: judgeVMs},
 		Admit:      map[string]service.Admit{api.KindVM: admit},
 		PlanNotes:  planNotes,
+		Safeguards: safeguards,
 		Routes:     []service.Route{defaultsRoute()},
 	}
 }

@@ -45,6 +45,9 @@ type fates struct {
 // of tells of all VMs, or of one and those beside it, or of those of hosts that are
 // lost together.
 func (f *fates) of(view *fsm.View, q httpd.FateQuery) ([]api.Fate, error) {
+	if q.Planned {
+		return new(fates).of(view, httpd.FateQuery{Now: true})
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(q.Lost) > 0 {

@@ -20,6 +20,7 @@ var builtins = []struct{ rule, command, advice string }{
 	{"job-overdue", "job status NAME", "Check whether the job waits for another one, or selects no target."},
 	{"backup-failed", "backup status", "Check the store and the error of the last attempt."},
 	{"backup-overdue", "backup status", "Take a backup now, then check the policy's schedule, window and store."},
+	{"backups-ended", "health vm/NAME", "Correct the labels of the VM or its policy, or exclude the VM from backups."},
 	{"backup-policy-idle", "backup-policy show NAME", "Enable the policy, or correct the labels that it selects."},
 	{"backup-store-filling", "backup-store gc NAME", "Add space, or delete backups and collect the garbage."},
 	{"backup-store-unsafe", "backup-store show NAME", "Keep the backups on storage that outlives the hosts."},

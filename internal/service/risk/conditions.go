@@ -1,0 +1,87 @@
+package risk
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+type conditionID struct{ kind, object, code, labels string }
+
+func conditionIDOf(c *service.Condition) conditionID {
+	return conditionID{c.Kind, cmp.Or(c.Object.ID, c.Key()), c.Code, fmt.Sprint(c.Labels)}
+}
+
+// judge uses the same time and the same reports of the nodes for both states, so that only the change can make a difference.
+func (c *comparison) judge(e service.Evidence, view *fsm.View) []*service.Condition {
+	e.View = view
+	e.Try = nil
+	e.Fates = nil
+	if c.scope.whole {
+		e.Fates = func() ([]api.Fate, error) { return c.plan.Fates(view) }
+	}
+	e.Status.Members = slices.DeleteFunc(slices.Clone(e.Status.Members), func(m api.Member) bool { return fsm.Nodes.Get(view, m.Name) == nil })
+	return c.scope.conditions(c.reader.Services(), &e)
+}
+
+func (c *comparison) compareConditions() {
+	evidence := *c.reader.Evidence(c.reader.Context(), c.plan.Before)
+	failing := lastingFailures(c.judge(evidence, c.after))
+	if len(failing) == 0 {
+		return
+	}
+	known := map[conditionID]bool{}
+	for _, was := range c.judge(evidence, c.plan.Before) {
+		if was.State == api.ConditionFailing {
+			known[conditionIDOf(was)] = true
+		}
+	}
+	for _, is := range failing {
+		id := conditionIDOf(is)
+		if known[id] || !c.visible(is) {
+			continue
+		}
+		known[id] = true
+		id.labels = ""
+		if at, ok := c.explained[id]; ok {
+			c.risks[at].Condition = is.Code
+		} else if !is.Superseded {
+			c.risks = append(c.risks, api.Risk{Kind: is.Kind, Key: is.Key(), Condition: is.Code, Text: failureText(is)})
+		}
+	}
+}
+
+// failureText includes a command that repairs the condition, because the reader may want the change anyway.
+func failureText(c *service.Condition) string {
+	text := "after this change, " + c.Reason + " (" + c.Code + ")"
+	if c.Advice.Command != "" && c.Advice.Manual == "" {
+		text += "; to repair that, run: " + c.Advice.Command
+	}
+	return text
+}
+
+// lastingFailures omits those whose cause is only under way, such as the forward of a VM that is starting.
+func lastingFailures(all []*service.Condition) []*service.Condition {
+	underWay := map[string]bool{}
+	for _, c := range all {
+		if c.Waiting {
+			underWay[c.Kind+"/"+c.Key()] = true
+		}
+	}
+	return slices.DeleteFunc(all, func(c *service.Condition) bool { return c.State != api.ConditionFailing || underWay[c.CausedBy] })
+}
+
+// visible also covers an object that the plan creates, whose labels are not stored yet.
+func (c *comparison) visible(condition *service.Condition) bool {
+	created := c.scope.changed[condition.Kind] && fsm.ObjectOf(c.plan.Before, condition.Kind, condition.Key()) == nil
+	hidden := func(named service.Ref) bool { return !c.reader.Sees(named.Kind, named.Key) }
+	if created && condition.Reveals == "" && !slices.ContainsFunc(condition.Names, hidden) {
+		return c.reader.Decide(authz.Read, condition.Kind, condition.Object).Allowed
+	}
+	return condition.VisibleTo(c.reader)
+}

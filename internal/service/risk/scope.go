@@ -1,0 +1,107 @@
+package risk
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+const (
+	smallClusterVMs = 250 // up to which every plan compares the whole cluster
+	singleVMsMax    = 50  // that are quicker to judge one by one than with all others
+)
+
+// sharedKinds affect VMs whose rows do not change.
+var sharedKinds = []string{
+	api.KindConfig, api.KindTenant, api.KindNode, api.KindHostNetwork, api.KindPool, api.KindNetwork, api.KindFirewall,
+	api.KindBackupStore, api.KindBackupPolicy, api.KindRecoveryPlan, api.KindRegion, api.KindRole, api.KindUser, api.KindAPIKey,
+	api.KindComplianceRule, api.KindVulnConfig,
+}
+
+// dependentKinds have conditions that follow from objects of other kinds, and are quick to judge.
+var dependentKinds = []string{api.KindForward, api.KindRecoveryPlan, api.KindDNSZone, api.KindAlertRoute, api.KindRunbook}
+
+// scope is the part of the cluster that a plan is compared in.
+type scope struct {
+	whole   bool
+	changed map[string]bool // kinds
+	vms     map[string]bool // IDs
+}
+
+func scopeOf(plan *service.Plan) scope {
+	s := scope{whole: fsm.VMs.Len(plan.Before) <= smallClusterVMs, changed: map[string]bool{}, vms: map[string]bool{}}
+	for _, change := range plan.Changes {
+		s.changed[change.Kind] = true
+		s.whole = s.whole || slices.Contains(sharedKinds, change.Kind)
+		s.addVMsOf(plan.Before, change.Kind, change.Key)
+		s.addVMsOf(plan.After, change.Kind, change.Key)
+	}
+	onlyOwners := len(s.changed) == 1 && s.changed[fsm.Owners.Kind()]
+	s.whole = s.whole || onlyOwners || len(s.vms) > singleVMsMax
+	return s
+}
+
+// addVMsOf adds the VMs that an object belongs to.
+func (s scope) addVMsOf(view *fsm.View, kind, key string) {
+	switch o := fsm.ObjectOf(view, kind, key).(type) {
+	case *api.VM:
+		s.vms[o.ID] = true
+	case *api.Instance:
+		s.vms[o.Name] = true
+	case *api.Snapshot:
+		s.vms[o.VMID] = true
+	case *api.Backup:
+		s.vms[o.VMID] = true
+	case *api.Forward:
+		s.vms[o.VMID] = true
+	case *api.Volume:
+		for vm := range fsm.VMs.By(view, "volume", key) {
+			s.vms[vm.ID] = true
+		}
+	case *api.Task:
+		if o.Kind != api.KindTask {
+			s.addVMsOf(view, o.Kind, o.Object)
+		}
+	}
+}
+
+// vmsIn omits the temporary VMs of tests, which promise nothing.
+func (s scope) vmsIn(view *fsm.View) (vms []*api.VM) {
+	if s.whole {
+		vms = slices.Collect(fsm.VMs.All(view))
+	} else {
+		for id := range s.vms {
+			vms = slices.AppendSeq(vms, fsm.VMs.By(view, "id_of", id))
+		}
+		slices.SortFunc(vms, func(a, b *api.VM) int { return cmp.Compare(api.Key(a.Tenant, a.Name), api.Key(b.Tenant, b.Name)) })
+	}
+	return slices.DeleteFunc(vms, func(vm *api.VM) bool { return fsm.IsTestVM(view, vm) })
+}
+
+// conditions judges the scope in one state.
+func (s scope) conditions(services service.List, e *service.Evidence) (all []*service.Condition) {
+	if s.whole {
+		return services.Conditions(e)
+	}
+	for _, vm := range s.vmsIn(e.View) {
+		all = append(all, services.ConditionsOf(e, api.KindVM, api.Key(vm.Tenant, vm.Name))...)
+	}
+	kinds := maps.Clone(s.changed)
+	delete(kinds, api.KindVM)
+	for _, kind := range dependentKinds {
+		kinds[kind] = true
+	}
+	if fsm.Apps.Len(e.View) > 0 && (s.changed[api.KindVM] || s.changed[api.KindVolume]) {
+		for app := range fsm.Apps.All(e.View) {
+			all = append(all, services.ConditionsOf(e, api.KindApp, api.Key(app.Tenant, app.Name))...)
+		}
+	}
+	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
+		all = append(all, services.ConditionsOf(e, kind, "")...)
+	}
+	return all
+}
