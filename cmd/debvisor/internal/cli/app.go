@@ -62,6 +62,8 @@ type app struct {
 	addr   string // --addr
 	region string // --region
 
+	risks riskGuard
+
 	command *cobra.Command // the one that ran, for its errors
 }
 
@@ -87,7 +89,11 @@ func (a *app) color() bool {
 func (a *app) printf(format string, args ...any) { fmt.Fprintf(a.out, format, args...) }
 
 // notef writes what is not the result: progress, hints, warnings.
-func (a *app) notef(format string, args ...any) { fmt.Fprintf(a.errOut, format+"\n", args...) }
+func (a *app) notef(format string, args ...any) {
+	line := fmt.Sprintf(format, args...)
+	a.risks.printed(line)
+	fmt.Fprintln(a.errOut, line)
+}
 
 // client connects to the cluster that the flags and the environment name. It
 // does not talk to it yet.
@@ -134,6 +140,7 @@ func (a *app) clientAt(addresses []string, key string, timeout time.Duration) (*
 		CertFile:  a.env("DEBVISOR_CERT"),
 		Timeout:   timeout,
 		OnTime:    a.clock.set,
+		OnPlan:    a.checkRisks,
 		Agent:     "debvisor/" + version,
 	})
 }

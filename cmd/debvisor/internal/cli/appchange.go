@@ -107,7 +107,11 @@ func removeAppCommand(a *app) *cobra.Command {
 }
 
 func (ch *appChange) preview(ctx context.Context) (*api.AppPreview, error) {
-	return ch.c.PreviewApp(ctx, ch.a.tenantName(), ch.name, ch.request)
+	preview, err := ch.c.PreviewApp(ctx, ch.a.tenantName(), ch.name, ch.request)
+	if err != nil {
+		return nil, err
+	}
+	return preview, ch.a.checkRisks(&preview.Plan)
 }
 
 func (ch *appChange) run(ctx context.Context) error {

@@ -66,6 +66,7 @@ func planCommand(a *app) *cobra.Command {
 		},
 	}
 	f.flags(cmd, true)
+	addRiskFlag(cmd)
 	return cmd
 }
 
@@ -136,6 +137,7 @@ type proposal struct {
 	Networks    []api.HostNetworkPlan  `json:"host_networks,omitzero"`
 	Guests      []string               `json:"guests,omitzero"` // how guests are stopped, or their hardware changes
 	Warnings    []string               `json:"warnings,omitzero"`
+	Risks       []api.Risk             `json:"risks,omitzero"`     // also among the warnings
 	Schedules   []string               `json:"schedules,omitzero"` // the next slots of each changed job, and downloads
 	Backtests   []string               `json:"backtests,omitzero"` // how often each changed alert rule would have fired
 	Outputs     setOutputs             `json:"outputs,omitzero"`
@@ -228,6 +230,7 @@ func (a *app) planSet(cmd *cobra.Command, c *client.Client, f *fileFlags, set *s
 	if err != nil {
 		return nil, p.locate(err, p.apply.Operations)
 	}
+	p.Risks = plan.Risks
 	p.Placements, p.Effects, p.Costs, p.Networks = plan.Placements, plan.Effects, plan.Costs, plan.HostNetworks
 	for _, note := range plan.Notes {
 		if strings.HasPrefix(note, api.PlanWarning) {

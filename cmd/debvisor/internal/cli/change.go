@@ -20,11 +20,18 @@ import (
 type change struct {
 	plan      bool
 	requestID string
+	// previewed is set once warn has shown the plan's warnings.
+	previewed bool
+	// personal marks a change of the caller's own account. It has no risks, and a preview would count a wrong password twice.
+	personal bool
 }
 
 func (ch *change) flags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&ch.plan, "plan", false, "dry run: show the changes without applying them")
 	cmd.Flags().StringVar(&ch.requestID, "request-id", "", "ID of an earlier request to retry safely; it is applied at most once")
+	if !ch.personal {
+		addRiskFlag(cmd)
+	}
 }
 
 // do carries out f, or shows its plan.
@@ -34,6 +41,9 @@ func (ch *change) do(a *app, f func(o ...client.Option) error) (planned bool, er
 		options = append(options, client.WithRequestID(ch.requestID))
 	}
 	if !ch.plan {
+		if a.risks.strict || !ch.previewed && !ch.personal {
+			options = append(options, ch.preview(a))
+		}
 		return false, f(options...)
 	}
 	var plan api.Plan
@@ -50,6 +60,7 @@ func (ch *change) warn(a *app, f func(o ...client.Option) error) (destroys bool)
 	if ch.plan || f(client.AsPlan(&plan)) != nil {
 		return false
 	}
+	ch.previewed = true
 	for _, note := range plan.Notes {
 		if strings.HasPrefix(note, api.PlanWarning) {
 			a.notef("%s", clean(note))
@@ -109,18 +120,23 @@ func (a *app) showPlan(plan *api.Plan) error {
 	}
 	a.showNetworkPlans(plan.HostNetworks...)
 	for _, note := range plan.Notes {
+		isRisk := func(r api.Risk) bool { return note == api.PlanWarning+r.Text }
 		about := func(c api.Change) bool { return len(c.After) == 0 && strings.HasPrefix(note, c.Kind+" "+c.Key+": ") }
 		if strings.HasPrefix(note, api.PlanWarning+api.KindVM+" ") || strings.HasPrefix(note, api.PlanWarning+api.KindNetwork+" ") ||
-			slices.ContainsFunc(plan.Changes, about) {
+			slices.ContainsFunc(plan.Changes, about) || slices.ContainsFunc(plan.Risks, isRisk) {
 			a.say(4, "  "+note)
 		} else {
 			a.printf("  %s\n", clean(note))
 		}
 	}
 	a.showCosts(plan.Costs)
-	a.printf("%s\n", planSummary(plan.Changes))
+	if len(plan.Changes) > 0 || !slices.ContainsFunc(plan.Notes, isWarning) { // a change of internal rows shows only in its notes
+		a.printf("%s\n", planSummary(plan.Changes))
+	}
 	return nil
 }
+
+func isWarning(note string) bool { return strings.HasPrefix(note, api.PlanWarning) }
 
 // showEffect says when an edit reaches a guest that runs.
 func (a *app) showEffect(e *api.PlannedEffect) {

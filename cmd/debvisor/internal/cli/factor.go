@@ -50,7 +50,7 @@ device. enable, confirm, codes and disable apply to your own account and require
 
 func enableFactorCommand(a *app) *cobra.Command {
 	var file string
-	var ch change
+	ch := change{personal: true}
 	cmd := &cobra.Command{
 		Use: "enable", Short: "Enable MFA (TOTP) for your account",
 		Long: `Creates a TOTP secret for your authenticator app, shows it once, and prompts for
@@ -141,7 +141,7 @@ func factorCodesCommand(a *app) *cobra.Command {
 // codesCommand is a command that takes a code and shows recovery codes.
 func (a *app) codesCommand(cmd *cobra.Command, became string, do func(*client.Client, context.Context, string, ...client.Option) (*api.RecoveryCodes, error)) *cobra.Command {
 	var file string
-	var ch change
+	ch := change{personal: true}
 	cmd.Args = exactly()
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, _ []string) error {
 		code, err := a.secret("code", file, false)
@@ -165,7 +165,7 @@ func (a *app) codesCommand(cmd *cobra.Command, became string, do func(*client.Cl
 
 func disableFactorCommand(a *app) *cobra.Command {
 	var file, codeFile string
-	var ch change
+	ch := change{personal: true}
 	cmd := &cobra.Command{
 		Use: "disable", Short: "Disable MFA for your account",
 		Long: "Disables MFA for your account and signs out your other sessions. Requires your\npassword and an MFA code. If you " +
@@ -195,7 +195,7 @@ func disableFactorCommand(a *app) *cobra.Command {
 }
 
 func resetFactorCommand(a *app) *cobra.Command {
-	var ch change
+	ch := change{personal: true}
 	cmd := &cobra.Command{
 		Use: "reset USER", Short: "Reset a user's MFA after a lost device",
 		Long: "Removes MFA from a user who has lost both the device and the recovery codes, and\nsigns the user out everywhere. " +

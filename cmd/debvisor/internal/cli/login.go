@@ -179,7 +179,7 @@ func whoAmICommand(a *app) *cobra.Command {
 
 func passwordCommand(a *app) *cobra.Command {
 	var currentFile, file string
-	var ch change
+	ch := change{personal: true}
 	cmd := &cobra.Command{
 		Use: "password", Short: "Change your password and sign out your other sessions",
 		Example: "  debvisor password\n  debvisor password --current-file old --password-file new",

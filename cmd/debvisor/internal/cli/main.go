@@ -45,5 +45,8 @@ func run(ctx context.Context, a *app, args []string) int {
 		err = usage(cmd, "%w", err) // cobra gives this error no type
 	}
 	a.command = cmd
+	if err == nil {
+		err = a.risks.refusal()
+	}
 	return a.finish(err)
 }

@@ -118,7 +118,7 @@ func (a *app) followNotices(ctx context.Context, c *client.Client, got *api.Noti
 
 func readNoticesCommand(a *app) *cobra.Command {
 	var through uint64
-	var ch change
+	ch := change{personal: true}
 	cmd := &cobra.Command{
 		Use: "read", Short: "Mark your notifications as read",
 		Example: "  debvisor notifications read\n  debvisor notifications read --through 1200",

@@ -52,7 +52,7 @@ func showPreferencesCommand(a *app) *cobra.Command {
 }
 
 func setPreferencesCommand(a *app) *cobra.Command {
-	var ch change
+	ch := change{personal: true}
 	cmd := &cobra.Command{
 		Use: "set NAME=VALUE...", Short: "Set preferences; NAME= removes one",
 		Long: "Sets the given preferences and leaves the others unchanged. A value is parsed as\nJSON, or else stored as a string. " +

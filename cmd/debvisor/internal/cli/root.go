@@ -63,6 +63,7 @@ func buildRoot(a *app, only string) *cobra.Command {
 		RunE:          group,
 		Args:          cobra.ArbitraryArgs,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			a.risks.readFlags(cmd)
 			if err := a.checkRegion(cmd); err != nil {
 				return err
 			}

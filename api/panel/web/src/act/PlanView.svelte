@@ -16,6 +16,7 @@
   let { plans, lost = [], more = 0 }: Props = $props()
 
   const shownMax = 30
+  const warningMark = 'warning: '
   const hidden = new Set(['instance', 'replica', 'task', 'proposal'])
 
   const changes = $derived(
@@ -23,11 +24,13 @@
   )
   const gone = $derived(changes.filter((change) => !change.after))
   const kept = $derived(changes.filter((change) => change.after && (!change.before || diff(change.before, change.after).length)))
-  const notes = $derived([...new Set((plans ?? []).flatMap((plan) => plan.notes ?? []))])
+  const allNotes = $derived([...new Set((plans ?? []).flatMap((plan) => plan.notes ?? []))])
+  const notes = $derived(allNotes.filter((note) => !note.startsWith(warningMark)))
+  const warnings = $derived(allNotes.filter((note) => note.startsWith(warningMark)).map((note) => note.slice(warningMark.length)))
   const costs = $derived((plans ?? []).flatMap((plan) => plan.costs ?? []))
   const placements = $derived((plans ?? []).flatMap((plan) => plan.placements ?? []))
   const waiting = $derived((plans ?? []).flatMap((plan) => plan.effects ?? []).filter((effect) => effect.next_start?.length))
-  const nothing = $derived(!gone.length && !kept.length && !notes.length && !placements.length && !plans?.some((plan) => plan.changes?.some((change) => hidden.has(change.kind))))
+  const nothing = $derived(!gone.length && !kept.length && !allNotes.length && !placements.length && !plans?.some((plan) => plan.changes?.some((change) => hidden.has(change.kind))))
   // Notes also describe an object that is saved as it is.
   const rows = $derived((plans ?? []).flatMap((plan) => plan.changes ?? []))
   const unchanged = $derived(rows.length > 0 && rows.length === changes.length && !gone.length && !kept.length && !placements.length)
@@ -40,6 +43,14 @@
 {#if !plans}
   <p class="soft" role="status">{t.act.planning}…</p>
 {:else}
+  {#if warnings.length}
+    <div class="warnings">
+      <h3><Icon name="warn" />{t.warnings}</h3>
+      <ul>
+        {#each warnings as warning (warning)}<li>{warning}</li>{/each}
+      </ul>
+    </div>
+  {/if}
   {#if gone.length || lost.length}
     <div class="lost">
       <h3><Icon name="warn" />{t.act.lost}</h3>
@@ -50,7 +61,7 @@
       </ul>
     </div>
   {/if}
-  {#if kept.length || notes.length || placements.length}
+  {#if kept.length || notes.length || placements.length || (unchanged && warnings.length)}
     <section>
       <h3>{unchanged ? t.act.nothing : t.act.plan}</h3>
       <ul class="changes">
@@ -102,6 +113,14 @@
     padding: var(--space-3) var(--space-4);
     border-radius: var(--radius);
     background: var(--bad-soft);
+  }
+  .warnings {
+    padding: var(--space-3) var(--space-4);
+    border-radius: var(--radius);
+    background: var(--warn-soft);
+  }
+  .warnings h3 {
+    color: var(--warn);
   }
   .lost h3 {
     color: var(--bad);
