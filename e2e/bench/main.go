@@ -68,6 +68,7 @@ func sections() []section {
 		{"jobidle", "what 10,000 idle jobs cost", withJobs("jobidle", jobIdle)},
 		{"terraform", "tofu plan of 500 unchanged VMs", terraformTime},
 		{"health", "debvisor health and diagnose on 10,000 VMs", healthTime},
+		{"plan", "the plan of one edit among 10,000 VMs", planTime},
 		{"inventory", "the Ansible inventory of 2,000 running VMs", inventoryTime},
 		{"compliance", "writes with 100 enforcing rules next to none, and a report on 10,000 VMs", complianceCosts},
 		{"cost", "Apply with metering next to Apply without, and a month of 10,000 VMs", costs},
@@ -81,14 +82,15 @@ func sections() []section {
 
 // bench is one run.
 type bench struct {
-	binary string // bin/debvisor
-	dir    string // scratch
-	nab    string // folder of the Numenta Anomaly Benchmark
-	turns  int
-	window time.Duration // of one turn of a load
-	kills  int
-	moves  int // of a guest, by debvisor and by virsh each
-	rows   []row
+	binary   string // bin/debvisor
+	baseline string // an earlier binary; empty: none
+	dir      string // scratch
+	nab      string // folder of the Numenta Anomaly Benchmark
+	turns    int
+	window   time.Duration // of one turn of a load
+	kills    int
+	moves    int // of a guest, by debvisor and by virsh each
+	rows     []row
 }
 
 // row is one figure.
@@ -100,6 +102,7 @@ func main() {
 	b := &bench{}
 	var only, out, step string
 	flag.StringVar(&b.binary, "binary", "bin/debvisor", "the program to measure")
+	flag.StringVar(&b.baseline, "baseline", "", "an earlier debvisor, which the section plan compares with")
 	flag.IntVar(&b.turns, "turns", 3, "turns of each load; the median counts")
 	flag.DurationVar(&b.window, "window", 3*time.Second, "length of a turn")
 	flag.IntVar(&b.kills, "kills", 30, "leader kills")
