@@ -51,6 +51,7 @@ func promises() []promise {
 		appPromises(),
 		recoveryPromises(), hostConfigPromises(),
 		backupPromises(),
+		coveragePromises(),
 		importPromises(),
 		imagePromises(),
 		copyPromises(),

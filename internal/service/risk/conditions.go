@@ -35,18 +35,18 @@ func (c *comparison) compareConditions() {
 	if len(failing) == 0 {
 		return
 	}
-	known := map[conditionID]bool{}
+	known := map[conditionID]*service.Condition{}
 	for _, was := range c.judge(evidence, c.plan.Before) {
 		if was.State == api.ConditionFailing {
-			known[conditionIDOf(was)] = true
+			known[conditionIDOf(was)] = was
 		}
 	}
 	for _, is := range failing {
 		id := conditionIDOf(is)
-		if known[id] || !c.visible(is) {
+		if !c.newFailure(known[id], is) || !c.visible(is) {
 			continue
 		}
-		known[id] = true
+		known[id] = is
 		id.labels = ""
 		if at, ok := c.explained[id]; ok {
 			c.risks[at].Condition = is.Code
@@ -54,6 +54,15 @@ func (c *comparison) compareConditions() {
 			c.risks = append(c.risks, api.Risk{Kind: is.Kind, Key: is.Key(), Condition: is.Code, Text: failureText(is)})
 		}
 	}
+}
+
+// newFailure also counts another reason on an edited object, such as the second typo in a row. was may be nil.
+func (c *comparison) newFailure(was, is *service.Condition) bool {
+	if was == nil {
+		return true
+	}
+	_, edited := c.plan.Revisions[is.Kind+"/"+is.Key()]
+	return edited && was.Key() == is.Key() && was.Reason != is.Reason
 }
 
 // failureText includes a command that repairs the condition, because the reader may want the change anyway.

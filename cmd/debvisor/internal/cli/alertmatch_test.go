@@ -34,7 +34,7 @@ func TestMatchersOfRoutesAndSilences(t *testing.T) {
 		"event=node-down": true, "vm=default/web": true, "a=b,a!=b": true, "rule=node-down,severity=info": true,
 		"severity=info": false, "rule=~pool-.*,severity!=info": false, "event!~.+": false, "vm=later": false,
 	} {
-		if got := u.must("alert route set r --match " + match); strings.Contains(got.err, api.PlanWarning) != dead {
+		if got := u.must("alert route set r --match " + match); strings.Contains(got.err, api.EventRouteMisconfigured) != dead {
 			t.Errorf("%s: got %+v", match, got)
 		}
 	}

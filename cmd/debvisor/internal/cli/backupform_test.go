@@ -277,7 +277,7 @@ func TestARollbackWarnsIfTheVMLeavesItsPolicy(t *testing.T) {
 	u.must("vm label db backup=daily")
 	u.must("backup-policy create nightly --store vault --vms backup=daily --every 8000h")
 	got := u.run(t, "vm", "snapshot", "revert", "db", "early", "--yes")
-	if got.status != 0 || !strings.Contains(got.err, "backup policy nightly") || !strings.Contains(got.err, "vm label db backup=daily") {
+	if got.status != 0 || !strings.Contains(got.err, "by policy nightly") || !strings.Contains(got.err, "vm label db backup=daily") {
 		t.Errorf("got %+v", got)
 	}
 }
