@@ -3,13 +3,12 @@ package httpd
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/fielddiff"
 )
 
 // diff compares an object between two points.
@@ -67,59 +66,27 @@ func bookkeeping(field string) bool {
 // fields' names; an empty side lacks everything. The kernel's bookkeeping is
 // left out.
 func Fields(before, after json.RawMessage) ([]api.FieldChange, error) {
-	was, is := map[string]json.RawMessage{}, map[string]json.RawMessage{}
-	if err := flatten(was, "", before, 0); err != nil {
+	was, err := fielddiff.Decode(before)
+	if err != nil {
 		return nil, err
 	}
-	if err := flatten(is, "", after, 0); err != nil {
+	is, err := fielddiff.Decode(after)
+	if err != nil {
 		return nil, err
 	}
-	names := maps.Clone(was)
-	maps.Copy(names, is)
-	out := []api.FieldChange{}
-	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if !bookkeeping(name) && !bytes.Equal(was[name], is[name]) {
-			out = append(out, api.FieldChange{Field: name, Before: was[name], After: is[name]})
-		}
+	out := append([]api.FieldChange{}, fielddiff.Rules{SplitValues: true}.Compare(was, is)...)
+	if f := (api.FieldChange{Field: "standby", Before: standbyBlock(was), After: standbyBlock(is)}); !bytes.Equal(f.Before, f.After) {
+		at, _ := slices.BinarySearchFunc(out, f, func(a, b api.FieldChange) int { return strings.Compare(a.Field, b.Field) })
+		out = slices.Insert(out, at, f)
 	}
-	return out, nil
+	return slices.DeleteFunc(out, func(f api.FieldChange) bool { return bookkeeping(f.Field) }), nil
 }
 
-// flatten notes every leaf under its path.
-func flatten(into map[string]json.RawMessage, path string, raw json.RawMessage, depth int) error {
-	raw = bytes.TrimSpace(raw)
-	if len(raw) == 0 {
-		return nil
-	}
-	if depth > JSONDepthMax {
-		return fmt.Errorf("object is nested more than %d levels deep", JSONDepthMax)
-	}
-	switch raw[0] {
-	case '{':
-		var fields map[string]json.RawMessage
-		if err := json.Unmarshal(raw, &fields); err != nil {
-			return fmt.Errorf("field %s: %w", path, err)
-		}
-		if path == "standby" { // even an empty block differs from none
-			into[path] = json.RawMessage("{}")
-		}
-		for name, inner := range fields {
-			if err := flatten(into, strings.TrimPrefix(path+"."+name, "."), inner, depth+1); err != nil {
-				return err
-			}
-		}
-	case '[':
-		var elements []json.RawMessage
-		if err := json.Unmarshal(raw, &elements); err != nil {
-			return fmt.Errorf("field %s: %w", path, err)
-		}
-		for i, inner := range elements {
-			if err := flatten(into, fmt.Sprintf("%s[%d]", path, i), inner, depth+1); err != nil {
-				return err
-			}
-		}
-	default:
-		into[path] = raw
+// standbyBlock stands for the block itself, because even an empty one differs from none.
+func standbyBlock(object any) json.RawMessage {
+	fields, _ := object.(map[string]any)
+	if _, ok := fields["standby"].(map[string]any); ok {
+		return json.RawMessage("{}")
 	}
 	return nil
 }

@@ -211,7 +211,11 @@ func fieldsText(fields []api.FieldChange) string {
 			parts = append(parts, fmt.Sprintf("and %d more", len(fields)-i))
 			break
 		}
-		parts = append(parts, fmt.Sprintf("%s from %s to %s", f.Field, valueText(f.Field, f.Before), valueText(f.Field, f.After)))
+		name := f.Field
+		if f.Item != "" {
+			name += " (" + f.Item + ")"
+		}
+		parts = append(parts, fmt.Sprintf("%s from %s to %s", name, valueText(f.Field, f.Before), valueText(f.Field, f.After)))
 	}
 	return strings.Join(parts, ", ")
 }

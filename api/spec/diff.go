@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/fielddiff"
 )
 
 // What a Difference asks for.
@@ -42,53 +40,13 @@ func (d *Difference) WithNICs(nics []api.NIC) {
 	}
 }
 
-// updatedFields lists the fields that an update changes. The disks, drives and interfaces of a VM are compared by
-// identity: one that stays or is new has its new position in the path, one that is removed its old position.
+// updatedFields lists the fields that an update changes. Interfaces are matched as the cluster will match them.
 func updatedFields(before, after api.Object) []api.FieldChange {
-	was, is := treeOf(spellOut(before)), treeOf(spellOut(after))
-	var out []api.FieldChange
+	rules := fielddiff.Rules{OmitZero: true}
 	if vm, ok := after.(*api.VM); ok {
-		out = slices.Concat(listChanges(was, is, "disks", nil), listChanges(was, is, "cdroms", nil),
-			listChanges(was, is, "nics", api.MatchNICs(vm.NICs, before.(*api.VM).NICs)))
+		rules.Former = map[string][]int{"nics": api.MatchNICs(vm.NICs, before.(*api.VM).NICs)}
 	}
-	out = append(out, fieldChanges(was, is)...)
-	slices.SortStableFunc(out, func(a, b api.FieldChange) int {
-		itemA, _, _ := strings.Cut(a.Field, ".")
-		itemB, _, _ := strings.Cut(b.Field, ".")
-		return cmp.Compare(itemA, itemB)
-	})
-	return out
-}
-
-// listChanges takes a list out of both trees and compares its items. former has, for each item, its old position
-// or -1; nil: items are matched by name.
-func listChanges(before, after tree, field string, former []int) (out []api.FieldChange) {
-	was, _ := before[field].([]any)
-	is, _ := after[field].([]any)
-	delete(before, field)
-	delete(after, field)
-	for len(former) < len(is) {
-		name := is[len(former)].(tree)["name"]
-		former = append(former, slices.IndexFunc(was, func(item any) bool { return item.(tree)["name"] == name }))
-	}
-	at := func(i int, item any) tree { return tree{fmt.Sprintf("%s[%d]", field, i): item} }
-	for i, item := range was {
-		if !slices.Contains(former, i) {
-			out = append(out, fieldChanges(at(i, item), nil)...)
-		}
-	}
-	reordered := !slices.IsSorted(slices.DeleteFunc(slices.Clone(former), func(i int) bool { return i < 0 }))
-	for i, item := range is {
-		if former[i] < 0 {
-			out = append(out, fieldChanges(nil, at(i, item))...)
-			continue
-		}
-		if reordered && former[i] != i {
-			out = append(out, fieldChanges(at(i, tree{"position": former[i] + 1}), at(i, tree{"position": i + 1}))...)
-		}
-		out = append(out, fieldChanges(at(i, was[former[i]]), at(i, item))...)
-	}
-	return out
+	return rules.Compare(treeOf(spellOut(before)), treeOf(spellOut(after)))
 }
 
 // Diff compares what files want with what is there, object by object, in the
@@ -103,7 +61,7 @@ func Diff(desired []Object, current func(kind, key string) api.Object) []Differe
 		before := current(o.Kind, o.Key)
 		d := Difference{Kind: o.Kind, Key: o.Key, Before: before, After: o.Value, At: o.At, Action: Create}
 		if before == nil {
-			d.Fields = fieldChanges(nil, treeOf(o.Value))
+			d.Fields = fielddiff.Rules{OmitZero: true}.Compare(nil, treeOf(o.Value))
 			out = append(out, d)
 			continue
 		}
@@ -192,69 +150,4 @@ func treeOf(o api.Object) tree {
 		keepEmpty(t, "settings", "nodes")
 	}
 	return t
-}
-
-// fieldChanges lists the fields that differ, by name.
-func fieldChanges(before, after tree) []api.FieldChange {
-	was, is := map[string]string{}, map[string]string{}
-	flatten("", before, was)
-	flatten("", after, is)
-	var out []api.FieldChange
-	for path, value := range is {
-		if was[path] != value {
-			out = append(out, api.FieldChange{Field: path, Before: raw(was[path]), After: raw(value)})
-		}
-	}
-	for path, value := range was {
-		if _, ok := is[path]; !ok {
-			out = append(out, api.FieldChange{Field: path, Before: raw(value)})
-		}
-	}
-	slices.SortFunc(out, func(a, b api.FieldChange) int { return cmp.Compare(a.Field, b.Field) })
-	return out
-}
-
-func raw(s string) json.RawMessage {
-	if s == "" {
-		return nil
-	}
-	return json.RawMessage(s)
-}
-
-// flatten writes the JSON of every leaf under its path. A list without objects
-// in it is a leaf.
-func flatten(path string, v any, out map[string]string) {
-	switch v := v.(type) {
-	case tree:
-		for _, k := range slices.Sorted(maps.Keys(v)) {
-			at := k
-			if path != "" {
-				at = path + "." + k
-			}
-			flatten(at, v[k], out)
-		}
-		return
-	case []any:
-		if len(v) == 0 {
-			return
-		}
-		if _, ok := v[0].(tree); ok {
-			for i, e := range v {
-				flatten(fmt.Sprintf("%s[%d]", path, i), e, out)
-			}
-			return
-		}
-	case nil:
-		return
-	}
-	if v == "" || v == false || v == json.Number("0") {
-		return // as good as left out
-	}
-	var text bytes.Buffer
-	enc := json.NewEncoder(&text)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(v); err != nil {
-		panic("encode " + path + ": " + err.Error()) // it was decoded from JSON just now
-	}
-	out[path] = string(bytes.TrimSpace(text.Bytes()))
 }

@@ -62,6 +62,9 @@ func RenderField(kind, action string, f api.FieldChange) string {
 	if s == text {
 		name, s = shapeByName(name, f)
 	}
+	if f.Item != "" {
+		name += " (" + f.Item + ")"
+	}
 	name = clean(name)
 	switch {
 	case action == Create:

@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -13,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/lib/fielddiff"
 	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
@@ -226,38 +225,8 @@ func bookkeeping() []string {
 // fieldChanges compares two JSON objects; either may be absent. Numbers keep
 // their digits.
 func fieldChanges(before, after json.RawMessage) []api.FieldChange {
-	b, a := map[string]json.RawMessage{}, map[string]json.RawMessage{}
-	flatten("", before, b)
-	flatten("", after, a)
-	names := maps.Clone(b)
-	maps.Copy(names, a)
-	var out []api.FieldChange
-	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if !bytes.Equal(b[name], a[name]) && !slices.Contains(bookkeeping(), name) {
-			out = append(out, api.FieldChange{Field: name, Before: b[name], After: a[name]})
-		}
-	}
-	return out
-}
-
-// flatten takes a JSON value apart into its leaves, named as "disks[0].name". A list without objects is one leaf.
-func flatten(name string, raw json.RawMessage, into map[string]json.RawMessage) {
-	raw = bytes.TrimSpace(raw)
-	if len(raw) == 0 {
-		return
-	}
-	var fields map[string]json.RawMessage
-	var list []json.RawMessage
-	switch {
-	case raw[0] == '{' && json.Unmarshal(raw, &fields) == nil:
-		for k, v := range fields {
-			flatten(strings.TrimPrefix(name+"."+k, "."), v, into)
-		}
-	case raw[0] == '[' && json.Unmarshal(raw, &list) == nil && (len(list) == 0 || list[0][0] == '{'):
-		for i, v := range list {
-			flatten(fmt.Sprintf("%s[%d]", name, i), v, into)
-		}
-	default:
-		into[name] = raw
-	}
+	was, _ := fielddiff.Decode(before) // both are parts of a response that was decoded
+	is, _ := fielddiff.Decode(after)
+	changes := fielddiff.Rules{}.Compare(was, is)
+	return slices.DeleteFunc(changes, func(f api.FieldChange) bool { return slices.Contains(bookkeeping(), f.Field) })
 }

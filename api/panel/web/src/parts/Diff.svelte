@@ -11,14 +11,15 @@
   function textOf(field: string, value: unknown): string {
     if (sensitive.test(field)) return t.hidden
     if (typeof value === 'boolean') return value ? t.yes : t.no
+    if (typeof value === 'object') return JSON.stringify(value)
     return valueText(field, value)
   }
 </script>
 
 <ul>
-  {#each fields as one (one.field)}
+  {#each fields as one, i (i)}
     <li>
-      <span class="soft" title={one.field}>{wordsOf(one.field)}</span>
+      <span class="soft" title={one.field}>{wordsOf(one.field)}{one.item ? ` (${one.item})` : ''}</span>
       {#if one.before !== undefined}<del>{textOf(one.field, one.before)}</del>{/if}
       {#if one.after !== undefined}<ins>{textOf(one.field, one.after)}</ins>{/if}
     </li>
