@@ -38,6 +38,11 @@ func (r *request) previewChange(ctx context.Context, config values, stored api.O
 	if err != nil || len(operations) == 0 {
 		return err
 	}
+	declared, err := r.declared(ctx, config, stored)
+	if err != nil {
+		return err
+	}
+	r.diagnostics.warn("Removing list items from "+title, removedItems(r.diff(declared, stored))...)
 	lines, complete, err := r.dryRun(ctx, change.needs, operations)
 	switch {
 	case err == nil:
