@@ -125,23 +125,3 @@ func alertChanged(before, after *api.Alert) []*told {
 	}
 	return out
 }
-
-// deniedAlertVM reports whether a deny rule hides the VM of an alert. A role that merely lacks permissions for VMs still gets alerts.
-func (x *exchange) deniedAlertVM(r *rules, name string) bool {
-	if !r.denies {
-		return false
-	}
-	view := x.s.cfg.Cluster.State().Read()
-	alert := fsm.Alerts.Get(view, name)
-	if alert == nil || alert.Kind != api.KindVM {
-		return false
-	}
-	tenant, object := api.SplitKey(alert.Object)
-	q := x.question(authz.Read, api.KindVM, tenant, object)
-	q.Labels = alert.Labels
-	if vm := fsm.VMs.Get(view, alert.Object); vm != nil {
-		q.Labels = vm.Labels
-	}
-	decision := x.judge(r, &q)
-	return !decision.Allowed && decision.Rule != ""
-}

@@ -71,7 +71,7 @@ func (s *Server) registerCluster() error {
 			func(x *exchange, _ *noInput) error { return x.send(http.StatusOK, s.Document()) }),
 		handle(s, route{method: http.MethodGet, path: "/metrics", right: authz.Right{Verb: authz.Read, Kind: authz.KindMetrics, Scope: authz.ScopeCluster},
 			media: "text/plain", summary: "Get this node's Prometheus metrics"},
-			func(x *exchange, _ *noInput) error { s.metricsHandler().ServeHTTP(x.w, x.r); return nil }))
+			func(x *exchange, _ *noInput) error { x.metricsHandler().ServeHTTP(x.w, x.r); return nil }))
 }
 
 // readyFor refuses to activate a version while a node is old or offline. Apply cannot refuse

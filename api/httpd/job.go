@@ -257,12 +257,12 @@ func (x *exchange) jobLog(in *jobLogInput) error {
 }
 
 // jobRunEnded notifies the tenant of failed runs and missed slots.
-func jobRunEnded(before, after *api.JobRun) []*told {
+func jobRunEnded(view *fsm.View, before, after *api.JobRun) []*told {
 	if after == nil {
 		return nil
 	}
 	key := api.Key(after.Tenant, after.Job)
-	notice := api.Notice{Kind: api.KindJob, Object: key, Text: "job " + key + ": " + jobs.RunText(after),
+	notice := api.Notice{Kind: api.KindJob, Object: key, Text: "job " + key + ": " + jobs.RunText(jobs.Shared(view, after)),
 		Next: "see: debvisor why job/" + after.Job}
 	switch {
 	case api.RunWentWrong(after.State) && (before == nil || !api.RunEnded(before.State)):

@@ -90,7 +90,7 @@ func (x *exchange) seesChange(c *api.Change, kind api.Kind, tenant string, index
 	}
 	res, name := x.s.resources[kind.Name], nameOfKey(c.Key)
 	if res == nil || !x.bounded() || !res.acts() {
-		return x.allowed(authz.Read, kind.Name, tenant, name) == nil
+		return x.allowed(authz.Read, kind.Name, tenant, name) == nil && !x.namedHiddenVM(kind, c.Before)
 	}
 	view := x.s.cfg.Cluster.State().Read()
 	if len(c.After) == 0 {

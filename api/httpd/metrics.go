@@ -1,12 +1,18 @@
 package httpd
 
 import (
+	"cmp"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/debvisor/debvisor/api"
 )
 
 // metrics are those of the API itself.
@@ -58,6 +64,46 @@ func (m *metrics) observeLatency(method string, took time.Duration) {
 	m.latency.WithLabelValues(class).Observe(took.Seconds())
 }
 
-func (s *Server) metricsHandler() http.Handler {
-	return promhttp.HandlerFor(s.Metrics(), promhttp.HandlerOpts{DisableCompression: true})
+func (x *exchange) metricsHandler() http.Handler {
+	return promhttp.HandlerFor(prometheus.GathererFunc(x.visibleMetrics), promhttp.HandlerOpts{DisableCompression: true})
+}
+
+// visibleMetrics omits the series of the VMs that a deny rule hides from the caller.
+func (x *exchange) visibleMetrics() ([]*dto.MetricFamily, error) {
+	r, err := x.rules()
+	if err != nil {
+		return nil, err
+	}
+	families, err := x.s.Metrics().Gather()
+	if !(caller{x}).HasDenyRules() {
+		return families, err
+	}
+	view := x.s.cfg.Cluster.State().Read()
+	for _, family := range families {
+		family.Metric = slices.DeleteFunc(family.Metric, func(m *dto.Metric) bool {
+			kind, key := objectOfSeries(family.GetName(), m)
+			if kind == api.KindVM {
+				return x.hidesAny(r, vmsCalled(view, key))
+			}
+			return namesVMs(kind) && x.hidesAny(r, x.vmsNamedBy(view, x.s.resources[kind].object(view, key)))
+		})
+	}
+	return slices.DeleteFunc(families, func(family *dto.MetricFamily) bool { return len(family.Metric) == 0 }), err
+}
+
+func objectOfSeries(family string, m *dto.Metric) (kind, key string) {
+	labels := map[string]string{}
+	for _, label := range m.GetLabel() {
+		labels[label.GetName()] = label.GetValue()
+	}
+	key = api.Key(labels[api.KindTenant], cmp.Or(labels[api.KindVM], labels["name"]))
+	switch {
+	case labels[api.KindVM] != "":
+		return api.KindVM, key
+	case labels["name"] == "":
+		return "", ""
+	case strings.HasPrefix(family, "debvisor_backup_"):
+		return api.KindVM, key
+	}
+	return labels["kind"], key
 }

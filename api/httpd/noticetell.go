@@ -33,7 +33,7 @@ func tell(r *api.Record, view *fsm.View) (out []*told) {
 		case api.KindAlert:
 			out = append(out, tellOf(c, alertChanged)...)
 		case api.KindJobRun:
-			out = append(out, tellOf(c, jobRunEnded)...)
+			out = append(out, tellOf(c, func(before, after *api.JobRun) []*told { return jobRunEnded(view, before, after) })...)
 		case api.KindBackup:
 			out = append(out, tellOf(c, backupWentWrong)...)
 		case api.KindHostState:

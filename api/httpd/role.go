@@ -127,7 +127,7 @@ func (x *exchange) judge(r *rules, q *authz.Request) authz.Decision {
 	if q.Kind == api.KindProposal && q.Name != "" && !x.seesProposalObject(r, q.Name) {
 		return authz.Decision{Reason: "it does not exist, or is about an object that you may not read"}
 	}
-	if q.Kind == api.KindAlert && q.Name != "" && x.deniedAlertVM(r, q.Name) {
+	if r.denies && x.aboutHiddenVM(r, q) {
 		return authz.Decision{Reason: "it is about a VM that you may not read"}
 	}
 	o := x.who.owner

@@ -155,12 +155,7 @@ func visible(c service.Caller, view *fsm.View, run *api.JobRun, t *api.JobTarget
 		return node == nil || !run.OnHosts ||
 			service.CheckTargets(c, service.HostTargets(authz.Read, node, service.Unattended)...) == nil
 	}
-	for vm := range fsm.VMs.By(view, "id_of", t.VMID) {
-		return c.Decide(authz.Read, api.KindVM, &vm.Meta).Allowed
-	}
-	if item := fsm.TrashOf(view, api.KindVM, run.Tenant, t.VMID); item != nil {
-		return c.Decide(authz.Read, api.KindVM, &item.VM.Meta).Allowed
-	}
+	vm := targetVM(view, run, t)
 	// The labels of a purged VM are unknown, so any deny rule might have applied to it.
-	return !c.HasDenyRules() && c.Decide(authz.Read, api.KindVM, &api.Meta{Tenant: run.Tenant, Name: t.Target}).Allowed
+	return (vm.ID != "" || !c.HasDenyRules()) && c.Decide(authz.Read, api.KindVM, vm).Allowed
 }

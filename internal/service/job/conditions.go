@@ -45,6 +45,7 @@ func historyOf(view *fsm.View, job *api.Job) *history {
 		case run.State == api.RunDone && run.Modified == h.state.LastSuccess:
 			h.success = run
 		case run.Modified > h.state.LastSuccess && !control.Overlapped(run):
+			run = Shared(view, run)
 			if h.failure == nil && api.RunWentWrong(run.State) {
 				h.failure = run
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service"
 )
 
-// Explained returns a run whose reason says what it waits for, if it is active.
+// Explained returns a run whose reason says what it waits for, if it is active. It names no VM that a deny rule hides.
 func Explained(view *fsm.View, row *api.JobRun, now time.Time) *api.JobRun {
 	run := *row
 	switch {
@@ -31,7 +31,7 @@ func Explained(view *fsm.View, row *api.JobRun, now time.Time) *api.JobRun {
 			}
 		}
 	}
-	return &run
+	return Shared(view, &run)
 }
 
 func pendingReason(view *fsm.View, run *api.JobRun, now time.Time) string {
