@@ -40,7 +40,7 @@ type Network interface {
 	// Protect makes p all that is filtered and translated, at once: no packet sees
 	// a part of it. What others did to the rules meanwhile is put right. Ports need
 	// not be there yet. Firewalls need a kernel that follows connections over
-	// bridges: without it they are CodeUnavailable, and nothing changes.
+	// bridges: without it their ports pass nothing, the other rules apply, and Probe says why.
 	Protect(ctx context.Context, p Protection) error
 
 	// Leases lists the addresses that guests took, ordered by MAC and address.

@@ -3,6 +3,7 @@ package bridge
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"strings"
 	"sync"
 	"time"
@@ -31,10 +32,14 @@ func (n *Network) Protect(ctx context.Context, p plugins.Protection) error {
 		return err
 	}
 	n.setPortVLANs(p.Ports)
-	text := ruleset(n.table, p)
-	empty := text == ruleset(n.table, plugins.Protection{})
 	n.rules.mu.Lock()
 	defer n.rules.mu.Unlock()
+	blocked, err := n.blocksFirewalls(ctx, p)
+	if err != nil {
+		return err
+	}
+	text := ruleset(n.table, p, blocked)
+	empty := text == ruleset(n.table, plugins.Protection{}, false)
 	r := &n.rules
 	if r.applied == text {
 		if empty || time.Since(r.verified) < verifyEvery {
@@ -50,23 +55,32 @@ func (n *Network) Protect(ctx context.Context, p plugins.Protection) error {
 		r.applied = text
 		return nil
 	}
-	if stateful(p) {
-		if err := n.followsLocked(ctx); err != nil {
-			return err
-		}
-	}
 	if _, err := n.nft(ctx, text, "-f", "-"); err != nil {
 		r.applied = ""
 		return err
 	}
 	r.applied, r.verified = text, time.Now()
-	var err error
 	if r.listed, err = n.listing(ctx); err != nil {
 		r.applied = "" // the next call applies them again, which does no harm
 		return err
 	}
 	n.logger.Debug("rules applied", "table", n.table, "ports", len(p.Ports))
 	return nil
+}
+
+var errNoTracking = errors.New("the kernel does not support connection tracking on bridges, so NICs with a firewall are blocked; " +
+	"load the kernel module nf_conntrack_bridge, which Debian's kernels include")
+
+// blocksFirewalls reports whether the ports with a firewall must drop everything, because the kernel cannot apply it.
+func (n *Network) blocksFirewalls(ctx context.Context, p plugins.Protection) (bool, error) {
+	if !stateful(p) {
+		return false, nil
+	}
+	err := n.followsLocked(ctx)
+	if errors.Is(err, errNoTracking) {
+		return true, nil
+	}
+	return false, err
 }
 
 // filters reports whether there are rules of ours. Without nft nobody made
@@ -123,9 +137,10 @@ func (n *Network) followsLocked(ctx context.Context) error {
 		r.follows = nil
 	case api.CodeOf(err) == api.CodeUnavailable:
 		r.follows = err
+	case !strings.Contains(err.Error(), "ct state"): // nft quotes a rule that the kernel refuses; a timeout must not block guests
+		return err
 	default:
-		r.follows = api.Errorf(api.CodeUnavailable, "the kernel does not support connection tracking on bridges").
-			Do("load the kernel module nf_conntrack_bridge, which Debian's kernels include")
+		r.follows = errNoTracking
 		n.logger.Debug("bridge connection tracking is unavailable", "error", err)
 	}
 	r.asked = time.Now()

@@ -36,7 +36,9 @@ const announcement = "ether daddr ff:ff:ff:ff:ff:ff ether type 0x8035"
 // alternative, br_netfilter with rules in the inet family, is not used: it
 // does not know ports, and it sends the frames of all bridges of the machine
 // through rules that others made for routing.
-func ruleset(table string, p plugins.Protection) string {
+//
+// With blocked, the ports that have a firewall drop all frames.
+func ruleset(table string, p plugins.Protection, blocked bool) string {
 	var b strings.Builder
 	for _, family := range []string{"bridge", "inet"} {
 		fmt.Fprintf(&b, "table %s %s\ndelete table %s %s\n", family, table, family, table)
@@ -50,7 +52,11 @@ func ruleset(table string, p plugins.Protection) string {
 		w.groups(p)
 		w.firewalls(p)
 		for i := range ports {
-			w.port(&ports[i], p.Firewalls)
+			if blocked && ports[i].Filtered {
+				w.blockedPort(&ports[i])
+			} else {
+				w.port(&ports[i], p.Firewalls)
+			}
 		}
 		w.hook("prerouting", "iifname", "from-", ports)
 		w.hook("postrouting", "oifname", "to-", ports)
@@ -307,6 +313,14 @@ func (w *writer) port(p *plugins.Port, firewalls []plugins.Firewall) {
 		w.line("drop")
 	}
 	w.shut()
+}
+
+func (w *writer) blockedPort(p *plugins.Port) {
+	for _, direction := range []string{"from", "to"} {
+		w.open("chain %s-%s", direction, p.Device)
+		w.line("drop")
+		w.shut()
+	}
 }
 
 func limitsEgress(p *plugins.Port, firewalls []plugins.Firewall) bool {
