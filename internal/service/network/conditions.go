@@ -20,6 +20,9 @@ func judgeNetworks(r *service.Report) {
 	s := newSurvey(r.View, reports)
 	s.nodes = slices.DeleteFunc(s.nodes, func(node *api.Node) bool { return r.Down(node.Name) })
 	for n := range fsm.Networks.All(r.View) {
+		if n.Bridge != "" && !n.Local() {
+			judgeBridge(r, n, s.nodes)
+		}
 		if !n.SpansCluster() {
 			continue
 		}

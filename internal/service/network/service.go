@@ -18,7 +18,7 @@ type Prober interface {
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		Conditions: map[string]service.Judge{api.KindNetwork: judgeNetworks},
+		Conditions: map[string]service.Judge{api.KindNetwork: judgeNetworks, api.KindVM: judgeFirewalls},
 		PlanNotes:  planNotes,
 		Routes: []service.Route{
 			service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/networks/{name}/check", Answer: api.NetworkCheck{},
