@@ -144,6 +144,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		if c.Kind != api.KindJob || job == nil || job.Disabled {
 			continue
 		}
+		warnAboutSnapshots(plan, job)
 		undecided := *job
 		if c.Action() == "create" {
 			undecided.Spread = 0 // the offset follows from the ID, which a plan does not know

@@ -58,3 +58,14 @@ func scheduleOf(view *fsm.View, kind, key string) (s schedule) {
 	}
 	return s
 }
+
+// warnAboutSnapshots is not a condition, because the state does not show whether a script prunes the snapshots.
+func warnAboutSnapshots(plan *service.Plan, job *api.Job) {
+	repeats := job.Cron != "" || job.Every != 0 || len(job.Requires) > 0
+	if !repeats || job.Action == nil || job.Action.FullVerb() != api.TaskSnapshot || job.Action.Args["name"] != "" {
+		return
+	}
+	plan.Notes = append(plan.Notes, fmt.Sprintf("%sjob %s never prunes its snapshots, so it fails once a VM has %d; "+
+		"a snapshot schedule prunes: debvisor vm set VM --snapshot-every 24h --snapshot-keep-daily 7%s",
+		api.PlanWarning, api.Key(job.Tenant, job.Name), api.SnapshotsPerVMMax, service.TenantFlag(job.Tenant)))
+}

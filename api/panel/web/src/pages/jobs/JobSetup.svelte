@@ -20,7 +20,7 @@
 
   const t = texts.setup
   const shownMax = 5
-  const presets: Record<string, Body> = { action: { verb: 'snapshot' }, guest: {}, host: {} }
+  const presets: Record<string, Body> = { action: {}, guest: {}, host: {} }
   const weekday = new Intl.DateTimeFormat(undefined, { weekday: 'long' })
 
   const tenant = session.tenant
@@ -81,6 +81,7 @@
     </div>
   {:else}
     <div class="flow-fields"><Select label={t.type} options={t.types} bind:value={saved.type} /></div>
+    {#if saved.type === 'action'}<p class="soft">{t.snapshots}</p>{/if}
     {#key saved.type}
       <SchemaForm
         kind="job"
