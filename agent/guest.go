@@ -45,6 +45,8 @@ type guest struct {
 
 	resumedAt time.Time // when it was last resumed after a failed write
 
+	clockAttempts int // left to set its clock, which is behind
+
 	sharedCPUs []int // host CPUs that it may have been confined to; nil: all
 	confined   bool  // that is certain
 }

@@ -381,6 +381,7 @@ func (a *Agent) runGuest(ctx context.Context, j job, s *sight) verdict {
 	if s.executing() {
 		s.guest.runs(s.vm, s.domain.StartedAt, now)
 		a.tellLocks(s)
+		s.noteStoppedClock()
 		again, err := a.settlePause(ctx, s)
 		if err != nil {
 			return verdict{err: err}
@@ -392,7 +393,8 @@ func (a *Agent) runGuest(ctx context.Context, j job, s *sight) verdict {
 			return verdict{err: err, after: again}
 		}
 		if !waitsForSpace(s) || s.pauseWanted() {
-			return verdict{after: a.reopen(ctx, s)}
+			reopenAfter := a.reopen(ctx, s)
+			return verdict{after: cmp.Or(a.syncClock(ctx, s), reopenAfter)}
 		}
 		return verdict{err: a.resumeGuest(ctx, s), after: resumeAgain}
 	}

@@ -380,6 +380,7 @@ func (a *Agent) continueGuest(ctx context.Context, o *operation, spec plugins.Sn
 		}
 	}
 	o.loads = o.task.Name
+	o.guest.clockAttempts = clockAttemptsMax
 	err = a.tryStart(within, o.sight, func(_ context.Context, domain plugins.DomainSpec) (err error) {
 		if a.apart(func() { err = a.config.Snapshots.StartSnapshot(within, domain, spec) }); err != nil {
 			return err
