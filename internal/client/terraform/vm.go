@@ -117,7 +117,7 @@ func (r *request) instance(ctx context.Context, vm *api.VM) (*api.Instance, erro
 	if !exists {
 		instance = &api.Instance{State: api.InstancePending}
 	}
-	if instance.State == api.InstancePending && !vm.On() && instance.Recovery == nil {
+	if instance.State == api.InstancePending && !vm.On() && !instance.KeepsDisks() {
 		instance.State = api.InstanceStopped
 	}
 	if instance.Owner == "" {

@@ -41,7 +41,7 @@ func (r *vmRow) state() string {
 
 // unplacedAndOff reports whether the VM needs no node until it is started.
 func (r *vmRow) unplacedAndOff() bool {
-	return !r.On() && (r.Instance == nil || r.Instance.State == api.InstancePending && r.Instance.Recovery == nil)
+	return !r.On() && (r.Instance == nil || r.Instance.State == api.InstancePending && !r.Instance.KeepsDisks())
 }
 
 func (r *vmRow) node() string {

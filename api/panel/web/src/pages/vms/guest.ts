@@ -40,7 +40,8 @@ export class Guests {
 export function stateOf({ vm, instance }: Guest, silent = unreachable.nodes): string {
   if (silent.has(instance?.owner ?? '')) return 'unknown'
   if (instance?.migration) return 'migrating'
-  return instance?.state ?? (vm.power === 'off' ? 'stopped' : 'pending')
+  const state = instance?.state ?? 'pending'
+  return state === 'pending' && vm.power === 'off' && !instance?.recovery?.unfenced ? 'stopped' : state
 }
 
 export function stateText(guest: Guest): string {
