@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/dns/guest"
 )
 
 // replicationGrace is how far a node may be behind. Reports are cached, so those about a busy zone are never quite current.
@@ -25,6 +26,7 @@ type zoneJudge struct {
 	*service.Report
 	servers    []nameServer
 	unreported string // a node of which it is not known whether it serves
+	down       string // an unreachable node, which may have been a server
 	zone       *api.DNSZone
 	state      *api.DNSState
 }
@@ -34,6 +36,7 @@ func judgeZones(r *service.Report) {
 	for node := range fsm.Nodes.All(r.View) {
 		switch host, answered := r.Hosts[node.Name]; {
 		case r.Down(node.Name):
+			j.down = node.Name
 		case !answered:
 			j.unreported = node.Name
 		case host.DNS != nil:
@@ -100,10 +103,27 @@ func (j *zoneJudge) judgeServing(c *service.Condition) {
 		c.OK("zone %s is served by %d nodes", domain, len(j.servers)).At(j.servers[0].at)
 	case j.unreported != "":
 		c.Unreported(j.unreported)
+	case j.down != "" && j.onlyForGuests():
+		c.Unreported(j.down)
+	case j.onlyForGuests():
+		c.OK("zone %s is served only to guests, because no node has dns_listen", domain)
 	default:
 		c.Fail("zone %s is not served, because no reachable node has dns_listen in its agent.hcl", domain)
 		c.Manually("Set dns_listen in agent.hcl on at least one node, and restart its agent.")
 	}
+}
+
+// guestZones has the zones that guests resolve through their node, by domain.
+type guestZones map[string]*api.DNSZone
+
+// onlyForGuests reports whether guests resolve the zone, and none of its settings is meant for other clients.
+func (j *zoneJudge) onlyForGuests() bool {
+	z := j.zone
+	if z.DNSSEC || len(z.Nameservers)+len(z.Notify)+len(z.AllowTransfer)+len(z.Keys) > 0 {
+		return false
+	}
+	zones := service.Shared(j.Report, func(r *service.Report) guestZones { return guest.ResolvedZones(r.View) })
+	return zones[z.Domain] != nil
 }
 
 // unhealthyChecks lists the results for a secondary, unless a node has found it healthy.

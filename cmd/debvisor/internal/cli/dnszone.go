@@ -243,7 +243,7 @@ func (a *app) showDNSStatus(status *api.DNSStatus) {
 	var problems []string
 	for _, z := range status.Zones {
 		if len(z.Servers) == 0 {
-			z.Servers = []api.DNSServerStatus{{State: "not served", Problem: "no node serves DNS; set dns_listen in agent.hcl"}}
+			z.Servers = []api.DNSServerStatus{{State: "not served", Problem: "no node serves DNS, except to guests; set dns_listen in agent.hcl"}}
 		}
 		for _, s := range z.Servers {
 			addresses := strings.Join(s.Addresses, ",")

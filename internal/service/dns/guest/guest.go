@@ -163,3 +163,12 @@ func mayQuery(network *api.Network, z *api.DNSZone) bool {
 	}
 	return len(z.AllowQuery) == 0
 }
+
+// ResolvedZones returns the zones that the guests of any network may query, by domain.
+func ResolvedZones(view *fsm.View) map[string]*api.DNSZone {
+	all := map[string]*api.DNSZone{}
+	for network := range fsm.Networks.All(view) {
+		maps.Copy(all, zonesOf(view, network))
+	}
+	return all
+}
