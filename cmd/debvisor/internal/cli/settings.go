@@ -81,10 +81,28 @@ func (a *app) objectToEdit(ctx context.Context, c *client.Client, n *noun[anyObj
 		return object, nil
 	}
 	stored, err := n.get(ctx, c, a.scope(n.kind), name, client.ReadOptions{})
+	if api.CodeOf(err) == api.CodeNotFound {
+		return builtinToEdit(ctx, c, n.kind.Name, name, err)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return stored.typed(n.kind)
+}
+
+// builtinToEdit returns a built-in object, or else notFound. It has no revision, so saving it creates the object that replaces it.
+func builtinToEdit(ctx context.Context, c *client.Client, kind, name string, notFound error) (api.Object, error) {
+	switch kind {
+	case api.KindAlertRule:
+		return alertRules().get(ctx, c, "", name, client.ReadOptions{})
+	case api.KindRunbook:
+		book, err := runbooks().get(ctx, c, "", name, client.ReadOptions{})
+		if err != nil {
+			return nil, err
+		}
+		return &book.Runbook, nil
+	}
+	return nil, notFound
 }
 
 func applySettingFlags(cmd *cobra.Command, object api.Object, given []settingFlag) (api.Object, error) {

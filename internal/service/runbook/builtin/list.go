@@ -74,7 +74,8 @@ func precedence(book *api.Runbook) int {
 
 // Advice is a runbook's advice about one object.
 func Advice(book *api.Runbook, kind, key string) string {
-	if book.Modified != 0 || key == "" || !strings.HasSuffix(book.Advice, "NAME") {
+	original := builtin(book.Name) // an edited copy keeps its placeholders
+	if original == nil || original.Advice != book.Advice || key == "" || !strings.HasSuffix(book.Advice, "NAME") {
 		return book.Advice
 	}
 	tenant, name := api.SplitKey(key)
