@@ -64,12 +64,12 @@ func newTutorial(t *testing.T) *tutorial {
 	hosts, key := makeHub(t, 3)
 	u := &tutorial{supervised: &supervised{site: hosts, supervisors: make([]*harness.Process, 3)}, home: filepath.Dir(key)}
 	u.unseen = map[string]string{
-		"debvisor cluster status":    `(?s)(\nnode\d[^\n]* (leader|voter) .*){3}`,
-		"debvisor node list -o wide": `(?s)(\nnode\d[^\n]*  watchdog.*){3}`,
-		"debvisor vm list -o wide":   `web +running.* yes`,
-		"debvisor backup status":     `web.* protected`,
-		"debvisor vm list":           `web +running +node[12]`,
-		"debvisor alert list":        `node-down`,
+		"debvisor cluster status":              `(?s)(\nnode\d[^\n]* (leader|voter) .*){3}`,
+		"debvisor node list --columns fencing": `(?s)(\nnode\d[^\n]*  watchdog.*){3}`,
+		"debvisor vm list -o wide":             `web +running.* yes`,
+		"debvisor backup status":               `web.* protected`,
+		"debvisor vm list":                     `web +running +node[12]`,
+		"debvisor alert list":                  `node-down`,
 	}
 	for i := range 3 {
 		hosts.plug(i)

@@ -47,6 +47,8 @@ type noun[R any] struct {
 	more func(ctx context.Context, c *client.Client, tenant string, rows []R) error
 	// hidden selects the rows that only wide tables and programs list; nil: none.
 	hidden func(row *R) bool
+	// order sorts the rows of a list; nil: as the server does.
+	order func(x, y R) int
 	// details renders what show prints below the fields; nil: nothing.
 	details func(ctx context.Context, a *app, c *client.Client, row *R, o client.ReadOptions) string
 
@@ -174,11 +176,16 @@ func parseLabels(cmd *cobra.Command, pairs []string) (map[string]string, error) 
 
 func (n *noun[R]) listCommand(a *app) *cobra.Command {
 	var s selection
+	var layout listLayout
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List " + n.many,
 		Example: fmt.Sprintf("  debvisor %s list -o wide\n  debvisor %s list --watch\n  debvisor %s list -o json", n.word, n.word, n.word),
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			n, err := n.arranged(a, cmd, layout)
+			if err != nil {
+				return err
+			}
 			o, err := s.options(cmd, a.scope(n.kind))
 			if err != nil {
 				return err
@@ -209,15 +216,22 @@ func (n *noun[R]) listCommand(a *app) *cobra.Command {
 	}
 	s.flags(cmd, n.kind.TenantScope)
 	s.regionFlag(cmd)
+	layout.flags(cmd)
 	return cmd
 }
 
-// complete adds to the rows what a table of 80 columns has no room for.
+// complete adds to the rows what a table of 80 columns has no room for, and sorts them.
 func (n *noun[R]) complete(ctx context.Context, a *app, c *client.Client, o client.ListOptions, rows []R) error {
-	if n.more == nil || a.format == formatTable || o.At != 0 || o.Stale || len(rows) == 0 {
-		return nil
+	needed := a.format != formatTable || n.order != nil
+	if n.more != nil && needed && o.At == 0 && !o.Stale && len(rows) > 0 {
+		if err := n.more(ctx, c, tenantOf(o), rows); err != nil {
+			return err
+		}
 	}
-	return n.more(ctx, c, tenantOf(o), rows)
+	if n.order != nil {
+		slices.SortStableFunc(rows, n.order)
+	}
+	return nil
 }
 
 // tenantOf is the tenant of a list, or "*" for all.
