@@ -557,7 +557,8 @@ func (a *app) afterApply(ctx context.Context, c *client.Client, p *proposal, wai
 			return err
 		}
 	} else if len(problems) == 0 {
-		a.printf("done: %d changed\n", done.Changed)
+		shown := slices.DeleteFunc(slices.Clone(p.Differences), func(d spec.Difference) bool { return d.Action == spec.None })
+		a.printf("done: %d changed\n", len(shown)) // as in the plan, which also counts the volumes of deleted VMs
 		a.showOutputs(p.Outputs)
 	}
 	return errors.Join(problems...)

@@ -181,12 +181,26 @@ func (a *app) showChange(c *api.Change) {
 	case "delete":
 		mark, color = "-", colorDelete
 	}
+	var task api.Task
+	if c.Kind == api.KindTask && c.Action() == "create" && json.Unmarshal(c.After, &task) == nil {
+		a.showNewTask(&task)
+		return
+	}
 	a.paint(color, mark+" "+subject(c, " "))
 	if c.Action() == "delete" {
 		return
 	}
 	for _, f := range fieldChanges(c.Before, c.After) {
 		a.paint(color, "    "+spec.RenderField(c.Kind, c.Action(), f))
+	}
+}
+
+// showNewTask shows what a task would do, without the fields that track its progress.
+func (a *app) showNewTask(task *api.Task) {
+	a.paint(colorCreate, strings.TrimSpace(fmt.Sprintf("+ task %s %s", task.Verb, task.Object)))
+	for _, f := range fieldChanges(nil, task.Args) {
+		f.Field = "args." + f.Field
+		a.paint(colorCreate, "    "+spec.RenderField(api.KindTask, spec.Create, f))
 	}
 }
 

@@ -35,6 +35,12 @@ func clusterStatusCommand(a *app) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show quorum, HA status and the health of each node",
+		Long: `Shows quorum, HA status and the health of each node.
+
+The term counts the elections of a leader, and the index counts the entries in
+the cluster's log. A node's epoch counts its registrations with the cluster.
+Its fencing class is A (watchdog and storage), B (watchdog), C (storage) or
+D (none: its VMs fail over only once a BMC or you confirm that it is off).`,
 		Example: "  debvisor cluster status\n  debvisor cluster status -o json | jq -r .leader",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {

@@ -47,7 +47,18 @@ var flagHints = map[string]string{
 	"vm set --tags": "vm label", "vm set --name": "vm rename", "vm set --cdrom": "vm cdrom insert", "vm set --firewall": "vm nic set",
 	"vm set --protection": "vm protect", "vm migrate --target": "--to", "backup-store create --dir": "--url",
 	"tenant create --quota-vms": "tenant set", "tenant create --quota-cpus": "tenant set", "tenant create --quota-memory": "tenant set",
+	"vm create --onboot": onBootHint, "vm set --onboot": onBootHint, "vm create --autostart": onBootHint, "vm set --autostart": onBootHint,
 }
+
+const onBootHint = "vm start: a VM that is on starts again with its host"
+
+// driverHints are storage drivers of other hypervisors, with their counterparts.
+var driverHints = map[string]string{
+	"nfs": mountHint, "cifs": mountHint, "cephfs": mountHint,
+	"ceph": "use --driver rbd", "lvmthin": "use --driver lvm-thin", "zfspool": "use --driver zfs",
+}
+
+const mountHint = "mount the share at the same path on every host, then run: debvisor pool create NAME --path PATH --shared"
 
 // argumentHints are for commands that take as a flag what qm takes as one more argument.
 var argumentHints = map[string]string{"vm disk resize": "--size", "vm migrate": "--to"}

@@ -182,6 +182,9 @@ func createPoolCommand(a *app) *cobra.Command {
 			_ = cmd.RegisterFlagCompletionFunc("node", a.completeNames(nodes()))
 		},
 		build: func(context.Context, *cobra.Command, *client.Client) (*api.Pool, error) {
+			if hint := driverHints[p.Driver]; hint != "" {
+				return nil, api.Invalid("driver", "there is no driver %s", p.Driver).Do("%s", hint)
+			}
 			// A flag of another driver is refused with the pool, not left out in silence.
 			if p.Driver == api.PoolRBD || len(ceph.Monitors) > 0 || ceph.CephPool+ceph.Namespace+ceph.User+ceph.Keyring != "" {
 				p.RBD = &ceph

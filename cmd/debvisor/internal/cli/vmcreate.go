@@ -116,8 +116,8 @@ func (f *vmFlags) flags(a *app, cmd *cobra.Command) {
 	s.StringSliceVar(&f.networks, "network", nil, "network to connect to, or none; may be repeated (default: the default network)")
 	s.StringSliceVar(&f.firewalls, "firewall", nil, "firewall to apply to the VM's interfaces; may be repeated")
 	s.StringVar(&f.vm.Firmware, "firmware", "", "firmware: bios (default) or uefi")
-	s.StringVar(&f.vm.HA, "ha", "", "high availability (HA) mode: none (default), lease (watchdog fencing) or storage (storage "+
-		"fencing); fencing is untested on real hardware")
+	s.Var((*haMode)(&f.vm.HA), "ha", "high availability (HA) mode: none or off (default), lease or on (watchdog fencing) "+
+		"or storage (storage fencing); fencing is untested on real hardware")
 	s.StringVar(&f.vm.Placement.Node, "node", "", "pin the VM to this node")
 	s.BoolVar(&f.off, "off", false, "create the VM without starting it")
 	tuningFlags(cmd, &f.vm)

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
@@ -14,7 +16,7 @@ type haFlags struct {
 
 func (f *haFlags) flags(cmd *cobra.Command) {
 	s := cmd.Flags()
-	s.StringVar(&f.ha, "ha", "", "high availability (HA) mode: none (default), lease (watchdog fencing) "+
+	s.Var((*haMode)(&f.ha), "ha", "high availability (HA) mode: none or off (default), lease or on (watchdog fencing) "+
 		"or storage (storage fencing); lease takes effect at the next migration, and storage at the next start")
 	s.StringVar(&f.group, "group", "", "HA group; after a host failure, its VMs restart one at a time, highest priority first")
 	s.IntVar(&f.restart.Attempts, "restart-attempts", 0,
@@ -50,4 +52,17 @@ func (f *haFlags) edit(cmd *cobra.Command, vm *api.VM) {
 	if vm.Restart = &next; next == (api.Restart{}) {
 		vm.Restart = nil
 	}
+}
+
+// haMode is the value of --ha, which also takes on and off.
+type haMode string
+
+func (m *haMode) String() string { return string(*m) }
+
+func (*haMode) Type() string { return "string" }
+
+func (m *haMode) Set(text string) error {
+	aliases := map[string]string{api.SwitchOn: api.HALease, api.SwitchOff: api.HANone}
+	*m = haMode(cmp.Or(aliases[text], text))
+	return nil
 }

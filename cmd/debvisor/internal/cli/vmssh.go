@@ -25,6 +25,7 @@ const (
 	leaseGrace  = 45 * time.Second // after a start, for the guest to take the address that the cluster assigned
 	bootPeriod  = 5 * time.Minute  // after a start, in which sshd may not listen yet
 	sshAttempts = 60               // one per second, during bootPeriod
+	sshFailed   = 255              // exit status of ssh for its own errors
 )
 
 // What may be passed to ssh. Neither can begin an option, or mean anything to the shell that runs a jump.
@@ -151,9 +152,10 @@ account on the node.`,
 			if err != nil {
 				return err
 			}
-			if argv = append(argv, args[1:]...); !f.print {
-				return a.runSSH(argv)
+			if !f.print {
+				return a.runSSH(argv, args[1:])
 			}
+			argv = append(argv, args[1:]...)
 			words := []string{"ssh"}
 			for _, arg := range argv {
 				words = append(words, shellQuote(arg))
@@ -289,11 +291,15 @@ func isThisMachine(ctx context.Context, host string) bool {
 }
 
 // runSSH runs ssh on this terminal. It takes no context, because Ctrl-C belongs to ssh.
-func (a *app) runSSH(argv []string) error {
-	cmd := exec.Command("ssh", argv...) // #nosec G204 -- the user's own client; see arguments
+func (a *app) runSSH(argv, command []string) error {
+	cmd := exec.Command("ssh", slices.Concat(argv, command)...) // #nosec G204 -- the user's own client; see arguments
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.in, a.out, a.errOut
 	err := cmd.Run()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		if at := slices.Index(argv, "-J"); at >= 0 && exit.ExitCode() == sshFailed {
+			a.notef("ssh went through the jump host %s. You need an SSH account there, and its host key in known_hosts; "+
+				"log in to it once, or use --jump USER@HOST", argv[at+1])
+		}
 		return &exitError{status: max(exit.ExitCode(), statusError)}
 	} else if err != nil {
 		return fmt.Errorf("run ssh: %w; install an OpenSSH client", err)
