@@ -225,6 +225,7 @@ async function scheduleJob() {
   await inspect('job-schedule')
   await click('Continue')
   await page.reload()
+  await field('Verb').fill('restart')
   await click('Add to VMs')
   await field('VMs: key 1').fill('app')
   await field('VMs: value 1').fill('shop')
@@ -232,7 +233,7 @@ async function scheduleJob() {
   await submit('Create job', 'job-work')
   await at('Done')
   const job = await read('/v1/jobs/weekly')
-  assert.deepEqual([job.cron, job.time_zone, job.action.verb], ['30 3 * * Sun', 'Asia/Tokyo', 'snapshot'])
+  assert.deepEqual([job.cron, job.time_zone, job.action.verb], ['30 3 * * Sun', 'Asia/Tokyo', 'restart'])
   await main.locator('time').first().waitFor()
   await inspect('job-done')
 }

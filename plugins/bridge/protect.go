@@ -137,7 +137,7 @@ func (n *Network) followsLocked(ctx context.Context) error {
 		r.follows = nil
 	case api.CodeOf(err) == api.CodeUnavailable:
 		r.follows = err
-	case !strings.Contains(err.Error(), "ct state"): // nft quotes a rule that the kernel refuses; a timeout must not block guests
+	case !strings.Contains(plugins.Complaint(err), "ct state"): // nft quotes a refused rule; a timeout must not block guests
 		return err
 	default:
 		r.follows = errNoTracking

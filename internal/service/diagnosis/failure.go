@@ -135,7 +135,7 @@ func (q *inquiry) addSymptoms() {
 		q.addRuns(o)
 	case *api.JobRun:
 		if api.RunEnded(o.State) && o.State != api.RunDone {
-			q.symptom(runFact(q.main, o), o.EndedAt)
+			q.symptom(runFact(q.main, job.Shared(q.view, o)), o.EndedAt)
 		}
 	case *api.Task:
 		if o.Error != nil {
@@ -226,7 +226,7 @@ func (q *inquiry) addRuns(j *api.Job) {
 	if last == nil || last.State == api.RunDone {
 		return
 	}
-	q.symptom(runFact(q.main, last), last.EndedAt)
+	q.symptom(runFact(q.main, job.Shared(q.view, last)), last.EndedAt)
 	if last.Exit == exitNotFound {
 		q.add(scoreDetail, about(api.FactState, q.main, "exit code %d usually means that the command was not found", exitNotFound))
 	}

@@ -55,13 +55,15 @@ func For(view *fsm.View, a *api.Alert) (chosen *api.Runbook) {
 			chosen = book
 		}
 	}
-	if chosen != nil || fsm.Runbooks.Get(view, a.Rule) != nil {
-		return chosen
+	if chosen == nil && fsm.Runbooks.Get(view, a.Rule) == nil {
+		chosen = builtin(a.Rule)
 	}
-	if chosen = builtin(a.Rule); chosen != nil {
-		chosen.Advice = Advice(chosen, a.Kind, a.Object)
+	if chosen == nil {
+		return nil
 	}
-	return chosen
+	answer := *chosen
+	answer.Advice = Advice(chosen, a.Kind, a.Object)
+	return &answer
 }
 
 func precedence(book *api.Runbook) int {
