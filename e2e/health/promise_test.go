@@ -40,6 +40,7 @@ func promises() []promise {
 		nodePromises(),
 		updatePromises(),
 		networkPromises(),
+		nodeSupportPromises(),
 		adoptionPromises(),
 		standbyPromises(),
 		jobPromises(),
