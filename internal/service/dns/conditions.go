@@ -2,13 +2,14 @@ package dns
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
-	"github.com/debvisor/debvisor/internal/service/dns/guest"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/guestzones"
 )
 
 // replicationGrace is how far a node may be behind. Reports are cached, so those about a busy zone are never quite current.
@@ -116,14 +117,21 @@ func (j *zoneJudge) judgeServing(c *service.Condition) {
 // guestZones has the zones that guests resolve through their node, by domain.
 type guestZones map[string]*api.DNSZone
 
+func findGuestZones(r *service.Report) guestZones {
+	all := guestZones{}
+	for network := range fsm.Networks.All(r.View) {
+		maps.Copy(all, guestzones.Of(network, fsm.DNSZones.Prefix(r.View, network.Tenant+"/")))
+	}
+	return all
+}
+
 // onlyForGuests reports whether guests resolve the zone, and none of its settings is meant for other clients.
 func (j *zoneJudge) onlyForGuests() bool {
 	z := j.zone
 	if z.DNSSEC || len(z.Nameservers)+len(z.Notify)+len(z.AllowTransfer)+len(z.Keys) > 0 {
 		return false
 	}
-	zones := service.Shared(j.Report, func(r *service.Report) guestZones { return guest.ResolvedZones(r.View) })
-	return zones[z.Domain] != nil
+	return service.Shared(j.Report, findGuestZones)[z.Domain] != nil
 }
 
 // unhealthyChecks lists the results for a secondary, unless a node has found it healthy.

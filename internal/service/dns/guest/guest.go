@@ -12,7 +12,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/panics"
+	"github.com/debvisor/debvisor/internal/service/dns/lib/guestzones"
 	"github.com/debvisor/debvisor/internal/service/dns/server"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -131,44 +131,9 @@ func addressOf(key string) netip.AddrPort {
 	return netip.AddrPortFrom(ip, portFirst+binary.BigEndian.Uint16(sum[3:])%portCount)
 }
 
-// zonesOf returns the zones that a network's guests may query, by domain. An isolated network of one node has no name server
-// unless a zone lists it, because a guest with a second interface might prefer that server to one that resolves every name.
 func zonesOf(view *fsm.View, network *api.Network) map[string]*api.DNSZone {
-	if network == nil || !network.Local() || len(network.Subnets) == 0 {
+	if network == nil {
 		return nil
 	}
-	zones := map[string]*api.DNSZone{}
-	wanted := network.Driver == api.NetworkNAT || network.SpansCluster()
-	for z := range fsm.DNSZones.Prefix(view, network.Tenant+"/") {
-		if mayQuery(network, z) && !strings.Contains(z.Domain, "/") { // dnsmasq cannot express the slash of RFC 2317
-			zones[z.Domain] = z
-			wanted = wanted || slices.Contains(z.Networks, network.Name)
-		}
-	}
-	if !wanted {
-		return nil
-	}
-	return zones
-}
-
-// mayQuery requires a whole subnet in allow_query, because the guests of a network cannot be distinguished.
-func mayQuery(network *api.Network, z *api.DNSZone) bool {
-	for _, text := range z.AllowQuery {
-		allowed, _ := netip.ParsePrefix(text) // an invalid prefix contains nothing
-		for _, subnet := range network.Prefixes() {
-			if allowed.Bits() <= subnet.Bits() && allowed.Contains(subnet.Addr()) {
-				return true
-			}
-		}
-	}
-	return len(z.AllowQuery) == 0
-}
-
-// ResolvedZones returns the zones that the guests of any network may query, by domain.
-func ResolvedZones(view *fsm.View) map[string]*api.DNSZone {
-	all := map[string]*api.DNSZone{}
-	for network := range fsm.Networks.All(view) {
-		maps.Copy(all, zonesOf(view, network))
-	}
-	return all
+	return guestzones.Of(network, fsm.DNSZones.Prefix(view, network.Tenant+"/"))
 }
