@@ -47,7 +47,9 @@ func TestTheGuestClockIsSetAfterAPauseAndARollback(t *testing.T) {
 			h.resumeWeb(id)
 			h.until("the clock is set after the resume", func(*fsm.View) bool { return clock.calls.Swap(0) > 0 })
 			h.task("t2", api.TaskSnapshotRevert, "web", `{"name":"one"}`)
-			h.untilTask("t2", api.TaskDone)
+			if task := h.leadTask("t2"); task.State != api.TaskDone {
+				t.Fatalf("the rollback is %s: %v", task.State, task.Error)
+			}
 			h.until("the clock is set after the rollback", func(*fsm.View) bool { return clock.calls.Load() > 0 })
 		})
 	}

@@ -184,6 +184,10 @@ func obeysDenyRule(t *testing.T, kind api.Kind, fields string) {
 	path := "/v1/" + kind.Plural + "/node1"
 	s.want(201, "PUT", path, object)
 	denied := s.f.Index()
+	if kind.Name == api.KindForward { // it is hidden with its VM
+		ada(404, "PATCH", path, objectJSON(kind, fields, "dev"))
+		s.want(200, "PATCH", path, objectJSON(kind, fields, "dev"))
+	}
 	ada(200, "PATCH", path, objectJSON(kind, fields, "dev"))
 	ada(403, "PATCH", path, object)
 	ada(403, "POST", "/v1/revert/"+kind.Name+"/node1", fmt.Sprintf(`{"to":%d}`, denied))
