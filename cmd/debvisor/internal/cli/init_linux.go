@@ -254,13 +254,21 @@ func (a *app) showFounded(f *founded, keyFile string) error {
 	} else {
 		a.printf("admin key: written to %s\n", f.KeyFile)
 	}
-	a.printf("start this node:\n  systemctl enable --now debvisor    # or: debvisor agent\n")
+	a.printf("start this node:\n%s\n", startHint(configDefault))
 	if f.Token != "" {
 		a.printf("on the next host, within %v:\n  debvisor join %s@%s\n", api.JoinTokenLife, f.Token, f.Address)
 	}
 	a.printf("to use the CLI from any host:\n  export DEBVISOR_ADDR=%s DEBVISOR_CACERT=%s DEBVISOR_KEY_FILE=%s\n",
 		f.Address, shellQuote(f.CAFile), shellQuote(cmp.Or(f.KeyFile, "FILE")))
 	return nil
+}
+
+// startHint is the command that starts a node with this configuration. The agent reports a file that it cannot read.
+func startHint(configFile string) string {
+	if config, err := node.LoadConfig(configFile); err == nil && config.CheckSupervised() == nil {
+		return "  systemctl enable --now debvisor-supervisor debvisor"
+	}
+	return "  systemctl enable --now debvisor    # or: debvisor agent"
 }
 
 func joinCommand(a *app) *cobra.Command {
@@ -284,7 +292,7 @@ cluster can impersonate it. Afterwards, run "debvisor agent".`,
 			if start {
 				return a.startNode(cmd.Context(), p)
 			}
-			a.notef("next:\n  systemctl enable --now debvisor    # or: debvisor agent")
+			a.notef("next:\n%s", startHint(configDefault))
 			return nil
 		},
 	}
@@ -349,8 +357,7 @@ and each node reclaims its own once it runs again.`,
 			if start {
 				return a.startNode(cmd.Context(), p)
 			}
-			a.notef("next:\n  systemctl enable --now debvisor    # or: debvisor agent\n  debvisor node token                # for each " +
-				"additional host")
+			a.notef("next:\n%s\n  debvisor node token                # for each additional host", startHint(configDefault))
 			return nil
 		},
 	}

@@ -1,0 +1,16 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestTheStartHintNamesTheSupervisorOfANodeWithAWatchdog(t *testing.T) {
+	t.Parallel()
+	const sim = "hypervisor = \"sim\"\n"
+	for config, want := range map[string]bool{sim: false, sim + `sim { watchdog = "3s" }`: true} {
+		if hint := startHint(writeFile(t, config)); strings.Contains(hint, "debvisor-supervisor") != want {
+			t.Errorf("%s: got %s", config, hint)
+		}
+	}
+}
