@@ -1,0 +1,147 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm/fsmtest"
+	"github.com/debvisor/debvisor/internal/service/runbook/builtin"
+)
+
+func commandTree() *cobra.Command {
+	return rootCommand(newApp(strings.NewReader(""), io.Discard, io.Discard, func(string) string { return "" }))
+}
+
+func TestEveryQuotedCommandParses(t *testing.T) {
+	t.Parallel()
+	messages := sourceMessages(t, "../../../..")
+	view := fsmtest.NewMachine().FSM.Read()
+	for _, rule := range api.BuiltinAlertRules() {
+		messages["runbook "+rule.Name] = []string{builtin.Get(view, rule.Name).Advice}
+	}
+	root := commandTree()
+	count := 0
+	for file, texts := range messages {
+		for _, text := range texts {
+			for _, q := range quotationsIn(text) {
+				count++
+				if err := q.check(root); err != nil {
+					t.Errorf("%s: debvisor %s: %v", file, strings.Join(q.words, " "), err)
+				}
+			}
+		}
+	}
+	t.Logf("checked %d quotations", count)
+	if count < 1000 {
+		t.Error("the search has missed most of the source")
+	}
+}
+
+func TestMistakesInQuotedCommandsAreFound(t *testing.T) {
+	t.Parallel()
+	root := commandTree()
+	for message, wrong := range map[string]bool{
+		"run: debvisor vm start %s, and wait":          false,
+		"debvisor manages it":                          false,
+		`use "debvisor vm start" for that`:             false,
+		"run: debvisor node drain %s on another host":  false,
+		"run: debvisor vn start web":                   true,
+		"run: debvisor vm strat web":                   true,
+		"run: debvisor vm start":                       true,
+		"run: debvisor vm start web --now":             true,
+		"run: debvisor vm migrate web --to":            true,
+		"run: debvisor cluster arm %s":                 true,
+		"it shows in debvisor vm list --no-such-thing": true,
+	} {
+		if err := quotationsIn(message)[0].check(root); (err != nil) != wrong {
+			t.Errorf("%s: got %v", message, err)
+		}
+	}
+}
+
+// check parses a quotation without running it. Values are not checked, because most are placeholders.
+func (q quotation) check(root *cobra.Command) error {
+	cmd, rest, err := root.Find(q.withoutSuffixes())
+	if err != nil {
+		return err
+	}
+	if cmd.HasSubCommands() && len(rest) > 0 && strings.Contains(rest[0], computedText) {
+		return nil
+	}
+	args, flags, err := splitQuotedFlags(cmd, rest)
+	isGroup := cmd == root || cmd.Annotations[groupAnnotation] != ""
+	switch {
+	case err != nil:
+		return err
+	case !q.marked && (cmd == root || !isGroup): // where prose goes on, the arguments cannot be counted
+		return nil
+	case isGroup && len(args) > 0:
+		return fmt.Errorf("unknown command %q", args[0])
+	case slices.Contains(flags, "help") || !q.toRun && len(args) == 0:
+		return nil
+	}
+	return checkQuotedArgs(cmd, args, flags, q.toRun)
+}
+
+// withoutSuffixes drops computed text at the end of the last word, which adds optional flags such as the tenant.
+func (q quotation) withoutSuffixes() []string {
+	words := slices.Clone(q.words)
+	last := len(words) - 1
+	if word := strings.TrimRight(words[last], computedText); word != "" && !strings.HasSuffix(word, "-") {
+		words[last] = word
+	}
+	return words
+}
+
+func splitQuotedFlags(cmd *cobra.Command, words []string) (args, flags []string, _ error) {
+	cmd.InitDefaultHelpFlag()
+	for i := 0; i < len(words) && !slices.Contains(proseWords, words[i]); i++ {
+		name, _, hasValue := strings.Cut(words[i], "=")
+		if name == "--" {
+			return append(args, words[i+1:]...), flags, nil
+		}
+		if !strings.HasPrefix(name, "-") || name == "-" {
+			args = append(args, words[i])
+			continue
+		}
+		if strings.Contains(name, computedText) {
+			break
+		}
+		flag := cmd.Flags().Lookup(name[2:])
+		if len(name) == 2 {
+			flag = cmd.Flags().ShorthandLookup(name[1:])
+		}
+		if flag == nil {
+			return nil, nil, fmt.Errorf("unknown flag %s", name)
+		}
+		flags = append(flags, flag.Name)
+		if flag.NoOptDefVal == "" && !hasValue {
+			i++
+		}
+		if i == len(words) {
+			return nil, nil, fmt.Errorf("flag %s needs a value", name)
+		}
+	}
+	return args, flags, nil
+}
+
+// checkQuotedArgs marks the flags as given, because some stand in for arguments.
+func checkQuotedArgs(cmd *cobra.Command, args, flags []string, complete bool) error {
+	mark := func(given bool) {
+		for _, name := range flags {
+			cmd.Flags().Lookup(name).Changed = given
+		}
+	}
+	mark(true)
+	defer mark(false)
+	if err := cmd.ValidateArgs(args); err != nil || !complete {
+		return err
+	}
+	return cmd.ValidateRequiredFlags()
+}
