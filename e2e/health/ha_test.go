@@ -32,6 +32,13 @@ func protectWeb(w *world) {
 	}
 }
 
+// guardWeb plays the agent between two runs of the guest.
+func guardWeb(w *world) {
+	i := w.webInstance()
+	w.do(fsm.GuardInstance.Entry(fsm.InstanceGuard{VM: i.Name, Gen: i.Gen, Node: i.Owner, Epoch: i.OwnerEpoch,
+		VMRevision: fsm.VMs.Get(w.view(), web).Modified, NodeRevision: fsm.Nodes.Get(w.view(), i.Owner).Modified}))
+}
+
 func haPromise() promise {
 	addStandby := run("vm set web --standby-rpo 1m").then(func(w *world) {
 		w.placeStandby()
@@ -46,6 +53,11 @@ func haPromise() promise {
 			w.addDiskToWeb()
 			rebootNode2(api.HostClassD)(w)
 		}, byHand("watchdog", rebootNode2(api.HostClassB)).next(addStandby)},
+		{"HA was enabled while it ran", func(w *world) {
+			w.editWeb(func(vm *api.VM) { vm.HA = api.HANone })
+			rebootNode2(api.HostClassB)(w)
+			w.editWeb(func(vm *api.VM) { vm.HA = api.HALease })
+		}, agreeing("may reboot").run("vm restart web").then(forTask(api.TaskRestart, guardWeb))},
 		{"unsaved TPM state", func(w *world) { w.saveTPM("the keys are locked") }, byHand("unlocked", func(w *world) { w.saveTPM("") })},
 		{"ISO on one node", (*world).insertISO, byHand("Free space", func(w *world) { w.storeISO("node1") })},
 		{"no room", func(w *world) { w.noFailover = func(*api.Instance) string { return "no node has enough memory" } },

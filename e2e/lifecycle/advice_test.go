@@ -17,8 +17,11 @@ const (
 )
 
 var (
-	// onlyLooks matches advice that changes nothing.
+	// onlyLooks matches a command that changes nothing.
 	onlyLooks = regexp.MustCompile(`^(why|doctor|diagnose|health)\b|^\S+ (list|show|status|stats|copies|verify|wait)\b|--(plan|help)\b`)
+	// precautions are the codes whose advice prepares for the next disaster, and brings no VM back.
+	precautions = []string{api.EventHANotReady, api.EventCopiesOnOneHost, api.EventRPOMissed, api.EventRecoveryNotReady,
+		api.EventFailoverFailed}
 	// namedCommand matches a command in a refusal, with the region that it is for.
 	namedCommand = regexp.MustCompile(`(?:in region (\S+): )?debvisor ([a-z][^;,\n]*)`)
 )
@@ -36,8 +39,8 @@ func (w *world) followAdvice(r *region, checks func()) {
 			fail("the advice does not recover a VM", "%s: %s\n%s\n%s", broken.rule, broken.detail, r.Run("health"), w.plans)
 		}
 		for _, c := range r.failing() {
-			line := strings.TrimPrefix(c.Next, "debvisor ")
-			if !onlyLooks.MatchString(line) && time.Since(followed[line]) > adviceAgain {
+			line := strings.TrimPrefix(c.Advice.Command, "debvisor ")
+			if line != "" && !slices.Contains(precautions, c.Code) && time.Since(followed[line]) > adviceAgain {
 				w.note("# health: %s", c.Reason)
 				w.obey(r, line, adviceDepth)
 				followed[line] = time.Now()

@@ -29,8 +29,9 @@ type Briefings struct {
 }
 
 type briefing struct {
-	at    time.Time
-	facts []api.DiagnosisFact
+	at        time.Time
+	facts     []api.DiagnosisFact
+	condition *service.Condition // behind the alert; nil: it is about a metric
 }
 
 // Prepare diagnoses the most urgent alert that has no recent diagnosis, and reports whether there was one.
@@ -40,7 +41,7 @@ func (b *Briefings) Prepare(observer service.Caller, view *fsm.View) bool {
 	if name == "" {
 		return false
 	}
-	prepared := briefing{at: now}
+	prepared := briefing{at: now, condition: conditionBehind(observer, view, fsm.Alerts.Get(view, name))}
 	if d, err := Diagnose(observer, view, api.KindAlert, name); err == nil {
 		prepared.facts = slices.DeleteFunc(d.Facts, func(f api.DiagnosisFact) bool { return f.Text == d.Summary })
 	}
@@ -48,6 +49,18 @@ func (b *Briefings) Prepare(observer service.Caller, view *fsm.View) bool {
 	defer b.mu.Unlock()
 	b.byAlert[name] = prepared
 	return true
+}
+
+func conditionBehind(observer service.Caller, view *fsm.View, a *api.Alert) *service.Condition {
+	if a.Labels["event"] == "" {
+		return nil
+	}
+	for _, c := range observer.Services().ConditionsOf(observer.Evidence(observer.Context(), view), a.Kind, a.Object) {
+		if c.Code == a.Labels["event"] && c.State == api.ConditionFailing && api.MatchLabels(a.Labels, c.Labels) {
+			return c
+		}
+	}
+	return nil
 }
 
 // next forgets the alerts that are no longer wanted, and prefers a new alert to a refresh.
@@ -141,6 +154,9 @@ func (b *Briefings) brief(reader service.Caller, view *fsm.View, route *api.Aler
 	b.mu.Unlock()
 	if reader.Now().Sub(known.at) > 2*briefingRefresh { // from an earlier term as the leader
 		return out
+	}
+	if known.condition != nil && known.condition.VisibleTo(reader) {
+		out.Advice = known.condition.AdviceText()
 	}
 	for _, f := range known.facts {
 		if len(out.Facts) < briefingFactsMax && Visible(reader, view, &f) && fitsAudience(route, a, &f) {

@@ -45,11 +45,9 @@ func adviseFencing(view *fsm.View, c *service.Condition, vm *api.VM, i *api.Inst
 	case vm.HA == api.HALease && node.Guard(vm.HA) == "":
 		c.Manually("Give node %s a working watchdog: add a watchdog block to its agent.hcl, start debvisor-supervisor, "+
 			"and restart its agent.", node.Name).See("doctor")
-	case vm.HA == api.HALease && len(fsm.LocalVolumes(view, vm)) > 0:
-		c.Do("vm migrate %s --copy-storage", vm.Name)
-	case vm.HA == api.HALease: // only an assignment or a migration puts a VM under the lease
-		c.Do("vm migrate %s", vm.Name)
-	case node.Guard(vm.HA) == "" || node.UnfencedDisk(vm, volume) != "":
+	case vm.HA == api.HALease && view.ClusterVersion() < fsm.VersionGuardAtStart:
+		c.Manually("Migrate the VM to another node with a watchdog, which puts it under that node's lease.")
+	case vm.HA == api.HAStorage && (node.Guard(vm.HA) == "" || node.UnfencedDisk(vm, volume) != ""):
 		c.Manually("Move all of the VM's volumes to a pool that supports fencing, or use ha = lease with a watchdog.")
 	default:
 		c.Manually("Choose a time at which the guest may reboot.").Do("vm restart %s", vm.Name)

@@ -81,7 +81,7 @@ export async function data<T>(call: Promise<{ data?: T }>): Promise<T> {
 
 /** A change as data, so that a dialog can plan it, show it as a command, and send it. */
 export interface Change {
-  method: 'POST' | 'PUT' | 'DELETE'
+  method: 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   path: string // with its names in it, as /v1/vms/web/stop
   query?: Record<string, string>
   body?: unknown

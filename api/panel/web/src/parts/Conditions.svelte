@@ -1,9 +1,11 @@
 <script lang="ts">
+  import { act } from '$/act/act.svelte'
   import { localTimes } from '$/format'
   import t from '$/texts/en/health'
+  import Button from './Button.svelte'
   import State from './State.svelte'
   import Time from './Time.svelte'
-  import { type Condition, toneOfCondition } from './condition'
+  import { type Condition, repairOf, toneOfCondition } from './condition'
 
   let { conditions, link }: { conditions: readonly Condition[]; link?: (condition: Condition) => string | undefined } = $props()
 </script>
@@ -11,11 +13,14 @@
 <ul>
   {#each conditions as condition, i (i)}
     {@const href = link?.(condition)}
+    {@const repair = repairOf(condition)}
     <li>
       <State tone={toneOfCondition(condition)} text={condition.not_set_up ? t.notSetUp : (t.states[condition.state] ?? condition.state)} />
       <div>
         {#if href}<a {href}>{localTimes(condition.reason)}</a>{:else}{localTimes(condition.reason)}{/if}
+        {#if condition.advice?.manual}<p>{condition.advice.manual}</p>{/if}
         <p class="soft">
+          {#if repair}<Button onclick={() => act(repair)}>{repair.verb}</Button>{/if}
           {#if condition.next}<code>{condition.next}</code>{/if}
           {#if condition.observed_at}<span>{t.evidence} <Time at={condition.observed_at} /></span>{/if}
         </p>

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { type Condition, withoutEffects } from './condition'
+import { type Condition, repairOf, withoutEffects } from './condition'
 
 it('omits only what a listed failure explains', () => {
   const all = [
@@ -9,4 +9,15 @@ it('omits only what a listed failure explains', () => {
     { kind: 'vm', name: 'db', state: 'unknown', caused_by: 'node/node3' },
   ] as Condition[]
   expect(withoutEffects(all).map(({ name }) => name)).toEqual(['node2', 'web', 'db'])
+})
+
+it('offers a repair only for advice that is a request', () => {
+  const advice = { manual: 'Free space.', command: 'debvisor backup create db --store vault --tenant shop' }
+  expect(repairOf({ name: 'db', advice } as Condition)).toBeUndefined()
+
+  const action = { label: 'Back up now', method: 'POST', path: '/v1/vms/db/backup', tenant: 'shop', body: '{"store":"vault"}' }
+  expect(repairOf({ name: 'db', advice: { ...advice, action } } as Condition)).toMatchObject({
+    about: advice.manual,
+    steps: [{ change: { method: 'POST', path: action.path, query: { tenant: 'shop' }, body: { store: 'vault' } } }],
+  })
 })

@@ -1,4 +1,6 @@
-import type { Objects } from '../api/client'
+import type { Act } from '../act/act.svelte'
+import type { Change, Objects } from '../api/client'
+import t from '../texts/en/health'
 import type { Tone } from './tone'
 
 export type Condition = Objects['Condition']
@@ -13,4 +15,21 @@ export function toneOfCondition(condition: Condition): Tone {
 export function withoutEffects(conditions: readonly Condition[]): Condition[] {
   const failed = new Set(conditions.filter(({ state }) => state === 'failing').map(({ kind, name }) => `${kind}/${name}`))
   return conditions.filter(({ state, caused_by }) => state !== 'unknown' || !failed.has(caused_by ?? ''))
+}
+
+/** repairOf is the dialog behind the button of a condition whose advice is an API request. */
+export function repairOf({ advice, name }: Condition): Act | undefined {
+  if (!advice?.action) return undefined
+  const { label, method, path, tenant, body } = advice.action
+  const change: Change = { method: method as Change['method'], path }
+  if (tenant) change.query = { tenant }
+  if (body) change.body = JSON.parse(body)
+  return {
+    title: `${label}: ${name}`,
+    about: advice.manual,
+    verb: label,
+    done: t.requested,
+    steps: [{ name, change }],
+    command: () => advice.command?.split(' ').slice(1),
+  }
 }

@@ -20,3 +20,4 @@ export default {
   evidence: 'Evidence:',
   more: (n: number) => `Show more (${n})`,
 }
+  requested: 'Repair requested',
