@@ -37,7 +37,7 @@ func (b backend) Seal(context.Context, string, string, []byte) (fsm.SecretStore,
 }
 
 func (b backend) Preview(_ context.Context, plan string, _ api.FailoverArgs) (*api.FailoverPreview, error) {
-	return &api.FailoverPreview{Plan: plan, From: "here", To: "far", AtStake: time.Minute}, nil
+	return &api.FailoverPreview{Plan: plan, Mode: api.FailoverTest, From: "here", To: "far", AtStake: time.Minute}, nil
 }
 
 func (b backend) Scan(ctx context.Context, _ string, _ vuln.Query) (api.VulnScan, error) {

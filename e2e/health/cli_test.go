@@ -3,11 +3,13 @@ package health_test
 import (
 	"context"
 	"encoding/pem"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,10 +22,10 @@ const commandTimeout = 2 * time.Minute
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// cli runs the real program against the world, and confirms its questions. It waits for no task, because time stands still.
+// cli runs the real program against the world, and confirms its questions. It waits for no task.
 func (w *world) cli(args ...string) string {
 	w.Helper()
-	server := httptest.NewTLSServer(w.api)
+	server := httptest.NewTLSServer(w.handler())
 	defer server.Close()
 	ca := w.writeFile("ca.pem", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
 	env := []string{"HOME=" + w.home, "DEBVISOR_ADDR=" + server.Listener.Addr().String(), "DEBVISOR_CACERT=" + ca,
@@ -35,6 +37,19 @@ func (w *world) cli(args ...string) string {
 		}
 	}
 	return w.execute(env, args)
+}
+
+func (w *world) handler() http.Handler {
+	if !w.cliWaits {
+		return w.api
+	}
+	var turn sync.Mutex
+	return http.HandlerFunc(func(answer http.ResponseWriter, r *http.Request) {
+		turn.Lock()
+		defer turn.Unlock()
+		w.settle()
+		w.api.ServeHTTP(answer, r)
+	})
 }
 
 func (w *world) execute(env, args []string) string {

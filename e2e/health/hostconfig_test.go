@@ -52,6 +52,7 @@ func withHostConfig(w *world) {
 }
 
 func withHostNetwork(w *world) {
+	w.cliWaits = true
 	w.must(fsm.HostNetworks.Put(&api.HostNetwork{Meta: named("node3"), Interfaces: []api.HostInterface{{Name: "eth0"}}}))
 	hostAgents{}.play(w)
 }

@@ -116,8 +116,8 @@ func (w *world) openFormerCopy() fsm.PointReport {
 func noNodeForStandby() fault {
 	return fault{"its node is down, and no other suits", func(w *world) {
 		w.do(fsm.ScheduleNode.Entry(fsm.NodeSchedule{Node: "node1", Unschedulable: true}))
-		w.silent["node3"] = true
-	}, byHand("Bring node node3 back", reconnect)}
+		w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node3", Epoch: w.epoch("node3")}))
+	}, byHand("Bring node node3 back", func(w *world) { w.register("node3") })}
 }
 
 func TestNoSyncIsAdvisedForAStandbyThatNoNodeTakes(t *testing.T) {

@@ -54,6 +54,7 @@ type world struct {
 	classes     map[string]string // fencing classes with which nodes register
 	usesButtons bool              // advice is followed as in the panel
 	sawButton   bool
+	cliWaits    bool // commands have no --no-wait, so time passes with each of their requests
 
 	mu        sync.Mutex
 	refusals  map[string]error        // by receiver

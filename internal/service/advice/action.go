@@ -19,7 +19,7 @@ var actions = []struct{ command, label, method, path, body string }{
 	{"debvisor backup-store check $1", "Check store", http.MethodPost, "backup_stores/$1/maintain", `{}`},
 	{"debvisor backup-store gc $1", "Collect garbage", http.MethodPost, "backup_stores/$1/maintain", `{"gc":true}`},
 	{"debvisor backup-store scrub $1", "Scrub store", http.MethodPost, "backup_stores/$1/maintain", `{"scrub":true}`},
-	{"debvisor cluster arm", "Enable failover", http.MethodPatch, "configs/" + api.ConfigName, `{"failover_off":null}`},
+	{"debvisor cluster arm", "Enable failover", http.MethodPatch, "config/" + api.ConfigName, `{"failover_off":null}`},
 	{"debvisor host-config promote $1", "Resume rollout", http.MethodPost, "host_configs/$1/promote", ""},
 	{"debvisor job execute $1", "Run now", http.MethodPost, "jobs/$1/execute", ""},
 	{"debvisor node power $1", "Check BMC", http.MethodPost, "nodes/$1/power/status", ""},
@@ -32,7 +32,7 @@ var actions = []struct{ command, label, method, path, body string }{
 	{"debvisor vm resume $1", "Resume", http.MethodPost, "vms/$1/resume", ""},
 	{"debvisor vm set $1 --standby-rpo 1m", "Add standby", http.MethodPatch, "vms/$1", `{"standby":{"rpo_ns":60000000000}}`},
 	{"debvisor vm start $1", "Start", http.MethodPost, "vms/$1/start", ""},
-	{"debvisor vuln feed update", "Update feed", http.MethodPost, "vuln-feed/update", ""},
+	{"debvisor vuln feed update", "Update feed", http.MethodPost, "vuln-feed/update", `{}`},
 }
 
 // actionOf returns nil for a command that is not in the table, or that has placeholders.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -14,8 +15,15 @@ import (
 	"github.com/debvisor/debvisor/internal/service/runbook/builtin"
 )
 
-func commandTree() *cobra.Command {
-	return rootCommand(newApp(strings.NewReader(""), io.Discard, io.Discard, func(string) string { return "" }))
+// incompleteQuotations says why a file may quote a command that does not parse.
+var incompleteQuotations = map[[2]string]string{
+	{"plugins/backupstore/backend.go", "backup-store gc"}:        "the agent appends the name of the store",
+	{"agent/backup/restore.go", "backup restore § --salvage §§"}: "the last part consists of flags",
+}
+
+// commandTree builds the branch of a command, or without words the whole tree.
+func commandTree(words ...string) *cobra.Command {
+	return rootFor(newApp(strings.NewReader(""), io.Discard, io.Discard, func(string) string { return "" }), words)
 }
 
 func TestEveryQuotedCommandParses(t *testing.T) {
@@ -23,7 +31,9 @@ func TestEveryQuotedCommandParses(t *testing.T) {
 	messages := sourceMessages(t, "../../../..")
 	view := fsmtest.NewMachine().FSM.Read()
 	for _, rule := range api.BuiltinAlertRules() {
-		messages["runbook "+rule.Name] = []string{builtin.Get(view, rule.Name).Advice}
+		if book := builtin.Get(view, rule.Name); book != nil {
+			messages["runbook "+rule.Name] = []string{book.Advice}
+		}
 	}
 	root := commandTree()
 	count := 0
@@ -31,8 +41,9 @@ func TestEveryQuotedCommandParses(t *testing.T) {
 		for _, text := range texts {
 			for _, q := range quotationsIn(text) {
 				count++
-				if err := q.check(root); err != nil {
-					t.Errorf("%s: debvisor %s: %v", file, strings.Join(q.words, " "), err)
+				line := strings.Join(q.words, " ")
+				if err := q.check(root); err != nil && incompleteQuotations[[2]string{file, line}] == "" {
+					t.Errorf("%s: debvisor %s: %v", file, line, err)
 				}
 			}
 		}
@@ -71,15 +82,15 @@ func (q quotation) check(root *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if cmd.HasSubCommands() && len(rest) > 0 && strings.Contains(rest[0], computedText) {
+	if cmd == root && !q.marked || cmd.HasSubCommands() && len(rest) > 0 && strings.Contains(rest[0], computedText) {
 		return nil
 	}
-	args, flags, err := splitQuotedFlags(cmd, rest)
+	args, flags, err := q.splitFlags(cmd, rest)
 	isGroup := cmd == root || cmd.Annotations[groupAnnotation] != ""
 	switch {
 	case err != nil:
 		return err
-	case !q.marked && (cmd == root || !isGroup): // where prose goes on, the arguments cannot be counted
+	case !q.marked: // where prose goes on, the arguments cannot be counted
 		return nil
 	case isGroup && len(args) > 0:
 		return fmt.Errorf("unknown command %q", args[0])
@@ -99,7 +110,7 @@ func (q quotation) withoutSuffixes() []string {
 	return words
 }
 
-func splitQuotedFlags(cmd *cobra.Command, words []string) (args, flags []string, _ error) {
+func (q quotation) splitFlags(cmd *cobra.Command, words []string) (args, flags []string, _ error) {
 	cmd.InitDefaultHelpFlag()
 	for i := 0; i < len(words) && !slices.Contains(proseWords, words[i]); i++ {
 		name, _, hasValue := strings.Cut(words[i], "=")
@@ -124,22 +135,28 @@ func splitQuotedFlags(cmd *cobra.Command, words []string) (args, flags []string,
 		if flag.NoOptDefVal == "" && !hasValue {
 			i++
 		}
-		if i == len(words) {
+		if i == len(words) && q.toRun {
 			return nil, nil, fmt.Errorf("flag %s needs a value", name)
 		}
 	}
 	return args, flags, nil
 }
 
-// checkQuotedArgs marks the flags as given, because some stand in for arguments.
+// checkQuotedArgs sets the flags on a copy of the command, because some stand in for arguments.
 func checkQuotedArgs(cmd *cobra.Command, args, flags []string, complete bool) error {
-	mark := func(given bool) {
-		for _, name := range flags {
-			cmd.Flags().Lookup(name).Changed = given
-		}
+	if cmd.ValidateArgs(args) == nil && cmd.ValidateRequiredFlags() == nil {
+		return nil
 	}
-	mark(true)
-	defer mark(false)
+	path := strings.Fields(cmd.CommandPath())[1:]
+	cmd, _, err := commandTree(path...).Find(path)
+	if err != nil {
+		return err
+	}
+	for _, name := range flags {
+		flag := cmd.Flag(name)
+		flag.Changed = true
+		_ = flag.Value.Set(cmp.Or(flag.NoOptDefVal, "a=b")) // numbers keep their defaults, and replace no argument
+	}
 	if err := cmd.ValidateArgs(args); err != nil || !complete {
 		return err
 	}

@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/debvisor/debvisor/api"
 )
 
 // computedText stands for a part of a message that is only known when it is printed.
@@ -40,7 +42,7 @@ func sourceMessages(t *testing.T, root string) map[string][]string {
 			return nil
 		}
 		source, err := os.ReadFile(filepath.Join(root, path))
-		if err != nil || !bytes.Contains(source, []byte("debvisor")) {
+		if err != nil || !mayQuoteCommands(source) {
 			return err
 		}
 		if kind == ".go" {
@@ -58,14 +60,19 @@ func sourceMessages(t *testing.T, root string) map[string][]string {
 	return messages
 }
 
+func mayQuoteCommands(source []byte) bool {
+	return slices.ContainsFunc([]string{"debvisor ", "Condition", "service.Report", "BackupVerdict"}, func(sign string) bool {
+		return bytes.Contains(source, []byte(sign))
+	})
+}
+
 // goMessages joins concatenated literals, and completes the commands of conditions, which omit the program's name.
 func goMessages(source []byte) (messages []string, _ error) {
 	file, err := parser.ParseFile(token.NewFileSet(), "", source, parser.SkipObjectResolution)
 	if err != nil {
 		return nil, err
 	}
-	judges := bytes.Contains(source, []byte("Condition")) || bytes.Contains(source, []byte("service.Report"))
-	judges = judges && judgeSource.Match(source)
+	judges := judgeSource.Match(source)
 	joined := map[ast.Node]bool{}
 	for node := range ast.Preorder(file) {
 		switch node := node.(type) {
@@ -127,10 +134,11 @@ type quotation struct {
 }
 
 var (
-	programName = regexp.MustCompile("(^|[\\s\"`(])debvisor ")
-	shellWord   = regexp.MustCompile(`^ +((?:[^\s'"]*=)?(?:'[^']*'|"[^"]*")|\$\([^)]*\)|[^\s"` + "`" + `;()|<>#&]+)`)
-	instruction = regexp.MustCompile(`(: |(^|\n)  +)$`)
-	mention     = regexp.MustCompile("([\"`(]|\\b([Rr]un|[Ss]ee) )$")
+	programName  = regexp.MustCompile("(^|[\\s\"`(])debvisor ")
+	continuation = regexp.MustCompile(` *\\\n *`)
+	shellWord    = regexp.MustCompile(`^ ((?:[^\s'"]*=)?(?:'[^']*'|"[^"]*")|\$\([^)]*\)|[^\s"` + "`" + `;()|<>#&[]+)`)
+	instruction  = regexp.MustCompile(`(: |(^|\n)  +)$`)
+	mention      = regexp.MustCompile("([\"`(]|\\b([Rr]un|[Ss]ee) )$")
 	// proseWords end a command inside a sentence.
 	proseWords = strings.Fields("a after again and as at before first for from if in instead is on once or so the then there to when with")
 )
@@ -140,7 +148,8 @@ func quotationsIn(message string) (found []quotation) {
 	if !strings.Contains(message, "debvisor ") {
 		return nil
 	}
-	message = strings.ReplaceAll(formatVerb.ReplaceAllString(message, computedText), "\\\n", " ")
+	message = api.Reword(formatVerb.ReplaceAllString(message, computedText))
+	message = continuation.ReplaceAllString(message, " ")
 	for _, at := range programName.FindAllStringSubmatchIndex(message, -1) {
 		before := message[:at[3]]
 		rest := message[at[1]-1:]

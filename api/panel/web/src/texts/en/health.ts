@@ -18,6 +18,6 @@ export default {
   },
   checking: 'Checking...',
   evidence: 'Evidence:',
+  requested: 'Repair requested',
   more: (n: number) => `Show more (${n})`,
 }
-  requested: 'Repair requested',

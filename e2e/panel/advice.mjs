@@ -1,0 +1,33 @@
+// The button for the advice of a condition: node advice.mjs, with the settings that advice_test.go gives it.
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { inspect as inspectPage, laptop, watch } from './faults.mjs'
+import { button, go, launch, open, require, shots, signInWithKey } from './parts.mjs'
+
+const browser = await launch()
+const page = await open(browser, { viewport: laptop })
+await signInWithKey(page)
+await page.evaluate(readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8'))
+const faults = watch(page)
+
+const main = page.locator('main')
+const dialog = page.getByRole('dialog')
+const inspect = (name) => inspectPage(page, faults, join(shots, name))
+
+try {
+  await go(page, '/')
+  await main.getByText(/Finish the work for which failover was disabled/).waitFor()
+  await inspect('advice')
+  await button(main, 'Enable failover').click()
+  await dialog.getByText(/a new switch/).first().waitFor()
+  await inspect('plan')
+  await button(dialog, 'Enable failover').click()
+  await dialog.waitFor({ state: 'hidden' })
+  await button(main, 'Enable failover').waitFor({ state: 'hidden' })
+} catch (cause) {
+  faults.add(page.url(), cause.stack)
+  await page.screenshot({ path: join(shots, 'failed.png') })
+}
+await browser.close()
+for (const [what, where] of faults.all) console.log(`FAULT ${where}: ${what}`)
+process.exitCode = faults.all.size ? 1 : 0
