@@ -18,8 +18,8 @@ import (
 // What instances say of themselves.
 const (
 	unreachablePrefix = "the hypervisor cannot be reached: "
-	driftSelfOff      = "power: desired on, but the guest shut itself down; it stays off until you run: debvisor vm start"
-	driftPaused       = "state: desired running, but paused outside debvisor; resume it with: debvisor vm resume"
+	driftSelfOff      = "power: desired on, but the guest shut itself down; it stays off until you run: debvisor vm start NAME"
+	driftPaused       = "state: desired running, but paused outside debvisor; resume it with: debvisor vm resume NAME"
 	reasonShutdown    = "shutdown" // as every hypervisor names a guest's own end
 )
 

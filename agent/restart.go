@@ -53,7 +53,7 @@ func (a *Agent) resign(ctx context.Context, s *sight) (given bool, err error) {
 
 // resignText tells people why a guest stays off.
 func resignText(policy *api.Restart, why string) string {
-	const next = "; start it with: debvisor vm start"
+	const next = "; start it with: debvisor vm start NAME"
 	switch {
 	case policy.Attempts < 0:
 		return printable(why) + ", and its restart policy does not allow restarts" + next

@@ -35,7 +35,7 @@ func (m *maintenance) openStore(ctx context.Context) error {
 	}
 	if info.ID != m.state.StoreID || info.Epoch != m.state.Epoch {
 		return api.Errorf(api.CodeConflict, "its location holds a different store, or another cluster has taken it over").
-			Do("check its url; to take it back, run: debvisor backup-store attach %s --take-over", m.store.Name)
+			Do("check its url; to take it back, run: debvisor backup-store attach %s --recovery-key FILE --take-over", m.store.Name)
 	}
 	if err := m.replaceRecoveryKeys(ctx); err != nil {
 		return err
@@ -61,7 +61,7 @@ func (m *maintenance) create(ctx context.Context) error {
 			Do("choose an empty location, or run: debvisor backup-store attach %s --recovery-key FILE --take-over", m.store.Name)
 	case len(m.store.RecoveryKeys) == 0:
 		return api.Invalid("recovery_keys", "a new store needs recovery_keys").
-			Do("set them, or open an existing store with: debvisor backup-store attach %s", m.store.Name)
+			Do("set them, or open an existing store with: debvisor backup-store attach %s --recovery-key FILE", m.store.Name)
 	}
 	if problem, unsafe := m.checkLocation(); unsafe {
 		return api.Invalid("url", "%s", problem).Do("use a permanent directory on a mounted disk or share")

@@ -16,7 +16,7 @@ func (e Entry) Check(vm *api.VM) *api.Error {
 	}
 	if firmware := cmp.Or(vm.Firmware, "bios"); e.Firmware != "" && firmware != e.Firmware && vm.Boot == nil {
 		return api.Invalid("firmware", "is %s, but the image %s boots only with %s", firmware, e.Name, e.Firmware).
-			Do("set the firmware to %s, or import the publisher's %s build with: debvisor image create", e.Firmware, firmware)
+			Do("set the firmware to %s, or import the publisher's %s build with: debvisor image create NAME --url URL", e.Firmware, firmware)
 	}
 	if level := levelOf(vm.CPUModel); level != "" && level < e.CPULevel {
 		return api.Invalid("cpu_model", "is %s, but the image %s needs %s", vm.CPUModel, e.Name, e.CPULevel).

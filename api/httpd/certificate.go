@@ -90,7 +90,7 @@ func (x *exchange) certified() (known bool, refused error) {
 func badCertificate(serial string) *api.Error {
 	return api.Errorf(api.CodeUnauthenticated, "the certificate is revoked or expired, or its user may not sign in").
 		On(api.KindCertificate, serial).
-		Do("create a new one: debvisor certificate create")
+		Do("create a new one: debvisor certificate create --out FILE")
 }
 
 // principalOfCertificate is the user of a certificate that is good now and here.

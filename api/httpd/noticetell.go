@@ -290,7 +290,8 @@ func endingCertificates(view *fsm.View) (out []*told) {
 		n := &told{Notice: api.Notice{Time: c.NotAfter.Add(-c.NotAfter.Sub(c.CreatedAt) / 5), Event: api.NoticeCertificateEnd, Level: api.NoticeWarning, Kind: api.KindCertificate, Object: c.Name}}
 		ends := " expires " + c.NotAfter.UTC().Format(time.RFC3339)
 		if c.Role == api.CertificateUser {
-			n.to, n.own, n.Text, n.Next = fsm.UserPrincipal(c.Subject), true, "your certificate"+ends, "renew it: debvisor certificate renew"
+			n.to, n.own, n.Text, n.Next = fsm.UserPrincipal(c.Subject), true, "your certificate"+ends,
+				"renew it: debvisor certificate renew FILE"
 		} else {
 			n.Text, n.Next = "the certificate of node "+c.Node+ends+" and was not renewed",
 				"debvisor node renew "+c.Node+", and check the node's log"

@@ -260,7 +260,7 @@ func (l *Link) serveStats(_ context.Context, from Peer, _ json.RawMessage) (any,
 // refuse is the error for a peer that lacks a permission.
 func refuse(peer *api.Region, what string) error {
 	return api.Errorf(api.CodeForbidden, "the other region does not allow this one to %s", what).
-		Do("add %s there: debvisor region update %s --allow", what, peer.Name)
+		Do("add %s there: debvisor region update %s --allow PERMISSIONS", what, peer.Name)
 }
 
 func count(view *fsm.View, reader *api.Region) peering.RegionStats {

@@ -226,7 +226,7 @@ func (r *Repo) lockEnd() time.Time { return lockEnd(r.cfg.Now(), r.cfg.Lock) }
 func (r *Repo) writable() error {
 	if r.cfg.Epoch == 0 {
 		return api.Errorf(api.CodeForbidden, "the backup store is attached read-only").
-			Do("to write to it, run: debvisor backup-store attach %s --take-over", r.cfg.StoreName)
+			Do("to write to it, run: debvisor backup-store attach %s --recovery-key FILE --take-over", r.cfg.StoreName)
 	}
 	return nil
 }
@@ -246,7 +246,8 @@ func (r *Repo) checkEpoch(ctx context.Context) error {
 func (r *Repo) compareEpoch(stored uint64) error {
 	if stored != r.cfg.Epoch {
 		return api.Errorf(api.CodeConflict, "another cluster has taken over the backup store (writer epoch %d, expected %d)",
-			stored, r.cfg.Epoch).Do("to take it back, run: debvisor backup-store attach %s --take-over", r.cfg.StoreName)
+			stored, r.cfg.Epoch).
+			Do("to take it back, run: debvisor backup-store attach %s --recovery-key FILE --take-over", r.cfg.StoreName)
 	}
 	return nil
 }

@@ -117,7 +117,7 @@ func Init(ctx context.Context, b Backend, id string, keys api.BackupKeyring, rec
 	}
 	if config.ID != id {
 		return api.Errorf(api.CodeConflict, "this location already holds another backup store (ID %s)", config.ID).
-			Do("choose an empty location, or run: debvisor backup-store attach")
+			Do("choose an empty location, or run: debvisor backup-store attach NAME --recovery-key FILE")
 	}
 	if lock > 0 {
 		if err := b.Retain(ctx, configName, until); err != nil {

@@ -117,7 +117,7 @@ func saveDNSRecordCommand(a *app, cmd *cobra.Command) *cobra.Command {
 		}
 		if r.Modified != 0 && cmd.Name() == "create" && e.requestID == "" {
 			return api.Errorf(api.CodeConflict, "already exists").On(api.KindDNSRecord, api.Key(r.Tenant, r.Name)).
-				Do("to replace it, use: debvisor dns record set")
+				Do("to replace it, use: debvisor dns record set ZONE HOST TYPE VALUE")
 		}
 		err = e.save(ctx, c, r)
 		if err != nil && len(args) > 1 {

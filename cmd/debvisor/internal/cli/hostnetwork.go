@@ -287,7 +287,8 @@ func (o *networkOptions) passphrases(n *api.HostNetwork, known []api.HostInterfa
 
 func (o *networkOptions) writeBackend(n *api.HostNetwork, backend, dir string) error {
 	if abs, _ := filepath.Abs(dir); abs == "/" {
-		return &usageError{err: errors.New("--out / would change this host without a way back; use: debvisor host-network apply --local")}
+		return &usageError{err: errors.New("--out / would change this host without a way back; " +
+			"use: debvisor host-network apply --local -f FILE")}
 	}
 	passphrases, err := o.passphrases(n, nil)
 	if err != nil {

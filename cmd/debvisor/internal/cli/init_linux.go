@@ -138,7 +138,7 @@ The key and the token are shown only once. The token is valid for 15 minutes;
 			if f.Token, err = p.firstToken(cmd.Context(), a, network, pools); err != nil {
 				a.notef("could not create a join token: %s; once the node is running, run: debvisor node token", describe(err))
 				if network = nil; len(pools) > 0 {
-					a.notef("the profile's pools may be missing too; add them with: debvisor pool create")
+					a.notef("the profile's pools may be missing too; add them with: debvisor pool create NAME")
 				}
 			}
 			if subnet != noNetwork {

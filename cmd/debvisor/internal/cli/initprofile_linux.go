@@ -161,7 +161,7 @@ func probeStorage(ctx context.Context, argv ...string) (string, error) {
 		text := strings.TrimSpace(string(exit.Stderr))
 		err = errors.New(clean(text[strings.LastIndex(text, "\n")+1:]))
 	} else if errors.Is(err, exec.ErrNotFound) {
-		err = fmt.Errorf("%s is not installed (debvisor doctor names the packages)", argv[0])
+		err = fmt.Errorf("%s is not installed (for the packages, run debvisor doctor)", argv[0])
 	}
 	return string(out), cmp.Or(context.Cause(ctx), err)
 }

@@ -173,7 +173,8 @@ func signLicense(keyFile string, claims *api.LicenseClaims) (string, error) {
 	}
 	key, ok := parsed.(ed25519.PrivateKey)
 	if !ok {
-		return "", api.Invalid("--key", "%s is not an Ed25519 private key in PEM", keyFile).Do("create one with: debvisor license keygen")
+		return "", api.Invalid("--key", "%s is not an Ed25519 private key in PEM", keyFile).
+			Do("create one with: debvisor license keygen --out FILE")
 	}
 	options := (&jose.SignerOptions{}).WithType("JWT").WithHeader("kid", api.LicenseKeyID(key.Public().(ed25519.PublicKey)))
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: key}, options)

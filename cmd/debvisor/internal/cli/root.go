@@ -15,7 +15,7 @@ Getting started:
   debvisor join TOKEN@HOST  add another host, with the token that init printed
   debvisor agent            run the node; needed on every host
   debvisor apply -f FILE    create the VMs that an HCL file declares
-  debvisor dev              run a test cluster on a single host
+  debvisor dev --dir DIR    run a test cluster on a single host
 
 Most commands that change the cluster accept --plan for a dry run.
 

@@ -255,7 +255,7 @@ func (a *app) editSetting(kind string, o api.Object, setting spec.Setting, flag 
 		return nil, fmt.Errorf("%s needs a unit, e.g. %[1]sMiB", values[0])
 	}
 	if setting.Size() && kind == api.KindVolume && strings.HasPrefix(values[0], "+") {
-		return nil, errors.New("takes the new size; to add to the size, run: debvisor volume grow")
+		return nil, errors.New("takes the new size; to add to the size, run: debvisor volume grow NAME --size SIZE")
 	}
 	edited, err := setting.Edit(kind, o, values, false)
 	if _, isTime := errors.AsType[*time.ParseError](err); !isTime || setting.Block {

@@ -76,7 +76,7 @@ func (d *Daemon) readIdentity(ctx context.Context, view *fsm.View, name string) 
 		return nil, api.Errorf(api.CodeNotFound, "its location holds a different store").Do("check that the right share is mounted")
 	case state.Writable() && info.Epoch != state.Epoch:
 		return nil, api.Errorf(api.CodeConflict, "another cluster has taken it over").
-			Do("to take it back, run: debvisor backup-store attach %s --take-over", name)
+			Do("to take it back, run: debvisor backup-store attach %s --recovery-key FILE --take-over", name)
 	}
 	return backend, nil
 }

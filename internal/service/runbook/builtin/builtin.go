@@ -11,7 +11,7 @@ var builtins = []struct{ rule, command, advice string }{
 	{"node-down", "node list", "Check the host's power and network. Confirm that it is powered off only if you are certain."},
 	{"vm-down", "why vm/NAME", "Remove the cause that the diagnosis names, then start the VM."},
 	{"pool-filling", "pool stats NAME", "Delete unused snapshots, images and items in the trash, or add capacity."},
-	{"pool-full", "pool stats NAME", "Guests pause when they cannot write. Add capacity or move volumes now, or delete what you no longer need."},
+	{"pool-full", "pool stats NAME", "Guests pause when they cannot write. Add capacity, move volumes or delete unneeded data now."},
 	{"pool-full-soon", "trend analyze pool/NAME", "Find the volumes that grow, and add capacity before the pool is full."},
 	{"pool-unavailable", "pool show NAME", "Check the storage server, and the mount or device on the node."},
 	{"certificate-expiring", "node renew NAME", "Renew the node's certificate, or replace its browser certificate."},
