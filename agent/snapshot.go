@@ -124,7 +124,13 @@ func (a *Agent) keepState(ctx context.Context, o *operation, row *api.Snapshot) 
 		return a.dropState(ctx, o, row, spec, err)
 	}
 	o.step(ctx, 90, "recording the snapshot")
-	return a.proposeSnapshot(ctx, fsm.ReportSnapshot.Entry(report))
+	if err := a.proposeSnapshot(ctx, fsm.ReportSnapshot.Entry(report)); err != nil {
+		return err
+	}
+	if err := a.diskRecords.NoteSnapshot(report.Snapshot); err != nil {
+		a.log.Warn("cannot record a snapshot on this node yet", "snapshot", report.Snapshot, "error", err)
+	}
+	return nil
 }
 
 func (a *Agent) snapshotReport(o *operation, row *api.Snapshot) fsm.SnapshotReport {

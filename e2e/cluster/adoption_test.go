@@ -216,12 +216,12 @@ func TestSnapshotsOfRelease1SurviveARestoreAndAMigration(t *testing.T) {
 	})
 	run("cluster confirm-restore --yes")
 	waitRunning(t, c.Client(10*time.Second, first), "db", time.Minute)
-	run("vm migrate db --to node2 --copy-storage")
 	var snapshots []api.Snapshot
-	decode(t, run("vm snapshot list db -o json"), &snapshots)
-	if len(snapshots) != 1 {
-		t.Fatalf("got the snapshots %+v", snapshots)
-	}
+	harness.Until(t, time.Minute, "the snapshot is listed", func() (bool, string) {
+		decode(t, run("vm snapshot list db -o json"), &snapshots)
+		return len(snapshots) == 1, fmt.Sprint(snapshots)
+	})
+	run("vm migrate db --to node2 --copy-storage")
 	run("vm snapshot revert db %s --yes", snapshots[0].OwnName())
 	if got, err := sim.ReadVolume(onlyVolume(t, c.Nodes[1])); got != "in the snapshot" {
 		t.Errorf("after the rollback, the disk holds %q: %v", got, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -14,6 +15,8 @@ type clusterFile struct {
 	Name   string            `json:"name"`            // of this node
 	Hosts  map[string]string `json:"hosts"`           // names of the nodes that can have disks, by ID
 	Signed []string          `json:"signed,omitzero"` // domains that may have a DS record
+
+	RestoredTo time.Time `json:"restored_to,omitzero"` // as from fsm.RestoredTo
 }
 
 func checkClusterFile(f clusterFile) error {
@@ -35,10 +38,10 @@ func (k *Keeper) followCluster() error {
 	view := k.lock()
 	defer k.mu.Unlock()
 	id := fsm.Settings(view).ClusterID
-	if fsm.PendingRestore(view) != nil || !api.IsUUID(id) {
+	if fsm.PendingRestore(view) != nil || k.needsMarks(view) || !api.IsUUID(id) {
 		return nil
 	}
-	next := clusterFile{Name: k.node.Name(), Hosts: map[string]string{}}
+	next := clusterFile{Name: k.node.Name(), Hosts: map[string]string{}, RestoredTo: fsm.RestoredTo(view)}
 	for n := range fsm.Nodes.All(view) {
 		if !n.Witness {
 			next.Hosts[n.ID] = n.Name
@@ -50,7 +53,8 @@ func (k *Keeper) followCluster() error {
 		}
 	}
 	have := k.clusters.values[id]
-	if next.Name == have.Name && maps.Equal(next.Hosts, have.Hosts) && slices.Equal(next.Signed, have.Signed) {
+	sameHosts := next.Name == have.Name && maps.Equal(next.Hosts, have.Hosts)
+	if sameHosts && slices.Equal(next.Signed, have.Signed) && next.RestoredTo.Equal(have.RestoredTo) {
 		return nil
 	}
 	return k.clusters.put(id, next)

@@ -13,16 +13,17 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 )
 
-// lacksRecords reports whether the cluster was restored while this node kept no records, as on release 1.0.0. It needs k.mu.
-func (k *Keeper) lacksRecords(view *fsm.View) bool {
-	_, recorded := k.clusters.values[fsm.Settings(view).ClusterID]
-	return !recorded && !k.marked && (fsm.PendingRestore(view) != nil || !fsm.RestoredTo(view).IsZero())
+// needsMarks reports whether the cluster was restored or recovered since this node last recorded it. It needs k.mu.
+func (k *Keeper) needsMarks(view *fsm.View) bool {
+	known := k.clusters.values[fsm.Settings(view).ClusterID].RestoredTo
+	return !k.marked && (fsm.PendingRestore(view) != nil || !known.Equal(fsm.RestoredTo(view)))
 }
 
-// markUnsearched notes every volume of a node that lacks records, including those that may be adopted much later.
+// markUnsearched notes every volume of this node, including those that may be adopted much later. Their snapshots have no records
+// if the node ran release 1.0.0, was reinstalled, or lost power just as it took one.
 func (k *Keeper) markUnsearched(ctx context.Context) error {
 	view := k.lock()
-	needed := k.lacksRecords(view)
+	needed := k.needsMarks(view)
 	k.mu.Unlock()
 	if !needed {
 		return nil
@@ -57,7 +58,7 @@ func (k *Keeper) markUnsearched(ctx context.Context) error {
 func (k *Keeper) CheckListed(ctx context.Context, volumeID string) error {
 	view := k.lock()
 	_, doubtful := k.unsearched.values[volumeID]
-	doubtful = doubtful || k.lacksRecords(view)
+	doubtful = doubtful || k.needsMarks(view)
 	k.mu.Unlock()
 	if !doubtful {
 		return nil
@@ -80,7 +81,8 @@ func (k *Keeper) searchSnapshots(ctx context.Context) (failed error) {
 	view := k.lock()
 	ids := slices.Collect(maps.Keys(k.unsearched.values))
 	k.mu.Unlock()
-	if view.ClusterVersion() < fsm.VersionDiskRecords {
+	wait := fsm.PendingRestore(view)
+	if awaitsActivation(view) || wait != nil && len(wait.Awaited) > 0 { // another host of a shared pool may have their records
 		return nil
 	}
 	vms := map[string]*api.VM{}
@@ -128,6 +130,9 @@ func (k *Keeper) searchVM(ctx context.Context, view *fsm.View, vm *api.VM) error
 		}
 	}
 	for _, s := range found {
+		if k.hasSnapshot(s.ID) { // it returns with its name
+			continue
+		}
 		entry := fsm.ReturnSnapshot.Entry(fsm.SnapshotReturn{Node: k.node.Name(), Epoch: k.node.Epoch(), Snapshot: *s})
 		if err := k.report(ctx, entry); err != nil {
 			return err
@@ -144,6 +149,13 @@ func (k *Keeper) searchVM(ctx context.Context, view *fsm.View, vm *api.VM) error
 		}
 	}
 	return nil
+}
+
+func (k *Keeper) hasSnapshot(id string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	_, recorded := k.snapshots.values[id]
+	return recorded
 }
 
 // foundSnapshot gives a snapshot without a time the earliest possible one, in the order of its disk.

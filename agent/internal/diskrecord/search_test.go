@@ -40,3 +40,21 @@ func TestANodeWithoutRecordsFindsSnapshotsInItsVolumes(t *testing.T) {
 		t.Errorf("the volumes were searched again: %v", got)
 	}
 }
+
+func TestASnapshotThatWasNotRecordedInTimeIsFound(t *testing.T) {
+	t.Parallel()
+	for _, recovery := range []bool{false, true} {
+		w := newWorld(t, fsm.VersionMax)
+		backup := len(w.log)
+		w.takeSnapshot("recorded")
+		id := fsm.Snapshots.Get(w.view(), "default/db.recorded").ID
+		w.held = map[string][]plugins.StoredSnapshot{w.volume("db-root").ID: {{ID: id}, {ID: uuid(7)}}}
+		w.rewind(backup, recovery)
+		w.work()
+		for _, name := range []string{"recorded", "found-00000007"} {
+			if fsm.Snapshots.Get(w.view(), "default/db."+name) == nil {
+				t.Errorf("recovery: %t: %s is not among %v", recovery, name, w.snapshots())
+			}
+		}
+	}
+}

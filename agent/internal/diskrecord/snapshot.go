@@ -20,6 +20,16 @@ func (k *Keeper) syncSnapshots(ctx context.Context) error {
 	return failed
 }
 
+// NoteSnapshot records a snapshot that this node has just taken, without waiting for the next Sync.
+func (k *Keeper) NoteSnapshot(key string) error {
+	view := k.lock()
+	defer k.mu.Unlock()
+	if s := fsm.Snapshots.Get(view, key); s != nil && s.State == api.SnapshotReady {
+		return k.snapshots.put(s.ID, *s)
+	}
+	return nil
+}
+
 // followSnapshots keeps the record of a snapshot whose volume has left its VM, because a restore may undo that.
 func (k *Keeper) followSnapshots() (forgotten []api.Snapshot, failed error) {
 	view := k.lock()
