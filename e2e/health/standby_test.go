@@ -219,7 +219,8 @@ func TestPlansWarnOfWhatAStandbyWouldLose(t *testing.T) {
 		if err := json.Unmarshal(w.call("root", method, "/v1/"+path+"?plan=true", body), &plan); err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(strings.Join(plan.Notes, "\n"), api.PlanWarning+"vm web ") != warns {
+		atRisk := slices.ContainsFunc(plan.Risks, func(r api.Risk) bool { return r.Key == web })
+		if (atRisk || strings.Contains(strings.Join(plan.Notes, "\n"), api.PlanWarning+"vm web ")) != warns {
 			t.Errorf("%s %s: %q; want a warning: %t", path, body, plan.Notes, warns)
 		}
 	}
