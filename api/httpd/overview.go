@@ -103,7 +103,7 @@ func thinReserves(s *api.ClusterStatus) (out []api.Attention) {
 	if !one[0].Quorum {
 		warn("quorum is "+api.QuorumText(one), "bring the missing voters back online, or add nodes until there are three voters")
 	}
-	if one[0].NoRoom > 0 {
+	if one[0].NoRoom+one[0].NoRoomLocal > 0 {
 		warn(api.CapacityText(one), "add a node, or stop some VMs")
 	}
 	return out

@@ -73,7 +73,7 @@ func (c *Cluster) Fates(lost []string, confirmed bool, pace Pace) []api.Fate {
 		}
 		f.To, f.Survives, f.Order, f.After, f.Notice = to.row.Name, true, len(out)+1, starts.add(g.vm, to, begin), notice
 		out = append(out, f)
-	})
+	}, func() {})
 	return append(out, down...)
 }
 

@@ -52,10 +52,14 @@ func (c *Cluster) lacksRoom(vm *api.VM) bool {
 	if c.neededStandby(vm) != nil {
 		return r.eligibleBesides(nil)
 	}
-	if len(r.pins) > 0 || r.broken != "" {
+	return len(r.pins) == 0 && r.lacksOnlyRoom()
+}
+
+func (r *request) lacksOnlyRoom() bool {
+	if r.broken != "" {
 		return false
 	}
-	for _, h := range c.nodes {
+	for _, h := range r.c.nodes {
 		if isLive(r, h) && runsGuests(r, h) && isSchedulable(r, h) && isHealthy(r, h) {
 			return r.eligibleBesides(nil)
 		}

@@ -89,6 +89,7 @@ func (c *Cluster) eachLoss(carriers []*host, lost int, judge func([]*host)) {
 // judge imagines the loss of the hosts, and notes it if it is the worst so far.
 func (c *Cluster) judge(s *api.Survival, hosts []*host) {
 	var down []string
+	var local []*guest
 	noRoom := 0
 	anyone := func(*guest) bool { return true }
 	c.imagine(hosts, anyone, func(g *guest, to *host) {
@@ -97,8 +98,10 @@ func (c *Cluster) judge(s *api.Survival, hosts []*host) {
 		}
 		if to == nil && c.lacksRoom(g.vm) {
 			noRoom++
+		} else if to == nil {
+			local = append(local, g)
 		}
-	})
+	}, func() { s.NoRoomLocal = max(s.NoRoomLocal, c.withoutRoom(local)) })
 	s.NoRoom = max(s.NoRoom, noRoom)
 	if len(down) > s.VMs {
 		s.VMs, s.Down, s.Worst = len(down), down[:min(len(down), api.SurvivalDownMax)], nil
@@ -108,10 +111,34 @@ func (c *Cluster) judge(s *api.Survival, hosts []*host) {
 	}
 }
 
+// withoutRoom counts the guests on local disks that would not fit on the remaining nodes even if their disks were copied there.
+func (c *Cluster) withoutRoom(stranded []*guest) (count int) {
+	var placed []*guest
+	for _, g := range stranded {
+		r := c.newRequest(g.vm)
+		if len(r.pins) == 0 {
+			continue
+		}
+		r.pins = nil
+		if at := slices.IndexFunc(c.nodes, r.fits); at >= 0 {
+			g.host = c.nodes[at]
+			c.attach(g)
+			placed = append(placed, g)
+		} else if r.lacksOnlyRoom() {
+			count++
+		}
+	}
+	for _, g := range placed {
+		c.detach(g)
+	}
+	return count
+}
+
 // imagine loses the hosts, and places those anew that are to run there and that
 // leave them, the most important first. Told hears of each and its new host, nil
 // for none, while the picture is as it would be then; afterwards it is as it was.
-func (c *Cluster) imagine(hosts []*host, leaves func(g *guest) bool, told func(g *guest, to *host)) {
+// Done is called once all are placed.
+func (c *Cluster) imagine(hosts []*host, leaves func(g *guest) bool, told func(g *guest, to *host), done func()) {
 	var moved []*guest
 	for _, h := range hosts {
 		h.lost = true
@@ -141,6 +168,7 @@ func (c *Cluster) imagine(hosts []*host, leaves func(g *guest) bool, told func(g
 		c.attach(g)
 		placed = append(placed, g)
 	}
+	done()
 	for _, g := range placed {
 		c.detach(g)
 	}

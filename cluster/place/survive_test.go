@@ -182,3 +182,25 @@ func TestProtectionAndCapacityAreSeparate(t *testing.T) {
 		t.Errorf("full nodes: got %q", got)
 	}
 }
+
+func TestSpareCapacityCountsVMsOnLocalDisks(t *testing.T) {
+	t.Parallel()
+	for percent, want := range map[int64][2]int{20: {0, 0}, 40: {0, 1}, 80: {1, 2}} {
+		in := input(node("n1", voter), node("n2", voter), node("n3", voter))
+		for _, n := range in.Nodes {
+			key := api.Key("default", n.Name)
+			in.Volumes[key] = &api.Volume{Meta: api.Meta{Name: n.Name, Tenant: "default"}, Pool: "local", SizeBytes: api.GiB}
+			in.Replicas = append(in.Replicas, &api.Replica{Kind: api.KindVolume, Of: key, Node: n.Name, Pool: "local", State: api.ReplicaReady})
+			guest := vm(n.Name, disk(api.Disk{Volume: n.Name}))
+			guest.MemoryBytes = n.Capacity.MemoryBytes * percent / 100
+			in.VMs = append(in.VMs, place.Placed{VM: guest, Node: n.Name})
+		}
+		s := place.New(in).Survives()
+		if got := [2]int{s[0].NoRoomLocal, s[1].NoRoomLocal}; got != want || s[1].NoRoom != 0 {
+			t.Errorf("nodes that are %d%% full: got %+v, want %v", percent, s, want)
+		}
+		if text := api.CapacityText(s); strings.HasPrefix(text, "enough") != (want[0] == 0) {
+			t.Errorf("nodes that are %d%% full: got %q", percent, text)
+		}
+	}
+}

@@ -178,15 +178,37 @@ type survival struct {
 	memo   memo
 	answer []api.Survival
 	ha     api.Protection
+
+	members memberCounts // a change ends the pause, because the status lists the members beside the answer
+}
+
+type memberCounts struct{ all, voters, live, healthy int }
+
+func membersOf(view *fsm.View) (count memberCounts) {
+	for node := range fsm.Nodes.All(view) {
+		count.all++
+		if node.Voter {
+			count.voters++
+		}
+		if node.Lease == api.NodeLive {
+			count.live++
+		}
+		if node.Hypervisor.Healthy {
+			count.healthy++
+		}
+	}
+	return count
 }
 
 // of tells what the loss of nodes would do in the state of the view.
 func (s *survival) of(view *fsm.View) ([]api.Survival, api.Protection) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.memo.fresh() {
+	members := membersOf(view)
+	if s.memo.fresh() && members == s.members {
 		return s.answer, s.ha
 	}
+	s.members = members
 	s.memo.take(view)
 	picture := place.New(pictureOf(view))
 	s.answer, s.ha = picture.Survives(), picture.Protection()

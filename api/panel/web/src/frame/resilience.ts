@@ -25,12 +25,13 @@ export function factsOf(status: Status | undefined): Fact[] {
   const facts: Fact[] = [{ name: t.quorum, tone: one?.quorum ? 'good' : 'warn', text: one ? quorum(one) : t.alone, more: two ? quorum(two) : '' }]
   const ha = status.protection
   if (!ha) return facts
-  const room = (of: Objects['Survival']): string => t.ifFail(!of.known ? t.unknown : of.no_room ? t.noRoom(of.no_room) : t.enough, of.nodes)
+  const short = (of: Objects['Survival']): number => (of.no_room ?? 0) + (of.no_room_local ?? 0)
+  const room = (of: Objects['Survival']): string => t.ifFail(!of.known ? t.unknown : short(of) ? t.noRoom(short(of)) : t.enough, of.nodes)
   const standbys = ha.standbys && t.standbys(ha.standbys, (ha.loss_ns ?? 0) / 1e9)
   const bound = [standbys, ha.local_disks && t.localDisks(ha.local_disks), ha.restricted && t.restricted(ha.restricted)].filter(Boolean).join(', ')
   return [
     ...facts,
     { name: t.protection, tone: !ha.protected ? 'idle' : ha.protected < ha.vms ? 'warn' : 'good', text: t.protected(ha.protected, ha.vms), more: bound },
-    { name: t.capacity, tone: !one?.known ? 'idle' : one.no_room ? 'warn' : 'good', text: one ? room(one) : t.alone, more: two ? room(two) : '' },
+    { name: t.capacity, tone: !one?.known ? 'idle' : short(one) ? 'warn' : 'good', text: one ? room(one) : t.alone, more: two ? room(two) : '' },
   ]
 }
