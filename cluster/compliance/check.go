@@ -171,6 +171,8 @@ func (e *evidence) backups() (backups, restores api.ComplianceCheck) {
 		case problem != "":
 		case s.Test == nil:
 			problem = "no backup has been tested"
+		case s.Test.BootUnconfirmed():
+			problem = "its last restore test did not see the guest boot, which needs the guest agent"
 		case e.now.Sub(s.Test.Time) > restoreAgeDaysMax*day:
 			problem = "its last restore test was on " + s.Test.Time.UTC().Format(time.DateOnly)
 		}

@@ -60,7 +60,7 @@ type judgedVM struct {
 func survey(r *service.Report) (all []judgedVM) {
 	protection := Protection(r.Evidence)
 	for vm := range r.VMs() {
-		verdicts := protection.Verdicts(vm)
+		verdicts := withBootDoubts(protection.Verdicts(vm))
 		covered := len(verdicts) > 0 && verdicts[0].Policy != ""
 		judged := judgedVM{VM: vm, verdicts: verdicts, uncovered: !covered && protection.Uncovered(vm)}
 		if judged.uncovered {

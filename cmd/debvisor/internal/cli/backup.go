@@ -95,6 +95,8 @@ func restoreTestText(t *api.RestoreTest) string {
 		return ""
 	case !t.Passed:
 		return "failed"
+	case t.BootUnconfirmed():
+		return "unconfirmed"
 	}
 	return max(time.Second, t.Duration.Round(time.Second)).String()
 }
@@ -334,6 +336,9 @@ func (a *app) printBackupStatus(status *api.BackupStatus, tenants bool) {
 			dash(restoreTestText(s.Test)), span(s.RTO)})
 		if s.Reason != "" {
 			problems = append(problems, "vm "+s.VM+": "+s.Reason)
+		}
+		if s.Test.BootUnconfirmed() {
+			problems = append(problems, "vm "+s.VM+": last restore test: "+s.Test.Detail)
 		}
 		if len(s.ExcludedFrom) > 0 && len(s.Policies) > 0 {
 			problems = append(problems, "vm "+s.VM+": it is excluded from policy "+strings.Join(s.ExcludedFrom, ", "))

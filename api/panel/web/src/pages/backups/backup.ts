@@ -20,7 +20,14 @@ export const look = (state: string): { tone: Tone; text: string } => ({ tone: to
 export const stateOf = (backup: Backup): string => (backup.state === 'ready' && backup.damage ? 'damaged' : backup.state)
 export const keyOf = (object: { tenant?: string; name: string }): string => `${object.tenant}/${object.name}`
 export const span = (ns: number | undefined): string => (ns ? duration(Math.max(1, ns / 1e9)) : '')
-export const testOf = (test: Objects['RestoreTest'] | undefined): string => (!test ? '' : test.passed ? span(test.duration_ns) : look('failed').text)
+
+/** testOf reads the detail as RestoreTest.BootUnconfirmed does. */
+export function testOf(test: Objects['RestoreTest'] | undefined): string {
+  if (!test) return ''
+  if (!test.passed) return look('failed').text
+  return test.detail?.startsWith('restored and started') ? t.bootUnconfirmed : span(test.duration_ns)
+}
+
 export const newestFirst = (all: Backup[]): Backup[] => [...all].sort((a, b) => Date.parse(b.time) - Date.parse(a.time))
 
 /** verificationOf does not show the time for a damaged backup, because a verification that fails sets it too. */

@@ -98,6 +98,7 @@ export default {
   excludedDisk: (disk: string) => `disk ${disk}`,
   excludedFrom: (policy: string) => `from ${policy}`,
   verbs: { release: 'Release', verify: 'Verify', test: 'Test restore', delete: 'Delete', scrub: 'Scrub', gc: 'Collect garbage', cluster_backup: 'Back up cluster' },
+  bootUnconfirmed: 'Boot unconfirmed',
   done: { release: 'released', verify: 'intact', test: 'restore test passed', delete: 'deleted', scrub: 'intact', gc: 'garbage collected', cluster_backup: 'backed up' },
 
   files: 'Files',
