@@ -49,6 +49,42 @@ func setStates(ctx context.Context, c *client.Client, tenant string, o client.Re
 	return nil
 }
 
+// markUnreachable marks the ready volumes in the local pools of unreachable nodes.
+func markUnreachable(ctx context.Context, c *client.Client, tenant string, o client.ReadOptions, rows []volumeRow) error {
+	ready := func(r volumeRow) bool { return r.Replica != nil && r.Replica.State == api.ReplicaReady }
+	if !slices.ContainsFunc(rows, ready) {
+		return nil
+	}
+	unreachable, err := unreachableNodes(ctx, c, tenant, o)
+	if err != nil || len(unreachable) == 0 {
+		return err
+	}
+	shared, err := sharedPools(ctx, c)
+	if err != nil {
+		return err
+	}
+	for i, r := range rows {
+		rows[i].Unreachable = ready(r) && unreachable[r.Replica.Node] && !shared[r.Pool]
+	}
+	return nil
+}
+
+// sharedPools is the set of pools that outlive a node. It is empty for a caller who may not list pools.
+func sharedPools(ctx context.Context, c *client.Client) (map[string]bool, error) {
+	shared := map[string]bool{}
+	pools, err := client.Resource[api.Pool](c, api.KindPool).All(ctx, client.ListOptions{ReadOptions: client.ReadOptions{Stale: true}})
+	if api.CodeOf(err) == api.CodeForbidden {
+		return shared, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, pool := range pools.Items {
+		shared[pool.Name] = pool.SeenByAll()
+	}
+	return shared, nil
+}
+
 // showUnreachable makes the state column of nodes say "unreachable" while the lease of a silent node still holds.
 func showUnreachable(n *noun[api.Node]) {
 	var unreachable map[string]bool

@@ -15,6 +15,8 @@ import (
 type volumeRow struct {
 	api.Volume
 	Replica *api.Replica `json:"replica,omitzero"`
+
+	Unreachable bool `json:"unreachable,omitzero"` // only an unreachable node has it, so the replica is that node's last report
 }
 
 // size is what the volume has, and what it is to have.
@@ -50,10 +52,16 @@ func (r *volumeRow) state() string {
 	if r.Replica == nil {
 		return "not created"
 	}
+	if r.Unreachable {
+		return api.StateUnknown
+	}
 	return r.Replica.State
 }
 
 func (r *volumeRow) note() string {
+	if r.Unreachable && r.Import == nil {
+		return "its node is unreachable"
+	}
 	if r.StandbyOf != "" && (r.Replica == nil || r.Replica.Reason == "") {
 		return "standby"
 	}
@@ -76,7 +84,7 @@ func volumes() *noun[volumeRow] {
 	kind, _ := api.LookupKind(api.KindVolume)
 	n := &noun[volumeRow]{kind: kind, word: kind.Name, many: "volumes", watches: []string{api.KindVolume, api.KindReplica}}
 	n.head = func(row *volumeRow) *api.Meta { return &row.Meta }
-	n.list, n.get = listVolumes, getVolume
+	n.list, n.get = listVolumes, showVolume
 	n.remove = func(ctx context.Context, c *client.Client, tenant, name string, o ...client.Option) error {
 		return client.Resource[api.Volume](c, api.KindVolume).Delete(ctx, tenant, name, 0, o...)
 	}
@@ -122,7 +130,16 @@ func listVolumes(ctx context.Context, c *client.Client, o client.ListOptions) (*
 	for _, v := range list.Items {
 		out.Items = append(out.Items, volumeRow{Volume: v, Replica: byID[v.ID]})
 	}
-	return out, nil
+	return out, markUnreachable(ctx, c, o.Tenant, o.ReadOptions, out.Items)
+}
+
+func showVolume(ctx context.Context, c *client.Client, tenant, name string, o client.ReadOptions) (*volumeRow, error) {
+	row, err := getVolume(ctx, c, tenant, name, o)
+	if err != nil {
+		return nil, err
+	}
+	rows := []volumeRow{*row}
+	return &rows[0], markUnreachable(ctx, c, tenant, o, rows)
 }
 
 // replicasByVolume is the copy of each volume. Who may not see where things lie

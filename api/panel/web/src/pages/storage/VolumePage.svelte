@@ -1,6 +1,7 @@
 <script lang="ts">
   import EditButton from '$/form/EditButton.svelte'
   import { bytes } from '$/format'
+  import { unreachable } from '$/frame/unreachable.svelte'
   import { follow } from '$/live/store.svelte'
   import Ref from '$/pages/Ref.svelte'
   import Button from '$/parts/Button.svelte'
@@ -29,6 +30,7 @@
   const size = $derived(volume && copies.sizeOf(volume))
   const vm = $derived(volume && copies.userOf(volume))
   const takers = $derived(vms.items.filter((one) => one.tenant === tenant))
+  const shared = $derived(pools.items.some((one) => one.name === volume?.pool && (one.shared || one.driver === 'rbd')))
   const elsewhere = $derived(pools.items.map((pool) => pool.name).filter((pool) => pool !== volume?.pool))
   const may = (verb: string): string | undefined => refusal(verb, 'volume', tenant, name)
   const v = t.volume
@@ -75,7 +77,11 @@
           {#each places as place (place.name)}
             <li>
               <Ref kind="node" key={place.node} />
-              <State tone={place.state === 'ready' ? 'good' : place.state === 'failed' || place.state === 'lost' ? 'bad' : 'busy'} text={v.states[place.state] ?? place.state} />
+              {#if unreachable.nodes.has(place.node) && !shared}
+                <State tone="idle" text={v.nodeUnreachable} />
+              {:else}
+                <State tone={place.state === 'ready' ? 'good' : place.state === 'failed' || place.state === 'lost' ? 'bad' : 'busy'} text={v.states[place.state] ?? place.state} />
+              {/if}
               <span class="soft number">{place.used_bytes ? `${v.used} ${bytes(place.used_bytes)}` : ''}</span>
               {#if place.reason}<span class="reason soft">{place.reason}</span>{/if}
             </li>

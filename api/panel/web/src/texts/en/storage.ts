@@ -79,6 +79,7 @@ export default {
     to: 'Target pool',
     moveNone: 'There is no other pool',
     deleteTitle: (names: string[]) => (names.length === 1 ? `Delete volume ${names[0]}` : `Delete ${names.length} volumes`),
+    nodeUnreachable: 'Unknown: the node is unreachable',
     states: { pending: 'Creating', ready: 'Ready', failed: 'Failed', lost: 'Lost', deleting: 'Deleting' } as Record<string, string>,
   },
 }
