@@ -52,6 +52,7 @@ func TestTheTutorialLeadsFromEmptyHostsToAFailover(t *testing.T) {
 		u.pull(2)
 		u.follow(after)
 		u.awaitMessage("(?s)node-down.*node3")
+		u.awaitMessage("running on node[12]: default/web")
 		u.restore(2)
 		u.awaitMessage("(?is)resolved.*node-down")
 		for command := range u.unseen {

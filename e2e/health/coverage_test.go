@@ -19,7 +19,7 @@ var withoutConditions = map[string]string{
 	"a VM that cannot get one does not start, which vm_down reports":             "firewall device_pool",
 	"it is served as part of its zone, which has the conditions":                 "dns_record",
 	"a rule that cannot be evaluated fires an alert itself":                      "alert_rule",
-	"they describe other objects, and promise nothing":                           "baseline compliance_rule compliance_report",
+	"they describe other objects, and promise nothing":                           "baseline compliance_report",
 	"it is kept only while there is space, and an early purge is a notification": "trash",
 }
 

@@ -39,6 +39,7 @@ func promises() []promise {
 		vmPromises(), storagePromises(), certificatePromises(), alertingPromises(), outsidePromises(), accountingPromises(),
 		nodePromises(),
 		updatePromises(),
+		summaryPromises(),
 		networkPromises(),
 		nodeSupportPromises(),
 		adoptionPromises(),

@@ -16,6 +16,7 @@ func Service() service.Service {
 			api.KindCatalog: {Summary: presentCatalog},
 			api.KindApp:     {Summary: presentApp, Change: appChange},
 		},
+		Parts:      map[string]service.Parts{api.KindApp: {Of: partsOf, Code: api.EventAppFailing, Log: logOfParts}},
 		Conditions: map[string]service.Judge{api.KindCatalog: judgeCatalogs, api.KindApp: judgeApps},
 		Routes:     append(catalogRoutes(), appRoutes()...),
 	}

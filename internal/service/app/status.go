@@ -79,7 +79,7 @@ func StateOf(view *fsm.View, app *api.App) string {
 	switch {
 	case app.Upgrade != nil:
 		return "upgrading"
-	case problemOf(view, app) != "":
+	case problemOf(view, app) != "" || lostData(view, app):
 		return "degraded"
 	case len(states) == 0:
 		return "installed"

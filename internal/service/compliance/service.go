@@ -11,7 +11,9 @@ func Service() service.Service {
 		Actors: map[string]service.Actor{
 			api.KindComplianceRule: {Targets: targets},
 		},
-		PlanNotes: planNotes,
+		PlanNotes:  planNotes,
+		Parts:      map[string]service.Parts{api.KindComplianceRule: {Of: violators}},
+		Conditions: map[string]service.Judge{api.KindComplianceRule: judgeRules},
 		Why: map[string]service.Why{
 			api.KindComplianceRule: {Summary: presentComplianceRule},
 		},

@@ -16,6 +16,7 @@ func Service() service.Service {
 			api.KindDNSZone:   {Summary: zoneSummary, Change: zoneChange},
 			api.KindDNSRecord: {Summary: recordSummary},
 		},
+		Parts:      map[string]service.Parts{api.KindDNSZone: {Log: logOfRecords}},
 		Conditions: map[string]service.Judge{api.KindDNSZone: judgeZones},
 		Routes:     append(zoneRoutes(), statusRoute()),
 	}

@@ -1,8 +1,11 @@
 package ha
 
 import (
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
 // Service returns the service's part of the API.
-func Service() service.Service { return service.Service{PlanNotes: planNotes, Safeguards: safeguards} }
+func Service() service.Service {
+	return service.Service{PlanNotes: planNotes, Safeguards: safeguards, Conditions: map[string]service.Judge{api.KindNode: judgeFailovers}}
+}

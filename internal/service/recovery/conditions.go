@@ -67,6 +67,7 @@ func judgeReadiness(r *service.Report, plan *api.RecoveryPlan, rep *api.Replicat
 	if len(problems) == 0 && fsm.SelectsNoVM(r.View, rep) {
 		problems = append(problems, "it selects no VM")
 	}
+	unsent, target := neverSent(r.View, plan, rep)
 	switch doubt := uncheckedText(r.View, rep); {
 	case len(problems) > 0:
 		c.Fail(planReason, c.Key(), strings.Join(problems, "; "))
@@ -75,6 +76,8 @@ func judgeReadiness(r *service.Report, plan *api.RecoveryPlan, rep *api.Replicat
 		c.Unknown(planReason, c.Key(), "its standby is not checked without a leader").Because(authz.KindCluster, r.Cluster().Name)
 	case run.Running() && !run.Held():
 		c.Unknown(planReason, c.Key(), "its standby is not checked during a failover or test")
+	case unsent > 0:
+		c.Do("replication sync %s", plan.Name).Unknown("recovery plan %s: region %s has nothing yet of %d of its VMs", c.Key(), target, unsent)
 	case doubt != "":
 		c.Unknown(planReason, c.Key(), doubt)
 	default:

@@ -1,0 +1,154 @@
+package ha
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Limits of the report on a failover.
+const (
+	settleMax       = 2 * time.Minute  // for which it waits for VMs that are still starting
+	reportMax       = 10 * time.Minute // for which it waits for its alert if the node is back
+	outcomeBytesMax = api.TextLengthMax - 200
+)
+
+// outcome is what became of one VM of a lost node.
+type outcome struct {
+	vm      string // key
+	text    string
+	down    bool
+	pending bool // it may still start
+}
+
+// failover is the last loss of one node.
+type failover struct {
+	since    time.Time
+	outcomes []outcome
+}
+
+// judgeFailovers reports on all VMs of a lost node in one condition, so that they make one notification.
+func judgeFailovers(r *service.Report) {
+	displaced := map[string][]*api.Instance{}
+	for i := range fsm.Instances.All(r.View) {
+		if loss := lossOf(i); loss != nil && i.Drill == nil {
+			displaced[loss.From] = append(displaced[loss.From], i)
+		}
+	}
+	for node := range fsm.Nodes.All(r.View) {
+		f := lastFailover(r, node, displaced[node.Name])
+		if f == nil || node.Lease == api.NodeLive && reported(r.View, node, f.since) {
+			continue
+		}
+		c := r.Check(&node.Meta, api.EventVMsFailedOver).Because(api.KindNode, node.Name)
+		if r.Now.Sub(f.since) < settleMax && slices.ContainsFunc(f.outcomes, func(o outcome) bool { return o.pending }) {
+			c.Unknown("the VMs of node %s are failing over", node.Name)
+			continue
+		}
+		text, named := f.describe()
+		c.Names = named
+		c.Manually("Check the restarted guests. Bring node %s back, or remove it.", node.Name).See("health")
+		c.Fail("failover from node %s: %s", node.Name, text)
+	}
+}
+
+func lossOf(i *api.Instance) *api.Recovery { return cmp.Or(i.Recovery, i.Recovered) }
+
+// lastFailover returns nil unless a VM has moved to another node, in the present outage or in one that has just ended.
+func lastFailover(r *service.Report, node *api.Node, displaced []*api.Instance) *failover {
+	f := &failover{}
+	moved := false
+	for _, i := range displaced {
+		loss := lossOf(i)
+		justEnded := node.Lease == api.NodeLive && loss.FromEpoch+1 == node.Epoch && r.Now.Sub(loss.Since) < reportMax
+		if loss.FromEpoch != node.Epoch && !justEnded || !f.add(r, i) {
+			continue
+		}
+		moved = moved || i.Owner != "" && i.Owner != node.Name
+		if f.since.IsZero() || loss.Since.Before(f.since) {
+			f.since = loss.Since
+		}
+	}
+	if !moved {
+		return nil
+	}
+	for i := range fsm.Instances.By(r.View, "owner", node.Name) {
+		if i.AssignedAt.Before(f.since) {
+			f.add(r, i)
+		}
+	}
+	return f
+}
+
+// add notes the outcome for a VM, and reports whether the VM should be running.
+func (f *failover) add(r *service.Report, i *api.Instance) bool {
+	vm := fsm.VMs.Get(r.View, i.VM)
+	if vm == nil || vm.ID != i.Name || !vm.On() || fsm.IsTestVM(r.View, vm) {
+		return false
+	}
+	o := outcome{vm: i.VM, down: true}
+	switch {
+	case i.Owner == "":
+		o.text = "down, waiting for a node"
+		o.pending = true
+	case r.Down(i.Owner):
+		o.text = "not restarted, still assigned to " + i.Owner
+		o.pending = i.Guard != ""
+	case i.State == api.InstanceRunning:
+		o.text = "running on " + i.Owner + standbyText(r.View, i)
+		o.down = false
+	default:
+		o.text = i.State + " on " + i.Owner
+		o.pending = i.State != api.InstanceFailed
+	}
+	f.outcomes = append(f.outcomes, o)
+	return true
+}
+
+func standbyText(view *fsm.View, i *api.Instance) string {
+	s := fsm.LocalStandbys.Get(view, i.Name)
+	if s == nil || s.Promoted == nil || i.Recovered == nil || s.Promoted.At.Before(i.Recovered.Since) {
+		return ""
+	}
+	return " from a standby, with up to " + api.TimeSpan(s.Promoted.Loss) + " of writes lost"
+}
+
+// describe groups the VMs by their outcome. Those that are down come first, because a long list is cut.
+func (f *failover) describe() (text string, named []service.Ref) {
+	slices.SortFunc(f.outcomes, func(a, b outcome) int { return cmp.Or(cmp.Compare(a.text, b.text), cmp.Compare(a.vm, b.vm)) })
+	down := slices.DeleteFunc(slices.Clone(f.outcomes), func(o outcome) bool { return !o.down })
+	running := slices.DeleteFunc(slices.Clone(f.outcomes), func(o outcome) bool { return o.down })
+	var b strings.Builder
+	fmt.Fprintf(&b, "%d of %d VMs are running again", len(running), len(f.outcomes))
+	group := ""
+	for n, o := range slices.Concat(down, running) {
+		item := ", " + o.vm
+		if o.text != group {
+			item = "; " + o.text + ": " + o.vm
+		}
+		if b.Len()+len(item) > outcomeBytesMax {
+			fmt.Fprintf(&b, "; and %d more", len(f.outcomes)-n)
+			break
+		}
+		b.WriteString(item)
+		group = o.text
+		named = append(named, service.Ref{Kind: api.KindVM, Key: o.vm})
+	}
+	return b.String(), named
+}
+
+// reported reports whether the failover has had its alert.
+func reported(view *fsm.View, node *api.Node, since time.Time) bool {
+	for a := range fsm.Alerts.All(view) {
+		if a.Labels["event"] == api.EventVMsFailedOver && a.Object == node.Name && !a.StartedAt.Before(since) {
+			return true
+		}
+	}
+	return false
+}
