@@ -59,6 +59,9 @@ func judgeRunning(r *service.Report, vm *api.VM, i *api.Instance) {
 			reason = i.Decision.Summary
 		}
 		c.Fail("vm %s should be running but is %s%s", i.VM, i.State, service.ReasonText(reason))
+		if i.Recovery != nil && r.Down(i.Recovery.From) {
+			c.Because(api.KindNode, i.Recovery.From)
+		}
 		adviseStart(c, vm, i)
 		copies.Advise(r, c, vm)
 	}
@@ -83,6 +86,7 @@ type failover struct {
 	fates  map[string]api.Fate // by the key of the VM
 	err    error               // why there are none
 	needed map[string]bool     // voters without which the others have no quorum
+	absent string              // a voter that is down
 }
 
 func simulateFailover(r *service.Report) *failover {
@@ -91,6 +95,9 @@ func simulateFailover(r *service.Report) *failover {
 	for _, m := range r.Status.Members {
 		if m.Voter {
 			voters++
+		}
+		if m.Voter && r.Down(m.Name) {
+			f.absent = m.Name
 		}
 		if m.Voter && !r.Down(m.Name) {
 			f.needed[m.Name] = true
@@ -127,6 +134,9 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 		adviseFailover(r.View, c, vm, i)
 	case f.needed[i.Owner]:
 		c.Fail(text, i.VM, "the cluster would lose quorum without its node "+i.Owner)
+		if f.absent != "" {
+			c.Because(api.KindNode, f.absent)
+		}
 		c.Manually("Start the voters that are down. With fewer than three voters, join another node or a witness.")
 	case image != "" && starting(vm, i, r.Now) && !r.Alerting(c):
 		c.Unknown("vm %s cannot fail over until another node has copied its image %s", i.VM, image)

@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -14,9 +12,6 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 )
-
-// conditionsPerCodeMax is how many conditions with one code and state are printed without --all.
-const conditionsPerCodeMax = 10
 
 func healthCommand(a *app) *cobra.Command {
 	var query client.ConditionQuery
@@ -77,35 +72,6 @@ func conditionState(c api.Condition) string {
 	return c.State
 }
 
-// printHealth omits long runs of one problem, and what is unknown only because of a failure that it has shown.
-// Without a quorum, that is everything unknown, and one example stands for each kind of consequence.
-func (a *app) printHealth(conditions []api.Condition, all bool) {
-	failed := map[string]bool{}
-	printed := map[string]int{}
-	omitted := 0
-	noQuorum := slices.ContainsFunc(conditions, func(c api.Condition) bool {
-		return c.Code == api.EventQuorumLost && c.State == api.ConditionFailing
-	})
-	for _, c := range conditions {
-		explained := c.State == api.ConditionUnknown && (noQuorum || failed[c.CausedBy])
-		if noQuorum && failed[c.CausedBy] && (c.Code == api.EventQuorumLost || printed[c.Code+c.State] > 0) {
-			explained = true
-		}
-		if !all && (explained || printed[c.Code+c.State] >= conditionsPerCodeMax) {
-			omitted++
-			continue
-		}
-		if c.State == api.ConditionFailing {
-			failed[c.Kind+"/"+c.Name] = true
-		}
-		printed[c.Code+c.State]++
-		a.printCondition(c)
-	}
-	if omitted > 0 {
-		a.say(2, fmt.Sprintf("%d more are similar to these, or follow from them; see: debvisor health --all", omitted))
-	}
-}
-
 func (a *app) printCondition(c api.Condition) {
 	head := strings.ToUpper(conditionState(c)) + "  " + c.Kind + "/" + c.Key() + "  " + c.Code
 	if age := a.now().Sub(c.ObservedAt); !c.ObservedAt.IsZero() && age >= time.Minute {
@@ -114,7 +80,6 @@ func (a *app) printCondition(c api.Condition) {
 	a.say(2, head)
 	a.say(2, "  "+c.Reason)
 	a.printAdvice("  ", c)
-	a.printf("\n")
 }
 
 // printProblems prints the conditions that are not ok, and how to repair the failing ones.
