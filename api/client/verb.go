@@ -118,7 +118,21 @@ func objectPath(prefix, kind, name string) string {
 // History lists the changes of an object below the index before (0: the
 // newest), newest first, at most limit (0: the server's default).
 func (c *Client) History(ctx context.Context, kind, tenant, name string, before uint64, limit int) ([]api.HistoryItem, error) {
+	return c.history(ctx, kind, name, tenantQuery(tenant), before, limit)
+}
+
+// HistoryWithParts is History with the changes of the object's parts, e.g. the records of a zone. Older servers list no parts.
+func (c *Client) HistoryWithParts(ctx context.Context, kind, tenant, name string, before uint64, limit int) ([]api.HistoryItem, error) {
 	q := tenantQuery(tenant)
+	q.Set("parts", "true")
+	items, err := c.history(ctx, kind, name, q, before, limit)
+	if api.CodeOf(err) == api.CodeInvalid {
+		return c.History(ctx, kind, tenant, name, before, limit)
+	}
+	return items, err
+}
+
+func (c *Client) history(ctx context.Context, kind, name string, q url.Values, before uint64, limit int) ([]api.HistoryItem, error) {
 	if limit > 0 {
 		q.Set("limit", strconv.Itoa(limit))
 	}

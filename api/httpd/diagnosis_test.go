@@ -69,6 +69,7 @@ func TestDiagnosisDescribesOnlyWhatTheCallerMayRead(t *testing.T) {
 	s.want(201, "POST", "/v1/vms?tenant=shop", vmBody("web"))
 	s.want(201, "POST", "/v1/vms", vmBody("payroll"))
 	s.want(201, "PUT", "/v1/roles/most", `{"inherits":["viewer"],"rules":[{"effect":"deny","verbs":["*"],"kinds":["vm"],"names":["pay*"]}]}`)
+	s.want(200, "PATCH", "/v1/vms/web?tenant=shop", `{"memory_bytes":67108864}`)
 	s.fireMemoryAlerts("memory", "shop/web", "default/payroll")
 	stored := s.observedFacts(api.KindVM, "shop/web")
 	at := slices.IndexFunc(stored, func(f api.DiagnosisFact) bool { return strings.Contains(f.Text, "payroll") })
@@ -107,6 +108,7 @@ func TestDiagnosisDoesNotWaitForMetrics(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, func(c *httpd.Config) { c.Metrics = silentMetrics{} })
 	s.want(201, "POST", "/v1/vms", vmBody("web"))
+	s.want(200, "PATCH", "/v1/vms/web", `{"memory_bytes":67108864}`)
 	var d api.Diagnosis
 	s.want(200, "GET", "/v1/diagnose/vm/web", "").into(t, &d)
 	if len(d.Facts) == 0 || !slices.Contains(d.Missing, "metrics") {

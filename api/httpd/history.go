@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 // PastInput are the parameters of what tells about an object's past.
@@ -23,6 +24,7 @@ type historyInput struct {
 	PastInput
 	Limit  int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"maximum number of changes per page"`
 	Before uint64 `query:"before" doc:"only changes before this index"`
+	Parts  bool   `query:"parts" doc:"also list the changes of the object's parts, e.g. the records of a zone"`
 }
 
 type diffInput struct {
@@ -82,14 +84,21 @@ func (x *exchange) history(in *historyInput) error {
 	for i := range records {
 		if c, ok := x.seenOf(&records[i], res.kind().Name, key); ok {
 			out.Items = append(out.Items, api.HistoryItem{Index: records[i].Index, Time: records[i].Time, Op: records[i].Op, By: records[i].By,
-				RequestID: records[i].RequestID, Action: c.Action(), Before: res.show(c.Before), After: res.show(c.After)})
+				RequestID: records[i].RequestID, Action: c.Action(), Before: res.show(c.Before), After: res.show(c.After),
+				Through: service.ThroughText(&records[i], &c)})
+		}
+	}
+	if in.Parts {
+		out.Items, err = x.withParts(view, out.Items, partQuery{x.kind.Name, fsm.ObjectOf(view, x.kind.Name, key), in.Before, in.Limit})
+		if err != nil {
+			return err
 		}
 	}
 	if len(out.Items) == 0 && in.Before == 0 && res.row(view, key) == nil {
 		return api.Errorf(api.CodeNotFound, "does not exist and has no history").On(res.kind().Name, key)
 	}
 	if len(out.Items) == in.Limit {
-		out.Next = strconv.FormatUint(records[len(records)-1].Index, 10)
+		out.Next = strconv.FormatUint(out.Items[len(out.Items)-1].Index, 10)
 	}
 	x.index(view.Index())
 	return x.answer(http.StatusOK, out)

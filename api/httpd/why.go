@@ -117,6 +117,9 @@ func (s *story) tell(kind, key string, say func(*api.Record, *api.Change)) ([]ap
 
 // others tells of what the cluster did for the object.
 func (s *story) others(kind, key, id string) error {
+	if err := s.parts(kind, key); err != nil {
+		return err
+	}
 	if s.why.Related != nil {
 		if err := s.why.Related(s.forService(), key); err != nil {
 			return err
@@ -200,7 +203,7 @@ func (s *story) change(r *api.Record, res resourceOf, c *api.Change) {
 		if err != nil || len(fields) == 0 {
 			return
 		}
-		s.add(r, "%s was changed %s: %s", name, service.ByText(r), fieldsText(fields))
+		s.add(r, "%s was changed %s: %s", name, service.AuthorText(r, c), fieldsText(fields))
 	}
 }
 
@@ -314,7 +317,7 @@ func (s *story) task(r *api.Record, c *api.Change) {
 	switch is.State {
 	case api.TaskPending:
 		if len(c.Before) == 0 {
-			s.add(r, "%s was requested %s (task %s)", what, service.ByText(r), is.Name)
+			s.add(r, "%s was requested %s (task %s)", what, service.AuthorText(r, c), is.Name)
 			return
 		}
 		s.add(r, "%s will be retried (task %s)%s", what, is.Name, errorText(is.Error))

@@ -47,9 +47,9 @@ func TestADiagnosisNamesTheWorstProblemAndNoCommandOutput(t *testing.T) {
 	c.says("host-config status site -o json", "confidential")
 	for _, command := range []string{"alert list -o json", "diagnose cluster", "diagnose host_state/site.node1 --show-prompt",
 		"diagnose host_rollout/site --show-prompt"} {
-		c.says(command, "site", "!confidential", "!no failing condition")
+		c.says(command, "site", "!confidential", "!no check of")
 	}
-	c.says("diagnose vm/web", "no problem was found")
+	c.says("diagnose vm/web", "no check of vm default/web is failing", "!related object")
 	c.says("diagnose vm/web --show-prompt", "disk.root.size")
 
 	c.do("alert rule create small --metric vm_memory_bytes --above 1", "vm set web --memory 256MiB")

@@ -169,5 +169,5 @@ func TestAProposalGrowsADiskThatHasTheSizeOfItsImage(t *testing.T) {
 	c.Must("runbook", "create", "grow", "--match", "rule=vm-down", "--step", "name=disk increase=disk.root.size=7MiB")
 	c.do("runbook run grow vm/web", "proposal approve vm/web --yes")
 	c.says("volume list", "8 MiB")
-	c.says("why vm/web", "through proposal grow-")
+	c.says("why vm/web", "through proposal grow-", "of runbook grow")
 }

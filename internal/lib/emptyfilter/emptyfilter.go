@@ -80,6 +80,16 @@ func Labels(o api.Object, path string) (labels []string) {
 	return labels
 }
 
+// Selectors lists the selectors at a JSON path of an object.
+func Selectors(o api.Object, path string) (selectors []map[string]string) {
+	walk(reflect.ValueOf(o), path, "", func(_ string, value reflect.Value) {
+		if selector, ok := value.Interface().(map[string]string); ok {
+			selectors = append(selectors, selector)
+		}
+	})
+	return selectors
+}
+
 var kindOfType = func() map[reflect.Type]string {
 	kinds := map[reflect.Type]string{}
 	for _, kind := range api.Kinds() {

@@ -42,7 +42,7 @@ func (b *Briefings) Prepare(observer service.Caller, view *fsm.View) bool {
 		return false
 	}
 	prepared := briefing{at: now, condition: conditionBehind(observer, view, fsm.Alerts.Get(view, name))}
-	if d, err := Diagnose(observer, view, api.KindAlert, name); err == nil {
+	if d, err := OfAlert(observer, view, name); err == nil {
 		prepared.facts = slices.DeleteFunc(d.Facts, func(f api.DiagnosisFact) bool { return f.Text == d.Summary })
 	}
 	b.mu.Lock()

@@ -29,13 +29,25 @@ const (
 type Past interface {
 	// Changes lists the last changes of an object, newest first.
 	Changes(ctx context.Context, kind, key string, limit int) ([]Change, error)
+	// Edits lists what users have changed since a time, newest first. With an error, it returns what it has found.
+	Edits(ctx context.Context, since time.Time) ([]Edit, error)
+	// PartEdits lists the last changes of an object's parts, newest first.
+	PartEdits(ctx context.Context, view *fsm.View, kind string, whole api.Object) ([]Edit, error)
 	// Waits says, as the end of a sentence, what a pending task waits for.
 	Waits(view *fsm.View, t *api.Task) string
+}
+
+// Edit is an object before and after a change. A side on which it did not exist is nil.
+type Edit struct {
+	Kind, Key     string
+	Before, After api.Object
 }
 
 // Change is what one record did to an object.
 type Change struct {
 	*api.Record
+	Edit
+	Author string            // e.g. "by ada"
 	Action string            // create, update or delete
 	Fields []api.FieldChange // of an update
 	Events []string          // what happened to a node or an instance, in words
@@ -46,8 +58,11 @@ func (q *inquiry) addChanges() {
 	if !ok {
 		return
 	}
-	ctx, cancel := context.WithTimeout(q.caller.Context(), historyTimeout)
+	ctx, cancel := context.WithTimeout(q.caller.Context(), q.timeouts.history)
 	defer cancel()
+	search, endSearch := context.WithTimeout(ctx, q.timeouts.history/2)
+	defer endSearch()
+	q.findLinked(search, past)
 	read := func(kind, key string, limit int) []Change {
 		if ctx.Err() == nil {
 			if changes, err := past.Changes(ctx, kind, key, limit); err == nil {
@@ -72,11 +87,19 @@ func (q *inquiry) addChanges() {
 	}
 }
 
+// surrounds reports whether a subject has settings for many objects, of which the diagnosed one is just one.
+func (s *subject) surrounds() bool {
+	return s.neighbor && (s.kind == api.KindConfig || s.kind == api.KindTenant)
+}
+
+// needsClue reports whether only those changes of a subject count that match the symptom.
+func (s *subject) needsClue() bool { return s.neighbor && !s.linked && !s.surrounds() }
+
 func (q *inquiry) worthReading(s *subject) bool {
 	switch {
 	case s.kind == authz.KindCluster, s.kind == api.KindAlert, s.kind == api.KindTask, s.kind == api.KindJobRun, s.kind == api.KindProposal:
 		return false
-	case s.neighbor && len(q.clues) == 0:
+	case s.needsClue() && len(q.clues) == 0:
 		return false
 	case s != q.main && s.object != nil && !q.recent(s.object.Head().ModifiedAt):
 		return false
@@ -92,7 +115,7 @@ func (q *inquiry) addInstanceEvents(changes []Change) {
 		f := changeFact(q.main, c, ": "+strings.Join(c.Events, "; "))
 		if byPerson(c.By) {
 			q.add(q.scoreIf("paused", scoreLikely, scoreAffected), f)
-		} else if !strings.Contains(f.Text, " reports ") { // the present state is a fact already
+		} else if q.problem != "" && !strings.Contains(f.Text, " reports ") { // the present state is a fact already
 			f.Type = api.FactState
 			q.add(scoreBackground, f)
 		}
@@ -126,7 +149,7 @@ func changeFact(s *subject, c Change, rest string) api.DiagnosisFact {
 
 // author says who made a change, and how long before the problem.
 func (q *inquiry) author(c Change) string {
-	return service.ByText(c.Record) + q.when(c)
+	return c.Author + q.when(c)
 }
 
 // when relates a change to the onset, as the end of a sentence.
@@ -153,18 +176,18 @@ func (q *inquiry) changeScore(s *subject, c Change, matches bool) int {
 	if s != q.main && (s.cause || q.mentions(s.name())) {
 		score += bonusNamed
 	}
-	if s.neighbor && s.kind != api.KindConfig && s.kind != api.KindTenant {
+	if s.needsClue() {
 		score -= penaltyDistance
 	}
-	if len(q.clues) == 0 { // nothing is known to be wrong, which comes first
-		score -= bonusJustBefore
+	if s.surrounds() && !matches {
+		score -= penaltyUnlikely
 	}
 	return score
 }
 
 // competes reports whether an object uses the resource that the symptom is about.
 func (q *inquiry) competes(s *subject) bool {
-	if len(q.nodes) == 1 && q.evidence.DownNodes()(q.nodes[0]) { // no shortage explains that
+	if q.hostIsDown() {
 		return false
 	}
 	if s.kind == api.KindVolume {
@@ -202,30 +225,55 @@ func (q *inquiry) weight(s *subject) int {
 	return int((bonusShare+penaltyUnlikely)*math.Sqrt(min(float64(used)/float64(total), 1))) - penaltyUnlikely
 }
 
+// addExistence omits the creation of the object and of what it was set up with, which explains nothing.
 func (q *inquiry) addExistence(s *subject, c Change) {
-	if c.Action == "delete" {
-		q.add(q.changeScore(s, c, q.mentions(s.name())), changeFact(s, c, " was deleted "+q.author(c)))
-		return
-	}
-	text := " was created "
-	if s.object != nil && s.object.Head().Created < c.Index {
-		text = " was renamed or restored "
-	}
-	f := changeFact(s, c, text+q.author(c))
-	if vm, ok := s.object.(*api.VM); ok && s.neighbor {
-		f.Text += fmt.Sprintf(" (vCPUs now: %d, memory now: %s)", vm.CPUs, api.FormatSize(vm.MemoryBytes))
+	added := q.main.object != nil && c.Index > q.main.object.Head().Created && byPerson(c.By)
+	fact := func(verb string) api.DiagnosisFact {
+		return changeFact(s, c, " was "+verb+" "+q.author(c)+contentText(s, c))
 	}
 	switch {
+	case c.Action == "delete":
+		q.addChange(q.changeScore(s, c, q.mentions(s.name()))+bonusEnded, fact(removalText(c)), true)
 	case s.neighbor && q.competes(s):
-		q.add(q.changeScore(s, c, true)+q.weight(s), f)
-	case s == q.main || !s.neighbor && byPerson(c.By):
-		q.add(q.changeScore(s, c, false)-penaltyUnlikely, f)
+		q.add(q.changeScore(s, c, true)+q.weight(s), fact("created"))
+	case s.needsClue() || !q.recent(c.Time):
+	case s.object != nil && s.object.Head().Created < c.Index:
+		q.addChange(q.changeScore(s, c, false), fact("renamed or restored"), s == q.main)
+	case added && (s.linked || q.mentions(s.name())):
+		q.add(q.changeScore(s, c, false)-penaltyRepeat, fact("added"))
 	}
+}
+
+func removalText(c Change) string {
+	for _, other := range c.Changes {
+		if other.Kind != c.Kind || c.Before == nil {
+			continue
+		}
+		if _, is := service.Sides[api.Meta](&other); is.ID == c.Before.Head().ID {
+			return "renamed"
+		}
+	}
+	return "deleted"
+}
+
+// contentText describes a created or deleted object whose name says too little.
+func contentText(s *subject, c Change) string {
+	if vm, ok := s.object.(*api.VM); ok && s.neighbor {
+		return fmt.Sprintf(" (vCPUs now: %d, memory now: %s)", vm.CPUs, api.FormatSize(vm.MemoryBytes))
+	}
+	if record, ok := cmp.Or(c.After, c.Before).(*api.DNSRecord); ok {
+		return fmt.Sprintf(" (%s %s)", record.Host, record.Type)
+	}
+	return ""
 }
 
 // addEvents describes a node. Its reports repeat its conditions, so they rank below what a person did to it.
 func (q *inquiry) addEvents(s *subject, c Change, changedAgain map[string]bool) {
-	text := " " + strings.Join(c.Events, " and ")
+	events := slices.DeleteFunc(slices.Clone(c.Events), func(event string) bool { return strings.HasPrefix(event, "registered ") })
+	if len(events) == 0 {
+		return
+	}
+	text := " " + strings.Join(events, " and ")
 	cordon := strings.Contains(text, "cordoned")
 	if !cordon {
 		if !s.neighbor && !strings.Contains(text, "voter") && !strings.Contains(text, "is reachable") {
@@ -236,7 +284,7 @@ func (q *inquiry) addEvents(s *subject, c Change, changedAgain map[string]bool) 
 	event, reason, _ := strings.Cut(text, ": ")
 	matches := q.mentions(event) && !changedAgain["unschedulable"]
 	changedAgain["unschedulable"] = true
-	if matches || !s.neighbor {
+	if matches || s == q.main {
 		f := changeFact(s, c, event+" "+q.author(c))
 		f.Redacted = f.Text
 		f.Text += service.ReasonText(reason)
@@ -261,20 +309,23 @@ func (q *inquiry) pastEvent(node *subject, c Change, text string) string {
 // Degrees to which a changed field can explain the symptom.
 const (
 	fieldCosmetic = iota
+	fieldMarker   // a label that nothing selects, or the protection from deletion
 	fieldFunctional
 	fieldMatches
 )
 
-func (q *inquiry) relevance(s *subject, f api.FieldChange) int {
+func (q *inquiry) relevance(s *subject, f api.FieldChange, hasEffects bool) int {
 	label, isLabel := strings.CutPrefix(f.Field, "labels.")
 	switch {
 	case isLabel && q.selected[label] && q.mentions("selector affinity"):
 		return fieldMatches
-	case isLabel && q.selected[label]:
+	case isLabel && (q.selected[label] || hasEffects), s.part && (q.mentions(label) && (isLabel || f.Field == "protected")):
 		return fieldFunctional
-	case pathThrough(f.Field, "labels", "description", "comment", "note", "protected") != "":
+	case pathThrough(f.Field, "labels", "protected") != "":
+		return fieldMarker
+	case pathThrough(f.Field, "description", "comment", "note") != "":
 		return fieldCosmetic
-	case s.neighbor && (s.kind == api.KindVM || s.kind == api.KindVolume):
+	case s.neighbor && !s.part && (s.kind == api.KindVM || s.kind == api.KindVolume):
 		if q.competes(s) && (q.mentions(f.Field) || f.Field == "power") {
 			return fieldMatches
 		}
@@ -289,11 +340,12 @@ func (q *inquiry) relevance(s *subject, f api.FieldChange) int {
 func (q *inquiry) addEdit(s *subject, c Change, changedAgain map[string]bool) {
 	var byRelevance [fieldMatches + 1][]api.FieldChange
 	best := fieldCosmetic
+	effects := q.effects(s, c)
 	for _, f := range c.Fields {
 		if s.kind == api.KindSecret && f.Field != "version" { // not even the size of a secret
 			continue
 		}
-		relevance := q.relevance(s, f)
+		relevance := q.relevance(s, f, len(effects) > 0)
 		byRelevance[relevance] = append(byRelevance[relevance], f)
 		best = max(best, relevance)
 	}
@@ -303,7 +355,7 @@ func (q *inquiry) addEdit(s *subject, c Change, changedAgain map[string]bool) {
 			changedAgain[f.Field] = true
 		}
 	}
-	if best != fieldMatches && (s.neighbor || !q.recent(c.Time)) || best == fieldCosmetic && s != q.main || len(byRelevance[best]) == 0 {
+	if best != fieldMatches && (s.needsClue() || !q.recent(c.Time)) || best < fieldFunctional && s != q.main || len(byRelevance[best]) == 0 {
 		return
 	}
 	score := q.changeScore(s, c, best == fieldMatches)
@@ -313,20 +365,35 @@ func (q *inquiry) addEdit(s *subject, c Change, changedAgain map[string]bool) {
 	if !inEffect {
 		score -= penaltyUnlikely
 	}
-	if best == fieldCosmetic {
+	ended := slices.ContainsFunc(effects, func(e effect) bool { return e.ended })
+	switch {
+	case best == fieldCosmetic:
 		score = scoreCosmetic
+	case best == fieldMarker:
+		score = scoreLabel
+	case ended:
+		score += bonusEnded
 	}
-	fields := slices.Concat(byRelevance[fieldMatches], byRelevance[fieldFunctional], byRelevance[fieldCosmetic])
+	fields := slices.Concat(byRelevance[fieldMatches], byRelevance[fieldFunctional], byRelevance[fieldMarker], byRelevance[fieldCosmetic])
 	f := changeFact(s, c, " was changed "+q.author(c)+": ")
 	f.Redacted = f.Text + fieldsText(fields, func(field string) bool { return redact.StaysInCluster(s.kind, field) })
 	f.Text += fieldsText(fields, func(string) bool { return false })
-	if kind, _ := api.LookupKind(s.kind); kind.UserEdits && best == fieldMatches && inEffect {
+	if kind, _ := api.LookupKind(s.kind); kind.UserEdits && (best == fieldMatches || ended) && inEffect {
 		f.Next = s.command("history")
 		if !s.neighbor && s.object != nil && s.object.Head().Modified == c.Index { // a revert takes back all later edits too
 			f.Next = fmt.Sprintf("%s --to %d --plan", s.command("revert"), c.Index-1)
 		}
 	}
-	q.add(score, f)
+	if inEffect {
+		f = withEffects(f, effects)
+	}
+	q.addChange(score, f, inEffect && best >= fieldFunctional && !s.needsClue() && !s.surrounds())
+}
+
+func (q *inquiry) addChange(score int, f api.DiagnosisFact, matters bool) {
+	if q.add(score, f) {
+		q.facts[len(q.facts)-1].matters = matters
+	}
 }
 
 func fieldsText(fields []api.FieldChange, withoutValues func(field string) bool) string {

@@ -16,19 +16,27 @@ import (
 
 // Limits of one diagnosis.
 const (
-	factsMax       = 15
-	textBytesMax   = 500
-	relatedMax     = 64 // objects
-	neighborsMax   = 5  // objects of one relation, such as the volumes of a pool
-	namedMax       = 3  // objects that one sentence lists
-	window         = 24 * time.Hour
-	historyTimeout = 400 * time.Millisecond
-	metricsTimeout = 300 * time.Millisecond
+	factsMax     = 15
+	textBytesMax = 500
+	relatedMax   = 64 // objects
+	partsMax     = 16
+	neighborsMax = 5 // objects of one relation, such as the volumes of a pool
+	namedMax     = 3 // objects that one sentence lists
+	window       = 24 * time.Hour
+)
+
+// timeouts limit how long a diagnosis waits for each source.
+type timeouts struct{ history, metrics time.Duration }
+
+var (
+	forPeople = timeouts{history: 5 * time.Second, metrics: 3 * time.Second}
+	forAlerts = timeouts{history: 400 * time.Millisecond, metrics: 300 * time.Millisecond}
 )
 
 // inquiry is a diagnosis under way.
 type inquiry struct {
 	caller   service.Caller
+	timeouts timeouts
 	view     *fsm.View
 	evidence *service.Evidence
 	alert    *api.Alert // nil: there is none
@@ -43,18 +51,30 @@ type inquiry struct {
 	clues    map[string]bool
 	selected map[string]bool // keys of the labels that selectors depend on
 
+	linked    int        // subjects that were found through their changes
+	selecting []*subject // see selectors
+
 	facts   []scored
 	missing []string
 }
 
 // Diagnose ranks the facts that the caller may read about an object. The kind alert stands for the object of that alert.
 func Diagnose(c service.Caller, view *fsm.View, kind, key string) (*api.Diagnosis, error) {
+	return diagnose(c, view, kind, key, forPeople)
+}
+
+// OfAlert is Diagnose for the leader's loops, which must get through a storm of alerts. It gives up on slow sources sooner.
+func OfAlert(c service.Caller, view *fsm.View, name string) (*api.Diagnosis, error) {
+	return diagnose(c, view, api.KindAlert, name, forAlerts)
+}
+
+func diagnose(c service.Caller, view *fsm.View, kind, key string, limits timeouts) (*api.Diagnosis, error) {
 	object := fsm.ObjectOf(view, kind, key)
 	if object == nil || !c.Sees(kind, key) {
 		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(kind, key)
 	}
 	q := &inquiry{caller: c, view: view, evidence: c.Evidence(c.Context(), view), main: &subject{kind: kind, key: key, object: object},
-		judged: map[string][]*service.Condition{}, clues: map[string]bool{}, selected: map[string]bool{}}
+		judged: map[string][]*service.Condition{}, clues: map[string]bool{}, selected: map[string]bool{}, timeouts: limits}
 	if whole := q.judgedAs(); whole != nil && q.sees(whole) {
 		q.main = whole
 	}
@@ -126,7 +146,9 @@ func (q *inquiry) result() *api.Diagnosis {
 		Summary: q.problem, Missing: q.missing, ModelAvailable: fsm.Monitoring(q.view).Assistant != nil}
 	if d.Summary == "" {
 		d.Summary = q.summaryWithoutSymptom()
-		q.add(scoreHealthy, about(api.FactState, q.main, "%s has no failing condition", q.main))
+	}
+	if len(q.facts) == 0 { // a language model must cite a fact
+		q.add(scoreBackground, about(api.FactState, q.main, "no recent change of %s or of a related object was found", q.main))
 	}
 	d.Facts = q.ranked()
 	if q.alert != nil {
@@ -148,10 +170,13 @@ func (q *inquiry) summaryWithoutSymptom() string {
 	if !q.sees(q.main) {
 		return fmt.Sprintf("the health of %s is not shown to the users of a tenant", q.main)
 	}
-	if slices.ContainsFunc(q.facts, func(f scored) bool { return f.Type == api.FactFailure && f.score > scoreHealthy }) {
-		return fmt.Sprintf("%s has no failing condition, but a related object has a problem", q.main)
+	if slices.ContainsFunc(q.facts, func(f scored) bool { return f.Type == api.FactFailure && f.score >= scorePossible }) {
+		return fmt.Sprintf("no check of %s is failing, but a related object has a problem", q.main)
 	}
-	return fmt.Sprintf("no problem was found with %s", q.main)
+	if len(q.conditions(q.main)) > 0 {
+		return fmt.Sprintf("no check of %s is failing, but not all have a result", q.main)
+	}
+	return fmt.Sprintf("no check of %s is failing", q.main)
 }
 
 // about starts a fact about one object.
@@ -168,7 +193,7 @@ func (q *inquiry) add(score int, f api.DiagnosisFact) bool {
 	if f.Time.IsZero() {
 		f.Time = q.evidence.Now
 	}
-	q.facts = append(q.facts, scored{f, score})
+	q.facts = append(q.facts, scored{DiagnosisFact: f, score: score})
 	return true
 }
 

@@ -42,7 +42,7 @@ func (q *inquiry) conditions(s *subject) (out []*service.Condition) {
 	return out[:min(len(out), factsMax)]
 }
 
-func conditionFact(s *subject, c *service.Condition) api.DiagnosisFact {
+func (q *inquiry) conditionFact(s *subject, c *service.Condition) api.DiagnosisFact {
 	f := about(api.FactFailure, s, "%s", c.Reason)
 	f.Time = c.ObservedAt
 	f.Next = c.Next
@@ -52,6 +52,9 @@ func conditionFact(s *subject, c *service.Condition) api.DiagnosisFact {
 	}
 	if c.Reveals != "" {
 		f.Sources = append(f.Sources, listOf(c.Reveals, c.OwningTenant()))
+	}
+	for _, named := range c.Names {
+		f.Sources = append(f.Sources, q.lookup(named.Kind, named.Key).source(""))
 	}
 	if c.State == api.ConditionFailing && mayQuote(s, c.Code, c.Reason) {
 		f.Redacted = fmt.Sprintf("%s: %s", s, api.LookupConditionCode(c.Code).Description)
@@ -104,7 +107,7 @@ func (q *inquiry) addClusterFailures() {
 			continue
 		}
 		if count < factsMax {
-			q.add(score-count, conditionFact(q.lookup(c.Kind, c.Key()), c))
+			q.add(score-count, q.conditionFact(q.lookup(c.Kind, c.Key()), c))
 		}
 		count++
 	}
@@ -122,12 +125,15 @@ func (q *inquiry) addSymptoms() {
 		q.addAlert(conditions)
 	}
 	for _, c := range conditions {
-		q.markCause(q.main, c)
-		if c.State == api.ConditionFailing || c.CausedBy != "" || c.Waiting {
+		byOther := q.markCause(q.main, c)
+		if c.State == api.ConditionUnknown && c.CausedBy != "" && !byOther && q.problem != "" { // e.g. the missing reports of a dead node
+			continue
+		}
+		if c.State == api.ConditionFailing || c.CausedBy != "" && !c.Superseded || c.Waiting {
 			q.learn(c.Code)
-			q.symptom(conditionFact(q.main, c), q.failingSince(c))
+			q.symptom(q.conditionFact(q.main, c), q.failingSince(c))
 		} else {
-			q.add(scoreBackground, conditionFact(q.main, c))
+			q.add(scoreBackground, q.conditionFact(q.main, c))
 		}
 	}
 	switch o := q.main.object.(type) {
@@ -169,7 +175,7 @@ func (q *inquiry) addAlert(conditions []*service.Condition) {
 	q.learn(a.Metric)
 	for _, c := range conditions {
 		if a.State == api.AlertFiring && c.State == api.ConditionFailing && c.Code == a.Labels["event"] && api.MatchLabels(a.Labels, c.Labels) {
-			q.symptom(conditionFact(q.main, c), q.onset)
+			q.symptom(q.conditionFact(q.main, c), q.onset)
 			return
 		}
 	}
@@ -297,7 +303,7 @@ func (q *inquiry) addRelatedFailures() {
 				continue
 			}
 			score := q.failureScore(s, c)
-			if q.add(score, conditionFact(s, c)) && score > scoreSymptom {
+			if q.add(score, q.conditionFact(s, c)) && score > scoreSymptom {
 				explanations = append(explanations, c.Reason)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/cluster/analysis"
+	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -28,7 +29,7 @@ func (q *inquiry) addMetrics() {
 	if !ok {
 		return
 	}
-	ctx, cancel := context.WithTimeout(q.caller.Context(), metricsTimeout)
+	ctx, cancel := context.WithTimeout(q.caller.Context(), q.timeouts.metrics)
 	defer cancel()
 	a := analysis.Analyzer{Metrics: metrics, Visible: q.caller.VisibleSeries(), View: q.view, Now: q.evidence.Now}
 	subjects := slices.DeleteFunc(slices.Clone(q.subjects), func(s *subject) bool {
@@ -61,6 +62,9 @@ func (q *inquiry) addBusiest(ctx context.Context, a analysis.Analyzer, s *subjec
 	guests := map[string]bool{}
 	var names []string
 	for vm := range q.vmsOn(s.key) {
+		if fsm.Instances.Get(q.view, vm.ID).State != api.InstanceRunning { // queries return its last reading for some minutes
+			continue
+		}
 		guests[api.Key(vm.Tenant, vm.Name)] = true
 		names = append(names, vm.Name)
 	}
@@ -87,6 +91,9 @@ func (q *inquiry) addBusiest(ctx context.Context, a analysis.Analyzer, s *subjec
 				score = max(score, scorePossible)
 			}
 		}
+	}
+	if score == scoreBackground && s != q.main { // idle neighbors explain nothing
+		return nil
 	}
 	f := metricFact(s, "highest %s on %s:", metric, s)
 	q.addTop(score, f, api.KindVM, usage, func(v float64) string { return series.Format(metric, v) })

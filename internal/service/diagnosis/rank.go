@@ -17,14 +17,15 @@ const (
 	scoreSymptom    = 85
 	scoreDetail     = 70 // a further symptom
 	scorePossible   = 55
-	scoreHealthy    = 50
 	scoreAffected   = 40
+	scoreLabel      = 25 // an edit of a label that nothing selects
 	scoreBackground = 20
 	scoreCosmetic   = 5
 
 	scoreChange     = 45 // of the object itself, before the adjustments below
 	bonusClue       = 35 // the symptom mentions the field or its value
 	bonusShare      = 25 // a neighbor uses all of what is scarce
+	bonusEnded      = 15 // it has ended a connection with another object
 	bonusNamed      = 8  // the symptom mentions the object
 	bonusJustBefore = 20 // half of it remains after halfLife
 	penaltyDistance = 6  // for each step away from the object
@@ -35,7 +36,27 @@ const (
 
 type scored struct {
 	api.DiagnosisFact
-	score int
+	score   int
+	matters bool // it is an edit or a deletion that changed behavior, and is still in effect
+}
+
+// The last edit that matters is among the first facts while it is new, because most mistakes fail no check.
+const (
+	firstFacts = 3
+	editIsNew  = time.Hour
+)
+
+func (q *inquiry) promoteLastEdit() {
+	last := -1
+	for i, f := range q.facts {
+		if f.matters && q.evidence.Now.Sub(f.Time) < editIsNew && (last < 0 || f.Index > q.facts[last].Index) {
+			last = i
+		}
+	}
+	if last >= firstFacts {
+		edit := q.facts[last]
+		q.facts = slices.Insert(slices.Delete(q.facts, last, last+1), firstFacts-1, edit)
+	}
 }
 
 // ranked returns the best facts. Similar ones give way, so that the first few offer different explanations.
@@ -49,6 +70,7 @@ func (q *inquiry) ranked() []api.DiagnosisFact {
 		similar[group]++
 	}
 	slices.SortStableFunc(q.facts, order)
+	q.promoteLastEdit()
 	facts := []api.DiagnosisFact{}
 	for i, f := range q.facts[:min(len(q.facts), factsMax)] {
 		f.Number = i + 1

@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/reference"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -21,6 +22,8 @@ type subject struct {
 	object    api.Object // nil for the cluster, and for an object that does not exist
 	distance  int        // from the diagnosed object
 	neighbor  bool       // it is no dependency, so only changes that match a clue count
+	linked    bool       // a neighbor whose changes all count, because it is or was connected with the diagnosed object
+	part      bool       // of the diagnosed object
 	cause     bool       // a failing condition names it as its cause
 }
 
@@ -55,13 +58,21 @@ func keyOf(kind, tenant, name string) string {
 	return k.Key(tenant, name)
 }
 
+// known finds a subject; nil: the object is none.
+func (q *inquiry) known(kind, key string) *subject {
+	for _, s := range q.subjects {
+		if s.kind == kind && s.key == key {
+			return s
+		}
+	}
+	return nil
+}
+
 // relate adds an object one step beyond another, unless it is known or the limit is reached.
 func (q *inquiry) relate(from *subject, kind, key string, neighbor bool) *subject {
-	for _, known := range q.subjects {
-		if known.kind == kind && known.key == key {
-			known.neighbor = known.neighbor && neighbor
-			return known
-		}
+	if known := q.known(kind, key); known != nil {
+		known.neighbor = known.neighbor && neighbor
+		return known
 	}
 	s := q.lookup(kind, key)
 	s.distance = from.distance + 1
@@ -100,13 +111,45 @@ func (q *inquiry) findRelated() {
 	if q.main.kind == authz.KindCluster || q.evidence.Status.Leader == "" {
 		q.needDownNodes()
 	}
+	q.followParts()
 	for i := 0; i < len(q.subjects); i++ {
 		if s := q.subjects[i]; s.object != nil && !s.neighbor && s.distance < distanceMax && q.sees(s) {
 			q.followReferences(s)
+			q.followNames(s)
 			q.followFields(s)
 		}
 	}
 	q.findNeighbors()
+}
+
+// followParts adds the parts that were changed last. Their failures count only if the whole sums them up.
+func (q *inquiry) followParts() {
+	declared := q.caller.Services().Parts(q.main.kind)
+	if declared.Of == nil || q.main.object == nil {
+		return
+	}
+	var parts []*subject
+	for _, ref := range declared.Of(q.view, q.main.object) {
+		if s := q.lookup(ref.Kind, ref.Key); s.object != nil && q.sees(s) {
+			parts = append(parts, s)
+		}
+	}
+	slices.SortStableFunc(parts, func(a, b *subject) int { return cmp.Compare(b.object.Head().Modified, a.object.Head().Modified) })
+	for _, part := range parts[:min(len(parts), partsMax)] {
+		s := q.relate(q.main, part.kind, part.key, declared.Code == "")
+		s.part = true
+		s.linked = true
+	}
+}
+
+// followNames adds the objects that the fields of s name. Nodes, tenants and what a VM uses have rules of their own.
+func (q *inquiry) followNames(s *subject) {
+	for _, f := range reference.Fields(s.kind) {
+		if !f.AnyKind() && !f.Free && !isResource(s.kind) && f.Kind != api.KindNode && f.Kind != api.KindTenant {
+			names := reference.NamesIn(s.kind, s.object, f.Kind).List
+			q.needs(s, f.Kind, names[:min(len(names), neighborsMax)]...)
+		}
+	}
 }
 
 func (q *inquiry) needDownNodes() {
@@ -150,14 +193,10 @@ func (q *inquiry) followFields(s *subject) {
 		if s == q.main {
 			q.needVMs(s, o.Covers)
 		}
-	case *api.RecoveryPlan:
-		q.needs(s, api.KindVM, o.VMs[:min(len(o.VMs), neighborsMax)]...)
 	case *api.BackupStore:
 		q.needs(s, api.KindNode, o.Node)
 	case *api.Backup:
 		q.needs(s, api.KindBackupStore, o.Store)
-	case *api.Forward:
-		q.needs(s, api.KindVM, o.VM)
 	case *api.Instance:
 		q.relate(s, api.KindVM, o.VM, false)
 	case *api.Task:
@@ -258,9 +297,8 @@ func (q *inquiry) followNode(s *subject, node *api.Node) {
 	}
 }
 
-// followJob adds the jobs that a job waits for, and the targets on which its last run did not succeed.
+// followJob adds the targets on which a job's last run did not succeed.
 func (q *inquiry) followJob(s *subject, job *api.Job) {
-	q.needs(s, api.KindJob, slices.Concat(job.Requires, job.Conflicts)...)
 	q.selects(job.Work().VMs())
 	if job.Host != nil {
 		q.selects(job.Host.Nodes)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/compliance"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -31,6 +32,8 @@ func (q *inquiry) obstacles(s *subject) (facts []api.DiagnosisFact) {
 				}
 			}
 		}
+	case *api.ComplianceRule:
+		return q.findings(s, o)
 	case *api.Job:
 		if o.Disabled {
 			facts = append(facts, about(api.FactState, s, "%s is disabled, and runs only on request", s))
@@ -38,6 +41,20 @@ func (q *inquiry) obstacles(s *subject) (facts []api.DiagnosisFact) {
 	}
 	return facts
 }
+
+func (q *inquiry) findings(s *subject, rule *api.ComplianceRule) (facts []api.DiagnosisFact) {
+	for _, part := range q.subjects {
+		if vm, ok := part.object.(*api.VM); ok && part.part {
+			f := about(api.FactFailure, s, "%s lacks: %s", part, strings.Join(compliance.Finding(q.view, vm, rule).Missing, ", "))
+			f.Sources = append(f.Sources, part.source(""))
+			facts = append(facts, f)
+		}
+	}
+	return facts
+}
+
+// hostIsDown reports whether the one node in question is unreachable, which no shortage explains.
+func (q *inquiry) hostIsDown() bool { return len(q.nodes) == 1 && q.evidence.DownNodes()(q.nodes[0]) }
 
 func (q *inquiry) vmObstacles(s *subject, vm *api.VM) (facts []api.DiagnosisFact) {
 	i := cmp.Or(fsm.Instances.Get(q.view, vm.ID), &api.Instance{})
@@ -90,7 +107,7 @@ func (q *inquiry) addVMState(s *subject, vm *api.VM) {
 	if i == nil {
 		return
 	}
-	q.add(scoreAffected, about(api.FactState, s, "%s was last reported as %s%s (vCPUs: %d, memory: %s)",
+	q.add(scoreBackground, about(api.FactState, s, "%s was last reported as %s%s (vCPUs: %d, memory: %s)",
 		s, i.State, service.OnNode(i.Owner), vm.CPUs, api.FormatSize(vm.MemoryBytes)))
 	if i.Restarts > 0 && q.recent(i.StartedAt) {
 		q.add(scoreDetail, about(api.FactState, s, "%s has stopped unexpectedly (automatic restarts so far: %d)", s, i.Restarts))
@@ -108,7 +125,7 @@ func (q *inquiry) addNodeState(s *subject, node *api.Node) {
 		f.Next = "debvisor node uncordon " + node.Name
 		q.add(q.scoreIf("cordoned", scoreDetail, scoreAffected), f)
 	}
-	if s.neighbor || s != q.main && !q.mentions("memory") {
+	if s.neighbor || s != q.main && !q.mentions("memory") || q.hostIsDown() {
 		return
 	}
 	var sizes []measured
@@ -120,7 +137,7 @@ func (q *inquiry) addNodeState(s *subject, node *api.Node) {
 }
 
 func (q *inquiry) addLargestVolumes(s *subject) {
-	if s != q.main && !q.mentions("space") {
+	if s != q.main && (!q.mentions("space") || q.hostIsDown()) {
 		return
 	}
 	var sizes []measured

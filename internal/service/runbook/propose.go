@@ -68,7 +68,7 @@ func evidenceOf(facts []api.DiagnosisFact, cites []int) api.ProposalEvidence {
 
 func (s subject) diagnose(c service.Caller, view *fsm.View) (*api.Diagnosis, error) {
 	if s.alert != nil {
-		return diagnosis.Diagnose(c, view, api.KindAlert, s.alert.Name)
+		return diagnosis.OfAlert(c, view, s.alert.Name)
 	}
 	return diagnosis.Diagnose(c, view, s.kind, keyOf(s.object))
 }

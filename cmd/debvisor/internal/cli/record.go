@@ -15,7 +15,6 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
-	"github.com/debvisor/debvisor/fsm"
 )
 
 const timeLayout = "2006-01-02 15:04:05"
@@ -238,18 +237,23 @@ func (a *app) showDecision(d *api.Decision) {
 func historyCommand(a *app) *cobra.Command {
 	var limit int
 	var before uint64
+	var parts bool
 	cmd := &cobra.Command{
 		Use: "history KIND/NAME", Short: "Show the change history of an object, newest first",
 		Example: "  debvisor history vm/web\n  debvisor history vm/web -o json",
 		Args:    exactly("KIND/NAME"), ValidArgsFunction: a.completeReferences(),
 		RunE: a.about(func(ctx context.Context, c *client.Client, r reference) error {
-			list, err := c.History(ctx, r.kind.Name, r.tenant, r.name, before, limit)
+			history := c.History
+			if parts || !a.structured() {
+				history = c.HistoryWithParts
+			}
+			list, err := history(ctx, r.kind.Name, r.tenant, r.name, before, limit)
 			if err != nil {
 				return err
 			}
 			if n := len(list); n > 0 && n >= cmp.Or(limit, recordsDefault) {
 				last := list[n-1].Index
-				if older, err := c.History(ctx, r.kind.Name, r.tenant, r.name, last, 1); err != nil || len(older) > 0 {
+				if older, err := history(ctx, r.kind.Name, r.tenant, r.name, last, 1); err != nil || len(older) > 0 {
 					defer a.notef("only the newest %d changes are shown; see older ones with --before %d", n, last)
 				}
 			}
@@ -267,6 +271,7 @@ func historyCommand(a *app) *cobra.Command {
 	}
 	cmd.Flags().IntVar(&limit, "limit", 0, fmt.Sprintf("show at most N changes (default %d)", recordsDefault))
 	cmd.Flags().Uint64Var(&before, "before", 0, "show changes before this index")
+	cmd.Flags().BoolVar(&parts, "parts", false, "list the changes of parts, e.g. a zone's records, in JSON too")
 	return cmd
 }
 
@@ -275,11 +280,18 @@ func historyText(kind string, h *api.HistoryItem) string {
 		return h.Op
 	}
 	var parts []string
+	if h.Through != "" {
+		parts = append(parts, "through "+h.Through)
+	}
 	for _, f := range fieldChanges(h.Before, h.After) {
 		parts = append(parts, strings.TrimPrefix(spec.RenderField(kind, spec.Update, f), "~ "))
 	}
-	if proposal := fsm.ProposalOfRequest(h.RequestID); proposal != "" {
-		parts = append(parts, "through proposal "+proposal)
+	for _, c := range h.Parts {
+		part := api.HistoryItem{Action: c.Action(), Op: c.Action() + "d", Before: c.Before, After: c.After}
+		parts = append(parts, c.Kind+" "+c.Key+": "+historyText(c.Kind, &part))
+	}
+	if h.PartsMore > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more", h.PartsMore))
 	}
 	return dash(strings.Join(parts, "; "))
 }
