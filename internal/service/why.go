@@ -105,7 +105,7 @@ func jobText(r *api.Record, c *api.Change) string {
 		}
 		was, is := Sides[api.JobTarget](&other)
 		concerned := c.Kind == api.KindTask && is.Task == c.Key || c.Kind == api.KindVM && is.VMID == changed.ID && is.Task == ""
-		if concerned && was.State == api.RunPending && is.State == api.RunRunning {
+		if concerned && was.State != api.RunRunning && is.State == api.RunRunning {
 			job, number, _ := strings.Cut(is.Run, ".")
 			return "job " + job + " (run " + number + ")"
 		}
