@@ -10,7 +10,7 @@ MAKEFLAGS += --no-print-directory
 export CGO_ENABLED := 0
 export GOFLAGS := $(strip $(GOFLAGS) $(filter-out $(GOFLAGS),-trimpath -buildvcs=false))
 
-# Binaries that are shipped or measured compile Go and the dependencies as usual, as does any target with OPTIMIZE=1.
+# Binaries that are shipped or measured use Go's default compiler flags, as does any target with OPTIMIZE=1.
 export OPTIMIZE := $(or $(OPTIMIZE),$(filter deb release image image-scan bench bench-compare,$(MAKECMDGOALS)))
 
 # Everything else is compiled without debug information, long type names and inlining, which is much quicker (docs/building.md).
@@ -18,12 +18,8 @@ export OPTIMIZE := $(or $(OPTIMIZE),$(filter deb release image image-scan bench 
 QUICK := -dwarf=false -d=maxshapelen=64
 INLINED := std golang.org/x/crypto/... golang.org/x/tools/... honnef.co/... github.com/klauspost/... \
   github.com/hashicorp/go-immutable-radix/...
-ifeq ($(findstring -gcflags,$(GOFLAGS)),)
-ifeq ($(OPTIMIZE),)
+ifeq ($(OPTIMIZE)$(findstring -gcflags,$(GOFLAGS)),)
 GOFLAGS += '-gcflags=all=-l $(QUICK)' $(foreach pattern,$(INLINED),'-gcflags=$(pattern)=$(QUICK)')
-else
-GOFLAGS += '-gcflags=github.com/debvisor/debvisor/...=-l $(QUICK)'
-endif
 endif
 
 # The compiler, the linker and vet collect garbage less often. This does not change their output.
