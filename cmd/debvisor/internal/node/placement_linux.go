@@ -217,15 +217,18 @@ func (s *survival) of(view *fsm.View) ([]api.Survival, api.Protection) {
 
 // memo knows whether something that was computed of the picture still holds.
 type memo struct {
-	at      time.Time
+	until   time.Time         // of the pause
 	changed []<-chan struct{} // any closed: the answer is old
 }
 
-// survivalPause is the least time between two computations.
-const survivalPause = 2 * time.Second
+// The pause between two computations grows with their cost, so that the status of a small cluster is always current.
+const (
+	survivalPausePerVM = time.Millisecond
+	survivalPause      = 2 * time.Second // at most
+)
 
 func (m *memo) take(view *fsm.View) {
-	m.at = time.Now()
+	m.until = time.Now().Add(min(survivalPause, time.Duration(fsm.VMs.Len(view))*survivalPausePerVM))
 	m.changed = []<-chan struct{}{fsm.Nodes.Watch(view), fsm.VMs.Watch(view), fsm.Instances.Watch(view), fsm.Replicas.Watch(view),
 		fsm.Volumes.Watch(view), fsm.Pools.Watch(view), fsm.Configs.Watch(view), fsm.SoftwareLicenses.Watch(view),
 		fsm.DevicePools.Watch(view), fsm.DeviceInventories.Watch(view)}
@@ -235,7 +238,7 @@ func (m *memo) take(view *fsm.View) {
 }
 
 func (m *memo) fresh() bool {
-	return m.changed != nil && (time.Since(m.at) < survivalPause || !m.old())
+	return m.changed != nil && (time.Now().Before(m.until) || !m.old())
 }
 
 func (m *memo) old() bool {
