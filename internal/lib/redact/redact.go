@@ -8,6 +8,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
 )
 
 const omitted = "(omitted)"
@@ -29,6 +32,32 @@ func PlanRow(row json.RawMessage) json.RawMessage {
 		return row
 	}
 	return redacted
+}
+
+// Plan removes the credentials from all rows of a plan.
+func Plan(plan *api.Plan) {
+	for i := range plan.Changes {
+		c := &plan.Changes[i]
+		c.Before = PlanRow(c.Before)
+		c.After = PlanRow(c.After)
+	}
+}
+
+// PlanFields returns the changed fields of a plan without the values of credentials.
+func PlanFields(fields []api.FieldChange) []api.FieldChange {
+	fields = slices.Clone(fields)
+	for i, f := range fields {
+		fields[i].Before = planValue(f.Field, f.Before)
+		fields[i].After = planValue(f.Field, f.After)
+	}
+	return fields
+}
+
+func planValue(path string, value json.RawMessage) json.RawMessage {
+	if len(value) > 0 && Credential.Hides(path) {
+		return json.RawMessage(`"` + NotShown + `"`)
+	}
+	return PlanRow(value)
 }
 
 type filter struct {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
 const appPollEvery = 250 * time.Millisecond
@@ -111,6 +112,7 @@ func (ch *appChange) preview(ctx context.Context) (*api.AppPreview, error) {
 	if err != nil {
 		return nil, err
 	}
+	redact.Plan(&preview.Plan)
 	return preview, ch.a.checkRisks(&preview.Plan)
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/internal/client/awayplan"
 	"github.com/debvisor/debvisor/internal/client/setplan"
+	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
 // fileFlags are the flags of commands that read files.
@@ -247,7 +248,8 @@ func (a *app) planSet(cmd *cobra.Command, c *client.Client, f *fileFlags, set *s
 	err = p.complete(&plan)
 	for _, d := range p.Differences {
 		if d.Action != spec.None {
-			p.Changes = append(p.Changes, plannedChange{Action: d.Action, Kind: d.Kind, Key: d.Key, Fields: d.Fields, Note: d.Note})
+			fields := redact.PlanFields(d.Fields)
+			p.Changes = append(p.Changes, plannedChange{Action: d.Action, Kind: d.Kind, Key: d.Key, Fields: fields, Note: d.Note})
 		}
 	}
 	return p, err

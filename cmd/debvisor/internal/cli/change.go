@@ -98,10 +98,7 @@ func (ch *change) another(err error) bool {
 // showPlan writes what a change would do.
 func (a *app) showPlan(plan *api.Plan) error {
 	if a.structured() {
-		for i := range plan.Changes {
-			c := &plan.Changes[i]
-			c.Before, c.After = redact.PlanRow(c.Before), redact.PlanRow(c.After)
-		}
+		redact.Plan(plan)
 		return a.emit(plan)
 	}
 	for i := range plan.Changes {

@@ -27,3 +27,18 @@ func TestCommandsShowRisksAndCanFailOnThem(t *testing.T) {
 	u.says("vm snapshot delete db one --yes", "rolled back to snapshot one")
 	u.says("vm label db tier=Gold", warning)
 }
+
+func TestThePlanOfAFileHidesUserDataInEveryFormat(t *testing.T) {
+	t.Parallel()
+	u := userOfDev(t, t.TempDir())
+	file := writeIn(t, t.TempDir(), "web.hcl", `vm "web" {
+  cpus   = 1
+  memory = "64MiB"
+  cloud_init { user_data = "#cloud-config\npassword: canary\n" }
+}`)
+	for _, format := range []string{"table", "json", "yaml"} {
+		if got := u.must("plan -f " + file + " -o " + format).out; strings.Contains(got, "canary") || !strings.Contains(got, "user_data") {
+			t.Errorf("%s: %s", format, got)
+		}
+	}
+}
