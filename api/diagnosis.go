@@ -32,10 +32,10 @@ type Diagnosis struct {
 type DiagnosisFact struct {
 	Number int `json:"number"` // from 1
 	Fact
-	Type    string       `json:"type"`             // failure, change, metric, affected or state
-	Next    string       `json:"next,omitzero"`    // command to run
-	Manual  string       `json:"manual,omitzero"`  // what a person has to do before that
-	Sources []FactSource `json:"sources,omitzero"` // objects that the text describes, the main one first
+	Type    string       `json:"type"`                      // failure, change, metric, affected or state
+	Next    string       `json:"next,omitzero"`             // command to run
+	Manual  string       `json:"manual,omitzero" since:"4"` // what a person has to do before that
+	Sources []FactSource `json:"sources,omitzero"`          // objects that the text describes, the main one first
 
 	// Redacted is Text for use outside the cluster: without user names, cloud-init data and the output of commands.
 	Redacted string `json:"-"`

@@ -55,6 +55,12 @@ func newEntry(c service.Caller, p *api.Proposal, evidence api.ProposalEvidence) 
 // evidenceOf keeps as many facts as fit. It drops the least relevant first, and the cited ones last.
 func evidenceOf(facts []api.DiagnosisFact, cites []int) api.ProposalEvidence {
 	facts = slices.Clone(facts)
+	for i, f := range facts {
+		if f.Manual != "" { // cluster version 3 cannot store the field
+			facts[i].Text += ". " + f.Manual
+			facts[i].Manual = ""
+		}
+	}
 	for i := len(facts) - 1; i >= 0 && len(encode(facts)) > api.EvidenceBytesMax; i-- {
 		if !slices.Contains(cites, facts[i].Number) {
 			facts = slices.Delete(facts, i, i+1)
