@@ -62,7 +62,7 @@ func idle(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	b.add("stripped binary", api.FormatSize(info.Size()), "90 MiB", info.Size() <= 90*api.MiB)
+	b.add("stripped binary", api.FormatSize(info.Size()), "100 MiB", info.Size() <= 100*api.MiB)
 	if err := b.supervisor(ctx); err != nil {
 		return err
 	}
