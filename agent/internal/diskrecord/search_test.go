@@ -35,6 +35,7 @@ func TestANodeWithoutRecordsFindsSnapshotsInItsVolumes(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	w.work() // this pass finds nothing more, and ends the search
 	w.deleteSnapshot("found-00000007")
 	if got := w.snapshots(); len(got) != 1 {
 		t.Errorf("the volumes were searched again: %v", got)
