@@ -23,7 +23,9 @@ func nodeSupportPromises() []promise {
 		w.must(fsm.Firewalls.Put(&api.Firewall{Meta: owned("closed")}))
 		w.connectWeb(api.NIC{Network: "lan", Firewalls: []string{"closed"}})
 	}
-	lacks := func(reason string) func(*world) { return reportNetwork(api.NodeNetwork{Bridges: br0, Reason: reason}, "node2") }
+	lacks := func(reason string) func(*world) {
+		return reportNetwork(api.NodeNetwork{Bridges: br0, Reason: reason}, "node2")
+	}
 	return []promise{
 		{kind: api.KindNetwork, name: "lan", code: api.EventBridgeMissing, setUp: setUp, faults: []fault{
 			{"on no node", reportNetwork(bare, "node1", "node2", "node3"), byHand("Create the bridge br0", repair)},

@@ -312,3 +312,29 @@ func TestRisksNameOnlyWhatTheCallerMaySee(t *testing.T) {
 		}
 	}
 }
+
+func TestADrainThatMovesAStandbyDoesNotFailIt(t *testing.T) {
+	t.Parallel()
+	w := protectedWorld(t, 0)
+	w.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "drain", Verb: api.TaskDrain, Kind: api.KindNode, Object: "node3"}))
+	p := promise{kind: api.KindVM, name: "web", code: api.EventStandbyFailing}
+	if c := p.worstOf(get[[]api.Condition](w, "/v1/conditions")); c.State != api.ConditionUnknown || c.Advice.Command != "" {
+		t.Errorf("got %+v", c)
+	}
+}
+
+func TestDeletingADiskEndsItsBackups(t *testing.T) {
+	t.Parallel()
+	plan := protectedWorld(t, 0).planned("root", `PATCH vms/db {"disks":[{"name":"other","size_bytes":1048576}]}`)
+	if plan == nil || !slices.Equal(protectionsIn(plan), []string{api.RiskBackups}) {
+		t.Errorf("got %+v", plan)
+	}
+}
+
+func TestANewVMThatCannotFailOverIsARisk(t *testing.T) {
+	t.Parallel()
+	plan := newWorld(t).planned("root", `POST vms {"name":"mail","cpus":1,"memory_bytes":134217728,"ha":"lease"}`)
+	if plan == nil || len(plan.Risks) != 1 || plan.Risks[0].Condition != api.EventHANotReady {
+		t.Errorf("got %+v", plan)
+	}
+}

@@ -31,7 +31,7 @@ var rootSecret = strings.Repeat("a", 52)
 // world is a healthy cluster: three nodes, the running VM web on node2, and a route of all alerts to the receiver chat.
 type world struct {
 	*testing.T
-	httpd.Journal // only History is called
+	httpd.Journal // only History and Find are called
 
 	machine *fsmtest.Machine
 	api     *httpd.Server
@@ -275,6 +275,8 @@ func (w *world) Propose(_ context.Context, e fsm.Entry) (fsm.Outcome, error) {
 func (w *world) History(context.Context, string, string, uint64, int) ([]api.Record, error) {
 	return nil, nil
 }
+
+func (w *world) Find(context.Context, string, uint64, int) ([]api.Record, error) { return nil, nil }
 
 func (w *world) status(context.Context) (*api.ClusterStatus, error) {
 	status := &api.ClusterStatus{Leader: w.leader}

@@ -69,7 +69,7 @@ func addDisks(s *service.Survey, vm *api.VM) {
 	}
 }
 
-// leftUnprotected reports whether a volume still exists, and no policy backs it up.
+// leftUnprotected reports whether no policy backs up a volume, under any name.
 func leftUnprotected(view *fsm.View, id string) bool {
 	for v := range fsm.Volumes.By(view, "id_of", id) {
 		included := func(d api.Disk) bool { return d.Volume == v.Name && !d.ExcludeFromBackup }
@@ -78,7 +78,6 @@ func leftUnprotected(view *fsm.View, id string) bool {
 				return false
 			}
 		}
-		return true
 	}
-	return false
+	return true
 }

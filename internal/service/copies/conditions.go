@@ -152,8 +152,8 @@ func adviseNode(view *fsm.View, c *service.Condition) {
 		return
 	}
 	for range fsm.Instances.By(view, "owner", node.Name) {
-		c.Manually("Power on node %s and start its agent. If it cannot return, make sure that it is powered off before you confirm that.",
-			node.Name)
+		c.Manually("Power on node %s and start its agent, and do not run the next command. "+
+			"Run it only if the node cannot return, and you have made sure that it is powered off.", node.Name)
 		c.Do("node confirm-off %s", node.Name)
 		return
 	}

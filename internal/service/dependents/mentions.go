@@ -21,6 +21,9 @@ type mentions map[string]map[string][]mention
 
 // note warns of the objects that still name the object of a change.
 func (m mentions) note(c service.Caller, plan *service.Plan, change *api.Change) {
+	if change.Kind == api.KindVolume && fsm.Volumes.Get(plan.After, change.Key) != nil { // a restore has replaced it
+		return
+	}
 	if m[change.Kind] == nil {
 		m[change.Kind] = mentionsOf(plan.After, change.Kind)
 	}

@@ -32,11 +32,20 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		}
 		for _, text := range warnings {
 			if !slices.ContainsFunc(plan.Risks, func(r api.Risk) bool { return r.Key == c.Key && strings.HasSuffix(r.Text, text) }) {
-				plan.Notes = append(plan.Notes, api.PlanWarning+"vm "+vm.Name+" "+text)
+				warn(plan, c.Key, "vm "+vm.Name+" "+text)
 			}
 		}
 	}
 	return nil
+}
+
+// warn also lists a risk, because a VM that is not running yet has no condition that could.
+func warn(plan *service.Plan, key, text string) {
+	plan.Notes = append(plan.Notes, api.PlanWarning+text)
+	listed := func(r api.Risk) bool { return r.Key == key && r.Condition == api.EventHANotReady }
+	if len(plan.Risks) < api.RisksMax && !slices.ContainsFunc(plan.Risks, listed) {
+		plan.Risks = append(plan.Risks, api.Risk{Kind: api.KindVM, Key: key, Condition: api.EventHANotReady, Text: text})
+	}
 }
 
 func mode(vm *api.VM) string { return cmp.Or(vm.HA, api.HANone) }

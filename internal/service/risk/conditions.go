@@ -37,7 +37,7 @@ func (c *comparison) compareConditions() {
 	}
 	known := map[conditionID]*service.Condition{}
 	for _, was := range c.judge(evidence, c.plan.Before) {
-		if was.State == api.ConditionFailing {
+		if was.State == api.ConditionFailing || was.State == api.ConditionUnknown && was.CausedBy != "" { // e.g. on a lost node
 			known[conditionIDOf(was)] = was
 		}
 	}
@@ -56,13 +56,14 @@ func (c *comparison) compareConditions() {
 	}
 }
 
-// newFailure also counts another reason on an edited object, such as the second typo in a row. was may be nil.
+// newFailure also counts another reason on an edited object, such as the second typo in a row. The reasons of VMs and nodes
+// also change with what nodes report, so they do not count. was may be nil.
 func (c *comparison) newFailure(was, is *service.Condition) bool {
 	if was == nil {
 		return true
 	}
 	_, edited := c.plan.Revisions[is.Kind+"/"+is.Key()]
-	return edited && was.Key() == is.Key() && was.Reason != is.Reason
+	return edited && is.Kind != api.KindVM && is.Kind != api.KindNode && was.Key() == is.Key() && was.Reason != is.Reason
 }
 
 // failureText includes a command that repairs the condition, because the reader may want the change anyway.

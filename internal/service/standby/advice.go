@@ -18,6 +18,7 @@ func advise(r *service.Report, c *service.Condition, vm *api.VM, s *api.LocalSta
 		c.Do("vm adopt-disks %s", vm.Name)
 	case s.Unconfirmed && fsm.DisksIntact(r.View, vm) && !awaited && r.View.ClusterVersion() >= fsm.VersionDiskRecords:
 		c.Do("standby sync %s --confirm", vm.Name)
+	case draining(r.View, status.Node) && status.State != api.StandbyBlocked && !r.Down(status.Node) && !r.Down(status.From):
 	case node != nil && node.Unschedulable && node.Lease == api.NodeLive:
 		c.Do("node uncordon %s", node.Name)
 	case status.State == api.StandbyBlocked && fsm.StandbyFailover(r.View, vm, r.Now).Due:
@@ -45,7 +46,7 @@ func adviseReplication(r *service.Report, c *service.Condition, vm *api.VM, s *a
 		c.Do("backup-store scrub %s", s.Held.Store)
 	case s.Unfit != "" && !r.Down(status.Node):
 		c.Manually("Make room for the VM on node %s, or provide another node that can run it.", status.Node)
-	case s.Error != "":
+	case s.Error != "" && !r.Down(status.Node):
 		c.Manually("Fix the cause of the error, e.g. free space on the standby's node.").Do("standby sync %s", vm.Name)
 	default:
 		c.Do("standby sync %s", vm.Name)

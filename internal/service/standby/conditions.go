@@ -50,6 +50,8 @@ func judgeReplication(r *service.Report, vm *api.VM, s *api.LocalStandby, status
 		c.Fail("%s is on node %s, which is unreachable", subject, status.Node).Because(api.KindNode, status.Node)
 	case r.Down(status.From):
 		c.Fail("%s gets no updates from node %s, which is unreachable", subject, status.From).Because(api.KindNode, status.From)
+	case draining(r.View, status.Node):
+		c.Unknown("%s is waiting to be moved by the drain of node %s", subject, status.Node)
 	case status.State == api.StandbyReady:
 		c.Unreported(status.Node)
 	case status.State == api.StandbyLagging:
@@ -65,6 +67,15 @@ func judgeReplication(r *service.Report, vm *api.VM, s *api.LocalStandby, status
 func stalled(r *service.Report, vm *api.VM, s *api.LocalStandby) bool {
 	problem, _ := fsm.StandbyTargetProblem(r.View, vm, s)
 	return s.Node != "" && problem != "" && r.Now.Sub(s.ModifiedAt) > prepareGrace
+}
+
+func draining(view *fsm.View, node string) bool {
+	for t := range fsm.Tasks.By(view, "object", api.KindNode+"/"+node) {
+		if t.Verb == api.TaskDrain && !t.Ended() {
+			return true
+		}
+	}
+	return false
 }
 
 func movedByUpdate(view *fsm.View, vm *api.VM) bool {

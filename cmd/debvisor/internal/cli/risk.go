@@ -18,7 +18,7 @@ type riskGuard struct {
 	strict bool // --fail-on-risk
 	dryRun bool // the command only shows its plan
 	found  atomic.Bool
-	shown  sync.Map // warnings that were printed
+	shown  sync.Map // warnings that were printed, and the first plan of each condition
 }
 
 func addRiskFlag(cmd *cobra.Command) {
@@ -63,7 +63,13 @@ func (a *app) checkRisks(plan *api.Plan) error {
 func (a *app) showRisks(plan *api.Plan) {
 	for _, r := range plan.Risks {
 		warning := clean(api.PlanWarning + r.Text)
-		if _, shown := a.risks.shown.Load(warning); !shown {
+		_, shown := a.risks.shown.Load(warning)
+		if r.Protection == "" { // the reason of a condition can include an age, which changes from one plan to the next
+			r.Text = ""
+			earlier, _ := a.risks.shown.LoadOrStore(r, plan)
+			shown = shown || earlier != plan
+		}
+		if !shown {
 			a.notef("%s", warning)
 		}
 	}
