@@ -325,7 +325,9 @@ func TestADrainThatMovesAStandbyDoesNotFailIt(t *testing.T) {
 
 func TestDeletingADiskEndsItsBackups(t *testing.T) {
 	t.Parallel()
-	plan := protectedWorld(t, 0).planned("root", `PATCH vms/db {"disks":[{"name":"other","size_bytes":1048576}]}`)
+	w := protectedWorld(t, 0)
+	w.applyEdit(`PATCH vms/db {"disks":[{"name":"root","size_bytes":1048576},{"name":"data","size_bytes":1048576}]}`)
+	plan := w.planned("root", `PATCH vms/db {"disks":[{"name":"root","size_bytes":1048576}]}`)
 	if plan == nil || !slices.Equal(protectionsIn(plan), []string{api.RiskBackups}) {
 		t.Errorf("got %+v", plan)
 	}
