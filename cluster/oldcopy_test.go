@@ -32,7 +32,8 @@ func TestACopyOfANodeThatRunsIsRefused(t *testing.T) {
 	c.must(c.nodes[0], tenant("after"))
 	c.converged(c.nodes...)
 	n.kill()
-	copied.open() // the machine was moved, then
+	copied.cfg.DataDir = n.cfg.DataDir // the first copy is outdated by now
+	copied.open()                      // the machine was moved, then
 	c.nodes[2] = copied
 	c.must(copied, tenant("moved"))
 	c.converged(c.nodes...)
