@@ -183,10 +183,15 @@ type BackupDefinition struct {
 	Volumes   []Volume       `json:"volumes,omitzero" since:"3"`   // of all disks
 	Firewalls []Firewall     `json:"firewalls,omitzero" since:"3"` // of the interfaces, and those that their rules name
 	Excluded  []ExcludedDisk `json:"excluded,omitzero" since:"3"`  // disks without data in the backup; vm does not list them
+
+	Hardware *GuestHardware `json:"hardware,omitzero" since:"4"` // hardware of the VM's instance
 }
 
 // Validate implements Object.
 func (d *BackupDefinition) Validate() error {
+	if err := d.Hardware.Validate(); err != nil {
+		return err
+	}
 	vm := d.VM
 	vm.Disks = d.AllDisks()
 	return vm.Validate()

@@ -67,6 +67,9 @@ func (d *BackupDefinition) ForVersion(version uint32) *BackupDefinition {
 	}
 	if version == 3 {
 		old := *d
+		old.Hardware = nil
+		old.VM.GenerationID = ""
+		old.VM.HardwareVersion = min(d.VM.HardwareVersion, HardwareVersionTuned)
 		old.Volumes = slices.Clone(d.Volumes)
 		for i := range old.Volumes {
 			old.Volumes[i].SetAside = nil
@@ -74,6 +77,7 @@ func (d *BackupDefinition) ForVersion(version uint32) *BackupDefinition {
 		return &old
 	}
 	old := &BackupDefinition{Meta: d.Meta, VM: d.VM, HardwareVersion: d.HardwareVersion}
+	old.VM.GenerationID = ""
 	old.VM.Freeze = ""
 	old.VM.ShutdownTimeout = 0
 	old.VM.HardwareVersion = 0

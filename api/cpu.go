@@ -22,13 +22,17 @@ const HardwareVersionNew = 2
 // several queues for virtio NICs, free page reporting and a larger physical address space.
 const HardwareVersionTuned = 3
 
+// HardwareVersionStable is the Instance.HardwareVersion of a VM that is first placed under cluster version 4.
+// docs/guide/vms.md lists what it adds.
+const HardwareVersionStable = 4
+
 // NextHardwareVersion is the hardware version of the VM's next start, from 1. The instance may be nil.
 func (v *VM) NextHardwareVersion(i *Instance) int {
 	switch {
 	case v.HardwareVersion != 0:
 		return v.HardwareVersion
 	case i == nil || i.Gen == 0: // never placed
-		return HardwareVersionTuned
+		return HardwareVersionStable
 	}
 	return max(i.HardwareVersion, 1)
 }

@@ -92,6 +92,9 @@ func (b *BackupPolicy) NeedsVersion() (uint32, string) { return cronNeedsVersion
 
 // NeedsVersion implements Versioned. The VM may be nil.
 func (v *VM) NeedsVersion() (uint32, string) {
+	if v != nil && v.HardwareVersion == HardwareVersionStable {
+		return 4, "hardware version 4"
+	}
 	if v == nil || v.Snapshots == nil {
 		return 0, ""
 	}

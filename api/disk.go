@@ -60,6 +60,8 @@ const (
 
 const serialChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 
+func isSerial(s string) bool { return len(s) <= SerialLengthMax && strings.Trim(s, serialChars) == "" }
+
 func (v *VM) checkDisks(p *problems) {
 	if len(v.Disks) > DisksMax {
 		p.add("disks", "has %d disks", len(v.Disks)).Allow("at most %d", DisksMax)
@@ -76,7 +78,7 @@ func (v *VM) checkDisks(p *problems) {
 		checkOneOf(p, at("bus"), d.Bus, "", "virtio", "scsi", "sata", BusIDE)
 		checkOneOf(p, at("cache"), d.Cache, "", "none", "writeback", "writethrough")
 		checkOneOf(p, at("discard"), d.Discard, "", "unmap", "ignore")
-		if len(d.Serial) > SerialLengthMax || strings.Trim(d.Serial, serialChars) != "" {
+		if !isSerial(d.Serial) {
 			p.add(at("serial"), "is %q", d.Serial).Allow("letters, digits, dots, dashes and underscores, at most %d", SerialLengthMax)
 		}
 		if d.ReadOnly && d.Bus == "sata" {

@@ -46,6 +46,7 @@ func (v *VM) EffectOn(after *VM, emulated bool) (online, nextStart []string) {
 	add("ovf_properties", !slices.Equal(v.OVFProperties, after.OVFProperties), false)
 	add("machine_version", v.MachineVersion != after.MachineVersion, false)
 	add("scsi_controller", cmp.Or(v.SCSIController, SCSIVirtio) != cmp.Or(after.SCSIController, SCSIVirtio), false)
+	add("generation_id", v.GenerationID != after.GenerationID, false)
 	add("smbios", v.SMBIOS != after.SMBIOS, false)
 	v.effectOnDisks(after, add)
 	v.effectOnDrives(after, add)

@@ -65,6 +65,7 @@ func (v *VM) checkGuestIdentity(p *problems) {
 	if v.MachineVersion != "" && !machineVersionPattern().MatchString(v.MachineVersion) {
 		_ = p.add("machine_version", "is %.40q", v.MachineVersion).Allow("a QEMU version, e.g. 7.2")
 	}
+	checkOneOf(p, "generation_id", v.GenerationID, "", On, Off)
 	checkOneOf(p, "scsi_controller", v.SCSIController, "", SCSIVirtio, SCSILSI, SCSIMegaSAS, SCSIPVSCSI)
 	for i, d := range v.Disks[:min(len(v.Disks), DisksMax)] {
 		switch {

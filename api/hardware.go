@@ -75,8 +75,8 @@ func (v *VM) checkHardware(p *problems) {
 	checkOneOf(p, "machine", v.Machine, "", MachineQ35, MachineI440FX)
 	checkOneOf(p, "firmware", v.Firmware, "", "bios", "uefi")
 	checkOneOf(p, "rng", v.RNG, "", On, Off)
-	if v.HardwareVersion < 0 || v.HardwareVersion > HardwareVersionTuned {
-		_ = p.add("hardware_version", "is %d", v.HardwareVersion).Allow("1 to %d", HardwareVersionTuned)
+	if v.HardwareVersion < 0 || v.HardwareVersion > HardwareVersionStable {
+		_ = p.add("hardware_version", "is %d", v.HardwareVersion).Allow("1 to %d", HardwareVersionStable)
 	}
 }
 

@@ -89,7 +89,7 @@ var capabilities = []HypervisorFeature{
 	{Name: CapCPUModel, Description: "a chosen CPU model or topology", Settings: []string{"cpu_model", "cpu_topology"}},
 	{Name: CapIOLimits, Description: "disk I/O limits and write-through caching"},
 	{Name: CapDeviceIdentity, Description: "chosen serial numbers, SMBIOS data, PCI slots, SCSI controllers and machine versions",
-		Settings: []string{"smbios", "machine_version", "scsi_controller"}},
+		Settings: []string{"smbios", "machine_version", "scsi_controller", "generation_id"}},
 }
 
 // lacks is the one declaration of what each hypervisor cannot do, with the reason. It has all other capabilities.
@@ -251,6 +251,7 @@ func (v *VM) eachNeed(need func(field string, c Capability, needed bool)) {
 	need("cpu_topology", CapCPUModel, v.CPUTopology != CPUTopology{})
 	need("smbios", CapDeviceIdentity, v.SMBIOS != SMBIOS{})
 	need("machine_version", CapDeviceIdentity, v.MachineVersion != "")
+	need("generation_id", CapDeviceIdentity, v.GenerationID == On)
 	need("scsi_controller", CapDeviceIdentity, cmp.Or(v.SCSIController, SCSIVirtio) != SCSIVirtio)
 	for i, d := range v.Disks[:min(len(v.Disks), DisksMax)] {
 		disk := fmt.Sprintf("disks[%d]", i)

@@ -54,8 +54,10 @@ type Instance struct {
 
 	FormerVMs []string `json:"former_vms,omitzero" since:"2"` // keys from before a rename; its running domain may be named after one
 
-	// hardware version at the VM's first placement, which applies unless the VM sets one: 2 or 3; 0: an older or adopted VM
+	// hardware version at the VM's first placement, which applies unless the VM sets one: 2 to 4; 0: an older or adopted VM
 	HardwareVersion int `json:"hardware_version,omitzero" since:"2"`
+	// device addresses, serial numbers and other hardware that the VM keeps on every node
+	Hardware *GuestHardware `json:"hardware,omitzero" since:"4"`
 
 	Devices []DeviceClaim `json:"devices,omitzero" since:"2"` // passthrough devices that are reserved for the VM on its node
 

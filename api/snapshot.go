@@ -50,6 +50,8 @@ type Snapshot struct {
 	Disks        []SnapshotDisk `json:"disks,omitzero"`
 	Definition   *VM            `json:"definition,omitzero" private:"secret"` // the VM at that time
 	Machine      string         `json:"machine,omitzero"`                     // with memory: the hypervisor's own description of the guest
+
+	Hardware *GuestHardware `json:"hardware,omitzero" since:"4"` // hardware of the VM's instance at that time
 }
 
 // SnapshotDisk is one disk that a snapshot holds.

@@ -40,6 +40,8 @@ type TrashItem struct {
 	HardwareVersion *int `json:"hardware_version,omitzero"` // of the VM's instance; absent: it was never placed
 
 	ForceStopped bool `json:"force_stopped,omitzero" since:"3"` // the guest did not shut down in time when the VM was deleted
+
+	Hardware *GuestHardware `json:"hardware,omitzero" since:"4"` // hardware of the VM's instance
 }
 
 // TrashName is the name of the item of an object that was deleted at a log index.

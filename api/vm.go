@@ -81,9 +81,9 @@ type VM struct {
 	// names of the backup policies that skip this VM, or * for all
 	ExcludeFromBackup []string `json:"exclude_from_backup,omitzero" since:"3" refers:"backup_policy"`
 
-	// time that the guest gets to shut down before it is force stopped; default: 1 minute, or 10 for Windows with hardware version 3
+	// time that the guest gets to shut down before it is force stopped; default: 1 minute, or 10 for Windows from hardware version 3
 	ShutdownTimeout time.Duration `json:"shutdown_timeout_ns,omitzero" since:"3"`
-	// version of the virtual hardware from the next start on, 1 to 3; default: the version that the VM was first started with
+	// version of the virtual hardware from the next start on, 1 to 4; default: the version that the VM was first started with
 	HardwareVersion int `json:"hardware_version,omitzero" since:"3"`
 	// size of the node's reserved huge pages that back the memory: 2MiB, 1GiB or off (default)
 	HugePages string `json:"huge_pages,omitzero" since:"3"`
@@ -92,7 +92,7 @@ type VM struct {
 	// the guest can run its own VMs; cpu_model then defaults to host
 	NestedVirtualization bool `json:"nested_virtualization,omitzero" since:"3"`
 
-	// QEMU machine version, e.g. 7.2; a node that lacks it uses the closest one; default: the node's newest
+	// QEMU machine version, e.g. 7.2; a node that lacks it uses the closest one; default: the node's newest, which Windows VMs keep
 	MachineVersion string `json:"machine_version,omitzero" since:"3"`
 	// controller of the disks on bus scsi: virtio (default), lsi, megasas or pvscsi; only virtio supports hot-plug and UEFI boot
 	SCSIController string `json:"scsi_controller,omitzero" since:"3"`
@@ -107,6 +107,9 @@ type VM struct {
 	DefaultHypervisor string `json:"default_hypervisor,omitzero" since:"3"`
 
 	Standby *StandbyPolicy `json:"standby,omitzero" since:"3"` // copy of the local disks on another node, for failover
+
+	// VM generation ID, by which the guest detects a rollback: on or off; default: on from hardware version 4, or if the VM has one
+	GenerationID string `json:"generation_id,omitzero" since:"4"`
 }
 
 // DirectBoot starts a kernel without a boot loader.

@@ -61,6 +61,8 @@ type VMAdopt struct {
 	Attempt int                 `json:"attempt"`
 	VM      api.VM              `json:"vm"` // with the domain's ID; its disks name the volumes
 	Volumes []api.AdoptedVolume `json:"volumes,omitzero"`
+
+	Hardware *api.GuestHardware `json:"hardware,omitzero" since:"4"` // of the domain
 }
 
 // AdoptVM makes a domain a VM with its volumes and its instance on its node, and
@@ -106,6 +108,9 @@ func adoptVM(tx *Tx, in VMAdopt) (*api.VM, *api.Error) {
 		Meta: api.Meta{Name: vm.ID, ID: vm.ID}, VM: api.Key(vm.Tenant, vm.Name), Gen: tx.Index,
 		Owner: in.Node, OwnerEpoch: in.Epoch, Decision: &decision, AssignedAt: tx.Time, State: api.InstanceAssigned, Adopting: true,
 	})
+	if err := importHardware(tx, vm, in.Hardware, macsOf(vm)); err != nil {
+		return nil, err
+	}
 	endTask(tx, t, api.TaskDone)
 	Tasks.put(tx, *t)
 	return vm, checkQuotas(tx)

@@ -119,6 +119,7 @@ func adoptDisks(tx *Tx, in DiskAdoption) *api.Error {
 		return api.AsError(err).OnMissing(api.KindVM, keyOf(&vm.Meta))
 	}
 	VMs.put(tx, vm)
+	inheritHardware(tx, &vm, record.Definition.Hardware, macsOf(&vm))
 	return nil
 }
 
@@ -270,7 +271,7 @@ func bringBack(tx *Tx, vm api.VM, record *api.VMRecord, firewalls []api.Firewall
 	if Instances.Get(tx, vm.ID) != nil {
 		return nil
 	}
-	former := &api.TrashItem{HardwareVersion: &record.Definition.HardwareVersion}
+	former := &api.TrashItem{HardwareVersion: &record.Definition.HardwareVersion, Hardware: record.Definition.Hardware}
 	if vm.HostState() != "" && len(LocalVolumes(tx, &vm)) == 0 { // no disk leads it to the node with its firmware state
 		former.Node = record.Owner
 	}

@@ -78,7 +78,7 @@ func attach(d *api.Disk, v *api.Volume, former *api.VM) {
 }
 
 // createArrived creates a VM, with the virtual hardware that its guest knows.
-func createArrived(tx *Tx, vm api.VM, hardware int, note func(string, ...any)) (*api.VM, *api.Error) {
+func createArrived(tx *Tx, vm api.VM, def *api.BackupDefinition, note func(string, ...any)) (*api.VM, *api.Error) {
 	wanted := vm.NICs
 	if yieldAddresses(tx, &vm); !sameJSON(wanted, vm.NICs) {
 		note("vm %s gets a new MAC or address, because another VM at the target has its own", vm.Name)
@@ -88,7 +88,8 @@ func createArrived(tx *Tx, vm api.VM, hardware int, note func(string, ...any)) (
 	}
 	made := VMs.Get(tx, keyOf(&vm.Meta))
 	Instances.put(tx, api.Instance{Meta: api.Meta{Name: made.ID, ID: made.ID}, VM: keyOf(&vm.Meta), Gen: tx.Index, State: api.InstanceStopped,
-		HardwareVersion: hardware})
+		HardwareVersion: def.HardwareVersion})
+	inheritHardware(tx, made, def.Hardware, macsOf(&def.VM))
 	return made, nil
 }
 
@@ -138,7 +139,7 @@ func arrive(tx *Tx, rep *api.Replication, point uint64, note func(string, ...any
 			}
 		}
 		Standbys.delete(tx, s.Name)
-		made, err := createArrived(tx, vm, def.HardwareVersion, note)
+		made, err := createArrived(tx, vm, def, note)
 		if err != nil {
 			return err
 		}
@@ -307,7 +308,7 @@ func tryVM(tx *Tx, plan *api.RecoveryPlan, in ReceivedVM, note func(string, ...a
 	}
 	dropStalePin(tx, &vm, note)
 	Instances.delete(tx, vm.ID)
-	_, err := createArrived(tx, vm, in.Definition.HardwareVersion, note)
+	_, err := createArrived(tx, vm, &in.Definition, note)
 	return err
 }
 
@@ -368,10 +369,11 @@ func cloneVMForTest(tx *Tx, rep *api.Replication, plan *api.RecoveryPlan, b *api
 			}
 		}
 	}
-	made, err := createArrived(tx, vm, def.HardwareVersion, note)
+	made, err := createArrived(tx, vm, def, note)
 	if err != nil {
 		return err
 	}
+	renewGeneration(tx, made)
 	for i, d := range made.Disks {
 		row := api.VolumeRestore{Backup: keyOf(&b.Meta), Disk: d.Name, HostState: i == 0 && b.HostState}
 		row.Name = Volumes.Get(tx, api.Key(vm.Tenant, d.Volume)).ID

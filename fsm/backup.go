@@ -380,7 +380,7 @@ func putBackup(tx *Tx, b api.Backup, d *api.BackupDefinition) *api.Error {
 		vm := d.VM
 		vm.Meta, vm.Power = api.Meta{ID: vm.ID, Name: vm.Name, Tenant: vm.Tenant, Labels: vm.Labels}, ""
 		row := api.BackupDefinition{VM: vm, HardwareVersion: d.HardwareVersion, Volumes: d.Volumes, Firewalls: d.Firewalls,
-			Excluded: d.Excluded}
+			Excluded: d.Excluded, Hardware: d.Hardware}
 		if err := row.Validate(); err != nil {
 			return api.AsError(err)
 		}

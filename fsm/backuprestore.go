@@ -247,10 +247,12 @@ func restoreBackup(tx *Tx, in BackupRestore) *api.Error {
 
 // restoreHardware gives a new guest the virtual hardware that it had.
 func restoreHardware(tx *Tx, b *api.Backup, vm *api.VM) {
+	def := BackupDefinitions.Get(tx, b.Definition)
 	if Instances.Get(tx, vm.ID) == nil {
 		Instances.put(tx, api.Instance{Meta: api.Meta{Name: vm.ID, ID: vm.ID}, VM: api.Key(vm.Tenant, vm.Name), Gen: tx.Index,
-			State: api.InstancePending, HardwareVersion: BackupDefinitions.Get(tx, b.Definition).HardwareVersion})
+			State: api.InstancePending, HardwareVersion: def.HardwareVersion})
 	}
+	rewindHardware(tx, vm, def.Hardware, &def.VM)
 }
 
 // detachForRestore removes the disks of the stopped VM that a restore replaces.

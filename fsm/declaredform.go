@@ -17,7 +17,7 @@ const definitionBytesMax = 160 << 10
 
 // DefinitionOf describes a VM with its volumes and firewalls. Pass it through ForVersion before proposing it.
 func DefinitionOf(r Reader, vm *api.VM, hardwareVersion int) api.BackupDefinition {
-	def := api.BackupDefinition{VM: *vm, HardwareVersion: hardwareVersion, Firewalls: FirewallsOf(r, vm, nil)}
+	def := api.BackupDefinition{VM: *vm, HardwareVersion: hardwareVersion, Hardware: hardwareOf(r, vm), Firewalls: FirewallsOf(r, vm, nil)}
 	for i := range def.Firewalls {
 		def.Firewalls[i].Meta = declaredMeta(def.Firewalls[i].Meta)
 	}

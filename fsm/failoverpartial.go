@@ -252,6 +252,9 @@ func (a *advance) arriveOne(b *api.Backup) *api.Error {
 			a.run.PointAt = b.Time
 		}
 	}
+	if !a.lossless(b, &waited) {
+		renewGeneration(a.tx, vm)
+	}
 	stopWaiting(rep, vm.ID)
 	rep.Tenure.Arrived = including(rep.Tenure.Arrived, vm.ID)
 	if vm.Name != b.VM || waited.Uncertain && b.Point != a.run.Point && !a.run.Retry {
@@ -268,6 +271,17 @@ func (a *advance) arriveOne(b *api.Backup) *api.Error {
 		putIfChanged(a.tx, RecoveryPlans, plan)
 	}
 	return nil
+}
+
+// lossless reports whether a backup is known to have all writes of its guest.
+func (a *advance) lossless(b *api.Backup, waited *api.WaitingVM) bool {
+	if a.run.Mode != api.FailoverGraceful || !b.Stopped {
+		return false
+	}
+	if a.run.Retry {
+		return a.run.Point == 0 && waited.Usual == "" && !waited.LeftBehind
+	}
+	return b.Point == a.run.Point || !waited.Uncertain
 }
 
 // FailoverRetry is the body of failover.retry.
@@ -405,9 +419,11 @@ func returnLeftBehind(tx *Tx, rep *api.Replication) *api.Error {
 		if ArrivalObstacle(tx, b) != "" {
 			continue // its backup stays
 		}
-		if _, _, err := createFromStandby(tx, rep, b); err != nil {
+		vm, _, err := createFromStandby(tx, rep, b)
+		if err != nil {
 			return err
 		}
+		renewGeneration(tx, vm) // the other region may have started it
 	}
 	return nil
 }

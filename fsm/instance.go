@@ -83,13 +83,16 @@ func assignInstance(tx *Tx, in Assignment) (*api.Instance, *api.Error) {
 	if i.Gen == 0 && tx.ClusterVersion() >= VersionGuestSettings {
 		i.HardwareVersion = api.HardwareVersionTuned
 	}
+	if i.Gen == 0 && keepsHardware(tx) {
+		i.HardwareVersion = api.HardwareVersionStable
+	}
 	tried := i.GivenUp
 	if i.Recovery != nil {
 		tried = nil // its host was lost, and the others are as good as any
 	}
 	return Instances.put(tx, api.Instance{
 		Meta: api.Meta{Name: in.VM, ID: in.VM}, VM: api.Key(vm.Tenant, vm.Name), Gen: gen,
-		Owner: in.Node, OwnerEpoch: in.Epoch, Decision: &decision, AssignedAt: tx.Time,
+		Owner: in.Node, OwnerEpoch: in.Epoch, Decision: &decision, AssignedAt: tx.Time, Hardware: placedHardware(tx, vm, &i),
 		Guard: GuardOn(tx, node, vm), HardwareVersion: i.HardwareVersion, Devices: devices, Dedicated: claim, Recovered: recovered(tx, &i),
 		State: api.InstanceAssigned, Restarts: i.Restarts, SnapshotSlot: i.SnapshotSlot, GivenUp: tried, Drill: i.Drill, StoredSecrets: i.StoredSecrets,
 	}), nil
@@ -150,6 +153,9 @@ type InstanceReport struct {
 	Turn uint64 `json:"turn,omitzero"` // grows from report to report within the epoch; 0: of an older version
 
 	AddressBits int `json:"address_bits,omitzero" since:"3"`
+
+	// the layout and machine version of the running guest, and a generation ID that the hypervisor has chosen; nil: no change
+	Hardware *api.GuestHardware `json:"hardware,omitzero" since:"4"`
 }
 
 // ReportInstance records what the owner sees. A report of another owner, an
@@ -158,6 +164,9 @@ var ReportInstance = transition("instance.report", Instances, func(tx *Tx, in In
 	have, err := ownedInstance(tx, in.VM, in.Gen, in.Node, in.Epoch)
 	if err != nil {
 		return nil, err
+	}
+	if err := in.Hardware.Validate(); err != nil {
+		return nil, api.AsError(err).OnMissing(api.KindInstance, in.VM)
 	}
 	i := *have
 	i.OwnerEpoch = in.Epoch
@@ -187,6 +196,7 @@ var ReportInstance = transition("instance.report", Instances, func(tx *Tx, in In
 	vm := first(VMs.By(tx, "id_of", in.VM))
 	if vm != nil {
 		i.VM, i.StoredSecrets = api.Key(vm.Tenant, vm.Name), storedVersions(vm, in.StoredSecrets)
+		recordHardware(tx, vm, &i, &in)
 		if in.State != api.InstanceAssigned { // it was restored from the trash, and its old guest has ended
 			i.Shutdown = nil
 		}

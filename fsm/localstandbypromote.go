@@ -217,6 +217,7 @@ var PromoteStandby = transition("standby.promote", Instances, func(tx *Tx, in Pr
 	s.ShutDown = nil
 	LocalStandbys.put(tx, *s)
 	i := ownerless(*have, "")
+	i.Hardware = hardwareOf(tx, vm)
 	if task != nil && task.Drill != nil {
 		i.Drill = &api.Drill{Task: task.Name, From: s.Promoted.From, Since: tx.Time}
 	}
@@ -268,6 +269,9 @@ func swapCopies(tx *Tx, vm *api.VM, s *api.LocalStandby) *api.Error {
 	former := api.FormerCopy{Definition: formerDefinition(tx, vm), Time: lastWrite(tx, vm.ID, tx.Time), Diverged: !StandbyCurrent(tx, vm, s)}
 	former.Snapshots = takeSnapshots(tx, vm)
 	former.Diverged = former.Diverged || s.Damaged != ""
+	if former.Diverged || s.Unconfirmed {
+		renewGeneration(tx, vm)
+	}
 	var promoted []string
 	for _, own := range diskVolumes(tx, vm) {
 		promoted = append(promoted, cmp.Or(StandbyCopyOf(tx, vm, s, own), &api.StandbyDisk{}).Volume)

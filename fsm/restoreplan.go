@@ -180,6 +180,7 @@ func (p *restorePlanner) replace(vm, have *api.VM) *api.Error {
 	vm.Protected = have.Protected
 	vm.HA = have.HA
 	vm.Standby = have.Standby
+	vm.GenerationID = have.GenerationID
 	vm.Snapshots = have.Snapshots
 	vm.Placement = have.Placement
 	keepBackupSettings(vm, have)

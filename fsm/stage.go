@@ -30,6 +30,7 @@ func stages() []stage {
 		follower(followLocalStandbys),
 		follower(followSnapshots),
 		follower(followFirmware),
+		follower(followGuestHardware),
 		follower(followDNS),
 		follower(followTenants),
 		follower(followScanned),

@@ -86,6 +86,7 @@ func trashVM(tx *Tx, vm *api.VM) (string, *api.Error) {
 		return "", err
 	}
 	item.VM = vm
+	item.Hardware = hardwareOf(tx, vm)
 	if len(vm.Disks) > 0 {
 		item.VolumeIDs = map[string]string{}
 	}

@@ -147,6 +147,9 @@ func restoreVM(tx *Tx, in VMRevert) *api.Error {
 	if err := restoreInstance(tx, item, restored); err != nil {
 		return err.OnMissing(api.KindVM, key)
 	}
+	if item.Hardware != nil {
+		inheritHardware(tx, restored, item.Hardware, macsOf(&in.VM))
+	}
 	return nil
 }
 
@@ -299,7 +302,7 @@ func placeRestored(tx *Tx, item *api.TrashItem, vm *api.VM) *api.Error {
 		state = api.InstancePending
 	}
 	Instances.put(tx, api.Instance{Meta: api.Meta{Name: vm.ID, ID: vm.ID}, VM: api.Key(vm.Tenant, vm.Name), Gen: tx.Index,
-		State: state, HardwareVersion: *item.HardwareVersion})
+		State: state, HardwareVersion: *item.HardwareVersion, Hardware: item.Hardware})
 	n := Nodes.Get(tx, item.Node)
 	if n == nil {
 		return nil

@@ -32,7 +32,7 @@ func ImportVolumes(r Reader, id string) []*api.Volume {
 // it cannot be backed up, exported or migrated without one.
 func waitsWithData(r Reader, vm *api.VM) bool {
 	i := Instances.Get(r, vm.ID)
-	return i != nil && i.Gen == 0 && ownsData(r, vm)
+	return i != nil && i.Gen == 0 && (i.Decision != nil || i.Hardware == nil) && ownsData(r, vm)
 }
 
 // ownsData reports whether one of the VM's own volumes exists in its pool.
@@ -66,6 +66,9 @@ type ImportBegin struct {
 	VM     *api.VM     `json:"vm,omitzero"` // as in vm.put; its disks describe blank volumes
 	Volume *api.Volume `json:"volume,omitzero"`
 	ImportTransfer
+
+	Hardware *api.GuestHardware `json:"hardware,omitzero" since:"4"` // of the VM at its source
+	MACs     []string           `json:"macs,omitzero" since:"4"`     // by which Hardware knows the VM's NICs, in their order
 }
 
 // ImportTransfer describes one attempt at an import.
@@ -99,6 +102,9 @@ func createImported(tx *Tx, in ImportBegin) ([]string, *api.Error) {
 	switch {
 	case in.VM != nil && in.Volume == nil && in.VM.Modified == 0:
 		if _, err := VMs.applyPut(tx, *in.VM); err != nil {
+			return nil, err
+		}
+		if err := importHardware(tx, in.VM, in.Hardware, in.MACs); err != nil {
 			return nil, err
 		}
 		return volumesOf(VMs.Get(tx, keyOf(&in.VM.Meta))), nil

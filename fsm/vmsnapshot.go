@@ -231,6 +231,7 @@ func Restored(vm *api.VM, s *api.Snapshot) api.VM {
 	keepBackupSettings(&after, vm)
 	keepHypervisor(&after, vm)
 	after.Standby = vm.Standby
+	after.GenerationID = vm.GenerationID
 	after.ShutdownTimeout = vm.ShutdownTimeout
 	if s.Memory {
 		after.Power = api.PowerOn
@@ -389,6 +390,7 @@ var ReportSnapshot = transition("snapshot.report", Snapshots, func(tx *Tx, in Sn
 	s.State, s.Current, s.TakenAt, s.Task = api.SnapshotReady, true, tx.Time, ""
 	s.Memory, s.Quiesced, s.Reason = in.Memory, in.Quiesced, api.CleanText(in.Reason, api.TextLengthMax)
 	s.SizeBytes, s.Machine = in.SizeBytes, in.Machine
+	s.Hardware = Instances.Get(tx, s.VMID).Hardware
 	if err := s.Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindSnapshot, in.Snapshot)
 	}
@@ -432,6 +434,7 @@ var RestoreSnapshot = transition("snapshot.restore", Snapshots, func(tx *Tx, in 
 	if err != nil {
 		return nil, err
 	}
+	rewindHardware(tx, vm, s.Hardware, s.Definition)
 	if t := Tasks.Get(tx, in.Task); t != nil && t.Reserves != nil {
 		done := *t
 		done.Reserves = nil
@@ -496,6 +499,7 @@ func endSnapshotTask(tx *Tx, t *api.Task) {
 	if vm == nil {
 		return
 	}
+	endRollback(tx, vm, t)
 	for _, s := range snapshotsOf(tx, vm.ID) {
 		if s.Task != t.Name {
 			continue

@@ -246,6 +246,7 @@ func vmBlock() *block {
 		attribute{name: "machine"},
 		attribute{name: "machine_version"},
 		attribute{name: "scsi_controller"},
+		attribute{name: "generation_id"},
 		attribute{name: "firmware"},
 		attribute{name: "secure_boot"},
 		attribute{name: "tpm", shape: boolean},

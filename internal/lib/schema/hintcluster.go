@@ -145,7 +145,8 @@ func vmHints() map[string]kindHints {
 		sections: []section{
 			{"Hypervisor", "hypervisor xen_mode"},
 			{"CPU and memory", "cpu_model cpus_max memory_max_bytes memory_growth huge_pages dedicated_cpus nested_virtualization cpu_topology"},
-			{"Hardware", "firmware secure_boot machine machine_version hardware_version scsi_controller graphics video rng devices tpm smbios"},
+			{"Hardware", "firmware secure_boot machine machine_version hardware_version scsi_controller graphics video rng devices tpm smbios " +
+				"generation_id"},
 			{"Boot and CD-ROM", "power shutdown_timeout_ns cdroms boot"},
 			{"Guest setup", "cloud_init ovf_properties"},
 			{"Availability and placement", "ha priority group restart placement standby"},

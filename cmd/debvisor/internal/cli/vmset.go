@@ -240,6 +240,7 @@ func copySettings(given func(flag string) bool, set, vm *api.VM) error {
 		{"dedicated-cpus", func() { vm.DedicatedCPUs = set.DedicatedCPUs }},
 		{"nested-virtualization", func() { vm.NestedVirtualization = set.NestedVirtualization }},
 		{"machine-version", func() { vm.MachineVersion = set.MachineVersion }},
+		{"generation-id", func() { vm.GenerationID = set.GenerationID }},
 		{"scsi-controller", func() { vm.SCSIController = set.SCSIController }},
 		{"hypervisor", func() { changeHypervisor(vm, set.Hypervisor) }},
 		{"node", func() { vm.Placement.Node = set.Placement.Node }},

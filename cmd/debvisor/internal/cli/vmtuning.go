@@ -15,11 +15,13 @@ func tuningFlags(cmd *cobra.Command, vm *api.VM) {
 	s.DurationVar(&vm.ShutdownTimeout, "shutdown-timeout", 0,
 		"time that the guest gets to shut down before it is force stopped (default: 1m, or 10m for new Windows VMs)")
 	s.IntVar(&vm.HardwareVersion, "hardware-version", 0,
-		fmt.Sprintf("version of the virtual hardware, 1 to %d (default: the newest at the VM's first start)", api.HardwareVersionTuned))
+		fmt.Sprintf("version of the virtual hardware, 1 to %d (default: the newest at the VM's first start)", api.HardwareVersionStable))
 	s.StringVar(&vm.HugePages, "huge-pages", "", "back the memory with the node's reserved huge pages: 2MiB, 1GiB or off (default)")
 	s.BoolVar(&vm.DedicatedCPUs, "dedicated-cpus", false, "pin each vCPU to a host CPU that no other VM uses, on one NUMA node")
 	s.BoolVar(&vm.NestedVirtualization, "nested-virtualization", false, "let the guest run its own VMs")
 	s.StringVar(&vm.MachineVersion, "machine-version", "", "QEMU machine version, e.g. 7.2 (default: the node's newest)")
+	s.StringVar(&vm.GenerationID, "generation-id", "",
+		"VM generation ID, by which the guest detects a rollback: on or off (default: on from hardware version 4)")
 	s.StringVar(&vm.SCSIController, "scsi-controller", "", "controller of the SCSI disks: virtio (default), lsi, megasas or pvscsi")
 	s.StringVar(&vm.SMBIOS.UUID, "smbios-uuid", "", "system UUID shown to the guest (default: the VM's ID)")
 	s.StringVar(&vm.Hypervisor, "hypervisor", "", "hypervisor: kvm (default) or xen; a change moves the stopped VM to such a node")
