@@ -42,7 +42,7 @@ type seedWrite struct {
 	Permissions string `yaml:"permissions"`
 }
 
-// buildSeed renders a NoCloud seed (an ISO 9660 image with user-data, meta-data
+// buildSeed renders a NoCloud seed (an ISO 9660 image with user-data, meta-data, vendor-data
 // and, if given, network-config). instanceID is what makes cloud-init run
 // again when it changes; vm names the guest where no host name is set. Every
 // generated value goes through a YAML encoder, so none can add a key.
@@ -115,6 +115,7 @@ func seedFiles(seed *api.CloudInit, instanceID, vm string) ([]seedDocument, erro
 	out := []seedDocument{
 		{"user-data", userText},
 		{"meta-data", metaText},
+		{"vendor-data", vendorData(seed)},
 	}
 	if seed.Network != "" {
 		network, err := networkConfig(seed.Network)

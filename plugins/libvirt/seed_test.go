@@ -59,8 +59,8 @@ func TestSeedCarriesEachFieldAndNoMore(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := files(t, image)
-	if len(got) != 3 {
-		t.Errorf("the seed has %d files, want user-data, meta-data, network-config", len(got))
+	if len(got) != 4 {
+		t.Errorf("the seed has %d files, want user-data, meta-data, vendor-data, network-config", len(got))
 	}
 	var meta map[string]string
 	if err := yaml.Unmarshal([]byte(got["meta-data"]), &meta); err != nil || len(meta) != 2 ||
@@ -108,7 +108,7 @@ func TestSeedNamesTheGuestAfterItsVM(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := files(t, image); !strings.Contains(got["meta-data"], "local-hostname: web\n") || len(got) != 2 {
+	if got := files(t, image); !strings.Contains(got["meta-data"], "local-hostname: web\n") || len(got) != 3 {
 		t.Errorf("the seed is %q", got)
 	}
 }
