@@ -133,7 +133,7 @@ func vmIPCommand(a *app) *cobra.Command {
 type sshFlags struct {
 	identity, jump string
 	options        []string
-	print          bool
+	print, stdio   bool
 	timeout        time.Duration
 }
 
@@ -143,11 +143,17 @@ func vmSSHCommand(a *app) *cobra.Command {
 		Use: "ssh [USER@]NAME [-- COMMAND...]", Short: "Log in to a VM with SSH",
 		Long: `Runs your ssh client with the VM's address and its cloud-init user, and exits
 with ssh's status. A NAT or isolated network is reachable only from the VM's
-node, so from any other machine ssh jumps through that node. That needs an SSH
-account on the node.`,
+node, so from any other machine the cluster carries the connection. That needs
+the permission console on the VM, and no account on the node.`,
 		Example: "  debvisor vm ssh web\n  debvisor vm ssh ada@web -- uptime\n  debvisor vm ssh web --jump root@10.0.0.1",
 		Args:    atLeastOne("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
+			if f.stdio {
+				if len(args) > 1 {
+					return api.Invalid("stdio", "takes no command").Do("pass the command to your ssh client")
+				}
+				return a.relaySSH(ctx, c, args[0])
+			}
 			argv, err := f.arguments(ctx, a, c, args[0])
 			if err != nil {
 				return err
@@ -165,10 +171,14 @@ account on the node.`,
 	}
 	s := cmd.Flags()
 	s.StringVarP(&f.identity, "identity", "i", "", "private key file for the VM (default: as ssh chooses)")
-	s.StringVarP(&f.jump, "jump", "J", "", "jump host as [USER@]HOST[:PORT], or none (default: the VM's node, if that is needed)")
+	s.StringVarP(&f.jump, "jump", "J", "", "jump host as [USER@]HOST[:PORT], or none (default: through the cluster, if that is needed)")
 	s.StringArrayVar(&f.options, "option", nil, "ssh option, e.g. StrictHostKeyChecking=accept-new; may be repeated")
 	s.BoolVar(&f.print, "print", false, "print the ssh command instead of running it")
+	s.BoolVar(&f.stdio, "stdio", false, "connect standard input and output to the VM's SSH port, for use as a ProxyCommand")
 	s.DurationVar(&f.timeout, "timeout", addressWait, "maximum time to wait for an address")
+	for _, name := range []string{"identity", "jump", "option", "print"} {
+		cmd.MarkFlagsMutuallyExclusive("stdio", name)
+	}
 	return cmd
 }
 
@@ -189,26 +199,17 @@ func (f *sshFlags) arguments(ctx context.Context, a *app, c *client.Client, targ
 	if api.IsUUID(row.ID) {
 		argv = append(argv, "-o", hostKeyOption(row.ID))
 	}
-	if a.now().Sub(row.Instance.StartedAt) < bootPeriod {
+	if a.booting(row) {
 		argv = append(argv, "-o", fmt.Sprint("ConnectionAttempts=", sshAttempts))
 	}
 	if f.identity != "" {
 		argv = append(argv, "-i", f.identity)
 	}
-	jump := f.jump
-	if jump == "" {
-		if jump, err = jumpHost(ctx, c, row, addresses[0]); err != nil {
-			return nil, err
-		}
+	route, err := f.route(ctx, a, c, row, addresses[0], argv)
+	if err != nil {
+		return nil, err
 	}
-	if jump != "" && jump != "none" {
-		if !sshJumpPattern.MatchString(jump) {
-			return nil, api.Invalid("jump", "invalid value %q", jump).Allow("[USER@]HOST[:PORT], or none")
-		}
-		if argv = append(argv, "-J", jump); !f.print && a.now().Sub(row.Instance.StartedAt) < bootPeriod {
-			awaitSSH(ctx, jump, addresses[0].Address)
-		}
-	}
+	argv = append(argv, route...)
 	if user := cmp.Or(target[:max(at, 0)], loginOf(&row.VM)); sshUserPattern.MatchString(user) {
 		argv = append(argv, "-l", user)
 	} else if user != "" {

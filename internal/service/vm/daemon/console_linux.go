@@ -31,8 +31,8 @@ type consoleRequest struct {
 }
 
 func (r consoleRequest) route() string {
-	if r.Kind == api.ConsoleVNC {
-		return "/v1/vms/{name}/vnc"
+	if r.Kind == api.ConsoleVNC || r.Kind == api.ConsoleSSH {
+		return "/v1/vms/{name}/" + r.Kind
 	}
 	return "/v1/vms/{name}/console"
 }
@@ -97,6 +97,8 @@ func (d *Daemon) openConsole(ctx context.Context, in consoleRequest) (io.ReadWri
 		return d.node.Agent().Console(ctx, in.VM, in.Replay)
 	case api.ConsoleVNC:
 		return d.node.Agent().Display(ctx, in.VM)
+	case api.ConsoleSSH:
+		return d.openSSH(ctx, in.VM)
 	}
 	return nil, api.Invalid("kind", "invalid value %.64q", in.Kind).Allow("%s, %s", api.ConsoleSerial, api.ConsoleVNC)
 }

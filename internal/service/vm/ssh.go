@@ -1,0 +1,68 @@
+package vm
+
+import (
+	"net/http"
+	"net/netip"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// versionSSH is the cluster version from which every node serves SSH tunnels.
+const versionSSH = 4
+
+// SSHTarget returns the first address that the cluster assigned to a VM on a NAT or isolated network, preferring IPv4.
+// Addresses that the guest reports never count, because a guest could name any machine that its node reaches.
+func SSHTarget(view *fsm.View, vm *api.VM) (network *api.Network, address netip.Addr, err error) {
+	for _, nic := range vm.NICs {
+		n := fsm.Networks.Get(view, api.Key(vm.Tenant, nic.Network))
+		if n == nil || !n.Local() {
+			continue
+		}
+		for _, text := range nic.Addresses {
+			ip, err := netip.ParseAddr(text)
+			if err == nil && (network == nil || ip.Is4() && !address.Is4()) {
+				network = n
+				address = ip
+			}
+		}
+	}
+	if network == nil {
+		return nil, address, api.Errorf(api.CodeConflict, "has no assigned address on a NAT or isolated network").
+			On(api.KindVM, api.Key(vm.Tenant, vm.Name)).Do("connect to its address directly; see: debvisor vm ip %s", vm.Name)
+	}
+	return network, address, nil
+}
+
+type sshTargetInput struct {
+	Name   string `path:"name" maxLength:"63" doc:"name of the VM"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the VM; default: default"`
+}
+
+func sshTargetRoute() service.Route {
+	return service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/vms/{name}/ssh-target", Answer: api.SSHTarget{},
+		Right:   authz.Right{Verb: authz.Console, Kind: api.KindVM, Scope: authz.ScopeTenant},
+		Summary: "Show the address that a VM's SSH tunnel connects to"}, showSSHTarget)
+}
+
+func showSSHTarget(r service.Request, in *sshTargetInput) error {
+	view, err := r.Read()
+	if err != nil {
+		return err
+	}
+	key := api.Key(r.Tenant(), in.Name)
+	vm := fsm.VMs.Get(view, key)
+	if vm == nil {
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindVM, key)
+	}
+	if view.ClusterVersion() < versionSSH {
+		return api.Errorf(api.CodeConflict, "SSH tunnels need cluster version %d", versionSSH).Do("run: debvisor upgrade activate")
+	}
+	network, address, err := SSHTarget(view, vm)
+	if err != nil {
+		return err
+	}
+	return r.Answer(api.SSHTarget{Network: network.Name, Address: address.String()})
+}
