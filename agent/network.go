@@ -367,8 +367,9 @@ func (a *Agent) protect(ctx context.Context) error {
 	} else if err := saved.save(view.Index(), p); err != nil {
 		a.log.Warn("cannot save the network rules for a restart without a quorum", "error", err)
 	}
+	omitted := omitLargeGroups(&p)
 	tunnelErr, err := applyProtection(ctx, a.config.Network, p)
-	a.networks.noteRules(ctx, err)
+	a.networks.noteRules(ctx, errors.Join(err, omitted))
 	if err != nil && p.Overlay != nil {
 		tunnelErr = err
 	}

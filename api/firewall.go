@@ -29,6 +29,8 @@ const (
 	RuleCIDRsMax     = 64
 	RuleGroupsMax    = 16
 	RuleTypesMax     = 16
+
+	GroupAddressesMax = 1 << 16 // in all groups that the firewalls on one node refer to
 )
 
 // Firewall is a stateful security group for VM interfaces, for IPv4 and IPv6. An interface with a firewall accepts only traffic

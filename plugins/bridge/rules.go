@@ -15,7 +15,7 @@ import (
 // Limits of one set of rules. They are far above what a machine runs.
 const (
 	portsMax          = 4096
-	groupAddressesMax = 1 << 16
+	groupAddressesMax = api.GroupAddressesMax
 )
 
 // forwardMark is on the connections of forwards, which internal/service/forward/lib/floating translates in its own table.

@@ -137,7 +137,7 @@ func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 		c.Manually("Start or repair libvirt on node %s; debvisor doctor, run there, checks it.", node.Name)
 	case r.Hosts[node.Name].RulesProblem != "":
 		c.Fail("the firewalls of the VMs on node %s are outdated: %s", node.Name, r.Hosts[node.Name].RulesProblem)
-		c.Manually("Install or repair nftables on node %s.", node.Name)
+		c.Manually("Install or repair nftables on node %s. If groups are too large, use cidrs in their place.", node.Name)
 	case !node.Witness && !node.Hypervisor.Healthy:
 		c.Unknown("node %s has not reported on its hypervisor", node.Name)
 	default:
