@@ -69,10 +69,23 @@ func (x *exchange) vmsNamedBy(view *fsm.View, o api.Object) []*api.Meta {
 		return vmsOfRun(view, o)
 	case *api.Task:
 		if o.By != x.who.by { // whoever starts a task has to be able to wait for it
-			return vmsOfTask(view, o)
+			return x.vmsOfTask(view, o)
 		}
 	}
 	return nil
+}
+
+// withUnknownLabels stands for a VM that was renamed or purged. It may have had the labels of any deny rule.
+func (x *exchange) withUnknownLabels(vm *api.Meta) []*api.Meta {
+	vms := []*api.Meta{vm}
+	r, err := x.rules()
+	if err != nil {
+		return vms // every request is denied
+	}
+	for _, labels := range r.deniedLabels {
+		vms = append(vms, &api.Meta{Tenant: vm.Tenant, Name: vm.Name, Labels: labels})
+	}
+	return vms
 }
 
 // vmsCalled returns the VM with a key, or else those in the trash. Of any other VM, only the name is known.
@@ -127,10 +140,14 @@ func vmsOfRun(view *fsm.View, run *api.JobRun) (vms []*api.Meta) {
 	}
 }
 
-func vmsOfTask(view *fsm.View, t *api.Task) (vms []*api.Meta) {
+func (x *exchange) vmsOfTask(view *fsm.View, t *api.Task) (vms []*api.Meta) {
 	switch {
 	case t.Kind == api.KindVM:
-		return vmsCalled(view, t.Object)
+		vms = vmsCalled(view, t.Object)
+		if len(vms) == 1 && vms[0].ID == "" {
+			return x.withUnknownLabels(vms[0])
+		}
+		return vms
 	case t.Verb == api.TaskDrain || t.Verb == api.TaskBalance: // their arguments, progress and errors have the keys of VMs
 		text, _ := json.Marshal(t) // it is a stored row
 		for _, key := range keyPattern.FindAllString(string(text), -1) {

@@ -29,6 +29,8 @@ type rules struct {
 	*authz.Policies
 	denies  bool            // some rule denies: every object of a list is asked about
 	denying map[string]bool // roles of a rule that denies
+
+	deniedLabels []map[string]string // of the deny rules that have any
 }
 
 // at is the rules in force.
@@ -81,6 +83,9 @@ func compile(roles []*api.Role, extra []authz.Rule) (*rules, error) {
 			continue
 		}
 		made.denies = true
+		if len(r.Labels) > 0 {
+			made.deniedLabels = append(made.deniedLabels, r.Labels)
+		}
 		for _, role := range r.Roles {
 			made.denying[role] = true
 		}
