@@ -166,7 +166,7 @@ func (w *world) failingByID() map[string]api.Risk {
 }
 
 // checkEdit applies an edit, and compares what happens with its plan.
-func (w *world) checkEdit(edit string, plan *api.Plan, allConditions bool) {
+func (w *world) checkEdit(edit string, plan *api.Plan) {
 	had := w.observe()
 	failed := w.failingByID()
 	w.applyEdit(edit)
@@ -187,7 +187,7 @@ func (w *world) checkEdit(edit string, plan *api.Plan, allConditions bool) {
 		}
 	}
 	for id, risk := range w.failingByID() {
-		if _, known := failed[id]; !known && allConditions {
+		if _, known := failed[id]; !known {
 			ended[risk] = true
 		}
 	}
@@ -213,7 +213,7 @@ func TestAPlanNamesExactlyTheProtectionsThatEnd(t *testing.T) {
 				for step := range 6 {
 					if plan := w.planned("root", edit); plan != nil {
 						t.Logf("%s: %q", edit, plan.Notes)
-						w.checkEdit(edit, plan, furtherVMs == 0)
+						w.checkEdit(edit, plan)
 					} else if step == 0 {
 						t.Fatal("every edit must work in the first state")
 					}
@@ -338,5 +338,22 @@ func TestANewVMThatCannotFailOverIsARisk(t *testing.T) {
 	plan := newWorld(t).planned("root", `POST vms {"name":"mail","cpus":1,"memory_bytes":134217728,"ha":"lease"}`)
 	if plan == nil || len(plan.Risks) != 1 || plan.Risks[0].Condition != api.EventHANotReady {
 		t.Errorf("got %+v", plan)
+	}
+}
+
+func TestAPlanInALargeClusterNamesWhatItDoesToOtherVMs(t *testing.T) {
+	t.Parallel()
+	w := protectedWorld(t, 260)
+	w.startVM(api.VM{Meta: owned("batch")})
+	w.must(fsm.SoftwareLicenses.Put(&api.SoftwareLicense{Meta: named("erp"), VMs: map[string]string{"app": "erp"}, Metric: api.PerVM,
+		Enforce: api.EnforceReport}))
+	w.noRoom = func(view *fsm.View) bool { return fsm.VMs.Get(view, "default/batch").CPUs > 1 }
+	for edit, code := range map[string]string{
+		`PATCH vms/batch {"cpus":2}`:               api.EventHANotReady,
+		`PATCH vms/batch {"labels":{"app":"erp"}}`: api.EventLicenseExceeded,
+	} {
+		if plan := w.planned("root", edit); plan == nil || len(plan.Risks) != 1 || plan.Risks[0].Condition != code {
+			t.Errorf("%s: got %+v, want %s", edit, plan, code)
+		}
 	}
 }

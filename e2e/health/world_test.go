@@ -46,7 +46,8 @@ type world struct {
 	hosts      map[string]*service.HostReport
 	backups    backupTrouble
 	noFailover func(i *api.Instance) string // why a simulated failover fails; nil or empty: it succeeds
-	loops      []func()                     // play agents and controllers at each step
+	noRoom     func(*fsm.View) bool
+	loops      []func() // play agents and controllers at each step
 
 	home        string            // directory of the CLI
 	nextScan    fsm.Entry         // the result of a vulnerability scan
@@ -303,6 +304,9 @@ func (w *world) fates(view *fsm.View, _ httpd.FateQuery) (all []api.Fate, _ erro
 		reason := ""
 		if w.noFailover != nil {
 			reason = w.noFailover(i)
+		}
+		if w.noRoom != nil && w.noRoom(view) {
+			reason = "no node has room"
 		}
 		all = append(all, api.Fate{VM: i.VM, From: i.Owner, To: "node1", Survives: reason == "", Reason: reason})
 	}

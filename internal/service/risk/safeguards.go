@@ -46,7 +46,11 @@ func (c *comparison) compareSafeguards() {
 	items := map[api.Risk][]string{}
 	for _, s := range before {
 		id := idOf(s)
-		if has[id] || replaced[id.anyProvider()] {
+		if has[id] {
+			continue
+		}
+		c.scope.whole = true // e.g. its policy may cover no VM any more
+		if replaced[id.anyProvider()] {
 			continue
 		}
 		r := api.Risk{Kind: s.Kind, Key: service.RefOf(s.Kind, s.Object).Key, Protection: s.Type, Text: s.Loss(c.after)}

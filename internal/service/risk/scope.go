@@ -3,6 +3,7 @@ package risk
 import (
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
@@ -22,8 +23,11 @@ var sharedKinds = []string{
 	api.KindComplianceRule, api.KindVulnConfig,
 }
 
-// dependentKinds have conditions that follow from objects of other kinds, and are quick to judge.
-var dependentKinds = []string{api.KindForward, api.KindRecoveryPlan, api.KindDNSZone, api.KindAlertRoute, api.KindRunbook}
+// dependentKinds have conditions that follow from objects of other kinds. They cost nothing in a cluster that has none.
+var dependentKinds = []string{
+	api.KindForward, api.KindRecoveryPlan, api.KindDNSZone, api.KindAlertRoute, api.KindRunbook,
+	api.KindBudget, api.KindSoftwareLicense, api.KindComplianceRule,
+}
 
 // scope is the part of the cluster that a plan is compared in.
 type scope struct {
@@ -41,8 +45,37 @@ func scopeOf(plan *service.Plan) scope {
 		s.addVMsOf(plan.After, change.Kind, change.Key)
 	}
 	onlyOwners := len(s.changed) == 1 && s.changed[fsm.Owners.Kind()]
-	s.whole = s.whole || onlyOwners || len(s.vms) > singleVMsMax
+	s.whole = s.whole || onlyOwners || len(s.vms) > singleVMsMax || s.affectsFailover(plan)
 	return s
+}
+
+// affectsFailover reports whether an edit of placed VMs may change where VMs with HA would restart.
+func (s scope) affectsFailover(plan *service.Plan) bool {
+	var settings, labels bool
+	for _, is := range s.vmsIn(plan.After) {
+		was := service.VMIn(plan.Before, is)
+		if i := fsm.Instances.Get(plan.After, is.ID); was == nil || i == nil || i.Owner == "" || !is.On() {
+			continue
+		}
+		settings = settings || !reflect.DeepEqual(settingsOf(*was), settingsOf(*is))
+		labels = labels || !maps.Equal(was.Labels, is.Labels)
+	}
+	if !settings && !labels {
+		return false
+	}
+	for vm := range fsm.VMs.All(plan.After) {
+		followsLabels := len(vm.Placement.Affinity)+len(vm.Placement.AntiAffinity) > 0
+		if settings && vm.HA != "" && vm.HA != api.HANone || labels && followsLabels {
+			return true
+		}
+	}
+	return false
+}
+
+func settingsOf(vm api.VM) api.VM {
+	vm.Meta = api.Meta{}
+	vm.Description = ""
+	return vm
 }
 
 // addVMsOf adds the VMs that an object belongs to.
