@@ -19,6 +19,7 @@ const (
 	EventBackupsEnded        = "backups_ended"
 	EventBackupStoreUnsafe   = "backup_store_unsafe"
 	EventBudgetReached       = "budget_reached"
+	EventQuotaExceeded       = "quota_exceeded"
 	EventLicenseExpiring     = "license_expiring"
 	EventLicenseExceeded     = "license_exceeded"
 	EventRPOMissed           = "rpo_missed"
@@ -43,6 +44,7 @@ const (
 	EventFirewallUnavailable = "firewall_unavailable"
 	EventDNSNotServed        = "dns_not_served"
 	EventDNSSecondaryLag     = "dns_secondary_lag"
+	EventDNSTargetMissing    = "dns_target_missing"
 	EventDNSSECExpiring      = "dnssec_expiring"
 	EventSnapshotOverdue     = "snapshot_overdue"
 	EventJobOverdue          = "job_overdue"
@@ -167,6 +169,8 @@ var conditionCodes = []ConditionCode{
 	{EventVolumeUnknown, SeverityWarning, time.Minute, 4, "", "A pool holds a volume that the cluster does not know."},
 	{EventVMDisksOutdated, SeverityCritical, 0, 4, "", "A VM waits, because it last ran on other disks than the restored cluster knows."},
 	{EventRestoreUnconfirmed, SeverityCritical, 0, 4, "", "The VMs of a restored cluster wait, because a host may have newer disks."},
+	{EventQuotaExceeded, SeverityInfo, 15 * time.Minute, 4, "", "A tenant uses more than its quota, which was lowered."},
+	{EventDNSTargetMissing, SeverityWarning, 15 * time.Minute, 4, "", "A DNS record points to a name that a hosted zone does not have."},
 	{EventDSUnchecked, SeverityWarning, 0, 4, "", "The cluster was restored, so the DS record of a zone may belong to a lost key."},
 	{EventCopiesOnOneHost, SeverityWarning, 15 * time.Minute, 4, "", "The disks of a VM and all of its backups are on one host."},
 }

@@ -10,7 +10,19 @@ import (
 	"github.com/debvisor/debvisor/fsm/fsmtest"
 )
 
-func accountingPromises() []promise { return append(licensePromises(), budgetPromise()) }
+func accountingPromises() []promise {
+	return append(licensePromises(), budgetPromise(), quotaPromise())
+}
+
+func quotaPromise() promise {
+	limit := func(quota string) func(*world) {
+		return func(w *world) { w.applyEdit(`PATCH tenants/default {"quota":` + quota + `}`) }
+	}
+	enough := limit(`{"vms":1,"cpus":8}`)
+	raise := byHand("Raise the quota", enough)
+	return promise{kind: api.KindTenant, name: api.DefaultTenant, code: api.EventQuotaExceeded, setUp: enough,
+		faults: []fault{{"vms", limit(`{"vms":0}`), raise}, {"cpus", limit(`{"cpus":0}`), raise}}}
+}
 
 func licensePromises() []promise {
 	db := map[string]string{"app": "db"}

@@ -86,6 +86,7 @@ func dnsPromises() []promise {
 				w.rewindCluster()
 			}, checked},
 		}},
+		missingTargetPromise(),
 		of(api.EventDNSSECExpiring, []fault{
 			{"not renewed", signedAt(-15 * 24 * time.Hour), resign},
 			{"from the future", signedAt(24 * time.Hour), resign},

@@ -41,6 +41,15 @@ func (w *world) repairForwarding() {
 func forwardPromises() []promise {
 	repair := func(says string) remedy { return byHand(says, (*world).repairForwarding) }
 	connect := func(w *world) { w.connectWeb(api.NIC{Network: "inside"}) }
+	admit := func(ports string) func(*world) {
+		return func(w *world) {
+			w.must(fsm.Firewalls.Put(&api.Firewall{Meta: owned("p" + ports), Rules: []api.FirewallRule{
+				{Direction: api.Ingress, Protocol: api.ProtocolTCP, Ports: []string{ports}},
+				{Direction: api.Ingress, Protocol: api.ProtocolUDP},
+				{Direction: api.Egress}}}))
+			w.connectWeb(api.NIC{Network: "inside", Firewalls: []string{"p" + ports}})
+		}
+	}
 	return []promise{
 		{kind: api.KindForward, name: "ssh", code: api.EventForwardFailed, setUp: (*world).addForward, faults: []fault{
 			{"no rules", func(w *world) { w.hosts["node2"].Forwarding.Problem = "nft is not installed" }, repair("nftables")},
@@ -48,6 +57,7 @@ func forwardPromises() []promise {
 				repair("no other program")},
 			{"link down", func(w *world) { w.connectWeb(api.NIC{Network: "inside", Link: api.LinkDown}) },
 				byHand("link of that NIC to up", connect)},
+			{"firewall", admit("20022"), byHand("ingress rule for tcp/22 ", admit("20-30"))},
 			{"no interface", func(w *world) { w.connectWeb() }, byHand("a NIC on a NAT network", connect)},
 		}},
 		{kind: authz.KindCluster, name: "here", code: api.EventAPIAddressFailed, setUp: (*world).addForward, faults: []fault{

@@ -188,7 +188,7 @@ func judgeStores(r *service.Report) {
 		_, verdict := protection.Store(state)
 		if replacedAndGone(r.View, state) {
 			verdict.Reason = "backup store " + state.Name + " cannot be read, and its node has a new store for standbys"
-			verdict.Manual = "Bring its directory back and check the store. If it is gone for good, delete the store to forget its backups."
+			verdict.Manual = "Bring its directory back and check the store. If it is permanently lost, delete the store to forget its backups."
 			verdict.Inspects = true
 			verdict.Next = "backup-store delete " + state.Name + " --plan"
 		}

@@ -2,12 +2,16 @@ package copies
 
 import (
 	"slices"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
+
+// standbyGrace is how long a VM that was just restored or edited may wait for its standby.
+const standbyGrace = time.Minute
 
 func inventoryOf(r *service.Report) *inventory.Inventory { return inventory.New(r.View, r.Now) }
 
@@ -26,11 +30,15 @@ func judgeVMs(r *service.Report) {
 		}
 		c := r.Check(&vm.Meta, api.EventCopiesOnOneHost)
 		c.Reveals = api.KindBackup
-		if host := onlyHost(r.Evidence, copies); host != "" {
+		switch host := onlyHost(r.Evidence, copies); {
+		case host != "" && vm.Standby != nil && r.Now.Sub(vm.ModifiedAt) < standbyGrace && !r.Alerting(c):
+			c.Unknown("vm %s has no copy outside node %s until its standby is created", keyOf(vm), host)
+			c.Waiting = true
+		case host != "":
 			c.Fail("vm %s and all of its backups are on node %s", keyOf(vm), host)
 			c.Manually("Choose a store that is not on node %s, also for the VM's backup policy.", host)
 			c.Do("backup create %s --store STORE", vm.Name)
-		} else {
+		default:
 			c.OK("vm %s has a copy that would survive the loss of its node", keyOf(vm))
 		}
 	}

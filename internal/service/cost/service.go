@@ -8,7 +8,7 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		Conditions: map[string]service.Judge{api.KindBudget: judgeBudgets},
+		Conditions: map[string]service.Judge{api.KindBudget: judgeBudgets, api.KindTenant: judgeQuotas},
 		PlanNotes:  planNotes,
 	}
 }

@@ -48,6 +48,7 @@ func judgeZones(r *service.Report) {
 		j.zone = z
 		j.state = fsm.DNSStates.Get(r.View, z.Domain)
 		j.judgeServing(j.check(api.EventDNSNotServed))
+		judgeTargets(r, z)
 		if j.state.DSUnchecked {
 			j.Check(&z.Meta, api.EventDSUnchecked).Fail("zone %s: %s", z.Domain, uncheckedAdvice(j.state)).
 				Manually("Compare the DS records at the registrar with those of the zone, and correct them there.").

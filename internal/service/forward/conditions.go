@@ -2,6 +2,7 @@ package forward
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
@@ -23,19 +24,33 @@ func judgeForwards(r *service.Report) {
 		case path.Node == "":
 			c.Fail("%s", describe(f, path))
 			c.Manually("Give vm %s a NIC on a NAT network, and make sure that the forward's owner may change the VM.", f.VM)
-		case disconnected(fsm.ForwardedVM(r.View, f), path):
-			c.Fail("forward %s leads to a NIC of vm %s whose link is down", keyOf(f), f.VM).See("vm nic list %s", f.VM)
-			c.Manually("Set the link of that NIC to up, unless the VM was disconnected on purpose.")
 		default:
-			judgeNodes(r, c, f, path.Node)
+			judgePath(r, c, f, path)
 		}
 	}
 }
 
-func disconnected(vm *api.VM, path Path) bool {
-	return slices.ContainsFunc(vm.NICs, func(n api.NIC) bool {
-		return n.Link == api.LinkDown && slices.Contains(n.Addresses, path.Targets[0].Addr().String())
-	})
+func judgePath(r *service.Report, c *service.Condition, f *api.Forward, path Path) {
+	nic := nicAt(fsm.ForwardedVM(r.View, f), path.Targets[0])
+	switch port := blockedPort(r.View, f, nic); {
+	case nic.Link == api.LinkDown:
+		c.Fail("forward %s leads to a NIC of vm %s whose link is down", keyOf(f), f.VM).See("vm nic list %s", f.VM)
+		c.Manually("Set the link of that NIC to up, unless the VM was disconnected on purpose.")
+	case port != "":
+		c.Fail("forward %s leads to %s of vm %s, which its firewalls block", keyOf(f), port, f.VM).See("vm nic list %s", f.VM)
+		c.Manually("Add an ingress rule for %s to a firewall of that NIC, or remove the port from the forward.", port)
+	default:
+		judgeNodes(r, c, f, path.Node)
+	}
+}
+
+func nicAt(vm *api.VM, target netip.Prefix) api.NIC {
+	for _, nic := range vm.NICs {
+		if slices.Contains(nic.Addresses, target.Addr().String()) {
+			return nic
+		}
+	}
+	return api.NIC{}
 }
 
 // judgeNodes reads the report of the VM's node, and for node ports those of all reachable nodes.

@@ -38,7 +38,7 @@ func whyNoTarget(authority service.Authority, view *fsm.View, f *api.Forward) st
 		return "its owner may not expose its VM"
 	case len(targets) == 0:
 		return "its VM has no matching address on a NAT network"
-	case disconnected(vm, Path{Targets: targets}):
+	case nicAt(vm, targets[0]).Link == api.LinkDown:
 		return "the link of its VM is down"
 	}
 	return ""

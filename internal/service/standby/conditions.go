@@ -94,6 +94,9 @@ func judgeFailover(r *service.Report, vm *api.VM, s *api.LocalStandby, status *a
 		c := r.Check(&vm.Meta, api.EventStandbyBlocked)
 		advise(r, c, vm, s, status)
 		c.Fail("vm %s needs an operator: %s", keyOf(vm), status.Reason)
+		if r.Down(status.From) {
+			c.Because(api.KindNode, status.From)
+		}
 	}
 }
 
