@@ -11,6 +11,8 @@ type NodeResources struct {
 	NUMANodes   []NUMANode `json:"numa_nodes,omitzero"`
 	Nested      string     `json:"nested,omitzero"`       // CPU extension for nested virtualization: vmx or svm; empty: unavailable
 	AddressBits int        `json:"address_bits,omitzero"` // widest physical addresses that a guest can get; 0: unknown
+
+	IOMMUBits int `json:"iommu_bits,omitzero" since:"4"` // widest addresses that passthrough devices can use; 0: no known limit
 }
 
 // NUMANode is a group of a host's CPUs with their local memory.

@@ -67,6 +67,7 @@ type Instance struct {
 
 	Pause    *Pause `json:"pause,omitzero" since:"2"`    // set while a user has paused the VM
 	Resuming bool   `json:"resuming,omitzero" since:"2"` // a user has resumed the VM, and its node still reports it as paused
+	Sleeping bool   `json:"sleeping,omitzero" since:"4"` // the VM is paused because its guest has suspended itself to RAM
 
 	Guard    string          `json:"guard,omitzero"`     // fencing method that protects the VM: lease, storage, or empty for none
 	Holders  []StorageHolder `json:"holders,omitzero"`   // identities of the VM on storage that supports fencing

@@ -68,6 +68,8 @@ type HypervisorInfo struct {
 	SecureBoot bool `json:"secure_boot,omitzero" since:"2"` // UEFI firmware with Secure Boot keys is installed
 
 	PVOnly bool `json:"pv_only,omitzero" since:"3"` // Xen has no hardware virtualization, so it runs only PV guests
+
+	CPUVendor string `json:"cpu_vendor,omitzero" since:"4"` // e.g. Intel or AMD; empty: unknown, or the CPUs of guests are emulated
 }
 
 // NodeNetwork describes the network devices of a node.

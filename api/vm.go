@@ -42,7 +42,7 @@ type VM struct {
 	Power       string      `json:"power,omitzero"`        // on (default) or off
 	CPUs        int         `json:"cpus"`                  // virtual CPUs
 	CPUsMax     int         `json:"cpus_max,omitzero"`     // limit for vCPU hot-plug; 0: no hot-plug
-	CPUModel    string      `json:"cpu_model,omitzero"`    // empty: the cluster's baseline; host: the node's own CPU; or a named model
+	CPUModel    string      `json:"cpu_model,omitzero"`    // empty: a model that the nodes share; host: the node's own CPU; or a named model
 	CPUTopology CPUTopology `json:"cpu_topology,omitzero"` // as the guest sees its CPUs; zero: as its instance's hardware_version says
 	MemoryBytes int64       `json:"memory_bytes"`
 	MemoryMax   int64       `json:"memory_max_bytes,omitzero"` // limit for adding memory to the running VM; 0: memory cannot grow

@@ -18,7 +18,7 @@ const (
 func checkResources(r *api.NodeResources) *api.Error {
 	within := func(n, most int64) bool { return n >= 0 && n <= most }
 	if len(r.NUMANodes) > numaNodesMax || !within(int64(r.AddressBits), addressBitsMax) ||
-		r.Nested != "" && r.Nested != "vmx" && r.Nested != "svm" {
+		!within(int64(r.IOMMUBits), addressBitsMax) || r.Nested != "" && r.Nested != "vmx" && r.Nested != "svm" {
 		return api.Invalid("resources", "are out of bounds")
 	}
 	seen := map[int]bool{}

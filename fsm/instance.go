@@ -150,6 +150,8 @@ type InstanceReport struct {
 
 	StoredSecrets map[string]uint64 `json:"stored_secrets,omitzero"` // see api.Instance
 
+	Sleeping bool `json:"sleeping,omitzero" since:"4"`
+
 	Turn uint64 `json:"turn,omitzero"` // grows from report to report within the epoch; 0: of an older version
 
 	AddressBits int `json:"address_bits,omitzero" since:"3"`
@@ -208,6 +210,7 @@ var ReportInstance = transition("instance.report", Instances, func(tx *Tx, in In
 		return nil, api.AsError(err).OnMissing(api.KindInstance, in.VM)
 	}
 	endDrill(tx, &i)
+	i.Sleeping = in.Sleeping && in.State == api.InstancePaused
 	settlePause(have, &i)
 	if vm != nil && !maps.Equal(i.StoredSecrets, have.StoredSecrets) {
 		followStored(tx, vm, i.StoredSecrets, !i.StartedAt.Equal(have.StartedAt))

@@ -42,7 +42,7 @@ func MigrationObstacles(r Reader, vm *api.VM) []*api.Error {
 	}
 	if i.Pause != nil {
 		_ = add("is paused").Do("resume it first: debvisor vm resume %s", vm.Name)
-	} else if i.State != api.InstanceRunning {
+	} else if i.State != api.InstanceRunning && !i.Sleeping { // its node wakes it first
 		add("is %s on %s", i.State, i.Owner).Allow("a VM that is running").Do("wait until it runs: debvisor why vm/%s", vm.Name)
 	}
 	if i.Adopting || i.AsAdopted {
@@ -505,6 +505,7 @@ func ownerless(i api.Instance, reason string) api.Instance {
 	i.Owner, i.OwnerEpoch, i.State, i.Reason, i.Addresses, i.Migration, i.Guard = "", 0, api.InstancePending, reason, nil, nil, ""
 	i.Pause, i.Resuming, i.Devices = nil, false, nil
 	i.Dedicated = nil
+	i.Sleeping = false
 	return i
 }
 

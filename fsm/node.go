@@ -137,6 +137,9 @@ func nodeByID(tx *Tx, id string) (*api.Node, *api.Error) {
 	return nil, api.Errorf(api.CodeNotFound, "is not a member").On(api.KindNode, id)
 }
 
+// VersionCPUVendors is the cluster version from which nodes report the vendor of their CPUs and the width of their IOMMU.
+const VersionCPUVendors = 4
+
 // NodeReport is the body of node.report.
 type NodeReport struct {
 	Node       string             `json:"node"`
@@ -190,6 +193,7 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 	h.Driver, h.Acceleration = api.CleanText(h.Driver, api.NameLengthMax), api.CleanText(h.Acceleration, api.NameLengthMax)
 	h.Version, h.Reason = api.CleanText(h.Version, api.TextLengthMax), api.CleanText(h.Reason, api.TextLengthMax)
 	h.MachineUUID = api.CleanText(h.MachineUUID, api.NameLengthMax)
+	h.CPUVendor = api.CleanText(h.CPUVendor, api.NameLengthMax)
 	h.Architecture, h.CPUModel = api.CleanText(h.Architecture, api.NameLengthMax), api.CleanText(h.CPUModel, api.NameLengthMax)
 	n.Hypervisor, n.Capacity, n.Pools, n.CPUModels = h, in.Capacity, slices.Clone(in.Pools), in.CPUModels
 	n.Capacity.ReservedBytes = min(max(in.Capacity.ReservedBytes, 0), in.Capacity.MemoryBytes)

@@ -43,6 +43,17 @@ func FailoverObstacle(r Reader, vm *api.VM) *api.Error {
 	return YieldObstacle(r, vm)
 }
 
+// versionRestartWithFirmware is the cluster version from which a restart policy also moves a VM with UEFI or a TPM.
+const versionRestartWithFirmware = 4
+
+// RestartMoveObstacle says why another node cannot try a VM that has exhausted its restart policy; nil: it can.
+func RestartMoveObstacle(r Reader, vm *api.VM) *api.Error {
+	if r.ClusterVersion() < versionRestartWithFirmware {
+		return YieldObstacle(r, vm)
+	}
+	return FailoverObstacle(r, vm)
+}
+
 func storageObstacle(r Reader, vm *api.VM) *api.Error {
 	if n := len(snapshotsOf(r, vm.ID)); n > 0 {
 		return api.Errorf(api.CodeConflict, "it has snapshots (%d), which stay with its node's hypervisor", n).
@@ -93,7 +104,7 @@ var YieldInstance = transition("instance.yield", Instances, func(tx *Tx, in Inst
 	if have.Migration != nil {
 		return nil, api.Errorf(api.CodeConflict, "migrates to %s", have.Migration.To).On(api.KindInstance, in.VM)
 	}
-	if err := YieldObstacle(tx, vm); err != nil {
+	if err := RestartMoveObstacle(tx, vm); err != nil {
 		return nil, err.On(api.KindInstance, in.VM)
 	}
 	return Instances.put(tx, ownerless(*have, "given up by "+in.Node+": "+have.Reason)), nil

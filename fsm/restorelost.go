@@ -171,6 +171,7 @@ func leaveLostDisks(tx *Tx, vm *api.VM, form *RestoreForm) *api.Error {
 		i.GivenUp = nil
 		i.Pause = nil
 		i.Resuming = false
+		i.Sleeping = false
 		i.Shutdown = &api.ShutdownOptions{Grace: vm.OwnShutdownTimeout(have)}
 		Instances.put(tx, i)
 		shared := slices.DeleteFunc(disksSeenByAll(tx, vm), func(id string) bool { return !form.replaces(id) })

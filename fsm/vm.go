@@ -530,7 +530,7 @@ func powerVM(tx *Tx, in VMPower) (*api.VM, *api.Error) {
 	if in.Power != api.PowerOn && in.Power != api.PowerOff {
 		return nil, api.Invalid("power", "is %q", in.Power).Allow("on, off").On(api.KindVM, key)
 	}
-	if i := Instances.Get(tx, vm.ID); i != nil && i.Pause != nil && in.Power == api.PowerOn {
+	if i := Instances.Get(tx, vm.ID); i != nil && (i.Pause != nil || i.Sleeping) && in.Power == api.PowerOn {
 		_ = resumeInstance(tx, *i)
 	}
 	if in.Power == api.PowerOn {

@@ -337,7 +337,7 @@ func givenUp(view *fsm.View, i *api.Instance) bool {
 		if !vm.On() {
 			return fsm.StoppedObstacle(view, vm) == nil
 		}
-		return i.GivenUp.On(vm, i.Owner) && i.Migration == nil && fsm.YieldObstacle(view, vm) == nil
+		return i.GivenUp.On(vm, i.Owner) && i.Migration == nil && fsm.RestartMoveObstacle(view, vm) == nil
 	}
 	return false
 }
