@@ -23,6 +23,8 @@ const (
 type GuestHardware struct {
 	// VM generation ID; it changes when the disks go back in time or are cloned
 	GenerationID string `json:"generation_id,omitzero"`
+	// CPU model that the VM gets on every node that has it, unless cpu_model or cpu_baseline is set
+	CPUModel string `json:"cpu_model,omitzero"`
 	// QEMU machine version that a Windows VM keeps, unless it sets machine_version
 	MachineVersion string       `json:"machine_version,omitzero"`
 	Disks          []KeptDisk   `json:"disks,omitzero"`  // the VM's disks, followed by those that were detached last
@@ -90,6 +92,9 @@ func (h *GuestHardware) Validate() error {
 	}
 	if h.MachineVersion != "" && !machineVersionPattern().MatchString(h.MachineVersion) {
 		_ = p.add("hardware.machine_version", "is %.40q", h.MachineVersion).Allow("a QEMU version, e.g. 7.2")
+	}
+	if h.CPUModel != "" {
+		p.addErr(CheckCPUModel("hardware.cpu_model", h.CPUModel))
 	}
 	for _, d := range h.Disks {
 		p.addErr(CheckName("hardware.disks.name", d.Name))

@@ -90,6 +90,7 @@ func inheritHardware(tx *Tx, vm *api.VM, past *api.GuestHardware, macs []string)
 	h.Layout = mergeLayouts(renameDevices(h.Layout, api.LayoutNIC, former), current.Layout)
 	h.GenerationID = cmp.Or(h.GenerationID, current.GenerationID)
 	h.MachineVersion = cmp.Or(h.MachineVersion, current.MachineVersion)
+	h.CPUModel = cmp.Or(h.CPUModel, current.CPUModel)
 	putHardware(tx, vm, h)
 }
 
@@ -170,6 +171,16 @@ func recordHardware(tx *Tx, vm *api.VM, i *api.Instance, in *InstanceReport) {
 	h.MachineVersion = in.Hardware.MachineVersion
 	h.GenerationID = cmp.Or(in.Hardware.GenerationID, h.GenerationID)
 	i.Hardware = withGenerationID(tx, vm, i, h)
+}
+
+// keepCPUModel stores the model of a running guest for its later starts.
+func keepCPUModel(tx *Tx, vm *api.VM, i *api.Instance) {
+	if api.CheckCPUModel("cpu_model", i.CPUModel) != nil {
+		return
+	}
+	h, _ := fitDisks(tx, vm, i.KeptHardware(), noNewDisks)
+	h.CPUModel = i.CPUModel
+	i.Hardware = &h
 }
 
 // endRollback renews the generation after a rollback that may have changed the disks, but was given up before it recorded that.

@@ -150,7 +150,8 @@ type InstanceReport struct {
 
 	StoredSecrets map[string]uint64 `json:"stored_secrets,omitzero"` // see api.Instance
 
-	Sleeping bool `json:"sleeping,omitzero" since:"4"`
+	Sleeping     bool `json:"sleeping,omitzero" since:"4"`
+	KeepCPUModel bool `json:"keep_cpu_model,omitzero" since:"4"` // the node has chosen CPUModel for all later starts
 
 	Turn uint64 `json:"turn,omitzero"` // grows from report to report within the epoch; 0: of an older version
 
@@ -199,6 +200,9 @@ var ReportInstance = transition("instance.report", Instances, func(tx *Tx, in In
 	if vm != nil {
 		i.VM, i.StoredSecrets = api.Key(vm.Tenant, vm.Name), storedVersions(vm, in.StoredSecrets)
 		recordHardware(tx, vm, &i, &in)
+		if in.KeepCPUModel {
+			keepCPUModel(tx, vm, &i)
+		}
 		if in.State != api.InstanceAssigned { // it was restored from the trash, and its old guest has ended
 			i.Shutdown = nil
 		}
