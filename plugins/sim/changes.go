@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -32,6 +33,8 @@ type volumeMark struct {
 
 // capture implements plugins.Capture.
 type capture struct {
+	transferTime time.Duration
+
 	spec  plugins.CaptureSpec
 	views []*diskView
 	state hostState
@@ -45,7 +48,7 @@ func (h *Hypervisor) CaptureDisks(ctx context.Context, spec plugins.CaptureSpec)
 	if spec.Mark == spec.Since {
 		return nil, api.Invalid("mark", "is the same as the mark to compare with")
 	}
-	c := &capture{spec: spec}
+	c := &capture{spec: spec, transferTime: h.config.TransferTime}
 	err := h.withDomain(ctx, plugins.SnapshotSpec{ID: spec.Mark, DomainID: spec.DomainID}, func(_ *domain, r *record) error {
 		if err := h.checkLiveSnapshot(r, spec.Disks); err != nil {
 			return err
@@ -96,7 +99,7 @@ func (c *capture) Disk(ctx context.Context, i int) (plugins.DiskView, error) {
 	if i < 0 || i >= len(c.views) {
 		return nil, api.Errorf(api.CodeNotFound, "the capture has no disk %d", i)
 	}
-	return c.views[i], ctx.Err()
+	return c.views[i], awaitTransfer(ctx, c.transferTime)
 }
 
 // HostState implements plugins.Capture.
@@ -260,6 +263,9 @@ type diskWriter struct {
 // a test can play the guest.
 func (h *Hypervisor) OpenDisk(ctx context.Context, source plugins.Source) (plugins.DiskWriter, error) {
 	if err := h.usable(ctx); err != nil {
+		return nil, err
+	}
+	if err := awaitTransfer(ctx, h.config.TransferTime); err != nil {
 		return nil, err
 	}
 	return openWriter(source)

@@ -31,7 +31,10 @@ func succeed(t testing.TB, errs ...error) {
 }
 
 func newBackupRig(t *testing.T) backupRig {
-	config := sim.Config{Dir: t.TempDir(), ClusterID: uuid.NewString()}
+	return openBackupRig(t, sim.Config{Dir: t.TempDir(), ClusterID: uuid.NewString()})
+}
+
+func openBackupRig(t *testing.T, config sim.Config) backupRig {
 	h, err := sim.OpenHypervisor(config)
 	succeed(t, err)
 	store, err := sim.OpenStorage(config)

@@ -97,6 +97,9 @@ func (h *Hypervisor) Send(ctx context.Context, out plugins.Departure) error {
 	if err := control.ask(message{Guest: r}, ready); err != nil {
 		return cutShort(ctx, err)
 	}
+	if err := awaitTransfer(ctx, h.config.TransferTime*time.Duration(len(out.Copy))); err != nil {
+		return err
+	}
 	if err := sendMemory(ctx, r, out); err != nil {
 		return cutShort(ctx, err)
 	}

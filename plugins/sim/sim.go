@@ -46,6 +46,8 @@ type Config struct {
 	Beats        string   // directory that all hosts share, where guests that run write: empty: they write nowhere
 
 	Hypervisor string // api.HypervisorXen plays a Xen node, with its capabilities; empty: KVM
+
+	TransferTime time.Duration // that each disk takes in a migration, backup, replication round or restore; 0 means no time
 }
 
 func (c Config) withDefaults() (Config, error) {

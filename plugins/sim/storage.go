@@ -34,6 +34,8 @@ type Storage struct {
 	logger interface{ Debug(string, ...any) }
 	mu     sync.RWMutex // DeleteImage excludes the making of clones
 	makes  keyed        // one maker per object
+
+	transferTime time.Duration
 }
 
 var _ plugins.Storage = (*Storage)(nil)
@@ -63,7 +65,7 @@ func OpenStorage(config Config) (*Storage, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Storage{logger: config.Logger}, nil
+	return &Storage{logger: config.Logger, transferTime: config.TransferTime}, nil
 }
 
 // Status implements plugins.Storage. The figures are those of the real file

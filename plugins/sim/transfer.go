@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
@@ -44,6 +45,11 @@ func (s *Storage) SendVolume(ctx context.Context, pool plugins.PoolSpec, t plugi
 		sent.Data = ""
 	}
 	t.Tell(plugins.Progress{TotalBytes: sent.SizeBytes})
+	if !t.InUse { // otherwise Hypervisor.Send copies the data
+		if err := awaitTransfer(ctx, s.transferTime); err != nil {
+			return err
+		}
+	}
 	sent.Marks = nil
 	files := map[string]string{}
 	for _, c := range sent.contents() {
@@ -129,4 +135,15 @@ func (h *Hypervisor) ReceiveHostState(ctx context.Context, spec plugins.DomainSp
 		return err
 	}
 	return h.house(ctx, r)
+}
+
+// awaitTransfer lets the time pass that a copy of real disks would take.
+func awaitTransfer(ctx context.Context, duration time.Duration) error {
+	if duration > 0 {
+		select {
+		case <-ctx.Done():
+		case <-time.After(duration):
+		}
+	}
+	return ctx.Err()
 }

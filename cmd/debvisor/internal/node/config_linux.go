@@ -131,6 +131,8 @@ type simMachine struct {
 	Watchdog string `hcl:"watchdog,optional"`  // timeout of a simulated watchdog, e.g. "3s"; enables HA with the supervisor
 	Beats    string `hcl:"beats,optional"`     // directory to which VMs under a lease write heartbeats
 	UUID     string `hcl:"uuid,optional"`      // simulated system UUID
+
+	TransferTime string `hcl:"transfer_time,optional"` // time to migrate, back up, replicate or restore each disk, e.g. "2s"
 }
 
 // DefaultConfig is the configuration of a node without a file and flags.
@@ -271,6 +273,8 @@ type simulated struct {
 	bootTime    time.Duration
 	copyTime    time.Duration
 	watchdog    time.Duration // 0: none
+
+	transferTime time.Duration
 }
 
 func (c *Config) machine() (simulated, error) {
@@ -285,7 +289,11 @@ func (c *Config) machine() (simulated, error) {
 	for _, f := range []struct {
 		field, value string
 		to           *time.Duration
-	}{{"sim.boot_time", c.Sim.BootTime, &s.bootTime}, {"sim.copy_time", c.Sim.CopyTime, &s.copyTime}} {
+	}{
+		{"sim.boot_time", c.Sim.BootTime, &s.bootTime},
+		{"sim.copy_time", c.Sim.CopyTime, &s.copyTime},
+		{"sim.transfer_time", c.Sim.TransferTime, &s.transferTime},
+	} {
 		if *f.to, err = time.ParseDuration(cmp.Or(f.value, "0s")); err != nil || *f.to < 0 {
 			return simulated{}, api.Invalid(f.field, "invalid value %q", f.value).Allow(`a duration, e.g. "2s"`)
 		}
