@@ -81,6 +81,7 @@ type VM struct {
 	XenMode              string                 `protobuf:"bytes,51,opt,name=xen_mode,json=xenMode,proto3" json:"xen_mode,omitempty"`
 	DefaultHypervisor    string                 `protobuf:"bytes,52,opt,name=default_hypervisor,json=defaultHypervisor,proto3" json:"default_hypervisor,omitempty"`
 	Standby              *StandbyPolicy         `protobuf:"bytes,53,opt,name=standby,proto3" json:"standby,omitempty"`
+	GenerationId         string                 `protobuf:"bytes,54,opt,name=generation_id,json=generationId,proto3" json:"generation_id,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -484,6 +485,13 @@ func (x *VM) GetStandby() *StandbyPolicy {
 		return x.Standby
 	}
 	return nil
+}
+
+func (x *VM) GetGenerationId() string {
+	if x != nil {
+		return x.GenerationId
+	}
+	return ""
 }
 
 // A copy of a VM's local disks on another node.
@@ -2498,7 +2506,7 @@ var File_debvisor_v1_vm_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\n" +
-	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc8\x0f\n" +
+	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xed\x0f\n" +
 	"\x02VM\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2560,7 +2568,8 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"hypervisor\x12\x19\n" +
 	"\bxen_mode\x183 \x01(\tR\axenMode\x12-\n" +
 	"\x12default_hypervisor\x184 \x01(\tR\x11defaultHypervisor\x124\n" +
-	"\astandby\x185 \x01(\v2\x1a.debvisor.v1.StandbyPolicyR\astandby\x1a9\n" +
+	"\astandby\x185 \x01(\v2\x1a.debvisor.v1.StandbyPolicyR\astandby\x12#\n" +
+	"\rgeneration_id\x186 \x01(\tR\fgenerationId\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xad\x01\n" +
