@@ -33,6 +33,8 @@ type ForeignGuest struct {
 	Boot     BootSpec // files of a direct kernel boot, for which VM.Boot is not nil
 	Refusals []*api.Error
 	Changes  []string // what the guest will have otherwise from its next start on
+
+	Hardware api.GuestHardware // as in Domain
 }
 
 // Linker gives files that are there already another name in a pool.

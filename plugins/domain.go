@@ -49,7 +49,15 @@ type DomainSpec struct {
 
 	Hypervisor string `json:",omitzero"` // api.HypervisorXen, or empty for KVM; an adapter starts only guests of its own
 	XenMode    string `json:",omitzero"` // as in api.VM
+
+	// Layout is that of an earlier Domain.Hardware. Its devices keep their addresses, and the others get free ones.
+	Layout             api.DeviceLayout `json:",omitzero"`
+	KeptMachineVersion string           `json:",omitzero"` // applies without a MachineVersion; a change is not reported as pending
+	GenerationID       string           `json:",omitzero"` // a UUID; empty: the guest has none
 }
+
+// LayoutHostDevice, followed by HostDevice.Address, is the key of a passthrough device in a layout.
+const LayoutHostDevice = "host/"
 
 // Dedicated lists the resources of the host that a guest does not share. The guest cannot see them, so they may
 // differ after a migration.

@@ -96,6 +96,9 @@ type Domain struct {
 	AsAdopted    bool     // the guest was adopted and executes as others started it, until its next start
 	Guarded      bool     // it was started Guarded
 	Stores       bool     // it has a TPM, or firmware with variables, whose contents lie with it
+
+	Hardware              api.GuestHardware // layout, machine version and generation ID of the executing guest
+	RequestedGenerationID string            // of the spec that it was started with; StartSnapshot may choose another new one
 }
 
 // Event says that a domain may have changed.

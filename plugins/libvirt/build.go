@@ -113,12 +113,16 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 		d.addXen(spec, m)
 	} else {
 		d.addQEMU(spec, m)
+		if spec.Layout.Machine != "" && !d.keepLayout(spec) {
+			spec.Layout = api.DeviceLayout{}
+			return buildDomain(spec, m)
+		}
 	}
 	w := d.essentials()
 	d.Metadata = &metadataXML{Mark: &mark{XMLName: markName(), markBody: markBody{
 		Cluster: spec.ClusterID, ID: spec.ID, Gen: spec.Gen, Revision: spec.SpecRevision,
 		Started: m.started.UTC().Format(time.RFC3339Nano), Hash: w.hash(), Wanted: w, Fixed: fixedOf(spec), Guarded: spec.Guarded,
-		Tuned: spec.Tuned,
+		Tuned: spec.Tuned, GenerationID: spec.GenerationID,
 	}}}
 	return d
 }
@@ -126,6 +130,7 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 // addQEMU adds the CPU, firmware and devices of a guest on KVM or in emulation.
 func (d *domainXML) addQEMU(spec plugins.DomainSpec, m machine) {
 	d.CPU = buildCPU(spec, m.virtType)
+	d.GenID = spec.GenerationID
 	if f := m.firmware; f != nil {
 		d.OS.Loader = &loaderXML{ReadOnly: "yes", Type: "pflash", Path: f.code}
 		d.OS.NVRAM = &nvramXML{Template: f.vars, Path: filepath.Join(m.dir, nvramFile)}

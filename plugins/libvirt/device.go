@@ -34,11 +34,13 @@ type balloonXML struct {
 	Stats             struct {
 		Period int `xml:"period,attr"`
 	} `xml:"stats"`
+	Address *addressXML `xml:"address"`
 }
 
 type rngXML struct {
 	Model   string        `xml:"model,attr"`
 	Backend rngBackendXML `xml:"backend"`
+	Address *addressXML   `xml:"address"`
 }
 
 type rngBackendXML struct {

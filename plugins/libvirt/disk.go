@@ -48,6 +48,8 @@ type diskDriverXML struct {
 	Cache   string `xml:"cache,attr,omitempty"`
 	Discard string `xml:"discard,attr,omitempty"`
 
+	DetectZeroes string `xml:"detect_zeroes,attr,omitempty"`
+
 	ErrorPolicy     string `xml:"error_policy,attr,omitempty"`
 	ReadErrorPolicy string `xml:"rerror_policy,attr,omitempty"` // empty: ErrorPolicy
 
@@ -175,6 +177,9 @@ func (d *domainXML) addDisks(spec plugins.DomainSpec, m machine) {
 	for i, disk := range spec.Disks {
 		x := buildDisk(disk)
 		x.Serial = serialOf(spec, disk)
+		if spec.HardwareVersion >= api.HardwareVersionStable && x.Driver.Discard == "unmap" && !disk.ReadOnly {
+			x.Driver.DetectZeroes = "unmap" // a guest that writes zeros would otherwise fill a thin volume
+		}
 		if backing, unfilled := m.backings[disk.Source.Path]; unfilled {
 			x.Backing, x.Driver.ErrorPolicy = backing, "stop"
 			x.Driver.ReadErrorPolicy = ""

@@ -95,6 +95,8 @@ func (h *Hypervisor) describe(ctx context.Context, search addressing, c *conn, h
 		d.State, d.Reason = stateOf(libvirt.DomainRunning, int32(libvirt.DomainRunningUnpaused))
 	}
 	d.StartedAt, d.AsAdopted = f.mark.startedAt(), f.adopted()
+	d.Hardware = f.xml.hardware(f.mark.Renamed)
+	d.RequestedGenerationID = f.mark.GenerationID
 	d.AddressBits = f.xml.CPU.addressBits()
 	if i := slices.IndexFunc(f.mark.Fixed, func(p fixed) bool { return p.Field == "cpu_model" }); i >= 0 {
 		d.CPUModel = f.mark.Fixed[i].Value

@@ -18,6 +18,7 @@ type domainXML struct {
 	ID            string        `xml:"id,attr,omitempty"` // the hypervisor's number of an active domain
 	Name          string        `xml:"name"`
 	UUID          string        `xml:"uuid"`
+	GenID         string        `xml:"genid,omitempty"`
 	Metadata      *metadataXML  `xml:"metadata"`
 	MaxMemory     *maxMemoryXML `xml:"maxMemory"`
 	Memory        memoryXML     `xml:"memory"`

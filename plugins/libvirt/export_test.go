@@ -185,3 +185,12 @@ func (h *Hypervisor) TPMDir() (string, error) { return h.tpmDir() }
 
 // JoinStreams copies between two connections until one of them or the context ends.
 var JoinStreams = join
+
+// LayoutOf reads the addresses in a definition.
+func LayoutOf(t testing.TB, text string) api.DeviceLayout {
+	d, err := decodeDomain(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d.layout()
+}

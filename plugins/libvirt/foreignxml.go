@@ -75,6 +75,7 @@ func readForeign(text, arch, virtType string) (plugins.ForeignGuest, error) {
 	if typed.isXen() {
 		r.translateXen(d)
 	}
+	r.readHardware(d)
 	r.sift("", d, domainFates())
 	r.readSystem(d)
 	r.readCPU(d)

@@ -17,6 +17,7 @@ type hostdevXML struct {
 	Type    string            `xml:"type,attr"`
 	Managed string            `xml:"managed,attr,omitempty"`
 	Address hostdevAddressXML `xml:"source>address"`
+	Guest   *addressXML       `xml:"address"`
 }
 
 type hostdevAddressXML struct {
@@ -25,6 +26,11 @@ type hostdevAddressXML struct {
 	Slot     string `xml:"slot,attr,omitempty"`
 	Function string `xml:"function,attr,omitempty"`
 	Device   string `xml:"device,attr,omitempty"`
+}
+
+// pci is the address as the kernel writes it.
+func (a hostdevAddressXML) pci() string {
+	return strings.ReplaceAll(a.Domain+":"+a.Bus+":"+a.Slot+"."+a.Function, "0x", "")
 }
 
 func checkHostDevices(spec plugins.DomainSpec) error {

@@ -201,7 +201,7 @@ func (h *Hypervisor) machine(ctx context.Context, c *conn, spec plugins.DomainSp
 			return machine{}, err
 		}
 	}
-	if spec.MachineVersion != "" {
+	if spec.MachineVersion != "" || spec.KeptMachineVersion != "" {
 		m.versioned, err = versionedMachine(ctx, c, spec)
 		if err != nil {
 			return machine{}, err

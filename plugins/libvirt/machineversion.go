@@ -1,10 +1,12 @@
 package libvirt
 
 import (
+	"cmp"
 	"context"
 	"encoding/xml"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/digitalocean/go-libvirt"
 
@@ -32,7 +34,7 @@ func versionedMachine(ctx context.Context, c *conn, spec plugins.DomainSpec) (st
 	if spec.Machine == api.MachineI440FX {
 		family = "pc-i440fx-"
 	}
-	return closestMachine(capabilities.Machines, family, spec.MachineVersion), nil
+	return closestMachine(capabilities.Machines, family, cmp.Or(spec.MachineVersion, spec.KeptMachineVersion)), nil
 }
 
 // closestMachine returns the newest type of a family that is not newer than the version, or else the oldest; "" if there is none.
@@ -53,4 +55,22 @@ func closestMachine(types []string, family, version string) string {
 		}
 	}
 	return closest
+}
+
+func (d *domainXML) isQ35() bool { return strings.Contains(d.OS.Type.Machine, api.MachineQ35) }
+
+func (d *domainXML) machineFamily() string {
+	if d.isQ35() {
+		return api.MachineQ35
+	}
+	return api.MachineI440FX
+}
+
+// machineVersion is empty for a machine type that is not one of QEMU's numbered ones.
+func (d *domainXML) machineVersion() string {
+	var major, minor uint8
+	if _, err := fmt.Sscanf(d.OS.Type.Machine, "pc-"+d.machineFamily()+"-%d.%d", &major, &minor); err != nil {
+		return ""
+	}
+	return fmt.Sprintf("%d.%d", major, minor)
 }

@@ -38,6 +38,9 @@ type markBody struct {
 
 	Guarded bool `xml:"guarded,attr,omitempty"` // a supervisor freezes it, lets it go on and kills it
 	Tuned   bool `xml:"tuned,attr,omitempty"`   // it was started with plugins.DomainSpec.Tuned
+
+	GenerationID string        `xml:"generation_id,attr,omitempty"` // of the spec that it was started with
+	Renamed      []renamedDisk `xml:"renamed"`
 }
 
 // element is the mark as it replaces that of an executing guest: all of it.

@@ -42,7 +42,8 @@ type listenXML struct {
 }
 
 type videoXML struct {
-	Model modelTypeXML `xml:"model"`
+	Model   modelTypeXML `xml:"model"`
+	Address *addressXML  `xml:"address"`
 }
 
 type inputXML struct {

@@ -342,6 +342,10 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, domain plugins.DomainSpe
 			if err := (&guestDisks{h: h}).dropFromAll(ctx, spec.Disks, anyMark); err != nil {
 				return err
 			}
+			text, err := withGenerationID(text, domain.GenerationID)
+			if err != nil {
+				return err
+			}
 			return h.openTuned(text, sourcesOf(domain), func(text string) error { return h.resume(ctx, c, domain, spec, text) })
 		}
 		return h.openTuned(text, sourcesOf(domain), func(text string) error { return h.restore(ctx, c, domain, spec.ID, text) })
@@ -413,6 +417,8 @@ func remade(machine string, domain plugins.DomainSpec, now time.Time) (string, e
 	w := d.essentials()
 	body := markBody{Cluster: domain.ClusterID, ID: domain.ID, Gen: domain.Gen, Revision: domain.SpecRevision,
 		Started: now.UTC().Format(time.RFC3339Nano), Hash: w.hash(), Wanted: w, Fixed: fixedOf(domain), Guarded: domain.Guarded}
+	body.GenerationID = domain.GenerationID
+	body.Renamed = d.renamedDisks(domain.Disks)
 	if d.Metadata != nil && d.Metadata.Mark != nil { // the guest is still the one that was started then
 		body.Fixed, body.Pending = d.Metadata.Mark.Fixed, d.Metadata.Mark.Pending
 		body.Tuned = d.Metadata.Mark.Tuned

@@ -60,6 +60,7 @@ func (h *Hypervisor) Update(ctx context.Context, spec plugins.DomainSpec) error 
 			return err
 		}
 		spec.Name = f.xml.Name // a new name waits for the next start
+		newNames := f.xml.renamedDisks(spec.Disks)
 		var renamed []string
 		spec.Disks, renamed = plugins.KeepDiskNames(spec.Disks, f.xml.diskNames())
 		m, err := h.machine(ctx, c, spec)
@@ -70,7 +71,9 @@ func (h *Hypervisor) Update(ctx context.Context, spec plugins.DomainSpec) error 
 		if spec.Guarded = f.mark.Guarded; spec.Guarded { // from its start to its end
 			m.monitor = h.Reach(spec.ID, spec.Gen).Monitor
 		}
-		u := &update{h: h, c: c, f: f, spec: spec, want: buildDomain(spec, m), changed: map[string]bool{}}
+		u := &update{h: h, c: c, f: f, spec: spec, machine: m, renamed: newNames, changed: map[string]bool{}}
+		u.want = u.build(api.DeviceLayout{}) // so only a NIC with a pci_slot has an address
+		u.noteGeneration()
 		for _, text := range renamed {
 			u.wait(pendingEdit{Text: text})
 		}
@@ -87,6 +90,15 @@ type update struct {
 	want    *domainXML
 	pending []pendingEdit
 	changed map[string]bool // disks that were plugged in by this call
+	machine machine
+	renamed []renamedDisk
+}
+
+// build is the definition of the spec with another layout.
+func (u *update) build(layout api.DeviceLayout) *domainXML {
+	spec := u.spec
+	spec.Layout = layout
+	return buildDomain(spec, u.machine)
 }
 
 func (u *update) run(ctx context.Context) error {
@@ -105,7 +117,7 @@ func (u *update) run(ctx context.Context) error {
 	if u.f.mark == nil {
 		return api.Errorf(api.CodeConflict, "the domain lost debvisor's metadata during the update").On(api.KindVM, u.spec.Name)
 	}
-	text, err := u.want.encode()
+	text, err := u.build(u.f.xml.layout()).encode()
 	if err != nil {
 		return err
 	}
@@ -180,6 +192,8 @@ func (u *update) newMark() (string, error) {
 		}
 	}
 	m.Tuned = u.f.mark.Tuned
+	m.GenerationID = u.f.mark.GenerationID
+	m.Renamed = u.renamed
 	m.Fixed = u.lasting(&m)
 	return m.element()
 }

@@ -147,7 +147,9 @@ func (u *update) addDisks(ctx context.Context) error {
 			continue
 		}
 		x.Boot = nil // an order is for the start
-		if !u.f.xml.findPlace(&x) {
+		x.Target.Dev = u.f.xml.freeDev(x.Target.Bus)
+		x.Address = nil
+		if !u.placeHotPlugged(x.asDevice()) {
 			u.waitStart(field, "bus %s has no free slot", x.Target.Bus)
 			continue
 		}
@@ -187,32 +189,17 @@ func (u *update) attachDisk(l *libvirt.Libvirt, x diskXML) error {
 	return attach(text)
 }
 
-// findPlace gives the drive a name and an address that are free in d.
-func (d *domainXML) findPlace(x *diskXML) bool {
-	taken := func(dev string) bool {
-		return slices.ContainsFunc(d.Devices.Disks, func(o diskXML) bool { return o.Target.Dev == dev })
-	}
+// freeDev is a name for a new drive on a bus.
+func (d *domainXML) freeDev(bus string) string {
 	prefix := "vd"
-	x.Address = nil // libvirt finds a free PCI slot
-	if x.Target.Bus == "scsi" {
+	if bus == "scsi" {
 		prefix = "sd"
-		unit := 0
-		for slices.ContainsFunc(d.Devices.Disks, func(o diskXML) bool {
-			return o.Target.Bus == "scsi" && o.Address != nil && o.Address.Controller == 0 && o.Address.Unit == unit
-		}) {
-			unit++
-		}
-		if unit >= scsiUnits {
-			return false
-		}
-		x.Address = &addressXML{Type: "drive", Bus: "0", Target: "0", Unit: unit}
 	}
 	n := 0
-	for taken(devName(prefix, n)) {
+	for slices.ContainsFunc(d.Devices.Disks, func(o diskXML) bool { return o.Target.Dev == devName(prefix, n) }) {
 		n++
 	}
-	x.Target.Dev = devName(prefix, n)
-	return true
+	return devName(prefix, n)
 }
 
 // limitDisks sets the limits of the disks that the guest has.

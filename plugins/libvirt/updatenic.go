@@ -64,7 +64,12 @@ func (u *update) changeNICs(ctx context.Context) error {
 			u.waitStart("nics."+want.mac(), "the guest was started without fixed PCI slots")
 			continue
 		}
-		if have != nil {
+		if have == nil {
+			if err := u.h.read(ctx, u.c, u.f); err != nil { // the NICs before this one have freed or taken addresses
+				return err
+			}
+			u.placeHotPlugged(want.asDevice())
+		} else {
 			if want.Address != nil && have.Address != nil && *want.Address != *have.Address {
 				u.waitStart("nics."+want.mac()+".pci_slot", "changed")
 			}

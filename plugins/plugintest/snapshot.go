@@ -35,6 +35,7 @@ func Snapshotter(t *testing.T, m Snapshotters) {
 	h, s := m.Open(t)
 	t.Cleanup(func() { _ = h.Close() })
 	r := &snapshotRun{Snapshotters: m, h: h, s: s, spec: m.Spec(t)}
+	r.spec.GenerationID = uuid.NewString()
 	t.Cleanup(func() {
 		_, _ = h.Stop(t.Context(), r.spec.ID, 0)
 		_ = h.Remove(t.Context(), r.spec.ID)
@@ -194,10 +195,16 @@ func (r *snapshotRun) memory(t *testing.T) {
 	}
 	r.spec.Gen++
 	r.spec.SpecRevision = 77
+	saved := r.spec.GenerationID
+	r.spec.GenerationID = uuid.NewString()
 	for range 2 {
 		if err := r.s.StartSnapshot(t.Context(), r.spec, r.mem1); err != nil {
 			t.Fatal(err)
 		}
+	}
+	d := find(t, r.h, r.spec.ID)
+	if id := d.Hardware.GenerationID; id == "" || id == saved || d.RequestedGenerationID != r.spec.GenerationID {
+		t.Errorf("memory that was saved with the generation ID %s continues as %+v", saved, d)
 	}
 	if got := r.Recall(t, r.h, r.spec.ID); got != "old-thought" {
 		t.Errorf("the guest recalls %q", got)

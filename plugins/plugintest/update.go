@@ -69,6 +69,8 @@ func Updater(t *testing.T, m Updates) {
 		{"WhatLastsWaitsForTheNextStart", s.lasting},
 		{"AMissingFileChangesNothing", s.missingFile},
 		{"TheNextStartEndsTheWait", s.nextStart},
+		{"DevicesKeepTheirAddresses", s.addresses},
+		{"AGenerationIDWaitsForTheNextStart", s.generation},
 	} {
 		if !t.Run(test.name, test.run) {
 			return

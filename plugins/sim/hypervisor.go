@@ -144,6 +144,7 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 		return err
 	}
 	now := time.Now().UTC()
+	spec.Layout = layoutOf(spec)
 	r := &record{Spec: spec, State: api.InstanceRunning, Reason: "booted", StartedAt: now, Boot: spec.BootDisk()}
 	if spec.Paused {
 		r.State, r.Reason = api.InstancePaused, "it was started paused"

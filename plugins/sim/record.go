@@ -37,6 +37,8 @@ type record struct {
 	Pending []string           `json:",omitempty"`
 	Held    []plugins.DiskSpec `json:",omitempty"`
 	Retry   bool               `json:",omitempty"` // the guest has yet to let go of Held
+
+	Renamed map[string]string `json:",omitempty"` // new names of disks, by the names that the guest has them under
 }
 
 func (r *record) executing() bool {
@@ -75,6 +77,8 @@ func (r *record) domain(bootTime time.Duration) plugins.Domain {
 	}
 	if r.executing() {
 		d.CPUModel = plugins.CPUText(r.Spec.CPU)
+		d.Hardware = r.hardware()
+		d.RequestedGenerationID = r.Spec.GenerationID
 	}
 	if r.booted(bootTime) {
 		d.Addresses = addresses(r.Spec.NICs)

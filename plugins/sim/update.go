@@ -56,6 +56,7 @@ func (r *record) updated(spec plugins.DomainSpec, booted bool) *record {
 	} else {
 		out.keepHardware(&now, r, wait)
 	}
+	out.keepIdentity(&now, have, spec, wait)
 	out.keepSize(&now, &have, booted, wait)
 	// What lasts is that of the start, and so stays in the record's spec.
 	was := plugins.LastingOf(have)
@@ -73,6 +74,7 @@ func (r *record) updated(spec plugins.DomainSpec, booted bool) *record {
 	now.SCSIController = have.SCSIController
 	now.SMBIOS = have.SMBIOS
 	now.OVFProperties = have.OVFProperties
+	now.Layout = layoutOf(now)
 	out.Spec = now
 	return out
 }
