@@ -29,6 +29,8 @@ type session struct {
 	restart  bool        // a file has no version, so the data of an earlier attempt may be outdated
 	secrets  []fsm.Entry // committed before entry
 	entry    fsm.Entry   // begins or resumes the import
+
+	sourceMACs []string // see fsm.ImportBegin
 }
 
 // prepare reads the source, and refuses whatever can be known before the transfer. It changes nothing.
@@ -173,7 +175,8 @@ func (s *session) planBegin() error {
 	if len(s.source.VM.Disks) > 0 {
 		err = s.chooseTarget(after)
 	}
-	s.entry = fsm.BeginImport.Entry(fsm.ImportBegin{VM: s.plan.VM, Volume: s.plan.Volume, ImportTransfer: s.transfer})
+	s.entry = fsm.BeginImport.Entry(fsm.ImportBegin{VM: s.plan.VM, Volume: s.plan.Volume, ImportTransfer: s.transfer,
+		Hardware: s.source.Hardware, MACs: s.sourceMACs})
 	return err
 }
 

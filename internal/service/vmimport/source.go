@@ -87,6 +87,7 @@ func (s *session) openExport() (*vmsource.Source, error) {
 			"new ones; have the guest's recovery key ready, or move the VM with a backup")
 	}
 	source.VM = vm
+	source.Hardware = export.Hardware
 	return source, nil
 }
 
@@ -127,6 +128,7 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 	for i := range vm.Disks {
 		vm.Disks[i].Pool = s.plan.Pool
 	}
+	s.fitHardware(view)
 	if request.NewMACs {
 		s.source.ForgetIdentity()
 	}
@@ -147,6 +149,21 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 		return nil, err
 	}
 	return vm, s.hidePasswords(view, vm)
+}
+
+// fitHardware drops the source's hardware if the VM cannot keep it, and else notes the MACs by which it knows the NICs.
+func (s *session) fitHardware(view *fsm.View) {
+	vm := &s.source.VM
+	switch {
+	case view.ClusterVersion() < fsm.VersionGuestHardware:
+		s.source.DropHardware("needs cluster version 4: debvisor upgrade activate")
+	case cmp.Or(vm.Hypervisor, vm.DefaultHypervisor, fsm.DefaultHypervisor(view)) == api.HypervisorXen:
+		s.source.DropHardware("is not supported on Xen")
+	default:
+		for _, n := range vm.NICs {
+			s.sourceMACs = append(s.sourceMACs, n.MAC)
+		}
+	}
 }
 
 // warnOfTwins looks for another VM that shows its guest the same UUID.

@@ -59,3 +59,15 @@ func Template(vm *api.VM, disk, snapshot string) api.TemplateArgs {
 	return api.TemplateArgs{Image: "export-" + hex.EncodeToString(sum[:10]), Disk: disk, Snapshot: snapshot,
 		Description: fmt.Sprintf("temporary export of disk %s of vm %s", disk, vm.Name)}
 }
+
+// PortableHardware returns the hardware for a copy of the VM, which needs a generation ID of its own. The instance may be nil.
+func PortableHardware(i *api.Instance) *api.GuestHardware {
+	if i == nil || i.Hardware == nil {
+		return nil
+	}
+	out := &api.GuestHardware{MachineVersion: i.Hardware.MachineVersion, Layout: i.Hardware.Layout}
+	for _, d := range i.Hardware.Disks {
+		out.Disks = append(out.Disks, api.KeptDisk{Name: d.Name, Serial: d.Serial})
+	}
+	return out
+}

@@ -4,6 +4,7 @@ import "slices"
 
 // ForgetIdentity makes the VM a copy that can run beside its source, and corrects the findings. Call it before Connect.
 func (s *Source) ForgetIdentity() {
+	s.renewGenerationID("it is a copy")
 	before := s.VM.SMBIOS
 	s.VM.ForgetIdentity()
 	if s.VM.SMBIOS != before {

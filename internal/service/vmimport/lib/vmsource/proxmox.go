@@ -216,6 +216,10 @@ func (p *proxmox) readStandardDevices() {
 	for _, key := range []string{"numa", "template", "cpulimit", "vmgenid"} {
 		p.options.takeIf(key, qmFalse...)
 	}
+	p.keepGenerationID(p.options.take("vmgenid"))
+	if p.archived != nil {
+		p.renewGenerationID("a backup takes its disks back in time")
+	}
 	clock := qmFalse
 	if p.VM.OS == api.OSWindows {
 		clock = qmTrue
@@ -274,8 +278,7 @@ var qmAdvice = map[string]string{
 	"startup": "use priority and group", "template": "becomes an ordinary VM",
 	"balloon": "the guest keeps all its memory", "hugepages": "use huge_pages", "affinity": "use dedicated_cpus",
 	"hotplug": "disks and NICs can be hot-plugged; use cpus_max and memory_max for more", "parent": "snapshots are not imported",
-	"vmgenid": "the VM has no generation ID, which Windows domain controllers use to detect a rollback",
-	"lock":    "a task on Proxmox VE has locked the VM, so its disks may be changing", "efidisk": "is not used with BIOS",
+	"lock": "a task on Proxmox VE has locked the VM, so its disks may be changing", "efidisk": "is not used with BIOS",
 	"ciuser": cloudInitAdvice, "cipassword": cloudInitAdvice, "citype": cloudInitAdvice, "cicustom": cloudInitAdvice,
 	"ciupgrade": cloudInitAdvice, "ipconfig": cloudInitAdvice, "sshkeys": cloudInitAdvice, "nameserver": cloudInitAdvice,
 	"searchdomain": cloudInitAdvice,

@@ -63,6 +63,7 @@ type Source struct {
 	Files    map[string]*File // by the name of the disk; a blank disk has none
 	Networks []Network        // in the order of VM.NICs
 	Findings []Finding
+	Hardware *api.GuestHardware // nil if the source records none
 
 	UEFIVariables, TPMState *File             // nil if the source has none; see File.Bytes
 	Passwords               map[string]string // the secret OVF properties by key, which are not in VM.OVFProperties

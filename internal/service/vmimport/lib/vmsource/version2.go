@@ -41,6 +41,7 @@ func (s *Source) ForVersion2() {
 		s.Note(Dropped, "tagged VLANs", reason)
 	}
 	s.VM = (&api.BackupDefinition{VM: s.VM}).ForVersion(2).VM
+	s.DropHardware("needs cluster version 4: debvisor upgrade activate")
 	s.UEFIVariables = nil
 	s.TPMState = nil
 }

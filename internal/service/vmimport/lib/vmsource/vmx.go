@@ -144,6 +144,7 @@ func (v *vmx) readSettings() error {
 	}
 	vm.TPM = isTrue(v.take("vtpm.present"))
 	v.noteNested(v.take("vhv.enable"))
+	v.keepVMwareGenerationID(v.take("vm.genid"), v.take("vm.genidx"))
 	v.keepVMwareUUID(v.take("uuid.bios"), numbers["virtualhw.version"])
 	return nil
 }

@@ -54,6 +54,8 @@ type Export struct {
 	Images []ExportedFile `json:"images"`
 
 	Version int `json:"version,omitzero"`
+
+	Hardware *api.GuestHardware `json:"hardware,omitzero"`
 }
 
 // ExportedFile is one file of an Export.
