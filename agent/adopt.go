@@ -33,7 +33,11 @@ func (a *Agent) Adoption(ctx context.Context, args api.AdoptArgs) (api.Adoption,
 	}
 	within, cancel := context.WithTimeout(ctx, actTimeout)
 	defer cancel()
-	return a.adoption(within, args, "plan")
+	guest, err := a.config.Adopter.ForeignGuest(within, args.Domain)
+	if err != nil {
+		return api.Adoption{}, err
+	}
+	return a.adoption(within, guest, args, "plan")
 }
 
 // adopting is one adoption being worked out.
@@ -46,11 +50,7 @@ type adopting struct {
 	refusals []*api.Error
 }
 
-func (a *Agent) adoption(ctx context.Context, args api.AdoptArgs, by string) (api.Adoption, error) {
-	guest, err := a.config.Adopter.ForeignGuest(ctx, args.Domain)
-	if err != nil {
-		return api.Adoption{}, err
-	}
+func (a *Agent) adoption(ctx context.Context, guest plugins.ForeignGuest, args api.AdoptArgs, by string) (api.Adoption, error) {
 	w := &adopting{a: a, view: a.view(), args: args, guest: guest, refusals: guest.Refusals}
 	w.out = api.Adoption{VM: guest.VM, Running: guest.Running, Changes: slices.Clone(guest.Changes)}
 	vm := &w.out.VM
@@ -67,6 +67,9 @@ func (a *Agent) adoption(ctx context.Context, args api.AdoptArgs, by string) (ap
 	}
 	if w.view.ClusterVersion() == fsm.VersionMin {
 		w.fitVersion1()
+	}
+	if vm.GenerationID != "" && w.view.ClusterVersion() < fsm.VersionGuestHardware {
+		_ = w.refuse("genid", "needs cluster version 4").Do("upgrade every node, then run: debvisor upgrade activate")
 	}
 	w.placeDisks(ctx, by)
 	w.plugIn()
@@ -288,7 +291,11 @@ func (a *Agent) adopt(ctx context.Context, o *operation) error {
 	if err := o.args(&args); err != nil {
 		return err
 	}
-	found, err := a.adoption(ctx, args, o.task.Name)
+	guest, err := a.config.Adopter.ForeignGuest(ctx, args.Domain)
+	if err != nil {
+		return err
+	}
+	found, err := a.adoption(ctx, guest, args, o.task.Name)
 	if err != nil {
 		return err
 	}
@@ -296,10 +303,15 @@ func (a *Agent) adopt(ctx context.Context, o *operation) error {
 		a.unlinkVolumes(context.WithoutCancel(ctx), found.Volumes)
 		return err
 	}
-	a.apart(func() {
-		_, err = a.propose(ctx, fsm.AdoptVM.Entry(fsm.VMAdopt{
-			Task: o.task.Name, Node: o.task.Node, Epoch: o.task.Epoch, Attempt: o.task.Attempt, VM: found.VM, Volumes: found.Volumes}))
-	})
+	adopted := fsm.VMAdopt{Task: o.task.Name, Node: o.task.Node, Epoch: o.task.Epoch, Attempt: o.task.Attempt, VM: found.VM,
+		Volumes: found.Volumes}
+	if o.view.ClusterVersion() >= fsm.VersionGuestHardware {
+		adopted.Hardware = &guest.Hardware
+		for _, d := range found.VM.Disks {
+			adopted.Hardware.Disks = append(adopted.Hardware.Disks, api.KeptDisk{Name: d.Name})
+		}
+	}
+	a.apart(func() { _, err = a.propose(ctx, fsm.AdoptVM.Entry(adopted)) })
 	if err != nil && !undecided(err) && ctx.Err() == nil {
 		a.unlinkVolumes(ctx, found.Volumes)
 	}

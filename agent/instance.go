@@ -481,6 +481,7 @@ func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 	if s.view.ClusterVersion() >= fsm.VersionGuestSettings {
 		r.AddressBits = d.AddressBits
 	}
+	r.Hardware = changedHardware(s)
 	for _, address := range d.Addresses {
 		r.Addresses = append(r.Addresses, printable(address))
 	}
@@ -540,7 +541,7 @@ func (a *Agent) tellUnreachable(ctx context.Context, s *sight, lost error) error
 // report proposes what the owner sees, if the row says otherwise.
 func (a *Agent) report(ctx context.Context, row *api.Instance, r fsm.InstanceReport) error {
 	r.DisksOf = a.disksOf(ctx, row.Name)
-	if sameReport(row, r) && r.DisksOf == 0 {
+	if sameReport(row, r) && r.DisksOf == 0 && r.Hardware == nil {
 		return nil
 	}
 	r.Node, r.Epoch = a.config.Name, a.epoch()

@@ -339,7 +339,7 @@ func (a *Agent) putBack(ctx context.Context, o *operation, row *api.Snapshot, sp
 			return errAgain
 		}
 	}
-	o.step(ctx, 40, "rolling back the disks")
+	o.step(ctx, fsm.RollbackPercent, "rolling back the disks")
 	// Not broken off: disks at different times are no use to anybody. Some stores
 	// copy everything that differs.
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), revertTimeout)

@@ -380,6 +380,7 @@ func (a *Agent) resolve(ctx context.Context, s *sight) (plugins.DomainSpec, []st
 		return spec, nil, err
 	}
 	spec.NICs = nics
+	setKeptHardware(&spec, s)
 	if hasSeed(vm) {
 		seed, err := a.seedOf(ctx, vm)
 		if err != nil {

@@ -127,17 +127,30 @@ func checkStoreExists(ctx context.Context, peer *api.Region, backend backupstore
 	return nil // the writer reports any other error, and repeats what may pass
 }
 
-// receiptEntry leaves room for a large plan: if necessary, the form of volumes is derived from their disks.
-func receiptEntry(receipt fsm.PointReceipt) fsm.Entry {
+// receiptEntry leaves room for a large plan. It omits as much of the definitions as is necessary, the least useful parts first.
+func receiptEntry(receipt fsm.PointReceipt) (entry fsm.Entry) {
 	const envelopeBytes = 4 << 10
-	for i := range receipt.VMs {
-		receipt.VMs[i].Definition.Firewalls = nil // the receipt has them once
+	for _, omit := range []func(*api.BackupDefinition){
+		func(d *api.BackupDefinition) { d.Firewalls = nil }, // the receipt has them once
+		func(d *api.BackupDefinition) { d.Volumes = nil },   // their form is derived from the disks
+		omitLayout,
+		func(d *api.BackupDefinition) { d.Hardware = nil },
+	} {
+		for i := range receipt.VMs {
+			omit(&receipt.VMs[i].Definition)
+		}
+		entry = fsm.AcceptPoint.Entry(receipt)
+		if len(entry.Body) < fsm.EntrySizeMax-envelopeBytes {
+			break
+		}
 	}
-	if entry := fsm.AcceptPoint.Entry(receipt); len(entry.Body) < fsm.EntrySizeMax-envelopeBytes {
-		return entry
+	return entry
+}
+
+// omitLayout leaves the device addresses to the hypervisor, which is better than a plan that cannot be replicated.
+func omitLayout(d *api.BackupDefinition) {
+	if d.Hardware != nil {
+		d.Hardware = new(*d.Hardware)
+		d.Hardware.Layout = api.DeviceLayout{}
 	}
-	for i := range receipt.VMs {
-		receipt.VMs[i].Definition.Volumes = nil
-	}
-	return fsm.AcceptPoint.Entry(receipt)
 }

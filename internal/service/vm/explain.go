@@ -12,6 +12,8 @@ import (
 // planNotes notes why nobody could connect or log in to a new VM. An adopted or restored VM stays as it was.
 func planNotes(caller service.Caller, plan *service.Plan) error {
 	noteGuests(plan)
+	noteGenerations(plan)
+	hideKeptHardware(plan)
 	hypervisorNotes(caller, plan)
 	if !slices.ContainsFunc(plan.Operations, func(o fsm.Operation) bool { return o.Op == api.KindVM+".put" }) {
 		return nil

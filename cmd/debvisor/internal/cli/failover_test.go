@@ -27,16 +27,23 @@ func TestAPlanFailsOverAndBack(t *testing.T) {
 	east.says("failover test web --keep --yes", "step 1", "end-test web")
 	east.says("failover end-test web --yes", "is done: RPO")
 
+	devices, generation := east.guestHardware("web")
 	var run api.Failover
 	if decodeJSON(t, east.must("failover execute web --to west --yes -o json"), &run); run.State != api.TaskDone || run.Lost != 0 {
 		t.Errorf("the failover ended as %+v", run)
 	}
 	west.says("vm show web", "running")
+	if got, id := west.guestHardware("web"); got != devices || id != generation {
+		t.Errorf("a graceful failover changed %s and %s to %s and %s", devices, generation, got, id)
+	}
 	west.must("replication sync web")
 	east.says("failover back web --yes", "from region west to east is done")
 	east.says("failover show web", "send the last changes")
 	east.must("replication sync web")
 	west.says("failover execute web --force --yes", "two regions", "forced failover")
+	if got, id := west.guestHardware("web"); got != devices || id == generation {
+		t.Errorf("after a forced failover, %s and %s are %s and %s", devices, generation, got, id)
+	}
 	east.eventually("the former owner keeps its disks", func() bool { return strings.Contains(east.must("backup list").out, "diverged") })
 	west.says("failover history web", "test", "graceful", "forced")
 }

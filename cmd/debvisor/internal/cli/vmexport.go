@@ -30,6 +30,8 @@ type exported struct {
 	Version int            `json:"version"`
 	VM      api.VM         `json:"vm"`     // its disks name images
 	Images  []exportedFile `json:"images"` // that it needs
+
+	Hardware *api.GuestHardware `json:"hardware,omitzero"`
 }
 
 // exportedFile is one image of an exported VM.
@@ -97,7 +99,11 @@ func (e *exporting) run(ctx context.Context) error {
 		return err
 	}
 	defer e.at.drop(ctx, e.a, e.c)
-	e.out = exported{Version: exportVersion, VM: vmexport.Portable(e.vm)}
+	instance, _, err := client.Resource[api.Instance](e.c, api.KindInstance).Get(ctx, "", e.vm.ID, client.ReadOptions{})
+	if err != nil && api.CodeOf(err) != api.CodeNotFound {
+		return err
+	}
+	e.out = exported{Version: exportVersion, VM: vmexport.Portable(e.vm), Hardware: vmexport.PortableHardware(instance)}
 	for i := range e.out.VM.Disks {
 		if err := e.disk(ctx, &e.out.VM.Disks[i]); err != nil {
 			return fmt.Errorf("disk %s: %w", e.out.VM.Disks[i].Name, err)

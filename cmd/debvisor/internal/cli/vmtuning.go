@@ -44,6 +44,13 @@ func hardwareText(r *vmRow) string {
 	if size := r.HugePageBytes(); size != 0 {
 		parts = append(parts, "huge pages of "+api.FormatSize(size))
 	}
+	kept := r.Instance.KeptHardware()
+	if r.MachineVersion == "" && r.OS == api.OSWindows && kept.MachineVersion != "" {
+		parts = append(parts, "machine version "+kept.MachineVersion)
+	}
+	if kept.GenerationID != "" {
+		parts = append(parts, "generation ID "+kept.GenerationID)
+	}
 	if r.NestedVirtualization {
 		parts = append(parts, "nested virtualization")
 	}

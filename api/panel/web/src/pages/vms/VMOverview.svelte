@@ -80,6 +80,7 @@
         { name: t.addresses, value: addressesOf(guest) },
         { name: one.hypervisor, value: hypervisorText(vm), hidden: !vm.hypervisor && !vm.default_hypervisor },
         { name: one.acceleration, value: instance?.simulated ? one.simulated : instance?.acceleration, hidden: !instance },
+        { name: one.generation, value: instance?.hardware?.generation_id, hidden: !instance?.hardware?.generation_id },
         { name: one.restarts, value: instance?.restarts, hidden: !instance?.restarts },
       ]}
     />

@@ -129,6 +129,7 @@ export function sectionsOf(nodes: readonly string[]): Section[] {
       choice('video', ['virtio', 'vga', 'none'], { shown: ({ graphics }) => graphics !== 'none' }),
       choice('rng', ['on', 'off']),
       input('hardware_version', 'number'),
+      choice('generation_id', ['', 'on', 'off']),
       input('devices', 'list'),
       input('tpm', 'check'),
     ],
