@@ -41,7 +41,8 @@ func TestAGuestKeepsItsDevicesAndLearnsOfOlderDisks(t *testing.T) {
 			u.must(command)
 		}
 	}
-	run("vm create db --memory 64MiB --disk 1MiB; network create lan; backup-store create store --shared --path " + t.TempDir())
+	run("vm create db --memory 64MiB --disk 1MiB; network create lan --bridge br0")
+	run("backup-store create store --url " + t.TempDir() + " --recovery-key-out " + filepath.Join(t.TempDir(), "key"))
 	run("vm disk attach db gone --size 1MiB; vm disk attach db data --size 1MiB; vm nic attach db lan")
 	u.guestHardware("db")
 	run("vm disk detach db gone --delete --yes")
@@ -59,7 +60,7 @@ func TestAGuestKeepsItsDevicesAndLearnsOfOlderDisks(t *testing.T) {
 		{"db", "vm migrate db --copy-storage", false},
 		{"db", "vm snapshot create db a; vm snapshot revert db a --yes", true},
 		{"db", "vm snapshot create db b --memory; vm snapshot revert db b --yes", true},
-		{"db", "backup create db --name first; vm rename db --disk data=other; vm restart db", false},
+		{"db", "backup create db --store store --name first; vm disk rename db data other; vm restart db", false},
 		{"db", "vm stop db; backup restore first --replace --start --yes", true},
 		{"db", "vm delete db --yes; trash restore vm/db; vm start db", false},
 		{"db", "vm set db --standby-rpo 1h; standby sync db; standby promote db --yes; vm set db --no-standby", false},
