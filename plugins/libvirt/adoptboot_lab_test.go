@@ -42,7 +42,7 @@ func (m *machine) define(t *testing.T, osAttributes, devices string) string {
 		t.Fatal(err)
 	}
 	_, err := m.client(t).DomainDefineXML(fmt.Sprintf(`<domain type="qemu"><name>d-%.8s</name><uuid>%[1]s</uuid><memory unit="MB">100</memory>
-<os %s><type arch="x86_64" machine="q35">hvm</type></os><features><acpi/></features><devices>%s
+<genid/><os %s><type arch="x86_64" machine="q35">hvm</type></os><features><acpi/></features><devices>%s
 <controller type="scsi" model="virtio-scsi"/><serial type="pty"><log file="%s"/></serial></devices></domain>`,
 		id, osAttributes, devices, filepath.Join(m.config.StateDir, id, "console.log")))
 	if err != nil {
@@ -71,6 +71,8 @@ func (m *machine) bootsTwice(t *testing.T, h *libvirt.Hypervisor, id, want strin
 	store, pool := m.storage(t)
 	spec := m.spec(t)
 	spec.ID, spec.Boot, spec.MemoryBytes, spec.MemoryMaxBytes = id, nil, guest.VM.MemoryBytes, guest.VM.MemoryMax
+	spec.Layout = guest.Hardware.Layout
+	spec.GenerationID = guest.Hardware.GenerationID
 	for i, d := range guest.VM.Disks {
 		linked, err := store.LinkVolume(t.Context(), pool, uuid.NewString(), guest.Files[i])
 		if err != nil {
@@ -94,6 +96,11 @@ func (m *machine) bootsTwice(t *testing.T, h *libvirt.Hypervisor, id, want strin
 		t.Fatal(err)
 	}
 	m.awaitLog(t, id, "booted "+want)
+	now := oneDomain(t, h).Hardware
+	wantKept(t, spec.Layout, now.Layout)
+	if spec.Layout.Addresses["disk/vda"] == "" || now.GenerationID == "" || now.GenerationID != spec.GenerationID {
+		t.Errorf("the domain had %+v, and the VM has %+v", guest.Hardware, now)
+	}
 	if _, err := h.Stop(t.Context(), id, 0); err != nil {
 		t.Fatal(err)
 	}

@@ -50,7 +50,6 @@ func TestAGuestFindsItsDevicesWhereTheyWere(t *testing.T) {
 	}
 	spec := m.spec(t)
 	spec.MemoryBytes = 320 * api.MiB
-	spec.HardwareVersion = api.HardwareVersionStable
 	spec.GenerationID = uuid.NewString()
 	spec.NICs = []plugins.NICSpec{{Bridge: "dvbr0", MAC: "52:54:00:00:00:01"}}
 	spec.Disks = []plugins.DiskSpec{disk("root")}
@@ -122,5 +121,34 @@ func TestLibvirtAcceptsKeptLayoutsOfEveryKind(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+	}
+}
+
+func TestMemoryFromAFileContinuesWithANewGenerationID(t *testing.T) {
+	t.Parallel()
+	disk := blockSource(lab.BlockDeviceFor(t, 4*api.MiB))
+	m := newMachine(t)
+	m.config.Snapshots = plugins.SnapshotKinds{plugins.SourceBlock: shelf{disk.Path: {}}}
+	h := m.opened(t)
+	saved := uuid.NewString()
+	spec := m.spec(t)
+	spec.GenerationID = saved
+	spec.Disks = []plugins.DiskSpec{{Name: "root", Source: disk}}
+	noError(t, h.Start(t.Context(), spec))
+	snapshot := plugins.SnapshotSpec{ID: uuid.NewString(), DomainID: spec.ID, Disks: spec.Disks, Memory: true}
+	taken, err := h.Snapshot(t.Context(), snapshot)
+	noError(t, err)
+	snapshot.Machine = taken.Machine
+	_, err = h.Stop(t.Context(), spec.ID, 0)
+	noError(t, err)
+	spec.GenerationID = uuid.NewString()
+	noError(t, h.StartSnapshot(t.Context(), spec, snapshot))
+	d := given(t, h, &spec)
+	if id := d.Hardware.GenerationID; id == "" || id == saved || d.RequestedGenerationID != spec.GenerationID || len(d.Pending) > 0 {
+		t.Errorf("memory that was saved with the generation ID %s continues as %+v", saved, d)
+	}
+	spec.GenerationID = d.Hardware.GenerationID
+	if d := given(t, h, &spec); len(d.Pending) > 0 {
+		t.Errorf("with the ID that libvirt chose, %q is pending", d.Pending)
 	}
 }

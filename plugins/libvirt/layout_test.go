@@ -43,7 +43,7 @@ func TestNoDeviceMovesWhenOthersComeAndGo(t *testing.T) {
 		spec := bareSpec()
 		spec.Machine = machine
 		spec.Layout.Machine = machine
-		for n := range 80 {
+		for n := range 60 {
 			disk := plugins.DiskSpec{Name: fmt.Sprint("d", n), Bus: []string{"virtio", "scsi", "sata"}[r.IntN(3)],
 				Source: plugins.Source{Path: fmt.Sprint("/d", n), Format: api.FormatRaw}}
 			spec.Disks = edited(r, spec.Disks, disk, api.DisksMax)

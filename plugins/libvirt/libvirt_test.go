@@ -65,7 +65,7 @@ func (m *machine) spec(testing.TB) plugins.DomainSpec {
 	return plugins.DomainSpec{
 		ID: id, Name: "default.vm-" + id[:8], ClusterID: m.config.ClusterID, Gen: 1, CPUs: 1, MemoryBytes: guestMemory,
 		Firmware: "bios", Boot: &plugins.BootSpec{Kernel: m.guest.Kernel, Initrd: m.guest.Initrd, Args: lab.KernelArgs},
-		Tuned: true, HardwareVersion: api.HardwareVersionTuned,
+		Tuned: true, HardwareVersion: api.HardwareVersionStable,
 	}
 }
 
