@@ -3,7 +3,6 @@ package vm
 import (
 	"encoding/json"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -119,5 +118,7 @@ func onlyHardwareDiffers(before, after *api.Instance) bool {
 	rest := *after
 	rest.Meta = before.Meta
 	rest.Hardware = before.Hardware
-	return reflect.DeepEqual(&rest, before)
+	was, errBefore := json.Marshal(before)
+	now, errAfter := json.Marshal(&rest)
+	return errBefore == nil && errAfter == nil && slices.Equal(was, now)
 }
