@@ -242,7 +242,8 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, spec plugins.DomainSpec,
 		now := &record{Spec: state.Spec, State: api.InstanceRunning, Reason: "from snapshot", StartedAt: time.Now().UTC(), Memory: state.Memory}
 		now.Spec.ID, now.Spec.Name, now.Spec.Gen, now.Spec.SpecRevision = spec.ID, spec.Name, spec.Gen, spec.SpecRevision
 		now.Spec.Disks, now.Spec.CDROMs, now.Spec.Boot = spec.Disks, spec.CDROMs, spec.Boot // it may have been taken on another machine
-		if now.Spec.GenerationID != "" {                                                    // saved memory can neither gain nor lose the device
+		// Saved memory can neither gain nor lose a generation ID.
+		if now.Spec.GenerationID != "" {
 			now.Spec.GenerationID = cmp.Or(spec.GenerationID, uuid.NewString())
 		}
 		if spec.Layout.Machine != "" { // it has the current names of the disks
