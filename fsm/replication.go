@@ -327,6 +327,8 @@ type PointReceipt struct {
 	Secrets   []CopiedSecret `json:"secrets,omitzero"`
 
 	Unsent []api.UnsentVM `json:"unsent,omitzero" since:"3"` // only their IDs, names and reasons count
+
+	PackedVMs []byte `json:"packed_vms,omitzero" since:"4"` // in place of VMs; see Packed
 }
 
 // Receives reports whether a peer may write a point of a plan now. Garbage collection waits for such a writer.
@@ -337,6 +339,9 @@ func Receives(rep *api.Replication, peer *api.Region, now time.Time) bool {
 
 // AcceptPoint stores a complete point in one entry, and expires old ones.
 var AcceptPoint = planEffect("replication.accept", func(tx *Tx, rep *api.Replication, in PointReceipt) *api.Error {
+	if err := in.unpack(); err != nil {
+		return err
+	}
 	peer, err := Peer(tx, in.Region)
 	if err != nil {
 		return err

@@ -158,7 +158,7 @@ func (s *Service) Accept(ctx context.Context, peer *api.Region, in Point) (out A
 	if rep.Point(in.Number) == nil {
 		receipt, err := s.readPoint(ctx, peer, in)
 		if err == nil {
-			err = s.commit(ctx, receiptEntry(fsm.WithoutNewer(s.State.Read(), receipt)))
+			err = s.commit(ctx, receiptEntry(s.State.Read(), receipt))
 		}
 		if err != nil {
 			return out, err

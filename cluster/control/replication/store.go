@@ -127,30 +127,22 @@ func checkStoreExists(ctx context.Context, peer *api.Region, backend backupstore
 	return nil // the writer reports any other error, and repeats what may pass
 }
 
-// receiptEntry leaves room for a large plan. It omits as much of the definitions as is necessary, the least useful parts first.
-func receiptEntry(receipt fsm.PointReceipt) (entry fsm.Entry) {
+// receiptEntry leaves room for a large plan by compressing its VMs. Before cluster version 4, the form of volumes is derived from
+// their disks instead.
+func receiptEntry(view *fsm.View, receipt fsm.PointReceipt) fsm.Entry {
 	const envelopeBytes = 4 << 10
-	for _, omit := range []func(*api.BackupDefinition){
-		func(d *api.BackupDefinition) { d.Firewalls = nil }, // the receipt has them once
-		func(d *api.BackupDefinition) { d.Volumes = nil },   // their form is derived from the disks
-		omitLayout,
-		func(d *api.BackupDefinition) { d.Hardware = nil },
-	} {
-		for i := range receipt.VMs {
-			omit(&receipt.VMs[i].Definition)
-		}
-		entry = fsm.AcceptPoint.Entry(receipt)
-		if len(entry.Body) < fsm.EntrySizeMax-envelopeBytes {
-			break
-		}
+	receipt = fsm.WithoutNewer(view, receipt)
+	for i := range receipt.VMs {
+		receipt.VMs[i].Definition.Firewalls = nil // the receipt has them once
 	}
-	return entry
-}
-
-// omitLayout leaves the device addresses to the hypervisor, which is better than a plan that cannot be replicated.
-func omitLayout(d *api.BackupDefinition) {
-	if d.Hardware != nil {
-		d.Hardware = new(*d.Hardware)
-		d.Hardware.Layout = api.DeviceLayout{}
+	if entry := fsm.AcceptPoint.Entry(receipt); len(entry.Body) < fsm.EntrySizeMax-envelopeBytes {
+		return entry
 	}
+	if view.ClusterVersion() >= fsm.VersionGuestHardware {
+		return fsm.AcceptPoint.Entry(receipt.Packed())
+	}
+	for i := range receipt.VMs {
+		receipt.VMs[i].Definition.Volumes = nil
+	}
+	return fsm.AcceptPoint.Entry(receipt)
 }
