@@ -1,10 +1,15 @@
 package vmimport
 
 import (
+	"time"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 )
+
+// beginGrace is how long a node may take to report the transfer of an import that has just begun.
+const beginGrace = 5 * time.Second
 
 func judgeVMs(r *service.Report) {
 	for vm := range r.VMs() {
@@ -24,8 +29,9 @@ func judgeVolumes(r *service.Report) {
 
 func judge(r *service.Report, object *api.Meta, v *api.Volume) {
 	c := r.Check(object, api.EventImportIncomplete)
+	beginning := v.Import.Attempt == r.View.Index() && r.Now.Sub(v.ModifiedAt) < beginGrace
 	for replica := range fsm.Replicas.By(r.View, "of_id", v.ID) {
-		if replica.Reason != fsm.ImportIdle && !r.Down(replica.Node) {
+		if (beginning || replica.Reason != fsm.ImportIdle) && !r.Down(replica.Node) {
 			c.Unknown("%s %s is being imported", c.Kind, c.Key())
 			return
 		}
