@@ -60,6 +60,10 @@ func (x *exchange) display(in *displayInput) error {
 	return x.openConsole(in.Name, ConsoleOptions{Kind: api.ConsoleVNC}, displayProtocol, streamProtocol)
 }
 
+func (r serviceRequest) OpenConsole(vm, kind string) error {
+	return r.x.openConsole(vm, ConsoleOptions{Kind: kind}, displayProtocol, streamProtocol)
+}
+
 // openConsole joins both until either ends, the VM moves, the key or the right is
 // taken away, or the node shuts down.
 func (x *exchange) openConsole(name string, o ConsoleOptions, protocols ...string) error {

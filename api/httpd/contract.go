@@ -38,6 +38,10 @@ func (s *Server) addServiceRoute(declared service.Route) error {
 		r.status = http.StatusSwitchingProtocols
 		r.drafts = true
 	}
+	if declared.Console {
+		r.status = http.StatusSwitchingProtocols
+		r.media = "application/octet-stream"
+	}
 	r.mount = func(router huma.API) {
 		declared.Register(router, s.guarded(r), func(ctx huma.Context, serve func(service.Request) error) {
 			x := exchangeOf(ctx.Context())

@@ -49,13 +49,6 @@ func (s *Server) registerConsoles() error {
 			about: "A WebSocket whose binary messages carry RFB (RFC 6143) without authentication, compatible with noVNC. The " +
 				"subprotocol is binary. It closes with status 4001 when the VM moves to another node."},
 			(*exchange).display),
-		handle(s, route{method: http.MethodGet, path: "/v1/vms/{name}/ssh", right: right,
-			media: "application/octet-stream", status: http.StatusSwitchingProtocols, summary: "Connect to a VM's SSH server",
-			about: "A WebSocket whose binary messages carry a TCP connection to port 22 of the address that the cluster assigned to the " +
-				"VM on a NAT or isolated network. The subprotocol is binary. It closes with status 4001 when the VM moves to another node."},
-			func(x *exchange, in *ticketInput) error {
-				return x.openConsole(in.Name, ConsoleOptions{Kind: api.ConsoleSSH}, displayProtocol, streamProtocol)
-			}),
 		handle(s, route{method: http.MethodPost, path: "/v1/vms/{name}/console-ticket", right: right, body: ticketBody{}, bytes: VerbBytesMax,
 			answer: api.ConsoleTicket{}, status: http.StatusCreated, summary: "Create a single-use console ticket",
 			about: "Lets a browser open the console on any node without a key. The ticket is not stored or logged: the issuing node " +

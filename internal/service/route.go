@@ -19,6 +19,7 @@ type Route struct {
 	Description  string
 	Change       bool  // its parameters embed WriteOptions
 	Socket       bool  // it calls Request.Accept, and creates an object of the kind of Right
+	Console      bool  // it calls Request.OpenConsole
 	Blocking     bool  // it waits on purpose, so it counts as a blocking query and is never logged as slow
 	Body, Answer any   // zero values of the JSON bodies; nil: none
 	BodyBytes    int64 // limit of a body that may be larger than that of other verbs
@@ -62,6 +63,8 @@ type Request interface {
 	Answer(body any) error
 	// Accept upgrades the request to a WebSocket. An error of serve becomes the last message, {"error": PROBLEM}.
 	Accept(serve func(Socket) error) error
+	// OpenConsole upgrades the request to a WebSocket, and joins it to a console of a VM, e.g. api.ConsoleSSH, until that ends.
+	OpenConsole(vm, kind string) error
 	// Audit records the request in the audit log although it changes nothing, e.g. because it sends data out of the cluster.
 	Audit(reason string)
 	// Commit proposes an entry in the caller's name, and sends no answer. It checks no permission.

@@ -2,8 +2,8 @@ package risk
 
 import (
 	"cmp"
+	"encoding/json"
 	"maps"
-	"reflect"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
@@ -57,7 +57,7 @@ func (s scope) affectsFailover(plan *service.Plan) bool {
 		if i := fsm.Instances.Get(plan.After, is.ID); was == nil || i == nil || i.Owner == "" || !is.On() {
 			continue
 		}
-		settings = settings || !reflect.DeepEqual(settingsOf(*was), settingsOf(*is))
+		settings = settings || settingsOf(*was) != settingsOf(*is)
 		labels = labels || !maps.Equal(was.Labels, is.Labels)
 	}
 	if !settings && !labels {
@@ -72,10 +72,11 @@ func (s scope) affectsFailover(plan *service.Plan) bool {
 	return false
 }
 
-func settingsOf(vm api.VM) api.VM {
+func settingsOf(vm api.VM) string {
 	vm.Meta = api.Meta{}
 	vm.Description = ""
-	return vm
+	text, _ := json.Marshal(vm) // it is a stored row
+	return string(text)
 }
 
 // addVMsOf adds the VMs that an object belongs to.

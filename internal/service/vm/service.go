@@ -12,6 +12,6 @@ func Service() service.Service {
 		Admit:      map[string]service.Admit{api.KindVM: admit},
 		PlanNotes:  planNotes,
 		Safeguards: safeguards,
-		Routes:     []service.Route{defaultsRoute(), sshTargetRoute()},
+		Routes:     append(sshRoutes(), defaultsRoute()),
 	}
 }

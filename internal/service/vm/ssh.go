@@ -36,18 +36,25 @@ func SSHTarget(view *fsm.View, vm *api.VM) (network *api.Network, address netip.
 	return network, address, nil
 }
 
-type sshTargetInput struct {
+type sshInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the VM"`
 	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the VM; default: default"`
 }
 
-func sshTargetRoute() service.Route {
-	return service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/vms/{name}/ssh-target", Answer: api.SSHTarget{},
-		Right:   authz.Right{Verb: authz.Console, Kind: api.KindVM, Scope: authz.ScopeTenant},
-		Summary: "Show the address that a VM's SSH tunnel connects to"}, showSSHTarget)
+func sshRoutes() []service.Route {
+	right := authz.Right{Verb: authz.Console, Kind: api.KindVM, Scope: authz.ScopeTenant}
+	return []service.Route{
+		service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/vms/{name}/ssh-target", Right: right, Answer: api.SSHTarget{},
+			Summary: "Show the address that a VM's SSH tunnel connects to"}, showSSHTarget),
+		service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/vms/{name}/ssh", Right: right, Console: true,
+			Summary: "Connect to a VM's SSH server",
+			Description: "A WebSocket whose binary messages carry a TCP connection to port 22 of the address that the cluster assigned to the " +
+				"VM on a NAT or isolated network. The subprotocol is binary. It closes with status 4001 when the VM moves to another node."},
+			func(r service.Request, in *sshInput) error { return r.OpenConsole(in.Name, api.ConsoleSSH) }),
+	}
 }
 
-func showSSHTarget(r service.Request, in *sshTargetInput) error {
+func showSSHTarget(r service.Request, in *sshInput) error {
 	view, err := r.Read()
 	if err != nil {
 		return err
