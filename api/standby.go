@@ -61,6 +61,9 @@ type StandbyUpdate struct {
 type AddedDisk struct {
 	Disk Disk      `json:"disk"`
 	Time time.Time `json:"time"` // instant that its volume shows
+
+	Serial  string `json:"serial,omitzero" since:"4"`  // serial number that the cluster gave to it
+	Address string `json:"address,omitzero" since:"4"` // device address that it last had
 }
 
 // ReservedNames lists the VMs and volumes that cannot be declared in this region, because a recovery plan holds their names.

@@ -48,7 +48,7 @@ func promoteStandby(tx *Tx, rep *api.Replication, b *api.Backup, note func(strin
 		return nil, err
 	}
 	dropStalePin(tx, &vm, note)
-	made, err := createArrived(tx, vm, def, note)
+	made, err := createArrived(tx, vm, withAddedDisks(*def, s.Added), note)
 	if err != nil {
 		return nil, err
 	}

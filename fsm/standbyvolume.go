@@ -208,7 +208,7 @@ func keepAddedDisks(tx *Tx, s *api.Standby, b *api.Backup) {
 		v := standbyVolume(tx, s, s.Volumes[d.Name])
 		if v != nil && b.Disk(d.Name) == nil && VolumeRestores.Get(tx, v.ID) == nil {
 			d.Volume = v.Name
-			s.Added = append(s.Added, api.AddedDisk{Disk: d, Time: held.Time})
+			s.Added = append(s.Added, addedDisk(tx, held, d))
 			delete(s.Volumes, d.Name)
 		}
 	}
