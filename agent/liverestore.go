@@ -131,12 +131,13 @@ func (l *liveRestore) serve(ctx context.Context, filler Filler, volume *api.Volu
 	view := &servedBackup{DiskView: source}
 	var fill sync.WaitGroup
 	var filled error
-	err = filler.ServeBacking(ctx, volume.OwnerVM, disk, view, func() {
+	guest := guestOfVolume(a.view(), volume)
+	err = filler.ServeBacking(ctx, guest, disk, view, func() {
 		a.served.Store(volume.ID, true)
-		a.addInstance(volume.OwnerVM)
+		a.addInstance(guest)
 		fill.Go(func() {
 			defer cancel()
-			filled = l.fill(ctx, filler, volume, disk, view)
+			filled = l.fill(ctx, filler, guest, disk, view)
 		})
 	})
 	a.served.Delete(volume.ID)
@@ -145,10 +146,18 @@ func (l *liveRestore) serve(ctx context.Context, filler Filler, volume *api.Volu
 	return cmp.Or(err, filled)
 }
 
+// guestOfVolume is the ID of the VM that has a volume as a disk, whether or not it owns it. Without such a VM, no guest has the ID.
+func guestOfVolume(view fsm.Reader, volume *api.Volume) string {
+	for vm := range fsm.VMs.By(view, "volume", api.Key(volume.Tenant, volume.Name)) {
+		return vm.ID
+	}
+	return volume.ID
+}
+
 // fill retries the copy until it succeeds or the store has failed. The guest keeps reading between the tries.
-func (l *liveRestore) fill(ctx context.Context, filler Filler, volume *api.Volume, disk plugins.Source, view *servedBackup) error {
+func (l *liveRestore) fill(ctx context.Context, filler Filler, guest string, disk plugins.Source, view *servedBackup) error {
 	for {
-		err := filler.FillDisk(ctx, volume.OwnerVM, disk, func(percent int) {
+		err := filler.FillDisk(ctx, guest, disk, func(percent int) {
 			l.tell(ctx, restoreProgress(min(percent, 99)/livePercentStep*livePercentStep))
 		})
 		if err == nil {
