@@ -318,9 +318,18 @@ func (d *disk) ask(block []byte, length int) ([]byte, error) {
 		switch {
 		case c.status == 0 && c.host == 0 && c.driver == 0:
 			return answer[:length-min(length, max(0, int(c.left)))], nil
-		case c.status == statusCheck && sense[2]&0xf == senseAttention && try < scsiTries:
+		case c.status == statusCheck && senseKey(sense) == senseAttention && try < scsiTries:
 		default:
-			return nil, fmt.Errorf("the device returned status %#x, sense %#x, host status %#x", c.status, sense[2]&0xf, c.host)
+			return nil, fmt.Errorf("the device returned status %#x, sense %#x, host status %#x", c.status, senseKey(sense), c.host)
 		}
 	}
+}
+
+// senseKey reads both formats of sense data. Linux's target uses descriptors for disks with more than 2^32 blocks.
+func senseKey(sense []byte) byte {
+	const currentDescriptor, deferredDescriptor = 0x72, 0x73
+	if format := sense[0] & 0x7f; format == currentDescriptor || format == deferredDescriptor {
+		return sense[1] & 0xf
+	}
+	return sense[2] & 0xf
 }
