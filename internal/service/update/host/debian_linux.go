@@ -62,7 +62,10 @@ func (d *Debian) Do(ctx context.Context, work Work) error {
 	}
 	result, tail, err := d.run(ctx, work, 0, aptTimeout, aptScript, "apt.sh", work.Phase)
 	d.inputs = ""
-	return d.failure(work, result, aptError(tail), err)
+	if err := d.failure(work, result, aptError(tail), err); err != nil || work.Phase != api.UpdateDownload {
+		return err
+	}
+	return d.checkBootSpace(ctx)
 }
 
 // check repeats the user's command, because services need time after a reboot. Its output may hold secrets, and stays on the host.

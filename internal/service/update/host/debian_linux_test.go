@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -71,7 +72,10 @@ func TestStatusListsUpdatesAndNeededReboots(t *testing.T) {
 	if s := with("var/lib/apt/lists/main_Packages"); s.Pending != 3 || s.Security != 1 || s.Packages[0] != want || s.RebootReason != "" {
 		t.Errorf("%+v", s)
 	}
-	if with("boot/vmlinuz-6.12").RebootReason == "" {
+	if with("lib/firmware/intel-ucode/06-55-04").RebootReason == "" {
+		t.Error("new microcode needs no reboot")
+	}
+	if !strings.Contains(with("boot/vmlinuz-6.12").RebootReason, "kernel") {
 		t.Error("a new kernel needs no reboot")
 	}
 	booted = time.Unix(1<<40, 0)
@@ -99,6 +103,32 @@ func TestFailuresRevealNoCredential(t *testing.T) {
 		err := d.Do(t.Context(), host.Work{Phase: phase, Wanted: func() bool { return false }})
 		if err == nil || strings.Contains(err.Error(), "canary") || strings.Contains(err.Error(), "mirror") != (phase == api.UpdateDownload) {
 			t.Errorf("%s: %v", phase, err)
+		}
+	}
+}
+
+func TestTheDownloadFailsIfANewKernelWouldFillBoot(t *testing.T) {
+	root := t.TempDir()
+	kernel := filepath.Join(root, "boot", "vmlinuz-6.1")
+	if err := os.CopyFS(root, fstest.MapFS{"boot/vmlinuz-6.1": {}}); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		kernelBytes int64 // of a sparse file
+		pending     string
+		fits        bool
+	}{
+		{api.KiB, simulation, true}, {15 * api.TiB, simulation, false}, {15 * api.TiB, "Inst linux-image-amd64 (2 Debian [amd64])", true},
+	} {
+		if err := os.Truncate(kernel, c.kernelBytes); err != nil {
+			t.Fatal(err)
+		}
+		d := &host.Debian{Root: root, LogDir: root, Runner: &recorder{}, Simulate: func(_ context.Context, w io.Writer) error {
+			_, err := io.WriteString(w, c.pending)
+			return err
+		}}
+		if err := d.Do(t.Context(), host.Work{Phase: api.UpdateDownload}); (err == nil) != c.fits {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

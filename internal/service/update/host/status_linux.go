@@ -91,6 +91,8 @@ func (d *Debian) rebootReason() string {
 		return "/run/reboot-required exists"
 	case d.changed("boot/vmlinuz-*").After(d.BootedAt()):
 		return "a kernel was installed after the last boot"
+	case d.changed("lib/firmware/intel-ucode/*", "lib/firmware/amd-ucode/*").After(d.BootedAt()):
+		return "CPU microcode was installed after the last boot"
 	case d.changed("boot/xen-*").After(d.BootedAt()):
 		return "Xen was installed after the last boot"
 	}
