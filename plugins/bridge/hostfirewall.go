@@ -2,14 +2,9 @@ package bridge
 
 import (
 	"context"
-	"regexp"
 	"strings"
-)
 
-var (
-	nftTable    = regexp.MustCompile(`(?ms)^table ((?:ip|ip6|inet) \S+) \{$.*?^\}$`)
-	forwardDrop = regexp.MustCompile(`hook forward .*policy drop;`)
-	bridgeRule  = regexp.MustCompile(`iifname "dv\*".* accept`)
+	"github.com/debvisor/debvisor/internal/service/network/lib/hostfirewall"
 )
 
 // Table is an nftables table. Its name starts with its family, e.g. "ip filter".
@@ -17,9 +12,9 @@ type Table struct{ Name, Rules string }
 
 // DroppingTables finds the tables of a ruleset that drop forwarded packets by default and have no rule for debvisor's bridges.
 func DroppingTables(ruleset string) (tables []Table) {
-	for _, table := range nftTable.FindAllStringSubmatch(ruleset, -1) {
-		if forwardDrop.MatchString(table[0]) && !bridgeRule.MatchString(table[0]) {
-			tables = append(tables, Table{Name: table[1], Rules: table[0]})
+	for _, table := range hostfirewall.Parse(ruleset) {
+		if table.Blocks(hostfirewall.Outbound()) {
+			tables = append(tables, Table{Name: table.Name, Rules: table.Rules})
 		}
 	}
 	return tables

@@ -48,7 +48,7 @@ func checkHost(ctx context.Context, e examination) []check {
 	default:
 		checks = append(checks, checkGuests(ctx, &c)...)
 	}
-	checks = append(checks, checkMemory(), checkDisk(c.DataDir), checkSync(c.DataDir), checkClock())
+	checks = append(checks, checkMemory(), checkDisk(c.DataDir), checkSync(c.DataDir), checkClock(), checkClusterPorts(ctx, &c))
 	return append(checks, checkSelf(ctx, &c)...)
 }
 

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -17,7 +16,7 @@ import (
 
 // checkHostSettings looks for settings of the host that break networks, pools or migration.
 func checkHostSettings(ctx context.Context, c *node.Config) []check {
-	checks := []check{checkDHCP(c.DataDir), checkForwarding(ctx), checkUnit(ctx)}
+	checks := slices.Concat([]check{checkDHCP(c.DataDir)}, checkGuestTraffic(ctx), []check{checkUnit(ctx)})
 	if _, err := exec.LookPath("lvm"); err == nil {
 		checks = append(checks, checkLVMModules())
 	}
@@ -62,32 +61,6 @@ func checkLVMModules() check {
 			Next: "lvm-thin pools need them: modprobe -a " + strings.Join(missing, " ")}
 	}
 	return check{Name: "lvm modules", State: checkOK, Detail: "loaded"}
-}
-
-func checkForwarding(ctx context.Context) check {
-	ruleset, err := plugins.RunProgram(ctx, probeTimeout, nil, "nft", "--terse", "list", "ruleset")
-	if err != nil {
-		return check{Name: "forwarding", State: checkSkipped, Detail: "the firewall rules cannot be read; this needs root and nft"}
-	}
-	return judgeForwarding(string(ruleset))
-}
-
-// judgeForwarding looks for a table that drops forwarded packets by default and has no rule for debvisor's bridges.
-func judgeForwarding(ruleset string) check {
-	if tables := bridge.DroppingTables(ruleset); len(tables) > 0 {
-		table := tables[0]
-		next := `add these rules to its forward chain: iifname "dv*" accept; oifname "dv*" accept`
-		if strings.Contains(table.Rules, "chain DOCKER-USER") {
-			program := "iptables"
-			if strings.HasPrefix(table.Name, "ip6 ") {
-				program = "ip6tables"
-			}
-			next = fmt.Sprintf("Docker sets this policy: %[1]s -I DOCKER-USER -i dv+ -j ACCEPT; %[1]s -I DOCKER-USER -o dv+ -j ACCEPT", program)
-		}
-		return check{Name: "forwarding", State: checkWarning, Next: next,
-			Detail: "table " + table.Name + " drops forwarded packets, so VMs on nat networks have no outbound access"}
-	}
-	return check{Name: "forwarding", State: checkOK, Detail: "no other firewall drops VM traffic by default"}
 }
 
 // checkUnit looks at the unit that systemd uses, which may be an older copy in /etc that hides the package's.

@@ -11,8 +11,8 @@ import (
 func TestDoctorFindsAFirewallThatDropsForwardedPackets(t *testing.T) {
 	t.Parallel()
 	table := func(name, policy, chains string) string {
-		return "table " + name + " {\n\tchain FORWARD {\n\t\ttype filter hook forward priority filter; policy " + policy + ";\n\t}\n" +
-			chains + "}\n"
+		return "table " + name + " {\n\tchain FORWARD {\n\t\ttype filter hook forward priority filter; policy " + policy + ";\n" +
+			"\t\tjump DOCKER-USER\n\t}\n" + chains + "}\n"
 	}
 	const docker = "\tchain DOCKER-USER {\n\t}\n"
 	const allowed = "\tchain DOCKER-USER {\n\t\tiifname \"dv*\" counter packets 0 bytes 0 accept\n\t}\n"
