@@ -119,14 +119,40 @@ func (h *Hypervisor) openTuned(text string, sources []plugins.Source, open func(
 	if err != nil {
 		return err
 	}
-	if m := guest.markOf(h.config.ClusterID); m == nil || !m.Tuned {
-		return open(text)
-	}
 	d, err := parseElement(text)
 	if err != nil {
 		return err
 	}
-	return h.openDisks(guest, d, sources, open)
+	changed := avoidDirectWrites(disksOf(d), sources, needsPageCache)
+	if m := guest.markOf(h.config.ClusterID); m != nil && m.Tuned {
+		return h.openDisks(guest, d, sources, open)
+	}
+	if changed {
+		text, err = d.encode()
+	}
+	if err != nil {
+		return err
+	}
+	return open(text)
+}
+
+func needsPageCache(source plugins.Source) bool {
+	return diskio.BreaksDirectWrites(os.DirFS(hostRoot), diskio.FileSystem(source))
+}
+
+// avoidDirectWrites changes the cache mode none to writeback where it would damage a file. A guest cannot tell the two apart.
+func avoidDirectWrites(disks []*element, sources []plugins.Source, unsafe func(plugins.Source) bool) (changed bool) {
+	for _, disk := range disks {
+		driver := disk.child("driver")
+		if driver.value("cache") != "none" || disk.child("readonly") != nil {
+			continue
+		}
+		if slices.ContainsFunc(sources, func(s plugins.Source) bool { return s.Path == pathOf(disk) && unsafe(s) }) {
+			driver.setAttr("cache", "writeback")
+			changed = true
+		}
+	}
+	return changed
 }
 
 // openDisks calls open with a domain or a disk, and again without each mode that QEMU refuses. No probe could replace
@@ -197,6 +223,10 @@ func metadataCache(source plugins.Source) *metadataCacheXML {
 
 // checkCopyMode refuses a target for which the disk's I/O mode is unsafe: libvirt opens a copy in the mode of its source.
 func checkCopyMode(f *found, disk *diskXML, to plugins.Source) error {
+	if disk.Driver != nil && disk.Driver.Cache == "none" && disk.ReadOnly == nil && needsPageCache(to) {
+		return api.Errorf(api.CodeConflict, "disk %s bypasses the page cache, which is unsafe on the Btrfs of the target pool", disk.Target.Dev).
+			On(api.KindVM, f.xml.Name).Do("stop the VM, and move the volume again")
+	}
 	if disk.Driver == nil || disk.Driver.IO != diskio.IOUring {
 		return nil
 	}

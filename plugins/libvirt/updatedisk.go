@@ -179,6 +179,7 @@ func (u *update) attachDisk(l *libvirt.Libvirt, x diskXML) error {
 	if err != nil {
 		return err
 	}
+	avoidDirectWrites([]*element{disk}, sourcesOf(u.spec), needsPageCache)
 	if u.f.tuned() {
 		return u.h.openDisks(u.f.xml, disk, sourcesOf(u.spec), attach)
 	}

@@ -2,6 +2,7 @@
 package diskio
 
 import (
+	"fmt"
 	"io/fs"
 	"strconv"
 	"strings"
@@ -20,6 +21,7 @@ const (
 const (
 	Ext4   = 0xef53
 	XFS    = 0x58465342
+	Btrfs  = 0x9123683e
 	NFS    = 0x6969
 	CIFS   = 0xff534d42
 	SMB2   = 0xfe534d42
@@ -89,6 +91,21 @@ func (h Host) Mode(d Disk) string {
 
 // BreaksIOUring reports whether io_uring is known to fail on a type of file system.
 func BreaksIOUring(fileSystem uint32) bool { return fileSystem == CIFS || fileSystem == SMB2 }
+
+// BreaksDirectWrites reports whether a guest can damage its file by bypassing the page cache. Before Linux 6.15, Btrfs stores a
+// wrong checksum if a buffer changes while it is written, and the block is then unreadable.
+func BreaksDirectWrites(root fs.FS, fileSystem uint32) bool {
+	if fileSystem != Btrfs {
+		return false
+	}
+	release, err := fs.ReadFile(root, "proc/sys/kernel/osrelease")
+	if err != nil {
+		return true
+	}
+	var major, minor int
+	_, err = fmt.Sscanf(string(release), "%d.%d", &major, &minor)
+	return err != nil || major < 6 || major == 6 && minor < 15
+}
 
 // asynchronous reports whether a file system is known to overlap native AIO requests. Others may run them one at a time.
 func asynchronous(fileSystem uint32) bool {

@@ -76,3 +76,12 @@ func TestTheMetadataCacheCoversTheDiskWithinABound(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyBtrfsOnOlderKernelsBreaksDirectWrites(t *testing.T) {
+	for release, want := range map[string]bool{"6.1.0-37-amd64": true, "6.12.48+deb13-amd64": true, "": true, "6.15.0": false, "7.0": false} {
+		root := fstest.MapFS{"proc/sys/kernel/osrelease": {Data: []byte(release)}}
+		if diskio.BreaksDirectWrites(root, diskio.Btrfs) != want || diskio.BreaksDirectWrites(root, diskio.Ext4) {
+			t.Errorf("Linux %q: want %t for Btrfs, and false for ext4", release, want)
+		}
+	}
+}
