@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/starttime"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -111,7 +112,7 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 		return err
 	}
 	a.log.Info("starting VM", "vm", s.row.VM, "id", s.id, "gen", s.row.Gen)
-	within, cancel := context.WithTimeout(ctx, s.startTimeout())
+	within, cancel := context.WithTimeout(ctx, s.startTimeout()+starttime.Limit(spec))
 	defer cancel()
 	switch {
 	case guardedRow(s.row):

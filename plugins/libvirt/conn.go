@@ -13,6 +13,8 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/starttime"
+	"github.com/debvisor/debvisor/plugins"
 )
 
 // Limits of a connection.
@@ -74,6 +76,23 @@ func unwrapped(plain net.Conn) net.Conn { return plain }
 // dialOwn opens a connection to this node's driver that the caller does not share.
 func (h *Hypervisor) dialOwn(ctx context.Context) (*conn, error) {
 	return h.dialOwnWith(ctx, unwrapped)
+}
+
+// callStart is conn.call for the start of a guest. It has a connection of its own, because a large guest takes minutes.
+func (h *Hypervisor) callStart(ctx context.Context, spec plugins.DomainSpec, start func(*libvirt.Libvirt) error) error {
+	c, err := h.dialOwn(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	c.patience += starttime.Limit(spec)
+	began := time.Now()
+	err = c.call(ctx, start)
+	if err != nil && time.Since(began) >= c.patience {
+		return api.Errorf(api.CodeUnavailable, "libvirt has not finished the start after %s", api.TimeSpan(c.patience)).
+			Do("check the node's free memory and storage, and: journalctl -u libvirtd")
+	}
+	return err
 }
 
 func (h *Hypervisor) dialOwnWith(ctx context.Context, wrap func(net.Conn) net.Conn) (*conn, error) {

@@ -283,7 +283,7 @@ func (h *Hypervisor) define(ctx context.Context, c *conn, spec plugins.DomainSpe
 		flags |= libvirt.DomainStartPaused
 	}
 	var domain libvirt.Domain
-	err := c.call(held, func(l *libvirt.Libvirt) (err error) {
+	err := h.callStart(held, spec, func(l *libvirt.Libvirt) (err error) {
 		if domain, err = l.DomainDefineXMLFlags(text, 0); err != nil {
 			return err
 		}

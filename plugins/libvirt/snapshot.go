@@ -357,7 +357,7 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, domain plugins.DomainSpe
 func (h *Hypervisor) resume(ctx context.Context, c *conn, domain plugins.DomainSpec, spec plugins.SnapshotSpec, text string) error {
 	h.remember(domain.ID)
 	f := &found{}
-	err := c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) (err error) {
+	err := h.callStart(context.WithoutCancel(ctx), domain, func(l *libvirt.Libvirt) (err error) {
 		if f.handle, err = l.DomainDefineXMLFlags(text, 0); err != nil {
 			return err
 		}
