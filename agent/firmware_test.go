@@ -284,3 +284,44 @@ func TestTheFirmwareCopyLastsUntilTheVMIsPurged(t *testing.T) {
 		t.Errorf("after the purge, %d rows are left", n)
 	}
 }
+
+// unstartable is a hypervisor on which every start fails.
+type unstartable struct{ plugins.Hypervisor }
+
+func (unstartable) Start(context.Context, plugins.DomainSpec) error {
+	return api.Errorf(api.CodeUnavailable, "QEMU is broken")
+}
+
+func TestARestartPolicyMovesAVMWithItsLastFirmwareState(t *testing.T) {
+	t.Parallel()
+	l, hosts := newLog(t, "broken", "crashing", "good")
+	for _, h := range hosts {
+		h.timings.Firmware = time.Hour
+		h.change = func(c *agent.Config) {
+			c.FirmwareKeys = plainKeys{h, &atomic.Bool{}}
+			if h.name == "broken" {
+				c.Hypervisor = unstartable{c.Hypervisor}
+			}
+		}
+		h.start()
+	}
+	l.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
+	web := vm("web")
+	web.Disks = nil
+	web.Firmware = "uefi"
+	web.TPM = true
+	web.Restart = &api.Restart{Attempts: -1, Then: api.ThenMove}
+	id := hosts["broken"].create(web)
+	movesTo := func(h *host) {
+		h.until("it is released", func(v *fsm.View) bool { return fsm.Instances.Get(v, id).Owner == "" })
+		h.assign(id)
+		h.untilState(id, api.InstanceRunning)
+	}
+	movesTo(hosts["crashing"]) // without any state yet
+	hosts["crashing"].store("last", firmwareParts...)
+	if err := hosts["crashing"].hv.Crash(id); err != nil {
+		t.Fatal(err)
+	}
+	movesTo(hosts["good"])
+	hosts["good"].runsWith("last")
+}

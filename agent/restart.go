@@ -21,7 +21,7 @@ func gaveUp(row *api.Instance) uint64 {
 // allows. Whoever asks for a restart is heard all the same.
 func (a *Agent) resign(ctx context.Context, s *sight) (given bool, err error) {
 	if a.restarting(s) {
-		if !s.row.GivenUp.On(s.vm, a.config.Name) || fsm.YieldObstacle(s.view, s.vm) != nil {
+		if !s.row.GivenUp.On(s.vm, a.config.Name) || !mayMoveAfterRestarts(s) {
 			return false, nil
 		}
 		// The log has to know before it starts: a request to have another node try it may be under way.
@@ -45,10 +45,27 @@ func (a *Agent) resign(ctx context.Context, s *sight) (given bool, err error) {
 		}
 		return true, errAgain
 	}
-	if policy == nil || policy.Then != api.ThenMove || s.executing() || fsm.YieldObstacle(s.view, s.vm) != nil {
+	if policy == nil || policy.Then != api.ThenMove || s.executing() || !mayMoveAfterRestarts(s) {
 		return true, nil
 	}
+	a.apart(func() { err = a.firmware.Release(ctx, s.vm, s.row) })
+	if err != nil {
+		return true, err
+	}
+	if obstacle := fsm.RestartMoveObstacle(a.view(), s.vm); obstacle != nil {
+		return true, obstacle // the save is retried
+	}
 	return true, a.yield(ctx, s)
+}
+
+// mayMoveAfterRestarts reports whether another node could try the VM, at the latest once its firmware state is saved.
+func mayMoveAfterRestarts(s *sight) bool {
+	vm := *s.vm
+	if s.view.ClusterVersion() >= fsm.VersionRestartWithFirmware {
+		vm.Firmware = ""
+		vm.TPM = false
+	}
+	return fsm.YieldObstacle(s.view, &vm) == nil
 }
 
 // resignText tells people why a guest stays off.

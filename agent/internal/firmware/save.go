@@ -108,6 +108,18 @@ func (k *Keeper) Flush(ctx context.Context, vm *api.VM, i *api.Instance) error {
 	return k.save(ctx, g, vm, row, fsm.FirmwareSave{Gen: i.Gen})
 }
 
+// Release is Flush for a VM that this node has tried to start. If it never got far enough to have a state, an empty copy records that.
+func (k *Keeper) Release(ctx context.Context, vm *api.VM, i *api.Instance) error {
+	if !k.active(k.View()) || vm.HostState() == "" {
+		return nil
+	}
+	if err := k.Flush(ctx, vm, i); err != nil || k.copyOf(vm).Modified != 0 {
+		return err
+	}
+	_, err := k.Propose(ctx, fsm.SaveFirmware.Entry(fsm.FirmwareSave{VM: vm.ID, Node: k.Node, Gen: i.Gen}))
+	return err
+}
+
 // hasNewest reports whether this node's files may replace the copy.
 func (k *Keeper) hasNewest(row *api.FirmwareCopy, i *api.Instance) bool {
 	if row.Modified == 0 || k.Running(i) {
