@@ -98,11 +98,12 @@ func (c *Cluster) bestMove(moved map[*guest]bool, imbalance float64) (*guest, *h
 // elsewhere is the emptiest node other than its own on which g may run.
 func (c *Cluster) elsewhere(g *guest) *host {
 	home := g.host
+	move := c.liveMove(g)
 	c.detach(g)
 	r := c.newRequest(g.vm)
 	var best *host
 	for _, h := range c.nodes {
-		if h != home && r.fits(h) && (best == nil || fullness(h) < fullness(best)) {
+		if h != home && r.fits(h) && (best == nil || fullness(h) < fullness(best)) && len(r.moveReasons(home, h, move)) == 0 {
 			best = h
 		}
 	}

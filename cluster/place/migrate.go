@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/cpumodel"
 )
 
 // Move is a live migration that is asked for.
@@ -121,8 +122,15 @@ func (r *request) moveReasons(from, h *host, m Move) []string {
 		if seesHostCPU && a.CPUModel != "" && b.CPUModel != "" { // nodes of older versions do not report it
 			differs("CPU model", a.CPUModel, b.CPUModel)
 		}
+	case m.CPUModel == r.keptCPU && !r.keepsCPU(h):
+		out = append(out, fmt.Sprintf("CPU model: the VM runs with %s, which this node's CPU does not support; stop the VM to move it",
+			m.CPUModel))
 	case m.CPUModel != "" && m.CPUModel != r.cpu && len(h.row.CPUModels) > 0 && !slices.Contains(h.row.CPUModels, m.CPUModel): // r.cpu is a filter's
 		out = append(out, fmt.Sprintf("CPU model: the VM runs with %s until its next start, which this node's CPU does not support", m.CPUModel))
+	}
+	if r.vm.On() && m.To == "" && cpumodel.CrossesVendors(from.row, h.row) {
+		out = append(out, fmt.Sprintf("CPU vendor: %s on %s, %s here, which can crash a running guest; stop the VM to move it",
+			a.CPUVendor, m.From, b.CPUVendor))
 	}
 	if bits := h.row.Resources.AddressBits; r.vm.On() && bits != 0 && bits < m.AddressBits {
 		out = append(out, fmt.Sprintf("address bits: the VM runs with %d until its next start, this node's CPU has %d", m.AddressBits, bits))

@@ -56,7 +56,8 @@ type Input struct {
 
 	Dedicated map[string]map[string]*api.DedicatedClaim // by node and ID of the VM, which may be deleted or migrating there
 
-	Standbys map[string]*api.StandbyStatus // by ID of the VM
+	Standbys  map[string]*api.StandbyStatus // by ID of the VM
+	Instances map[string]*api.Instance      // by ID of the VM; only their CPUs are read
 }
 
 // Cluster is the picture that decisions are made on. It is not safe for use by
@@ -88,6 +89,8 @@ type Cluster struct {
 	recovering map[string]bool
 	witnessed  map[string]bool
 	standbys   map[string]*api.StandbyStatus
+	instances  map[string]*api.Instance
+	lackedCPUs map[string]bool // by model, whether some node lacks it; filled on demand
 }
 
 // host is one node with what it has left.
@@ -150,6 +153,8 @@ func New(in Input) *Cluster {
 	c.recovering, c.witnessed, c.devices = in.Recovering, in.Witnessed, in.Devices
 	c.dedicated = in.Dedicated
 	c.standbys = in.Standbys
+	c.instances = in.Instances
+	c.lackedCPUs = map[string]bool{}
 	c.addLicenses(in.Licenses)
 	for _, p := range in.VMs {
 		c.Place(p.VM, p.Node)

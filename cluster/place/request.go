@@ -17,6 +17,7 @@ type request struct {
 	cpus     int64
 	memory   int64
 	cpu      string // model; empty: any
+	keptCPU  string // model that it prefers; empty: any
 	broken   string // why no node at all can run it
 	pins     []pin
 	pools    []poolNeed
@@ -43,7 +44,7 @@ func (c *Cluster) newRequest(vm *api.VM) *request {
 		return c.failoverRequest(vm, s)
 	}
 	r := &request{c: c, vm: vm, strategy: vm.Placement.Strategy, cpus: int64(vm.CPUs), memory: vm.OrdinaryMemory(),
-		cpu: vm.GuestCPU(c.baseline)}
+		cpu: vm.GuestCPU(c.baseline), keptCPU: c.keptCPU(vm)}
 	if r.strategy == "" {
 		r.strategy = c.config.PlacementStrategy
 	}
@@ -156,10 +157,14 @@ func (r *request) merits(h *host) []string {
 func (r *request) whyBest(h *host, fitting int) string {
 	name := h.row.Name
 	switch {
+	case !r.keepsCPU(h):
+		return fmt.Sprintf("%s is the best eligible node; it lacks the VM's CPU model %s, so the guest gets another one", name, r.keptCPU)
 	case fitting == 1:
 		return fmt.Sprintf("%s is the only eligible node out of %s", name, count(len(r.c.nodes), "node", "nodes"))
 	case len(r.licenses) > 0 && r.licenseRank(h) == alreadyLicensed:
 		return fmt.Sprintf("%s is already licensed for the VM's software; %d nodes are eligible", name, fitting)
+	case r.keptCPU != "" && r.keepsCPU(h):
+		return fmt.Sprintf("%s is the best node with the VM's CPU model %s; %d nodes are eligible", name, r.keptCPU, fitting)
 	case r.vm.Standby != nil && !r.keepsStandby(h) && slices.ContainsFunc(r.c.nodes, r.keepsStandby):
 		return fmt.Sprintf("%s is the best of %d eligible nodes, apart from that of the standby", name, fitting)
 	case r.strategy == api.StrategyPack:

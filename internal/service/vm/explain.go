@@ -14,6 +14,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 	noteGuests(plan)
 	noteGenerations(plan)
 	hideKeptHardware(plan)
+	noteCPUs(plan)
 	hypervisorNotes(caller, plan)
 	if !slices.ContainsFunc(plan.Operations, func(o fsm.Operation) bool { return o.Op == api.KindVM+".put" }) {
 		return nil

@@ -160,7 +160,7 @@ func setVMCommand(a *app) *cobra.Command {
 			s.IntVar(&set.CPUs, "cpus", 0, "number of vCPUs")
 			s.IntVar(&set.CPUsMax, "cpus-max", 0, "maximum number of vCPUs for hotplug; 0 disables CPU hotplug")
 			s.StringVar(&set.CPUModel, "cpu-model", "",
-				"CPU model: host, x86-64-v2, or a model that the nodes list; empty for the cluster's baseline")
+				"CPU model: host, x86-64-v2, or a model that the nodes list; empty lets the cluster choose")
 			s.StringVar(&topology, "cpu-topology", "", "CPU topology as SOCKETS:CORES:THREADS, whose product must equal cpus-max; empty clears it")
 			s.StringVar(&memory, "memory", "", "memory size, e.g. 2GiB")
 			s.StringVar(&memoryMax, "memory-max", "", "maximum memory that the running VM can grow to, e.g. 8GiB; 0 disables growth")

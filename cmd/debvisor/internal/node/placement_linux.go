@@ -70,6 +70,7 @@ func pictureOf(view *fsm.View) place.Input {
 		Witnessed:  map[string]bool{},
 		Dedicated:  dedicatedIn(view),
 		Standbys:   standbysIn(view),
+		Instances:  make(map[string]*api.Instance, fsm.Instances.Len(view)),
 	}
 	for rep := range fsm.Replications.All(view) {
 		for _, id := range rep.VMs {
@@ -101,6 +102,7 @@ func pictureOf(view *fsm.View) place.Input {
 		in.Replicas = append(in.Replicas, r)
 	}
 	for i := range fsm.Instances.All(view) {
+		in.Instances[i.Name] = i
 		for vm := range fsm.VMs.By(view, "id_of", i.Name) {
 			if g := i.GivenUp; g != nil && g.Revision == vm.Modified && i.Owner == "" && i.Recovery == nil {
 				in.GivenUp[vm.ID] = g.Nodes // another one is to try
