@@ -22,6 +22,9 @@ func (a *Agent) holdGuarded(ctx context.Context, s *sight) error {
 	if !s.domain.Guarded || !s.executing() {
 		return nil
 	}
+	if err := wakeGuest(ctx, a, s); err != nil { // after a stop during sleep, libvirt would report it as running
+		return err
+	}
 	one, _ := a.records.find(s.id)
 	one.Held = true
 	if err := a.records.put(s.id, one); err != nil {

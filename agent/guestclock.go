@@ -12,9 +12,11 @@ const (
 	clockRetryAfter  = 2 * time.Second
 )
 
-// noteStoppedClock remembers that a guest is paused, for any reason. A guest that starts paused has lost no time.
+// noteStoppedClock remembers that a guest is paused, for any reason, or was when an earlier agent last saw it. A guest that starts
+// paused has lost no time.
 func (s *sight) noteStoppedClock() {
-	if s.domain.State == api.InstancePaused && s.row.StartedAt.Equal(s.domain.StartedAt) {
+	paused := s.domain.State == api.InstancePaused || s.row.State == api.InstancePaused
+	if paused && s.row.StartedAt.Equal(s.domain.StartedAt) {
 		s.guest.clockAttempts = clockAttemptsMax
 	}
 }

@@ -88,6 +88,7 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 	case s.executing() && s.domain.Gen != s.row.Gen:
 		return verdict{err: a.destroyOther(ctx, j, s)}
 	}
+	s.noteStoppedClock()
 	if err := a.heed(s); err != nil {
 		return verdict{err: err}
 	}
@@ -381,7 +382,6 @@ func (a *Agent) runGuest(ctx context.Context, j job, s *sight) verdict {
 	if s.executing() {
 		s.guest.runs(s.vm, s.domain.StartedAt, now)
 		a.tellLocks(s)
-		s.noteStoppedClock()
 		again, err := a.settlePause(ctx, s)
 		if err != nil {
 			return verdict{err: err}
@@ -394,7 +394,8 @@ func (a *Agent) runGuest(ctx context.Context, j job, s *sight) verdict {
 		}
 		if !waitsForSpace(s) || s.pauseWanted() {
 			reopenAfter := a.reopen(ctx, s)
-			return verdict{after: cmp.Or(a.syncClock(ctx, s), reopenAfter)}
+			clockAfter := a.syncClock(ctx, s)
+			return verdict{after: cmp.Or(clockAfter, reopenAfter)}
 		}
 		return verdict{err: a.resumeGuest(ctx, s), after: resumeAgain}
 	}
@@ -489,6 +490,8 @@ func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 		r.Drift = append(r.Drift, printable(drift))
 	}
 	r.Pending, r.StoredSecrets = a.pendingOf(s), a.storedVersions(s)
+	r.Sleeping = s.sleeping() && s.view.ClusterVersion() >= fsm.VersionSleep
+	r.KeepCPUModel = hasCPUToKeep(s)
 	switch reason := a.pauseReason(s); {
 	case reason != "":
 		r.Reason = reason
@@ -519,6 +522,7 @@ func (a *Agent) reportUnreachable(ctx context.Context, row *api.Instance, lost e
 	r.StartedAt, r.Addresses, r.Acceleration, r.SpecRevision, r.Drift = row.StartedAt, row.Addresses, row.Acceleration, row.SpecRevision, row.Drift
 	r.Pending, r.CPUModel, r.AsAdopted = row.Pending, row.CPUModel, row.AsAdopted
 	r.AddressBits = row.AddressBits
+	r.Sleeping = row.Sleeping
 	return a.report(ctx, row, r)
 }
 
@@ -564,6 +568,7 @@ func (a *Agent) owns(row *api.Instance) bool {
 
 func sameReport(row *api.Instance, r fsm.InstanceReport) bool {
 	return row.State == r.State && row.Reason == r.Reason && row.StartedAt.Equal(r.StartedAt) && row.AddressBits == r.AddressBits &&
+		row.Sleeping == r.Sleeping && !r.KeepCPUModel &&
 		slices.Equal(row.Addresses, r.Addresses) && row.Acceleration == r.Acceleration && row.CPUModel == r.CPUModel && row.Simulated == r.Simulated &&
 		row.SpecRevision == r.SpecRevision && slices.Equal(row.Drift, r.Drift) && slices.Equal(row.Pending, r.Pending) && row.Restarts >= r.Restarts && row.RestartedTask == r.RestartedTask &&
 		maps.Equal(row.StoredSecrets, r.StoredSecrets) && row.AsAdopted == r.AsAdopted && !(row.Adopting && r.Adopted) && gaveUp(row) == r.GaveUp

@@ -96,8 +96,8 @@ func (h *host) leadMoves(v *fsm.View, task string) {
 	switch {
 	case t.State == api.TaskRunning && owner != nil && (owner.Name != t.Node || owner.Epoch != t.Epoch):
 		_, _ = h.log.apply(fsm.ReleaseTask.Entry(fsm.TaskReport{Name: t.Name, Node: t.Node, Epoch: t.Epoch, Attempt: t.Attempt}))
-	case t.State == api.TaskPending && owner != nil && owner.Lease == api.NodeLive && i.Migration == nil && (i.State == api.InstanceRunning || !vm.On()) && i.Owner != h.name &&
-		!time.Now().Before(t.NotBefore):
+	case t.State == api.TaskPending && owner != nil && owner.Lease == api.NodeLive && i.Migration == nil &&
+		(i.State == api.InstanceRunning || i.Sleeping || !vm.On()) && i.Owner != h.name && !time.Now().Before(t.NotBefore):
 		_, _ = h.log.apply(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: t.Name, Node: owner.Name, Epoch: owner.Epoch, Attempt: t.Attempt,
 			Decision: &api.Decision{Node: h.name, Summary: "as was asked for"}}))
 	}

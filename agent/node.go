@@ -274,6 +274,10 @@ func (a *Agent) nodeReport(ctx context.Context, row *api.Node, epoch uint64) (re
 		report.Resources = a.nodeResources(ctx, row)
 	}
 	view := a.view()
+	if view.ClusterVersion() < fsm.VersionCPUVendors {
+		report.Hypervisor.CPUVendor = ""
+		report.Resources.IOMMUBits = 0
+	}
 	report.Pools = a.poolStatuses(ctx, view)
 	report.Network = a.nodeNetwork(ctx, view)
 	return report, true

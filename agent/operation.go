@@ -89,6 +89,9 @@ func (a *Agent) operate(ctx context.Context, key string, o *operation, do do) er
 	watch.Go(func() { a.untilUnwanted(within, key, o, cancel) })
 	err := a.loadFirmware(within, o.sight)
 	if err == nil {
+		err = wakeGuest(within, a, o.sight) // QEMU cannot reliably pause, save or migrate a sleeping guest
+	}
+	if err == nil {
 		err = do(within, o)
 	}
 	if waits, ok := errors.AsType[*waitingError](err); ok {

@@ -61,6 +61,9 @@ func (a *Agent) pauseGuest(ctx context.Context, s *sight) error {
 		}
 		return err
 	}
+	if err := wakeGuest(ctx, a, s); err != nil { // an alarm would end its sleep, but not a pause
+		return err
+	}
 	if s.domain.State == api.InstancePaused {
 		return nil
 	}
@@ -69,6 +72,9 @@ func (a *Agent) pauseGuest(ctx context.Context, s *sight) error {
 
 // endPause resumes the guest if that is safe, and forgets the pause once it runs.
 func (a *Agent) endPause(ctx context.Context, s *sight) error {
+	if err := wakeGuest(ctx, a, s); err != nil {
+		return err
+	}
 	paused := s.domain.State == api.InstancePaused && !waitsForSpace(s) // resumeGuest ends a wait for space
 	if paused && !a.mayResume(s) {
 		return errPausePending
@@ -94,8 +100,11 @@ func (a *Agent) mayResume(s *sight) bool {
 	migrating := s.row.Migration != nil || one.Moving
 	incomplete := one.Opening || one.Loads != "" && !one.Loaded
 	switchingDisk := one.Held || one.Move != nil && one.Move.Drop == ""
-	owned := a.leased() || s.row.Guard == "" && a.mayHaveLeft(s) == ""
-	return owned && !migrating && !incomplete && !switchingDisk && a.still(s)
+	return a.ownsForCertain(s) && !migrating && !incomplete && !switchingDisk && a.still(s)
+}
+
+func (a *Agent) ownsForCertain(s *sight) bool {
+	return a.leased() || s.row.Guard == "" && a.mayHaveLeft(s) == ""
 }
 
 func (a *Agent) recordPause(id string, paused bool) error {
@@ -162,7 +171,7 @@ func (a *Agent) resumeForShutdown(ctx context.Context, s *sight) {
 	}
 }
 
-// pauseReason is the reason of an instance that a user has paused; empty for any other.
+// pauseReason is the reason of an instance that a user has paused, or that sleeps; empty for any other.
 func (a *Agent) pauseReason(s *sight) string {
 	one, _ := a.records.find(s.id)
 	switch {
@@ -171,6 +180,8 @@ func (a *Agent) pauseReason(s *sight) string {
 	case s.pauseWanted():
 		by := s.row.Pause.By
 		return printable("paused by " + orElse(by[strings.Index(by, ":")+1:], "a user"))
+	case s.sleeping():
+		return reasonSleeping
 	case one.Paused && !waitsForSpace(s) && a.whyFrozen(s) == reasonFrozen: // the default: no recovery plan keeps it frozen
 		return "resuming"
 	}

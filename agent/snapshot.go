@@ -155,6 +155,7 @@ func (a *Agent) snapshot(ctx context.Context, o *operation, spec plugins.Snapsho
 	limit := actTimeout
 	if spec.Memory {
 		limit = memoryTimeout
+		o.guest.clockAttempts = clockAttemptsMax // the guest is paused while its memory is written
 	}
 	within, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

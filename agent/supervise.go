@@ -301,7 +301,7 @@ func (a *Agent) endStray(ctx context.Context, s *sight) (ended bool, err error) 
 
 // frozen reports whether the supervisor keeps the guest from executing.
 func (s *sight) frozen() bool {
-	return s.domain.Guarded && s.domain.State == api.InstancePaused && !waitsForSpace(s)
+	return s.domain.Guarded && s.domain.State == api.InstancePaused && !waitsForSpace(s) && !s.sleeping()
 }
 
 // leaseLeft is the epoch of this registration, or 0, and for how long its lease

@@ -77,6 +77,7 @@ type CPUSpec struct {
 	// LastingOf hashes the JSON form, which must stay the same for guests that older releases started.
 	Nested      bool `json:",omitzero"` // the guest can run VMs of its own
 	AddressBits int  `json:",omitzero"` // width of its physical addresses; 0: the hypervisor's default
+	Probed      bool `json:"-"`         // the model and the features were taken from this machine's Probe
 }
 
 // BootSpec is a direct kernel boot from files of this machine.

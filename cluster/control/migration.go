@@ -16,7 +16,8 @@ func (t *tasks) routeMigration(s *survey, task *api.Task) route {
 	}
 	vm := fsm.VMs.Get(s.view, task.Object)
 	i := fsm.Instances.Get(s.view, vm.ID)
-	if i.Migration != nil || vm.On() && i.State != api.InstanceRunning && i.State != api.InstanceStopped && i.State != api.InstanceFailed {
+	active := i.State == api.InstanceRunning || i.Sleeping
+	if i.Migration != nil || vm.On() && !active && i.State != api.InstanceStopped && i.State != api.InstanceFailed {
 		return route{wait: true} // a former try is being given up, or the guest starts
 	}
 	if !fsm.Runnable(s.view, vm).On() && awaitsDisks(s.view, vm) {

@@ -141,6 +141,9 @@ func (m *monitor) carryOut(o order) error {
 		_, err := m.execute("query-status")
 		return err
 	}
+	if err := m.endSleep(); err != nil {
+		return err
+	}
 	if _, err := m.execute("stop"); err != nil {
 		return err
 	}
@@ -159,21 +162,45 @@ func (m *monitor) carryOut(o order) error {
 // still asks whether the guest stands still. QEMU accepts a stop as well while it
 // writes the guest's memory out, and then lets it go on by itself.
 func (m *monitor) still() error {
-	raw, err := m.execute("query-status")
+	guest, err := m.runState()
 	if err != nil {
 		return err
 	}
-	var guest struct {
-		Running bool   `json:"running"`
-		Status  string `json:"status"`
-	}
-	if err := json.Unmarshal(raw, &guest); err != nil {
-		return err
-	}
-	if guest.Running || slices.Contains([]string{"", "save-vm", "finish-migrate"}, guest.Status) {
+	if guest.Running || slices.Contains([]string{"", "save-vm", "finish-migrate", statusSleeping}, guest.Status) {
 		return fmt.Errorf("the VM is not paused: its status is %q", guest.Status)
 	}
 	return nil
+}
+
+// statusSleeping is QEMU's status of a guest that has suspended itself to RAM.
+const statusSleeping = "suspended"
+
+type runState struct {
+	Running bool   `json:"running"`
+	Status  string `json:"status"`
+}
+
+func (m *monitor) runState() (runState, error) {
+	var state runState
+	raw, err := m.execute("query-status")
+	if err != nil {
+		return state, err
+	}
+	err = json.Unmarshal(raw, &state)
+	return state, err
+}
+
+// endSleep wakes a sleeping guest, so that the next try can freeze it. QEMU 7.2 ignores a stop during sleep, and an alarm or a key
+// would then let the guest run without a lease.
+func (m *monitor) endSleep() error {
+	guest, err := m.runState()
+	if err != nil || guest.Status != statusSleeping {
+		return err
+	}
+	if _, err := m.execute("system_wakeup"); err != nil {
+		return err
+	}
+	return errors.New("the VM is waking up")
 }
 
 func (m *monitor) open() error {

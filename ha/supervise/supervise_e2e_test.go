@@ -75,7 +75,7 @@ func TestAGuestThatDoesNotStandStillIsKilled(t *testing.T) {
 	r := newRig(t)
 	for vm, status := range map[string]string{
 		"a": `{"running":true,"status":"running"}`, "b": `{"running":false,"status":"save-vm"}`,
-		"c": `{"running":false,"status":"finish-migrate"}`, "d": `{}`,
+		"c": `{"running":false,"status":"finish-migrate"}`, "d": `{}`, "e": `{"running":false,"status":"suspended"}`,
 	} {
 		g := r.run(vm, 7)
 		g.mu.Lock()

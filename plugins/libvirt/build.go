@@ -131,6 +131,7 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 func (d *domainXML) addQEMU(spec plugins.DomainSpec, m machine) {
 	d.CPU = buildCPU(spec, m.virtType)
 	d.GenID = spec.GenerationID
+	d.disableSleep(spec)
 	if f := m.firmware; f != nil {
 		d.OS.Loader = &loaderXML{ReadOnly: "yes", Type: "pflash", Path: f.code}
 		d.OS.NVRAM = &nvramXML{Template: f.vars, Path: filepath.Join(m.dir, nvramFile)}

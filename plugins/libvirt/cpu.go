@@ -146,6 +146,9 @@ func buildCPU(spec plugins.DomainSpec, virtType string) *cpuXML {
 			c = &cpuXML{Mode: "custom", Match: "exact", Model: &cpuModelXML{Fallback: "forbid", Value: want.Model}}
 		}
 		c.Check = "partial" // more would refuse what the hypervisor itself adds
+		if want.Probed {    // libvirt would check its own definition of the model, which may have features that QEMU has dropped, e.g. mpx
+			c.Check = "none"
+		}
 		c.require(want.Require)
 		if want.Nested { // the other modes include the extensions wherever the host allows nesting
 			c.allowNesting()

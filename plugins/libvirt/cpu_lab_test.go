@@ -3,13 +3,16 @@
 package libvirt_test
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/cpumodel"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/libvirt"
 )
 
 func TestANewGuestHasOneSocketTheOfferedFeaturesAndNoMemoryDrift(t *testing.T) {
@@ -50,4 +53,47 @@ func TestANewGuestHasOneSocketTheOfferedFeaturesAndNoMemoryDrift(t *testing.T) {
 	if _, err := h.Stop(t.Context(), spec.ID, 0); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestAGuestSeesTheChosenModelAlsoAfterARollback(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	h := m.open(t).(*libvirt.Hypervisor)
+	defer func() { _ = h.Close() }()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	p, err := h.Probe(t.Context())
+	must(err)
+	// Emulation has no vendor, and no named model with all of x86-64-v3.
+	node := &api.Node{Hypervisor: api.HypervisorInfo{CPUVendor: cmp.Or(p.Info.CPUVendor, cpumodel.Intel)},
+		CPUModels: slices.DeleteFunc(slices.Clone(p.CPUModels), func(model string) bool { return model == api.CPULevel3 })}
+	model, _ := cpumodel.Choose(&api.VM{}, "", node, nil)
+	spec := m.spec(t)
+	spec.HardwareVersion = api.HardwareVersionStable
+	spec.CPU = plugins.CPUSpec{Model: model, Require: p.CPUFeatures, Probed: true}
+	m.blankDisks(t, &spec, "root")
+	checkAndStop := func() {
+		t.Helper()
+		family, _, _ := strings.Cut(model, "-")
+		seen := ask(t, h, spec.ID, "grep 'model name' /proc/cpuinfo; echo status=$?", regexp.MustCompile(`status=\d`))
+		if d := oneDomain(t, h); model == "" || !strings.Contains(seen, family) || d.CPUModel != model || len(d.Drift)+len(d.Pending) > 0 {
+			t.Errorf("with %q the guest sees %q, and the domain is %+v", model, seen, d)
+		}
+		_, err := h.Stop(t.Context(), spec.ID, 0)
+		must(err)
+	}
+	must(h.Start(t.Context(), spec))
+	readUntil(t, h, spec.ID, "GUEST-READY")
+	snapshot := plugins.SnapshotSpec{ID: spec.ID, DomainID: spec.ID, Disks: spec.Disks, Memory: true}
+	taken, err := h.Snapshot(t.Context(), snapshot)
+	must(err)
+	checkAndStop()
+	snapshot.Machine = taken.Machine
+	must(h.RevertSnapshot(t.Context(), snapshot))
+	must(h.StartSnapshot(t.Context(), spec, snapshot))
+	checkAndStop()
 }

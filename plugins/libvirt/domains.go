@@ -172,7 +172,9 @@ func stateOf(state libvirt.DomainState, reason int32) (string, string) {
 	case libvirt.DomainRunning, libvirt.DomainBlocked, libvirt.DomainShutdown:
 		return api.InstanceRunning, nameOf(reason, "unknown", "booted", "migrated", "restored", "from snapshot", "unpaused",
 			"migration cancelled", "save cancelled", "woken up", "crashed", "post-copy")
-	case libvirt.DomainPaused, libvirt.DomainPmsuspended:
+	case libvirt.DomainPmsuspended:
+		return api.InstancePaused, plugins.ReasonSleeping
+	case libvirt.DomainPaused:
 		return api.InstancePaused, nameOf(reason, "unknown", "user", "migration", "save", "dump", "i/o error", "watchdog",
 			"from snapshot", "shutting down", "snapshot", "crashed", "starting up", "post-copy", "post-copy failed")
 	case libvirt.DomainCrashed:

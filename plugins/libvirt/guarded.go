@@ -195,7 +195,7 @@ func (h *Hypervisor) destroy(ctx context.Context, c *conn, f *found) error {
 	if h.isXen() {
 		return h.destroyXen(ctx, c, f)
 	}
-	if f.mark.Guarded && f.state == libvirt.DomainPaused {
+	if f.mark.Guarded && (f.state == libvirt.DomainPaused || f.sleeping()) {
 		if err := (cgroup.Cells{}).Kill(h.Reach(f.xml.UUID, f.mark.Gen).Cell); err != nil {
 			return err
 		}

@@ -13,7 +13,7 @@ func TestHypervisorKeepsItsContract(t *testing.T) {
 	m := newMachine(t)
 	plugintest.Hypervisor(t, plugintest.Hypervisors{
 		Open: m.open, Spec: m.spec, Ready: "GUEST-READY", Line: "echo answer-$((6*7))", Answer: "answer-42",
-		Kill: m.kill, Tamper: m.tamper,
+		Kill: m.kill, Tamper: m.tamper, SleepLine: "echo deep >/sys/power/mem_sleep && echo mem >/sys/power/state",
 		Break: func(t testing.TB) {
 			if err := m.node.Kill(); err != nil {
 				t.Fatal(err)

@@ -14,7 +14,7 @@ var _ plugins.Pauser = (*Hypervisor)(nil)
 // PauseGuest implements plugins.Pauser.
 func (h *Hypervisor) PauseGuest(ctx context.Context, id string, gen uint64) error {
 	return h.onUnguarded(ctx, id, gen, func(l *libvirt.Libvirt, f *found) error {
-		if f.state == libvirt.DomainPaused {
+		if f.state == libvirt.DomainPaused || f.sleeping() {
 			return nil
 		}
 		return l.DomainSuspend(f.handle)

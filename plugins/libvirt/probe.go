@@ -26,6 +26,7 @@ type acceleration struct {
 	models   []string // of CPUs that guests can be given
 	features []string // of optionalFeatures that guests can be given
 	cpu      string   // model that the machine's own CPU is to guests
+	vendor   string   // of that CPU; empty: it is emulated
 
 	refusal error     // why no guest may start: KVM is required and does not work
 	until   time.Time // when to check again; zero: never
@@ -71,7 +72,7 @@ func (h *Hypervisor) Probe(ctx context.Context) (plugins.Probe, error) {
 		Info: api.HypervisorInfo{
 			Driver: "libvirt", Version: fmt.Sprintf("libvirt %s, %s %s", version(library), product, version(qemu)),
 			Acceleration: accel.name, Healthy: accel.refusal == nil, Reason: accel.reason, Architecture: accel.arch, CPUModel: accel.cpu,
-			TPM: accel.tpm, UEFI: noUEFI == nil, SecureBoot: noSecureBoot == nil, PVOnly: accel.pvOnly,
+			TPM: accel.tpm, UEFI: noUEFI == nil, SecureBoot: noSecureBoot == nil, PVOnly: accel.pvOnly, CPUVendor: accel.vendor,
 		},
 		Capacity:  api.Capacity{CPUs: int(cpus), MemoryBytes: int64(memoryKiB) * api.KiB},
 		CPUModels: accel.models, CPUFeatures: accel.features,
@@ -125,6 +126,7 @@ func domainCapabilities(ctx context.Context, c *conn, virtType string) (*acceler
 		} `xml:"devices>tpm"`
 		Modes []struct {
 			Name   string `xml:"name,attr"`
+			Vendor string `xml:"vendor"`
 			Models []struct {
 				Usable string `xml:"usable,attr"`
 				Name   string `xml:",chardata"`
@@ -142,6 +144,9 @@ func domainCapabilities(ctx context.Context, c *conn, virtType string) (*acceler
 		a.tpm = a.tpm || caps.TPM.Supported == "yes" && e.Name == "backendModel" && slices.Contains(e.Values, "emulator")
 	}
 	for _, mode := range caps.Modes {
+		if mode.Name == hostModel && virtType == AccelKVM {
+			a.vendor = mode.Vendor
+		}
 		for _, m := range mode.Models {
 			if m.Usable == "yes" && api.CheckCPUModel("model", m.Name) == nil {
 				a.models = append(a.models, m.Name)

@@ -79,6 +79,7 @@ func readResources(capabilities, virtType string, host fs.FS) (api.NodeResources
 		bits, _ := strconv.Atoi(string(match[1])) // two digits
 		out.AddressBits = min(bits, guestAddressBitsMax)
 	}
+	out.IOMMUBits = iommuBits(host)
 	if virtType != "kvm" {
 		out.Nested = "svm" // QEMU emulates AMD's extension
 		// libvirt refuses more bits than the host's CPU has, even for an emulated guest.
@@ -94,6 +95,27 @@ func readResources(capabilities, virtType string, host fs.FS) (api.NodeResources
 		}
 	}
 	return out, nil
+}
+
+// iommuBits is the address width of the narrowest Intel IOMMU, which on desktop CPUs is below that of the CPU; 0: there is none.
+func iommuBits(host fs.FS) int {
+	narrowest := 0
+	names, _ := fs.Glob(host, "sys/class/iommu/*/intel-iommu/cap") // the pattern is valid
+	for _, name := range names {
+		text, err := fs.ReadFile(host, name)
+		if err != nil {
+			continue
+		}
+		register, err := strconv.ParseUint(strings.TrimSpace(string(text)), 16, 64)
+		if err != nil {
+			continue
+		}
+		bits := int(register>>16&0x3f) + 1 // the field MGAW of VT-d's capability register
+		if narrowest == 0 || bits < narrowest {
+			narrowest = bits
+		}
+	}
+	return narrowest
 }
 
 func (c hostCellXML) numaNode() api.NUMANode {

@@ -132,6 +132,9 @@ func (r *request) run(ctx context.Context) (ended bool, err error) {
 	check := time.NewTicker(stopCheckEvery)
 	defer check.Stop()
 	for seen := r.f; ; {
+		if err := endSleep(waiting, r.c, seen); err != nil { // in every round, because the power button suspends some desktops
+			r.h.config.Logger.Debug("cannot wake the guest for its shutdown", "id", r.f.xml.UUID, "error", err)
+		}
 		if r.asked.IsZero() && r.hasAgent(waiting, seen) {
 			r.asked, r.ending = time.Now(), plugins.EndedByAgent
 			asking.Go(func() { r.answer <- r.askAgent(waiting) })

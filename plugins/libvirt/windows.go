@@ -19,8 +19,9 @@ type hypervXML struct {
 
 type enlightenmentXML struct {
 	XMLName xml.Name
-	State   string `xml:"state,attr"`
-	Retries string `xml:"retries,attr,omitempty"`
+	State   string    `xml:"state,attr"`
+	Retries string    `xml:"retries,attr,omitempty"`
+	Direct  *stateXML `xml:"direct"`
 }
 
 type timerXML struct {
@@ -47,12 +48,11 @@ func enlightenments(virtType string) []string {
 	return []string{"relaxed", "vapic", "spinlocks", "vpindex", "runtime", "synic", "stimer", "tlbflush", "ipi"}
 }
 
-// addWindows gives a Windows guest its clock and enlightenments. Sleep states are off, because a sleeping VM looks paused.
+// addWindows gives a Windows guest its clock and enlightenments.
 func (d *domainXML) addWindows(spec plugins.DomainSpec, m machine) {
 	if !spec.Windows {
 		return
 	}
-	d.PM = &pmXML{ToMemory: enabledXML{"no"}, ToDisk: enabledXML{"no"}}
 	d.Clock = &clockXML{Offset: "localtime", Timers: []timerXML{
 		{Name: "rtc", TickPolicy: "catchup"}, {Name: "pit", TickPolicy: "delay"}, {Name: "hpet", Present: "no"}}}
 	names := enlightenments(m.virtType)
@@ -60,11 +60,22 @@ func (d *domainXML) addWindows(spec plugins.DomainSpec, m machine) {
 		return
 	}
 	d.Clock.Timers = append(d.Clock.Timers, timerXML{Name: "hypervclock", Present: "yes"}) // stimer needs it
+	stable := spec.HardwareVersion >= api.HardwareVersionStable
+	if stable { // Windows is reported to crash with it on some older CPUs
+		names = slices.DeleteFunc(names, func(name string) bool { return name == "tlbflush" })
+	}
+	runsHyperV := stable && (spec.CPU.Nested || spec.CPU.Model == "") // the host's CPU includes its virtualization extensions
+	if runsHyperV {
+		names = append(names, "frequencies")
+	}
 	d.Features.HyperV = &hypervXML{}
 	for _, name := range names {
 		e := enlightenmentXML{XMLName: xml.Name{Local: name}, State: "on"}
 		if name == "spinlocks" {
 			e.Retries = "8191"
+		}
+		if name == "stimer" && runsHyperV { // nested Hyper-V cannot use the other mode
+			e.Direct = &stateXML{State: "on"}
 		}
 		d.Features.HyperV.Features = append(d.Features.HyperV.Features, e)
 	}

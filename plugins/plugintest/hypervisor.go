@@ -41,6 +41,8 @@ type Hypervisors struct {
 	// Ready is what the guest prints when it has booted.
 	Ready        string
 	Line, Answer string
+	// SleepLine suspends the guest to RAM when it is typed, if its hardware allows that; empty: there is no such line.
+	SleepLine string
 	// Kill ends the guest as a crash does, without the adapter.
 	Kill func(t testing.TB, id string)
 	// Tamper gives the guest or its definition other memory, without the adapter.
@@ -71,6 +73,8 @@ func Hypervisor(t *testing.T, m Hypervisors) {
 		{"StartsAreOneStart", s.parallelStarts},
 		{"ConsoleShowsAndTypes", s.console},
 		{"GuestPausesAndResumes", s.pause},
+		{"SleepIsShownAndEnded", s.sleep},
+		{"NewHardwareCannotSleep", s.noSleep},
 		{"DeathIsNoticed", s.death},
 		{"DriftIsNoticed", s.drift},
 		{"GuestsSurviveTheAdapter", s.reopen},

@@ -189,7 +189,11 @@ func (c *console) Write(p []byte) (int, error) {
 			if len(c.line) > 0 {
 				c.domain.echo(string(c.line))
 			}
+			sleeps := string(c.line) == sleepLine
 			c.line = c.line[:0]
+			if sleeps {
+				return len(p), c.hypervisor.sleep(c.domain) // the rest of the input is lost
+			}
 		case len(c.line) < typedLineMax:
 			c.line = append(c.line, b)
 		}

@@ -73,6 +73,9 @@ func (h *Hypervisor) asIs(r *record) *record {
 	if err == nil && string(state) == guestRuns {
 		return r.with(api.InstanceRunning, "booted")
 	}
+	if string(state) == guestSleeps {
+		return r.with(api.InstancePaused, plugins.ReasonSleeping)
+	}
 	return r.with(api.InstancePaused, "frozen")
 }
 
@@ -235,8 +238,8 @@ func (h *Hypervisor) watchCell(d *domain, shown map[string]string) {
 		return
 	}
 	if now.executing() {
-		if shown[d.id] != now.State {
-			shown[d.id] = now.State
+		if shown[d.id] != now.Reason {
+			shown[d.id] = now.Reason
 			h.announce(plugins.Event{ID: d.id, Change: now.Reason})
 		}
 		return

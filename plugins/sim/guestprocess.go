@@ -21,6 +21,8 @@ const (
 	guestRuns  = "running"
 	guestStill = "paused"
 
+	guestSleeps = "suspended"
+
 	beatEvery   = 20 * time.Millisecond
 	qmpLineMax  = 4096
 	qmpGreeting = `{"QMP":{"version":{"qemu":{"major":0,"minor":0,"micro":0},"package":"simulated"},"capabilities":[]}}`
@@ -37,6 +39,8 @@ type guestProcess struct {
 	runs  bool
 	beat  uint64
 	broke error
+
+	sleeps bool
 }
 
 // RunGuest is the life of a guarded guest: it writes its process down, listens
@@ -161,13 +165,33 @@ func (g *guestProcess) status() string {
 	if g.runs {
 		return `{"return":{"running":true,"status":"running"}}`
 	}
+	if g.sleeps {
+		return `{"return":{"running":false,"status":"suspended"}}`
+	}
 	return `{"return":{"running":false,"status":"paused"}}`
 }
 
 func (g *guestProcess) do(command string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.sleeps && (command == "stop" || command == "cont") {
+		return nil // as QEMU 7.2 does
+	}
 	switch command {
+	case sleepCommand:
+		if !g.runs {
+			return nil
+		}
+		g.runs = false
+		g.sleeps = true
+		return g.show(guestSleeps)
+	case wakeCommand:
+		if !g.sleeps {
+			return nil
+		}
+		g.runs = true
+		g.sleeps = false
+		return g.show(guestRuns)
 	case "qmp_capabilities":
 		return nil
 	case "stop":

@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/ha/process"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/cpumodel"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -95,9 +96,9 @@ func (h *Hypervisor) Probe(ctx context.Context) (plugins.Probe, error) {
 	}
 	return h.playHypervisor(plugins.Probe{
 		Info: api.HypervisorInfo{Driver: driver, Version: "simulated", Acceleration: "none", Simulated: true, Healthy: true,
-			TPM: true, UEFI: true, SecureBoot: true},
+			TPM: true, UEFI: true, SecureBoot: true, CPUVendor: cpumodel.Intel},
 		Capacity:  api.Capacity{CPUs: h.config.CPUs, MemoryBytes: h.config.MemoryBytes},
-		CPUModels: api.CPULevels(),
+		CPUModels: append([]string{"Haswell-noTSX", "Skylake-Server-noTSX-IBRS"}, api.CPULevels()...),
 	}), nil
 }
 
@@ -188,6 +189,11 @@ func (h *Hypervisor) stopGuest(ctx context.Context, id string, grace time.Durati
 	d := h.find(id)
 	if d == nil {
 		return plugins.EndedBefore, nil
+	}
+	if grace > 0 {
+		if err := h.endSleep(d); err != nil {
+			return plugins.EndedBefore, err
+		}
 	}
 	was := d.record.Load()
 	r := h.asIs(was)

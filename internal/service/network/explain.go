@@ -129,7 +129,7 @@ func splitText(view *fsm.View, n *api.Network, nodes []string) string {
 // leavesGateway reports whether a running VM leaves the node that tracks its NAT connections.
 func leavesGateway(view *fsm.View, vm *api.VM, target string) bool {
 	i := fsm.Instances.Get(view, vm.ID)
-	if i == nil || i.State != api.InstanceRunning || i.Owner == target {
+	if i == nil || !i.Executing() || i.Owner == target {
 		return false
 	}
 	return slices.ContainsFunc(vm.NICs, func(nic api.NIC) bool {

@@ -11,6 +11,8 @@ func adviseStart(c *service.Condition, vm *api.VM, i *api.Instance) {
 	switch {
 	case i.Owner == "":
 		c.Manually("Provide a node that can run the VM: bring its node back, free capacity, or relax its placement rules.")
+	case i.Sleeping:
+		c.Do("vm resume %s", vm.Name)
 	case i.State == api.InstancePaused:
 		c.Manually("If its storage is full or has failed, repair that first.").Do("vm resume %s", vm.Name)
 	case i.GivenUp.On(vm, i.Owner):

@@ -117,7 +117,7 @@ export interface Action {
 export function powerActions({ vm, instance }: Guest): [Action, ...Action[]] {
   if (vm.power === 'off') return [{ title: t.start, icon: 'play', verb: 'start', run: () => startVMs([vm]) }]
   const stop: Action = { title: t.stop, icon: 'stop', verb: 'stop', run: () => stopVMs([vm]) }
-  if (instance?.pause) return [{ title: t.resume, icon: 'play', verb: 'start', run: () => resumeVMs([vm]) }, stop]
+  if (instance?.pause || instance?.sleeping) return [{ title: t.resume, icon: 'play', verb: 'start', run: () => resumeVMs([vm]) }, stop]
   const restart: Action = { title: t.restart, icon: 'restart', verb: 'restart', run: () => restartVMs([vm]) }
   if (instance?.state !== 'running') return [stop, restart]
   return [stop, restart, { title: t.pause, icon: 'pause', verb: 'stop', run: () => pauseVMs([vm]) }]

@@ -31,7 +31,7 @@ const deeds: Deed[] = [
   deed(t.stop, 'stop', 'stopVMs', isOn),
   deed(t.restart, 'restart', 'restartVMs', isOn),
   deed(t.pause, 'pause', 'pauseVMs', (...vm) => instanceOf(...vm)?.state === 'running' && !instanceOf(...vm)?.pause),
-  deed(t.resume, 'play', 'resumeVMs', (...vm) => !!instanceOf(...vm)?.pause),
+  deed(t.resume, 'play', 'resumeVMs', (...vm) => !!(instanceOf(...vm)?.pause || instanceOf(...vm)?.sleeping)),
   deed(t.migrate, 'move', 'moveVMs'),
   deed(t.clone, 'copy', 'cloneVMs'),
   tab(t.edit, 'edit', 'edit'),
