@@ -53,6 +53,7 @@ func TestARealGuestUnderALeaseIsWokenAndGetsTheTime(t *testing.T) {
 // setsClock turns the guest's clock back by years, and expects an event to correct it.
 func (s *realHosts) setsClock(event string, cause func()) {
 	s.t.Helper()
+	s.asksUntil("the guest agent finds hwclock", "mkdir -p /sbin && ln -sf /bin/busybox /sbin/hwclock")
 	s.asksUntil("the clock is wrong", "date -s 2001-01-01")
 	began := time.Now().Unix()
 	cause()

@@ -53,6 +53,7 @@ func (s *hypervisorSuite) startSleeper(t *testing.T, h plugins.Hypervisor, machi
 	t.Helper()
 	spec := s.Spec(t)
 	spec.Machine = machine
+	spec.HardwareVersion = api.HardwareVersionTuned
 	s.removeAtEnd(t, spec.ID)
 	if err := h.Start(t.Context(), spec); err != nil {
 		t.Fatal(err)
