@@ -20,10 +20,11 @@ func TestHypervisorKeepsItsContract(t *testing.T) {
 		}
 	}
 	plugintest.Hypervisor(t, plugintest.Hypervisors{
-		Open: m.open, Spec: m.spec, Ready: "GUEST-READY", Line: "hello", Answer: "simulated guest read: hello", SleepLine: "echo mem >/sys/power/state",
-		Kill:   func(t testing.TB, id string) { check(t, m.last.Crash(id)) },
-		Tamper: func(t testing.TB, id string) { check(t, m.last.Tamper(id, 512*api.MiB)) },
-		Break:  func(testing.TB) { m.last.Break(errors.New("test")) },
-		Heal:   func(testing.TB) { m.last.Heal() },
+		Open: m.open, Spec: m.spec, Ready: "GUEST-READY", Line: "hello", Answer: "simulated guest read: hello",
+		SleepLine: "echo mem >/sys/power/state",
+		Kill:      func(t testing.TB, id string) { check(t, m.last.Crash(id)) },
+		Tamper:    func(t testing.TB, id string) { check(t, m.last.Tamper(id, 512*api.MiB)) },
+		Break:     func(testing.TB) { m.last.Break(errors.New("test")) },
+		Heal:      func(testing.TB) { m.last.Heal() },
 	})
 }
