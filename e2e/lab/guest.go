@@ -114,7 +114,7 @@ func buildGuest(ctx context.Context, work string, g Guest) error {
 	if err != nil {
 		return err
 	}
-	initrd, err := buildInitrd(root)
+	initrd, err := buildInitrd(root, guestInit, guestModules())
 	if err != nil {
 		return err
 	}
@@ -202,8 +202,8 @@ func unpackPackages(ctx context.Context, work string, list func() ([]string, err
 	return root, nil
 }
 
-func buildInitrd(root string) ([]byte, error) {
-	return packInitrd(root, guestInit, guestModules(), func(c *cpioWriter) error {
+func buildInitrd(root, first string, modules []string) ([]byte, error) {
+	return packInitrd(root, first, modules, func(c *cpioWriter) error {
 		c.dir("etc/acpi")
 		c.dir("etc/acpi/PWRF")
 		c.file("etc/acpi/PWRF/00000080", 0o755, []byte("#!/bin/sh\necho POWER-BUTTON >/dev/ttyS0\nsync\nexec /bin/busybox poweroff -f\n"))

@@ -46,6 +46,8 @@ type Config struct {
 	Dir      string    // of all its files; empty: a new temporary directory that Close removes
 	CacheDir string    // of what is costly to find out again; empty: debvisor-lab in the user's cache directory
 	Log      io.Writer // what the daemons print; nil: files in Dir only
+
+	programs string // directory that precedes the daemons' PATH; empty: none
 }
 
 // Lab is a set of running libvirt daemons.
@@ -61,6 +63,8 @@ type Node struct {
 	Name   string
 	Socket string // path of its unix socket, usable from outside
 	Dir    string // its files
+
+	programs string // as in Config
 
 	mu    sync.Mutex // guards the script's pipes
 	cmd   *exec.Cmd
@@ -98,7 +102,7 @@ func Start(ctx context.Context, n int, config Config) (*Lab, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout*time.Duration(n))
 	defer cancel()
 	for i := range n {
-		node, err := l.startNode(ctx, i, config.Log)
+		node, err := l.startNode(ctx, i, config)
 		if node != nil {
 			l.nodes = append(l.nodes, node)
 		}
@@ -160,9 +164,9 @@ func (l *Lab) Close() error {
 	return errors.Join(errs...)
 }
 
-func (l *Lab) startNode(ctx context.Context, i int, log io.Writer) (*Node, error) {
+func (l *Lab) startNode(ctx context.Context, i int, config Config) (*Node, error) {
 	name := fmt.Sprintf("node%d", i+1)
-	n := &Node{Name: name, Dir: filepath.Join(l.dir, name)}
+	n := &Node{Name: name, Dir: filepath.Join(l.dir, name), programs: config.programs}
 	n.Socket = filepath.Join(n.Dir, "run", "libvirt-sock")
 	if err := n.writeFiles(); err != nil {
 		return nil, err
@@ -170,7 +174,7 @@ func (l *Lab) startNode(ctx context.Context, i int, log io.Writer) (*Node, error
 	if err := copyProbe(l.cache, n.probeDir()); err != nil {
 		return nil, err
 	}
-	if err := n.spawn(log); err != nil {
+	if err := n.spawn(config.Log); err != nil {
 		return nil, err
 	}
 	if err := n.Restart(ctx); err != nil {
@@ -233,7 +237,7 @@ func accounts() (passwd, group string, err error) {
 // its process namespace, so even a killed caller leaves nothing behind.
 func (n *Node) spawn(log io.Writer) error {
 	n.cmd = exec.Command("bash", "-c", nodeScript, "node.sh", n.Dir, n.Name)
-	n.cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C"}
+	n.cmd.Env = []string{"PATH=" + strings.TrimPrefix(n.programs+":/usr/sbin:/usr/bin:/sbin:/bin", ":"), "LC_ALL=C"}
 	n.cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWNET | syscall.CLONE_NEWUTS,
 		Setpgid:    true,

@@ -25,3 +25,19 @@ func (n *Node) PowerOn(ctx context.Context) error {
 	defer cancel()
 	return n.Restart(ctx)
 }
+
+// Reinstall ends the node's guests, and starts it again without anything that libvirt has stored.
+func (n *Node) Reinstall(ctx context.Context) error {
+	if err := n.stop(); err != nil {
+		return err
+	}
+	for _, dir := range []string{"etc", "lib"} {
+		if err := os.RemoveAll(filepath.Join(n.Dir, dir)); err != nil {
+			return fmt.Errorf("wipe %s: %w", n.Name, err)
+		}
+	}
+	if err := n.writeFiles(); err != nil {
+		return err
+	}
+	return n.PowerOn(ctx)
+}

@@ -20,7 +20,12 @@ const Note = "NOTE: "
 func StartLibvirt(t testing.TB, n int) *Lab {
 	t.Helper()
 	Require(t)
-	l, err := Start(t.Context(), n, Config{})
+	return startLibvirt(t, n, Config{})
+}
+
+func startLibvirt(t testing.TB, n int, config Config) *Lab {
+	t.Helper()
+	l, err := Start(t.Context(), n, config)
 	if err != nil {
 		t.Fatalf("start %d libvirt nodes: %v", n, err)
 	}
