@@ -19,7 +19,7 @@ func (w *world) backUp() {
 
 func (w *world) backUpGuest(g *guest) *backup {
 	g.remember()
-	b := &backup{name: w.newName("backup"), region: w.east, of: g, disks: maps.Clone(g.disks)}
+	b := &backup{name: w.newName("backup"), region: w.east, of: g, machine: g.machine, disks: maps.Clone(g.disks)}
 	w.run(w.east, "backup create %s --store vault --name %s", g.name, b.name)
 	w.backups = append(w.backups, b)
 	return b
@@ -50,7 +50,7 @@ func (w *world) restoreCopy() {
 	if b == nil || len(w.guests) >= guestsMax {
 		return
 	}
-	g := &guest{name: w.newName("copy"), region: b.region, disks: maps.Clone(b.disks), running: w.coin()}
+	g := &guest{name: w.newName("copy"), region: b.region, machine: b.machine, disks: maps.Clone(b.disks), running: w.coin()}
 	w.run(b.region, "backup restore %s --name %s --start=%t", b.name, g.name, g.running)
 	w.addGuest(g)
 }
@@ -69,6 +69,9 @@ func (w *world) restoreDeleted() {
 	w.confirm(w.east, "backup restore --vm %s %s", g.name, pick(w, []string{"--start", "--live"}))
 	g.running = true
 	g.disks = maps.Clone(b.disks)
+	g.generation = ""
+	w.checkInside(g) // a live restore may still be copying
+	w.writeTo(g, w.noise(4096))
 	if g.vm().ID != id { // it is a new VM, so the backups are not its own
 		for _, old := range filter(w.backups, func(b *backup) bool { return b.of == g }) {
 			old.of = nil
@@ -141,6 +144,7 @@ func (w *world) damageBlock() {
 		w.setPower(g, false)
 		w.confirm(w.east, "backup restore %s --replace --salvage --no-safety-backup", name)
 		g.disks = saved
+		g.generation = ""
 	}
 	w.checkBackup(w.backUpGuest(g))
 }

@@ -2,8 +2,6 @@ package lifecycle_test
 
 import (
 	"bytes"
-	"errors"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,8 +11,6 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/plugins"
-	"github.com/debvisor/debvisor/plugins/sim"
 )
 
 // check compares the product with the model.
@@ -50,22 +46,30 @@ func (w *world) checkIdle() {
 				fail("a task does not end", "%s of %s in %s is %s: %s", task.Verb, task.Object, r.name, task.State, task.Step)
 			}
 		}
+		for _, stored := range list[api.Replica](r, "replicas") {
+			if stored.State == api.ReplicaReady && strings.HasPrefix(stored.Reason, "restoring") {
+				fail("a live restore does not end", "%s in %s: %s", stored.Of, r.name, stored.Reason)
+			}
+		}
 	}
 }
 
 func (w *world) checkDisks(g *guest) {
 	g.remember()
-	var files map[string]diskFile
-	eventually(func() { files = w.locate(g) })
+	files := w.locate(g)
 	if names := slices.Sorted(maps.Keys(files)); !slices.Equal(names, g.disks.names()) {
 		fail("a VM has other disks", "vm %s has %v, want %v", g.name, names, g.disks.names())
 	}
 	for name, file := range files {
-		got, err := sim.ReadBytes(file.path)
-		check(err)
+		got := g.region.readVolume(file.path)
 		compare("a disk has other bytes", "disk "+name+" of vm "+g.name, got, g.disks[name])
 	}
+	if g.running {
+		w.checkInside(g)
+	}
 }
+
+var blockNumber = regexp.MustCompile(`<block \d+>`)
 
 func compare(rule, subject string, got, want []byte) {
 	if bytes.Equal(got, want) {
@@ -75,18 +79,25 @@ func compare(rule, subject string, got, want []byte) {
 	for at < min(len(got), len(want)) && got[at] == want[at] {
 		at++
 	}
-	fail(rule, "%s has %d bytes, want %d; the first difference is at %d", subject, len(got), len(want), at)
+	fail(rule, "%s has %d bytes, want %d; the first difference is at %d, near %q, want %q",
+		subject, len(got), len(want), at, blockNumber.Find(got[at:]), blockNumber.Find(want[at:]))
 }
 
-// diskFile is where the simulator stores a disk.
+// diskFile is where a host stores a disk.
 type diskFile struct {
 	id   string // of the volume
 	path string
 	host *harness.Node
 }
 
-// locate finds the disks of a guest, and checks that the hosts use exactly those.
-func (w *world) locate(g *guest) map[string]diskFile {
+// locate waits for locateNow, because a real guest pauses briefly for each backup and each round of its standby.
+func (w *world) locate(g *guest) (files map[string]diskFile) {
+	eventually(func() { files = w.locateNow(g) })
+	return files
+}
+
+// locateNow finds the disks of a guest, and checks that the hosts use exactly those.
+func (w *world) locateNow(g *guest) map[string]diskFile {
 	vm := g.vm()
 	files := map[string]diskFile{}
 	replicas := list[api.Replica](g.region, "replicas")
@@ -103,40 +114,32 @@ func (w *world) locate(g *guest) map[string]diskFile {
 	if len(running) > 1 || g.running != (len(running) == 1) {
 		fail("a VM runs on the wrong number of hosts", "vm %s runs on %d; expected to run: %t", g.name, len(running), g.running)
 	}
-	for _, domain := range running {
-		if len(domain.Disks) != len(files) {
-			fail("a guest lacks a disk", "vm %s has %d of its %d disks", g.name, len(domain.Disks), len(files))
-		}
-		for _, d := range domain.Disks {
-			if d.Source.Path != files[d.Name].path {
-				fail("a guest uses another volume", "disk %s of vm %s is %s, want %s", d.Name, g.name, d.Source.Path, files[d.Name].path)
-			}
+	for _, d := range running {
+		if !maps.EqualFunc(d.volumes(), files, func(path string, file diskFile) bool { return path == file.path }) {
+			fail("a guest uses other volumes", "vm %s has %v, want %v", g.name, d.volumes(), files)
 		}
 	}
 	return files
 }
 
-// runningDomains reads the records of the simulated hypervisors in both regions.
-func (w *world) runningDomains(id string) (running []plugins.DomainSpec) {
-	type record struct {
-		Spec  plugins.DomainSpec
-		State string
-	}
-	var hosts []*harness.Node
+// runningDomains asks the hypervisors in both regions.
+func (w *world) runningDomains(id string) (running []domain) {
 	for _, r := range w.regions() {
-		hosts = append(hosts, r.hosts...)
-	}
-	for _, host := range hosts {
-		raw, err := os.ReadFile(filepath.Join(host.DataDir(), "sim/domains", id+".json"))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		check(err)
-		if domain := decode[record](string(raw)); domain.State == api.InstanceRunning {
-			running = append(running, domain.Spec)
+		for _, host := range r.hosts {
+			if d := r.runningDomain(host, id); d != nil {
+				running = append(running, d)
+			}
 		}
 	}
 	return running
+}
+
+func (w *world) domainOf(g *guest) domain {
+	running := w.runningDomains(g.vm().ID)
+	if len(running) != 1 {
+		fail("a VM runs on the wrong number of hosts", "vm %s runs on %d", g.name, len(running))
+	}
+	return running[0]
 }
 
 // checkPolicy checks that the policy selects the guest, and has backed it up.

@@ -68,9 +68,8 @@ func (w *world) destroy(r *region, hosts []*harness.Node, spared string) {
 	}
 	for _, host := range hosts {
 		w.note("# %s in %s is destroyed", host.Name, r.name)
-		host.Kill()
-		check(os.RemoveAll(host.DataDir()))
 	}
+	r.wipe(hosts...)
 }
 
 func (w *world) loseHost() {
@@ -165,7 +164,7 @@ func (w *world) restoreCluster() {
 		w.checkDisks(writer)
 		w.writeTo(writer, w.noise(4096))
 	}
-	cutPower(r.Nodes...)
+	r.cutPower(r.Nodes...)
 	for _, n := range r.Nodes {
 		w.run(r, "reset --config %s --yes", n.ConfigFile())
 	}
@@ -174,7 +173,7 @@ func (w *world) restoreCluster() {
 		for _, g := range w.guests {
 			vm := g.vm()
 			g.running = vm.On() // a VM that the state did not have may return stopped
-			w.locate(g)
+			w.locateNow(g)
 		}
 		r.checkSnapshotsListed(kept)
 	})

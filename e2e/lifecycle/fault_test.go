@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -55,10 +56,14 @@ func (w *world) crashDuringTask() {
 	if !w.allowed(r, "%s", line) {
 		return
 	}
+	before := w.locate(g)
 	w.run(r, "%s --no-wait", line)
 	harness.Pause(time.Duration(w.random.IntN(80)) * time.Millisecond)
 	w.crash(r, host)
 	w.awaitGuests(r)
+	if strings.HasPrefix(line, "backup restore") && !maps.Equal(before, w.locate(g)) {
+		g.wentBack()
+	}
 }
 
 // awaitGuests follows the advice until every guest is back.
@@ -66,7 +71,7 @@ func (w *world) awaitGuests(r *region) {
 	w.followAdvice(r, func() {
 		w.checkIdle()
 		for _, g := range w.guests {
-			w.locate(g)
+			w.locateNow(g)
 		}
 	})
 }
@@ -105,7 +110,7 @@ func (w *world) powerCut() {
 	damaged := pick(w, r.Nodes)
 	r.awaitReplica(damaged)
 	w.note("# %s loses power", r.name)
-	cutPower(r.Nodes...)
+	r.cutPower(r.Nodes...)
 	if w.coin() {
 		w.note("# the audit log of %s is damaged", damaged.Name)
 		path := filepath.Join(damaged.DataDir(), "journal.db")
@@ -127,7 +132,7 @@ func (w *world) damageStandby() {
 	w.checkStandby(g)
 	damaged := pick(w, g.standbyCopies())
 	w.note("# disk %s in the standby of vm %s is damaged", damaged.disk, g.name)
-	check(sim.WriteBytes(damaged.path, int64(w.random.IntN(mib/2)), w.noise(512)))
+	g.region.writeVolume(damaged.path, w.random.IntN(mib/2), w.noise(512))
 	for _, store := range g.region.stores() {
 		if store.State.Node == g.standbyStatus().Node && store.State.Writable() && !slices.Contains(stores, store.Name) {
 			w.try(g.region, "backup-store scrub %s", store.Name)

@@ -1,7 +1,6 @@
 package lifecycle_test
 
 import (
-	"os"
 	"slices"
 	"strings"
 
@@ -59,8 +58,7 @@ func (w *world) reinstallHost() {
 		return
 	}
 	w.confirm(r, "node remove %s", host.Name)
-	host.Process().Kill()
-	check(os.RemoveAll(host.DataDir()))
+	r.wipe(host)
 	w.join(r, host)
 }
 

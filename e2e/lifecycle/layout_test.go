@@ -29,6 +29,7 @@ var layouts = []layout{
 
 type region struct {
 	*harness.Cluster
+	hypervisor
 	name   string
 	client *client.Client
 	hosts  []*harness.Node          // the nodes without the witness
@@ -50,6 +51,11 @@ func (w *world) startRegion(name string, l layout) *region {
 	if l.witness {
 		r.addNode(harness.FreeAddress(w.t), "--witness")
 	}
+	r.hypervisor = w.platform.start(w.t, r.Nodes)
+	for _, n := range r.Nodes {
+		config := fmt.Sprintf("data_dir = %q\nlisten = %q\nadvertise = %[2]q\n", n.DataDir(), n.Address)
+		check(os.WriteFile(n.ConfigFile(), []byte(config+r.agentConfig(n)), 0o600))
+	}
 	first := r.hosts[0]
 	w.run(r, "init %s --region %s --key-file %s --profile dir", r.flags[first], name, key)
 	ca, err := os.ReadFile(filepath.Join(first.DataDir(), "ca.pem"))
@@ -64,8 +70,6 @@ func (w *world) startRegion(name string, l layout) *region {
 
 func (r *region) addNode(address, flag string) *harness.Node {
 	n := r.Add(fmt.Sprint("node", len(r.Nodes)+1), address)
-	const config = "data_dir = %q\nlisten = %q\nadvertise = %[2]q\nhypervisor = \"sim\"\nhost_commands = true\n"
-	check(os.WriteFile(n.ConfigFile(), fmt.Appendf(nil, config, n.DataDir(), address), 0o600))
 	r.flags[n] = fmt.Sprintf("--name %s --data-dir %s --listen %s --advertise %[3]s %s", n.Name, n.DataDir(), address, flag)
 	return n
 }
@@ -107,10 +111,23 @@ func (r *region) awaitNodes() {
 }
 
 // cutPower ends agents together with their guests.
-func cutPower(nodes ...*harness.Node) {
+func (r *region) cutPower(nodes ...*harness.Node) {
 	for _, n := range nodes {
 		n.Kill()
-		check(os.RemoveAll(filepath.Join(n.DataDir(), "sim/domains")))
+	}
+	for _, n := range nodes {
+		r.endGuests(n)
+	}
+}
+
+// wipe ends hosts, and leaves them with empty disks.
+func (r *region) wipe(nodes ...*harness.Node) {
+	for _, n := range nodes {
+		n.Process().Kill()
+	}
+	for _, n := range nodes {
+		r.reinstall(n)
+		check(os.RemoveAll(n.DataDir()))
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package lifecycle_test plays an administrator on simulated hosts, and compares the product with a model after each step.
+// Package lifecycle_test plays an administrator on the simulator or on libvirt, and compares the product with a model after each step.
 //
 // To add an operation, write a method of world that returns at once if it does not apply, runs commands, and updates the
 // model. List it in operations. To add an invariant, extend world.check. After a fault, recover only with world.followAdvice.
@@ -25,11 +25,12 @@ import (
 )
 
 var (
-	duration   = flag.Duration("lifecycle.time", 0, "Play scenarios with new seeds for this long (default: two short, fixed scenarios)")
+	duration   = flag.Duration("lifecycle.time", 0, "Play scenarios with new seeds for this long (default: short, fixed scenarios)")
 	firstSeed  = flag.Int("lifecycle.seed", 0, "Seed of the first scenario with -lifecycle.time (default: random)")
 	replay     = flag.String("lifecycle.steps", "", "Play exactly these steps, as a failure prints them")
 	shrinkTime = flag.Duration("lifecycle.shrink", 3*time.Minute, "Maximum time for shortening a failing scenario")
 	settleTime = flag.Duration("lifecycle.settle", 90*time.Second, "Maximum time to wait for background work")
+	trace      = flag.Bool("lifecycle.trace", false, "Log each command when it starts")
 	keepDir    = flag.String("lifecycle.keep", "", "Directory for the logs and the state of failed scenarios")
 )
 
@@ -44,23 +45,38 @@ const (
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 func TestNoSequenceOfEventsLosesData(t *testing.T) {
-	if *replay != "" {
-		examine(t, "replay", parseSteps(t, *replay))
+	if simulated.playRequested(t) {
 		return
 	}
-	if *duration == 0 {
-		steps := slices.DeleteFunc(scenarios.Example(gateSeed), func(s step) bool { return operations[s.name].slow })
-		examine(t, "gate", append(steps[:gateSteps], step{name: "lose-store"}))
-		examine(t, "gate-faults", parseSteps(t, gateFaults))
-		return
+	steps := slices.DeleteFunc(scenarios.Example(gateSeed), func(s step) bool { return operations[s.name].slow })
+	simulated.examine(t, "gate", append(steps[:gateSteps], step{name: "lose-store"}))
+	simulated.examine(t, "gate-faults", parseSteps(t, gateFaults))
+}
+
+// playRequested plays the scenarios that the flags ask for, and reports whether there were any.
+func (p platform) playRequested(t *testing.T) bool {
+	switch {
+	case *replay != "":
+		p.examine(t, "replay", parseSteps(t, *replay))
+	case *duration > 0:
+		p.playSeeds(t)
+	default:
+		return false
 	}
+	return true
+}
+
+func (p platform) playSeeds(t *testing.T) {
 	first := cmp.Or(*firstSeed, rand.IntN(1e9))
 	seed := first
 	played := map[string]int{}
 	total := 0
 	for began := time.Now(); time.Since(began) < *duration; seed++ {
 		steps := append([]step{{layoutStep, uint64(seed % len(layouts))}}, scenarios.Example(seed)...)
-		for _, s := range examine(t, fmt.Sprint("seed-", seed), steps) {
+		if p.stepsMax > 0 {
+			steps = steps[:p.stepsMax]
+		}
+		for _, s := range p.examine(t, fmt.Sprint("seed-", seed), steps) {
 			played[s.name]++
 			total++
 		}
@@ -109,8 +125,8 @@ type outcome struct {
 }
 
 // examine plays a scenario, reports its shortest failing part, and returns the steps that applied.
-func examine(t *testing.T, name string, steps []step) []step {
-	first := play(t, name, steps)
+func (p platform) examine(t *testing.T, name string, steps []step) []step {
+	first := p.play(t, name, steps)
 	if first.broken == nil {
 		return first.played
 	}
@@ -119,10 +135,10 @@ func examine(t *testing.T, name string, steps []step) []step {
 		if time.Now().After(deadline) {
 			return outcome{}
 		}
-		return play(t, name+"-shorter", steps)
+		return p.play(t, name+"-shorter", steps)
 	})
-	t.Errorf("%s: %s\n\n%s\n\n%s\n\nreplay with: make lifecycle STEPS='%s'", name, short.broken.rule,
-		strings.Join(short.commands, "\n"), short.broken.detail, strings.Trim(fmt.Sprint(short.played), "[]"))
+	t.Errorf("%s: %s\n\n%s\n\n%s\n\nreplay with: make %s STEPS='%s'", name, short.broken.rule,
+		strings.Join(short.commands, "\n"), short.broken.detail, p.target, strings.Trim(fmt.Sprint(short.played), "[]"))
 	return first.played
 }
 
@@ -157,9 +173,9 @@ func TestShrinkingKeepsOnlyTheStepsThatMatter(t *testing.T) {
 	}
 }
 
-func play(t *testing.T, name string, steps []step) (out outcome) {
+func (p platform) play(t *testing.T, name string, steps []step) (out outcome) {
 	t.Run(name, func(t *testing.T) {
-		w := newWorld(t)
+		w := newWorld(t, p)
 		out.broken = catch(func() {
 			l := layouts[0]
 			if steps[0].name == layoutStep {
@@ -170,7 +186,7 @@ func play(t *testing.T, name string, steps []step) (out outcome) {
 			w.commands = nil
 			for _, s := range steps {
 				out.played = append(out.played, s)
-				if !w.perform(s) {
+				if slices.Contains(p.omits, s.name) || !w.perform(s) {
 					out.played = out.played[:len(out.played)-1]
 				}
 			}

@@ -14,6 +14,8 @@ type model struct {
 	points  []point // since the last failover
 	keyFile string  // newest recovery key of the store "vault"
 
+	generations map[string]string // names of guests, by every generation ID that one has seen
+
 	formerOwner *region // of the recovery plan, from an advised failover until its hosts are replaced
 }
 
@@ -22,7 +24,21 @@ type disks map[string][]byte
 
 func (d disks) names() []string { return slices.Sorted(maps.Keys(d)) }
 
+// device is a disk or a NIC, as a guest sees it.
+type device struct{ address, serial string }
+
+// devices are named after their disks and networks.
+type devices map[string]device
+
+// machine is the hardware that a copy of a guest inherits. Its fields are replaced and never written to, so copies share them.
+type machine struct {
+	networks []string // of its NICs
+	devices  devices  // where the guest has seen them
+}
+
 type guest struct {
+	machine
+	generation string // ID that it must see; empty: one that no guest has seen
 	name       string
 	file       string // name of the HCL file that declares it; empty: none does
 	region     *region
@@ -56,6 +72,7 @@ type snapshot struct {
 }
 
 type backup struct {
+	machine
 	name     string
 	region   *region
 	of       *guest
@@ -73,12 +90,15 @@ type point struct {
 // hcl declares the guest. The disk "root" comes from an image, and "data" is a separate volume. The text changes only when
 // the administrator has changed something that it says.
 func (g *guest) hcl() string {
-	text := fmt.Sprintf("vm %q {\n  cpus = 1\n  memory = \"64MiB\"\n", g.name)
+	text := fmt.Sprintf("vm %q {\n  cpus = 1\n  memory = \"128MiB\"\n", g.name)
 	if g.gold {
 		text += "  labels = { tier = \"gold\" }\n"
 	}
 	if s := g.standby; s.rpo != "" {
 		text += fmt.Sprintf("  standby {\n    rpo = %q\n    wait = %q\n    max_loss = %q\n  }\n", s.rpo, s.wait, s.maxLoss)
+	}
+	for _, network := range g.networks {
+		text += fmt.Sprintf("  nic { network = %q }\n", network)
 	}
 	volumes := ""
 	for _, name := range g.disks.names() {

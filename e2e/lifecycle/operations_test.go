@@ -13,7 +13,7 @@ var operations = map[string]operation{
 	"relabel":  {run: (*world).relabel, weight: 3},
 	"clone":    {run: (*world).clone, weight: 2},
 	"migrate":  {run: (*world).migrate, weight: 3},
-	"add-disk": {run: (*world).addDisk, weight: 2},
+	"add-disk": {run: (*world).addDisk, weight: 3},
 	"grow":     {run: (*world).growDisk, weight: 3},
 	"snapshot": {run: (*world).snapshot, weight: 3},
 	"rollback": {run: (*world).rollBack, weight: 3},
@@ -21,6 +21,12 @@ var operations = map[string]operation{
 	"delete":   {run: (*world).deleteCopy, weight: 1},
 	"edit":     {run: (*world).editAndRevert, weight: 1},
 	"apply":    {run: (*world).applyFiles, weight: 2},
+
+	"restart":         {run: (*world).restart, weight: 3},
+	"migrate-busy":    {run: (*world).migrateBusy, weight: 2},
+	"rollback-memory": {run: (*world).rollBackWithMemory, weight: 1},
+	"add-nic":         {run: (*world).addNIC, weight: 3},
+	"remove-nic":      {run: (*world).removeNIC, weight: 2},
 
 	"backup":          {run: (*world).backUp, weight: 7},
 	"restore-replace": {run: (*world).restoreInPlace, weight: 4},
@@ -51,7 +57,7 @@ var operations = map[string]operation{
 	"standby-failover": {run: (*world).failOverToStandby, weight: 2, slow: true},
 
 	"move-volume":     {run: (*world).moveVolume, weight: 2},
-	"detach":          {run: (*world).detachDisk, weight: 1},
+	"detach":          {run: (*world).detachDisk, weight: 2},
 	"rename-disk":     {run: (*world).renameDisk, weight: 1},
 	"linked-clone":    {run: (*world).linkedClone, weight: 1},
 	"export-import":   {run: (*world).exportAndImport, weight: 1},

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/plugins/sim"
 )
 
 func (w *world) protectionOf(g *guest) api.VMBackupStatus {
@@ -44,8 +43,7 @@ func (w *world) restoreDisk(r *region, backup, disk string) []byte {
 	if result := w.try(r, "backup restore %s --disk %s --name %s", backup, disk, name); result.Status != 0 {
 		fail("a protected VM cannot be restored", "%v", result)
 	}
-	data, err := sim.ReadBytes(r.volumePath(r.replicaOf(name)))
-	check(err)
+	data := r.readVolume(r.volumePath(r.replicaOf(name)))
 	w.run(r, "volume delete %s --purge --yes", name)
 	return data
 }

@@ -129,7 +129,8 @@ func (w *world) forceFailover() {
 func (w *world) findDiverged(g *guest) {
 	for _, b := range list[api.Backup](g.region, "backups") {
 		if b.Diverged && b.VM == g.name && w.inventory[item{g.region.name, "backup", b.Name}] == "" {
-			w.backups = append(w.backups, &backup{name: b.Name, region: g.region, of: g, disks: maps.Clone(g.disks), diverged: true})
+			found := &backup{name: b.Name, region: g.region, of: g, machine: g.machine, disks: maps.Clone(g.disks), diverged: true}
+			w.backups = append(w.backups, found)
 			return
 		}
 	}

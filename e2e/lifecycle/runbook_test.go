@@ -87,7 +87,7 @@ func TestTheRunbooksRecoverTheNewestData(t *testing.T) {
 	for page, disaster := range disasters {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t)
+			w := newWorld(t, simulated)
 			broken := catch(func() {
 				w.protectedCluster()
 				disaster(w, page)

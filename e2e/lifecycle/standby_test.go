@@ -111,4 +111,5 @@ func (w *world) failOverToStandby() {
 	}
 	w.confirm(g.region, "backup delete %s", diverged.name)
 	g.disks = sent
+	g.generation = ""
 }

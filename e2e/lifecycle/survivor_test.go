@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/plugins/sim"
 )
 
 // victim is what a fault does to a guest. It comes from the bytes in pools and stores, and not from the product's inventory.
@@ -87,8 +86,7 @@ func (g *guest) standbyCopies() (copies []survivor) {
 	}
 	for i, d := range g.vm().Disks {
 		path := g.region.volumePath(g.region.replicaOf(status.Volumes[i]))
-		data, err := sim.ReadBytes(path)
-		check(err)
+		data := g.region.readVolume(path)
 		copies = append(copies, survivor{name: "the standby", disk: d.Name, path: path, data: data, standby: true})
 	}
 	return copies
@@ -107,7 +105,8 @@ func (w *world) setAsideCopies(g *guest, id string) (copies []survivor) {
 			continue
 		}
 		path := g.region.volumePath(stored)
-		if data, err := sim.ReadBytes(path); err == nil { // an earlier fault may have destroyed it
+		var data []byte
+		if catch(func() { data = g.region.readVolume(path) }) == nil { // an earlier fault may have destroyed it
 			copies = append(copies, survivor{name: "volume " + volumes[at].Name, disk: volumes[at].SetAside.Disk, path: path, data: data})
 		}
 	}
@@ -160,7 +159,7 @@ func (w *world) recoverVictims(r *region) {
 }
 
 func (w *world) checkReplaced(g *guest) {
-	for name, file := range w.locate(g) {
+	for name, file := range w.locateNow(g) {
 		if struck(g) && slices.Contains(g.victim.volumes, file.id) {
 			fail("a VM still has its lost volume", "disk %s of vm %s", name, g.name)
 		}
@@ -174,8 +173,7 @@ func (w *world) checkNewest(g *guest) {
 		copies = filter(copies, func(s survivor) bool { return s.standby })
 	}
 	for name, file := range w.locate(g) {
-		got, err := sim.ReadBytes(file.path)
-		check(err)
+		got := g.region.readVolume(file.path)
 		subject := fmt.Sprintf("disk %s of vm %s", name, g.name)
 		if g.disks[name] != nil && !slices.Contains(v.replaced, name) {
 			compare("a recovery changes a healthy disk", subject, got, g.disks[name])
@@ -191,6 +189,7 @@ func (w *world) checkNewest(g *guest) {
 		}
 		g.disks[name] = got
 	}
+	g.wentBack()
 }
 
 func (g *guest) failedOverSince(before *api.StandbyPromotion) bool {

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/plugins/sim"
 )
 
 func running(g *guest) bool      { return g.running }
@@ -36,7 +35,13 @@ func (w *world) writeToDisk(g *guest, name string, data []byte) {
 	content := slices.Clone(g.disks[name])
 	offset := w.random.IntN(len(content) - len(data) + 1)
 	w.note("# vm %s writes %d bytes to disk %s at %d", g.name, len(data), name, offset)
-	check(sim.WriteBytes(w.locate(g)[name].path, int64(offset), data))
+	eventually(func() { // a write counts only if no migration has paused the guest meanwhile
+		d := w.domainOf(g)
+		d.write(name, offset, data)
+		if w.domainOf(g).volumes()[name] != d.volumes()[name] {
+			fail("a guest keeps moving", "vm %s", g.name)
+		}
+	})
 	copy(content[offset:], data)
 	g.disks[name] = content
 }
@@ -83,7 +88,7 @@ func (w *world) clone() {
 	source := pick(w, w.guests)
 	name := w.newName("clone")
 	w.run(source.region, "vm clone %s %s", source.name, name)
-	w.addGuest(&guest{name: name, region: source.region, disks: maps.Clone(source.disks)})
+	w.addGuest(&guest{name: name, region: source.region, machine: source.machine, disks: maps.Clone(source.disks)})
 }
 
 func (w *world) addGuest(g *guest) {
@@ -99,6 +104,24 @@ func (w *world) migrate() {
 		w.prepareMigration(g)
 		w.run(g.region, "vm migrate %s --copy-storage", g.name)
 	}
+}
+
+// migrateBusy has the guest write for as long as its disks are copied.
+func (w *world) migrateBusy() {
+	g := pick(w, w.guests, movable, running)
+	if g == nil {
+		return
+	}
+	w.prepareMigration(g)
+	source := w.hostOf(g)
+	w.run(g.region, "vm migrate %s --copy-storage --no-wait", g.name)
+	eventually(func() {
+		w.writeTo(g, w.noise(sectorBytes))
+		w.checkIdle()
+		if w.hostOf(g) == source {
+			fail("a migration does not move the VM", "vm %s is on %s", g.name, source.Name)
+		}
+	})
 }
 
 // prepareMigration deletes the snapshots that a refusal names, because they include a disk that was replaced.
@@ -174,16 +197,29 @@ func (w *world) rollBack() {
 	w.rewind(g, s.disks)
 }
 
+// rollBackWithMemory takes a guest back in time without a boot.
+func (w *world) rollBackWithMemory() {
+	g := pick(w, w.guests, running)
+	name := w.newName("memory")
+	if g == nil || !w.allowed(g.region, "vm snapshot create %s %s --memory", g.name, name) {
+		return
+	}
+	w.run(g.region, "vm snapshot create %s %s --memory", g.name, name)
+	saved := maps.Clone(g.disks)
+	w.writeTo(g, w.noise(mib/4))
+	w.confirm(g.region, "vm snapshot revert %s %s", g.name, name)
+	w.rewind(g, saved)
+}
+
 // rewind returns a guest to earlier contents. A disk that has grown since may keep its size. One that was added since
 // either keeps its data, or is removed, which checkNothingIsGone judges.
 func (w *world) rewind(g *guest, earlier disks) {
-	var files map[string]diskFile
-	eventually(func() { files = w.locate(g) })
+	files := w.locate(g)
+	g.wentBack()
 	later := g.disks
 	g.disks = maps.Clone(earlier)
 	for name, file := range files {
-		got, err := sim.ReadBytes(file.path)
-		check(err)
+		got := g.region.readVolume(file.path)
 		if earlier[name] == nil {
 			g.disks[name] = later[name]
 		} else if grown := len(got) - len(earlier[name]); grown > 0 {

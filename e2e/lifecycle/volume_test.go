@@ -2,7 +2,6 @@ package lifecycle_test
 
 import (
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -10,7 +9,7 @@ import (
 
 func (w *world) createGuest() {
 	g := &guest{name: w.newName("new"), region: w.east, running: true, disks: disks{"root": make([]byte, mib)}}
-	w.run(w.east, "vm create %s --memory 64MiB --disk 1MiB %s", g.name, pick(w, []string{"", "--firmware uefi --tpm"}))
+	w.run(w.east, "vm create %s --memory 256MiB --disk 1MiB --network none %s", g.name, pick(w, []string{"", "--firmware uefi --tpm"}))
 	w.addGuest(g)
 }
 
@@ -33,8 +32,8 @@ func (w *world) detachDisk() {
 	if g == nil {
 		return
 	}
-	if last := slices.Max(g.disks.names()); strings.HasPrefix(last, "x") {
-		w.detach(g, last)
+	if added := pick(w, g.disks.names(), func(name string) bool { return strings.HasPrefix(name, "x") }); added != "" {
+		w.detach(g, added)
 	}
 }
 
@@ -65,6 +64,7 @@ func (w *world) linkedClone() {
 	source := pick(w, w.guests)
 	w.setPower(source, false)
 	clone := &guest{name: w.newName("linked"), region: source.region, disks: maps.Clone(source.disks), running: true}
+	clone.machine = source.machine
 	if !w.allowed(source.region, "vm clone %s %s --linked", source.name, clone.name) {
 		return
 	}
@@ -87,7 +87,7 @@ func (w *world) exportAndImport() {
 	name := w.newName("imported")
 	w.run(source.region, "vm export %s --out %s", source.name, w.path(name))
 	w.run(w.east, "vm import %s --name %s --new-macs", w.path(name), name)
-	w.addGuest(&guest{name: name, region: w.east, disks: maps.Clone(source.disks)})
+	w.addGuest(&guest{name: name, region: w.east, machine: source.machine, disks: maps.Clone(source.disks)})
 }
 
 func (w *world) deleteSnapshot() {

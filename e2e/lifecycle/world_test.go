@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
@@ -18,6 +19,8 @@ import (
 
 const (
 	mib            = 1 << 20
+	sectorBytes    = 512
+	blockBytes     = 4096
 	guestsMax      = 4
 	statusConflict = 4 // exit status
 )
@@ -26,10 +29,12 @@ const (
 type world struct {
 	model
 	t          *testing.T
+	platform   platform
 	dir        string
 	east, west *region // east has the stores and the policy; west may be nil
 	random     *rand.Rand
 	serial     int             // of the last generated name
+	blocks     int             // number of the last generated block
 	commands   []string        // for the report of a failure
 	plans      string          // that the current step has shown
 	inventory  map[item]string // names of the objects with data after the previous step
@@ -39,8 +44,11 @@ type world struct {
 // stores are the directory stores of the region east. Each is on a disk of one host.
 var stores = []string{"vault", "offsite"}
 
-func newWorld(t *testing.T) *world {
-	return &world{t: t, dir: t.TempDir(), random: rand.New(rand.NewPCG(0, 0)), restored: map[string]bool{}}
+func newWorld(t *testing.T, p platform) *world {
+	return &world{
+		model: model{generations: map[string]string{}},
+		t:     t, platform: p, dir: t.TempDir(), random: rand.New(rand.NewPCG(0, 0)), restored: map[string]bool{},
+	}
 }
 
 func (w *world) createStore(name string) {
@@ -78,6 +86,7 @@ func (w *world) setUp(l layout) {
 		{name: "db", file: "db.hcl", region: w.east, running: true, disks: disks{"data": make([]byte, mib), "log": make([]byte, mib)}},
 	}
 	for _, g := range w.guests {
+		g.networks = []string{w.createNetwork()}
 		w.apply(g)
 	}
 	w.check()
@@ -110,6 +119,9 @@ func (w *world) other(r *region) *region {
 // note adds a line to the report.
 func (w *world) note(format string, args ...any) {
 	w.commands = append(w.commands, strings.ReplaceAll(fmt.Sprintf(format, args...), w.dir+"/", ""))
+	if *trace {
+		w.t.Log(time.Now().Format(time.TimeOnly), w.commands[len(w.commands)-1])
+	}
 }
 
 // try runs a command that may fail.
@@ -161,10 +173,15 @@ func (w *world) newName(prefix string) string {
 	return fmt.Sprintf("%s%03d", prefix, w.serial)
 }
 
+// noise returns random blocks. Each begins with its number, so that a failure can say which one a disk has.
 func (w *world) noise(size int) []byte {
 	data := make([]byte, size)
 	for i := range data {
 		data[i] = byte(w.random.Uint32())
+	}
+	for block := range slices.Chunk(data, blockBytes) {
+		w.blocks++
+		copy(block, fmt.Sprintf("<block %d>", w.blocks))
 	}
 	return data
 }

@@ -1,0 +1,118 @@
+package lifecycle_test
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/e2e/cluster/harness"
+	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/sim"
+)
+
+// platform is the kind of hosts on which a scenario is played.
+type platform struct {
+	start    func(t *testing.T, nodes []*harness.Node) hypervisor
+	target   string   // of make
+	omits    []string // operations
+	stepsMax int      // of a random scenario; 0: no limit
+}
+
+var simulated = platform{start: func(*testing.T, []*harness.Node) hypervisor { return simulator{} }, target: "lifecycle"}
+
+// hypervisor reaches the hosts of a region without the product.
+type hypervisor interface {
+	agentConfig(host *harness.Node) string
+	runningDomain(host *harness.Node, id string) domain // nil: it does not run there
+	endGuests(host *harness.Node)
+	reinstall(host *harness.Node) // removes what is stored outside the data directory
+	readVolume(path string) []byte
+	writeVolume(path string, offset int, data []byte)
+}
+
+// domain is a running guest.
+type domain interface {
+	volumes() map[string]string // paths by disk name
+	write(disk string, offset int, data []byte)
+	look() view
+}
+
+// view is what a guest finds in its machine.
+type view struct {
+	data       disks
+	disks      map[string]device // by name
+	nics       map[string]device // by MAC address
+	generation string
+}
+
+func newView(generation string) view {
+	return view{data: disks{}, disks: map[string]device{}, nics: map[string]device{}, generation: generation}
+}
+
+type simulator struct{}
+
+// agentConfig lets copies take long enough for a write or a crash to happen during them.
+func (simulator) agentConfig(*harness.Node) string {
+	return "hypervisor = \"sim\"\nhost_commands = true\nsim { transfer_time = \"40ms\" }\n"
+}
+
+func (simulator) runningDomain(host *harness.Node, id string) domain {
+	raw, err := os.ReadFile(filepath.Join(host.DataDir(), "sim/domains", id+".json"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	check(err)
+	if d := decode[simulatedDomain](string(raw)); d.State == api.InstanceRunning {
+		return d
+	}
+	return nil
+}
+
+func (simulator) endGuests(host *harness.Node) {
+	check(os.RemoveAll(filepath.Join(host.DataDir(), "sim/domains")))
+}
+
+func (simulator) reinstall(*harness.Node) {}
+
+func (simulator) readVolume(path string) []byte {
+	data, err := sim.ReadBytes(path)
+	check(err)
+	return data
+}
+
+func (simulator) writeVolume(path string, offset int, data []byte) {
+	check(sim.WriteBytes(path, int64(offset), data))
+}
+
+// simulatedDomain is a record of the simulator.
+type simulatedDomain struct {
+	Spec  plugins.DomainSpec
+	State string
+}
+
+func (d simulatedDomain) volumes() map[string]string {
+	paths := map[string]string{}
+	for _, disk := range d.Spec.Disks {
+		paths[disk.Name] = disk.Source.Path
+	}
+	return paths
+}
+
+func (d simulatedDomain) write(disk string, offset int, data []byte) {
+	simulator{}.writeVolume(d.volumes()[disk], offset, data)
+}
+
+func (d simulatedDomain) look() view {
+	v := newView(d.Spec.GenerationID)
+	for _, disk := range d.Spec.Disks {
+		v.data[disk.Name] = simulator{}.readVolume(disk.Source.Path)
+		v.disks[disk.Name] = device{address: d.Spec.Layout.Addresses[api.LayoutDisk+disk.Name], serial: disk.Serial}
+	}
+	for _, nic := range d.Spec.NICs {
+		v.nics[nic.MAC] = device{address: d.Spec.Layout.Addresses[api.LayoutNIC+nic.MAC]}
+	}
+	return v
+}
