@@ -19,10 +19,22 @@ var debianImageScript string
 // package "removed", only a configuration file is left.
 func DebianImage(t testing.TB) string {
 	t.Helper()
-	sum := sha256.Sum256([]byte(debianImageScript))
+	return debianImage(t, "apps")
+}
+
+// PlainDebianImage is like a published cloud image: it has cloud-init, netplan, systemd-resolved and an SSH server, and Ubuntu's
+// group "admin". The guest agent is not installed, but apt finds it in a repository on the disk.
+func PlainDebianImage(t testing.TB) string {
+	t.Helper()
+	return debianImage(t, "plain")
+}
+
+func debianImage(t testing.TB, variant string) string {
+	t.Helper()
+	sum := sha256.Sum256([]byte(debianImageScript + variant))
 	dir, err := unpackedOnce(t.Context(), fmt.Sprintf("debian-image-%x", sum[:6]), func(ctx context.Context, work string) (string, error) {
 		out := filepath.Join(work, "image")
-		return out, run(ctx, work, "bash", "-c", debianImageScript, "debian-image", out)
+		return out, run(ctx, work, "bash", "-c", debianImageScript, "debian-image", out, variant)
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -43,7 +43,8 @@ type StockHost struct {
 
 	network string // path of the network namespace that reaches it
 	key     string
-	control string // SSH's control socket
+	control string    // SSH's control socket
+	orders  io.Writer // standard input of the boot script
 }
 
 // StartStockHosts boots two hosts on a private network and ends them with the test. It does not wait for them.
@@ -91,17 +92,17 @@ func startStock(t testing.TB, build, boot, relations string) func(n int) *StockH
 		t.Fatal(err)
 	}
 	work := t.TempDir()
-	pid := bootStockHosts(t, boot, roots, work)
+	pid, orders := bootStockHosts(t, boot, roots, work)
 	return func(n int) *StockHost {
 		return &StockHost{
-			Name: fmt.Sprint("host", n), Address: fmt.Sprint("10.0.0.", n),
+			Name: fmt.Sprint("host", n), Address: fmt.Sprint("10.0.0.", n), orders: orders,
 			network: fmt.Sprintf("/proc/%d/ns/net", pid), key: filepath.Join(roots, "key"), control: filepath.Join(work, fmt.Sprint(n)),
 		}
 	}
 }
 
-// bootStockHosts returns the ID of the process that holds the hosts' namespaces.
-func bootStockHosts(t testing.TB, boot, roots, work string) int {
+// bootStockHosts returns the ID of the process that holds the hosts' namespaces, and its standard input.
+func bootStockHosts(t testing.TB, boot, roots, work string) (int, io.Writer) {
 	t.Helper()
 	group, err := stockCgroup()
 	if err != nil {
@@ -135,7 +136,7 @@ func bootStockHosts(t testing.TB, boot, roots, work string) int {
 			}
 		}
 	})
-	return cmd.Process.Pid
+	return cmd.Process.Pid, input
 }
 
 // stockCgroup creates a cgroup of version 2 below that of this process.

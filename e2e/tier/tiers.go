@@ -48,7 +48,7 @@ var (
 	kvmTests     = "OnRealKVM"
 	xenTests     = "OnRealXen"
 	dom0Tests    = "OfTheXenAdapter"
-	appTests     = "RealApps|RealImageAndItsVM"
+	appTests     = "RealApps|RealImageAndItsVM|TutorialWorks"
 	// concurrentTests call the libvirt adapter from several goroutines, so they run under the race detector.
 	concurrentTests = "AtOnce|HungDaemon|StreamDrops|(Hypervisor|Migrator)KeepsItsContract"
 
