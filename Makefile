@@ -140,10 +140,15 @@ e2e: setup-e2e setup-browser setup-vault setup-s3 setup-tofu build build/tier ##
 
 TIME := 20m
 RACE :=
+LIFECYCLE := go test -vet=off -count=1 -timeout=0 -v ./e2e/lifecycle
+SCENARIOS = -lifecycle.time=$(TIME) -lifecycle.seed=$(or $(SEED),0) -lifecycle.steps='$(STEPS)'
 lifecycle: $(if $(RACE),build-race,build) ## play random administrator scenarios for TIME (20m); SEED=N or STEPS='...' repeats one; RACE=1
 	$(if $(RACE),e2e/setup/races.sh build/races) env DEBVISOR_BINARY=$(CURDIR)/bin/debvisor$(if $(RACE),-race) \
-	  go test -vet=off -count=1 -timeout=0 -v ./e2e/lifecycle \
-	  -lifecycle.time=$(TIME) -lifecycle.seed=$(or $(SEED),0) -lifecycle.steps='$(STEPS)'
+	  $(LIFECYCLE) $(SCENARIOS)
+
+.PHONY: lifecycle-libvirt
+lifecycle-libvirt: setup-lab build ## the same on real libvirt, with guests that report their data and hardware
+	DEBVISOR_BINARY=$(CURDIR)/bin/debvisor $(LIFECYCLE) -tags=e2e,lab -run=RealGuests $(SCENARIOS)
 
 .PHONY: build-race
 build-race: setup-race
@@ -156,7 +161,7 @@ lab-libvirt: setup-race ## test the libvirt adapter on real libvirt and QEMU
 lab-storage: setup-zfs ## test pools on real Ceph, LVM, ZFS, NFS and SCSI
 lab-guests: setup-browser ## test clusters with real guests
 lab-hosts: ## test the package, networks and watchdogs on stock Debian hosts
-lab-apps: ## test the built-in apps and vulnerability scans in Debian guests
+lab-apps: ## test the tutorial, the built-in apps and vulnerability scans in Debian guests
 lab-kvm: ## test the README, a backup and a lease on KVM, inside an emulated Debian host
 lab-xen: ## test the package and live migration on Xen, inside emulated Debian hosts
 lab-xen-adapter: ## test the libvirt adapter on Xen, inside emulated Debian hosts
@@ -189,7 +194,7 @@ build/panel-types.ok: $(WEB_SOURCES) $(shell find $(WEB)/src -type d)
 .PHONY: scripts
 scripts:
 	@$(if $(HAS_ROOT),$(MAKE) setup-test)
-	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh e2e/lab/stock-*.sh packaging/{*.sh,postinst,prerm,postrm,guests-*,ansible-inventory}; \
+	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh e2e/lab/{stock,probe}-*.sh packaging/{*.sh,postinst,prerm,postrm,guests-*,ansible-inventory}; \
 	  else echo "make: skipping the check of the scripts, which requires shellcheck"; fi
 
 # Left out, since each names dozens of places that are right, see docs/security/scanners.md:
