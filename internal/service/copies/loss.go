@@ -66,19 +66,25 @@ func (r *recovery) lossNote(c *inventory.Copy) string {
 	return warning(r.vm, "%s, and loses up to %s of writes", subject, api.TimeSpan((loss + time.Second - 1).Truncate(time.Second)))
 }
 
-// skippedNotes names the newest copy that is passed over for an older one.
-func (r *recovery) skippedNotes(used *inventory.Copy) []string {
+// skippedNotes names the newest copy that is passed over for an older one. If that cannot be read, it adds the newest that can.
+func (r *recovery) skippedNotes(used *inventory.Copy) (notes []string) {
 	for _, c := range r.all {
 		holds := slices.ContainsFunc(r.disksFrom(used), func(disk string) bool { return c.Part(disk) != nil })
 		if !holds || !c.Independent() || c.State == api.CopyLost && c.Kind != api.CopyStandby || !c.Newer(used) {
 			continue
 		}
 		if !slices.Contains(r.copies, c) {
-			return []string{warning(r.vm, "has a newer copy, which you have no permission to read")}
+			return append(notes, warning(r.vm, "has a newer copy, which you have no permission to read"))
 		}
-		return []string{warning(r.vm, "has newer data in %s, which is not used%s", c.Dated(), service.ReasonText(r.problem(c)))}
+		problem := r.problem(c)
+		if problem == "" || len(notes) == 0 {
+			notes = append(notes, warning(r.vm, "has newer data in %s, which is not used%s", c.Dated(), service.ReasonText(problem)))
+		}
+		if problem == "" {
+			break
+		}
 	}
-	return nil
+	return notes
 }
 
 // ageNotes warns of disks that hold different instants afterwards.

@@ -10,3 +10,8 @@ func TestDisksThatARecoveryPointLacksKeepTheirHardware(t *testing.T) {
 		"add-disk:1 add-nic:1 failover:1"
 	simulated.examine(t, "fixed", parseSteps(t, steps))
 }
+
+func TestADestroyedStoreHidesNoBackupThatIsNewerThanTheStandby(t *testing.T) {
+	t.Parallel()
+	simulated.examine(t, "fixed", parseSteps(t, "layout:2 standby-add:110 standby-add:107 lose-majority:53"))
+}
