@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -50,6 +51,17 @@ func changedHardware(s *sight) *api.GuestHardware {
 		return nil
 	}
 	return next
+}
+
+// withMissingGenerationID adds to the pending changes of a guest that runs without its VM's ID, e.g. from older saved memory.
+func withMissingGenerationID(pending []string, s *sight) []string {
+	const field = "generation_id: "
+	missing := s.row.KeptHardware().GenerationID != "" && s.domain.Hardware.Layout.Machine != "" && s.domain.Hardware.GenerationID == ""
+	if !missing {
+		return pending
+	}
+	pending = slices.DeleteFunc(pending, func(text string) bool { return strings.HasPrefix(text, field) })
+	return append(pending, field+"the guest has none; applied at the next start")
 }
 
 // hostDeviceKeys maps the two names of each passthrough device to each other. The hypervisor knows its address on this host, and

@@ -169,6 +169,7 @@ func (a *Agent) pendingOf(s *sight) []string {
 	for _, p := range s.domain.Pending {
 		out = append(out, printable(p))
 	}
+	out = withMissingGenerationID(out, s)
 	out = append(out, a.changedSecrets(s)...)
 	if s.guest.pauseError != "" {
 		out = append(out, printable(s.guest.pauseError))

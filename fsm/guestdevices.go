@@ -49,26 +49,33 @@ func clonedFrom(r Reader, vm *api.VM, d api.Disk) string {
 }
 
 // fitDisks makes hardware list the disks of a VM, in their order and under their names. An unknown disk gets a serial number if
-// isNew says so. replaced is true if a disk has another volume now, which is not blank.
+// isNew says so. replaced is true if a disk or its name has another volume now, which is not blank. The list ends with detached
+// disks and former names, so that a replacement in several steps is noticed.
 func fitDisks(tx *Tx, vm *api.VM, h api.GuestHardware, isNew func(api.Disk) bool) (fitted api.GuestHardware, replaced bool) {
 	found := findKeptDisks(tx, vm, h.Disks)
 	former := map[string]string{}
-	var disks []api.KeptDisk
+	var disks, formerNames []api.KeptDisk
 	for n, d := range vm.Disks {
 		v := volumeOfDisk(tx, vm, d.Volume)
 		disk := api.KeptDisk{Name: d.Name, VolumeID: v.ID}
-		if found[n] >= 0 {
+		blank := v.Created == tx.Index && v.Image == "" && v.Source == "" && !v.Restored()
+		if found[n] >= 0 && !blank {
+			replaced = replaced || h.Disks[found[n]].VolumeID != v.ID || takesName(disk, h.Disks, found)
+		}
+		if found[n] >= 0 && !isFormerName(h.Disks, found[n]) {
 			was := h.Disks[found[n]]
 			disk.Serial = was.Serial
 			former[d.Name] = was.Name
-			blank := v.Created == tx.Index && v.Image == "" && v.Source == "" && !v.Restored()
-			replaced = replaced || was.VolumeID != v.ID && !blank
+			formerNames = append(formerNames, api.KeptDisk{Name: was.Name, VolumeID: v.ID})
 		} else if vm.Supports(api.CapDeviceIdentity) && isNew(d) {
 			disk.Serial = freeSerial(vm, d.Name, slices.Concat(h.Disks, disks))
 		}
 		disks = append(disks, disk)
 	}
-	for at, detached := range h.Disks {
+	for at, detached := range slices.Concat(h.Disks, formerNames) {
+		if at < len(h.Disks) && isFormerName(h.Disks, at) {
+			detached.VolumeID = currentVolumeID(detached.VolumeID, h.Disks, disks, found)
+		}
 		_, nameInUse := vm.Disk(detached.Name)
 		if !nameInUse && !slices.Contains(found, at) && len(disks) < api.KeptDisksMax {
 			disks = append(disks, detached)
@@ -77,6 +84,31 @@ func fitDisks(tx *Tx, vm *api.VM, h api.GuestHardware, isNew func(api.Disk) bool
 	h.Disks = disks
 	h.Layout = renameDevices(h.Layout, api.LayoutDisk, former)
 	return h, replaced
+}
+
+// isFormerName reports whether an entry only remembers the name that a disk earlier in the list had before a rename.
+func isFormerName(kept []api.KeptDisk, at int) bool {
+	id := kept[at].VolumeID
+	return id != "" && slices.ContainsFunc(kept[:at], func(k api.KeptDisk) bool { return k.VolumeID == id })
+}
+
+// takesName reports whether a disk has the name under which another volume was attached earlier.
+func takesName(disk api.KeptDisk, kept []api.KeptDisk, found []int) bool {
+	for at, k := range kept {
+		if k.Name == disk.Name && k.VolumeID != disk.VolumeID && !slices.Contains(found, at) {
+			return true
+		}
+	}
+	return false
+}
+
+// currentVolumeID is the volume that the kept disk with a volume has now, e.g. after a promotion.
+func currentVolumeID(volumeID string, kept, now []api.KeptDisk, found []int) string {
+	at := slices.IndexFunc(kept, func(k api.KeptDisk) bool { return k.VolumeID == volumeID })
+	if n := slices.Index(found, at); n >= 0 {
+		return now[n].VolumeID
+	}
+	return volumeID
 }
 
 func hasSerial(disks []api.KeptDisk, serial string) bool {

@@ -19,7 +19,7 @@ func judgeQuotas(r *service.Report) {
 		usage := fsm.TotalUsage(r.View, tenant.Name)
 		for _, a := range usage.Amounts(tenant.Quota) {
 			if a.Bound != nil && a.Used > *a.Bound {
-				exceeded = append(exceeded, fmt.Sprintf("%s %s of %s", a.Name, a.Text(a.Used), a.Text(*a.Bound)))
+				exceeded = append(exceeded, fmt.Sprintf("%s: %s of %s", strings.TrimSuffix(a.Name, "_bytes"), a.Text(a.Used), a.Text(*a.Bound)))
 			}
 		}
 		c := r.Check(&tenant.Meta, api.EventQuotaExceeded)
@@ -27,7 +27,7 @@ func judgeQuotas(r *service.Report) {
 			c.OK("tenant %s is within its quota", tenant.Name)
 			continue
 		}
-		c.Fail("tenant %s uses more than its quota: %s", tenant.Name, strings.Join(exceeded, ", "))
+		c.Fail("tenant %s uses more than its quota (%s)", tenant.Name, strings.Join(exceeded, ", "))
 		c.Manually("Raise the quota, or reduce the tenant's usage.").See("tenant usage %s", tenant.Name)
 	}
 }

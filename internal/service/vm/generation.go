@@ -37,7 +37,7 @@ func noteEditedGeneration(plan *service.Plan, vm *api.VM) {
 	if vm.Standby != nil && !warnedBefore {
 		warnWithoutGeneration(plan, vm, "a failover to its standby")
 	}
-	if was != nil && fsm.Restoring(plan.After, vm) && !fsm.Restoring(plan.Before, was) {
+	if fsm.Restoring(plan.After, vm) && (was == nil || !fsm.Restoring(plan.Before, was)) {
 		warnWithoutGeneration(plan, vm, "the restore")
 	}
 	from := fsm.Instances.Get(plan.Before, vm.ID).KeptHardware().GenerationID
@@ -63,7 +63,8 @@ func noteTaskGeneration(plan *service.Plan, t *api.Task) {
 	switch {
 	case s != nil && s.Memory && !savedWithGenerationID(s):
 		plan.Notes = append(plan.Notes, fmt.Sprintf("%sthe saved memory of vm %s has no generation ID, so a domain controller would not "+
-			"detect the rollback; for one, choose a snapshot without memory", api.PlanWarning, vm.Name))
+			"detect the rollback; if the VM is one, choose a snapshot without memory", api.PlanWarning, vm.Name))
+		warnWithoutGeneration(plan, vm, "that rollback either")
 	case hasGenerationID(plan.After, vm):
 		noteNewGeneration(plan, vm)
 	default:

@@ -80,6 +80,46 @@ func TestAGuestKeepsItsDevicesAndLearnsOfOlderDisks(t *testing.T) {
 	u.says("vm show dc", "machine version")
 	u.says("vm snapshot revert dc a --plan", "--generation-id")
 	u.says("vm set dc --standby-rpo 1h --plan", "--generation-id")
-	run("vm set dc --generation-id on")
+	run("vm snapshot create dc b --memory; vm set dc --generation-id on")
 	u.says("vm snapshot revert dc a --plan", "new generation ID")
+	run("vm restart dc; vm snapshot revert dc b --yes")
+	u.eventually("the ID is pending", func() bool { return strings.Contains(u.must("vm show dc").out, "generation_id: ") })
+}
+
+func TestEveryWayToSwapADiskRenewsTheGenerationID(t *testing.T) {
+	t.Parallel()
+	u := userOfDev(t, t.TempDir())
+	u.must("backup-store create store --url " + t.TempDir() + " --recovery-key-out " + filepath.Join(t.TempDir(), "key"))
+	for n, way := range []struct {
+		steps  string
+		renews bool
+	}{
+		{"detach VM data; attach VM data --volume VM-past", true},
+		{"rename VM data old; attach VM data --volume VM-past", true},
+		{"attach VM new --volume VM-past; detach VM data; rename VM new data", true},
+		{"attach VM new --volume VM-past; rename VM data old; rename VM new data", true},
+		{"rename VM data old; rename VM old data", false},
+		{"rename VM data old; attach VM data --size 1MiB", false},
+	} {
+		name := fmt.Sprint("db", n)
+		run := func(command string) { u.must(strings.ReplaceAll(command, "VM", name)) }
+		run("vm create VM --memory 64MiB --disk 1MiB")
+		run("vm disk attach VM data --size 1MiB")
+		_, before := u.guestHardware(name)
+		run("backup create VM --store store --name VM")
+		run("backup restore VM --disk data --name VM-past")
+		run("vm stop VM")
+		for step := range strings.SplitSeq(way.steps, "; ") {
+			run("vm disk " + step)
+		}
+		run("vm start VM")
+		devices, after := u.guestHardware(name)
+		if (after != before) != way.renews || strings.Contains(devices, ";  at") {
+			t.Errorf("%s: the ID %s became %s, with the devices %s", way.steps, before, after, devices)
+		}
+	}
+	u.must("vm create dc --os windows --memory 64MiB --disk 1MiB --hardware-version 3")
+	u.must("backup create dc --store store --name dc")
+	u.must("vm delete dc --yes")
+	u.says("backup restore dc --plan", "--generation-id")
 }

@@ -66,7 +66,12 @@ func PortableHardware(i *api.Instance) *api.GuestHardware {
 		return nil
 	}
 	out := &api.GuestHardware{MachineVersion: i.Hardware.MachineVersion, Layout: i.Hardware.Layout}
+	listed := map[string]bool{}
 	for _, d := range i.Hardware.Disks {
+		if d.VolumeID != "" && listed[d.VolumeID] {
+			continue // a former name
+		}
+		listed[d.VolumeID] = true
 		out.Disks = append(out.Disks, api.KeptDisk{Name: d.Name, Serial: d.Serial})
 	}
 	return out
