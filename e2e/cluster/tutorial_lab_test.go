@@ -44,7 +44,7 @@ func TestTheTutorialWorksOnStockHosts(t *testing.T) {
 	u.hosts[2].until("! " + qemuPID)
 
 	first.must("debvisor vm create db --image debian-13 --node node3 --user admin --ssh-key .ssh/id_ed25519.pub")
-	hasText(t, first.until(guestShell("db", "echo $USER@$HOSTNAME is $(sudo whoami)")), "admin@db is root")
+	hasText(t, first.until(guestShell("db", "echo $(whoami)@$(hostname) is $(sudo whoami)")), "admin@db is root")
 	hasText(t, first.until(guestShell("db", "getent hosts web")), "web.vm.internal")
 }
 
