@@ -351,6 +351,7 @@ type NodeResources struct {
 	// The CPU extension for nested virtualization: vmx or svm.
 	Nested        string `protobuf:"bytes,2,opt,name=nested,proto3" json:"nested,omitempty"`
 	AddressBits   int32  `protobuf:"varint,3,opt,name=address_bits,json=addressBits,proto3" json:"address_bits,omitempty"`
+	IommuBits     int32  `protobuf:"varint,4,opt,name=iommu_bits,json=iommuBits,proto3" json:"iommu_bits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -402,6 +403,13 @@ func (x *NodeResources) GetNested() string {
 func (x *NodeResources) GetAddressBits() int32 {
 	if x != nil {
 		return x.AddressBits
+	}
+	return 0
+}
+
+func (x *NodeResources) GetIommuBits() int32 {
+	if x != nil {
+		return x.IommuBits
 	}
 	return 0
 }
@@ -697,8 +705,9 @@ type Hypervisor struct {
 	MachineUuid string `protobuf:"bytes,10,opt,name=machine_uuid,json=machineUuid,proto3" json:"machine_uuid,omitempty"`
 	Uefi        bool   `protobuf:"varint,11,opt,name=uefi,proto3" json:"uefi,omitempty"`
 	// UEFI firmware with Secure Boot keys is installed.
-	SecureBoot    bool `protobuf:"varint,12,opt,name=secure_boot,json=secureBoot,proto3" json:"secure_boot,omitempty"`
-	PvOnly        bool `protobuf:"varint,13,opt,name=pv_only,json=pvOnly,proto3" json:"pv_only,omitempty"`
+	SecureBoot    bool   `protobuf:"varint,12,opt,name=secure_boot,json=secureBoot,proto3" json:"secure_boot,omitempty"`
+	PvOnly        bool   `protobuf:"varint,13,opt,name=pv_only,json=pvOnly,proto3" json:"pv_only,omitempty"`
+	CpuVendor     string `protobuf:"bytes,14,opt,name=cpu_vendor,json=cpuVendor,proto3" json:"cpu_vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -822,6 +831,13 @@ func (x *Hypervisor) GetPvOnly() bool {
 		return x.PvOnly
 	}
 	return false
+}
+
+func (x *Hypervisor) GetCpuVendor() string {
+	if x != nil {
+		return x.CpuVendor
+	}
+	return ""
 }
 
 // Capacity is the total capacity of a host.
@@ -1952,12 +1968,14 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\tresources\x18\" \x01(\v2\x1a.debvisor.v1.NodeResourcesR\tresources\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x80\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9f\x01\n" +
 	"\rNodeResources\x124\n" +
 	"\n" +
 	"numa_nodes\x18\x01 \x03(\v2\x15.debvisor.v1.NUMANodeR\tnumaNodes\x12\x16\n" +
 	"\x06nested\x18\x02 \x01(\tR\x06nested\x12!\n" +
-	"\faddress_bits\x18\x03 \x01(\x05R\vaddressBits\"\xa7\x01\n" +
+	"\faddress_bits\x18\x03 \x01(\x05R\vaddressBits\x12\x1d\n" +
+	"\n" +
+	"iommu_bits\x18\x04 \x01(\x05R\tiommuBits\"\xa7\x01\n" +
 	"\bNUMANode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x05R\x02id\x12*\n" +
 	"\x05cores\x18\x02 \x03(\v2\x14.debvisor.v1.CPUCoreR\x05cores\x12!\n" +
@@ -1979,7 +1997,7 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\vwatchdog_ns\x18\x04 \x01(\x03R\n" +
 	"watchdogNs\x12\x1b\n" +
 	"\texpiry_ns\x18\x05 \x01(\x03R\bexpiryNs\x12\x18\n" +
-	"\awarning\x18\x06 \x01(\tR\awarning\"\xf6\x02\n" +
+	"\awarning\x18\x06 \x01(\tR\awarning\"\x95\x03\n" +
 	"\n" +
 	"Hypervisor\x12\x16\n" +
 	"\x06driver\x18\x01 \x01(\tR\x06driver\x12\x18\n" +
@@ -1996,7 +2014,9 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\x04uefi\x18\v \x01(\bR\x04uefi\x12\x1f\n" +
 	"\vsecure_boot\x18\f \x01(\bR\n" +
 	"secureBoot\x12\x17\n" +
-	"\apv_only\x18\r \x01(\bR\x06pvOnly\"h\n" +
+	"\apv_only\x18\r \x01(\bR\x06pvOnly\x12\x1d\n" +
+	"\n" +
+	"cpu_vendor\x18\x0e \x01(\tR\tcpuVendor\"h\n" +
 	"\bCapacity\x12\x12\n" +
 	"\x04cpus\x18\x01 \x01(\x05R\x04cpus\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\x12%\n" +

@@ -56,8 +56,10 @@ type Snapshot struct {
 	SizeBytes    int64           `protobuf:"varint,23,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	Disks        []*SnapshotDisk `protobuf:"bytes,24,rep,name=disks,proto3" json:"disks,omitempty"`
 	// The VM at that time, as in the HTTP API.
-	Definition    *structpb.Struct `protobuf:"bytes,25,opt,name=definition,proto3" json:"definition,omitempty"`
-	Machine       string           `protobuf:"bytes,26,opt,name=machine,proto3" json:"machine,omitempty"`
+	Definition *structpb.Struct `protobuf:"bytes,25,opt,name=definition,proto3" json:"definition,omitempty"`
+	Machine    string           `protobuf:"bytes,26,opt,name=machine,proto3" json:"machine,omitempty"`
+	// The hardware of the guest at that time, as in the HTTP API.
+	Hardware      *structpb.Struct `protobuf:"bytes,27,opt,name=hardware,proto3" json:"hardware,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -272,6 +274,13 @@ func (x *Snapshot) GetMachine() string {
 		return x.Machine
 	}
 	return ""
+}
+
+func (x *Snapshot) GetHardware() *structpb.Struct {
+	if x != nil {
+		return x.Hardware
+	}
+	return nil
 }
 
 type SnapshotDisk struct {
@@ -2989,7 +2998,7 @@ var File_debvisor_v1_storage_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\n" +
-	"\x19debvisor/v1/storage.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\a\n" +
+	"\x19debvisor/v1/storage.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbd\a\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3022,7 +3031,8 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"definition\x18\x19 \x01(\v2\x17.google.protobuf.StructR\n" +
 	"definition\x12\x18\n" +
-	"\amachine\x18\x1a \x01(\tR\amachine\x1a9\n" +
+	"\amachine\x18\x1a \x01(\tR\amachine\x123\n" +
+	"\bhardware\x18\x1b \x01(\v2\x17.google.protobuf.StructR\bhardware\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"v\n" +
@@ -3356,78 +3366,79 @@ var file_debvisor_v1_storage_proto_depIdxs = []int32{
 	42, // 4: debvisor.v1.Snapshot.taken_at:type_name -> google.protobuf.Timestamp
 	1,  // 5: debvisor.v1.Snapshot.disks:type_name -> debvisor.v1.SnapshotDisk
 	43, // 6: debvisor.v1.Snapshot.definition:type_name -> google.protobuf.Struct
-	38, // 7: debvisor.v1.Volume.labels:type_name -> debvisor.v1.Volume.LabelsEntry
-	42, // 8: debvisor.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	42, // 9: debvisor.v1.Volume.modified_at:type_name -> google.protobuf.Timestamp
-	4,  // 10: debvisor.v1.Volume.import:type_name -> debvisor.v1.VolumeImport
-	3,  // 11: debvisor.v1.Volume.set_aside:type_name -> debvisor.v1.VolumeSetAside
-	42, // 12: debvisor.v1.VolumeSetAside.time:type_name -> google.protobuf.Timestamp
-	39, // 13: debvisor.v1.Replica.labels:type_name -> debvisor.v1.Replica.LabelsEntry
-	42, // 14: debvisor.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	42, // 15: debvisor.v1.Replica.modified_at:type_name -> google.protobuf.Timestamp
-	6,  // 16: debvisor.v1.Replica.salvage:type_name -> debvisor.v1.Salvage
-	7,  // 17: debvisor.v1.Salvage.zeroed:type_name -> debvisor.v1.ByteRange
-	0,  // 18: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
-	8,  // 19: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
-	44, // 20: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
-	45, // 21: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	44, // 22: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
-	45, // 23: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	44, // 24: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
-	45, // 25: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	44, // 26: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
-	45, // 27: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 28: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	2,  // 29: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
-	2,  // 30: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 31: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	45, // 32: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 33: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 34: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	45, // 35: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	45, // 36: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	44, // 37: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
-	45, // 38: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	40, // 39: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
-	44, // 40: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
-	45, // 41: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	41, // 42: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
-	2,  // 43: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
-	45, // 44: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	5,  // 45: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
-	9,  // 46: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
-	11, // 47: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
-	13, // 48: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
-	15, // 49: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
-	17, // 50: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
-	19, // 51: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
-	21, // 52: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
-	23, // 53: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
-	25, // 54: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
-	27, // 55: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
-	29, // 56: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
-	31, // 57: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
-	33, // 58: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
-	35, // 59: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
-	10, // 60: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
-	12, // 61: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
-	14, // 62: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
-	16, // 63: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
-	18, // 64: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
-	20, // 65: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
-	22, // 66: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
-	24, // 67: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
-	26, // 68: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
-	28, // 69: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
-	30, // 70: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
-	32, // 71: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
-	34, // 72: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
-	36, // 73: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
-	60, // [60:74] is the sub-list for method output_type
-	46, // [46:60] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	43, // 7: debvisor.v1.Snapshot.hardware:type_name -> google.protobuf.Struct
+	38, // 8: debvisor.v1.Volume.labels:type_name -> debvisor.v1.Volume.LabelsEntry
+	42, // 9: debvisor.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	42, // 10: debvisor.v1.Volume.modified_at:type_name -> google.protobuf.Timestamp
+	4,  // 11: debvisor.v1.Volume.import:type_name -> debvisor.v1.VolumeImport
+	3,  // 12: debvisor.v1.Volume.set_aside:type_name -> debvisor.v1.VolumeSetAside
+	42, // 13: debvisor.v1.VolumeSetAside.time:type_name -> google.protobuf.Timestamp
+	39, // 14: debvisor.v1.Replica.labels:type_name -> debvisor.v1.Replica.LabelsEntry
+	42, // 15: debvisor.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	42, // 16: debvisor.v1.Replica.modified_at:type_name -> google.protobuf.Timestamp
+	6,  // 17: debvisor.v1.Replica.salvage:type_name -> debvisor.v1.Salvage
+	7,  // 18: debvisor.v1.Salvage.zeroed:type_name -> debvisor.v1.ByteRange
+	0,  // 19: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
+	8,  // 20: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
+	44, // 21: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
+	45, // 22: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	44, // 23: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
+	45, // 24: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	44, // 25: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
+	45, // 26: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	44, // 27: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
+	45, // 28: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 29: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	2,  // 30: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
+	2,  // 31: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 32: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	45, // 33: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 34: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 35: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	45, // 36: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	45, // 37: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	44, // 38: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
+	45, // 39: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	40, // 40: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
+	44, // 41: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
+	45, // 42: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	41, // 43: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
+	2,  // 44: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
+	45, // 45: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	5,  // 46: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
+	9,  // 47: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
+	11, // 48: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
+	13, // 49: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
+	15, // 50: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
+	17, // 51: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
+	19, // 52: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
+	21, // 53: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
+	23, // 54: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
+	25, // 55: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
+	27, // 56: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
+	29, // 57: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
+	31, // 58: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
+	33, // 59: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
+	35, // 60: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
+	10, // 61: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
+	12, // 62: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
+	14, // 63: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
+	16, // 64: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
+	18, // 65: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
+	20, // 66: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
+	22, // 67: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
+	24, // 68: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
+	26, // 69: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
+	28, // 70: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
+	30, // 71: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
+	32, // 72: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
+	34, // 73: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
+	36, // 74: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
+	61, // [61:75] is the sub-list for method output_type
+	47, // [47:61] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_storage_proto_init() }
