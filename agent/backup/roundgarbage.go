@@ -47,6 +47,9 @@ func (m *maintenance) deletePoints(ctx context.Context, _ string, repo *backupst
 			continue
 		}
 		_, meta, err := readManifest(ctx, repo, id)
+		if s := fsm.LocalStandbys.Get(view, meta.Backup.VMID); err == nil && s != nil && s.Unconfirmed {
+			continue // the cluster may have forgotten this round, which then dates the standby
+		}
 		replaced := err == nil && meta.StandbyRound != 0 && !meta.Backup.Diverged && roundOver(view, m.store.Name, meta.StandbyRound)
 		if !replaced && !isDamage(err) { // an unreadable manifest restores nothing, and would block all collections
 			continue

@@ -24,8 +24,6 @@ var (
 		api.EventFailoverFailed}
 	// namedCommand matches a command in a refusal, with the region that it is for.
 	namedCommand = regexp.MustCompile(`(?:in region (\S+): )?debvisor ([a-z][^;,\n]*)`)
-	// undatedStandby matches the command for a standby that the cluster cannot date, and the backup that is offered next.
-	undatedStandby = regexp.MustCompile(`newer than the restored cluster knows; run: debvisor (.*)\n\s*(backup \S+)`)
 )
 
 // followAdvice plays a tired administrator: until the checks pass, it runs the first thing that health advises.
@@ -83,27 +81,12 @@ func (w *world) obey(r *region, line string, depth int) {
 		return
 	}
 	_, refusal, _ := strings.Cut(result.Stderr, "error")
-	refusal = r.declineUndatedStandby(refusal)
 	if next := namedCommand.FindStringSubmatch(refusal); next != nil && depth > 0 && !onlyLooks.MatchString(next[2]) {
 		if next[1] != "" {
 			r = w.other(r)
 		}
 		w.obey(r, next[2], depth-1)
 	}
-}
-
-// declineUndatedStandby makes the one choice that needs outside knowledge. A recovered cluster cannot tell whether it has forgotten
-// rounds of a standby, but here it never has. For those who choose the standby, its plan must name the newer backup.
-func (r *region) declineUndatedStandby(refusal string) (otherChoices string) {
-	choice := undatedStandby.FindStringSubmatch(refusal)
-	if choice == nil {
-		return refusal
-	}
-	plan := succeeded(r.Run(append(strings.Fields(choice[1]), "--plan")...))
-	if !strings.Contains(plan.Stdout+plan.Stderr, "has newer data in "+choice[2]) {
-		fail("a plan hides a newer backup", "%s\n%v", refusal, plan)
-	}
-	return strings.Replace(refusal, choice[0], "", 1)
 }
 
 // followCommand updates the model after advice that does more than to bring lost disks back.

@@ -2,7 +2,11 @@
 
 package lifecycle_test
 
-import "testing"
+import (
+	"os"
+	"strings"
+	"testing"
+)
 
 func TestDisksThatARecoveryPointLacksKeepTheirHardware(t *testing.T) {
 	t.Parallel()
@@ -14,4 +18,33 @@ func TestDisksThatARecoveryPointLacksKeepTheirHardware(t *testing.T) {
 func TestADestroyedStoreHidesNoBackupThatIsNewerThanTheStandby(t *testing.T) {
 	t.Parallel()
 	simulated.examine(t, "fixed", parseSteps(t, "layout:2 standby-add:110 standby-add:107 lose-majority:53"))
+}
+
+func TestAForgottenRoundOfAStandbyOutranksAnOlderBackup(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, simulated)
+	broken := catch(func() {
+		w.protectedCluster()
+		r := w.east
+		g := w.guests[1]
+		state := w.path("state")
+		passphrase := w.save("passphrase", "a sufficiently long phrase")
+		w.run(r, "cluster backup --out %s --passphrase-file %s", state, passphrase)
+		w.writeTo(g, w.noise(4096))
+		w.checkStandby(g)
+		files := w.locate(g)
+		w.markVictim(g, g.disks.names())
+		r.cutPower(r.Nodes...)
+		for _, file := range files {
+			check(os.Remove(file.path))
+		}
+		for _, n := range r.Nodes {
+			w.run(r, "reset --config %s --yes", n.ConfigFile())
+		}
+		w.restoreState(state, passphrase)
+		w.recoverVictims(r)
+	})
+	if broken != nil {
+		t.Errorf("%s\n\n%s\n\n%s", broken.rule, strings.Join(w.commands, "\n"), broken.detail)
+	}
 }

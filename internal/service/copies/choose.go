@@ -199,10 +199,17 @@ func (r *recovery) chooseFor(disk string) error {
 	if len(open) == 0 || r.args.From != "" {
 		return nil
 	}
-	if best != nil {
-		open = append(open, best)
+	if best == nil {
+		return r.ask(disk, open, nil)
 	}
-	return r.ask(disk, open)
+	open = append(open, best)
+	at := slices.IndexFunc(open, func(c *inventory.Copy) bool { return c != best && r.endsBefore(c, best) })
+	if at < 0 {
+		return r.ask(disk, open, nil)
+	}
+	older := open[at]
+	open = slices.Delete(open, at, at+1)
+	return r.ask(disk, append(open, older), older)
 }
 
 // problem says why a copy cannot be read; empty: it can. It opens what is in a store, because the state may be behind.
@@ -251,8 +258,8 @@ func (r *recovery) obstacle(c *inventory.Copy) (obstacle, next string) {
 	return "", ""
 }
 
-// ask refuses with one detail for each choice.
-func (r *recovery) ask(disk string, choices []*inventory.Copy) error {
+// ask refuses with one detail for each choice, the best first. older is a standby that its store has dated; it may be nil.
+func (r *recovery) ask(disk string, choices []*inventory.Copy, older *inventory.Copy) error {
 	refusal := r.refuse("is needed, because only you can choose between these copies of disk %s", disk).At("from")
 	options := ""
 	if r.args.AllDisks {
@@ -265,6 +272,8 @@ func (r *recovery) ask(disk string, choices []*inventory.Copy) error {
 		text, next := r.obstacle(c)
 		switch {
 		case text != "":
+		case c == older:
+			text = "its store has only older rounds, so choose it only if the VM has run on it"
 		case c.Undated:
 			text = "it may be newer than the restored cluster knows"
 		case c.Unrecorded:

@@ -3,6 +3,7 @@ package copies
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -21,6 +22,8 @@ type Opener interface {
 	// OpenBackup returns within seconds, and reads no disk. Without a manifest, it opens only the store.
 	// An error means that it could not try.
 	OpenBackup(ctx context.Context, b *api.Backup) (Opened, error)
+	// LastRound returns the time of the newest round of the same VM in the store of a standby's point.
+	LastRound(ctx context.Context, point *api.Backup) (time.Time, error)
 }
 
 // open relies on the state if no node can try, e.g. because the leader runs an earlier release.
@@ -31,6 +34,17 @@ func open(c service.Caller, view *fsm.View, b *api.Backup) Opened {
 		}
 	}
 	return Opened{StoreProblem: inventory.StoreProblem(view, b.Store)}
+}
+
+// endsBefore reports whether the store of an undated standby shows that its last round is older than another copy. A VM that ran on
+// the standby has no rounds there; from cluster version 4 its node reports that, and checkVM refuses.
+func (r *recovery) endsBefore(standby, other *inventory.Copy) bool {
+	opener, ok := service.Backend[Opener](r.caller)
+	if !ok || !standby.Undated || standby.Stored == nil || r.view.ClusterVersion() < fsm.VersionDiskRecords {
+		return false
+	}
+	last, err := opener.LastRound(r.caller.Context(), standby.Stored)
+	return err == nil && !last.IsZero() && last.Before(other.Time)
 }
 
 // CheckRestore opens the backup of a restore that would replace volumes, and refuses the restore if that fails. It returns

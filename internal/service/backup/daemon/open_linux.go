@@ -39,11 +39,46 @@ func (d *Daemon) OpenBackup(ctx context.Context, b *api.Backup) (copies.Opened, 
 	return openCall.Ask(ctx, d.node.Calls, leader.Name, openRequest{Store: b.Store, Tenant: b.Tenant, Manifest: b.Manifest})
 }
 
-func (d *Daemon) serveOpen(ctx context.Context, _ nodecall.Caller, in openRequest) (copies.Opened, error) {
+// lastRoundCall asks the leader for the time of the newest round beside a standby's point.
+var lastRoundCall = nodecall.New[openRequest, time.Time]("standby-last-round", nodecall.AnyNode, openBytesMax)
+
+// LastRound implements copies.Opener.
+func (d *Daemon) LastRound(ctx context.Context, point *api.Backup) (time.Time, error) {
+	leader, ok := d.node.Cluster.Leader()
+	if !ok {
+		return time.Time{}, api.Errorf(api.CodeNoLeader, "the cluster has no leader")
+	}
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	return lastRoundCall.Ask(ctx, d.node.Calls, leader.Name, openRequest{Store: point.Store, Tenant: point.Tenant, Manifest: point.Manifest})
+}
+
+func (d *Daemon) serveLastRound(ctx context.Context, _ nodecall.Caller, in openRequest) (time.Time, error) {
 	view := d.node.Cluster.State().Read()
+	if err := in.check(view); err != nil {
+		return time.Time{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	return d.newBackupFiles().stores.LastRound(ctx, view, in.backup())
+}
+
+func (in openRequest) check(view *fsm.View) error {
 	known := fsm.BackupStoreStates.Get(view, in.Store) != nil && fsm.Tenants.Get(view, in.Tenant) != nil
 	if !known || in.Manifest != "" && !api.IsUUID(in.Manifest) {
-		return copies.Opened{}, api.Errorf(api.CodeNotFound, "there is no such backup")
+		return api.Errorf(api.CodeNotFound, "there is no such backup")
+	}
+	return nil
+}
+
+func (in openRequest) backup() *api.Backup {
+	return &api.Backup{Meta: api.Meta{Tenant: in.Tenant}, Store: in.Store, BackupContent: api.BackupContent{Manifest: in.Manifest}}
+}
+
+func (d *Daemon) serveOpen(ctx context.Context, _ nodecall.Caller, in openRequest) (copies.Opened, error) {
+	view := d.node.Cluster.State().Read()
+	if err := in.check(view); err != nil {
+		return copies.Opened{}, err
 	}
 	found, err := d.findManifest(ctx, view, in)
 	if err != nil {
@@ -55,8 +90,7 @@ func (d *Daemon) serveOpen(ctx context.Context, _ nodecall.Caller, in openReques
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	b := &api.Backup{Meta: api.Meta{Tenant: in.Tenant}, Store: in.Store, BackupContent: api.BackupContent{Manifest: in.Manifest}}
-	return copies.Opened{Damage: api.CleanText(d.newBackupFiles().stores.FindDamage(ctx, view, b), api.TextLengthMax)}, nil
+	return copies.Opened{Damage: api.CleanText(d.newBackupFiles().stores.FindDamage(ctx, view, in.backup()), api.TextLengthMax)}, nil
 }
 
 func (d *Daemon) findManifest(ctx context.Context, view *fsm.View, in openRequest) (bool, error) {
