@@ -108,7 +108,7 @@ func adoptVM(tx *Tx, in VMAdopt) (*api.VM, *api.Error) {
 		Meta: api.Meta{Name: vm.ID, ID: vm.ID}, VM: api.Key(vm.Tenant, vm.Name), Gen: tx.Index,
 		Owner: in.Node, OwnerEpoch: in.Epoch, Decision: &decision, AssignedAt: tx.Time, State: api.InstanceAssigned, Adopting: true,
 	})
-	if err := importHardware(tx, vm, in.Hardware, macsOf(vm)); err != nil {
+	if err := importHardware(tx, vm, &ImportSource{Hardware: in.Hardware, MACs: macsOf(vm)}); err != nil {
 		return nil, err
 	}
 	endTask(tx, t, api.TaskDone)

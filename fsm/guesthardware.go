@@ -195,11 +195,12 @@ func endRollback(tx *Tx, vm *api.VM, t *api.Task) {
 }
 
 // importHardware gives a VM from elsewhere the hardware that it had there.
-func importHardware(tx *Tx, vm *api.VM, h *api.GuestHardware, macs []string) *api.Error {
-	if err := h.Validate(); err != nil {
+func importHardware(tx *Tx, vm *api.VM, source *ImportSource) *api.Error {
+	source = cmp.Or(source, &ImportSource{})
+	if err := source.Hardware.Validate(); err != nil {
 		return api.AsError(err)
 	}
-	inheritHardware(tx, vm, h, macs)
+	inheritHardware(tx, vm, source.Hardware, source.MACs)
 	return nil
 }
 

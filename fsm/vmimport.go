@@ -67,8 +67,13 @@ type ImportBegin struct {
 	Volume *api.Volume `json:"volume,omitzero"`
 	ImportTransfer
 
-	Hardware *api.GuestHardware `json:"hardware,omitzero" since:"4"` // of the VM at its source
-	MACs     []string           `json:"macs,omitzero" since:"4"`     // by which Hardware knows the VM's NICs, in their order
+	Source *ImportSource `json:"source,omitzero" since:"4"`
+}
+
+// ImportSource is the machine that an imported guest knows.
+type ImportSource struct {
+	Hardware *api.GuestHardware `json:"hardware"`
+	MACs     []string           `json:"macs,omitzero"` // by which Hardware knows the VM's NICs, in their order
 }
 
 // ImportTransfer describes one attempt at an import.
@@ -104,7 +109,7 @@ func createImported(tx *Tx, in ImportBegin) ([]string, *api.Error) {
 		if _, err := VMs.applyPut(tx, *in.VM); err != nil {
 			return nil, err
 		}
-		if err := importHardware(tx, in.VM, in.Hardware, in.MACs); err != nil {
+		if err := importHardware(tx, in.VM, in.Source); err != nil {
 			return nil, err
 		}
 		return volumesOf(VMs.Get(tx, keyOf(&in.VM.Meta))), nil

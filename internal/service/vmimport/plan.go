@@ -30,7 +30,7 @@ type session struct {
 	secrets  []fsm.Entry // committed before entry
 	entry    fsm.Entry   // begins or resumes the import
 
-	sourceMACs []string // see fsm.ImportBegin
+	sourceMACs []string // see fsm.ImportSource
 }
 
 // prepare reads the source, and refuses whatever can be known before the transfer. It changes nothing.
@@ -176,7 +176,7 @@ func (s *session) planBegin() error {
 		err = s.chooseTarget(after)
 	}
 	s.entry = fsm.BeginImport.Entry(fsm.ImportBegin{VM: s.plan.VM, Volume: s.plan.Volume, ImportTransfer: s.transfer,
-		Hardware: s.source.Hardware, MACs: s.sourceMACs})
+		Source: s.importSource()})
 	return err
 }
 
@@ -241,4 +241,11 @@ func (s *session) chooseTarget(view *fsm.View) error {
 			Do("see: debvisor pool show %s", pool.Name)
 	}
 	return nil
+}
+
+func (s *session) importSource() *fsm.ImportSource {
+	if s.source.Hardware == nil {
+		return nil
+	}
+	return &fsm.ImportSource{Hardware: s.source.Hardware, MACs: s.sourceMACs}
 }
