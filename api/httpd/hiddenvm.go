@@ -75,9 +75,13 @@ func (x *exchange) vmsNamedBy(view *fsm.View, o api.Object) []*api.Meta {
 	return nil
 }
 
-// withUnknownLabels stands for a VM that was renamed or purged. It may have had the labels of any deny rule.
-func (x *exchange) withUnknownLabels(vm *api.Meta) []*api.Meta {
-	vms := []*api.Meta{vm}
+// vmsOnceCalled is vmsCalled for a key in a task. A VM that was renamed or purged since may have had the labels of any deny rule.
+func (x *exchange) vmsOnceCalled(view *fsm.View, key string) []*api.Meta {
+	vms := vmsCalled(view, key)
+	vm := vms[0]
+	if len(vms) > 1 || vm.ID != "" || fsm.Tenants.Get(view, vm.Tenant) == nil {
+		return vms
+	}
 	r, err := x.rules()
 	if err != nil {
 		return vms // every request is denied
@@ -143,15 +147,11 @@ func vmsOfRun(view *fsm.View, run *api.JobRun) (vms []*api.Meta) {
 func (x *exchange) vmsOfTask(view *fsm.View, t *api.Task) (vms []*api.Meta) {
 	switch {
 	case t.Kind == api.KindVM:
-		vms = vmsCalled(view, t.Object)
-		if len(vms) == 1 && vms[0].ID == "" {
-			return x.withUnknownLabels(vms[0])
-		}
-		return vms
+		return x.vmsOnceCalled(view, t.Object)
 	case t.Verb == api.TaskDrain || t.Verb == api.TaskBalance: // their arguments, progress and errors have the keys of VMs
 		text, _ := json.Marshal(t) // it is a stored row
 		for _, key := range keyPattern.FindAllString(string(text), -1) {
-			vms = append(vms, vmsCalled(view, key)...)
+			vms = append(vms, x.vmsOnceCalled(view, key)...)
 		}
 		return vms
 	}
@@ -159,5 +159,5 @@ func (x *exchange) vmsOfTask(view *fsm.View, t *api.Task) (vms []*api.Meta) {
 	if err := json.Unmarshal(t.Args, &args); err != nil || args.VM == "" {
 		return nil
 	}
-	return vmsCalled(view, api.Key(t.Tenant, nameOfKey(args.VM)))
+	return x.vmsOnceCalled(view, api.Key(t.Tenant, nameOfKey(args.VM)))
 }
