@@ -94,9 +94,9 @@ func TestEveryWayToSwapADiskRenewsTheGenerationID(t *testing.T) {
 		steps  string
 		renews bool
 	}{
-		{"detach VM data; attach VM data --volume VM-past", true},
+		{"detach VM data --delete; attach VM data --volume VM-past", true},
 		{"rename VM data old; attach VM data --volume VM-past", true},
-		{"attach VM new --volume VM-past; detach VM data; rename VM new data", true},
+		{"attach VM new --volume VM-past; detach VM data --delete; rename VM new data", true},
 		{"attach VM new --volume VM-past; rename VM data old; rename VM new data", true},
 		{"rename VM data old; rename VM old data", false},
 		{"rename VM data old; attach VM data --size 1MiB", false},
