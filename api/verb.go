@@ -68,6 +68,7 @@ var taskVerbs = func() []TaskVerb {
 		{Name: TaskRenew, Text: "the certificate renewal", Kind: KindNode, At: TaskAtNode, Args: (*RenewArgs)(nil)},
 		{Name: TaskShutdown, Text: "the shutdown", Kind: KindVM, At: TaskAtOwner, Since: 3, Args: (*ShutdownOptions)(nil)},
 		updateVerb,
+		fenceTestVerb,
 		{Name: TaskStandbySync, Text: "the replication", Kind: KindVM, At: TaskAtLeader, Since: 3, Deadline: TaskDeadlineMax,
 			Args: (*StandbySyncArgs)(nil)},
 		{Name: TaskStandbyPromote, Text: "the promotion", Kind: KindVM, At: TaskAtLeader, Since: 3, Deadline: TaskDeadlineMax,

@@ -81,6 +81,7 @@ var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api
 			return err
 		}
 	}
+	resumeCluster(tx)
 	prolongTrash(tx)
 	restartJobs(tx)
 	suspendBackups(tx)

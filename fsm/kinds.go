@@ -154,6 +154,7 @@ func services() []service {
 		diskRecordService(),
 		externalSecretService(),
 		destinationService(),
+		powerService(),
 	}
 }
 

@@ -63,7 +63,7 @@ func StandbyFailover(r Reader, vm *api.VM, now time.Time) StandbyHold {
 	if safeStandbys(r) {
 		promote = "to start from the newest copy, " + recoverAdvice(vm)
 	}
-	switch until := lost.Since.Add(vm.Standby.WaitTime()); {
+	switch until := standbyWaitEnd(r, vm, lost); {
 	case nodeIsLive(r, DiskNode(r, vm)):
 		return blocked("disk %s is lost; %s", UnreachableDisk(r, vm), promote)
 	case s.ShutDown != nil && *s.ShutDown == api.StandbyShutdown{Node: lost.From, Epoch: lost.FromEpoch}:

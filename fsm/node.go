@@ -84,6 +84,8 @@ type NodeRegister struct {
 	HostClassText  string `json:"host_class_reason,omitzero"`
 
 	Failover api.FailoverTimes `json:"failover,omitzero"` // none: those of the default profile
+
+	BootID string `json:"boot_id,omitzero" since:"4"` // changes when the host boots
 }
 
 // RegisterNode begins a new epoch of a node. It is accepted only by one that
@@ -122,6 +124,7 @@ var RegisterNode = transition("node.register", Nodes, func(tx *Tx, in NodeRegist
 	if err := n.Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindNode, n.Name)
 	}
+	noteBoot(tx, n.Name, in.BootID)
 	Leases.put(tx, api.NodeLease{Meta: api.Meta{Name: n.Name}, Epoch: n.Epoch})
 	return Nodes.put(tx, n), nil
 }).forAgents()
@@ -274,6 +277,9 @@ var RenewNodes = effect("node.renew", func(tx *Tx, in Renewals) *api.Error {
 
 // FailoverOff is why no node is given up that is not heard; empty: they are.
 func FailoverOff(r Reader) string {
+	if ActiveClusterShutdown(r) != nil {
+		return "the cluster is shut down"
+	}
 	if c := Configs.Get(r, api.ConfigName); c != nil {
 		return c.FailoverOff
 	}
@@ -302,6 +308,9 @@ var ExpireNode = transition("node.expire", Nodes, func(tx *Tx, in NodeExpire) (*
 	}
 	n := *have
 	n.Lease, n.Lost = api.NodeFenced, true
+	if offSinceShutdown(tx, n.Name) {
+		noteShutdown(tx, &n)
+	}
 	recoverFrom(tx, &n, "its host "+n.Name+" was lost", nil)
 	return Nodes.put(tx, n), nil
 })
@@ -558,6 +567,7 @@ func removeNode(tx *Tx, name, reason string, keepBoard bool) *api.Error {
 	}
 	deleteHostNetwork(tx, name)
 	forgetUpdates(tx, name)
+	forgetBoot(tx, name)
 	deletePluginStates(tx, "", name)
 	return nil
 }

@@ -47,6 +47,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, ldapMakers())
 	edited(m, fsm.Destinations, (*Generator).destination)
 	maps.Copy(m, adoptionMakers())
+	maps.Copy(m, powerMakers())
 	return m
 }
 

@@ -163,6 +163,9 @@ func (g *Generator) register() fsm.Entry {
 	if n := row(g, list(fsm.Nodes, g.view)); n != nil {
 		in.ID, in.PrevEpoch = n.ID, g.revision(n.Epoch)
 	}
+	if g.view.ClusterVersion() >= fsm.VersionClusterPower {
+		in.BootID = fmt.Sprint("boot-", g.serial%3)
+	}
 	return fsm.RegisterNode.Entry(in)
 }
 
