@@ -140,6 +140,8 @@ type Config struct {
 	Board func(row *api.Board) (plugins.Board, error)
 	// MachineUUID is what the firmware of this machine tells; empty: nothing.
 	MachineUUID string
+	// BootID changes whenever this machine boots; empty: VMs start in no order after a boot.
+	BootID string
 	// Hardware returns the sockets, cores and fingerprint of this machine, given its number of CPUs; nil: they are unknown.
 	Hardware func(cpus int) api.NodeHardware
 	// ScanDevices lists the devices for passthrough; nil: there are none.
@@ -258,6 +260,9 @@ type Agent struct {
 	brake    brake
 
 	networks networks
+
+	startOrder startOrder
+	stopOrder  stopOrder
 
 	vmHandlers, nodeHandlers map[string]do // by task verb
 

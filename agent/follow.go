@@ -98,6 +98,10 @@ func (a *Agent) addChanges(changes []api.Change) {
 		case fsm.RestoreWaits.Kind():
 			a.addAll()
 			a.addVolumeChecks(true)
+		case fsm.ClusterShutdowns.Kind():
+			for row := range fsm.Instances.By(a.view(), "owner", a.config.Name) {
+				a.addInstance(row.Name)
+			}
 		case api.KindTrash:
 			a.addPurged(c)
 		case api.KindTask:

@@ -43,6 +43,8 @@ type guest struct {
 	updateOf    uint64    // revision that it is about
 	updateError string    // of the last one
 
+	readyAt time.Time // since when only its turn has kept it from starting
+
 	pauseError string // why the last pause or resume failed
 
 	resumedAt time.Time // when it was last resumed after a failed write
@@ -58,6 +60,8 @@ type guests struct {
 	mu    sync.Mutex // guards the maps
 	byID  map[string]*guest
 	waits map[string]map[string]bool // ID of a volume or image to the VMs that wait for it
+
+	obstacles map[string]string // see startObstacle
 }
 
 func (g *guests) of(id string) *guest {
@@ -84,6 +88,7 @@ func (g *guests) forget(id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.byID, id)
+	delete(g.obstacles, id)
 	for _, vms := range g.waits {
 		delete(vms, id)
 	}

@@ -21,6 +21,7 @@ const (
 	driftSelfOff      = "power: desired on, but the guest shut itself down; it stays off until you run: debvisor vm start NAME"
 	driftPaused       = "state: desired running, but paused outside debvisor; resume it with: debvisor vm resume NAME"
 	reasonShutdown    = "shutdown" // as every hypervisor names a guest's own end
+	reasonUnknown     = "unknown"
 )
 
 // sight is one VM as it is at one look: the rows and the domain.
@@ -131,6 +132,9 @@ func (a *Agent) settlePower(ctx context.Context, j job, s *sight) verdict {
 	}
 	if t := fsm.ActiveShutdown(s.view, s.vm); t != nil && s.ask == nil {
 		return verdict{err: a.runShutdown(ctx, j, s, t)}
+	}
+	if shutdown := clusterShutdownOf(a, s); shutdown != nil && !a.shutItselfDown(s) {
+		return followClusterShutdown(ctx, a, j, s, shutdown)
 	}
 	v := a.runGuest(ctx, j, s)
 	if v.err == nil {
@@ -422,7 +426,9 @@ func (a *Agent) runGuest(ctx context.Context, j job, s *sight) verdict {
 // shutItselfDown reports whether the guest ended from the inside and nobody
 // has asked for anything since.
 func (a *Agent) shutItselfDown(s *sight) bool {
-	if !s.here || s.domain.State != api.InstanceStopped || s.domain.Reason != reasonShutdown ||
+	// libvirt forgets the reason when the host boots.
+	fromInside := s.domain.Reason == reasonShutdown || s.domain.Reason == reasonUnknown && slices.Contains(s.row.Drift, driftSelfOff)
+	if !s.here || s.domain.State != api.InstanceStopped || !fromInside ||
 		s.domain.Gen != s.row.Gen || s.domain.SpecRevision != s.vm.Modified {
 		return false
 	}

@@ -122,11 +122,15 @@ func (a *Agent) newRegistration(ctx context.Context) (registration, error) {
 	}
 	s := a.standing(status)
 	r := registration{prev: row.Epoch, lease: s.Lease}
-	r.entry = fsm.RegisterNode.Entry(fsm.NodeRegister{
+	in := fsm.NodeRegister{
 		ID: a.config.ID, PrevEpoch: row.Epoch, Nonce: uuid.NewString(), Address: a.config.Address,
 		Version: a.config.Version, ClusterVersion: fsm.VersionMax, Witness: a.config.Witness,
 		HostClass: s.Class, HostClassText: s.why, Failover: s.row,
-	})
+	}
+	if a.view().ClusterVersion() >= fsm.VersionClusterPower {
+		in.BootID = a.config.BootID
+	}
+	r.entry = fsm.RegisterNode.Entry(in)
 	r.entry.By = a.principal()
 	r.entry.RequestID = uuid.NewString() // a repetition gets the first answer
 	return r, nil

@@ -57,6 +57,7 @@ func (a *Agent) askToStop(ctx context.Context, j job, s *sight, r stopRequest) e
 		s.guest.askedAt = now
 		s.guest.askedBy = r.by
 	}
+	r = limitedByClusterShutdown(a, s, r, now.Sub(s.guest.askedAt))
 	left := max(0, r.grace-now.Sub(s.guest.askedAt))
 	if !a.still(s) {
 		return errAgain

@@ -123,3 +123,20 @@ func TestNoForceLeavesTheGuestRunningAcrossAnAgentRestart(t *testing.T) {
 		t.Errorf("the power is %q, and the guest is %+v", h.vm("web").Power, d)
 	}
 }
+
+func TestAClusterShutdownCutsALongTimeoutShortAndCountsNoRestart(t *testing.T) {
+	h, grace := withIgnoringGuests(t)
+	web := vm("web")
+	web.ShutdownTimeout = 3 * time.Hour
+	id := h.run(web)
+	h.log.must(t, fsm.ShutDownCluster.Entry(api.ClusterShutdownArgs{Within: time.Hour}))
+	h.untilState(id, api.InstanceStopped)
+	if got := time.Duration(grace.Load()).Round(time.Hour); got != time.Hour || !h.vm("web").On() {
+		t.Errorf("the guest got %v, and the power is %q", got, h.vm("web").Power)
+	}
+	h.log.must(t, fsm.ResumeCluster.Entry(fsm.ClusterResume{}))
+	h.until("it runs again", func(v *fsm.View) bool {
+		i := fsm.Instances.Get(v, id)
+		return i.State == api.InstanceRunning && i.Restarts == 0
+	})
+}

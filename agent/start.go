@@ -51,6 +51,7 @@ func (a *Agent) startGuest(ctx context.Context, s *sight) verdict {
 	if ctx.Err() != nil || errors.Is(err, errAgain) {
 		return verdict{err: err}
 	}
+	a.guests.noteStartObstacle(s.id, err)
 	if s.ask != nil {
 		a.asks.say(s.id, printable(err.Error()))
 	}
@@ -59,6 +60,9 @@ func (a *Agent) startGuest(ctx context.Context, s *sight) verdict {
 		after := waitingAgain
 		if _, leaseless := errors.AsType[*leaselessError](err); leaseless || s.row.Guard != "" {
 			after = guardAgain // no row changes when a lease or a guard does
+		}
+		if polled, ok := errors.AsType[*polledError](err); ok {
+			after = polled.again
 		}
 		return verdict{err: a.report(ctx, s.row, r), after: after}
 	}
@@ -79,6 +83,9 @@ func (a *Agent) startGuest(ctx context.Context, s *sight) verdict {
 // touch, makes sure that the rows still say so, and starts it.
 func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Context, plugins.DomainSpec) error) error {
 	if err := a.mayStart(ctx, s); err != nil {
+		return err
+	}
+	if err := awaitTurn(ctx, a, s); err != nil {
 		return err
 	}
 	spec, volumes, err := a.resolveStart(ctx, s)

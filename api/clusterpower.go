@@ -71,11 +71,11 @@ type NodeBoot struct {
 // Validate implements Object.
 func (*NodeBoot) Validate() error { return nil }
 
-// ShutdownStatus is the progress of a cluster shutdown, or its plan.
+// ShutdownStatus is the progress of a cluster shutdown.
 type ShutdownStatus struct {
 	Shutdown *ClusterShutdown `json:"shutdown,omitzero"` // nil: the cluster is not shutting down
 	Steps    []ShutdownStep   `json:"steps"`             // the guests that still run, in the order in which they stop
-	Hosts    []ShutdownHost   `json:"hosts"`
+	Hosts    []ShutdownHost   `json:"hosts"`             // empty until the guests have stopped
 	Warnings []string         `json:"warnings,omitzero"`
 }
 

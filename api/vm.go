@@ -62,7 +62,7 @@ type VM struct {
 	Video        string      `json:"video,omitzero"`    // virtio (default with graphics), vga or none
 	// high availability: none (default), lease or storage (both unproven on hardware); hosts of class D need manual recovery
 	HA       string   `json:"ha,omitzero"`
-	Priority int      `json:"priority,omitzero"` // VMs with a higher priority are placed and recovered first; -1000 to 1000
+	Priority int      `json:"priority,omitzero"` // VMs with a higher priority are placed, recovered and started first; -1000 to 1000
 	Group    string   `json:"group,omitzero"`    // recovery group, whose VMs are recovered one at a time in order of priority
 	Restart  *Restart `json:"restart,omitzero"`  // restart policy after a crash; omitted: unlimited restarts
 

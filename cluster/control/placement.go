@@ -168,7 +168,7 @@ func (p *placement) noteRecord(view *fsm.View, r *api.Record) {
 			}
 			p.moved = true
 		case api.KindPool, api.KindVolume, api.KindImage, api.KindNetwork, api.KindConfig, api.KindSoftwareLicense,
-			api.KindDevicePool, api.KindDeviceInventory:
+			api.KindDevicePool, api.KindDeviceInventory, fsm.ClusterShutdowns.Kind():
 			p.moved = true
 		}
 	}
@@ -345,6 +345,9 @@ func (p *placement) entry(view *fsm.View, round Round, pace *recovery.Pace, vm *
 	if standby.Reason != "" {
 		decision = api.Decision{Summary: standby.Reason}
 		p.shifted = true // neither the end of the wait nor that of a round leaves a record
+	}
+	if fsm.ActiveClusterShutdown(view) != nil {
+		decision = api.Decision{Summary: api.ReasonClusterShutdown}
 	}
 	if first := behind(view, vm, have.Recovery, now); decision.Node != "" && first != "" {
 		decision.Summary = fmt.Sprintf("%s is eligible; waiting for vm %s to start first, which has a higher priority in group %s", decision.Node,

@@ -34,10 +34,15 @@ const (
 
 // New returns the service.
 func New() control.Service {
-	return control.Service{WatchesBMCs: true, Run: func(ctx context.Context, l control.Leader) error { return loop{l}.runBoards(ctx) }}
+	return control.Service{WatchesBMCs: true, Run: func(ctx context.Context, l control.Leader) error {
+		return loop{l, l.Now(l.State().Read())}.runBoards(ctx)
+	}}
 }
 
-type loop struct{ control.Leader }
+type loop struct {
+	control.Leader
+	elected time.Time
+}
 
 // runBoards has the boards of silent nodes asked. It holds up nobody: the leases expire
 // whatever boards say.
@@ -69,7 +74,7 @@ func (c loop) askSilent(ctx context.Context, view *fsm.View, silent func([]*api.
 		if n == nil || l == nil || l.Epoch != n.Epoch || b.Manual || !concernsVMs(view, b.Name) || fsm.BoardDoubt(view, b.Name) != nil {
 			continue
 		}
-		if fsm.RebootExpected(view, b.Name, c.Now(view)) {
+		if fsm.RebootExpected(view, b.Name, c.Now(view)) || c.Now(view).Before(fsm.BootExpectedUntil(view, b.Name, c.elected)) {
 			continue
 		}
 		if n.Lease == api.NodeLive {
