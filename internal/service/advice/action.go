@@ -20,6 +20,7 @@ var actions = []struct{ command, label, method, path, body string }{
 	{"debvisor backup-store gc $1", "Collect garbage", http.MethodPost, "backup_stores/$1/maintain", `{"gc":true}`},
 	{"debvisor backup-store scrub $1", "Scrub store", http.MethodPost, "backup_stores/$1/maintain", `{"scrub":true}`},
 	{"debvisor cluster arm", "Enable failover", http.MethodPatch, "config/" + api.ConfigName, `{"failover_off":null}`},
+	{"debvisor cluster resume", "Resume cluster", http.MethodPost, "cluster/resume", ""},
 	{"debvisor host-config promote $1", "Resume rollout", http.MethodPost, "host_configs/$1/promote", ""},
 	{"debvisor job execute $1", "Run now", http.MethodPost, "jobs/$1/execute", ""},
 	{"debvisor node power $1", "Check BMC", http.MethodPost, "nodes/$1/power/status", ""},

@@ -34,6 +34,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/oidc"
 	"github.com/debvisor/debvisor/internal/service/owner"
 	"github.com/debvisor/debvisor/internal/service/plugin"
+	"github.com/debvisor/debvisor/internal/service/power"
 	"github.com/debvisor/debvisor/internal/service/recovery"
 	"github.com/debvisor/debvisor/internal/service/region"
 	"github.com/debvisor/debvisor/internal/service/risk"
@@ -95,6 +96,7 @@ func Services() service.List {
 		feed.Service(),
 		adoption.Service(),
 		dependents.Service(),
+		power.Service(),
 		advice.Service(), // after every service that changes advice
 	}
 }

@@ -27,7 +27,7 @@ func whyUnprotected(view *fsm.View, vm *api.VM) string {
 	if mode(vm) == api.HANone {
 		return "stays down if its node fails"
 	}
-	if fsm.FailoverOff(view) != "" {
+	if fsm.FailoverOff(view) != "" && fsm.ActiveClusterShutdown(view) == nil { // a VM that is shut down needs no failover
 		return "cannot fail over while failover is disabled"
 	}
 	if all := obstacles(view, vm); len(all) > 0 {

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -34,6 +35,7 @@ import (
 	networkdaemon "github.com/debvisor/debvisor/internal/service/network/daemon"
 	ownerdaemon "github.com/debvisor/debvisor/internal/service/owner/daemon"
 	plugindaemon "github.com/debvisor/debvisor/internal/service/plugin/daemon"
+	powerdaemon "github.com/debvisor/debvisor/internal/service/power/daemon"
 	recoverydaemon "github.com/debvisor/debvisor/internal/service/recovery/daemon"
 	regiondaemon "github.com/debvisor/debvisor/internal/service/region/daemon"
 	runbookdaemon "github.com/debvisor/debvisor/internal/service/runbook/daemon"
@@ -48,6 +50,7 @@ import (
 	vulnfeeddaemon "github.com/debvisor/debvisor/internal/service/vuln/feed/daemon"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/libvirt"
+	"github.com/debvisor/debvisor/plugins/runner"
 )
 
 // listServices returns the services of a node. A new service adds its line to the list, and nothing else to this package.
@@ -130,11 +133,15 @@ func (n *node) newSecrets(self daemon.Node) *secretdaemon.Daemon {
 
 // hostServices are those that configure and update the host itself.
 func (n *node) hostServices(self daemon.Node, simulated bool) daemon.Services {
+	simulatedHost := func() bool { return simulated || n.config.HostRoot != "" || n.machine.simulated() }
 	return daemon.Services{
 		hostconfigdaemon.New(self, n.hostAccess()),
 		hostnetworkdaemon.New(self, n.hostAccess()),
 		updatedaemon.New(self, updatedaemon.Config{Placer: placer{}, Runner: n.hostRunner(), Propose: replica{n.server}.Propose,
-			Simulated: func() bool { return simulated || n.config.HostRoot != "" || n.machine.simulated() }}),
+			Simulated: simulatedHost}),
+		powerdaemon.New(self, powerdaemon.Machine{Simulated: simulatedHost, SimulatedDir: filepath.Join(self.DataDir, "simulated-host"),
+			Systemd: n.process.Env("NOTIFY_SOCKET") != "" && runner.HasSystemd(), Runner: n.hostRunner(),
+			SimulatedWatchdog: n.config.simulatedWatchdog(), Supervisor: n.supervisorProcess}),
 	}
 }
 

@@ -74,6 +74,13 @@ func (s *supervision) close() error {
 	return s.claim.Close()
 }
 
+func (n *node) supervisorProcess() (*os.Process, error) {
+	if n.machine == nil || n.machine.supervisor == nil {
+		return nil, errors.New("no watchdog is configured")
+	}
+	return n.machine.supervisor.Process()
+}
+
 // superviseReal gives libvirt what its guests need to run under a lease.
 func (n *node) superviseReal(config *libvirt.Config) (*supervision, error) {
 	if !n.config.supervised() {

@@ -1,0 +1,117 @@
+package daemon
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+const (
+	// settleTime is how long no guest must run before the hosts are released. Nodes use it to reach a new leader, and to save
+	// the firmware state of their guests.
+	settleTime = 3 * time.Second
+	// spreadTime keeps the quorum until every host and client has seen that release.
+	spreadTime    = 3 * time.Second
+	powerOffAgain = 5 * time.Second
+)
+
+// disturbs reports whether a task would keep a guest from stopping, or restart a host.
+func disturbs(task *api.Task) bool {
+	return slices.Contains([]string{api.TaskMigrate, api.TaskDrain, api.TaskBalance, api.TaskMoveVolume, api.TaskDrill,
+		api.TaskTemplate, api.TaskSnapshot, api.TaskRestart, api.TaskUpdate, api.TaskStandbyPromote, api.TaskFenceTest}, task.Verb)
+}
+
+func checkTask(view *fsm.View, task *api.Task) error {
+	if fsm.ActiveClusterShutdown(view) == nil || !disturbs(task) {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "%s", api.ReasonClusterShutdown)
+}
+
+// lead releases the hosts once the guests have stopped.
+func lead(ctx context.Context, l control.Leader) error {
+	lastGuest := time.Now()
+	for l.Wait(ctx, pollPause, nil) {
+		view := l.State().Read()
+		s := fsm.ActiveClusterShutdown(view)
+		if s == nil || s.Phase != api.ShutdownGuests {
+			l.Wait(ctx, -1, fsm.ClusterShutdowns.Watch(view))
+			lastGuest = time.Now()
+			continue
+		}
+		cancelTasks(ctx, l, view)
+		if len(fsm.GuestsToStop(view)) > 0 {
+			lastGuest = time.Now()
+		}
+		if time.Since(lastGuest) < settleTime && l.Now(view).Before(latestPowerOff(s)) {
+			continue
+		}
+		if _, err := l.Propose(ctx, fsm.ShutDownHosts.Entry(fsm.HostsShutdown{Index: s.Index})); err != nil {
+			l.Log().Warn("cannot release the hosts of the cluster shutdown", "error", err)
+		}
+	}
+	return nil
+}
+
+func cancelTasks(ctx context.Context, l control.Leader, view *fsm.View) {
+	for task := range fsm.Tasks.By(view, "state", api.TaskRunning) {
+		if task.Cancel || !disturbs(task) {
+			continue
+		}
+		if _, err := l.Propose(ctx, fsm.CancelTask.Entry(fsm.TaskName{Name: task.Name})); err != nil {
+			l.Log().Warn("cannot cancel a task for the cluster shutdown", "task", task.Name, "error", err)
+		}
+	}
+}
+
+// latestPowerOff gives the forced stops a quarter of the hosts' time.
+func latestPowerOff(s *api.ClusterShutdown) time.Time {
+	return s.ForceAt.Add(s.Deadline.Sub(s.ForceAt) / 4)
+}
+
+// powerOffTime also holds for a host that has lost the leader.
+func powerOffTime(s *api.ClusterShutdown) time.Time {
+	if s.Phase == api.ShutdownHosts {
+		return s.HostsAt.Add(spreadTime)
+	}
+	return latestPowerOff(s).Add(spreadTime)
+}
+
+// followShutdowns powers this host off. It first waits until its replica shows this boot, or the host would obey the shutdown
+// from which it has just returned.
+func (p *power) followShutdowns(ctx context.Context) error {
+	for p.node.Agent().LeaseLeft() == 0 || p.node.CatchUp(ctx) != nil {
+		if !pause(ctx, pollPause) {
+			return nil
+		}
+	}
+	var obeyed uint64
+	for pause(ctx, pollPause) {
+		view := p.node.Cluster.State().Read()
+		s := fsm.ActiveClusterShutdown(view)
+		if s == nil || s.KeepHosts || s.Index == obeyed || fsm.BootedDuring(view, s, p.node.Name) {
+			p.failure.Store(nil)
+			select {
+			case <-ctx.Done():
+			case <-fsm.ClusterShutdowns.Watch(view):
+			}
+			continue
+		}
+		if p.node.Cluster.Time().Before(powerOffTime(s)) {
+			continue
+		}
+		p.node.Logger.Info("the cluster is shut down", "power_off", p.machine.powerOffObstacle() == "")
+		if err := p.machine.powerOff(ctx); err != nil {
+			p.node.Logger.Error("cannot power off this host; retrying", "error", err)
+			p.failure.Store(new(err.Error()))
+			pause(ctx, powerOffAgain)
+			continue
+		}
+		obeyed = s.Index
+	}
+	return nil
+}
