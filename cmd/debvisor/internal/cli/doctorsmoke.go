@@ -4,55 +4,53 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
-	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/power/lib/testguest"
 )
 
 const (
-	smokeReady       = "GUEST-READY" // the simulator prints it too
-	smokeWait        = "2m"          // for the start, and for the boot
+	smokeWait        = "2m" // for the start, and for the boot
 	smokeStepTimeout = 3 * time.Minute
 )
 
-// smokeDisk is a raw disk whose boot sector writes smokeReady to the first serial port and halts.
-func smokeDisk() []byte {
-	const line = smokeReady + "\r\n"
-	disk := make([]byte, api.MiB)
-	n := copy(disk, []byte{
-		0xfa, 0xfc, // cli; cld
-		0x31, 0xc0, 0x8e, 0xd8, // xor ax, ax; mov ds, ax
-		0xbe, 0x14, 0x7c, // mov si, 0x7c14: the line, which follows this code
-		0xba, 0xf8, 0x03, // mov dx, 0x3f8: COM1
-		0xb9, byte(len(line)), 0, // mov cx, length
-		0xf3, 0x6e, // rep outsb
-		0xf4, 0xeb, 0xfd, // hlt, and jump back to it
-	})
-	copy(disk[n:], line)
-	disk[510], disk[511] = 0x55, 0xaa
-	return disk
+// uploadTestGuest creates an image of the built-in guest.
+func (a *app) uploadTestGuest(ctx context.Context, name string) error {
+	dir, err := os.MkdirTemp("", name)
+	if err != nil {
+		return fmt.Errorf("%w; set TMPDIR to a writable directory", err)
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	file := filepath.Join(dir, "disk.raw")
+	if err := os.WriteFile(file, testguest.Image(), 0o600); err != nil {
+		return err
+	}
+	return a.runStep(ctx, "image", "create", name, "--file", file, "--format", "raw")
+}
+
+// runStep is smokeStep for callers that need only the failure.
+func (a *app) runStep(ctx context.Context, args ...string) error {
+	c, _ := a.smokeStep(ctx, "", "", args...)
+	if c.State != checkOK {
+		return errors.New(strings.TrimPrefix(c.Detail, "error: "))
+	}
+	return nil
 }
 
 // smokeTest runs the commands with which a user would boot a VM. It cleans up after a failure and after Ctrl-C too.
 func (a *app) smokeTest(ctx context.Context) (checks []check) {
 	name := "smoke-" + strings.ToLower(rand.Text()[:10])
-	dir, err := os.MkdirTemp("", name)
-	file := filepath.Join(dir, "disk.raw")
-	if err == nil {
-		defer func() { _ = os.RemoveAll(dir) }()
-		err = os.WriteFile(file, smokeDisk(), 0o600)
-	}
-	if err != nil {
-		return []check{{Name: "smoke", State: checkFailed, Detail: err.Error(), Next: "set TMPDIR to a writable directory"}}
-	}
+	const again = "fix the cause, and run debvisor doctor --smoke again"
 	step := func(title, done string, args ...string) bool {
 		c, _ := a.smokeStep(ctx, title, done, args...)
 		if c.State == checkFailed {
-			c.Next = "fix the cause, and run debvisor doctor --smoke again"
+			c.Next = again
 		}
 		checks = append(checks, c)
 		return c.State == checkOK
@@ -68,12 +66,13 @@ func (a *app) smokeTest(ctx context.Context) (checks []check) {
 		}
 	}
 	defer remove("image")
-	if !step("upload", "image "+name+" is uploaded", "image", "create", name, "--file", file, "--format", "raw") {
-		return checks
+	if err := a.uploadTestGuest(ctx, name); err != nil {
+		return []check{{Name: "smoke: upload", State: checkFailed, Detail: err.Error(), Next: again}}
 	}
+	checks = append(checks, check{Name: "smoke: upload", State: checkOK, Detail: "image " + name + " is uploaded"})
 	defer remove("vm", "--purge")
 	if step("start", "", "vm", "create", name, "--image", name, "--cpus", "1", "--memory", "64MiB", "--timeout", smokeWait) {
-		step("boot", "the guest wrote to its serial console", "vm", "console", name, "--replay", "--no-input", "--until", smokeReady,
+		step("boot", "the guest wrote to its serial console", "vm", "console", name, "--replay", "--no-input", "--until", testguest.Ready,
 			"--timeout", smokeWait)
 	}
 	return checks

@@ -9,6 +9,7 @@
   import Certificates from './Certificates.svelte'
   import Join from './Join.svelte'
   import Members from './Members.svelte'
+  import Power from './Power.svelte'
   import Settings from './Settings.svelte'
 
   let { tab = '' }: { tab?: string } = $props()
@@ -19,6 +20,7 @@
     { id: 'certificates', title: t.certificates },
     { id: 'settings', title: t.settings },
     { id: 'backup', title: t.backup.tab },
+    { id: 'power', title: t.power.tab },
     { id: 'history', title: parts.history.title },
   ]
 </script>
@@ -33,6 +35,8 @@
     <Settings />
   {:else if tab === 'backup'}
     <Backup />
+  {:else if tab === 'power'}
+    <Power />
   {:else if tab === 'history'}
     <Card><History kind="config" name="cluster" /></Card>
   {:else}

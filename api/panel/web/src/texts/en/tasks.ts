@@ -51,6 +51,7 @@ export default {
     'vm.standby_sync': 'Sync standby',
     'vm.standby_promote': 'Promote standby',
     'vm.fence': 'Fence host from storage',
+    'node.fence_test': 'Test watchdog',
     'node.power': 'BMC power command',
     'vm.adopt': 'Adopt VM',
     'node.renew': 'Renew certificate',
