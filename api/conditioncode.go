@@ -40,6 +40,8 @@ const (
 	EventForwardFailed       = "forward_failed"
 	EventAPIAddressFailed    = "api_address_failed"
 	EventOverlayBroken       = "overlay_broken"
+	EventClusterLinkDown     = "cluster_link_down"
+	EventBalancingBlocked    = "balancing_blocked"
 	EventBridgeMissing       = "bridge_missing"
 	EventFirewallUnavailable = "firewall_unavailable"
 	EventDNSNotServed        = "dns_not_served"
@@ -163,6 +165,8 @@ var conditionCodes = []ConditionCode{
 	{EventAppFailing, SeverityWarning, time.Minute, 3, "", "The upgrade of an app was aborted, or one of its VMs or volumes is missing."},
 	{EventImageMissing, SeverityWarning, 15 * time.Minute, 4, "", "No node has the file of an image that cannot be downloaded."},
 	{EventBridgeMissing, SeverityWarning, 15 * time.Minute, 4, "", "A node lacks the bridge of a network, so VMs have no uplink there."},
+	{EventClusterLinkDown, SeverityWarning, time.Minute, 4, "", "The primary or the fallback link of a node does not work."},
+	{EventBalancingBlocked, SeverityInfo, 15 * time.Minute, 4, "", "Automatic balancing lacks metrics, or cannot relieve a node."},
 	{EventFirewallUnavailable, SeverityCritical, time.Minute, 4, "", "The node of a VM cannot apply its firewall."},
 	{EventVMsFailedOver, SeverityWarning, 0, 4, "", "A node was lost, and its VMs were restarted elsewhere or are still down."},
 	{EventComplianceViolated, SeverityInfo, 15 * time.Minute, 4, "", "VMs violate a compliance rule."},

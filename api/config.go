@@ -78,6 +78,16 @@ type Config struct {
 	// when a migration slows a busy guest down: maintenance (default: drains, rebalancing, updates), always or never
 	MigrationThrottle string `json:"migration_throttle,omitzero" since:"4"`
 
+	// subnet of a second link between the nodes, for when their cluster addresses fail, e.g. 10.8.0.0/24
+	FallbackNetwork string `json:"fallback_network,omitzero" since:"4"`
+
+	// automatic balancing by measured load: off (default) or auto
+	Balance string `json:"balance,omitzero" since:"4"`
+	// CPU or memory usage from which automatic balancing relieves a node; 0 means 70
+	BalanceThresholdPercent int `json:"balance_threshold_percent,omitzero" since:"4"`
+	// how long that usage must last before each automatic migration; 0 means 15 minutes
+	BalanceAfter time.Duration `json:"balance_after_ns,omitzero" since:"4"`
+
 	// addresses that forwards may use, in a subnet that the nodes share, e.g. 192.0.2.50-192.0.2.99
 	FloatingRanges []string `json:"floating_ranges,omitzero" since:"3"`
 	// ports that forwards may open on every node, e.g. 20000-29999; empty: none
@@ -143,6 +153,8 @@ func (c *Config) Validate() error {
 	c.checkAccess(&p)
 	c.checkMigration(&p)
 	c.checkConvergence(&p)
+	c.checkFallbackNetwork(&p)
+	c.checkBalancing(&p)
 	c.checkForwarding(&p)
 	checkNames(&p, "dns_nodes", c.DNSNodes, DNSListMax)
 	return p.err()

@@ -85,6 +85,8 @@ type Instance struct {
 	Migration     *Migration `json:"migration,omitzero"`      // set during a migration
 	MigrationNote string     `json:"migration_note,omitzero"` // why the last migration was aborted; cleared by a successful one
 
+	Balanced *AutomaticMove `json:"balanced,omitzero" since:"4"` // last migration that automatic balancing started
+
 	SnapshotSlot time.Time  `json:"snapshot_slot,omitzero"` // last slot of the VM's schedule of snapshots that fired
 	GuestCall    *GuestCall `json:"guest_call,omitzero"`    // last guest agent call
 }

@@ -49,6 +49,8 @@ type Node struct {
 	Hardware NodeHardware `json:"hardware,omitzero" since:"2"`
 
 	Resources NodeResources `json:"resources,omitzero" since:"3"`
+
+	FallbackAddress string `json:"fallback_address,omitzero" since:"4"` // IP:port in the cluster's fallback network
 }
 
 // HypervisorInfo describes a node's hypervisor and hardware.

@@ -16,9 +16,10 @@ const RisksMax = 200
 
 // Risk is a protection that a change ends, a condition that it makes fail, or both.
 type Risk struct {
-	Kind       string `json:"kind"`
-	Key        string `json:"key"`
-	Protection string `json:"protection,omitzero"` // backups, replication, standby, ha, snapshots, forward, alert_route or connection
-	Condition  string `json:"condition,omitzero"`  // its code
-	Text       string `json:"text"`                // also a warning among the plan's notes
+	Kind string `json:"kind"`
+	Key  string `json:"key"`
+	// backups, replication, standby, ha, snapshots, forward, alert_route, connection or fallback_link
+	Protection string `json:"protection,omitzero"`
+	Condition  string `json:"condition,omitzero"` // its code
+	Text       string `json:"text"`               // also a warning among the plan's notes
 }

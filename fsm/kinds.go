@@ -187,6 +187,7 @@ func transitions() []erasable {
 		BeginMigration, CommitMigration, AbortMigration, PauseInstance, ResumeInstance, GuardInstance,
 		ReportReplica, CheckReplica, SizeReplica, MoveVolume, ForgetReplica,
 		MakeImage, ImportImage, AdoptVM,
+		ReportFallback, BalanceInstance,
 		SubmitTask, DispatchTask, ReportTask, ReleaseTask, FinishTask, CancelTask, ExpireTask, TrimTasks,
 		ReportSnapshot, RestoreSnapshot, ForgetSnapshot, DueSnapshot, NoteGuestCall,
 		NoteAccess, RecordCheckpoint,

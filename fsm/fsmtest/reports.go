@@ -98,6 +98,10 @@ func nodeMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.ReportNode.Op():   (*Generator).reportNode,
 		fsm.RenewNodes.Op():   (*Generator).renew,
 		fsm.ExpireNode.Op():   (*Generator).expire,
+
+		fsm.ReportFallback.Op():  (*Generator).reportFallback,
+		fsm.BalanceInstance.Op(): (*Generator).balanceInstance,
+
 		fsm.ConfirmOffNode.Op(): func(g *Generator) fsm.Entry {
 			name, epoch := g.liveNode()
 			in := fsm.NodeConfirmOff{Node: name, Epoch: epoch, Reason: g.text()}

@@ -7,7 +7,8 @@ func clusterHints() map[string]kindHints {
 		"config": {summary: "Settings of the whole cluster. An empty field uses its default.",
 			common: "api_address placement_strategy cpu_overcommit memory_overcommit memory_reserve_bytes cpu_baseline",
 			sections: []section{
-				{"High availability", "voters failover_off"},
+				{"High availability", "voters failover_off fallback_network"},
+				{"Automatic balancing", "balance balance_threshold_percent balance_after_ns"},
 				{"Migration", "migration_network migration_compression migration_connections moves_per_node " +
 					"migration_downtime_limit_ns migration_throttle"},
 				{"Networking", "floating_ranges forward_ports nat_allow dns_nodes"},
@@ -27,6 +28,8 @@ func clusterHints() map[string]kindHints {
 				"address_rate":      {label: "Rate limit per address"},
 				"user_rate":         {label: "Rate limit per user"},
 				"key_rate":          {label: "Rate limit per API key"},
+
+				"balance_threshold_percent": {label: "Balancing threshold (%)"},
 			}},
 		"board": {summary: "A BMC powers a node on and off, and fences it after a failure.",
 			common: "driver address user secret fingerprint manual", fields: fieldHints{

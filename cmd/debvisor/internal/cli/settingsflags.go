@@ -108,6 +108,10 @@ migration_compression compression of migration traffic: none (default) or zstd
 migration_network subnet for migrations and other bulk copies, e.g. 10.9.0.0/24 (default: the cluster addresses)
 migration_downtime_limit maximum downtime that live migrations aim for, also in drains (default 300ms)
 migration_throttle when migrations throttle a busy guest: maintenance (default), always or never
+fallback_network subnet of a second link between the nodes, e.g. 10.8.0.0/24 (default: none)
+balance automatic balancing by measured load: off (default) or auto
+balance_threshold_percent CPU or memory usage from which automatic balancing relieves a node (default 70)
+balance_after how long a node must be overloaded before each automatic migration (default 15m)
 pool_warn_percent pool usage that raises a warning (default 80)
 pool_full_percent pool usage that counts as nearly full (default 90)
 voters number of voters: 1, 3, 5 or 7 (default: as many as possible)

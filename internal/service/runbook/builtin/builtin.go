@@ -62,6 +62,8 @@ var builtins = []struct{ rule, command, advice string }{
 	{"forward-failed", "forward show NAME", "Check that the VM runs on a NAT network, and that nothing else uses the address or port."},
 	{"api-address-failed", "cluster show", "Check that every voter is on the network of the cluster address."},
 	{"overlay-broken", "health", "Check the firewalls and the MTU between the nodes."},
+	{"cluster-link-down", "health node/NAME", "Check the cable, switch, address and firewall of the link that is named."},
+	{"balancing-blocked", "health", "Migrate or resize VMs of the overloaded node, or repair the node without metrics."},
 	{"bridge-missing", "network show NAME", "Correct the name of the bridge, or create the bridge on the hosts."},
 	{"firewall-unavailable", "health vm/NAME", "Install nftables and load nf_conntrack_bridge on the VM's host, or migrate the VM."},
 	{"dns-not-served", "dns status NAME", "Check dns_listen on the nodes, and that no other program uses the port."},
