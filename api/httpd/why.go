@@ -273,6 +273,8 @@ func (s *story) instance(r *api.Record, c *api.Change) {
 		s.add(r, "started migrating from %s to %s (task %s): %s", is.Owner, is.Migration.To, is.Migration.Task, summaryOf(is.Migration.Decision))
 	case is.Migration == nil && was.Migration != nil && is.Owner == was.Owner:
 		s.add(r, "stays on %s: %s", is.Owner, cmp.Or(is.MigrationNote, "the migration to "+was.Migration.To+" was aborted"))
+	case is.Balanced != nil && (was.Balanced == nil || was.Balanced.Task != is.Balanced.Task):
+		s.add(r, "automatic balancing chose to migrate it to %s", is.Balanced.To)
 	case is.Pause != nil && was.Pause == nil:
 		s.add(r, "a pause was requested %s", service.ByText(r))
 	case is.ReportedAt.Equal(was.ReportedAt) && (is.Pause == nil && was.Pause != nil || is.Resuming && !was.Resuming):

@@ -55,6 +55,9 @@ func (t *tasks) routeMigration(s *survey, task *api.Task) route {
 		awaitStandby(s, task, vm, d.Node, step)
 		return route{wait: true}
 	}
+	if move := i.Balanced; move != nil && move.Task == task.Name {
+		d.Summary = "automatic balancing: " + move.Reason
+	}
 	out.decision = &d
 	return out
 }

@@ -43,7 +43,7 @@ func (d *Daemon) Service() daemon.Service {
 			c.Consoles = d.Consoles()
 			c.Redeem = d.redeemTicket
 			c.Guests = d.Guests()
-			c.Stats = nodeStatistics{d.node}
+			c.Stats = d.Stats()
 			c.Power = nodeStatistics{d.node}.power
 			c.Foreign = d.foreignDomains
 			c.Adoption = d.adoption
@@ -54,6 +54,9 @@ func (d *Daemon) Service() daemon.Service {
 	}
 	return s
 }
+
+// Stats reads the current metrics of any node.
+func (d *Daemon) Stats() httpd.Stats { return nodeStatistics{d.node} }
 
 // Consoles reaches the console of a VM on any node.
 func (d *Daemon) Consoles() httpd.Consoles { return consoles{d} }
