@@ -91,6 +91,8 @@ type Config struct {
 	Network    plugins.Network
 	// OverlayAddress returns this node's end of the tunnels between nodes; nil: it has none.
 	OverlayAddress func(context.Context) (netip.Addr, error)
+	// PrimaryLinkWorks is false if this node reaches the others only through its fallback link; nil: it has none.
+	PrimaryLinkWorks func(context.Context) bool
 	// GuestDNS starts to answer a network's guests for their hosted zones, and returns where; nil: no zone is forwarded.
 	GuestDNS func(*fsm.View, *api.Network) plugins.DNSForwarding
 

@@ -164,12 +164,16 @@ func (a *Agent) ensureOnTrial(ctx context.Context, key string, spec plugins.Netw
 // try makes a network that needs a trial, and ends the trial: with that verdict
 // unless this node still reaches the leader.
 func (a *Agent) try(ctx context.Context, key string, spec plugins.NetworkSpec, otherwise plugins.Verdict) (kept bool, err error) {
+	hadPrimary := a.config.PrimaryLinkWorks != nil && a.config.PrimaryLinkWorks(ctx)
 	needed, err := a.config.Network.Ensure(ctx, spec, true)
 	if err != nil || !needed {
 		return err == nil, err
 	}
 	a.log.Info("testing network change", "network", key, "bridge", spec.Bridge)
 	kept = a.staysReachable(ctx)
+	if kept && hadPrimary { // the fallback link would hide the damage
+		kept = a.config.PrimaryLinkWorks(ctx)
+	}
 	if ctx.Err() != nil {
 		return false, ctx.Err() // the next process takes it back, and tries again
 	}

@@ -136,6 +136,22 @@ func TestATrialEndsInTimeWhateverHangs(t *testing.T) {
 	}
 }
 
+func TestANetworkThatCutsOnlyThePrimaryLinkIsRolledBack(t *testing.T) {
+	t.Parallel()
+	var cut atomic.Bool
+	h := one(t, func(h *host) {
+		h.timings.TrialHold = time.Millisecond
+		h.change = func(c *agent.Config) { c.PrimaryLinkWorks = func(context.Context) bool { return !cut.Load() } }
+	})
+	v := natNetwork(t, h)
+	h.network.CutWhenTried(cut.Store)
+	h.create(v)
+	h.until("the network is rolled back", func(view *fsm.View) bool {
+		problems := fsm.Nodes.Get(view, h.name).Network.Problems
+		return len(problems) == 1 && strings.Contains(problems[0].Reason, "rolled back")
+	})
+}
+
 // dyingServers is a network whose DHCP servers keep exiting while failing is set.
 type dyingServers struct {
 	plugins.Network

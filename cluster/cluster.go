@@ -184,6 +184,9 @@ type Server struct {
 	http, gossip, tunnel *protocol
 	node, join           *grpc.Server
 
+	echo       *protocol  // probes of the links
+	savedLinks savedLinks // of openLinks, then of followLinks
+
 	state   *fsm.FSM
 	machine *machine
 	journal *journal.Journal
@@ -333,6 +336,7 @@ func (s *Server) openPort() error {
 	s.tunnel = s.mux.listen(ProtocolTunnel)
 	s.dialer = &dialer{trust: s.trust, cert: s.cert.Load, good: s.admitCertificate, tcp: s.cfg.Dial}
 	s.peers = &clients{dial: s.DialNode, byID: map[string]*grpc.ClientConn{}}
+	s.openLinks()
 	return nil
 }
 
@@ -444,7 +448,7 @@ func (s *Server) serve() {
 func (s *Server) background() {
 	for _, loop := range []func(context.Context){
 		s.followLeadership, s.renewCertificate, s.recordCertificate, s.watchRemoval, s.fillJournal, s.compact, s.watchSeals, s.compareStates, s.trimJournal, s.signJournal,
-		s.keepVoters, s.watchSpace,
+		s.keepVoters, s.watchSpace, s.followLinks, s.answerProbes,
 	} {
 		s.wait.Go(func() { loop(s.ctx) })
 	}

@@ -35,6 +35,7 @@ const (
 	fileRestoring = "restoring"       // a restore that was begun; gone when it is done
 	fileSpool     = "restoring.state" // the state of its backup, until that is verified
 	fileGossip    = "gossip.json"     // the last known keys of the gossip packets
+	fileLinks     = "links.json"      // the last known fallback addresses of the other nodes
 	fileUnlogged  = "unlogged.json"   // certificates that the audit log does not have yet
 	fileStable    = "raft-stable.db"  // votes and terms
 	fileLogBolt   = "raft-log.db"

@@ -43,7 +43,7 @@ const (
 
 // nodeProtocols demand the certificate of a node.
 func nodeProtocols() []string {
-	return []string{ProtocolRPC, ProtocolRaft, ProtocolGossip, ProtocolTunnel}
+	return []string{ProtocolRPC, ProtocolRaft, ProtocolGossip, ProtocolTunnel, protocolLink}
 }
 
 // mux is the one TCP port: it ends TLS and hands each connection to the

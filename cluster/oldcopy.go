@@ -80,7 +80,7 @@ func (s *Server) refuseOldCopy(last uint64) error {
 		addresses[string(m.ID)] = string(m.Address)
 	}
 	asked := &clients{byID: map[string]*grpc.ClientConn{}, dial: func(ctx context.Context, id, proto string) (net.Conn, error) {
-		return s.dialer.dial(ctx, id, addresses[id], proto)
+		return s.dialer.dialRouted(ctx, id, addresses[id], proto)
 	}}
 	defer asked.close()
 	type answer struct {

@@ -78,7 +78,7 @@ func (o *opener) begin(voters []Peer) {
 		if at < 0 {
 			return nil, fmt.Errorf("node %s is not a voter", id)
 		}
-		return s.dialer.dial(ctx, id, voters[at].Address, proto)
+		return s.dialer.dialRouted(ctx, id, voters[at].Address, proto)
 	}}
 	for _, p := range voters {
 		opening.Voters = append(opening.Voters, p.ID)

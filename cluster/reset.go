@@ -14,7 +14,7 @@ import (
 // an interrupted reset must not leave a node that starts without its votes.
 func membershipFiles() []string {
 	return []string{fileIdentity, filePending, fileJoining, fileRestoring, fileSpool, fileCA, fileCert, fileKey, fileSeals, fileGossip,
-		fileUnlogged, fileStable, fileLogBolt, dirLogWAL, dirSnapshots, fileJournal}
+		fileLinks, fileUnlogged, fileStable, fileLogBolt, dirLogWAL, dirSnapshots, fileJournal}
 }
 
 // Reset moves the identity, keys, Raft log and journal of a node, and the entries named in also, into a new

@@ -104,6 +104,9 @@ func (s *Server) stopRaft() error {
 // release closes what open opened, as far as it came.
 func (s *Server) release() error {
 	var errs []error
+	if s.dialer != nil {
+		s.Links().Close()
+	}
 	if s.mux != nil {
 		s.mux.close()
 	} else if s.cfg.Listener != nil {

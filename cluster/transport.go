@@ -20,6 +20,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/rpc"
+	"github.com/debvisor/debvisor/internal/service/link/lib/linkwatch"
 )
 
 const (
@@ -36,6 +37,7 @@ type dialer struct {
 	cert  func() *tls.Certificate
 	good  func(serial string) error // refuses revoked certificates
 	tcp   tcpDialer
+	links *linkwatch.Monitor
 }
 
 // tcpDialer opens a connection that nothing secures yet.
@@ -93,7 +95,7 @@ func (d *dialer) dialAny(ctx context.Context, id string, addresses []string, pro
 	answers := make(chan answer, len(addresses))
 	for _, address := range addresses {
 		go func() { // waited for below
-			conn, err := d.dial(ctx, id, address, proto)
+			conn, err := d.dialRouted(ctx, id, address, proto)
 			answers <- answer{conn, err}
 		}()
 	}
@@ -245,7 +247,7 @@ func (t *transport) AppendEntries(id raft.ServerID, listed raft.ServerAddress, i
 
 // send is one try, of at most raftTimeout once it is connected.
 func (t *transport) send(id raft.ServerID, listed raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
-	return t.NetworkTransport.AppendEntries(id, t.whereTo(id, listed), in, out)
+	return pastSwitch(func() error { return t.NetworkTransport.AppendEntries(id, t.whereTo(id, listed), in, out) })
 }
 
 // RequestVote implements raft.Transport.
@@ -265,12 +267,12 @@ func (t *transport) RequestPreVote(id raft.ServerID, listed raft.ServerAddress, 
 // closed since the last election. Raft counts one that fails as refused, and loses the round;
 // a voter that is asked twice answers the same.
 func pastDead(ask func() error) error {
-	err := ask()
+	err := pastSwitch(ask)
 	for range raftPool {
 		if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
 			break
 		}
-		err = ask()
+		err = pastSwitch(ask)
 	}
 	return err
 }
@@ -282,7 +284,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, listed raft.ServerAddress,
 
 // TimeoutNow implements raft.Transport.
 func (t *transport) TimeoutNow(id raft.ServerID, listed raft.ServerAddress, in *raft.TimeoutNowRequest, out *raft.TimeoutNowResponse) error {
-	return t.NetworkTransport.TimeoutNow(id, t.whereTo(id, listed), in, out)
+	return pastSwitch(func() error { return t.NetworkTransport.TimeoutNow(id, t.whereTo(id, listed), in, out) })
 }
 
 // Consumer implements raft.Transport.

@@ -41,6 +41,8 @@ type Config struct {
 	Previews *Previews
 	// Authorize returns why a configuration must not change this node. It may be nil.
 	Authorize func(view *fsm.View, config string) error
+	// PrimaryLinkWorks is false if this node reaches the others only through its fallback link; nil: it has none.
+	PrimaryLinkWorks func(context.Context) bool
 }
 
 // New returns the service.
@@ -103,6 +105,8 @@ type loop struct {
 	scans   map[string]scan  // by the ID of the state
 	stalls  map[string]stall // by the ID of the state
 	backoff time.Duration
+
+	primaryWasDown bool // before the current helper started
 }
 
 // stall is an attempt that waits for a secret.
@@ -324,11 +328,16 @@ func (l *loop) scan(ctx context.Context, s *api.HostState, rec *record, asked ui
 
 // call runs a helper to its end.
 func (l *loop) call(ctx context.Context, req request) error {
+	l.primaryWasDown = l.primaryDown(ctx)
 	command := l.command(req)
 	if err := l.Runner.Start(ctx, command); err != nil {
 		return err
 	}
 	return l.follow(ctx, command.ID)
+}
+
+func (l *loop) primaryDown(ctx context.Context) bool {
+	return l.PrimaryLinkWorks != nil && !l.PrimaryLinkWorks(ctx)
 }
 
 // follow carries signals between a helper and the cluster until the helper ends.
@@ -363,6 +372,9 @@ func (l *loop) relay(ctx context.Context) error {
 			continue
 		}
 		if s.Begun() && s.State != asked.State {
+			if !l.primaryWasDown && l.primaryDown(ctx) { // the fallback link must not confirm such a change
+				return errors.New("the change has cut the primary link")
+			}
 			in := fsm.HostReport{State: asked.State}
 			_, network := api.HostNetworkNode(s.Config)
 			if network && fsm.IsOnlyVoter(l.node.State().Read(), s.Node) {

@@ -72,6 +72,8 @@ type Config struct {
 	Streams net.Listener
 	// Dial opens an authenticated stream to the node at an address.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// Route returns the address to use now for the node with this ID and advertised address; nil: always that one.
+	Route func(id, address string) string
 	// Known reports whether an ID is a node of the cluster. Others are ignored,
 	// however many somebody invents.
 	Known  func(id string) bool
@@ -100,6 +102,9 @@ type Gossip struct {
 func Start(cfg Config) (*Gossip, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
+	}
+	if cfg.Route == nil {
+		cfg.Route = func(_, address string) string { return address }
 	}
 	meta, err := encodeMeta(cfg.Meta)
 	if err != nil {

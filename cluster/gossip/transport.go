@@ -110,7 +110,7 @@ func (t *transport) WriteTo(b []byte, address string) (time.Time, error) {
 
 // WriteToAddress implements memberlist.NodeAwareTransport.
 func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
-	return t.WriteTo(b, to.Addr)
+	return t.WriteTo(b, t.cfg.Route(to.Name, to.Addr))
 }
 
 // PacketCh implements memberlist.Transport.
@@ -125,7 +125,7 @@ func (t *transport) DialTimeout(address string, timeout time.Duration) (net.Conn
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	return t.DialTimeout(to.Addr, timeout)
+	return t.DialTimeout(t.cfg.Route(to.Name, to.Addr), timeout)
 }
 
 // StreamCh implements memberlist.Transport.

@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/link/lib/linkwatch"
 )
 
 // Service is the name of the tunnel service for leases: a line with a renewal each way, many times.
@@ -156,7 +157,7 @@ type Route struct {
 // that may not have the node yet.
 func NewRoute(dial func(ctx context.Context, id, proto string) (net.Conn, error), id string) *Route {
 	r := &Route{dial: func(ctx context.Context) (net.Conn, error) {
-		conn, err := dial(ctx, id, cluster.ProtocolTunnel)
+		conn, err := dial(linkwatch.Control(ctx), id, cluster.ProtocolTunnel)
 		if err != nil {
 			return nil, err
 		}

@@ -44,6 +44,9 @@ type HostReport struct {
 	Overlay *OverlayReport `json:"overlay,omitzero"` // nil: it has sent no probes
 	DNS     *DNSReport     `json:"dns,omitzero"`     // nil: it has no dns_listen
 
+	Links   *LinkReport    `json:"links,omitzero"`   // nil: the cluster has no fallback network
+	Balance *BalanceReport `json:"balance,omitzero"` // nil: it is not the leader, or balancing is off
+
 	AuditLog *AuditLogReport `json:"audit_log,omitzero"` // nil: not measured yet
 
 	Panics panics.Report `json:"panics,omitzero"`

@@ -47,7 +47,7 @@ func IsClusterPort(view *fsm.View, to netip.AddrPort) bool {
 		if port != strconv.Itoa(int(to.Port())) {
 			continue
 		}
-		if is(host) || is(node.Network.OverlayAddress) {
+		if is(host) || is(node.Network.OverlayAddress) || node.FallbackAddress == to.String() {
 			return true
 		}
 		samePort = true

@@ -15,6 +15,7 @@ import (
 // New returns the host configuration service. It adds the cluster's secrets to host.
 func New(node daemon.Node, host hostconfig.Config) daemon.Service {
 	host.Secret = node.Cluster.HostSecret
+	host.PrimaryLinkWorks = node.Cluster.Links().PrimaryWorks
 	host.Authorize = func(view *fsm.View, config string) error {
 		return rules.CheckNode(node.API(), view, api.KindHostConfig, fsm.HostConfigs.Object(view, config), node.Name)
 	}
