@@ -230,7 +230,7 @@ soak: setup-lab build guest build/tier ## run the long fault tests, SOAKTIME (1h
 
 prove: setup-lab build guest build/tier ## run the failover trials and print their figures
 	DEBVISOR_SOAK_HOURS=400 DEBVISOR_PLUGS=10 DEBVISOR_REAL_PLUGS=10 DEBVISOR_REAL_OTHERS=10 DEBVISOR_REAL_LEADERS=30 \
-	DEBVISOR_OFFS=5 DEBVISOR_KILLS=30 DEBVISOR_PAUSES=30 $(TIER) prove
+	DEBVISOR_OFFS=5 DEBVISOR_KILLS=30 DEBVISOR_PAUSES=30 DEBVISOR_LINK_CUTS=20 $(TIER) prove
 
 generate: check-go $(WEB)/node_modules/.package-lock.json ## write the references in docs, Go from the .proto files, and the types of the panel
 	go run ./e2e/gen

@@ -41,6 +41,8 @@ func promises() []promise {
 		updatePromises(),
 		summaryPromises(),
 		networkPromises(),
+		linkPromises(),
+		balancePromises(),
 		nodeSupportPromises(),
 		adoptionPromises(),
 		standbyPromises(),

@@ -123,6 +123,7 @@ var tiers = map[string][]step{
 		long("virtual", "./cluster", "Virtual|PlantedBugs|PowerLoss|AllVotersMayMove|AMachineJoinsWhereANodeWas"),
 		long("hosts", "./e2e/cluster", "BadDisksLoseNothing|FailoverInFigures|HTTPIsLinearizable|WallClocksThatJump|"+
 			"VMsAreManagedWithoutAMajority|AClusterThatLostItsMajorityIsRecovered|HostsAreSupervised|GossipDecidesNothing|"+
+			"EitherLinkMayFail|FallbackLinkSurvives|"+
 			"BoardsBringVMsBack|RealGuestsFailOver|StorageShutsARealGuestOut|GuestsUnderTheLeaseMove|RealGuestMigrates"),
 	},
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/assistant"
 	"github.com/debvisor/debvisor/internal/service/audit"
 	"github.com/debvisor/debvisor/internal/service/backup"
+	"github.com/debvisor/debvisor/internal/service/balance"
 	"github.com/debvisor/debvisor/internal/service/bmc"
 	"github.com/debvisor/debvisor/internal/service/certificate"
 	"github.com/debvisor/debvisor/internal/service/compliance"
@@ -30,6 +31,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/job"
 	"github.com/debvisor/debvisor/internal/service/ldap"
 	"github.com/debvisor/debvisor/internal/service/license"
+	"github.com/debvisor/debvisor/internal/service/link"
 	"github.com/debvisor/debvisor/internal/service/network"
 	"github.com/debvisor/debvisor/internal/service/oidc"
 	"github.com/debvisor/debvisor/internal/service/owner"
@@ -72,6 +74,8 @@ func Services() service.List {
 		ha.Service(),
 		standby.Service(),
 		network.Service(),
+		link.Service(),
+		balance.Service(),
 		alert.Service(),
 		certificate.Service(),
 		device.Service(),

@@ -94,6 +94,7 @@ func (g *gossiper) start(ctx context.Context, keys [][]byte) (*gossip.Gossip, er
 	return gossip.Start(gossip.Config{
 		ID: self.ID, Meta: gossip.Meta{Name: self.Name, Version: g.version}, Advertise: address, Keys: keys,
 		Streams: g.server.Gossip(),
+		Route:   g.server.Links().Address,
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return g.server.DialAddress(ctx, address, cluster.ProtocolGossip)
 		},

@@ -15,6 +15,7 @@ import (
 	assistantdaemon "github.com/debvisor/debvisor/internal/service/assistant/daemon"
 	auditdaemon "github.com/debvisor/debvisor/internal/service/audit/daemon"
 	backupdaemon "github.com/debvisor/debvisor/internal/service/backup/daemon"
+	balancedaemon "github.com/debvisor/debvisor/internal/service/balance/daemon"
 	bmcdaemon "github.com/debvisor/debvisor/internal/service/bmc/daemon"
 	certificatedaemon "github.com/debvisor/debvisor/internal/service/certificate/daemon"
 	compliancedaemon "github.com/debvisor/debvisor/internal/service/compliance/daemon"
@@ -31,6 +32,7 @@ import (
 	imagedaemon "github.com/debvisor/debvisor/internal/service/image/daemon"
 	jobdaemon "github.com/debvisor/debvisor/internal/service/job/daemon"
 	licensedaemon "github.com/debvisor/debvisor/internal/service/license/daemon"
+	linkdaemon "github.com/debvisor/debvisor/internal/service/link/daemon"
 	migrationdaemon "github.com/debvisor/debvisor/internal/service/migration/daemon"
 	networkdaemon "github.com/debvisor/debvisor/internal/service/network/daemon"
 	ownerdaemon "github.com/debvisor/debvisor/internal/service/owner/daemon"
@@ -73,6 +75,8 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	metrics := historydaemon.New(self, historydaemon.Config{HostReadings: costs.Meter.Readings, Passive: disabled(config.MonitoringStack)})
 	programs := plugindaemon.New(self, plugindaemon.Config{Dir: config.PluginDir, User: config.PluginUser, History: metrics.Series})
 	vms := vmdaemon.New(self, vmdaemon.Config{CheckConsole: n.checkConsole, Power: costs.Meter.Current, Witness: config.Witness})
+	links := linkdaemon.New(self)
+	balancer := balancedaemon.New(vms.Stats(), pictureOf)
 	backups := backupdaemon.New(self, backupdaemon.Config{
 		Guests: vms.Guests(), Secrets: secrets, PeerStore: recoverydaemon.PeerStore(regions), Shutdown: n.stopping,
 		Systemd: n.process.Env("NOTIFY_SOCKET") != ""})
@@ -84,7 +88,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		images.Service(),
 		feeds.Service(),
 		forwards.Service(),
-		networks.Service(),
+		networks.Service(), links.Service(),
 		dns.Service(),
 		dnsdaemon.ForGuests(self, dnsdaemon.GuestConfig{Simulated: simulated, Namespace: namespace}),
 		secrets.Service(),
@@ -92,7 +96,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		costs.Service(),
 		metrics.Service(),
 		programs.Service(),
-		vms.Service(),
+		vms.Service(), balancer.Service(),
 		backups.Service(),
 		n.ldap.Service(), n.oidc.Service(), destinationdaemon.New(self, simulated),
 		alertdaemon.New(self, alertdaemon.Config{Metrics: metrics.Series, SendToPlugin: programs.SendAlert}),
@@ -106,7 +110,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		compliancedaemon.New(self, history{n.server.Journal(), n.server}),
 		devicedaemon.New(self),
 		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report, Overlay: networks.Report, DNS: dns.Report,
-			Secrets:  secrets.Report,
+			Secrets: secrets.Report, Links: links.Report, Balance: balancer.Report,
 			AuditLog: auditLog.Report, Members: n.seenMembers, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: simulated}),
 		importdaemon.New(self),
 		jobdaemon.New(self, jobdaemon.Config{Runner: n.hostRunner(), Guests: n.guestCommands, Plugins: programs.Host}),

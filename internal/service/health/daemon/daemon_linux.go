@@ -34,6 +34,8 @@ var (
 
 // Config holds the settings and dependencies of the service.
 type Config struct {
+	Balance      func() *service.BalanceReport  // the leader's last round of balancing; may be nil
+	Links        func() *service.LinkReport     // this node's two cluster links; may be nil
 	AuditLog     func() *service.AuditLogReport // its last measurement
 	DNS          func() *service.DNSReport      // this node's name server; may be nil
 	Forwarding   func(*service.HostReport)      // adds forwards and the cluster address; may be nil

@@ -21,6 +21,12 @@ func (d *reporter) serveHost(ctx context.Context, _ nodecall.Caller, _ nodecall.
 	if d.config.Forwarding != nil {
 		d.config.Forwarding(&report)
 	}
+	if d.config.Links != nil {
+		report.Links = d.config.Links()
+	}
+	if d.config.Balance != nil {
+		report.Balance = d.config.Balance()
+	}
 	if d.config.Secrets != nil {
 		report.Secrets = d.config.Secrets()
 	}

@@ -148,6 +148,7 @@
               { name: t.role, value: roleOf(node) },
               { name: t.version, value: node.version },
               { name: t.address, value: node.address },
+              { name: t.fallbackAddress, value: node.fallback_address, hidden: !node.fallback_address },
               { name: t.zone, value: node.zone, hidden: !node.zone },
               { name: t.cpu, value: node.capacity?.cpus },
               { name: t.memory, value: bytes(node.capacity?.memory_bytes) },

@@ -16,6 +16,7 @@ export default {
   silence: (time: string, profile: string) => `after ${time} without contact (${profile ? `profile ${profile}` : 'custom timings'})`,
   version: 'Version',
   address: 'Address',
+  fallbackAddress: 'Fallback address',
   zone: 'Zone',
   guests: 'VMs',
   cpu: 'CPU',
