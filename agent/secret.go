@@ -85,7 +85,7 @@ func (a *Agent) changedSecrets(s *sight) []string {
 			version, known = row.Version, true
 		}
 		if known && version != one.Secrets[name] {
-			out = append(out, fmt.Sprintf("secret %s has changed; applied at the next start", api.WrittenSecret(name)))
+			out = append(out, fmt.Sprintf("secret %s has changed; the cloud-init drive gets it at the next start", api.WrittenSecret(name)))
 		}
 	}
 	return out

@@ -66,7 +66,7 @@ func TestAGuestStartsWithSecretsAndTellsOfThoseThatChanged(t *testing.T) {
 	if p := h.instance(id).Pending; len(p) != 0 {
 		t.Errorf("pending %q", p)
 	}
-	changed := "secret tls has changed; applied at the next start"
+	changed := "secret tls has changed; the cloud-init drive gets it at the next start"
 	h.putSecret("tls", "ANOTHER KEY")
 	h.until("the change is told of", func(v *fsm.View) bool { return slices.Contains(fsm.Instances.Get(v, id).Pending, changed) })
 	h.end()

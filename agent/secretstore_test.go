@@ -117,7 +117,7 @@ func TestAGuestStartsWithAValueOfAStoreOutsideAndTellsWhenItWasReplaced(t *testi
 	})
 	o.put("default/db/root#hash", "$6$salt$canary", 7)
 	h.untilState(id, api.InstanceRunning)
-	changed := "secret vault/db/root#hash has changed; applied at the next start"
+	changed := "secret vault/db/root#hash has changed; the cloud-init drive gets it at the next start"
 	o.put("default/db/root#hash", "$6$salt$canarytwo", 8)
 	h.until("the change is told of", func(v *fsm.View) bool { return slices.Contains(fsm.Instances.Get(v, id).Pending, changed) })
 	h.until("its row has the version, for hooks to follow", func(v *fsm.View) bool {
