@@ -296,7 +296,7 @@ func TestOIDCAccountsKeepTheirNames(t *testing.T) {
 	for _, c := range [][3]string{
 		{"1", "j-rg", "j-rg"}, {"1", "Jörg", "j-rg"}, // an account of an earlier release
 		{"a", "Jörg Weiß", "jorg-weiss"}, {"a", "renamed", "jorg-weiss"},
-		{"1", "stranger", "stranger"}, // another issuer may use a serial number again
+		{"1", "visitor", "visitor"}, // another issuer may use a serial number again
 	} {
 		if got := enter(c[0], c[1]); got != c[2] {
 			t.Errorf("%v: got %s", c, got)

@@ -118,7 +118,7 @@ func TestTerraformEditsChangeOnlyWhatTheyName(t *testing.T) {
 		t.Errorf("the plan promises the edit: %s", plan)
 	}
 	w.edit(`passwort = "x"`, `ssh_authorized_keys = ["x"]`)
-	w.wants(1, "validate", "ssh_authorized_keys")
+	w.wants(0, "plan", `no attribute "ssh_authorized_keys"`)
 	w.edit(`, ssh_authorized_keys = ["x"]`, "")
 	w.write("provider.tf", `provider "debvisor" { wait = "2s" }`)
 	w.edit("wait_for_address = true", `wait_for_address = "192.0.2.0/24"`)

@@ -10,20 +10,13 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
-	"github.com/zclconf/go-cty/cty"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/spec"
 )
 
 // cloud_init has write-only values, so it needs a type, and Terraform drops the keys that the type lacks before it
-// calls the provider. So the likeliest mistakes are part of the type, and the others are looked for in the files.
-
-// cloudConfigNames are attributes that exist only to be refused, by the name of their block.
-var cloudConfigNames = map[string][]spec.ValueField{
-	"cloud_init": {{Name: "userdata", Type: cty.String}, {Name: "ssh_authorized_keys", Type: cty.List(cty.String)}},
-	"user":       {{Name: "ssh_authorized_keys", Type: cty.List(cty.String)}},
-}
+// calls the provider. They are therefore looked for in the files.
 
 // keySearch finds the unknown keys in the files of one module.
 type keySearch struct {

@@ -126,7 +126,7 @@ func argument(f spec.ValueField) (*tfprotov6.SchemaAttribute, cty.Type) {
 	}
 	a.NestedType = &tfprotov6.SchemaObject{Nesting: tfprotov6.SchemaObjectNestingModeSingle}
 	types := map[string]cty.Type{}
-	for _, inner := range slices.Concat(withMisspellings(f.Fields), cloudConfigNames[f.Name]) {
+	for _, inner := range withMisspellings(f.Fields) {
 		attribute, t := argument(inner)
 		a.NestedType.Attributes = append(a.NestedType.Attributes, attribute)
 		types[inner.Name] = t
