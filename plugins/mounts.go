@@ -2,7 +2,8 @@ package plugins
 
 import (
 	"os"
-	"strings"
+
+	"github.com/debvisor/debvisor/internal/lib/mounttable"
 )
 
 // Mount is a line of the kernel's table of mounts.
@@ -23,16 +24,6 @@ func MountOf(path string) (Mount, error) {
 
 // MountIn is MountOf in a table of proc_pid_mountinfo(5).
 func MountIn(table, path string) (on Mount) {
-	longest := 0
-	for line := range strings.Lines(table) {
-		fields := strings.Fields(line)
-		if len(fields) < 5 {
-			continue
-		}
-		at := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(fields[4])
-		if under := path == at || at == "/" || strings.HasPrefix(path, at+"/"); under && len(at) >= longest {
-			longest, on = len(at), Mount{ID: fields[0], Device: fields[2]} // the last one at a place hides the others
-		}
-	}
-	return on
+	entry := mounttable.Parse(table).Of(path)
+	return Mount{ID: entry.ID, Device: entry.Device}
 }

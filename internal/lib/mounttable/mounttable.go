@@ -1,0 +1,59 @@
+// Package mounttable reads the kernel's table of mounts. Unlike a file system, the table answers while a server is down.
+package mounttable
+
+import (
+	"io/fs"
+	"strings"
+)
+
+// Entry is a line of proc_pid_mountinfo(5).
+type Entry struct {
+	ID      string
+	Device  string // MAJOR:MINOR
+	Point   string
+	Type    string
+	Source  string
+	Options []string // of the file system
+}
+
+// Table lists mounts in the kernel's order.
+type Table []Entry
+
+var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
+
+// Read returns the mounts of this process. root is the host's root directory.
+func Read(root fs.FS) (Table, error) {
+	text, err := fs.ReadFile(root, "proc/self/mountinfo")
+	return Parse(string(text)), err
+}
+
+// Parse skips incomplete lines.
+func Parse(text string) (table Table) {
+	for line := range strings.Lines(text) {
+		mount, system, _ := strings.Cut(line, " - ")
+		fields := strings.Fields(mount)
+		if len(fields) < 5 {
+			continue
+		}
+		entry := Entry{ID: fields[0], Device: fields[2], Point: unescape(fields[4])}
+		fields = strings.Fields(system)
+		if len(fields) >= 3 {
+			entry.Type = fields[0]
+			entry.Source = unescape(fields[1])
+			entry.Options = strings.Split(fields[2], ",")
+		}
+		table = append(table, entry)
+	}
+	return table
+}
+
+// Of returns the mount that holds a clean path. The last mount at a place hides the others.
+func (t Table) Of(path string) (found Entry) {
+	for _, e := range t {
+		holds := e.Point == "/" || strings.HasPrefix(path+"/", e.Point+"/")
+		if holds && len(e.Point) >= len(found.Point) {
+			found = e
+		}
+	}
+	return found
+}
