@@ -29,6 +29,9 @@ const (
 	EventWritesFailing       = "writes_failing"
 	EventNodeUnhealthy       = "node_unhealthy"
 	EventHostMemoryLow       = "host_memory_low"
+	EventDiskFailing         = "disk_failing"
+	EventStorageDegraded     = "storage_degraded"
+	EventLinkDegraded        = "link_degraded"
 	EventRootFilesystemFull  = "root_filesystem_full"
 	EventAuditLogFilling     = "audit_log_filling"
 	EventClockWrong          = "clock_wrong"
@@ -170,6 +173,9 @@ var conditionCodes = []ConditionCode{
 	{EventFirewallUnavailable, SeverityCritical, time.Minute, 4, "", "The node of a VM cannot apply its firewall."},
 	{EventVMsFailedOver, SeverityWarning, 0, 4, "", "A node was lost, and its VMs were restarted elsewhere or are still down."},
 	{EventComplianceViolated, SeverityInfo, 15 * time.Minute, 4, "", "VMs violate a compliance rule."},
+	{EventDiskFailing, SeverityWarning, 0, 4, "", "A disk of a host reports errors, or is worn out."},
+	{EventStorageDegraded, SeverityCritical, time.Minute, 4, "", "A RAID array, ZFS pool or multipath device has lost redundancy."},
+	{EventLinkDegraded, SeverityWarning, time.Minute, 4, "", "A network bond of a host has lost a port."},
 	{EventServicePanicked, SeverityWarning, 0, 4, "", "A service of a node has hit an internal error since its agent started."},
 	{EventAuditLogDamaged, SeverityWarning, 0, 4, "", "The audit log of a node is damaged, or lacks records."},
 	{EventBackupStoreFilling, SeverityWarning, time.Minute, 4, "", "The file system of a backup store is nearly full."},

@@ -17,3 +17,8 @@ func (c *Client) NodeSystem(ctx context.Context, node string) (*api.NodeSystem, 
 func (c *Client) NodeLog(ctx context.Context, node string, tail int) (*api.NodeLog, error) {
 	return read[api.NodeLog](ctx, c, "/v1/nodes/"+url.PathEscape(node)+"/log", url.Values{"tail": {strconv.Itoa(tail)}})
 }
+
+// HardwareHealth returns the last check of a node's disks, arrays and bonds.
+func (c *Client) HardwareHealth(ctx context.Context, node string) (*api.HardwareHealth, error) {
+	return read[api.HardwareHealth](ctx, c, "/v1/nodes/"+url.PathEscape(node)+"/hardware", nil)
+}

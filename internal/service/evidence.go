@@ -49,6 +49,8 @@ type HostReport struct {
 
 	AuditLog *AuditLogReport `json:"audit_log,omitzero"` // nil: not measured yet
 
+	Hardware *HardwareReport `json:"hardware,omitzero"` // nil: not checked yet
+
 	Panics panics.Report `json:"panics,omitzero"`
 
 	AwaitsSupervisor bool `json:"awaits_supervisor,omitzero"` // it cannot register until its supervisor responds
