@@ -134,6 +134,8 @@ type Config struct {
 	// SecretRead hears of each value that this node had, or was refused, from a
 	// store outside of the cluster. It must not block; nil: nobody does.
 	SecretRead func(a api.Access)
+	// CheckMount returns why the NFS export of a pool is not usable on this node. It must not block; nil: nothing is checked.
+	CheckMount func(*api.Pool) error
 	// Services are the features beside the agent's own work.
 	Services []Service
 	// Board connects to the BMC of another node. It is ignored if one of Services handles api.TaskPower.

@@ -32,12 +32,23 @@ func (a *Agent) openPool(p *api.Pool) (plugins.Storage, plugins.PoolSpec, error)
 	if storage == nil {
 		return nil, plugins.PoolSpec{}, api.Errorf(api.CodeUnavailable, "node %s has no driver %q", a.config.Name, p.Driver).On(api.KindPool, name)
 	}
+	if err := a.checkMount(p); err != nil {
+		return nil, plugins.PoolSpec{}, err
+	}
 	spec := plugins.PoolSpec{Name: name, Path: p.Path, Shared: p.SeenByAll(), Device: p.Device, ReserveBytes: p.ReserveBytes,
 		RBD: p.RBD, LVM: p.LVM, ZFS: p.ZFS}
 	if spec.Path == "" {
 		spec.Path = filepath.Join(a.config.DataDir, "pools", name)
 	}
 	return storage, spec, nil
+}
+
+// checkMount refuses a pool whose NFS export is not mounted. p may be nil.
+func (a *Agent) checkMount(p *api.Pool) error {
+	if p == nil || p.NFS == "" || a.config.CheckMount == nil {
+		return nil
+	}
+	return a.config.CheckMount(p)
 }
 
 // storedVolumes remembers where volumes are, so that a start needs no listing.
@@ -94,6 +105,9 @@ func (s *storedVolumes) dropPool(pool string) {
 // volumeSource finds the file of a volume that is ready. One that is gone is
 // an error: it is never made again, since it would be empty.
 func (a *Agent) volumeSource(ctx context.Context, view *fsm.View, volume *api.Volume) (plugins.Source, error) {
+	if err := a.checkMount(fsm.Pools.Get(view, volume.Pool)); err != nil {
+		return plugins.Source{}, err
+	}
 	if source, ok := a.stored.find(volume); ok {
 		return source, nil
 	}

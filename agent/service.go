@@ -68,6 +68,9 @@ func (n Node) PoolStatus(ctx context.Context, pool string) (api.PoolStatus, erro
 	return n.a.measurePool(ctx, storage, spec)
 }
 
+// Remeasure has the node report on its pools soon.
+func (n Node) Remeasure() { n.a.remeasure() }
+
 // ListPool lists the volumes and images that a pool has on this node.
 func (n Node) ListPool(ctx context.Context, pool string) ([]plugins.Stored, error) {
 	storage, spec, err := n.a.pool(n.a.view(), pool)

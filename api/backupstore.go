@@ -60,6 +60,12 @@ type BackupStore struct {
 
 	// former recovery keys, which cannot return; a change that removes a recovery key must list it here
 	RetiredKeys []string `json:"retired_keys,omitzero" since:"3"`
+
+	// NFS export that the nodes mount at the url, as HOST:/PATH; the url then defaults to /mnt/debvisor/backups/NAME
+	NFS string `json:"nfs,omitzero" since:"4"`
+	// SMB share that the nodes mount at the url, as //HOST/SHARE; the credential then holds USER:PASSWORD
+	SMB          string   `json:"smb,omitzero" since:"4"`
+	MountOptions []string `json:"mount_options,omitzero" since:"4"` // further options of the NFS or SMB mount, e.g. vers=4.1
 }
 
 // Directory reports whether the store is a directory and not a bucket.
@@ -95,6 +101,7 @@ func (s *BackupStore) validateWith(p problems) error {
 	s.check(&p, false)
 	checkDescription(&p, s.Description)
 	s.checkLocation(&p)
+	s.checkShare(&p)
 	if len(s.RecoveryKeys) > RecoveryKeysMax {
 		_ = p.add("recovery_keys", "has %d keys", len(s.RecoveryKeys)).Allow("at most %d", RecoveryKeysMax)
 	}
@@ -124,7 +131,7 @@ func (s *BackupStore) checkLocation(p *problems) {
 		if s.URL == "/" || s.URL != path.Clean(s.URL) {
 			_ = p.add("url", "is not a plain path below /").Allow(allowed)
 		}
-		if s.Lock != 0 || s.Region != "" || s.Credential != "" || s.PruneCredential != "" {
+		if s.Lock != 0 || s.Region != "" || s.Credential != "" && s.SMB == "" || s.PruneCredential != "" {
 			_ = p.add("url", "is a directory; lock, region and credentials are only for S3")
 		}
 		if s.Node != "" {

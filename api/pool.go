@@ -26,6 +26,10 @@ type Pool struct {
 	RBD        *RBDPool `json:"rbd,omitzero"`           // settings of driver rbd
 	LVM        *LVMPool `json:"lvm,omitzero"`           // settings of driver lvm-thin
 	ZFS        *ZFSPool `json:"zfs,omitzero" since:"2"` // of driver zfs
+
+	// NFS export that the nodes mount at the path, as HOST:/PATH; the path then defaults to /mnt/debvisor/pools/NAME
+	NFS          string   `json:"nfs,omitzero" since:"4"`
+	MountOptions []string `json:"mount_options,omitzero" since:"4"` // further options of the NFS mount, e.g. nconnect=4
 }
 
 // NeedsVersion implements Versioned.
@@ -41,6 +45,7 @@ func (o *Pool) Validate() error {
 	var p problems
 	o.check(&p, false)
 	o.checkDriver(&p)
+	o.checkShare(&p)
 	if o.Path != "" && (!filepath.IsAbs(o.Path) || filepath.Clean(o.Path) != o.Path || o.Path == "/" || len(o.Path) > 255) {
 		p.add("path", "is %q", o.Path).Allow("a clean absolute path below the root, or nothing")
 	}

@@ -250,6 +250,9 @@ func (s *Server) openFor(node string, in *rpc.SecretWanted) (*rpc.SecretOpened, 
 	if in.Firmware {
 		return s.openFirmware(view, node, in.VM, in.Secret)
 	}
+	if in.Share != "" {
+		return s.openForShare(view, node, in.Share)
+	}
 	if in.HostConfig != "" {
 		return s.openForHost(view, node, in.HostConfig, in.Secret)
 	}

@@ -72,6 +72,9 @@ func checkBackupStore(tx *Tx, before, after *api.BackupStore) *api.Error {
 			return api.Errorf(api.CodeConflict, "overlaps with backup store %s", other.Name).At("url")
 		}
 	}
+	if err := checkShareOverlap(tx, storeShare(after)); err != nil {
+		return err
+	}
 	if after.Node != "" && (before == nil || before.Node != after.Node) {
 		if n := Nodes.Get(tx, after.Node); n == nil || n.Witness {
 			return api.Invalid("node", "%s is not a node that runs guests", after.Node).Do("see: debvisor node list")

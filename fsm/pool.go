@@ -29,6 +29,9 @@ func checkPool(tx *Tx, before, after *api.Pool) *api.Error {
 			return missing("nodes", api.KindNode, n)
 		}
 	}
+	if err := checkPoolShare(tx, before, after); err != nil {
+		return err
+	}
 	if err := checkPlace(tx, before, after); err != nil || before == nil {
 		return err
 	}

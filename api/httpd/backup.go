@@ -263,6 +263,9 @@ func (x *exchange) attachStore(in *namedInput) error {
 		if err := x.checkLabels(api.KindBackupStore, in.Name, body.Store.Labels); err != nil {
 			return err
 		}
+		if err := x.admitObject(x.s.resources[api.KindBackupStore], body.Store); err != nil {
+			return err
+		}
 	}
 	sealed := fsm.SecretStore{Ciphertext: []byte("?"), DataKey: []byte("?"), KeyID: "?"}
 	if !in.Plan {

@@ -40,7 +40,7 @@ func Normalize(o api.Object) {
 		each(o.Models, strings.ToLower)
 		each(o.Addresses, strings.ToLower)
 	case *api.Pool:
-		lower(&o.Driver)
+		normalizePool(o)
 	case *api.Network:
 		normalizeNetwork(o)
 	case *api.HostNetwork:
@@ -70,7 +70,7 @@ func Normalize(o api.Object) {
 	case *api.DNSRecord:
 		normalizeDNSRecord(o)
 	case *api.BackupStore:
-		o.URL = api.NormalizeStoreURL(o.URL)
+		normalizeStore(o)
 	case *api.AlertRule, *api.Receiver, *api.Rotation, *api.Silence, *api.OnCallOverride, *api.MonitoringConfig:
 		normalizeAlerting(o)
 	case *api.Plugin:

@@ -272,6 +272,8 @@ type SecretWanted struct {
 	Firmware bool `json:"firmware,omitzero"` // Secret is the key of a chunk of the VM's firmware state
 
 	DNSDomain string `json:"dns_domain,omitzero"` // Secret is the key of a signing key or TSIG key of this zone
+
+	Share string `json:"share,omitzero"` // backup store whose SMB share the caller mounts
 }
 
 // SecretOpened is a value.

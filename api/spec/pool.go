@@ -8,6 +8,8 @@ func poolBlock() *block {
 		attribute{name: "path"},
 		attribute{name: "shared", shape: boolean},
 		attribute{name: "device"},
+		attribute{name: "nfs"},
+		attribute{name: "mount_options", shape: texts},
 		attribute{name: "nodes", shape: texts},
 		attribute{name: "reserve", field: "reserve_bytes", shape: size},
 		attribute{name: "copies", shape: integer},
