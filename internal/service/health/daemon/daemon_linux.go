@@ -39,6 +39,7 @@ type Config struct {
 	AuditLog     func() *service.AuditLogReport // its last measurement
 	DNS          func() *service.DNSReport      // this node's name server; may be nil
 	Forwarding   func(*service.HostReport)      // adds forwards and the cluster address; may be nil
+	Hardware     func() *service.HardwareReport // its last check
 	Members      func() []api.Member            // as this node sees them
 	Integrations func() []telemetry.Integration // that this node has called
 	Overlay      func() *service.OverlayReport  // this node's last probes

@@ -52,6 +52,7 @@ func (d *reporter) serveHost(ctx context.Context, _ nodecall.Caller, _ nodecall.
 	report.AuditLog = d.config.AuditLog()
 	report.Stores = d.storeUsage(ctx)
 	report.LocalStores = d.localStores()
+	report.Hardware = d.config.Hardware()
 	report.Overlay = d.config.Overlay()
 	report.ClusterAhead = d.node.Cluster.TimeAhead()
 	report.At = time.Now()

@@ -1,0 +1,139 @@
+package probe
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+const (
+	wearPercentMax = 90
+	remappedMax    = 50 // healthy disks remap a few sectors in their life
+)
+
+// smartData is the part of the output of smartctl --json that shows a failure.
+type smartData struct {
+	Program struct {
+		Exit     int `json:"exit_status"`
+		Messages []struct{ String string }
+	} `json:"smartctl"`
+	Model  string      `json:"model_name"`
+	Serial string      `json:"serial_number"`
+	Status smartResult `json:"smart_status"`
+
+	ATA       struct{ Table []ataAttribute } `json:"ata_smart_attributes"`
+	SelfTests struct {
+		Standard struct {
+			Errors   int `json:"error_count_total"`
+			Outdated int `json:"error_count_outdated"` // by a later extended test that passed
+		}
+	} `json:"ata_smart_self_test_log"`
+	NVMe struct {
+		Warning     int     `json:"critical_warning"`
+		Wear        int     `json:"percentage_used"`
+		MediaErrors float64 `json:"media_errors"` // has 128 bits
+	} `json:"nvme_smart_health_information_log"`
+	SCSIWear    int                                        `json:"scsi_percentage_used_endurance_indicator"`
+	SCSIDefects float64                                    `json:"scsi_grown_defect_list"`
+	SCSIErrors  struct{ Read, Write, Verify scsiCounters } `json:"scsi_error_counter_log"`
+}
+
+type smartResult struct{ Passed *bool }
+
+type scsiCounters struct {
+	Uncorrected float64 `json:"total_uncorrected_errors"`
+}
+
+type ataAttribute struct {
+	ID         int
+	Name       string
+	Value      int
+	WhenFailed string `json:"when_failed"`
+	Raw        struct{ String string }
+}
+
+// Vendors reuse IDs, so attributes are recognized by the names in smartctl's drive database.
+var (
+	// ataLimits has the raw value from which an attribute fails.
+	ataLimits = map[string]float64{"Current_Pending_Sector": 1, "Offline_Uncorrectable": 1, "Reported_Uncorrect": 1,
+		"Uncorrectable_Error_Cnt": 1, "Reallocated_Sector_Ct": remappedMax}
+	// ataLifeLeft lists the attributes whose normalized value falls from 100 as an SSD wears.
+	ataLifeLeft = map[string]int{"Wear_Leveling_Count": 177, "Percent_Lifetime_Remain": 202, "SSD_Life_Left": 231,
+		"Media_Wearout_Indicator": 233}
+	// nvmeWarnings are the bits of Critical Warning in the NVMe health log.
+	nvmeWarnings = []string{"spare blocks are low", "its temperature is out of range", "its reliability is degraded",
+		"it is read-only", "its power loss protection has failed"}
+)
+
+// parseSMART returns no status for output that it does not understand.
+func parseSMART(output []byte) *smartData {
+	var data smartData
+	if json.Unmarshal(output, &data) != nil {
+		return &smartData{}
+	}
+	return &data
+}
+
+// judge does not rely on the disk's own assessment alone, which often passes until the disk is dead.
+func (s *smartData) judge(name string, failure error) api.HardwareComponent {
+	problems := s.problems()
+	switch {
+	case len(problems) > 0 || s.Status.Passed != nil:
+		healthy := "SMART reports no problem"
+		if s.wear() > 0 {
+			healthy += fmt.Sprintf(", %d%% worn", s.wear())
+		}
+		return verdict(api.ComponentDisk, name, healthy, problems)
+	case len(s.Program.Messages) > 0:
+		return unknown(api.ComponentDisk, name, s.Program.Messages[0].String)
+	case failure != nil && s.Program.Exit == 0:
+		return unknown(api.ComponentDisk, name, failure)
+	}
+	return unknown(api.ComponentDisk, name, "it reports no SMART status; SMART may be disabled, or hidden by a RAID controller")
+}
+
+func (s *smartData) problems() (found []string) {
+	count := func(what string, value, limit float64) {
+		if value >= limit {
+			found = append(found, fmt.Sprintf("%s: %.0f", what, value))
+		}
+	}
+	if s.Status.Passed != nil && !*s.Status.Passed {
+		found = append(found, "its SMART health check has failed")
+	}
+	for bit, text := range nvmeWarnings {
+		if s.NVMe.Warning&(1<<bit) != 0 {
+			found = append(found, text)
+		}
+	}
+	if s.wear() >= wearPercentMax {
+		found = append(found, fmt.Sprintf("%d%% worn", s.wear()))
+	}
+	for _, a := range s.ATA.Table {
+		if a.WhenFailed == "now" {
+			found = append(found, a.Name+" has reached its threshold")
+		} else if limit := ataLimits[a.Name]; limit > 0 {
+			var raw float64
+			_, _ = fmt.Sscan(a.Raw.String, &raw) // the numeric raw value can pack several counters
+			count(a.Name, raw, limit)
+		}
+	}
+	scsi := s.SCSIErrors
+	count("failed self-tests", float64(s.SelfTests.Standard.Errors-s.SelfTests.Standard.Outdated), 1)
+	count("media errors", s.NVMe.MediaErrors, 1)
+	count("uncorrected errors", scsi.Read.Uncorrected+scsi.Write.Uncorrected+scsi.Verify.Uncorrected, 1)
+	count("grown defects", s.SCSIDefects, remappedMax)
+	return found
+}
+
+// wear is the used part of the rated endurance, in percent.
+func (s *smartData) wear() int {
+	wear := max(s.NVMe.Wear, s.SCSIWear)
+	for _, a := range s.ATA.Table {
+		if ataLifeLeft[a.Name] == a.ID && a.Value > 0 { // 0: the disk does not maintain the value
+			wear = max(wear, 100-a.Value)
+		}
+	}
+	return wear
+}
