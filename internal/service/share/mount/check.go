@@ -1,0 +1,139 @@
+package mount
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/mounttable"
+)
+
+const lookTimeout = time.Second
+
+var (
+	errNotMounted = errors.New("it is not mounted")
+
+	// unsafeForPools are the options, as the kernel shows them, that fstab or nfsmount.conf may have set.
+	unsafeForPools = []string{"soft", "softerr", "nolock", "nocto", "local_lock=all", "local_lock=posix", "local_lock=flock"}
+)
+
+// Report is a node's answer about a share.
+type Report struct {
+	api.MountStatus
+	Obstacle string `json:"obstacle,omitzero"` // why the share must not be mounted at its mount point
+}
+
+// verify reads only the kernel's table, so it does not block while the server is down.
+func (m *Mounter) verify(s Spec) error {
+	table, err := mounttable.Read(m.Root)
+	if err != nil {
+		return err
+	}
+	entry := table.Of(s.Point)
+	if entry.Point != s.Point {
+		return errNotMounted
+	}
+	have := strings.TrimSuffix(entry.Source, "/")
+	want := strings.TrimSuffix(s.Source, "/")
+	if have != want && (!s.smb() || !strings.EqualFold(have, want)) {
+		return fmt.Errorf("%s has %s mounted instead of %s", s.Point, entry.Source, s.Source)
+	}
+	for _, option := range entry.Options {
+		if s.Kind == api.KindPool && slices.Contains(unsafeForPools, option) {
+			return fmt.Errorf("%s is mounted with the unsafe option %s, from /etc/fstab or /etc/nfsmount.conf", s.Point, option)
+		}
+	}
+	return nil
+}
+
+// status does not block.
+func (m *Mounter) status(s Spec) api.MountStatus {
+	status := api.MountStatus{Node: m.Node, State: api.MountFailed}
+	err := m.verify(s)
+	last := m.lastAttempt(s.Point)
+	switch {
+	case err == nil:
+		status.State = api.MountMounted
+		if last.err != nil && last.goal.sameMount(s) {
+			status.Problem = "its new settings are not applied: " + last.err.Error()
+		}
+	case m.Runner == nil && errors.Is(err, errNotMounted):
+		status.State = api.MountManual
+		status.Problem = "mounting it automatically needs systemd, and host_commands = true in /etc/debvisor/agent.hcl"
+		status.Steps = s.Steps()
+	case m.Runner == nil:
+		status.Problem = err.Error()
+	case last.err != nil && last.goal.sameMount(s):
+		status.Problem = last.err.Error()
+	default:
+		status.State = api.MountMounting
+		status.Problem = "it is being mounted"
+	}
+	status.Problem = api.CleanText(status.Problem, api.TextLengthMax)
+	return status
+}
+
+// Check refuses a share unless the kernel has it mounted at its place. It does not block.
+func (m *Mounter) Check(s Spec) error {
+	status := m.status(s)
+	if status.State == api.MountMounted {
+		return nil
+	}
+	err := api.Errorf(api.CodeUnavailable, "node %s cannot use %s: %s", m.Node, s.Source, status.Problem).On(s.Kind, s.Name)
+	switch {
+	case status.State != api.MountManual:
+		return err
+	case s.Kind == api.KindPool:
+		return err.Do("for the manual steps, run: debvisor pool mounts %s", s.Name)
+	}
+	return err.Do("choose another node with --node, or run there: %s", strings.Join(status.Steps, " && "))
+}
+
+// Inspect also looks into the mount point.
+func (m *Mounter) Inspect(ctx context.Context, s Spec) Report {
+	report := Report{MountStatus: m.status(s)}
+	if report.State == api.MountMounted || m.ownUnit(s.Point) != "" {
+		return report
+	}
+	if err := m.obstacle(ctx, s); err != nil {
+		report.Obstacle = api.CleanText(err.Error(), api.TextLengthMax)
+		report.MountStatus = api.MountStatus{Node: m.Node, State: api.MountFailed, Problem: report.Obstacle}
+	}
+	return report
+}
+
+// obstacle refuses a mount point at which the share would hide or replace something.
+func (m *Mounter) obstacle(ctx context.Context, s Spec) error {
+	if err := m.verify(s); !errors.Is(err, errNotMounted) {
+		return err
+	}
+	unit := path.Join(unitDir, unitName(s.Point))
+	if _, err := fs.Lstat(m.Root, unit); err == nil && m.ownUnit(s.Point) == "" {
+		return fmt.Errorf("%s is not mounted, and belongs to the unit /%s, which this node did not create", s.Point, unit)
+	}
+	_, err := m.looks.Do(ctx, s.Point, lookTimeout, func() (struct{}, error) { return struct{}{}, m.requireEmpty(s.Point) })
+	return err
+}
+
+func (m *Mounter) requireEmpty(point string) error {
+	name := strings.TrimPrefix(point, "/")
+	for dir := name; len(dir) > 1; dir = path.Dir(dir) {
+		if _, err := fs.ReadLink(m.Root, dir); err == nil {
+			return fmt.Errorf("the mount point %s leads through the symbolic link /%s", point, dir)
+		}
+	}
+	entries, err := fs.ReadDir(m.Root, name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case len(entries) > 0:
+		return fmt.Errorf("the mount point %s is not empty, and the share would hide its files", point)
+	}
+	return err
+}
