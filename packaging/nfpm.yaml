@@ -26,12 +26,14 @@ recommends:
   - busybox | busybox-static
   - ntfs-3g
   - ovmf
+  - smartmontools
   - swtpm
   - swtpm-tools
   - systemd-timesyncd | time-daemon
 suggests:
   - bridge-utils
   - ceph-common
+  - cifs-utils
   - grub-xen-host
   - ifenslave
   - ipmitool

@@ -24,6 +24,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/flag"
 	"github.com/debvisor/debvisor/internal/service/forward"
 	"github.com/debvisor/debvisor/internal/service/ha"
+	"github.com/debvisor/debvisor/internal/service/hardware"
 	"github.com/debvisor/debvisor/internal/service/health"
 	"github.com/debvisor/debvisor/internal/service/hostconfig"
 	"github.com/debvisor/debvisor/internal/service/hostnetwork"
@@ -42,6 +43,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/risk"
 	"github.com/debvisor/debvisor/internal/service/runbook"
 	"github.com/debvisor/debvisor/internal/service/secret"
+	"github.com/debvisor/debvisor/internal/service/share"
 	"github.com/debvisor/debvisor/internal/service/standby"
 	"github.com/debvisor/debvisor/internal/service/telemetry"
 	"github.com/debvisor/debvisor/internal/service/trash"
@@ -79,6 +81,8 @@ func Services() service.List {
 		alert.Service(),
 		certificate.Service(),
 		device.Service(),
+		hardware.Service(),
+		share.Service(),
 		diagnosis.Service(),
 		dns.Service(),
 		flag.Service(),

@@ -25,6 +25,7 @@ import (
 	devicedaemon "github.com/debvisor/debvisor/internal/service/device/daemon"
 	dnsdaemon "github.com/debvisor/debvisor/internal/service/dns/daemon"
 	forwarddaemon "github.com/debvisor/debvisor/internal/service/forward/daemon"
+	hardwaredaemon "github.com/debvisor/debvisor/internal/service/hardware/daemon"
 	healthdaemon "github.com/debvisor/debvisor/internal/service/health/daemon"
 	historydaemon "github.com/debvisor/debvisor/internal/service/history/daemon"
 	hostconfigdaemon "github.com/debvisor/debvisor/internal/service/hostconfig/daemon"
@@ -42,6 +43,7 @@ import (
 	regiondaemon "github.com/debvisor/debvisor/internal/service/region/daemon"
 	runbookdaemon "github.com/debvisor/debvisor/internal/service/runbook/daemon"
 	secretdaemon "github.com/debvisor/debvisor/internal/service/secret/daemon"
+	sharedaemon "github.com/debvisor/debvisor/internal/service/share/daemon"
 	standbydaemon "github.com/debvisor/debvisor/internal/service/standby/daemon"
 	telemetrydaemon "github.com/debvisor/debvisor/internal/service/telemetry/daemon"
 	trashdaemon "github.com/debvisor/debvisor/internal/service/trash/daemon"
@@ -77,9 +79,12 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	vms := vmdaemon.New(self, vmdaemon.Config{CheckConsole: n.checkConsole, Power: costs.Meter.Current, Witness: config.Witness})
 	links := linkdaemon.New(self)
 	balancer := balancedaemon.New(vms.Stats(), pictureOf)
+	systemd := n.process.Env("NOTIFY_SOCKET") != ""
+	hardware := hardwaredaemon.New(self, simulated && !systemd)
+	shares := sharedaemon.New(self, n.unitRunner())
 	backups := backupdaemon.New(self, backupdaemon.Config{
 		Guests: vms.Guests(), Secrets: secrets, PeerStore: recoverydaemon.PeerStore(regions), Shutdown: n.stopping,
-		Systemd: n.process.Env("NOTIFY_SOCKET") != ""})
+		Systemd: systemd, CheckShare: shares.CheckStore})
 	telemetry := telemetrydaemon.Config{Tracer: n.tracer, Log: n.levels, Exporters: n.exporters,
 		AuditStreams: slices.Sorted(maps.Keys(auditSinks)), SimulatedHost: config.HostRoot != ""}
 	auditLog := auditdaemon.New(self, auditdaemon.Config{Sinks: auditSinks, Keeper: n.auditor.Load})
@@ -98,6 +103,8 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		programs.Service(),
 		vms.Service(), balancer.Service(),
 		backups.Service(),
+		hardware.Service(),
+		shares.Service(),
 		n.ldap.Service(), n.oidc.Service(), destinationdaemon.New(self, simulated),
 		alertdaemon.New(self, alertdaemon.Config{Metrics: metrics.Series, SendToPlugin: programs.SendAlert}),
 		alertdaemon.NewBaselines(metrics.Series),
@@ -110,7 +117,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		compliancedaemon.New(self, history{n.server.Journal(), n.server}),
 		devicedaemon.New(self),
 		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report, Overlay: networks.Report, DNS: dns.Report,
-			Secrets: secrets.Report, Links: links.Report, Balance: balancer.Report,
+			Secrets: secrets.Report, Links: links.Report, Balance: balancer.Report, Hardware: hardware.Report,
 			AuditLog: auditLog.Report, Members: n.seenMembers, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: simulated}),
 		importdaemon.New(self),
 		jobdaemon.New(self, jobdaemon.Config{Runner: n.hostRunner(), Guests: n.guestCommands, Plugins: programs.Host}),

@@ -37,6 +37,8 @@ type Config struct {
 	PeerStore func(ctx context.Context, target, plan string) (backupstore.Config, error)
 	Shutdown  <-chan struct{} // closed when the node stops
 	Systemd   bool            // the node is a systemd service, with private temporary directories
+	// CheckShare refuses a store whose NFS or SMB share is not mounted on this node. wait allows for a first attempt.
+	CheckShare func(ctx context.Context, store *api.BackupStore, wait bool) error
 }
 
 // Daemon is the backup service on one node.
@@ -128,9 +130,12 @@ func (d *Daemon) connectBackupStore(ctx context.Context, store *api.BackupStore,
 		return local, err
 	}
 	if state.Node == "" || state.Node == d.node.Name {
+		if err := d.config.CheckShare(ctx, store, true); err != nil {
+			return nil, err
+		}
 		return d.keepReserve(local, store, true), nil
 	}
-	if !store.ForStandbys() { // that is never on a share
+	if !store.ForStandbys() && d.config.CheckShare(ctx, store, false) == nil { // standbys are never on a share
 		if info, err := backupstore.Stat(ctx, local); err == nil && info.ID == state.StoreID {
 			return local, nil
 		}
@@ -141,10 +146,13 @@ func (d *Daemon) connectBackupStore(ctx context.Context, store *api.BackupStore,
 }
 
 // serveBackupStore serves nodes that have work in the store, and voters, which read files from backups. Only its maintenance may delete.
-func (d *Daemon) serveBackupStore(_ context.Context, from nodecall.Caller, name string) (nodecall.Serve, error) {
+func (d *Daemon) serveBackupStore(ctx context.Context, from nodecall.Caller, name string) (nodecall.Serve, error) {
 	store := fsm.BackupStores.Get(d.node.Cluster.State().Read(), name)
 	if store == nil || !store.Directory() {
 		return nil, api.Errorf(api.CodeNotFound, "is not a directory of this node").On(api.KindBackupStore, name)
+	}
+	if err := d.config.CheckShare(ctx, store, true); err != nil {
+		return nil, err
 	}
 	directory, err := backupstore.Connect(backupstore.Location{URL: store.URL})
 	if err != nil {
