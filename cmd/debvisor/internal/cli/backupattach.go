@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/input"
 )
 
 func attachStoreCommand(a *app) *cobra.Command {
@@ -29,17 +31,21 @@ that have changed, e.g. --url after a cluster restore.`,
 			return err
 		}
 		s.Name, s.URL = args[0], storeURL(s.URL)
+		input.Normalize(&s)
 		have, err := backupStores().get(ctx, c, "", s.Name, client.ReadOptions{})
 		switch {
 		case err != nil && api.CodeOf(err) != api.CodeNotFound:
 			return err
 		case err != nil && s.URL == "":
-			return usage(cmd, "--url is required, because the cluster has no backup store %s", clean(s.Name))
+			return usage(cmd, "--url is required (or --nfs or --smb), because the cluster has no backup store %s", clean(s.Name))
 		case err != nil:
 			in.Store = &s
 		case !have.State.Writable():
 			in.Store = movedStore(have.BackupStore, &s)
-		case s.URL != "" && s.URL != have.URL:
+		case s.NFS+s.SMB != "" && s.NFS+s.SMB != have.NFS+have.SMB:
+			return api.Errorf(api.CodeConflict, "exists already, and is not on this share").On(api.KindBackupStore, s.Name).
+				Do("if it has moved, change its share with: debvisor backup-store set %s", s.Name)
+		case s.NFS+s.SMB == "" && s.URL != "" && s.URL != have.URL:
 			return api.Errorf(api.CodeConflict, "exists already, and has the location %s", have.URL).On(api.KindBackupStore, s.Name).
 				Do("if it has moved, run: debvisor backup-store set %s --url URL --node NODE; another store needs another name", s.Name)
 		}
@@ -68,6 +74,16 @@ that have changed, e.g. --url after a cluster restore.`,
 func movedStore(have api.BackupStore, flags *api.BackupStore) *api.BackupStore {
 	moved := have
 	moved.URL = cmp.Or(flags.URL, have.URL)
+	if flags.URL != "" {
+		moved.NFS = flags.NFS
+		moved.SMB = flags.SMB
+	}
+	if flags.URL != "" || len(flags.MountOptions) > 0 {
+		moved.MountOptions = flags.MountOptions
+	}
+	if have.SMB != "" && moved.SMB == "" {
+		moved.Credential = ""
+	}
 	if moved.Directory() != have.Directory() { // the settings of one kind of location are invalid for the other
 		moved.Node = ""
 		moved.Credential = ""
@@ -83,7 +99,8 @@ func movedStore(have api.BackupStore, flags *api.BackupStore) *api.BackupStore {
 	moved.Compression = cmp.Or(flags.Compression, moved.Compression)
 	sameLocation := moved.URL == have.URL && moved.Node == have.Node && moved.Region == have.Region
 	sameAccess := moved.Credential == have.Credential && moved.PruneCredential == have.PruneCredential
-	if sameLocation && sameAccess && moved.Lock == have.Lock && moved.Compression == have.Compression {
+	sameShare := moved.NFS == have.NFS && moved.SMB == have.SMB && slices.Equal(moved.MountOptions, have.MountOptions)
+	if sameLocation && sameShare && sameAccess && moved.Lock == have.Lock && moved.Compression == have.Compression {
 		return nil
 	}
 	return &moved

@@ -108,6 +108,7 @@ func backupStores() *noun[storeRow] {
 	}
 	n.columns = slices.Concat([]column[storeRow]{nameColumn(n.head),
 		text("URL", false, func(r *storeRow) string { return r.URL }),
+		text("SHARE", true, func(r *storeRow) string { return cmp.Or(r.NFS, r.SMB) }),
 		text("NODE", false, func(r *storeRow) string { return r.State.Node }),
 		text("STATE", false, func(r *storeRow) string { return r.State.TextFor(r.verdict().State) }),
 		text("USED", false, func(r *storeRow) string { return api.FormatSize(r.State.UsedBytes) }),
@@ -130,7 +131,7 @@ func backupStoreCommand(a *app) *cobra.Command {
 		maintainCommand(a, "scrub", "Read and check all data in a store", api.MaintainArgs{Scrub: true}),
 		maintainCommand(a, "gc", "Free the space of deleted backups", api.MaintainArgs{GC: true}),
 		maintainCommand(a, "backup-cluster", "Back up the cluster's state to a store now", api.MaintainArgs{ClusterBackup: true}),
-		rotateStoreKeyCommand(a))
+		rotateStoreKeyCommand(a), mountsCommand(a, n))
 	cmd.Short = "Manage the directories and S3 buckets that hold backups"
 	return cmd
 }
@@ -156,7 +157,7 @@ func readRecoveryKey(name string) (string, error) {
 func storeFlags(cmd *cobra.Command, s *api.BackupStore) {
 	f := cmd.Flags()
 	f.IntVar(&s.Compression, "compression", 0, "zstd compression level, 1 to 19 (default 3)")
-	f.StringVar(&s.Credential, "credential", "", "secret that holds ACCESS_KEY:SECRET_KEY for S3")
+	f.StringVar(&s.Credential, "credential", "", "secret that holds ACCESS_KEY:SECRET_KEY for S3, or USER:PASSWORD for SMB")
 	f.Func("lock", "protect backups with S3 object lock for this `duration`, e.g. 30d", func(text string) (err error) {
 		s.Lock, err = api.ParseTimeSpan(text)
 		return err
@@ -164,6 +165,8 @@ func storeFlags(cmd *cobra.Command, s *api.BackupStore) {
 	f.StringVar(&s.Node, "node", "", "node that has the directory (default: a voter)")
 	f.StringVar(&s.PruneCredential, "prune-credential", "", "secret with a second S3 key that may delete")
 	f.StringVar(&s.Region, "region", "", "region of the S3 bucket")
+	shareFlags(cmd, &s.NFS, &s.MountOptions)
+	f.StringVar(&s.SMB, "smb", "", "SMB share that the nodes mount, as //HOST/SHARE; needs --credential")
 	f.StringVar(&s.URL, "url", "", "path on the nodes, or s3://HOST/BUCKET[/PREFIX]")
 }
 
@@ -172,12 +175,15 @@ func createStoreCommand(a *app) *cobra.Command {
 	var s api.BackupStore
 	var keyFile string
 	cmd := &cobra.Command{Use: "create NAME", Short: "Create a backup store",
-		Long: `Creates an encrypted store in a directory or an S3 bucket, and its recovery key.
-The cluster never sees that key. Keep it somewhere else: after the loss of the
-cluster, nothing else opens the store.`,
+		Long: `Creates an encrypted store in a directory, on an NFS or SMB share, or in an S3
+bucket, and its recovery key. The cluster never sees that key. Keep it somewhere
+else: after the loss of the cluster, nothing else opens the store.`,
 		Example: "  debvisor backup-store create vault --url /srv/backups \\\n    --recovery-key-out vault.key",
 		Args:    exactly("NAME"), ValidArgsFunction: cobra.NoFileCompletions}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		if s.URL+s.NFS+s.SMB == "" {
+			return usage(cmd, "--url, --nfs or --smb is required")
+		}
 		secret, public := backupstore.NewRecoveryKey()
 		s.Name, s.URL, s.RecoveryKeys = args[0], storeURL(s.URL), []string{public}
 		put := func(o ...client.Option) error {
@@ -216,7 +222,6 @@ cluster, nothing else opens the store.`,
 	storeFlags(cmd, &s)
 	cmd.Flags().StringVar(&keyFile, "recovery-key-out", "", "write the recovery key to this new file, instead of showing it")
 	outForFlag(cmd, "recovery-key-out")
-	_ = cmd.MarkFlagRequired("url")
 	return cmd
 }
 

@@ -34,6 +34,7 @@ func reading() map[string]string {
 		"volume list": "", "volume show": "data", "why": "vm/web", "upgrade status": "", "upgrade activate": "",
 		"node log-level": "node1", "node info": "node2", "node updates": "", "cluster show": "", "integration status": "",
 		"cost optimize": "", "cost power": "",
+		"node hardware": "node1", "pool mounts": "local",
 		"image catalog": "", "vm ip": "web", "security scan": "--fail-on none",
 		"vm copies": "web", "trash list": "", "trash show": "volume/gone",
 	}

@@ -54,7 +54,8 @@ const onBootHint = "vm start: a VM that is on starts again with its host"
 
 // driverHints are storage drivers of other hypervisors, with their counterparts.
 var driverHints = map[string]string{
-	"nfs": mountHint, "cifs": mountHint, "cephfs": mountHint,
+	"nfs":  "to mount an export on every node, run: debvisor pool create NAME --nfs HOST:/PATH",
+	"cifs": mountHint, "cephfs": mountHint,
 	"ceph": "use --driver rbd", "lvmthin": "use --driver lvm-thin", "zfspool": "use --driver zfs",
 }
 

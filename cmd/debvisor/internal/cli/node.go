@@ -134,7 +134,8 @@ func poolText(pools []api.PoolStatus) string {
 func nodeCommand(a *app) *cobra.Command {
 	n := nodes()
 	showUnreachable(n)
-	cmd := n.command(a, tokenCommand(a), removeNodeCommand(a), nodeDomainsCommand(a),
+	n.details = nodeDetails
+	cmd := n.command(a, tokenCommand(a), removeNodeCommand(a), nodeDomainsCommand(a), nodeHardwareCommand(a),
 		scheduleCommand(a, "cordon", nil, "Stop placing new VMs on a node", true),
 		scheduleCommand(a, "uncordon", []string{"undrain"}, "Allow new VMs on a node again, and end its maintenance", false), drainCommand(a),
 		renewNodeCommand(a), nodeInfoCommand(a), nodeLogCommand(a), nodePprofCommand(a), updateNodesCommand(a), nodeUpdatesCommand(a),

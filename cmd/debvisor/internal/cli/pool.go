@@ -66,6 +66,7 @@ func pools() *noun[poolRow] {
 		{title: "DRIVER", value: func(_ *app, p *poolRow) string { return p.Driver }},
 		{title: "SHARED", value: func(_ *app, p *poolRow) string { return yesNo(p.SeenByAll()) }},
 		{title: "LOCATION", wide: true, value: func(_ *app, p *poolRow) string { return cmp.Or(p.Place(), "(data directory)") }},
+		{title: "NFS", wide: true, value: func(_ *app, p *poolRow) string { return dash(p.NFS) }},
 		{title: "DEVICE", wide: true, value: func(_ *app, p *poolRow) string { return dash(p.Device) }},
 		{title: "NODES", value: func(_ *app, p *poolRow) string {
 			if len(p.Nodes) == 0 {
@@ -141,7 +142,7 @@ func measuredPools(ctx context.Context, c *client.Client, o client.ReadOptions) 
 
 func poolCommand(a *app) *cobra.Command {
 	n := pools()
-	cmd := n.command(a, createPoolCommand(a), n.deleteCommand(a, ""), poolStatsCommand(a))
+	cmd := n.command(a, createPoolCommand(a), n.deleteCommand(a, ""), poolStatsCommand(a), mountsCommand(a, n))
 	cmd.Short = "Manage storage pools (directory, NFS, Ceph, LVM, ZFS)"
 	return cmd
 }
@@ -154,11 +155,13 @@ func createPoolCommand(a *app) *cobra.Command {
 	var zfs api.ZFSPool
 	return createCommand(a, &creation[api.Pool, *api.Pool]{
 		kind: api.KindPool,
-		example: "  debvisor pool create fast --path /srv/fast\n  debvisor pool create nfs --path /mnt/nfs --shared\n" +
+		then: a.awaitPool,
+		example: "  debvisor pool create fast --path /srv/fast\n  debvisor pool create nas --nfs nas.example.com:/vms\n" +
 			"  debvisor pool create ceph --driver rbd --monitor mon1 --ceph-pool vms --user u\n" +
 			"  debvisor pool create thin --driver lvm-thin --volume-group vg0 --thin-pool t\n" +
 			"  debvisor pool create tank --driver zfs --dataset tank/vms",
 		flags: func(cmd *cobra.Command) {
+			shareFlags(cmd, &p.NFS, &p.MountOptions)
 			f := cmd.Flags()
 			f.StringVar(&p.Driver, "driver", p.Driver, "storage driver: dir, rbd (Ceph), lvm-thin or zfs")
 			f.StringVar(&p.Path, "path", "", "absolute path on every node (default: inside the data directory)")
@@ -182,7 +185,7 @@ func createPoolCommand(a *app) *cobra.Command {
 			_ = cmd.RegisterFlagCompletionFunc("node", a.completeNames(nodes()))
 		},
 		build: func(context.Context, *cobra.Command, *client.Client) (*api.Pool, error) {
-			if hint := driverHints[p.Driver]; hint != "" {
+			if hint := driverHints[p.Driver]; hint != "" && p.NFS == "" {
 				return nil, api.Invalid("driver", "there is no driver %s", p.Driver).Do("%s", hint)
 			}
 			// A flag of another driver is refused with the pool, not left out in silence.

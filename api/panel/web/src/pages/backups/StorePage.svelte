@@ -3,6 +3,7 @@
   import ObjectButtons from '$/form/ObjectButtons.svelte'
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
+  import Mounts from '$/pages/storage/Mounts.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import Facts from '$/parts/Facts.svelte'
@@ -74,5 +75,7 @@
         ]}
       />
     </Card>
+    {@const source = store.nfs ?? store.smb}
+    {#if source}<Mounts path="/v1/backup_stores/{name}" {source} />{/if}
   {/snippet}
 </ObjectPage>

@@ -27,12 +27,21 @@
   const disposable = $derived(record && !record.generation && store?.recovery_keys?.includes(publicKey))
   let type = $state('directory')
   let preset = $state.raw<Body>({ name: 'backups' })
-  const only = $derived(type === 's3' ? ['name', 'url', 'credential', 'region', 'lock_ns'] : ['name', 'url', 'node'])
+  const fields: Record<string, string[]> = {
+    directory: ['name', 'url', 'node'],
+    nfs: ['name', 'nfs', 'node'],
+    smb: ['name', 'smb', 'credential', 'node'],
+    s3: ['name', 'url', 'credential', 'region', 'lock_ns'],
+  }
+  const about: Record<string, string> = { directory: t.aboutDirectory, nfs: t.aboutNFS, smb: t.aboutSMB, s3: t.aboutS3 }
+  const only = $derived(fields[type])
 
   /** A store of this flow that never opened holds nothing, so it is deleted and created again. */
   async function recreate(failed: Objects['BackupStore']): Promise<void> {
     preset = bodyOf([], {}, failed).body
     type = failed.url.startsWith('s3') ? 's3' : 'directory'
+    if (failed.nfs) type = 'nfs'
+    if (failed.smb) type = 'smb'
     await send({ method: 'DELETE', path: `/v1/backup_stores/${failed.name}`, ifMatch: `"${failed.modified}"` })
   }
 </script>
@@ -49,7 +58,7 @@
   </div>
 {:else}
   <div class="flow-fields"><Select label={t.type} options={t.types} bind:value={type} /></div>
-  <p class="soft">{type === 's3' ? t.aboutS3 : t.aboutDirectory} {t.usesKey(publicKey.slice(0, 12))}</p>
+  <p class="soft">{about[type]} {t.usesKey(publicKey.slice(0, 12))}</p>
   {#key type}
     <SchemaForm
       kind="backup_store"

@@ -25,6 +25,7 @@
   import Vulnerabilities from '../vulnerabilities/Report.svelte'
   import NodeForeign from './NodeForeign.svelte'
   import NodeGraphs from './NodeGraphs.svelte'
+  import NodeHardware from './NodeHardware.svelte'
   import NodeHost from './NodeHost.svelte'
   import NodeLog from './NodeLog.svelte'
   import NodeLoss from './NodeLoss.svelte'
@@ -123,6 +124,7 @@
         />
       </Card>
     {:else if tab === 'devices'}
+      <NodeHardware {name} />
       <NodeHost {name} devices />
     {:else if tab === 'vulnerabilities'}
       <Vulnerabilities kind="node" {name} />

@@ -15,6 +15,7 @@
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/storage'
   import trashTexts from '$/texts/en/trash'
+  import Mounts from './Mounts.svelte'
   import PoolGraph from './PoolGraph.svelte'
   import VolumeTable from './VolumeTable.svelte'
   import { spaceOf } from './space'
@@ -103,6 +104,7 @@
           />
         </Card>
       </div>
+      {#if pool.nfs}<Mounts path="/v1/pools/{name}" source={pool.nfs} />{/if}
       <Past kind="pool" {name}><PoolGraph {name} /></Past>
     {/if}
   {/snippet}

@@ -19,8 +19,10 @@ export default {
   store: {
     existing: 'Existing store',
     type: 'Store type',
-    types: { directory: 'Directory or NFS mount', s3: 'S3 bucket' },
+    types: { directory: 'Directory', nfs: 'NFS export', smb: 'SMB share', s3: 'S3 bucket' },
     aboutDirectory: 'The location is an absolute path on a node, e.g. /mnt/nas/backups. Use storage that does not hold your VMs.',
+    aboutNFS: 'Nodes that allow host commands mount the export.',
+    aboutSMB: 'Nodes that allow host commands mount the share. The credential is a secret that holds USER:PASSWORD.',
     aboutS3: 'The location is s3://HOST/BUCKET. The credential is a secret with the value ACCESS_KEY:SECRET_KEY.',
     usesKey: (start: string) => `The store uses your recovery key, whose public key starts with ${start}.`,
     create: 'Create store',

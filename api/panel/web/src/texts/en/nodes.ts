@@ -34,6 +34,14 @@ export default {
     sick: 'Hypervisor unhealthy',
   },
   tabs: { overview: 'Overview', guests: 'VMs', loss: 'Failover simulation', foreign: 'Unmanaged VMs', history: 'History', why: 'Why' },
+  components: {
+    title: 'Hardware health',
+    heads: ['Device', 'Type', 'State', 'Detail', 'Serial number', 'Used by', 'VMs'],
+    types: { disk: 'Disk', md: 'RAID array', zfs: 'ZFS pool', multipath: 'Multipath', bond: 'Bond' } as Record<string, string>,
+    states: { ok: 'OK', failing: 'Failing', unknown: 'Unknown' } as Record<string, string>,
+    host: 'the host',
+    none: 'This node has no physical disks, arrays or bonds.',
+  },
   host: {
     title: 'Host',
     tab: 'Disks and NICs',

@@ -12,6 +12,11 @@ export default {
   deleted: 'Deleted.',
   more: 'More',
   tabs: { overview: 'Overview', volumes: 'Volumes', history: 'History', why: 'Why' },
+  mounts: {
+    title: (source: string) => `Mounts of ${source}`,
+    mounted: 'mounted',
+    steps: (nodes: string) => `Run as root on ${nodes}:`,
+  },
   pool: {
     none: 'There are no storage pools yet. A pool stores disks in a directory on each node, Ceph, an LVM thin pool, or ZFS.',
     driver: 'Type',
