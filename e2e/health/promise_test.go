@@ -44,6 +44,7 @@ func promises() []promise {
 		linkPromises(),
 		balancePromises(),
 		nodeSupportPromises(),
+		hardwarePromises(),
 		adoptionPromises(),
 		standbyPromises(),
 		jobPromises(),

@@ -17,12 +17,16 @@ for n in 0 1 2 3; do
 done
 dnsmasq --conf-file=/dev/null --pid-file --port=0 --interface=switch1 --no-ping --leasefile-ro --dhcp-range=10.0.1.100,10.0.1.150
 
+cd "$roots"
+devices=()
+[ ! -e devices ] || mapfile -t devices <devices
+
 # Without address randomization, QEMU translates each shared library once, not for each process.
 fast='norandmaps nokaslr mitigations=off init_on_alloc=0 lsm=capability quiet cryptomgr.notests fsck.mode=skip'
 fast+=' systemd.mask=getty.target systemd.mask=systemd-logind.service systemd.condition_needs_update=0'
 TMPDIR=$work qemu-system-x86_64 -nodefaults -display none -accel tcg -machine q35 -cpu qemu64,-svm -m 1536 \
   -kernel "$roots/vmlinuz" -initrd "$roots/initrd.img" -append "root=/dev/vda rw console=ttyS0 net.ifnames=0 $fast" \
-  -drive "file=$roots/disk.raw,format=raw,if=virtio,snapshot=on" "${nics[@]}" -device virtio-rng-pci \
+  -drive "file=$roots/disk.raw,format=raw,if=virtio,snapshot=on" "${nics[@]}" "${devices[@]}" -device virtio-rng-pci \
   -serial stdio >"$work/host2.log" 2>&1 </dev/null &
 
 cat >/dev/null

@@ -34,6 +34,8 @@ var (
 	networkBoot string
 	//go:embed stock-network-container.sh
 	networkContainer string
+	//go:embed stock-storage-root.sh
+	storageRoot string
 )
 
 // StockHost is a Debian 13 machine with systemd as process 1 and Debian's own settings.
@@ -75,6 +77,14 @@ func StartNetworkHost(t testing.TB) *StockHost {
 func StartNetworkContainer(t testing.TB) *StockHost {
 	t.Helper()
 	return startStock(t, networkRoot, networkContainer, "")(2)
+}
+
+// StartStorageHost boots the machine of StartNetworkHost with NFS and SMB servers, which are stopped, and two NVMe disks.
+// Their serial numbers are "good" and "bad".
+func StartStorageHost(t testing.TB) *StockHost {
+	t.Helper()
+	const packages = "nfs-kernel-server,samba,cifs-utils,mdadm,dmsetup,smartmontools,e2fsprogs,nftables"
+	return startStock(t, networkRoot+storageRoot, networkBoot, packages)(2)
 }
 
 // Beside returns the words that run a command on the host's switch.

@@ -43,7 +43,7 @@ var (
 	hostPackages     = []string{"./e2e/lab", "./ha/...", "./plugins/bridge"}
 	assignedPackages = slices.Concat(libvirtPackages, storagePackages, hostPackages)
 
-	storageTests = "Ceph|StorageShuts|SingleFiles|IncrementsOnZFS"
+	storageTests = "Ceph|StorageShuts|SingleFiles|IncrementsOnZFS|RealZFSMirror"
 	hostTests    = "OnDebian|NetworkBackend|ThatCuts"
 	kvmTests     = "OnRealKVM"
 	xenTests     = "OnRealXen"
