@@ -84,8 +84,10 @@ func hostHints() map[string]kindHints {
 
 func storageHints() map[string]kindHints {
 	return map[string]kindHints{
-		"pool": {summary: "A pool stores the disks of VMs.", common: "driver path shared rbd lvm zfs nodes", fields: fieldHints{
+		"pool": {summary: "A pool stores the disks of VMs.", common: "driver nfs path shared rbd lvm zfs nodes", fields: fieldHints{
 			"driver":        {titles: map[string]string{"dir": "Directory", "rbd": "Ceph RBD", "lvm-thin": "LVM-thin", "zfs": "ZFS"}},
+			"nfs":           {label: "NFS export", when: "driver=dir"},
+			"mount_options": {when: "nfs=*"},
 			"path shared":   {when: "driver=dir"},
 			"device":        {label: "Fencing device", when: "shared=*"},
 			"rbd":           {label: "Ceph", when: "driver=rbd", required: true},

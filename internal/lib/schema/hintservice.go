@@ -4,8 +4,10 @@ func backupHints() map[string]kindHints {
 	return map[string]kindHints{
 		"backup_store": {summary: "A backup store keeps encrypted, deduplicated backups in a directory or an S3 bucket.",
 			common: "url credential node", fields: fieldHints{
-				"url":                        {label: "Location"},
-				"credential":                 {label: "S3 credential"},
+				"url":                        {label: "Location", optional: true},
+				"nfs":                        {label: "NFS export"},
+				"smb":                        {label: "SMB share"},
+				"credential":                 {label: "S3 or SMB credential"},
 				"lock_ns":                    {label: "Object lock"},
 				"recovery_keys retired_keys": {multiline: true},
 			}},
