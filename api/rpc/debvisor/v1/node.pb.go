@@ -69,11 +69,13 @@ type Node struct {
 	// The voter is unreachable from the leader, or does not vote yet.
 	Unheard bool `protobuf:"varint,31,opt,name=unheard,proto3" json:"unheard,omitempty"`
 	// CPU features that it can add to a level of x86-64.
-	CpuFeatures   []string       `protobuf:"bytes,32,rep,name=cpu_features,json=cpuFeatures,proto3" json:"cpu_features,omitempty"`
-	Hardware      *NodeHardware  `protobuf:"bytes,33,opt,name=hardware,proto3" json:"hardware,omitempty"`
-	Resources     *NodeResources `protobuf:"bytes,34,opt,name=resources,proto3" json:"resources,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CpuFeatures []string       `protobuf:"bytes,32,rep,name=cpu_features,json=cpuFeatures,proto3" json:"cpu_features,omitempty"`
+	Hardware    *NodeHardware  `protobuf:"bytes,33,opt,name=hardware,proto3" json:"hardware,omitempty"`
+	Resources   *NodeResources `protobuf:"bytes,34,opt,name=resources,proto3" json:"resources,omitempty"`
+	// The IP:port in the cluster's fallback network.
+	FallbackAddress string `protobuf:"bytes,35,opt,name=fallback_address,json=fallbackAddress,proto3" json:"fallback_address,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
@@ -342,6 +344,13 @@ func (x *Node) GetResources() *NodeResources {
 		return x.Resources
 	}
 	return nil
+}
+
+func (x *Node) GetFallbackAddress() string {
+	if x != nil {
+		return x.FallbackAddress
+	}
+	return ""
 }
 
 // NodeResources describes the CPUs and memory that a node can dedicate to VMs.
@@ -1922,7 +1931,7 @@ var File_debvisor_v1_node_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb9\n" +
+	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe4\n" +
 	"\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -1965,7 +1974,8 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\aunheard\x18\x1f \x01(\bR\aunheard\x12!\n" +
 	"\fcpu_features\x18  \x03(\tR\vcpuFeatures\x125\n" +
 	"\bhardware\x18! \x01(\v2\x19.debvisor.v1.NodeHardwareR\bhardware\x128\n" +
-	"\tresources\x18\" \x01(\v2\x1a.debvisor.v1.NodeResourcesR\tresources\x1a9\n" +
+	"\tresources\x18\" \x01(\v2\x1a.debvisor.v1.NodeResourcesR\tresources\x12)\n" +
+	"\x10fallback_address\x18# \x01(\tR\x0ffallbackAddress\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9f\x01\n" +
