@@ -22,6 +22,11 @@ func (c *Cluster) OptionalTargets(vm *api.VM) (nodes []string) {
 	return nodes
 }
 
+// FatesWithout is Fates for the loss of one node, without useful times.
+func (c *Cluster) FatesWithout(node string, confirmed bool) []api.Fate {
+	return c.Fates([]string{node}, confirmed, Pace{})
+}
+
 // anchorsAffinity reports whether another VM on the node asks to run with this one.
 func anchorsAffinity(g *guest) bool {
 	for other := range g.host.guests {

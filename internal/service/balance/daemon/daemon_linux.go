@@ -55,7 +55,7 @@ func (d *Daemon) run(ctx context.Context, l control.Leader) error {
 // balance returns when it is turned off, or the interval changes.
 func (d *Daemon) balance(ctx context.Context, l control.Leader, interval time.Duration) {
 	defer d.last.Store(nil)
-	p := planner.New(d.picture)
+	p := planner.New(func(view *fsm.View) planner.Placement { return place.New(d.picture(view)) })
 	due := time.After(0)
 	for {
 		view := l.State().Read()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/cluster/place"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -20,15 +19,24 @@ const (
 	day         = 24 * time.Hour
 )
 
-// Planner remembers the load that one leader has measured. It is not safe for concurrent use.
-type Planner struct {
-	picture func(*fsm.View) place.Input
-	window  []sample // consecutive, without a migration or a pause between them
-	past    []sample // means of the window, over the last day
+// Placement is the part of place.Cluster that the planner uses.
+type Placement interface {
+	OptionalTargets(vm *api.VM) []string
+	Place(vm *api.VM, node string)
+	FatesWithout(node string, confirmed bool) []api.Fate
+	StandbyObstacle(vm *api.VM, from, node string) string
 }
 
-// New returns a Planner. picture returns the input of placement for a state.
-func New(picture func(*fsm.View) place.Input) *Planner { return &Planner{picture: picture} }
+// Planner remembers the load that one leader has measured. It is not safe for concurrent use.
+type Planner struct {
+	picture func(*fsm.View) Placement
+	window  []sample  // consecutive, without a migration or a pause between them
+	past    []sample  // means of the window, over the last day
+	began   time.Time // of the first sample
+}
+
+// New returns a Planner. picture returns a new Placement for a state.
+func New(picture func(*fsm.View) Placement) *Planner { return &Planner{picture: picture} }
 
 // Interval is the time between two calls of Step.
 func Interval(settings api.Config) time.Duration {
@@ -73,12 +81,29 @@ func (p *Planner) remember(s sample, interval time.Duration) {
 			p.window = nil
 		}
 	}
+	if p.began.IsZero() {
+		p.began = s.at
+	}
 	p.window = append(p.window, s)
 	p.window = p.window[max(0, len(p.window)-windowSteps-1):]
 	p.past = slices.DeleteFunc(p.past, func(old sample) bool { return s.at.Sub(old.at) >= day })
 	if len(p.past) == 0 || s.at.Sub(p.past[len(p.past)-1].at) >= pastStep {
 		p.past = append(p.past, meanOf(p.window))
 	}
+}
+
+// unknownPeaks returns the nodes that a former leader relieved, until this one has seen their load for a day.
+func (p *Planner) unknownPeaks(view *fsm.View, now time.Time) map[string]bool {
+	if now.Sub(p.began) >= day {
+		return nil
+	}
+	nodes := map[string]bool{}
+	for i := range fsm.Instances.All(view) {
+		if last := i.Balanced; last != nil && last.At.Before(p.began) && now.Sub(last.At) < returnAfter {
+			nodes[last.From] = true
+		}
+	}
+	return nodes
 }
 
 func summary(format string, args ...any) service.BalanceReport {

@@ -61,12 +61,14 @@ func TestBalancingPauses(t *testing.T) {
 		}
 	}
 	for reason, cause := range map[string]func(*world){
-		"is off":             func(w *world) { w.configure(func(c *api.Config) { c.Balance = "" }) },
-		"failover disabled":  func(w *world) { w.configure(func(c *api.Config) { c.FailoverOff = "work" }) },
-		"no recent metrics":  func(w *world) { w.stale = "n3" },
-		"a drain":            task(api.TaskDrain, api.KindNode, "n3"),
-		"a migration":        task(api.TaskMigrate, api.KindVM, "default/vm0"),
-		"a host update":      task(api.TaskUpdate, "", ""),
+		"is off":            func(w *world) { w.configure(func(c *api.Config) { c.Balance = "" }) },
+		"failover disabled": func(w *world) { w.configure(func(c *api.Config) { c.FailoverOff = "work" }) },
+		"no recent metrics": func(w *world) { w.stale = "n3" },
+		"a drain":           task(api.TaskDrain, api.KindNode, "n3"),
+		"a migration":       task(api.TaskMigrate, api.KindVM, "default/vm0"),
+		"a host update": func(w *world) {
+			w.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "t", Verb: api.TaskUpdate, Args: []byte(`{"all":true}`)}))
+		},
 		"a cluster shutdown": func(w *world) { w.do(fsm.ShutDownCluster.Entry(api.ClusterShutdownArgs{})) },
 		"busy":               task(api.TaskRestart, api.KindVM, "default/vm1"),
 	} {
@@ -158,8 +160,8 @@ func TestANewLeaderDoesNotUndoAMove(t *testing.T) {
 	w.expect(time.Hour, 1)
 	w.busy[first] = steady(0)
 	w.start("n2", steady(60), pinned("n2"))
+	w.planner = planner.New(picture)
 	for range 7 {
-		w.planner = planner.New(picture)
 		w.expect(time.Hour, 1)
 		w.now = w.now.Add(23 * time.Hour)
 	}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/cluster/place"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -120,11 +119,11 @@ func hasTask(view *fsm.View, i *api.Instance) bool {
 }
 
 // survivors returns the keys of the VMs with HA or a standby that would find a node after the loss of their own.
-func survivors(view *fsm.View, cluster *place.Cluster) map[string]bool {
+func survivors(view *fsm.View, cluster Placement) map[string]bool {
 	keys := map[string]bool{}
 	for n := range fsm.Nodes.All(view) {
 		for _, confirmed := range []bool{false, true} {
-			for _, fate := range cluster.Fates([]string{n.Name}, confirmed, place.Pace{}) {
+			for _, fate := range cluster.FatesWithout(n.Name, confirmed) {
 				fromStandby := fate.Loss != nil
 				if fate.Survives && (!confirmed || fromStandby) {
 					keys[fate.VM] = true
@@ -136,7 +135,7 @@ func survivors(view *fsm.View, cluster *place.Cluster) map[string]bool {
 }
 
 // promotable returns the keys of the VMs that the node of their standby could run, even if the standby is behind.
-func promotable(view *fsm.View, cluster *place.Cluster) map[string]bool {
+func promotable(view *fsm.View, cluster Placement) map[string]bool {
 	keys := map[string]bool{}
 	for s := range fsm.LocalStandbys.All(view) {
 		i := fsm.Instances.Get(view, s.Name)
@@ -152,8 +151,8 @@ func promotable(view *fsm.View, cluster *place.Cluster) map[string]bool {
 }
 
 // keepsFailovers reports whether every VM could still fail over after a move.
-func keepsFailovers(view *fsm.View, cluster *place.Cluster, c candidate) bool {
-	for _, protected := range []func(*fsm.View, *place.Cluster) map[string]bool{survivors, promotable} {
+func keepsFailovers(view *fsm.View, cluster Placement, c candidate) bool {
+	for _, protected := range []func(*fsm.View, Placement) map[string]bool{survivors, promotable} {
 		before := protected(view, cluster)
 		cluster.Place(c.vm, c.to.name)
 		after := protected(view, cluster)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/cluster/place"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/migration/lib/converge"
@@ -31,7 +30,7 @@ const (
 // Reasons for which a VM stays, besides those of whyStays.
 const (
 	noTarget   = "placement rules or no suitable node"
-	noGain     = "a move would only shift the load"
+	noGain     = "a move might only shift the load"
 	noFailover = "the target's capacity is needed for failovers"
 )
 
@@ -42,9 +41,10 @@ type search struct {
 	now       time.Time
 	threshold float64
 	mean      sample
-	day       []sample // the past and the mean
-	nodes     []*node  // the busiest first
-	cluster   func() *place.Cluster
+	day       []sample        // the past and the mean
+	nodes     []*node         // the busiest first
+	spared    map[string]bool // nodes that take no VM yet
+	cluster   func() Placement
 }
 
 // candidate is a move that would relieve a node of one resource.
@@ -61,7 +61,8 @@ func (p *Planner) newSearch(view *fsm.View, now time.Time, readings map[string]R
 	percent, _ := fsm.Settings(view).BalanceLimits()
 	s := &search{Planner: p, view: view, now: now, threshold: float64(percent), mean: meanOf(p.window)}
 	s.day = append(slices.Clone(p.past), s.mean)
-	s.cluster = sync.OnceValue(func() *place.Cluster { return place.New(p.picture(view)) })
+	s.spared = p.unknownPeaks(view, now)
+	s.cluster = sync.OnceValue(func() Placement { return p.picture(view) })
 	for _, name := range Nodes(view) {
 		reading := readings[name]
 		n := &node{name: name, capacity: load{float64(reading.Node.CPUs), float64(reading.Node.MemoryBytes)}}
@@ -87,7 +88,8 @@ func (s *search) run() (*fsm.BalanceMove, service.BalanceReport) {
 				return s.moveOf(best), summary("is migrating a VM from %s to %s", from.name, best.to.name)
 			}
 			if report.Overloaded == "" {
-				report = summary("cannot relieve node %s at %.0f%% %s usage: %s", from.name, from.usage[r], r, tally(stays))
+				report = summary("cannot relieve node %s at %.0f%% %s usage: %s",
+					from.name, from.usage[r], r, tally(stays))
 				report.Overloaded = from.name
 			}
 		}
@@ -153,7 +155,7 @@ func (s *search) candidates(c candidate, i *api.Instance) (found []candidate, re
 		reason = noGain
 		c.to = to
 		c.toAfter = to.usage.plus(used.percentOf(to.capacity), 1)
-		if s.helpsNow(c) && s.helpsAllDay(c) {
+		if !s.spared[to.name] && s.helpsNow(c) && s.helpsAllDay(c) {
 			found = append(found, c)
 		}
 	}
@@ -212,8 +214,10 @@ func (s *search) moveOf(c *candidate) *fsm.BalanceMove {
 		Gen:  fsm.Instances.Get(s.view, c.vm.ID).Gen,
 		Task: fmt.Sprint("auto-balance-", s.view.Index()),
 		Args: converge.ForMaintenance(settings, c.vm, api.MigrateArgs{Node: c.to.name}),
-		Reason: fmt.Sprintf("%s usage over %s was %.0f%% on %s and %.0f%% on %s; expected afterwards: %.0f%% and %.0f%%",
-			r, api.TimeSpan(after), c.from.usage[r], c.from.name, c.to.usage[r], c.to.name, c.fromAfter[r], c.toAfter[r]),
+		Reason: fmt.Sprintf("%s usage over %s was %.0f%% on %s and %.0f%% on %s; "+
+			"expected afterwards: %.0f%% and %.0f%%",
+			r, api.TimeSpan(after), c.from.usage[r], c.from.name, c.to.usage[r], c.to.name,
+			c.fromAfter[r], c.toAfter[r]),
 	}
 }
 

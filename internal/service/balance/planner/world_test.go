@@ -67,13 +67,13 @@ func (w *world) register(name, class string) {
 		Capacity:   api.Capacity{CPUs: nodeCPUs, MemoryBytes: nodeMemory}}))
 }
 
-func picture(view *fsm.View) place.Input {
+func picture(view *fsm.View) planner.Placement {
 	in := place.Input{Config: fsm.Settings(view), Nodes: slices.Collect(fsm.Nodes.All(view)), Guards: map[string]string{}}
 	for i := range fsm.Instances.All(view) {
 		in.VMs = append(in.VMs, place.Placed{VM: fsm.VMs.Get(view, i.VM), Node: i.Owner})
 		in.Guards[i.Name] = i.Guard
 	}
-	return in
+	return place.New(in)
 }
 
 func (w *world) view() *fsm.View { return w.machine.FSM.Read() }
