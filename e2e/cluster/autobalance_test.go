@@ -4,6 +4,7 @@ package cluster_test
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +16,13 @@ func TestAutomaticBalancingMovesOneVMAndExplainsIt(t *testing.T) {
 	t.Parallel()
 	harness.Isolated(t, func(t *testing.T) {
 		const vms = 8
-		s := makeSiteOf(t, func(s *site, i int) { s.Nodes[i].Append("sim {\n  cpus = 4\n}\n") })
+		s := makeSiteOf(t, func(s *site, i int) {
+			n := s.Nodes[i]
+			text := fmt.Sprintf("data_dir = %q\nlisten = %q\nhypervisor = \"sim\"\nsim {\n  cpus = 4\n}\n", n.DataDir(), n.Address)
+			if err := os.WriteFile(n.ConfigFile(), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		})
 		s.Must("node", "cordon", "node2")
 		s.Must("node", "cordon", "node3")
 		for i := range vms {

@@ -15,7 +15,7 @@ func balancePromises() []promise {
 	repair := reports(service.BalanceReport{})
 	return []promise{{kind: authz.KindCluster, name: "here", code: api.EventBalancingBlocked,
 		setUp: func(w *world) {
-			w.call(rootSecret, http.MethodPatch, "/v1/config/cluster", `{"balance":"auto"}`)
+			w.call("root", http.MethodPatch, "/v1/config/cluster", `{"balance":"auto"}`)
 			repair(w)
 		},
 		faults: []fault{

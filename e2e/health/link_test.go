@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -31,7 +32,7 @@ func linksOfNode3(primary, fallback linkwatch.State) func(*world) {
 }
 
 func setUpLinks(w *world) {
-	w.call(rootSecret, http.MethodPatch, "/v1/config/cluster", `{"fallback_network":"`+fallbackNetwork+`"}`)
+	w.call("root", http.MethodPatch, "/v1/config/cluster", `{"fallback_network":"`+fallbackNetwork+`"}`)
 	w.do(fsm.ReportFallback.Entry(fsm.NodeFallback{Node: "node3", Address: "10.8.0.3:3"}))
 	linksOfNode3(linkwatch.Up, linkwatch.Up)(w)
 }
@@ -66,7 +67,7 @@ func TestRemovingTheFallbackNetworkIsARisk(t *testing.T) {
 	w := newWorld(t)
 	setUpLinks(w)
 	var plan api.Plan
-	raw := w.call(rootSecret, http.MethodPatch, "/v1/config/cluster?plan=true", `{"fallback_network":""}`)
+	raw := w.call("root", http.MethodPatch, "/v1/config/cluster?plan=true", `{"fallback_network":""}`)
 	if err := json.Unmarshal(raw, &plan); err != nil || len(plan.Risks) != 1 || plan.Risks[0].Protection != api.RiskFallbackLink {
 		t.Errorf("got %s, %v", raw, err)
 	}
@@ -82,9 +83,14 @@ func TestLinkAndBalanceSettingsAreChecked(t *testing.T) {
 		},
 	} {
 		w := newWorldAt(t, version)
+		want := `"code":"invalid"`
+		if version < fsm.VersionMax {
+			want = "debvisor upgrade activate"
+		}
 		for _, body := range bodies {
-			if answer := w.request(rootSecret, http.MethodPatch, "/v1/config/cluster?plan=true", body); answer.Code/100 != 4 {
-				t.Errorf("version %d, %s: got %d", version, body, answer.Code)
+			answer := w.request("root", http.MethodPatch, "/v1/config/cluster?plan=true", body).Body.String()
+			if !strings.Contains(answer, want) {
+				t.Errorf("version %d, %s: got %s", version, body, answer)
 			}
 		}
 	}

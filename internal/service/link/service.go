@@ -27,8 +27,8 @@ func admitNetwork(_ service.Caller, view *fsm.View, _, after api.Object) error {
 	for n := range fsm.Nodes.All(view) {
 		primary, _ := netip.ParseAddrPort(n.Address) // a node with a host name checks that itself
 		if subnet.Contains(primary.Addr()) {
-			return api.Invalid("fallback_network", "contains %s, the cluster address of node %s", primary.Addr(), n.Name).
-				Allow("the subnet of a second link")
+			return api.Invalid("fallback_network", "contains %s, the cluster address of node %s",
+				primary.Addr(), n.Name).Allow("the subnet of a second link")
 		}
 	}
 	return nil
@@ -46,6 +46,7 @@ func safeguards(s *service.Survey) {
 			return "the current fallback link of " + service.Items + " is no longer used; " +
 				"without one, VMs with HA freeze while the primary link is down"
 		}
-		s.Add(service.Safeguard{Type: api.RiskFallbackLink, Kind: api.KindNode, Object: &n.Meta, Item: n.Name, Loss: loss})
+		s.Add(service.Safeguard{Type: api.RiskFallbackLink, Kind: api.KindNode, Object: &n.Meta,
+			Item: n.Name, Loss: loss})
 	}
 }

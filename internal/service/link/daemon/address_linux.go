@@ -71,7 +71,8 @@ func (h host) choose(subnet netip.Prefix, report *service.LinkReport) string {
 	switch {
 	case slices.ContainsFunc(h.primary, func(ip netip.Addr) bool { return subnet.Contains(ip.Unmap()) }):
 		report.Problem = fmt.Sprintf("has its cluster address in the fallback network %s", subnet)
-		report.Remedy = "Set fallback_network to the subnet of a second link, or change advertise in the node's agent.hcl."
+		report.Remedy = "Set fallback_network to the subnet of a second link, " +
+			"or change advertise in the node's agent.hcl."
 		return ""
 	case len(found) == 0:
 		report.Problem = fmt.Sprintf("has no address in the fallback network %s", subnet)

@@ -22,6 +22,7 @@ const (
 	Fallback
 )
 
+// String returns "primary" or "fallback".
 func (l Link) String() string { return [...]string{"primary", "fallback"}[l] }
 
 func (l Link) other() Link { return Fallback - l }
