@@ -87,6 +87,8 @@ func (w *world) moveInEveryWay() {
 	w.setPower(g, false)
 	w.migrateOntoStandby()
 	w.setPower(g, true)
+	w.rename()
+	w.migrateOntoStandby()
 	w.checkDisks(g)
 }
 
