@@ -290,6 +290,7 @@ func move(t testing.TB, from, to *libvirt.Hypervisor, d plugins.Departure, a plu
 	done := make(chan error, 1)
 	go func() { done <- to.Receive(context.WithoutCancel(t.Context()), a, there) }()
 	sent = from.Send(t.Context(), d)
+	_ = here.Close() // as the agent does
 	return sent, <-done
 }
 

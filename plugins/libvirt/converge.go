@@ -37,6 +37,11 @@ func parseJobStats(params []libvirt.TypedParam) jobStats {
 
 func (s jobStats) afterFirstPass() bool { return s[libvirt.DomainJobMemoryIteration] > 1 }
 
+// stuckSince reports whether nothing was sent since an earlier reading, in a phase in which the guest may be paused.
+func (s jobStats) stuckSince(earlier jobStats) bool {
+	return s.afterFirstPass() && s[libvirt.DomainJobDataProcessed] == earlier[libvirt.DomainJobDataProcessed]
+}
+
 func (s jobStats) progress() plugins.Progress {
 	return plugins.Progress{
 		TotalBytes:      s[libvirt.DomainJobDataTotal],

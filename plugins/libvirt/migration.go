@@ -15,7 +15,6 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/service/migration/lib/converge"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -34,8 +33,6 @@ const (
 
 	socketPathMax = 107       // of a unix socket (unix(7))
 	carryBytes    = 256 << 10 // that are read and written at once
-	statsEvery    = time.Second
-	abortWait     = 20 * time.Second // for a migration to end after it was asked to
 )
 
 var _ plugins.Migrator = (*Hypervisor)(nil)
@@ -154,7 +151,7 @@ type departure struct {
 	lateLooks atomic.Int64 // readings of the statistics after the first pass
 
 	convergence convergence
-	stall       *converge.Stall // why the migration is being aborted
+	stall       error // why the migration is being aborted
 }
 
 // Send implements plugins.Migrator. Complete bitmaps of qcow2 files reach the target: libvirt migrates those of the disks that
@@ -212,6 +209,11 @@ func (h *Hypervisor) send(ctx context.Context, out plugins.Departure) error {
 	defer s.own.close()
 	if h.isXen() {
 		return s.sendXen(ctx, f, stop)
+	}
+	s.own.patience = callTimeout + out.DowntimeLimit
+	s.out.Connections, err = safeConnections(ctx, shared, out.Connections)
+	if err != nil {
+		return err
 	}
 	if s.sockets, err = h.listen(ctx, out, shared); err != nil {
 		return err
@@ -305,75 +307,6 @@ func (s *departure) cross(ctx context.Context, f *found) ([]byte, error) {
 	return answer.Arrived.Cookie, nil
 }
 
-// perform blocks while the guest is copied.
-func (s *departure) perform(ctx context.Context, cookie []byte) (out []byte, err error) {
-	done := make(chan error, 1)
-	go func() {
-		raw, err := s.own.api.DomainMigratePerform3Params(s.domain, nil, s.params, cookie, s.flags)
-		out = raw
-		done <- err
-	}()
-	tick := time.NewTicker(statsEvery)
-	defer tick.Stop()
-	ended := ctx.Done()
-	var give <-chan time.Time
-	for {
-		select {
-		case err := <-done:
-			s.began = time.Now()
-			if ctx.Err() != nil {
-				err = ctx.Err()
-			}
-			return out, translate(err)
-		case <-s.own.raw.dead:
-			<-done
-			return nil, lost(nil)
-		case <-ended:
-			ended = nil
-			give = time.After(abortWait)
-			s.abort()
-		case <-give:
-			s.own.close() // which gives it up as well
-		case <-tick.C:
-			s.look(ctx)
-			if s.stall != nil && give == nil {
-				give = time.After(abortWait)
-				s.abort()
-			}
-		}
-	}
-}
-
-// abort asks libvirt to give the migration up.
-func (s *departure) abort() {
-	ctx, cancel := context.WithTimeout(context.Background(), abortWait)
-	defer cancel()
-	if err := s.shared.call(ctx, func(l *libvirt.Libvirt) error { return l.DomainAbortJob(s.domain) }); err != nil {
-		s.h.config.Logger.Debug("cannot abort migration", "id", s.out.ID, "error", err)
-	}
-}
-
-// look reads how far the migration is, and sets the limit of the downtime once
-// it has begun.
-func (s *departure) look(ctx context.Context) {
-	within, cancel := context.WithTimeout(ctx, statsEvery)
-	defer cancel()
-	var stats jobStats
-	err := s.shared.call(within, func(l *libvirt.Libvirt) error {
-		_, params, err := l.DomainGetJobStats(s.domain, 0)
-		stats = parseJobStats(params)
-		s.raiseDowntime(l, stats)
-		return err
-	})
-	if err != nil || stats.progress().TotalBytes == 0 {
-		return
-	}
-	s.out.Tell(stats.progress())
-	if s.stall == nil {
-		s.stall = s.convergence.observe(stats)
-	}
-}
-
 // confirm ends the migration here: with why the guest goes on executing, and
 // without it the guest here is no more.
 func (s *departure) confirm(cookie []byte, why error, cancelled ...bool) error {
@@ -465,14 +398,26 @@ func (h *Hypervisor) listen(ctx context.Context, out plugins.Departure, c *conn)
 
 // carry joins every connection of the listener with a stream to the other end,
 // until the listener closes or ctx ends.
-func (h *Hypervisor) carry(ctx context.Context, l net.Listener, channel string, dial func(context.Context, string) (net.Conn, error)) {
+func (h *Hypervisor) carry(ctx context.Context, l net.Listener, channel string, dial streamDialer) {
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	fail := func(err error) {
+		if ctx.Err() == nil {
+			h.config.Logger.Warn("a migration stream has failed", "error", err)
+		}
+		end()
+	}
 	for n := 0; ; n++ {
 		local, err := l.Accept()
 		if err != nil {
 			return
 		}
+		if nthChannel(channel, n) == channelPages {
+			go carryPages(ctx, local, dial, fail)
+			continue
+		}
 		go func() {
-			remote, err := dial(ctx, nthChannel(channel, n))
+			remote, err := dial(ctx, channel)
 			if err != nil {
 				h.config.Logger.Warn("cannot open migration stream", "error", err)
 				_ = local.Close()
