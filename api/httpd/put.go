@@ -9,17 +9,17 @@ import (
 )
 
 // putEntry turns a request body into the entry that stores it, and returns the object's key. It decodes strictly,
-// normalizes spellings, lets settle complete the Meta, and checks the object. Every put passes through it,
+// lets settle complete the Meta, normalizes spellings, and checks the object. Every put passes through it,
 // whether it is planned, proposed alone, or part of an apply.
 func (x *exchange) putEntry(res resourceOf, raw []byte, settle func(*api.Meta) error) (fsm.Entry, string, error) {
 	o, err := res.decode(withoutStatus(res.kind().Name, raw))
 	if err != nil {
 		return fsm.Entry{}, "", err
 	}
-	input.Normalize(o)
 	if err := settle(o.Head()); err != nil {
 		return fsm.Entry{}, "", err
 	}
+	input.Normalize(o) // after settle, because a default may depend on the name
 	kind := res.kind()
 	key := kind.Key(o.Head().Tenant, o.Head().Name)
 	if refusal := api.RefuseAliasAsName(kind.Name, o.Head().Name); refusal != nil {
