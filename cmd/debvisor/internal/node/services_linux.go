@@ -89,7 +89,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		AuditStreams: slices.Sorted(maps.Keys(auditSinks)), SimulatedHost: config.HostRoot != ""}
 	auditLog := auditdaemon.New(self, auditdaemon.Config{Sinks: auditSinks, Keeper: n.auditor.Load})
 
-	return append(daemon.Services{
+	return slices.Concat(daemon.Services{
 		images.Service(),
 		feeds.Service(),
 		forwards.Service(),
@@ -109,31 +109,37 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		alertdaemon.New(self, alertdaemon.Config{Metrics: metrics.Series, SendToPlugin: programs.SendAlert}),
 		alertdaemon.NewBaselines(metrics.Series),
 		runbookdaemon.New(self, metrics.Series),
-		appdaemon.New(self),
-		assistantdaemon.New(self, assistantdaemon.Config{Simulated: simulated}),
 		auditLog.Service,
-		certificatedaemon.New(self, n.hostAccess()),
-		certificatedaemon.NewACME(self),
-		compliancedaemon.New(self, history{n.server.Journal(), n.server}),
-		devicedaemon.New(self),
 		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report, Overlay: networks.Report, DNS: dns.Report,
 			Secrets: secrets.Report, Links: links.Report, Balance: balancer.Report, Hardware: hardware.Report,
 			AuditLog: auditLog.Report, Members: n.seenMembers, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: simulated}),
-		importdaemon.New(self),
 		jobdaemon.New(self, jobdaemon.Config{Runner: n.hostRunner(), Guests: n.guestCommands, Plugins: programs.Host}),
-		licensedaemon.New(self),
-		migrationdaemon.New(self),
-		ownerdaemon.New(self),
 		recoverydaemon.New(self, recoverydaemon.Config{Regions: regions, Placer: placer{}, Guests: vms.Guests(), Consoles: vms.Consoles(),
 			Secrets: secrets, CacheDir: backups.CacheDir(), OpenStore: backups.OpenStoreForPeer, CheckSecrets: secrets.CheckVM}),
 		recoverydaemon.NewTakeover(self, regions, replica{n.server}.Propose),
 		regiondaemon.New(self, regions, images),
 		standbydaemon.New(self, pictureOf, secrets.CheckVM),
 		telemetrydaemon.New(self, telemetry),
-		trashdaemon.New(self),
 		vulndaemon.New(self, vulndaemon.Config{OpenFeed: feeds.Open, Propose: replica{n.server}.Propose,
 			Guests: func() plugins.GuestAgent { return n.machine.guests }, Simulated: simulated}),
-	}, n.hostServices(self, simulated)...)
+	}, n.independentServices(self, simulated), n.hostServices(self, simulated))
+}
+
+// independentServices neither use another service, nor are used by one.
+func (n *node) independentServices(self daemon.Node, simulated bool) daemon.Services {
+	return daemon.Services{
+		appdaemon.New(self),
+		assistantdaemon.New(self, assistantdaemon.Config{Simulated: simulated}),
+		certificatedaemon.New(self, n.hostAccess()),
+		certificatedaemon.NewACME(self),
+		compliancedaemon.New(self, history{n.server.Journal(), n.server}),
+		devicedaemon.New(self),
+		importdaemon.New(self),
+		licensedaemon.New(self),
+		migrationdaemon.New(self),
+		ownerdaemon.New(self),
+		trashdaemon.New(self),
+	}
 }
 
 func (n *node) newSecrets(self daemon.Node) *secretdaemon.Daemon {
