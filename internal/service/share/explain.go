@@ -59,7 +59,7 @@ func advise(view *fsm.View, c *service.Condition) {
 	}
 	if pool := fsm.Pools.Get(view, c.Name); pool != nil && pool.NFS != "" {
 		c.See("pool mounts %s", c.Name)
-		c.Manually("Check that the NFS server is running and exports the directory to node %s, and mount it by hand if that "+
+		c.Manually("Check that the NFS server is running and exports the directory to %s, and mount it by hand if that "+
 			"node has no host commands. Do not force an unmount or stop the VMs: their writes continue when the server returns.",
 			c.Labels["node"])
 	}

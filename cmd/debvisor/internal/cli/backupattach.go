@@ -57,6 +57,9 @@ that have changed, e.g. --url after a cluster restore.`,
 			}
 			return action, err
 		})
+		if task != nil && f.wait {
+			a.showStoreMounts(ctx, c, &s)
+		}
 		if err != nil && task != nil && in.Store != nil {
 			err = errors.Join(err, undoAttach(ctx, c, s.Name, have))
 		}

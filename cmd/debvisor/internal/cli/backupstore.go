@@ -207,6 +207,7 @@ else: after the loss of the cluster, nothing else opens the store.`,
 			return a.result(s, "backup store %s is being created", s.Name)
 		}
 		row, err := a.waitStore(ctx, c, &f, s.Name, s.Node)
+		a.showStoreMounts(ctx, c, &s)
 		if row != nil && row.State.Generation == 0 { // nothing was stored, so the command can be repeated as it is
 			if err = errors.Join(err, backupStores().remove(ctx, c, "", s.Name)); keyFile != "" {
 				err = errors.Join(err, os.Remove(keyFile))

@@ -121,6 +121,7 @@ func TestEveryCommandSpeaksEveryFormat(t *testing.T) {
 	t.Run("failed-requests", u.listsReportFailedRequests)
 	t.Run("examples", u.plansExamples)
 	t.Run("watch", u.watches)
+	t.Run("shares", u.showsManualMounts)
 	t.Run("impatience", u.waits)
 	t.Run("several-names", u.several)
 	t.Run("completion", u.completes)

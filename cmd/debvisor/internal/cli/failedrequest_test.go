@@ -28,7 +28,7 @@ const injectedFailure = "injected"
 // These commands can succeed although one of their requests has failed.
 var (
 	addsOptionalDetails = []string{"vm show", "vm disk list", "vm snapshot show"}
-	warnsOfFailures     = []string{"doctor", "security scan", "dns zone show shop"}
+	warnsOfFailures     = []string{"node show", "doctor", "security scan", "dns zone show shop"}
 )
 
 // throughProxy returns the same user behind a proxy, which forwards the requests that intercept does not answer.

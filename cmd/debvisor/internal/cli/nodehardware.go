@@ -28,12 +28,15 @@ func nodeHardwareCommand(a *app) *cobra.Command {
 	}
 }
 
-// nodeDetails adds the hardware to node show. The node's state already says if it does not answer.
+// nodeDetails adds the hardware to node show. A server of an earlier release lacks the route.
 func nodeDetails(ctx context.Context, a *app, c *client.Client, node *api.Node, o client.ReadOptions) string {
 	if o.At != 0 {
 		return ""
 	}
 	health, err := c.HardwareHealth(ctx, node.Name)
+	if err != nil && api.CodeOf(err) != api.CodeNotFound {
+		return "\nhardware health is unknown: " + clean(err.Error()) + "\n"
+	}
 	if err != nil || len(health.Components) == 0 {
 		return ""
 	}

@@ -184,7 +184,10 @@ func createPoolCommand(a *app) *cobra.Command {
 			f.StringVar(&reserve, "reserve", "", "free space that new volumes must leave, e.g. 10GiB")
 			_ = cmd.RegisterFlagCompletionFunc("node", a.completeNames(nodes()))
 		},
-		build: func(context.Context, *cobra.Command, *client.Client) (*api.Pool, error) {
+		build: func(_ context.Context, cmd *cobra.Command, _ *client.Client) (*api.Pool, error) {
+			if cmd.Flags().Changed("nfs") && p.NFS == "" { // the pool would be local
+				return nil, usage(cmd, "--nfs is empty; give HOST:/PATH")
+			}
 			if hint := driverHints[p.Driver]; hint != "" && p.NFS == "" {
 				return nil, api.Invalid("driver", "there is no driver %s", p.Driver).Do("%s", hint)
 			}

@@ -59,6 +59,21 @@ func (a *app) printMounts(mounts []api.MountStatus) error {
 	return nil
 }
 
+// showStoreMounts prints the mounts of a store on a share. A store that cannot be opened is removed, so this is the last
+// chance to show the manual steps.
+func (a *app) showStoreMounts(ctx context.Context, c *client.Client, store *api.BackupStore) {
+	if store.NFS+store.SMB == "" || a.structured() {
+		return
+	}
+	mounts, err := c.Mounts(ctx, api.KindBackupStore, store.Name)
+	if err == nil {
+		err = a.printMounts(mounts)
+	}
+	if err != nil {
+		a.notef("%scannot list the mounts of the store: %s", api.PlanWarning, clean(err.Error()))
+	}
+}
+
 // awaitPool waits until every node has tried to mount a new pool, and fails if one of them could not.
 func (a *app) awaitPool(ctx context.Context, c *client.Client, pool *api.Pool) (any, error) {
 	if pool.NFS == "" {

@@ -68,7 +68,7 @@ func (m *Mounter) status(s Spec) api.MountStatus {
 		status.Problem = "mounting it automatically needs systemd, and host_commands = true in /etc/debvisor/agent.hcl"
 		status.Steps = s.Steps()
 	case m.Runner == nil:
-		status.Problem = err.Error()
+		status.Problem = err.Error() + "; correct /etc/fstab, and mount it again once nothing uses it"
 	case last.err != nil && last.goal.sameMount(s):
 		status.Problem = last.err.Error()
 	default:
@@ -92,7 +92,7 @@ func (m *Mounter) Check(s Spec) error {
 	case s.Kind == api.KindPool:
 		return err.Do("for the manual steps, run: debvisor pool mounts %s", s.Name)
 	}
-	return err.Do("choose another node with --node, or run there: %s", strings.Join(status.Steps, " && "))
+	return err.Do("mount it by hand, or choose another node for the store with --node")
 }
 
 // Inspect also looks into the mount point.
