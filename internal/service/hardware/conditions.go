@@ -14,7 +14,7 @@ const backUpFirst = "First back up the VMs that depend on it, to a store on othe
 // componentTypes has the condition of each type of component, and the repair that keeps the data.
 var componentTypes = map[string]struct{ noun, code, advice string }{
 	api.ComponentDisk: {"disk", api.EventDiskFailing, backUpFirst +
-		"Unless the disk is part of an intact mirror or RAID, then move all volumes off it, also detached ones. " +
+		"If the disk is not part of an intact mirror or RAID, move all volumes off it, also detached ones. " +
 		"Only then replace the disk, identified by its serial number. Run no self-test or file system repair before that."},
 	api.ComponentMD: {"RAID array", api.EventStorageDegraded, backUpFirst +
 		"Then replace only the failed disk, identified by its serial number, and add the new one with mdadm --add. " +

@@ -57,6 +57,11 @@ func (k causes) direct(c *api.Condition) *api.Condition {
 		milder := c.State == api.ConditionFailing && cause.State != api.ConditionFailing
 		return cause.CausedBy == c.CausedBy || cause.NotSetUp != c.NotSetUp || milder
 	})
+	for _, cause := range candidates {
+		if device := c.Labels["device"]; device != "" && cause.Code == c.Code && cause.Labels["device"] == device {
+			return cause
+		}
+	}
 	for _, code := range outageCodes {
 		if at := slices.IndexFunc(candidates, func(cause *api.Condition) bool { return cause.Code == code }); at >= 0 {
 			return candidates[at]
