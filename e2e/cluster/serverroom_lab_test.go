@@ -20,7 +20,7 @@ echo '/export 10.0.0.2(rw,sync,no_subtree_check,no_root_squash)' >/etc/exports
 printf '[nfsd]\ngrace-time=10\nlease-time=10\n' >/etc/nfs.conf
 printf '[global]\nload printers = no\n[VM Backups]\npath = /export/smb\nwritable = yes\n' >/etc/samba/smb.conf
 cat password password | smbpasswd -s -a root
-printf 'table ip outage {\nchain in {\ntype filter hook input priority 0; tcp dport { 445, 2049 } drop\n}\n}\n' >/etc/nftables.conf
+printf 'table ip outage {\nchain in {\ntype filter hook input priority 0; tcp dport { 139, 445, 2049 } drop\n}\n}\n' >/etc/nftables.conf
 systemctl enable --now nfs-server smbd`
 	startSingleNode = `printf 'hypervisor = "sim"\nhost_commands = true\n' >/etc/debvisor/agent.hcl
 debvisor init --name host2 --advertise 10.0.0.2:7443 --key-file /root/key >/dev/null
