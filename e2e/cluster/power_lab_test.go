@@ -101,7 +101,7 @@ func (s powerSite) fence(status int, want string) {
 	t.Log(p.Log())
 }
 
-func TestAHostIsResetAndPoweredOff(t *testing.T) {
+func TestResetAndPowerOffOnDebian(t *testing.T) {
 	s := startPowerSite(t)
 	s.until("selftest --fence host2", "not confirmed")
 	s.host.write("theirs.xml", strings.NewReader(`<domain type="qemu"><name>theirs</name><memory>65536</memory><os><type>hvm</type></os></domain>`))
