@@ -102,11 +102,12 @@ func TestPowerShutdownOutlastsItsLeaderAndEndsWithAHostMissing(t *testing.T) {
 	t.Parallel()
 	r := startDC(t, "east", 3)
 	r.createTiers("node3", "node2", "node1")
-	t.Log(r.do("cluster shutdown --plan"))
+	contains(t, r.do("cluster shutdown --plan"), "after 2m at the latest: default/db")
 	r.Wants(4, "cluster", "shutdown")
 	r.do("cluster shutdown --keep-hosts --yes")
 	r.stopInOrder("web", "app", "db")
-	t.Log(r.Run("health"), r.Run("cluster", "status"), r.Run("why", "vm/db"), r.Run("cluster", "arm"), r.Run("vm", "start", "db", "--timeout", "3s"))
+	contains(t, r.Wants(1, "health"), "next: debvisor cluster resume")
+	contains(t, r.do("cluster arm"), "cluster resume")
 	resumed := time.Now()
 	r.do("cluster resume")
 	r.startInOrder(resumed, "db", "app", "web")
@@ -116,7 +117,7 @@ func TestPowerShutdownOutlastsItsLeaderAndEndsWithAHostMissing(t *testing.T) {
 	leader.Kill()
 	r.Leader(r.Others(leader)...)
 	returnPower(leader)
-	t.Log(r.do("cluster shutdown --yes"))
+	contains(t, r.do("cluster shutdown --yes"), "node1 is not powered off")
 	r.stopInOrder("web", "app", "db")
 	awaitPowerOff(t, r.Nodes...)
 	cutPower(t, r.Nodes)
@@ -201,4 +202,30 @@ func TestPowerCutPromotesNoStandbyOfASlowHost(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPowerNeedsPermissionsOnAllVMsAndHosts(t *testing.T) {
+	t.Parallel()
+	r := startDC(t, "east", 1)
+	r.do("vm create db --memory 64MiB")
+	_, role, _ := strings.Cut(readFile(t, filepath.Join(harness.Root(t), "docs", "guide", "power.md")), "```hcl")
+	role, _, _ = strings.Cut(role, "```")
+	r.do("apply --yes -f " + r.inputFile(role))
+	var key api.ShownSecret
+	decode(t, r.do("key create ups --role ups -o json"), &key)
+	env := []string{"DEBVISOR_ADDR=" + r.Nodes[0].Address, "DEBVISOR_CACERT=" + r.CAFile(), "DEBVISOR_KEY=" + key.Key}
+	wants := func(status int, command string) {
+		t.Helper()
+		if got := harness.Run(t, env, strings.Fields(command)...); got.Status != status {
+			t.Errorf("want status %d: %v", status, got)
+		}
+	}
+	wants(5, "selftest --fence node1 --yes")
+	wants(0, "cluster shutdown --yes")
+	wants(5, "cluster resume")
+	for _, verb := range []string{`"stop"`, `"execute"`} {
+		r.do("apply --yes -f " + r.inputFile(strings.Replace(role, verb, `"read"`, 1)))
+		wants(5, "cluster shutdown --yes")
+	}
+	wants(0, "cluster shutdown --yes --keep-hosts")
 }

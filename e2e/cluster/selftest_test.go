@@ -20,9 +20,12 @@ func startSelftest(t *testing.T, c *harness.Cluster, args ...string) (p *harness
 }
 
 // wantChecks runs the self-test, and compares the states of the rows whose names begin with the keys.
-func wantChecks(t *testing.T, c *harness.Cluster, want map[string]string) {
+func wantChecks(t *testing.T, c *harness.Cluster, want map[string]string, meanwhile ...func(*harness.Process)) {
 	t.Helper()
 	p, output := startSelftest(t, c)
+	for _, disturb := range meanwhile {
+		disturb(p)
+	}
 	p.Exit(t, selftestPatience)
 	table := readFile(t, output)
 	t.Log(table)
@@ -43,8 +46,10 @@ func wantChecks(t *testing.T, c *harness.Cluster, want map[string]string) {
 func wantNoLeftovers(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	for _, noun := range []string{"vm", "volume", "image", "network", "backup", "trash"} {
-		if r := c.Must(noun, "list"); strings.Contains(r.Stdout, "selftest-") {
-			t.Errorf("left behind: %v", r)
+		for row := range strings.Lines(c.Must(noun, "list").Stdout) {
+			if strings.Contains(row, "selftest-") && !strings.Contains(row, "deleting") {
+				t.Errorf("left behind: %s %s", noun, row)
+			}
 		}
 	}
 }

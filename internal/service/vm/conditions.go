@@ -51,7 +51,7 @@ func judgeRunning(r *service.Report, vm *api.VM, i *api.Instance) {
 	case i.Pause != nil:
 		c.OK("vm %s was paused by a user", i.VM)
 	case starting(vm, i, r.Now) && !r.Alerting(c) && !i.Stranded():
-		c.Unknown("vm %s should be running but is still %s", i.VM, i.State)
+		c.Unknown("vm %s should be running but is still %s%s", i.VM, i.State, service.ReasonText(i.Reason))
 		c.Waiting = true
 	default:
 		reason := i.Reason

@@ -67,6 +67,9 @@ func deleteTestObjects[T any, P apiObject[T]](ctx context.Context, s *selftest, 
 	var left []error
 	for i := range list.Items {
 		m := P(&list.Items[i]).Head()
+		if b, ok := any(&list.Items[i]).(*api.Backup); ok && b.State == api.BackupDeleting {
+			continue // the cluster finishes that, even if the store is down now
+		}
 		if s.owns(api.Key(m.Tenant, m.Name)) {
 			err := objects.Delete(ctx, m.Tenant, m.Name, m.Modified, options...)
 			left = append(left, fmt.Errorf("%s %s still exists", kind, m.Name), err)
