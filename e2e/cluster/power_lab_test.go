@@ -16,6 +16,7 @@ import (
 
 const powerHostConfig = `
 host_commands = true
+timing = "slow"
 watchdog {}
 failover { profile = "slow" }
 `
@@ -62,7 +63,8 @@ func startPowerSite(t *testing.T) powerSite {
 	h := withBinary(t, lab.StartPowerHost(t))
 	dir := t.TempDir()
 	key := filepath.Join(dir, "admin.key")
-	c := harness.Own(t, dir, "DEBVISOR_ADDR=10.0.0.254:7441", "DEBVISOR_KEY_FILE="+key, "DEBVISOR_CACERT="+filepath.Join(dir, "node1", "data", "ca.pem"))
+	c := harness.Own(t, dir, "DEBVISOR_ADDR=10.0.0.254:7441", "DEBVISOR_KEY_FILE="+key,
+		"DEBVISOR_CACERT="+filepath.Join(dir, "node1", "data", "ca.pem"))
 	s := powerSite{c, h}
 	join := func() string {
 		return "join " + joinToken.FindStringSubmatch(s.wants(0, "node token"))[1] + "@10.0.0.254:7441"
@@ -70,6 +72,7 @@ func startPowerSite(t *testing.T) powerSite {
 	for i, first := range []func() string{func() string { return "init --key-file " + key }, join} {
 		n := c.Add(fmt.Sprint("node", i+1), fmt.Sprint("10.0.0.254:", 7441+i), h.Beside()...)
 		s.wants(0, first()+" "+strings.Join(place(n), " "))
+		n.Append("timing = \"slow\"\n")
 		n.Start()
 		s.until("node show "+n.Name+" -o json", `"live"`)
 	}
@@ -104,7 +107,8 @@ func (s powerSite) fence(status int, want string) {
 func TestResetAndPowerOffOnDebian(t *testing.T) {
 	s := startPowerSite(t)
 	s.until("selftest --fence host2", "not confirmed")
-	s.host.write("theirs.xml", strings.NewReader(`<domain type="qemu"><name>theirs</name><memory>65536</memory><os><type>hvm</type></os></domain>`))
+	const theirs = `<domain type="qemu"><name>theirs</name><memory>65536</memory><os><type>hvm</type></os></domain>`
+	s.host.write("theirs.xml", strings.NewReader(theirs))
 	s.host.must("virsh define theirs.xml")
 	s.until("selftest --fence host2", "has unmanaged VMs")
 	s.host.must("virsh undefine theirs")

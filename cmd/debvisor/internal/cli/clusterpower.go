@@ -151,9 +151,9 @@ func resumeClusterCommand(a *app) *cobra.Command {
 	var ch change
 	cmd := &cobra.Command{
 		Use: "resume", Short: "Cancel a cluster shutdown, and start its VMs again",
-		Long: `Ends a cluster shutdown. Guests that still run keep running, and the others start
-in order of priority. A host that has begun to power off continues. You do not
-need this command after the hosts have booted.`,
+		Long: `Ends a cluster shutdown. Guests that still run keep running, and the others
+start in order of priority. A host that has begun to power off continues. You do
+not need this command after the hosts have booted.`,
 		Example: "  debvisor cluster resume",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {

@@ -41,6 +41,7 @@ func TestOnlyATimelyResetPasses(t *testing.T) {
 		passes bool
 	}{
 		"in time":         {2 * time.Second, &probe{Boot: "new"}, true},
+		"unmeasured":      {0, &probe{Boot: "new"}, false},
 		"late":            {6 * time.Second, &probe{Boot: "new"}, false},
 		"never":           {time.Hour, nil, false},
 		"no return":       {2 * time.Second, nil, false},

@@ -16,6 +16,7 @@ const (
 	checkTimeout = 15 * time.Second
 	stallTimeout = time.Minute // includes flushing the file systems
 	returnWait   = 15 * time.Minute
+	earlyMax     = 500 * time.Millisecond // no watchdog fires this soon
 	lateMax      = 15 * time.Second
 )
 
@@ -111,6 +112,10 @@ func timeReset(ctx context.Context, first probe, limit time.Duration, ask func()
 }
 
 func judgeReset(result api.FenceTestResult) error {
+	if result.Reset < earlyMax {
+		return api.Errorf(api.CodeConflict, "was reset, but stopped answering too early for a measurement").
+			Do("check its load and its network, and repeat the test")
+	}
 	if result.Reset <= result.Limit {
 		return nil
 	}
