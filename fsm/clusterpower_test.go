@@ -99,7 +99,7 @@ func TestAFenceTestCordonsOneSpareNode(t *testing.T) {
 		return fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: name, Verb: api.TaskFenceTest, Kind: api.KindNode, Object: node})
 	}
 	cordoned := func() bool { return fsm.Nodes.Get(r.f.Read(), "node2").Unschedulable }
-	r.mustAssign(1)
+	r.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: r.id, Node: "node1", Epoch: fsm.Nodes.Get(r.f.Read(), "node1").Epoch}))
 	if r.propose(test("busy", "node1")).Err == nil {
 		t.Error("a node with a VM is tested")
 	}
@@ -108,7 +108,7 @@ func TestAFenceTestCordonsOneSpareNode(t *testing.T) {
 		t.Error("the node is not cordoned, or two tests run at once")
 	}
 	r.do(fsm.CancelTask.Entry(fsm.TaskName{Name: "one"}))
-	r.expire(3)
+	r.do(fsm.SetVoter.Entry(fsm.NodeVoter{Node: "node3", Voter: true, Unheard: true}))
 	if cordoned() || r.propose(test("needed", "node2")).Err == nil {
 		t.Error("the node stays cordoned, or the quorum is at risk")
 	}

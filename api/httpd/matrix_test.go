@@ -66,7 +66,7 @@ func TestRoutesRolesAndTenants(t *testing.T) {
 				if admins && right.Scope == authz.ScopeTenant && len(reach) > 0 {
 					want = false // the admin of a tenant is not enough
 				}
-				if needsHostCommand(right.Kind, method, path) {
+				if needsHostCommand(right.Kind, method, path) || method+" "+path == "POST /v1/cluster/shutdown" {
 					want = want && role == api.RoleAdmin // no other role here may execute host_command
 				}
 				want = want && (right.Kind != api.KindRegion || method == http.MethodGet || role == api.RoleAdmin)
@@ -127,7 +127,7 @@ func (s *server) matrixAsk(t *testing.T, key, method, path, body string, right a
 func mayAsk(policies *authz.Policies, path string, right authz.Right, role string, reach []string) bool {
 	if path == "/v1/users/{name}/export" || path == "/v1/users/{name}/forget" || path == "/v1/nodes/{name}/pprof" ||
 		path == "/v1/vms/{name}/adopt-disks" || strings.HasPrefix(path, "/v1/unknown-volumes/") ||
-		path == "/v1/nodes/{name}/repair-audit-log" || path == "/v1/cluster/confirm-restore" {
+		path == "/v1/nodes/{name}/repair-audit-log" || path == "/v1/cluster/confirm-restore" || path == "/v1/nodes/{name}/fence-test" {
 		return role == api.RoleAdmin && len(reach) == 0
 	}
 	q := authz.Request{Principal: "x", Verb: right.Verb, Kind: right.Kind, Time: time.Now()}
