@@ -7,7 +7,9 @@ func FenceTestObstacle(r Reader, n *api.Node, task string) *api.Error {
 	refuse := func(format string, args ...any) *api.Error {
 		return api.Errorf(api.CodeConflict, format, args...).On(api.KindNode, n.Name)
 	}
-	remains := func(other *api.Node) bool { return other.Name != n.Name && other.Lease == api.NodeLive && !other.Unheard }
+	remains := func(other *api.Node) bool {
+		return other.Name != n.Name && other.Lease == api.NodeLive && !other.Unheard
+	}
 	switch {
 	case n.Lease != api.NodeLive:
 		return refuse("is unreachable").Do("see: debvisor health")
