@@ -99,7 +99,8 @@ func TestAFenceTestCordonsOneSpareNode(t *testing.T) {
 		return fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: name, Verb: api.TaskFenceTest, Kind: api.KindNode, Object: node})
 	}
 	cordoned := func() bool { return fsm.Nodes.Get(r.f.Read(), "node2").Unschedulable }
-	r.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: r.id, Node: "node1", Epoch: fsm.Nodes.Get(r.f.Read(), "node1").Epoch}))
+	r.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: r.id, Gen: r.row().Gen, Node: "node1",
+		Epoch: fsm.Nodes.Get(r.f.Read(), "node1").Epoch}))
 	if r.propose(test("busy", "node1")).Err == nil {
 		t.Error("a node with a VM is tested")
 	}

@@ -18,7 +18,10 @@ const powerHostConfig = `
 host_commands = true
 timing = "slow"
 watchdog {}
-failover { profile = "slow" }
+failover {
+  profile = "slow"
+  lease   = "20s"
+}
 `
 
 // powerPause leaves the CPU to the emulated host between two polls.
