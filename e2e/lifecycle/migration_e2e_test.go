@@ -27,7 +27,7 @@ func TestAMigrationOntoAStandbySurvivesAFailureInEachPhase(t *testing.T) {
 func (p platform) script(t *testing.T, play func(*world)) {
 	w := newWorld(t, p)
 	broken := catch(func() {
-		w.setUp(layouts[1])
+		w.setUp(layout{zones: []string{"cellar", "hall", "attic"}}) // a standby would leave a zone that its VM migrates into
 		w.confirm(w.east, "vm delete db --purge")
 		w.guests = w.guests[:1]
 		play(w)
