@@ -100,6 +100,22 @@ func GuestsToStop(v *View) (vms []*api.VM) {
 	return vms
 }
 
+// ShutdownAwaitsRound reports whether a cluster shutdown has stopped a guest whose last writes can still reach its standby.
+// They would be lost with a host that never boots again.
+func ShutdownAwaitsRound(r Reader, s *api.LocalStandby) bool {
+	shutdown := ActiveClusterShutdown(r)
+	if shutdown == nil || s.Held == nil || s.Held.Final || s.Error != "" || Instances.Get(r, s.Name).Executing() {
+		return false
+	}
+	if s.Held.Content.Stopped && s.Held.Number > shutdown.Index {
+		return false
+	}
+	vm := VMOfStandby(r, s)
+	problem, _ := StandbySourceProblem(r, vm)
+	from := DiskNode(r, vm)
+	return problem == "" && from != s.Node && nodeIsLive(r, from) && nodeIsLive(r, s.Node)
+}
+
 // HostsShutdown is the body of cluster.shutdown_hosts.
 type HostsShutdown struct {
 	Index uint64 `json:"index"` // of the shutdown

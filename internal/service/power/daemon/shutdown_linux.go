@@ -32,7 +32,7 @@ func checkTask(view *fsm.View, task *api.Task) error {
 	return api.Errorf(api.CodeConflict, "%s", api.ReasonClusterShutdown)
 }
 
-// lead releases the hosts once the guests have stopped.
+// lead releases the hosts once the guests have stopped, and their standbys are up to date.
 func lead(ctx context.Context, l control.Leader) error {
 	lastGuest := time.Now()
 	for l.Wait(ctx, pollPause, nil) {
@@ -47,7 +47,8 @@ func lead(ctx context.Context, l control.Leader) error {
 		if len(fsm.GuestsToStop(view)) > 0 {
 			lastGuest = time.Now()
 		}
-		if time.Since(lastGuest) < settleTime && l.Now(view).Before(latestPowerOff(s)) {
+		busy := time.Since(lastGuest) < settleTime || awaitsRounds(view)
+		if busy && l.Now(view).Before(latestPowerOff(s)) {
 			continue
 		}
 		if _, err := l.Propose(ctx, fsm.ShutDownHosts.Entry(fsm.HostsShutdown{Index: s.Index})); err != nil {
@@ -55,6 +56,15 @@ func lead(ctx context.Context, l control.Leader) error {
 		}
 	}
 	return nil
+}
+
+func awaitsRounds(view *fsm.View) bool {
+	for s := range fsm.LocalStandbys.All(view) {
+		if fsm.ShutdownAwaitsRound(view, s) {
+			return true
+		}
+	}
+	return false
 }
 
 func cancelTasks(ctx context.Context, l control.Leader, view *fsm.View) {

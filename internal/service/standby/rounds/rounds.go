@@ -181,6 +181,8 @@ func (l *look) roundDue(vm *api.VM, s *api.LocalStandby, requested uint64) bool 
 		return true
 	case s.Held.Final:
 		return false
+	case fsm.ShutdownAwaitsRound(l.view, s):
+		return true
 	}
 	moved := s.Held.Gen != fsm.Instances.Get(l.view, vm.ID).Gen
 	return moved || fsm.GuestOff(l.view, vm) || l.now.Sub(s.Held.Time) >= vm.Standby.RPOLimit()/2
