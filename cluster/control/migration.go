@@ -30,6 +30,10 @@ func (t *tasks) routeMigration(s *survey, task *api.Task) route {
 			return route{end: api.TaskFailed, err: api.Invalid("args", "cannot be parsed: %v", err).On(api.KindTask, task.Name)}
 		}
 	}
+	if args.Node == "" && promotedSince(s.view, vm, task) {
+		const text = "has already left its node, because its standby on %s took over"
+		return route{end: api.TaskFailed, err: api.Errorf(api.CodeConflict, text, i.Owner).On(api.KindVM, task.Object)}
+	}
 	if reasons := fsm.MigrationObstacles(s.view, vm); len(reasons) > 0 {
 		d := t.c.placer.Begin(s.view).Move(vm, i.Owner, args, s.now) // in a round of its own: it takes no room
 		return route{end: api.TaskFailed, err: fsm.MigrationRefusal(vm, reasons, &d)}
@@ -60,6 +64,12 @@ func (t *tasks) routeMigration(s *survey, task *api.Task) route {
 	}
 	out.decision = &d
 	return out
+}
+
+// promotedSince reports whether a VM has moved to its standby after a task was submitted.
+func promotedSince(view *fsm.View, vm *api.VM, task *api.Task) bool {
+	s := fsm.LocalStandbys.Get(view, vm.ID)
+	return s != nil && s.Promoted != nil && s.Promoted.At.After(task.CreatedAt)
 }
 
 // standbyLook is the time between two looks at a migration that waits for its VM's standby.

@@ -50,6 +50,9 @@ func (w *world) interruptBothEnds(phase int) {
 	if phase == phaseMemory {
 		w.loseSourceOfMigration()
 		eventually(w.checkIdle)
+		if status := w.guests[0].standbyStatus(); status.From != status.Promoted.To {
+			fail("an interrupted migration moves a recovered VM", "%+v", status)
+		}
 		w.checkDisks(w.guests[0])
 	}
 }
