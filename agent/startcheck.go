@@ -57,7 +57,7 @@ func checkNextStart(ctx context.Context, a *Agent, s sight) (guestSeed, *api.Err
 	if err != nil {
 		reason := printable(err.Error())
 		return guestSeed{}, api.Errorf(api.CodeConflict, "keeps running, because it could not start again: %s", reason).
-			On(api.KindVM, s.row.VM).Do("repair that and retry, or stop the VM first")
+			On(api.KindVM, s.row.VM).Do("repair that and retry; if you stop the VM before then, it stays down")
 	}
 	return guestSeed{cloudInit: spec.Seed, ovfProperties: spec.OVFProperties, versions: s.secrets}, nil
 }

@@ -274,7 +274,9 @@ func TestVaultOutagesStopNoRunningVM(t *testing.T) {
 
 	s.vault.Seal()
 	s.says(1, "secret-store test vault", "sealed")
-	s.says(0, "vm restart a --plan", "could not start again")
+	for _, command := range []string{"vm restart a", "vm migrate a --copy-storage", "cluster shutdown"} {
+		s.says(0, command+" --plan", "could not start again")
+	}
 	for _, command := range []string{"vm restart a", "vm snapshot revert b before --yes", "standby promote a --yes"} {
 		s.says(4, command, "could not start again", "sealed")
 	}

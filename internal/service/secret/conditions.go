@@ -62,7 +62,7 @@ func judgeValues(r *service.Report, kind string) {
 			c.Unknown("%s cannot be checked while its store fails", subject).Because(api.KindSecretStore, use.Store)
 		case failed:
 			c.Fail("%s cannot be read: %s", subject, problem.Reason).At(report.At)
-			c.Manually("Restore the value or its policy in Vault, or correct the reference. Its next use fails until then.")
+			c.Manually("Restore the value or its policy in Vault, or correct the reference. Until then, no node can read it again.")
 		case report.Partial || use.Object.Modified > report.Index:
 			c.Unknown("%s has not been checked yet", subject)
 		default:

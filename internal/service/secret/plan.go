@@ -28,6 +28,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	p := planner{Plan: plan, caller: c}
 	p.backend, _ = service.Backend[Backend](c)
 	p.noteRestarts(ctx)
+	p.noteClusterShutdown(ctx)
 	had := map[[2]string]bool{} // by the ID of an object: its references and its dependencies
 	for _, use := range fsm.ExternalSecretUses(plan.Before) {
 		had[[2]string{use.Object.ID, use.Key}] = true
@@ -123,6 +124,8 @@ func (p planner) noteRestarts(ctx context.Context) {
 			}
 		case api.TaskRestart, api.TaskDrill, api.TaskStandbyPromote, api.TaskSnapshotRevert:
 			p.noteRestart(ctx, task)
+		case api.TaskMigrate, api.TaskDrain:
+			p.noteMigrations(ctx)
 		}
 	}
 }
@@ -135,10 +138,31 @@ func (p planner) noteRestart(ctx context.Context, task *api.Task) {
 	if fsm.IsHookTask(task) {
 		p.note("a secret hook restarts vm %s", vm.Name)
 	}
-	if p.backend == nil {
+	p.checkStart(ctx, vm, "")
+}
+
+// noteMigrations checks the VMs that migrate, because the target builds their cloud-init drives again.
+func (p planner) noteMigrations(ctx context.Context) {
+	for _, placement := range p.Placements {
+		p.checkStart(ctx, fsm.VMs.Get(p.After, placement.VM), "cannot migrate, and ")
+	}
+}
+
+func (p planner) noteClusterShutdown(ctx context.Context) {
+	if fsm.ActiveClusterShutdown(p.Before) != nil || fsm.ActiveClusterShutdown(p.After) == nil {
+		return
+	}
+	for _, vm := range fsm.GuestsToStop(p.Before) {
+		p.checkStart(ctx, vm, "")
+	}
+}
+
+// checkStart warns if a VM that is on lacks a value. The warning begins with the prefix.
+func (p planner) checkStart(ctx context.Context, vm *api.VM, prefix string) {
+	if p.backend == nil || vm == nil || !vm.On() || !p.caller.Sees(api.KindVM, api.Key(vm.Tenant, vm.Name)) {
 		return
 	}
 	if err := CheckVM(ctx, p.backend, vm); api.CodeOf(err) == api.CodeConflict {
-		p.warn("vm %s %s", vm.Name, api.AsError(err).Message)
+		p.warn("vm %s %s%s", vm.Name, prefix, api.AsError(err).Message)
 	}
 }
