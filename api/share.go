@@ -41,7 +41,8 @@ var (
 	smbSource  = lazyRegexp(`^//[A-Za-z0-9][\w.-]*(` + shareSegment + `)+$`)
 	mountPoint = lazyRegexp(`^/(mnt|srv|media)(/\w[\w.-]*)+$`)
 	optionName = lazyRegexp(`^[\w.-]{0,32}`)
-	nfsOption  = lazyRegexp(`^(` + commonOption + `|noresvport|(nconnect|timeo|retrans)=\d{1,4}|vers=(3|4|4\.[012])|` +
+	nfsOption  = lazyRegexp(`^(` + commonOption + `|noresvport|nconnect=([1-9]|1[0-6])|` +
+		`(timeo|retrans)=\d{1,4}|vers=(3|4|4\.[012])|` +
 		`proto=(tcp|rdma)6?|sec=(sys|krb5[ip]?)|xprtsec=m?tls)$`)
 	smbOption = lazyRegexp(`^(` + commonOption + `|seal|noserverino|vers=(2\.1|3|3\.0|3\.02|3\.1\.1)|sec=ntlmsspi?)$`)
 )
@@ -120,7 +121,7 @@ func checkMountOptions(p *problems, nfs, smb string, options []string) {
 		_ = p.add(field, "has %d options", len(options)).Allow("at most %d", mountOptionsMax)
 	}
 	safe := nfsOption
-	allowed := "vers=4.N, nconnect=N, timeo=N, retrans=N, proto=tcp|rdma, sec=sys|krb5p, xprtsec=tls, noresvport"
+	allowed := "vers=4.N, nconnect=1..16, timeo=N, retrans=N, proto=tcp|rdma, sec=sys|krb5p, xprtsec=tls, noresvport"
 	if smb != "" {
 		safe = smbOption
 		allowed = "vers=2.1|3.0|3.1.1, seal, noserverino, sec=ntlmssp|ntlmsspi"

@@ -53,7 +53,8 @@ func Explain(err error, endpoint string) *api.Error {
 	case unknownCA && endpoint == "":
 		return cause.Do("add its CA to outbound_ca in each agent.hcl")
 	case unknownCA:
-		return cause.Do("add its CA to the destination for %s (--ca-file), or to outbound_ca in each agent.hcl", endpoint)
+		return cause.Do("add its CA with --ca-file, to the object if that has the flag or else to the destination for %s; "+
+			"or add it to outbound_ca in each agent.hcl", endpoint)
 	case errors.As(err, new(x509.HostnameError)):
 		return cause.Do("use a name that the server's certificate contains")
 	case errors.As(err, new(x509.CertificateInvalidError)):

@@ -85,17 +85,23 @@ func admit(r service.Request, verb authz.Verb, powersOff bool) error {
 	if err != nil {
 		return err
 	}
-	var targets []service.Target
+	var targets, hosts []service.Target
 	for node := range fsm.Nodes.All(view) {
 		targets = append(targets, service.Target{Verb: authz.Drain, Kind: api.KindNode, Object: &node.Meta})
 		if powersOff {
-			targets = append(targets, service.Target{Verb: authz.Execute, Kind: api.KindHostCommand, Object: &node.Meta})
+			hosts = append(hosts, service.Target{Verb: authz.Execute, Kind: api.KindHostCommand, Object: &node.Meta})
 		}
 	}
 	for vm := range fsm.VMs.All(view) {
 		targets = append(targets, service.Target{Verb: verb, Kind: api.KindVM, Object: &vm.Meta})
 	}
-	return service.CheckTargets(r, targets...)
+	if err := service.CheckTargets(r, targets...); err != nil {
+		return err
+	}
+	if err := service.CheckTargets(r, hosts...); err != nil {
+		return api.AsError(err).Do("to stop only the guests, run: debvisor cluster shutdown --keep-hosts")
+	}
+	return nil
 }
 
 func testFence(r service.Request, in *fenceTestInput) error {

@@ -89,6 +89,10 @@ func (s *selftest) run(ctx context.Context, c *client.Client, _ []string) error 
 }
 
 func (s *selftest) testCluster(ctx context.Context) error {
+	status, err := s.c.ShutdownStatus(ctx) // an older node lacks the route
+	if err == nil && status.Shutdown != nil {
+		return api.Errorf(api.CodeConflict, "%s", api.ReasonClusterShutdown)
+	}
 	nodes, err := selectObjects[api.Node](ctx, s.c, api.KindNode, s.nodeNames)
 	if err != nil {
 		return err
