@@ -299,6 +299,25 @@ func TestVaultOutagesStopNoRunningVM(t *testing.T) {
 	}
 }
 
+func TestVaultValuesOfTheWrongFormStopNoRunningVM(t *testing.T) {
+	t.Parallel()
+	s := newVaultSite(t, 3)
+	s.vault.Put("default/db", map[string]any{"password": "$6$salt$hash"})
+	text := strings.Replace(vaultVM("a", ""), `file "/key" { content`, `user "ops" { password_hash`, 1)
+	s.says(0, "apply --yes -f "+s.file("vm.hcl", text))
+	s.says(0, "vm set a --standby-rpo 1m")
+	s.says(0, "standby sync a")
+	started := s.starts(1)
+	s.vault.Put("default/db", map[string]any{"password": "plain text"})
+	s.says(0, "standby promote a --plan", "password hash")
+	s.says(4, "standby promote a --yes", "password hash")
+	if !s.starts(1)["a"].Equal(started["a"]) {
+		t.Error("the VM was restarted")
+	}
+	s.vault.Put("default/db", map[string]any{"password": "$6$salt$other"})
+	s.says(0, "standby promote a --yes")
+}
+
 func TestVaultIsCheckedAtTheTargetOfAFailover(t *testing.T) {
 	t.Parallel()
 	s := newVaultSite(t, 1)

@@ -41,10 +41,12 @@ type Backend interface {
 	// CheckSecret reads a value from its store, and returns the zero value if that works. An error means that it could
 	// not try.
 	CheckSecret(ctx context.Context, key string) (service.SecretProblem, error)
+	// CheckValues says which secret of a VM has a value that its start would refuse; empty: none.
+	CheckValues(ctx context.Context, vm *api.VM) (string, error)
 	TestStore(ctx context.Context, store string, in api.SecretStoreTestRequest) (api.SecretStoreTest, error)
 }
 
-// CheckVM returns an error unless the values that the start of a VM reads from secret stores are available.
+// CheckVM returns an error unless the secrets that the start of a VM reads are available and valid.
 func CheckVM(ctx context.Context, backend Backend, vm *api.VM) error {
 	for _, use := range fsm.ExternalSecretsOf(vm) {
 		problem, err := backend.CheckSecret(ctx, use.Key)
@@ -56,7 +58,11 @@ func CheckVM(ctx context.Context, backend Backend, vm *api.VM) error {
 				referenceOf(use), problem.Reason).On(api.KindVM, use.ObjectKey())
 		}
 	}
-	return nil
+	problem, err := backend.CheckValues(ctx, vm)
+	if err != nil || problem == "" {
+		return err
+	}
+	return api.Errorf(api.CodeConflict, "could not start again: %s", problem).On(api.KindVM, api.Key(vm.Tenant, vm.Name))
 }
 
 // referenceOf is STORE/PATH#FIELD.

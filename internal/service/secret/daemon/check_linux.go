@@ -23,7 +23,7 @@ func (d *Daemon) CheckSecret(ctx context.Context, key string) (service.SecretPro
 	return checkCall.Ask(ctx, d.node.Calls, leader, key)
 }
 
-// CheckVM returns an error unless the values that the start of a VM reads from secret stores are available.
+// CheckVM returns an error unless the secrets that the start of a VM reads are available and valid.
 func (d *Daemon) CheckVM(ctx context.Context, vm *api.VM) error { return rules.CheckVM(ctx, d, vm) }
 
 func (d *Daemon) leader() (string, error) {

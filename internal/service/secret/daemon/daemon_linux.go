@@ -50,8 +50,10 @@ func (d *Daemon) Service() daemon.Service {
 	hooks.CheckTask = func(view *fsm.View, task *api.Task) error { return rules.CheckTask(d.node.API(), view, task) }
 	hooks.Run = d.watchValues
 	return daemon.Service{
-		Backend:      d,
-		Calls:        []nodecall.Handler{checkCall.Handle(d.serveCheck), testCall.Handle(d.serveTest)},
+		Backend: d,
+		Calls: []nodecall.Handler{
+			checkCall.Handle(d.serveCheck), seedCheckCall.Handle(d.serveSeedCheck), testCall.Handle(d.serveTest),
+		},
 		Leader:       hooks,
 		Loops:        []daemon.Loop{d.renewVaultTokens, d.maintainStores},
 		ConfigureAPI: func(c *httpd.Config) { c.Secrets = d },

@@ -1,0 +1,47 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/nodecall"
+)
+
+const seedCheckVersion = 4 // the cluster version from which every node has the call
+
+var (
+	seedCheckCall = nodecall.NewExchange[nodecall.None, api.VM, string]("seed-check", nodecall.Voters, api.MiB, api.MiB)
+	// errUnread is no fault of a value: a secret may arrive together with its VM.
+	errUnread = errors.New("the secret was not read")
+)
+
+// CheckValues implements secret.Backend. The values stay on the leader.
+func (d *Daemon) CheckValues(ctx context.Context, vm *api.VM) (string, error) {
+	if len(vm.SecretRefs()) == 0 || d.node.Cluster.State().Read().ClusterVersion() < seedCheckVersion {
+		return "", nil
+	}
+	leader, err := d.leader()
+	if err != nil {
+		return "", err
+	}
+	return seedCheckCall.Ask(ctx, d.node.Calls, leader, nodecall.None{}, *vm)
+}
+
+func (d *Daemon) serveSeedCheck(_ context.Context, _ nodecall.Caller, _ nodecall.None, vm api.VM) string {
+	read := func(secret string) (string, error) {
+		opened, err := d.node.Cluster.OpenSecret(api.Key(vm.Tenant, secret))
+		if err != nil {
+			return "", errUnread
+		}
+		return string(opened.Value), nil
+	}
+	_, err := vm.ResolvedOVFProperties(read)
+	if err == nil && vm.CloudInit != nil {
+		_, err = vm.CloudInit.Resolved(read)
+	}
+	if errors.Is(err, errUnread) {
+		return ""
+	}
+	return problemOf(err).Reason
+}
