@@ -37,9 +37,15 @@ func updatePromises() []promise {
 		w.updateNode3()
 		finish(w)
 	}
+	failWithoutReboot := func(w *world) {
+		w.cli("node", "update", "node3", "--reboot", "never", "--yes", "--no-wait")
+		step := w.advanceNode3(api.UpdateDownload).Step
+		w.do(fsm.ReportUpdate.Entry(fsm.UpdateReport{Node: "node3", Step: step, Error: "HTTP 404"}))
+	}
 	resume := agreeing("Fix the cause").run("node update node3").then(finish)
 	return []promise{{kind: api.KindNode, name: "node3", code: api.EventUpdateFailed, setUp: succeed, faults: []fault{
 		{"the download fails", fail, resume},
+		{"it must not reboot", failWithoutReboot, agreeing("Fix the cause").run("node update node3 --reboot never").then(finish)},
 		{"it is cancelled during the drain", cancel, resume},
 	}}}
 }

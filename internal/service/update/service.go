@@ -1,6 +1,7 @@
 package update
 
 import (
+	"encoding/json"
 	"fmt"
 
 	"github.com/debvisor/debvisor/api"
@@ -49,12 +50,43 @@ func admitJob(c service.Caller, view *fsm.View, _, after api.Object) error {
 	return nil
 }
 
+// adviseResuming keeps the options of the stopped update, because the defaults may reboot the host. It does not quote a
+// check, which would reach every alert receiver.
+func adviseResuming(c *service.Condition, view *fsm.View, u *api.NodeUpdate) {
+	const repeat = "Fix the cause on the host. Then repeat the update with its options, such as --reboot and --check."
+	var args api.UpdateArgs
+	task := fsm.Tasks.Get(view, u.Task)
+	if task == nil || json.Unmarshal(task.Args, &args) != nil {
+		c.See("node update %s --plan", u.Name).Manually(repeat)
+		return
+	}
+	if args.Check != "" {
+		c.See("task show %s -o json", task.Name).Manually(repeat)
+		return
+	}
+	options := ""
+	if args.Reboot != "" && args.Reboot != api.RebootIfNeeded {
+		options += " --reboot " + args.Reboot
+	}
+	if args.Unmovable == api.UnmovableShutdown {
+		options += " --unmovable " + args.Unmovable
+	}
+	if args.MaxWait != 0 {
+		options += " --max-wait " + args.MaxWait.String()
+	}
+	effect := ", and may reboot it"
+	if args.Reboot == api.RebootNever {
+		effect = ""
+	}
+	c.Manually("Fix the cause on the host. The update then resumes%s.", effect)
+	c.Do("node update %s%s", u.Name, options)
+}
+
 func judge(r *service.Report) {
 	for u := range fsm.NodeUpdates.All(r.View) {
 		node := fsm.Nodes.Get(r.View, u.Name)
 		c := r.Check(&node.Meta, api.EventUpdateFailed)
-		c.Manually("Fix the cause on the host. The update then resumes, and may reboot it.")
-		c.Do("node update %s", u.Name)
+		adviseResuming(c, r.View, u)
 		switch off := stillOff(r.View, u); {
 		case u.Error == "":
 			c.OK("the last update of node %s has not failed", u.Name)
