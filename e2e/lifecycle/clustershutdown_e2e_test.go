@@ -7,6 +7,18 @@ import (
 	"testing"
 )
 
+func TestThePlanOfAClusterShutdownNamesTheTasksThatItCancels(t *testing.T) {
+	t.Parallel()
+	simulated.script(t, func(w *world) {
+		w.run(w.east, "vm migrate web --copy-storage --bandwidth-limit 1MiB --no-wait")
+		eventually(func() {
+			if !w.allowed(w.east, "cluster shutdown --keep-hosts") || !w.warnedOf("is canceled") {
+				fail("a plan hides a canceled task", "%s", w.plans)
+			}
+		})
+	})
+}
+
 func TestAClusterShutdownSendsTheLastWritesToTheStandby(t *testing.T) {
 	t.Parallel()
 	simulated.script(t, func(w *world) {

@@ -107,7 +107,7 @@ func (w *world) interruptMigrationBy(fault interruption) {
 		host = r.Node(g.standbyStatus().Node)
 	}
 	w.writeTo(g, w.noise(mib/2))
-	w.migrateUntil(g, fault.phase)
+	w.migrateUntil(g, fault.phase, "--to "+g.standbyStatus().Node)
 	w.note("# %s fails: %+v", host.Name, fault)
 	host.Kill()
 	if fault.power {
@@ -122,10 +122,10 @@ func (w *world) interruptMigrationBy(fault interruption) {
 }
 
 // migrateUntil starts a slow migration onto the standby, and returns as soon as it has reached a phase.
-func (w *world) migrateUntil(g *guest, phase int) {
+func (w *world) migrateUntil(g *guest, phase int, target string) {
 	status := g.standbyStatus()
 	marker := filepath.Join(g.region.Node(status.Node).DataDir(), "standby-written", g.region.replicaOf(status.Volumes[0]).OfID)
-	w.run(g.region, "vm migrate %s --to %s --copy-storage --bandwidth-limit 32MiB --no-wait", g.name, status.Node)
+	w.run(g.region, "vm migrate %s %s --copy-storage --bandwidth-limit 32MiB --no-wait", g.name, target)
 	present := func() int {
 		state, _ := os.ReadFile(marker) // a missing file shows no phase
 		copying := func(t api.Task) bool { return !t.Ended() && strings.HasPrefix(t.Step, api.MigrationPhaseCopying) }
@@ -149,6 +149,6 @@ func (w *world) migrateUntil(g *guest, phase int) {
 // loseSourceOfMigration must fail over to the last round, although the migration has overwritten it in the volumes.
 func (w *world) loseSourceOfMigration() {
 	if g := w.prepareStandbyMigration(running, w.alone); g != nil {
-		w.failOverAfter(g, func() { w.migrateUntil(g, phaseMemory) })
+		w.failOverAfter(g, func() { w.migrateUntil(g, phaseMemory, "") })
 	}
 }

@@ -75,6 +75,27 @@ func addHosts(c service.Caller, view *fsm.View, out *api.ShutdownStatus) {
 	}
 }
 
+// Disturbs reports whether a task would keep a guest from stopping, or restart a host.
+func Disturbs(task *api.Task) bool {
+	return slices.Contains([]string{api.TaskMigrate, api.TaskDrain, api.TaskBalance, api.TaskMoveVolume, api.TaskDrill,
+		api.TaskTemplate, api.TaskSnapshot, api.TaskRestart, api.TaskUpdate, api.TaskStandbyPromote, api.TaskFenceTest}, task.Verb)
+}
+
+// canceledTasks warns of the work that a shutdown ends.
+func canceledTasks(c service.Caller, view *fsm.View) (warnings []string) {
+	for task := range fsm.Tasks.By(view, "state", api.TaskRunning) {
+		if !Disturbs(task) || !c.Sees(api.KindTask, task.Name) {
+			continue
+		}
+		text := fmt.Sprintf("task %s (%s) is canceled", task.Name, strings.TrimSpace(task.Verb+" "+task.Object))
+		if task.Verb == api.TaskUpdate {
+			text += "; VMs that it has shut down stay off until you repeat the update"
+		}
+		warnings = append(warnings, text)
+	}
+	return warnings
+}
+
 func nameList(names []string) string {
 	if len(names) > namesMax {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:namesMax], ", "), len(names)-namesMax)
@@ -88,6 +109,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 		case fsm.ShutDownCluster.Op():
 			planned := status(c, plan.After)
 			addHosts(c, plan.After, &planned)
+			planned.Warnings = append(planned.Warnings, canceledTasks(c, plan.After)...)
 			plan.Notes = append(plan.Notes, shutdownNotes(planned)...)
 		case fsm.ResumeCluster.Op():
 			plan.Notes = append(plan.Notes, resumeNote(fsm.ActiveClusterShutdown(plan.Before)))

@@ -105,6 +105,9 @@ func (s *selftest) testCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.reportLeftovers(ctx); err != nil {
+		return err
+	}
 	nodes = s.usableNodes(nodes)
 	defer s.cleanUp(context.WithoutCancel(ctx))
 	if !s.measure(ctx, "upload", func() (string, error) { return "the test image is uploaded", s.a.uploadTestGuest(ctx, s.name) }) {

@@ -37,6 +37,20 @@ func (s *selftest) cleanUp(ctx context.Context) {
 	})
 }
 
+// reportLeftovers names the VMs of other runs. It deletes none, because such a run may still be in progress.
+func (s *selftest) reportLeftovers(ctx context.Context) error {
+	list, err := client.Resource[api.VM](s.c, api.KindVM).All(ctx, client.ListOptions{Tenant: s.a.tenantName()})
+	if err != nil {
+		return err
+	}
+	for _, vm := range list.Items {
+		if strings.HasPrefix(vm.Name, "selftest-") {
+			s.add("vm "+vm.Name, checkWarning, "if a killed self-test has left this VM, run: debvisor vm delete "+vm.Name)
+		}
+	}
+	return nil
+}
+
 func (s *selftest) owns(key string) bool {
 	return strings.HasPrefix(key, api.Key(s.a.tenantName(), s.name))
 }

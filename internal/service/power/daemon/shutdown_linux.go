@@ -2,12 +2,12 @@ package daemon
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	rules "github.com/debvisor/debvisor/internal/service/power"
 )
 
 const (
@@ -19,14 +19,8 @@ const (
 	powerOffAgain = 5 * time.Second
 )
 
-// disturbs reports whether a task would keep a guest from stopping, or restart a host.
-func disturbs(task *api.Task) bool {
-	return slices.Contains([]string{api.TaskMigrate, api.TaskDrain, api.TaskBalance, api.TaskMoveVolume, api.TaskDrill,
-		api.TaskTemplate, api.TaskSnapshot, api.TaskRestart, api.TaskUpdate, api.TaskStandbyPromote, api.TaskFenceTest}, task.Verb)
-}
-
 func checkTask(view *fsm.View, task *api.Task) error {
-	if fsm.ActiveClusterShutdown(view) == nil || !disturbs(task) {
+	if fsm.ActiveClusterShutdown(view) == nil || !rules.Disturbs(task) {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "%s", api.ReasonClusterShutdown)
@@ -69,7 +63,7 @@ func awaitsRounds(view *fsm.View) bool {
 
 func cancelTasks(ctx context.Context, l control.Leader, view *fsm.View) {
 	for task := range fsm.Tasks.By(view, "state", api.TaskRunning) {
-		if task.Cancel || !disturbs(task) {
+		if task.Cancel || !rules.Disturbs(task) {
 			continue
 		}
 		if _, err := l.Propose(ctx, fsm.CancelTask.Entry(fsm.TaskName{Name: task.Name})); err != nil {
