@@ -30,7 +30,7 @@ func (d *Daemon) CheckValues(ctx context.Context, vm *api.VM) (string, error) {
 
 func (d *Daemon) serveSeedCheck(_ context.Context, _ nodecall.Caller, _ nodecall.None, vm api.VM) string {
 	read := func(secret string) (string, error) {
-		opened, err := d.node.Cluster.OpenSecret(api.Key(vm.Tenant, secret))
+		opened, err := d.node.Cluster.Secret(api.Key(vm.Tenant, secret))
 		if err != nil {
 			return "", errUnread
 		}
