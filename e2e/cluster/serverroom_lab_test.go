@@ -123,7 +123,13 @@ test -z "$(grep -rlFf password journal /etc/systemd/system /proc/mounts /var/lib
 
 func (h stockHost) loseNAS() {
 	id := strings.TrimSpace(h.must("systemctl enable -q nftables; sync; cat /proc/sys/kernel/random/boot_id"))
-	h.must("systemctl start nftables; systemctl restart debvisor")
+	h.must("systemctl start nftables")
+	h.soon("debvisor health pool/nas-1 || true", "is unavailable")
+	stopped := h.must("systemctl stop debvisor; systemctl show -p Result debvisor; journalctl -n 8 -u debvisor; systemctl start debvisor")
+	h.t.Log(stopped)
+	if strings.Contains(stopped, "Result=timeout") {
+		h.t.Error("systemd had to kill the agent")
+	}
 	h.soon("debvisor health pool/nas-1 || true", "is unavailable")
 	h.must("debvisor vm create other --memory 128MiB --disk 8MiB; debvisor pool mounts nas-1; debvisor node hardware host2")
 	h.must("systemd-run --no-block sh -c 'sleep 1; pkill sshd; sync -f /; echo b >/proc/sysrq-trigger'")

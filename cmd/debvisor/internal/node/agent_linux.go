@@ -116,6 +116,9 @@ func Run(ctx context.Context, process Process, config Config) (*cluster.Fatal, e
 		// hangs holds up the cluster: nothing is waited for, as in a crash.
 		return fatal, nil
 	}
+	if errors.Is(err, errLoopsHang) { // they may still use what stop would close
+		return nil, err
+	}
 	return nil, errors.Join(err, n.stop())
 }
 
@@ -264,7 +267,7 @@ func (n *node) run(ctx context.Context) (*cluster.Fatal, error) {
 	n.server.PrepareRestart(loops)
 	n.drain()
 	endLoops()
-	return nil, group.Wait()
+	return nil, awaitLoops(group.Wait)
 }
 
 // announce says that the node serves, once it has the leader's state.
