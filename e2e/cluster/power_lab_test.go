@@ -109,6 +109,15 @@ func (s powerSite) fence(status int, want string) {
 
 func TestResetAndPowerOffOnDebian(t *testing.T) {
 	s := startPowerSite(t)
+	step := func(name string, run func(powerSite)) bool {
+		return t.Run(name, func(t *testing.T) { run(powerSite{s.Cluster, stockHost{s.host.StockHost, t}}) })
+	}
+	if step("reset", powerSite.testResets) {
+		step("off", powerSite.testPowerOff)
+	}
+}
+
+func (s powerSite) testResets() {
 	s.until("selftest --fence host2", "not confirmed")
 	const theirs = `<domain type="qemu"><name>theirs</name><memory>65536</memory><os><type>hvm</type></os></domain>`
 	s.host.write("theirs.xml", strings.NewReader(theirs))
@@ -121,7 +130,11 @@ func TestResetAndPowerOffOnDebian(t *testing.T) {
 	s.host.until("! grep -q stopped /proc/$(systemctl show --value -p MainPID debvisor-supervisor)/status")
 	s.monitor("watchdog_action reset")
 	s.fence(0, "the watchdog reset the host")
+}
 
+// testPowerOff also checks that the host has its watchdog after the boot.
+func (s powerSite) testPowerOff() {
+	t := s.host.t
 	s.wants(0, "vm create web --memory 64MiB --network none --node node1")
 	s.until("selftest --fence host2", "not confirmed")
 	t.Log(s.wants(0, "cluster shutdown --yes"))
