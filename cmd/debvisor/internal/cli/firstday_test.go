@@ -37,7 +37,7 @@ func TestTheFirstDay(t *testing.T) {
 	u.saysWithout("node list --columns fencing,ha-timeout", "FENCING", "MEMORY")
 	u.failsWith(statusUsage, "vm list --sort size", "memory")
 	u.failsWith(statusUsage, "vm set web --onboot 1", "vm start")
-	u.refuses(map[string]string{"pool create nas --driver nfs": "--shared"})
+	u.refuses(map[string]string{"pool create nas --driver nfs": "--nfs"})
 	u.says("vm set web --ha on --plan", `"lease"`)
 	u.saysWithout("node drain node1 --plan", "task node.drain node1", "deadline")
 

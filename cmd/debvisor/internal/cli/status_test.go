@@ -192,6 +192,7 @@ func unplanned() map[string]string {
 
 		"license keygen": "writes files here",
 		"catalog build":  "writes a file here",
+		"selftest":       "deletes all that it creates, and --fence shows its plan before it asks",
 		"app search":     "changes nothing",
 		"license issue":  "writes a file here",
 
@@ -205,7 +206,7 @@ func unplanned() map[string]string {
 // looking are the commands that only show something.
 func looking() []string {
 	return []string{"list", "show", "simulate", "status", "wait", "verify", "why", "history", "diff", "events", "plan", "doctor", "version", "stats", "top", "log", "console",
-		"copies", "catalog", "ip", "ssh", "profile", "check-ssh", "inventory",
+		"copies", "catalog", "ip", "ssh", "profile", "check-ssh", "inventory", "mounts", "hardware",
 		"features", "findings", "fingerprint", "report",
 		"health", "eval", "logs", "next", "graph", "versions", "drift", "files", "extract", "replay", "who", "analyze",
 		"report", "energy", "export", "pricing", "diagnose", "updates", "pprof", "support-bundle",
