@@ -259,7 +259,7 @@ func (ch *appChange) await(ctx context.Context) error {
 	starting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for _, vm := range status.VMs {
-		if !ch.waiting.wait || vm.State == api.InstanceStopped {
+		if !ch.waiting.wait || vm.State == api.InstanceStopped && !ch.aboutToStart(ctx, vm.Name) {
 			continue
 		}
 		if _, err := ch.a.waitVM(starting, ch.c, tenant, vm.Name, api.InstanceRunning); err != nil {
@@ -271,6 +271,12 @@ func (ch *appChange) await(ctx context.Context) error {
 		return err
 	}
 	return ch.a.showAppStatus(status)
+}
+
+// aboutToStart reports whether a stopped VM was switched on, and its node has yet to report that.
+func (ch *appChange) aboutToStart(ctx context.Context, name string) bool {
+	row, err := getVM(ctx, ch.c, ch.a.tenantName(), name, client.ReadOptions{})
+	return err == nil && row.On() && (row.Instance == nil || len(row.Instance.Drift) == 0)
 }
 
 func (ch *appChange) awaitUpgrade(ctx context.Context) (*api.AppStatus, error) {
