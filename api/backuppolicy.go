@@ -33,6 +33,9 @@ type BackupPolicy struct {
 	Store       string            `json:"store" refers:"backup_store"`
 	CopyTo      string            `json:"copy_to,omitzero" refers:"backup_store"` // a second store, which gets a copy of each backup
 
+	VMNames []string `json:"vm_names,omitzero" refers:"vm" since:"4"` // names of VMs, instead of labels; they follow a rename
+	VMIDs   []string `json:"vm_ids,omitzero" hcl:"-" since:"4"`       // IDs of those VMs, including deleted ones; set by the cluster
+
 	Every     time.Duration `json:"every_ns,omitzero"`        // or cron
 	Cron      string        `json:"cron,omitzero"`            // five fields, or e.g. @daily
 	TimeZone  string        `json:"time_zone,omitzero"`       // of cron and window; default UTC
@@ -130,7 +133,7 @@ func (b *BackupPolicy) Retention() Retention {
 
 // Covers reports whether the policy selects a VM of its tenant that is not excluded from it.
 func (b *BackupPolicy) Covers(vm *VM) bool {
-	return !vm.Temporary() && MatchLabels(vm.Labels, b.VMs) && !vm.ExcludedFrom(b.Name)
+	return !vm.Temporary() && b.selects(vm) && !vm.ExcludedFrom(b.Name)
 }
 
 // Schedule computes the slots. It loads a time zone, so Apply must never call it.
@@ -204,7 +207,8 @@ func (b *BackupPolicy) Validate() error {
 	b.check(&p, true)
 	checkDescription(&p, b.Description)
 	checkLabels(&p, "vms", b.VMs)
-	if b.AllVMs == (len(b.VMs) > 0) {
+	checkVMNames(&p, "", b.VMNames, b.AllVMs || len(b.VMs) > 0)
+	if b.AllVMs == (len(b.VMs) > 0) && !b.ByName() {
 		_ = p.add("vms", "a policy needs either vms or all_vms").Allow(`vms = { tier = "gold" }, or all_vms = true`)
 	}
 	p.addErr(CheckName("store", b.Store))

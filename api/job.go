@@ -100,11 +100,14 @@ type JobHost struct {
 
 // JobGuest is a command in guests, run by their guest agents.
 type JobGuest struct {
-	VMs        map[string]string `json:"vms"`                                         // labels
+	VMs        map[string]string `json:"vms,omitzero"`                                // labels
 	Command    []string          `json:"command" private:"command"`                   // program and arguments; no shell reads them
 	Env        map[string]string `json:"env,omitzero" hcl:"secrets" private:"secret"` // in files, a value may be secret("NAME")
 	EnvSecrets map[string]string `json:"env_secrets,omitzero" hcl:"-"`                // names of secrets, by variable
 	Parallel   int               `json:"parallel,omitzero"`                           // VMs at a time; default 10
+
+	VMNames []string `json:"vm_names,omitzero" refers:"vm" since:"4"` // names of VMs, instead of labels; they follow a rename
+	VMIDs   []string `json:"vm_ids,omitzero" hcl:"-" since:"4"`       // IDs of those VMs, including deleted ones; set by the cluster
 }
 
 // JobWork is the part of a job that a run copies when it starts, so that edits do not affect it.
@@ -136,7 +139,7 @@ func (w *JobWork) Command() (argv []string, env, secrets map[string]string) {
 	return nil, nil, nil
 }
 
-// VMs returns the labels of the VMs that the work is about; nil: it is about none.
+// VMs returns the labels of the VMs that the work is about; nil: it selects none by label.
 func (w *JobWork) VMs() map[string]string {
 	switch {
 	case w.Guest != nil:
@@ -222,7 +225,7 @@ func (j *Job) validateWith(p problems) error {
 		}
 		checkJobCommand(&p, "host", j.Work())
 	case j.Guest != nil:
-		checkTargets(&p, "guest", "vms", j.Guest.VMs, j.Guest.Parallel)
+		checkVMTargets(&p, "guest", j.Work())
 		checkJobCommand(&p, "guest", j.Work())
 	default:
 		j.Action.check(&p)
@@ -273,9 +276,6 @@ func checkJobNames(p *problems, field string, names []string) {
 
 func checkTargets(p *problems, block, field string, labels map[string]string, parallel int) {
 	checkLabels(p, block+"."+field, labels)
-	if field == "vms" && len(labels) == 0 {
-		_ = p.add(block+".vms", "is missing").Allow(`labels that select VMs, e.g. { app = "db" }`)
-	}
 	if parallel < 0 || parallel > JobTargetsMax {
 		_ = p.add(block+".parallel", "is %d", parallel).Allow("1 to %d", JobTargetsMax)
 	}

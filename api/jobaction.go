@@ -28,6 +28,9 @@ type JobAction struct {
 	Parallel int               `json:"parallel,omitzero"`               // VMs at a time; default 10
 
 	Plugin string `json:"plugin,omitzero" refers:"plugin"` // provides the verb; needs the permission to execute this plugin
+
+	VMNames []string `json:"vm_names,omitzero" refers:"vm" since:"4"` // names of VMs, instead of labels; they follow a rename
+	VMIDs   []string `json:"vm_ids,omitzero" hcl:"-" since:"4"`       // IDs of those VMs, including deleted ones; set by the cluster
 }
 
 // JobWebhookArgs are the arguments of TaskJobWebhook, and the body of its call.
@@ -100,7 +103,7 @@ func (a *JobAction) permissions(tenant string) (needs []RequiredPermission) {
 	if update := a.Update(); update != nil {
 		return update.Permissions()
 	}
-	if len(a.VMs) > 0 {
+	if a.onVMs() {
 		needs = append(needs, RequiredPermission{Verb: actionVerbs[a.FullVerb()].permission, Kind: KindVM, Tenant: tenant})
 	}
 	if a.Verb == TaskComplianceReport {
@@ -127,11 +130,11 @@ func (a *JobAction) check(p *problems) {
 		return
 	}
 	if a.Verb == TaskComplianceReport {
-		if checkOneOf(p, "action.args.standard", a.Args["standard"], ComplianceStandards()...); len(a.VMs) > 0 || a.Parallel != 0 {
+		if checkOneOf(p, "action.args.standard", a.Args["standard"], ComplianceStandards()...); a.onVMs() || a.Parallel != 0 {
 			_ = p.add("action.vms", "a compliance report covers the whole cluster").Do("omit vms and parallel")
 		}
-	} else if a.Verb != ActionWebhook || len(a.VMs) > 0 || a.Parallel != 0 {
-		checkTargets(p, "action", "vms", a.VMs, a.Parallel)
+	} else if a.Verb != ActionWebhook || a.onVMs() || a.Parallel != 0 {
+		checkVMTargets(p, "action", &JobWork{Action: a})
 	}
 	if a.Verb == ActionWebhook {
 		checkHTTPS(p, "action.url", a.URL)

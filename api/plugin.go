@@ -131,7 +131,7 @@ func (w *JobWork) BuiltIn() bool { return w.Action != nil && w.Action.Plugin == 
 
 func (a *JobAction) pluginPermissions(tenant string) []RequiredPermission {
 	needs := []RequiredPermission{{Verb: "execute", Kind: KindPlugin, Name: a.Plugin}}
-	if len(a.VMs) > 0 {
+	if a.onVMs() {
 		needs = append(needs, RequiredPermission{Verb: "read", Kind: KindVM, Tenant: tenant})
 	}
 	return needs
@@ -141,8 +141,8 @@ func (a *JobAction) checkPlugin(p *problems) {
 	p.addErr(CheckName("action.plugin", a.Plugin))
 	p.addErr(CheckName("action.verb", a.Verb))
 	checkPluginValues(p, "action.args", a.Args, nil)
-	if len(a.VMs) > 0 || a.Parallel != 0 {
-		checkTargets(p, "action", "vms", a.VMs, a.Parallel)
+	if a.onVMs() || a.Parallel != 0 {
+		checkVMTargets(p, "action", &JobWork{Action: a})
 	}
 	if a.URL != "" || a.SignWith != "" {
 		_ = p.add("action.url", "url and sign_with do not apply to a plugin").Allow("args, or the plugin's settings")

@@ -115,7 +115,7 @@ func (a *JobAction) Update() *UpdateArgs {
 }
 
 func (a *JobAction) checkUpdate(p *problems) {
-	if len(a.VMs) > 0 || a.Parallel != 0 || a.URL != "" || a.SignWith != "" {
+	if a.onVMs() || a.Parallel != 0 || a.URL != "" || a.SignWith != "" {
 		_ = p.add("action", "%s takes only args", TaskUpdate).Do("omit vms, parallel, url and sign_with")
 	}
 	for _, key := range slices.Sorted(maps.Keys(a.Args)) {

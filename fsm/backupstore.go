@@ -22,6 +22,7 @@ var (
 	BackupStoreStates = table[api.BackupStoreState](api.KindBackupStoreState)
 	// BackupPolicies is the table of api.BackupPolicy.
 	BackupPolicies = table[api.BackupPolicy](api.KindBackupPolicy,
+		indexed("named_vm", func(p *api.BackupPolicy) []string { return namedByPolicy(p).indexValues(p.Tenant) }),
 		refers("store", api.KindBackupStore, func(p *api.BackupPolicy) []string { return []string{p.Store} }),
 		refers("copy_to", api.KindBackupStore, func(p *api.BackupPolicy) []string { return nameOrNone(p.CopyTo) }))
 )
@@ -92,10 +93,13 @@ func checkBackupPolicy(tx *Tx, before, after *api.BackupPolicy) *api.Error {
 	if before == nil && after != nil && BackupPolicies.Len(tx) >= api.BackupPoliciesMax {
 		return api.Errorf(api.CodeLimit, "the cluster has %d backup policies", api.BackupPoliciesMax).Allow("at most %d", api.BackupPoliciesMax)
 	}
-	if after != nil {
-		return checkNotForStandbys(tx, after.Store, after.CopyTo)
+	if after == nil {
+		return nil
 	}
-	return nil
+	if err := checkNotForStandbys(tx, after.Store, after.CopyTo); err != nil {
+		return err
+	}
+	return bindPolicyVMs(tx, before, after)
 }
 
 // WritableStore refuses a store that this cluster cannot write to.

@@ -14,6 +14,7 @@ var (
 	Jobs = table[api.Job](api.KindJob,
 		refers("secret", api.KindSecret, func(j *api.Job) []string { return keysIn(j.Tenant, j.Work().Secrets()) }),
 		refers("plugin", api.KindPlugin, func(j *api.Job) []string { return valueIf(j.Work().Plugin() != "", j.Work().Plugin()) }),
+		indexed("named_vm", func(j *api.Job) []string { return namedByJob(j).indexValues(j.Tenant) }),
 		indexed("requires", func(j *api.Job) []string { return keysIn(j.Tenant, j.Requires) }),
 		indexed("conflicts", func(j *api.Job) []string { return keysIn(j.Tenant, j.Conflicts) }))
 	// JobStates has one row for each job.
@@ -59,6 +60,9 @@ func checkJob(tx *Tx, before, after *api.Job) *api.Error {
 		}
 		JobStates.delete(tx, Jobs.key(before))
 		return nil
+	}
+	if err := bindJobVMs(tx, before, after); err != nil {
+		return err
 	}
 	var state api.JobState
 	if before != nil {
@@ -245,7 +249,7 @@ var ExecuteJob = transition("job.execute", JobRuns, func(tx *Tx, in JobRequest) 
 // selectedTarget returns the ID of the VM or node of that name, if the job selects it.
 func selectedTarget(r Reader, job *api.Job, name string) (string, *api.Error) {
 	work := job.Work()
-	if vm := VMs.Get(r, api.Key(job.Tenant, name)); vm != nil && work.VMs() != nil && api.MatchLabels(vm.Labels, work.VMs()) {
+	if vm := VMs.Get(r, api.Key(job.Tenant, name)); vm != nil && job.Covers(vm) {
 		return vm.ID, nil
 	}
 	if node := Nodes.Get(r, name); node != nil && work.Host != nil && !node.Witness && api.MatchLabels(node.Labels, work.Host.Nodes) {

@@ -79,7 +79,7 @@ func steerTarget(tx *Tx, in TargetUpdate) *api.Error {
 // startAction changes the power of a VM or submits a task in the entry that starts the attempt, so it happens exactly once.
 func startAction(tx *Tx, run *api.JobRun, t *api.JobTarget) *api.Error {
 	action, vm := run.Work.Action, first(VMs.By(tx, "id_of", t.VMID))
-	if vm == nil && run.Work.VMs() != nil {
+	if vm == nil && run.Work.OnVMs() {
 		return api.Errorf(api.CodeNotFound, "the VM was deleted")
 	}
 	task := TaskSubmit{Name: fmt.Sprintf("job-%s-%d", strings.ReplaceAll(t.ID, "-", "")[:16], t.Attempt), Verb: action.FullVerb()}

@@ -12,6 +12,8 @@ type stage struct {
 // is part of the log's format. A new stage must do nothing in released cluster versions.
 func stages() []stage {
 	return []stage{
+		follower(followNamedVMs),
+
 		userCheck(checkQuotas),
 		{run: func(tx *Tx, cmd *anyCommand) *api.Error { return checkHeld(tx, cmd.users) }},
 		userCheck(checkJobRelations),

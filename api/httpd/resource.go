@@ -89,6 +89,10 @@ func resources() map[string]resourceOf {
 	stores.revive = backup.ReviveStore
 	forwards := of[*api.Forward](fsm.Forwards)
 	forwards.revive = reviveForward
+	policies := of[*api.BackupPolicy](fsm.BackupPolicies)
+	policies.revive = revivePolicy
+	jobs := of[*api.Job](fsm.Jobs)
+	jobs.revive = reviveJob
 	proposals := of[*api.Proposal](fsm.Proposals)
 	proposals.hide = hideApproverAddress
 	snapshots := of[*api.Snapshot](fsm.Snapshots)
@@ -100,7 +104,7 @@ func resources() map[string]resourceOf {
 		}
 	}
 	for _, r := range []resourceOf{roles, users, sessions, images, volumes, vms, instances, replicas, tasks, keys, tokens, factors, trash,
-		stores, forwards, proposals, snapshots} {
+		stores, forwards, policies, jobs, proposals, snapshots} {
 		all[r.kind().Name] = r
 	}
 	return all

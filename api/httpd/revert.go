@@ -212,6 +212,19 @@ func reviveForward(view *fsm.View, f *api.Forward, _ uint64) []string {
 	return nil
 }
 
+// revivePolicy names the VMs that the policy had then, by their present names.
+func revivePolicy(view *fsm.View, p *api.BackupPolicy, _ uint64) []string {
+	p.VMNames, p.VMIDs = fsm.ResolveVMIDs(view, p.Tenant, p.VMIDs)
+	return nil
+}
+
+// reviveJob is revivePolicy for a job.
+func reviveJob(view *fsm.View, j *api.Job, _ uint64) []string {
+	_, ids := j.Work().NamedVMs()
+	j.SetNamedVMs(fsm.ResolveVMIDs(view, j.Tenant, ids))
+	return nil
+}
+
 // reviveImage tells that somebody has to upload an image again.
 func reviveImage(view *fsm.View, i *api.Image, _ uint64) []string {
 	if i.URL != "" || fsm.Images.Get(view, api.Key(i.Tenant, i.Name)) != nil {

@@ -26,6 +26,16 @@ func Merge(desired, current api.Object) api.Object {
 		if current, ok := current.(*api.BackupStore); ok {
 			out.KeepKeys(current)
 		}
+	case *api.BackupPolicy:
+		if current, ok := current.(*api.BackupPolicy); ok && out.ByName() {
+			out.VMIDs = current.VMIDs
+		}
+	case *api.Job:
+		names, _ := out.Work().NamedVMs()
+		if current, ok := current.(*api.Job); ok && len(names) > 0 {
+			_, ids := current.Work().NamedVMs()
+			out.SetNamedVMs(names, ids)
+		}
 	case *api.Forward:
 		if current, ok := current.(*api.Forward); ok {
 			out.VMID = current.VMID

@@ -278,6 +278,9 @@ func (p *puller) store(ctx context.Context, kind, key string, o api.Object) erro
 	if local, ok := have.(*api.Image); ok && local != nil { // each region decides what it shares
 		o.(*api.Image).Shared = local.Shared
 	}
+	if policy, ok := o.(*api.BackupPolicy); ok { // a local VM with the same name is another VM
+		policy.VMNames, policy.VMIDs = fsm.ResolveVMIDs(p.link.view(), policy.Tenant, policy.VMIDs)
+	}
 	meta.Labels = map[string]string{}
 	maps.Copy(meta.Labels, head.Labels)
 	meta.Labels[api.LabelFromRegion] = p.peer.Name

@@ -34,6 +34,9 @@ func backupMakers() map[string]func(*Generator) fsm.Entry {
 		if s := row(g, list(fsm.BackupStores, g.view)); s != nil {
 			p.Store = s.Name
 		}
+		if !p.AllVMs {
+			p.VMNames = g.vmNames(p.Tenant)
+		}
 		return p
 	})
 	return m

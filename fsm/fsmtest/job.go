@@ -37,8 +37,23 @@ func (g *Generator) job() api.Job {
 	}
 	if j.Host = (&api.JobHost{Command: []string{"true"}}); g.chance(4) {
 		j.Host, j.Action = nil, &api.JobAction{Verb: pick(g, "start", "stop", "restart", "snapshot"), VMs: map[string]string{"a": "b"}}
+		if names := g.vmNames(j.Tenant); names != nil && j.Cron == "" {
+			j.Action.VMs = nil
+			j.Action.VMNames = names
+		}
 	}
 	return j
+}
+
+// vmNames selects a VM by name, if the cluster version allows that.
+func (g *Generator) vmNames(tenant string) []string {
+	if g.view.ClusterVersion() < 4 {
+		return nil
+	}
+	for vm := range fsm.VMs.Prefix(g.view, tenant+"/") {
+		return []string{vm.Name}
+	}
+	return nil
 }
 
 func (g *Generator) jobRequest() fsm.JobRequest {

@@ -83,6 +83,9 @@ func (p *pass) start(run *api.JobRun) (started bool) {
 		start.State, start.Reason = api.RunFailed, api.CleanText(err.Error(), api.TextLengthMax)
 	} else if start.Targets = targets; len(targets) == 0 {
 		start.State, start.Reason = api.RunSkipped, "no node or VM matches the labels"
+		if _, ids := work.NamedVMs(); len(ids) > 0 {
+			start.Reason = "its VMs were deleted"
+		}
 		if run.OnlyID != "" {
 			start.Reason = "its target was deleted, or no longer matches the labels"
 		}
@@ -102,9 +105,9 @@ func (p *pass) start(run *api.JobRun) (started bool) {
 func (p *pass) targets(job *api.Job, run *api.JobRun) (targets []fsm.TargetName, err error) {
 	work := job.Work()
 	switch {
-	case work.VMs() != nil:
+	case work.OnVMs():
 		for vm := range fsm.VMs.Prefix(p.view, job.Tenant+"/") {
-			if api.MatchLabels(vm.Labels, work.VMs()) && includes(run, vm.ID) {
+			if job.Covers(vm) && includes(run, vm.ID) {
 				targets = append(targets, fsm.TargetName{Name: vm.Name, VMID: vm.ID})
 			}
 		}

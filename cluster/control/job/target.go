@@ -33,7 +33,7 @@ func (p *pass) vm(t *api.JobTarget) *api.VM {
 func (p *pass) begin(run *api.JobRun, work *api.JobWork, t *api.JobTarget) fsm.TargetUpdate {
 	node, vm := t.Target, p.vm(t)
 	switch {
-	case work.VMs() != nil && vm == nil:
+	case work.OnVMs() && vm == nil:
 		return ends(api.RunSkipped, "the VM was deleted")
 	case work.BuiltIn():
 		return fsm.TargetUpdate{State: api.RunRunning}

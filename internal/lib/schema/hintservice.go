@@ -2,7 +2,7 @@ package schema
 
 func backupHints() map[string]kindHints {
 	return map[string]kindHints{
-		"backup_store": {summary: "A backup store keeps encrypted, deduplicated backups in a directory or an S3 bucket.",
+		"backup_store": {summary: "A backup store keeps encrypted, deduplicated backups on a file server, in S3 or in a directory.",
 			common: "url credential node", fields: fieldHints{
 				"url":                        {label: "Location", optional: true},
 				"nfs":                        {label: "NFS export"},
@@ -12,13 +12,16 @@ func backupHints() map[string]kindHints {
 				"recovery_keys retired_keys": {multiline: true},
 			}},
 		"backup_policy": {summary: "A backup policy backs up VMs on a schedule, and deletes old backups.",
-			common: "store all_vms vms cron every_ns keep_last keep_daily keep_weekly keep_monthly", fields: fieldHints{
-				"all_vms":         {help: "every VM of the tenant; otherwise, select VMs by their labels"},
-				"vms":             {when: "all_vms=", required: true},
+			common: "store vm_names vms all_vms cron every_ns time_zone keep_last keep_daily keep_weekly keep_monthly", fields: fieldHints{
+				"all_vms":         {label: "All VMs", help: "every VM of the tenant, including future ones"},
+				"vms":             {label: "VM labels", required: true},
+				"vm_names":        {label: "VM names", help: namesHelp, required: true},
 				"cron every_ns":   {oneOf: "Schedule"},
 				"cron":            {help: cronHelp},
 				"bandwidth_bytes": {label: "Bandwidth limit"},
 				"test":            {label: "Restore test"},
+
+				"vm_names vms all_vms": {oneOf: "Select by"},
 			}},
 		"recovery_plan": {summary: "A recovery plan replicates VMs to another region, and starts them there after a disaster.",
 			common: "to vms selector rpo_ns strategy", fields: fieldHints{
@@ -38,6 +41,8 @@ func backupHints() map[string]kindHints {
 	}
 }
 
+const namesHelp = "a VM stays selected when it is renamed"
+
 const cronHelp = "minute, hour, day, month and weekday, e.g. 30 2 * * *, or @daily"
 
 func automationHints() map[string]kindHints {
@@ -50,17 +55,20 @@ func automationHints() map[string]kindHints {
 				"at":                {label: "Once at", help: "the job runs once"},
 				"time_zone":         {when: "cron=*"},
 				"action guest host": {oneOf: "Type", required: true},
-				"action":            {label: "VM action", common: "verb url sign_with vms args"},
+				"action":            {label: "VM action", common: "verb url sign_with vm_names vms args"},
 				"action.verb": {label: "Action",
 					suggested: "snapshot backup start stop restart migrate webhook"},
 				"action.args":                 {label: "Arguments"},
 				"action.url action.sign_with": {when: "verb=webhook"},
-				"guest":                       {label: "Guest command", help: "runs through the guest agent", common: "command vms"},
+				"guest":                       {label: "Guest command", help: "uses the guest agent", common: "command vm_names vms"},
 				"host":                        {label: "Node command", help: "nodes must allow host commands", common: "command on nodes"},
 				"host.on":                     {label: "Run on", titles: map[string]string{"one": "One node", "each": "Each node"}},
 				"guest.command host.command":  {command: true},
 				"retry.on_lost":               {label: "Retry if the outcome is unknown"},
 				"misfire":                     {label: "Missed runs"},
+
+				"action.vm_names guest.vm_names": {oneOf: "Select by", label: "VM names", help: namesHelp},
+				"action.vms guest.vms":           {oneOf: "Select by", label: "VM labels", help: "VMs with all these labels are selected"},
 			}},
 		"flag": {summary: "A feature flag serves a value to applications, depending on who asks.",
 			common: "description enabled rules", fields: fieldHints{

@@ -145,6 +145,9 @@ func judgePolicies(r *service.Report) {
 		switch {
 		case p.Disabled:
 			c.Do("backup-policy set %s --disabled=false", p.Name).Fail("backup policy %s is disabled", c.Key())
+		case runs == nil && p.ByName():
+			c.Fail("backup policy %s covers no VM", c.Key())
+			c.Manually("Add VMs to the policy, or delete it if it is obsolete.")
 		case runs == nil:
 			c.Fail("backup policy %s covers no VM", c.Key())
 			c.Manually("Correct the labels of the VMs or the policy's selector, or delete the policy if it is obsolete.")

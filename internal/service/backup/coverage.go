@@ -28,6 +28,9 @@ func judgeCoverage(r *service.Report, vm *api.VM, last *api.Backup) {
 		c.Do("backup-policy set %s --disabled=false", policy.Name).Because(api.KindBackupPolicy, key)
 		c.Superseded = true // by backup_policy_idle
 		fail("is disabled")
+	case policy.ByName():
+		c.Manually("Add the VM to policy %s again.", policy.Name).See("history backup_policy/%s", policy.Name)
+		fail("no longer names it")
 	case policy.ModifiedAt.After(last.Time): // the mistake may be in the policy, and a new label could end other protections
 		c.Manually("Correct the labels that policy %s selects, or those of the VM.", policy.Name).See("history backup_policy/%s", policy.Name)
 		fail("now requires " + missingLabels(policy, vm))

@@ -38,12 +38,11 @@ func targets(view *fsm.View, job *api.Job) (all []service.Target) {
 }
 
 func selectedVMs(view *fsm.View, job *api.Job) (vms []*api.VM) {
-	selector := job.Work().VMs()
-	if selector == nil {
+	if !job.Work().OnVMs() {
 		return nil
 	}
 	for vm := range fsm.VMs.Prefix(view, job.Tenant+"/") {
-		if api.MatchLabels(vm.Labels, selector) {
+		if job.Covers(vm) {
 			vms = append(vms, vm)
 		}
 	}
@@ -70,9 +69,13 @@ func protectedVMs(view *fsm.View, job *api.Job) map[string]bool {
 	if !backsUp(job) {
 		return nil
 	}
+	saved := job.Modified
+	if owner := fsm.OwnerOf(view, api.KindJob, api.Key(job.Tenant, job.Name)); owner != nil && len(job.Action.VMIDs) > 0 {
+		saved = owner.Modified // the job also changes when one of its VMs is renamed
+	}
 	ids := map[string]bool{}
 	for t := range fsm.JobTargets.Prefix(view, api.Key(job.Tenant, job.Name)+".") {
-		if t.Created > job.Modified {
+		if t.Created > saved {
 			ids[t.VMID] = true
 		}
 	}

@@ -87,9 +87,9 @@ func (f *forecast) exceeds(tenant string) bool {
 
 // countTargets is what one run of a job counts against the quota.
 func countTargets(view *fsm.View, job *api.Job) (count int64) {
-	if labels := job.Work().VMs(); labels != nil {
+	if job.Work().OnVMs() {
 		for vm := range fsm.VMs.Prefix(view, job.Tenant+"/") {
-			if api.MatchLabels(vm.Labels, labels) {
+			if job.Covers(vm) {
 				count++
 			}
 		}

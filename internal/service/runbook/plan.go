@@ -136,7 +136,7 @@ func (pl *planner) resolveJob(name string, step *api.ProposalStep) error {
 	if job == nil || !pl.caller.Sees(api.KindJob, step.Job) {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindJob, step.Job)
 	}
-	onVM := pl.kind == api.KindVM && job.Work().VMs() != nil && job.Tenant == own
+	onVM := pl.kind == api.KindVM && job.Work().OnVMs() && job.Tenant == own
 	onNode := pl.kind == api.KindNode && job.Host != nil
 	if !onVM && !onNode {
 		return api.Errorf(api.CodeInvalid, "cannot run on %s %s", pl.kind, keyOf(pl.object)).On(api.KindJob, step.Job).

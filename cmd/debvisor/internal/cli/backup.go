@@ -382,7 +382,7 @@ func backupPolicies() *noun[api.BackupPolicy] {
 			if p.AllVMs {
 				return "all"
 			}
-			return labelText(p.VMs)
+			return cmp.Or(strings.Join(p.VMNames, ", "), labelText(p.VMs))
 		}},
 		{title: "STORE", value: func(_ *app, p *api.BackupPolicy) string { return strings.TrimSuffix(p.Store+", "+p.CopyTo, ", ") }},
 		{title: "SCHEDULE", value: func(_ *app, p *api.BackupPolicy) string {

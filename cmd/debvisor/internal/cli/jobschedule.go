@@ -107,6 +107,7 @@ func (e *jobEdit) flags(cmd *cobra.Command) {
 	f.DurationVar(&e.job.Timeout, "timeout", 0, "time limit of each attempt (default 1h)")
 	f.StringVar(&e.action.URL, "url", "", "https URL of the webhook")
 	f.StringVar(&e.host.User, "user", "", "run the host command as this user (default root)")
+	f.StringSliceVar(&e.action.VMNames, "vm-names", nil, "names of the VMs, e.g. web,db; replaces --vms")
 	f.StringSliceVar(&e.vms, "vms", nil, "labels of the VMs as key=value")
 	cmd.MarkFlagsMutuallyExclusive("cron", "every", "at", "manual")
 }

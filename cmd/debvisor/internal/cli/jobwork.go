@@ -22,7 +22,7 @@ func (e *jobEdit) applyWork(cmd *cobra.Command, job *api.Job, argv []string) err
 		return usage(cmd, "give either a command after -- or --action")
 	case hasAction, !hasCommand && job.Action != nil:
 		return e.applyAction(cmd, job)
-	case hasCommand && given("vms"):
+	case hasCommand && (given("vms") || given("vm-names")):
 		return e.applyGuest(cmd, job, argv)
 	case hasCommand && (e.host.On != "" || len(e.nodes) > 0):
 		return e.applyHost(cmd, job, argv)
@@ -35,7 +35,7 @@ func (e *jobEdit) applyWork(cmd *cobra.Command, job *api.Job, argv []string) err
 }
 
 func (e *jobEdit) applyHost(cmd *cobra.Command, job *api.Job, argv []string) error {
-	if err := refuseFlags(cmd, "a host command", "vms arg url sign-with plugin"); err != nil {
+	if err := refuseFlags(cmd, "a host command", "vms vm-names arg url sign-with plugin"); err != nil {
 		return err
 	}
 	if job.Host == nil && cmd.Flags().Changed("nodes") && len(e.nodes) == 0 {
@@ -65,7 +65,7 @@ func (e *jobEdit) applyGuest(cmd *cobra.Command, job *api.Job, argv []string) er
 		guest.Command = argv
 	}
 	setIfGiven(cmd.Flags(), "parallel", &guest.Parallel, e.host.Parallel)
-	if err := replacePairs(cmd, "vms", &guest.VMs, e.vms); err != nil {
+	if err := e.applyVMs(cmd, &guest.VMs, &guest.VMNames, &guest.VMIDs); err != nil {
 		return err
 	}
 	return e.applyEnv(cmd, &guest.Env, &guest.EnvSecrets)
@@ -77,20 +77,31 @@ func (e *jobEdit) applyAction(cmd *cobra.Command, job *api.Job) error {
 	}
 	action := cmp.Or(job.Action, &api.JobAction{})
 	if job.Guest != nil {
-		action = &api.JobAction{VMs: job.Guest.VMs, Parallel: job.Guest.Parallel}
+		action = &api.JobAction{VMs: job.Guest.VMs, VMNames: job.Guest.VMNames, VMIDs: job.Guest.VMIDs, Parallel: job.Guest.Parallel}
 	}
 	if verb := e.action.Verb; verb != "" && !strings.EqualFold(verb, action.Verb) { // the other options belong to the old verb
-		action = &api.JobAction{Verb: verb, VMs: action.VMs, Parallel: action.Parallel}
+		action = &api.JobAction{Verb: verb, VMs: action.VMs, VMNames: action.VMNames, VMIDs: action.VMIDs, Parallel: action.Parallel}
 	}
 	job.Host, job.Guest, job.Action = nil, nil, action
 	setIfGiven(cmd.Flags(), "plugin", &action.Plugin, e.action.Plugin)
 	setIfGiven(cmd.Flags(), "url", &action.URL, e.action.URL)
 	setIfGiven(cmd.Flags(), "sign-with", &action.SignWith, api.SecretName(e.action.SignWith))
 	setIfGiven(cmd.Flags(), "parallel", &action.Parallel, e.host.Parallel)
-	if err := replacePairs(cmd, "vms", &action.VMs, e.vms); err != nil {
+	if err := e.applyVMs(cmd, &action.VMs, &action.VMNames, &action.VMIDs); err != nil {
 		return err
 	}
 	return mergePairs(cmd, "arg", &action.Args, e.args)
+}
+
+// applyVMs lets --vms or --vm-names replace the job's selection.
+func (e *jobEdit) applyVMs(cmd *cobra.Command, labels *map[string]string, names, ids *[]string) error {
+	if !cmd.Flags().Changed("vms") && !cmd.Flags().Changed("vm-names") {
+		return nil
+	}
+	*labels = nil
+	*names = append([]string(nil), e.action.VMNames...) // an empty list is omitted
+	*ids = nil
+	return mergePairs(cmd, "vms", labels, e.vms)
 }
 
 // applyEnv sets the given variables. A plain value replaces a secret of the same name, and the reverse.

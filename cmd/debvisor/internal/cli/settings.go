@@ -273,8 +273,10 @@ func clearAlternatives(cmd *cobra.Command, p *api.BackupPolicy) {
 	if cmd.Flags().Changed("every") || cmd.Flags().Changed("cron") {
 		p.Every, p.Cron = 0, ""
 	}
-	if cmd.Flags().Changed("vms") || cmd.Flags().Changed("all-vms") {
+	if cmd.Flags().Changed("vms") || cmd.Flags().Changed("all-vms") || cmd.Flags().Changed("vm-names") {
 		p.VMs, p.AllVMs = nil, false
+		p.VMNames = nil
+		p.VMIDs = nil
 	}
 }
 

@@ -200,6 +200,7 @@ pause how long each VM must run before the next restarts (default 30s)`
 const backupPolicySettings = `
 disabled neither create nor delete backups
 vms back up the VMs with these labels, as key=value
+vm_names back up the VMs with these names, e.g. web,db
 all_vms back up every VM of the tenant
 store backup store
 copy_to second store, which gets a copy of each backup
