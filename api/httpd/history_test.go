@@ -201,7 +201,7 @@ func TestWhyTellsTheStory(t *testing.T) {
 	if e, all := why("vm/web"); !strings.Contains(e.Summary, "trash as web.vm.7 by root") || !strings.Contains(all, "placed on node1") {
 		t.Errorf("got %q\n%s", e.Summary, all)
 	}
-	if e, _ := why("node/node1"); !strings.Contains(e.Summary, "live at epoch 1") {
+	if e, _ := why("node/node1"); !strings.Contains(e.Summary, "is live") {
 		t.Errorf("got %q", e.Summary)
 	}
 	s.want(404, "GET", "/v1/why/vm/none", "")

@@ -46,7 +46,7 @@ func (s *story) node(r *api.Record, res resourceOf, c *api.Change) {
 func nodeLife(was, is *api.Node) (said []string) {
 	switch {
 	case is.Epoch != was.Epoch:
-		text := fmt.Sprintf("registered at %s (epoch %d)", is.Address, is.Epoch)
+		text := fmt.Sprintf("registered at %s (registration %d)", is.Address, is.Epoch)
 		if is.Failover.Expiry > 0 && !is.Witness {
 			text += fmt.Sprintf(": it is declared lost after %s without contact", spanText(is.Failover.Expiry))
 		}
@@ -78,6 +78,13 @@ func nodeDuty(was, is *api.Node) (said []string) {
 	return said
 }
 
+var fencingTexts = map[string]string{
+	api.HostClassA: "can be fenced by its watchdog and its storage",
+	api.HostClassB: "can be fenced by its watchdog",
+	api.HostClassC: "can be fenced by its storage",
+	api.HostClassD: "cannot be fenced by a watchdog or its storage",
+}
+
 // nodeMachine says what a node has found of its machine.
 func nodeMachine(was, is *api.Node) (said []string) {
 	if is.Capacity != was.Capacity {
@@ -93,7 +100,7 @@ func nodeMachine(was, is *api.Node) (said []string) {
 		said = append(said, either(now.Healthy, "has a healthy hypervisor", "has an unhealthy hypervisor")+service.ReasonText(now.Reason))
 	}
 	if class := cmp.Or(is.HostClass, api.HostClassD); class != cmp.Or(was.HostClass, api.HostClassD) || is.HostClassText != was.HostClassText {
-		said = append(said, "has fencing class "+class+service.ReasonText(is.HostClassText))
+		said = append(said, fencingTexts[class]+service.ReasonText(is.HostClassText))
 	}
 	if is.Network.Reason != was.Network.Reason {
 		said = append(said, either(is.Network.Reason == "", "meets the networking requirements", "does not meet the networking requirements")+

@@ -89,7 +89,7 @@ func (c *Cluster) unguarded(g *guest, from *host) string {
 	case c.guards[g.vm.ID] != "":
 		return ""
 	case mode == api.HANone:
-		return "HA is off (ha = none): the VM stays down until its node returns or is confirmed powered off"
+		return "HA is off: the VM stays down until its node returns or is confirmed powered off"
 	case mode == api.HAStorage && c.unfencedDisk(g.vm, from) != "":
 		return c.unfencedDisk(g.vm, from)
 	case mode == api.HAStorage && from.row.Guard(mode) == "":
@@ -99,9 +99,9 @@ func (c *Cluster) unguarded(g *guest, from *host) string {
 	case from.row.Guard(mode) != "":
 		return "the VM was started without HA protection; restart it to enable protection"
 	case from.row.HostClassText != "":
-		return "its host has fencing class " + from.row.Class() + ": " + from.row.HostClassText
+		return "its host cannot be fenced in the way that its HA mode needs: " + from.row.HostClassText
 	}
-	return "its host has fencing class " + from.row.Class() + ", which does not support ha = " + mode
+	return "its host cannot be fenced in the way that the HA mode " + mode + " needs"
 }
 
 // unfencedDisk says which disk of a VM its storage cannot take from the host; empty: none.

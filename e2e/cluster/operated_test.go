@@ -190,7 +190,7 @@ func (s *supervised) cutWhileDisarmed(name, plain string) {
 	armed := time.Now()
 	b := s.writes(was.Name, was.Gen+1, "")
 	s.t.Logf("failover was switched on again: the VM of a host that is cut off runs on %s after %v", b.host, time.Since(armed).Round(10*time.Millisecond))
-	s.tells(plain, "the VM will not restart on another node: HA is off (ha = none)")
+	s.tells(plain, "the VM will not restart on another node: HA is off")
 	harness.Pause(10 * time.Second)
 	s.heal(i)
 	s.back(i, before.Epoch)
