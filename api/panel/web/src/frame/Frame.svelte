@@ -1,5 +1,7 @@
 <script lang="ts">
   import { untrack } from 'svelte'
+  import { MediaQuery } from 'svelte/reactivity'
+  import { provideAttention } from '$/health/attention.svelte'
   import { follow, live } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Icon from '$/parts/Icon.svelte'
@@ -14,16 +16,17 @@
   import { region } from '$/api/region'
   import { keepPreferences } from '$/preferences.svelte'
   import Body from './Body.svelte'
+  import ContextMenu from './ContextMenu.svelte'
   import Cut from './Cut.svelte'
   import Navigation from './Navigation.svelte'
   import Notifications from './Notifications.svelte'
-  import RegionSwitch from './RegionSwitch.svelte'
+  import Scope from './Scope.svelte'
   import Status from './Status.svelte'
-  import Survival from './Survival.svelte'
+  import { contextMenu } from './contextmenu.svelte'
   import { health } from './health.svelte'
 
-  const tenants = follow('tenant')
-  const names = $derived(session.tenants.length ? session.tenants : tenants.items.map(({ name }) => name))
+  const phone = new MediaQuery('max-width: 720px')
+  provideAttention()
   follow('task')
   follow('node')
 
@@ -67,8 +70,8 @@
   <aside>
     <div class="pages">
       <a class="name" href="/" aria-label={t.name}><img src="/icon.svg" alt="" width="20" height="20" /><span>{t.name}</span></a>
+      {#if phone.current}<div class="scope"><Scope /></div>{/if}
       <Navigation />
-      <Survival />
     </div>
     {#if settings.tree.shown}{#await import('./Tree.svelte') then { default: Tree }}<Tree />{/await}{/if}
   </aside>
@@ -79,13 +82,7 @@
       <Status />
       <span class="space"></span>
       <button class="search" onclick={() => (searching = true)}><Icon name="search" /><span>{t.search}</span> <kbd>Ctrl K</kbd></button>
-      <RegionSwitch />
-      {#if names.length > 1}
-        <select aria-label={t.tenant} bind:value={settings.tenant}>
-          <option value="">{t.tenantAll}</option>
-          {#each names as name (name)}<option>{name}</option>{/each}
-        </select>
-      {/if}
+      {#if !phone.current}<Scope />{/if}
       <Notifications />
       <Menu label={t.account} icon="user" end>
         <div class="heading">{session.name}<br />{session.who?.roles?.join(', ')}</div>
@@ -99,10 +96,12 @@
         <button class="item" onclick={signOut}><Icon name="out" />{t.signOut}</button>
       </Menu>
     </header>
+    {#if phone.current && (region || settings.tenant)}<p class="within soft">{t.within(region, settings.tenant)}</p>{/if}
     {#if live.link === 'read-only' || live.link === 'offline'}<Cut />{/if}
     <main id="page" tabindex="-1"><Body /></main>
   </div>
 </div>
+{#key contextMenu.open}{#if contextMenu.open}<ContextMenu menu={contextMenu.open} />{/if}{/key}
 {#if searching}
   {#await import('./Palette.svelte') then { default: Palette }}<Palette close={() => (searching = false)} />{/await}
 {/if}
@@ -180,14 +179,14 @@
     background: var(--sunk);
     font-size: 11px;
   }
-  select {
-    height: var(--control);
-    min-width: 0;
-    max-width: 160px;
-    padding: 0 8px;
-    border: 1px solid var(--line);
-    border-radius: var(--radius);
-    background: var(--surface);
+  .scope {
+    display: grid;
+    gap: var(--space-1);
+    margin-bottom: var(--space-2);
+  }
+  .within {
+    padding: var(--space-1) var(--space-4);
+    background: var(--sunk);
   }
   main:focus {
     outline: none;
@@ -244,9 +243,6 @@
     }
     header {
       padding: 0 var(--space-2);
-    }
-    select {
-      max-width: 124px;
     }
     aside {
       position: fixed;

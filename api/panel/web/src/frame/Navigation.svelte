@@ -1,7 +1,7 @@
 <script lang="ts">
   import Icon from '$/parts/Icon.svelte'
   import type { IconName } from '$/parts/icons'
-  import type { Area, Section } from '$/pages/area'
+  import { type Link, type Section, sections } from '$/pages/area'
   import { areas, find } from '$/pages/registry'
   import { route } from '$/route.svelte'
   import { can } from '$/session/can.svelte'
@@ -9,31 +9,48 @@
   import t from '$/texts/en/panel'
 
   const guide = 'https://github.com/debvisor/debvisor/blob/HEAD/docs/guide/panel.md'
-  const groups = [['operations', 'clock'], ['access', 'policy'], ['system', 'cluster']] as const satisfies [Section, IconName][]
+  const headings: Partial<Record<Section, { title: string; icon: IconName }>> = {
+    security: { title: t.sections.security, icon: 'policy' },
+    access: { title: t.sections.access, icon: 'user' },
+  }
 
-  const current = $derived(find(route.path)?.area)
-  const shown = $derived(areas.filter((area) => !area.unlisted && (!area.kind || can('list', area.kind).allowed)))
+  const isAllowed = ({ kind }: Link): boolean => !kind || can('list', kind).allowed
+  const area = $derived(find(route.path)?.area)
+  const current = $derived(area?.links?.find(({ href }) => href === route.path) ?? area)
   // One group is open at a time, so the menu always fits. Opening a page opens its group.
-  let open = $derived(current?.unlisted ? undefined : current?.section)
+  let open = $derived(area?.unlisted ? undefined : area?.section)
+
+  function toggle(section: Section): void {
+    open = open === section ? undefined : section
+  }
 </script>
 
-{#snippet link(area: Area)}
-  <a href={area.href} title={area.title} aria-current={area === current ? 'page' : undefined}>
-    <Icon name={area.icon} /><span>{area.title}</span>
-  </a>
+{#snippet link(to: Link, icon?: IconName)}
+  <a href={to.href} aria-current={to === current ? 'page' : undefined}>{#if icon}<Icon name={icon} />{/if}{to.title}</a>
 {/snippet}
+{#snippet arrow(section: Section)}<i><Icon name={open === section ? 'down' : 'right'} size={12} /></i>{/snippet}
 
 <nav aria-label={t.navigation}>
-  {#each shown.filter((area) => !groups.some(([section]) => section === area.section)) as area (area.href)}{@render link(area)}{/each}
-  <hr />
-  {#each groups as [section, icon] (section)}
-    {@const members = shown.filter((area) => area.section === section)}
-    {#if members.length}
-      <button title={t.sections[section]} aria-expanded={open === section} onclick={() => (open = open === section ? undefined : section)}>
-        <Icon name={icon} /><span>{t.sections[section]}</span><i><Icon name={open === section ? 'down' : 'right'} size={12} /></i>
+  {#each sections as section (section)}
+    {@const members = areas.filter((one) => one.section === section && !one.unlisted && isAllowed(one))}
+    {@const heading = headings[section]}
+    {@const below = members.flatMap((one) => [one, ...(one.links ?? []).filter(isAllowed)]).slice(heading ? 0 : 1)}
+    {#if section === 'security'}<hr />{/if}
+    {#if heading && below.length}
+      <button aria-expanded={open === section} onclick={() => toggle(section)}>
+        <Icon name={heading.icon} />{heading.title}{@render arrow(section)}
       </button>
-      {#if open === section}<div>{#each members as area (area.href)}{@render link(area)}{/each}</div>{/if}
+    {:else if members[0]}
+      <div class="head">
+        {@render link(members[0], members[0].icon)}
+        {#if below.length}
+          <button aria-label={t.below(members[0].title)} aria-expanded={open === section} onclick={() => toggle(section)}>
+            {@render arrow(section)}
+          </button>
+        {/if}
+      </div>
     {/if}
+    {#if open === section}<div class="below">{#each below as one (one.href)}{@render link(one)}{/each}</div>{/if}
   {/each}
   <hr />
   <button title={t.tree.title} aria-pressed={settings.tree.shown} onclick={() => (settings.tree.shown = !settings.tree.shown)}>
@@ -49,7 +66,7 @@
     align-items: center;
     gap: 10px;
     width: 100%;
-    height: calc(var(--control) - 4px);
+    height: calc(var(--control) - 2px);
     padding: 0 var(--space-2);
     border: 0;
     border-radius: var(--radius);
@@ -74,11 +91,16 @@
   i {
     margin-left: auto;
   }
-  div {
-    margin-left: var(--space-2);
+  .head {
+    display: flex;
   }
-  div a {
-    height: calc(var(--control) - 8px);
+  .head button {
+    width: auto;
+  }
+  .below {
+    margin-left: 15px;
+    padding-left: 10px;
+    border-left: 1px solid var(--line);
   }
   hr {
     margin: 3px var(--space-2);

@@ -1,62 +1,65 @@
 <script lang="ts">
+  import { useAttention } from '$/health/attention.svelte'
+  import { levels } from '$/health/finding'
+  import { verdictOf } from '$/health/verdict'
   import { live } from '$/live/store.svelte'
+  import Icon from '$/parts/Icon.svelte'
   import State from '$/parts/State.svelte'
-  import { can } from '$/session/can.svelte'
+  import healthTexts from '$/texts/en/health'
   import t from '$/texts/en/panel'
   import { health } from './health.svelte'
 
-  const status = $derived(health.status)
-  const well = $derived(live.link === 'live')
-  const tone = $derived(status?.healthy && !status.warnings?.length ? 'good' : status?.leader ? 'warn' : 'bad')
+  const attention = useAttention()
+  const verdict = $derived(verdictOf(attention.findings, health.status?.healthy ?? true, !attention.missing.length))
 </script>
 
 <div class="status" role="status">
-  {#if well && status}
-    <a class="long" href="/"><State {tone} text={status.warnings?.length ? t.withWarnings(status.summary, status.warnings.length) : status.summary} title={t.linkHints.live} /></a>
-    <a class="short" href="/"><State {tone} text={t.short(!!status.healthy, status.warnings?.length ?? 0)} title={status.summary} /></a>
-  {:else if well && !can('read', 'cluster').allowed}
-    <State tone="good" text={t.links.live} title={t.linkHints.live} />
-  {:else if well || live.link === 'connecting'}
-    <State tone="idle" text={t.unknownHealth} />
+  {#if live.link !== 'live' && live.link !== 'connecting'}
+    <State tone={live.link === 'reconnecting' ? 'busy' : 'bad'} text={t.links[live.link]} title={t.linkHints[live.link]} long />
+  {:else if attention.loaded}
+    <a href="/" data-tone={levels[verdict.level].tone} title={verdict.text}>
+      <Icon name={levels[verdict.level].icon} />
+      <span class="long">{verdict.text}</span>
+      {#if verdict.more}<small>{verdict.more}</small>{/if}
+      <span class="short">{verdict.short}</span>
+    </a>
+  {:else if attention.problem?.code === 'forbidden'}
+    <State tone="idle" text={t.links.live} title={t.linkHints.live} />
   {:else}
-    <State tone={live.link === 'reconnecting' ? 'busy' : 'bad'} text={t.links[live.link]} title={t.linkHints[live.link]} />
+    <State tone="idle" text={attention.problem ? healthTexts.unknown : healthTexts.checking} title={attention.problem?.message} />
   {/if}
 </div>
 
 <style>
   .status {
-    display: flex;
-    gap: var(--space-3);
     min-width: 0;
-  }
-  .status > :global(*) {
-    min-width: 0;
-  }
-  .status :global(.state) {
-    display: block;
-    overflow: hidden;
-    text-overflow: ellipsis;
-  }
-  .status :global(.state i) {
-    display: inline-block;
-    margin-right: 7px;
   }
   a {
-    color: var(--text);
-    line-height: 24px; /* as high as a finger needs */
+    display: flex;
+    align-items: center;
+    gap: 6px;
+    height: 28px;
+    padding: 0 var(--space-3) 0 var(--space-2);
+    border-radius: 14px;
+    background: var(--tone-soft);
+    color: var(--tone);
+    font-weight: 500;
+    white-space: nowrap;
+  }
+  span {
+    text-overflow: ellipsis;
+    overflow: hidden;
   }
   .short {
     display: none;
   }
   @media (max-width: 720px) {
-    .long {
+    .long,
+    small {
       display: none;
     }
     .short {
       display: block;
-    }
-    .status {
-      min-width: 32px;
     }
   }
 </style>

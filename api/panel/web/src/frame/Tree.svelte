@@ -1,15 +1,22 @@
 <script lang="ts">
-  import { number } from '$/format'
+  import { number, percent } from '$/format'
   import { follow } from '$/live/store.svelte'
+  import { nodeMenu } from '$/pages/nodes/menu'
   import { stateOf as nodeState } from '$/pages/nodes/node'
-  import { Guests, hrefOf, stateText, toneOf } from '$/pages/vms/guest'
+  import { poolMenu } from '$/pages/storage/menu'
+  import { spaceOf } from '$/pages/storage/space'
+  import { hrefOf, stateText, toneOf } from '$/pages/vms/guest'
+  import { followGuests } from '$/pages/vms/guests.svelte'
   import Icon from '$/parts/Icon.svelte'
   import State from '$/parts/State.svelte'
+  import type { IconName } from '$/parts/icons'
   import { windowOf } from '$/parts/table'
+  import type { Tone } from '$/parts/tone'
   import { route } from '$/route.svelte'
   import { settings } from '$/settings.svelte'
   import texts from '$/texts/en/panel'
-  import { type Group, type Line, groupsOf, linesOf, remember } from './resources'
+  import { isMenuKey, openMenu } from './contextmenu.svelte'
+  import { type Group, type Line, groupsOf, keepingTab, linesOf, remember } from './resources'
 
   const t = texts.tree
   const id = $props.id()
@@ -17,12 +24,18 @@
   const openUpTo = 100 // VMs; with more, groups start collapsed
 
   const vms = follow('vm')
-  const instances = follow('instance')
+  const pools = follow('pool')
   const nodes = follow('node')
-  const joined = new Guests()
+  const all = followGuests(() => settings.tenant)
   const by = $derived(settings.tree.by)
-  const guests = $derived(joined.join(vms.items, (vm) => instances.get(vm), settings.tenant))
-  const groups = $derived(groupsOf(guests, by, by === 'node' ? nodes.items.map((node) => node.name) : []))
+  const guests = $derived(all.items)
+  const groups = $derived.by(() => {
+    if (!all.loaded) return []
+    if (by !== 'node') return groupsOf(guests, by)
+    const storage = { name: t.pools, guests: [], running: 0, pools: pools.items.map(({ name }) => name).sort() }
+    return [...groupsOf(guests, by, nodes.items.map(({ name }) => name)), ...(storage.pools.length ? [storage] : [])]
+  })
+  const nodeOf = (group: Group) => (by === 'node' ? nodes.get(group.name) : undefined)
   const isOpen = (group: Group): boolean => settings.tree.open[`${by}:${group.name}`] ?? guests.length <= openUpTo
   const lines = $derived(linesOf(groups, isOpen))
 
@@ -37,10 +50,29 @@
     settings.tree.open = remember(settings.tree.open, `${by}:${group.name}`, !isOpen(group))
   }
 
-  function visit({ group, guest }: Line): void {
-    if (guest) route.go(hrefOf(guest.vm))
+  function pageOf({ group, guest, pool }: Line): string | undefined {
+    if (guest) return hrefOf(guest.vm)
+    if (pool) return `/pools/${pool}`
+    return group.pools ? '/storage' : nodeOf(group) && `/nodes/${group.name}`
+  }
+
+  async function showMenu(event: MouseEvent | KeyboardEvent, { group, guest, pool }: Line, at: number): Promise<void> {
+    const node = nodeOf(group)
+    const element = document.getElementById(`${id}-${at}`) ?? body
+    cursor = at
+    if (guest) {
+      if (!event.shiftKey) event.preventDefault() // before the actions have loaded
+      const { vmMenu } = await import('$/pages/vms/menu')
+      openMenu(event, guest.vm.name, vmMenu(guest), element)
+    } else if (pool) openMenu(event, pool, poolMenu(pool), element)
+    else if (node) openMenu(event, node.name, nodeMenu(node), element)
+  }
+
+  function visit(line: Line): void {
+    const { group } = line
+    const page = pageOf(line)
+    if (page) route.go(keepingTab(page, route.path))
     else if (!group.name) toggle(group)
-    else if (by === 'node' && nodes.get(group.name)) route.go(`/nodes/${group.name}`)
     else route.go(`/vms?${new URLSearchParams({ q: `"${by === 'label' ? '' : `${by}:`}${group.name}"` })}`)
   }
 
@@ -61,21 +93,27 @@
     const page = Math.floor(view / height)
     const steps: Record<string, number> = { ArrowDown: 1, ArrowUp: -1, PageDown: page, PageUp: -page, Home: -Infinity, End: Infinity }
     const open = isOpen(line.group)
+    const leaf = line.guest ?? line.pool
     if (event.key in steps) move(active + steps[event.key]!)
+    else if (isMenuKey(event)) void showMenu(event, line, active)
     else if (event.key === 'Enter') visit(line)
-    else if (event.key === 'ArrowLeft' && line.guest) move(active - line.position)
-    else if (!line.guest && [' ', open ? 'ArrowLeft' : 'ArrowRight'].includes(event.key)) toggle(line.group)
-    else if (!line.guest && event.key === 'ArrowRight') move(active + 1)
+    else if (event.key === 'ArrowLeft' && leaf) move(active - line.position)
+    else if (!leaf && [' ', open ? 'ArrowLeft' : 'ArrowRight'].includes(event.key)) toggle(line.group)
+    else if (!leaf && event.key === 'ArrowRight') move(active + 1)
     else return
     event.preventDefault()
   }
 </script>
 
+{#snippet symbol(name: IconName, tone: Tone, title?: string)}
+  <span class="symbol soft" {title}><Icon {name} /><State {tone} text="" /></span>
+{/snippet}
+
 <div class="tree">
   <select class="plain" aria-label={t.by} bind:value={settings.tree.by}>
     {#each Object.entries(t.groupings) as [value, label] (value)}<option {value}>{label}</option>{/each}
   </select>
-  {#if vms.loaded && !lines.length}<p class="soft">{vms.problem?.message ?? t.empty}</p>{/if}
+  {#if !lines.length}<p class="soft">{all.loaded ? (vms.problem?.message ?? t.empty) : texts.loading}</p>{/if}
   <div
     class="lines"
     role="tree"
@@ -90,31 +128,39 @@
     <div role="none" style:height="{lines.length * height}px" style:padding-top="{part.from * height}px">
       {#each lines.slice(part.from, part.to) as line, i (part.from + i)}
         {@const { group, guest } = line}
+        {@const pool = pools.get(line.pool ?? '')}
+        {@const leaf = guest ?? pool}
         {@const at = part.from + i}
         <!-- svelte-ignore a11y_click_events_have_key_events, a11y_interactive_supports_focus -->
         <div
           id="{id}-{at}"
           role="treeitem"
-          class:guest
+          class:leaf
           class:active={at === active}
           style:height="{height}px"
-          aria-level={guest ? 2 : 1}
+          aria-level={leaf ? 2 : 1}
           aria-posinset={line.position}
-          aria-setsize={guest ? group.guests.length : groups.length}
-          aria-expanded={guest ? undefined : isOpen(group)}
-          aria-selected={`${route.path}/`.startsWith(`${guest ? hrefOf(guest.vm) : `/${by}s/${group.name}`}/`)}
+          aria-setsize={leaf ? (group.pools ?? group.guests).length : groups.length}
+          aria-expanded={leaf ? undefined : isOpen(group)}
+          aria-selected={`${route.path}/`.startsWith(`${pageOf(line)}/`)}
           onclick={(event) => click(event, line, at)}
+          oncontextmenu={(event) => showMenu(event, line, at)}
         >
           {#if guest}
-            <State tone={toneOf(guest)} text="" />
+            {@render symbol('vm', toneOf(guest))}
             <span class="text" title="{guest.vm.tenant}/{guest.vm.name}: {stateText(guest)}">{guest.vm.name}</span>
             <span class="unseen">{stateText(guest)}</span>
+          {:else if pool}
+            {@const { tone, total, free, worry } = spaceOf(pool, nodes.items)}
+            {@render symbol('storage', tone)}
+            <span class="text" title={worry || pool.name}>{pool.name}</span>
+            {#if total}<small class="soft number">{percent(total - free, total)}</small>{/if}
           {:else}
-            {@const node = by === 'node' ? nodes.get(group.name) : undefined}
+            {@const node = nodeOf(group)}
             <span class="toggle" style:width="{height}px"><Icon name={isOpen(group) ? 'down' : 'right'} size={12} /></span>
-            {#if node}<State tone={nodeState(node).tone} text="" title={nodeState(node).text} />{/if}
+            {#if node}{@render symbol('node', nodeState(node).tone, nodeState(node).text)}{:else if by !== 'node'}<Icon name={by} />{/if}
             <strong class="text" title={group.name}>{group.name || t.rest[by]}</strong>
-            <small class="soft number" title={t.running(group.running, group.guests.length)}>
+            <small class="soft number" hidden={!!group.pools} title={t.running(group.running, group.guests.length)}>
               {number(group.running)}/{number(group.guests.length)}
             </small>
           {/if}
@@ -171,8 +217,20 @@
     outline: 2px solid var(--accent);
     outline-offset: -2px;
   }
-  .guest {
-    padding-left: 28px;
+  .leaf {
+    padding-left: 32px;
+  }
+  .symbol {
+    position: relative;
+    margin-right: 2px;
+  }
+  .symbol :global(.state) {
+    position: absolute;
+    right: -4px;
+    bottom: -2px;
+    padding: 1px;
+    border-radius: 50%;
+    background: var(--sunk);
   }
   .toggle {
     display: grid;

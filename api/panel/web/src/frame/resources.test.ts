@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import type { Guest } from '../pages/vms/guest'
-import { type Grouping, groupsOf, linesOf, remember } from './resources'
+import { type Grouping, groupsOf, keepingTab, linesOf, remember } from './resources'
 
 const guest = (name: string, tenant: string, owner?: string, labels?: Record<string, string>): Guest => ({
   vm: { name, tenant, labels, cpus: 1, memory_bytes: 1 },
@@ -25,4 +25,10 @@ it('remembers a bounded number of groups', () => {
   for (let i = 0; i < 300; i++) choices = remember(choices, `label:${i}`, true)
   expect(Object.keys(choices)).toHaveLength(200)
   expect(remember(choices, 'label:299', false)['label:299']).toBe(false)
+})
+
+it('keeps the tab between objects of one kind', () => {
+  expect(keepingTab('/vms/shop/db', '/vms/lab/web/disks')).toBe('/vms/shop/db/disks')
+  expect(keepingTab('/vms/shop/db', '/vms/lab/web/edit')).toBe('/vms/shop/db')
+  expect(keepingTab('/nodes/node1', '/vms/lab/web/disks')).toBe('/nodes/node1')
 })

@@ -8,12 +8,14 @@ export interface Group {
   name: string
   guests: Guest[]
   running: number
+  pools?: string[] // only in the branch for storage
 }
 
-/** Line is a visible line of the tree: a group, or one of its VMs. */
+/** Line is a visible line of the tree: a group, or one of its VMs or pools. */
 export interface Line {
   group: Group
   guest?: Guest
+  pool?: string
   position: number // among its siblings, from 1
 }
 
@@ -45,11 +47,21 @@ export function groupsOf(guests: readonly Guest[], by: Grouping, always: readonl
 export function linesOf(groups: readonly Group[], isOpen: (group: Group) => boolean): Line[] {
   return groups.flatMap((group, i) => {
     const guests = isOpen(group) ? sortRows(group.guests, ({ vm }) => vm.name, false) : []
-    return [{ group, position: i + 1 }, ...guests.map((guest, j) => ({ group, guest, position: j + 1 }))]
+    const pools = isOpen(group) ? (group.pools ?? []) : []
+    const members = [...guests.map((guest) => ({ guest })), ...pools.map((pool) => ({ pool }))]
+    return [{ group, position: i + 1 }, ...members.map((member, j) => ({ group, ...member, position: j + 1 }))]
   })
 }
 
 /** remember records whether a group is open, and forgets the oldest choices. */
 export function remember(choices: Record<string, boolean>, key: string, open: boolean): Record<string, boolean> {
   return Object.fromEntries([...Object.entries(choices).filter(([other]) => other !== key), [key, open]].slice(-rememberedMax))
+}
+
+/** keepingTab leads to the tab of the current page, if both pages are about the same kind. A form is not a tab. */
+export function keepingTab(href: string, current: string): string {
+  const to = href.split('/')
+  const from = current.split('/')
+  const tab = from[1] === to[1] ? from[to.length] : undefined
+  return tab && tab !== 'edit' ? `${href}/${tab}` : href
 }

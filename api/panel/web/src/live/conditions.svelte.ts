@@ -3,6 +3,7 @@ import type { Condition } from '../parts/condition'
 
 const checkEvery = 1000 // ms; also the least time between two reads
 const ageMax = 15_000 // ms; a condition can change while no object does
+const restFactor = 5 // after a slow read, the next one waits this many times as long
 
 interface Named {
   tenant?: string
@@ -31,12 +32,14 @@ export function followConditions(query: { kind?: string; all?: boolean }, source
   let problem = $state.raw<Problem>()
   const index = $derived(all && byObject(all))
   let readAt = 0
+  let restUntil = 0
   let reading = false
 
   async function read(): Promise<void> {
-    if (reading || document.hidden || Date.now() - readAt < ageMax) return
+    if (reading || document.hidden || Date.now() - readAt < ageMax || Date.now() < restUntil) return
+    const began = Date.now()
     reading = true
-    readAt = Date.now()
+    readAt = began
     try {
       all = (await data(api.GET('/v1/conditions', { params: { query } }))) ?? []
       problem = undefined
@@ -44,6 +47,7 @@ export function followConditions(query: { kind?: string; all?: boolean }, source
       all = undefined
       problem = problemOf(cause)
     }
+    restUntil = Date.now() + Math.min(ageMax, restFactor * (Date.now() - began))
     reading = false
   }
 

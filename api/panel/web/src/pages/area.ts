@@ -2,8 +2,19 @@ import type { Component } from 'svelte'
 import type { Kinds } from '../api/kinds'
 import type { IconName } from '../parts/icons'
 
-/** Section orders pages in the navigation. The first three are always visible; the others are collapsible groups. */
-export type Section = 'cluster' | 'compute' | 'resources' | 'operations' | 'access' | 'system'
+/** sections are the groups of the navigation, in their order. The first area of a section heads it, unless it has a title of its own. */
+export const sections = [
+  'overview', 'vms', 'nodes', 'storage', 'images', 'networks', 'backups', 'alerts', 'tasks', 'apps', 'security', 'access', 'cluster',
+] as const
+
+export type Section = (typeof sections)[number]
+
+/** Link is an entry of the navigation. */
+export interface Link {
+  title: string
+  href: string
+  kind?: string // without the permission to list it, the entry is hidden
+}
 
 /** PageRoute is one page: its path, with names such as :name, and what draws it. */
 export interface PageRoute {
@@ -42,6 +53,7 @@ export interface Area {
   kind?: string // without the right to list it, the area is not in the navigation
   /** Other kinds that belong here, each with the page that lists it. */
   lists?: Partial<Record<keyof Kinds, string>>
+  links?: Link[] // other pages of the area that have an entry in the navigation
   unlisted?: boolean // not in the navigation: another page links to it
   pages: PageRoute[]
   commands?: Command[]

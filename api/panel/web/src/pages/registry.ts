@@ -1,9 +1,7 @@
 import type { Kinds } from '../api/kinds'
 import { isWritable, listHref, objectHref } from '../form/href'
 import { match } from '../route.svelte'
-import type { Area, PageRoute } from './area'
-
-const sections = ['cluster', 'compute', 'resources', 'operations', 'access', 'system']
+import { type Area, type PageRoute, sections } from './area'
 
 /** areas are all that the folders beside this file declare, in the order of the navigation. */
 export const areas: Area[] = Object.values(import.meta.glob<{ default: Area }>('./*/area.ts', { eager: true }))

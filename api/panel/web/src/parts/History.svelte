@@ -9,6 +9,7 @@
   import ProblemView from './ProblemView.svelte'
   import Time from './Time.svelte'
   import { actorOf } from './actor'
+  import { wordsOf } from './fields'
 
   interface Props {
     kind: string
@@ -26,7 +27,7 @@
 
   async function read(before?: number): Promise<void> {
     try {
-      const page = await data(api.GET('/v1/history/{kind}/{name}', { params: { path: { kind, name }, query: { tenant, limit: size, before } } }))
+      const page = await data(api.GET('/v1/history/{kind}/{name}', { params: { path: { kind, name }, query: { tenant, limit: size, before, parts: true } } }))
       items = before ? [...items, ...(page.items ?? [])] : (page.items ?? [])
       next = page.next ?? ''
       problem = undefined
@@ -62,6 +63,11 @@
         {#if !fixed && i > 0}<Button look="quiet" icon="history" onclick={() => revert(item)}>{t.history.revert}</Button>{/if}
       </div>
       {#if item.action === 'update'}<Diff before={item.before} after={item.after} />{/if}
+      {#each item.parts ?? [] as part (part.kind + part.key)}
+        <p class="soft">{wordsOf(part.kind)}</p>
+        <Diff before={part.before ?? {}} after={part.after ?? {}} />
+      {/each}
+      {#if item.parts_more}<p class="soft">{t.history.moreParts(item.parts_more)}</p>{/if}
     </li>
   {/each}
 </ol>

@@ -56,7 +56,7 @@
     <Button {look} {icon} {label} {tabindex} aria-expanded={open} onclick={() => (open = !open)} />
   {/if}
   {#if open}
-    <div class="panel" class:end role="group" aria-label={label} tabindex="-1" {@attach float}>{@render children(() => (open = false))}</div>
+    <div class="panel popup" class:end role="group" aria-label={label} tabindex="-1" {@attach float}>{@render children(() => (open = false))}</div>
   {/if}
 </div>
 
@@ -69,15 +69,6 @@
     z-index: 30;
     top: calc(100% + 4px);
     left: 0;
-    min-width: 200px;
-    max-width: min(360px, 90vw);
-    max-height: 70vh;
-    padding: var(--space-1);
-    border: 1px solid var(--line);
-    border-radius: var(--radius-large);
-    background: var(--raised);
-    box-shadow: var(--shadow);
-    overflow: auto;
   }
   .end {
     right: 0;
@@ -87,43 +78,5 @@
     position: fixed;
     inset: auto;
     margin: 0;
-  }
-  .panel :global(button.item),
-  .panel :global(a.item),
-  .panel :global(label.item) {
-    display: flex;
-    align-items: center;
-    gap: var(--space-2);
-    width: 100%;
-    min-height: var(--control);
-    padding: 4px 10px;
-    border: 0;
-    border-radius: var(--radius);
-    background: none;
-    color: var(--text);
-    text-align: left;
-    cursor: pointer;
-  }
-  .panel :global(.item:hover),
-  .panel :global(.item:focus-visible) {
-    background: var(--hover);
-    text-decoration: none;
-  }
-  .panel :global(.item.danger) {
-    color: var(--bad);
-  }
-  .panel :global(.item[aria-disabled='true']) {
-    color: var(--text-faint);
-    cursor: not-allowed;
-  }
-  .panel :global(.heading) {
-    padding: 8px 10px 4px;
-    color: var(--text-faint);
-    font-size: var(--type-small);
-  }
-  .panel :global(hr) {
-    margin: var(--space-1) 0;
-    border: 0;
-    border-top: 1px solid var(--line);
   }
 </style>

@@ -1,7 +1,8 @@
 <script lang="ts" generics="T extends object">
   import { type Snippet, untrack } from 'svelte'
-  import { SvelteSet } from 'svelte/reactivity'
+  import { MediaQuery, SvelteSet } from 'svelte/reactivity'
   import { number } from '$/format'
+  import { type MenuItem, isMenuKey, openMenu } from '$/frame/contextmenu.svelte'
   import { route } from '$/route.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/parts'
@@ -11,6 +12,7 @@
   import Name from './Name.svelte'
   import TableViews from './TableViews.svelte'
   import { type Column, Finder, chosenOf, isLong, reached, sortRows, toggleAll, windowOf } from './table'
+  import { fitWidths, isUsed, textWidth, wantedWidth } from './widths'
 
   interface Props {
     name: string // of the table, under which choices are kept; also what a reader hears
@@ -26,19 +28,26 @@
     tools?: Snippet // beside the filter
     bulk?: Snippet<[T[], () => void]> // actions on what is selected; none: nothing can be selected
     actions?: Snippet<[T, number]> // up to three icon buttons at the end of a row, and their tabindex
+    menu?: (row: T) => MenuItem[] // the context menu of a row
+    bulkMenu?: (rows: T[], clear: () => void) => MenuItem[] // that of several selected rows
   }
-  let { name, label, rows, columns, keyOf, href, textOf, order: first = '', loaded = true, empty, tools, bulk, actions }: Props = $props()
+  let { name, label, rows, columns, keyOf, href, textOf, order: first = '', loaded = true, empty, tools, bulk, actions, menu, bulkMenu }: Props =
+    $props()
 
   const query = $derived(route.query.get('q') ?? '')
   const order = $derived(route.query.get('sort') || first)
   const hidden = $derived(settings.columns[name] ?? columns.filter((column) => column.hidden).map((column) => column.id))
-  const shownColumns = $derived(columns.filter((column) => !hidden.includes(column.id)))
+  const wide = new MediaQuery('min-width: 1361px')
+  const shownColumns = $derived(columns.filter((one) => !hidden.includes(one.id) && (wide.current || !one.roomy) && isUsed(one, rows)))
 
-  const nameMin = 140 // px of the first column, where it takes a share of the rest
-  const shareMin = 88 // px of any other that does
-  const widthMin = $derived(shownColumns.reduce((sum, column, i) => sum + (column.roomy ? 0 : (column.width ?? (i ? shareMin : nameMin))), (bulk ? 40 : 0) + (actions ? 104 : 0)))
+  let room = $state(0)
+  const widths = $derived.by(() => {
+    const wanted = shownColumns.map((column) => wantedWidth(column, rows, textWidth))
+    const flexible = shownColumns.map((column) => !column.cell || !column.width)
+    return fitWidths(wanted, flexible, room - (bulk ? 40 : 0) - (actions ? 104 : 0))
+  })
 
-  const looks = $derived(new Map(columns.map((column) => [column, [column.end && 'end number', column.minor && 'minor', column.roomy && 'roomy'].filter(Boolean).join(' ')])))
+  const looks = $derived(new Map(columns.map((column) => [column, [column.end && 'end number', column.minor && 'minor'].filter(Boolean).join(' ')])))
 
   const finder = new Finder<T>((row) => columns.map((column) => (column.measured ? '' : (column.value(row) ?? ''))).join(' ') + ' ' + (textOf?.(row) ?? ''))
   $effect(() => (loaded ? finder.prepare(untrack(() => rows)) : undefined))
@@ -95,10 +104,25 @@
     const to = steps[event.key]
     const row = found[active]
     if (to !== undefined) reach(to)
+    else if (isMenuKey(event) && row) showMenu(event, row)
     else if (event.key === 'Enter' && row && href) route.go(href(row))
     else if (event.key === ' ' && row && bulk) toggle(row)
     else return
     event.preventDefault()
+  }
+
+  function showMenu(event: MouseEvent | KeyboardEvent, row: T): void {
+    if (bulkMenu && chosen.length > 1 && chosen.includes(row)) {
+      openMenu(event, t.table.selected(chosen.length), bulkMenu(chosen, () => selected.clear()))
+    } else if (menu) {
+      openMenu(event, String(columns[0]?.value(row)), menu(row))
+    }
+  }
+
+  /** reveal gives a cell whose text is cut a tooltip. */
+  function reveal({ target }: PointerEvent): void {
+    const cell = (target as Element).closest('td')
+    if (cell) cell.title = cell.scrollWidth > cell.clientWidth ? cell.innerText : ''
   }
 
   function open(event: MouseEvent, row: T): void {
@@ -137,11 +161,11 @@
   {/if}
 
   <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
-  <div class="body" bind:this={body} bind:clientHeight={view} {@attach measured} onscroll={(event) => (scrolled = event.currentTarget.scrollTop)} onkeydown={keys} role="region" aria-label={label}>
-    <table aria-rowcount={found.length + 1} style:--width-min="{widthMin}px">
+  <div class="body" bind:this={body} bind:clientHeight={view} bind:clientWidth={room} {@attach measured} onscroll={(event) => (scrolled = event.currentTarget.scrollTop)} onkeydown={keys} role="region" aria-label={label}>
+    <table aria-rowcount={found.length + 1}>
       <colgroup>
         {#if bulk}<col class="box" />{/if}
-        {#each shownColumns as column (column.id)}<col class:minor={column.minor} class:roomy={column.roomy} style:width={column.width ? `${column.width}px` : undefined} />{/each}
+        {#each shownColumns as column, c (column.id)}<col class:minor={column.minor} style:width="{widths[c]}px" />{/each}
         {#if actions}<col class="actions" />{/if}
       </colgroup>
       <thead bind:this={head}>
@@ -150,14 +174,14 @@
             <th class="box"><input type="checkbox" aria-label={t.table.selectAll} checked={all} indeterminate={!all && chosen.length > 0} onchange={() => toggleAll(found, selected, keyOf)} /></th>
           {/if}
           {#each shownColumns as column (column.id)}
-            <th class:end={column.end} class:minor={column.minor} class:roomy={column.roomy} aria-sort={sortedBy === column ? (down ? 'descending' : 'ascending') : undefined}>
+            <th class:end={column.end} class:minor={column.minor} aria-sort={sortedBy === column ? (down ? 'descending' : 'ascending') : undefined}>
               <button type="button" onclick={() => sort(column)}>{column.title}{#if sortedBy === column}<Icon name={down ? 'down' : 'up'} size={12} />{/if}</button>
             </th>
           {/each}
           {#if actions}<th><span class="unseen">{t.table.actions}</span></th>{/if}
         </tr>
       </thead>
-      <tbody>
+      <tbody onpointerover={reveal}>
         {#if part.from > 0}<tr class="gap" aria-hidden="true" style:height="{part.from * rowHeight}px"></tr>{/if}
         <!-- Lines are kept by their place: another filter writes into those that are there, which is quicker than making new ones. -->
         {#each found.slice(part.from, part.to) as row, i ((part.from + i) % slots)}
@@ -172,6 +196,7 @@
             class:selected={selected.has(key)}
             onfocus={() => (active = at)}
             onclick={(event) => open(event, row)}
+            oncontextmenu={(event) => showMenu(event, row)}
           >
             {#if bulk}
               <td class="box"><input type="checkbox" tabindex="-1" aria-label={t.table.select(String(columns[0]?.value(row)))} checked={selected.has(key)} onchange={() => toggle(row)} /></td>
@@ -358,16 +383,6 @@
     padding: var(--space-7) var(--space-4);
     color: var(--text-soft);
     text-align: center;
-  }
-  @media (min-width: 721px) {
-    table {
-      min-width: var(--width-min); /* below it, columns without a width of their own would have none */
-    }
-  }
-  @media (max-width: 1360px) {
-    .roomy {
-      display: none;
-    }
   }
   @media (max-width: 720px) {
     .minor {

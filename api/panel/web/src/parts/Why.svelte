@@ -1,6 +1,7 @@
 <script lang="ts">
   import { type Objects, type Problem, api, data, problemOf } from '$/api/client'
   import { localTimes } from '$/format'
+  import { readable } from '$/health/finding'
   import { live } from '$/live/store.svelte'
   import t from '$/texts/en/parts'
   import Conditions from './Conditions.svelte'
@@ -33,11 +34,11 @@
 
 {#if problem}<ProblemView {problem} retry={read} />{/if}
 {#if story}
-  <p class="summary">{localTimes(story.summary)}</p>
+  <p class="summary">{readable(story.summary)}</p>
   {#if story.conditions?.length}<section><Conditions conditions={story.conditions} /></section>{/if}
   {#if story.decision?.candidates?.length}
-    <section>
-      <h3>{t.why.nodes}</h3>
+    <details>
+      <summary>{t.why.nodes}</summary>
       <ul>
         {#each story.decision.candidates as candidate (candidate.node)}
           <li>
@@ -46,13 +47,16 @@
           </li>
         {/each}
       </ul>
-    </section>
+    </details>
   {/if}
-  <ol>
-    {#each (story.facts ?? []).filter((fact) => fact.index) as fact, i (i)}
-      <li><span class="faint"><Time at={fact.time} /></span><span>{localTimes(fact.text)}</span></li>
-    {/each}
-  </ol>
+  <details>
+    <summary>{t.why.events}</summary>
+    <ol>
+      {#each (story.facts ?? []).filter((fact) => fact.index) as fact, i (i)}
+        <li><span class="faint"><Time at={fact.time} /></span><span>{localTimes(fact.text)}</span></li>
+      {/each}
+    </ol>
+  </details>
 {/if}
 
 <style>
@@ -60,16 +64,18 @@
     font-size: var(--type-large);
   }
   section,
-  ol {
-    margin-top: var(--space-5);
+  details {
+    margin-top: var(--space-2);
   }
   ul,
   ol {
     display: grid;
     gap: var(--space-2);
   }
-  h3 {
-    margin-bottom: var(--space-2);
+  summary {
+    color: var(--text-soft);
+    line-height: 28px;
+    cursor: pointer;
   }
   li {
     display: grid;

@@ -7,7 +7,7 @@ export interface Column<T> {
   /** What is sorted and filtered by, and shown where there is no cell. */
   value: (row: T) => string | number | undefined
   cell?: Snippet<[T]>
-  width?: number // in px; left out: a share of the rest
+  width?: number // in px, for a column with a cell; otherwise the content decides
   end?: boolean // to the right, for figures
   minor?: boolean // left out on a phone
   roomy?: boolean // left out but on a wide screen, so that names stand there whole

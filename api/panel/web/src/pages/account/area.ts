@@ -6,7 +6,7 @@ const t = areas.account
 
 export default {
   section: 'access',
-  order: 0,
+  order: 70,
   title: t.title,
   icon: 'user',
   href: '/account',

@@ -6,8 +6,8 @@ import type { Area } from '../area'
 const t = areas.alerts
 
 export default {
-  section: 'cluster',
-  order: 15,
+  section: 'alerts',
+  order: 0,
   title: t.title,
   icon: 'warn',
   href: '/alerts',

@@ -5,8 +5,8 @@ import type { Area } from '../area'
 const t = areas.apps
 
 export default {
-  section: 'compute',
-  order: 5,
+  section: 'apps',
+  order: 0,
   title: t.title,
   icon: 'app',
   href: '/apps',

@@ -11,7 +11,9 @@
   import ProblemView from '$/parts/ProblemView.svelte'
   import State from '$/parts/State.svelte'
   import { can } from '$/session/can.svelte'
+  import { session } from '$/session/session.svelte'
   import t from '$/texts/en/audit'
+  import Repair from './Repair.svelte'
 
   /** One line of the answer; the last one says done. */
   interface Progress {
@@ -83,6 +85,7 @@
       {/if}
     </div>
   </Card>
+  {#if session.admin}<Repair />{/if}
   <Card title={t.export}>
     <div class="all">
       <p class="soft">{t.exportHint}</p>

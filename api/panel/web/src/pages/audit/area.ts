@@ -4,8 +4,8 @@ import type { Area } from '../area'
 const t = areas.audit
 
 export default {
-  section: 'system',
-  order: 10,
+  section: 'security',
+  order: 20,
   title: t.title,
   icon: 'audit',
   href: '/audit',

@@ -10,7 +10,8 @@
   import { refusal } from '$/session/can.svelte'
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/backups'
-  import { backUp, backupsOf, keyOf, look, restore, restoreNewest, stateOf, takesBackups, typeOf } from './backup'
+  import { backUpVMs } from '../vms/actions'
+  import { backupsOf, keyOf, look, restore, restoreNewest, stateOf, takesBackups, typeOf } from './backup'
   import { restoreInPlace } from './restore'
   import { followStatus } from './status.svelte'
 
@@ -55,7 +56,7 @@
     <div class="buttons">
       <Button icon="history" href={restoreInPlace(vm)} reason={mayNotRestore}>{areas.backups.restore}</Button>
       <Button icon="history" reason={mayNotRestore} onclick={() => restoreNewest(vm, backups.items)}>{t.restoreNewest}</Button>
-      <Button icon="plus" {reason} onclick={() => backUp(vm, names)}>{t.backUp}</Button>
+      <Button icon="plus" {reason} onclick={() => backUpVMs([vm])}>{t.backUp}</Button>
     </div>
   {/snippet}
   <Rows

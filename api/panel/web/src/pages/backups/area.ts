@@ -5,8 +5,8 @@ import type { Area } from '../area'
 const t = areas.backups
 
 export default {
-  section: 'compute',
-  order: 25,
+  section: 'backups',
+  order: 0,
   title: t.title,
   icon: 'history',
   href: '/backups',

@@ -59,19 +59,6 @@ export function retentionOf(policy: Policy): string {
   return rules.filter((rule) => policy[`keep_${rule}`]).map((rule) => `${policy[`keep_${rule}`]} ${t.rules[rule]}`).join(', ') || t.keepAll
 }
 
-export function backUp(vm: Objects['VM'], stores: string[]): void {
-  const query = { tenant: vm.tenant ?? 'default' }
-  const options = stores.length ? stores.map((value) => ({ value, label: value })) : undefined // users of a tenant cannot list stores
-  act({
-    title: `${t.backUp}: ${vm.name}`,
-    verb: t.backUp,
-    done: t.backedUp(vm.name),
-    choices: [{ name: 'store', label: t.store, value: stores[0] ?? '', options }],
-    steps: [{ name: vm.name, change: ({ store }) => ({ method: 'POST', path: `/v1/vms/${vm.name}/backup`, query, body: { store } }) }],
-    command: (_, { store }) => ['backup', 'create', vm.name, '--store', String(store), ...tenantFlag(vm.tenant)],
-  })
-}
-
 /** takenNameOf is the current name of a backup's VM, or else its former name if another VM has that now. */
 export function takenNameOf(backup: Backup, vms: Objects['VM'][]): string | undefined {
   const ofTenant = vms.filter((vm) => vm.tenant === backup.tenant)

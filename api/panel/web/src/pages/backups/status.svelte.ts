@@ -5,10 +5,14 @@ const settle = 250 // ms, so that a burst of changes causes one request
 const ageing = 30_000 // ms: a verdict can change without any change to these objects
 
 /** followStatus keeps the server's verdicts for a tenant current. It has none while the server does not answer. */
-export function followStatus(tenant: () => string): { readonly status?: Objects['BackupStatus']; readonly problem?: Problem } {
+export function followStatus(
+  tenant: () => string,
+  pause = 0, // ms after an answer, during which changes cause no request
+): { readonly status?: Objects['BackupStatus']; readonly problem?: Problem } {
   const sources = [follow('backup'), follow('backup_policy'), follow('vm'), follow('backup_store_state')]
   let status = $state.raw<Objects['BackupStatus']>()
   let problem = $state.raw<Problem>()
+  let answeredAt = 0
 
   $effect(() => {
     void sources.map((source) => source.items)
@@ -21,9 +25,10 @@ export function followStatus(tenant: () => string): { readonly status?: Objects[
       } catch (cause) {
         if (!gone) [status, problem] = [undefined, problemOf(cause)]
       }
+      if (!gone) answeredAt = Date.now()
       if (!gone) timer = setTimeout(load, ageing)
     }
-    let timer = setTimeout(load, settle)
+    let timer = setTimeout(load, Math.max(settle, answeredAt + pause - Date.now()))
     return () => {
       gone = true
       clearTimeout(timer)

@@ -5,8 +5,8 @@ import type { Area } from '../area'
 const t = areas.boards
 
 export default {
-  section: 'operations',
-  order: 15,
+  section: 'nodes',
+  order: 30,
   title: t.title,
   icon: 'power',
   href: '/boards',

@@ -5,8 +5,8 @@ import type { Area } from '../area'
 const t = areas.cluster
 
 export default {
-  section: 'system',
-  order: 20,
+  section: 'cluster',
+  order: 0,
   title: t.title,
   icon: 'cluster',
   href: '/cluster',
@@ -19,6 +19,7 @@ export default {
     { title: t.ha, run: () => route.go('/cluster/settings') },
   ],
   objects: [
+    { kind: 'cluster', href: () => '/cluster', apart: true },
     { kind: 'config', href: () => '/cluster/settings' },
     { kind: 'certificate', href: (name) => `/cluster/certificates?q=${name}` },
   ],

@@ -3,8 +3,8 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'system',
-  order: 11,
+  section: 'security',
+  order: 10,
   title: areas.compliance.title,
   icon: 'audit',
   href: '/compliance',

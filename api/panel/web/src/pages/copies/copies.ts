@@ -1,6 +1,6 @@
-import { type Chosen, act } from '../../act/act.svelte'
+import { type Chosen, act, toast } from '../../act/act.svelte'
 import { tenantFlag } from '../../act/flags'
-import type { Objects } from '../../api/client'
+import { type Objects, api, data, problemOf } from '../../api/client'
 import { moment } from '../../format'
 import type { Tone } from '../../parts/tone'
 import t from '../../texts/en/copies'
@@ -10,7 +10,7 @@ export type Copies = Objects['DataCopies']
 
 const tones: Record<string, Tone> = { reachable: 'good', diverged: 'warn', unreachable: 'warn', incomplete: 'busy' }
 
-const nameOf = (copy: Copy): string => copy.id.split('/')[1] ?? ''
+export const nameOf = (copy: Copy): string => copy.id.split('/')[1] ?? ''
 
 export function titleOf(copy: Copy): string {
   return `${t.kinds[copy.kind] ?? copy.kind} ${nameOf(copy)}`.trim()
@@ -41,8 +41,11 @@ export function reasonsOf(copies: Copy[]): string[] {
   return first.map((copy) => `${titleOf(copy)}: ${copy.reason}`)
 }
 
-export function recover(tenant: string, vm: string, copies: Copy[]): void {
-  const sources = copies.filter((copy) => ['standby', 'backup', 'volume', 'trash'].includes(copy.kind))
+/** isSource tells whether a recovery can take disks from a copy. */
+export const isSource = (copy: Copy): boolean => ['standby', 'backup', 'volume', 'trash'].includes(copy.kind)
+
+export function recover(tenant: string, vm: string, copies: Copy[], from = '', allDisks = false): void {
+  const sources = copies.filter(isSource)
   const options = sources.map((copy) => ({ value: copy.id, label: `${titleOf(copy)}, ${timeOf(copy)}, ${stateOf(copy).text}` }))
   const flags = (chosen: Chosen): string[] => [
     ...(chosen.from ? ['--from', String(chosen.from)] : []),
@@ -55,11 +58,47 @@ export function recover(tenant: string, vm: string, copies: Copy[]): void {
     done: t.recoverDone,
     danger: true,
     choices: [
-      { name: 'from', label: t.copy, value: '', options: [{ value: '', label: t.newest }, ...options] },
-      { name: 'all_disks', label: t.allDisks, hint: t.allDisksHint },
+      { name: 'from', label: t.copy, value: from, options: [{ value: '', label: t.newest }, ...options] },
+      { name: 'all_disks', label: t.allDisks, hint: t.allDisksHint, value: allDisks },
     ],
     steps: [{ name: vm, change: (body) => ({ method: 'POST', path: `/v1/vms/${vm}/recover`, query: { tenant }, body }) }],
     command: (_, chosen) => ['vm', 'recover', vm, ...flags(chosen), ...tenantFlag(tenant)],
+  })
+}
+
+/** recoverNewest is for pages that have not read the VM's copies. */
+export async function recoverNewest(tenant: string, name: string): Promise<void> {
+  try {
+    const copies = await data(api.GET('/v1/vms/{name}/copies', { params: { path: { name }, query: { tenant } } }))
+    recover(tenant, name, copies.items ?? [])
+  } catch (cause) {
+    toast(problemOf(cause).message, { bad: true })
+  }
+}
+
+export function recoverAll({ items, notes }: Objects['LostVMs']): void {
+  act({
+    title: t.recoverAll(items?.length ?? 0),
+    about: [t.recoverAbout, ...(notes ?? [])].join(' '),
+    verb: t.recover,
+    done: t.recoverDone,
+    danger: true,
+    steps: (items ?? []).map(({ tenant, vm }) => ({
+      name: vm,
+      change: { method: 'POST', path: `/v1/vms/${vm}/recover`, query: { tenant }, body: {} },
+    })),
+  })
+}
+
+export function confirmRestore(): void {
+  act({
+    title: t.confirmRestore,
+    about: t.confirmRestoreAbout,
+    verb: t.confirmRestore,
+    done: t.confirmRestoreDone,
+    danger: true,
+    steps: [{ name: 'cluster', change: { method: 'POST', path: '/v1/cluster/confirm-restore' } }],
+    command: () => ['cluster', 'confirm-restore'],
   })
 }
 

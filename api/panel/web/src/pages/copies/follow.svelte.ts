@@ -5,8 +5,8 @@ import type { Copies } from './copies'
 
 const interval = 10_000 // ms: the rounds of standbys send no events
 
-/** followCopies reads a list of copies again when volumes or backups change. */
+/** followCopies reads a list of copies again when volumes, backups or snapshots change. */
 export function followCopies(path: () => string): Figures<Copies> {
-  const sources = [follow('replica'), follow('backup')]
+  const sources = [follow('replica'), follow('backup'), follow('snapshot')]
   return polled<Copies>(path, () => sources.map((source) => source.items), true, interval)
 }

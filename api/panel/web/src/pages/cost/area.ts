@@ -2,8 +2,8 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'system',
-  order: 5,
+  section: 'cluster',
+  order: 20,
   title: areas.cost.title,
   icon: 'cost',
   href: '/cost',

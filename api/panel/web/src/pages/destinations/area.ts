@@ -2,8 +2,8 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'system',
-  order: 23,
+  section: 'security',
+  order: 50,
   title: areas.destinations.title,
   icon: 'network',
   href: '/destinations',

@@ -3,8 +3,8 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'operations',
-  order: 16,
+  section: 'nodes',
+  order: 40,
   title: areas.devices.title,
   icon: 'node',
   href: '/devices',

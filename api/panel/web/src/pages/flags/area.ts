@@ -2,12 +2,13 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'operations',
-  order: 70,
+  section: 'cluster',
+  order: 50,
   title: areas.flags.title,
   icon: 'flag',
   href: '/flags',
   kind: 'flag',
+  unlisted: true, // the search and the list of all objects lead to it
   pages: [
     { path: '/flags', load: () => import('./FlagList.svelte') },
     { path: '/flags/:tenant/:name/:tab?', load: () => import('./FlagPage.svelte') },

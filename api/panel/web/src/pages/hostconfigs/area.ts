@@ -2,8 +2,8 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'operations',
-  order: 17,
+  section: 'nodes',
+  order: 20,
   title: areas.hostConfigs.title,
   icon: 'node',
   href: '/host-configs',

@@ -2,8 +2,8 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'system',
-  order: 5,
+  section: 'nodes',
+  order: 10,
   title: areas.hostNetworks.title,
   icon: 'network',
   href: '/host-networks',

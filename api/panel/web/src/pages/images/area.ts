@@ -5,8 +5,8 @@ import type { Area } from '../area'
 const t = areas.images
 
 export default {
-  section: 'resources',
-  order: 10,
+  section: 'images',
+  order: 0,
   title: t.title,
   icon: 'image',
   href: '/images',

@@ -2,8 +2,8 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'compute',
-  order: 5,
+  section: 'vms',
+  order: 10,
   title: areas.imports.title,
   icon: 'upload',
   href: '/import',

@@ -5,8 +5,8 @@ import type { Area } from '../area'
 const t = areas.jobs
 
 export default {
-  section: 'operations',
-  order: 30,
+  section: 'tasks',
+  order: 10,
   title: t.title,
   icon: 'clock',
   href: '/jobs',

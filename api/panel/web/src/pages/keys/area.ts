@@ -6,7 +6,7 @@ const t = areas.keys
 
 export default {
   section: 'access',
-  order: 20,
+  order: 30,
   title: t.title,
   icon: 'key',
   href: '/keys',

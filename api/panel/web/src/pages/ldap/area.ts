@@ -3,7 +3,7 @@ import type { Area } from '../area'
 
 export default {
   section: 'access',
-  order: 36,
+  order: 60,
   title: areas.ldap.title,
   icon: 'key',
   href: '/ldap',

@@ -5,13 +5,18 @@ import type { Area } from '../area'
 const t = areas.networks
 
 export default {
-  section: 'resources',
-  order: 20,
+  section: 'networks',
+  order: 0,
   title: t.title,
   icon: 'network',
   href: '/networks',
   kind: 'network',
   lists: { firewall: '/networks/firewalls', forward: '/networks/forwards', dns_zone: '/networks/dns' },
+  links: [
+    { title: t.firewalls, href: '/networks/firewalls', kind: 'firewall' },
+    { title: t.forwards, href: '/networks/forwards', kind: 'forward' },
+    { title: t.dns, href: '/networks/dns', kind: 'dns_zone' },
+  ],
   pages: [
     { path: '/networks', load: () => import('./NetworkList.svelte') },
     { path: '/networks/firewalls', load: () => import('./FirewallList.svelte') },

@@ -14,6 +14,7 @@
   import t from '$/texts/en/nodes'
   import u from '$/texts/en/updates'
   import AddNode from './AddNode.svelte'
+  import { nodeMenu } from './menu'
   import { stateOf } from './node'
   import { pendingOf, readUpdates } from './updates'
 
@@ -40,11 +41,11 @@
 
   const columns: Column<Row>[] = [
     { id: 'name', title: t.name, value: ({ node }) => node.name },
-    { id: 'state', title: t.state, value: ({ node }) => stateOf(node).text, cell: state, width: 160 },
+    { id: 'state', title: t.state, value: ({ node }) => stateOf(node).text, cell: state },
     { id: 'guests', title: t.guests, value: (row) => row.guests, width: 70, end: true },
-    { id: 'cpu', title: t.cpu, value: (row) => row.cpu, cell: cpu, width: 150, minor: true },
-    { id: 'memory', title: t.memory, value: (row) => row.memory, cell: memory, width: 150, minor: true },
-    { id: 'class', title: t.hostClass, value: ({ node }) => node.host_class, cell: hostClass, width: 100, minor: true },
+    { id: 'cpu', title: t.cpu, value: (row) => row.cpu, cell: cpu, width: 130, minor: true, measured: true },
+    { id: 'memory', title: t.memory, value: (row) => row.memory, cell: memory, width: 130, minor: true, measured: true },
+    { id: 'class', title: t.hostClass, value: ({ node }) => t.fencing[node.host_class || 'D'], cell: hostClass, minor: true },
     { id: 'version', title: t.version, value: ({ node }) => node.version, width: 100, minor: true },
     { id: 'updates', title: u.column, value: (row) => row.updates, width: 130, minor: true },
     { id: 'address', title: t.address, value: ({ node }) => node.address, minor: true, roomy: true },
@@ -62,7 +63,7 @@
 {#snippet share(label: string, used: number, whole: number, text: string)}
   <div class="share"><Meter bare {label} {used} {whole} {text} /><span class="number soft">{percent(used, whole)}</span></div>
 {/snippet}
-{#snippet hostClass({ node }: Row)}<span title={node.host_class_reason}>{node.host_class}</span>{/snippet}
+{#snippet hostClass({ node }: Row)}<span title={node.host_class_reason}>{t.fencing[node.host_class || 'D']}</span>{/snippet}
 
 <Page title={t.title} fill>
   {#snippet actions()}
@@ -71,7 +72,7 @@
     <Button icon="plus" look="primary" reason={refusal('create', 'join_token')} onclick={() => (adding = true)}>{t.add.title}</Button>
   {/snippet}
   {#if nodes.problem}<ProblemView problem={nodes.problem} retry={() => nodes.read()} />{/if}
-  <Table name="nodes" label={t.title} {rows} {columns} loaded={nodes.loaded} keyOf={({ node }) => node.name} href={({ node }) => `/nodes/${node.name}`}>
+  <Table name="nodes" label={t.title} {rows} {columns} menu={({ node }) => nodeMenu(node)} loaded={nodes.loaded} keyOf={({ node }) => node.name} href={({ node }) => `/nodes/${node.name}`}>
     {#snippet empty()}<p>{t.none}</p>{/snippet}
   </Table>
 </Page>

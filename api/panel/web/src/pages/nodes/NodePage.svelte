@@ -1,28 +1,30 @@
 <script lang="ts">
   import { lacks } from '$/api/hypervisors'
   import { bytes, duration, moment } from '$/format'
+  import { unreachable } from '$/frame/unreachable.svelte'
   import { follow } from '$/live/store.svelte'
   import Ref from '$/pages/Ref.svelte'
-  import { answerOf, power } from '$/pages/boards/board'
+  import { answerOf } from '$/pages/boards/board'
   import { hrefOf } from '$/pages/registry'
-  import { Guests, stateOf as stateOfGuest } from '$/pages/vms/guest'
+  import { stateText, toneOf } from '$/pages/vms/guest'
+  import { followGuests } from '$/pages/vms/guests.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import Facts from '$/parts/Facts.svelte'
-  import Icon from '$/parts/Icon.svelte'
   import Menu from '$/parts/Menu.svelte'
+  import MenuItems from '$/parts/MenuItems.svelte'
   import Meter from '$/parts/Meter.svelte'
   import ObjectPage from '$/parts/ObjectPage.svelte'
   import Past from '$/parts/Past.svelte'
   import Rows from '$/parts/Rows.svelte'
   import State from '$/parts/State.svelte'
+  import { route } from '$/route.svelte'
   import { refusal } from '$/session/can.svelte'
-  import boardTexts from '$/texts/en/boards'
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/nodes'
-  import vmTexts from '$/texts/en/vms'
   import ConfirmOff from './ConfirmOff.svelte'
   import Vulnerabilities from '../vulnerabilities/Report.svelte'
+  import NodeDevices from './NodeDevices.svelte'
   import NodeForeign from './NodeForeign.svelte'
   import NodeGraphs from './NodeGraphs.svelte'
   import NodeHardware from './NodeHardware.svelte'
@@ -30,20 +32,21 @@
   import NodeLog from './NodeLog.svelte'
   import NodeLoss from './NodeLoss.svelte'
   import NodePackages from './NodePackages.svelte'
-  import { close, drain, failoverOf, hypervisorOf, open, remove, roleOf, stateOf } from './node'
+  import NodeUsage from './NodeUsage.svelte'
+  import { rareActions } from './menu'
+  import { close, drain, failoverOf, hypervisorOf, open, roleOf, stateOf } from './node'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
 
   const nodes = follow('node')
-  const vms = follow('vm')
-  const instances = follow('instance')
   const node = $derived(nodes.get(name))
-  const joined = new Guests()
-  const guests = $derived(joined.join(vms.items, (id) => instances.get(id)).filter(({ instance }) => instance?.owner === name))
+  const answers = $derived(node?.lease === 'live' && !unreachable.nodes.has(name))
+  const all = followGuests()
+  const guests = $derived(all.items.filter(({ instance }) => instance?.owner === name))
   const worries = $derived([node?.network?.reason, ...(node?.network?.problems ?? []).map((one) => `${one.network}: ${one.reason}`), node?.hypervisor?.reason, node?.host_class === 'D' ? '' : node?.failover?.warning].filter(Boolean))
   const unsupported = $derived(lacks[node?.hypervisor?.acceleration ?? ''] ?? [])
   const may = (verb: string): string | undefined => refusal(verb, 'node', '', name)
-  let asking = $state(false)
+  const asking = $derived(route.query.get('confirm') === 'off')
 </script>
 
 {#snippet board()}<a href="/boards/{name}"><State {...answerOf(node?.board)} /></a>{/snippet}
@@ -76,36 +79,9 @@
       <Button icon="stop" reason={may('update')} onclick={() => close(node)}>{t.close}</Button>
     {/if}
     <Button icon="move" reason={node.lease === 'live' ? may('drain') : t.states.fenced} onclick={() => drain(node)}>{t.drain}</Button>
-    {#if node.lease !== 'live'}<Button icon="warn" look="danger" reason={may('stop')} onclick={() => (asking = true)}>{t.off.start}</Button>{/if}
+    {#if node.lease !== 'live'}<Button icon="warn" look="danger" reason={may('stop')} onclick={() => route.set('confirm', 'off')}>{t.off.start}</Button>{/if}
     <Menu label={t.more} icon="more" look="plain" end>
-      {#snippet children(shut)}
-        {@const refused = may('delete')}
-        {#if node.board?.at}
-          {@const action = node.board.power === 'off' ? 'on' : 'off'}
-          {@const denied = may(action === 'on' ? 'start' : 'stop')}
-          <button
-            class="item"
-            class:danger={action === 'off'}
-            aria-disabled={denied ? 'true' : undefined}
-            title={denied}
-            onclick={() => {
-              if (denied) return
-              shut()
-              power(name, action)
-            }}><Icon name="power" />{boardTexts.power[action].verb}</button
-          >
-        {/if}
-        <button
-          class="item danger"
-          aria-disabled={refused ? 'true' : undefined}
-          title={refused}
-          onclick={() => {
-            if (refused) return
-            shut()
-            remove(node)
-          }}><Icon name="delete" />{t.remove}</button
-        >
-      {/snippet}
+      {#snippet children(shut)}<MenuItems items={rareActions(node)} close={shut} />{/snippet}
     </Menu>
   {/snippet}
 
@@ -116,7 +92,7 @@
           heads={[t.name, t.state, t.cpu, t.memory]}
           rows={guests.map((guest) => [
             { text: guest.vm.name, href: hrefOf('vm', guest.vm.name, guest.vm.tenant) },
-            { text: vmTexts.states[stateOfGuest(guest)] ?? stateOfGuest(guest) },
+            { text: stateText(guest), tone: toneOf(guest) },
             { text: guest.vm.cpus },
             { text: bytes(guest.vm.memory_bytes) },
           ])}
@@ -140,9 +116,19 @@
       {#if worries.length}
         <Card title={t.problems}><ul>{#each worries as worry (worry)}<li><State tone="warn" text="" />{worry}</li>{/each}</ul></Card>
       {/if}
-      <Past kind="node" {name}>{#if node.lease === 'live'}<NodeGraphs {name} />{/if}</Past>
       <div class="sides">
-        <Card>
+        {#if answers}<NodeUsage {node} />{/if}
+        <Card title={t.pools}>
+          <ul class="pools">
+            {#each node.pools ?? [] as pool (pool.pool)}
+              {@const total = pool.total_bytes ?? 0}
+              {@const used = total - (pool.free_bytes ?? 0)}
+              <li><Ref kind="pool" key={pool.pool} /><Meter bare label={pool.pool} {used} whole={total} text={t.of(bytes(used), bytes(total))} /><span class="soft">{pool.reason || pool.warning || t.of(bytes(used), bytes(total))}</span></li>
+            {/each}
+          </ul>
+        </Card>
+        {#if answers}<NodeDevices {name} />{/if}
+        <Card title={t.membership}>
           <Facts
             facts={[
               { name: t.failover, value: failoverOf(node), hidden: node.witness },
@@ -164,16 +150,7 @@
             ]}
           />
         </Card>
-        {#if node.lease === 'live'}<NodeHost {name} />{/if}
-        <Card title={t.pools}>
-          <ul class="pools">
-            {#each node.pools ?? [] as pool (pool.pool)}
-              {@const total = pool.total_bytes ?? 0}
-              {@const used = total - (pool.free_bytes ?? 0)}
-              <li><Ref kind="pool" key={pool.pool} /><Meter bare label={pool.pool} {used} whole={total} text={t.of(bytes(used), bytes(total))} /><span class="soft">{pool.reason || pool.warning || t.of(bytes(used), bytes(total))}</span></li>
-            {/each}
-          </ul>
-        </Card>
+        {#if answers}<NodeHost {name} />{/if}
         {#if unsupported.length}
           <Card title={t.unsupported}>
             <ul class="unsupported">
@@ -182,16 +159,16 @@
           </Card>
         {/if}
       </div>
+      <Past kind="node" {name}>{#if answers}<NodeGraphs {name} />{/if}</Past>
     {/if}
   {/snippet}
 </ObjectPage>
-{#if asking && node}<ConfirmOff {node} close={() => (asking = false)} />{/if}
+{#if asking && node}<ConfirmOff {node} close={() => route.set('confirm', '')} />{/if}
 
 <style>
   .sides {
     display: grid;
     grid-template-columns: repeat(auto-fit, minmax(min(100%, 400px), 1fr));
-    align-items: start;
     gap: var(--space-4);
   }
   .unsupported {

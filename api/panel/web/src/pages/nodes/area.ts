@@ -22,12 +22,13 @@ const deeds = [
 ]
 
 export default {
-  section: 'compute',
-  order: 10,
+  section: 'nodes',
+  order: 0,
   title: t.title,
   icon: 'node',
   href: '/nodes',
   kind: 'node',
+  links: [{ title: t.updates, href: '/updates' }],
   pages: [
     { path: '/nodes', load: () => import('./NodeList.svelte') },
     { path: '/nodes/:name/:tab?', load: () => import('./NodePage.svelte') },

@@ -41,7 +41,7 @@ export function joinCommand(token: string, address: string, witness: boolean): s
 const why = { name: 'reason', label: t.reason, hint: t.reasonHint, value: '' }
 const reasonFlag = (flag: string, reason: unknown): string[] => (reason ? [flag, String(reason)] : [])
 
-function post(node: Node, verb: string, body: unknown): Change {
+function post(node: Pick<Node, 'name'>, verb: string, body: unknown): Change {
   return { method: 'POST', path: `/v1/nodes/${node.name}/${verb}`, body }
 }
 
@@ -57,7 +57,7 @@ export function drain(node: Node): void {
   })
 }
 
-export function open(node: Node): void {
+export function open(node: Pick<Node, 'name'>): void {
   act({
     title: t.openTitle(node.name),
     verb: t.open,

@@ -26,7 +26,7 @@
   const above = $derived({ title: capital(pluralOf(kind)), href: listOf(kind) })
 </script>
 
-<ObjectPage {kind} {name} {tenant} {tab} {above} {object} {list} base={objectHref(kind, name, tenant)} why={!!stored}>
+<ObjectPage {kind} {name} {tenant} {tab} {above} {object} {list} base={objectHref(kind, name, tenant)} why={!!stored} findings={false}>
   {#snippet actions(object)}
     {#if kind === 'secret_store'}<StoreTest {name} />{/if}
     <EditButton {kind} {object} />

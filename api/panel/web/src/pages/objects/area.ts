@@ -2,8 +2,8 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'system',
-  order: 90,
+  section: 'cluster',
+  order: 60,
   title: areas.objects.title,
   icon: 'columns',
   href: '/objects',

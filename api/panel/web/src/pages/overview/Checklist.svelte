@@ -1,9 +1,8 @@
 <script lang="ts">
-  import { localTimes } from '$/format'
+  import { fromCondition, readable } from '$/health/finding'
   import { follow } from '$/live/store.svelte'
+  import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
-  import Card from '$/parts/Card.svelte'
-  import State from '$/parts/State.svelte'
   import type { Condition } from '$/parts/condition'
   import { refusal } from '$/session/can.svelte'
   import texts from '$/texts/en/health'
@@ -12,7 +11,6 @@
   let { missing }: { missing: readonly Condition[] } = $props()
 
   const t = texts.checklist
-  const reasonsMax = 3
   const flows: Record<string, { title: string; action: string; href: string; kind: string }> = {
     backups_not_set_up: { title: t.backups, action: t.setUpBackups, href: '/setup/backups', kind: 'backup_policy' },
     alerts_not_set_up: { title: t.alerts, action: t.setUpAlerts, href: '/setup/alerts', kind: 'alert_route' },
@@ -24,51 +22,56 @@
 </script>
 
 {#if noVMs || codes.length}
-  <Card title={t.title}>
-    <ul>
-      {#if noVMs}
-        <li>
-          <State tone="idle" text={t.firstVM} />
-          <div class="soft">{t.firstVMHint}</div>
-          <Button href="/import" reason={refusal('create', 'vm')}>{t.importVM}</Button>
-          <Button icon="plus" look="primary" href="/vms/new" reason={refusal('create', 'vm')}>{t.newVM}</Button>
-        </li>
-      {/if}
-      {#each codes as code (code)}
-        {@const flow = flows[code]}
-        {@const found = missing.filter((condition) => condition.code === code)}
-        <li>
-          <State tone="idle" text={flow?.title ?? texts.notSetUp} />
-          <div class="soft">
-            {#each found.slice(0, reasonsMax) as { reason }, i (i)}<p>{localTimes(reason)}</p>{/each}
-            {#if found.length > reasonsMax}<p>{t.more(found.length - reasonsMax)}</p>{/if}
-          </div>
-          {#if flow}
-            <Button href={flow.href} reason={refusal('create', flow.kind)}>{flow.action}</Button>
-          {:else}
-            <code>{found[0]?.next}</code>
-          {/if}
-        </li>
-      {/each}
-    </ul>
-  </Card>
+  <h3 class="soft">{t.title}</h3>
+  <ul>
+    {#if noVMs}
+      <li>
+        <div><strong>{t.firstVM}</strong><p class="soft">{t.firstVMHint}</p></div>
+        <Button href="/import" reason={refusal('create', 'vm')}>{t.importVM}</Button>
+        <Button icon="plus" look="primary" href="/vms/new" reason={refusal('create', 'vm')}>{t.newVM}</Button>
+      </li>
+    {/if}
+    {#each codes as code (code)}
+      {@const flow = flows[code]}
+      {@const found = missing.filter((condition) => condition.code === code)}
+      {@const first = found[0]!}
+      <li>
+        <div>
+          <strong>{flow?.title ?? fromCondition(first).title}</strong>
+          <p class="soft">{readable(first.reason)} {found.length > 1 ? texts.others(found.length - 1) : ''}</p>
+        </div>
+        {#if flow}
+          <Button href={flow.href} reason={refusal('create', flow.kind)}>{flow.action}</Button>
+        {:else}
+          <Button href={hrefOf(first.kind, first.name, first.tenant)}>{texts.open(first.name)}</Button>
+        {/if}
+      </li>
+    {/each}
+  </ul>
 {/if}
 
 <style>
+  h3 {
+    margin: var(--space-4) 0 var(--space-1);
+    font-size: var(--type-small);
+    font-weight: 500;
+  }
   li {
     display: flex;
     flex-wrap: wrap;
     align-items: center;
     gap: var(--space-2);
-    padding: 6px 0;
-  }
-  li > :global(.state) {
-    width: 100px;
+    padding: var(--space-2) 0;
+    border-top: 1px solid var(--line);
   }
   div {
-    flex: 1 1 240px;
+    flex: 1 1 180px;
   }
-  p::first-letter {
-    text-transform: uppercase;
+  strong {
+    font-weight: 600;
+  }
+  p {
+    font-size: var(--type-small);
+    overflow-wrap: anywhere;
   }
 </style>

@@ -3,7 +3,7 @@ import type { Area } from '../area'
 import Overview from './Overview.svelte'
 
 export default {
-  section: 'cluster',
+  section: 'overview',
   order: 0,
   title: areas.overview.title,
   icon: 'overview',

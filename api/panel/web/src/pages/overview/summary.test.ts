@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest'
 import type { Objects } from '../../api/client'
-import { capacity, failedTasks, loadOf, recent } from './summary'
+import { capacity, coverageOf, failedTasks, loadOf, recent } from './summary'
 
 const node = (name: string, more: object = {}): Objects['Node'] => ({ name, lease: 'live', capacity: { cpus: 8, memory_bytes: 100 }, ...more }) as Objects['Node']
 const instance = (id: string, more: object): Objects['Instance'] => ({ name: id, vm: `default/${id}`, state: 'running', owner: 'node1', ...more }) as Objects['Instance']
@@ -23,8 +23,13 @@ it('counts storage that all nodes see once, and nothing of nodes that are lost',
 
 it('weighs the load of each node by its processors', () => {
   const of = (node: string, cpus: number, cpu_percent: number) => ({ node, cpus, now: { cpu_percent, memory_used_bytes: 5 } }) as Objects['NodeStats']
-  expect(loadOf([of('node1', 30, 10), of('node2', 10, 50)])).toEqual({ cpu: 20, memory: 10, nodes: new Map([['node1', 10], ['node2', 50]]) })
+  expect(loadOf([of('node1', 30, 10), of('node2', 10, 50)])).toMatchObject({ cpu: 20, memory: 10 })
   expect(loadOf([])).toBeUndefined()
+})
+
+it('counts only protected VMs as covered, and names the worst of the others', () => {
+  const vms = ['protected', 'at risk', 'unprotected', 'overdue'].map((protection) => ({ protection }))
+  expect(coverageOf(vms)).toEqual({ all: 4, covered: 1, tone: 'bad', worst: { state: 'overdue', count: 1 } })
 })
 
 it('leaves out what is long over', () => {

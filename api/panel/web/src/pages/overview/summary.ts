@@ -12,7 +12,6 @@ type Pool = Objects['Pool']
 
 export interface Share {
   node: Node
-  tone: Tone
   vms: number
   memoryUsed: number
 }
@@ -35,7 +34,7 @@ export function capacity(nodes: readonly Node[], pools: readonly Pool[], vms: re
   const whole: Capacity = { cpus: 0, cpusUsed: 0, memory: 0, memoryUsed: 0, storage: 0, storageUsed: 0, nodes: [] }
   const byName = new Map<string, Share>()
   for (const node of [...nodes].sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))) {
-    const share: Share = { node, tone: toneOfNode(node), vms: 0, memoryUsed: 0 }
+    const share: Share = { node, vms: 0, memoryUsed: 0 }
     byName.set(node.name, share)
     whole.nodes.push(share)
     if (!serves(node)) continue
@@ -65,7 +64,7 @@ export function capacity(nodes: readonly Node[], pools: readonly Pool[], vms: re
 export interface Load {
   cpu: number // percent of all processors that are busy
   memory: number // bytes that the nodes use, their guests included
-  nodes: Map<string, number> // percent of the processors, by node
+  nodes: Map<string, Objects['NodeStats']['now']>
 }
 
 /** loadOf is what the nodes do now; nothing until one has said it. */
@@ -75,13 +74,23 @@ export function loadOf(stats: readonly Objects['NodeStats'][]): Load | undefined
   return {
     cpu: cpus && stats.reduce((sum, { cpus, now }) => sum + cpus * now.cpu_percent, 0) / cpus,
     memory: stats.reduce((sum, { now }) => sum + now.memory_used_bytes, 0),
-    nodes: new Map(stats.map(({ node, now }) => [node, now.cpu_percent])),
+    nodes: new Map(stats.map(({ node, now }) => [node, now])),
   }
 }
 
-export function toneOfNode(node: Node): Tone {
-  if (node.lease !== 'live') return 'bad'
-  return node.unschedulable || node.hypervisor?.healthy === false ? 'warn' : 'good'
+export interface Coverage {
+  all: number
+  covered: number
+  tone: Tone
+  worst?: { state: string; count: number }
+}
+
+/** coverageOf counts the server's verdicts about backups. */
+export function coverageOf(vms: readonly { protection: string }[]): Coverage {
+  const count = (state: string): number => vms.filter(({ protection }) => protection === state).length
+  const worst = ['overdue', 'unprotected', 'at risk'].map((state) => ({ state, count: count(state) })).find((one) => one.count)
+  const tone = !worst ? 'good' : worst.state === 'overdue' ? 'bad' : 'warn'
+  return { all: vms.length, covered: count('protected'), tone, worst }
 }
 
 const pageSize = 1000 // records of the journal

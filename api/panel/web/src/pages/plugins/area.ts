@@ -2,13 +2,12 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'operations',
+  section: 'cluster',
   order: 40,
   title: areas.plugins.title,
   icon: 'node',
   href: '/plugins',
   kind: 'plugin',
-  unlisted: true,
   pages: [{ path: '/plugins', load: () => import('./PluginList.svelte') }],
   objects: [{ kind: 'plugin', href: () => '/plugins', apart: true }],
 } satisfies Area

@@ -5,8 +5,8 @@ import type { Area } from '../area'
 const t = areas.recovery
 
 export default {
-  section: 'operations',
-  order: 27,
+  section: 'backups',
+  order: 10,
   title: t.title,
   icon: 'move',
   href: '/recovery',

@@ -2,8 +2,8 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'system',
-  order: 21,
+  section: 'cluster',
+  order: 10,
   title: areas.regions.title,
   icon: 'outside',
   href: '/regions',

@@ -6,7 +6,7 @@ const t = areas.roles
 
 export default {
   section: 'access',
-  order: 40,
+  order: 10,
   title: t.title,
   icon: 'policy',
   href: '/roles',

@@ -5,8 +5,8 @@ import type { Area } from '../area'
 const t = areas.runbooks
 
 export default {
-  section: 'operations',
-  order: 31,
+  section: 'alerts',
+  order: 10,
   title: t.title,
   icon: 'task',
   href: '/runbooks',

@@ -5,8 +5,8 @@ import type { Area } from '../area'
 const t = areas.secrets
 
 export default {
-  section: 'access',
-  order: 60,
+  section: 'security',
+  order: 30,
   title: t.title,
   icon: 'secret',
   href: '/secrets',

@@ -5,7 +5,7 @@ const t = areas.sessions
 
 export default {
   section: 'access',
-  order: 30,
+  order: 40,
   title: t.title,
   icon: 'screen',
   href: '/sessions',

@@ -3,7 +3,7 @@ import type { Area } from '../area'
 
 export default {
   section: 'access',
-  order: 35,
+  order: 50,
   title: areas.sso.title,
   icon: 'key',
   href: '/sso',

@@ -9,6 +9,7 @@
   import Table from '$/parts/Table.svelte'
   import type { Column } from '$/parts/table'
   import t from '$/texts/en/storage'
+  import { poolMenu } from './menu'
   import { storageTabs } from './tabs'
   import { type Space, spaceOf } from './space'
 
@@ -43,7 +44,7 @@
 <Page title={t.title} fill base="/storage" tabs={storageTabs(pools.items.length, volumes.items.length)}>
   {#snippet actions()}<CreateButton kind="pool" />{/snippet}
   {#if pools.problem}<ProblemView problem={pools.problem} retry={() => pools.read()} />{/if}
-  <Table name="pools" label={t.pools} {rows} {columns} loaded={pools.loaded} keyOf={({ pool }) => pool.name} href={({ pool }) => `/pools/${pool.name}`}>
+  <Table name="pools" label={t.pools} {rows} {columns} menu={({ pool }) => poolMenu(pool.name)} loaded={pools.loaded} keyOf={({ pool }) => pool.name} href={({ pool }) => `/pools/${pool.name}`}>
     {#snippet empty()}<p>{t.pool.none}</p><CreateButton kind="pool" look="plain" />{/snippet}
   </Table>
 </Page>

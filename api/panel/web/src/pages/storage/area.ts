@@ -5,7 +5,7 @@ import type { Area } from '../area'
 const t = areas.storage
 
 export default {
-  section: 'resources',
+  section: 'storage',
   order: 0,
   title: t.title,
   icon: 'storage',

@@ -4,8 +4,8 @@ import type { Area } from '../area'
 const t = areas.tasks
 
 export default {
-  section: 'compute',
-  order: 20,
+  section: 'tasks',
+  order: 0,
   title: t.title,
   icon: 'task',
   href: '/tasks',

@@ -6,7 +6,7 @@ const t = areas.tenants
 
 export default {
   section: 'access',
-  order: 50,
+  order: 20,
   title: t.title,
   icon: 'tenant',
   href: '/tenants',

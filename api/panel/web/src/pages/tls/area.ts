@@ -2,8 +2,8 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'system',
-  order: 22,
+  section: 'security',
+  order: 40,
   title: areas.tls.title,
   icon: 'secret',
   href: '/tls',

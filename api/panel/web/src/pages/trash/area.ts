@@ -2,8 +2,8 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'operations',
-  order: 5,
+  section: 'backups',
+  order: 20,
   title: areas.trash.title,
   icon: 'delete',
   href: '/trash',

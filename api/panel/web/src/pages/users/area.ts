@@ -6,7 +6,7 @@ const t = areas.users
 
 export default {
   section: 'access',
-  order: 10,
+  order: 0,
   title: t.title,
   icon: 'user',
   href: '/users',

@@ -1,12 +1,11 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
-  import { figures } from '$/live/figures.svelte'
+  import type { Figures } from '$/live/figures.svelte'
   import Graphs from '$/parts/Graphs.svelte'
   import parts from '$/texts/en/parts'
 
-  let { vm }: { vm: Objects['VM'] } = $props()
+  let { vm, stats }: { vm: Objects['VM']; stats: Figures<Objects['VMStats']> } = $props()
 
-  const stats = figures<Objects['VMStats']>(() => `/v1/vms/${vm.name}/stats?tenant=${vm.tenant}&window=30m&step=10s`)
   const points = $derived(stats.now?.points ?? [])
 </script>
 

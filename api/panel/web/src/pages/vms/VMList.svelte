@@ -6,6 +6,7 @@
   import Button from '$/parts/Button.svelte'
   import Icon from '$/parts/Icon.svelte'
   import Menu from '$/parts/Menu.svelte'
+  import MenuItems from '$/parts/MenuItems.svelte'
   import Meter from '$/parts/Meter.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
@@ -19,15 +20,16 @@
   import { settings } from '$/settings.svelte'
   import areas from '$/texts/en/areas'
   import t, { one } from '$/texts/en/vms'
+  import RecoverAll from '../copies/RecoverAll.svelte'
   import Labels from './Labels.svelte'
-  import VMMenu from './VMMenu.svelte'
-  import { deleteVMs, powerActions, restartVMs, rowActions, startVMs, stopVMs } from './actions'
-  import { type Guest, Guests, addressesOf, hrefOf, labelsOf, stateOf, stateText, toneOf } from './guest'
+  import { powerActions } from './actions'
+  import { type Guest, addressesOf, hrefOf, labelsOf, stateOf, stateText, toneOf } from './guest'
+  import { followGuests } from './guests.svelte'
+  import { bulkMenu, vmMenu } from './menu'
 
   const vms = follow('vm')
-  const instances = follow('instance')
-  const guests = new Guests()
-  const rows = $derived(guests.join(vms.items, (id) => instances.get(id), settings.tenant))
+  const guests = followGuests(() => settings.tenant)
+  const rows = $derived(guests.items)
 
   const tenants = follow('tenant')
   const manyTenants = $derived(!settings.tenant && (session.tenants.length || tenants.items.length) > 1)
@@ -36,7 +38,7 @@
   const usageMax = 2000 // running VMs; the usage of each takes about 1 KiB every 10 s
   const running = $derived(rows.reduce((sum, { instance }) => sum + Number(instance?.state === 'running'), 0))
   const tooMany = $derived(running > usageMax)
-  const statsPath = $derived(running && !tooMany && vms.loaded && instances.loaded ? `/v1/stats/vms?tenant=${settings.tenant || '*'}` : undefined)
+  const statsPath = $derived(running && !tooMany && guests.loaded ? `/v1/stats/vms?tenant=${settings.tenant || '*'}` : undefined)
   const stats = figures<{ items: Objects['VMStats'][] }>(() => statsPath)
   const usage = $derived(new Map(statsPath && !stats.problem ? stats.now?.items.map((vm) => [vm.id, vm]) : []))
   const usageOf = ({ vm, instance }: Guest) => (['running', 'paused'].includes(instance?.state ?? '') ? usage.get(vm.id ?? '') : undefined)
@@ -75,7 +77,7 @@
   )
   const textOf = (guest: Guest): string => `state:${stateOf(guest)} node:${guest.instance?.owner ?? ''} tenant:${guest.vm.tenant} ${guest.vm.description ?? ''}`
   const may = $derived(can('create', 'vm', session.tenant))
-  const chosen = (guests: Guest[]) => guests.map(({ vm }) => vm)
+  const keyOf = ({ vm }: Guest): string => `${vm.tenant}/${vm.name}`
 </script>
 
 <svelte:window bind:innerWidth={width} />
@@ -104,12 +106,13 @@
 
 <Page title={t.title} fill>
   {#snippet actions()}
+    <RecoverAll />
     <Button icon="upload" href="/import" reason={may.allowed ? undefined : may.reason}>{areas.imports.title}</Button>
     <Button icon="plus" look="primary" href="/vms/new" reason={may.allowed ? undefined : may.reason}>{t.create}</Button>
   {/snippet}
   {#if vms.problem}<ProblemView problem={vms.problem} retry={() => vms.read()} />{/if}
   {#if tooMany}<p class="soft">{t.usageOff(number(usageMax))}</p>{/if}
-  <Table name="vms" label={t.title} {rows} {columns} {textOf} loaded={vms.loaded} keyOf={({ vm }) => `${vm.tenant}/${vm.name}`} href={({ vm }) => hrefOf(vm)}>
+  <Table name="vms" label={t.title} {rows} {columns} {textOf} {keyOf} loaded={guests.loaded} menu={vmMenu} {bulkMenu} href={({ vm }) => hrefOf(vm)}>
     {#snippet actions(guest, tabindex)}
       {@const { name, tenant, id } = guest.vm}
       {@const power = powerActions(guest)[0]}
@@ -122,15 +125,12 @@
         <Icon name={power.icon} />
       </button>
       <Menu label={t.actionsOf(name)} icon="more" row={id} {tabindex}>
-        {#snippet children(close)}<VMMenu {guest} actions={rowActions(guest)} {close} />{/snippet}
+        {#snippet children(close)}<MenuItems items={vmMenu(guest)} {close} />{/snippet}
       </Menu>
     {/snippet}
     {#snippet empty()}<p>{t.none}</p><Button icon="plus" href="/vms/new">{t.create}</Button>{/snippet}
     {#snippet bulk(guests, clear)}
-      <Button icon="play" onclick={() => startVMs(chosen(guests), clear)}>{t.start}</Button>
-      <Button icon="stop" onclick={() => stopVMs(chosen(guests), clear)}>{t.stop}</Button>
-      <Button icon="restart" onclick={() => restartVMs(chosen(guests), clear)}>{t.restart}</Button>
-      <Button icon="delete" onclick={() => deleteVMs(chosen(guests), clear)}>{t.delete}</Button>
+      {#each bulkMenu(guests, clear) as { title, icon, run } (title)}<Button {icon} onclick={run}>{title}</Button>{/each}
     {/snippet}
   </Table>
 </Page>

@@ -2,6 +2,7 @@
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Menu from '$/parts/Menu.svelte'
+  import MenuItems from '$/parts/MenuItems.svelte'
   import ObjectPage from '$/parts/ObjectPage.svelte'
   import State from '$/parts/State.svelte'
   import { can } from '$/session/can.svelte'
@@ -15,17 +16,18 @@
   import VMCopies from '../copies/VMCopies.svelte'
   import Vulnerabilities from '../vulnerabilities/Report.svelte'
   import VMSnapshots from './VMSnapshots.svelte'
-  import VMMenu from './VMMenu.svelte'
   import { mainActions, moreActions } from './actions'
   import { stateOf, toneOf } from './guest'
+  import { followGuests } from './guests.svelte'
+  import { vmMenu } from './menu'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
   const vms = follow('vm')
-  const instances = follow('instance')
+  const guests = followGuests(() => tenant)
   const snapshots = follow('snapshot')
   const vm = $derived(vms.get(`${tenant}/${name}`))
-  const guest = $derived(vm && { vm, instance: instances.get(vm.id ?? '') })
+  const guest = $derived(guests.items.find((one) => one.vm.name === name))
   const base = $derived(`/vms/${tenant}/${name}`)
   const taken = $derived(snapshots.items.filter((snapshot) => snapshot.vm_id === vm?.id).length)
 
@@ -42,7 +44,8 @@
   {tab}
   above={{ title: t.title, href: '/vms' }}
   object={guest}
-  list={vms}
+  list={{ loaded: guests.loaded, problem: vms.problem }}
+  parts={(vm?.disks ?? []).map((disk) => ({ kind: 'volume', tenant, name: disk.volume ?? '' }))}
   why
   fill={tab === 'console'}
   tabs={[
@@ -62,7 +65,7 @@
     {/each}
     <Button icon="edit" href="{base}/edit" reason={reason('update')}>{one.edit}</Button>
     <Menu label={t.more} icon="more" look="plain" row={guest.vm.id}>
-      {#snippet children(close)}<VMMenu {guest} actions={moreActions(guest, true)} {close} />{/snippet}
+      {#snippet children(close)}<MenuItems items={vmMenu(guest, moreActions(guest, true))} {close} />{/snippet}
     </Menu>
   {/snippet}
 

@@ -1,5 +1,4 @@
 <script lang="ts">
-  import { act } from '$/act/act.svelte'
   import type { Objects } from '$/api/client'
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
@@ -9,8 +8,7 @@
   import Time from '$/parts/Time.svelte'
   import { snapshots as words } from '$/texts/en/vms'
   import { branches } from './tree'
-  import { shutdownChoices, shutdownFlags, shutdownOf } from './shutdown'
-  import { supports } from './hypervisor'
+  import { deleteSnapshot, revertSnapshot, takeSnapshot } from './snapshot'
 
   let { vm }: { vm: Objects['VM'] } = $props()
 
@@ -27,60 +25,12 @@
       (snapshot) => snapshot.parent,
     ),
   )
-  const query = $derived({ tenant: vm.tenant ?? 'default' })
-  const path = $derived(`/v1/vms/${vm.name}/snapshots`)
-  const inTenant = $derived(vm.tenant && vm.tenant !== 'default' ? ['--tenant', vm.tenant] : [])
-
-  // A name that says when: people rarely have a better one.
-  function proposed(): string {
-    return `at-${new Date().toISOString().slice(0, 16).replace(/[T:]/g, '-')}`
-  }
-
-  function take(): void {
-    act({
-      title: words.take,
-      verb: words.take,
-      done: words.taken,
-      choices: [
-        { name: 'name', label: words.name, value: proposed() },
-        ...(supports(vm, 'memory_snapshot') ? [{ name: 'memory', label: words.memory, hint: words.memoryHint }] : []),
-        { name: 'quiesce', label: words.quiesce, hint: words.quiesceHint },
-      ],
-      steps: [{ name: vm.name, change: (chosen) => ({ method: 'POST', path, query, body: { name: chosen.name, memory: !!chosen.memory, quiesce: !!chosen.quiesce } }) }],
-      command: (_, chosen) => ['vm', 'snapshot', 'create', vm.name, String(chosen.name), ...(chosen.memory ? ['--memory'] : []), ...(chosen.quiesce ? ['--quiesce'] : []), ...inTenant],
-    })
-  }
-
-  function revert(name: string): void {
-    act({
-      title: `${words.revert}: ${name}`,
-      about: words.revertAbout,
-      verb: words.revert,
-      done: words.reverted,
-      danger: true,
-      lost: [words.revertLost],
-      choices: [{ name: 'safety', label: words.safety, value: `before-${proposed()}` }, ...shutdownChoices],
-      steps: [{ name: vm.name, change: (chosen) => ({ method: 'POST', path: `${path}/${name}/revert`, query, body: { safety: chosen.safety || undefined, shutdown: shutdownOf(chosen) } }) }],
-      command: (_, chosen) => ['vm', 'snapshot', 'revert', vm.name, name, ...(chosen.safety ? ['--safety'] : []), ...shutdownFlags(chosen), ...inTenant],
-    })
-  }
-
-  function remove(name: string): void {
-    act({
-      title: `${words.delete} ${name}`,
-      verb: words.delete,
-      done: words.deleted,
-      danger: true,
-      steps: [{ name, change: { method: 'DELETE', path: `${path}/${name}`, query } }],
-      command: () => ['vm', 'snapshot', 'delete', vm.name, name, ...inTenant],
-    })
-  }
 </script>
 
 <Card>
   <div class="head">
     {#if !tree.length && all.loaded}<p class="soft">{words.none}</p>{/if}
-    <Button icon="snapshot" onclick={take}>{words.take}</Button>
+    <Button icon="snapshot" onclick={() => takeSnapshot(vm)}>{words.take}</Button>
   </div>
   <ul>
     {#each tree as { item, depth } (item.name)}
@@ -91,8 +41,8 @@
         {#if item.current}<span class="now">{words.now}</span>{/if}
         <span class="soft"><Time at={item.taken_at ?? item.created_at} />{#if item.memory}, {words.withMemory}{/if}</span>
         <span class="space"></span>
-        <Button look="quiet" icon="history" reason={item.state === 'ready' ? undefined : words.notReady} onclick={() => revert(own(item))}>{words.revert}</Button>
-        <Button look="quiet" icon="delete" label="{words.delete} {own(item)}" onclick={() => remove(own(item))} />
+        <Button look="quiet" icon="history" reason={item.state === 'ready' ? undefined : words.notReady} onclick={() => revertSnapshot(vm, own(item))}>{words.revert}</Button>
+        <Button look="quiet" icon="delete" label="{words.delete} {own(item)}" onclick={() => deleteSnapshot(vm, own(item))} />
       </li>
     {/each}
   </ul>

@@ -1,17 +1,21 @@
 import { type Act, type Chosen, type Step, act } from '../../act/act.svelte'
 import { tenantFlag } from '../../act/flags'
-import type { Objects } from '../../api/client'
+import { type Objects, Problem, api, data } from '../../api/client'
 import { live } from '../../live/store.svelte'
 import type { IconName } from '../../parts/icons'
 import { route } from '../../route.svelte'
 import areas from '../../texts/en/areas'
+import backups from '../../texts/en/backups'
+import summary from '../../texts/en/summary'
 import trash from '../../texts/en/trash'
-import t, { one } from '../../texts/en/vms'
+import t, { one, snapshots } from '../../texts/en/vms'
+import { takesBackups } from '../backups/backup'
 import { deleteQuery, purgeChoice, toggleProtection } from '../trash/trash'
 import { cloneVM } from './clone.svelte'
 import { type Guest, hrefOf, stateOf } from './guest'
 import { supports } from './hypervisor'
 import { shutdownChoices, shutdownFlags, shutdownOf } from './shutdown'
+import { takeSnapshot } from './snapshot'
 
 type VM = Objects['VM']
 
@@ -69,36 +73,73 @@ export function deleteVMs(vms: VM[], then?: () => void): void {
   )
 }
 
-/** moveVMs moves the one VM that it is given. */
-export function moveVMs([vm]: VM[]): void {
-  const owner = live.list('instance').get(vm?.id ?? '')?.owner
-  if (vm) migrateVM(vm, live.list('node').items.map((node) => node.name).filter((node) => node !== owner))
-}
-
-function migrateVM(vm: VM, nodes: string[]): void {
-  const tenant = vm.tenant && vm.tenant !== 'default' ? ['--tenant', vm.tenant] : []
+export function moveVMs(vms: VM[], then?: () => void): void {
+  const ownerOf = (vm: VM): string | undefined => live.list('instance').get(vm.id ?? '')?.owner
+  const hosts = live.list('node').items.filter((node) => !node.witness)
+  const nodes = hosts.map((node) => node.name).filter((node) => vms.some((vm) => ownerOf(vm) !== node)).sort()
   const throttle = { name: 'auto_converge', label: one.throttle, hint: one.throttleHint, value: true }
-  const argsOf = (chosen: Chosen) => ({
+  const argsOf = (vm: VM, chosen: Chosen) => ({
     node: chosen.node || undefined,
     copy_storage: !!chosen.copy_storage,
-    auto_converge: !!chosen.auto_converge,
+    auto_converge: !!chosen.auto_converge && supports(vm, 'migration_tuning'),
   })
-  open('migrate', one.migrate, [vm], {
+  const check = async ({ node }: Chosen): Promise<void> => {
+    const there = vms.filter((vm) => ownerOf(vm) === node).map((vm) => vm.name)
+    if (there.length) throw new Problem({ code: 'invalid', message: summary.alreadyThere(String(node), there.join(', ')) })
+  }
+  open('migrate', one.migrate, vms, {
+    then,
+    check,
     about: one.migrateAbout,
     done: one.migrated,
     choices: [
       { name: 'node', label: one.to, value: '', options: [{ value: '', label: one.anywhere }, ...nodes.map((node) => ({ value: node, label: node }))] },
       { name: 'copy_storage', label: one.copyStorage, hint: one.copyStorageHint, value: true },
-      ...(supports(vm, 'migration_tuning') ? [throttle] : []),
+      ...(vms.some((vm) => supports(vm, 'migration_tuning')) ? [throttle] : []),
     ],
-    steps: [{ name: vm.name, change: (chosen) => post(vm, 'migrate', argsOf(chosen)) }],
-    command: (_, chosen) => [
-      'vm', 'migrate', vm.name,
+    steps: vms.map((vm) => ({ name: vm.name, change: (chosen) => post(vm, 'migrate', argsOf(vm, chosen)) })),
+    command: ({ name }, chosen) => [
+      'vm', 'migrate', name,
       ...(chosen.node ? ['--to', String(chosen.node)] : []),
       ...(chosen.copy_storage ? ['--copy-storage'] : []),
       ...(chosen.auto_converge ? ['--auto-converge'] : []),
-      ...tenant,
+      ...tenantFlag(vms[0]?.tenant),
     ],
+  })
+}
+
+export function labelVMs(vms: VM[], then?: () => void): void {
+  const { title, about, done, ...words } = summary.label
+  const labelsOf = ({ key, value }: Chosen) => (key ? { [String(key).trim()]: String(value).trim() || null } : {})
+  open('label', title, vms, {
+    about,
+    done,
+    then,
+    choices: [
+      { name: 'key', label: words.key, value: '' },
+      { name: 'value', label: words.value, hint: words.valueHint, value: '' },
+    ],
+    steps: steps(vms, ({ name, tenant = 'default' }) => (chosen) => ({
+      method: 'PATCH',
+      path: `/v1/vms/${name}`,
+      query: { tenant },
+      body: { labels: labelsOf(chosen) },
+    })),
+    command: ({ name }, { key, value }) => ['vm', 'label', name, `${key}=${value}`, ...tenantFlag(vms[0]?.tenant)],
+  })
+}
+
+/** backUpVMs leads to the setup if there is no store. The users of a tenant cannot list stores, and type the name of one. */
+export async function backUpVMs(vms: VM[], then?: () => void): Promise<void> {
+  const stores = await data(api.GET('/v1/backup_stores')).catch(() => undefined)
+  const options = stores && (stores.items ?? []).filter(takesBackups).map(({ name }) => ({ value: name, label: name }))
+  if (options?.length === 0) return route.go('/setup/backups')
+  open('backup', backups.backUp, vms, {
+    done: summary.backedUp,
+    then,
+    choices: [{ name: 'store', label: backups.store, value: options?.[0]?.value ?? '', options }],
+    steps: vms.map((vm) => ({ name: vm.name, change: ({ store }) => post(vm, 'backup', { store }) })),
+    command: ({ name }, { store }) => ['backup', 'create', name, '--store', String(store), ...tenantFlag(vms[0]?.tenant)],
   })
 }
 
@@ -149,6 +190,7 @@ export function moreActions({ vm }: Guest, onPage: boolean): Action[] {
   return [
     { title: one.clone, icon: 'copy', verb: 'read', run: () => cloneVMs([vm]) },
     { title: areas.imports.export, icon: 'download', verb: 'read', run: () => route.go(`/export?tenant=${vm.tenant}&vm=${vm.name}`) },
+    { title: summary.label.title, icon: 'label', verb: 'update', run: () => labelVMs([vm]) },
     { title: one.rename, icon: 'edit', verb: 'update', run: () => renameVM(vm, (name) => leave(hrefOf({ ...vm, name }))) },
     { title: vm.protected ? trash.unprotect : trash.protect, icon: 'secret', verb: 'update', run: () => toggleProtection('vm', vm) },
     { title: t.delete, icon: 'delete', verb: 'delete', run: () => deleteVMs([vm], () => leave('/vms')) },
@@ -161,7 +203,8 @@ export function rowActions(guest: Guest): Action[] {
   return [
     { title: one.tabs.console, icon: 'console', verb: 'console', run: visit('console') },
     ...mainActions(guest),
-    { title: one.tabs.snapshots, icon: 'snapshot', verb: 'read', run: visit('snapshots') },
+    { title: snapshots.take, icon: 'snapshot', verb: 'snapshot', run: () => takeSnapshot(guest.vm) },
+    { title: backups.backUp, icon: 'history', verb: 'backup', run: () => void backUpVMs([guest.vm]) },
     { title: one.edit, icon: 'edit', verb: 'update', run: visit('edit') },
     ...moreActions(guest, false),
   ]

@@ -48,7 +48,7 @@ function addresses(name: string, tenant: string): (string | undefined)[] {
 }
 
 export default {
-  section: 'compute',
+  section: 'vms',
   order: 0,
   title: t.title,
   icon: 'vm',

@@ -2,8 +2,8 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'operations',
-  order: 18,
+  section: 'security',
+  order: 0,
   title: areas.vulnerabilities.title,
   icon: 'policy',
   href: '/vulnerabilities',

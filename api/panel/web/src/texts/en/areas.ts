@@ -63,6 +63,9 @@ export default {
   images: { title: 'Images', upload: 'Upload', fetch: 'Download from URL' },
   networks: {
     title: 'Networks',
+    firewalls: 'Firewalls',
+    forwards: 'Port forwards',
+    dns: 'DNS zones',
     createNetwork: 'New network',
     createFirewall: 'New firewall',
     createForward: 'New port forward',

@@ -66,7 +66,6 @@ export default {
   rules: { last: 'last', hourly: 'hourly', daily: 'daily', weekly: 'weekly', monthly: 'monthly', yearly: 'yearly' },
 
   backUp: 'Back up now',
-  backedUp: (vm: string) => `${vm} is backed up`,
   restore: 'Restore',
   restoreAbout: 'Creates a new VM or volume. To replace the disks of an existing VM, use "Restore in place".',
   restoring: 'The restore has started',

@@ -38,7 +38,7 @@ export default {
   id: 'Cluster ID',
   leader: 'Leader',
   leaderNone: 'none',
-  term: 'Term',
+  term: 'Leader elections',
   index: 'Log index',
   version: 'Cluster version',
   node: 'Node',

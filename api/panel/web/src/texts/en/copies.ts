@@ -46,6 +46,22 @@ export default {
   allDisks: 'Also replace healthy disks',
   allDisksHint: 'All disks then hold the same instant.',
 
+  recoverAll: (n: number) => (n === 1 ? 'Recover 1 VM' : `Recover ${n} VMs`),
+
+  timeline: {
+    none: 'This VM has no snapshot, backup or standby. If its disks fail, its data is lost.',
+    loading: 'Loading...',
+    now: 'now',
+    ticks: { 60: '1 min', 3600: '1 hour', 86400: '1 day', 2592000: '30 days' } as Record<number, string>,
+    mark: (title: string, others: number) => (others ? `${title} and ${others} more` : title),
+    more: (n: number) => `${n} more from about this time`,
+    recoverFrom: 'Recover from this copy',
+  },
+
+  confirmRestore: 'Confirm restore',
+  confirmRestoreAbout: 'The VMs start without the missing hosts, which may have newer disks. Confirm only if those hosts are lost.',
+  confirmRestoreDone: 'restore confirmed',
+
   adopt: 'Adopt',
   adoptDisks: 'Adopt current disks',
   adoptTitle: (name: string) => `Adopt ${name}`,

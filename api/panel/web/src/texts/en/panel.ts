@@ -22,7 +22,9 @@ export default {
   signOut: 'Sign out',
   theme: 'Theme',
   themes: { system: 'System', light: 'Light', dark: 'Dark' },
-  sections: { operations: 'Operations', access: 'Access control', system: 'System' },
+  sections: { security: 'Security', access: 'Access control' },
+  below: (title: string) => `Pages under ${title}`,
+  within: (region: string, tenant: string) => [region && `Region ${region}`, tenant && `Tenant ${tenant}`].filter(Boolean).join(', '),
   help: 'Help',
   tree: {
     title: 'Resource tree',
@@ -30,6 +32,7 @@ export default {
     groupings: { node: 'By node', tenant: 'By tenant', label: 'By label' },
     rest: { node: 'Not placed', tenant: 'No tenant', label: 'No labels' },
     running: (running: number, all: number) => `${running} of ${all} VMs running`,
+    pools: 'Storage',
     empty: 'There are no VMs yet.',
   },
   links: {
@@ -55,9 +58,5 @@ export default {
   notFoundHint: 'The address may be misspelled, or the page may belong to another version.',
   home: 'Go to overview',
   loading: 'Loading',
-  withWarnings: (summary: string, n: number) => `${summary} · ${n === 1 ? '1 warning' : `${n} warnings`}`,
-  short: (healthy: boolean, warnings: number) =>
-    (warnings ? `${warnings} warning${warnings === 1 ? '' : 's'}` : healthy ? 'Healthy' : 'Not healthy'),
-  unknownHealth: 'Checking cluster health',
   runningTasks: (n: number) => (n === 1 ? '1 task running' : `${n} tasks running`),
 }

@@ -93,6 +93,9 @@ export default {
   },
   history: {
     title: 'History',
+    withDiagnosis: 'History and diagnosis',
+    changes: 'Changes',
+    moreParts: (n: number) => `and ${n} more`,
     none: 'No recorded changes.',
     revert: 'Revert to this version',
     revertTitle: (name: string) => `Revert ${name}`,
@@ -106,10 +109,10 @@ export default {
   warnings: 'Warnings',
   moreWarnings: (count: number) => `${count} more`,
   owner: { take: 'Take over', taken: 'You are now the owner' },
-  diagnose: 'Diagnose',
   why: {
-    title: 'Why',
-    nodes: 'Nodes considered',
+    title: 'Why it is in this state',
+    nodes: 'Nodes considered when it was placed',
+    events: 'Events',
     fits: 'eligible',
     score: 'Score',
   },

@@ -10,7 +10,7 @@ export default {
   role: 'Role',
   roles: { owner: 'Owner', standby: 'Standby', witness: 'Witness' } as Record<string, string>,
   owner: 'Owner region',
-  term: 'Term',
+  term: 'Ownership number',
   targets: 'Targets',
   lag: 'Lag',
   rpo: 'RPO',

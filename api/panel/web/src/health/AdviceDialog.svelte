@@ -1,0 +1,62 @@
+<script lang="ts">
+  import { editHref, isWritable } from '$/form/href'
+  import { hrefOf } from '$/pages/registry'
+  import Button from '$/parts/Button.svelte'
+  import Copy from '$/parts/Copy.svelte'
+  import Dialog from '$/parts/Dialog.svelte'
+  import type { Condition } from '$/parts/condition'
+  import { route } from '$/route.svelte'
+  import t from '$/texts/en/health'
+  import { fromCondition, nameOf, readable } from './finding'
+  import { type Remedy, remedyOf } from './remedy'
+
+  let { condition, close }: { condition: Condition; close: () => void } = $props()
+
+  const { kind, name, tenant, advice } = $derived(condition)
+  const command = $derived(advice?.command ?? condition.next)
+  const remedy = $derived(remedyOf(advice?.command))
+  const page = $derived(hrefOf(kind, name, tenant))
+
+  function follow({ href, run }: Partial<Remedy>): void {
+    close()
+    if (href) route.go(href)
+    else void run?.()
+  }
+</script>
+
+<Dialog title="{fromCondition(condition).title}: {nameOf(condition)}" {close}>
+  <p>{readable(condition.reason)}</p>
+  {#if advice?.manual}
+    <div class="step"><h3>{t.whatToDo}</h3><p>{readable(advice.manual)}</p></div>
+  {/if}
+  {#if command}
+    <details open={!!advice?.command && !remedy}>
+      <summary class="soft">{t.command}</summary>
+      <code>{command}</code><Copy text={command} />
+    </details>
+  {/if}
+  {#snippet footer()}
+    {#if page && page !== route.path}<Button onclick={() => follow({ href: page })}>{t.open(name)}</Button>{/if}
+    {#if remedy}
+      <Button onclick={() => follow(remedy)}>{remedy.label}</Button>
+    {:else if isWritable(kind)}
+      <Button onclick={() => follow({ href: editHref(kind, name, tenant) })}>{t.remedies.edit}</Button>
+    {/if}
+  {/snippet}
+</Dialog>
+
+<style>
+  p,
+  code {
+    overflow-wrap: anywhere;
+  }
+  .step {
+    padding: var(--space-3) var(--space-4);
+    border-radius: var(--radius);
+    background: var(--busy-soft);
+  }
+  summary {
+    line-height: 24px;
+    cursor: pointer;
+  }
+</style>

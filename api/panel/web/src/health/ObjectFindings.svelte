@@ -1,0 +1,21 @@
+<script lang="ts">
+  import Card from '$/parts/Card.svelte'
+  import t from '$/texts/en/health'
+  import Findings from './Findings.svelte'
+  import { useAttention } from './attention.svelte'
+  import { type Subject, isProblem, nameOf } from './finding'
+
+  // The problems and alerts of an object and its parts, with their causes. Without any, there is no card.
+  let { subjects }: { subjects: Subject[] } = $props()
+
+  const attention = useAttention()
+  const keyOf = (subject: Subject): string => `${subject.kind}/${nameOf(subject)}`
+  const findings = $derived.by(() => {
+    const keys = new Set(subjects.map(keyOf))
+    const own = attention.findings.filter((finding) => keys.has(keyOf(finding)))
+    const causes = new Set(own.map(({ condition }) => condition?.caused_by))
+    return [...attention.findings.filter((finding) => causes.has(keyOf(finding))), ...own].filter(isProblem)
+  })
+</script>
+
+{#if findings.length}<Card title={t.title}><Findings {findings} own max={3} /></Card>{/if}

@@ -1,0 +1,53 @@
+import { readFileSync } from 'node:fs'
+import { expect, it } from 'vitest'
+import type { Objects } from '../api/client'
+import type { Condition } from '../parts/condition'
+import titles from '../texts/en/conditions'
+import { fromAlerts, fromCondition, groupsOf, readable } from './finding'
+import { remedyOf } from './remedy'
+import { verdictOf } from './verdict'
+
+const finding = (code: string, name: string, more: Partial<Condition> = {}) =>
+  fromCondition({ kind: 'vm', name, code, state: 'failing', severity: 'warning', reason: 'why', ...more })
+
+it('has a short title for every code of the server', () => {
+  const source = readFileSync(new URL('../../../../conditioncode.go', import.meta.url), 'utf8')
+  const codes = [...source.matchAll(/^\t\w+ += "(\w+)"/gm)].map((found) => found[1])
+  expect(Object.keys(titles).sort()).toEqual(codes.sort())
+  expect(Object.values(titles).flat().filter((title) => title.length > 36)).toEqual([])
+})
+
+it('joins equal problems, and lists the worst and the causes first', () => {
+  const groups = groupsOf([
+    finding('job_failed', 'new', { state: 'unknown' }),
+    finding('job_overdue', 'new', { state: 'unknown' }),
+    finding('vm_down', 'web'),
+    finding('vm_down', 'db'),
+    finding('volume_lost', 'db-root', { severity: 'critical', caused_by: 'node/node2' }),
+    finding('node_down', 'node2', { severity: 'critical' }),
+  ])
+  expect(groups.map(({ findings }) => findings.map(({ name }) => name))).toEqual([['node2'], ['db-root'], ['web', 'db'], ['new']])
+})
+
+it('is green only if nothing is failing, firing, unknown or missing', () => {
+  const alerts = fromAlerts([{ name: 'a', rule: 'busy', state: 'firing', severity: 'critical', summary: '' } as Objects['Alert']])
+  expect(verdictOf([], true, true).level).toBe('ok')
+  expect(verdictOf([], false, true).level).toBe('warning')
+  expect(verdictOf([], true, false).level).toBe('notice')
+  expect(verdictOf([finding('job_failed', 'new', { state: 'unknown' })], true, true).level).toBe('unknown')
+  expect(verdictOf([finding('receiver_failed', 'mail')], true, true).level).toBe('warning')
+  expect(verdictOf([finding('receiver_failed', 'mail'), ...alerts], true, true).level).toBe('critical')
+})
+
+it('keeps the tenant of advice, and opens no dialog that would drop a flag', () => {
+  expect(remedyOf('debvisor vm recover db --tenant shop')?.run).toBeDefined()
+  expect(remedyOf('debvisor vm recover db --from standby --tenant shop')?.href).toBe('/vms/shop/db/copies')
+  expect(remedyOf('debvisor budget set q1 --month AMOUNT --tenant shop')?.href).toBe('/edit/budget/shop/q1')
+  expect(remedyOf('debvisor vm recover --lost')).toBeUndefined()
+  expect(remedyOf(undefined)).toBeUndefined()
+})
+
+it('leaves names and commands in a sentence as they are', () => {
+  expect(readable('vm default/web and vm shop/db: debvisor vm start web')).toBe('VM web and VM shop/db: debvisor vm start web')
+  expect(readable('node1 is unreachable')).toBe('node1 is unreachable')
+})

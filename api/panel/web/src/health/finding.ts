@@ -1,0 +1,108 @@
+import type { Objects } from '../api/client'
+import { localTimes } from '../format'
+import type { Condition } from '../parts/condition'
+import type { IconName } from '../parts/icons'
+import type { Tone } from '../parts/tone'
+import titles from '../texts/en/conditions'
+import t from '../texts/en/health'
+
+/** levels are in the order of their urgency. */
+export const levels = {
+  critical: { tone: 'bad', icon: 'error' },
+  warning: { tone: 'warn', icon: 'warn' },
+  notice: { tone: 'busy', icon: 'info' },
+  unknown: { tone: 'idle', icon: 'help' },
+  ok: { tone: 'good', icon: 'check' },
+} satisfies Record<string, { tone: Tone; icon: IconName }>
+
+export type Level = keyof typeof levels
+
+export interface Subject {
+  kind: string
+  name: string
+  tenant?: string
+}
+
+/** Finding is one line in a list of problems: a condition, an alert, a proposal or a failed task. */
+export interface Finding extends Subject {
+  level: Level
+  title: string
+  reason: string
+  condition?: Condition
+  source?: Subject & { label: string } // the alert, proposal or task that has more to say
+}
+
+/** Group has the findings that share a line until it is unfolded. */
+export interface Group {
+  key: string
+  level: Level
+  title: string
+  findings: [Finding, ...Finding[]]
+}
+
+const levelOf = (severity: string): Level => (severity === 'critical' || severity === 'warning' ? severity : 'notice')
+
+export const isProblem = ({ level }: { level: Level }): boolean => level !== 'unknown' && level !== 'ok'
+
+/** subjectOf splits a key such as default/web. */
+export function subjectOf(kind = '', key = ''): Subject {
+  const [name = '', tenant] = key.split('/').reverse()
+  return { kind, name, tenant }
+}
+
+export function nameOf({ name, tenant }: Subject): string {
+  return tenant && tenant !== 'default' ? `${tenant}/${name}` : name
+}
+
+/** readable prepares a sentence of the server. It capitalizes only common words, because the first word may be a name. */
+export function readable(text: string): string {
+  return localTimes(text)
+    .replace(/(^| )vm (?:default\/|(?=[\w-]+\/))/g, '$1VM ')
+    .replace(/^(the|its?|an?|no|node|pool|volume|backups?|job|network|failover) /, (word) => word.charAt(0).toUpperCase() + word.slice(1))
+}
+
+export function fromCondition(condition: Condition): Finding {
+  const { kind, name, tenant, code, state, reason } = condition
+  const words = code.replaceAll('_', ' ') // the code of a newer release
+  const [topic, problem] = titles[code] ?? [words, words]
+  const common = { kind, name, tenant, reason, condition }
+  if (state === 'failing') return { ...common, level: levelOf(condition.severity), title: problem }
+  if (state === 'ok') return { ...common, level: 'ok', title: topic }
+  return { ...common, level: 'unknown', title: condition.not_set_up ? t.notSetUpOf(topic) : t.noResult(topic) }
+}
+
+/** fromAlerts omits the alerts about conditions, because the conditions are listed themselves. */
+export function fromAlerts(alerts: readonly Objects['Alert'][]): Finding[] {
+  const firing = alerts.filter((alert) => alert.state === 'firing' && !alert.labels?.event)
+  return firing.map((alert) => ({
+    ...subjectOf(alert.kind, alert.object),
+    level: levelOf(alert.severity),
+    title: t.alert(alert.rule),
+    reason: alert.summary,
+    source: { kind: 'alert', name: alert.name, label: t.openAlert },
+  }))
+}
+
+/** groupsOf joins equal problems, and drops repetitions. The worst come first, and a cause precedes its effects. */
+export function groupsOf(findings: readonly Finding[]): Group[] {
+  const groups = new Map<string, Group>()
+  const seen = new Set<string>()
+  for (const finding of findings) {
+    const { level, title, kind, reason } = finding
+    const key = isProblem(finding) ? `${level} ${title}` : level
+    const identity = [key, kind, nameOf(finding), reason].join('\n')
+    if (seen.has(identity)) continue
+    seen.add(identity)
+    const group = groups.get(key)
+    if (group) group.findings.push(finding)
+    else groups.set(key, { key, level, title, findings: [finding] })
+  }
+  const order = Object.keys(levels)
+  const isEffect = (group: Group): number => Number(group.findings.every(({ condition }) => condition?.caused_by))
+  return [...groups.values()].map(titled).sort((a, b) => order.indexOf(a.level) - order.indexOf(b.level) || isEffect(a) - isEffect(b))
+}
+
+function titled(group: Group): Group {
+  if (isProblem(group) || group.findings.length === 1) return group
+  return { ...group, title: group.level === 'ok' ? t.passed(group.findings.length) : t.noResults }
+}

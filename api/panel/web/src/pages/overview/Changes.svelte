@@ -1,0 +1,58 @@
+<script lang="ts">
+  import { type Objects, api, data } from '$/api/client'
+  import { live } from '$/live/store.svelte'
+  import Card from '$/parts/Card.svelte'
+  import Time from '$/parts/Time.svelte'
+  import { actorOf } from '$/parts/actor'
+  import t from '$/texts/en/overview'
+  import { sentenceOf } from './change'
+  import { byPeople, recent } from './summary'
+
+  const changesMax = 12
+  let changes = $state.raw<Objects['TaggedRecord'][]>([])
+  let note = $state(t.gauges.loading) // shown while there are none
+
+  function add(records: Objects['TaggedRecord'][]): void {
+    const known = new Set(changes.map((record) => record.index))
+    const fresh = records.filter((record) => byPeople(record) && !known.has(record.index))
+    changes = [...changes, ...fresh].sort((a, b) => b.index - a.index).slice(0, changesMax)
+  }
+
+  async function read(): Promise<void> {
+    try {
+      add(await recent(changesMax, (query) => data(api.GET('/v1/audit', { params: { query: { ...query, outcome: 'done' } } }))))
+      note = t.changesNone
+    } catch {
+      note = t.changesHidden // not everybody may read the audit log
+    }
+  }
+
+  $effect(() => live.onRecord((record) => add([record])))
+  $effect(() => void read())
+</script>
+
+<Card title={t.changes}>
+  {#if !changes.length || note === t.changesHidden}<p class="soft">{note}</p>{/if}
+  <ul>
+    {#each changes as record (record.index)}
+      {@const change = sentenceOf(record)}
+      <li>
+        <span class="soft"><Time at={record.time} /></span>
+        <a href="/audit/{record.index}">{actorOf(record.by)} {change.did} <strong>{change.name}</strong> {change.detail ?? ''}</a>
+      </li>
+    {/each}
+  </ul>
+</Card>
+
+<style>
+  a {
+    color: var(--text);
+  }
+  li {
+    display: grid;
+    grid-template-columns: 96px 1fr;
+    gap: var(--space-3);
+    padding: 5px 0;
+    overflow-wrap: anywhere;
+  }
+</style>

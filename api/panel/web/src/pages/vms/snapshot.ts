@@ -1,0 +1,60 @@
+import { act } from '../../act/act.svelte'
+import { tenantFlag } from '../../act/flags'
+import type { Objects } from '../../api/client'
+import { snapshots as words } from '../../texts/en/vms'
+import { supports } from './hypervisor'
+import { shutdownChoices, shutdownFlags, shutdownOf } from './shutdown'
+
+type VM = Objects['VM']
+
+function addressOf({ name, tenant = 'default' }: VM): { path: string; query: { tenant: string }; inTenant: string[] } {
+  return { path: `/v1/vms/${name}/snapshots`, query: { tenant }, inTenant: tenantFlag(tenant) }
+}
+
+// A name that says when: people rarely have a better one.
+function proposed(): string {
+  return `at-${new Date().toISOString().slice(0, 16).replace(/[T:]/g, '-')}`
+}
+
+export function takeSnapshot(vm: VM): void {
+  const { path, query, inTenant } = addressOf(vm)
+  act({
+    title: words.take,
+    verb: words.take,
+    done: words.taken,
+    choices: [
+      { name: 'name', label: words.name, value: proposed() },
+      ...(supports(vm, 'memory_snapshot') ? [{ name: 'memory', label: words.memory, hint: words.memoryHint }] : []),
+      { name: 'quiesce', label: words.quiesce, hint: words.quiesceHint },
+    ],
+    steps: [{ name: vm.name, change: (chosen) => ({ method: 'POST', path, query, body: { name: chosen.name, memory: !!chosen.memory, quiesce: !!chosen.quiesce } }) }],
+    command: (_, chosen) => ['vm', 'snapshot', 'create', vm.name, String(chosen.name), ...(chosen.memory ? ['--memory'] : []), ...(chosen.quiesce ? ['--quiesce'] : []), ...inTenant],
+  })
+}
+
+export function revertSnapshot(vm: VM, name: string): void {
+  const { path, query, inTenant } = addressOf(vm)
+  act({
+    title: `${words.revert}: ${name}`,
+    about: words.revertAbout,
+    verb: words.revert,
+    done: words.reverted,
+    danger: true,
+    lost: [words.revertLost],
+    choices: [{ name: 'safety', label: words.safety, value: `before-${proposed()}` }, ...shutdownChoices],
+    steps: [{ name: vm.name, change: (chosen) => ({ method: 'POST', path: `${path}/${name}/revert`, query, body: { safety: chosen.safety || undefined, shutdown: shutdownOf(chosen) } }) }],
+    command: (_, chosen) => ['vm', 'snapshot', 'revert', vm.name, name, ...(chosen.safety ? ['--safety'] : []), ...shutdownFlags(chosen), ...inTenant],
+  })
+}
+
+export function deleteSnapshot(vm: VM, name: string): void {
+  const { path, query, inTenant } = addressOf(vm)
+  act({
+    title: `${words.delete} ${name}`,
+    verb: words.delete,
+    done: words.deleted,
+    danger: true,
+    steps: [{ name, change: { method: 'DELETE', path: `${path}/${name}`, query } }],
+    command: () => ['vm', 'snapshot', 'delete', vm.name, name, ...inTenant],
+  })
+}

@@ -1,0 +1,27 @@
+<script lang="ts">
+  import { act } from '$/act/act.svelte'
+  import { remedyOf } from '$/health/remedy'
+  import t from '$/texts/en/health'
+  import Button from './Button.svelte'
+  import { type Condition, repairOf } from './condition'
+
+  // The button for a condition's advice. A manual step is always shown before anything can be changed.
+  let { condition }: { condition: Condition } = $props()
+
+  const repair = $derived(repairOf(condition))
+  const remedy = $derived(remedyOf(condition.advice?.command))
+  let explained = $state.raw<Condition>()
+</script>
+
+{#if repair}
+  <Button onclick={() => act(repair)}>{repair.verb}</Button>
+{:else if remedy && !condition.advice?.manual}
+  <Button href={remedy.href} onclick={remedy.run}>{remedy.label}</Button>
+{:else if condition.state === 'failing'}
+  <Button onclick={() => (explained = condition)}>{t.howToFix}</Button>
+{/if}
+{#if explained}
+  {#await import('$/health/AdviceDialog.svelte') then { default: AdviceDialog }}
+    <AdviceDialog condition={explained} close={() => (explained = undefined)} />
+  {/await}
+{/if}
