@@ -16,6 +16,8 @@ const inspect = (name) => inspectPage(page, faults, join(shots, name))
 
 try {
   await go(page, '/')
+  await page.getByRole('status').getByText('Failover is disabled').waitFor()
+  await button(main, 'Details of Failover is disabled').click()
   await main.getByText(/Finish the work for which failover was disabled/).waitFor()
   await inspect('advice')
   await button(main, 'Enable failover').click()

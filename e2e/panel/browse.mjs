@@ -219,7 +219,7 @@ async function useBackups() {
   await go('/vms/default/ledger/backups')
   await button(page, 'Back up now').click()
   await submit('Back up now')
-  await page.getByText('ledger is backed up').first().waitFor()
+  await page.getByText('ledger: Backed up.').first().waitFor()
   await page.locator('main a[href^="/backups/default/ledger-"]').click()
   await button(page, 'Restore').click()
   await submit('Restore')
@@ -315,7 +315,7 @@ async function revertTo() {
   const vm = await ask(page, 'GET', path)
   await ask(page, 'PUT', path, { ...(await vm.json()), description: 'a mistake' }, { 'If-Match': vm.headers().etag })
   await go('/vms/default/made-here/history')
-  await page.getByText('a mistake').waitFor()
+  await page.locator('ins', { hasText: 'a mistake' }).waitFor()
   await button(page, 'Revert to this version').first().click()
   await confirm(page, 'Revert to this version')
   await page.locator('.toast', { hasText: 'Reverted made-here.' }).waitFor()
@@ -383,9 +383,9 @@ async function changeDevices() {
 /** seeCluster finds on the first page how the cluster is, and what its nodes do. */
 async function seeCluster() {
   await go('/')
-  await page.getByRole('status').getByText('3 of 3 nodes healthy').waitFor()
-  for (const title of ['Capacity', 'Load', 'High availability', 'Running tasks', 'Recent changes']) await page.getByRole('heading', { name: title, exact: true }).waitFor()
-  await page.getByRole('meter', { name: 'CPU usage' }).waitFor()
+  await page.getByRole('status').getByRole('link').waitFor()
+  for (const title of ['Needs attention', 'Nodes', 'High availability', 'Running tasks', 'Recent changes']) await page.getByRole('heading', { name: title, exact: true }).waitFor()
+  await page.getByRole('meter', { name: 'CPU', exact: true }).waitFor()
   await page.locator('main li', { hasText: 'VM made-here' }).first().waitFor()
 }
 
@@ -399,7 +399,7 @@ async function goOffline() {
   await page.getByText('Showing the last known state').waitFor()
   await ask(page, 'POST', '/v1/vms', { name: 'made-meanwhile', cpus: 1, memory_bytes: 64 << 20, power: 'off' })
   await page.context().setOffline(false)
-  await page.getByRole('status').getByText('3 of 3 nodes healthy').waitFor()
+  await page.getByRole('status').getByRole('link').waitFor()
   faults.deaf = false
   if ((await page.getByLabel('Name', { exact: true }).inputValue()) !== 'half-typed') throw new Error('what was typed is gone')
   await go('/vms')

@@ -60,7 +60,7 @@ async function furnish() {
 }
 
 async function navigate() {
-  for (const group of ['Operations', 'Access control', 'System']) {
+  for (const group of ['Pages under Nodes', 'Security', 'Access control', 'Pages under Cluster']) {
     await button(page, group).click()
     await faults.settled()
     assert.equal(await page.locator('aside .pages').evaluate((menu) => menu.scrollHeight - menu.clientHeight), 0, `${group} overflows`)

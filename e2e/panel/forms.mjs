@@ -106,7 +106,7 @@ async function edit({ kind, path, key }) {
   const before = await read(path)
   const labels = { edited: 'yes' }
   await visit(`/objects/${key}`)
-  await page.getByRole('link', { name: 'Why' }).click()
+  await page.getByRole('link', { name: 'History' }).click()
   await page.locator('main .summary').waitFor()
   await page.getByRole('link', { name: 'Edit', exact: true }).click()
   await fillForm(page, kind, { labels })

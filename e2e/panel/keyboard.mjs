@@ -29,7 +29,7 @@ export async function byKeyboard(page) {
   await page.getByText('Planned changes').waitFor()
   await page.keyboard.press('Enter')
   await page.waitForURL('**/vms/default/by-keyboard')
-  await reach(page, page.getByRole('link', { name: 'Console' }))
+  await reach(page, page.getByRole('link', { name: 'Console', exact: true }))
   await page.keyboard.press('Enter')
   await page.waitForURL('**/by-keyboard/console')
   await page.getByText('Connected').waitFor()

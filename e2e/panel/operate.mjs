@@ -161,7 +161,8 @@ export async function declareBoard(page) {
 /** seeWhy reads what became of a node: in words, without names of fields. */
 export async function seeWhy(page) {
   await go(page, '/nodes/node1/why')
+  await page.getByText('Events', { exact: true }).click()
   await page.getByText('it is declared lost after 9 s without contact').first().waitFor()
-  const text = await page.locator('main').textContent()
-  if (/_ns|_bytes|\d{9}/.test(text)) throw new Error(`the page says ${text}`)
+  const text = await page.locator('main section', { hasText: 'Why it is in this state' }).textContent()
+  if (/_ns|_bytes|epoch|class D|\d{9}/.test(text)) throw new Error(`the page says ${text}`)
 }

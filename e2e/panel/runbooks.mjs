@@ -60,7 +60,7 @@ async function writeRunbooks() {
 async function followAlert() {
   await go(page, '/')
   await ask(page, 'POST', '/v1/alert_rules', { name: 'vm-stuck', event: 'vm_down', for_ns: 1e9 })
-  const pending = card('Proposals that wait for approval').getByRole('link')
+  const pending = card('Needs attention').getByRole('link', { name: 'Review' })
   await pending.waitFor()
   await inspect('overview')
   await pending.click()
@@ -142,7 +142,7 @@ async function refuseStaleApproval() {
 async function diagnoseObjects() {
   for (const path of ['/nodes/node1', '/pools/local', '/jobs/default/nightly', '/vms/default/cache']) {
     await go(page, path)
-    await page.locator(`main a[href="${path}/diagnose"]`).click()
+    await page.locator(`main a[href="${path}/history"]`).click()
     await card('Diagnosis').locator('li').first().waitFor()
     assert.equal(await button(page, 'Ask the model').count(), 0)
   }

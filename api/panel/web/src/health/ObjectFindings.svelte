@@ -1,5 +1,4 @@
 <script lang="ts">
-  import Card from '$/parts/Card.svelte'
   import t from '$/texts/en/health'
   import Findings from './Findings.svelte'
   import { useAttention } from './attention.svelte'
@@ -18,4 +17,13 @@
   })
 </script>
 
-{#if findings.length}<Card title={t.title}><Findings {findings} own max={3} /></Card>{/if}
+{#if findings.length}<section aria-label={t.title}><Findings {findings} own max={3} /></section>{/if}
+
+<style>
+  section {
+    padding: var(--space-1) var(--space-4);
+    border: 1px solid var(--line);
+    border-radius: var(--radius-large);
+    background: var(--surface);
+  }
+</style>

@@ -58,7 +58,7 @@ export function nameOf({ name, tenant }: Subject): string {
 export function readable(text: string): string {
   return localTimes(text)
     .replace(/(^| )vm (?:default\/|(?=[\w-]+\/))/g, '$1VM ')
-    .replace(/^(the|its?|an?|no|node|pool|volume|backups?|job|network|failover) /, (word) => word.charAt(0).toUpperCase() + word.slice(1))
+    .replace(/^(the|there|its?|an?|no|node|pool|volume|backups?|job|network|failover) /, (word) => word.charAt(0).toUpperCase() + word.slice(1))
 }
 
 export function fromCondition(condition: Condition): Finding {

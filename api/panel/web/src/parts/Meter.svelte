@@ -42,7 +42,7 @@
     transition: width 300ms;
   }
   .warn {
-    background: var(--warn);
+    background: var(--warn-fill);
   }
   .bad {
     background: var(--bad);

@@ -34,7 +34,7 @@
   }
   .warn i {
     border-radius: 2px;
-    background: var(--warn);
+    background: var(--warn-fill);
   }
   .bad i {
     border-radius: 2px;

@@ -1,6 +1,9 @@
 <script lang="ts">
+  import { commandOf } from '$/act/call'
   import { health } from '$/frame/health.svelte'
+  import ObjectFindings from '$/health/ObjectFindings.svelte'
   import Card from '$/parts/Card.svelte'
+  import Copy from '$/parts/Copy.svelte'
   import History from '$/parts/History.svelte'
   import Page from '$/parts/Page.svelte'
   import parts from '$/texts/en/parts'
@@ -14,6 +17,7 @@
 
   let { tab = '' }: { tab?: string } = $props()
 
+  const selftest = commandOf(['selftest'])
   const tabs = [
     { id: '', title: t.members },
     { id: 'join', title: t.join },
@@ -40,6 +44,11 @@
   {:else if tab === 'history'}
     <Card><History kind="config" name="cluster" /></Card>
   {:else}
+    <ObjectFindings subjects={[{ kind: 'cluster', name: health.status?.region ?? '' }]} />
     <Members />
+    <Card title={t.selftest}>
+      <p class="soft">{t.selftestAbout}</p>
+      <code>{selftest}</code><Copy text={selftest} />
+    </Card>
   {/if}
 </Page>

@@ -25,6 +25,8 @@
   const list = followCopies(() => `/v1/vms/${name}/copies?tenant=${tenant}`)
   const copies = $derived((list.now?.items ?? []).filter(({ kind }) => kind !== 'disk'))
   const lost = $derived(Boolean(list.now?.lost_disks?.length))
+  // While the disks are well, a standby holds nothing to go back to.
+  const initial = $derived(copies.find(({ kind, state }) => state === 'reachable' && (lost || kind !== 'standby')))
   const may = (verb: string): string | undefined => refusal(verb, 'vm', tenant, name)
 </script>
 
@@ -55,7 +57,7 @@
   {:else if !copies.length}
     <p class="soft">{list.now ? t.timeline.none : t.timeline.loading}</p>
   {:else}
-    <Timeline {copies}>
+    <Timeline {copies} {initial}>
       {#snippet children(selected)}
         <ul>
           {#each unfolded ? selected : selected.slice(0, listedMax) as copy (copy.id)}

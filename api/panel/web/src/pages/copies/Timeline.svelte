@@ -5,8 +5,8 @@
   import { type Copy, stateOf, timeOf, titleOf } from './copies'
   import { type Mark, timelineOf } from './timeline'
 
-  // The children show the copies at the selected mark; at first, those at the newest reachable copy.
-  let { copies, children }: { copies: Copy[]; children: Snippet<[Copy[]]> } = $props()
+  // The children show the copies at the selected mark; at first, those at the initial copy.
+  let { copies, initial, children }: { copies: Copy[]; initial?: Copy; children: Snippet<[Copy[]]> } = $props()
 
   const t = texts.timeline
   const slotWidth = 26 // px
@@ -16,7 +16,7 @@
   const slots = $derived(Math.max(2, Math.floor(width / slotWidth)))
   const { lanes, slotOf } = $derived(timelineOf(copies, slots, clusterNow()))
   const ticks = $derived(Object.entries(t.ticks).filter(([age]) => slotOf(Number(age)) > 1 && slotOf(Number(age)) < slots))
-  const shown = $derived(copies.find(({ id }) => id === picked) ?? copies.find(({ state }) => state === 'reachable') ?? copies[0])
+  const shown = $derived(copies.find(({ id }) => id === picked) ?? initial ?? copies[0])
   const selected = $derived(lanes.flatMap((lane) => lane.marks).find((mark) => mark.copies.some(({ id }) => id === shown?.id)))
 
   const leftOf = (slot: number): string => `${(100 * (slots - slot - 0.5)) / slots}%`

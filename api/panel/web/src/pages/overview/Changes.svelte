@@ -8,7 +8,7 @@
   import { sentenceOf } from './change'
   import { byPeople, recent } from './summary'
 
-  const changesMax = 12
+  const changesMax = 8
   let changes = $state.raw<Objects['TaggedRecord'][]>([])
   let note = $state(t.gauges.loading) // shown while there are none
 

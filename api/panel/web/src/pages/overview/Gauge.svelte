@@ -72,6 +72,9 @@
     stroke-linecap: round;
     transition: stroke-dasharray 400ms;
   }
+  [data-tone='warn'] .used {
+    stroke: var(--warn-fill);
+  }
   .words {
     min-width: 0;
   }

@@ -13,7 +13,7 @@
   const backups = followStatus(() => '*', backupsEvery)
   const coverage = $derived(backups.status && coverageOf(backups.status.vms ?? []))
   const shareOf = (used?: number, all?: number): number | undefined => (used !== undefined && all ? used / all : undefined)
-  const sizes = (used: number, all: number): string => texts.of(bytes(used, 0), bytes(all, 0))
+  const sizes = (used: number, all: number): string => texts.of(bytes(used), bytes(all))
 </script>
 
 <div class="gauges">
@@ -29,14 +29,14 @@
     href="/nodes"
     share={shareOf(load?.memory, whole?.memory)}
     text={whole && load ? sizes(load.memory, whole.memory) : t.loading}
-    note={whole && t.allocated(bytes(whole.memoryUsed, 0))}
+    note={whole && t.allocated(bytes(whole.memoryUsed))}
   />
   <Gauge
     label={t.storage}
     href="/storage"
     share={shareOf(whole?.storageUsed, whole?.storage)}
     text={whole ? sizes(whole.storageUsed, whole.storage) : t.loading}
-    note={whole && t.free(bytes(whole.storage - whole.storageUsed, 0))}
+    note={whole && t.free(bytes(whole.storage - whole.storageUsed))}
   />
   {#if coverage?.all}
     <Gauge

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { inRegion } from '$/api/region'
+  import { timeOfDay } from '$/format'
   import Icon from '$/parts/Icon.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/summary'
@@ -8,7 +9,8 @@
 
   let { guest }: { guest: Guest } = $props()
 
-  const refreshEvery = 15_000 // ms
+  // The audit log records every screenshot, so a page that nobody uses takes no more of them.
+  const ageMin = 15_000 // ms, after which pointing at the picture renews it
   const settle = 300 // ms, so that passing through VMs takes no screenshots
 
   const vm = $derived(guest.vm)
@@ -16,7 +18,13 @@
   const available = $derived(runs && vm.power !== 'off' && hasDisplay(vm) && !refusal('console', 'vm', vm.tenant, vm.name))
   const path = $derived(available ? `/v1/vms/${vm.name}/screenshot?tenant=${vm.tenant}` : undefined)
   let picture = $state<string>()
+  let takenAt = $state(0)
   let failed = $state(false)
+  let askedAt = $state(Date.now())
+
+  function renew(): void {
+    if (Date.now() - askedAt > ageMin) askedAt = Date.now()
+  }
 
   function show(blob?: Blob): void {
     if (picture) URL.revokeObjectURL(picture)
@@ -30,27 +38,27 @@
 
   $effect(() => {
     const from = path
+    void askedAt
     if (!from) return
     const over = new AbortController()
-    const refresh = async (): Promise<void> => {
-      if (!document.hidden) {
-        const blob = await take(from, over.signal).catch(() => undefined)
-        if (over.signal.aborted) return
-        failed = !blob
-        show(blob)
-      }
-      timer = setTimeout(refresh, refreshEvery)
-    }
-    let timer = setTimeout(refresh, settle)
+    const timer = setTimeout(async () => {
+      const blob = await take(from, over.signal).catch(() => undefined)
+      if (over.signal.aborted) return
+      failed = !blob
+      takenAt = Date.now()
+      show(blob)
+    }, settle)
     return () => {
       over.abort()
       clearTimeout(timer)
-      show()
     }
   })
+  $effect(() => (path ? () => show() : undefined))
 </script>
 
-<a href="{hrefOf(vm)}/console">
+<svelte:window onfocus={renew} />
+
+<a href="{hrefOf(vm)}/console" onpointerenter={renew} onfocus={renew}>
   <div>
     {#if picture}
       <img src={picture} alt={t.preview(vm.name)} />
@@ -59,7 +67,7 @@
       {#if !runs}{stateText(guest)}{:else if failed || !available}{t.noPreview}{/if}
     {/if}
   </div>
-  <span><Icon name="console" />{t.openConsole}</span>
+  <span><Icon name="console" />{t.openConsole}{#if picture}<small class="soft">{timeOfDay(takenAt)}</small>{/if}</span>
 </a>
 
 <style>

@@ -38,6 +38,9 @@ export default {
   id: 'Cluster ID',
   leader: 'Leader',
   leaderNone: 'none',
+  selftest: 'Self-test',
+  selftestAbout:
+    'This command tests pools, migration and backups with temporary guests. To test a watchdog, use the menu of its node.',
   term: 'Leader elections',
   index: 'Log index',
   version: 'Cluster version',
