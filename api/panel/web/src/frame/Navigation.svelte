@@ -8,7 +8,6 @@
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/panel'
 
-  const guide = 'https://github.com/debvisor/debvisor/blob/HEAD/docs/guide/panel.md'
   const headings: Partial<Record<Section, { title: string; icon: IconName }>> = {
     security: { title: t.sections.security, icon: 'policy' },
     access: { title: t.sections.access, icon: 'user' },
@@ -56,7 +55,7 @@
   <button title={t.tree.title} aria-pressed={settings.tree.shown} onclick={() => (settings.tree.shown = !settings.tree.shown)}>
     <Icon name="tree" /><span>{t.tree.title}</span>
   </button>
-  <a href={guide} title={t.help} target="_blank" rel="noreferrer"><Icon name="help" /><span>{t.help}</span></a>
+  <a href="/help" aria-current={route.path === '/help' ? 'page' : undefined}><Icon name="help" /><span>{t.help}</span></a>
 </nav>
 
 <style>

@@ -93,6 +93,7 @@ export default {
   ldap: { title: 'LDAP' },
   cost: { title: 'Cost' },
   regions: { title: 'Regions' },
+  help: { title: 'Help' },
   objects: { title: 'All objects' },
   audit: { title: 'Audit log' },
   compliance: { title: 'Compliance', create: 'New compliance rule' },
