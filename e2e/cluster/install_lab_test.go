@@ -53,7 +53,9 @@ func TestTheInstallGuideWorksOnDebian(t *testing.T) {
 	in.allowHostCommands()
 	in.runsHostJobs()
 	in.rollsOutHostConfig(t)
+	in.first.must("debvisor node cordon host2") // booting under two layers of emulation would take too long
 	in.startGuest(guest)
+	in.first.must("debvisor node uncordon host2")
 	in.upgrade(next)
 	in.usePools()
 	in.adopt()
@@ -98,9 +100,7 @@ func (in *installation) startGuest(guest lab.Guest) {
 	}
 	boot := "  boot {\n    kernel = \"vmlinuz\"\n    initrd = \"initrd\"\n    args = \"" + lab.KernelArgs + "\"\n  }\n  disk "
 	h.write("first.hcl", strings.NewReader(strings.Replace(in.block("A VM from files", "hcl", 0), "  disk ", boot, 1)))
-	h.must("debvisor node cordon host2") // booting under two layers of emulation would take too long
 	h.must(in.block("A VM from files", "sh", 1))
-	h.must("debvisor node uncordon host2")
 	in.login = strings.TrimSuffix(strings.TrimSpace(in.block("A VM from files", "sh", 2)), "hostname")
 	h.until(in.block("A VM from files", "sh", 2) + "test $(" + in.login + "hostname) = web")
 	in.bootID = h.must(in.login + "cat /proc/sys/kernel/random/boot_id")

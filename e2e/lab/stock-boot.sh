@@ -27,6 +27,11 @@ mount -t overlay overlay -o "volatile,lowerdir=$roots/tree,upperdir=$work/change
     --register=no --keep-unit --link-journal=no --resolv-conf=off --timezone=off --console=read-only
 ) >"$work/host1.log" 2>&1 </dev/null &
 
+if [ -n "${container_only:-}" ]; then
+  cat >/dev/null
+  exit
+fi
+
 # The second disk is empty, for LVM. The watchdog is the chipset's iTCO; a reset ends QEMU.
 truncate --size=2G "$work/spare.raw"
 slow='systemd.default_timeout_start_sec=900 systemd.default_device_timeout_sec=900'

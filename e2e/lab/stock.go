@@ -60,6 +60,12 @@ func StartStockHosts(t testing.TB, relations string) (container, machine *StockH
 	return host(1), host(2)
 }
 
+// StartStockContainer boots the container of StartStockHosts alone.
+func StartStockContainer(t testing.TB, relations string) *StockHost {
+	t.Helper()
+	return startStock(t, stockRoot, "container_only=yes\n"+stockBoot, relations)(1)
+}
+
 // StartKVMHost boots the machine of StartStockHosts alone, on one emulated CPU with AMD-V, so that it has a working /dev/kvm.
 func StartKVMHost(t testing.TB, relations string) *StockHost {
 	t.Helper()
