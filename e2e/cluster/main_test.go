@@ -11,7 +11,7 @@ import (
 	"github.com/debvisor/debvisor/e2e/lab"
 )
 
-// example is the file that the README applies.
+// example is the smallest file that the manual applies.
 const example = "docs/examples/first-vm.hcl"
 
 // binaryOnHost is where a lab.Host has the binary under test.

@@ -11,49 +11,44 @@ import (
 )
 
 // TestReadmeCommandsWork runs every command of the README's console blocks, in
-// order, in one shell, as a reader would.
+// order, in one shell, as a reader would, and compares the output that it shows.
 func TestReadmeCommandsWork(t *testing.T) {
 	t.Parallel()
 	raw, err := os.ReadFile(filepath.Join(harness.Root(t), "README.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	commands := consoleCommands(string(raw))
-	if len(commands) < 10 {
-		t.Fatalf("the README shows %d commands: %q", len(commands), commands)
+	_, example, _ := strings.Cut(string(raw), "```console")
+	example, _, _ = strings.Cut(example, "\n```")
+	steps := strings.Split(example, "\n$ ")[1:]
+	if len(steps) < 5 {
+		t.Fatalf("the README shows %d commands: %q", len(steps), steps)
 	}
-	c := harness.Start(t, harness.Options{})
-	says := map[string]string{ // what the README promises of the output
-		`^debvisor cluster status$`: `leader node\d`,
-		`^debvisor plan `:           `web`,
-		`^debvisor apply `:          `vm web is running on node\d`,
-		`^debvisor vm list$`:        `web +running`,
-		`^debvisor why vm/web$`:     `node\d`,
-		`^debvisor audit verify$`:   `the audit log is intact`,
-		`^debvisor history `:        `create`,
-		`^debvisor vm stop web$`:    `web is stopped`,
-		`^debvisor vm start web$`:   `web is running`,
-		`^debvisor diff `:           `web`,
-	}
+	c := harness.Start(t, harness.Options{Nodes: 1, Args: []string{"--default-network"}})
 	session := readmeShell(t, c, harness.Root(t))
-	for _, command := range commands {
-		r := session(command)
+	var created string // the index that a reader takes from the history
+	for _, step := range steps {
+		command, shown, _ := strings.Cut(step, "\n")
+		r := session(regexp.MustCompile(`--to \d+`).ReplaceAllString(command, "--to "+created))
 		if r.Status != 0 {
 			t.Fatalf("$ %s\n%s%sexit status %d", command, r.Stdout, r.Stderr, r.Status)
 		}
-		for which, pattern := range says {
-			if !regexp.MustCompile(which).MatchString(command) {
-				continue
-			}
-			delete(says, which)
-			if !regexp.MustCompile(pattern).MatchString(r.Stdout + r.Stderr) {
-				t.Errorf("$ %s: %s is not in\n%s%s", command, pattern, r.Stdout, r.Stderr)
+		for line := range strings.SplitSeq(shown, "\n") {
+			if line != "..." && !strings.Contains(withoutNumbers(r.Stdout+r.Stderr), withoutNumbers(line)) {
+				t.Errorf("$ %s: %q is not in\n%s%s", command, line, r.Stdout, r.Stderr)
 			}
 		}
+		if found := regexp.MustCompile(`(?m)^(\d+) .* create `).FindStringSubmatch(r.Stdout); found != nil {
+			created = found[1]
+		}
 	}
-	for which := range says {
-		t.Errorf("the README shows no command like %s", which)
-	}
+	c.Must("volume", "show", "wiki-root")
+	c.Must("audit", "verify")
+}
+
+// withoutNumbers hides times, indexes and the widths of columns.
+func withoutNumbers(text string) string {
+	return regexp.MustCompile(`[\d ]+`).ReplaceAllString(text, " ")
 }
 
 // consoleCommands are the lines that begin with "$ " inside ```console blocks.

@@ -47,7 +47,7 @@ func hasAnchor(page, anchor string) bool {
 	return false
 }
 
-func TestLinksOfTheManualResolveAndTheReadmeListsEveryGuide(t *testing.T) {
+func TestLinksOfTheManualResolveAndTheIndexListsEveryGuide(t *testing.T) {
 	t.Parallel()
 	pages, root := manual(t), repositoryRoot(t)
 	for name, text := range pages {
@@ -60,8 +60,9 @@ func TestLinksOfTheManualResolveAndTheReadmeListsEveryGuide(t *testing.T) {
 				t.Errorf("%s has a broken link: %s", name, link[0])
 			}
 		}
-		if path.Dir(name) == "docs/guide" && !strings.Contains(pages["README.md"], "("+name+")") {
-			t.Errorf("README.md does not list %s", name)
+		isTask := path.Dir(name) == "docs/guide" || path.Dir(name) == "docs/runbooks"
+		if isTask && !strings.Contains(pages["docs/README.md"], "("+strings.TrimPrefix(name, "docs/")+")") {
+			t.Errorf("docs/README.md does not list %s", name)
 		}
 	}
 }
@@ -83,7 +84,8 @@ func TestAdministratorsFindTheirWords(t *testing.T) {
 	for word, guide := range map[string]string{"HA": "high-availability", "MFA": "mfa", "BMC": "bmc", "RBAC": "rbac", "SSO": "oidc"} {
 		title, _, _ := strings.Cut(pages["docs/guide/"+guide+".md"], "\n")
 		summaries, _, _ := strings.Cut(pages["docs/reference/cli.md"], "\n## ")
-		for where, text := range map[string]string{"the README": pages["README.md"], "its guide's title": title, "debvisor --help": summaries} {
+		places := map[string]string{"the index": pages["docs/README.md"], "its guide's title": title, "debvisor --help": summaries}
+		for where, text := range places {
 			if !strings.Contains(text, word) {
 				t.Errorf("%s is not in %s", word, where)
 			}
