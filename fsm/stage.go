@@ -33,6 +33,7 @@ func stages() []stage {
 		follower(followSnapshots),
 		follower(followFirmware),
 		follower(followGuestHardware),
+		follower(followImportedSecrets),
 		follower(followDNS),
 		follower(followTenants),
 		follower(followScanned),

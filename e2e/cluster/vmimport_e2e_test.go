@@ -256,3 +256,28 @@ func TestAnImportedVMThatFitsNowhereWaitsForANode(t *testing.T) {
 	})
 	s.compare()
 }
+
+func TestImportedSecretsEndWithTheirLastVM(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	s := newImportSource(t, c, "appliance")
+	s.conf = filepath.Join(filepath.Dir(s.conf), "a.ovf")
+	s.check(os.WriteFile(s.conf, []byte(applianceOVF), 0o600))
+	step := func(kept bool, command string) {
+		t.Helper()
+		c.Must(strings.Fields(command)...)
+		if r := c.Must("secret", "list", "-o", "json"); strings.Contains(r.Stdout, "-ovf-") != kept {
+			t.Fatalf("after %s, the secret should exist: %t\n%v", command, kept, r)
+		}
+	}
+	dir := t.TempDir()
+	step(false, "backup-store create vault --url "+dir+"/store --node node1 --recovery-key-out "+dir+"/key")
+	step(true, "vm import "+s.conf+" --property admin=first")
+	step(true, "backup create appliance --name first")
+	step(true, "vm clone appliance twin")
+	step(true, "vm rename twin other")
+	step(true, "vm delete other --yes")
+	step(true, "vm delete appliance --yes --purge")
+	step(false, "trash purge vm/other --yes")
+	step(true, "backup restore first")
+}

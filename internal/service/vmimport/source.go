@@ -197,7 +197,7 @@ func (s *session) hidePasswords(view *fsm.View, vm *api.VM) error {
 			continue
 		}
 		name := prefix + strings.ToLower(rand.Text()[:randomPart])
-		entry, err := s.NewSecret(name, "OVF property of an imported VM", []byte(p.Value))
+		entry, err := s.NewSecret(name, fsm.ImportedSecret, []byte(p.Value))
 		if err != nil {
 			return err
 		}

@@ -68,7 +68,8 @@ func (s *session) current() (remote.Result, *api.Meta, *fsm.View, error) {
 
 func (s *session) rollBack(cause error, undo []fsm.Entry) error {
 	for _, entry := range undo {
-		if _, err := s.Commit(entry); err != nil {
+		_, err := s.Commit(entry)
+		if err != nil && api.CodeOf(err) != api.CodeNotFound { // a secret may have been deleted with its VM
 			return api.AsError(cause).Do("the import could not be rolled back: %v", api.AsError(err))
 		}
 	}
