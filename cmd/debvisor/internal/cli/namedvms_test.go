@@ -54,8 +54,8 @@ func (u backupUser) picks(want ...string) {
 	}
 }
 
-// whenIdle repeats a command that is refused while the policy takes a backup.
-func (u backupUser) whenIdle(args ...string) {
+// retries repeats a command that is refused until background work has ended.
+func (u backupUser) retries(args ...string) {
 	u.t.Helper()
 	u.eventually(fmt.Sprint(args), func() bool { return u.run(u.t, args...).status == 0 })
 }
@@ -73,7 +73,7 @@ func TestVMsThatAreSelectedByNameAreFollowedByID(t *testing.T) {
 	u.fails("job set picked --vm-names web --vms a=b", "cannot be combined")
 
 	u.must("compliance rule create kept --all-vms --require backup_policy --enforce refuse")
-	u.whenIdle("vm", "rename", "web", "shop")
+	u.retries("vm", "rename", "web", "shop")
 	u.must("compliance rule delete kept --yes")
 	u.must("vm create web --memory 64MiB --image disk")
 	u.picks("shop")
@@ -83,7 +83,7 @@ func TestVMsThatAreSelectedByNameAreFollowedByID(t *testing.T) {
 	u.must(fmt.Sprintf("revert backup_policy/picked --to %d --yes", saved))
 	u.picks("shop")
 
-	u.whenIdle("job", "execute", "picked", "--wait")
+	u.retries("job", "execute", "picked", "--wait")
 	for vm, want := range map[string]int{"shop": 1, "web": 0} {
 		var snapshots []api.Snapshot
 		decodeJSON(t, u.must("vm snapshot list "+vm+" -o json"), &snapshots)
@@ -92,15 +92,15 @@ func TestVMsThatAreSelectedByNameAreFollowedByID(t *testing.T) {
 		}
 	}
 
-	u.whenIdle("vm", "delete", "shop", "--yes")
+	u.retries("vm", "delete", "shop", "--yes")
 	u.must("vm create shop --memory 64MiB --image disk")
 	u.must("backup-policy set picked --keep-last 9")
 	u.must("job set picked --parallel 2")
 	u.picks()
-	u.whenIdle("trash", "restore", "shop", "--as", "old")
+	u.retries("trash", "restore", "shop", "--as", "old")
 	u.picks("old")
 
-	u.whenIdle("vm", "delete", "old", "--yes")
+	u.retries("vm", "delete", "old", "--yes")
 	u.must("backup restore first --name copy")
 	u.picks()
 	u.must("backup restore first --name old") // it gets a new ID, because the trash has the former one
@@ -128,5 +128,27 @@ role "limited" {
 	for _, create := range []string{"backup-policy create p --store vault --every 24h", "job schedule j --manual --action restart"} {
 		limited.fails(create+" --vm-names open,web", "limited")
 		limited.must(create + " --vm-names open")
+	}
+}
+
+func TestTheCopyOfAPolicyCoversItsVMsAfterAFailover(t *testing.T) {
+	t.Parallel()
+	east, west := eastAndWest(t)
+	for _, u := range []*user{east, west} {
+		dir := t.TempDir()
+		u.must("backup-store create vault --url " + dir + "/vault --recovery-key-out " + dir + "/key")
+		u.must("vm create db --memory 64MiB")
+	}
+	east.must("vm create web --memory 64MiB --disk 16MiB")
+	east.must("backup-policy create picked --store vault --vm-names web,db --cron @yearly")
+	west.must("region update east --sync backup_policy")
+	backupUser{user: west}.retries("backup-policy", "show", "picked")
+	east.must("vm replicate web --to west")
+	east.must("replication sync web")
+	east.must("failover execute web --to west --yes")
+	var policies []api.BackupPolicy
+	decodeJSON(t, west.must("backup-policy list -o json"), &policies)
+	if len(policies) != 1 || !slices.Equal(policies[0].VMNames, []string{"web"}) {
+		t.Errorf("got %+v, want one policy that names only web", policies)
 	}
 }
