@@ -360,7 +360,7 @@ async function changeDevices() {
   const dialog = page.getByRole('dialog')
   await go(`${vm}/disks`)
   await button(page, 'Add disk').click()
-  await dialog.getByLabel('Size').fill('1 MiB')
+  await dialog.getByLabel('Size', { exact: true }).fill('1 MiB')
   await dialog.getByText('debvisor vm disk attach made-here data --size 1MiB').waitFor({ state: 'attached' })
   await confirm(page, 'Add disk')
   await button(page, 'Delete data').click()

@@ -1,70 +1,23 @@
 // The forms of all writable kinds: node forms.mjs, with the settings that forms_test.go gives it.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { createServer } from 'node:net'
-import { join } from 'node:path'
 import { samplesOf } from './formsamples.mjs'
 import { fieldAt, fillForm, schemaOf, unfold } from './formsfill.mjs'
-import { ask, button, confirm, go, launch, open, require, shots, signInWithKey, until } from './parts.mjs'
-
-const wide = { width: 1440, height: 900 }
-const looks = [
-  { viewport: { width: 390, height: 844 }, colorScheme: 'dark', runOnly: ['color-contrast', 'target-size'] },
-  { viewport: wide, colorScheme: 'light', runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa'] },
-]
+import { assertContains, browser, inspect, label, page, read, session, step, submit, visit } from './formspage.mjs'
+import { ask, button, confirm, go, open, until } from './parts.mjs'
 
 const outside = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
 await once(outside, 'listening')
 const samples = samplesOf(`127.0.0.1:${outside.address().port}`, process.env.PANEL_BACKUPS)
-const browser = await launch()
-const page = await open(browser, { viewport: wide, timezoneId: 'UTC' })
-const faults = []
-page.on('pageerror', (error) => faults.push(`${page.url()}: ${error.stack}`))
-
-const read = async (path) => (await ask(page, 'GET', path)).json()
 const changeElsewhere = async (path, values) => ask(page, 'PUT', path, { ...(await read(path)), ...values })
 const content = (object) => ({ ...object, modified: 0, modified_at: '' })
-const label = (text) => page.getByLabel(text, { exact: true })
 
 /** writableKinds maps each kind that has the generic write routes to the path of its collection. */
 async function writableKinds() {
   const { paths } = await read('/v1/openapi.json')
   const found = Object.entries(paths).filter(([, { post }]) => post?.summary?.startsWith('Create an object of kind'))
   return Object.fromEntries(found.map(([path, { post }]) => [post['x-debvisor-kind'], path]))
-}
-
-/** visit leaves the current page first, so that nothing of it is mistaken for the next one. */
-async function visit(path) {
-  await go(page, '/objects')
-  await page.getByRole('heading', { name: 'All objects' }).waitFor()
-  await go(page, path)
-}
-
-/** inspect checks accessibility in a window as high as the page, where the sticky buttons cover nothing. */
-async function inspect(name) {
-  for (const { viewport, colorScheme, runOnly } of looks) {
-    await page.setViewportSize(viewport)
-    await page.emulateMedia({ colorScheme })
-    await page.locator(`html[data-theme=${colorScheme}]`).waitFor()
-    await page.setViewportSize({ ...viewport, height: await page.evaluate(() => document.documentElement.scrollHeight) })
-    const { violations } = await page.evaluate((runOnly) => window.axe.run('main', { runOnly, resultTypes: ['violations'] }), runOnly)
-    for (const { id, nodes } of violations) faults.push(`${name} ${colorScheme}: ${id}: ${nodes[0].html}`)
-    if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) faults.push(`${name} is wider than the window`)
-    await page.screenshot({ path: join(shots, `${name}.${colorScheme}.png`) })
-  }
-}
-
-async function submit() {
-  const isWrite = (response) => response.request().headers()['idempotency-key']
-  const [response] = await Promise.all([page.waitForResponse(isWrite), page.locator('form[data-draft] [type=submit]').press('Enter')])
-  assert.ok(response.ok(), await response.text())
-  await page.locator('form[data-draft]').waitFor({ state: 'detached' })
-}
-
-function assertContains(actual, expected, path) {
-  if (typeof expected !== 'object') return assert.equal(actual, expected, `${path} is ${actual}, want ${expected}`)
-  for (const [key, value] of Object.entries(expected)) assertContains(actual?.[key], value, `${path}.${key}`)
 }
 
 async function locate(kind, collection) {
@@ -94,7 +47,7 @@ async function saveUnchanged({ kind, name, path, key }) {
     if (!retriesFailedOrder) assert.deepEqual(content(change.after), content(change.before))
   }
   await unfold(page)
-  await page.getByText('Show as HCL').click()
+  await page.getByText('Show as a configuration file').click()
   await page.locator('aside pre', { hasText: `${kind} "${name}"` }).waitFor()
   assert.doesNotMatch(await page.locator('main aside').textContent(), /canary|unshown/)
   await inspect(kind)
@@ -260,7 +213,7 @@ async function workInTenant() {
   await own.getByLabel('Name', { exact: true }).fill('data')
   await own.getByLabel('Unit of Size').selectOption({ label: 'MiB' })
   await own.getByLabel('Size', { exact: true }).fill('16')
-  await own.getByText('Show as HCL').click()
+  await own.getByText('Show as a configuration file').click()
   await own.locator('aside pre', { hasText: '"16MiB"' }).waitFor()
   await button(own, 'Create').click()
   await own.waitForURL('**/volumes/team/data')
@@ -301,21 +254,7 @@ async function manageZone() {
   assert.deepEqual((await read('/v1/dns_records')).items.map(({ name }) => name), ['sample'])
 }
 
-async function step(name, run) {
-  try {
-    await run()
-  } catch (cause) {
-    await page.screenshot({ path: join(shots, 'failed.png') })
-    throw new Error(`${name}: ${cause.stack}`)
-  }
-}
-
-try {
-  await signInWithKey(page)
-  page.on('response', (response) => {
-    if (response.request().method() === 'GET' && response.status() === 400) faults.push(`${response.url()}: status 400`)
-  })
-  await page.evaluate(readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8'))
+await session(async () => {
   const collections = await writableKinds()
   assert.deepEqual(Object.keys(samples).sort(), Object.keys(collections).sort(), 'formsamples.mjs needs one object of each writable kind')
   const objects = await Promise.all(Object.keys(samples).map((kind) => locate(kind, collections[kind])))
@@ -335,10 +274,5 @@ try {
   await step('merge in the host network form', () =>
     mergeInPage('/host-networks/node1/edit', '/v1/host_networks/node1', ['Confirmation time', '2m'], { confirm_within_ns: 120e9 }))
   for (const object of objects.reverse().filter(({ kind }) => kind !== 'config')) await step(`delete ${object.kind}`, () => remove(object))
-} catch (cause) {
-  faults.push(cause.message)
-}
-await browser.close()
+})
 outside.close()
-for (const fault of faults) console.log(`FAULT ${fault}`)
-process.exitCode = faults.length ? 1 : 0

@@ -17,3 +17,11 @@ func TestFormsWorkInABrowser(t *testing.T) {
 	addStandbyRegion(t, c)
 	browse(t, c, "forms.mjs", shots(t, "forms"))
 }
+
+// TestEverydayFormsInABrowser uses the pickers for VMs, schedules, shares, bridges and metrics, the tables of rules and records,
+// and the warnings and plans of common changes.
+func TestEverydayFormsInABrowser(t *testing.T) {
+	t.Parallel()
+	needs(t)
+	browse(t, harness.Start(t, harness.Options{}), "formseveryday.mjs", shots(t, "everyday"))
+}

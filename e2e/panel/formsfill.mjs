@@ -7,7 +7,7 @@ export const fieldAt = (page, path) => page.locator(`[data-field="${path}"]`)
 export const schemaOf = async (page, kind) => (await ask(page, 'GET', `/v1/kinds/${kind}`)).json()
 
 export async function unfold(page) {
-  const closed = page.locator('form details:not([open]) > summary')
+  const closed = page.locator('form details:not([open]) > summary, form fieldset button[aria-expanded=false]')
   while (await closed.count()) await closed.first().click()
 }
 
@@ -22,12 +22,19 @@ async function fillBlock(page, fields, values, prefix) {
     const field = fields.find((one) => one.name === name)
     const input = fieldAt(page, prefix + name)
     if (!field.common) await unfold(page)
+    if (field.one_of === 'Schedule') {
+      await page.getByLabel('Repeat').selectOption('interval')
+      await page.getByLabel('Interval', { exact: true }).fill(textOf(field, value))
+      continue
+    }
     if (field.one_of && !(await input.count())) await page.getByLabel(field.one_of, { exact: true }).selectOption(name)
+    if (field.one_of && field.type === 'boolean') continue // choosing it sets it
     await input.waitFor()
     if (field.type === 'block') await fillNested(page, field, value, prefix + name)
     else if (field.type.endsWith('map')) await fillMap(input, field, value)
     else if (field.type === 'boolean') await input.locator('input').setChecked(value)
     else if (field.enum || field.refers || field.suggested) await pick(input, field, value)
+    else if (name === 'metric') await input.locator('select').selectOption(value)
     else await input.locator('input, textarea').fill(textOf(field, value))
   }
 }

@@ -1,15 +1,19 @@
 <script lang="ts">
   import { type Change, type Problem, problemOf, send } from '$/api/client'
   import { live } from '$/live/store.svelte'
+  import Amount from '$/parts/Amount.svelte'
   import Button from '$/parts/Button.svelte'
   import Dialog from '$/parts/Dialog.svelte'
   import Field from '$/parts/Field.svelte'
+  import Icon from '$/parts/Icon.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import t from '$/texts/en/parts'
+  import texts from '$/texts/en/plans'
   import PlanView from './PlanView.svelte'
   import Same from './Same.svelte'
   import { type Act, type Chosen, type Outcome, type Plan, type Step, acting, atOnce, inTurn, taskIn, toast } from './act.svelte'
   import { naming } from './naming'
+  import { warningsIn } from './plan'
   import { standOf } from './stand'
   import { undo } from './undo'
 
@@ -39,6 +43,11 @@
     timer = setTimeout(() => (typing = false), pause)
   }
 
+  function enter(name: string, text: string): void {
+    chosen[name] = text
+    type()
+  }
+
   function changeOf(step: Step): Change {
     return typeof step.change === 'function' ? step.change($state.snapshot(chosen)) : step.change
   }
@@ -60,6 +69,7 @@
     return () => (current = false)
   })
 
+  const warned = $derived(stage === 'asking' ? warningsIn(plans).length : 0)
   const first = $derived(act.steps[0])
 
   const tasks = $derived(outcomes.flatMap(({ task }) => (task ? [live.list('task').get(task.name) ?? task] : [])))
@@ -123,6 +133,9 @@
                 <select {...attributes} bind:value={chosen[choice.name]}>
                   {#each choice.options as option (option.value)}<option value={option.value}>{option.label}</option>{/each}
                 </select>
+              {:else if choice.size}
+                {@const { name, label } = choice}
+                <Amount {label} {attributes} bind:value={() => String(chosen[name]), (text) => enter(name, text)} />
               {:else}
                 <input {...attributes} autocomplete="off" spellcheck="false" bind:value={chosen[choice.name]} oninput={type} />
               {/if}
@@ -139,7 +152,7 @@
       {#if problem && !choices.some((choice) => problem?.fields[choice.name])}
         <ProblemView {problem} />
       {:else if !problem}
-        <PlanView {plans} lost={act.lost ?? []} more={Math.max(0, act.steps.length - plannedMax)} />
+        <PlanView {plans} effect={act.effect} lost={act.lost ?? []} more={Math.max(0, act.steps.length - plannedMax)} />
       {/if}
 
       {#if act.confirm !== undefined}
@@ -165,6 +178,7 @@
 
   {#snippet footer()}
     {#if stage === 'asking' || failed.length}
+      {#if warned}<span class="warned"><Icon name="warn" />{texts.warnings(warned)}</span>{/if}
       <Button {busy} onclick={close}>{t.cancel}</Button>
       <Button type="submit" form="act" look={act.danger ? 'danger' : 'primary'} busy={busy || !plans} reason={waits ? t.act.type(act.confirm!) : undefined}>
         {failed.length ? t.retry : act.verb}
@@ -180,6 +194,14 @@
     display: flex;
     flex-direction: column;
     gap: var(--space-4);
+  }
+  .warned {
+    display: flex;
+    align-items: center;
+    gap: 6px;
+    margin-right: auto;
+    color: var(--warn);
+    font-weight: 500;
   }
   .choice {
     display: flex;

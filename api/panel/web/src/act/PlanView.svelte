@@ -3,70 +3,80 @@
   import Diff from '$/parts/Diff.svelte'
   import FileDiffs from '$/parts/FileDiffs.svelte'
   import Icon from '$/parts/Icon.svelte'
+  import Warnings from '$/parts/Warnings.svelte'
   import { diff } from '$/parts/diff'
   import { wordsOf } from '$/parts/fields'
   import t from '$/texts/en/parts'
+  import texts from '$/texts/en/plans'
+  import Moves from './Moves.svelte'
+  import Sentence from './Sentence.svelte'
   import type { Plan } from './act.svelte'
+  import { movesIn, removalsIn, shortKey as short, warningsIn } from './plan'
+  import { plain } from './wording'
 
   interface Props {
     plans: Plan[] | undefined // not there yet
     lost?: string[]
     more?: number // plans that are not shown
+    warned?: boolean // the warnings are shown elsewhere
+    effect?: string // shown for a plan without changes
   }
-  let { plans, lost = [], more = 0 }: Props = $props()
+  let { plans, lost = [], more = 0, warned = false, effect }: Props = $props()
 
   const shownMax = 30
-  const warningMark = 'warning: '
   const hidden = new Set(['instance', 'replica', 'task', 'proposal'])
 
   const changes = $derived(
     (plans ?? []).flatMap((plan) => plan.changes ?? []).filter((change) => !hidden.has(change.kind)),
   )
-  const gone = $derived(changes.filter((change) => !change.after))
-  const kept = $derived(changes.filter((change) => change.after && (!change.before || diff(change.before, change.after).length)))
+  const { gone, trashed } = $derived(removalsIn(plans ?? [], changes))
+  const stored = $derived(changes.filter((change) => change.after && change.kind !== 'trash'))
+  const kept = $derived(stored.filter((change) => !change.before || diff(change.before, change.after).length))
   const allNotes = $derived([...new Set((plans ?? []).flatMap((plan) => plan.notes ?? []))])
-  const notes = $derived(allNotes.filter((note) => !note.startsWith(warningMark)))
-  const warnings = $derived(allNotes.filter((note) => note.startsWith(warningMark)).map((note) => note.slice(warningMark.length)))
+  const { moves, notes } = $derived(movesIn(plans ?? []))
+  const warnings = $derived(warningsIn(plans))
   const costs = $derived((plans ?? []).flatMap((plan) => plan.costs ?? []))
   const placements = $derived((plans ?? []).flatMap((plan) => plan.placements ?? []))
   const waiting = $derived((plans ?? []).flatMap((plan) => plan.effects ?? []).filter((effect) => effect.next_start?.length))
-  const nothing = $derived(!gone.length && !kept.length && !allNotes.length && !placements.length && !plans?.some((plan) => plan.changes?.some((change) => hidden.has(change.kind))))
+  const empty = $derived(!gone.length && !trashed.length && !kept.length && !placements.length)
+  const nothing = $derived(empty && !allNotes.length && !plans?.some((plan) => plan.changes?.some((change) => hidden.has(change.kind))))
   // Notes also describe an object that is saved as it is.
   const rows = $derived((plans ?? []).flatMap((plan) => plan.changes ?? []))
-  const unchanged = $derived(rows.length > 0 && rows.length === changes.length && !gone.length && !kept.length && !placements.length)
-
-  function short(key: string): string {
-    return key.replace(/^default\//, '')
-  }
+  const unchanged = $derived(rows.length > 0 && rows.length === changes.length && empty)
 </script>
+
+{#snippet objects(all: typeof changes)}
+  {#each all.slice(0, shownMax) as change, i (i)}<li>{wordsOf(change.kind)} <strong>{short(change.key)}</strong></li>{/each}
+  {#if all.length > shownMax}<li>{t.act.more(all.length - shownMax)}</li>{/if}
+{/snippet}
 
 {#if !plans}
   <p class="soft" role="status">{t.act.planning}…</p>
 {:else}
-  {#if warnings.length}
-    <div class="warnings">
-      <h3><Icon name="warn" />{t.warnings}</h3>
-      <ul>
-        {#each warnings as warning (warning)}<li>{warning}</li>{/each}
-      </ul>
-    </div>
-  {/if}
+  {#if !warned}<Warnings {warnings} planned />{/if}
   {#if gone.length || lost.length}
     <div class="lost">
       <h3><Icon name="warn" />{t.act.lost}</h3>
       <ul>
         {#each lost as one (one)}<li>{one}</li>{/each}
-        {#each gone.slice(0, shownMax) as change (change.kind + change.key)}<li>{wordsOf(change.kind)} <strong>{short(change.key)}</strong></li>{/each}
-        {#if gone.length > shownMax}<li>{t.act.more(gone.length - shownMax)}</li>{/if}
+        {@render objects(gone)}
       </ul>
     </div>
   {/if}
-  {#if kept.length || notes.length || placements.length || (unchanged && warnings.length)}
+  {#if trashed.length}
+    <div class="trashed">
+      <h3><Icon name="delete" />{texts.trashed}</h3>
+      <ul>{@render objects(trashed)}</ul>
+      <p class="soft">{texts.trashedHint}</p>
+    </div>
+  {/if}
+  {#if kept.length || moves.length || notes.length || placements.length || (unchanged && warnings.length)}
     <section>
       <h3>{unchanged ? t.act.nothing : t.act.plan}</h3>
+      {#if moves.length}<Moves {moves} />{/if}
       <ul class="changes">
-        {#each notes as note (note)}<li>{note}</li>{/each}
-        {#each kept.slice(0, shownMax) as change (change.kind + change.key)}
+        {#each notes as note (note)}<li><Sentence text={note} /></li>{/each}
+        {#each kept.slice(0, shownMax) as change, i (i)}
           <li>
             <p>{wordsOf(change.kind)} <strong>{short(change.key)}</strong> <span class="soft">{change.before ? t.act.update : t.act.create}</span></p>
             {#if change.before}<Diff before={change.before} after={change.after} />{/if}
@@ -74,10 +84,10 @@
         {/each}
         {#if kept.length + more > shownMax}<li class="soft">{t.act.more(Math.max(0, kept.length - shownMax) + more)}</li>{/if}
         {#each waiting as effect (effect.vm)}<li class="soft">{short(effect.vm)}: {effect.next_start?.map(wordsOf).join(', ')} {t.act.waits}</li>{/each}
-        {#each placements as placement (placement.vm)}
+        {#each moves.length ? [] : placements as placement (placement.vm)}
           <li>
             <p>{placement.decision.node ? t.act.runsOn(short(placement.vm), placement.decision.node) : t.act.runsNowhere(short(placement.vm))}</p>
-            <p class="soft">{placement.decision.summary}</p>
+            <p class="soft">{plain(placement.decision.summary ?? '')}</p>
           </li>
         {/each}
       </ul>
@@ -99,7 +109,7 @@
       </span>
     </p>
   {/each}
-  {#if nothing && !lost.length}<p class="soft">{t.act.nothing}</p>{/if}
+  {#if nothing && !lost.length}<p class="soft">{effect ?? t.act.nothing}</p>{/if}
 {/if}
 
 <style>
@@ -114,13 +124,10 @@
     border-radius: var(--radius);
     background: var(--bad-soft);
   }
-  .warnings {
+  .trashed {
     padding: var(--space-3) var(--space-4);
     border-radius: var(--radius);
-    background: var(--warn-soft);
-  }
-  .warnings h3 {
-    color: var(--warn);
+    background: var(--sunk);
   }
   .lost h3 {
     color: var(--bad);

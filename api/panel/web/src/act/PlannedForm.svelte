@@ -4,14 +4,19 @@
   import { live } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
+  import Icon from '$/parts/Icon.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
+  import Warnings from '$/parts/Warnings.svelte'
   import { ownerOf } from '$/parts/form'
   import t from '$/texts/en/form'
   import parts from '$/texts/en/parts'
+  import plans from '$/texts/en/plans'
   import PlanView from './PlanView.svelte'
   import Same from './Same.svelte'
+  import Sentence, { type Fixes } from './Sentence.svelte'
   import type { Plan } from './act.svelte'
+  import { warningsIn } from './plan'
 
   interface Props {
     title?: string // omitted: the form is part of another page
@@ -28,10 +33,14 @@
     done: (index: number, answer: unknown) => void // once it is carried out
     children: Snippet<[Problem | undefined]> // the fields
     side?: Snippet // below the plan
+    warnings?: string[] // beside those of the plan
+    fixes?: Fixes
   }
   // A form that is a page: what would happen stands beside it while one types.
-  let { title, above, cancel, change, ready, validate, busy = $bindable(false), waits, fields, verb, command, done, children, side }: Props =
-    $props()
+  let {
+    title, above, cancel, change, ready, validate, busy = $bindable(false), waits, fields, verb, command, done, children, side,
+    warnings: own = [], fixes,
+  }: Props = $props()
 
   const pause = 250 // ms without a change, after which it is planned
   let plan = $state.raw<Plan | undefined>()
@@ -43,6 +52,11 @@
   const back = $derived(cancel ?? above?.href)
   const named = $derived(Object.keys(problem?.fields ?? {}))
   const elsewhere = $derived(!named.length || named.some((name) => !ownerOf(name, fields)))
+
+  const warnings = $derived([...warningsIn(plan && [plan]), ...own])
+  let dismissed = $state.raw<string[]>([]) // a new warning unfolds them again
+  const folded = $derived(warnings.every((warning) => dismissed.includes(warning)))
+  let barHeight = $state(0)
 
   const away = $derived(live.link === 'offline') // it is planned once the node is back
   $effect(() => {
@@ -69,6 +83,16 @@
   let tried = { text: '', key: '' } // what is sent again as it was happens once
 
   let root = $state<HTMLElement>()
+
+  /** save submits the form as its button does. */
+  export function save(): void {
+    root?.querySelector('form')?.requestSubmit()
+  }
+
+  // A new warning must not cover the field that caused it.
+  $effect(() => {
+    if (barHeight) root?.querySelector(':is(input, select, textarea):focus')?.scrollIntoView({ block: 'nearest' })
+  })
 
   async function showError(): Promise<void> {
     await tick()
@@ -115,7 +139,7 @@
 
 {#snippet sides()}
   <div class="sides" bind:this={root}>
-    <form data-draft novalidate={!!validate} onsubmit={submit}>
+    <form data-draft novalidate={!!validate} onsubmit={submit} style:--bar="{barHeight}px">
       {@render children(problem)}
       {#if deletion.text === text && deletion.volumes.length}
         <Card>
@@ -123,9 +147,22 @@
           <label><input type="checkbox" bind:checked={deletion.accepted} /> {t.acceptDeletion}</label>
         </Card>
       {/if}
-      <div class="buttons">
-        <Button type="submit" look="primary" {busy} reason={waits}>{verb}</Button>
-        {#if back}<Button href={back}>{parts.cancel}</Button>{/if}
+      <div class="bar" bind:clientHeight={barHeight}>
+        {#if warnings.length && !folded}
+          <!-- svelte-ignore a11y_no_noninteractive_tabindex -->
+          <div class="scroll" tabindex="0"><Warnings {warnings} {fixes} planned /></div>
+        {/if}
+        <div class="buttons">
+          <Button type="submit" look="primary" {busy} reason={waits}>{verb}</Button>
+          {#if back}<Button href={back}>{parts.cancel}</Button>{/if}
+          <span aria-live="polite">
+            {#if warnings.length}
+              <button type="button" aria-expanded={!folded} onclick={() => (dismissed = folded ? [] : warnings)}>
+                <Icon name="warn" />{plans.warnings(warnings.length)}<Icon name={folded ? 'up' : 'down'} />
+              </button>
+            {/if}
+          </span>
+        </div>
       </div>
     </form>
 
@@ -135,10 +172,14 @@
       {:else if problem}
         <Card>
           <p class="soft">{t.marked}</p>
-          {#if problem.body.next}<p class="soft">{t.next(problem.body.next)}</p>{/if}
+          {#if problem.body.next}<p class="soft"><Sentence text={t.next(problem.body.next)} /></p>{/if}
         </Card>
       {/if}
-      {#if plan}<Card><PlanView plans={[plan]} /></Card>{:else if !ready}<Card><p class="soft">{waits ?? t.first}</p></Card>{/if}
+      {#if plan}
+        <Card><div class="plan"><PlanView plans={[plan]} warned /></div></Card>
+      {:else if !ready}
+        <Card><p class="soft">{waits ?? t.first}</p></Card>
+      {/if}
       {@render side?.()}
       {#if ready}<Card><Same {command} {change} /></Card>{/if}
     </aside>
@@ -154,6 +195,7 @@
     align-items: start;
     gap: var(--space-4);
   }
+  .plan,
   form,
   aside {
     display: grid;
@@ -166,16 +208,35 @@
     align-items: start;
     gap: var(--space-4);
   }
-  .buttons {
+  .scroll {
+    max-height: 32dvh;
+    overflow-y: auto;
+  }
+  .buttons,
+  button {
+    display: flex;
+    flex-wrap: wrap;
+    align-items: center;
+    gap: var(--space-2);
+  }
+  button {
+    min-height: var(--control);
+    border: 0;
+    background: none;
+    color: var(--warn);
+    font-weight: 500;
+    cursor: pointer;
+  }
+  .bar {
     position: sticky;
     bottom: 0;
-    display: flex;
+    display: grid;
     gap: var(--space-2);
     padding: var(--space-2) 0;
     background: var(--page);
   }
-  form :global(:is(input, select, textarea, summary)) {
-    scroll-margin-block: var(--top) calc(2 * var(--control)); /* a focused field is not covered by the header or the buttons */
+  form :global(:is(input, select, textarea, summary, button:not(.bar *))) {
+    scroll-margin-block: var(--top) calc(var(--bar) + var(--space-4)); /* the header and the buttons do not cover a focused field */
   }
   @media (min-width: 1001px) {
     aside {

@@ -9,6 +9,7 @@ export interface Choice {
   label: string
   hint?: string
   value?: string | boolean // at first; a text has ''
+  size?: boolean // the text is a size, with a selector for its unit
   options?: { value: string; label: string }[]
 }
 
@@ -44,6 +45,7 @@ export interface Act {
   /** Arguments of the command that does the same for a step, without "debvisor"; left out where none does. */
   command?: (step: Step, chosen: Chosen) => string[] | undefined
   check?: (chosen: Chosen) => Promise<unknown> // runs with the plan, and throws a Problem if the choices cannot work
+  effect?: string // what it does, if its plan shows no change
   lost?: string[] // beside what the plan deletes
   choices?: Choice[]
   confirm?: string // that has to be typed, where much is lost

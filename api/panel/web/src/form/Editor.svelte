@@ -4,6 +4,7 @@
   import type { Body } from '$/parts/form'
   import type { Kind } from './href'
   import type { Stored } from './schema'
+  import type { Overrides } from './tailor'
 
   /** Fields are named as in JSON, at the top level of the object. */
   export interface FormProps {
@@ -13,6 +14,7 @@
     preset?: Body // initial values, read once
     only?: readonly string[] // replaces the schema's common fields
     omit?: readonly string[] // never shown
+    overrides?: Overrides
     extra?: Body // values that the page asks for itself
     adjust?: (body: Body) => Body // changes what is sent
     waits?: string // why the form cannot be saved yet
@@ -27,6 +29,7 @@
   import { untrack } from 'svelte'
   import PlannedForm from '$/act/PlannedForm.svelte'
   import type { Act } from '$/act/act.svelte'
+  import { plain } from '$/act/wording'
   import type { Change } from '$/api/client'
   import { kinds } from '$/api/kinds'
   import { follow, keyOf, pathOf } from '$/live/store.svelte'
@@ -44,11 +47,14 @@
   import { candidates } from './candidates.svelte'
   import { type Draft, type Place, newDraft, resultOf } from './draft'
   import { type Schema, capital, sensitiveIn } from './schema'
+  import { labelsIn, requestOf, tailor } from './tailor'
 
   type Props = FormProps & { schema: Schema }
-  let { schema, kind, object, tenant, preset, only, omit = [], extra, adjust, waits, verb, cancel, done, children: more }: Props = $props()
+  let { schema, kind, object, tenant, preset, only, omit = [], overrides, extra, adjust, waits, verb, cancel, done, children: more }: Props =
+    $props()
 
   const all = $derived(schema.fields ?? [])
+  const labels = $derived(labelsIn(all))
   const list = follow(untrack(() => kind))
   const tenants = candidates(() => (kinds[kind].tenantScope ? 'tenant' : undefined), () => undefined)
 
@@ -63,7 +69,7 @@
     // A preset may come from a link, so it can only set fields that the user can see.
     const given = Object.entries(preset ?? {}).filter(([name]) => all.some((field) => field.name === name && !field.read_only))
     const home = kinds[kind].tenantScope ? (tenant ?? session.tenant) : undefined
-    return newDraft(all, { name: schema.singleton, tenant: home, ...Object.fromEntries(given) })
+    return newDraft(tailor(kind, all), { name: schema.singleton, tenant: home, ...Object.fromEntries(given) })
   }
 
   function setDraft(next: Draft): void {
@@ -72,11 +78,13 @@
     draft = own
   }
 
+  const driver = $derived(draft.driver)
   const fields = $derived.by(() => {
     const hidden = [...omit, ...Object.keys(extra ?? {})]
     if (base || schema.singleton) hidden.push('name')
     if (base || tenant || Math.max(tenants().length, session.tenants.length) < 2) hidden.push('tenant')
-    const shown = all.filter((field) => !hidden.includes(field.name))
+    const tailored = tailor(kind, all, base, driver).map((field) => ({ ...field, ...overrides?.[field.name] }))
+    const shown = tailored.filter((field) => !hidden.includes(field.name))
     if (!only) return shown
     const first = only.flatMap((name) => shown.filter((field) => field.name === name))
     const common = first.flatMap((field) => [field, ...shown.filter((other) => other.one_of && other.one_of === field.one_of)])
@@ -84,8 +92,8 @@
   })
 
   const values = $derived<Draft>({ ...draft, ...extra })
-  const { body: entered, errors, missing, paths } = $derived(resultOf(fields, values))
-  const body = $derived(adjust?.(entered) ?? entered)
+  const { body: entered, errors, missing, paths, unchosen } = $derived(resultOf(fields, values))
+  const body = $derived(requestOf(kind, adjust?.(entered) ?? entered))
   const readable = $derived(!Object.keys(errors).length)
 
   const current = $derived<Stored | undefined>(base && list.get(keyOf(kind, base)))
@@ -110,8 +118,8 @@
     const placed = { ...errors }
     for (const path of problem && submitted ? missing : []) placed[path] = t.required
     for (const [name, message] of Object.entries(problem?.fields ?? {})) {
-      const path = ownerOf(name, paths)
-      if (path) placed[path] ??= missing.includes(path) ? t.required : capital(message)
+      const path = unchosen[name] ?? ownerOf(name, paths)
+      if (path) placed[path] ??= unchosen[name] || missing.includes(path) ? t.required : capital(plain(message, labels))
     }
     const newSecret: Place['newSecret'] = (tenant, picked) => (secret = { tenant, picked })
     return { kind, path: '', tenant: undefined, editing: !!base, reveal: !!preset && !only, errors: placed, newSecret }
@@ -135,7 +143,7 @@
   {cancel}
   bind:busy
   waits={blocked}
-  fields={paths}
+  fields={[...paths, ...Object.keys(unchosen)]}
   command={['apply', '-f', `${body.name ?? kind}.hcl`]}
   verb={verb ?? (base || schema.singleton ? form.save : form.create)}
   done={(index, answer) => done(answer as Body, index)}

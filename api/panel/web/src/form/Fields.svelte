@@ -1,15 +1,20 @@
 <script lang="ts">
-  import type { Snippet } from 'svelte'
+  import type { Component, Snippet } from 'svelte'
   import Card from '$/parts/Card.svelte'
   import Labeled from '$/parts/Field.svelte'
   import { ownerOf } from '$/parts/form'
   import t from '$/texts/en/objects'
   import BlockInput from './BlockInput.svelte'
+  import BridgeInput from './BridgeInput.svelte'
   import Fold from './Fold.svelte'
   import MapInput from './MapInput.svelte'
+  import MetricInput from './MetricInput.svelte'
+  import ScheduleInput from './ScheduleInput.svelte'
+  import ShareInput from './ShareInput.svelte'
+  import VMPicker from './VMPicker.svelte'
   import ValueInput from './ValueInput.svelte'
-  import { type Draft, type Place, alternativesOf, isActive, isSet, withChoice, withValue } from './draft'
-  import { type Field, labelOf } from './schema'
+  import { type Draft, type InputProps, type Place, alternativesOf, isActive, isSet, withChoice, withValue } from './draft'
+  import { type Field, helpOf, labelOf } from './schema'
 
   interface Props {
     fields: readonly Field[]
@@ -17,18 +22,29 @@
     place: Place
     set: (draft: Draft) => void
     summary?: string
+    onlyFolded?: boolean // the row of a table shows the common fields
     children?: Snippet // between the common and the folded fields
   }
   // The fields of an object, in cards, or those of a nested block.
-  let { fields, draft, place, set, summary, children }: Props = $props()
+  let { fields, draft, place, set, summary, onlyFolded = false, children }: Props = $props()
 
-  const active = $derived(fields.filter((field) => !field.read_only && isActive(field, fields, draft)))
+  const inputs: Record<string, Component<InputProps>> = {
+    block: BlockInput,
+    bridge: BridgeInput,
+    json_map: MapInput,
+    map: MapInput,
+    metric: MetricInput,
+    share: ShareInput,
+    vms: VMPicker,
+  }
+
+  const active = $derived(fields.filter((field) => !field.read_only && field.input !== 'none' && isActive(field, fields, draft)))
   const common = $derived(active.filter((field) => field.common))
   const folded = $derived(active.filter((field) => !field.common))
   const sections = $derived([...new Set(folded.map((field) => field.section))])
 
   const pathOf = (field: Field): string => (place.path ? `${place.path}.${field.name}` : field.name)
-  const inputOf = ({ type }: Field) => (type === 'block' ? BlockInput : type.endsWith('map') ? MapInput : ValueInput)
+  const inputOf = ({ type, input }: Field) => inputs[input ?? type] ?? ValueInput
   const leads = (field: Field): boolean => !!field.one_of && field === active.find((one) => one.one_of === field.one_of)
 
   function placeOf(field: Field): Place {
@@ -48,9 +64,10 @@
     {#each shown as field (leads(field) ? field.one_of : field.name)}
       {@const alternatives = leads(field) ? alternativesOf(field, fields, draft) : []}
       {@const Input = inputOf(field)}
+      {@const implied = alternatives.length > 1 && field.type === 'boolean'}
       {#if alternatives.length > 1}
         <div class="choice">
-          <Labeled label={field.one_of ?? ''}>
+          <Labeled label={field.one_of ?? ''} {...implied ? { hint: helpOf(field), error: place.errors[pathOf(field)] } : {}}>
             {#snippet children(attributes)}
               <select {...attributes} bind:value={() => field.name, choose}>
                 {#each alternatives as one (one.name)}<option value={one.name}>{labelOf(one)}</option>{/each}
@@ -60,7 +77,11 @@
         </div>
       {/if}
       {#key field.name}
-        <Input {field} value={draft[field.name]} place={placeOf(field)} set={(value) => set(withValue(draft, field.name, value))} />
+        {#if field.input === 'schedule'}
+          <ScheduleInput {draft} {place} {set} />
+        {:else if !implied}
+          <Input {field} value={draft[field.name]} place={placeOf(field)} set={(value) => set(withValue(draft, field.name, value))} />
+        {/if}
       {/key}
     {/each}
   </div>
@@ -79,7 +100,9 @@
   </Fold>
 {/snippet}
 
-{#if place.path}
+{#if onlyFolded}
+  {@render grid(folded)}
+{:else if place.path}
   {@render grid(common)}
   {#each sections as section (section)}{@render fold(section)}{/each}
 {:else}

@@ -47,7 +47,7 @@
     const name = select.value
     select.value = current
     if (name === other) void setTyping(true)
-    else if (name === newSecret) place.newSecret(tenant, pick)
+    else if (name === newSecret) place.newSecret?.(tenant, pick)
     else pick(name)
   }
 

@@ -4,21 +4,23 @@
   import Picker from './Picker.svelte'
   import type { InputProps } from './draft'
   import { display, helpOf, labelOf } from './schema'
-  import { Typed, isMultiline, textOf, unitOf, units } from './value'
+  import { Typed, isMultiline, textOf, unitOf, unitsFor } from './value'
 
-  // The input of any field that is neither a block nor a map.
-  let { field, value, place, set }: InputProps = $props()
+  // The input of any field that is neither a block nor a map. In a table it is compact, without its help.
+  let { field, value, place, set, compact = false }: InputProps & { compact?: boolean } = $props()
 
   const id = $props.id()
   const label = $derived(labelOf(field))
   const error = $derived(place.errors[place.path])
   const locked = $derived(place.editing && !!field.immutable)
-  const hint = $derived(locked ? t.immutable : helpOf(field))
+  const hint = $derived(compact ? undefined : locked ? t.immutable : helpOf(field))
   const text = $derived(textOf(field, value))
   const unit = $derived(unitOf(field, value))
   const multiline = $derived(isMultiline(field, value))
+  const rows = $derived(compact ? text.split('\n').length : field.list ? 2 : 5)
   const zones = $derived(field.name === 'time_zone' ? Intl.supportedValuesOf('timeZone') : undefined)
   const placeholder = $derived.by(() => {
+    if (compact) return undefined
     if (field.list) return multiline ? t.lines : t.commas
     return field.type === 'command' ? t.command : undefined
   })
@@ -65,13 +67,13 @@
         {:else if field.enum || field.refers || field.suggested}
           <Picker {field} {value} {place} {set} {attributes} />
         {:else if multiline}
-          <textarea {...plain} class:sensitive={field.sensitive} rows={field.list ? 2 : 5} bind:value={() => text, setText}></textarea>
+          <textarea {...plain} class:sensitive={field.sensitive} {rows} bind:value={() => text, setText}></textarea>
         {:else if unit}
           <div class="amount">
             <input {...plain} inputmode="decimal" autocomplete="off" bind:value={() => text, setText} />
             <!-- A unit in the text, as in 90m, takes precedence. -->
             <select aria-label={t.unitOf(label)} hidden={/\d\s*[a-z]/i.test(text)} bind:value={() => unit, setUnit}>
-              {#each units[field.type] ?? [] as [name, factor] (name)}<option value={factor}>{name}</option>{/each}
+              {#each unitsFor(field, unit) as [name, factor] (name)}<option value={factor}>{name}</option>{/each}
             </select>
           </div>
         {:else if field.type === 'time'}
@@ -99,7 +101,7 @@
     cursor: pointer;
   }
   .amount select {
-    flex: 0 0 7.5em;
+    flex: 0 0 min(7.5em, 62%);
   }
   input[readonly] {
     color: var(--text-soft);

@@ -9,7 +9,9 @@ const chosen = Symbol('the field that the user chose in each one_of group')
 export type Draft = Body & { [original]?: Body; [chosen]?: Record<string, string> }
 
 export function withValue(draft: Draft, name: string, value: unknown): Draft {
-  return { ...draft, [original]: draft[original] ?? draft, [name]: value }
+  const edited: Draft = { ...draft, [original]: draft[original] ?? draft, [name]: value }
+  if (name === 'vm_names') delete edited.vm_ids // they belong to the former names
+  return edited
 }
 
 /** withChoice selects one field of a one_of group. The others keep their input, but are not sent. */
@@ -71,11 +73,12 @@ export interface Result {
   errors: Record<string, string>
   missing: string[] // paths of empty required fields
   paths: string[] // of all active fields
+  unchosen: Record<string, string> // for each field of a one_of group whose choice is empty, the path of that choice
 }
 
 /** resultOf converts a draft. Values that are not among the fields pass through unchanged. */
 export function resultOf(fields: readonly Field[], draft: Draft): Result {
-  const result: Result = { body: {}, errors: {}, missing: [], paths: [] }
+  const result: Result = { body: {}, errors: {}, missing: [], paths: [], unchosen: {} }
 
   function block(fields: readonly Field[], draft: Draft, prefix: string): Body {
     const body = { ...draft }
@@ -83,6 +86,8 @@ export function resultOf(fields: readonly Field[], draft: Draft): Result {
       const input = draft[field.name]
       if (isActive(field, fields, draft)) body[field.name] = convert(field, input, prefix + field.name)
       else if (input !== '') delete body[field.name] // the API returns some texts even when they are empty
+      if (!field.one_of || !isActive(field, fields, draft) || isSet(body[field.name])) continue
+      for (const other of alternativesOf(field, fields, draft)) result.unchosen[prefix + other.name] = prefix + field.name
     }
     return Object.fromEntries(Object.entries(body).filter(([, value]) => value !== undefined))
   }
@@ -118,7 +123,7 @@ export interface Place {
   editing: boolean
   reveal: boolean // folds that hold a value start open
   errors: Record<string, string> // by path
-  newSecret: (tenant: string, picked: (name: string) => void) => void
+  newSecret?: (tenant: string, picked: (name: string) => void) => void
 }
 
 export interface InputProps {

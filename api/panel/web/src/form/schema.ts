@@ -7,7 +7,11 @@ import type { Kind } from './href'
 import { textOf } from './value'
 
 export type Schema = Objects['KindSchema']
-export type Field = Objects['FieldSchema']
+
+export interface Field extends Omit<Objects['FieldSchema'], 'fields'> {
+  fields?: Field[] | null
+  input?: 'bridge' | 'metric' | 'schedule' | 'share' | 'vms' | 'none' // replaces that of its type; none: a sibling's input sets it
+}
 
 /** Stored is what the objects of all kinds have. */
 export interface Stored {

@@ -29,6 +29,11 @@ export const units: Record<string, [string, number][]> = {
   duration: [[t.units.ms, second / 1000], [t.units.s, second], [t.units.m, 60 * second], [t.units.h, hour], [t.units.d, 24 * hour]],
 }
 
+/** unitsFor lists the units to choose from. Bytes and milliseconds appear only where they are in use or plausible. */
+export function unitsFor(field: Field, current: number): [string, number][] {
+  return (units[field.type] ?? []).filter(([, factor], i) => i > 0 || factor === current || field.name.includes('downtime'))
+}
+
 /** unitOf is the factor of the unit in which a size or a duration is shown: the largest one that is exact. */
 export function unitOf(field: Field, value: unknown): number | undefined {
   const factors = units[field.type]?.map(([, factor]) => factor)

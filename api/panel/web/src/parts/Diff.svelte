@@ -5,11 +5,12 @@
   import { wordsOf } from './fields'
 
   let { before, after }: { before: unknown; after: unknown } = $props()
-  const fields = $derived(diff(before, after))
+  const fields = $derived(diff(before, after).filter(({ field }) => !/(^|\.)vm_ids\b/.test(field))) // the names say the same
   const sensitive = /^cloud_init\.(user_data|.*\.password_hash)$/
 
   function textOf(field: string, value: unknown): string {
     if (sensitive.test(field)) return t.hidden
+    if (field === 'ha') return t.ha[String(value)] ?? String(value)
     if (typeof value === 'boolean') return value ? t.yes : t.no
     if (typeof value === 'object') return JSON.stringify(value)
     return valueText(field, value)

@@ -1,6 +1,8 @@
 <script lang="ts">
+  import { plain } from '$/act/wording'
   import type { Problem } from '$/api/client'
   import t from '$/texts/en/parts'
+  import Amount from './Amount.svelte'
   import Field from './Field.svelte'
   import { type Draft, type Input, ownerOf } from './form'
 
@@ -17,9 +19,17 @@
 
   const id = $props.id()
 
+  const labels = $derived(Object.fromEntries(inputs.flatMap(({ field, label }) => namesOf(field).map((name) => [name, `“${label}”`]))))
+
+  /** namesOf returns how errors call a field: as in JSON, and as in HCL. */
+  function namesOf(field: string): string[] {
+    const name = field.replace(/.*\./, '')
+    return [name, name.replace(/_(bytes|ns)$/, '')]
+  }
+
   function wrong(input: Input): string | undefined {
     const found = Object.entries(problem?.fields ?? {}).find(([name]) => ownerOf(name, [within + input.field]))
-    return errors[input.field] ?? found?.[1]
+    return errors[input.field] ?? (found && plain(found[1], labels))
   }
 
   function toggle(field: string, value: string): void {
@@ -55,6 +65,16 @@
           <textarea {...attributes} rows="4" required={input.required} spellcheck="false" bind:value={draft[input.field]}></textarea>
         {:else if input.type === 'secret'}
           <textarea {...attributes} class="secret" rows="4" required={input.required} autocomplete="off" spellcheck="false" bind:value={draft[input.field]}></textarea>
+        {:else if input.type === 'size' || input.units}
+          <Amount
+            label={input.label}
+            attributes={{ ...attributes, required: input.required }}
+            units={input.units}
+            unit={input.units?.[0]}
+            bind:value={() => String(draft[input.field] ?? ''), (text) => (draft[input.field] = text)}
+          />
+        {:else if input.type === 'time'}
+          <input {...attributes} type="time" required={input.required} bind:value={draft[input.field]} />
         {:else if input.type === 'moment'}
           <input {...attributes} type="datetime-local" bind:value={draft[input.field]} />
         {:else if input.type === 'password'}

@@ -1,4 +1,6 @@
 <script lang="ts">
+  import Sentence from '$/act/Sentence.svelte'
+  import { plainError } from '$/act/wording'
   import type { Problem } from '$/api/client'
   import t from '$/texts/en/parts'
   import Button from './Button.svelte'
@@ -11,8 +13,8 @@
 
 <div class="problem" role="alert">
   <strong>{t.problem[directoryIsDown ? 'directory' : problem.code] ?? t.problem.title}</strong>
-  <p>{problem.message}</p>
-  {#if problem.body.next && !problem.message.includes(problem.body.next)}<p class="soft">{problem.body.next}</p>{/if}
+  {#each plainError(problem.message, Object.keys(problem.fields)) as text, i (i)}<p><Sentence {text} /></p>{/each}
+  {#if problem.body.next && !problem.message.includes(problem.body.next)}<p class="soft"><Sentence text={problem.body.next} /></p>{/if}
   <footer>
     {#if retry}<Button onclick={retry}>{t.retry}</Button>{/if}
     {#if problem.body.request_id}

@@ -1,31 +1,62 @@
 <script lang="ts">
   import type { Snippet } from 'svelte'
+  import Sentence, { type Fixes } from '$/act/Sentence.svelte'
   import t from '$/texts/en/parts'
-  import Card from './Card.svelte'
+  import Icon from './Icon.svelte'
 
-  let { warnings, more }: { warnings: string[]; more?: Snippet } = $props()
+  interface Props {
+    warnings: string[]
+    planned?: boolean // they are about a change that is not made yet, so none is folded
+    fixes?: Fixes
+    more?: Snippet
+  }
+  let { warnings, planned = false, fixes, more }: Props = $props()
 
-  const shownMax = 2 // more would push the page off a phone's screen
+  const shownMax = $derived(planned ? Infinity : 2) // more would push the page off a phone's screen
 </script>
 
+{#snippet list(texts: string[])}
+  <ul>
+    {#each texts as text, i (i)}<li><span><Icon name="warn" /></span><p><Sentence {text} {fixes} /></p></li>{/each}
+  </ul>
+{/snippet}
+
 {#if warnings.length}
-  <Card title={t.warnings} {more}>
-    {#each warnings.slice(0, shownMax) as warning, i (i)}<p>{warning}</p>{/each}
+  <div class="warnings" role="group" aria-label={t.warnings}>
+    {@render list(warnings.slice(0, shownMax))}
     {#if warnings.length > shownMax}
       <details>
         <summary>{t.moreWarnings(warnings.length - shownMax)}</summary>
-        {#each warnings.slice(shownMax) as warning, i (i)}<p>{warning}</p>{/each}
+        {@render list(warnings.slice(shownMax))}
       </details>
     {/if}
-  </Card>
+    {#if more}<div>{@render more()}</div>{/if}
+  </div>
 {/if}
 
 <style>
-  p {
+  .warnings,
+  ul {
+    display: grid;
+    gap: var(--space-2);
+  }
+  .warnings {
+    padding: var(--space-3);
+    border-left: 3px solid var(--warn);
+    border-radius: var(--radius);
+    background: var(--warn-soft);
     overflow-wrap: anywhere;
   }
-  p + p,
-  details {
-    margin-top: var(--space-2);
+  li {
+    display: flex;
+    gap: var(--space-2);
+  }
+  span {
+    padding-top: 2px;
+    color: var(--warn);
+  }
+  summary {
+    line-height: 24px;
+    cursor: pointer;
   }
 </style>

@@ -7,7 +7,10 @@ export interface Input {
   label: string
   hint?: string
   /** some: several of the options; secret: lines that are taken as they are; list: names or networks with spaces or commas; phrases: with commas only; span: a time such as 90d. */
-  type?: 'text' | 'long' | 'password' | 'secret' | 'number' | 'size' | 'span' | 'list' | 'phrases' | 'labels' | 'moment' | 'check' | 'choice' | 'some'
+  type?:
+    | 'text' | 'long' | 'password' | 'secret' | 'number' | 'size' | 'span' | 'list' | 'phrases' | 'labels'
+    | 'moment' | 'time' | 'check' | 'choice' | 'some'
+  units?: readonly string[] // to choose from, smallest first; a size has them by default
   options?: readonly { value: string; label?: string }[]
   suggest?: readonly string[]
   required?: boolean

@@ -78,8 +78,8 @@
     <SchemaForm
       kind="backup_policy"
       {tenant}
-      preset={{ name: 'daily', all_vms: true, every_ns: 86_400e9, keep_daily: 7, keep_weekly: 4 }}
-      only={['name', 'store', 'all_vms', 'vms', 'every_ns', 'keep_daily', 'keep_weekly']}
+      preset={{ name: 'daily', all_vms: true, keep_daily: 7, keep_weekly: 4 }}
+      only={['name', 'store', 'all_vms', 'cron', 'keep_daily', 'keep_weekly']}
       extra={byName ? {} : { store: saved.store }}
       verb={t.policy.create}
       done={({ name }) => (saved.policy = String(name))}

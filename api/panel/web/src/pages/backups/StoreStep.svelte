@@ -3,7 +3,9 @@
   import Select from '$/flow/Select.svelte'
   import { Work } from '$/flow/flow.svelte'
   import SchemaForm from '$/form/SchemaForm.svelte'
+  import type { Overrides } from '$/form/tailor'
   import { follow } from '$/live/store.svelte'
+  import Mounts from '$/pages/storage/Mounts.svelte'
   import Button from '$/parts/Button.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import State from '$/parts/State.svelte'
@@ -29,12 +31,30 @@
   let preset = $state.raw<Body>({ name: 'backups' })
   const fields: Record<string, string[]> = {
     directory: ['name', 'url', 'node'],
-    nfs: ['name', 'nfs', 'node'],
-    smb: ['name', 'smb', 'credential', 'node'],
+    nfs: ['name', 'nfs'],
+    smb: ['name', 'smb', 'credential'],
     s3: ['name', 'url', 'credential', 'region', 'lock_ns'],
   }
   const about: Record<string, string> = { directory: t.aboutDirectory, nfs: t.aboutNFS, smb: t.aboutSMB, s3: t.aboutS3 }
   const only = $derived(fields[type])
+  const foreign: Record<string, string[]> = {
+    directory: ['nfs', 'smb', 'mount_options', 'credential', 'prune_credential', 'region', 'lock_ns'],
+    nfs: ['smb', 'credential', 'prune_credential', 'region', 'lock_ns'],
+    smb: ['nfs', 'prune_credential', 'region', 'lock_ns'],
+    s3: ['nfs', 'smb', 'mount_options'],
+  }
+  const required = { required: true }
+  const overrides: Record<string, Overrides> = {
+    directory: { url: { ...required, ...t.fields.path } },
+    nfs: { nfs: required, url: t.fields.mountPoint },
+    smb: { smb: required, url: t.fields.mountPoint, credential: { ...required, ...t.fields.login } },
+    s3: { url: { ...required, ...t.fields.bucket }, credential: t.fields.accessKey },
+  }
+
+  function setType(next: string): void {
+    type = next
+    preset = { name: preset.name } // the settings of a store that failed do not fit another type
+  }
 
   /** A store of this flow that never opened holds nothing, so it is deleted and created again. */
   async function recreate(failed: Objects['BackupStore']): Promise<void> {
@@ -47,8 +67,10 @@
 </script>
 
 {#if store}
+  {@const source = store.nfs ?? store.smb}
   <p role="status">{store.name}: <State {...look(verdict?.state ?? 'opening')} /></p>
   {#if verdict?.error}<ProblemView problem={new Problem({ code: 'failed', message: verdict.error })} />{/if}
+  {#if source}<Mounts path="/v1/backup_stores/{store.name}" {source} />{/if}
   {#if work.problem}<ProblemView problem={work.problem} />{/if}
   <div class="flow-buttons">
     {#if verdict?.error && disposable}
@@ -57,14 +79,15 @@
     <Button href="/backup-stores/{store.name}">{t.open}</Button>
   </div>
 {:else}
-  <div class="flow-fields"><Select label={t.type} options={t.types} bind:value={type} /></div>
+  <div class="flow-fields"><Select label={t.type} options={t.types} bind:value={() => type, setType} /></div>
   <p class="soft">{about[type]} {t.usesKey(publicKey.slice(0, 12))}</p>
   {#key type}
     <SchemaForm
       kind="backup_store"
       {preset}
       {only}
-      omit={['retired_keys']}
+      omit={['retired_keys', ...(foreign[type] ?? [])]}
+      overrides={overrides[type]}
       extra={{ recovery_keys: [publicKey] }}
       verb={t.create}
       done={({ name }) => created(String(name))}

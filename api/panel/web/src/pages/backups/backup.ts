@@ -1,10 +1,12 @@
 import { type Chosen, act, toast } from '../../act/act.svelte'
 import { tenantFlag } from '../../act/flags'
 import { type Objects, Problem, api, data, problemOf } from '../../api/client'
+import { cronText } from '../../form/schedule'
 import { duration, moment } from '../../format'
 import type { Tone } from '../../parts/tone'
 import { route } from '../../route.svelte'
 import t from '../../texts/en/backups'
+import inputs from '../../texts/en/inputs'
 
 export type Backup = Objects['Backup']
 export type Policy = Objects['BackupPolicy']
@@ -47,10 +49,12 @@ export function backupsOf(vm: Objects['VM'], ids: string[], all: Backup[]): Back
 }
 
 export function scheduleOf(policy: Policy): string {
-  return policy.disabled ? t.disabled : [policy.cron ?? t.every(span(policy.every_ns)), policy.window, policy.time_zone].filter(Boolean).join(', ')
+  const times = policy.cron ? cronText(policy.cron) : t.every(span(policy.every_ns))
+  return policy.disabled ? t.disabled : [times, policy.window, policy.time_zone].filter(Boolean).join(', ')
 }
 
 export function selectionOf(policy: Policy): string {
+  if (policy.vm_ids) return policy.vm_names?.join(', ') ?? inputs.vms.deleted
   return policy.all_vms ? t.allVMs : Object.entries(policy.vms ?? {}).map(([key, value]) => `${key}=${value}`).join(', ')
 }
 

@@ -10,6 +10,7 @@
   import { actorOf } from '$/parts/actor'
   import { can } from '$/session/can.svelte'
   import t from '$/texts/en/cluster'
+  import plans from '$/texts/en/plans'
   import { joinCommand } from '../nodes/node'
 
   const tokens = follow('join_token')
@@ -29,6 +30,7 @@
       about: t.tokenAbout,
       verb: t.token,
       done: t.tokenMade,
+      effect: plans.invitation,
       choices: [{ name: 'witness', label: t.tokenWitness, hint: t.tokenWitnessHint }],
       steps: [{ name: t.token, change: (chosen) => ({ method: 'POST', path: '/v1/join_tokens', body: { witness: chosen.witness === true } }) }],
       command: (_, chosen) => ['node', 'token', ...(chosen.witness ? ['--witness'] : [])],

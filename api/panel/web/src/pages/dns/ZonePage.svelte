@@ -15,9 +15,12 @@
   import Rows, { type Cell } from '$/parts/Rows.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/dns'
+  import inputs from '$/texts/en/inputs'
   import objects from '$/texts/en/objects'
   import Records from './Records.svelte'
+  import RecordsForm from './RecordsForm.svelte'
   import Signing from './Signing.svelte'
+  import { rowsMax } from './records'
   import { deleteZone, refreshEvery } from './zone'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
@@ -26,6 +29,7 @@
   const allRecords = follow('dns_record')
   const zone = $derived(zones.get(`${tenant}/${name}`))
   const records = $derived(allRecords.items.filter((record) => record.tenant === tenant && record.zone === name))
+  const uneditable = $derived(records.length > rowsMax || refusal('update', 'dns_record', tenant))
 
   let round = $state(0)
   const status = polled<Objects['DNSStatus']>(() => zone && `/v1/dns/status?tenant=${tenant}&zone=${name}`, () => round)
@@ -58,7 +62,7 @@
   {tenant}
   {tab}
   above={{ title: t.zones, href: '/networks/dns' }}
-  tabs={[{ id: 'records', title: t.records }]}
+  tabs={[{ id: 'records', title: t.records }, ...(uneditable ? [] : [{ id: 'edit-records', title: inputs.records.edit }])]}
   object={zone}
   list={zones}
   fill={tab === 'records'}
@@ -73,7 +77,13 @@
     </Button>
   {/snippet}
   {#snippet children(zone)}
-    {#if tab === 'records'}
+    {#if tab === 'edit-records' && !uneditable}
+      {#if allRecords.loaded && !allRecords.problem}
+        <WithSchema kind="dns_record">{#snippet children(schema)}<RecordsForm {zone} {records} {schema} />{/snippet}</WithSchema>
+      {:else}
+        <Missing loaded={false} problem={allRecords.problem} />
+      {/if}
+    {:else if tab === 'records'}
       <Records {zone} {records} {serial} />
     {:else}
       <ObjectStatus kind="dns_zone" object={zone} />

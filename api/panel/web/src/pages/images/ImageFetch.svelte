@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { untrack } from 'svelte'
   import PlannedForm from '$/act/PlannedForm.svelte'
   import { flags, tenantFlag } from '$/act/flags'
   import Card from '$/parts/Card.svelte'
@@ -9,14 +10,15 @@
   import t from '$/texts/en/images'
   import VMFileNotice from './VMFileNotice.svelte'
   import { formatInput } from './image'
+  import { imageName } from './name'
   import { isVMFile } from './vmfile'
 
   const tenant = $derived(session.tenant)
 
   const inputs: Input[] = [
+    { field: 'url', label: t.url, hint: t.form.urlHint, required: true },
     { field: 'name', label: t.name, required: true },
     formatInput,
-    { field: 'url', label: t.url, hint: t.form.urlHint, required: true },
     { field: 'checksum', label: t.source, hint: t.form.checksumHint, required: true },
     { field: 'size_bytes', label: t.size, hint: t.form.sizeHint, type: 'size' },
     { field: 'description', label: t.description },
@@ -24,6 +26,15 @@
   ]
 
   let draft = $state(draftOf(inputs))
+
+  // The name follows the URL until the user changes it.
+  let proposed = ''
+  $effect(() => {
+    const next = imageName(String(draft.url).replace(/[?#].*/, '').replace(/.*\//, ''))
+    if (untrack(() => draft.name) === proposed) draft.name = next
+    proposed = next
+  })
+
   const { body, errors } = $derived(bodyOf(inputs, draft))
   const wholeVM = $derived(isVMFile(String(body.url ?? '').replace(/[?#].*/, '')) && body.format !== 'raw')
   const ready = $derived(!wholeVM && !Object.keys(errors).length && inputs.every(({ required, field }) => !required || body[field]))

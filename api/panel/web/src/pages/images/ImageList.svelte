@@ -14,7 +14,7 @@
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/images'
   import { addFromCatalog, deleteImages, fetchOf, makeOfVM, placesOf, stateOf } from './image'
-  import type { CatalogEntry } from './media'
+  import { type CatalogEntry, isFeed } from './media'
 
   const images = follow('image')
   const replicas = follow('replica')
@@ -33,7 +33,7 @@
   }
   const rows = $derived(
     images.items
-      .filter((image) => !settings.tenant || image.tenant === settings.tenant)
+      .filter((image) => !isFeed(image) && (!settings.tenant || image.tenant === settings.tenant))
       .map((image): Row => {
         const places = placesOf(image, files)
         return { image, state: stateOf(image, places, fetchOf(image, tasks.items)), size: image.size_bytes || places[0]?.file_bytes }

@@ -18,6 +18,7 @@
   import ImageProgress from './ImageProgress.svelte'
   import VMFileNotice from './VMFileNotice.svelte'
   import { formatInput } from './image'
+  import { imageName } from './name'
   import { checksumOf } from './sha256'
   import { uploadNew, uploads } from './upload.svelte'
   import { isVMFile } from './vmfile'
@@ -43,6 +44,7 @@
   async function choose(event: Event & { currentTarget: HTMLInputElement }): Promise<void> {
     const chosen = event.currentTarget.files?.[0]
     const outdated = (): boolean => left || file !== chosen
+    if (!draft.name || draft.name === imageName(file?.name ?? '')) draft.name = imageName(chosen?.name ?? '')
     file = chosen
     sha256 = ''
     share = 0

@@ -38,3 +38,8 @@ export function preselected(offers: readonly Offer[], medium: Medium): string {
   const usable = offers.filter((offer) => offer.ready && !offer.imported && offer.medium === medium)
   return usable.sort((a, b) => Number(b.origin === 'own') - Number(a.origin === 'own') || b.created - a.created)[0]?.name ?? ''
 }
+
+/** isFeed reports whether an image only stores the vulnerability feed. */
+export function isFeed({ tenant, name, labels }: Objects['Image']): boolean {
+  return tenant === 'default' && name.startsWith('vuln-feed-') && labels?.['vuln-feed'] === 'true'
+}

@@ -4,7 +4,7 @@ import { inRegion } from '../../api/region'
 import { polled } from '../../live/polled.svelte'
 import { follow } from '../../live/store.svelte'
 import { fetchOf, placesOf, stateOf } from './image'
-import { type CatalogEntry, type Medium, type Offer, headBytes, mediumOf, visible } from './media'
+import { type CatalogEntry, type Medium, type Offer, headBytes, isFeed, mediumOf, visible } from './media'
 
 type Image = Objects['Image']
 
@@ -33,7 +33,7 @@ export function offersOf(tenant: () => string): { readonly all: Offer[]; readonl
   const builtIn = polled<{ items?: CatalogEntry[] }>(() => `/v1/image-catalog?tenant=${tenant()}`)
   const catalog = $derived(builtIn.now?.items ?? [])
   const files = $derived(replicas.items.filter((replica) => replica.kind === 'image'))
-  const usable = $derived([...images.items.filter((image) => image.tenant === tenant()), ...(shared.now?.items ?? [])])
+  const usable = $derived([...images.items.filter((image) => image.tenant === tenant() && !isFeed(image)), ...(shared.now?.items ?? [])])
   const isListed = (image: Image): boolean => !!images.get(`${image.tenant}/${image.name}`)
   const isReady = (image: Image): boolean => placesOf(image, files).some((file) => file.state === 'ready')
   const raw = $derived(usable.filter((image) => image.format === 'raw' && (!isListed(image) || isReady(image))).slice(0, inspectedMax))

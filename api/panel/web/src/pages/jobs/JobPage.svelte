@@ -15,7 +15,7 @@
   import JobRun from './JobRun.svelte'
   import Timeline from './Timeline.svelte'
   import { followConditions } from '$/live/conditions.svelte'
-  import { type Job, hasActiveRuns, isActive, look, perform, scheduleOf, spanOf, stateOf, workOf } from './job'
+  import { type Job, hasActiveRuns, isActive, look, perform, scheduleOf, spanOf, stateOf, vmsOf, workOf } from './job'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
@@ -86,6 +86,7 @@
           { name: t.schedule, value: scheduleOf(job) },
           { name: t.next, value: status?.next?.slice(0, 3).map(moment).join(' · '), hidden: !status?.next?.length },
           { name: t.work, value: workOf(job) },
+          { name: t.vms, value: vmsOf(job), hidden: !vmsOf(job) },
           { name: t.owner, value: record?.owner },
           { name: t.successRate, value: s && percent(s.success_rate, 1), hidden: !s?.samples },
           { name: t.duration, value: s && both(s.duration_p50_ns, s.duration_p95_ns), hidden: !s?.samples },

@@ -1,9 +1,11 @@
 import { type Step, act } from '../../act/act.svelte'
 import { tenantFlag } from '../../act/flags'
 import type { Objects } from '../../api/client'
+import { cronText } from '../../form/schedule'
 import { duration, moment, shell } from '../../format'
 import type { Tone } from '../../parts/tone'
 import { route } from '../../route.svelte'
+import inputs from '../../texts/en/inputs'
 import t from '../../texts/en/jobs'
 
 export type Job = Objects['Job']
@@ -35,7 +37,7 @@ export function stateOf(job: Job, state: Objects['JobState'] | undefined, proble
 }
 
 export function scheduleOf(job: Job): string {
-  if (job.cron) return `${job.cron} ${job.time_zone ?? 'UTC'}`
+  if (job.cron) return `${cronText(job.cron)} ${job.time_zone ?? 'UTC'}`
   if (job.every_ns) return t.every(duration(job.every_ns / 1e9))
   if (job.at) return moment(job.at)
   return job.requires?.length ? t.afterRequired : t.onRequest
@@ -45,6 +47,12 @@ export function workOf({ host, guest, action }: Job): string {
   const command = (host ?? guest)?.command?.map(shell).join(' ')
   if (action?.plugin) return `${t.action}: ${action.plugin}/${action.verb}`
   return action ? `${t.action}: ${action.verb}` : `${host ? t.onHosts : t.inGuests}: ${command}`
+}
+
+export function vmsOf({ guest, action }: Job): string {
+  const { vms, vm_names, vm_ids } = guest ?? action ?? {}
+  if (vm_ids) return vm_names?.join(', ') ?? inputs.vms.deleted
+  return Object.entries(vms ?? {}).map((pair) => pair.join('=')).join(', ')
 }
 
 export const spanOf = (ms: number): string => (ms < 10_000 ? `${Math.round(ms)} ms` : duration(ms / 1000))

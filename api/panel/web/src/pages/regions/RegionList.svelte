@@ -14,6 +14,7 @@
   import type { Column } from '$/parts/table'
   import type { Tone } from '$/parts/tone'
   import { session } from '$/session/session.svelte'
+  import plans from '$/texts/en/plans'
   import t from '$/texts/en/regions'
 
   type Region = Objects['Region']
@@ -72,6 +73,7 @@
     title: t.invite,
     verb: t.invite,
     done: t.invited,
+    effect: plans.invitation,
     steps: [{ name: t.invite, change: { method: 'POST', path: '/v1/region-invitations', body } }],
     then: ([answer]) => (token = (answer as Objects['Invitation']).token),
   })

@@ -8,6 +8,7 @@
   import State from '$/parts/State.svelte'
   import Table from '$/parts/Table.svelte'
   import type { Column } from '$/parts/table'
+  import inputs from '$/texts/en/inputs'
   import t from '$/texts/en/storage'
   import { poolMenu } from './menu'
   import { storageTabs } from './tabs'
@@ -42,7 +43,10 @@
 {#snippet free({ space }: Row)}{space.nodes.length ? bytes(space.free) : ''}{/snippet}
 
 <Page title={t.title} fill base="/storage" tabs={storageTabs(pools.items.length, volumes.items.length)}>
-  {#snippet actions()}<CreateButton kind="pool" />{/snippet}
+  {#snippet actions()}
+    <CreateButton kind="pool" look="plain" label={inputs.share.addPool} preset={{ driver: 'nfs' }} />
+    <CreateButton kind="pool" />
+  {/snippet}
   {#if pools.problem}<ProblemView problem={pools.problem} retry={() => pools.read()} />{/if}
   <Table name="pools" label={t.pools} {rows} {columns} menu={({ pool }) => poolMenu(pool.name)} loaded={pools.loaded} keyOf={({ pool }) => pool.name} href={({ pool }) => `/pools/${pool.name}`}>
     {#snippet empty()}<p>{t.pool.none}</p><CreateButton kind="pool" look="plain" />{/snippet}

@@ -74,7 +74,7 @@ export function growVolume(volume: Volume, size: number, verb = v.grow): void {
     about: v.growAbout,
     verb,
     done: v.grown,
-    choices: [{ name: 'size_bytes', label: v.newSize, value: sizeOf(size) }],
+    choices: [{ name: 'size_bytes', label: v.newSize, value: sizeOf(size), size: true }],
     steps: [
       {
         name: volume.name,

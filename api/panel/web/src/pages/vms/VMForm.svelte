@@ -1,24 +1,27 @@
 <script lang="ts">
   import { untrack } from 'svelte'
   import PlannedForm from '$/act/PlannedForm.svelte'
+  import type { Fix } from '$/act/Sentence.svelte'
   import { toast } from '$/act/act.svelte'
   import { undo } from '$/act/undo'
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
   import { type Medium, preselected } from '$/pages/images/media'
   import { offersOf } from '$/pages/images/offers.svelte'
+  import Amount from '$/parts/Amount.svelte'
   import Card from '$/parts/Card.svelte'
   import Field from '$/parts/Field.svelte'
   import Inputs from '$/parts/Inputs.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
-  import State from '$/parts/State.svelte'
   import { route } from '$/route.svelte'
   import { session } from '$/session/session.svelte'
   import parts from '$/texts/en/parts'
+  import plans from '$/texts/en/plans'
   import t, { form as f } from '$/texts/en/vms'
   import VMFile from './VMFile.svelte'
   import VMSections from './VMSections.svelte'
   import { type Defaults, type Setup, baseOf, defaultsPath, errorsOf, rebased, setupOf, warningsOf, withSetup } from './draft'
+  import { fixInForm } from './fixes'
   import { edited, general, sectionsOf, startOf, userData, withoutHidden } from './settings'
 
   const tenants = follow('tenant')
@@ -73,6 +76,13 @@
   const waits = $derived(loaded ? Object.values({ ...errors, ...made.errors })[0] : parts.loading)
   const ready = $derived(loaded && !!name && !waits)
 
+  const warnings = $derived(loaded ? warningsOf(vm).filter((text) => !ready || text !== f.noNetwork) : []) // the plan has that one too
+
+  function fixes(words: string[]): Fix | undefined {
+    if (words[1] !== 'nic') return fixInForm(name, draft, words)
+    return { label: plans.fixes.network, run: () => document.querySelector<HTMLElement>('select[name=network]')?.focus() }
+  }
+
   function done(index: number): void {
     const created = { kind: 'vm', name, tenant, index }
     toast(f.created(name), { undo: () => undo([created]) })
@@ -83,7 +93,7 @@
 {#snippet choice(field: 'pool' | 'network' | 'firewall', names: string[])}
   <Field label={f[field]}>
     {#snippet children(attributes)}
-      <select {...attributes} value={setup[field]} onchange={(event) => (picked[field] = event.currentTarget.value)}>
+      <select {...attributes} name={field} value={setup[field]} onchange={(event) => (picked[field] = event.currentTarget.value)}>
         {#if field !== 'pool'}<option value="">{f.none}</option>{/if}
         {#each names as one (one)}<option>{one}</option>{/each}
       </select>
@@ -114,6 +124,8 @@
   {ready}
   {waits}
   fields={['name', ...inputs.map(({ field }) => field)]}
+  {warnings}
+  {fixes}
   verb={f.create}
   {done}
 >
@@ -150,7 +162,9 @@
           {#if draft.os === 'windows'}{@render media('drivers', 'iso', f.driversHint)}{/if}
         {/if}
         <Field label={f.diskSize} hint={f.diskSizeHints[setup.source]} error={errors.diskSize}>
-          {#snippet children(attributes)}<input {...attributes} bind:value={() => setup.diskSize, (value) => (picked.diskSize = value)} />{/snippet}
+          {#snippet children(attributes)}
+            <Amount label={f.diskSize} {attributes} bind:value={() => setup.diskSize, (value) => (picked.diskSize = value)} />
+          {/snippet}
         </Field>
         {#if pools.items.length && vm.disks}{@render choice('pool', [...new Set([...pools.items.map((pool) => pool.name), setup.pool])])}{/if}
         {@render choice('network', namesOf(networks.items))}
@@ -177,11 +191,7 @@
     <VMSections defaultHypervisor={defaults.default_hypervisor} {sections} bind:draft errors={made.errors} {problem} />
   {/snippet}
   {#snippet side()}
-    {@const warnings = loaded ? warningsOf(vm) : []}
     {#if answer.problem}<ProblemView problem={answer.problem} />{/if}
-    {#if warnings.length}
-      <Card title={f.unreachable}>{#each warnings as text (text)}<p><State tone="warn" {text} long /></p>{/each}</Card>
-    {/if}
     <VMFile vm={ready ? vm : undefined} {tenant} />
   {/snippet}
 </PlannedForm>

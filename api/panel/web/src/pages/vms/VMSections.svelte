@@ -3,6 +3,7 @@
   import Inputs from '$/parts/Inputs.svelte'
   import type { Draft } from '$/parts/form'
   import Advanced from './Advanced.svelte'
+  import SnapshotSchedule from './SnapshotSchedule.svelte'
   import { withLimits } from './hypervisor'
   import type { Section } from './settings'
 
@@ -19,6 +20,10 @@
 
 {#each sections as { title, inputs } (title)}
   <Advanced {title} wrong={inputs.some(({ field }) => errors[field] ?? problem?.fields[field])}>
-    <div class="fields"><Inputs inputs={withLimits(inputs, hypervisor)} bind:draft {errors} {problem} /></div>
+    {#if inputs[0]?.field.startsWith('snapshots.')}
+      <SnapshotSchedule {inputs} bind:draft {errors} {problem} />
+    {:else}
+      <div class="fields"><Inputs inputs={withLimits(inputs, hypervisor)} bind:draft {errors} {problem} /></div>
+    {/if}
   </Advanced>
 {/each}

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { untrack } from 'svelte'
   import PlannedForm from '$/act/PlannedForm.svelte'
+  import type { Fix } from '$/act/Sentence.svelte'
   import { toast } from '$/act/act.svelte'
   import { undo } from '$/act/undo'
   import type { Objects, Problem } from '$/api/client'
@@ -15,10 +16,13 @@
   import { route } from '$/route.svelte'
   import form from '$/texts/en/form'
   import objects from '$/texts/en/objects'
+  import plans from '$/texts/en/plans'
   import { form as f, settings as s } from '$/texts/en/vms'
   import Advanced from './Advanced.svelte'
   import VMFile from './VMFile.svelte'
   import VMSections from './VMSections.svelte'
+  import { restartVMs } from './actions'
+  import { fixInForm } from './fixes'
   import { hrefOf } from './guest'
   import * as settings from './settings'
 
@@ -56,9 +60,23 @@
     order = order.includes(id) ? order.filter((other) => other !== id) : [...order, id]
   }
 
+  let planned = $state<{ save: () => void }>()
+  let restartWith: Objects['VM'] | undefined // the values that "Save and restart" submitted
+
+  function saveAndRestart(): void {
+    restartWith = vm
+    planned?.save()
+  }
+
+  function fixes(words: string[]): Fix | undefined {
+    const restarts = words.slice(0, 3).join(' ') === `vm restart ${name}`
+    return restarts ? { label: plans.fixes.restart, run: saveAndRestart } : fixInForm(name, draft, words)
+  }
+
   function done(index: number): void {
     toast(f.saved(name), { undo: () => undo([{ kind: 'vm', name, tenant, index }]) })
     route.go(hrefOf(before))
+    if (restartWith === vm) restartVMs([before])
   }
 </script>
 
@@ -79,6 +97,8 @@
   change={{ method: 'PUT', path: `/v1/vms/${name}`, query: { tenant }, body: vm, ifMatch: `"${base.modified}"` }}
   ready={!waits}
   {waits}
+  {fixes}
+  bind:this={planned}
   bind:busy
   fields={inputs.map(({ field }) => field)}
   verb={f.save}

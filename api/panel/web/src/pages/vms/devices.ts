@@ -49,7 +49,7 @@ export function addDisk(vm: VM, pools: string[], free: string[]): void {
       choices: [
         { name: 'name', label: t.name, value: nextName(vm.disks ?? []) },
         ...(free.length ? [{ name: 'volume', label: t.volume, value: '', options: [{ value: '', label: t.newVolume }, ...options(free)] }] : []),
-        { name: 'size', label: t.size, value: '10 GiB', hint: t.sizeHint },
+        { name: 'size', label: t.size, value: '10 GiB', size: true, hint: t.sizeHint },
         { name: 'pool', label: t.pool, value: pools.includes('local') ? 'local' : (pools[0] ?? ''), options: options(pools) },
       ],
     },

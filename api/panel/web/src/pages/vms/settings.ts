@@ -81,8 +81,8 @@ export const disk = [
   input('serial'),
   input('read_iops_max', 'number'),
   input('write_iops_max', 'number'),
-  input('read_bytes_per_second_max', 'size'),
-  input('write_bytes_per_second_max', 'size'),
+  input('read_bytes_per_second_max', 'size', { units: ['MiB', 'GiB'] }),
+  input('write_bytes_per_second_max', 'size', { units: ['MiB', 'GiB'] }),
   input('read_only', 'check'),
   input('exclude_from_backup', 'check', { hint: undefined }),
 ]

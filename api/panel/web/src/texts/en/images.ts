@@ -58,7 +58,7 @@ export default {
   form: {
     file: 'File',
     fileHint: 'A disk (qcow2, raw, vmdk, vhdx or vdi, also compressed with xz, gzip, zstd or bzip2), an ISO, a kernel or an initrd.',
-    formatHint: 'Detecting, unpacking and converting need cluster version 2.',
+    formatHint: 'Compressed files are unpacked, and other disk formats are converted.',
     detect: 'Detect, unpack and convert',
     raw: 'raw: store the file unchanged',
     publishedHint: 'Optional: SHA-256 or SHA-512 of the file as published, or the URL of a checksum file',

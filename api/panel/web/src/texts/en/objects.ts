@@ -18,7 +18,7 @@ export default {
   advanced: 'Advanced',
   more: 'More options',
   set: (n: number) => `${n} set`,
-  hcl: 'Show as HCL',
+  hcl: 'Show as a configuration file (HCL)',
   hclHint: 'Save this in a file, and run debvisor apply -f FILE.',
   required: 'This field is required.',
   correct: 'Correct the marked fields first.',

@@ -241,8 +241,7 @@ export const form = {
   driversHint: 'Optional second CD-ROM, e.g. virtio-win',
   diskSize: 'Disk size',
   diskSizeHints: { image: 'Default: the size of the image', iso: 'Of the empty disk to install on', none: 'Leave empty for no disk' },
-  unreachable: 'This VM may be unreachable',
-  noNetwork: 'It has no network, so only its console can reach it.',
+  noNetwork: 'This VM has no network, so only its console can reach it.',
   noLogin: 'Cloud images have no password. Add an SSH key or user-data to log in.',
   pool: 'Pool',
   network: 'Network',
@@ -264,8 +263,6 @@ export const form = {
   saved: (name: string) => `Saved ${name}.`,
   plan: 'Planned changes',
   quota: 'Remaining quota',
-  hcl: 'HCL',
-  hclHint: 'To do the same from a file, run debvisor apply -f.',
   left: (left: string, whole: string) => `${left} of ${whole}`,
 }
 

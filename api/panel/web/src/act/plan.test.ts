@@ -1,0 +1,21 @@
+import { expect, it } from 'vitest'
+import type { Objects } from '../api/client'
+import { movesIn, removalsIn, warningsIn } from './plan'
+
+it('lists first, and warns of, the VMs that a drain cannot move', () => {
+  const plan = {
+    index: 1,
+    changes: [{ kind: 'task', key: 't', after: { verb: 'node.drain' } }],
+    placements: [{ vm: 'default/a', decision: { node: 'n2', summary: '' } }],
+    notes: ['vm default/a has local disks', 'vm default/ab cannot be migrated: pinned', 'other'],
+  } as Objects['Plan']
+  const moves = [{ vm: 'default/ab', notes: [] }, { vm: 'default/a', node: 'n2', notes: ['has local disks'] }]
+  expect(movesIn([plan])).toEqual({ moves, notes: ['other'] })
+  expect(warningsIn([plan])).toEqual(['vm default/ab cannot be migrated: pinned'])
+})
+
+it('counts as lost whatever the plan does not move to the trash', () => {
+  const changes = [{ kind: 'vm', key: 'default/a', before: {} }, { kind: 'volume', key: 'default/a', before: {} }]
+  expect(removalsIn([{ index: 1, changes, trashed: ['vm/default/a'] }], changes)).toEqual({ trashed: [changes[0]], gone: [changes[1]] })
+  expect(removalsIn([{ index: 1, changes }], changes).gone).toEqual(changes)
+})

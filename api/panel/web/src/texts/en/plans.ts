@@ -1,0 +1,38 @@
+import { plural } from '../../format'
+
+/** Texts of plans and their warnings. */
+export default {
+  warnings: (n: number) => plural(n, 'warning'),
+  trashed: 'This moves to the trash',
+  trashedHint: 'You can restore it from there until it expires.',
+  moves: { title: 'VM placement', heads: ['VM', 'Target node', 'Notes'], none: 'None' },
+  open: (what: string) => `Open ${what}`,
+  newTab: '(in a new tab)',
+  fixes: { standby: 'Add standby', ha: 'Turn on high availability', restart: 'Save and restart…', network: 'Choose a network' },
+  manualMount: (nodes: string) => `You have to mount the share by hand on ${nodes}. The commands are shown after you save.`,
+  invitation: 'A token is created, and shown once.',
+  firstWords: /^(after|alert|an?|backups?|data|image|its?|job|network|no|nodes?|policy|pool|stopped|the|this|volume|without) /,
+  /** Settings that the server names in the plans and help of other objects. */
+  settings: {
+    floating_ranges: 'floating ranges',
+    forward_ports: 'forward ports',
+    max_loss: 'the maximum loss',
+    max_score: 'a maximum score',
+    memory_max_bytes: 'its maximum memory',
+    shutdown_timeout: 'its shutdown timeout',
+  } as Record<string, string>,
+  /** The server's terms that need an explanation, as patterns and their replacements. */
+  terms: [
+    [/\bha = lease\b/g, 'high availability with watchdog fencing'],
+    [/\bha = storage\b/g, 'high availability with storage fencing'],
+    [/\bgets ha = none\b/g, 'loses high availability'],
+    [/\bplacement\.node\b/g, 'its node setting'],
+    [/\bclass ([AB])\b(?! \()/g, 'class $1 (watchdog fencing)'],
+    [/\bclass C\b(?! \()/g, 'class C (storage fencing)'],
+    [/\bclass D\b(?! \()/g, 'class D (no fencing)'],
+    [/ (?:at|in) epoch \d+/g, ''],
+    [/^invalid value \d+ \(allowed: ([^;]+); a number without a unit means bytes\)/g, 'Enter $1.'],
+    [/: operation \d+: /g, ': '],
+    [/(^| )vm (?=[a-z\d])/g, '$1VM '],
+  ] as [RegExp, string][],
+}
