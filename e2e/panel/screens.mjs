@@ -106,7 +106,7 @@ async function loadSlowly() {
     await route.continue()
   })
   await Promise.all([page.waitForResponse(/\/v1\/vms\?/), page.goto('/')])
-  await main.getByRole('link', { name: 'New VM' }).waitFor()
+  await main.getByText('3 of 3 VMs').waitFor() // the backups load after the VMs
   assert.doesNotMatch(await page.locator('body').innerText(), /pending|not placed|healthy|nothing is at risk/i)
   release()
   await main.getByText('3 VMs running').waitFor()
@@ -118,7 +118,10 @@ async function loadSlowly() {
 
 async function followAdvice() {
   await go(page, '/vms/default/db')
-  await main.locator('li', { hasText: 'VM is down' }).getByRole('button', { name: 'How to fix' }).click()
+  await main.locator('li', { hasText: 'VM down' }).getByRole('button', { name: 'How to fix' }).click()
+  await button(dialog, 'Open node3').click()
+  await main.getByRole('heading', { name: 'node3' }).waitFor()
+  await button(main.locator('li', { hasText: 'Node unreachable' }), 'How to fix').click()
   await look('advice')
   await button(dialog, 'Confirm node is powered off').click()
   await dialog.getByRole('checkbox').first().check()

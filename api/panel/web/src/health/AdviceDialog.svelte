@@ -7,7 +7,7 @@
   import type { Condition } from '$/parts/condition'
   import { route } from '$/route.svelte'
   import t from '$/texts/en/health'
-  import { fromCondition, nameOf, readable } from './finding'
+  import { fromCondition, nameOf, readable, subjectOf } from './finding'
   import { type Remedy, remedyOf } from './remedy'
 
   let { condition, close }: { condition: Condition; close: () => void } = $props()
@@ -16,6 +16,11 @@
   const command = $derived(advice?.command ?? condition.next)
   const remedy = $derived(remedyOf(advice?.command))
   const page = $derived(hrefOf(kind, name, tenant))
+  const cause = $derived.by(() => {
+    const [kind = '', ...key] = condition.caused_by?.split('/') ?? []
+    const { name, tenant } = subjectOf(kind, key.join('/'))
+    return { name, href: hrefOf(kind, name, tenant) }
+  })
 
   function follow({ href, run }: Partial<Remedy>): void {
     close()
@@ -31,7 +36,7 @@
   {/if}
   {#if command}
     <details open={!!advice?.command && !remedy}>
-      <summary class="soft">{t.command}</summary>
+      <summary class="soft">{remedy ? t.commandOf(remedy.label) : t.command}</summary>
       <code>{command}</code><Copy text={command} />
     </details>
   {/if}
@@ -39,6 +44,8 @@
     {#if page && page !== route.path}<Button onclick={() => follow({ href: page })}>{t.open(name)}</Button>{/if}
     {#if remedy}
       <Button onclick={() => follow(remedy)}>{remedy.label}</Button>
+    {:else if cause.href}
+      <Button onclick={() => follow(cause)}>{t.open(cause.name)}</Button>
     {:else if isWritable(kind)}
       <Button onclick={() => follow({ href: editHref(kind, name, tenant) })}>{t.remedies.edit}</Button>
     {/if}

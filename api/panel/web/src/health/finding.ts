@@ -71,6 +71,12 @@ export function fromCondition(condition: Condition): Finding {
   return { ...common, level: 'unknown', title: condition.not_set_up ? t.notSetUpOf(topic) : t.noResult(topic) }
 }
 
+/** titleOfAlert is the short title of its condition with the object, or else the summary that its rule gave it. */
+export function titleOfAlert({ labels, kind, object, summary }: Objects['Alert']): string {
+  const title = titles[labels?.event ?? '']?.[1]
+  return title && object ? `${title}: ${nameOf(subjectOf(kind, object))}` : readable(summary)
+}
+
 /** fromAlerts omits the alerts about conditions, because the conditions are listed themselves. */
 export function fromAlerts(alerts: readonly Objects['Alert'][]): Finding[] {
   const firing = alerts.filter((alert) => alert.state === 'firing' && !alert.labels?.event)

@@ -27,4 +27,9 @@
   h2 {
     margin-right: auto;
   }
+  @media (max-width: 720px) {
+    section {
+      padding: var(--space-4);
+    }
+  }
 </style>

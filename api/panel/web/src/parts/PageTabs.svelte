@@ -39,6 +39,12 @@
     overflow-x: auto;
     scrollbar-width: none;
   }
+  @media (min-width: 721px) {
+    nav {
+      flex-wrap: wrap; /* a mouse cannot scroll sideways */
+      row-gap: 0;
+    }
+  }
   a {
     display: inline-flex;
     gap: 6px;

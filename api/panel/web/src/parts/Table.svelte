@@ -38,16 +38,17 @@
   const order = $derived(route.query.get('sort') || first)
   const hidden = $derived(settings.columns[name] ?? columns.filter((column) => column.hidden).map((column) => column.id))
   const wide = new MediaQuery('min-width: 1361px')
-  const shownColumns = $derived(columns.filter((one) => !hidden.includes(one.id) && (wide.current || !one.roomy) && isUsed(one, rows)))
+  const phone = new MediaQuery('max-width: 720px')
+  const hasRoom = (column: Column<T>): boolean => (wide.current || !column.roomy) && !(phone.current && column.minor)
+  const shownColumns = $derived(columns.filter((one) => !hidden.includes(one.id) && hasRoom(one) && isUsed(one, rows)))
 
   let room = $state(0)
   const widths = $derived.by(() => {
     const wanted = shownColumns.map((column) => wantedWidth(column, rows, textWidth))
-    const flexible = shownColumns.map((column) => !column.cell || !column.width)
-    return fitWidths(wanted, flexible, room - (bulk ? 40 : 0) - (actions ? 104 : 0))
+    const flexible = shownColumns.map((column) => phone.current || !column.cell || !column.width)
+    const taken = (bulk ? 40 : 0) + (actions ? (phone.current ? 52 : 104) : 0)
+    return fitWidths(wanted, flexible, room - taken, phone.current ? 70 : 130)
   })
-
-  const looks = $derived(new Map(columns.map((column) => [column, [column.end && 'end number', column.minor && 'minor'].filter(Boolean).join(' ')])))
 
   const finder = new Finder<T>((row) => columns.map((column) => (column.measured ? '' : (column.value(row) ?? ''))).join(' ') + ' ' + (textOf?.(row) ?? ''))
   $effect(() => (loaded ? finder.prepare(untrack(() => rows)) : undefined))
@@ -138,7 +139,7 @@
   <div class="bar">
     <div class="filter">
       <Icon name="search" />
-      <input type="search" data-filter placeholder={t.table.filterHint} aria-label={t.table.filter} value={query} oninput={(event) => route.set('q', event.currentTarget.value)} />
+      <input type="search" data-filter placeholder={textOf ? t.table.filterHint : t.table.filter} aria-label={t.table.filter} value={query} oninput={(event) => route.set('q', event.currentTarget.value)} />
     </div>
     <span class="soft number" role="status">{loaded ? t.table.of(number(found.length), number(rows.length)) : ''}</span>
     <span class="space"></span>
@@ -165,7 +166,7 @@
     <table aria-rowcount={found.length + 1}>
       <colgroup>
         {#if bulk}<col class="box" />{/if}
-        {#each shownColumns as column, c (column.id)}<col class:minor={column.minor} style:width="{widths[c]}px" />{/each}
+        {#each shownColumns as column, c (column.id)}<col style:width="{widths[c]}px" />{/each}
         {#if actions}<col class="actions" />{/if}
       </colgroup>
       <thead bind:this={head}>
@@ -174,7 +175,7 @@
             <th class="box"><input type="checkbox" aria-label={t.table.selectAll} checked={all} indeterminate={!all && chosen.length > 0} onchange={() => toggleAll(found, selected, keyOf)} /></th>
           {/if}
           {#each shownColumns as column (column.id)}
-            <th class:end={column.end} class:minor={column.minor} aria-sort={sortedBy === column ? (down ? 'descending' : 'ascending') : undefined}>
+            <th class:end={column.end} aria-sort={sortedBy === column ? (down ? 'descending' : 'ascending') : undefined}>
               <button type="button" onclick={() => sort(column)}>{column.title}{#if sortedBy === column}<Icon name={down ? 'down' : 'up'} size={12} />{/if}</button>
             </th>
           {/each}
@@ -202,7 +203,7 @@
               <td class="box"><input type="checkbox" tabindex="-1" aria-label={t.table.select(String(columns[0]?.value(row)))} checked={selected.has(key)} onchange={() => toggle(row)} /></td>
             {/if}
             {#each shownColumns as column, c (column.id)}
-              <td class={looks.get(column)}>
+              <td class:end={column.end} class:number={column.end}>
                 {#if c === 0 && href}<a href={href(row)} tabindex="-1">{#if column.cell}{@render column.cell(row)}{:else}{@render text(column.value(row))}{/if}</a>{:else if column.cell}{@render column.cell(row)}{:else}{@render text(column.value(row))}{/if}
               </td>
             {/each}
@@ -385,16 +386,6 @@
     text-align: center;
   }
   @media (max-width: 720px) {
-    .minor {
-      display: none;
-    }
-    col:not(.box, .actions) {
-      width: auto !important; /* the widths are for wide screens, and would leave nothing to the other columns */
-    }
-    col:first-child:not(.box),
-    .box + col:not(.actions) {
-      width: 37% !important; /* names are what one looks for */
-    }
     col.actions {
       width: calc(var(--control) + 12px);
     }
@@ -413,7 +404,8 @@
       width: 34px;
     }
     .filter {
-      flex: 1 1 100%;
+      flex: 1 1 160px;
+      min-width: 0;
     }
   }
 </style>

@@ -13,6 +13,6 @@ it('drops a secondary column only if every row is empty', () => {
 
 it('gives a long text the space that the short ones leave', () => {
   const wanted = ['web', 'x'.repeat(200)].map((text) => wantedWidth(column, [{ text }], ({ length }) => 8 * length))
-  expect(fitWidths([...wanted, 240], [true, true, false], 1000)).toEqual([80, 680, 240])
-  expect(fitWidths([...wanted, 240], [true, true, false], 300)).toEqual([80, 130, 240])
+  expect(fitWidths([...wanted, 240], [true, true, false], 1000, 130)).toEqual([80, 680, 240])
+  expect(fitWidths([...wanted, 240], [true, true, false], 300, 130)).toEqual([80, 130, 240])
 })

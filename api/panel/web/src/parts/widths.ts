@@ -3,7 +3,6 @@ import type { Column } from './table'
 const sampleMax = 200 // rows whose texts are compared
 const padding = 24 // px in a cell beside its text
 const decoration = 16 // px for a dot in a cell, or the arrow of the sorted column
-const shrunkMin = 130 // px; a column is not cut to less
 
 /** isUsed is false for a secondary column that is empty in every row. */
 export function isUsed<T>(column: Column<T>, rows: readonly T[]): boolean {
@@ -18,8 +17,8 @@ export function wantedWidth<T>(column: Column<T>, rows: readonly T[], measure: (
   return Math.ceil(padding + Math.max(measure(column.title), measure(longest) + (column.cell ? decoration : 0)))
 }
 
-/** fitWidths cuts the widest of the flexible columns until all fit. The browser shares out any space that remains. */
-export function fitWidths(wanted: readonly number[], flexible: readonly boolean[], room: number): number[] {
+/** fitWidths cuts the widest of the flexible columns until all fit, but not below shrunkMin. The browser shares out what remains. */
+export function fitWidths(wanted: readonly number[], flexible: readonly boolean[], room: number, shrunkMin: number): number[] {
   const cutTo = (limit: number): number[] => wanted.map((width, i) => (flexible[i] ? Math.min(width, limit) : width))
   let limit = Math.max(shrunkMin, Math.floor(room))
   while (limit > shrunkMin && cutTo(limit).reduce((a, b) => a + b, 0) > room) limit--

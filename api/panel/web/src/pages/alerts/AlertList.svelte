@@ -4,6 +4,7 @@
   import { rowActions } from '$/form/actions'
   import { createHref } from '$/form/href'
   import { moment } from '$/format'
+  import { titleOfAlert } from '$/health/finding'
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
   import { hrefOf } from '$/pages/registry'
@@ -48,8 +49,8 @@
   }
 
   const columns: Column<Alert>[] = [
-    { id: 'summary', title: t.summary, value: (alert) => alert.summary },
-    { id: 'severity', title: t.severity, value: (alert) => alert.severity, cell: severity, width: 110 },
+    { id: 'summary', title: t.summary, value: titleOfAlert, cell: summary },
+    { id: 'severity', title: t.severity, value: (alert) => alert.severity, minor: true },
     { id: 'state', title: t.state, value: stateOf, width: 130, minor: true },
     { id: 'rule', title: t.rule, value: (alert) => alert.rule, width: 150, minor: true },
     { id: 'started', title: t.started, value: (alert) => alert.started_at, cell: started, width: 120, minor: true },
@@ -57,7 +58,7 @@
   ]
 </script>
 
-{#snippet severity(alert: Alert)}<State tone={toneOf(alert)} text={alert.severity} />{/snippet}
+{#snippet summary(alert: Alert)}<State tone={toneOf(alert)} text={titleOfAlert(alert)} title={alert.summary} />{/snippet}
 {#snippet started(alert: Alert)}<Time at={alert.started_at} />{/snippet}
 {#snippet buttons(alert: Alert)}
   {#if alert.state === 'firing'}

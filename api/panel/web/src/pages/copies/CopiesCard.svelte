@@ -57,6 +57,7 @@
   {:else if !copies.length}
     <p class="soft">{list.now ? t.timeline.none : t.timeline.loading}</p>
   {:else}
+    {#if lost}<p class="soft">{t.bringBack}</p>{/if}
     <Timeline {copies} {initial}>
       {#snippet children(selected)}
         <ul>

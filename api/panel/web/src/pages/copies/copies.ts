@@ -53,7 +53,7 @@ export function recover(tenant: string, vm: string, copies: Copy[], from = '', a
   ]
   act({
     title: t.recoverTitle(vm),
-    about: t.recoverAbout,
+    about: allDisks ? t.replaceAbout : `${t.bringBack} ${t.recoverAbout}`,
     verb: t.recover,
     done: t.recoverDone,
     danger: true,
@@ -79,7 +79,7 @@ export async function recoverNewest(tenant: string, name: string): Promise<void>
 export function recoverAll({ items, notes }: Objects['LostVMs']): void {
   act({
     title: t.recoverAll(items?.length ?? 0),
-    about: [t.recoverAbout, ...(notes ?? [])].join(' '),
+    about: [t.bringBack, t.recoverAbout, ...(notes ?? [])].join(' '),
     verb: t.recover,
     done: t.recoverDone,
     danger: true,

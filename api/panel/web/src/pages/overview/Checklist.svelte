@@ -28,7 +28,6 @@
       <li>
         <div><strong>{t.firstVM}</strong><p class="soft">{t.firstVMHint}</p></div>
         <Button href="/import" reason={refusal('create', 'vm')}>{t.importVM}</Button>
-        <Button icon="plus" look="primary" href="/vms/new" reason={refusal('create', 'vm')}>{t.newVM}</Button>
       </li>
     {/if}
     {#each codes as code (code)}
@@ -65,7 +64,7 @@
     border-top: 1px solid var(--line);
   }
   div {
-    flex: 1 1 180px;
+    flex: 1 1 140px;
   }
   strong {
     font-weight: 600;

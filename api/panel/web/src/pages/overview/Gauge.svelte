@@ -82,7 +82,7 @@
     min-height: 1lh;
     font-size: var(--type-small);
   }
-  @media (max-width: 720px) {
+  @media (max-width: 1400px) {
     a {
       flex-direction: column;
       gap: var(--space-1);

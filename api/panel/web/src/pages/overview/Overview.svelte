@@ -50,7 +50,7 @@
     {/each}
   {/snippet}
   {#snippet actions()}
-    {#if vms.items.length}<Button icon="plus" look="primary" href="/vms/new" reason={refusal('create', 'vm')}>{areas.vms.create}</Button>{/if}
+    <Button icon="plus" look="primary" href="/vms/new" reason={refusal('create', 'vm')}>{areas.vms.create}</Button>
   {/snippet}
 
   {#if seesCluster}<Gauges {whole} {load} />{/if}

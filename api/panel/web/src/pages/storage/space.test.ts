@@ -10,6 +10,11 @@ it('adds up what each node has, and counts what all of them share once', () => {
   expect(spaceOf({ name: 'fast', driver: 'dir', shared: true }, nodes)).toMatchObject({ total: 100, free: 40 })
 })
 
+it('does not count the space of a node that is offline', () => {
+  const nodes = [node('a'), { ...node('b'), lease: 'fenced' }]
+  expect(spaceOf({ name: 'fast', driver: 'dir' }, nodes)).toMatchObject({ total: 100, free: 40, tone: 'warn' })
+})
+
 it('says the worst that a node has to say', () => {
   const nodes = [node('a', { warning: 'is 90 % full' }), node('b', { reason: 'is not mounted' }), node('c', { warning: 'is 91 % full' })]
   expect(spaceOf({ name: 'fast', driver: 'dir' }, nodes)).toMatchObject({ tone: 'bad', worry: 'b: is not mounted' })

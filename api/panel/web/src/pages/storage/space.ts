@@ -1,5 +1,6 @@
 import type { Objects } from '../../api/client'
 import type { Tone } from '../../parts/tone'
+import t from '../../texts/en/resilience'
 
 type Node = Objects['Node']
 type Pool = Objects['Pool']
@@ -16,8 +17,9 @@ export interface Space {
 export function spaceOf(pool: Pool, nodes: readonly Node[]): Space {
   const space: Space = { total: 0, free: 0, nodes: [], tone: 'good', worry: '' }
   for (const node of nodes) {
-    const status = node.pools?.find((one) => one.pool === pool.name)
-    if (!status) continue
+    const reported = node.pools?.find((one) => one.pool === pool.name)
+    if (!reported) continue
+    const status = node.lease === 'fenced' ? { pool: pool.name, warning: t.offline } : reported // its last report says nothing about now
     space.nodes.push({ node: node.name, status })
     const total = status.total_bytes ?? 0
     const free = status.free_bytes ?? 0

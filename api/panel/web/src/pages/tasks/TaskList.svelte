@@ -21,7 +21,7 @@
 
   const columns: Column<Task>[] = [
     { id: 'task', title: t.what, value: (task) => t.verbs[task.verb] ?? task.verb },
-    { id: 'object', title: t.object, value: (task) => task.object?.split('/').pop(), cell: object, width: 160 },
+    { id: 'object', title: t.object, value: (task) => task.object?.split('/').pop(), cell: object },
     { id: 'state', title: t.state, value: stateOf, cell: state, width: 130 },
     { id: 'step', title: t.step, value: (task) => task.error?.message ?? (ended(task) ? '' : task.step), cell: step, minor: true },
     { id: 'node', title: t.node, value: (task) => task.node, width: 100, minor: true },

@@ -39,7 +39,9 @@ export default {
 
   recover: 'Recover',
   recoverTitle: (vm: string) => `Recover ${vm}`,
+  bringBack: 'If the node or its storage can be brought back, do that instead of a recovery, because a copy lacks the newest writes.',
   recoverAbout: 'Each lost disk is replaced with a copy. The lost volumes are kept in case they return.',
+  replaceAbout: 'No disk is lost. The current disks are replaced with this copy.',
   recoverDone: 'recovery started',
   nothingLost: 'No disk of this VM is lost.',
   newest: 'The newest usable copy',

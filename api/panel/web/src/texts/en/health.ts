@@ -26,6 +26,7 @@ export default {
   howToFix: 'How to fix',
   whatToDo: 'What to do',
   command: 'Command line',
+  commandOf: (button: string) => `The command behind “${button}”`,
   open: (name: string) => `Open ${name}`,
   remedies: {
     recover: 'Recover',
@@ -49,8 +50,7 @@ export default {
   checklist: {
     title: 'Setup checklist',
     firstVM: 'First VM',
-    firstVMHint: 'Create a VM, or import one from Proxmox or VMware',
-    newVM: 'New VM',
+    firstVMHint: 'Choose New VM above, or import one from Proxmox or VMware',
     importVM: 'Import VM',
     backups: 'Backups',
     setUpBackups: 'Set up backups',

@@ -5,6 +5,7 @@ export default {
   protection: 'HA protection',
   capacity: 'Spare capacity',
   ifFail: (outcome: string, nodes: number) => `${outcome} if ${nodes === 1 ? '1 node fails' : `${nodes} nodes fail`}`,
+  offline: 'the node is offline',
   kept: 'kept',
   lost: 'lost',
   alone: 'single node',
