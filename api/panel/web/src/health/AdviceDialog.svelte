@@ -1,4 +1,5 @@
 <script lang="ts">
+  import Sentence from '$/act/Sentence.svelte'
   import { editHref, isWritable } from '$/form/href'
   import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
@@ -32,7 +33,7 @@
 <Dialog title="{fromCondition(condition).title}: {nameOf(condition)}" {close}>
   <p>{readable(condition.reason)}</p>
   {#if advice?.manual}
-    <div class="step"><h3>{t.whatToDo}</h3><p>{readable(advice.manual)}</p></div>
+    <div class="step"><h3>{t.whatToDo}</h3><p><Sentence text={advice.manual} /></p></div>
   {/if}
   {#if command}
     <details open={!!advice?.command && !remedy}>

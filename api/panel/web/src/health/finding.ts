@@ -1,5 +1,5 @@
+import { capitalized, plain } from '../act/wording'
 import type { Objects } from '../api/client'
-import { localTimes } from '../format'
 import type { Condition } from '../parts/condition'
 import type { IconName } from '../parts/icons'
 import type { Tone } from '../parts/tone'
@@ -54,12 +54,8 @@ export function nameOf({ name, tenant }: Subject): string {
   return tenant && tenant !== 'default' ? `${tenant}/${name}` : name
 }
 
-/** readable prepares a sentence of the server. It capitalizes only common words, because the first word may be a name. */
-export function readable(text: string): string {
-  return localTimes(text)
-    .replace(/(^| )vm (?:default\/|(?=[\w-]+\/))/g, '$1VM ')
-    .replace(/^(the|there|its?|an?|no|node|pool|volume|backups?|job|network|failover) /, (word) => word.charAt(0).toUpperCase() + word.slice(1))
-}
+/** readable prepares a sentence of the server. */
+export const readable = (text: string): string => capitalized(plain(text))
 
 export function fromCondition(condition: Condition): Finding {
   const { kind, name, tenant, code, state, reason } = condition

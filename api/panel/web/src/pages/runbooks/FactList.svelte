@@ -1,6 +1,6 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
-  import { localTimes } from '$/format'
+  import { readable } from '$/health/finding'
   import { objectCell } from '$/pages/alerts/alert'
   import Button from '$/parts/Button.svelte'
   import State from '$/parts/State.svelte'
@@ -28,7 +28,7 @@
         <State tone={tones[fact.type] ?? 'idle'} text={t.types[fact.type] ?? fact.type} />
       </span>
       <div>
-        {localTimes(fact.text)}
+        {readable(fact.text)}
         <p class="soft">
           {#if cites.includes(fact.number)}<strong>{t.cited}</strong>{/if}
           {#if fact.time}<Time at={fact.time} />{/if}

@@ -1,6 +1,6 @@
 <script lang="ts">
   import type { Problem } from '$/api/client'
-  import { localTimes } from '$/format'
+  import { readable } from '$/health/finding'
   import { verdicts } from '$/live/conditions.svelte'
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
@@ -49,11 +49,11 @@
   const unavailable = (problem: Problem): string => (problem.status === 403 ? t.forbidden : t.unknown)
 </script>
 
-{#snippet failover()}{#if fate}<State {...fateOf(fate)} long /><p class="soft">{fate.reason}</p>{/if}{/snippet}
+{#snippet failover()}{#if fate}<State {...fateOf(fate)} long /><p class="soft">{readable(fate.reason ?? '')}</p>{/if}{/snippet}
 
 {#snippet backupState()}
   {#if backup}
-    <State {...backupLook(backup.protection)} /><p class="soft">{localTimes(backup.reason ?? '')}</p>
+    <State {...backupLook(backup.protection)} /><p class="soft">{readable(backup.reason ?? '')}</p>
   {:else if backups.problem}
     {unavailable(backups.problem)}
   {:else if backups.status}

@@ -11,7 +11,7 @@ export default {
   fixes: { standby: 'Add standby', ha: 'Turn on high availability', restart: 'Save and restart…', network: 'Choose a network' },
   manualMount: (nodes: string) => `You have to mount the share by hand on ${nodes}. The commands are shown after you save.`,
   invitation: 'A token is created, and shown once.',
-  firstWords: /^(after|alert|an?|backups?|data|image|its?|job|network|no|nodes?|policy|pool|stopped|the|this|volume|without) /,
+  firstWords: /^(after|alert|an?|backups?|data|image|its?|job|network|no|nodes?|policy|pool|stopped|the|there|this|volume|without) /,
   /** Settings that the server names in the plans and help of other objects. */
   settings: {
     floating_ranges: 'floating ranges',
