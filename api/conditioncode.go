@@ -84,6 +84,7 @@ const (
 	EventDNSKeyInvalid       = "dns_key_invalid"
 	EventDSUnchecked         = "dnssec_ds_unchecked"
 	EventCopiesOnOneHost     = "copies_on_one_host"
+	EventPoolLocked          = "pool_locked"
 )
 
 // Codes of safeguards that were never configured. They never fail, so they have no alert rule.
@@ -187,6 +188,7 @@ var conditionCodes = []ConditionCode{
 	{EventDNSKeyInvalid, SeverityWarning, time.Minute, 4, "", "The secret of a TSIG key does not contain a key."},
 	{EventDSUnchecked, SeverityWarning, 0, 4, "", "The cluster was restored, so the DS record of a zone may belong to a lost key."},
 	{EventCopiesOnOneHost, SeverityWarning, 15 * time.Minute, 4, "", "The disks of a VM and all of its backups are on one host."},
+	{EventPoolLocked, SeverityCritical, time.Minute, 4, "", "A SAN pool cannot create, extend or release volumes."},
 }
 
 // LookupConditionCode returns the zero value for an unknown code.

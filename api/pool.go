@@ -8,12 +8,13 @@ const (
 	PoolRBD     = "rbd"      // images of a Ceph pool, which all nodes reach
 	PoolLVMThin = "lvm-thin" // thin volumes of a volume group of each node
 	PoolZFS     = "zfs"      // zvols in a ZFS dataset of each node
+	PoolSAN     = "san"      // logical volumes of a volume group that all nodes share
 )
 
 // Pool is a storage pool for volumes and cached images.
 type Pool struct {
 	Meta
-	Driver string `json:"driver"`          // dir, rbd, lvm-thin or zfs
+	Driver string `json:"driver"`          // dir, rbd, lvm-thin, zfs or san
 	Path   string `json:"path,omitzero"`   // absolute; empty: pools/NAME below the node's data directory
 	Shared bool   `json:"shared,omitzero"` // every node sees the same files (NFS, cluster file system): path is a mount point, or has a file .debvisor-shared
 	// SCSI device behind a shared directory, the same on all nodes, used to fence failed hosts; unproven on hardware
@@ -26,6 +27,7 @@ type Pool struct {
 	RBD        *RBDPool `json:"rbd,omitzero"`           // settings of driver rbd
 	LVM        *LVMPool `json:"lvm,omitzero"`           // settings of driver lvm-thin
 	ZFS        *ZFSPool `json:"zfs,omitzero" since:"2"` // of driver zfs
+	SAN        *SANPool `json:"san,omitzero" since:"4"` // settings of driver san
 
 	// NFS export that the nodes mount at the path, as HOST:/PATH; the path then defaults to /mnt/debvisor/pools/NAME
 	NFS          string   `json:"nfs,omitzero" since:"4"`
@@ -34,6 +36,9 @@ type Pool struct {
 
 // NeedsVersion implements Versioned.
 func (o *Pool) NeedsVersion() (uint32, string) {
+	if o.Driver == PoolSAN {
+		return 4, "the driver san"
+	}
 	if o.Driver != PoolZFS {
 		return 0, ""
 	}

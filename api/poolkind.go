@@ -41,10 +41,10 @@ const (
 )
 
 // SeenByAll reports whether all nodes of the pool see the same volumes.
-func (o *Pool) SeenByAll() bool { return o.Shared || o.Driver == PoolRBD }
+func (o *Pool) SeenByAll() bool { return o.Shared || o.Driver == PoolRBD || o.Driver == PoolSAN }
 
 // Files reports whether its volumes are files, which have a format and can hold
-// snapshots; those of other drivers are raw devices.
+// snapshots; those of other drivers are devices.
 func (o *Pool) Files() bool { return o.Driver == PoolDir }
 
 // Place names in one text where the pool lies.
@@ -56,6 +56,8 @@ func (o *Pool) Place() string {
 		return o.LVM.VolumeGroup + "/" + o.LVM.ThinPool
 	case o.ZFS != nil:
 		return o.ZFS.Dataset
+	case o.SAN != nil:
+		return o.SAN.VolumeGroup
 	}
 	return o.Path
 }
@@ -64,6 +66,9 @@ func (o *Pool) Place() string {
 // other, on a node that has both. Links, mounts and other addresses of one Ceph
 // are not seen here: nodes look at what they find before they remove it.
 func (o *Pool) Meets(other *Pool) bool {
+	if o.usesSANOf(other) || other.usesSANOf(o) {
+		return true
+	}
 	if !o.besides(other) {
 		return false
 	}
@@ -138,7 +143,7 @@ func MonitorAddress(monitor string) string {
 
 // checkDriver wants the fields of the pool's driver, and no others.
 func (o *Pool) checkDriver(p *problems) {
-	checkOneOf(p, "driver", o.Driver, PoolDir, PoolRBD, PoolLVMThin, PoolZFS)
+	checkOneOf(p, "driver", o.Driver, PoolDir, PoolRBD, PoolLVMThin, PoolZFS, PoolSAN)
 	switch {
 	case o.Driver == PoolRBD && o.RBD == nil:
 		p.add("rbd", "is missing").Allow("a block with monitors and ceph_pool")
@@ -157,6 +162,7 @@ func (o *Pool) checkDriver(p *problems) {
 		checkPart(p, "lvm.thin_pool", o.LVM.ThinPool, VolumeNameLengthMax)
 	}
 	o.checkZFS(p)
+	o.checkSAN(p)
 	if o.Path != "" && o.Driver != PoolDir {
 		p.add("path", "goes with driver %s, not %s", PoolDir, o.Driver)
 	}

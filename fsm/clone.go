@@ -66,7 +66,11 @@ func checkLinked(tx *Tx, v, source *api.Volume) *api.Error {
 	if v.Pool != source.Pool {
 		return api.Invalid("clone", "is linked, and the source lies in pool %s, not %s", source.Pool, v.Pool).Allow("full, or the same pool")
 	}
-	if pool := Pools.Get(tx, source.Pool); pool != nil && !pool.Files() {
+	pool := Pools.Get(tx, source.Pool)
+	if pool != nil && pool.SAN != nil {
+		return api.Invalid("clone", "cannot be linked, because the volumes of SAN pool %s share no data", pool.Name).Allow(api.CloneFull)
+	}
+	if pool != nil && !pool.Files() {
 		return nil
 	}
 	if source.Format == api.FormatRaw || v.Format == api.FormatRaw {

@@ -89,6 +89,7 @@ var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api
 	distrustPlans(tx)
 	distrustLocalStandbys(tx)
 	rewindFirmware(tx)
+	rewindSANs(tx)
 	jumpDNSSerials(tx)
 	var tokens []string
 	for t := range JoinTokens.All(tx) {

@@ -207,6 +207,9 @@ func checkPinnedHypervisor(r Reader, n *api.Node, before, vm *api.VM) *api.Error
 
 // poolRefusal refuses a pool that the VM's hypervisor cannot use. Both may be nil.
 func poolRefusal(vm *api.VM, pool *api.Pool) *api.Error {
+	if vm != nil && pool != nil && pool.SAN != nil && vm.HypervisorType() == api.HypervisorXen {
+		return api.Invalid("pool", "Xen cannot use SAN pool %s", pool.Name).Do("use another pool, or hypervisor kvm")
+	}
 	if vm == nil || pool == nil || pool.Driver != api.PoolRBD || vm.Supports(api.CapCeph) {
 		return nil
 	}

@@ -155,6 +155,7 @@ func services() []service {
 		externalSecretService(),
 		destinationService(),
 		powerService(),
+		sanService(),
 	}
 }
 

@@ -400,6 +400,7 @@ func commitMigration(tx *Tx, in MigrationCommit) (*api.Instance, *api.Error) {
 	if err != nil {
 		return nil, err
 	}
+	handSANsOver(tx, have)
 	i := *have
 	i.Gen, i.Owner, i.OwnerEpoch, i.AssignedAt = have.Gen+1, in.To, in.ToEpoch, tx.Time
 	i.Migration, i.MigrationNote, i.Guard = nil, "", m.Guard

@@ -353,6 +353,7 @@ var ConfirmOffNode = transition("node.confirm_off", Nodes, func(tx *Tx, in NodeC
 	endArrivals(tx, n.Name)
 	disown(tx, &n, reason, true)
 	shutOut(tx, n.Name)
+	releaseSANsOf(tx, n.Name)
 	return Nodes.put(tx, n), nil
 }).forUsers()
 
@@ -462,6 +463,9 @@ var RemoveNode = effect("node.remove", func(tx *Tx, in NodeRemove) *api.Error {
 	for i := range Instances.By(tx, "unfenced", in.Node) {
 		return api.Errorf(api.CodeConflict, "may still run vm %s: its storage has yet to shut the node out", i.VM).On(api.KindNode, in.Node).
 			Do("wait until it has; if the machine is off, confirm that first: debvisor node confirm-off %s", in.Node)
+	}
+	if err := checkLeftSANs(tx, in.Node); err != nil {
+		return err
 	}
 	if err := canDecideWithout(tx, n); err != nil {
 		return err

@@ -7,6 +7,9 @@ func checkPool(tx *Tx, before, after *api.Pool) *api.Error {
 		for v := range Volumes.By(tx, "pool", before.Name) {
 			return api.Errorf(api.CodeConflict, "holds volume %s/%s", v.Tenant, v.Name).Do("delete its volumes first")
 		}
+		if err := followSANPool(tx, before, nil); err != nil {
+			return err
+		}
 		if tx.ClusterVersion() > VersionMin {
 			emptyPool(tx, before)
 		}
@@ -30,6 +33,9 @@ func checkPool(tx *Tx, before, after *api.Pool) *api.Error {
 		}
 	}
 	if err := checkPoolShare(tx, before, after); err != nil {
+		return err
+	}
+	if err := followSANPool(tx, before, after); err != nil {
 		return err
 	}
 	if err := checkPlace(tx, before, after); err != nil || before == nil {
@@ -82,6 +88,8 @@ func placeField(p *api.Pool) string {
 		return "lvm"
 	case api.PoolZFS:
 		return "zfs"
+	case api.PoolSAN:
+		return "san"
 	}
 	return "path"
 }

@@ -29,6 +29,7 @@ var RecoverCluster = effect("cluster.recover", func(tx *Tx, in ClusterRecover) *
 	distrustPlans(tx)
 	distrustLocalStandbys(tx)
 	rewindFirmware(tx)
+	rewindSANs(tx)
 	jumpDNSSerials(tx)
 	var others []api.Node
 	for n := range Nodes.All(tx) {

@@ -38,6 +38,7 @@ func recoverFrom(tx *Tx, n *api.Node, reason string, keep func(*api.Instance) bo
 // that out. One that migrates keeps its owner until the destination is known to have let go
 // of it as well.
 func lose(tx *Tx, i api.Instance, n *api.Node, reason string, unfenced bool) {
+	fenceSANWriter(tx, &i)
 	if i.Migration != nil {
 		m := *i.Migration
 		m.FromOff, m.Unfenced = true, unfenced

@@ -20,7 +20,7 @@ func memoryApart(r Reader, s *api.Snapshot) bool {
 		if v == nil {
 			continue
 		}
-		if pool := Pools.Get(r, v.Pool); pool != nil && !pool.Files() {
+		if pool := Pools.Get(r, v.Pool); pool != nil && !pool.Files() && pool.SAN == nil {
 			return true
 		}
 	}

@@ -19,6 +19,7 @@ func poolBlock() *block {
 			{name: "user"}, {name: "keyring"}}},
 		{name: "lvm", field: "lvm", attrs: []attribute{{name: "volume_group"}, {name: "thin_pool"}}},
 		{name: "zfs", field: "zfs", attrs: []attribute{{name: "dataset"}}},
+		{name: "san", field: "san", attrs: []attribute{{name: "volume_group"}, {name: "maintenance", shape: boolean}}},
 	}
 	return b
 }

@@ -138,7 +138,7 @@ func CheckState(view *fsm.View) error {
 		checkPools, checkVolumes, checkInstances, checkLeftOpen,
 		checkReplicas, checkTasks, checkKeys, checkTrash, checkJobs, checkHostConfigs, checkBackups, checkRecoveryPlans, checkDevices,
 		checkForwards, checkDNS, checkProposals, checkLocalStandbys,
-		checkCertificateStates, checkDedicated, checkFirmware, checkUpdates, checkImports} {
+		checkCertificateStates, checkDedicated, checkFirmware, checkUpdates, checkImports, checkSANs} {
 		if err := check(view); err != nil {
 			return err
 		}

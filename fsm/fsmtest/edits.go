@@ -21,6 +21,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, factorMakers())
 	maps.Copy(m, secretMakers())
 	m[fsm.SaveFirmware.Op()] = (*Generator).saveFirmware
+	addSANEntries(m)
 	m[fsm.GuardInstance.Op()] = (*Generator).guardInstance
 	maps.Copy(m, ownMakers())
 	maps.Copy(m, importMakers())
@@ -159,6 +160,11 @@ func (g *Generator) pool() api.Pool {
 		if g.view.ClusterVersion() > fsm.VersionMin {
 			p.Driver, p.Path = api.PoolZFS, ""
 			p.ZFS = &api.ZFSPool{Dataset: pick(g, "tank/vms", "tank", "other", "tank@a")}
+		}
+	case 4:
+		if g.view.ClusterVersion() >= fsm.SANGroups.Since() {
+			p.Driver, p.Path = api.PoolSAN, ""
+			p.SAN = &api.SANPool{VolumeGroup: pick(g, "san", "san", "vg"), Maintenance: g.chance(6)}
 		}
 	}
 	if g.chance(3) {

@@ -84,8 +84,8 @@ func hostHints() map[string]kindHints {
 
 func storageHints() map[string]kindHints {
 	return map[string]kindHints{
-		"pool": {summary: "A pool stores the disks of VMs.", common: "driver nfs path shared rbd lvm zfs nodes", fields: fieldHints{
-			"driver":        {titles: map[string]string{"dir": "Directory", "rbd": "Ceph RBD", "lvm-thin": "LVM-thin", "zfs": "ZFS"}},
+		"pool": {summary: "A pool stores the disks of VMs.", common: "driver nfs path shared rbd lvm zfs san nodes", fields: fieldHints{
+			"driver":        {titles: map[string]string{"dir": "Directory", "rbd": "Ceph RBD", "lvm-thin": "LVM-thin", "zfs": "ZFS", "san": "SAN"}},
 			"nfs":           {label: "NFS export", when: "driver=dir"},
 			"mount_options": {when: "nfs=*"},
 			"path shared":   {when: "driver=dir"},
@@ -93,6 +93,7 @@ func storageHints() map[string]kindHints {
 			"rbd":           {label: "Ceph", when: "driver=rbd", required: true},
 			"lvm":           {when: "driver=lvm-thin", required: true},
 			"zfs":           {when: "driver=zfs", required: true},
+			"san":           {label: "SAN", when: "driver=san", required: true},
 			"reserve_bytes": {label: "Reserved space"},
 			"copies":        {label: "Concurrent copies"},
 			"overcommit":    {label: "Overcommit ratio"},
