@@ -44,6 +44,9 @@ func (k SnapshotKinds) Of(disk DiskSpec) (DiskSnapshots, error) {
 	if _, ok := disk.Source.Zvol(); ok {
 		kind = SnapshotsOfZvols
 	}
+	if disk.Source.SAN() {
+		kind = SourceFile
+	}
 	if one := k[kind]; one != nil {
 		return one, nil
 	}

@@ -151,6 +151,7 @@ type PoolSpec struct {
 	RBD          *api.RBDPool // of driver rbd
 	LVM          *api.LVMPool // of driver lvm-thin
 	ZFS          *api.ZFSPool // of driver zfs
+	SAN          *api.SANPool // of driver san
 }
 
 // VolumeSpec is a volume to be made.

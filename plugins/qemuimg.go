@@ -90,7 +90,7 @@ func atMoment(source Source, moment string) (flags []string, options string) {
 	switch {
 	case moment == "":
 		return nil, source.ImageOptions()
-	case !source.File():
+	case !source.Image():
 		return nil, source.at(moment)
 	}
 	return []string{"-U", "-l", "snapshot.name=" + moment}, source.ImageOptions()

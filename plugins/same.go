@@ -19,7 +19,7 @@ func (s Source) Same(other Source) (bool, error) {
 	if s.Path == other.Path {
 		return true, nil
 	}
-	if !s.Local() || !other.Local() {
+	if !s.Local() || !other.Local() || s.SAN() || other.SAN() { // a SAN volume has one name, and no device unless it is in use
 		return false, nil
 	}
 	one, err := os.Stat(s.Path)

@@ -22,7 +22,7 @@ const (
 type Source struct {
 	Kind   string // empty: SourceFile
 	Path   string // absolute, of a file or device; of an RBD image rbd:POOL/[NAMESPACE/]IMAGE
-	Format string // qcow2 or raw; always explicit, and raw for all but files
+	Format string // qcow2 or raw; always explicit, and raw for all but files and SAN volumes
 	Ceph   CephAccess
 
 	// SharedDir is the directory of the pool if other machines open the same file; otherwise it is
@@ -101,7 +101,7 @@ func (s Source) Sound() bool {
 	case "", SourceFile:
 		return filepath.IsAbs(s.Path) && format
 	case SourceBlock:
-		return filepath.IsAbs(s.Path) && s.Format == api.FormatRaw
+		return filepath.IsAbs(s.Path) && format
 	case SourceRBD:
 		pool, _, image := s.RBDImage()
 		return strings.HasPrefix(s.Path, rbdScheme) && pool != "" && image != "" && s.Format == api.FormatRaw && s.Ceph.Monitors != ""
@@ -111,6 +111,12 @@ func (s Source) Sound() bool {
 
 // File reports whether the source is a file.
 func (s Source) File() bool { return s.Kind == "" || s.Kind == SourceFile }
+
+// SAN reports whether the source is a qcow2 image on a block device, which other machines can reach too.
+func (s Source) SAN() bool { return s.Kind == SourceBlock && s.Format == api.FormatQCOW2 }
+
+// Image reports whether QEMU keeps the snapshots of the source within it. Those of other sources are kept by their storage.
+func (s Source) Image() bool { return s.File() || s.SAN() }
 
 // Local reports whether the source is a file or a device, which this machine
 // can look at by its path.
@@ -122,6 +128,9 @@ func (s Source) ImageOptions() string {
 	text := func(value string) string { return strings.ReplaceAll(value, ",", ",,") }
 	switch s.Kind {
 	case SourceBlock:
+		if s.SAN() { // the page cache does not notice the writes of other machines
+			return "driver=qcow2,file.driver=host_device,file.cache.direct=on,file.filename=" + text(s.Path)
+		}
 		return "driver=raw,file.driver=host_device,file.filename=" + text(s.Path)
 	case SourceRBD:
 		pool, namespace, image := s.RBDImage()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/diskio"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/internal/diskuse"
 )
@@ -130,7 +131,7 @@ func (f File) change(ctx context.Context, name string, args ...string) error {
 }
 
 func (f File) options() string {
-	return plugins.Source{Path: f.Path, Format: api.FormatQCOW2}.ImageOptions()
+	return diskio.QCOW2At(f.Path).ImageOptions()
 }
 
 // Invalidate makes QEMU discard all bitmaps of a file without reading them, including those of other programs. It is

@@ -261,6 +261,9 @@ func (c *capture) open(ctx context.Context, d *capturedDisk) (view *diskView, er
 // Close implements plugins.Capture. The guest may have stopped or restarted since the capture began.
 func (c *capture) Close(ctx context.Context, keep bool) error {
 	err := c.closeViews()
+	if ctx.Err() != nil { // the disks may be another host's by now
+		return errors.Join(err, ctx.Err())
+	}
 	return errors.Join(err, c.h.onDisks(ctx, c.spec.DomainID, c.spec.Disks, func(ctx context.Context, g *guestDisks) error {
 		return c.dropMarks(ctx, g, keep)
 	}))

@@ -65,7 +65,7 @@ func (h *Hypervisor) GrowDisk(ctx context.Context, id string, disk plugins.Sourc
 		})
 		// A device that was made larger may show its new size here before QEMU has
 		// told the guest of it.
-		if err != nil || capacity >= uint64(sizeBytes) && disk.Kind != plugins.SourceBlock {
+		if err != nil || capacity >= uint64(sizeBytes) && (disk.Kind != plugins.SourceBlock || disk.SAN()) {
 			return err
 		}
 		if err := h.endTracking(ctx, f, noDisk); err != nil { // bitmaps grow with the disk

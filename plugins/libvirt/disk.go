@@ -216,6 +216,9 @@ func buildDisk(disk plugins.DiskSpec) diskXML {
 		Source: source,
 		Serial: disk.Serial, WWN: disk.WWN, Alias: &aliasXML{Name: diskAlias(disk.Name)},
 	}
+	if disk.Source.SAN() && disk.Cache != "directsync" { // the page cache does not notice the writes of other hosts
+		x.Driver.Cache = "none"
+	}
 	if disk.Limits != (api.IOLimits{}) {
 		x.IOTune = ioTune(disk.Limits)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/diskio"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/internal/diskuse"
 )
@@ -22,9 +23,7 @@ type images struct{}
 
 // imageOptions names a qcow2 file to qemu-img without letting it guess: a comma
 // in a path is written twice.
-func imageOptions(path string) string {
-	return "driver=qcow2,file.driver=file,file.filename=" + strings.ReplaceAll(path, ",", ",,")
-}
+func imageOptions(path string) string { return diskio.QCOW2At(path).ImageOptions() }
 
 func (i images) run(ctx context.Context, args ...string) ([]byte, error) {
 	out, err := plugins.RunProgram(ctx, imageTimeout, nil, "qemu-img", args...)

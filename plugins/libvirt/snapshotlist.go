@@ -16,7 +16,7 @@ func (h *Hypervisor) ListSnapshots(ctx context.Context, disk plugins.DiskSpec) (
 }
 
 func (h *Hypervisor) storedSnapshots(ctx context.Context, disk plugins.DiskSpec) (all []plugins.StoredSnapshot, _ error) {
-	if !disk.Source.File() {
+	if !disk.Source.Image() {
 		names, err := h.disks.SnapshotNames(ctx, disk)
 		for _, name := range names {
 			all = append(all, plugins.StoredSnapshot{ID: name})

@@ -226,7 +226,7 @@ func (h *Hypervisor) snapshotStill(ctx context.Context, m *monitor, f *found, sp
 // divide tells the disks that are files from those in other stores.
 func divide(disks []plugins.DiskSpec) (files, stored []plugins.DiskSpec) {
 	for _, d := range disks {
-		if d.Source.File() {
+		if d.Source.Image() {
 			files = append(files, d)
 		} else {
 			stored = append(stored, d)

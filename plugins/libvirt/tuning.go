@@ -248,6 +248,10 @@ func checkCopyMode(f *found, disk *diskXML, to plugins.Source) error {
 		return api.Errorf(api.CodeConflict, "disk %s bypasses the page cache, which is unsafe on the Btrfs of the target pool", disk.Target.Dev).
 			On(api.KindVM, f.xml.Name).Do("stop the VM, and move the volume again")
 	}
+	if to.SAN() && (disk.Driver == nil || disk.Driver.Cache != "none" && disk.Driver.Cache != "directsync") {
+		return api.Errorf(api.CodeConflict, "disk %s uses the page cache, which is unsafe in a SAN pool", disk.Target.Dev).
+			On(api.KindVM, f.xml.Name).Do("stop the VM, and move the volume again")
+	}
 	if disk.Driver == nil || disk.Driver.IO != diskio.IOUring {
 		return nil
 	}

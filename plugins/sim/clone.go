@@ -98,10 +98,7 @@ func (s *Storage) duplicate(ctx context.Context, pool plugins.PoolSpec, volume p
 	}
 	record := volumeRecord{Note: volumeNote, ID: volume.ID, Format: volume.Format, SizeBytes: size, Source: from.ID, Linked: linked}
 	record.Block = playsBlockPool(pool)
-	held, file, err := contentAt(from.Source.Path, volume.Moment)
-	if err == nil {
-		record.content, err = adoptContent(filepath.Join(pool.Path, volumesDir, volume.ID+"."+volume.Format), held, file)
-	}
+	record.content, err = copyContent(ctx, filepath.Join(pool.Path, volumesDir, volume.ID+"."+volume.Format), from, volume.Moment)
 	if err != nil {
 		return none, err
 	}
@@ -109,6 +106,26 @@ func (s *Storage) duplicate(ctx context.Context, pool plugins.PoolSpec, volume p
 		return none, err
 	}
 	return findVolume(root, pool, volume.ID)
+}
+
+// copyContent gives the volume at a path the content of another volume, or of an image. As in CreateVolume, an image that
+// cannot be decoded leaves it blank.
+func copyContent(ctx context.Context, path string, from plugins.Stored, moment string) (content, error) {
+	if from.Kind != api.KindImage {
+		held, file, err := contentAt(from.Source.Path, moment)
+		if err != nil {
+			return content{}, err
+		}
+		return adoptContent(path, held, file)
+	}
+	if from.Source.Format != api.FormatQCOW2 {
+		return content{}, nil
+	}
+	decoded, err := imageContent(ctx, path, from.Source.Path)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return content{}, nil
+	}
+	return decoded, err
 }
 
 // growFile makes the volume of a simulated guest's disk larger, by its path.

@@ -83,7 +83,7 @@ func (h Host) Mode(d Disk) string {
 		return Native
 	}
 	// Writes in a ring can outlive a killed process, which must not happen where another host takes over the disk.
-	if h.IOUring && d.Source.SharedDir == "" && !BreaksIOUring(d.FileSystem) {
+	if h.IOUring && d.Source.SharedDir == "" && !d.Source.SAN() && !BreaksIOUring(d.FileSystem) {
 		return IOUring
 	}
 	return Threads

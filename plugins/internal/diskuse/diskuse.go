@@ -14,7 +14,7 @@ const (
 )
 
 // Check returns CodeConflict if a Xen guest has the file or block device open in a way that conflicts with the access.
-// It returns nil on other hosts, and for a path that does not exist.
+// On other hosts it checks only the volumes of SAN pools. It returns nil for a path that does not exist.
 func Check(path string, access Access) error { return check("/", path, access) }
 
 // CheckStart is Check for a Xen guest that is about to start. It also respects the locks of QEMU and its tools.

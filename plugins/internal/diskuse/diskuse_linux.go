@@ -16,6 +16,9 @@ import (
 const (
 	backendsDir = "sys/bus/xen-backend/devices"
 
+	// libvirt gives each guest device nodes of its own, whose locks no other process sees.
+	sanVolumes = "/dev/*/disk-*"
+
 	// QEMU locks these bytes of an image (block/file-posix.c).
 	byteWriting       = 101
 	byteDenyingWrites = 201
@@ -43,8 +46,12 @@ func (i identity) is(path string) bool {
 }
 
 func check(root, path string, access Access) error {
+	finders := []func(string, identity, Access) (string, error){kernelUser, processUser}
 	if !strings.Contains(readLine(root, "proc/xen/capabilities"), "control_d") {
-		return nil
+		if onSAN, _ := filepath.Match(sanVolumes, path); !onSAN { // the pattern is valid
+			return nil
+		}
+		finders = finders[1:]
 	}
 	disk, err := identify(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -53,7 +60,7 @@ func check(root, path string, access Access) error {
 	if err != nil {
 		return fmt.Errorf("stat %s: %w", path, err)
 	}
-	for _, find := range []func(string, identity, Access) (string, error){kernelUser, processUser} {
+	for _, find := range finders {
 		user, err := find(root, disk, access)
 		if err != nil {
 			return fmt.Errorf("check whether %s is in use: %w", path, err)
