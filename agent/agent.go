@@ -47,10 +47,12 @@ import (
 
 	"github.com/debvisor/debvisor/agent/internal/diskrecord"
 	"github.com/debvisor/debvisor/agent/internal/firmware"
+	"github.com/debvisor/debvisor/agent/internal/sanpool"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/ownership"
 	"github.com/debvisor/debvisor/ha/timing"
+	"github.com/debvisor/debvisor/internal/service/san/lib/volumegroup"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -89,6 +91,8 @@ type Config struct {
 	Templates  map[string]plugins.Templates // of the same drivers
 	Transfers  map[string]plugins.Transfers // of those of them whose pools are one node's
 	Network    plugins.Network
+	// VolumeGroups reaches the storage of SAN pools; nil: this node has no driver san.
+	VolumeGroups volumegroup.Host
 	// OverlayAddress returns this node's end of the tunnels between nodes; nil: it has none.
 	OverlayAddress func(context.Context) (netip.Addr, error)
 	// PrimaryLinkWorks is false if this node reaches the others only through its fallback link; nil: it has none.
@@ -285,6 +289,7 @@ type Agent struct {
 	firmware *firmware.Keeper
 
 	diskRecords *diskrecord.Keeper // nil on a witness
+	san         *sanpool.Storage   // nil without Config.VolumeGroups
 
 	underway underway
 	opening  underway      // guests that their storage guards, from before they are started until they execute
@@ -346,6 +351,7 @@ func New(config Config) (*Agent, error) {
 		synced: make(chan struct{}), leaving: make(chan struct{}), released: make(chan struct{}),
 	}
 	a.firmware = a.newFirmwareKeeper()
+	addSAN(a)
 	a.superviseDisks()
 	a.node.kick = make(chan struct{}, 1)
 	a.node.measure = make(chan struct{}, 1)

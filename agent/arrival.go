@@ -147,6 +147,9 @@ func (a *Agent) receive(ctx context.Context, s MigrationStream, conn net.Conn) {
 	}
 	defer a.queue.touch(keyInstance + s.VM) // whatever is left of it
 	defer a.arrivals.end(s.VM)
+	use := a.san.NewUse()
+	defer use.End()
+	ctx = use.In(ctx)
 	row := fsm.Instances.Get(a.view(), s.VM)
 	if row == nil || row.Migration == nil {
 		return
@@ -422,7 +425,7 @@ func (a *Agent) arrivingFile(ctx context.Context, view *fsm.View, s MigrationStr
 			return plugins.Source{}, api.Errorf(api.CodeConflict, "is not in a shared pool available on node %s", a.config.Name).
 				On(api.KindVolume, api.Key(volume.Tenant, volume.Name))
 		}
-		return a.volumeSource(ctx, view, volume)
+		return attachIncoming(ctx, a, view, volume)
 	}
 	return plugins.Source{}, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindVolume, f.ID)
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/debvisor/debvisor/agent/internal/sanpool"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/supervisor"
@@ -40,6 +41,7 @@ type reader struct {
 	captured Captured
 	at       *sight
 	release  func()
+	sanUse   *sanpool.Use // nil: no disk is in a SAN pool
 	err      error
 }
 
@@ -58,6 +60,7 @@ func (n Node) ReadVM(ctx context.Context, vmID string, spec plugins.CaptureSpec,
 	}
 	defer func() {
 		r.release()
+		r.sanUse.End()
 		a.readers.Delete(vmID)
 		close(r.closed)
 		a.queue.add(keyInstance + vmID)
@@ -77,7 +80,7 @@ func (n Node) ReadVM(ctx context.Context, vmID string, spec plugins.CaptureSpec,
 	}
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), actTimeout)
 	defer cancel()
-	if failed := r.captured.Close(within, err == nil); failed != nil { // at worst, the next backup reads everything
+	if failed := closeCapture(within, a, vmID, r, err == nil); failed != nil { // at worst, the next backup reads everything
 		a.log.Warn("cannot release disks after backup", "id", vmID, "error", failed)
 	}
 	return err
@@ -240,6 +243,7 @@ func (a *Agent) capture(ctx context.Context, s *sight, r *reader, disks []plugin
 		return err
 	}
 	r.spec.DomainID, r.spec.Disks = s.id, disks
+	r.sanUse = sanpool.Prolong(ctx)
 	take := func() (err error) {
 		within, cancel := context.WithTimeout(ctx, actTimeout)
 		defer cancel()

@@ -119,7 +119,7 @@ func (a *Agent) fill(ctx context.Context, view *fsm.View, r *api.Replica, volume
 	if volume.Clone == api.CloneLinked {
 		return into.CloneVolume(ctx, pool, source.ID, spec)
 	}
-	from, err := a.findStored(ctx, view, source)
+	from, err := findAttached(ctx, a, view, source)
 	if err != nil {
 		return plugins.Stored{}, err
 	}

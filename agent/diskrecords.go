@@ -22,9 +22,12 @@ type recordedNode struct{ Node }
 func (n recordedNode) UnlistedSnapshots(ctx context.Context, v *api.Volume) ([]plugins.StoredSnapshot, error) {
 	leased, _ := n.a.config.Snapshots.(leasedSnapshots)
 	lister, ok := leased.Snapshotter.(plugins.SnapshotLister)
-	if !ok {
+	if !ok || ownedElsewhere(n.a.view(), v, n.Name()) {
 		return nil, nil
 	}
+	use := n.a.san.NewUse()
+	defer use.End()
+	ctx = use.In(ctx)
 	ctx, cancel := context.WithTimeout(ctx, actTimeout)
 	defer cancel()
 	before := n.a.view()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/debvisor/debvisor/agent/internal/sanpool"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/supervisor"
@@ -76,11 +77,19 @@ func (a *Agent) onDisks(ctx context.Context, work func(ctx context.Context) erro
 	ctx, stop := context.WithCancel(plugins.UnderLease(ctx, lease, a.config.Lock))
 	defer stop()
 	defer context.AfterFunc(lease, stop)()
-	err := work(ctx)
+	err := whileHeld(ctx, work)
 	if err != nil && errors.Is(context.Cause(lease), errLeaseEnds) {
 		return errLeaseEnds
 	}
 	return err
+}
+
+// whileHeld refuses work whose SAN volumes have passed to another node since it attached them.
+func whileHeld(ctx context.Context, work func(ctx context.Context) error) error {
+	if err := sanpool.Verify(ctx); err != nil {
+		return err
+	}
+	return work(ctx)
 }
 
 // guardWork has this process guarded under that name.
@@ -204,7 +213,7 @@ type leasedSnapshots struct {
 func (s leasedSnapshots) on(ctx context.Context, vm string, work func(ctx context.Context) error) error {
 	row := fsm.Instances.Get(s.a.view(), vm)
 	if row == nil || row.Guard == "" {
-		return work(ctx)
+		return whileHeld(ctx, work)
 	}
 	if row.Guard == api.HAStorage {
 		s.a.opening.begin(vm, row.Gen) // Leave gives the VM away once that has ended

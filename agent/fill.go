@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/debvisor/debvisor/agent/internal/resume"
+	"github.com/debvisor/debvisor/agent/internal/sanpool"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/plugins"
@@ -113,6 +114,12 @@ func (a *Agent) copyBackup(ctx context.Context, r *api.Replica, row *api.VolumeR
 	}
 	if row.Since == row.Backup {
 		return nil
+	}
+	if err := attach(ctx, a, volume.Pool, volume.ID); err != nil {
+		return err
+	}
+	if err := makeRoom(ctx, a, volume.ID, sanpool.Demand{}); err != nil {
+		return err
 	}
 	if row.Update { // marks from when a guest ran here may miss these writes
 		if err := a.config.Changes.ReleaseDisks(ctx, cmp.Or(volume.OwnerVM, volume.ID),

@@ -321,6 +321,9 @@ func (a *Agent) handle(ctx context.Context, j job) verdict {
 	if ctx.Err() != nil {
 		return verdict{}
 	}
+	use := a.san.NewUse()
+	defer use.End()
+	ctx = use.In(ctx)
 	var v verdict
 	switch kind, name, _ := strings.Cut(j.key, "/"); kind + "/" {
 	case keyInstance:

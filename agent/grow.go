@@ -152,7 +152,14 @@ func (a *Agent) growOnline(ctx context.Context, s *sight, volume *api.Volume, r 
 // growUnder makes a disk of a guest that executes larger. QEMU can do so with a
 // file or an image of Ceph; a device it is only told of.
 func (a *Agent) growUnder(ctx context.Context, view *fsm.View, id string, volume *api.Volume, pool string, source plugins.Source, bytes int64) error {
-	if source.Kind == plugins.SourceBlock {
+	err := onSAN(a, pool, func(spec plugins.PoolSpec) (err error) {
+		bytes, err = a.san.Reserve(ctx, spec, volume.ID, bytes)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if source.Kind == plugins.SourceBlock && !source.SAN() {
 		at, err := a.place(view, pool)
 		if err != nil {
 			return err

@@ -65,7 +65,7 @@ func (a *Agent) releaseGuarded(ctx context.Context, s *sight) error {
 // to be frozen: with one under way it would be killed.
 func (m *moving) followGuarded(ctx context.Context, from, to plugins.Source) error {
 	a := m.a
-	if to.File() {
+	if to.Image() {
 		a.config.Supervisor.Tell(supervisor.Locks{VM: m.o.id, Gen: m.o.row.Gen})
 	}
 	held, end := context.WithCancelCause(ctx)
@@ -91,7 +91,7 @@ func (a *Agent) tellLocks(s *sight) {
 		return
 	}
 	for name := range byPool(s.view, volumeIDs(s.view, s.vm)) {
-		if pool := fsm.Pools.Get(s.view, name); pool != nil && pool.Files() {
+		if pool := fsm.Pools.Get(s.view, name); pool != nil && (pool.Files() || pool.SAN != nil) {
 			a.config.Supervisor.Tell(supervisor.Locks{VM: s.id, Gen: s.domain.Gen})
 			return
 		}

@@ -102,8 +102,7 @@ func (a *Agent) guardArrival(ctx context.Context, s MigrationStream, o *offer, i
 	epoch, _ := a.leaseLeft() // an arrival for another one was given up by the log
 	locked := false
 	for _, f := range o.Files {
-		kind := in.Files[f.Path].Kind
-		locked = locked || f.Kind == api.KindVolume && (kind == "" || kind == plugins.SourceFile)
+		locked = locked || f.Kind == api.KindVolume && in.Files[f.Path].Image()
 	}
 	g := supervisor.Guard{Guest: supervisor.Guest{VM: s.VM, Gen: in.Gen, FileLocked: locked}, Epoch: epoch, Watchdog: a.watchdogLatest()}
 	reach := a.config.Guarding.Reach(s.VM, in.Gen)

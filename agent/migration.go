@@ -87,6 +87,9 @@ func (a *Agent) migrate(ctx context.Context, o *operation) error {
 	if err != nil {
 		return err
 	}
+	if err := prepareSANDeparture(ctx, a, m); err != nil {
+		return err
+	}
 	if err := a.beginMove(ctx, m); err != nil {
 		return err
 	}

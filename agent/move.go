@@ -171,7 +171,7 @@ func (m *moving) turn(ctx context.Context) (release func(), err error) {
 // once the row names the new one.
 func (m *moving) offline(ctx context.Context) error {
 	a, id, view := m.a, m.volume.ID, m.a.view()
-	from, err := a.findIn(ctx, view, m.volume, m.args.From)
+	from, err := findAttached(ctx, a, view, m.volume)
 	if err != nil {
 		return err
 	}
@@ -325,6 +325,9 @@ func (m *moving) begin(ctx context.Context) (from, to plugins.Source, err error)
 	there, err := m.to.storage.CreateVolume(ctx, m.to.spec, spec)
 	if err == nil {
 		err = m.distinct(here, there)
+	}
+	if err == nil {
+		err = attach(ctx, a, m.args.Pool, id)
 	}
 	if err != nil {
 		return from, to, err

@@ -36,7 +36,7 @@ func (a *Agent) openPool(p *api.Pool) (plugins.Storage, plugins.PoolSpec, error)
 		return nil, plugins.PoolSpec{}, err
 	}
 	spec := plugins.PoolSpec{Name: name, Path: p.Path, Shared: p.SeenByAll(), Device: p.Device, ReserveBytes: p.ReserveBytes,
-		RBD: p.RBD, LVM: p.LVM, ZFS: p.ZFS}
+		RBD: p.RBD, LVM: p.LVM, ZFS: p.ZFS, SAN: p.SAN}
 	if spec.Path == "" {
 		spec.Path = filepath.Join(a.config.DataDir, "pools", name)
 	}
@@ -102,9 +102,18 @@ func (s *storedVolumes) dropPool(pool string) {
 	maps.DeleteFunc(s.at, func(_ string, found storedAt) bool { return found.pool == pool })
 }
 
-// volumeSource finds the file of a volume that is ready. One that is gone is
-// an error: it is never made again, since it would be empty.
+// volumeSource finds a volume that is ready, and lets this node open it.
 func (a *Agent) volumeSource(ctx context.Context, view *fsm.View, volume *api.Volume) (plugins.Source, error) {
+	source, err := locateVolume(ctx, a, view, volume)
+	if err != nil {
+		return source, err
+	}
+	return source, attach(ctx, a, volume.Pool, volume.ID)
+}
+
+// locateVolume finds the file of a volume that is ready. One that is gone is
+// an error: it is never made again, since it would be empty.
+func locateVolume(ctx context.Context, a *Agent, view *fsm.View, volume *api.Volume) (plugins.Source, error) {
 	if err := a.checkMount(fsm.Pools.Get(view, volume.Pool)); err != nil {
 		return plugins.Source{}, err
 	}

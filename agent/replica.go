@@ -143,6 +143,9 @@ func (a *Agent) makeVolume(ctx context.Context, view *fsm.View, r *api.Replica) 
 		if image == nil {
 			return plugins.Stored{}, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindImage, key)
 		}
+		if pool.SAN != nil {
+			return copyImage(ctx, a, r, volume, image, spec)
+		}
 		if _, err := a.ensureImage(ctx, image, volume.Pool); err != nil {
 			return plugins.Stored{}, err
 		}

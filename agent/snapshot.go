@@ -115,6 +115,9 @@ func (a *Agent) keepState(ctx context.Context, o *operation, row *api.Snapshot) 
 		report.Reason = `not quiesced: the VM has freeze = "off"`
 	}
 	o.step(ctx, 10, "taking the snapshot")
+	if err := makeSnapshotRoom(ctx, o, row, spec); err != nil {
+		return a.dropState(ctx, o, row, spec, err)
+	}
 	if report.Quiesced {
 		err = a.quiesced(ctx, o, spec, &report, lenient)
 	} else {
@@ -146,7 +149,7 @@ func (a *Agent) proposeSnapshot(ctx context.Context, e fsm.Entry) error {
 // snapshot lets the hypervisor take it. Writing memory takes long, and needs no
 // worker.
 func (a *Agent) snapshot(ctx context.Context, o *operation, spec plugins.SnapshotSpec, report *fsm.SnapshotReport) (err error) {
-	if slices.ContainsFunc(spec.Disks, func(d plugins.DiskSpec) bool { return !d.Source.File() }) {
+	if hasPoolSnapshots(spec) {
 		defer func() { err = errors.Join(err, a.releaseGuarded(ctx, o.sight)) }()
 		if err := a.holdGuarded(ctx, o.sight); err != nil {
 			return err
@@ -165,6 +168,11 @@ func (a *Agent) snapshot(ctx context.Context, o *operation, spec plugins.Snapsho
 		report.SizeBytes, report.Machine = taken.MemoryBytes, taken.Machine
 	})
 	return err
+}
+
+// hasPoolSnapshots reports whether a pool takes the snapshot of one of the disks, instead of QEMU.
+func hasPoolSnapshots(spec plugins.SnapshotSpec) bool {
+	return slices.ContainsFunc(spec.Disks, func(d plugins.DiskSpec) bool { return !d.Source.Image() })
 }
 
 // quiesced takes the snapshot while the guest's file systems are frozen. A

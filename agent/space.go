@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/debvisor/debvisor/agent/internal/sanpool"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/supervisor"
@@ -73,6 +74,12 @@ func (a *Agent) resumeGuest(ctx context.Context, s *sight) error {
 		storage, spec, err := a.pool(s.view, volume.Pool)
 		if err != nil {
 			return err
+		}
+		if spec.SAN != nil { // only the room in its own logical volume counts
+			if err := a.san.MakeRoom(ctx, spec, volume.ID, sanpool.Demand{}); err != nil {
+				return err
+			}
+			continue
 		}
 		within, cancel := context.WithTimeout(ctx, a.config.Timings.Answer)
 		status, err := a.measurePool(within, storage, spec)

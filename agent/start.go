@@ -341,7 +341,7 @@ func (a *Agent) resolveStart(ctx context.Context, s *sight) (plugins.DomainSpec,
 	if err == nil {
 		err = a.loadFirmware(ctx, s)
 	}
-	return spec, volumes, err
+	return spec, volumes, awaitsSAN(s.view, err)
 }
 
 // resolve turns the rows of a VM into what the hypervisor is told, and makes

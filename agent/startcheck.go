@@ -32,7 +32,9 @@ func (a *Agent) CheckStart(ctx context.Context, vmID string) error {
 	if err != nil || s.vm == nil || s.row == nil || !s.executing() {
 		return err
 	}
-	if _, refusal := checkNextStart(ctx, a, *s); refusal != nil {
+	use := a.san.NewUse()
+	defer use.End()
+	if _, refusal := checkNextStart(use.In(ctx), a, *s); refusal != nil {
 		return refusal
 	}
 	return nil

@@ -270,7 +270,7 @@ func (a *Agent) startGuarded(ctx context.Context, s *sight, spec plugins.DomainS
 // which a new owner cannot break.
 func fileLocked(spec plugins.DomainSpec) bool {
 	for _, d := range spec.Disks {
-		if (d.Source.Kind == "" || d.Source.Kind == plugins.SourceFile) && !d.ReadOnly {
+		if d.Source.Image() && !d.ReadOnly { // on a SAN, a frozen QEMU would write its tables when it is asked to end
 			return true
 		}
 	}

@@ -65,7 +65,7 @@ func (a *Agent) imageOf(ctx context.Context, o *operation, volume *api.Volume, d
 	into := volume.Pool
 	if p := fsm.Pools.Get(o.view, into); p == nil || !p.Files() { // what is no file becomes one in the pool that keeps those of images
 		into = fsm.DefaultPool
-		stored, err := a.findStored(ctx, o.view, volume)
+		stored, err := findAttached(ctx, a, o.view, volume)
 		if err != nil {
 			return err
 		}

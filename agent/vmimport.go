@@ -43,6 +43,9 @@ func RunImport(ctx context.Context, a *Agent, attempt fsm.ImportAttempt, restart
 		return err
 	}
 	defer release()
+	use := a.san.NewUse()
+	defer use.End()
+	ctx = use.In(ctx)
 	_, pool, err := a.pool(a.view(), im.volumes[0].Pool)
 	if err != nil {
 		return err
@@ -167,6 +170,9 @@ func (im *Import) prepare(ctx context.Context, restart bool) error {
 		source, ok := im.sources[id]
 		if !ok {
 			return nil, fmt.Errorf("%.64q is not part of the import", id)
+		}
+		if err := attach(ctx, im.a, im.volumes[0].Pool, id); err != nil {
+			return nil, err
 		}
 		return im.a.config.Changes.OpenDisk(ctx, source)
 	})

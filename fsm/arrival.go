@@ -364,7 +364,8 @@ func cloneVMForTest(tx *Tx, rep *api.Replication, plan *api.RecoveryPlan, b *api
 		attach(d, &blank, nil)
 		if v := cloneSource(tx, b, d.Name, node); v != nil {
 			d.Source = v.Name
-			if pool := Pools.Get(tx, v.Pool); !pool.Files() && pool.SAN == nil { // a linked file would deepen the standby's chain with every test
+			pool := Pools.Get(tx, v.Pool)
+			if !pool.Files() && pool.SAN == nil { // a linked file would deepen the standby's chain with every test
 				d.Clone = api.CloneLinked
 			}
 		}

@@ -76,11 +76,11 @@ var layers = []layer{
 
 	{"PluginContract", "plugins", "api Helper", "", "contracts bring no library with them"},
 	{"Library", "plugins/acme plugins/anomaly plugins/backup* plugins/bitmaps plugins/history plugins/hostnet plugins/image* plugins/nbd " +
-		"internal/service/vm/lib/starttime plugins/outbound " +
+		"internal/service/vm/lib/starttime plugins/outbound internal/service/san/lib/volumegroup " +
 		"plugins/notify internal/service/backup/lib/clusterbackup internal/lib/diskio internal/service/vmimport/lib/vmsource/...",
 		basics + "plugins Library", anyLibrary,
 		"formats and protocols work without a cluster"},
-	{"Adapter", "internal/service/forward/lib/floating", adapterImports, anyLibrary, adapterReason},
+	{"Adapter", "internal/service/forward/lib/floating internal/service/san/lib/*", adapterImports, anyLibrary, adapterReason},
 	{"Helper", "internal/lib/... internal/service/*/lib/... internal/client/... internal/release plugins/internal/diskuse " +
 		"plugins/internal/xenport", "api Helper", anyLibrary, "nearly every layer imports helpers"},
 	{"Adapter", "plugins/...", adapterImports, anyLibrary, adapterReason},

@@ -85,7 +85,8 @@ func hostHints() map[string]kindHints {
 func storageHints() map[string]kindHints {
 	return map[string]kindHints{
 		"pool": {summary: "A pool stores the disks of VMs.", common: "driver nfs path shared rbd lvm zfs san nodes", fields: fieldHints{
-			"driver":        {titles: map[string]string{"dir": "Directory", "rbd": "Ceph RBD", "lvm-thin": "LVM-thin", "zfs": "ZFS", "san": "SAN"}},
+			"driver": {titles: map[string]string{"dir": "Directory", "rbd": "Ceph RBD", "lvm-thin": "LVM-thin", "zfs": "ZFS",
+				"san": "SAN"}},
 			"nfs":           {label: "NFS export", when: "driver=dir"},
 			"mount_options": {when: "nfs=*"},
 			"path shared":   {when: "driver=dir"},

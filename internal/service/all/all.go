@@ -42,6 +42,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/region"
 	"github.com/debvisor/debvisor/internal/service/risk"
 	"github.com/debvisor/debvisor/internal/service/runbook"
+	"github.com/debvisor/debvisor/internal/service/san"
 	"github.com/debvisor/debvisor/internal/service/secret"
 	"github.com/debvisor/debvisor/internal/service/share"
 	"github.com/debvisor/debvisor/internal/service/standby"
@@ -83,6 +84,7 @@ func Services() service.List {
 		device.Service(),
 		hardware.Service(),
 		share.Service(),
+		san.Service(),
 		diagnosis.Service(),
 		dns.Service(),
 		flag.Service(),

@@ -285,7 +285,7 @@ func (d *dev) writeConfig(n *devNode) error {
 		fmt.Fprintf(&b, "libvirt_socket = %s\n", hclString(n.socket))
 	}
 	if d.state.Hypervisor == node.HypervisorSim {
-		fmt.Fprintf(&b, "sim {\n  boot_time = %q\n}\n", devSimulatedBoot)
+		fmt.Fprintf(&b, "sim {\n  boot_time = %q\n  san_dir   = %s\n}\n", devSimulatedBoot, hclString(filepath.Join(n.dir, "..", "san")))
 	} else {
 		fmt.Fprintf(&b, "share = %d\n", d.state.Nodes)
 	}

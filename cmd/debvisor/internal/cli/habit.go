@@ -57,7 +57,11 @@ var driverHints = map[string]string{
 	"nfs":  "to mount an export on every node, run: debvisor pool create NAME --nfs HOST:/PATH",
 	"cifs": mountHint, "cephfs": mountHint,
 	"ceph": "use --driver rbd", "lvmthin": "use --driver lvm-thin", "zfspool": "use --driver zfs",
+	"iscsi": sanHint, "fc": sanHint, "vmfs": sanHint, "lvm-shared": sanHint,
+	"lvm": "use --driver san for a volume group that the hosts share, or --driver lvm-thin for a local one",
 }
+
+const sanHint = "create a volume group on the LUN, then run: debvisor pool create NAME --driver san --volume-group GROUP"
 
 const mountHint = "mount the share at the same path on every host, then run: debvisor pool create NAME --path PATH --shared"
 

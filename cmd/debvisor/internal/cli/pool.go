@@ -143,7 +143,7 @@ func measuredPools(ctx context.Context, c *client.Client, o client.ReadOptions) 
 func poolCommand(a *app) *cobra.Command {
 	n := pools()
 	cmd := n.command(a, createPoolCommand(a), n.deleteCommand(a, ""), poolStatsCommand(a), mountsCommand(a, n))
-	cmd.Short = "Manage storage pools (directory, NFS, Ceph, LVM, ZFS)"
+	cmd.Short = "Manage storage pools (directory, NFS, SAN, Ceph, LVM, ZFS)"
 	return cmd
 }
 
@@ -159,11 +159,12 @@ func createPoolCommand(a *app) *cobra.Command {
 		example: "  debvisor pool create fast --path /srv/fast\n  debvisor pool create nas --nfs nas.example.com:/vms\n" +
 			"  debvisor pool create ceph --driver rbd --monitor mon1 --ceph-pool vms --user u\n" +
 			"  debvisor pool create thin --driver lvm-thin --volume-group vg0 --thin-pool t\n" +
+			"  debvisor pool create san --driver san --volume-group vms\n" +
 			"  debvisor pool create tank --driver zfs --dataset tank/vms",
 		flags: func(cmd *cobra.Command) {
 			shareFlags(cmd, &p.NFS, &p.MountOptions)
 			f := cmd.Flags()
-			f.StringVar(&p.Driver, "driver", p.Driver, "storage driver: dir, rbd (Ceph), lvm-thin or zfs")
+			f.StringVar(&p.Driver, "driver", p.Driver, "storage driver: dir, rbd (Ceph), lvm-thin, zfs or san (shared LVM)")
 			f.StringVar(&p.Path, "path", "", "absolute path on every node (default: inside the data directory)")
 			f.BoolVar(&p.Shared, "shared", false,
 				"the path is shared storage, e.g. NFS; it must be a mount point or contain a .debvisor-shared file")
@@ -176,10 +177,10 @@ func createPoolCommand(a *app) *cobra.Command {
 			f.StringVar(&ceph.Namespace, "namespace", "", "namespace in the Ceph pool (rbd driver)")
 			f.StringVar(&ceph.User, "user", "", `Ceph user, without the "client." prefix (rbd driver; default: no authentication)`)
 			f.StringVar(&ceph.Keyring, "keyring", "", "keyring file on each node, for the rbd driver (default /etc/ceph/ceph.client.USER.keyring)")
-			f.StringVar(&lvm.VolumeGroup, "volume-group", "", "LVM volume group on each node (lvm-thin driver)")
+			f.StringVar(&lvm.VolumeGroup, "volume-group", "", "LVM volume group on each node (lvm-thin and san drivers)")
 			f.StringVar(&lvm.ThinPool, "thin-pool", "", "thin pool in the volume group (lvm-thin driver)")
 			f.StringVar(&zfs.Dataset, "dataset", "", "ZFS dataset on each node that holds the volumes, e.g. tank/vms (zfs driver)")
-			drivers := []string{api.PoolDir, api.PoolRBD, api.PoolLVMThin, api.PoolZFS}
+			drivers := []string{api.PoolDir, api.PoolRBD, api.PoolLVMThin, api.PoolZFS, api.PoolSAN}
 			_ = cmd.RegisterFlagCompletionFunc("driver", cobra.FixedCompletions(drivers, cobra.ShellCompDirectiveNoFileComp))
 			f.StringVar(&reserve, "reserve", "", "free space that new volumes must leave, e.g. 10GiB")
 			_ = cmd.RegisterFlagCompletionFunc("node", a.completeNames(nodes()))
@@ -195,7 +196,10 @@ func createPoolCommand(a *app) *cobra.Command {
 			if p.Driver == api.PoolRBD || len(ceph.Monitors) > 0 || ceph.CephPool+ceph.Namespace+ceph.User+ceph.Keyring != "" {
 				p.RBD = &ceph
 			}
-			if p.Driver == api.PoolLVMThin || lvm != (api.LVMPool{}) {
+			if p.Driver == api.PoolSAN {
+				p.SAN = &api.SANPool{VolumeGroup: lvm.VolumeGroup}
+			}
+			if p.Driver == api.PoolLVMThin || lvm.ThinPool != "" || lvm.VolumeGroup != "" && p.SAN == nil {
 				p.LVM = &lvm
 			}
 			if p.Driver == api.PoolZFS || zfs.Dataset != "" {

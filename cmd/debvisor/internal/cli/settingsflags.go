@@ -16,7 +16,8 @@ func settables() map[string]settable {
 		api.KindDNSRecord: {noun: "dns record"},
 		api.KindPool: {"pool", "a storage pool", "local --reserve 20GiB", "",
 			"nodes:node\nrbd.monitors:monitor\nrbd.user:user\nrbd.keyring:keyring\n" +
-				"rbd.ceph_pool:-\nrbd.namespace:-\nlvm.volume_group:-\nlvm.thin_pool:-\nzfs.dataset:-"},
+				"rbd.ceph_pool:-\nrbd.namespace:-\nlvm.volume_group:-\nlvm.thin_pool:-\nzfs.dataset:-\n" +
+				"san.volume_group:-\nsan.maintenance:maintenance"},
 		api.KindTenant: {"tenant", "a tenant", "shop --quota-vms 20 --quota-memory 64GiB", "",
 			tenantSettings},
 		api.KindRole: {"role", "a custom role", "night --add-rule 'verbs=console kinds=vm'",

@@ -135,6 +135,7 @@ type simMachine struct {
 	UUID     string `hcl:"uuid,optional"`      // simulated system UUID
 
 	TransferTime string `hcl:"transfer_time,optional"` // time to migrate, back up, replicate or restore each disk, e.g. "2s"
+	SANDir       string `hcl:"san_dir,optional"`       // directory of simulated SAN pools, the same for all nodes; default: not shared
 }
 
 // DefaultConfig is the configuration of a node without a file and flags.
@@ -277,6 +278,7 @@ type simulated struct {
 	watchdog    time.Duration // 0: none
 
 	transferTime time.Duration
+	sanDir       string
 }
 
 func (c *Config) machine() (simulated, error) {
@@ -288,6 +290,7 @@ func (c *Config) machine() (simulated, error) {
 		return simulated{}, err
 	}
 	s := simulated{cpus: c.Sim.CPUs, memoryBytes: memory}
+	s.sanDir = c.Sim.SANDir
 	for _, f := range []struct {
 		field, value string
 		to           *time.Duration

@@ -19,6 +19,9 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/ha/supervise"
 	"github.com/debvisor/debvisor/internal/lib/atomicfile"
+	"github.com/debvisor/debvisor/internal/service/san/lib/sharedlvm"
+	"github.com/debvisor/debvisor/internal/service/san/lib/simgroup"
+	"github.com/debvisor/debvisor/internal/service/san/lib/volumegroup"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bridge"
 	"github.com/debvisor/debvisor/plugins/dir"
@@ -48,6 +51,7 @@ type machine struct {
 	updater    plugins.Updater
 	migrator   migrator         // nil: guests do not move while they run
 	stores     map[string]store // by the driver of pools
+	groups     volumegroup.Host
 	network    plugins.Network
 	disks      plugins.Disks
 	screens    plugins.Screens
@@ -127,6 +131,7 @@ func (n *node) openMachine() error {
 		if files, ok := m.stores[api.PoolDir].(scsi.Volumes); ok {
 			config.Devices = scsi.New(scsi.Config{Dir: filepath.Join(n.config.DataDir, dirDevices), Volumes: files, Logger: n.logger.Named("storage")})
 		}
+		config.VolumeGroups = m.groups
 		config.Foreign, config.Adopter = m.foreign()
 		if linker, ok := m.stores[api.PoolDir].(plugins.Linker); ok {
 			config.Linkers = map[string]plugins.Linker{api.PoolDir: linker}
@@ -234,6 +239,7 @@ func (n *node) openSimulator() (*machine, error) {
 		updater:    hypervisor,
 		migrator:   hypervisor,
 		stores:     map[string]store{api.PoolDir: storage, api.PoolRBD: storage, api.PoolLVMThin: storage, api.PoolZFS: storage},
+		groups:     &simgroup.Host{Dir: cmp.Or(s.sanDir, filepath.Join(config.Dir, "san")), Images: storage},
 		network:    network,
 		disks:      hypervisor,
 		screens:    hypervisor,
@@ -254,6 +260,10 @@ func (n *node) openLibvirt() (*machine, error) {
 	}
 	socket := cmp.Or(n.config.LibvirtSocket, libvirt.DefaultSocket)
 	stores, kinds, err := n.openStores()
+	if err != nil {
+		return nil, fmt.Errorf("open storage: %w", err)
+	}
+	groups, err := sharedlvm.New(sharedlvm.LockFile)
 	if err != nil {
 		return nil, fmt.Errorf("open storage: %w", err)
 	}
@@ -282,6 +292,7 @@ func (n *node) openLibvirt() (*machine, error) {
 		updater:    hypervisor,
 		migrator:   hypervisor,
 		stores:     stores,
+		groups:     groups,
 		network:    network,
 		disks:      hypervisor,
 		screens:    hypervisor,

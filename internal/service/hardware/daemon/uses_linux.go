@@ -45,7 +45,7 @@ func (d *Daemon) uses(ctx context.Context) []probe.Use {
 		case p.RBD != nil:
 			uses = append(uses, probe.Use{Kind: api.KindPool, Name: p.Name, Interfaces: interfacesTo(p.RBD.Monitors...)})
 		default:
-			uses = append(uses, probe.Use{Kind: api.KindPool, Name: p.Name, LVM: p.LVM, ZFS: p.ZFS})
+			uses = append(uses, probe.Use{Kind: api.KindPool, Name: p.Name, LVM: p.LVM, ZFS: p.ZFS, SAN: p.SAN})
 		}
 	}
 	for s := range fsm.BackupStores.All(view) {

@@ -21,6 +21,7 @@ type Use struct {
 	Mount      mounttable.Entry
 	LVM        *api.LVMPool
 	ZFS        *api.ZFSPool
+	SAN        *api.SANPool
 	Interfaces []string // that carry its traffic
 }
 
@@ -80,6 +81,14 @@ func (h *Host) topDevices(use Use, mapped map[string]string) []string {
 	case use.LVM != nil:
 		thin := strings.ReplaceAll(use.LVM.VolumeGroup, "-", "--") + "-" + strings.ReplaceAll(use.LVM.ThinPool, "-", "--")
 		return []string{mapped[thin+"_tdata"], mapped[thin+"_tmeta"]}
+	case use.SAN != nil:
+		var active []string
+		for name, device := range mapped {
+			if strings.HasPrefix(name, strings.ReplaceAll(use.SAN.VolumeGroup, "-", "--")+"-disk--") {
+				active = append(active, device)
+			}
+		}
+		return active
 	case use.ZFS != nil:
 		return zpool(use.ZFS.Dataset)
 	case use.Mount.Type == "zfs":

@@ -14,6 +14,7 @@ var builtins = []struct{ rule, command, advice string }{
 	{"pool-full", "pool stats NAME", "Guests pause when they cannot write. Add capacity, move volumes or delete unneeded data now."},
 	{"pool-full-soon", "trend analyze pool/NAME", "Find the volumes that grow, and add capacity before the pool is full."},
 	{"pool-unavailable", "pool show NAME", "Check the storage server, and the mount or device on the node."},
+	{"pool-locked", "why pool/NAME", "End the maintenance, or bring back the node. Confirm that it is off only if you are certain."},
 	{"certificate-expiring", "node renew NAME", "Renew the node's certificate, or replace its browser certificate."},
 	{"certificate-failed", "why KIND/NAME", "Fix the error of the last attempt, then renew the certificate."},
 	{"job-failed", "job logs NAME", "Read the output of the failed run. Retry it only if the job is safe to repeat."},

@@ -71,7 +71,7 @@
       <div class="sides">
         <Card title={p.perNode}>
           <div class="meters">
-            {#if space.nodes.length > 1 && !pool.shared}<Meter label={p.full} used={space.total - space.free} whole={space.total} text={p.of(bytes(space.total - space.free), bytes(space.total))} />{/if}
+            {#if space.nodes.length > 1 && !pool.shared && !pool.san}<Meter label={p.full} used={space.total - space.free} whole={space.total} text={p.of(bytes(space.total - space.free), bytes(space.total))} />{/if}
             {#each space.nodes as one (one.node)}
               {@const total = one.status.total_bytes ?? 0}
               {@const used = total - (one.status.free_bytes ?? 0)}
@@ -91,11 +91,11 @@
               { name: p.path, value: pool.path, hidden: !pool.path },
               { name: p.monitors, value: pool.rbd?.monitors?.join(', '), hidden: !pool.rbd },
               { name: p.cephPool, value: pool.rbd?.ceph_pool, hidden: !pool.rbd },
-              { name: p.group, value: pool.lvm?.volume_group, hidden: !pool.lvm },
+              { name: p.group, value: (pool.lvm ?? pool.san)?.volume_group, hidden: !pool.lvm && !pool.san },
               { name: p.thin, value: pool.lvm?.thin_pool, hidden: !pool.lvm },
               { name: p.dataset, value: pool.zfs?.dataset, hidden: !pool.zfs },
               { name: p.nodes, show: members },
-              { name: p.shared, value: '✓', hidden: !pool.shared },
+              { name: p.shared, value: '✓', hidden: !pool.shared && !pool.san },
               { name: p.reserve, value: bytes(pool.reserve_bytes), hidden: !pool.reserve_bytes },
               { name: trashTexts.title, value: bytes(trashed), hidden: !trashed },
               { name: p.overcommit, value: pool.overcommit, hidden: !pool.overcommit },

@@ -30,7 +30,7 @@
   const size = $derived(volume && copies.sizeOf(volume))
   const vm = $derived(volume && copies.userOf(volume))
   const takers = $derived(vms.items.filter((one) => one.tenant === tenant))
-  const shared = $derived(pools.items.some((one) => one.name === volume?.pool && (one.shared || one.driver === 'rbd')))
+  const shared = $derived(pools.items.some((one) => one.name === volume?.pool && (one.shared || one.driver === 'rbd' || one.driver === 'san')))
   const elsewhere = $derived(pools.items.map((pool) => pool.name).filter((pool) => pool !== volume?.pool))
   const may = (verb: string): string | undefined => refusal(verb, 'volume', tenant, name)
   const v = t.volume

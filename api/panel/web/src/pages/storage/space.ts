@@ -23,7 +23,7 @@ export function spaceOf(pool: Pool, nodes: readonly Node[]): Space {
     space.nodes.push({ node: node.name, status })
     const total = status.total_bytes ?? 0
     const free = status.free_bytes ?? 0
-    if (pool.shared || pool.driver === 'rbd') {
+    if (pool.shared || pool.driver === 'rbd' || pool.driver === 'san') {
       if (total > space.total) [space.total, space.free] = [total, free]
     } else {
       space.total += total

@@ -53,6 +53,7 @@ export default {
     mtu: 'MTU',
     nfs: 'NFS',
     oidc: 'OIDC',
+    san: 'SAN',
     oncall: 'on-call',
     os: 'OS',
     ovf: 'OVF',

@@ -23,7 +23,7 @@ export default {
   '/destinations': 'outbound allow private ca trust relay',
   '/ldap': 'active directory ad openldap domain realm login',
   '/sso': 'oidc openid provider login',
-  '/storage': 'disk volume pool datastore ceph nfs lvm zfs',
+  '/storage': 'disk volume pool datastore ceph nfs lvm zfs san iscsi lun',
   '/tenants': 'project quota namespace',
   '/tls': 'acme letsencrypt ssl https',
   '/trash': 'deleted undelete recycle',

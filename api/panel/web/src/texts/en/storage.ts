@@ -18,9 +18,9 @@ export default {
     steps: (nodes: string) => `Run as root on ${nodes}:`,
   },
   pool: {
-    none: 'There are no storage pools yet. A pool stores disks in a directory on each node, Ceph, an LVM thin pool, or ZFS.',
+    none: 'There are no storage pools yet. A pool stores disks in a directory on each node, a SAN, Ceph, an LVM thin pool, or ZFS.',
     driver: 'Type',
-    drivers: { dir: 'Directory', rbd: 'Ceph', 'lvm-thin': 'LVM thin pool', zfs: 'ZFS' } as Record<string, string>,
+    drivers: { dir: 'Directory', rbd: 'Ceph', 'lvm-thin': 'LVM thin pool', zfs: 'ZFS', san: 'SAN' } as Record<string, string>,
     nodes: 'Nodes',
     all: 'all',
     state: 'State',
