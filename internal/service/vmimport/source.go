@@ -128,6 +128,10 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 	for i := range vm.Disks {
 		vm.Disks[i].Pool = s.plan.Pool
 	}
+	if len(vm.Disks) == 0 {
+		s.plan.Notes = append(s.plan.Notes, api.PlanWarning+"the VM has no disk, so no data is imported; "+
+			"check the dropped items, or add a disk afterward with debvisor vm disk attach")
+	}
 	s.fitHardware(view)
 	if request.NewMACs {
 		s.source.ForgetIdentity()

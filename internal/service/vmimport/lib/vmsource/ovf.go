@@ -189,7 +189,21 @@ func (o *ovf) readVirtualBox() {
 	}
 }
 
+// noteDetachedDisks reports the disks of the package that the VM does not get.
+func (o *ovf) noteDetachedDisks() {
+	disks := slices.DeleteFunc(o.envelope.child("DiskSection").find("Disk"), func(e *element) bool { return e.used || e.covered })
+	for _, e := range disks[:min(len(disks), listRowsMax)] {
+		detail := detachedDisk
+		if o.several || o.deployment != "" {
+			detail = "is not part of the chosen VM or deployment option"
+		}
+		o.Note(Dropped, "disk "+e.attr("diskId"), "%s", detail)
+		e.cover()
+	}
+}
+
 func (o *ovf) reportRest() {
+	o.noteDetachedDisks()
 	for _, n := range o.envelope.child("NetworkSection").find("Network") {
 		name := n.attr("name")
 		n.used = slices.ContainsFunc(o.Networks, func(used Network) bool { return used.Name == name })

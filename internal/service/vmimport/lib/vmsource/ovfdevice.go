@@ -124,8 +124,6 @@ func (o *ovf) readDevices() error {
 	case len(disks) == 0 && !o.several && len(o.envelope.child("DiskSection").find("Disk")) > 0:
 		return refuse(o.descriptor.Name, "has disks, but attaches none to the VM").
 			Do("export the VM again, or import each disk with debvisor volume import NAME --file FILE")
-	case len(disks) == 0:
-		o.Note(Kept, "disks", "none")
 	}
 	return nil
 }
@@ -152,7 +150,7 @@ func (o *ovf) readItem(it ovfItem) (err error) {
 		o.names[it.id] = fmt.Sprint("cd", len(vm.CDROMs))
 		o.addCDROM(o.names[it.id], o.controllerOf(it).kind == typeIDE)
 		if it.text("HostResource") != "" {
-			o.Note(Dropped, it.title, "its ISO; upload it with debvisor image create")
+			o.Note(Dropped, "ISO of CD-ROM "+o.names[it.id], "upload it with debvisor image create")
 		}
 	case typeVideo:
 		o.Note(Changed, it.title, "becomes a standard VGA adapter")

@@ -129,7 +129,8 @@ func (o *ovf) addProperty(key string, e *element) error {
 	o.properties = slices.DeleteFunc(o.properties, func(other *ovfProperty) bool { return other.key == key })
 	o.properties = append(o.properties, p)
 	if len(o.properties) > api.OVFPropertiesMax {
-		return refuse(o.descriptor.Name, "has too many properties").Allow("at most %d", api.OVFPropertiesMax)
+		return refuse(o.descriptor.Name, "has too many properties").Allow("at most %d", api.OVFPropertiesMax).
+			Do("delete the Property elements that you do not need from the .ovf file, and its line from the .mf file")
 	}
 	return nil
 }
@@ -200,11 +201,38 @@ func (p *ovfProperty) brokenBound(kind string, n float64) string {
 	return ""
 }
 
-func (o *ovf) keepProperties() error {
-	groups := map[string][]string{}
+// fitProperties empties the longest defaults until the rest can be stored. It never drops a value of the user's.
+func (o *ovf) fitProperties() error {
 	total := 0
 	for _, p := range o.properties {
 		total += len(p.key) + len(p.value)
+	}
+	longestFirst := func(a, b *ovfProperty) int { return cmp.Compare(len(b.value), len(a.value)) }
+	for _, p := range slices.SortedStableFunc(slices.Values(o.properties), longestFirst) {
+		_, given := o.options.Properties[p.key]
+		tooLong := total > api.OVFEnvironmentMax || p.password && len(p.value) > api.SecretValueMax
+		if given || !tooLong {
+			continue
+		}
+		o.Note(Dropped, "value of property "+p.key, "has %d bytes, but all properties can have %s, and a secret one %s; "+
+			"if the appliance needs it, copy it from the .ovf file into the guest",
+			len(p.value), api.FormatSize(api.OVFEnvironmentMax), api.FormatSize(api.SecretValueMax))
+		total -= len(p.value)
+		p.value = ""
+	}
+	if total > api.OVFEnvironmentMax {
+		return refuse(o.descriptor.Name, "would have %d bytes of properties", total).Allow("at most %d", api.OVFEnvironmentMax).
+			Do("shorten the values of --property and --property-file")
+	}
+	return nil
+}
+
+func (o *ovf) keepProperties() error {
+	if err := o.fitProperties(); err != nil {
+		return err
+	}
+	groups := map[string][]string{}
+	for _, p := range o.properties {
 		if p.password && p.value != "" {
 			o.Passwords[p.key] = p.value
 		} else {
@@ -221,13 +249,10 @@ func (o *ovf) keepProperties() error {
 		}
 		groups[group] = append(groups[group], p.key)
 	}
-	if total > api.OVFEnvironmentMax {
-		return refuse(o.descriptor.Name, "has %d bytes of properties", total).Allow("at most %d", api.OVFEnvironmentMax)
-	}
 	for _, group := range slices.Sorted(maps.Keys(groups)) {
 		o.noteList(Kept, "OVF properties", group, groups[group])
 	}
-	if transport := o.hardware.attr("transport"); total > 0 && !oneOf("iso", strings.Fields(transport)...) {
+	if transport := o.hardware.attr("transport"); len(o.properties) > 0 && !oneOf("iso", strings.Fields(transport)...) {
 		o.Note(Changed, "OVF environment", "is on a CD-ROM, which the appliance does not declare that it reads; "+
 			"if it only asks VMware Tools, configure it in the console")
 	}

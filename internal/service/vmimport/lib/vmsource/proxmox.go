@@ -143,7 +143,7 @@ func (p *proxmox) readNames() {
 	for tag := range strings.FieldsFuncSeq(p.options.take("tags"), func(c rune) bool { return c == ';' || c == ',' || c == ' ' }) {
 		count++
 		if count > subOptionsMax {
-			p.Note(Dropped, "tags", "all after the first %d", subOptionsMax)
+			p.Note(Dropped, "further tags", "all after the first %d", subOptionsMax)
 			return
 		}
 		key := Name(tag)
@@ -238,7 +238,7 @@ func (p *proxmox) readBootOrder() {
 			}
 			p.boot("", name, &order)
 			if !slices.Contains(order, name) {
-				p.Note(Dropped, "boot order", "%s is not a device of the imported VM", name)
+				p.Note(Dropped, "boot entry", "%s is not a device of the imported VM", name)
 			}
 		}
 	} else {
@@ -248,7 +248,7 @@ func (p *proxmox) readBootOrder() {
 			if kind := map[rune]string{'c': "disk", 'd': "cdrom", 'n': "net"}[letter]; kind != "" {
 				p.boot(kind, names[kind], &order)
 			} else {
-				p.Note(Dropped, "boot order", "the device %q is not supported", letter)
+				p.Note(Dropped, "boot entry", "the device %q is not supported", letter)
 			}
 		}
 	}
@@ -263,7 +263,7 @@ func (p *proxmox) readBootOrder() {
 func (p *proxmox) reportUnread(item string, o qmOptions) {
 	const perFinding = 8
 	for keys := range slices.Chunk(slices.Sorted(maps.Keys(o)), perFinding) {
-		p.Note(Dropped, item, "only its options %s", strings.Join(keys, ", "))
+		p.Note(Dropped, "options of "+item, "%s", strings.Join(keys, ", "))
 	}
 }
 
@@ -287,10 +287,14 @@ var qmAdvice = map[string]string{
 // reportRest names the options and sections that were not read. Their values are not shown: some are passwords.
 func (p *proxmox) reportRest() {
 	for _, key := range slices.Sorted(maps.Keys(p.options)) {
-		p.Note(Dropped, key, "%s", cmp.Or(qmAdvice[strings.TrimRight(key, "0123456789")], "is not imported"))
+		kind := strings.TrimRight(key, "0123456789")
+		if oneOf(kind, "unused", "virtio", "scsi", "sata", "ide") {
+			key = "disk " + key
+		}
+		p.Note(Dropped, key, "%s", cmp.Or(qmAdvice[kind], "is not imported"))
 	}
 	for _, key := range p.repeated {
-		p.Note(Dropped, key, "is set more than once; only the last line counts")
+		p.Note(Dropped, "earlier lines of "+key, "it is set more than once; only the last line counts")
 	}
 	for _, name := range p.sections {
 		what := "snapshot"

@@ -43,7 +43,7 @@ func TestProxmoxKeepsMACFirmwareAndBootOrder(t *testing.T) {
 		Disks:  []api.Disk{{Name: "scsi0", Bus: "scsi", SizeBytes: 2 << 20, BootOrder: 1, Serial: "drive-scsi0"}},
 		CDROMs: []api.CDROM{{Name: "ide2", BootOrder: 2}},
 		NICs:   []api.NIC{{MAC: "bc:24:11:0a:0b:0c", Model: "virtio", BootOrder: 3, PCISlot: 18}}},
-		"dropped hostpci0", "dropped disk scsi1", "dropped cipassword", "dropped NIC net0 only its options firewall",
+		"dropped hostpci0", "dropped disk scsi1", "dropped cipassword", "dropped options of NIC net0 firewall",
 		"[before] snapshot", "enp6s18")
 	if s.Files["scsi0"].Format != api.FormatRaw || s.Networks[0].String() != "vmbr0.20" || strings.Contains(fmt.Sprint(s.Findings), "canary") {
 		t.Errorf("%+v", s)

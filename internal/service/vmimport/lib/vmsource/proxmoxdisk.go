@@ -70,7 +70,7 @@ func (p *proxmox) readDrive(d qmDevice) error {
 			p.Note(Changed, "CD-ROM "+d.key, "moves to SATA")
 		}
 		if volume != "none" {
-			p.Note(Dropped, d.key, "its ISO %s; upload it with debvisor image create", volume)
+			p.Note(Dropped, "ISO of CD-ROM "+d.key, "%s; upload it with debvisor image create", volume)
 		}
 		delete(o, "size")
 		p.reportUnread("CD-ROM "+d.key, o)

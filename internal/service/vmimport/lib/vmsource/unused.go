@@ -14,6 +14,8 @@ const (
 	choicesMax   = 40
 )
 
+const detachedDisk = "is not attached to the VM; to keep its data, run debvisor volume import NAME --file FILE"
+
 // noteList reports names in as few findings as hold them.
 func (s *Source) noteList(outcome, item, prefix string, names []string) {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))

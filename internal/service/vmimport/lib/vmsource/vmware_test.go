@@ -40,7 +40,7 @@ func TestAVMwareDirectoryKeepsItsSettings(t *testing.T) {
 			SMBIOS: api.SMBIOS{UUID: "02014d56-0403-0605-0708-090a0b0c0d0e", Serial: "VMware-56 4d 01 02 03 04 05 06-07 08 09 0a 0b 0c 0d 0e"},
 			Disks:  []api.Disk{{Name: "scsi0-0", Bus: "sata", SizeBytes: 16 << 20, BootOrder: 2}}, CDROMs: []api.CDROM{{Name: "sata0-0"}},
 			NICs: []api.NIC{{MAC: "00:0c:29:0c:0d:0e", Model: "e1000e"}, {MAC: "00:50:56:00:00:02", Model: "e1000", Link: "down", BootOrder: 1}}},
-			"pvscsi becomes sata", "debian.iso", "sound", "RemoteDisplay.vnc.password", "scsi0:1.fileName", "web.nvram",
+			"pvscsi becomes sata", "debian.iso", "sound", "RemoteDisplay.vnc.password", "dropped disk scsi0-1", "web.nvram",
 			"changed guest NIC names", "changed guest disk names", "changed guest drivers", "VMware Tools")
 		hidesSecrets(t, s.Findings)
 	}
@@ -101,7 +101,7 @@ func TestUnknownPartsOfAnOVFAreListed(t *testing.T) {
 	}, "a.cert")
 	must(t, err)
 	found(t, s, "NewSection", "net0 not used: Connection.speed, Limit}", "guestinfo.new",
-		"Disk spare", "files not used: a.cert}", "activation")
+		"dropped disk spare", "files not used: a.cert}", "activation")
 	hidesSecrets(t, s.Findings)
 }
 

@@ -193,7 +193,7 @@ func (v *vmx) readDrives() error {
 		case d.isCDROM():
 			v.addCDROM(d.name(), d.bus == api.BusIDE)
 			if d.kind == "cdrom-image" && reference != "" && reference != "emptyBackingString" {
-				v.Note(Dropped, "CD-ROM "+d.name(), "its ISO %.160s; upload it with debvisor image create", reference)
+				v.Note(Dropped, "ISO of CD-ROM "+d.name(), "%.160s; upload it with debvisor image create", reference)
 			}
 		case strings.Contains(d.kind, "passthru"):
 			v.Note(Dropped, d.key, "SCSI passthrough is not supported")
@@ -207,10 +207,18 @@ func (v *vmx) readDrives() error {
 	if len(v.disks) > 0 {
 		return refuse(v.file.Name, "has no disk %s for --disk", choices(slices.Sorted(maps.Keys(v.disks))))
 	}
-	if len(v.VM.Disks) == 0 {
-		v.Note(Kept, "disks", "none")
-	}
+	v.noteDetachedDisks()
 	return nil
+}
+
+// noteDetachedDisks reports the disks that are left after all drives have been read.
+func (v *vmx) noteDetachedDisks() {
+	for _, key := range slices.Sorted(maps.Keys(v.settings)) {
+		device, isFile := strings.CutSuffix(key, ".filename")
+		if isFile && hasExtension(v.settings[key], ".vmdk") {
+			v.Note(Dropped, "disk "+vmxDrive{key: device}.name(), "%.120s %s", v.take(key), detachedDisk)
+		}
+	}
 }
 
 func (v *vmx) readDisk(drive vmxDrive, reference string) error {
