@@ -122,6 +122,10 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 	if vm.Name == "" {
 		return nil, api.Invalid("--name", "is required, because the VM has no usable name")
 	}
+	if vm.Labels == nil {
+		vm.Labels = maps.Clone(request.Labels)
+	}
+	maps.Copy(vm.Labels, request.Labels)
 	protected := vm.Protected
 	vm.Unmanage()
 	vm.Protected = protected
@@ -149,6 +153,7 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 		}
 		return vm, nil
 	}
+	s.source.ExactNetworks = request.ExactNetworks
 	if err := s.source.Connect(networks, request.Networks); err != nil {
 		return nil, err
 	}

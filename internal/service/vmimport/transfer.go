@@ -41,7 +41,7 @@ func (s *session) run() (remote.Result, error) {
 	}
 	attempt := fsm.ImportAttempt{Import: head.ID, Attempt: out.Index}
 	t := &transfer{session: s, importID: head.ID, volumeIDs: volumeIDs(view, result)}
-	err = s.backend.FillImport(s.Context(), s.transfer.Target, attempt, s.restart, t.fill)
+	err = s.backend.FillImport(s.Context(), s.transfer.Target, attempt, s.restart || s.files.Request.Restart, t.fill)
 	switch {
 	case t.badSource != nil:
 		return none, s.rollBack(t.badSource, append([]fsm.Entry{fsm.AbortImport.Entry(attempt)}, undo...))

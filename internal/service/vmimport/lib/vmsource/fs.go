@@ -27,6 +27,9 @@ type Content = disk.Content
 // Sparse is a Content that knows its holes.
 type Sparse = disk.Sparse
 
+// OneWay is a Content that is a stream.
+type OneWay = disk.OneWay
+
 // MapFS is an FS of files that are open already.
 type MapFS map[string]Content
 

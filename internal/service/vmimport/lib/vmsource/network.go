@@ -64,7 +64,7 @@ func matchingNetwork(have []api.Network, from Network) (name string) {
 // fallbackNetwork is the tenant's default or only network. A source with several networks or a VLAN separates its traffic on purpose,
 // and gets none.
 func (s *Source) fallbackNetwork(have []api.Network) string {
-	if slices.ContainsFunc(s.Networks, func(n Network) bool { return n.VLAN != 0 || n.key() != s.Networks[0].key() }) {
+	if s.ExactNetworks || slices.ContainsFunc(s.Networks, func(n Network) bool { return n.VLAN != 0 || n.key() != s.Networks[0].key() }) {
 		return ""
 	}
 	for _, n := range have {

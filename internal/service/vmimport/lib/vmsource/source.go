@@ -68,6 +68,8 @@ type Source struct {
 	UEFIVariables, TPMState *File             // nil if the source has none; see File.Bytes
 	Passwords               map[string]string // the secret OVF properties by key, which are not in VM.OVFProperties
 
+	ExactNetworks bool // Connect does not fall back to the tenant's default network
+
 	ctx      context.Context // of Open
 	choices  *Choices
 	folder   *folder

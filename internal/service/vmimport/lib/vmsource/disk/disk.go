@@ -45,7 +45,11 @@ func Open(ctx context.Context, name string, content Content, format string, open
 	f := &file{name: name, content: content}
 	defer f.close()
 	m := &Image{Format: format, Standalone: true, DataBytes: content.Size(), TransferBytes: content.Size(), file: f}
-	if format == api.FormatRaw {
+	if _, ok := content.(OneWay); ok {
+		m.Format = imagefile.FormatVMDK
+		m.Standalone = false
+		m.SizeBytes = content.Size()
+	} else if format == api.FormatRaw {
 		err = m.openRaw(ctx)
 	} else {
 		err = m.identify(ctx, open)
@@ -129,6 +133,9 @@ func (m *Image) openRaw(ctx context.Context) error {
 
 // Copy passes the disk's data to a sink, as device 0. sum, which may be nil, is fed with what the copy reads of the file.
 func (m *Image) Copy(ctx context.Context, from Checkpoint, sum *Checksum, to Sink) error {
+	if source, ok := m.file.content.(OneWay); ok {
+		return source.copy(ctx, m.file.name, from, to)
+	}
 	m.file.checksum = sum
 	if sum != nil {
 		if err := sum.restore(from); err != nil {

@@ -140,6 +140,9 @@ func (f *file) readStored(ctx context.Context, p []byte, at int64, inOrder bool)
 }
 
 func (f *file) restart(ctx context.Context) error {
+	if f.compression == oneWay {
+		return f.damaged("its parts are out of order")
+	}
 	restarts := f.restarts + 1
 	if restarts > restartsMax {
 		return f.refuse("is too fragmented to be read while compressed with %s", f.compression).Do("unpack it first")
@@ -161,7 +164,7 @@ func (s *stream) fill(p []byte) (filled int, err error) {
 	if s.at > api.ImageSizeMax {
 		return 0, s.file.tooLarge()
 	}
-	for filled < len(p) && !s.ended {
+	for filled < len(p) && !s.ended && s.ctx.Err() == nil {
 		n, err := s.unpacked.Read(p[filled:])
 		filled += n
 		s.at += int64(n)
@@ -177,6 +180,8 @@ func (s *stream) explain(err error) error {
 	switch {
 	case s.failure != nil:
 		return s.failure
+	case s.file.compression == oneWay:
+		return err
 	case compression.NeedsMoreMemory(err):
 		return s.file.refuse("needs more than %s of memory to unpack", api.FormatSize(compression.WindowMax)).Do("unpack it first")
 	}
@@ -228,7 +233,12 @@ func (f *file) damaged(format string, args ...any) error {
 	return f.refuse("is damaged or incomplete: "+format, args...).Do("copy or export it again")
 }
 
-func (f *file) incomplete() error { return f.damaged("the file ends too early") }
+func (f *file) incomplete() error {
+	if f.compression == oneWay { // its data so far is good, and the next attempt may get the rest
+		return api.Errorf(api.CodeUnavailable, "the stream of %s ended too early", api.CleanText(f.name, 255))
+	}
+	return f.damaged("the file ends too early")
+}
 
 func (f *file) tooLarge() error {
 	return f.refuse("unpacks to more than %s", api.FormatSize(api.ImageSizeMax))

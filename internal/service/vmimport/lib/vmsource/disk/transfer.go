@@ -109,14 +109,15 @@ func (q *queue) send(ctx context.Context) error {
 
 // add appends a run of a stream with its bytes.
 func (q *queue) add(ctx context.Context, r run, stored []byte) error {
-	if len(q.piece.stored)+len(stored) > ExtentBytesMax || q.piece.length+r.length > ExtentBytesMax {
+	limit := q.file.pieceBytes()
+	if int64(len(q.piece.stored)+len(stored)) > limit || q.piece.length+r.length > limit {
 		if err := q.send(ctx); err != nil {
 			return err
 		}
 	}
 	p := q.piece
 	if p.stored == nil {
-		p.stored = make([]byte, 0, min(q.file.size(), ExtentBytesMax))
+		p.stored = make([]byte, 0, min(q.file.size(), limit))
 	}
 	r.file = q.file
 	r.at = int64(len(p.stored))

@@ -117,8 +117,9 @@ func (e *sparseExtent) runs() walker {
 
 // produce follows the markers of a stream-optimized file. Its position is an offset in the file.
 func (e *sparseExtent) produce(ctx context.Context, q *queue) error {
-	const footerMarker = 3 // 1 and 2 precede tables
-	w := &window{file: e.file, ahead: ExtentBytesMax, inOrder: true}
+	const footerMarker = 3   // 1 and 2 precede tables
+	const progressMarker = 4 // keeps the connection of an export alive
+	w := &window{file: e.file, ahead: e.file.pieceBytes(), inOrder: true}
 	q.position = max(q.from.Position, e.overhead, e.descriptorAt+e.descriptorBytes)
 	for left := e.capacity; ; {
 		marker, err := w.need(ctx, q.position, sectorBytes)
@@ -130,7 +131,7 @@ func (e *sparseExtent) produce(ctx context.Context, q *queue) error {
 		switch kind := le.Uint32(marker[12:]); {
 		case size == 0 && kind == footerMarker:
 			return q.send(ctx)
-		case size == 0 && kind > 0 && kind < footerMarker && value <= 4*tablesMax:
+		case size == 0 && kind > 0 && kind < footerMarker && value <= 4*tablesMax, size == 0 && kind == progressMarker && value == 0:
 			q.position += sectorBytes + value
 			continue
 		case size == 0 || size > 2*e.grain || value >= e.capacity || value%e.grain != 0 || left <= 0:

@@ -37,6 +37,8 @@ func Serve(ctx context.Context, conn *websocket.Conn, request Request, files vms
 			err = serveRead(ctx, conn, files[m.Read.File], m.Read, buffer)
 		case m.Map != nil:
 			err = serveMap(ctx, conn, files[m.Map.File], m.Map)
+		case m.Next != nil:
+			err = serveNext(ctx, conn, files[m.Next.File], m.Next, buffer)
 		default:
 			watch(m)
 		}

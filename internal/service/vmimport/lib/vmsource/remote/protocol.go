@@ -26,6 +26,10 @@ type Request struct {
 	Name  string `json:"name,omitzero"` // of the new VM or volume
 	Node  string `json:"node,omitzero"`
 	Options
+
+	Labels        map[string]string `json:"labels,omitempty"`        // of a new VM, besides those of the source
+	Restart       bool              `json:"restart,omitzero"`        // discard the data of earlier attempts
+	ExactNetworks bool              `json:"exact_networks,omitzero"` // see vmsource.Source
 }
 
 // Options decide what is imported. An import resumes only with the same ones.
@@ -76,12 +80,14 @@ type File struct {
 	Sparse  bool   `json:"sparse,omitzero"` // the client answers Message.Map
 
 	Withheld bool `json:"withheld,omitzero"` // it is only named, and cannot be read
+	Stream   bool `json:"stream,omitzero"`   // it is a vmsource.OneWay, and the client answers Message.Next
 }
 
-// Message is a message of the node. One field is set. The client answers Read and Map in the order in which they arrive.
+// Message is a message of the node. One field is set. The client answers Read, Map and Next in the order in which they arrive.
 type Message struct {
 	Read     *Range     `json:"read,omitzero"` // answer: a binary message with exactly these bytes
 	Map      *Range     `json:"map,omitzero"`  // answer: a JSON list of the next [start, end) that hold data; empty: there is none
+	Next     *Range     `json:"next,omitzero"` // answer: a binary message with 0, or 1 at the end, and then any further bytes
 	Plan     *Plan      `json:"plan,omitzero"`
 	Progress *Progress  `json:"progress,omitzero"`
 	Done     *Result    `json:"done,omitzero"`

@@ -174,6 +174,9 @@ func (f *Files) Open(name string) (vmsource.Content, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.opened[name] = listed
+	if listed.Stream {
+		return vmsource.OneWay{Stream: &stream{files: f, name: name}, DiskBytes: listed.SizeBytes}, nil
+	}
 	return content{f, listed}, nil
 }
 
