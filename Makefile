@@ -75,6 +75,10 @@ build: check-go panel ## build bin/debvisor with the panel in it, static and str
 provider: check-go ## build bin/terraform-provider-debvisor, for Terraform and OpenTofu
 	$(BUILD) -o bin/terraform-provider-debvisor ./cmd/terraform-provider-debvisor
 
+.PHONY: vsphere
+vsphere: check-go ## build bin/debvisor-vsphere, which reads vCenter and ESXi for debvisor vsphere
+	$(BUILD) -o bin/debvisor-vsphere ./cmd/debvisor-vsphere
+
 # The panel is built where its sources are newer than what the binary would take in.
 WEB := api/panel/web
 panel: ## build the web panel, which bin/debvisor embeds
@@ -92,6 +96,7 @@ $(WEB)/node_modules/.package-lock.json: $(WEB)/package.json $(WEB)/package-lock.
 build-clients: check-go ## check that the client commands build for macOS and Windows
 	GOOS=darwin GOARCH=arm64 $(BUILD) -o build/darwin/debvisor ./cmd/debvisor
 	GOOS=windows GOARCH=amd64 $(BUILD) -o build/windows/debvisor.exe ./cmd/debvisor
+	GOOS=windows GOARCH=amd64 $(BUILD) -o build/windows/debvisor-vsphere.exe ./cmd/debvisor-vsphere
 
 # make build tolerates a missing panel. Packages and releases do not.
 .PHONY: build-with-panel

@@ -34,7 +34,8 @@ for DEB_ARCH in "${@:3}"; do
   "${build[@]}" -o "$stage/supervisor" ./cmd/supervisor
   gzip -9nf "$stage/supervisor"
   "${build[@]}" -overlay "$stage/overlay.json" -o "$stage/usr/bin/debvisor" ./cmd/debvisor
-  find "$stage/usr" -exec touch --date="@$SOURCE_DATE_EPOCH" {} + # nfpm keeps the modification times of a tree
+  "${build[@]}" -o "$stage/debvisor-vsphere" ./cmd/debvisor-vsphere
+  find "$stage/usr" "$stage/debvisor-vsphere" -exec touch --date="@$SOURCE_DATE_EPOCH" {} + # nfpm keeps the modification times of a tree
   go tool -modfile=packaging/go.mod nfpm package --packager deb --config packaging/nfpm.yaml \
     --target "$out/debvisor_${DEB_VERSION}_$DEB_ARCH.deb"
 done

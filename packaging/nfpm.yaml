@@ -59,6 +59,7 @@ contents:
   - { dst: /etc/debvisor, type: dir }
   - { src: docs/deployment/agent.hcl, dst: /usr/share/doc/debvisor/examples/agent.hcl }
   - { src: plugins/sdk/example/main.go, dst: /usr/share/doc/debvisor/examples/plugin/main.go }
+  - { src: build/package/debvisor-vsphere, dst: /usr/libexec/debvisor/debvisor-vsphere }
   - { src: packaging/guests-may-fail-over, dst: /usr/libexec/debvisor/guests-may-fail-over }
   - { src: packaging/guests-skip-at-boot, dst: /usr/libexec/debvisor/guests-skip-at-boot }
   - { src: packaging/ansible-inventory, dst: /usr/share/debvisor/ansible-inventory }

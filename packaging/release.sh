@@ -47,6 +47,7 @@ for platform in "${@:2}"; do
   fi
   provider=$out/terraform-provider-${binary##*/}
   GOOS=$os GOARCH=$arch go build -ldflags "-s -w" -o "$provider" ./cmd/terraform-provider-debvisor
+  GOOS=$os GOARCH=$arch go build -ldflags "-s -w" -o "${binary/debvisor_/debvisor-vsphere_}" ./cmd/debvisor-vsphere
 done
 
 (cd "$out" && sha256sum -- *) >"$work/SHA256SUMS"

@@ -59,6 +59,7 @@ var layers = []layer{
 	{"CLI", "cmd/debvisor cmd/debvisor/internal/cli/...", belowDaemon + "Node Tool", anyLibrary, "nothing that ships depends on tests"},
 	{"Provider", "cmd/terraform-provider-debvisor internal/client/terraform", basics + "Client Provider", anyLibrary,
 		"it is a client of the API"},
+	{"VSphere", "cmd/debvisor-vsphere/...", "api Helper", anyLibrary, "it only talks to vSphere, and knows no cluster"},
 	{"Node", "cmd/debvisor/internal/node/...", belowDaemon + "Tool", anyLibrary, "the daemon knows nothing of the command line"},
 	{"Tool", "cmd/debvisor/internal/...", basics + "Client Library plugins", anyLibrary, "these tools work without a server"},
 	{"Wiring", "internal/service/daemon/... internal/service/*/daemon/... internal/service/vuln/feed/daemon", belowDaemon, anyLibrary,
@@ -250,6 +251,9 @@ func (l layer) importProblem(from, imported string) string {
 func (l layer) libraryProblem(imported string) string {
 	if imported == "github.com/prometheus/prometheus/tsdb" {
 		return "imports Prometheus's tsdb, which adds 12 MiB of idle memory and three cloud SDKs; use plugins/history"
+	}
+	if strings.HasPrefix(imported, "github.com/vmware/govmomi") && l.name != "VSphere" && l.name != "Test" {
+		return "imports govmomi, which adds 12 MiB to a program; call debvisor-vsphere through internal/client/vsphere"
 	}
 	first, _, _ := strings.Cut(imported, "/")
 	if l.libraries == anyLibrary || !strings.Contains(first, ".") {

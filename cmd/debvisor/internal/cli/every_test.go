@@ -83,7 +83,7 @@ func elsewhere() []string {
 		"agent", "mfa codes", "mfa confirm", "mfa disable", "mfa enable", "audit export", "certificate renew", "cluster backup",
 		"cluster restore", "dev", "image export", "image upload", "init", "join", "local key create", "local vm console", "local vm list",
 		"local vm start", "local vm stop", "login", "logout", "password", "recover", "supervisor",
-		"cluster shutdown", "cluster resume", "selftest",
+		"cluster shutdown", "cluster resume", "selftest", "vsphere list", "vsphere import",
 		"cluster confirm-restore", "vm adopt-disks", "volume adopt", "volume discard", "vm recover",
 		"vm ssh", "device list", "device scan", "node pprof", "support-bundle", "audit repair",
 		"node log", "node update", "oidc create", "reset", "vm adopt", "vm replicate", "vm console", "vm export", "vm screenshot"}

@@ -20,6 +20,7 @@ var topics = map[string]string{
 	"ha":   "vm set --ha, cluster status, standby, simulate and drill",
 	"rbac": "role, user and can-i", "sso": "oidc and login", "2fa": "mfa", "ipmi": "bmc",
 	"qm": "vm", "pvecm": "cluster and node", "pvesm": "pool", "pvesr": "standby",
+	"vmware": "vsphere", "vcenter": "vsphere", "esxi": "vsphere",
 	"vzdump": "backup create", "host": "node", "status": "cluster status",
 	"launch": "vm create", "list": "vm list", "start": "vm start", "stop": "vm stop", "ssh": "vm ssh", "console": "vm console",
 	"snapshot": "vm snapshot", "disk": "vm disk and volume", "iso": "image create --file and vm create --cdrom", "import": "vm import",

@@ -105,7 +105,7 @@ func commandGroups() []commandGroup {
 	return []commandGroup{
 		{"Virtual machines", builders{
 			"vm": vmCommand, "image": imageCommand, "volume": volumeCommand, "app": appCommand, "catalog": catalogCommand,
-			"device": hostDeviceCommand, "device-pool": devicePoolCommand, "task": taskCommand,
+			"device": hostDeviceCommand, "device-pool": devicePoolCommand, "task": taskCommand, "vsphere": vsphereCommand,
 		}},
 		{"Storage and networks", builders{
 			"pool": poolCommand, "network": networkCommand, "firewall": firewallCommand, "forward": forwardCommand,

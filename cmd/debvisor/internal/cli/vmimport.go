@@ -54,7 +54,9 @@ not started. --plan lists what is kept, changed and dropped. A damaged source
 leaves nothing behind. To resume an interrupted import, run the command again.
 
 Shut the VM down first. Proxmox VE disks are found next to the configuration
-file, in --disk-dir, or with pvesm if you run the command on their host.`,
+file, in --disk-dir, or with pvesm if you run the command on their host.
+
+To read VMs straight from vCenter or ESXi, use "debvisor vsphere import".`,
 		Example: "  debvisor vm import appliance.ova --network 'VM Network=lan' --plan\n" +
 			"  debvisor vm import /etc/pve/qemu-server/100.conf\n  debvisor vm import web.export --name web2 --new-macs",
 		Args: exactly("PATH"),

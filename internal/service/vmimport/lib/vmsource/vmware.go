@@ -11,6 +11,9 @@ import (
 	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
+// ItemGuestTools is the item of the finding about the other hypervisor's guest software.
+const ItemGuestTools = "guest tools"
+
 const itemNICNames = "guest NIC names"
 
 var (
@@ -63,7 +66,7 @@ func (s *Source) noteGuestChanges(tools string) {
 		s.Note(Changed, "BIOS UUID", "the VM gets a new one; if a license depends on the old one, set smbios.uuid")
 	}
 	if tools != "" {
-		s.Note(Changed, "guest tools", "%s stop working; uninstall them before the move, and install the QEMU guest agent", tools)
+		s.Note(Changed, ItemGuestTools, "%s stop working; uninstall them before the move, and install the QEMU guest agent", tools)
 	}
 }
 

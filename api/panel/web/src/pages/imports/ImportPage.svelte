@@ -67,6 +67,10 @@
         </Field>
       </div>
     </Card>
+    <Card title={t.vsphere}>
+      <p class="soft">{t.vsphereAbout}</p>
+      <p><code>{t.vsphereCommand}</code></p>
+    </Card>
   {:else if source.vm}
     <p>{t.done(source.vm.name)}</p>
     <div class="flow-buttons"><Button look="primary" href={hrefOf(source.vm)}>{flow.openVM}</Button></div>

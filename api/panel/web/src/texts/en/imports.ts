@@ -4,6 +4,11 @@ export default {
     'Import a VM from VMware, VirtualBox, Proxmox VE or a debvisor export. Shut the source VM down first. ' +
     'You see what is kept and what is lost before anything is created.',
   otherRegion: 'To import a VM into this region, sign in to its own panel.',
+  vsphere: 'From vCenter or ESXi',
+  vsphereAbout:
+    'To move a whole folder of VMs without exporting them, use the command line. It checks every VM, and can rehearse the move. ' +
+    'Start with this command, which changes nothing:',
+  vsphereCommand: 'debvisor vsphere list --server HOST --user USER',
   files: 'Files',
   filesHint: 'An .ova or a .vma backup; or an .ovf, .vmx or .conf file together with its disks',
   folder: 'Folder',
