@@ -95,8 +95,11 @@ func (s *server) checkPrivileges(ctx context.Context, d *description) error {
 	if err != nil {
 		return err
 	}
+	if len(granted) != len(privileges) {
+		return fmt.Errorf("vCenter has reported on %d of %d privileges", len(granted), len(privileges))
+	}
 	for i, privilege := range privileges {
-		if i >= len(granted) || !granted[i] {
+		if !granted[i] {
 			d.block(steps[i], "the vSphere user lacks the privilege "+privilege, "grant it on the VM or its folder")
 		}
 	}
