@@ -231,6 +231,7 @@ func TestChangesCanBePlannedAndListsWatched(t *testing.T) {
 		computed = computed || name == "owner list"   // also from the time: a key expires without an event
 		computed = computed || name == "standby list" // likewise: the possible loss grows without an event
 		computed = computed || name == "vuln list"    // likewise: a score expires without an event
+		computed = computed || name == "vsphere list" // from another system
 		lists := cmd.Name() == "list" && name != "local vm list" && !computed || cmd.Name() == "top" || name == "cluster status"
 		if lists != (cmd.Flags().Lookup("watch") != nil) {
 			t.Errorf("%s: a list: %v, has --watch: %v", cmd.CommandPath(), lists, !lists)
