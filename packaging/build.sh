@@ -20,12 +20,15 @@ bin/debvisor manual "$share/man/man1"
 cat >"$share/doc/debvisor/changelog" <<CHANGELOG
 debvisor ($DEB_VERSION) stable; urgency=medium
 
-  * New features and corrected behavior are listed in docs/guide/upgrade.md
-    of the source.
+  * New features and corrected behavior are listed in docs/changelog.md
+    and docs/guide/upgrade.md beside this file.
 
  -- $(sed -n 's/^maintainer: //p' packaging/nfpm.yaml)  $(date --rfc-email --utc --date="@$SOURCE_DATE_EPOCH")
 CHANGELOG
 gzip -9n "$share"/man/man1/* "$share/doc/debvisor/changelog"
+
+# The manual is not compressed, so that its links work and grep finds its text.
+cp -r --no-preserve=mode README.md SECURITY.md CONTRIBUTING.md docs "$share/doc/debvisor"
 
 # Each architecture embeds its own supervisor. An overlay leaves the one in the source tree as it is.
 printf '{"Replace": {"cmd/debvisor/internal/cli/embedded/supervisor.gz": "%s"}}\n' "$stage/supervisor.gz" >"$stage/overlay.json"

@@ -6,7 +6,6 @@ version_schema: none
 section: admin
 priority: optional
 maintainer: debvisor maintainers <debvisor@users.noreply.github.com>
-homepage: https://github.com/debvisor/debvisor
 description: |-
   hypervisor cluster for Debian hosts
   debvisor joins Debian machines into one cloud. It runs virtual machines

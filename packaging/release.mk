@@ -52,7 +52,7 @@ bench-compare: check-go ## compare the Go benchmarks with the last release, and 
 	packaging/bench-compare.sh $(LAST_RELEASE) '$(or $(PKG),./...)' -bench='$(or $(value RUN),.)' $(BENCH_FLAGS)
 
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
-release: setup-release build-with-panel ## build a release in build/release; GPG_KEY=ID signs it
+release: setup-release build-with-panel ## build a release in build/release; GPG_KEY=ID signs it and writes build/apt
 	packaging/release.sh $(LAST_RELEASE) $(PLATFORMS)
 
 IMAGE := debvisor:local
@@ -67,4 +67,4 @@ setup-jq: check-go
 	e2e/setup/install.sh <(echo jq)
 
 setup-release: setup-jq
-	$(if $(GPG_KEY),e2e/setup/install.sh <(printf '%s\n' gpg gpg-agent))
+	$(if $(GPG_KEY),e2e/setup/install.sh <(printf '%s\n' gpg gpg-agent apt-utils))

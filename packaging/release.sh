@@ -12,7 +12,7 @@ out=build/release
 prefix=$out/debvisor_${version//\~/-} # GitHub renames downloads that contain a tilde
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-rm -rf "$out"
+rm -rf "$out" build/apt
 mkdir -p "$out"
 
 # sbom REVISION omits the time and the random IDs, so that its output is reproducible.
@@ -34,12 +34,14 @@ diff --unified=0 --label "$last" --label "$version" "$work/old" "$work/new" >"$o
 printf '# debvisor %s\n\nChanges since %s:\n\n' "$version" "$last" >"$out/NOTES.md"
 git log --no-merges --reverse --abbrev=12 --format='- %s (%h)' "$last..HEAD" >>"$out/NOTES.md"
 
+packages=()
 for platform in "${@:2}"; do
   os=${platform%/*} arch=${platform#*/}
   binary=${prefix}_${os}_$arch$(GOOS=$os go env GOEXE)
   if [ "$os" = linux ]; then
     packaging/build.sh "$work" "$version" "$arch"
     mv "$work"/*.deb "${prefix}_$arch.deb"
+    packages+=("${prefix}_$arch.deb")
     dpkg-deb --extract "${prefix}_$arch.deb" "$work/$arch"
     mv "$work/$arch/usr/bin/debvisor" "$binary"
   else
@@ -67,11 +69,15 @@ jq --null-input --raw-input --arg repo "https://$(go list -m)" --arg commit "$(g
   }
 }' "$work/SHA256SUMS" >"$out/provenance.json"
 
+if [ -n "${GPG_KEY:-}" ] && [ ${#packages[@]} -gt 0 ]; then
+  packaging/apt-repository.sh build/apt "$GPG_KEY" "${packages[@]}"
+fi
+
 cd "$out"
 sha256sum provenance.json | cat "$work/SHA256SUMS" - | tee SHA256SUMS
 if [ -n "${GPG_KEY:-}" ]; then
   gpg --batch --local-user "$GPG_KEY" --armor --detach-sign SHA256SUMS
   gpg --batch --verify SHA256SUMS.asc SHA256SUMS
 else
-  echo "release: $out is not signed; to sign it, run make release GPG_KEY=ID" >&2
+  echo "release: $out is not signed, and there is no apt repository; for both, run make release GPG_KEY=ID" >&2
 fi
