@@ -44,7 +44,7 @@ async function updateFeed() {
   await go(page, '/vulnerabilities')
   await row(/node1.*Unknown/)
   assert.equal(await page.locator('main .state.good').count(), 0)
-  const last = await page.getByText('Spare capacity').first().boundingBox()
+  const last = await page.getByRole('link', { name: 'Help' }).boundingBox()
   assert.ok(last.y + 2 * last.height <= laptop.height, 'the sidebar fits with its longest group open')
   await inspect('no-feed')
   const mirrors = { osv_url: PANEL_MIRROR, kev_url: `${PANEL_MIRROR}/kev.json` }

@@ -150,7 +150,10 @@ async function diagnoseObjects() {
 
 async function askModel() {
   await go(page, '/edit/monitoring_config/-/cluster')
+  faults.deaf = true // a half-filled form may be planned
   await fillForm(page, 'monitoring_config', { assistant: { url: `http://127.0.0.1:${model.address().port}/v1`, model: 'scripted' } })
+  await faults.settled()
+  faults.deaf = false
   await inspect('assistant')
   await save()
   const summary = 'The VM needs <b>more</b> CPUs, see [this page](https://model.example/).'

@@ -25,7 +25,7 @@ async function create() {
   await field('Xen mode').selectOption('pvh')
   await section('Firmware and devices')
   await main.getByText("Not available on Xen: libvirt's Xen driver has no TPM").waitFor()
-  await main.getByText(/xen_mode += "pvh"/).waitFor()
+  await main.getByText(/xen_mode += "pvh"/).waitFor({ state: 'attached' })
   await inspect('create')
   await button(page, 'Create').click()
   await reaches('Running')

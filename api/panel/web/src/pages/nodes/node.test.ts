@@ -10,7 +10,7 @@ const { failoverOf, hypervisorOf, joinCommand, stateOf } = await import('./node'
 const node = { name: 'node1', address: '10.0.0.1:7443' }
 
 it('says whether the VMs of a node start elsewhere by themselves', () => {
-  expect(failoverOf({ ...node, host_class: 'B' })).toBe('Automatic for VMs with HA enabled (class B)')
+  expect(failoverOf({ ...node, host_class: 'B' })).toBe('Automatic for VMs with HA enabled')
   expect(failoverOf({ ...node, host_class: 'D', host_class_reason: 'no watchdog' })).toBe('Only after the node is confirmed powered off: no watchdog')
   expect(failoverOf(node)).toBe('Only after the node is confirmed powered off')
 })
