@@ -6,7 +6,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// ImportedSecret is the description of the secrets that an import creates. Such a secret is deleted with the last VM that uses it.
+// ImportedSecret is the description of the secrets that an import creates. Such a secret is deleted with its last VM or backup.
 const ImportedSecret = "OVF property of an imported VM" // #nosec G101 -- a description
 
 const versionImportedSecrets = 4
@@ -21,6 +21,9 @@ func followImportedSecrets(tx *Tx) {
 		}
 		if before, after := sides[api.TrashItem](c); before != nil && before.VM != nil && after == nil {
 			dropImportedSecrets(tx, before.VM)
+		}
+		if before, after := sides[api.BackupDefinition](c); before != nil && after == nil {
+			dropImportedSecrets(tx, &before.VM)
 		}
 	}
 }
@@ -38,7 +41,7 @@ func dropImportedSecrets(tx *Tx, vm *api.VM) {
 	}
 }
 
-// restoreNeedsSecret looks at the trash and at snapshots. Backups have their own copy of a secret.
+// restoreNeedsSecret looks at the trash, snapshots and backups. A backup's own copy of a secret is read only when its store is attached.
 func restoreNeedsSecret(tx *Tx, secret *api.Secret) bool {
 	uses := func(vm *api.VM) bool {
 		return vm != nil && slices.ContainsFunc(vm.SecretRefs(), func(r api.SecretRef) bool { return r.Secret == secret.Name })
@@ -50,6 +53,11 @@ func restoreNeedsSecret(tx *Tx, secret *api.Secret) bool {
 	}
 	for s := range Snapshots.Prefix(tx, secret.Tenant+"/") {
 		if uses(s.Definition) {
+			return true
+		}
+	}
+	for d := range BackupDefinitions.All(tx) {
+		if d.VM.Tenant == secret.Tenant && uses(&d.VM) {
 			return true
 		}
 	}

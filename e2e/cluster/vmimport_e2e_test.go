@@ -273,11 +273,23 @@ func TestImportedSecretsEndWithTheirLastVM(t *testing.T) {
 	dir := t.TempDir()
 	step(false, "backup-store create vault --url "+dir+"/store --node node1 --recovery-key-out "+dir+"/key")
 	step(true, "vm import "+s.conf+" --property admin=first")
-	step(true, "backup create appliance --name first")
 	step(true, "vm clone appliance twin")
 	step(true, "vm rename twin other")
 	step(true, "vm delete other --yes")
 	step(true, "vm delete appliance --yes --purge")
 	step(false, "trash purge vm/other --yes")
+
+	step(true, "vm import "+s.conf+" --name saved --property admin=second")
+	step(true, "backup create saved --name first")
+	step(true, "vm delete saved --yes --purge")
 	step(true, "backup restore first")
+	if r := c.Must("vm", "show", "saved", "-o", "json"); !strings.Contains(r.Stdout, "value_secret") {
+		t.Errorf("the restored VM has lost its password: %v", r)
+	}
+	step(true, "vm delete saved --yes --purge")
+	c.Must("backup", "delete", "first", "--yes")
+	harness.Until(t, time.Minute, "the secret ends with the last backup", func() (bool, string) {
+		r := c.Must("secret", "list", "-o", "json")
+		return !strings.Contains(r.Stdout, "-ovf-"), r.String()
+	})
 }
