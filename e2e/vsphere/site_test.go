@@ -23,7 +23,7 @@ import (
 
 const (
 	diskBytes = 2*api.MiB + 3*api.KiB // the last grain is partial
-	patience  = 3 * time.Minute
+	patience  = 10 * time.Minute
 )
 
 // Exit statuses.
