@@ -38,6 +38,7 @@ async function makeVM() {
   await page.getByLabel('Name', { exact: true }).fill('made-here')
   await page.getByLabel('Network', { exact: true }).selectOption('')
   await page.getByText('Planned changes').waitFor()
+  await page.getByText('Show as a configuration file').click()
   await page.getByText('vm "made-here" {').waitFor() // the file that does the same
   await button(page, 'Create').click()
   await page.waitForURL('**/vms/default/made-here')
@@ -281,7 +282,7 @@ async function useTrash() {
   await page.waitForURL('**/vms/default/diary')
   await button(page, 'More').click()
   await page.locator('main').getByText('Delete', { exact: true }).click()
-  await page.getByText('volume default/diary-root stays in the trash until').waitFor()
+  await page.getByText('volume diary-root stays in the trash until').waitFor()
   await page.getByLabel('Type diary to confirm').fill('diary')
   await submit('Delete')
   await page.waitForURL('**/vms')
@@ -529,8 +530,17 @@ async function signOut(page) {
 
 try {
   const began = Date.now()
+  const failuresMax = 12 // steps that may fail before the run ends
+  let failures = 0
   const step = async (what, work) => {
-    const result = await work()
+    const result = await work().catch(async (cause) => {
+      if (++failures > failuresMax) throw cause
+      faults.deaf = false
+      faults.add(page.url(), cause.stack)
+      await page.screenshot({ path: join(shots, `failed-${failures}.png`) })
+      await page.keyboard.press('Escape')
+      return 'FAILED'
+    })
     console.log(`${((Date.now() - began) / 1000).toFixed(1)} s: ${what}${result ? `: ${result}` : ''}`)
   }
   await step('signed in', () => signInWithKey(page))
