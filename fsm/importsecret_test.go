@@ -1,0 +1,35 @@
+package fsm_test
+
+import (
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+func TestAnImportedSecretLastsAsLongAsABackupOfItsVM(t *testing.T) {
+	c, work := withOpenStore(t, 4)
+	c.do(fsm.StoreSecret.Entry(fsm.SecretStore{Tenant: api.DefaultTenant, Name: "admin", Description: fsm.ImportedSecret, SizeBytes: 1,
+		Ciphertext: []byte("c"), DataKey: []byte("d"), KeyID: "k"}))
+	db := vm("db")
+	db.ID = nodeID(6)
+	db.OVFProperties = []api.OVFProperty{{Key: "admin", ValueSecret: "admin"}}
+	mustPut(c, fsm.VMs.Put, db)
+	found := work
+	found.Definition = &api.BackupDefinition{VM: *c.db()}
+	found.Found = &api.Backup{Meta: named("old"), VM: "db", VMID: db.ID, BackupContent: api.BackupContent{Manifest: nodeID(9), Time: c.now}}
+	c.do(fsm.ReportBackupWork.Entry(found))
+	c.do(c.f.Table(api.KindVM).Delete(api.DefaultTenant, "db", c.db().Modified))
+	for item := range fsm.Trash.All(c.f.Read()) {
+		c.do(fsm.PurgeTrash.Entry(fsm.TrashPurge{Items: []string{"default/" + item.Name}}))
+	}
+	if fsm.Secrets.Get(c.f.Read(), "default/admin") == nil {
+		t.Fatal("a restore would lack the secret")
+	}
+	c.do(fsm.DropBackups.Entry(fsm.BackupDrop{Backups: []string{"default/old"}}))
+	work.Checked = []fsm.BackupCheck{{Manifest: nodeID(9), Gone: true}}
+	c.do(fsm.ReportBackupWork.Entry(work))
+	if fsm.Secrets.Get(c.f.Read(), "default/admin") != nil {
+		t.Error("the secret outlasts the last backup")
+	}
+}
