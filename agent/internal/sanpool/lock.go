@@ -17,6 +17,9 @@ const (
 	retryWait = time.Second // at most, between two tries
 )
 
+// queueWait is how long a change waits for the earlier ones of its own node.
+const queueWait = 5 * time.Minute
+
 // change runs edit under the cluster's lock, with the group as it is once the lock is held.
 func (s *Storage) change(ctx context.Context, v volume, purpose string, edit func(volumegroup.Group) error) error {
 	if err := s.host.Settled(); err != nil {
@@ -45,7 +48,7 @@ func (s *Storage) change(ctx context.Context, v volume, purpose string, edit fun
 
 // lock makes one attempt.
 func (s *Storage) lock(ctx context.Context, v volume, purpose string) (release func(), err error) {
-	queued, cancel := context.WithTimeout(ctx, lockWait)
+	queued, cancel := context.WithTimeout(ctx, queueWait)
 	defer cancel()
 	leave, err := s.metadata.Take(queued, v.pool.name, "")
 	if err != nil {

@@ -4,11 +4,15 @@ import (
 	"cmp"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
 )
+
+const setUpMultipath = "set up multipath-tools for the LUN, and check that pvs shows its device in /dev/mapper"
 
 // identify returns the WWID of the LUN below a physical volume, and refuses a device that is unsafe to share.
 func identify(sys fs.FS, pv physicalVolume) (string, error) {
@@ -26,9 +30,8 @@ func identify(sys fs.FS, pv physicalVolume) (string, error) {
 	case id == "":
 		return "", refuse("%s has no WWID, so the nodes cannot verify that they share it", pv.Path).
 			Do("create the volume group on a whole SCSI or NVMe LUN, or on its multipath device")
-	case !multipath && isOnePath(sys, device, id):
-		return "", refuse("LVM uses %s, which is a single path of a multipath device", pv.Path).
-			Do("set up multipath-tools for the LUN, and check that pvs shows its device in /dev/mapper")
+	case !multipath && (inMultipath(sys, device) || len(pathsByWWID(sys)[id]) > 1):
+		return "", refuse("LVM uses %s, which is a single path of a multipath device", pv.Path).Do(setUpMultipath)
 	case pv.DeviceBytes < pv.Start+pv.Bytes:
 		return "", refuse("%s is smaller on this node than the volume group expects", pv.Path).
 			Do("rescan the LUN, and resize its multipath device")
@@ -61,20 +64,32 @@ func multipathWWID(sys fs.FS, device, shown string) (id string, _ error) {
 	return id, nil
 }
 
-// isOnePath reports whether a multipath map has the disk, or the host sees its LUN twice. NVMe hides the paths that it combines.
-func isOnePath(sys fs.FS, device, id string) bool {
-	holders, _ := fs.Glob(sys, device+"/holders/*") // the patterns are valid
-	for _, holder := range holders {
-		if isMultipath(sys, "block/"+path.Base(holder)) {
-			return true
-		}
-	}
-	paths := 0
-	disks, _ := fs.Glob(sys, "block/*")
+func inMultipath(sys fs.FS, device string) bool {
+	holders, _ := fs.Glob(sys, device+"/holders/*") // the pattern is valid
+	return slices.ContainsFunc(holders, func(holder string) bool { return isMultipath(sys, "block/"+path.Base(holder)) })
+}
+
+// pathsByWWID omits the paths that NVMe combines by itself.
+func pathsByWWID(sys fs.FS) map[string][]string {
+	paths := map[string][]string{}
+	disks, _ := fs.Glob(sys, "block/*") // the pattern is valid
 	for _, disk := range disks {
-		if wwid(sys, disk) == id && attribute(sys, disk, "hidden") != "1" {
-			paths++
+		if id := wwid(sys, disk); id != "" && attribute(sys, disk, "hidden") != "1" {
+			paths[id] = append(paths[id], disk)
 		}
 	}
-	return paths > 1
+	return paths
+}
+
+// notSeen explains a missing group. LVM may ignore a LUN that has several paths and no multipath map.
+func notSeen(sys fs.FS, group string) error {
+	luns := pathsByWWID(sys)
+	for _, id := range slices.Sorted(maps.Keys(luns)) {
+		if paths := luns[id]; len(paths) > 1 && !inMultipath(sys, paths[0]) {
+			return refuse("this node does not see volume group %s; LVM ignores /dev/%s, which is a single path of a multipath device",
+				group, path.Base(paths[0])).Do(setUpMultipath)
+		}
+	}
+	return refuse("this node does not see volume group %s", group).
+		Do("connect the node to the LUN and check with vgs; debvisor does not create volume groups")
 }

@@ -79,8 +79,7 @@ func (h *Host) Read(ctx context.Context, group string) (volumegroup.Group, error
 			return volumegroup.Group{}, ctx.Err()
 		case try < readTries:
 		case strings.Contains(plugins.Complaint(err), `"`+group+`" not found`):
-			return volumegroup.Group{}, refuse("this node does not see volume group %s", group).
-				Do("connect the node to the LUN and check with vgs; debvisor does not create volume groups")
+			return volumegroup.Group{}, notSeen(h.sys, group)
 		default:
 			return volumegroup.Group{}, failure(err)
 		}
