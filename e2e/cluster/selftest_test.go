@@ -58,10 +58,12 @@ func TestTheSelftestTouchesNoOtherVMAndCleansUpAfterCtrlC(t *testing.T) {
 	t.Parallel()
 	r := startDC(t, "east", 3)
 	r.do("backup-store create vault --url " + t.TempDir() + " --out " + filepath.Join(t.TempDir(), "key"))
+	r.do("pool create san --driver san --volume-group vms")
 	r.do("vm create selftest --memory 64MiB")
 	before := r.instanceOf("selftest")
 	r.Wants(3, "selftest", "--pool", "missing")
-	wantChecks(t, r.Cluster, map[string]string{"kvm": "failed", "pool": "ok", "migration": "ok", "backup": "ok", "restore": "ok"})
+	wantChecks(t, r.Cluster, map[string]string{"kvm": "failed", "pool": "ok", "pool san on node3": "ok", "migration": "ok",
+		"backup": "ok", "restore": "ok"})
 	for _, step := range []string{"upload", "pool", "backup", "restore", "migration"} {
 		p, _ := startSelftest(t, r.Cluster)
 		harness.Until(t, time.Minute, step, func() (bool, string) { return strings.Contains(p.Log(), "testing: "+step), p.Log() })

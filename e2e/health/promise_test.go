@@ -42,6 +42,7 @@ func promises() []promise {
 		summaryPromises(),
 		networkPromises(),
 		linkPromises(),
+		sanPromises(),
 		balancePromises(),
 		nodeSupportPromises(),
 		hardwarePromises(),

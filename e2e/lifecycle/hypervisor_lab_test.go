@@ -26,7 +26,7 @@ const labSteps = "layout:1 restore-deleted:5095 " + // a live restore with a sep
 
 func TestRealGuestsKeepTheirDataAndHardware(t *testing.T) {
 	lab.Require(t)
-	p := platform{start: startLibvirt, target: "lifecycle-libvirt", omits: []string{"update", "full-pool"}, stepsMax: 60}
+	p := platform{start: startLibvirt, target: "lifecycle-libvirt", omits: []string{"update", "full-pool", "san"}, stepsMax: 60}
 	if !p.playRequested(t) {
 		p.examine(t, "fixed", parseSteps(t, labSteps))
 	}

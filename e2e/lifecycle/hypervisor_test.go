@@ -55,8 +55,8 @@ func newView(generation string) view {
 type simulator struct{}
 
 // agentConfig lets copies take long enough for a write or a crash to happen during them.
-func (simulator) agentConfig(*harness.Node) string {
-	return "hypervisor = \"sim\"\nhost_commands = true\nsim { transfer_time = \"40ms\" }\n"
+func (simulator) agentConfig(n *harness.Node) string {
+	return "hypervisor = \"sim\"\nhost_commands = true\nsim {\n  transfer_time = \"40ms\"\n  san_dir = \"" + sanDir(n) + "\"\n}\n"
 }
 
 func (simulator) runningDomain(host *harness.Node, id string) domain {

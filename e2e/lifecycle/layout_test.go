@@ -136,6 +136,9 @@ func (r *region) others(nodes ...*harness.Node) []*harness.Node {
 }
 
 func (r *region) volumePath(stored api.Replica) string {
+	if stored.Pool == "san" {
+		return filepath.Join(sanDir(r.Nodes[0]), "vms/volumes", stored.OfID+".qcow2")
+	}
 	return filepath.Join(r.Node(stored.Node).DataDir(), "pools", stored.Pool, "volumes", stored.OfID+".qcow2")
 }
 

@@ -51,6 +51,7 @@ func TestNoSequenceOfEventsLosesData(t *testing.T) {
 	steps := slices.DeleteFunc(scenarios.Example(gateSeed), func(s step) bool { return operations[s.name].slow })
 	simulated.examine(t, "gate", append(steps[:gateSteps], step{name: "lose-store"}))
 	simulated.examine(t, "gate-faults", parseSteps(t, gateFaults))
+	simulated.examine(t, "gate-san", parseSteps(t, "layout:2 san:1"))
 }
 
 // playRequested plays the scenarios that the flags ask for, and reports whether there were any.

@@ -69,6 +69,8 @@ var operations = map[string]operation{
 	"rescue":          {run: (*world).rescueFromTrash, weight: 1},
 	"purge":           {run: (*world).purgeTrash, weight: 1},
 
+	"san": {run: (*world).liveOnSAN, weight: 1, slow: true},
+
 	"drain":     {run: (*world).drain, weight: 1},
 	"reinstall": {run: (*world).reinstallHost, weight: 1, slow: true},
 	"update":    {run: (*world).updateHost, weight: 1, slow: true},

@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/debvisor/debvisor/api"
 )
 
 func TestDisksThatARecoveryPointLacksKeepTheirHardware(t *testing.T) {
@@ -43,6 +45,45 @@ func TestAForgottenRoundOfAStandbyOutranksAnOlderBackup(t *testing.T) {
 		}
 		w.restoreState(state, passphrase)
 		w.recoverVictims(r)
+	})
+	if broken != nil {
+		t.Errorf("%s\n\n%s\n\n%s", broken.rule, strings.Join(w.commands, "\n"), broken.detail)
+	}
+}
+
+func TestARestoredClusterKeepsOlderAndNewerVolumesOnASAN(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, simulated)
+	broken := catch(func() {
+		w.setUp(layouts[2])
+		r := w.east
+		older := w.createSANGuest()
+		state := w.path("state")
+		passphrase := w.save("passphrase", "a sufficiently long phrase")
+		w.run(r, "cluster backup --out %s --passphrase-file %s", state, passphrase)
+		guests := []*guest{older, w.createSANGuest()}
+		w.run(r, "vm snapshot create %s later", older.name)
+		snapshots := list[api.Snapshot](r, "snapshots")
+		for _, g := range guests {
+			w.writeTo(g, w.noise(4096))
+		}
+		r.cutPower(r.Nodes...)
+		for _, n := range r.Nodes {
+			w.run(r, "reset --config %s --yes", n.ConfigFile())
+		}
+		w.restoreState(state, passphrase)
+		w.followAdvice(r, func() {
+			for _, g := range guests {
+				vm := g.vm()
+				g.running = vm.On()
+				w.locateNow(g)
+			}
+			r.checkSnapshotsListed(snapshots)
+		})
+		for _, g := range guests {
+			w.setPower(g, true)
+			w.checkDisks(g)
+		}
 	})
 	if broken != nil {
 		t.Errorf("%s\n\n%s\n\n%s", broken.rule, strings.Join(w.commands, "\n"), broken.detail)

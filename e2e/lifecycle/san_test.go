@@ -1,0 +1,80 @@
+package lifecycle_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/e2e/cluster/harness"
+)
+
+// sanDir is where the simulated hosts of a region keep their shared volume group.
+func sanDir(n *harness.Node) string { return filepath.Join(filepath.Dir(n.Dir), "san") }
+
+func (w *world) createSANGuest() *guest {
+	r := w.east
+	if !slices.ContainsFunc(list[api.Pool](r, "pools"), func(p api.Pool) bool { return p.SAN != nil }) {
+		w.run(r, "apply --yes -f %s", w.save("san.hcl", "pool \"san\" {\n  driver = \"san\"\n  san { volume_group = \"vms\" }\n}\n"))
+		r.awaitNodes()
+	}
+	g := &guest{name: w.newName("san"), region: r, running: true, disks: disks{"root": make([]byte, mib)}}
+	w.run(r, "vm create %s --memory 256MiB --disk 1MiB --network none --pool san", g.name)
+	w.addGuest(g)
+	return g
+}
+
+// liveOnSAN takes a new guest on a SAN pool through everyday events, in a random order. The other operations assume that a disk
+// belongs to one host, so the guest leaves the pool before they meet it.
+func (w *world) liveOnSAN() {
+	r := w.east
+	g := w.createSANGuest()
+	events := w.sanEvents(g)
+	for _, i := range w.random.Perm(len(events)) {
+		w.writeTo(g, w.noise(4096))
+		events[i]()
+		w.check()
+	}
+	for _, s := range filter(list[api.Snapshot](r, "snapshots"), func(s api.Snapshot) bool { return s.VM == g.name }) {
+		w.confirm(r, "vm snapshot delete %s %s", g.name, s.OwnName())
+	}
+	for _, pool := range []string{"local", "san", "fast"} {
+		w.run(r, "volume move %s --pool %s", g.vm().Disks[0].Volume, pool)
+		w.checkDisks(g)
+	}
+}
+
+func (w *world) sanEvents(g *guest) []func() {
+	r := g.region
+	onlyIt := func(operation func()) func() {
+		return func() {
+			all := w.guests
+			w.guests = []*guest{g}
+			defer func() { w.guests = append(all, w.guests[1:]...) }()
+			operation()
+		}
+	}
+	return []func(){
+		onlyIt(w.migrate), onlyIt(w.migrate), onlyIt(w.growDisk), onlyIt(w.snapshot), onlyIt(w.rollBack), onlyIt(w.rollBackWithMemory),
+		onlyIt(w.trashAndRestore), onlyIt(w.rename),
+		func() { w.checkSANCopy(g, fmt.Sprintf("backup restore %s --yes --name", w.backUpGuest(g).name)) },
+		func() {
+			w.setPower(g, false)
+			w.checkSANCopy(g, "vm clone "+g.name)
+			w.setPower(g, true)
+		},
+		func() {
+			file := w.path(w.newName("export"))
+			w.run(r, "vm export %s --out %s", g.name, file)
+			w.checkSANCopy(g, "vm import "+file+" --pool san --new-macs --name")
+		},
+	}
+}
+
+// checkSANCopy completes a command with the name of a new VM, which must have the guest's bytes.
+func (w *world) checkSANCopy(g *guest, command string) {
+	copied := &guest{name: w.newName("copy"), region: g.region, disks: g.disks}
+	w.run(g.region, "%s %s", command, copied.name)
+	w.checkDisks(copied)
+	w.confirm(g.region, "vm delete %s --purge", copied.name)
+}
