@@ -50,6 +50,7 @@ func sections() []section {
 		{"unpack", "importing a zstd and a gzip image next to the unpacking program and sha256sum", unpacked},
 		{"import", "importing a disk into a volume next to qemu-img convert", importTimes},
 		{"block", "4 KiB requests through QEMU's block layer next to hand-tuned options", blockLayer},
+		{"san", "a qcow2 image on a block device next to the raw device", sanVolume},
 		{"subclusters", "a linked clone with qcow2 subclusters next to one without", subclusters},
 		{"backup", "backing up and restoring a disk image next to restic", backups},
 		{"panel", "the web panel in a browser", panelled},
