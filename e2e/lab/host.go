@@ -40,6 +40,7 @@ type Host struct {
 	Files     map[string][]byte // by absolute path; "/etc/passwd" has root and nobody without one of yours
 	DiskBytes []int64           // empty disks of these sizes: /dev/vda, /dev/vdb, …
 	ZFS       bool              // it has the modules and programs of ZFS, and systemd-udevd, which the program has to start
+	LVM       bool              // it has LVM and the device mapper; the program has to run StartUdev
 	IOMMU     bool              // it has an emulated Intel IOMMU
 	QEMUArgs  []string          // more arguments, e.g. for devices
 	MemoryMiB int               // 0: 512

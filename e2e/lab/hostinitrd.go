@@ -151,6 +151,12 @@ func (h Host) fill(a *archive, b base, program string, args []string) error {
 			return err
 		}
 	}
+	if h.LVM {
+		if err := a.lvm(); err != nil {
+			return err
+		}
+		h.Modules = append(slices.Clone(h.Modules), "dm-mod")
+	}
 	if h.ZFS {
 		if err := a.zfs(b); err != nil {
 			return err

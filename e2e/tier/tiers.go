@@ -38,8 +38,9 @@ var (
 
 // The lab is divided by package and by name. A test that none of these matches belongs to lab-guests.
 var (
-	libvirtPackages  = []string{"./plugins/libvirt"}
-	storagePackages  = []string{"./plugins/dir", "./plugins/lvm", "./plugins/rbd", "./plugins/scsi", "./plugins/zfs"}
+	libvirtPackages = []string{"./plugins/libvirt"}
+	storagePackages = []string{"./plugins/dir", "./plugins/lvm", "./plugins/rbd", "./plugins/scsi", "./plugins/zfs",
+		"./agent/internal/sanpool"}
 	hostPackages     = []string{"./e2e/lab", "./ha/...", "./plugins/bridge"}
 	assignedPackages = slices.Concat(libvirtPackages, storagePackages, hostPackages)
 

@@ -20,6 +20,7 @@ type PoolKind struct {
 	Images  int                                                           // of Left, for an image
 	Clones  int                                                           // that are made of one volume at once
 	Cloned  func(clones int) int                                          // of Left, for a volume with so many linked clones
+	Thick   bool                                                          // the devices hold qcow2 at full size; there are no images
 	Slow    bool                                                          // each of its programs takes long: what all kinds share is tried with the others
 }
 
@@ -43,6 +44,9 @@ func Directories() PoolKind {
 
 // format is what a volume or image has that was asked for in a format.
 func (k *PoolKind) format(asked string) string {
+	if k.Thick {
+		return api.FormatQCOW2
+	}
 	if k.Devices {
 		return api.FormatRaw
 	}

@@ -38,6 +38,9 @@ func Storage(t *testing.T, kind PoolKind, open func(t testing.TB) plugins.Storag
 		{"MakersOfOneThingAgree", s.parallel},
 		{"EndedContextsLeaveNothing", s.contexts},
 	} {
+		if kind.Thick && strings.Contains(test.name, "Image") {
+			continue
+		}
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			test.run(t)
@@ -116,8 +119,8 @@ func (s *storageSuite) volumes(t *testing.T) {
 		if err != nil {
 			t.Fatalf("CreateVolume %s: %v", format, err)
 		}
-		if made.Kind != api.KindVolume || made.ID != volume.ID || made.SizeBytes != volume.SizeBytes || made.UsedBytes > api.MiB ||
-			made.Source.Format != s.kind.format(format) || !made.Source.Sound() {
+		if made.Kind != api.KindVolume || made.ID != volume.ID || made.SizeBytes != volume.SizeBytes ||
+			(made.UsedBytes > api.MiB) != s.kind.Thick || made.Source.Format != s.kind.format(format) || !made.Source.Sound() {
 			t.Errorf("the volume is %+v, asked for %+v", made, volume)
 		}
 		if !s.kind.Devices {
@@ -366,6 +369,9 @@ func (s *storageSuite) reserve(t *testing.T) {
 	pool.ReserveBytes = status.TotalBytes
 	_, err = store.CreateVolume(t.Context(), pool, plugins.VolumeSpec{ID: uuid.NewString(), SizeBytes: api.MiB, Format: api.FormatQCOW2})
 	wantCode(t, err, api.CodeLimit, "CreateVolume into the reserve")
+	if s.kind.Thick {
+		return
+	}
 	content := QCOW2(uint64(api.MiB), nil)
 	_, err = store.ImportImage(t.Context(), pool, imageSpec(content, api.FormatQCOW2), bytes.NewReader(content))
 	wantCode(t, err, api.CodeLimit, "ImportImage into the reserve")
@@ -390,10 +396,13 @@ func (s *storageSuite) parallel(t *testing.T) {
 	}
 	for range makers {
 		wg.Go(func() {
-			if _, err := store.ImportImage(t.Context(), pool, image, bytes.NewReader(content)); err != nil {
+			clone := plugins.VolumeSpec{ID: uuid.NewString(), Format: api.FormatQCOW2, Image: image.ID}
+			if s.kind.Thick {
+				clone.Image = ""
+				clone.SizeBytes = api.MiB
+			} else if _, err := store.ImportImage(t.Context(), pool, image, bytes.NewReader(content)); err != nil {
 				t.Errorf("ImportImage: %v", err)
 			}
-			clone := plugins.VolumeSpec{ID: uuid.NewString(), Format: api.FormatQCOW2, Image: image.ID}
 			if _, err := store.CreateVolume(t.Context(), pool, clone); err != nil {
 				t.Errorf("clone: %v", err)
 			}
