@@ -257,7 +257,8 @@ async function manageZone() {
 await session(async () => {
   const collections = await writableKinds()
   assert.deepEqual(Object.keys(samples).sort(), Object.keys(collections).sort(), 'formsamples.mjs needs one object of each writable kind')
-  const objects = await Promise.all(Object.keys(samples).map((kind) => locate(kind, collections[kind])))
+  const objects = []
+  for (const kind of Object.keys(samples)) objects.push(await locate(kind, collections[kind])) // a node limits new connections
   const cases = [createSecretInForm, showErrors, revealPreset, editConcurrently, loseRace, mergeInDialog, workInTenant]
   for (const run of [refuseReplacedObject, confirmDiskDeletion, ...cases]) await step(run.name, run)
   for (const object of objects) {

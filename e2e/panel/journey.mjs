@@ -116,7 +116,7 @@ async function setUpBackups() {
   await submit('Create policy', 'backups-policy')
   await click('Back up now')
   await at('Done')
-  assert.deepEqual((await list('backups')).map(({ vm, state }) => [vm, state]), [['ledger', 'ready']])
+  assert.deepEqual((await list('backups')).map(({ vm, state, policy }) => [vm, state, policy]), [['ledger', 'ready', 'daily']])
   await inspect('backups-done')
 }
 
@@ -381,12 +381,12 @@ async function createRecoveryPlan() {
   await at('Target region')
   await inspect('recovery-region')
   await click('Continue with standby')
-  await field('VM names').selectOption('shop') // the standby lacks its network
+  await field('shop').check() // the standby lacks its network
   await field('Name').fill('office')
   await main.locator('.state.bad').waitFor()
   await inspect('recovery-refused')
-  await field('VM names').selectOption('ledger')
-  await click('Remove shop')
+  await field('ledger').check()
+  await field('shop').uncheck()
   await main.getByText('Region standby can run this VM').waitFor()
   await submit('Create plan', 'recovery-plan')
   await at('Done')

@@ -11,6 +11,7 @@
   import Card from '$/parts/Card.svelte'
   import Rows from '$/parts/Rows.svelte'
   import Warnings from '$/parts/Warnings.svelte'
+  import { refusal } from '$/session/can.svelte'
   import { session } from '$/session/session.svelte'
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/backupflows'
@@ -52,7 +53,8 @@
   })
 
   async function backUp(): Promise<void> {
-    const body = { store: policy?.store }
+    const counted = !refusal('update', 'backup_policy', tenant, saved.policy) // then the policy's keep rules apply to these backups
+    const body = { store: policy?.store, policy: counted ? saved.policy : undefined, bandwidth_bytes: policy?.bandwidth_bytes }
     await inTurn(idle, atOnce, ({ vm }) => complete({ method: 'POST', path: `/v1/vms/${vm}/backup`, query: { tenant }, body }))
   }
 </script>

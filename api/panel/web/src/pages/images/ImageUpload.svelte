@@ -38,6 +38,7 @@
   let qcow2 = $state(false)
   let sha256 = $state('')
   let share = $state(0)
+  let leaving = $state(false) // the form must not return while the next page loads
   let left = false
   onDestroy(() => (left = true))
 
@@ -80,11 +81,12 @@
     await work.run(() => uploadNew(tenant, name, chosen, revision))
     if (left && work.problem) toast(`${chosen.name}: ${work.problem.message}`, { bad: true })
     // The image's page can resume an upload that was only interrupted.
-    if (!left && (!work.problem || uploads.has(key))) route.go(`/images/${key}`)
+    leaving = !left && (!work.problem || uploads.has(key))
+    if (leaving) route.go(`/images/${key}`)
   }
 </script>
 
-{#if work.busy}
+{#if work.busy || leaving}
   <Page title={t.upload} {above}><ImageProgress image={{ name, tenant }} /></Page>
 {:else}
   <PlannedForm
