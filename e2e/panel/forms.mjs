@@ -244,7 +244,7 @@ async function manageZone() {
   await confirm(page, 'Confirm')
   assert.ok((await read('/v1/dns_zones/shop/dnssec')).retire_at)
   await inspect('zone')
-  await page.locator('main').getByRole('link', { name: 'Records' }).click()
+  await page.locator('main').getByRole('link', { name: 'Records', exact: true }).click()
   await page.getByText('VM sample').waitFor()
   await inspect('zone-records')
   await button(page, 'Delete').click()

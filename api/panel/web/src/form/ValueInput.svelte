@@ -101,7 +101,7 @@
     cursor: pointer;
   }
   .amount select {
-    flex: 0 0 min(7.5em, 62%);
+    flex: 0 0 min(7.5em, 55%);
   }
   input[readonly] {
     color: var(--text-soft);

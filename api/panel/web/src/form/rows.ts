@@ -25,7 +25,7 @@ export function tableColumns(fields: readonly Field[]): Field[][] | undefined {
 
 /** widthOf is the grid track of a column. Lists, titled options and amounts get more room. */
 export function widthOf(column: Field[]): string {
-  if (column.some(({ multiline }) => multiline)) return 'minmax(0, 2fr)'
-  const wide = column.some(({ list, titles, type }) => list || titles || type === 'size' || type === 'duration')
+  if (column.some(({ multiline, type }) => multiline || type === 'size' || type === 'duration')) return 'minmax(0, 2fr)'
+  const wide = column.some(({ list, titles }) => list || titles)
   return wide ? 'minmax(0, 1.3fr)' : 'minmax(0, 1fr)'
 }
