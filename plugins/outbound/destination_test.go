@@ -73,6 +73,16 @@ func TestNoDestinationOpensTheHostOrItsCloud(t *testing.T) {
 	}
 }
 
+func TestNoDestinationIsAdvisedThatWouldBeRefused(t *testing.T) {
+	t.Parallel()
+	for host, want := range map[string]bool{"127.0.0.1": false, "10.0.5.20": true} {
+		err := judgeOffice(t, api.Destination{Address: "office.test:443"}, "http://"+host+":8080", host)
+		if err == nil || strings.Contains(outbound.Explain(err, "").Next, "destination create") != want {
+			t.Errorf("%s: got %v; advice to create a destination is wanted: %v", host, err, want)
+		}
+	}
+}
+
 func TestTheCAOfADestinationIsTrustedOnlyThereAndWhileItExists(t *testing.T) {
 	t.Parallel()
 	start := func() *httptest.Server { // all have the same certificate

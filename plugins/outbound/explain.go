@@ -29,8 +29,9 @@ func (g *guard) addressAdvice(ip netip.Addr) string {
 }
 
 func (g *guard) httpAdvice() string {
+	address, err := netip.ParseAddrPort(g.endpoint)
 	switch {
-	case g.Destinations == nil:
+	case g.Destinations == nil, err == nil && neverAllowed(address.Addr()) != "":
 		return "use https, or set outbound_http in the nodes' configuration"
 	case g.allowed:
 		return "use https, or set allow_http in the destination"

@@ -46,6 +46,9 @@ func (r *poolRow) used() string {
 
 func (r *poolRow) note() string {
 	var out []string
+	if r.SAN != nil && r.SAN.Maintenance {
+		out = append(out, "in maintenance")
+	}
 	for _, m := range r.Measured {
 		if text := cmp.Or(m.Reason, m.Warning); text != "" {
 			out = append(out, m.Node+": "+text)

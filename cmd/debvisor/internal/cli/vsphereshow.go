@@ -45,7 +45,7 @@ func (r *vsphereRun) showPlan(report *vspheremove.Report) error {
 		r.a.printf("To check whether the VMs fit into the cluster, select at most %d.\n", vspheremove.VMsMax)
 	case report.Fits == nil:
 	case *report.Fits:
-		r.a.printf("The VMs that can be exported all fit into the cluster.\n")
+		r.a.printf("The cluster has room for all VMs that vSphere can export.\n")
 	default:
 		r.a.printf("The VMs do not all fit into the cluster.\n")
 	}
@@ -187,7 +187,7 @@ func (r *vsphereRun) showResult(report *vspheremove.Report) error {
 	t := table{titles: []string{"SOURCE", "SOURCE POWER", "RESULT", "VM", "COPY TIME"}, keep: []bool{false, true, true, true}}
 	for _, vm := range report.VMs {
 		result := vm.State
-		if vm.Started {
+		if vm.Started && vm.State != vspheremove.Blocked {
 			result += ", started"
 		}
 		t.rows = append(t.rows, []string{clean(vm.Source.Path), vspherePower(vm), result, cmp.Or(vm.Name, "-"), copyTime(vm.CopySeconds)})

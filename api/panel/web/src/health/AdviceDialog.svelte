@@ -1,6 +1,6 @@
 <script lang="ts">
   import Sentence from '$/act/Sentence.svelte'
-  import { editHref, isWritable } from '$/form/href'
+  import { createHref, editHref, isWritable } from '$/form/href'
   import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
   import Copy from '$/parts/Copy.svelte'
@@ -43,6 +43,7 @@
   {/if}
   {#snippet footer()}
     {#if page && page !== route.path}<Button onclick={() => follow({ href: page })}>{t.open(name)}</Button>{/if}
+    {#if command?.includes('--store STORE')}<Button onclick={() => follow({ href: createHref('backup_store') })}>{t.addStore}</Button>{/if}
     {#if remedy}
       <Button onclick={() => follow(remedy)}>{remedy.label}</Button>
     {:else if cause.href}

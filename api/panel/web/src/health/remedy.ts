@@ -10,6 +10,7 @@ export interface Remedy {
   run?: () => Promise<void>
 }
 
+const vms = () => import('../pages/vms/actions')
 const copies = () => import('../pages/copies/copies')
 
 // The first match counts. A dialog needs the whole command to match, so that no flag of the advice is dropped.
@@ -24,7 +25,7 @@ const remedies: [RegExp, (name: string, tenant: string) => Remedy][] = [
   [/^node uncordon (\S+)$/, (name) => ({ label: t.uncordon, run: async () => (await import('../pages/nodes/node')).open({ name }) })],
   [/^node update /, () => ({ label: t.updates, href: '/updates' })],
   [/^audit repair (\S+)/, (name) => ({ label: t.repairAudit, href: `/audit/verify?node=${name}` })],
-  [/^backup create (\S+)/, (name, tenant) => ({ label: t.backUp, href: `/vms/${tenant}/${name}/backups` })],
+  [/^backup create (\S+) --store STORE$/, (name, tenant) => ({ label: t.backUp, run: async () => (await vms()).backUpVMs([{ name, tenant }]) })],
   [/^backup-(policy|store) create /, () => ({ label: t.setUpBackups, href: '/setup/backups' })],
   [/^destination create /, () => ({ label: t.allow, href: '/destinations' })],
   [/^upgrade activate/, () => ({ label: t.activate, href: '/cluster' })],

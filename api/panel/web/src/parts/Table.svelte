@@ -120,6 +120,12 @@
     }
   }
 
+  /** spokenName keeps a screen reader from pausing where a long name may wrap. */
+  function spokenName(row: T): string | undefined {
+    const value = columns[0]?.value(row)
+    return !columns[0]?.cell && isLong(value) ? value : undefined
+  }
+
   /** reveal gives a cell whose text is cut a tooltip. */
   function reveal({ target }: PointerEvent): void {
     const cell = (target as Element).closest('td')
@@ -204,7 +210,7 @@
             {/if}
             {#each shownColumns as column, c (column.id)}
               <td class:end={column.end} class:number={column.end}>
-                {#if c === 0 && href}<a href={href(row)} tabindex="-1">{#if column.cell}{@render column.cell(row)}{:else}{@render text(column.value(row))}{/if}</a>{:else if column.cell}{@render column.cell(row)}{:else}{@render text(column.value(row))}{/if}
+                {#if c === 0 && href}<a href={href(row)} tabindex="-1" aria-label={spokenName(row)}>{#if column.cell}{@render column.cell(row)}{:else}{@render text(column.value(row))}{/if}</a>{:else if column.cell}{@render column.cell(row)}{:else}{@render text(column.value(row))}{/if}
               </td>
             {/each}
             {#if actions}<td class="actions"><div>{@render actions(row, at === reached(active, part) ? 0 : -1)}</div></td>{/if}

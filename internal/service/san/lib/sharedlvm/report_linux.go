@@ -139,7 +139,7 @@ func (r *report) volumes(group string) (map[volumegroup.Name]volumegroup.Volume,
 	for _, lv := range r.Volumes {
 		name, ours := volumegroup.ParseName(group, lv.Name)
 		if !ours {
-			return nil, refuse("volume group %s is used by something else: debvisor did not create its logical volume %q", group, lv.Name).
+			return nil, refuse("volume group %s is used by something else: this cluster did not create its logical volume %q", group, lv.Name).
 				Do("give the pool a volume group of its own")
 		}
 		device, offset := r.locate(starts[lv.UUID])

@@ -83,7 +83,7 @@
     <SchemaForm kind="receiver" object={receiver} only={fieldsOf(receiver.type)} done={({ name }) => use(name)} />
     <div class="flow-buttons"><Button onclick={() => (editing = false)}>{flow.back}</Button></div>
   {:else if allowing}
-    {@const preset = { name: receiver.name, address: endpointOf(receiver.url) }}
+    {@const preset = { name: receiver.name, address: endpointOf(receiver.url), allow_http: receiver.url?.startsWith('http:') || undefined }}
     <p class="soft">{destinations.about}</p>
     <SchemaForm kind="destination" {preset} verb={destinations.save} done={() => use(saved.receiver)} />
     <div class="flow-buttons"><Button onclick={() => (allowing = false)}>{flow.back}</Button></div>

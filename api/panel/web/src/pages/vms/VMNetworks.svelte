@@ -33,7 +33,7 @@
       { text: nic.link || 'up' },
       {
         acts: [
-          { icon: 'edit', label: `${d.edit} ${nic.network}`, reason, run: () => setNIC(vm, nic, namesOf(networks.items)) },
+          { icon: 'edit', label: `${d.edit} ${nic.network}`, reason, run: () => setNIC(vm, nic, namesOf(networks.items), namesOf(firewalls.items)) },
           { icon: 'delete', label: `${d.unplug} ${nic.network}`, reason, run: () => unplug(vm, nic) },
         ],
       },

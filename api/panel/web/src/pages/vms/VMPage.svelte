@@ -20,6 +20,7 @@
   import { stateOf, toneOf } from './guest'
   import { followGuests } from './guests.svelte'
   import { vmMenu } from './menu'
+  import { pendingText } from './pending'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
@@ -70,6 +71,9 @@
   {/snippet}
 
   {#snippet children(guest)}
+    {#if (tab === 'disks' || tab === 'networks') && guest.instance?.pending?.length}
+      <State tone="idle" text="{one.pending}: {guest.instance.pending.map(pendingText).join('; ')}" long />
+    {/if}
     {#if tab === ''}<VMOverview {guest} />
     {:else if tab === 'console'}<VMConsole {guest} />
     {:else if tab === 'disks'}<VMDisks vm={guest.vm} />

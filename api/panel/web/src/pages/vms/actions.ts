@@ -18,21 +18,22 @@ import { shutdownChoices, shutdownFlags, shutdownOf } from './shutdown'
 import { takeSnapshot } from './snapshot'
 
 type VM = Objects['VM']
+type Named = Pick<VM, 'name' | 'tenant'>
 
 function steps(vms: VM[], change: (vm: VM) => Step['change']): Step[] {
   return vms.map((vm) => ({ name: vm.name, change: change(vm), undo: { kind: 'vm', name: vm.name, tenant: vm.tenant } }))
 }
 
-function command(verb: string, vms: VM[]): (step: Step, chosen: Chosen) => string[] {
+function command(verb: string, vms: Named[]): (step: Step, chosen: Chosen) => string[] {
   const tenant = vms[0]?.tenant
   return (_, chosen) => ['vm', verb, ...vms.filter((vm) => vm.tenant === tenant).map((vm) => vm.name), ...shutdownFlags(chosen), ...(chosen.purge ? ['--purge'] : []), ...(tenant && tenant !== 'default' ? ['--tenant', tenant] : [])]
 }
 
-function open(verb: string, title: string, vms: VM[], more: Pick<Act, 'done' | 'steps'> & Partial<Act>, then?: () => void): void {
+function open(verb: string, title: string, vms: Named[], more: Pick<Act, 'done' | 'steps'> & Partial<Act>, then?: () => void): void {
   act({ title: t.many(title, vms.map((vm) => vm.name)), verb: title, command: command(verb, vms), then, ...more })
 }
 
-function post(vm: VM, verb: string, body: unknown = {}): Exclude<Step['change'], (chosen: Chosen) => unknown> {
+function post(vm: Named, verb: string, body: unknown = {}): Exclude<Step['change'], (chosen: Chosen) => unknown> {
   return { method: 'POST', path: `/v1/vms/${vm.name}/${verb}`, query: { tenant: vm.tenant ?? 'default' }, body }
 }
 
@@ -112,6 +113,7 @@ export function labelVMs(vms: VM[], then?: () => void): void {
   const { title, about, done, ...words } = summary.label
   const labelsOf = ({ key, value }: Chosen) => (key ? { [String(key).trim()]: String(value).trim() || null } : {})
   open('label', title, vms, {
+    title: t.many(words.on, vms.map((vm) => vm.name)),
     about,
     done,
     then,
@@ -130,11 +132,12 @@ export function labelVMs(vms: VM[], then?: () => void): void {
 }
 
 /** backUpVMs leads to the setup if there is no store. The users of a tenant cannot list stores, and type the name of one. */
-export async function backUpVMs(vms: VM[], then?: () => void): Promise<void> {
+export async function backUpVMs(vms: Named[], then?: () => void): Promise<void> {
   const stores = await data(api.GET('/v1/backup_stores')).catch(() => undefined)
   const options = stores && (stores.items ?? []).filter(takesBackups).map(({ name }) => ({ value: name, label: name }))
   if (options?.length === 0) return route.go('/setup/backups')
   open('backup', backups.backUp, vms, {
+    title: t.many(summary.backUp, vms.map((vm) => vm.name)),
     done: summary.backedUp,
     then,
     choices: [{ name: 'store', label: backups.store, value: options?.[0]?.value ?? '', options }],

@@ -160,10 +160,10 @@ export function plugIn(vm: VM, networks: string[], firewalls: string[]): void {
 }
 
 /** setNIC changes the options of an interface. */
-export function setNIC(vm: VM, nic: NIC, networks: string[]): void {
+export function setNIC(vm: VM, nic: NIC, networks: string[], firewalls: string[]): void {
   const flagOf = { link: 'link', firewalls: 'firewall', model: 'model', addresses: 'address', mtu: 'mtu', anti_spoof: 'anti-spoof' }
   const command = ['nic', 'set', vm.name, nic.mac ?? nic.network]
-  const inputs = settings.nic([...new Set([nic.network, ...networks])])
+  const inputs = settings.nic([...new Set([nic.network, ...networks])], [...new Set([...(nic.firewalls ?? []), ...firewalls])])
   editDevice(vm, nic, { title: t.setTitle(nic.network, vm.name), list: 'nics', inputs, command, flagOf })
 }
 

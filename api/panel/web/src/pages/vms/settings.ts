@@ -89,9 +89,9 @@ export const disk = [
 
 export const drive = [choice('bus', ['sata', 'scsi', 'ide'])]
 
-export const nic = (networks: readonly string[]): Input[] => [
+export const nic = (networks: readonly string[], firewalls: readonly string[]): Input[] => [
   input('network', 'choice', { options: networks.map((value) => ({ value, label: value })) }),
-  input('firewalls', 'list'),
+  input('firewalls', 'some', { options: firewalls.map((value) => ({ value, label: value })) }),
   choice('link', ['up', 'down']),
   choice('model', ['virtio', 'e1000e', 'e1000', 'rtl8139']),
   input('addresses', 'list'),

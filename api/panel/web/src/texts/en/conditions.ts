@@ -54,7 +54,7 @@ export default {
   plugin_failed: ['Plugin', 'Plugin failed'],
   pool_filling: ['Pool space', 'Pool is filling up'],
   pool_full: ['Pool limit', 'Pool full'],
-  pool_locked: ['SAN lock', 'SAN pool locked'],
+  pool_locked: ['SAN lock', 'SAN pool locked or in maintenance'],
   pool_unavailable: ['Pool access', 'Pool unavailable'],
   quorum_lost: ['Quorum', 'Quorum lost'],
   quota_exceeded: ['Quota', 'Quota exceeded'],

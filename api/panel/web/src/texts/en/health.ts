@@ -27,6 +27,7 @@ export default {
   whatToDo: 'What to do',
   command: 'Command line',
   commandOf: (button: string) => `The command behind “${button}”`,
+  addStore: 'Add a store',
   open: (name: string) => `Open ${name}`,
   remedies: {
     recover: 'Recover',

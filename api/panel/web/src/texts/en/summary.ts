@@ -23,12 +23,14 @@ export default {
   maxima: { cpus_max: 'CPU hot-plug limit', memory_max_bytes: 'memory hot-plug limit' } as Record<string, string>,
   label: {
     title: 'Set label',
+    on: 'Set a label on',
     about: 'Backup policies, jobs and permissions can select VMs by their labels.',
     key: 'Label',
     value: 'Value',
     valueHint: 'Leave it empty to remove the label.',
     done: 'Labels saved.',
   },
+  backUp: 'Back up',
   backedUp: 'Backed up.',
   alreadyThere: (node: string, names: string) => `Already on ${node}: ${names}. Choose another node, or select only the other VMs.`,
 }

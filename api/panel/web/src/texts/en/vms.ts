@@ -402,7 +402,7 @@ export const settings = {
     freeze: ['Freeze file systems', 'For backups, replication and quiesced snapshots. On Windows, this is a VSS backup'],
     exclude_from_backup: ['Exclude from backup policies', 'Names of policies, or * for all'],
     network: ['Network'],
-    firewalls: ['Firewalls', 'Comma-separated names. Without a firewall, all inbound traffic is allowed.'],
+    firewalls: ['Firewalls', 'Without a firewall, all inbound traffic is allowed.'],
     link: ['Link state', 'Down is like unplugging the cable'],
     model: ['Model'],
     addresses: ['IP addresses', 'Default: assigned from the network’s subnets'],
