@@ -39,7 +39,7 @@ func TestTwoHostsShareASAN(t *testing.T) {
 	harness.Isolated(t, func(t *testing.T) {
 		s := startSANSite(t)
 		s.do("pool create san --driver san --volume-group vms")
-		s.do("image create numbers --format raw --file " + filepath.Join(s.Dir, "numbers"))
+		s.do("image create numbers --addr 10.9.0.1:7443 --format raw --file " + filepath.Join(s.Dir, "numbers"))
 		s.do("vm create db --image numbers --memory 64MiB --disk 64MiB --pool san --network none --ha lease --node node1")
 		s.do("vm set db --node= --shutdown-timeout 1s")
 		s.awaitNumber(ringBlocks)

@@ -53,7 +53,7 @@ func (h *sanHost) name() string { return fmt.Sprint("node", h.number) }
 func (h *sanHost) powerOn() {
 	machine := lab.Host{LVM: true, MemoryMiB: 2048, Timeout: time.Hour,
 		Modules:  []string{"sd_mod", "virtio_scsi", "virtio_net", "softdog"},
-		Programs: []string{"qemu-img", "qemu-nbd", "prlimit", "flock", "nice", "virsh", "libvirtd", "qemu-system-x86_64"},
+		Programs: []string{"qemu-img", "qemu-nbd", "prlimit", "flock", "virsh", "libvirtd", "qemu-system-x86_64"},
 		Copies: []string{"/usr/lib/*/libvirt/connection-driver/libvirt_driver_qemu.so", "/usr/lib/*/qemu/accel-*.so",
 			"/usr/share/libvirt/cpu_map", "/usr/share/qemu/*.bin", "/usr/share/qemu/keymaps", "/usr/share/seabios/*.bin",
 			"/usr/lib/*/qemu/hw-display-virtio-gpu.so", "/usr/lib/*/qemu/hw-display-virtio-gpu-pci.so",

@@ -26,7 +26,7 @@ failover {
   watchdog = "20s"
 }
 CONFIG
-# The agent must keep its timeouts on one emulated CPU: libvirt probes QEMU before it starts, and guests yield to it.
-nice -n 5 libvirtd --daemon
+# The agent must keep its timeouts on one emulated CPU: libvirt probes QEMU before it starts.
+libvirtd --daemon
 [ -e /var/lib/debvisor/agent.log ] || virsh capabilities >/dev/null
 exec nc -ll -p 23 -e /bin/sh
