@@ -29,7 +29,7 @@ func judgePools(r *service.Report) {
 		case pool.SAN.Maintenance:
 			c.Fail("pool %s is in maintenance: %s", pool.Name, frozen)
 			c.Manually("Wait until your own LVM commands have ended.").Do("pool set %s --maintenance=false", pool.Name)
-		case lock.Node != "" && (r.Down(lock.Node) || r.Now.Sub(lock.Since) > lockTimeMax):
+		case lock.Node != "" && (isLost(r, lock.Node) || r.Now.Sub(lock.Since) > lockTimeMax):
 			c.Fail("node %s has held the lock of pool %s since %s: %s", lock.Node, pool.Name, service.TimeText(lock.Since), frozen)
 			adviseOn(r, c, lock.Node)
 		default:
@@ -40,7 +40,7 @@ func judgePools(r *service.Report) {
 
 func judgeHolds(r *service.Report, c *service.Condition) {
 	for hold := range fsm.SANHolds.Prefix(r.View, c.Name+"/") {
-		if r.Down(hold.Node) && isInTheWay(r.View, hold) {
+		if isLost(r, hold.Node) && isInTheWay(r.View, hold) {
 			c.Fail("a volume of pool %s cannot be deleted or used elsewhere, because it may still be active on node %s", c.Name, hold.Node)
 			adviseOn(r, c, hold.Node)
 			return
@@ -64,8 +64,14 @@ func isInTheWay(view *fsm.View, hold *api.SANHold) bool {
 	return false
 }
 
+// isLost is false for a node that answers slowly but renews its lease, which nobody must be advised to confirm as off.
+func isLost(r *service.Report, node string) bool {
+	n := fsm.Nodes.Get(r.View, node)
+	return n == nil || n.Lease != api.NodeLive || r.Down(node) && fsm.FailoverOff(r.View) != ""
+}
+
 func adviseOn(r *service.Report, c *service.Condition, node string) {
-	if !r.Down(node) {
+	if !isLost(r, node) {
 		c.Manually("Restore the paths of node %s to the SAN, so that its LVM command can end. If it does not, reboot that node.", node)
 		c.See("node show %s", node)
 		return
