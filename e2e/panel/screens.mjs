@@ -70,6 +70,19 @@ async function actOnMany() {
   assert.deepEqual((await read('/v1/backups')).items.filter(({ policy }) => !policy).map(({ vm }) => vm), ['db', 'mail'])
 }
 
+/** keepTarget adds and removes a row above the one that has the focus. */
+async function keepTarget() {
+  await row('mail').focus()
+  await ask(page, 'POST', '/v1/vms', { name: 'app', cpus: 1, memory_bytes: 64 << 20, power: 'off' })
+  await row('app').waitFor()
+  await page.keyboard.press('Space')
+  assert.ok(await page.getByLabel('Select mail', { exact: true }).isChecked(), 'the key selected another VM')
+  await ask(page, 'DELETE', '/v1/vms/app', undefined, { 'If-Match': '*' })
+  await row('app').waitFor({ state: 'detached' })
+  await page.keyboard.press('Enter')
+  await page.waitForURL('**/vms/default/mail')
+}
+
 async function useTree() {
   await go(page, '/vms/default/web/disks')
   await page.getByRole('treeitem', { name: /^db / }).click()
@@ -139,7 +152,7 @@ async function followAdvice() {
 
 const steps = {
   empty: [() => header('busy').waitFor(), tour],
-  healthy: [actOnMany, useTree, useTimeline, loadSlowly, () => header('good').waitFor(), tour],
+  healthy: [actOnMany, keepTarget, useTree, useTimeline, loadSlowly, () => header('good').waitFor(), tour],
   failing: [() => header('bad').getByText('Node unreachable: node3').waitFor(), tour, followAdvice],
 }
 

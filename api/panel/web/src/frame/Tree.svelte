@@ -42,8 +42,10 @@
   let body: HTMLElement
   let scrolled = $state(0)
   let view = $state(600)
-  let cursor = $state(0)
-  const active = $derived(Math.min(cursor, lines.length - 1))
+  // The cursor names its line, so that it stays there when other lines come or go.
+  const keyOf = (line?: Line): string => `${line?.group.name}/${line?.guest?.vm.id ?? line?.pool ?? ''}`
+  let cursor = $state('')
+  const active = $derived(Math.max(0, lines.findIndex((line) => keyOf(line) === cursor)))
   const part = $derived(windowOf(lines.length, height, scrolled, view))
 
   function toggle(group: Group): void {
@@ -59,7 +61,7 @@
   async function showMenu(event: MouseEvent | KeyboardEvent, { group, guest, pool }: Line, at: number): Promise<void> {
     const node = nodeOf(group)
     const element = document.getElementById(`${id}-${at}`) ?? body
-    cursor = at
+    cursor = keyOf(lines[at])
     if (guest) {
       if (!event.shiftKey) event.preventDefault() // before the actions have loaded
       const { vmMenu } = await import('$/pages/vms/menu')
@@ -77,14 +79,15 @@
   }
 
   function click(event: MouseEvent, line: Line, at: number): void {
-    cursor = at
+    cursor = keyOf(lines[at])
     if ((event.target as Element).closest('.toggle')) toggle(line.group)
     else visit(line)
   }
 
   function move(to: number): void {
-    cursor = Math.max(0, Math.min(lines.length - 1, to))
-    body.scrollTop = Math.min(cursor * height, Math.max(body.scrollTop, (cursor + 1) * height - view))
+    const at = Math.max(0, Math.min(lines.length - 1, to))
+    cursor = keyOf(lines[at])
+    body.scrollTop = Math.min(at * height, Math.max(body.scrollTop, (at + 1) * height - view))
   }
 
   function keys(event: KeyboardEvent): void {
@@ -126,7 +129,7 @@
     onkeydown={keys}
   >
     <div role="none" style:height="{lines.length * height}px" style:padding-top="{part.from * height}px">
-      {#each lines.slice(part.from, part.to) as line, i (part.from + i)}
+      {#each lines.slice(part.from, part.to) as line, i (keyOf(line))}
         {@const { group, guest } = line}
         {@const pool = pools.get(line.pool ?? '')}
         {@const leaf = guest ?? pool}

@@ -46,7 +46,7 @@
     {#if command?.includes('--store STORE')}<Button onclick={() => follow({ href: createHref('backup_store') })}>{t.addStore}</Button>{/if}
     {#if remedy}
       <Button onclick={() => follow(remedy)}>{remedy.label}</Button>
-    {:else if cause.href}
+    {:else if cause.href && cause.href !== page}
       <Button onclick={() => follow(cause)}>{t.open(cause.name)}</Button>
     {:else if isWritable(kind)}
       <Button onclick={() => follow({ href: editHref(kind, name, tenant) })}>{t.remedies.edit}</Button>

@@ -11,7 +11,7 @@
   import Menu from './Menu.svelte'
   import Name from './Name.svelte'
   import TableViews from './TableViews.svelte'
-  import { type Column, Finder, chosenOf, isLong, reached, sortRows, toggleAll, windowOf } from './table'
+  import { type Column, Finder, chosenOf, isLong, reached, sortRows, toggleAll, windowOf, withIDs } from './table'
   import { fitWidths, isUsed, textWidth, wantedWidth } from './widths'
 
   interface Props {
@@ -68,8 +68,7 @@
   let rowHeight = $state(36)
   let active = $state(-1)
   const part = $derived(windowOf(found.length, rowHeight, scrolled, view, 6))
-  // A line that scrolls out is reused for one that scrolls in.
-  const slots = $derived(Math.max(Math.ceil(view / rowHeight) + 12, part.to - part.from))
+  const lines = $derived(withIDs(found.slice(part.from, part.to), keyOf))
 
   function measured(element: HTMLElement): void {
     rowHeight = parseFloat(getComputedStyle(element).getPropertyValue('--row')) || 36
@@ -100,6 +99,7 @@
 
   function keys(event: KeyboardEvent): void {
     if (!(event.target as HTMLElement).matches('[data-at]')) return
+    active = Number((event.target as HTMLElement).dataset.at) // rows above it may have come or gone
     const page = Math.max(1, Math.floor(view / rowHeight) - 2)
     const steps: Record<string, number> = { ArrowDown: active + 1, ArrowUp: active - 1, PageDown: active + page, PageUp: active - page, Home: 0, End: found.length - 1 }
     const to = steps[event.key]
@@ -190,8 +190,8 @@
       </thead>
       <tbody onpointerover={reveal}>
         {#if part.from > 0}<tr class="gap" aria-hidden="true" style:height="{part.from * rowHeight}px"></tr>{/if}
-        <!-- Lines are kept by their place: another filter writes into those that are there, which is quicker than making new ones. -->
-        {#each found.slice(part.from, part.to) as row, i ((part.from + i) % slots)}
+        <!-- A line stays with its object, so that the focus and a click never pass to another one when the list changes. -->
+        {#each lines as { id, row }, i (id)}
           {@const at = part.from + i}
           {@const key = keyOf(row)}
           <!-- svelte-ignore a11y_click_events_have_key_events -->

@@ -132,3 +132,14 @@ export function toggleAll<T>(found: readonly T[], selected: Set<string>, keyOf: 
     else selected.add(key)
   }
 }
+
+/** withIDs gives each row an ID that is unique even where keys repeat. */
+export function withIDs<T>(rows: readonly T[], keyOf: (row: T) => string): { id: string; row: T }[] {
+  const counts = new Map<string, number>()
+  return rows.map((row) => {
+    const key = keyOf(row)
+    const count = counts.get(key) ?? 0
+    counts.set(key, count + 1)
+    return { id: `${count} ${key}`, row }
+  })
+}

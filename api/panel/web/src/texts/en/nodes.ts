@@ -121,14 +121,16 @@ export default {
     start: 'Confirm node is powered off…',
     title: (name: string) => `Is ${name} powered off?`,
     heard: 'The node is reachable, so it is powered on',
-    about: 'Its VMs then restart on other nodes. If the node is in fact running, two hosts run the same VM and corrupt its disks.',
+    about:
+      'Its VMs on shared storage then restart on other nodes. A VM on local disks needs its standby, or Recover on its page. ' +
+      'If the node is in fact running, two hosts run the same VM and corrupt its disks.',
     looked: 'I have checked the server itself: it is powered off and cannot power on automatically',
     cut: 'It is not merely disconnected from the network',
     next: 'Next',
     first: 'Check the server, then select both boxes',
-    confirmTitle: (name: string) => `Restart the VMs of ${name} on other nodes`,
+    confirmTitle: (name: string) => `Release the VMs of ${name}`,
     verb: 'Confirm powered off',
-    done: 'Its VMs are restarting on other nodes.',
+    done: 'Confirmed. Check the VM list for VMs that need to be recovered.',
   },
   add: {
     title: 'Add node',
