@@ -127,7 +127,8 @@ func TestWhyTellsOfNodesInWords(t *testing.T) {
 	_, facts := s.why("node/node1")
 	at := 0
 	for _, want := range []string{"node1 joined the cluster",
-		"node1 registered at 127.0.0.1:7443 (registration 1): it is declared lost after 9 s without contact", "node1 has 16 CPUs and 64 GiB of memory",
+		"node1 registered at 127.0.0.1:7443 (registration 1): it is declared lost after 9 s without contact",
+		"node1 has 16 CPUs and 64 GiB of memory",
 		"node1 has a healthy hypervisor", "node1 has an unhealthy hypervisor: libvirtd is gone", "node1 was cordoned: new memory",
 		`labels.rack from nothing to "7"`} {
 		next := strings.Index(facts[at:], want)

@@ -10,7 +10,8 @@ func TestOnlyAFinalSlashSelectsAWholeFolder(t *testing.T) {
 	for pattern, want := range map[string]bool{
 		"web [1]": true, "web*": true, "*": true, "Front/*": true, "Shop/": true, "Sh?p/Front/": true, "/DC/": true, "/": true,
 		"/DC/vm/Shop/Front/web [1]": true,
-		"":                          false, "web": false, "Shop": false, "Shop*": false, "Shop/*": false, "/Shop/": false, "hop/": false, "web*/": false, "[": false,
+		"":                          false, "web": false, "Shop": false, "Shop*": false, "Shop/*": false,
+		"/Shop/": false, "hop/": false, "web*/": false, "[": false,
 	} {
 		if got := vspheremove.Matches(pattern, "/DC/vm/Shop/Front/web [1]"); got != want {
 			t.Errorf("%q matches: %t", pattern, got)
