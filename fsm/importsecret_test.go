@@ -12,16 +12,21 @@ func TestAnImportedSecretLastsAsLongAsABackupOfItsVM(t *testing.T) {
 	c.do(fsm.StoreSecret.Entry(fsm.SecretStore{Tenant: api.DefaultTenant, Name: "admin", Description: fsm.ImportedSecret, SizeBytes: 1,
 		Ciphertext: []byte("c"), DataKey: []byte("d"), KeyID: "k"}))
 	db := vm("db")
-	db.ID = nodeID(6)
 	db.OVFProperties = []api.OVFProperty{{Key: "admin", ValueSecret: "admin"}}
 	mustPut(c, fsm.VMs.Put, db)
+	db = *c.db()
 	found := work
-	found.Definition = &api.BackupDefinition{VM: *c.db()}
+	found.Definition = &api.BackupDefinition{VM: db}
 	found.Found = &api.Backup{Meta: named("old"), VM: "db", VMID: db.ID, BackupContent: api.BackupContent{Manifest: nodeID(9), Time: c.now}}
+	for _, disk := range db.Disks {
+		found.Found.Disks = append(found.Found.Disks, api.BackupDisk{Name: disk.Name, Pool: fsm.DefaultPool, SizeBytes: api.GiB})
+	}
 	c.do(fsm.ReportBackupWork.Entry(found))
 	c.do(c.f.Table(api.KindVM).Delete(api.DefaultTenant, "db", c.db().Modified))
 	for item := range fsm.Trash.All(c.f.Read()) {
-		c.do(fsm.PurgeTrash.Entry(fsm.TrashPurge{Items: []string{"default/" + item.Name}}))
+		if item.VM != nil {
+			c.do(fsm.PurgeTrash.Entry(fsm.TrashPurge{Items: []string{"default/" + item.Name}}))
+		}
 	}
 	if fsm.Secrets.Get(c.f.Read(), "default/admin") == nil {
 		t.Fatal("a restore would lack the secret")
