@@ -85,7 +85,7 @@ func (d *description) readSettings(c *types.VirtualMachineConfigInfo) {
 	d.set("memSize", c.Hardware.MemoryMB)
 	d.set("numvcpus", c.Hardware.NumCPU)
 	d.set("vhv.enable", isSet(c.NestedHVEnabled))
-	if cores := c.Hardware.NumCoresPerSocket; isSet(c.Hardware.AutoCoresPerSocket) { // vSphere chooses anew at each start
+	if cores := c.Hardware.NumCoresPerSocket; isSet(c.Hardware.AutoCoresPerSocket) { // vSphere chooses again at each start
 		d.set("cpuid.coresPerSocket", c.Hardware.NumCPU)
 	} else if cores != nil {
 		d.set("cpuid.coresPerSocket", *cores)

@@ -14,7 +14,7 @@ import (
 
 var shutdownPoll = backoff.Policy{First: 200 * time.Millisecond, Max: 5 * time.Second}
 
-// Run carries out a plan, and records the outcome of each VM in it.
+// Run executes a plan, and records the outcome of each VM in it.
 func (m *Mover) Run(ctx context.Context, report *Report) error {
 	move := m.importVM
 	if m.Rehearse {
