@@ -25,6 +25,7 @@
   let chosen = $state<Chosen>({})
   let plans = $state.raw<Plan[] | undefined>()
   let problem = $state.raw<Problem | undefined>()
+  let attempt = $state(0)
   let typed = $state('')
   let typing = $state(false)
   let timer: ReturnType<typeof setTimeout> | undefined
@@ -54,6 +55,7 @@
 
   $effect(() => {
     if (typing || stage !== 'asking') return // the change itself makes other objects, which would be planned anew
+    void attempt
     const steps = act.steps.slice(0, plannedMax).map(changeOf)
     let current = true
     plans = undefined
@@ -151,6 +153,7 @@
 
       {#if problem && !choices.some((choice) => problem?.fields[choice.name])}
         <ProblemView {problem} />
+        <div><Button icon="restart" onclick={() => attempt++}>{t.retry}</Button></div>
       {:else if !problem}
         <PlanView {plans} effect={act.effect} lost={act.lost ?? []} more={Math.max(0, act.steps.length - plannedMax)} />
       {/if}

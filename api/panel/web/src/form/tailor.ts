@@ -25,7 +25,9 @@ function inputOf(field: Field, siblings: readonly Field[]): Partial<Field> {
 }
 
 /** withoutHCL writes the example of a map as its rows look in a form. */
-const withoutHCL = (help: string): string => help.replace(/\{ (.+?) \}/g, (_, pairs: string) => pairs.replaceAll('"', ''))
+function withoutHCL(help: string): string {
+  return help.replace('HCL attribute', 'setting').replace(/\{ (.+?) \}/g, (_, pairs: string) => pairs.replaceAll('"', ''))
+}
 
 function withInputs(fields: readonly Field[], labels: Record<string, string>): Field[] {
   return fields.map((field) => ({
@@ -54,6 +56,8 @@ function overridesOf(kind: string, fields: readonly Field[], stored: Body | unde
       return { cron: { initial: nightly.cron }, time_zone: { initial: nightly.time_zone } }
     case 'backup_store':
       return { nfs: { common: !!stored?.nfs }, smb: { common: !!stored?.smb } }
+    case 'dns_record':
+      return { name: { help: t.recordName } }
     case 'network':
       return { bridge: { input: 'bridge' } }
     case 'pool':

@@ -29,6 +29,11 @@ it('joins equal problems, and lists the worst and the causes first', () => {
   expect(groups.map(({ findings }) => findings.map(({ name }) => name))).toEqual([['node2'], ['db-root'], ['web', 'db'], ['new']])
 })
 
+it('lists a VM that is down before other warnings', () => {
+  const groups = groupsOf([finding('job_failed', 'nightly'), finding('vm_down', 'db', { caused_by: 'node/node2' })])
+  expect(groups.map(({ findings }) => findings[0].name)).toEqual(['db', 'nightly'])
+})
+
 it('is green only if nothing is failing, firing, unknown or missing', () => {
   const alerts = fromAlerts([{ name: 'a', rule: 'busy', state: 'firing', severity: 'critical', summary: '' } as Objects['Alert']])
   expect(verdictOf([], true, true).level).toBe('ok')

@@ -85,7 +85,7 @@ export function fromAlerts(alerts: readonly Objects['Alert'][]): Finding[] {
   }))
 }
 
-/** groupsOf joins equal problems, and drops repetitions. The worst come first, and a cause precedes its effects. */
+/** groupsOf joins equal problems, and drops repetitions. The worst come first. */
 export function groupsOf(findings: readonly Finding[]): Group[] {
   const groups = new Map<string, Group>()
   const seen = new Set<string>()
@@ -100,8 +100,16 @@ export function groupsOf(findings: readonly Finding[]): Group[] {
     else groups.set(key, { key, level, title, findings: [finding] })
   }
   const order = Object.keys(levels)
-  const isEffect = (group: Group): number => Number(group.findings.every(({ condition }) => condition?.caused_by))
-  return [...groups.values()].map(titled).sort((a, b) => order.indexOf(a.level) - order.indexOf(b.level) || isEffect(a) - isEffect(b))
+  return [...groups.values()].map(titled).sort((a, b) => order.indexOf(a.level) - order.indexOf(b.level) || rankOf(a) - rankOf(b))
+}
+
+const outages = ['node_unhealthy', 'vm_down']
+
+/** rankOf orders the groups of one level: outages, other causes, and then effects. */
+function rankOf({ findings }: Group): number {
+  const outage = outages.indexOf(findings[0].condition?.code ?? '')
+  if (outage >= 0) return outage
+  return outages.length + Number(findings.every(({ condition }) => condition?.caused_by))
 }
 
 function titled(group: Group): Group {

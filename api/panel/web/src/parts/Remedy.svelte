@@ -11,6 +11,10 @@
   const repair = $derived(repairOf(condition))
   const remedy = $derived(remedyOf(condition.advice?.command))
   let explained = $state.raw<Condition>()
+
+  // An open dialog follows new advice for its condition. It stays as it is if this row now shows another one.
+  const identity = ['kind', 'tenant', 'name', 'code'] as const
+  const current = $derived(identity.every((field) => explained?.[field] === condition[field]))
 </script>
 
 {#if repair}
@@ -22,6 +26,6 @@
 {/if}
 {#if explained}
   {#await import('$/health/AdviceDialog.svelte') then { default: AdviceDialog }}
-    <AdviceDialog condition={explained} close={() => (explained = undefined)} />
+    <AdviceDialog condition={current ? condition : explained} close={() => (explained = undefined)} />
   {/await}
 {/if}

@@ -245,7 +245,10 @@
     padding-bottom: var(--space-3);
   }
   .chosen {
-    margin: 0 0 var(--space-3);
+    position: sticky;
+    bottom: var(--toasts, 0);
+    order: 1; /* above the list, it would move the rows that are being selected */
+    margin-top: var(--space-3);
     padding: var(--space-1) var(--space-3);
     border-radius: var(--radius);
     background: var(--chosen);

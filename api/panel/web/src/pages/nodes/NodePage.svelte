@@ -79,7 +79,9 @@
       <Button icon="stop" reason={may('update')} onclick={() => close(node)}>{t.close}</Button>
     {/if}
     <Button icon="move" reason={node.lease === 'live' ? may('drain') : t.states.fenced} onclick={() => drain(node)}>{t.drain}</Button>
-    {#if node.lease !== 'live'}<Button icon="warn" look="danger" reason={may('stop')} onclick={() => route.set('confirm', 'off')}>{t.off.start}</Button>{/if}
+    {#if node.lease !== 'live' && (node.lost || guests.length)}
+      <Button icon="warn" look="danger" reason={may('stop')} onclick={() => route.set('confirm', 'off')}>{t.off.start}</Button>
+    {/if}
     <Menu label={t.more} icon="more" look="plain" end>
       {#snippet children(shut)}<MenuItems items={rareActions(node)} close={shut} />{/snippet}
     </Menu>

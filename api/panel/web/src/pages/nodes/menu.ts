@@ -32,11 +32,17 @@ function powerItem(node: Node): MenuItem {
   return { title: boards.power[action].verb, icon: 'power', danger: action === 'off', refusal, run: () => power(node.name, action) }
 }
 
-/** rareActions have no button of their own on the node's page. */
+function confirmOffItem(node: Node): MenuItem {
+  const run = () => route.go(`/nodes/${node.name}?confirm=off`)
+  return { title: t.off.start, icon: 'warn', danger: true, refusal: needs('stop', node), run }
+}
+
+/** rareActions usually have no button of their own on the node's page. */
 export function rareActions(node: Node): MenuItem[] {
   return [
     { title: t.fenceTest.title, icon: 'clock', refusal: needs('drain', node), run: () => testFence(node) },
     ...(node.board?.at ? [powerItem(node)] : []),
+    ...(node.lease === 'live' ? [] : [confirmOffItem(node)]),
     { title: t.remove, icon: 'delete', danger: true, refusal: needs('delete', node), run: () => remove(node) },
   ]
 }

@@ -39,8 +39,11 @@
 {#snippet expires(item: Item)}{moment(item.expires)}{/snippet}
 {#snippet size(item: Item)}{item.volume ? bytes(used.get(item.of_id) ?? 0) : ''}{/snippet}
 {#snippet actions(item: Item)}
-  <Button look="quiet" icon="history" reason={refusal('update', 'trash', item.tenant)} onclick={() => restore(item)}>{t.restore}</Button>
-  <Button look="quiet" icon="delete" reason={refusal('delete', 'trash', item.tenant)} onclick={() => purge(item)}>{t.purge}</Button>
+  {@const may = (verb: string) => refusal(verb, 'trash', item.tenant)}
+  <Button look="quiet" icon="history" label={t.restoreTitle(item.of)} reason={may('update')} onclick={() => restore(item)}>
+    {t.restore}
+  </Button>
+  <Button look="quiet" icon="delete" label={t.purgeTitle(item.of)} reason={may('delete')} onclick={() => purge(item)}>{t.purge}</Button>
 {/snippet}
 
 <Page title={t.title} fill>

@@ -40,6 +40,7 @@ export class Guests {
 export function stateOf({ vm, instance }: Guest, silent = unreachable.nodes): string {
   if (silent.has(instance?.owner ?? '')) return 'unknown'
   if (instance?.migration) return 'migrating'
+  if (instance?.reason === 'its import is incomplete') return 'incomplete'
   const state = instance?.state ?? 'pending'
   return state === 'pending' && vm.power === 'off' && !instance?.recovery?.unfenced ? 'stopped' : state
 }
@@ -58,5 +59,5 @@ export function labelsOf(vm: VM): string[] {
 export function toneOf(guest: Guest): Tone {
   const tones: Record<string, Tone> = { running: 'good', starting: 'busy', assigned: 'busy', migrating: 'busy', pending: 'warn', paused: 'warn', failed: 'bad' }
   const state = stateOf(guest)
-  return state === 'unknown' ? 'warn' : (tones[state] ?? 'idle')
+  return ['unknown', 'incomplete'].includes(state) ? 'warn' : (tones[state] ?? 'idle')
 }

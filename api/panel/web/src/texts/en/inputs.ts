@@ -49,6 +49,7 @@ export default {
     some: (name: string, have: number, all: number) => `${name} (${have} of ${all} nodes)`,
     nowhere: (name: string) => `${name} (on no node yet)`,
   },
+  recordName: 'Identifies the record in debvisor, e.g. www-a. The name that DNS answers for is Host.',
   userName: 'A name such as jane.doe is saved as jane-doe. Both spellings work for signing in.',
   moreOf: (item: string) => `More options of ${item}`,
   records: {

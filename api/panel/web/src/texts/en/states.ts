@@ -7,6 +7,7 @@ export default {
   paused: 'Paused',
   stopped: 'Stopped',
   failed: 'Failed',
+  incomplete: 'Import incomplete',
   migrating: 'Migrating',
   unknown: 'Unknown',
 } as Record<string, string>
