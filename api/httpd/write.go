@@ -197,6 +197,9 @@ func (x *exchange) computePlan(more *api.Plan, entries ...fsm.Entry) (*api.Plan,
 	if err := notePlan(x, state, plan, after, entries); err != nil {
 		return nil, err
 	}
+	if err := x.addTaskOutcomes(state, plan, after); err != nil {
+		return nil, err
+	}
 	plan.Changes = x.s.showChanges(plan.Changes)
 	x.index(plan.Index)
 	return plan, nil

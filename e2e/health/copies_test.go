@@ -1,7 +1,9 @@
 package health_test
 
 import (
+	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -53,4 +55,25 @@ func TestARecoveredClusterAdvisesGivingUpOnlyNodesWithVMs(t *testing.T) {
 			t.Errorf("%s: got %+v", node, c)
 		}
 	}
+}
+
+func (w *world) wantNote(edit, text string, want bool) {
+	w.Helper()
+	plan := w.planned("root", edit)
+	if plan == nil || strings.Contains(strings.Join(plan.Notes, "\n"), text) != want {
+		w.Errorf("%s: want %q: %t, got %+v", edit, text, want, plan)
+	}
+}
+
+func TestThePlanOfConfirmOffNamesEachVM(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withStoreBesideVM(w)
+	edit := fmt.Sprintf(`POST nodes/node2/confirm-off {"epoch":%d}`, w.epoch("node2"))
+	w.wantNote(edit, "vm default/web restarts on another node", true)
+	w.wantNote(edit, "vm db cannot start without its disks on node node2, and no other copy", true)
+	w.must(fsm.BackupStores.Put(&api.BackupStore{Meta: named("vault"), URL: "/vault", Node: "node3"}))
+	w.settle()
+	w.backUpDB("vault")
+	w.wantNote(edit, "recover it from a copy, e.g. backup vault", true)
 }

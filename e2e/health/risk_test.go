@@ -276,6 +276,20 @@ func TestARollbackNamesWhatItsOlderLabelsEnd(t *testing.T) {
 	}
 }
 
+func TestARollbackShowsTheSettingsThatItChanges(t *testing.T) {
+	t.Parallel()
+	w := protectedWorld(t, 0)
+	w.editWeb(func(vm *api.VM) { vm.CDROMs = []api.CDROM{{Name: "installer"}} })
+	snapshot := slices.Collect(fsm.Snapshots.All(w.view()))[0]
+	plan := w.planned("root", "POST vms/web/snapshots/"+snapshot.OwnName()+"/revert {}")
+	removesDrive := func(c api.Change) bool {
+		return c.Kind == api.KindVM && strings.Contains(string(c.Before), "installer") && !strings.Contains(string(c.After), "installer")
+	}
+	if plan == nil || !slices.ContainsFunc(plan.Changes, removesDrive) {
+		t.Errorf("got %+v", plan)
+	}
+}
+
 func TestAMoveToALocalPoolEndsHA(t *testing.T) {
 	t.Parallel()
 	w := protectedWorld(t, 0)

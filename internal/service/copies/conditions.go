@@ -15,6 +15,8 @@ const standbyGrace = time.Minute
 
 func inventoryOf(r *service.Report) *inventory.Inventory { return inventory.New(r.View, r.Now) }
 
+func isBackup(c *inventory.Copy) bool { return c.Kind == api.CopyBackup && !c.Diverged }
+
 // judgeVMs reports backups that would be lost together with their VM. A VM without any has the conditions of backups.
 func judgeVMs(r *service.Report) {
 	if fsm.Backups.Len(r.View) == 0 {
@@ -25,7 +27,7 @@ func judgeVMs(r *service.Report) {
 			continue
 		}
 		copies := service.Shared(r, inventoryOf).Of(vm)
-		if !slices.ContainsFunc(copies, func(c *inventory.Copy) bool { return c.Kind == api.CopyBackup && !c.Diverged }) {
+		if !slices.ContainsFunc(copies, isBackup) {
 			continue
 		}
 		c := r.Check(&vm.Meta, api.EventCopiesOnOneHost)

@@ -42,7 +42,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	if more := len(warnings) - warningsMax; more > 0 {
 		warnings = append(warnings[:warningsMax], fmt.Sprintf("%s%d more last or newest copies are lost", api.PlanWarning, more))
 	}
-	plan.Notes = append(plan.Notes, warnings...)
+	plan.Notes = slices.Concat(plan.Notes, warnings, poweredOffNotes(c, plan, after), migrationWarnings(c, plan, before))
 	return nil
 }
 

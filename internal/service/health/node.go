@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -98,7 +99,7 @@ func lastContact(r *service.Report, member api.Member) time.Time {
 }
 
 func outageText(r *service.Report, node *api.Node, member api.Member) string {
-	text := service.ReasonText(member.Reason)
+	text := strings.Replace(service.ReasonText(member.Reason), ": is ", ": it is ", 1)
 	if member.Silent && member.LastContactMS > 0 {
 		text = ", last contact at " + service.TimeText(lastContact(r, member))
 	}

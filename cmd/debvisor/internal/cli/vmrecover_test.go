@@ -204,3 +204,25 @@ func TestCopiesFollowThePermissionsOfTheirObjects(t *testing.T) {
 		t.Errorf("a user without access to the VM sees %s", got)
 	}
 }
+
+func TestAMigrationToTheNodeOfAllBackupsWarns(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	u := userOfDev(t, dir, "--nodes", "2")
+	u.must("vm create db --memory 64MiB --disk 4MiB --node node1")
+	u.must("vm set db --node=")
+	backUpTo := func(node string) {
+		path := filepath.Join(dir, "store-"+node)
+		u.must("backup-store create " + node + " --node " + node + " --url " + path + " --recovery-key-out " + path + ".key")
+		u.must("backup create db --store " + node + " --name " + node)
+	}
+	warns := func(command string) bool { return strings.Contains(u.must(command+" --plan -o json"), "also has all of its backups") }
+	backUpTo("node2")
+	for _, command := range []string{"node drain node1", "vm migrate db --copy-storage"} {
+		u.eventually(command+" warns", func() bool { return warns(command) })
+	}
+	backUpTo("node1")
+	if warns("node drain node1") {
+		t.Error("the drain warns although a backup stays on another node")
+	}
+}

@@ -1,0 +1,67 @@
+package copies
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
+)
+
+// poweredOffNotes says what happens to each VM of a node that is confirmed to be off. A VM with a standby has that service's notes.
+func poweredOffNotes(c service.Caller, plan *service.Plan, after *inventory.Inventory) (notes []string) {
+	if !slices.ContainsFunc(plan.Operations, func(o fsm.Operation) bool { return o.Op == fsm.ConfirmOffNode.Op() }) {
+		return nil
+	}
+	for _, change := range plan.Changes {
+		was := fsm.Instances.Get(plan.Before, change.Key)
+		is := fsm.Instances.Get(plan.After, change.Key)
+		if change.Kind != api.KindInstance || was == nil || is == nil || was.Owner == is.Owner {
+			continue
+		}
+		vm := fsm.VMs.Get(plan.After, is.VM)
+		switch {
+		case vm == nil || vm.Standby != nil || !c.Sees(api.KindVM, is.VM):
+		case fsm.LostWithHost(plan.After, vm):
+			notes = append(notes, strandedWarning(vm, was.Owner, Visible(c, after.Of(vm))))
+		case vm.On():
+			notes = append(notes, fmt.Sprintf("vm %s restarts on another node, if one is eligible", is.VM))
+		}
+	}
+	return notes
+}
+
+func strandedWarning(vm *api.VM, node string, copies []*inventory.Copy) string {
+	for _, one := range copies {
+		if one.Independent() && one.Reachable() {
+			return warning(vm, "cannot start without its disks on node %s; you can then recover it from a copy, e.g. %s", node, one.Dated())
+		}
+	}
+	return warning(vm, "cannot start without its disks on node %s, and no other copy is listed as available", node)
+}
+
+// migrationWarnings names the VMs whose disks would move to the node that has all of their backups.
+func migrationWarnings(c service.Caller, plan *service.Plan, before *inventory.Inventory) (warnings []string) {
+	evidence := sync.OnceValue(func() *service.Evidence { return c.Evidence(c.Context(), plan.Before) })
+	for _, placement := range plan.Placements {
+		vm := fsm.VMs.Get(plan.Before, placement.VM)
+		if vm == nil || vm.Standby != nil {
+			continue
+		}
+		from := fsm.DiskNode(plan.Before, vm)
+		to := placement.Decision.Node
+		if from == "" || to == "" || to == from {
+			continue
+		}
+		staying := slices.DeleteFunc(before.Of(vm), func(one *inventory.Copy) bool {
+			return one.Kind == api.CopyDisk || one.Kind == api.CopySnapshot
+		})
+		if slices.ContainsFunc(Visible(c, staying), isBackup) && onlyHost(evidence(), staying) == to {
+			warnings = append(warnings, warning(vm, "moves to node %s, which also has all of its backups; losing that node would lose both", to))
+		}
+	}
+	return warnings
+}
