@@ -156,6 +156,8 @@ async function followAdvice() {
   await look('recovery')
   await submit('Recover')
   for (const name of ['db', 'mail']) await row(name).getByText('Running').waitFor()
+  await go(page, '/nodes/node3')
+  await main.getByText(/from a backup, without the writes/).waitFor()
 }
 
 const steps = {

@@ -198,7 +198,7 @@ func (g *guard) checkURL(u *url.URL) error {
 	refuse := func(format string, args ...any) *api.Error { return api.Invalid("url", format, args...) }
 	switch {
 	case u.Scheme == "http" && !g.AllowHTTP:
-		return refuse("is not encrypted").Allow("https").Do("%s", g.httpAdvice())
+		return refuse("the connection is not encrypted").Allow("https").Do("%s", g.httpAdvice())
 	case u.Scheme != "https" && u.Scheme != "http":
 		return refuse("unsupported scheme %q", u.Scheme).Allow("https")
 	case u.User != nil:

@@ -4,6 +4,8 @@
 package advice
 
 import (
+	"strings"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
@@ -14,7 +16,7 @@ func Service() service.Service { return service.Service{Advise: complete} }
 
 func complete(_ *fsm.View, c *service.Condition) {
 	if c.Advice == (api.Advice{}) && c.CausedBy != "" {
-		c.Manually("Repair %s first.", c.CausedBy)
+		c.Manually("First follow the advice for %s, which is the cause.", strings.Replace(c.CausedBy, "/", " ", 1))
 	}
 	c.Advice.Action = actionOf(c.Advice.Command)
 }

@@ -64,7 +64,7 @@ func addDisks(s *service.Survey, vm *api.VM) {
 				if is == nil || !fsm.HasBackupPolicy(after, is) || !leftUnprotected(after, volume.ID) {
 					return ""
 				}
-				return "vm " + service.ShortKey(&vm.Meta) + " no longer has disk " + service.Items + " in its backups"
+				return "vm " + service.ShortKey(&vm.Meta) + " gets no more backups of these disks: " + service.Items
 			}})
 	}
 }

@@ -101,7 +101,7 @@ func (f *failover) add(r *service.Report, i *api.Instance) bool {
 		o.text = "not restarted, still assigned to " + i.Owner
 		o.pending = i.Guard != ""
 	case i.State == api.InstanceRunning:
-		o.text = "running on " + i.Owner + standbyText(r.View, i)
+		o.text = "running on " + i.Owner + cmp.Or(standbyText(r.View, i), recoveryText(r.View, vm, i))
 		o.down = false
 	default:
 		o.text = i.State + " on " + i.Owner
@@ -117,6 +117,17 @@ func standbyText(view *fsm.View, i *api.Instance) string {
 		return ""
 	}
 	return " from a standby, with up to " + api.TimeSpan(s.Promoted.Loss) + " of writes lost"
+}
+
+// recoveryText is empty unless a disk was restored after the loss of the node.
+func recoveryText(view *fsm.View, vm *api.VM, i *api.Instance) string {
+	for _, disk := range vm.Disks {
+		v := fsm.Volumes.Get(view, api.Key(vm.Tenant, disk.Volume))
+		if v != nil && v.Restored() && i.Recovered != nil && !v.CreatedAt.Before(i.Recovered.Since) {
+			return " from a backup, without the writes since that backup"
+		}
+	}
+	return ""
 }
 
 // describe groups the VMs by their outcome. Those that are down come first, because a long list is cut.

@@ -67,7 +67,7 @@ const written: Record<string, (n: number) => string> = { bytes, bytes_per_second
 export function valueText(field: string, value: unknown): string {
   const write = written[unit.exec(field)?.[1] ?? '']
   if (typeof value === 'number' && write) return write(value)
-  if (typeof value === 'string' && /(^|[._])at$/.test(field)) return localTimes(value)
+  if (typeof value === 'string' && /(^|[._])(at|time)$/.test(field)) return localTimes(value)
   return String(value)
 }
 

@@ -6,6 +6,7 @@
   import Dialog from '$/parts/Dialog.svelte'
   import Field from '$/parts/Field.svelte'
   import Icon from '$/parts/Icon.svelte'
+  import Inputs from '$/parts/Inputs.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import t from '$/texts/en/parts'
   import texts from '$/texts/en/plans'
@@ -72,6 +73,7 @@
   })
 
   const warned = $derived(stage === 'asking' ? warningsIn(plans).length : 0)
+  const danger = $derived(act.danger || plans?.some(({ changes }) => changes?.some(({ kind, after }) => kind === 'volume' && !after)))
   const first = $derived(act.steps[0])
 
   const tasks = $derived(outcomes.flatMap(({ task }) => (task ? [live.list('task').get(task.name) ?? task] : [])))
@@ -128,12 +130,15 @@
 
     {#if stage === 'asking'}
       {#each choices as choice (choice.name)}
-        {#if typeof choice.value === 'string'}
+        {#if Array.isArray(choice.value)}
+          {@const { name, label, hint, options } = choice}
+          <Inputs inputs={[{ field: name, type: 'some', label, hint, options }]} bind:draft={chosen} {problem} />
+        {:else if typeof choice.value === 'string'}
           <Field label={choice.label} hint={choice.hint} field={choice.name} problem={typing ? undefined : problem}>
             {#snippet children(attributes)}
               {#if choice.options}
                 <select {...attributes} bind:value={chosen[choice.name]}>
-                  {#each choice.options as option (option.value)}<option value={option.value}>{option.label}</option>{/each}
+                  {#each choice.options as option (option.value)}<option value={option.value}>{option.label ?? option.value}</option>{/each}
                 </select>
               {:else if choice.size}
                 {@const { name, label } = choice}
@@ -152,8 +157,7 @@
       {/each}
 
       {#if problem && !choices.some((choice) => problem?.fields[choice.name])}
-        <ProblemView {problem} />
-        <div><Button icon="restart" onclick={() => attempt++}>{t.retry}</Button></div>
+        <ProblemView {problem} retry={() => attempt++} />
       {:else if !problem}
         <PlanView {plans} effect={act.effect} lost={act.lost ?? []} more={Math.max(0, act.steps.length - plannedMax)} />
       {/if}
@@ -183,7 +187,7 @@
     {#if stage === 'asking' || failed.length}
       {#if warned}<span class="warned"><Icon name="warn" />{texts.warnings(warned)}</span>{/if}
       <Button {busy} onclick={close}>{t.cancel}</Button>
-      <Button type="submit" form="act" look={act.danger ? 'danger' : 'primary'} busy={busy || !plans} reason={waits ? t.act.type(act.confirm!) : undefined}>
+      <Button type="submit" form="act" look={danger ? 'danger' : 'primary'} busy={busy || !plans} reason={waits ? t.act.type(act.confirm!) : undefined}>
         {failed.length ? t.retry : act.verb}
       </Button>
     {:else}

@@ -8,12 +8,12 @@ export interface Choice {
   name: string // where it is a field of the API, an error about it stands beside it
   label: string
   hint?: string
-  value?: string | boolean // at first; a text has ''
+  value?: Chosen[string] // at first; a text has '', and a list allows several of the options
   size?: boolean // the text is a size, with a selector for its unit
-  options?: { value: string; label: string }[]
+  options?: readonly { value: string; label?: string }[]
 }
 
-export type Chosen = Record<string, string | boolean>
+export type Chosen = Record<string, string | boolean | string[]>
 
 /** Kept is an object that the journal knows as it was. */
 export interface Kept {

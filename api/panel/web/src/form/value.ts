@@ -41,6 +41,7 @@ export function unitOf(field: Field, value: unknown): number | undefined {
   if (value instanceof Typed) return value.options.unit
   if (typeof value === 'number' && value) return factors.filter((factor) => value % factor === 0).at(-1) ?? factors[0]
   if (field.type === 'size') return 1024 ** (/bandwidth|per_second/.test(field.name) ? 2 : 3)
+  if (field.name.includes('ttl') && !field.help?.includes('days')) return second // as in a zone file, unlike a certificate's TTL
   if (/retention|lock|ttl|shift/.test(field.name)) return 24 * hour // too short a time would lose data
   return field.name === 'every_ns' ? hour : 60 * second
 }

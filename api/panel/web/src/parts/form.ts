@@ -156,7 +156,7 @@ export function bodyOf(inputs: readonly Input[], draft: Draft, from?: object): {
 
 /** changedIn returns the inputs whose value differs from the one that the form started with. */
 export function changedIn(inputs: readonly Input[], draft: Draft, start: Draft): Input[] {
-  return inputs.filter(({ field }) => draft[field] !== start[field])
+  return inputs.filter(({ field }) => JSON.stringify(draft[field]) !== JSON.stringify(start[field]))
 }
 
 function put(body: Body, [name, ...rest]: string[], value: unknown): void {

@@ -44,6 +44,13 @@ it('says once what fails again and again, and leads to the last time', () => {
   expect(found.map(({ name, text }) => [name, text])).toEqual([['last', 'BMC power command (node3): no answer']])
 })
 
+it('drops a failure once the same request has succeeded', () => {
+  const task = (object: string, created: number, state: string) =>
+    ({ name: object, object, created, state, verb: 'vm.migrate', ended_at: '2026-01-01T20:00:00Z' }) as Objects['Task']
+  const tasks = [task('web', 1, 'failed'), task('web', 2, 'done'), task('db', 3, 'done'), task('db', 4, 'failed')]
+  expect(failedTasks(tasks, Date.parse('2026-01-02T00:00:00Z')).map(({ name }) => name)).toEqual(['db'])
+})
+
 /** journal answers as the API does: the oldest records first, which changes of the cluster itself are but for some. */
 const journal = (length: number, people: number[]) =>
   vi.fn(async ({ from = 0, limit }: { from?: number; limit: number }) => {

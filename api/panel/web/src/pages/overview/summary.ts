@@ -129,10 +129,14 @@ export async function recent(wanted: number, read: (query: { since?: string; fro
 
 const recently = 24 * 3600_000 // ms for which a failed task is worth a look
 
-/** failedTasks lists recent failures, newest first. Of a failure that repeats, only the last one is listed. */
+/** failedTasks lists recent failures that no retry has resolved, newest first. Of equal ones, only the last is listed. */
 export function failedTasks(tasks: readonly Task[], now = Date.now()): { name: string; text: string }[] {
   const names = new Map<string, string>()
+  const succeeded = new Set<string>()
   for (const task of [...tasks].sort((a, b) => (b.created ?? 0) - (a.created ?? 0))) {
+    const request = JSON.stringify([task.verb, task.object, task.args])
+    if (task.state === 'done') succeeded.add(request)
+    if (succeeded.has(request)) continue
     if (task.state !== 'failed' || now - new Date(task.ended_at ?? 0).getTime() >= recently) continue
     const text = `${taskTexts.verbs[task.verb] ?? task.verb} (${task.object?.split('/').pop() ?? ''}): ${task.error?.message ?? t.failed}`
     if (!names.has(text)) names.set(text, task.name)

@@ -107,6 +107,7 @@
 <Page title={t.title} fill>
   {#snippet actions()}
     <RecoverAll />
+    <Button icon="delete" look="quiet" href="/trash">{areas.trash.title}</Button>
     <Button icon="upload" href="/import" reason={may.allowed ? undefined : may.reason}>{areas.imports.title}</Button>
     <Button icon="plus" look="primary" href="/vms/new" reason={may.allowed ? undefined : may.reason}>{t.create}</Button>
   {/snippet}

@@ -88,10 +88,10 @@ function editDevice(vm: VM, device: Disk | Drive | NIC, { title, list, inputs, c
   }
   const commandOf = (chosen: Chosen): string[] | undefined => {
     const fields = changedIn(inputs, chosen, start).map(({ field }) => field)
-    if (!command || !fields.length || fields.some((field) => !flagOf[field] || !chosen[field])) return undefined
+    if (!command || !fields.length || fields.some((field) => !flagOf[field] || !String(chosen[field] || ''))) return undefined
     return [...command, ...fields.flatMap((field) => [`--${flagOf[field]}`, String(chosen[field]).replace(/,\s*/g, ',').replaceAll(' ', '')])]
   }
-  const choices = inputs.map(({ field, label, hint, options }) => ({ name: field, label, hint, value: start[field], options }) as Choice)
+  const choices = inputs.map(({ field, label, hint, options }): Choice => ({ name: field, label, hint, value: start[field], options }))
   change(vm, t.save, next, commandOf, { title, choices })
 }
 

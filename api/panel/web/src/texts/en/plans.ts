@@ -4,7 +4,7 @@ import { plural } from '../../format'
 export default {
   warnings: (n: number) => plural(n, 'warning'),
   trashed: 'This moves to the trash',
-  trashedHint: 'You can restore it from there until it expires.',
+  trashedHint: 'You can restore it from there until it expires, or until its pool runs full.',
   moves: { title: 'VM placement', heads: ['VM', 'Target node', 'Notes'], none: 'None' },
   open: (what: string) => `Open ${what}`,
   newTab: '(in a new tab)',
