@@ -216,7 +216,11 @@ func TestAMigrationToTheNodeOfAllBackupsWarns(t *testing.T) {
 		u.must("backup-store create " + node + " --node " + node + " --url " + path + " --recovery-key-out " + path + ".key")
 		u.must("backup create db --store " + node + " --name " + node)
 	}
-	warns := func(command string) bool { return strings.Contains(u.must(command+" --plan -o json"), "also has all of its backups") }
+	warns := func(command string) bool {
+		var plan api.Plan
+		decodeJSON(t, u.must(command+" --plan -o json"), &plan)
+		return strings.Contains(strings.Join(plan.Notes, "\n"), "also has all of its backups")
+	}
 	backUpTo("node2")
 	for _, command := range []string{"node drain node1", "vm migrate db --copy-storage"} {
 		u.eventually(command+" warns", func() bool { return warns(command) })
