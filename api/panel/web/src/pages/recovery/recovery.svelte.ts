@@ -82,7 +82,7 @@ function pointChoice({ points }: Replication, otherwise: string): Choice {
 
 function flagsOf(chosen: Chosen): string[] {
   const values: Chosen = { ...chosen, vms: namesOf(chosen.vms)?.join(',') ?? '' }
-  return Object.entries(values).flatMap(([flag, value]) => (value === true ? [`--${flag}`] : value ? [`--${flag}`, value] : []))
+  return Object.entries(values).flatMap(([flag, value]) => (value === true ? [`--${flag}`] : value ? [`--${flag}`, String(value)] : []))
 }
 
 /** retry opens the dialog that starts the VMs which a failover has left waiting. */
