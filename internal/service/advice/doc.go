@@ -4,8 +4,6 @@
 package advice
 
 import (
-	"strings"
-
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
@@ -16,7 +14,7 @@ func Service() service.Service { return service.Service{Advise: complete} }
 
 func complete(_ *fsm.View, c *service.Condition) {
 	if c.Advice == (api.Advice{}) && c.CausedBy != "" {
-		c.Manually("First follow the advice for %s, which is the cause.", strings.Replace(c.CausedBy, "/", " ", 1))
+		c.Manually("First follow the advice for %s, which is the cause.", c.CausedBy)
 	}
 	c.Advice.Action = actionOf(c.Advice.Command)
 }
