@@ -74,10 +74,11 @@ func TestStandbyPlansNameTheSnapshotsThatTheyEnd(t *testing.T) {
 	t.Parallel()
 	r := startReplicated(t, "")
 	r.Must("vm", "snapshot", "create", "web", "precious")
+	want := r.read("web-root")
 	r.Must("standby", "promote", "web", "--yes")
+	r.check(sim.WriteBytes(r.file("web-root"), api.MiB, randomBytes(10)))
 	home := r.sync().Node
-	migrate := "vm migrate web --copy-storage --to " + home
-	for _, command := range []string{migrate, "node drain " + home, "node remove " + home, "vm set web --no-standby"} {
+	for _, command := range []string{"node drain " + home, "node remove " + home, "vm set web --no-standby"} {
 		plan := r.Run(strings.Fields(command + " --plan")...).String()
 		if !strings.Contains(plan, "precious") || strings.Contains(plan, "recovery key") {
 			t.Errorf("%s: %s", command, plan)
@@ -89,10 +90,13 @@ func TestStandbyPlansNameTheSnapshotsThatTheyEnd(t *testing.T) {
 	if listed("table") || !listed("json") {
 		t.Error("only the table should hide the stores for standbys")
 	}
-	former := r.volumeID("web-root-standby")
-	r.Must(strings.Fields(migrate)...)
+	// A migration onto the standby ends no snapshot, because it continues on the volume that holds them.
+	r.Must("vm", "migrate", "web", "--copy-storage", "--to", home)
 	r.Must("standby", "sync", "web")
-	r.trashItem(former)
+	r.Must("vm", "snapshot", "revert", "web", "precious", "--yes")
+	if !bytes.Equal(want, r.read("web-root")) {
+		t.Error("the snapshot has other data after the migration")
+	}
 }
 
 func TestAnImmediateFailoverLeavesAnIntactCopyOfADamagedStandby(t *testing.T) {
