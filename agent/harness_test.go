@@ -144,13 +144,20 @@ type host struct {
 	err      error         // that Run returned
 }
 
+// deafGuests makes guests ignore every request, as they do while they boot, and force stops them soon. Other tests keep a long
+// grace period, so that the speed of the machine does not decide how a guest ends.
+func deafGuests(h *host) {
+	h.boot = time.Hour
+	h.timings.StopGrace = 200 * time.Millisecond
+}
+
 func newLog(t testing.TB, names ...string) (*log, map[string]*host) {
 	t.Helper()
 	l := &log{f: fsm.New()}
 	hosts := map[string]*host{}
 	for i, name := range names {
 		hosts[name] = &host{t: t, log: l, name: name, times: timing.Default, id: fmt.Sprintf("%08d-0000-4000-8000-000000000000", i+1), dir: t.TempDir(), peers: hosts,
-			timings: agent.Timings{StopGrace: 200 * time.Millisecond, DeleteGrace: 100 * time.Millisecond,
+			timings: agent.Timings{StopGrace: time.Hour, DeleteGrace: 100 * time.Millisecond,
 				Unreachable: 50 * time.Millisecond, SyncWait: 300 * time.Millisecond, Trial: time.Second, TrialHold: 10 * time.Millisecond}}
 	}
 	for _, h := range hosts {

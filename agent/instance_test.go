@@ -256,7 +256,7 @@ func TestGuestsThatAreAskedToStopHoldUpNobody(t *testing.T) {
 
 func TestStopIsForcedWhenTheGuestDoesNotAnswer(t *testing.T) {
 	t.Parallel()
-	h := one(t, func(h *host) { h.boot = time.Hour })
+	h := one(t, deafGuests)
 	id := h.run(vm("web"))
 	h.power("web", api.PowerOff)
 	h.untilState(id, api.InstanceStopped)

@@ -3,7 +3,6 @@ package agent_test
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -11,7 +10,7 @@ import (
 
 func TestAGuestWaitsForAVolumeThatAnotherGuestHasNotReleased(t *testing.T) {
 	t.Parallel()
-	h := one(t, func(h *host) { h.boot = time.Hour }) // a guest that boots does not release disks
+	h := one(t, deafGuests) // they release no disks
 	put(h, fsm.Volumes.Put, api.Volume{Meta: vm("data").Meta, Pool: fsm.DefaultPool, SizeBytes: api.GiB})
 	withData := func(name string) api.VM {
 		v := vm(name)

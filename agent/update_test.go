@@ -70,7 +70,7 @@ func TestEditsReachARunningGuest(t *testing.T) {
 
 func TestADetachedVolumeIsKeptUntilTheGuestLetsGo(t *testing.T) {
 	t.Parallel()
-	h := one(t, func(h *host) { h.boot = time.Hour }) // a guest that boots is deaf
+	h := one(t, deafGuests)
 	v := vm("web")
 	v.Disks = append(v.Disks, api.Disk{Name: "data", SizeBytes: api.GiB})
 	id := h.run(v)
