@@ -99,6 +99,23 @@ func TestStandbyPlansNameTheSnapshotsThatTheyEnd(t *testing.T) {
 	}
 }
 
+func TestAFullCopyToTheStandbyNodeKeepsItsSnapshotsInTheTrash(t *testing.T) {
+	t.Parallel()
+	r := startReplicated(t, "")
+	r.Must("vm", "snapshot", "create", "web", "precious")
+	r.Must("standby", "promote", "web", "--yes")
+	home := r.sync().Node
+	r.Must("vm", "snapshot", "create", "web", "later") // the standby lacks it, so the whole disk is copied
+	migrate := []string{"vm", "migrate", "web", "--copy-storage", "--to", home}
+	if plan := r.Run(append(migrate, "--plan")...).String(); !strings.Contains(plan, "precious") {
+		t.Errorf("the plan does not name the snapshot: %s", plan)
+	}
+	former := r.volumeID("web-root-standby")
+	r.Must(migrate...)
+	r.Must("standby", "sync", "web")
+	r.trashItem(former)
+}
+
 func TestAnImmediateFailoverLeavesAnIntactCopyOfADamagedStandby(t *testing.T) {
 	t.Parallel()
 	r := startReplicated(t, "")
