@@ -163,7 +163,7 @@ var UpdateDNSZone = effect("dns_zone.update", func(tx *Tx, in DNSZoneUpdate) *ap
 
 func updateDNSZone(tx *Tx, z *api.DNSZone, in DNSZoneUpdate) *api.Error {
 	key := z.Key(in.Key)
-	secret := FindSecret(tx, api.Key(z.Tenant, in.Secret))
+	secret := FindPresentSecret(tx, api.Key(z.Tenant, in.Secret))
 	switch {
 	case key == nil || key.Secret != in.Secret || secret == nil || secret.Version != in.SecretVersion:
 		return api.Errorf(api.CodeUnauthenticated, "the TSIG key was removed or changed")

@@ -14,7 +14,7 @@ var ExternalSecrets = table[api.Secret]("external_secret", since[api.Secret](api
 func externalSecretService() service {
 	return service{
 		tables:      []anyTable{ExternalSecrets},
-		transitions: []erasable{RecordExternalSecret, ForgetExternalSecret},
+		transitions: []erasable{RecordExternalSecret, MarkExternalSecret, ForgetExternalSecret},
 	}
 }
 
@@ -28,6 +28,19 @@ func SecretTable(key string) Table[api.Secret, *api.Secret] {
 
 // FindSecret returns the version and revision of a secret of the cluster or of a store; nil: it is not known.
 func FindSecret(r Reader, key string) *api.Secret { return SecretTable(key).Get(r, key) }
+
+// deletedLabel marks a row of ExternalSecrets whose value the store no longer has.
+const deletedLabel = "deleted"
+
+// FindPresentSecret is like FindSecret, but returns nil for a value that was deleted in its store. Use it for a key that gives
+// others access to the cluster, so that deleting the key revokes it.
+func FindPresentSecret(r Reader, key string) *api.Secret {
+	secret := FindSecret(r, key)
+	if secret != nil && api.IsExternalSecret(key) && secret.Labels[deletedLabel] != "" {
+		return nil
+	}
+	return secret
+}
 
 // trackExternalSecret checks the store of a reference, and creates its row. It ignores a cluster secret.
 func trackExternalSecret(tx *Tx, field, key string) *api.Error {
@@ -143,6 +156,27 @@ var RecordExternalSecret = effect("external_secret.record", func(tx *Tx, in Exte
 		if err := followSecret(tx, tenant, name, in.Version, ""); err != nil {
 			return err
 		}
+	}
+	ExternalSecrets.put(tx, next)
+	return nil
+}).from(api.VersionExternalSecrets)
+
+// ExternalSecretMark is the body of external_secret.mark.
+type ExternalSecretMark struct {
+	Key      string `json:"key"`
+	Deleted  bool   `json:"deleted,omitzero"`
+	Revision uint64 `json:"revision"` // of the row before the store was read
+}
+
+// MarkExternalSecret records that a store has lost a value, or has the same value again. Neither is a new value, so no hook fires.
+var MarkExternalSecret = effect("external_secret.mark", func(tx *Tx, in ExternalSecretMark) *api.Error {
+	have := ExternalSecrets.Get(tx, in.Key)
+	if have == nil || have.Modified != in.Revision {
+		return api.Errorf(api.CodeConflict, "was changed meanwhile").On(api.KindSecret, in.Key)
+	}
+	next := api.Secret{Meta: api.Meta{Name: in.Key}, Version: have.Version, ValueModified: have.ValueRevision()}
+	if in.Deleted {
+		next.Labels = map[string]string{deletedLabel: "true"}
 	}
 	ExternalSecrets.put(tx, next)
 	return nil

@@ -38,6 +38,19 @@ func TestTheStateFollowsTheVersionOfAValueInAStore(t *testing.T) {
 			t.Errorf("version %d: %d hook calls, and changed is %v", version, got, changed)
 		}
 	}
+	rotated := fsm.FindSecret(g.f.Read(), key).ValueRevision()
+	for _, deleted := range []bool{true, false} {
+		mark := fsm.ExternalSecretMark{Key: key, Deleted: deleted, Revision: fsm.FindSecret(g.f.Read(), key).Modified}
+		wants("", g.propose(fsm.MarkExternalSecret.Entry(mark)))
+		wants(api.CodeConflict, g.propose(fsm.MarkExternalSecret.Entry(mark)))
+		view := g.f.Read()
+		if present := fsm.FindPresentSecret(view, key) != nil; present == deleted {
+			t.Errorf("deleted is %v, and present is %v", deleted, present)
+		}
+		if fsm.Tasks.Len(view) != 1 || fsm.FindSecret(view, key).ValueRevision() != rotated {
+			t.Error("the mark counts as a new value")
+		}
+	}
 	forget := fsm.ForgetExternalSecret.Entry(fsm.Named{Name: key})
 	deleteStore := fsm.SecretStores.Delete("", "vault", fsm.SecretStores.Get(g.f.Read(), "vault").Modified)
 	wants(api.CodeConflict, g.propose(forget))

@@ -26,6 +26,13 @@ func secretMakers() map[string]func(*Generator) fsm.Entry {
 			return fsm.RecordExternalSecret.Entry(fsm.ExternalSecretVersion{Key: s.Name, Version: s.Version + 1,
 				Revision: g.revision(s.Modified)})
 		},
+		fsm.MarkExternalSecret.Op(): func(g *Generator) fsm.Entry {
+			s := row(g, list(fsm.ExternalSecrets, g.view))
+			if s == nil {
+				return g.externalSecretUser()
+			}
+			return fsm.MarkExternalSecret.Entry(fsm.ExternalSecretMark{Key: s.Name, Deleted: g.chance(2), Revision: g.revision(s.Modified)})
+		},
 		fsm.ForgetExternalSecret.Op(): func(g *Generator) fsm.Entry {
 			if s := row(g, list(fsm.ExternalSecrets, g.view)); s != nil {
 				return fsm.ForgetExternalSecret.Entry(fsm.Named{Name: s.Name})

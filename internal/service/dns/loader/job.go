@@ -46,7 +46,7 @@ type secretRef struct {
 }
 
 func secretRefOf(view *fsm.View, key string) secretRef {
-	if secret := fsm.FindSecret(view, key); secret != nil {
+	if secret := fsm.FindPresentSecret(view, key); secret != nil {
 		return secretRef{key, secret.Version, secret.ValueRevision()}
 	}
 	return secretRef{Key: key}
@@ -142,6 +142,7 @@ func (j *job) fetchTSIGKeys(ctx context.Context, former keyring) {
 			j.keys.tsig[ref] = former.tsig[ref]
 		case j.view == nil && secretRefOf(j.config.State.Read(), ref.Key) != ref:
 			j.fail(fmt.Errorf("TSIG key %s is unavailable until the cluster has quorum", name))
+		case ref.Revision == 0: // its store has deleted it, which the condition secret_unavailable reports
 		case !j.retry: // after one timeout, the other keys wait for the next attempt
 			secret, err := Secrets(j.fetch).TSIG(ctx, j.spec.Zone.Domain, ref.Key, ref.Version)
 			if api.CodeOf(err) == api.CodeInvalid {

@@ -45,5 +45,5 @@ func (r *request) lookup(view *fsm.View) (*api.DNSZone, *api.TSIGKey, *api.Secre
 		return nil, nil, nil
 	}
 	key := z.Key(r.keyName)
-	return z, key, fsm.FindSecret(view, api.Key(z.Tenant, key.Secret))
+	return z, key, fsm.FindPresentSecret(view, api.Key(z.Tenant, key.Secret))
 }

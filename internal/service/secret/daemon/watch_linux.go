@@ -82,6 +82,9 @@ func (d *Daemon) checkValue(ctx context.Context, l control.Leader, key string, r
 	value, err := d.read(ctx, key)
 	check.problem = err
 	check.due = time.Now().Add(failedCheckInterval)
+	if api.CodeOf(err) == api.CodeNotFound {
+		markValue(ctx, l, row, true)
+	}
 	if err != nil {
 		return
 	}
@@ -93,9 +96,25 @@ func (d *Daemon) checkValue(ctx context.Context, l control.Leader, key string, r
 			l.Log().Warn("cannot record the new version of a secret", "secret", key, "error", err)
 			return
 		}
+	} else {
+		markValue(ctx, l, row, false)
 	}
 	check.digest = digest
 	check.due = time.Now().Add(checkInterval)
+}
+
+// markValue records whether the store has deleted a value, unless the state already says so. The next check repeats a failure.
+func markValue(ctx context.Context, l control.Leader, row *api.Secret, deleted bool) {
+	if row == nil {
+		return
+	}
+	if marked := fsm.FindPresentSecret(l.State().Read(), row.Name) == nil; marked == deleted {
+		return
+	}
+	mark := fsm.ExternalSecretMark{Key: row.Name, Deleted: deleted, Revision: row.Modified}
+	if _, err := l.Propose(ctx, fsm.MarkExternalSecret.Entry(mark)); err != nil {
+		l.Log().Warn("cannot record whether a secret was deleted", "secret", row.Name, "error", err)
+	}
 }
 
 func reportOf(checks map[string]valueCheck, index uint64, now time.Time) *service.SecretReport {
