@@ -88,6 +88,7 @@ func TestEveryDashboardQueryReturnsDataFromARealPrometheus(t *testing.T) {
 		`min(debvisor_migrations_total{result="done"})`: "1", `sum(cluster:debvisor_network_ipv4_assigned)`: "1",
 		`sum(debvisor_dhcp_leases)`: "1"}
 	for _, expr := range dashboardQueries(t, dir) {
+		expr = strings.ReplaceAll(expr, "offset 1d", "offset 5s") // a forecast waits for a day of history
 		want[expr] = ""
 	}
 	t.Logf("NOTE: %d queries", len(want))
