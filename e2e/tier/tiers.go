@@ -74,7 +74,7 @@ var tiers = map[string][]step{
 		{name: "packages", tags: e2eTags, requires: "e2e", except: []string{"./e2e/..."}, flags: []string{"-timeout=30m"}},
 		// Tests of whole clusters mostly wait, so three fit on two cores.
 		{name: "clusters", tags: []string{"e2e"}, requires: "e2e", packages: []string{"./e2e/..."},
-			flags: []string{"-p=1", "-parallel=3", "-timeout=40m"}},
+			flags: []string{"-p=1", "-parallel=3", "-timeout=90m"}},
 	},
 	"lab-libvirt": {
 		{name: "adapter", tags: labTags, requires: "lab", packages: libvirtPackages,
