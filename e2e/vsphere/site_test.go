@@ -9,9 +9,11 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -36,6 +38,10 @@ const (
 )
 
 func TestMain(m *testing.M) {
+	// Under nohup, the programs would inherit an ignored SIGHUP. A handled signal is reset for them.
+	if signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
 	if out, err := exec.Command("make", "-C", "../..", "vsphere").CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "make vsphere: %v\n%s", err, out)
 		os.Exit(1)
