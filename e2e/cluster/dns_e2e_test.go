@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -32,11 +31,7 @@ func requireDNSTool(t *testing.T, name string) {
 // startSecondary runs Knot with every node as a primary. It accepts only signed NOTIFY messages from their addresses.
 func (c *dnsCluster) startSecondary() (address string, _ *harness.Process) {
 	address = harness.FreeAddress(c.t)
-	dir, err := os.MkdirTemp("", "knot") // short enough for its control socket
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := harness.ShortDir(c.t)
 	var remotes, names []string
 	for _, n := range c.Nodes {
 		names = append(names, n.Name)

@@ -86,7 +86,7 @@ func TestRealForwardsFollowTheirGuest(t *testing.T) {
 
 // shareNetwork moves a host's cable into the network namespace of its libvirt, where its agent then runs too.
 func (s *realHosts) shareNetwork(i int) {
-	for _, parent := range []string{s.Nodes[i].Dir, s.Dir, filepath.Dir(s.Dir)} {
+	for _, parent := range []string{s.Nodes[i].Dir, s.Dir} {
 		if err := os.Chmod(parent, 0o711); err != nil { // dnsmasq runs as another user
 			s.t.Fatal(err)
 		}

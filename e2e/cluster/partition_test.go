@@ -71,7 +71,7 @@ func makeHub(t *testing.T, machines int) (s *site, key string) {
 	harness.IP(t, "link", "add", "hub", "type", "bridge")
 	harness.IP(t, "address", "add", "10.77.0.254/24", "dev", "hub")
 	harness.IP(t, "link", "set", "hub", "up")
-	dir := t.TempDir()
+	dir := harness.ShortDir(t)
 	first := filepath.Join(dir, "node1", "data")
 	key = filepath.Join(dir, "admin.key")
 	addresses := make([]string, machines)

@@ -126,3 +126,18 @@ func Until(t testing.TB, timeout time.Duration, what string, holds func() (bool,
 // Pause lets time pass where the passing of time is what is tested, or between
 // two looks at a condition.
 func Pause(d time.Duration) { <-time.After(d) }
+
+// ShortDir is a temporary directory for Unix sockets, whose paths have at most 107 bytes. t.TempDir contains the name of the test.
+func ShortDir(t testing.TB) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "dvtest")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
+}
