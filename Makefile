@@ -10,16 +10,21 @@ MAKEFLAGS += --no-print-directory
 export CGO_ENABLED := 0
 export GOFLAGS := $(strip $(GOFLAGS) $(filter-out $(GOFLAGS),-trimpath -buildvcs=false))
 
-# Binaries that are shipped or measured use Go's default compiler flags, as does any target with OPTIMIZE=1.
+# Binaries that are shipped or measured are fully optimized, as is any target with OPTIMIZE=1.
 export OPTIMIZE := $(or $(OPTIMIZE),$(filter deb release image image-scan bench bench-compare,$(MAKECMDGOALS)))
 
-# Everything else is compiled without debug information, long type names and inlining, which is much quicker (docs/building.md).
+# All builds hash long type names in the symbols of generic functions, which makes the binary smaller.
+SHORT_NAMES := -d=maxshapelen=64
+
+# Without OPTIMIZE, Go code is compiled without debug information and inlining, which is much quicker (docs/building.md).
 # The packages in which tests and linters spend their time keep inlining. A GOFLAGS that has -gcflags is left as it is.
-QUICK := -dwarf=false -d=maxshapelen=64
+QUICK := -dwarf=false $(SHORT_NAMES)
 INLINED := std golang.org/x/crypto/... golang.org/x/tools/... honnef.co/... github.com/klauspost/... \
   github.com/hashicorp/go-immutable-radix/... github.com/coder/websocket
 ifeq ($(OPTIMIZE)$(findstring -gcflags,$(GOFLAGS)),)
 GOFLAGS += '-gcflags=all=-l $(QUICK)' $(foreach pattern,$(INLINED),'-gcflags=$(pattern)=$(QUICK)')
+else ifeq ($(findstring -gcflags,$(GOFLAGS)),)
+GOFLAGS += -gcflags=all=$(SHORT_NAMES)
 endif
 
 # The compiler, the linker and vet collect garbage less often. This does not change their output.
