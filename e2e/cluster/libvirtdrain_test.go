@@ -75,7 +75,7 @@ func (g *counting) diskIsAt(t *testing.T, name, node string, numbers int) {
 	}
 	var files []string
 	harness.Until(t, time.Minute, "volume "+name+" is on "+node+" alone", func() (bool, string) {
-		files = filesNamed(t, g.Dir, volume.ID)
+		files = g.dataFiles(t, volume.ID)
 		return len(files) == 1 && strings.HasPrefix(files[0], g.Node(node).Dir), strings.Join(files, " ")
 	})
 	holdsNumbers(t, files[0], 0, numbers)

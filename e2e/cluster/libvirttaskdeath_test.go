@@ -128,10 +128,18 @@ func (g *counting) nothingIsLeft(t *testing.T, pool string) {
 	g.expect(fmt.Sprintf(compareDisk, g.last), "DISK-WHOLE")
 }
 
+// dataFiles finds the files of all nodes whose name has the word. It omits the nodes' records of their disks.
+func (g *counting) dataFiles(t *testing.T, word string) []string {
+	t.Helper()
+	return slices.DeleteFunc(filesNamed(t, g.Dir, word), func(file string) bool {
+		return strings.Contains(file, "/disk-records/")
+	})
+}
+
 // inPools are the files in all pools of all nodes.
 func (g *counting) inPools(t *testing.T) []string {
 	t.Helper()
-	return slices.DeleteFunc(filesNamed(t, g.Dir, "."), func(file string) bool {
+	return slices.DeleteFunc(g.dataFiles(t, "."), func(file string) bool {
 		return !slices.Contains([]string{"volumes", "images", "bases"}, filepath.Base(filepath.Dir(file)))
 	})
 }
@@ -212,7 +220,7 @@ func (g *counting) copiesHold(t *testing.T, last int) {
 		}
 	}
 	for id, what := range copies {
-		files := filesNamed(t, g.Dir, id)
+		files := g.dataFiles(t, id)
 		if len(files) == 0 {
 			t.Errorf("%s has no file", what)
 		}
