@@ -233,6 +233,7 @@ func (g *guests) deleted(t *testing.T) {
 		return err != nil && g.qemu() == 0, fmt.Sprintf("domain %v, process %d", err, g.qemu())
 	})
 	t.Logf("gone after %v", took.Round(time.Millisecond))
+	g.Must("trash", "purge", "vm/web", "--yes") // until then, its node keeps a record of its disks
 	harness.Until(t, 30*time.Second, "the guest's files are gone", func() (bool, string) {
 		left := filesNamed(t, g.Dir, g.vm.Name, "web-root")
 		return len(left) == 0, strings.Join(left, " ")
