@@ -189,6 +189,19 @@ func (g *counting) silence(t *testing.T) time.Duration {
 	return d
 }
 
+// plansItsPause checks that a plan warns of a long pause exactly if the guest's QEMU needs one.
+func (g *counting) plansItsPause(t *testing.T) {
+	qemu, err := g.daemon(g.owner()).ConnectGetVersion()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := g.Must("vm", "migrate", "web", "--to", g.away(), "--copy-storage", "--plan")
+	want := g.vm.Acceleration == "tcg" && qemu < 9_000_000
+	if strings.Contains(r.Stdout+r.Stderr, "vm web: paused until all memory is copied") != want {
+		t.Errorf("with %s and QEMU %d, want a warning: %t\n%v", g.vm.Acceleration, qemu, want, r)
+	}
+}
+
 // overAndBack moves the guest with the options that people use against long
 // pauses.
 func (g *counting) overAndBack(t *testing.T) {

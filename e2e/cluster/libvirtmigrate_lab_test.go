@@ -36,6 +36,7 @@ func TestRealGuestMigrates(t *testing.T) {
 		name string
 		run  func(*testing.T)
 	}{
+		{"ThePlanNamesALongPause", g.plansItsPause},
 		{"OverAndBack", g.overAndBack},
 		{"NothingMovesThatCannot", g.cannot},
 		{"CancelledTwice", g.cancelled},

@@ -4,6 +4,8 @@
 package service
 
 import (
+	"encoding/json"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 )
@@ -44,6 +46,29 @@ type Plan struct {
 	Foresee func(*api.Task) *fsm.View
 	// Fates is Evidence.Fates for any state.
 	Fates func(*fsm.View) ([]api.Fate, error)
+}
+
+// Targets returns the nodes that the plan places or moves VMs on, by the VM's key.
+func (plan *Plan) Targets() map[string]string {
+	targets := map[string]string{}
+	for _, p := range plan.Placements {
+		if p.Decision.Node != "" {
+			targets[p.VM] = p.Decision.Node
+		}
+	}
+	for _, change := range plan.Changes {
+		if change.Kind != api.KindTask || len(change.Before) > 0 {
+			continue
+		}
+		var args api.BalanceArgs
+		task := fsm.Tasks.Get(plan.After, change.Key)
+		if task != nil && task.Verb == api.TaskBalance && json.Unmarshal(task.Args, &args) == nil {
+			for _, move := range args.Moves {
+				targets[move.VM] = move.To
+			}
+		}
+	}
+	return targets
 }
 
 // PlanNotes lets every service complete a plan.

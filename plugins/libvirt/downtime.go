@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
+
+	"github.com/debvisor/debvisor/internal/service/migration/lib/converge"
 )
 
 // QEMU pauses a guest as soon as it expects to send the rest within the downtime limit, so it tends to use all of it.
@@ -14,17 +16,33 @@ const (
 	shortLooksMax        = 3 // readings of the statistics with the lower limit, after the first pass over the memory
 	// Auto-converge throttles after two seconds without progress, which the lower limit must not cause.
 	throttledShortLooksMax = 2
-	// Without KVM, older versions of QEMU can lose memory writes in each extra pass.
-	qemuWithSafePasses = 9_000_000
 )
 
-// aimLow sets the lower limit, where extra passes are safe.
-func (s *departure) aimLow(ctx context.Context, kvm bool) {
+// planPause decides whether the guest runs while its memory is copied. Its disks are always copied before the pause.
+func (s *departure) planPause(ctx context.Context, emulated bool) error {
+	var qemu uint64
+	err := s.shared.call(ctx, func(l *libvirt.Libvirt) (err error) {
+		qemu, err = l.ConnectGetVersion()
+		return err
+	})
+	switch {
+	case err != nil:
+		return err
+	case !converge.MustPause(emulated, qemu/1_000_000):
+		s.aimLow(ctx)
+	case !s.h.alwaysLive:
+		s.h.config.Logger.Warn("VM pauses while its memory is copied, because live migration needs KVM or QEMU 9.0", "id", s.out.ID)
+		s.flags &^= libvirt.MigrateLive
+	}
+	return nil
+}
+
+// aimLow sets the lower limit.
+func (s *departure) aimLow(ctx context.Context) {
+	if s.out.DowntimeLimit <= 0 {
+		return
+	}
 	err := s.shared.call(ctx, func(l *libvirt.Libvirt) error {
-		qemu, err := l.ConnectGetVersion()
-		if err != nil || s.out.DowntimeLimit <= 0 || !kvm && qemu < qemuWithSafePasses {
-			return err
-		}
 		return s.limitDowntime(l, s.out.DowntimeLimit/firstDowntimeDivisor)
 	})
 	if err != nil {

@@ -37,6 +37,9 @@ func Wanted(text, clusterID string) (gen, revision uint64, drift []string, ours 
 // UnplugAll lets guests in software emulation give CPUs back.
 func (h *Hypervisor) UnplugAll() { h.unplugsAll = true }
 
+// SetAlwaysLive lets emulated guests run while their memory is copied, with any version of QEMU.
+func (h *Hypervisor) SetAlwaysLive(live bool) { h.alwaysLive = live }
+
 // DoubtKVM makes the adapter believe that KVM did not work for a reason that may
 // have passed by now.
 func (h *Hypervisor) DoubtKVM(reason string, until time.Time) {

@@ -60,6 +60,8 @@ type Hypervisor struct {
 	xen    xenState
 	// unplugsAll lets guests in software emulation give CPUs back, for tests of how.
 	unplugsAll bool
+	// alwaysLive lets tests migrate emulated guests without a pause, as with KVM.
+	alwaysLive bool
 	// offerKVM replaces offeredKVM in tests.
 	offerKVM func() (*acceleration, error)
 

@@ -28,6 +28,8 @@ type machine struct {
 	node   *lab.Node
 	guest  lab.Guest
 	config libvirt.Config
+
+	alwaysLive bool
 }
 
 func newMachine(t testing.TB) *machine {
@@ -56,6 +58,7 @@ func (m *machine) open(t testing.TB) plugins.Hypervisor {
 	if err != nil {
 		t.Fatal(err)
 	}
+	h.SetAlwaysLive(m.alwaysLive)
 	return h
 }
 

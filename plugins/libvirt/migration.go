@@ -220,7 +220,9 @@ func (h *Hypervisor) send(ctx context.Context, out plugins.Departure) error {
 	}
 	defer s.sockets.close()
 	s.prepareParams(answer.Accepted, targetsOf(d, out.Copy))
-	s.aimLow(ctx, f.xml.Type == "kvm")
+	if err := s.planPause(ctx, f.xml.Type != "kvm"); err != nil {
+		return err
+	}
 	cookie, err := s.cross(ctx, f)
 	if err != nil {
 		return s.cutShort(ctx, err)

@@ -23,14 +23,14 @@ import (
 	"github.com/debvisor/debvisor/plugins/plugintest"
 )
 
-// twoMachines is two lab nodes of one cluster.
+// twoMachines is two lab nodes of one cluster. Their guests migrate live, as with KVM.
 func twoMachines(t testing.TB) [2]*machine {
 	t.Helper()
 	l := lab.StartLibvirt(t, 2)
 	guest, cluster := lab.TinyGuestFor(t), uuid.NewString()
 	var out [2]*machine
 	for i, node := range l.Nodes() {
-		out[i] = &machine{node: node, guest: guest, config: libvirt.Config{
+		out[i] = &machine{node: node, guest: guest, alwaysLive: true, config: libvirt.Config{
 			Socket: node.Socket, ClusterID: cluster, StateDir: filepath.Join(l.Dir(), fmt.Sprintf("s%d", i+1)),
 			Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: testWriter{t}}),
 		}}

@@ -3,9 +3,6 @@
 package libvirt_test
 
 import (
-	"context"
-	"net"
-	"sync"
 	"testing"
 
 	"github.com/google/uuid"
@@ -23,35 +20,6 @@ const (
 		"for i in $(seq 160); do cat /tmp/one; done >/full/all; md5sum </full/all | cut -c1-32"
 	checkModules = "md5sum </full/all | cut -c1-32"
 )
-
-// still sends guests that stand still from the first byte to the last.
-//
-// QEMU before 9.0 can lose what an emulated processor writes while it migrates:
-// after some of the bits that say which pages were written are cleared, the
-// processor does not set them again until it forgets its translations (mended in
-// QEMU's commit 03bfc2188f06). On a busy machine the kernel's own writes are enough
-// for that. KVM is another matter.
-type still struct {
-	*libvirt.Hypervisor
-	halt func()
-}
-
-func (s still) Send(ctx context.Context, out plugins.Departure) error {
-	out.Control = &firstWrite{Conn: out.Control, before: sync.OnceFunc(s.halt)}
-	return s.Hypervisor.Send(ctx, out)
-}
-
-// firstWrite is the control stream, whose first word is the guest's description: a
-// guest that stands still before that is refused.
-type firstWrite struct {
-	net.Conn
-	before func()
-}
-
-func (w *firstWrite) Write(p []byte) (int, error) {
-	w.before()
-	return w.Conn.Write(p)
-}
 
 // moduled is a guest on one of two machines that holds something in memory that was
 // plugged into it.
@@ -74,13 +42,7 @@ func (g *moduled) plug(t *testing.T, at, mib int) {
 
 func (g *moduled) move(t *testing.T, from, to int) {
 	t.Helper()
-	halt := func() {
-		c := g.machines[from].client(t)
-		if err := c.DomainSuspend(g.machines[from].domain(t, c, g.spec.ID)); err != nil {
-			t.Error(err)
-		}
-	}
-	plugintest.Move(t, still{g.hs[from], halt}, g.hs[to], &g.spec)
+	plugintest.Move(t, g.hs[from], g.hs[to], &g.spec)
 }
 
 func (g *moduled) whole(t *testing.T, at int, when string, mib int) {
@@ -99,6 +61,7 @@ func TestModulesOfMemoryMoveAndAreKept(t *testing.T) {
 	t.Parallel()
 	g := &moduled{}
 	for i, m := range twoMachines(t) {
+		m.alwaysLive = false
 		g.machines[i], g.hs[i] = m, m.open(t).(*libvirt.Hypervisor)
 		defer func() { _ = g.hs[i].Close() }()
 	}

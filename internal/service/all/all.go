@@ -33,6 +33,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/ldap"
 	"github.com/debvisor/debvisor/internal/service/license"
 	"github.com/debvisor/debvisor/internal/service/link"
+	"github.com/debvisor/debvisor/internal/service/migration"
 	"github.com/debvisor/debvisor/internal/service/network"
 	"github.com/debvisor/debvisor/internal/service/oidc"
 	"github.com/debvisor/debvisor/internal/service/owner"
@@ -76,6 +77,7 @@ func Services() service.List {
 		vmimport.Service(),
 		ha.Service(),
 		standby.Service(),
+		migration.Service(),
 		network.Service(),
 		link.Service(),
 		balance.Service(),

@@ -1,7 +1,6 @@
 package network
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,7 +12,7 @@ import (
 
 // planNotes warns of VMs that a plan separates, and of NAT connections that its migrations break.
 func planNotes(c service.Caller, plan *service.Plan) error {
-	targets := targetsOf(plan)
+	targets := plan.Targets()
 	for _, key := range affectedNetworks(plan, targets) {
 		n := fsm.Networks.Get(plan.After, key)
 		if n == nil || !n.Local() || n.SpansCluster() || !c.Sees(api.KindNetwork, key) && fsm.Networks.Get(plan.Before, key) != nil {
@@ -35,29 +34,6 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 		plan.Notes = append(plan.Notes, api.PlanWarning+"vm "+service.FirstOf(names)+": open connections through NAT break in the migration")
 	}
 	return nil
-}
-
-// targetsOf returns the nodes that the plan places or moves VMs on, by the VM's key.
-func targetsOf(plan *service.Plan) map[string]string {
-	targets := map[string]string{}
-	for _, p := range plan.Placements {
-		if p.Decision.Node != "" {
-			targets[p.VM] = p.Decision.Node
-		}
-	}
-	for _, change := range plan.Changes {
-		if change.Kind != api.KindTask || len(change.Before) > 0 {
-			continue
-		}
-		var args api.BalanceArgs
-		task := fsm.Tasks.Get(plan.After, change.Key)
-		if task != nil && task.Verb == api.TaskBalance && json.Unmarshal(task.Args, &args) == nil {
-			for _, move := range args.Moves {
-				targets[move.VM] = move.To
-			}
-		}
-	}
-	return targets
 }
 
 func affectedNetworks(plan *service.Plan, targets map[string]string) (keys []string) {

@@ -32,3 +32,9 @@ func DowntimeLimit(settings api.Config, args api.MigrateArgs) time.Duration {
 	requested := time.Duration(args.DowntimeLimitMS) * time.Millisecond
 	return cmp.Or(requested, settings.MigrationDowntimeLimit, api.DowntimeLimitMSDefault*time.Millisecond)
 }
+
+// MustPause reports whether a guest must be paused while its memory is copied. Before version 9.0 (commit 03bfc2188f06), QEMU
+// misses some writes of an emulated CPU, so the guest would arrive with corrupt memory.
+func MustPause(emulated bool, qemuMajor uint64) bool {
+	return emulated && qemuMajor < 9
+}
