@@ -28,7 +28,8 @@ mkdir rpm/etc/rpm
 echo '%_dbpath /var' >rpm/etc/rpm/macros
 echo '/dev/mapper/scan-var /var xfs defaults 0 0' >rpm/etc/fstab
 printf '%s\n' 'Name: node-js' 'Epoch: 1' 'Version: 20.1' 'Release: 2.el9' 'Summary: x' 'License: x' 'BuildArch: noarch' \
-  'ModularityLabel: nodejs:20:9:abc' %description '%package -n npm' 'Summary: x' '%description -n npm' '%files -n npm' >spec
+  'Vendor: AlmaLinux' 'ModularityLabel: nodejs:20:9:abc' \
+  %description '%package -n npm' 'Summary: x' '%description -n npm' '%files -n npm' >spec
 rpmbuild --quiet --define "_topdir $PWD/build" --dbpath "$PWD/db" -bb spec
 rpm --dbpath "$PWD/db" --install --justdb --nodeps build/RPMS/noarch/*.rpm
 printf '%s\n' none '0 0' 'd--755 0 0' 'rpmdb.sqlite ---644 0 0 db/rpmdb.sqlite' '$' >proto
