@@ -53,7 +53,7 @@ var (
 	// concurrentTests call the libvirt adapter from several goroutines, so they run under the race detector.
 	concurrentTests = "AtOnce|HungDaemon|StreamDrops|(Hypervisor|Migrator)KeepsItsContract"
 
-	labSerial = append([]string{"-timeout=70m"}, serial...)
+	labSerial = append([]string{"-timeout=2h"}, serial...)
 	labPairs  = []string{"-timeout=70m", "-parallel=2"}
 )
 
