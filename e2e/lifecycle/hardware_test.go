@@ -129,6 +129,10 @@ func (g *guest) checkSerials(seen view) {
 }
 
 func (w *world) checkGeneration(g *guest, id string) {
+	if g.mayRenew && id != g.generation {
+		g.generation = ""
+	}
+	g.mayRenew = false
 	switch {
 	case id == "":
 		fail("a guest has no generation ID", "vm %s", g.name)

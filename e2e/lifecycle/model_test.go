@@ -39,6 +39,7 @@ type machine struct {
 type guest struct {
 	machine
 	generation string // ID that it must see; empty: one that no guest has seen
+	mayRenew   bool   // the next generation ID may be the same or a new one
 	name       string
 	file       string // name of the HCL file that declares it; empty: none does
 	region     *region

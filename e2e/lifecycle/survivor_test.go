@@ -3,6 +3,7 @@ package lifecycle_test
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -168,6 +169,7 @@ func (w *world) checkReplaced(g *guest) {
 
 func (w *world) checkNewest(g *guest) {
 	v := g.victim
+	before := maps.Clone(g.disks)
 	copies := filter(v.copies, survivor.exists)
 	if g.failedOverSince(v.promoted) { // its max_loss has accepted that a backup may be newer
 		copies = filter(copies, func(s survivor) bool { return s.standby })
@@ -189,15 +191,25 @@ func (w *world) checkNewest(g *guest) {
 		}
 		g.disks[name] = got
 	}
+	generation := g.generation
 	g.wentBack()
+	if !g.running && g.promotedSince(v.promoted) && maps.EqualFunc(before, g.disks, bytes.Equal) {
+		// The standby had every write of the stopped guest. The cluster keeps the ID only if it can be sure of that.
+		g.generation = generation
+		g.mayRenew = true
+	}
 }
 
 func (g *guest) failedOverSince(before *api.StandbyPromotion) bool {
+	return g.promotedSince(before) && g.standbyStatus().Promoted.Task == ""
+}
+
+func (g *guest) promotedSince(before *api.StandbyPromotion) bool {
 	if !hasStandby(g) {
 		return false
 	}
 	now := g.standbyStatus().Promoted
-	return now != nil && now.Task == "" && (before == nil || now.At.After(before.At))
+	return now != nil && (before == nil || now.At.After(before.At))
 }
 
 func withoutZeros(data []byte) []byte { return bytes.TrimRight(data, "\x00") }
