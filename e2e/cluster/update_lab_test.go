@@ -49,7 +49,7 @@ func TestAHostUpdatesItselfOnDebian(t *testing.T) {
 	h := withBinary(t, lab.StartNetworkHost(t))
 	defer func() {
 		if t.Failed() {
-			out, _ := h.run("tail -n 30 /var/lib/debvisor/update-*.log; journalctl -n 40 -u debvisor; debvisor node updates", nil)
+			out, _ := h.run("set +e; tail -n 30 /var/lib/debvisor/update-*.log; journalctl -n 40 -u debvisor; debvisor node updates", nil)
 			t.Log(out)
 		}
 	}()
@@ -61,7 +61,7 @@ func TestAHostUpdatesItselfOnDebian(t *testing.T) {
 	h.write("publish", strings.NewReader(publishScript))
 	h.write("lock.py", strings.NewReader(holdLock))
 	h.must(installFirstVersions)
-	// Without libvirt, "auto" would simulate the host. The missing hypervisor is an earlier problem, which the update ignores.
+	// Without libvirt, "auto" would simulate the host. The missing hypervisor is an earlier problem, which the health check ignores.
 	h.must(`echo 'hypervisor = "libvirt"' >/etc/debvisor/agent.hcl; ln -s /bin/false /usr/bin/qemu-img`)
 	h.must("debvisor init --advertise 10.0.0.2:7443 --key-file /root/key >/dev/null; systemctl enable --now debvisor")
 	h.write("session", strings.NewReader(
@@ -71,9 +71,11 @@ func TestAHostUpdatesItselfOnDebian(t *testing.T) {
 
 	h.must(publishSecondVersions)
 	hasText(t, h.until(`debvisor node updates -o json | grep -z '"pending": 2'`), `"security": 2`)
+	// Without a hypervisor, the host cannot rule out unmanaged VMs, so a reboot needs consent.
+	h.refuses("debvisor node update --all", "use --unmovable shutdown")
 	boot := strings.TrimSpace(h.must("cat /proc/sys/kernel/random/boot_id"))
 	h.must("systemd-run python3 /root/lock.py")
-	h.must("debvisor node update --all --no-wait --check 'echo >>/root/checks; test $(wc -l </root/checks) = 2'")
+	h.must("debvisor node update --all --unmovable shutdown --no-wait --check 'echo >>/root/checks; test $(wc -l </root/checks) = 2'")
 	h.until("sleep 10; grep -v " + boot + " /proc/sys/kernel/random/boot_id")
 	status := h.until(`sleep 10; debvisor node updates -o json | grep -z ended_at`)
 	hasText(t, status, `"state": "done"`, `"rebooted": true`, `"pending": 0`)
@@ -88,6 +90,6 @@ func TestAHostUpdatesItselfOnDebian(t *testing.T) {
 	h.must(`test -z "$(dpkg --audit)"; debvisor node updates | grep needed; ! debvisor node list | grep maintenance`)
 
 	h.must("mv /srv/repo /srv/gone")
-	hasText(t, h.must("! debvisor node update --all -o json"), "the download failed")
+	hasText(t, h.must("! debvisor node update --all --unmovable shutdown -o json"), "the download failed")
 	h.must("! debvisor node list | grep maintenance")
 }
