@@ -402,7 +402,11 @@ func damaged(d *dataDir, err error) error {
 	if e, ok := errors.AsType[*api.Error](err); ok {
 		return e
 	}
-	if next := journal.DiskTrouble(err); next != "" {
+	next := journal.DiskTrouble(err)
+	if errors.Is(err, os.ErrPermission) {
+		next = "let the agent's user read and write every file in that directory, then restart the node"
+	}
+	if next != "" {
 		return &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("the raft log in %s cannot be opened: %v", d.path, err), Next: next}
 	}
 	return &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("the raft log in %s is damaged: %v", d.path, err),

@@ -23,6 +23,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"go.etcd.io/bbolt"
+	bbolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -494,14 +495,18 @@ func isFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// DiskTrouble is what to do about an error that comes from a disk, and not from what lies
-// on it: nothing there is to be thrown away for it. Empty: it is no such error.
+// DiskTrouble returns advice for an error that the disk or the host causes, and that discarding
+// a file would not cure. It is empty for other errors.
 func DiskTrouble(err error) (next string) {
 	switch {
 	case isFull(err):
 		return "free space on the disk that holds the data directory, then restart the node"
 	case errors.Is(err, syscall.EROFS):
 		return "check dmesg for disk errors, repair the file system and remount it read-write, then restart the node"
+	case errors.Is(err, bbolterrors.ErrTimeout):
+		return "another process has locked the file; find it with lslocks and stop it, then restart the node"
+	case errors.Is(err, syscall.ENOMEM), errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
+		return "free memory, or raise the limit on memory or open files, then restart the node"
 	}
 	return ""
 }

@@ -35,11 +35,11 @@ type pageReader struct {
 // openPages trusts only the two meta pages, which have checksums. The caller closes the reader's file.
 func openPages(path string) (_ *pageReader, err error) {
 	defer recovered(&err)
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: openTimeout})
+	db, err := openReadOnly(path)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = db.Close() }() // it was only read
+	defer db.release()
 	r := &pageReader{pageBytes: uint64(db.Info().PageSize), seen: map[uint64]bool{}, buckets: map[string][]byte{}}
 	var root uint64
 	err = db.View(func(tx *bbolt.Tx) error {

@@ -157,13 +157,13 @@ func wellFormed(bucket string, key, value []byte) bool {
 }
 
 func inspectRecords(path string) error {
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: openTimeout})
+	db, err := openReadOnly(path)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = db.Close() }() // it was only read
+	defer db.release()
 	trial := &Journal{}
-	trial.db.Store(db)
+	trial.db.Store(db.DB)
 	if err := trial.view(trial.load); err != nil {
 		return err
 	}
