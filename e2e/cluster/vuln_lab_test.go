@@ -48,8 +48,11 @@ func TestARealImageAndItsVMHaveTheSameInventory(t *testing.T) {
 
 	s.Must("vm", "create", "web", "--image", "debian", "--memory", "512MiB", "--label", "role=web")
 	report := s.reaches(api.VulnVulnerable, api.KindVM, "web", 10*time.Minute)
-	if report.Kernel == "" || len(report.Warnings) > 0 || len(report.Upgrades) != 1 || report.Upgrades[0].FixedVersion != "1.1" {
+	if report.Kernel == "" || len(report.Upgrades) != 1 || report.Upgrades[0].FixedVersion != "1.1" {
 		t.Errorf("got %+v", report)
+	}
+	if len(report.Warnings) != 1 || !strings.HasPrefix(report.Warnings[0], "apt has no usable package lists") {
+		t.Errorf("got the warnings %q, want only the one for a guest without package sources", report.Warnings)
 	}
 	ofImage := s.packageURLs("image/debian")
 	ofVM := s.packageURLs("vm/web")
