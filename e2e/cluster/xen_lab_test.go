@@ -101,7 +101,9 @@ func TestAGuestRunsOnRealXen(t *testing.T) {
 }
 
 func TestContractsOfTheXenAdapter(t *testing.T) {
-	retestAdapter(t, "-test.run=ContractInDom0$")
+	// A PVH guest has no ACPI sleep states. The cases about them would skip, which counts as a failure on a lab host.
+	const sleepCases = "^TestHypervisorContractInDom0$/^(SleepIsShownAndEnded|NewHardwareCannotSleep)$"
+	retestAdapter(t, "-test.run=ContractInDom0$", "-test.skip="+sleepCases)
 }
 
 func TestFeaturesOfTheXenAdapter(t *testing.T) {
