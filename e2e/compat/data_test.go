@@ -166,6 +166,28 @@ func (r release) checkObjects(t *testing.T, v *fsm.View) {
 			t.Errorf("the frozen %s is missing", kind)
 		}
 	}
+	if r >= version4 {
+		checkObjectsOfVersion4(t, v)
+	}
+}
+
+func checkObjectsOfVersion4(t *testing.T, v *fsm.View) {
+	t.Helper()
+	if login := fsm.Destinations.Get(v, "login"); login == nil || login.Address != "login.example.com:8443" {
+		t.Errorf("destination login is %+v", login)
+	}
+	if pool := fsm.Pools.Get(v, "san"); pool == nil || pool.SAN == nil || pool.SAN.VolumeGroup != "frozen" {
+		t.Errorf("pool san is %+v", pool)
+	}
+	if hook := fsm.SecretHooks.Get(v, "default/rolling"); hook == nil || !hook.OneAtATime {
+		t.Errorf("secret hook rolling is %+v", hook)
+	}
+	if policy := fsm.BackupPolicies.Get(v, "default/nightly"); policy == nil || !slices.Equal(policy.VMNames, []string{"web"}) {
+		t.Errorf("backup policy nightly is %+v", policy)
+	}
+	if fsm.VMs.Get(v, "default/recovered") == nil {
+		t.Error("the recovered VM is missing")
+	}
 }
 
 func (r release) unpack(t *testing.T, name, dir string) {

@@ -13,16 +13,25 @@ import (
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
 
-// The store of version 3 holds the backup of a VM, and a cluster backup in layout 2.
+// Each store holds the backup of a VM, and a cluster backup in layout 2.
 func TestAFrozenStoreIsExtractedWithItsRecoveryKey(t *testing.T) {
 	t.Parallel()
+	for _, r := range releases {
+		if r >= version3 {
+			t.Run(fmt.Sprint("Version", r), r.checkStoreIsExtracted)
+		}
+	}
+}
+
+func (r release) checkStoreIsExtracted(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
-	version3.unpack(t, "store.tar.gz", dir)
+	r.unpack(t, "store.tar.gz", dir)
 	for _, backup := range []string{"monday", "cluster"} {
-		r := harness.Run(t, nil, "backup", "extract", backup, "--out", dir,
+		result := harness.Run(t, nil, "backup", "extract", backup, "--out", dir,
 			"--url", filepath.Join(dir, "backups"), "--recovery-key", filepath.Join(dir, "vault.key"))
-		if r.Status != 0 {
-			t.Fatal(r)
+		if result.Status != 0 {
+			t.Fatal(result)
 		}
 	}
 	read := func(name string) []byte {
@@ -33,7 +42,7 @@ func TestAFrozenStoreIsExtractedWithItsRecoveryKey(t *testing.T) {
 	info, err := cluster.VerifyBackup(bytes.NewReader(read("cluster.backup")), strings.TrimSpace(string(read("cluster.passphrase"))))
 	check(t, err)
 	got := fmt.Sprintf("index %d\nstate %s\ndisk %x\n", info.Index, info.StateHash, sha256.Sum256(read("root.raw")))
-	if want := version3.expected(t, "store.txt", func() string { return got }); got != want {
+	if want := r.expected(t, "store.txt", func() string { return got }); got != want {
 		t.Errorf("today's code extracts\n%sbut the release extracted\n%s", got, want)
 	}
 }
