@@ -111,6 +111,7 @@ type Progress struct {
 	ThrottlePercent int // of their time that the vCPUs lose
 
 	ChangedBlocks bool // the figures are those of the changes since Departure.Baseline, and the memory follows
+	Disks         bool // the figures are those of the disks, and the memory follows
 }
 
 // Arrival is a guest about to arrive.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 )
 
 // Bounds of one run of a program.
@@ -46,7 +48,7 @@ func (e *ProgramError) Unwrap() error { return e.err }
 // every user of the machine: no secret may be among them. progress, unless nil,
 // hears percents as qemu-img prints them, and then nothing is returned. The end
 // of ctx ends the program, and is returned as such; any other failure is a
-// *ProgramError.
+// *ProgramError. With a limit of -1 the program runs for as long as it reads or writes, and a stall is CodeUnavailable.
 //
 // On Linux the program ends when this process dies, however it does: what it
 // works on is free for the process that comes next.
@@ -89,10 +91,14 @@ type program struct {
 	input    string
 	output   io.Writer // nil: the output is returned
 	progress func(int)
-	death    syscall.Signal // that it gets when this process dies
+	death    syscall.Signal  // that it gets when this process dies
+	phase    *progress.Phase // counts its work; nil: only limit applies
 }
 
 func (p program) run(ctx context.Context, path string, args ...string) ([]byte, error) {
+	if p.limit == progress.UntilStalled {
+		return p.runUntilStalled(ctx, path, args...)
+	}
 	within, cancel := context.WithTimeout(ctx, p.limit)
 	defer cancel()
 	cmd := exec.CommandContext(within, path, args...) // #nosec G204 -- the callers name the program, and no shell reads the arguments
@@ -116,7 +122,7 @@ func (p program) run(ctx context.Context, path string, args ...string) ([]byte, 
 	if p.output != nil {
 		cmd.Stdout = p.output
 	}
-	err := cmd.Run()
+	err := p.execute(cmd)
 	if err == nil {
 		return out.Bytes(), nil
 	}
@@ -134,6 +140,28 @@ func (p program) run(ctx context.Context, path string, args ...string) ([]byte, 
 		exit = cmd.ProcessState.ExitCode()
 	}
 	return out.Bytes(), &ProgramError{Program: filepath.Base(path), Exit: exit, Text: string(bytes.TrimSpace(complaint.Bytes())), err: err}
+}
+
+func (p program) runUntilStalled(ctx context.Context, path string, args ...string) ([]byte, error) {
+	ctx, stop := progress.Watch(ctx, progress.StallLimit, nil)
+	p.limit = math.MaxInt64
+	p.phase = progress.Begin(ctx, "", 0)
+	defer p.phase.End()
+	out, err := p.run(ctx, path, args...)
+	return out, stop(err)
+}
+
+func (p program) execute(cmd *exec.Cmd) error {
+	if p.phase == nil {
+		return cmd.Run()
+	}
+	cmd.Stdout = io.MultiWriter(cmd.Stdout, p.phase)
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	stop := p.phase.Follow(cmd.Process.Pid)
+	defer stop()
+	return cmd.Wait()
 }
 
 // Complaint is what a program wrote to standard error before err, cleaned; empty

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins/internal/diskuse"
 )
 
@@ -17,7 +18,7 @@ const (
 	inspectTimeout = 30 * time.Second
 	inspectMemory  = "--as=2147483648" // bytes of address space
 	inspectCPU     = "--cpu=20"        // seconds
-	convertTimeout = api.TaskDeadlineMax
+	convertTimeout = progress.UntilStalled
 )
 
 // QemuImg is qemu-img of this machine, for adapters of storages.
@@ -119,7 +120,7 @@ func (q QemuImg) runAt(ctx context.Context, limit time.Duration, progress func(i
 // at a snapshot within it, takes.
 // For a raw device, which takes what was written to it, ask for qcow2.
 func (q QemuImg) Measure(ctx context.Context, source Source, moment, format string) (int64, error) {
-	out, err := q.runAt(ctx, inspectTimeout, nil, source, moment, []string{"measure", "--output=json", "-O", format, "--image-opts"})
+	out, err := q.runAt(ctx, convertTimeout, nil, source, moment, []string{"measure", "--output=json", "-O", format, "--image-opts"})
 	if err != nil {
 		return 0, err
 	}

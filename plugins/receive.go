@@ -11,6 +11,7 @@ import (
 	"os"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 )
 
 // ReceivedFiles is the pattern of the files that an adapter receives images into,
@@ -70,12 +71,14 @@ func (q QemuImg) ReceiveImage(ctx context.Context, f *os.File, image ImageSpec, 
 
 // copyWhile copies until the end, an error or the end of the context.
 func copyWhile(ctx context.Context, w io.Writer, r io.Reader) (int64, error) {
+	phase := progress.Begin(ctx, "", 0)
+	defer phase.End()
 	var total int64
 	for {
 		if err := ctx.Err(); err != nil {
 			return total, err
 		}
-		n, err := io.CopyN(w, r, partPiece)
+		n, err := io.CopyN(io.MultiWriter(w, phase), r, partPiece)
 		total += n
 		if errors.Is(err, io.EOF) {
 			return total, nil

@@ -85,6 +85,9 @@ type DiskCopy struct {
 	Complete bool // both are equal
 	Pivoted  bool // the guest uses the copy; neither of the others is true
 	Percent  int  // 0 to 100
+
+	TotalBytes int64 // to be copied, including what is copied again; 0: unknown
+	LeftBytes  int64
 }
 
 // MissingDisk is the error for a guest that does not execute with such a disk.
