@@ -60,7 +60,7 @@ type Task struct {
 	Object    string          `json:"object,omitzero"` // its key
 	Args      json.RawMessage `json:"args,omitzero" private:"command"`
 	By        string          `json:"by,omitzero" private:"personal"`
-	Deadline  time.Time       `json:"deadline"`
+	Deadline  time.Time       `json:"deadline"` // from cluster version 5, it is extended while the task advances
 	State     string          `json:"state"`
 	Node      string          `json:"node,omitzero"`  // node that runs it; empty for a running task: the leader
 	Epoch     uint64          `json:"epoch,omitzero"` // of that node, or the Raft term of the leader

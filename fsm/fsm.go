@@ -29,8 +29,11 @@ import (
 // refuses what the replicated cluster version does not allow yet.
 const (
 	VersionMin uint32 = 1
-	VersionMax uint32 = 4 // the highest that this binary understands
+	VersionMax uint32 = Version5 // the highest that this binary understands
 )
+
+// Version5 is the cluster version of everything that is new since release 1.1.0.
+const Version5 = 5
 
 // ErrUpgrade is wrapped by what ApplyBatch returns for an entry that this
 // binary does not understand. The node must stop; the entry must not be skipped.

@@ -373,8 +373,8 @@ func checkTasks(view *fsm.View) error {
 			return fmt.Errorf("task %s waits and belongs to %s", t.Name, t.Node)
 		case t.Attempt > verb.AttemptLimit():
 			return fmt.Errorf("task %s is at attempt %d", t.Name, t.Attempt)
-		case t.Deadline.Sub(t.CreatedAt) > verb.DeadlineLimit()+time.Second:
-			return fmt.Errorf("task %s has its deadline %v after it was made", t.Name, t.Deadline.Sub(t.CreatedAt))
+		case t.Deadline.Sub(t.ModifiedAt) > verb.DeadlineLimit()+time.Second:
+			return fmt.Errorf("task %s has its deadline %v after its last change", t.Name, t.Deadline.Sub(t.ModifiedAt))
 		}
 	}
 	return nil

@@ -235,6 +235,7 @@ func workMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.FinishTask.Op():      func(g *Generator) fsm.Entry { return fsm.FinishTask.Entry(g.taskReport()) },
 		fsm.CancelTask.Op():      func(g *Generator) fsm.Entry { return fsm.CancelTask.Entry(fsm.TaskName{Name: g.task()}) },
 		fsm.ExpireTask.Op():      func(g *Generator) fsm.Entry { return fsm.ExpireTask.Entry(fsm.TaskName{Name: g.task()}) },
+		fsm.AdvanceTask.Op():     func(g *Generator) fsm.Entry { return fsm.AdvanceTask.Entry(fsm.TaskAdvance{Name: g.task()}) },
 		fsm.TrimTasks.Op():       func(*Generator) fsm.Entry { return fsm.TrimTasks.Entry(fsm.TasksTrim{}) },
 	}
 }
