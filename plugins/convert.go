@@ -40,11 +40,11 @@ func (q QemuImg) ConvertForeign(ctx context.Context, from, format, to string, by
 	if err != nil {
 		return unreadable(err)
 	}
-	need, err := requiredBytes(out)
+	need, err := readMeasurement(out)
 	if err != nil {
 		return err
 	}
-	if need > bytesMax {
+	if need.Required > bytesMax {
 		return TooLargeUnpacked(bytesMax)
 	}
 	_, err = run("check", "-q", source) // convert reads the missing end of a file as zeros

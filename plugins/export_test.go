@@ -2,6 +2,6 @@ package plugins
 
 // What qemu-img says is read by these.
 var (
-	SameDisk      = sameDisk
-	RequiredBytes = requiredBytes
+	SameDisk        = sameDisk
+	ReadMeasurement = readMeasurement
 )

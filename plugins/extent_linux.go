@@ -59,17 +59,32 @@ func ReadManifest(r io.Reader, manifest any) error {
 // other end has; nil: it has zeros. Both read as zeros beyond their ends. advanced is told how
 // many more bytes are done.
 func WriteExtents(ctx context.Context, w io.Writer, f, before *os.File, sizeBytes int64, advanced func(bytes int64)) error {
+	return WriteRanges(ctx, w, f, before, sizeBytes, []Range{{Length: sizeBytes}}, advanced)
+}
+
+// WriteRanges is WriteExtents for files that are equal outside these ranges of their first sizeBytes. It reads only the ranges.
+func WriteRanges(ctx context.Context, w io.Writer, f, before *os.File, sizeBytes int64, ranges []Range, advanced func(bytes int64)) error {
 	frame, old := make([]byte, extentHead+extentMax), make([]byte, extentMax)
-	for at := int64(0); at < sizeBytes; {
+	var at int64
+	for len(ranges) > 0 {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if hole := holeAt(f, at, sizeBytes); before == nil && hole > 0 {
-			at += hole
-			advanced(hole)
+		end := min(ranges[0].Offset+ranges[0].Length, sizeBytes)
+		if at >= end {
+			ranges = ranges[1:]
 			continue
 		}
-		n := min(extentMax, sizeBytes-at)
+		skip := min(ranges[0].Offset, end) - at
+		if before == nil {
+			skip = max(skip, holeAt(f, at, end))
+		}
+		if skip > 0 {
+			at += skip
+			advanced(skip)
+			continue
+		}
+		n := min(extentMax, end-at)
 		now := frame[extentHead : extentHead+n]
 		if err := errors.Join(readOrZeros(f, now, at), readOrZeros(before, old[:n], at)); err != nil {
 			return err
@@ -84,6 +99,7 @@ func WriteExtents(ctx context.Context, w io.Writer, f, before *os.File, sizeByte
 		at += n
 		advanced(n)
 	}
+	advanced(sizeBytes - at)
 	_, err := w.Write(make([]byte, extentHead))
 	return err
 }

@@ -120,25 +120,48 @@ func (q QemuImg) runAt(ctx context.Context, limit time.Duration, progress func(i
 // at a snapshot within it, takes.
 // For a raw device, which takes what was written to it, ask for qcow2.
 func (q QemuImg) Measure(ctx context.Context, source Source, moment, format string) (int64, error) {
-	out, err := q.runAt(ctx, convertTimeout, nil, source, moment, []string{"measure", "--output=json", "-O", format, "--image-opts"})
+	// qemu-img counts the holes of a raw file, and the qcow2 tables of the whole disk. Neither takes space.
+	image, err := q.measure(ctx, source, moment, api.FormatQCOW2)
 	if err != nil {
 		return 0, err
 	}
-	return requiredBytes(out)
+	raw, err := q.measure(ctx, source, moment, api.FormatRaw)
+	if err != nil {
+		return 0, err
+	}
+	holes := max(0, image.Full-image.Required)
+	data := max(0, raw.Required-holes)
+	if format == api.FormatRaw {
+		return data, nil
+	}
+	return min(image.Required, 2*data+emptyImageMax), nil // at worst, each cluster has a table of its own
 }
 
-// requiredBytes reads what "qemu-img measure" says.
-func requiredBytes(out []byte) (int64, error) {
-	var answer struct {
-		Required int64 `json:"required"`
+// emptyImageMax is the most that a qcow2 file without data takes, in bytes.
+const emptyImageMax = 5 * api.MiB
+
+// measurement is the output of "qemu-img measure".
+type measurement struct {
+	Required int64 `json:"required"`
+	Full     int64 `json:"fully-allocated"`
+}
+
+func (q QemuImg) measure(ctx context.Context, source Source, moment, format string) (measurement, error) {
+	out, err := q.runAt(ctx, convertTimeout, nil, source, moment, []string{"measure", "--output=json", "-O", format, "--image-opts"})
+	if err != nil {
+		return measurement{}, err
 	}
-	if err := json.Unmarshal(out, &answer); err != nil {
-		return 0, fmt.Errorf("parse qemu-img output: %w", err)
+	return readMeasurement(out)
+}
+
+func readMeasurement(out []byte) (m measurement, _ error) {
+	if err := json.Unmarshal(out, &m); err != nil {
+		return m, fmt.Errorf("parse qemu-img output: %w", err)
 	}
-	if answer.Required < 0 {
-		return 0, fmt.Errorf("qemu-img reported a required size of %d bytes", answer.Required)
+	if m.Required < 0 {
+		return m, fmt.Errorf("qemu-img reported a required size of %d bytes", m.Required)
 	}
-	return answer.Required, nil
+	return m, nil
 }
 
 // ConvertToFile writes what the source holds, or held at a snapshot within it,

@@ -17,8 +17,8 @@ func FuzzAnswersOfQemuImg(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, out []byte) {
-		if n, err := plugins.RequiredBytes(out); err == nil && n < 0 {
-			t.Fatalf("%q: %d bytes are needed", out, n)
+		if m, err := plugins.ReadMeasurement(out); err == nil && m.Required < 0 {
+			t.Fatalf("%q: %d bytes are needed", out, m.Required)
 		}
 		if plugins.SameDisk(out, 1<<20) != nil {
 			return

@@ -12,6 +12,7 @@ const (
 	SourceFile  = "file"
 	SourceBlock = "block" // a block device of this machine
 	SourceRBD   = "rbd"   // an image of a Ceph cluster, which QEMU reaches by itself
+	SourceNBD   = "nbd"   // the unix socket of an NBD server; it is only the source of a copy
 )
 
 // Source is where a disk's bytes are. It only ever comes from a Storage. Path
@@ -132,6 +133,8 @@ func (s Source) ImageOptions() string {
 			return "driver=qcow2,file.driver=host_device,file.cache.direct=on,file.filename=" + text(s.Path)
 		}
 		return "driver=raw,file.driver=host_device,file.filename=" + text(s.Path)
+	case SourceNBD:
+		return "driver=raw,file.driver=nbd,file.server.type=unix,file.server.path=" + text(s.Path)
 	case SourceRBD:
 		pool, namespace, image := s.RBDImage()
 		out := "driver=raw,file.driver=rbd,file.conf=" + text(s.Ceph.Config) + ",file.pool=" + text(pool)
