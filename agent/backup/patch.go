@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
@@ -29,16 +30,13 @@ func (p patch) apply(ctx context.Context, w io.WriterAt) error {
 	if p.blank {
 		return p.source.CopyTo(ctx, w, nil)
 	}
-	zeros := make([]byte, compareBytes)
 	for _, r := range p.ranges {
 		if err := p.source.UpdateRange(ctx, w, nil, r); err != nil {
 			return err
 		}
-		end := r.Offset + r.Length
-		for at := max(r.Offset, p.source.Size()); at < end; at += compareBytes {
-			if _, err := w.WriteAt(zeros[:min(compareBytes, end-at)], at); err != nil {
-				return err
-			}
+		beyond := max(r.Offset, p.source.Size())
+		if err := thin.Zero(ctx, w, plugins.Range{Offset: beyond, Length: r.Offset + r.Length - beyond}); err != nil {
+			return err
 		}
 	}
 	return ctx.Err()
@@ -51,23 +49,55 @@ func (p patch) dataBytes(ctx context.Context) (sum int64, _ error) {
 		if err != nil {
 			return 0, err
 		}
-		for _, part := range parts {
-			sum += part.Length
-		}
+		sum += thin.Sum(parts)
 	}
 	return sum, nil
 }
 
 // compareDisks lists the blocks in which two disks differ. The smaller one counts as padded with zeros. Common holes are not read.
-func compareDisks(ctx context.Context, a, b plugins.DiskView) (ranges []plugins.Range, _ error) {
-	for start := int64(0); start < max(a.Size(), b.Size()); start += compareWindowBytes {
+func compareDisks(ctx context.Context, a, b plugins.DiskView) (ranges []plugins.Range, err error) {
+	for start := int64(0); ; start += compareWindowBytes {
+		start, err = nextWindow(ctx, start, a, b)
+		if err != nil || start >= max(a.Size(), b.Size()) {
+			return ranges, err
+		}
 		found, err := compareWindow(ctx, start, a, b)
 		if err != nil {
 			return nil, err
 		}
 		ranges = append(ranges, found...)
 	}
-	return ranges, nil
+}
+
+// nextWindow skips the windows from start on in which neither disk has data. Its queries grow as long as they find none.
+func nextWindow(ctx context.Context, start int64, a, b plugins.DiskView) (int64, error) {
+	for length := int64(compareWindowBytes); start < max(a.Size(), b.Size()); length = min(8*length, thin.QueryBytes) {
+		data, err := allocatedInAny(ctx, plugins.Range{Offset: start, Length: length}, a, b)
+		if err != nil {
+			return start, err
+		}
+		if len(data) > 0 {
+			first := slices.MinFunc(data, func(a, b plugins.Range) int { return cmp.Compare(a.Offset, b.Offset) })
+			return max(start, first.Offset-first.Offset%compareWindowBytes), nil
+		}
+		start += length
+	}
+	return start, nil
+}
+
+// allocatedInAny lists the data of all disks, unsorted.
+func allocatedInAny(ctx context.Context, within plugins.Range, disks ...plugins.DiskView) (all []plugins.Range, _ error) {
+	for _, disk := range disks {
+		if within.Offset >= disk.Size() {
+			continue
+		}
+		ranges, err := disk.Allocated(ctx, plugins.Range{Offset: within.Offset, Length: min(within.Length, disk.Size()-within.Offset)})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, ranges...)
+	}
+	return all, ctx.Err()
 }
 
 // compareWindow is compareDisks for the window at start.
@@ -100,22 +130,14 @@ func compareWindow(ctx context.Context, start int64, a, b plugins.DiskView) (ran
 // usedBlocks says for each block of the window at start whether one of the disks may have data in it.
 func usedBlocks(ctx context.Context, start int64, disks ...plugins.DiskView) ([]bool, error) {
 	used := make([]bool, compareWindowBytes/compareBytes)
-	for _, disk := range disks {
-		if start >= disk.Size() {
-			continue
-		}
-		ranges, err := disk.Allocated(ctx, plugins.Range{Offset: start, Length: min(compareWindowBytes, disk.Size()-start)})
-		if err != nil {
-			return nil, err
-		}
-		for _, r := range ranges {
-			end := min(r.Offset+r.Length-start, compareWindowBytes)
-			for i := max(0, r.Offset-start) / compareBytes; i*compareBytes < end; i++ {
-				used[i] = true
-			}
+	ranges, err := allocatedInAny(ctx, plugins.Range{Offset: start, Length: compareWindowBytes}, disks...)
+	for _, r := range ranges {
+		end := min(r.Offset+r.Length-start, compareWindowBytes)
+		for i := max(0, r.Offset-start) / compareBytes; i*compareBytes < end; i++ {
+			used[i] = true
 		}
 	}
-	return used, ctx.Err()
+	return used, err
 }
 
 func readPadded(disk plugins.DiskView, p []byte, offset int64) error {
@@ -135,6 +157,9 @@ type discardedWrites struct{}
 // WriteAt implements io.WriterAt.
 func (discardedWrites) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }
 
+// WriteZeros is for thin.Zero.
+func (discardedWrites) WriteZeros(context.Context, ...plugins.Range) error { return nil }
+
 // checkedWriter checks the free space during a long write, because guests and other rounds fill the same pool.
 type checkedWriter struct {
 	to    io.WriterAt
@@ -152,10 +177,12 @@ func (w *checkedWriter) WriteAt(p []byte, offset int64) (int, error) {
 	return w.to.WriteAt(p, offset)
 }
 
+// WriteZeros is for thin.Zero. Zeros need no space.
+func (w *checkedWriter) WriteZeros(ctx context.Context, ranges ...plugins.Range) error {
+	return thin.Zero(ctx, w.to, ranges...)
+}
+
 func (w *checkedWriter) admit(p []byte) error {
-	if bytes.Count(p, []byte{0}) == len(p) { // zeros free space
-		return nil
-	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.uncheckedBytes += int64(len(p))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -85,6 +86,45 @@ func TestAPatchWritesOnlyTheDifferences(t *testing.T) {
 				t.Errorf("%+v: wrote %d bytes in %v, equal: %t", c, volume.writtenBytes, ranges, bytes.Equal(volume.data, want))
 			}
 		}
+	}
+}
+
+// thinVolume has a one in each of its blocks with data, and counts its queries and reads.
+type thinVolume struct {
+	plugins.DiskView
+	blocks         []int64 // offsets
+	queries, reads int
+}
+
+func (*thinVolume) Size() int64 { return 2 << 40 }
+
+func (v *thinVolume) Allocated(_ context.Context, within plugins.Range) (ranges []plugins.Range, _ error) {
+	v.queries++
+	for _, at := range v.blocks {
+		if at >= within.Offset && at < within.Offset+within.Length {
+			ranges = append(ranges, plugins.Range{Offset: at, Length: compareBytes})
+		}
+	}
+	return ranges, nil
+}
+
+func (v *thinVolume) ReadAt(p []byte, offset int64) (int, error) {
+	v.reads++
+	clear(p)
+	if slices.Contains(v.blocks, offset) {
+		p[0] = 1
+	}
+	return len(p), nil
+}
+
+func TestAComparisonSkipsCommonHoles(t *testing.T) {
+	const stray, last = 1<<40 + compareBytes, 2<<40 - compareBytes
+	point := &thinVolume{blocks: []int64{0, 4<<30 - compareBytes, 4 << 30, last}}
+	volume := &thinVolume{blocks: []int64{0, 4<<30 - compareBytes, 4 << 30, stray}}
+	got, err := compareDisks(t.Context(), point, volume)
+	want := []plugins.Range{{Offset: stray, Length: compareBytes}, {Offset: last, Length: compareBytes}}
+	if err != nil || !slices.Equal(got, want) || volume.queries > 200 || volume.reads != 5 {
+		t.Errorf("found %v with %d queries and %d reads: %v", got, volume.queries, volume.reads, err)
 	}
 }
 

@@ -66,7 +66,7 @@ type storedDisk struct {
 
 var _ resume.Source = (*storedDisk)(nil)
 
-func (c Config) openDisk(ctx context.Context, view *fsm.View, row *api.VolumeRestore) (agent.RestoreSource, error) {
+func (c Config) openDisk(ctx context.Context, view *fsm.View, row *api.VolumeRestore) (*storedDisk, error) {
 	b := fsm.Backups.Get(view, row.Backup)
 	if b == nil {
 		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindBackup, row.Backup)
@@ -143,6 +143,12 @@ func (d *storedDisk) ReadAt(p []byte, offset int64) (int, error) {
 func (d *storedDisk) Allocated(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
 	ranges, err := d.Reader.Allocated(ctx, within)
 	return ranges, d.noteRead(err)
+}
+
+// Regions implements resume.Source.
+func (d *storedDisk) Regions(ctx context.Context) ([]plugins.Range, error) {
+	ranges, err := d.Reader.Regions(ctx)
+	return ranges, d.explain(err)
 }
 
 // noteRead records damage at once, because a live restore keeps the disk open while it retries.

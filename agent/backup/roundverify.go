@@ -268,6 +268,10 @@ func (t *verifyTurn) findDamage(ctx context.Context, i int, source *backupstore.
 			return err
 		}
 		for t.checked[id] < max(source.Size(), disk.Size()) {
+			t.checked[id], err = nextWindow(ctx, t.checked[id], source, disk)
+			if err != nil {
+				return err
+			}
 			volume := &tolerantDisk{DiskView: disk}
 			damage, err = compareWindow(ctx, t.checked[id], source, volume)
 			damage = append(damage, volume.unreadable...)

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"context"
 	"encoding/gob"
 	"errors"
@@ -9,20 +8,17 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
 )
 
-const (
-	changeBytesMax = 1 << 20
-	spoolShare     = 8 // the changes of one disk take at most this fraction of the free space, which the Raft log needs too
-)
+const spoolShare = 8 // the changes of one disk take at most this fraction of the free space, which the Raft log needs too
 
 // spool is the directory with what a node has fetched for standbys. The name of each file begins with the ID of its backup.
 type spool string
@@ -72,7 +68,7 @@ func (s spool) sweep(view *fsm.View, node string) {
 // change is one write. Without data it writes zeros.
 type change struct {
 	Offset int64
-	Length int
+	Length int64
 	Data   []byte
 }
 
@@ -80,37 +76,26 @@ type change struct {
 type changeRecorder struct {
 	mu        sync.Mutex
 	out       *gob.Encoder
-	old       io.ReaderAt // writes that equal this content are omitted; may be nil
-	leftBytes int64       // negative: the record is incomplete
+	leftBytes int64 // negative: the record is incomplete
 }
 
 // WriteAt implements io.WriterAt.
 func (r *changeRecorder) WriteAt(p []byte, offset int64) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for part := range slices.Chunk(p, changeBytesMax) {
-		if r.leftBytes >= 0 && !r.unchanged(part, offset) {
-			r.record(part, offset)
-		}
-		offset += int64(len(part))
-	}
+	r.record(change{Offset: offset, Length: int64(len(p)), Data: p})
 	return len(p), nil
 }
 
-func (r *changeRecorder) unchanged(p []byte, offset int64) bool {
-	if r.old == nil {
-		return false
+// WriteZeros is for thin.Zero.
+func (r *changeRecorder) WriteZeros(_ context.Context, ranges ...plugins.Range) error {
+	for _, zeros := range ranges {
+		r.record(change{Offset: zeros.Offset, Length: zeros.Length})
 	}
-	was := make([]byte, len(p))
-	n, _ := r.old.ReadAt(was, offset) // what cannot be read counts as changed
-	return n == len(p) && bytes.Equal(was, p)
+	return nil
 }
 
-func (r *changeRecorder) record(p []byte, offset int64) {
-	one := change{Offset: offset, Length: len(p)}
-	if bytes.Count(p, []byte{0}) != len(p) {
-		one.Data = p
-	}
+func (r *changeRecorder) record(one change) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.leftBytes -= int64(len(one.Data))
 	if r.leftBytes >= 0 && r.out.Encode(one) != nil {
 		r.leftBytes = -1
@@ -118,7 +103,7 @@ func (r *changeRecorder) record(p []byte, offset int64) {
 }
 
 // recordChanges saves what write writes. If that is too much, it leaves no file, and has only proven the changes readable.
-func recordChanges(name string, old io.ReaderAt, write func(io.WriterAt) error) error {
+func recordChanges(name string, write func(io.WriterAt) error) error {
 	dir := filepath.Dir(name)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -136,7 +121,7 @@ func recordChanges(name string, old io.ReaderAt, write func(io.WriterAt) error) 
 		_ = os.Remove(file.Name())
 	}()
 	freeBytes := float64(space.Bavail) * float64(space.Bsize)
-	recorder := &changeRecorder{out: gob.NewEncoder(file), old: old, leftBytes: int64(freeBytes / spoolShare)}
+	recorder := &changeRecorder{out: gob.NewEncoder(file), leftBytes: int64(freeBytes / spoolShare)}
 	if err := write(recorder); err != nil || recorder.leftBytes < 0 {
 		return err
 	}
@@ -166,14 +151,16 @@ func (d spooledDisk) CopyTo(ctx context.Context, w io.WriterAt, _ func(int64)) e
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
-		if err != nil || one.Length < 0 || one.Length > changeBytesMax {
+		if err != nil || one.Length < 0 || one.Length > thin.QueryBytes {
 			_ = os.Remove(d.changes) // the next attempt reads the store
 			return api.Errorf(api.CodeUnavailable, "the fetched changes in %s are unreadable", d.changes)
 		}
 		if one.Data == nil {
-			one.Data = make([]byte, one.Length)
+			err = thin.Zero(ctx, w, plugins.Range{Offset: one.Offset, Length: one.Length})
+		} else {
+			_, err = w.WriteAt(one.Data, one.Offset)
 		}
-		if _, err := w.WriteAt(one.Data, one.Offset); err != nil {
+		if err != nil {
 			return err
 		}
 	}

@@ -145,21 +145,13 @@ func (c Config) fetchChanges(ctx context.Context, view *fsm.View, row *api.Volum
 		return err
 	}
 	defer func() { _ = source.Close() }() // it was only read
-	var old io.ReaderAt
-	if held.Disk(row.Disk).SizeBytes != source.Size() { // the store compares only disks of one size
-		if opened, err := c.openDisk(ctx, view, &api.VolumeRestore{Backup: row.Since, Disk: row.Disk}); err == nil {
-			defer func() { _ = opened.Close() }()
-			old = opened
-		}
-	}
 	file := c.spool().changesFile(b, held, row.Disk)
-	err = recordChanges(file, old, func(w io.WriterAt) error { return source.CopyTo(ctx, w, func(int64) {}) })
+	err = recordChanges(file, func(w io.WriterAt) error { return source.CopyTo(ctx, w, func(int64) {}) })
 	if err == nil || held.Damage == "" {
 		return err
 	}
-	return recordChanges(file, nil, func(w io.WriterAt) error { // the block map of the older backup may be unreadable
-		_, err := io.CopyBuffer(io.NewOffsetWriter(w, 0), io.NewSectionReader(source, 0, source.Size()), make([]byte, changeBytesMax))
-		return err
+	return recordChanges(file, func(w io.WriterAt) error { // the block map of the older backup may be unreadable
+		return source.noteRead(source.Update(ctx, w, nil))
 	})
 }
 

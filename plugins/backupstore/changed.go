@@ -5,6 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/nbd"
 )
 
 // ChangedSince lists the ranges in which the disk differs from another one of the same Repo, which may be smaller and then counts
@@ -13,34 +14,38 @@ func (d *Reader) ChangedSince(ctx context.Context, since *Reader) (changed []plu
 	if since.Size() > d.Size() {
 		return nil, api.Errorf(api.CodeInvalid, "cannot compare a disk with a larger one")
 	}
-	now, _, err := d.r.readTree(ctx, d.disk)
+	return d.differences(ctx, since, plugins.Range{Length: d.Size()})
+}
+
+// differences is ChangedSince within a range.
+func (d *Reader) differences(ctx context.Context, since *Reader, within plugins.Range) (changed []plugins.Range, err error) {
+	now, err := d.leafNames(ctx)
 	if err != nil {
 		return nil, err
 	}
-	before, _, err := d.r.readTree(ctx, since.disk)
+	before, err := since.leafNames(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for i := range now {
-		if i < len(before) && now[i] == before[i] {
+	within = intersection(within, plugins.Range{Length: d.Size()})
+	for leaf := within.Offset / leafBytes; leaf*leafBytes < within.Offset+within.Length; leaf++ {
+		if now[leaf] == nameAt(before, leaf) {
 			continue
 		}
-		earlier := make([]blockName, fanout)
-		if i < len(before) {
-			names, err := since.leaf(ctx, int64(i))
-			if err != nil {
-				return nil, err
-			}
-			copy(earlier, names)
-		}
-		ranges, err := d.ranges(plugins.Range{Offset: int64(i) * leafBytes, Length: leafBytes}, func(block int64) (bool, error) {
-			name, err := d.name(ctx, block)
-			return name != earlier[block%fanout], err
-		})
+		names, err := d.leaf(ctx, leaf)
 		if err != nil {
 			return nil, err
 		}
-		changed = append(changed, ranges...)
+		earlier, err := since.leaf(ctx, leaf)
+		if err != nil {
+			return nil, err
+		}
+		part := intersection(within, d.disk.leafRange(leaf))
+		for block := part.Offset / blockBytes; block*blockBytes < part.Offset+part.Length; block++ {
+			if nameAt(names, block%fanout) != nameAt(earlier, block%fanout) {
+				changed = nbd.AppendRange(changed, intersection(part, plugins.Range{Offset: block * blockBytes, Length: blockBytes}))
+			}
+		}
 	}
 	return changed, nil
 }

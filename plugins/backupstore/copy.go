@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/nbd"
 )
 
 // CopyFrom copies a backup from another store and commits it with the same ID, name, time and metadata. If both stores
@@ -93,53 +95,64 @@ type difference struct {
 func (difference) Untracked() string { return "" }
 
 func (d difference) Changed(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
-	ranges, err := d.ranges(within, func(block int64) (bool, error) {
-		now, err := d.name(ctx, block)
-		if err != nil {
-			return false, err
-		}
-		before, err := d.since.name(ctx, block)
-		return now != before, err
-	})
+	known := intersection(within, plugins.Range{Length: d.since.Size()})
+	ranges, err := d.differences(ctx, d.since, known)
 	if unreadableParent(err) {
 		return []plugins.Range{within}, nil
 	}
-	return ranges, err
+	grown := plugins.Range{Offset: d.since.Size(), Length: d.Size() - d.since.Size()}
+	return nbd.AppendRange(ranges, intersection(within, grown)), err
 }
 
 // Update turns a copy of the disk since into a copy of this one, by writing the blocks that differ. since is a disk in the
-// same store; with nil, all blocks are written. Repeating it after a failure is harmless.
+// same store; with nil, all blocks are written. Repeating it after a failure is harmless. Holes cost no writes if w has
+// the methods Allocated and WriteZeros of an NBD client.
 func (d *Reader) Update(ctx context.Context, w io.WriterAt, since *Reader) error {
 	return d.UpdateRange(ctx, w, since, plugins.Range{Length: d.Size()})
 }
 
 // UpdateRange is Update for a part of the disk.
 func (d *Reader) UpdateRange(ctx context.Context, w io.WriterAt, since *Reader, within plugins.Range) error {
-	const window = 16384 * blockBytes
 	var view plugins.DiskView = d
-	if since != nil && since.Size() == d.Size() {
-		if view = (difference{d, since}); since.disk.Root == d.disk.Root {
-			return nil
-		}
+	if since != nil && since.Size() == d.Size() && since.disk.Root == d.disk.Root {
+		return nil
 	}
-	s := d.r.scratch.Get().(*scratch)
-	defer d.r.scratch.Put(s)
-	buffer := s.plain[:blockBytes]
-	limit := min(d.Size(), within.Offset+within.Length)
-	for at := within.Offset; at < limit; at += window {
-		ranges, err := view.Changed(ctx, plugins.Range{Offset: at, Length: min(window, limit-at)})
+	if since != nil && since.Size() <= d.Size() {
+		view = difference{d, since}
+	}
+	for window := range thin.Split(intersection(within, plugins.Range{Length: d.Size()}), thin.QueryBytes) {
+		ranges, err := view.Changed(ctx, window)
 		if err != nil {
 			return err
 		}
 		for _, r := range ranges {
-			for offset, end := r.Offset, r.Offset+r.Length; offset < end; offset += int64(len(buffer)) {
-				part := buffer[:min(int64(len(buffer)), end-offset)]
-				if n, err := d.ReadAt(part, offset); n < len(part) {
-					return err
-				}
-				if _, err := w.WriteAt(part, offset); err != nil {
-					return err
-				}
+			if err := d.overwrite(ctx, w, r); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// overwrite makes a range of w equal to the disk, whatever it holds.
+func (d *Reader) overwrite(ctx context.Context, w io.WriterAt, within plugins.Range) error {
+	data, err := d.Allocated(ctx, within)
+	if err != nil {
+		return err
+	}
+	if err := thin.Zero(ctx, w, thin.Holes(within, data)...); err != nil {
+		return err
+	}
+	s := d.r.scratch.Get().(*scratch)
+	defer d.r.scratch.Put(s)
+	for _, r := range data {
+		for part := range thin.Split(r, blockBytes) {
+			content := s.plain[:part.Length]
+			if n, err := d.ReadAt(content, part.Offset); n < len(content) {
+				return err
+			}
+			if _, err := w.WriteAt(content, part.Offset); err != nil {
+				return err
 			}
 		}
 	}

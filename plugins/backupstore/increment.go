@@ -5,28 +5,74 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
 )
 
-// rangesOf lists the ranges of a leaf that may have changed, and those that may hold data. An incremental backup avoids asking
-// for the allocation, which ZFS can only find out by reading the whole volume.
-func (w *diskWriter) rangesOf(ctx context.Context, within plugins.Range, hasParent bool) (changed, allocated []plugins.Range, err error) {
-	changed = []plugins.Range{within}
-	if hasParent {
-		changed, err = w.view.Changed(ctx, within)
-		if err != nil {
-			return nil, nil, fmt.Errorf("list the changed ranges of the disk: %w", err)
+// survey finds the leaves that have data to read, and how many bytes of it. parentLeaves is 0 without a usable parent.
+func (w *diskWriter) survey(ctx context.Context, parentLeaves int) (map[int]int64, error) {
+	tracked := plugins.Range{Length: min(w.view.Size(), int64(parentLeaves)*leafBytes)}
+	if w.options.Full {
+		tracked.Length = 0
+	}
+	rest := plugins.Range{Offset: tracked.Length, Length: w.view.Size() - tracked.Length}
+	unread := map[int]int64{}
+	for _, part := range []plugins.Range{tracked, rest} {
+		for window := range thin.Split(part, thin.QueryBytes) {
+			if err := w.surveyWindow(ctx, window, part == tracked, unread); err != nil {
+				return nil, err
+			}
 		}
 	}
-	if view, ok := w.view.(plugins.IncrementalView); ok && hasParent && !w.options.Full {
-		allocated, err = view.MayHoldData(ctx, within)
-	} else {
-		allocated, err = w.view.Allocated(ctx, within)
+	return unread, nil
+}
+
+func (w *diskWriter) surveyWindow(ctx context.Context, window plugins.Range, hasParent bool, unread map[int]int64) error {
+	changed, err := w.changed(ctx, window, hasParent)
+	if err != nil || len(changed) == 0 {
+		return err
 	}
+	last := changed[len(changed)-1]
+	span := plugins.Range{Offset: changed[0].Offset, Length: last.Offset + last.Length - changed[0].Offset}
+	allocated, err := w.allocated(ctx, span, hasParent)
 	if err != nil {
-		return nil, nil, fmt.Errorf("list the allocated ranges of the disk: %w", err)
+		return err
 	}
-	return changed, allocated, nil
+	for leaf := range thin.Split(window, leafBytes) {
+		for _, data := range overlapping(allocated, leaf) {
+			data = intersection(data, leaf)
+			for _, change := range overlapping(changed, data) {
+				unread[int(leaf.Offset/leafBytes)] += intersection(change, data).Length
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// changed lists the ranges that may differ from the parent.
+func (w *diskWriter) changed(ctx context.Context, within plugins.Range, hasParent bool) ([]plugins.Range, error) {
+	if !hasParent {
+		return []plugins.Range{within}, nil
+	}
+	ranges, err := w.view.Changed(ctx, within)
+	if err != nil {
+		return nil, fmt.Errorf("list the changed ranges of the disk: %w", err)
+	}
+	return ranges, nil
+}
+
+// allocated lists the ranges that may hold data. An incremental backup avoids asking for the exact allocation, which ZFS can only
+// find out by reading the whole volume.
+func (w *diskWriter) allocated(ctx context.Context, within plugins.Range, hasParent bool) ([]plugins.Range, error) {
+	list := w.view.Allocated
+	if view, ok := w.view.(plugins.IncrementalView); ok && hasParent && !w.options.Full {
+		list = view.MayHoldData
+	}
+	ranges, err := list(ctx, within)
+	if err != nil {
+		return nil, fmt.Errorf("list the allocated ranges of the disk: %w", err)
+	}
+	return ranges, nil
 }
 
 // patches reports whether the unchanged part of a changed block comes from the store instead of the disk.
@@ -77,7 +123,7 @@ func (w *diskWriter) patchAndStore(ctx context.Context, block plugins.Range, ear
 	return w.store(ctx, content, 0, s)
 }
 
-// intersection takes ranges that overlap.
+// intersection has no positive length unless the ranges overlap.
 func intersection(a, b plugins.Range) plugins.Range {
 	start := max(a.Offset, b.Offset)
 	return plugins.Range{Offset: start, Length: min(a.Offset+a.Length, b.Offset+b.Length) - start}

@@ -3,6 +3,7 @@ package backupstore_test
 import (
 	"bytes"
 	"context"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -13,9 +14,10 @@ import (
 
 // zvol counts what a pool reads that has to read data in order to list it.
 type zvol struct {
-	content image
-	changed []plugins.Range
-	read    atomic.Int64
+	content  image
+	changed  []plugins.Range
+	read     atomic.Int64
+	compared sync.Once
 }
 
 func (z *zvol) Size() int64         { return int64(len(z.content)) }
@@ -28,9 +30,11 @@ func (z *zvol) ReadAt(p []byte, offset int64) (int, error) {
 }
 
 func (z *zvol) Changed(context.Context, plugins.Range) ([]plugins.Range, error) {
-	for _, r := range z.changed {
-		z.read.Add(r.Length)
-	}
+	z.compared.Do(func() { // the adapter keeps the list
+		for _, r := range z.changed {
+			z.read.Add(r.Length)
+		}
+	})
 	return z.changed, nil
 }
 

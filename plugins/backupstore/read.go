@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/nbd"
 )
 
 const (
@@ -57,29 +58,18 @@ func (d *Reader) Changed(_ context.Context, within plugins.Range) ([]plugins.Ran
 
 // Allocated lists the ranges that are not holes.
 func (d *Reader) Allocated(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
-	return d.ranges(within, func(block int64) (bool, error) {
-		name, err := d.name(ctx, block)
-		return !name.hole(), err
-	})
+	return d.differences(ctx, d.r.ReadDisk(ctx, Disk{}), within)
 }
 
-// ranges joins the matching blocks within a range.
-func (d *Reader) ranges(within plugins.Range, match func(block int64) (bool, error)) (ranges []plugins.Range, err error) {
-	end := min(within.Offset+within.Length, d.Size())
-	for at := max(0, within.Offset); at < end; {
-		length := min(end-at, blockBytes-at%blockBytes)
-		ok, err := match(at / blockBytes)
-		switch last := len(ranges) - 1; {
-		case err != nil:
-			return nil, err
-		case ok && last >= 0 && ranges[last].Offset+ranges[last].Length == at:
-			ranges[last].Length += length
-		case ok:
-			ranges = append(ranges, plugins.Range{Offset: at, Length: length})
+// Regions lists the parts of the disk that have any data, in units of 256 MiB. Unlike Allocated, it reads only the top of the tree.
+func (d *Reader) Regions(ctx context.Context) (regions []plugins.Range, _ error) {
+	leaves, err := d.leafNames(ctx)
+	for i, leaf := range leaves {
+		if !leaf.hole() {
+			regions = nbd.AppendRange(regions, d.disk.leafRange(int64(i)))
 		}
-		at += length
 	}
-	return ranges, nil
+	return regions, err
 }
 
 // ReadAt implements io.ReaderAt. Damage is a *DamageError.
@@ -121,19 +111,39 @@ func (d *Reader) name(ctx context.Context, block int64) (blockName, error) {
 	if err != nil {
 		return blockName{}, err
 	}
-	return names[block%fanout], nil
+	return nameAt(names, block%fanout), nil
 }
 
-func (d *Reader) leaf(ctx context.Context, leaf int64) ([]blockName, error) {
-	return d.leaves.get(leaf, func() ([]blockName, error) {
-		leaves, err := d.tree.get(0, func() ([]blockName, error) {
-			leaves, _, err := d.r.readTree(ctx, d.disk)
-			return leaves, err
-		})
-		var names []blockName
-		if err == nil {
-			names, err = d.r.readLeaf(ctx, d.disk, int(leaf), leaves[leaf])
+// nameAt pads a list of names with holes.
+func nameAt(names []blockName, i int64) blockName {
+	if i >= int64(len(names)) {
+		return blockName{}
+	}
+	return names[i]
+}
+
+// leafNames returns the names of all leaves. A salvage whose tree is lost gets unknownBlock for each.
+func (d *Reader) leafNames(ctx context.Context) ([]blockName, error) {
+	if d.Size() == 0 {
+		return nil, nil
+	}
+	return d.tree.get(0, func() ([]blockName, error) {
+		leaves, _, err := d.r.readTree(ctx, d.disk)
+		if d.salvage != nil && isDamage(err) {
+			return slices.Repeat([]blockName{unknownBlock}, int(divideUp(d.Size(), leafBytes))), nil
 		}
+		return leaves, err
+	})
+}
+
+// leaf returns the names of a leaf's blocks. An empty leaf, or one beyond the end of the disk, has none.
+func (d *Reader) leaf(ctx context.Context, leaf int64) ([]blockName, error) {
+	leaves, err := d.leafNames(ctx)
+	if err != nil || nameAt(leaves, leaf).hole() {
+		return nil, err
+	}
+	return d.leaves.get(leaf, func() ([]blockName, error) {
+		names, err := d.r.readLeaf(ctx, d.disk, int(leaf), leaves[leaf])
 		if d.salvage != nil && isDamage(err) {
 			return slices.Repeat([]blockName{unknownBlock}, int(d.disk.blocksIn(int(leaf)))), nil
 		}
@@ -163,6 +173,9 @@ func (d *Reader) CopyRange(ctx context.Context, w io.WriterAt, within plugins.Ra
 		runs, err := d.planRuns(ctx, leaf, within)
 		if err != nil {
 			return err
+		}
+		if len(runs) == 0 && (leaf+1)*leafBytes < end {
+			continue
 		}
 		err = parallel(ctx, d.r.workers, runs, func(ctx context.Context, run []placedBlock) error {
 			n, err := d.copyRun(ctx, run, w)

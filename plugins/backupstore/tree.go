@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/plugins"
 )
 
 const (
@@ -28,6 +29,11 @@ func divideUp(n, by int64) int64 { return (n + by - 1) / by }
 // blocksIn is the number of blocks that a leaf covers.
 func (d Disk) blocksIn(leaf int) int64 {
 	return divideUp(min(leafBytes, d.SizeBytes-int64(leaf)*leafBytes), blockBytes)
+}
+
+// leafRange is the part of the disk that a leaf covers.
+func (d Disk) leafRange(leaf int64) plugins.Range {
+	return plugins.Range{Offset: leaf * leafBytes, Length: min(leafBytes, d.SizeBytes-leaf*leafBytes)}
 }
 
 func (d Disk) root() (blockName, error) {

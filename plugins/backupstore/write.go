@@ -153,8 +153,17 @@ func (w *diskWriter) writeLeaves(ctx context.Context, disk Disk) (leaves []block
 			return nil, err
 		}
 	}
+	unread, err := w.survey(ctx, len(parentLeaves))
+	if err != nil {
+		return nil, err
+	}
 	leaves = make([]blockName, divideUp(disk.SizeBytes, leafBytes))
 	for i := range leaves {
+		hadData := i < len(parentLeaves) && !parentLeaves[i].hole()
+		mayHaveGrown := i == len(parentLeaves)-1 // no change record covers its new part
+		if unread[i] == 0 && !hadData && !mayHaveGrown {
+			continue
+		}
 		var parent []blockName
 		if i < len(parentLeaves) {
 			if parent, err = w.r.cachedLeaf(ctx, *w.options.Parent, i, parentLeaves[i]); !unreadableParent(err) && err != nil {
@@ -164,8 +173,7 @@ func (w *diskWriter) writeLeaves(ctx context.Context, disk Disk) (leaves []block
 		if parent != nil {
 			parent = parent[:w.options.Parent.blocksKeptIn(i, disk.SizeBytes)]
 		}
-		within := plugins.Range{Offset: int64(i) * leafBytes}
-		within.Length = min(leafBytes, disk.SizeBytes-within.Offset)
+		within := disk.leafRange(int64(i))
 		names, err := w.writeBlocks(ctx, within, parent)
 		if err != nil {
 			return nil, err
@@ -175,6 +183,7 @@ func (w *diskWriter) writeLeaves(ctx context.Context, disk Disk) (leaves []block
 		}
 		w.progress(within.Offset + within.Length)
 	}
+	w.progress(disk.SizeBytes)
 	return leaves, nil
 }
 
@@ -191,7 +200,11 @@ func unreadableParent(err error) bool { return is(err, api.CodeInvalid) || is(er
 
 // writeBlocks stores the blocks of one leaf. parent has the earlier names of all or the first ones, or is nil.
 func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, parent []blockName) ([]blockName, error) {
-	changed, allocated, err := w.rangesOf(ctx, within, parent != nil)
+	changed, err := w.changed(ctx, within, parent != nil)
+	if err != nil {
+		return nil, err
+	}
+	allocated, err := w.allocated(ctx, within, parent != nil)
 	if err != nil {
 		return nil, err
 	}

@@ -277,23 +277,30 @@ func (c *capture) exportDisk(ctx context.Context, m *monitor, d *capturedDisk, s
 		}
 	}
 	ask("blockdev-add", object{"driver": "snapshot-access", "node-name": node, "file": filterPrefix + d.drive.node})
-	export, contexts := object{"type": "nbd", "id": node, "node-name": node}, []string{nbd.Allocation}
+	export := object{"type": "nbd", "id": node, "node-name": node}
 	if d.untracked == "" {
 		ask("block-dirty-bitmap-add", object{"node": node, "name": changesBitmap, "granularity": bitmaps.Granularity, "disabled": true})
 		ask("block-dirty-bitmap-merge", object{
 			"node": node, "target": changesBitmap, "bitmaps": []object{{"node": d.drive.node, "name": bitmaps.Prefix + c.since}},
 		})
 		view.bitmap, export["bitmaps"] = changesBitmap, []string{changesBitmap}
-		contexts = append(contexts, nbd.BitmapContext(changesBitmap))
 	}
 	ask("block-export-add", export)
 	if err != nil {
 		return err
 	}
-	view.Client, err = dialExport(ctx, socket, node, contexts...)
+	view.Client, err = dialExport(ctx, socket, node, nbd.Allocation)
 	if err != nil {
 		return err
 	}
 	view.close, d.view = view.Client.Close, view
+	if view.bitmap == "" {
+		return nil
+	}
+	view.bitmapClient, err = dialExport(ctx, socket, node, nbd.BitmapContext(view.bitmap))
+	if err != nil {
+		return err
+	}
+	view.close = func() error { return errors.Join(view.bitmapClient.Close(), view.Client.Close()) }
 	return nil
 }

@@ -1,6 +1,7 @@
 package libvirt
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -20,6 +21,10 @@ type diskView struct {
 
 	bitmap  string          // the exported bitmap with the changes; empty: they are in changed
 	changed []plugins.Range // as the storage reported them
+
+	// bitmapClient has only the bitmap's context, because QEMU answers each query for all contexts of a connection, and reads the
+	// image's tables for the allocation; nil: Client has both.
+	bitmapClient *nbd.Client
 
 	byReading bool            // the storage lists ranges by reading them
 	written   []plugins.Range // then: the changed ranges that are not holes
@@ -88,7 +93,7 @@ func (v *diskView) Changed(ctx context.Context, within plugins.Range) ([]plugins
 	case v.bitmap == "":
 		return v.clip(v.changed, within), nil
 	}
-	ranges, err := v.Dirty(ctx, v.bitmap, within)
+	ranges, err := cmp.Or(v.bitmapClient, v.Client).Dirty(ctx, v.bitmap, within)
 	return ranges, v.explain(err)
 }
 

@@ -22,12 +22,12 @@ const (
 
 // Limits, in bytes unless named otherwise.
 const (
-	payloadMax    = 32 << 20 // of a read or write; every server accepts this much
-	statusMax     = 1 << 30  // covered by one block status request
-	zerosMax      = 1 << 30  // covered by one request to write zeros
-	extentsMax    = 1 << 20  // extents in one reply, as the protocol recommends
-	optionMax     = 64 << 10 // of an option or its reply
-	optionsMax    = 256      // options or replies in one handshake
+	payloadMax    = 32 << 20   // of a read or write; every server accepts this much
+	statusMax     = 4095 << 20 // covered by one block status request, whose length has 32 bits
+	zerosMax      = 1 << 30    // covered by one request to write zeros
+	extentsMax    = 1 << 20    // extents in one reply, as the protocol recommends
+	optionMax     = 64 << 10   // of an option or its reply
+	optionsMax    = 256        // options or replies in one handshake
 	errorChunkMax = 8 << 10
 )
 

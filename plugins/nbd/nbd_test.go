@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/nbd"
 )
@@ -167,5 +168,30 @@ func TestConcurrentWritesAreReadBackAndTracked(t *testing.T) {
 	source.Path += "-missing"
 	if _, err := nbd.Open(t.Context(), nbd.Image{Options: source.ImageOptions()}); api.CodeOf(err) != api.CodeNotFound {
 		t.Errorf("a missing file: %v", err)
+	}
+}
+
+func TestTheRangesOfAHugeDiskAreListed(t *testing.T) {
+	t.Parallel()
+	source := plugins.Source{Path: filepath.Join(t.TempDir(), "disk"), Format: api.FormatQCOW2}
+	run(t, "qemu-img", "create", "-f", "qcow2", source.Path, "16T")
+	run(t, "qemu-img", "bitmap", "--add", source.Path, "b")
+	w, err := nbd.Open(t.Context(), nbd.Image{Options: source.ImageOptions(), Writable: true})
+	succeed(t, err)
+	want := []plugins.Range{{Length: size}, {Offset: 4*api.GiB - size/2, Length: size}, {Offset: 16*api.TiB - size, Length: size}}
+	for _, r := range want {
+		_, err := w.WriteAt(bytes.Repeat([]byte{1}, size), r.Offset)
+		succeed(t, err)
+	}
+	succeed(t, thin.Zero(t.Context(), w, plugins.Range{Offset: size, Length: api.TiB}))
+	succeed(t, w.Close())
+	r, err := nbd.Open(t.Context(), nbd.Image{Options: source.ImageOptions(), Bitmap: "b"})
+	succeed(t, err)
+	dirty, err := r.Dirty(t.Context(), "b", plugins.Range{Length: r.Size()})
+	succeed(t, err)
+	allocated, err := r.Allocated(t.Context(), plugins.Range{Length: r.Size()})
+	succeed(t, err, r.Close())
+	if !slices.Equal(dirty, want) || !slices.Equal(allocated, []plugins.Range{want[0], want[2]}) {
+		t.Errorf("dirty %v and allocated %v after writes to %v, and zeros over the second", dirty, allocated, want)
 	}
 }

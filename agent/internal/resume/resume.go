@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sort"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -16,7 +17,7 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 )
 
-// PartBytes is the unit in which a volume is filled.
+// PartBytes is the unit in which a volume is filled. A range without data is one part, whatever its length.
 const PartBytes = 64 << 20
 
 // interval is the time between checkpoints. Each flushes the volume, so they become rarer during a long restore.
@@ -25,6 +26,8 @@ var interval = backoff.Policy{First: 2 * time.Second, Max: 30 * time.Second}
 // Source is a disk of a backup.
 type Source interface {
 	Size() int64
+	// Regions lists the ranges outside of which the disk has only zeros. They begin at multiples of PartBytes.
+	Regions(ctx context.Context) ([]plugins.Range, error)
 	// CopyPart writes one part of the disk, and returns the damage that it worked around. Repeating it is harmless.
 	CopyPart(ctx context.Context, w io.WriterAt, part plugins.Range, progress func(doneBytes int64)) (api.Salvage, error)
 }
@@ -47,13 +50,17 @@ type checkpoint struct {
 
 // Run fills the rest of the volume, and returns the damage that all runs together have worked around.
 func (f Fill) Run(ctx context.Context) (api.Salvage, error) {
+	regions, err := f.Source.Regions(ctx)
+	if err != nil {
+		return api.Salvage{}, err
+	}
 	at := f.load()
 	for round := 1; at.DoneBytes < f.Source.Size(); round++ {
 		w, err := f.Open()
 		if err != nil {
 			return api.Salvage{}, err
 		}
-		failed := f.copyFor(ctx, w, &at, interval.Delay(round))
+		failed := f.copyFor(ctx, w, regions, &at, interval.Delay(round))
 		if err := w.Close(); err != nil { // the writes may not be durable
 			return api.Salvage{}, errors.Join(failed, err)
 		}
@@ -71,9 +78,9 @@ func (f Fill) Run(ctx context.Context) (api.Salvage, error) {
 func Reset(file string) error { return atomicfile.Write(file, nil, 0o600) }
 
 // copyFor copies at least one part, and advances at.
-func (f Fill) copyFor(ctx context.Context, w io.WriterAt, at *checkpoint, limit time.Duration) error {
+func (f Fill) copyFor(ctx context.Context, w io.WriterAt, regions []plugins.Range, at *checkpoint, limit time.Duration) error {
 	for began := time.Now(); at.DoneBytes < f.Source.Size() && time.Since(began) < limit; {
-		part := plugins.Range{Offset: at.DoneBytes, Length: min(PartBytes, f.Source.Size()-at.DoneBytes)}
+		part := f.partAt(at.DoneBytes, regions)
 		salvage, err := f.Source.CopyPart(ctx, w, part, f.Progress)
 		if err != nil {
 			return err
@@ -82,6 +89,15 @@ func (f Fill) copyFor(ctx context.Context, w io.WriterAt, at *checkpoint, limit 
 		at.DoneBytes += part.Length
 	}
 	return nil
+}
+
+func (f Fill) partAt(offset int64, regions []plugins.Range) plugins.Range {
+	end := f.Source.Size()
+	next := sort.Search(len(regions), func(i int) bool { return regions[i].Offset+regions[i].Length > offset })
+	if next < len(regions) {
+		end = min(end, max(regions[next].Offset, offset+PartBytes))
+	}
+	return plugins.Range{Offset: offset, Length: end - offset}
 }
 
 func (f Fill) load() (at checkpoint) {

@@ -23,6 +23,10 @@ func (*disk) Size() int64                            { return 3*resume.PartBytes
 func (*disk) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }
 func (d *disk) Close() error                         { return d.closeErr }
 
+func (d *disk) Regions(context.Context) ([]plugins.Range, error) {
+	return []plugins.Range{{Length: d.Size()}}, nil
+}
+
 func (d *disk) CopyPart(_ context.Context, _ io.WriterAt, part plugins.Range, _ func(int64)) (api.Salvage, error) {
 	lost := api.Salvage{ZeroedBytes: 1, Zeroed: []api.ByteRange{{OffsetBytes: part.Offset, LengthBytes: 1}}}
 	if part.Offset == d.failAt*resume.PartBytes {
@@ -62,5 +66,21 @@ func TestARestoreContinuesOnlyAfterDurableWritesToTheSameVolume(t *testing.T) {
 				t.Errorf("copied parts %v with %+v: %v", d.copied, salvage, err)
 			}
 		})
+	}
+}
+
+type thinDisk struct{ disk }
+
+func (*thinDisk) Size() int64 { return 2 * api.TiB }
+
+func (*thinDisk) Regions(context.Context) ([]plugins.Range, error) {
+	return []plugins.Range{{Offset: 64 * resume.PartBytes, Length: 2 * resume.PartBytes}}, nil
+}
+
+func TestARangeWithoutDataIsOnePart(t *testing.T) {
+	d := &thinDisk{disk{failAt: -1}}
+	fill := resume.Fill{Source: d, Open: func() (plugins.DiskWriter, error) { return d, nil }, File: filepath.Join(t.TempDir(), "checkpoint")}
+	if _, err := fill.Run(t.Context()); err != nil || !slices.Equal(d.copied, []int64{0, 64, 65, 66}) {
+		t.Errorf("copied %d parts: %v", len(d.copied), err)
 	}
 }
