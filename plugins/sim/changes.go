@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -12,8 +13,10 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/nbd"
 )
@@ -28,7 +31,7 @@ type volumeMark struct {
 	Series    string `json:"series"`
 	Mark      string `json:"mark"`
 	SizeBytes int64  `json:"size_bytes"`
-	// changes from before the mark came to this volume
+	// changes that no comparison finds: discarded holes, and those from before the mark came to this volume
 	Inherited []plugins.Range `json:"inherited,omitzero"`
 	content
 }
@@ -258,7 +261,8 @@ func (v *diskView) Changed(ctx context.Context, within plugins.Range) (out []plu
 		now.file, before.file = nil, nil
 	}
 	candidates, err := v.used(within, now, before)
-	a, b := make([]byte, markGranularity), make([]byte, markGranularity)
+	a := make([]byte, min(markGranularity, thin.Sum(candidates)))
+	b := make([]byte, len(a))
 	for _, r := range candidates {
 		for at, end := r.Offset, r.Offset+r.Length; at < end; {
 			n := min(end-at, markGranularity-at%markGranularity)
@@ -294,10 +298,14 @@ func (h *Hypervisor) OpenDisk(ctx context.Context, source plugins.Source) (plugi
 	if err := awaitTransfer(ctx, h.config.TransferTime); err != nil {
 		return nil, err
 	}
-	return openWriter(source)
+	w, err := openWriter(source)
+	if err != nil {
+		return nil, err
+	}
+	return w, nil
 }
 
-func openWriter(source plugins.Source) (plugins.DiskWriter, error) {
+func openWriter(source plugins.Source) (*diskWriter, error) {
 	var v volumeRecord
 	if err := look(source.Path, func(found *volumeRecord) { v = *found }); err != nil {
 		return nil, err
@@ -317,6 +325,21 @@ func (w *diskWriter) WriteAt(p []byte, off int64) (int, error) {
 		return 0, api.Errorf(api.CodeInvalid, "cannot write %d bytes at offset %d: the disk has %d bytes", len(p), off, w.size)
 	}
 	return w.draft.WriteAt(p, off)
+}
+
+// WriteZeros punches holes.
+func (w *diskWriter) WriteZeros(_ context.Context, ranges ...plugins.Range) error {
+	for _, r := range ranges {
+		if err := unix.Fallocate(int(w.draft.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, r.Offset, r.Length); err != nil {
+			return fmt.Errorf("discard a range of a simulated disk: %w", err)
+		}
+	}
+	return nil
+}
+
+// Allocated lists the ranges that are not holes.
+func (w *diskWriter) Allocated(_ context.Context, within plugins.Range) ([]plugins.Range, error) {
+	return dataRanges(w.draft, within)
 }
 
 func (w *diskWriter) Close() error {

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -215,17 +216,44 @@ func WriteBytes(path string, offset int64, data []byte) error {
 	return errors.Join(err, w.Close())
 }
 
-// ReadBytes returns the whole content of the disk at path, which must fit into memory.
-func ReadBytes(path string) ([]byte, error) {
+// Discard plays a guest that discards a range of the disk at path. As in QEMU, all of it counts as changed.
+func Discard(path string, r plugins.Range) error {
+	w, err := openWriter(plugins.Source{Path: path})
+	if err != nil {
+		return err
+	}
+	err = thin.Zero(context.Background(), w, r)
+	if err := errors.Join(err, w.Close()); err != nil {
+		return err
+	}
+	return alterVolume(path, func(v *volumeRecord) error {
+		for i := range v.Marks {
+			v.Marks[i].Inherited = mergeRanges(append(v.Marks[i].Inherited, r))
+		}
+		return nil
+	})
+}
+
+// ViewDisk calls read with the content of the disk at path.
+func ViewDisk(path string, read func(plugins.DiskView) error) error {
 	var v volumeRecord
 	if err := look(path, func(found *volumeRecord) { v = *found }); err != nil {
-		return nil, err
+		return err
 	}
-	disk, err := openBytes(v.file(path, v.content), v.Data)
-	if err != nil {
-		return nil, err
+	view := &diskView{}
+	defer view.close()
+	if err := view.open(path, &v, "", ""); err != nil {
+		return err
 	}
-	defer disk.close()
-	data := make([]byte, v.SizeBytes)
-	return data, disk.read(data, 0)
+	return read(view)
+}
+
+// ReadBytes returns the whole content of the disk at path, which must fit into memory.
+func ReadBytes(path string) (data []byte, err error) {
+	err = ViewDisk(path, func(disk plugins.DiskView) error {
+		data = make([]byte, disk.Size())
+		_, err := disk.ReadAt(data, 0)
+		return err
+	})
+	return data, err
 }

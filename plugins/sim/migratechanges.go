@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -41,7 +42,15 @@ func (s *changeSender) sendDisk(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	disk := migratedDisk{Path: path, Changed: changed}
+	disk := migratedDisk{Path: path}
+	for _, r := range changed {
+		data, err := view.Allocated(ctx, r)
+		if err != nil {
+			return err
+		}
+		disk.Changed = append(disk.Changed, data...)
+		disk.Zeroed = append(disk.Zeroed, thin.Holes(r, data)...)
+	}
 	if earlier != nil {
 		disk.Records, err = readRecords(ctx, path)
 		if err != nil {
@@ -49,7 +58,7 @@ func (s *changeSender) sendDisk(ctx context.Context, path string) error {
 		}
 	}
 	return streamDisk(ctx, s.out, disk, func(w io.Writer) error {
-		for _, r := range changed {
+		for _, r := range disk.Changed {
 			if _, err := io.Copy(w, io.NewSectionReader(view, r.Offset, r.Length)); err != nil {
 				return err
 			}
@@ -64,7 +73,7 @@ func (s *changeSender) close() {
 	}
 }
 
-func receiveChanges(from io.Reader, to plugins.Source, disk migratedDisk) error {
+func receiveChanges(ctx context.Context, from io.Reader, to plugins.Source, disk migratedDisk) error {
 	w, err := openWriter(to)
 	if err != nil {
 		return err
@@ -74,7 +83,8 @@ func receiveChanges(from io.Reader, to plugins.Source, disk migratedDisk) error 
 			return errors.Join(err, w.Close())
 		}
 	}
-	if err := w.Close(); err != nil {
+	err = thin.Zero(ctx, w, disk.Zeroed...)
+	if err := errors.Join(err, w.Close()); err != nil {
 		return err
 	}
 	return addRecords(to.Path, disk.Records)

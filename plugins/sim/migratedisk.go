@@ -23,6 +23,7 @@ type migratedDisk struct {
 
 	Records []plugins.ChangeRecord `json:"records,omitzero"`
 	Changed []plugins.Range        `json:"changed,omitzero"` // with a baseline: their bytes follow instead of extents
+	Zeroed  []plugins.Range        `json:"zeroed,omitzero"`  // with a baseline: the changed ranges that are holes
 }
 
 // sendDisks copies the disks of the paused guest, so that the target gets every write.
@@ -82,7 +83,7 @@ func receiveDisk(ctx context.Context, in *plugins.Arrival, conn io.ReadWriter) e
 		return api.Errorf(api.CodeInvalid, "the source sent a disk that it did not announce").On(api.KindVM, in.Name)
 	}
 	if in.Updated != nil {
-		err = receiveChanges(conn, in.Files[disk.Path], disk)
+		err = receiveChanges(ctx, conn, in.Files[disk.Path], disk)
 	} else {
 		err = receiveWhole(ctx, conn, in.Files[disk.Path].Path, disk)
 	}
