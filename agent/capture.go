@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/debvisor/debvisor/agent/internal/sanpool"
@@ -16,7 +17,8 @@ import (
 )
 
 // A backup captures a VM's disks in the VM's own job, and then reads them beside it. Whatever else has to touch the
-// guest or its disks interrupts the reader first. Only the creation and deletion of snapshots wait for it.
+// guest or its disks interrupts the reader first. The creation and deletion of snapshots wait for it instead. So does
+// the retry of a change that had failed before the capture, which would otherwise prevent all backups.
 
 // interruptWait is how long the VM's job waits for an interrupted reader.
 const interruptWait = 30 * time.Second
@@ -32,11 +34,12 @@ type Captured struct {
 
 // reader is a task that wants a capture, or has one.
 type reader struct {
-	spec      plugins.CaptureSpec
-	interrupt context.CancelCauseFunc
-	claimed   sync.Once     // by the VM's job to capture, or by the task to withdraw
-	ready     chan struct{} // closed when the fields below are set
-	closed    chan struct{} // closed when the disks are free again
+	spec        plugins.CaptureSpec
+	interrupt   context.CancelCauseFunc
+	interrupted atomic.Bool   // by the VM's job
+	claimed     sync.Once     // by the VM's job to capture, or by the task to withdraw
+	ready       chan struct{} // closed when the fields below are set
+	closed      chan struct{} // closed when the disks are free again
 
 	captured Captured
 	at       *sight
@@ -143,6 +146,7 @@ func (a *Agent) interruptReader(ctx context.Context, id string) {
 	if r == nil {
 		return
 	}
+	r.interrupted.Store(true)
 	r.interrupt(errInterrupted)
 	ctx, cancel := context.WithTimeout(ctx, interruptWait)
 	defer cancel()
@@ -154,7 +158,16 @@ func (a *Agent) interruptReader(ctx context.Context, id string) {
 
 // waitsForReader reports whether a task has to wait until the VM's backup has ended.
 func (a *Agent) waitsForReader(s *sight, t *api.Task) bool {
-	return (t.Verb == api.TaskSnapshot || t.Verb == api.TaskSnapshotDelete) && !t.Cancel && a.openReader(s.id) != nil
+	r := a.openReader(s.id)
+	if r == nil || t.Cancel {
+		return false
+	}
+	return t.Verb == api.TaskSnapshot || t.Verb == api.TaskSnapshotDelete || t.Verb == api.TaskMoveVolume && r.interrupted.Load()
+}
+
+// precedesUpdate reports whether the guest may have lacked a disk at the capture. Another program then has that disk open.
+func (r *reader) precedesUpdate() bool {
+	return r.at.executing() && (r.at.domain.SpecRevision != r.at.vm.Modified || r.at.domain.Unsettled)
 }
 
 // checkReader interrupts a reader unless the VM is still as it was captured, and is to stay so.
@@ -165,19 +178,21 @@ func (a *Agent) checkReader(ctx context.Context, s *sight) {
 	}
 	same := r.err == nil && s.vm != nil && s.row != nil && s.row.Owner == a.config.Name && s.row.Gen == r.at.row.Gen &&
 		s.executing() == r.at.executing() && s.domain.StartedAt.Equal(r.at.domain.StartedAt) && slices.Equal(s.vm.Disks, r.at.vm.Disks)
-	if !same || a.changePending(s) {
+	if !same || a.changePending(s, r) {
 		a.interruptReader(ctx, s.id)
 	}
 }
 
 // changePending reports whether the VM's job is about to stop the guest or to change its disks.
-func (a *Agent) changePending(s *sight) bool {
+func (a *Agent) changePending(s *sight, r *reader) bool {
 	o, _ := a.nextOperation(s)
 	return o != nil || s.row.Migration != nil || s.executing() && !s.vm.On() || len(a.tasksFor(s, api.TaskRestart)) > 0 ||
-		fsm.ActiveShutdown(s.view, s.vm) != nil ||
+		fsm.ActiveShutdown(s.view, s.vm) != nil || r.precedesUpdate() && s.vm.Modified != r.at.vm.Modified ||
 		slices.ContainsFunc(s.vm.Disks, func(d api.Disk) bool {
 			volume := fsm.Volumes.Get(s.view, api.Key(s.vm.Tenant, d.Volume))
-			return volume != nil && madeReplica(s.view, volume) != nil && a.mustGrow(volume, madeReplica(s.view, volume))
+			captured := fsm.Volumes.Get(r.at.view, api.Key(s.vm.Tenant, d.Volume))
+			resized := volume != nil && volume.SizeBytes != captured.SizeBytes
+			return resized && madeReplica(s.view, volume) != nil && a.mustGrow(volume, madeReplica(s.view, volume))
 		})
 }
 

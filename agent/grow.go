@@ -48,6 +48,9 @@ func (a *Agent) growReplica(ctx context.Context, view *fsm.View, r *api.Replica)
 // growDisks makes the volumes of a VM as large as their rows ask for, and tells
 // the guest if it executes. What goes wrong is shown with the replica.
 func (a *Agent) growDisks(ctx context.Context, s *sight) error {
+	if a.openReader(s.id) != nil {
+		return nil // the reader's end brings a new look
+	}
 	var all []error
 	for _, d := range s.vm.Disks {
 		volume := fsm.Volumes.Get(s.view, api.Key(s.vm.Tenant, d.Volume))

@@ -25,8 +25,13 @@ func (a *Agent) updateGuest(ctx context.Context, s *sight) (v verdict, busy bool
 		s.guest.updates, s.guest.updateError = 0, ""
 		return verdict{err: a.letVolumesGo(s, current)}, current && len(a.strayVolumes(s)) > 0
 	}
+	if r := a.openReader(s.id); r != nil && (r.precedesUpdate() || r.interrupted.Load()) {
+		return verdict{}, false // the reader's end brings a new look
+	}
 	now := a.config.Clock()
-	if left := s.guest.updateAfter.Sub(now); left > 0 && s.guest.updateOf == s.vm.Modified {
+	_, captureWaits := a.readers.Load(s.id)
+	hurry := captureWaits && !current && a.openReader(s.id) == nil // or a new disk would wait for the whole backup
+	if left := s.guest.updateAfter.Sub(now); left > 0 && s.guest.updateOf == s.vm.Modified && !hurry {
 		return verdict{err: a.report(ctx, s.row, a.runningReport(s)), after: left}, true
 	}
 	if s.guest.updateOf != s.vm.Modified {

@@ -284,7 +284,9 @@ func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
 	for i := range b.Disks {
 		d := &b.Disks[i]
 		view, err := vm.Disk(ctx, slices.IndexFunc(vm.Content.Disks, func(captured api.BackupDisk) bool { return captured.Name == d.Name }))
-		if err != nil {
+		if api.CodeOf(err) == api.CodeConflict { // another program has yet to release it
+			return api.Errorf(api.CodeUnavailable, "%v", err)
+		} else if err != nil {
 			return err
 		}
 		source := &watchedView{DiskView: view}
