@@ -78,7 +78,8 @@ var layers = []layer{
 	{"PluginContract", "plugins", "api Helper", "", "contracts bring no library with them"},
 	{"Library", "plugins/acme plugins/anomaly plugins/backup* plugins/bitmaps plugins/history plugins/hostnet plugins/image* plugins/nbd " +
 		"internal/service/vm/lib/starttime plugins/outbound internal/lib/thin internal/service/san/lib/volumegroup " +
-		"plugins/notify internal/service/backup/lib/clusterbackup internal/lib/diskio internal/service/vmimport/lib/vmsource/...",
+		"plugins/notify internal/service/backup/lib/clusterbackup internal/lib/diskio " +
+		"internal/lib/ranges internal/service/vmimport/lib/vmsource/...",
 		basics + "plugins Library", anyLibrary,
 		"formats and protocols work without a cluster"},
 	{"Adapter", "internal/service/forward/lib/floating internal/service/san/lib/*", adapterImports, anyLibrary, adapterReason},

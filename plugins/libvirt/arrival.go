@@ -34,9 +34,13 @@ type message struct {
 	Arrived  *migrationCookie   `json:"arrived,omitzero"`
 	Error    *api.Error         `json:"error,omitzero"`
 
-	// Only with a baseline.
-	Exports map[string]string `json:"exports,omitzero"` // with Prepared: see exportsOf
-	Updated bool              `json:"updated,omitzero"` // the changes are copied; the target answers with the same
+	QEMUErrors string `json:"qemu_errors,omitzero"` // with Error: from the log of the target's QEMU
+
+	// Only if the source's agent copies the disks. The keys are their paths at the source.
+	DeviceData map[string][]plugins.Range `json:"device_data,omitzero"` // with Prepared: the rest of these disks reads as zeros
+	Records    diskRecords                `json:"records,omitzero"`     // with the source's Updated
+	Exports    map[string]string          `json:"exports,omitzero"`     // with Prepared: see exportsOf
+	Updated    bool                       `json:"updated,omitzero"`     // the disks are copied; the target answers with the same
 }
 
 // migrationOffer is the guest as it is at the source.
@@ -45,12 +49,14 @@ type migrationOffer struct {
 	Lasting string   `json:"lasting"` // its definition for the next start
 	Dir     string   `json:"dir"`     // of its own files
 	Disks   []string `json:"disks,omitzero"`
+	Relay   bool     `json:"relay,omitzero"` // the source's agent offers to copy the disks and their change records
 }
 
 // migrationAccepted is the same as it will be at the destination.
 type migrationAccepted struct {
 	Live    string `json:"live"`
 	Lasting string `json:"lasting"`
+	Relay   bool   `json:"relay,omitzero"` // release 1.1.0 never accepts that offer
 }
 
 type migrationPrepare struct {
@@ -68,10 +74,12 @@ type migrationCookie struct {
 type migrationFinish struct {
 	Cookie    []byte `json:"cookie"`
 	Cancelled bool   `json:"cancelled,omitzero"`
+
+	Forwarded map[string][]plugins.Range `json:"forwarded,omitzero"` // by the mirror of each disk
 }
 
 const (
-	messageMax = 8 << 20 // bytes of all lines of one control stream in one direction
+	messageMax = 32 << 20 // bytes of all lines of one control stream in one direction
 	finishWait = callTimeout
 
 	// prepareTimeout replaces callTimeout while a guest arrives. Starting its QEMU includes compiling its AppArmor
@@ -83,6 +91,8 @@ const (
 type talk struct {
 	conn net.Conn
 	in   *bufio.Reader
+
+	qemuErrors string // that the target sends with its error
 }
 
 func newTalk(conn net.Conn) *talk {
@@ -140,12 +150,13 @@ func (h *Hypervisor) Receive(ctx context.Context, in plugins.Arrival, control ne
 		return err
 	}
 	defer leave()
+	h.arrivedRecords.Delete(in.ID)
 	stop := context.AfterFunc(ctx, func() { _ = control.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	t := newTalk(control)
 	defer func() {
 		if err != nil {
-			_ = t.say(message{Error: api.AsError(err)}) // the source may be gone
+			_ = t.say(message{Error: api.AsError(err), QEMUErrors: t.qemuErrors}) // the source may be gone
 			h.forgetArrival(in.ID)
 		}
 	}()
@@ -251,7 +262,7 @@ func (h *Hypervisor) accept(ctx context.Context, c *conn, in plugins.Arrival, o 
 			return nil, err
 		}
 	}
-	return &migrationAccepted{Live: live, Lasting: lasting}, nil
+	return &migrationAccepted{Live: live, Lasting: lasting, Relay: o.Relay}, nil
 }
 
 // prepareFlags are those that a source may ask for.
@@ -292,19 +303,28 @@ func (h *Hypervisor) takeIn(ctx context.Context, own *conn, in plugins.Arrival, 
 	err := h.openTuned(p.XML, slices.Collect(maps.Values(in.Files)), func(tuned string) error {
 		all := append(slices.Clone(params), text(libvirt.MigrateParamDestXML, tuned))
 		return own.call(ctx, func(l *libvirt.Libvirt) (err error) {
-			cookie, _, err = l.DomainMigratePrepare3Params(all, p.Cookie, uint32(flags))
+			cookie, _, err = l.DomainMigratePrepare3Params(all, withoutBitmaps(p.Cookie), uint32(flags))
 			return err
 		})
 	})
 	if err != nil {
 		return err
 	}
+	disks := &arrivingDisks{h: h, conn: own, in: in, relayed: o.Relay || in.Updated != nil}
+	return h.awaitGuest(ctx, own, in, t, disks, flags, cookie)
+}
+
+// awaitGuest follows a migration that is prepared to its end.
+func (h *Hypervisor) awaitGuest(ctx context.Context, own *conn, in plugins.Arrival, t *talk, disks *arrivingDisks,
+	flags libvirt.DomainMigrateFlags, cookie []byte) (err error) {
 	if in.Guarded { // from now on there is a process
 		err = h.enclose(in.ID, in.Gen)
 	}
+	name, _ := h.nameOf(ctx, own, in.ID) // without it, an error only has less detail
+	log := h.endOfQEMULog(name)
 	var end message
 	if err == nil {
-		end, err = h.awaitFinish(ctx, own, in, t, cookie)
+		end, err = disks.awaitFinish(ctx, t, cookie)
 	}
 	if err == nil && end.Finish == nil {
 		err = unexpected()
@@ -312,6 +332,7 @@ func (h *Hypervisor) takeIn(ctx context.Context, own *conn, in plugins.Arrival, 
 	if err != nil {
 		return errors.Join(cutShort(ctx, err), h.finishArrival(own, in, flags, nil, true, nil))
 	}
+	t.qemuErrors = log.errorsSince() // before Finish ends a QEMU that has not failed
 	var last []byte
 	if err := h.finishArrival(own, in, flags, end.Finish.Cookie, end.Finish.Cancelled, &last); err != nil {
 		return err
@@ -319,7 +340,7 @@ func (h *Hypervisor) takeIn(ctx context.Context, own *conn, in plugins.Arrival, 
 	if end.Finish.Cancelled {
 		return api.Errorf(api.CodeUnavailable, "the source aborted the migration").On(api.KindVM, in.Name)
 	}
-	if err := closeExports(ctx, own, in); err != nil {
+	if err := disks.finish(ctx, end.Finish.Forwarded); err != nil {
 		return err
 	}
 	// From here on the guest may be handed on, whether this is heard or not.
@@ -465,10 +486,15 @@ func (h *Hypervisor) Join(ctx context.Context, id, channel string, conn net.Conn
 }
 
 // Continue implements plugins.Migrator.
-func (h *Hypervisor) Continue(ctx context.Context, id string, gen uint64) error {
+func (h *Hypervisor) Continue(ctx context.Context, id string, gen uint64) (err error) {
 	if err := plugins.CheckID(id); err != nil {
 		return err
 	}
+	defer func() {
+		if err == nil {
+			h.adoptRecordsSoon(id)
+		}
+	}()
 	return h.exclusive(ctx, id, func(ctx context.Context) error {
 		c, err := h.connect(ctx)
 		if err != nil {

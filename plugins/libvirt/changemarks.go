@@ -102,6 +102,7 @@ func (h *Hypervisor) withDisks(ctx context.Context, id string, f *found, disks [
 		}()
 		g.m.conn.patience = captureCallTimeout
 	}
+	g.adoptRecords(ctx)
 	if err := g.removeFilters(ctx, disks); err != nil {
 		return fmt.Errorf("release the disks after a backup: %w", err)
 	}

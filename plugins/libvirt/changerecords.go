@@ -85,6 +85,9 @@ func (h *Hypervisor) AddRecords(ctx context.Context, disk plugins.DiskSpec, reco
 	return nil
 }
 
+// patternLayout has subclusters of bitmaps.Granularity. Its tables take 8 MiB for each TiB of zeros, and those of the default 128 MiB.
+const patternLayout = "cluster_size=2M,extended_l2=on"
+
 // addRecord builds the bitmap in an empty image of the same size, because only writes can set its bits.
 func (h *Hypervisor) addRecord(ctx context.Context, file bitmaps.File, record plugins.ChangeRecord) error {
 	sizeBytes, err := file.DiskBytes()
@@ -97,7 +100,8 @@ func (h *Hypervisor) addRecord(ctx context.Context, file bitmaps.File, record pl
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	pattern := plugins.Source{Path: filepath.Join(dir, "pattern"), Format: api.FormatQCOW2}
-	if _, err := (images{}).run(ctx, "create", "-q", "-f", pattern.Format, pattern.Path, strconv.FormatInt(sizeBytes, 10)); err != nil {
+	size := strconv.FormatInt(sizeBytes, 10)
+	if _, err := (images{}).run(ctx, "create", "-q", "-f", pattern.Format, "-o", patternLayout, pattern.Path, size); err != nil {
 		return err
 	}
 	if err := fileBitmaps(pattern.Path).Add(ctx, record.Mark); err != nil {

@@ -43,9 +43,12 @@ func (s jobStats) stuckSince(earlier jobStats) bool {
 }
 
 func (s jobStats) progress() plugins.Progress {
+	if s[libvirt.DomainJobMemoryTotal] == 0 {
+		return plugins.Progress{TotalBytes: s[libvirt.DomainJobDiskTotal], LeftBytes: s[libvirt.DomainJobDiskRemaining], Disks: true}
+	}
 	return plugins.Progress{
-		TotalBytes:      s[libvirt.DomainJobDataTotal],
-		LeftBytes:       s[libvirt.DomainJobDataRemaining],
+		TotalBytes:      s[libvirt.DomainJobMemoryTotal],
+		LeftBytes:       s[libvirt.DomainJobMemoryRemaining],
 		ThrottlePercent: int(s[libvirt.DomainJobAutoConvergeThrottle]),
 	}
 }

@@ -327,6 +327,7 @@ func (h *Hypervisor) Remove(ctx context.Context, id string) error {
 		if f != nil && f.executing() {
 			return api.Errorf(api.CodeConflict, "the VM is running").On(api.KindVM, f.xml.Name).Do("stop it first")
 		}
+		h.arrivedRecords.Delete(id)
 		if f != nil {
 			err := c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error {
 				if h.isXen() {

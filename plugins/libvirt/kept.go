@@ -70,8 +70,10 @@ func (h *Hypervisor) setAside(id string) error {
 	return nil
 }
 
-// tpmDir is tpmDir as the daemon sees it, which may have a root of its own.
-func (h *Hypervisor) tpmDir() (string, error) {
+func (h *Hypervisor) tpmDir() (string, error) { return h.daemonPath(tpmDir) }
+
+// daemonPath reaches a path as the daemon sees it, which may have a root of its own.
+func (h *Hypervisor) daemonPath(path string) (string, error) {
 	daemon, err := daemonOf(h.config.Socket)
 	if err != nil {
 		return "", err
@@ -80,7 +82,7 @@ func (h *Hypervisor) tpmDir() (string, error) {
 	if _, err := os.Stat(root); err != nil {
 		root = "/" // not ours to look at: a daemon beside us, as on any host
 	}
-	return filepath.Join(root, tpmDir), nil
+	return filepath.Join(root, path), nil
 }
 
 // readIn adds the files of a directory that are wanted. One that is missing has none.

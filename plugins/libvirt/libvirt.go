@@ -69,6 +69,9 @@ type Hypervisor struct {
 
 	offlineFills sync.Map // *offlineFill, by the path of the disk
 
+	arrivedRecords sync.Map       // diskRecords that are not marks yet, by the ID of the guest
+	adopting       sync.WaitGroup // see adoptRecordsSoon
+
 	agentLocks locks // per domain: held during a call to its guest agent
 
 	lastTPMDir atomic.Pointer[string] // see knownTPMDir
@@ -154,6 +157,7 @@ func (h *Hypervisor) Close() error {
 	for _, l := range open {
 		<-l.done // within farewellTimeout
 	}
+	h.adopting.Wait()
 	return nil
 }
 

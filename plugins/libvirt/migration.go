@@ -147,6 +147,9 @@ type departure struct {
 	params  []libvirt.TypedParam
 	began   time.Time // of the guest's pause, as far as is known
 
+	relayed      bool // this process copies the disks, and not libvirt
+	takesRecords bool // the target accepts change records
+
 	limit     atomic.Int64 // of the downtime, as it was last set; 0: it was not
 	lateLooks atomic.Int64 // readings of the statistics after the first pass
 
@@ -154,11 +157,11 @@ type departure struct {
 	stall       error // why the migration is being aborted
 }
 
-// Send implements plugins.Migrator. Complete bitmaps of qcow2 files reach the target: libvirt migrates those of the disks that
-// are copied, and QEMU stores those of shared disks before the target opens them.
+// Send implements plugins.Migrator. Complete bitmaps reach the target: those of copied disks as change records,
+// and QEMU stores those of shared disks before the target opens them.
 func (h *Hypervisor) Send(ctx context.Context, out plugins.Departure) error {
 	err := h.send(ctx, out)
-	if err == nil || out.Baseline == nil || errors.Is(err, plugins.ErrUndecided) {
+	if err == nil || len(out.Copy) == 0 || h.isXen() || errors.Is(err, plugins.ErrUndecided) {
 		return err
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
@@ -177,11 +180,7 @@ func (h *Hypervisor) send(ctx context.Context, out plugins.Departure) error {
 	if f.mark.Gen != out.Gen {
 		return api.Errorf(api.CodeConflict, "the VM is running with generation %d, not %d", f.mark.Gen, out.Gen).On(api.KindVM, f.xml.Name)
 	}
-	if !h.isXen() {
-		err = h.exclusive(ctx, out.ID, func(ctx context.Context) error { return h.endTracking(ctx, f, noDisk) })
-	} else if len(out.Copy) > 0 {
-		err = h.require(api.CapLiveDiskCopy)
-	}
+	relay, err := h.prepareDeparture(ctx, f, len(out.Copy) > 0)
 	if err != nil {
 		return err
 	}
@@ -196,7 +195,8 @@ func (h *Hypervisor) send(ctx context.Context, out plugins.Departure) error {
 	stop := context.AfterFunc(ctx, func() { _ = out.Control.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	s := &departure{h: h, out: out, shared: shared, domain: f.handle, talk: newTalk(out.Control)}
-	answer, err := s.talk.ask(message{Offer: &migrationOffer{Live: live, Lasting: lasting, Dir: h.guestDir(out.ID), Disks: targetsOf(d, out.Copy)}})
+	offer := &migrationOffer{Live: live, Lasting: lasting, Dir: h.guestDir(out.ID), Disks: targetsOf(d, out.Copy), Relay: relay}
+	answer, err := s.talk.ask(message{Offer: offer})
 	if err != nil {
 		return s.cutShort(ctx, err)
 	}
@@ -215,7 +215,9 @@ func (h *Hypervisor) send(ctx context.Context, out plugins.Departure) error {
 	if err != nil {
 		return err
 	}
-	if s.sockets, err = h.listen(ctx, out, shared); err != nil {
+	s.takesRecords = answer.Accepted.Relay
+	s.relayed = answer.Accepted.Relay || out.Baseline != nil
+	if s.sockets, err = h.listen(ctx, out, shared, s.relayed); err != nil {
 		return err
 	}
 	defer s.sockets.close()
@@ -235,6 +237,27 @@ func (h *Hypervisor) send(ctx context.Context, out plugins.Departure) error {
 		return err // the end of the connection leaves the guest paused
 	}
 	return s.confirm(cookie, err)
+}
+
+// prepareDeparture ends any capture, and reports whether this process can copy the disks. If it cannot read them safely, libvirt does.
+func (h *Hypervisor) prepareDeparture(ctx context.Context, f *found, copies bool) (relay bool, _ error) {
+	if h.isXen() && copies {
+		return false, h.require(api.CapLiveDiskCopy)
+	}
+	if h.isXen() {
+		return false, nil
+	}
+	readable := false
+	err := h.exclusive(ctx, f.xml.UUID, func(ctx context.Context) error {
+		if err := h.endTracking(ctx, f, noDisk); err != nil || !copies {
+			return err
+		}
+		return h.withDisks(ctx, f.xml.UUID, f, nil, func(ctx context.Context, g *guestDisks) error {
+			readable = checkExport(ctx, g) == nil && h.admitSockets(ctx, g.m.conn) == nil
+			return nil
+		})
+	})
+	return err == nil && readable, err
 }
 
 // prepareParams settles the flags and parameters of all five calls.
@@ -280,7 +303,7 @@ func (s *departure) cross(ctx context.Context, f *found) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer, err := s.talk.ask(message{Prepare: &migrationPrepare{Cookie: cookie, XML: dest, Flags: uint32(s.flags),
+	answer, err := s.talk.ask(message{Prepare: &migrationPrepare{Cookie: withoutBitmaps(cookie), XML: dest, Flags: uint32(s.flags),
 		Connections: s.out.Connections}})
 	if err != nil {
 		return nil, err
@@ -293,13 +316,22 @@ func (s *departure) cross(ctx context.Context, f *found) ([]byte, error) {
 			s.params[i].Value = *libvirt.NewTypedParamValueString(dest)
 		}
 	}
+	var finish migrationFinish
 	var performed error
-	if s.out.Baseline != nil {
-		cookie, performed = s.performOnBaseline(ctx, f, answer.Exports, answer.Prepared.Cookie)
+	if s.relayed {
+		finish, performed = s.performRelayed(ctx, f, answer)
 	} else {
-		cookie, performed = s.perform(ctx, answer.Prepared.Cookie)
+		finish.Cookie, performed = s.perform(ctx, answer.Prepared.Cookie)
 	}
-	answer, err = s.talk.ask(message{Finish: &migrationFinish{Cookie: cookie, Cancelled: performed != nil}})
+	finish.Cancelled = performed != nil
+	silent := time.AfterFunc(2*finishWait, func() { _ = s.out.Control.SetDeadline(time.Now()) })
+	answer, err = s.talk.ask(message{Finish: &finish})
+	silent.Stop()
+	if performed != nil && !s.began.IsZero() && answer.QEMUErrors != "" { // errors before the memory name their side already
+		failed := api.Errorf(api.CodeUnavailable, "QEMU on the target node could not receive the VM: %s", answer.QEMUErrors)
+		failed.Details = []*api.Error{api.Errorf(api.CodeUnavailable, "the source node reports: %v", performed)}
+		performed = failed
+	}
 	if err = errors.Join(performed, err); err == nil && answer.Arrived == nil {
 		err = unexpected()
 	}
@@ -375,7 +407,7 @@ func (h *Hypervisor) socketDir(ctx context.Context, c *conn, id string) (*socket
 }
 
 // listen makes the sockets here and carries what connects to the other end.
-func (h *Hypervisor) listen(ctx context.Context, out plugins.Departure, c *conn) (*sockets, error) {
+func (h *Hypervisor) listen(ctx context.Context, out plugins.Departure, c *conn, relayed bool) (*sockets, error) {
 	s, err := h.socketDir(ctx, c, out.ID)
 	if err != nil {
 		return nil, err
@@ -383,7 +415,7 @@ func (h *Hypervisor) listen(ctx context.Context, out plugins.Departure, c *conn)
 	carry, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s.end = cancel
 	paths := map[string]string{channelMemory: s.memory}
-	if out.Baseline == nil {
+	if !relayed {
 		paths[channelDisks] = s.disks
 	}
 	for channel, path := range paths {

@@ -3,9 +3,11 @@
 package libvirt_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -131,5 +133,33 @@ func TestAGuestSurvivesBrokenStreams(t *testing.T) {
 	}
 	if err := r.try(func(context.Context, int) error { return nil }); !errors.Is(err, errArrived) {
 		t.Fatalf("the guest can no longer migrate: %v", err)
+	}
+}
+
+// renamingStream changes the name of a memory block, which only the target's QEMU notices.
+type renamingStream struct{ net.Conn }
+
+func (s renamingStream) Write(p []byte) (int, error) {
+	return s.Conn.Write(bytes.ReplaceAll(p, []byte("pc.bios"), []byte("no.such")))
+}
+
+func TestAMigrationFailsWithTheErrorOfTheTarget(t *testing.T) {
+	r := newStreamRig(t)
+	r.out.Dial = func(ctx context.Context, channel string) (net.Conn, error) {
+		near, far := wire(r)
+		go func() { _ = r.to.Join(context.WithoutCancel(ctx), r.spec.ID, channel, far) }()
+		return renamingStream{near}, nil
+	}
+	kernel := r.spec.Boot.Kernel
+	var messages []string
+	for range 2 {
+		arrival := announced(r, r.from, r.spec, kernel, plugins.Source{Path: kernel})
+		sent, _ := move(r, r.from, r.to, r.out, arrival, func() error { return errArrived })
+		succeed(r, r.from.Continue(r.Context(), r.spec.ID, r.spec.Gen))
+		messages = append(messages, api.AsError(sent).Message)
+		t.Log(sent)
+	}
+	if !strings.Contains(messages[0], "no.such") || messages[0] != messages[1] {
+		t.Errorf("got %q, want the target's reason twice", messages)
 	}
 }

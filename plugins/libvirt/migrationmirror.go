@@ -12,52 +12,70 @@ import (
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
-	"github.com/google/uuid"
 	"golang.org/x/time/rate"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/nbd"
 )
 
-// QEMU's mirror cannot start from a bitmap. A migration with a baseline therefore has libvirt export the target's disks as usual,
-// but fills them itself:
+// QEMU's mirror cannot start from a bitmap, and writes zeros over all of a blank target. A migration therefore has libvirt export
+// the target's disks as usual, but fills them itself:
 //
-//	guest --> mirror --> disk ---(changes since the baseline)---v
-//	             \-------------------(new writes)----------> relay --> target's QEMU
+//	guest --> mirror --> disk ---(passes over the data)---v
+//	             \-------------(new writes)-----------> relay --> target's QEMU
 //
-// The mirror starts first and is synchronous, so the target lacks nothing when the guest stops. If the relay or this process
-// fails, the mirror ends and the guest's write succeeds. A backup job could copy the changes too, but would fail that write.
+// The mirror starts before the last pass and is synchronous, so the target lacks nothing when the guest stops. If the relay or this
+// process fails, the mirror ends and the guest's write succeeds. A backup job could copy the data too, but would fail that write.
 const (
 	mirrorPrefix = "dv-mir-" // of the job, and of its target node
 
-	changeChunkBytes = 1 << 20
-	mirrorWait       = time.Minute      // for a job to start or end
-	firstFlushMax    = 10 * time.Minute // after the changes were copied
-	lastFlushMax     = 20 * time.Second // while the guest is paused
-	jobReady         = "ready"
+	mirrorWait   = time.Minute      // for a job to start or end
+	lastFlushMax = 20 * time.Second // while the guest is paused
+	jobReady     = "ready"
 )
 
 // mirrors keeps the target's disks equal to those of a migrating guest.
 type mirrors struct {
 	*departure
-	guest    *guestDisks
-	relays   map[string]*nbd.Relay // by the name of the job
-	serving  sync.WaitGroup
-	end      context.CancelCauseFunc
-	progress plugins.Progress
+	guest     *guestDisks
+	disks     []*sentDisk
+	bandwidth *rate.Limiter
+	mirroring bool
+	serving   sync.WaitGroup
+	end       context.CancelCauseFunc
 }
 
-// performOnBaseline is perform for a migration with a baseline. exports has the names of the target's disks, by their paths here.
-func (s *departure) performOnBaseline(ctx context.Context, f *found, exports map[string]string, cookie []byte) (out []byte, err error) {
+// copiedDisks describes the disks of Departure.Copy. Those are local, so their paths and kinds identify them.
+func (s *departure) copiedDisks(f *found) (disks []plugins.DiskSpec) {
+	if s.out.Baseline != nil {
+		return s.out.Baseline.Disks
+	}
+	for _, x := range f.xml.Devices.Disks {
+		if !slices.Contains(s.out.Copy, x.Source.path()) {
+			continue
+		}
+		source := plugins.Source{Path: x.Source.path()}
+		if x.Source.Dev != "" {
+			source.Kind = plugins.SourceBlock
+			source.Format = api.FormatRaw
+		}
+		disks = append(disks, plugins.DiskSpec{Name: x.Target.Dev, Source: source})
+	}
+	return disks
+}
+
+// performRelayed is perform for a migration whose disks this process copies.
+func (s *departure) performRelayed(ctx context.Context, f *found, prepared message) (finish migrationFinish, err error) {
 	s.flags &^= libvirt.MigrateNonSharedDisk
 	s.params = slices.DeleteFunc(s.params, func(p libvirt.TypedParam) bool {
 		return p.Field == libvirt.MigrateParamDisksURI || p.Field == libvirt.MigrateParamMigrateDisks
 	})
 	err = s.h.withDisks(context.WithoutCancel(ctx), s.out.ID, f, nil, func(_ context.Context, g *guestDisks) (err error) {
 		ctx, end := context.WithCancelCause(ctx)
-		m := &mirrors{departure: s, guest: g, relays: map[string]*nbd.Relay{}, end: end}
-		out, err = m.run(ctx, exports, cookie)
+		m := &mirrors{departure: s, guest: g, end: end, bandwidth: rate.NewLimiter(rate.Limit(s.out.BandwidthMax), chunkBytes)}
+		finish, err = m.run(ctx, prepared)
 		if err != nil && ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
@@ -65,91 +83,112 @@ func (s *departure) performOnBaseline(ctx context.Context, f *found, exports map
 		m.serving.Wait()
 		return err
 	})
-	return out, err
+	return finish, err
 }
 
-func (m *mirrors) run(ctx context.Context, exports map[string]string, cookie []byte) ([]byte, error) {
-	for _, disk := range m.out.Baseline.Disks {
-		if err := m.update(ctx, disk, exports[disk.Source.Path]); err != nil {
-			return nil, fmt.Errorf("update disk %s on the target: %w", disk.Name, err)
-		}
+func (m *mirrors) run(ctx context.Context, prepared message) (finish migrationFinish, err error) {
+	if err := m.update(ctx, prepared); err != nil {
+		return finish, err
 	}
-	answer, err := m.talk.ask(message{Updated: true})
+	if err := m.announce(ctx); err != nil {
+		return finish, err
+	}
+	finish.Cookie, err = m.perform(ctx, prepared.Prepared.Cookie)
 	if err != nil {
-		return nil, err
+		return finish, err
 	}
-	if !answer.Updated {
-		return nil, unexpected()
+	if err := m.eachDisk(ctx, m.check); err != nil {
+		return finish, err
 	}
-	cookie, err = m.perform(ctx, cookie)
-	if err != nil {
-		return cookie, err
+	finish.Forwarded = map[string][]plugins.Range{}
+	for _, d := range m.disks {
+		finish.Forwarded[d.Source.Path] = d.relay.Forwarded()
 	}
-	return cookie, m.check(ctx)
+	return finish, nil
 }
 
-// update starts the mirror of a disk, and then sends what has changed before.
-func (m *mirrors) update(ctx context.Context, disk plugins.DiskSpec, export string) error {
-	d := m.guest.drives[disk.Source.Path]
-	if d == nil || export == "" {
-		return api.Errorf(api.CodeConflict, "cannot find it in the VM's QEMU process").Do("restart the VM")
-	}
-	relay, err := m.connect(ctx, d, export)
-	if err != nil {
-		return err
-	}
-	if err := m.start(ctx, d, relay); err != nil {
-		return err
-	}
-	since := markID(m.out.Baseline.Series, m.out.Baseline.Mark)
-	marks, err := m.guest.marksOf(disk).List(ctx)
-	if err != nil {
-		return err
-	}
-	bitmap := ""
-	if marks[since] && m.h.diffsOf(disk) == nil {
-		bitmap = since
-	}
-	err = m.guest.readDrive(ctx, d, bitmap, m.sockets.disks, func(source *nbd.Client, changed []plugins.Range) (err error) {
-		switch {
-		case !marks[since]:
-			m.h.config.Logger.Warn("the changes of a disk are unknown, so all of it is sent", "id", m.out.ID, "disk", disk.Name)
-			changed = []plugins.Range{{Length: d.sizeBytes}}
-		case bitmap == "":
-			changed, err = m.changesInStorage(ctx, disk, source, since)
+func (m *mirrors) eachDisk(ctx context.Context, do func(context.Context, *sentDisk) error) error {
+	for _, d := range m.disks {
+		if err := do(ctx, d); err != nil {
+			return fmt.Errorf("disk %s: %w", d.Name, err)
 		}
+	}
+	return nil
+}
+
+// update returns once the target's disks are equal to the guest's, and are kept so.
+func (m *mirrors) update(ctx context.Context, prepared message) error {
+	phase := progress.Begin(ctx, "finding the blocks to copy", 0)
+	defer phase.End()
+	for _, disk := range m.copiedDisks(m.guest.f) {
+		d := &sentDisk{DiskSpec: disk, drive: m.guest.drives[disk.Source.Path]}
+		if d.drive == nil || prepared.Exports[disk.Source.Path] == "" {
+			return api.Errorf(api.CodeConflict, "cannot find disk %s in the VM's QEMU process", disk.Name).Do("restart the VM")
+		}
+		if err := m.connect(ctx, d, prepared); err != nil {
+			return d.targetError(err)
+		}
+		m.disks = append(m.disks, d)
+	}
+	if err := m.precopy(ctx); err != nil {
+		return err
+	}
+	m.mirroring = true
+	if err := m.eachDisk(ctx, m.start); err != nil {
+		return err
+	}
+	if err := m.eachDisk(ctx, m.planLast); err != nil {
+		return err
+	}
+	_, err := m.passAgain(ctx)
+	return err
+}
+
+// announce tells the target that its disks are complete, and gives it their change records.
+func (m *mirrors) announce(ctx context.Context) (err error) {
+	updated := message{Updated: true}
+	if m.takesRecords {
+		updated.Records, err = m.readRecords(ctx)
 		if err != nil {
 			return err
 		}
-		return m.copyChanges(ctx, relay, source, changed)
-	})
+	}
+	answer, err := m.talk.ask(updated)
+	if err == nil && !answer.Updated {
+		return unexpected()
+	}
+	return err
+}
+
+func (m *mirrors) connect(ctx context.Context, d *sentDisk, prepared message) error {
+	conn, err := m.out.Dial(ctx, channelDisks)
 	if err != nil {
 		return err
 	}
-	return relay.Flush(firstFlushMax)
-}
-
-func (m *mirrors) connect(ctx context.Context, d *drive, export string) (*nbd.Relay, error) {
-	conn, err := m.out.Dial(ctx, channelDisks)
-	if err != nil {
-		return nil, err
-	}
 	handshake, cancel := context.WithTimeout(ctx, mirrorWait)
 	defer cancel()
-	target, err := nbd.Connect(handshake, conn, export)
+	target, err := nbd.Connect(handshake, conn, prepared.Exports[d.Source.Path], nbd.Allocation)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	relay := nbd.NewRelay(ctx, target)
-	if target.Size() != d.sizeBytes {
-		return nil, api.Errorf(api.CodeUnavailable, "it has %d bytes, and its copy has %d", d.sizeBytes, target.Size())
+	d.relay = nbd.NewRelay(ctx, target)
+	if target.Size() != d.drive.sizeBytes {
+		return api.Errorf(api.CodeUnavailable, "it has %d bytes, and its copy has %d", d.drive.sizeBytes, target.Size())
 	}
-	return relay, nil
+	data, known := prepared.DeviceData[d.Source.Path]
+	if !known {
+		data, err = target.Allocated(ctx, plugins.Range{Length: target.Size()})
+		if err != nil {
+			return err
+		}
+	}
+	d.relay.AssumeZerosOutside(data)
+	return nil
 }
 
 // start returns once every new write of the guest passes the relay. All disks use the same socket in turn, because the
 // AppArmor rule allows no other name.
-func (m *mirrors) start(ctx context.Context, d *drive, relay *nbd.Relay) error {
+func (m *mirrors) start(ctx context.Context, d *sentDisk) error {
 	_ = os.Remove(m.sockets.disks) // QEMU's server may have left it
 	listener, err := listenForQEMU(ctx, m.shared, m.sockets.disks)
 	if err != nil {
@@ -158,18 +197,17 @@ func (m *mirrors) start(ctx context.Context, d *drive, relay *nbd.Relay) error {
 	defer func() { _ = listener.Close() }()
 	m.serving.Go(func() {
 		if conn, err := listener.Accept(); err == nil {
-			m.end(relay.Serve(conn))
+			m.end(d.targetError(d.relay.Serve(conn)))
 		}
 	})
-	name := mirrorPrefix + d.node
-	m.relays[name] = relay
+	name := mirrorPrefix + d.drive.node
 	qemu := m.guest.m
 	steady := context.WithoutCancel(ctx) // a request that QEMU runs late could undo the cleanup
 	node := object{"driver": "nbd", "node-name": name, "discard": "unmap", "server": object{"type": "unix", "path": m.sockets.disks}}
 	if err := qemu.ask(steady, "blockdev-add", node, nil); err != nil {
 		return err
 	}
-	mirror := object{"job-id": name, "device": d.node, "target": name, "sync": "none", "copy-mode": "write-blocking"}
+	mirror := object{"job-id": name, "device": d.drive.node, "target": name, "sync": "none", "copy-mode": "write-blocking"}
 	if err := qemu.ask(steady, "blockdev-mirror", mirror, nil); err != nil {
 		return err
 	}
@@ -189,67 +227,16 @@ func listenForQEMU(ctx context.Context, c *conn, path string) (net.Listener, err
 	return listener, nil
 }
 
-// changesInStorage compares a temporary snapshot with the mark. If this process dies, the next round removes that snapshot.
-func (m *mirrors) changesInStorage(ctx context.Context, disk plugins.DiskSpec, source *nbd.Client, since string) ([]plugins.Range, error) {
-	if err := source.Flush(ctx); err != nil { // the storage must have the writes from before the mirror
-		return nil, err
+// check makes sure that the target has every write of the stopped guest: the mirror has lasted, and the relay has not failed.
+func (m *mirrors) check(ctx context.Context, d *sentDisk) error {
+	j, err := m.guest.m.find(ctx, mirrorPrefix+d.drive.node)
+	if err != nil {
+		return err
 	}
-	marks := m.guest.marksOf(disk)
-	now := markID(m.out.Baseline.Series, uuid.NewString())
-	if err := marks.Add(ctx, now); err != nil {
-		return nil, err
+	if j == nil || j.Error != "" || j.Status != jobReady && j.Status != "standby" { // QEMU pauses jobs while it drains a disk
+		return api.Errorf(api.CodeUnavailable, "the mirror of a disk has ended during the migration")
 	}
-	view := &diskView{Client: source}
-	view.compare(ctx, &capturedDisk{DiskSpec: disk, diffs: m.h.diffsOf(disk)}, since, now)
-	if err := marks.Remove(context.WithoutCancel(ctx), now); err != nil {
-		return nil, err
-	}
-	return view.Changed(ctx, plugins.Range{Length: source.Size()})
-}
-
-func (m *mirrors) copyChanges(ctx context.Context, relay *nbd.Relay, source *nbd.Client, changed []plugins.Range) error {
-	bandwidth := rate.NewLimiter(rate.Inf, changeChunkBytes)
-	if m.out.BandwidthMax > 0 {
-		bandwidth.SetLimit(rate.Limit(m.out.BandwidthMax))
-	}
-	m.progress.ChangedBlocks = true
-	for _, r := range changed {
-		m.progress.TotalBytes += r.Length
-		m.progress.LeftBytes += r.Length
-	}
-	seldom := rate.Sometimes{Interval: statsEvery}
-	buffer := make([]byte, changeChunkBytes)
-	for _, r := range changed {
-		for done := int64(0); done < r.Length; done += changeChunkBytes {
-			chunk := buffer[:min(changeChunkBytes, r.Length-done)]
-			if err := bandwidth.WaitN(ctx, len(chunk)); err != nil {
-				return err
-			}
-			if err := relay.Copy(source, chunk, r.Offset+done); err != nil {
-				return err
-			}
-			m.progress.LeftBytes -= int64(len(chunk))
-			seldom.Do(func() { m.out.Tell(m.progress) })
-		}
-	}
-	return nil
-}
-
-// check makes sure that the target has every write of the stopped guest: each mirror has lasted, and no relay has failed.
-func (m *mirrors) check(ctx context.Context) error {
-	for name, relay := range m.relays {
-		j, err := m.guest.m.find(ctx, name)
-		if err != nil {
-			return err
-		}
-		if j == nil || j.Error != "" || j.Status != jobReady && j.Status != "standby" { // QEMU pauses jobs while it drains a disk
-			return api.Errorf(api.CodeUnavailable, "the mirror of a disk has ended during the migration")
-		}
-		if err := relay.Flush(lastFlushMax); err != nil {
-			return err
-		}
-	}
-	return nil
+	return d.targetError(d.relay.Flush(lastFlushMax))
 }
 
 // awaitJob waits until a job is as wanted. done gets nil if there is no such job.
@@ -272,14 +259,20 @@ func (m *monitor) awaitJob(ctx context.Context, id string, done func(*job) bool)
 func (m *monitor) removeMirrors(ctx context.Context, nodes map[string]blockNode) (err error) {
 	for name, node := range nodes {
 		for _, bitmap := range node.Bitmaps {
-			if bitmap.Name == frozenPrefix+name {
+			switch bitmap.Name {
+			case frozenPrefix + name:
 				err = errors.Join(err, m.endExport(ctx, name))
+			case unsentBitmap, arrivedBitmap:
+				err = errors.Join(err, m.ask(ctx, "block-dirty-bitmap-remove", object{"node": name, "name": bitmap.Name}, nil))
 			}
 		}
 	}
 	for name := range nodes {
 		if strings.HasPrefix(name, mirrorPrefix) {
 			err = errors.Join(err, m.removeMirror(ctx, name))
+		}
+		if name == patternNode {
+			err = errors.Join(err, m.removePattern(ctx))
 		}
 	}
 	return err
@@ -291,60 +284,4 @@ func (m *monitor) removeMirror(ctx context.Context, name string) error {
 		return err
 	}
 	return m.ask(ctx, "blockdev-del", object{"node-name": name}, nil)
-}
-
-// exportsOf names the exports that libvirt has created for an arriving guest, by the paths of its disks at the source.
-func exportsOf(f *found, in plugins.Arrival) map[string]string {
-	exports := map[string]string{}
-	for _, path := range in.Copy {
-		for _, disk := range f.xml.Devices.Disks {
-			if disk.Alias != nil && disk.Source.path() == in.Files[path].Path {
-				exports[path] = "drive-" + disk.Alias.Name
-			}
-		}
-	}
-	return exports
-}
-
-// awaitFinish tells the source that the guest may come, and returns its next message other than Updated.
-func (h *Hypervisor) awaitFinish(ctx context.Context, c *conn, in plugins.Arrival, t *talk, cookie []byte) (message, error) {
-	prepared := message{Prepared: &migrationCookie{Cookie: cookie}}
-	if in.Updated == nil {
-		return t.ask(prepared)
-	}
-	f, err := h.look(ctx, c, in.ID)
-	if err != nil {
-		return message{}, err
-	}
-	if f == nil {
-		return message{}, api.Errorf(api.CodeUnavailable, "the arriving VM has ended").On(api.KindVM, in.Name)
-	}
-	prepared.Exports = exportsOf(f, in)
-	next, err := t.ask(prepared)
-	if err != nil || !next.Updated {
-		return next, err
-	}
-	if err := in.Updated(); err != nil {
-		return message{}, err
-	}
-	return t.ask(message{Updated: true})
-}
-
-// closeExports ends the exports of a guest that has arrived with a baseline; libvirt does that only after its own mirror.
-// They would block every backup, so the guest is ended if that fails.
-func closeExports(ctx context.Context, c *conn, in plugins.Arrival) error {
-	if in.Updated == nil {
-		return nil
-	}
-	ctx = context.WithoutCancel(ctx)
-	qemu := &monitor{conn: c, handle: libvirt.Domain{UUID: libvirt.UUID(uuid.MustParse(in.ID))}}
-	var exports []object
-	err := qemu.ask(ctx, "query-block-exports", nil, &exports)
-	if err == nil && len(exports) > 0 {
-		err = qemu.ask(ctx, "nbd-server-stop", nil, nil)
-	}
-	if err != nil {
-		return errors.Join(err, c.call(ctx, func(l *libvirt.Libvirt) error { return l.DomainDestroy(qemu.handle) }))
-	}
-	return nil
 }

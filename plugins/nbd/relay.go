@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/ranges"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -19,6 +20,9 @@ const (
 	// relayStallMax is how long a write waits for the target. Guests give up on a disk after 30 seconds.
 	relayStallMax = 20 * time.Second
 	relayFlags    = uint16(exportHasFlags | exportSendTrim | exportSendZeroes)
+
+	fillStallMax       = 2 * time.Minute // no guest waits for Fill
+	forwardedRangesMax = 4096            // few, because they are sent while the guest is paused
 )
 
 // Relay updates a copy of a disk that is in use. It forwards the writes of a mirror, which has applied each to the disk first.
@@ -31,8 +35,10 @@ type Relay struct {
 	turn   sync.RWMutex  // shared by forwarded writes; Copy holds it alone
 	window plugins.Range // that Copy is reading
 
-	mu      sync.Mutex
-	touched []plugins.Range // the parts of window that were forwarded since
+	mu        sync.Mutex
+	touched   []plugins.Range // the parts of window that were forwarded since
+	forwarded []plugins.Range // in any order
+	data      dataMap         // of the target
 }
 
 // NewRelay takes ownership of target, and closes it when ctx ends or the relay fails. The caller has to end ctx.
@@ -41,6 +47,35 @@ func NewRelay(ctx context.Context, target *Client) *Relay {
 	r.life, r.fail = context.WithCancelCause(ctx)
 	context.AfterFunc(r.life, func() { _ = target.Close() })
 	return r
+}
+
+// AssumeZerosOutside tells the relay, before its first write, which ranges of the target may hold data. It sends no zeros
+// for the rest.
+func (r *Relay) AssumeZerosOutside(data []plugins.Range) {
+	r.data = newDataMap(r.target.Size())
+	for _, one := range data {
+		r.data.add(one)
+	}
+}
+
+// MayHoldData returns the parts of the ranges that are not known to be zeros on the target.
+func (r *Relay) MayHoldData(list ...plugins.Range) (parts []plugins.Range) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, one := range list {
+		parts = append(parts, r.data.within(one)...)
+	}
+	return parts
+}
+
+// Fill writes to the target before the mirror has started. nil stands for zeros. Calls for different ranges may be concurrent.
+func (r *Relay) Fill(to plugins.Range, data []byte) error { return r.write(fillStallMax, to, data) }
+
+// Forwarded returns ranges that include every write of the mirror.
+func (r *Relay) Forwarded() []plugins.Range {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return ranges.Cover(r.forwarded, forwardedRangesMax)
 }
 
 // sizeOnly describes an export that cannot be read.
@@ -74,28 +109,35 @@ func (r *Relay) forward(in request, data []byte) [][]byte {
 		r.fail(violation("the mirror sent command %d", in.Command))
 	}
 	result := uint32(0)
-	if r.write(written, data) != nil {
+	if r.write(relayStallMax, written, data) != nil {
 		result = errIO
 	}
 	return [][]byte{encode(magicSimple, result, in.Cookie)}
 }
 
 func (r *Relay) touch(written plugins.Range) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.forwarded = append(r.forwarded, written)
+	if len(r.forwarded) > 2*forwardedRangesMax {
+		r.forwarded = ranges.Cover(r.forwarded, forwardedRangesMax)
+	}
 	start := max(written.Offset, r.window.Offset)
 	end := min(written.Offset+written.Length, r.window.Offset+r.window.Length)
 	if start < end {
-		r.mu.Lock()
-		defer r.mu.Unlock()
 		r.touched = append(r.touched, plugins.Range{Offset: start, Length: end - start})
 	}
 }
 
 // write sends no data for zeros, which nil also stands for.
-func (r *Relay) write(to plugins.Range, data []byte) error {
-	return r.request(relayStallMax, func() error {
+func (r *Relay) write(limit time.Duration, to plugins.Range, data []byte) error {
+	return r.request(limit, func() error {
 		if bytes.Count(data, []byte{0}) == len(data) {
-			return r.target.WriteZeros(r.life, to)
+			return r.target.WriteZeros(r.life, r.MayHoldData(to)...)
 		}
+		r.mu.Lock()
+		r.data.add(to)
+		r.mu.Unlock()
 		_, err := r.target.WriteAt(data, to.Offset)
 		return err
 	})
@@ -135,7 +177,7 @@ func (r *Relay) Copy(disk io.ReaderAt, buffer []byte, offset int64) error {
 	for _, newer := range append(r.touched, plugins.Range{Offset: offset + int64(len(buffer))}) {
 		if newer.Offset > at {
 			part := plugins.Range{Offset: at, Length: newer.Offset - at}
-			if err := r.write(part, buffer[at-offset:][:part.Length]); err != nil {
+			if err := r.write(relayStallMax, part, buffer[at-offset:][:part.Length]); err != nil {
 				return err
 			}
 		}
