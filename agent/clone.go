@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/sparse"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -123,7 +124,7 @@ func (a *Agent) fill(ctx context.Context, view *fsm.View, r *api.Replica, volume
 	if err != nil {
 		return plugins.Stored{}, err
 	}
-	return into.CopyVolume(ctx, pool, spec, from, a.copyProgress(ctx, r))
+	return sparse.CopyVolume(ctx, a.config.Transfers[a.driver(view, source.Pool)], into, pool, spec, from, a.copyProgress(ctx, r))
 }
 
 func (a *Agent) driver(view *fsm.View, pool string) string {

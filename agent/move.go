@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/sparse"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -187,7 +188,8 @@ func (m *moving) offline(ctx context.Context) error {
 	last := -1
 	a.apart(func() {
 		spec := plugins.VolumeSpec{ID: id, SizeBytes: from.SizeBytes, Format: formatOf(m.volume, from.Source)}
-		to, err = m.to.volumes.CopyVolume(ctx, m.to.spec, spec, from, func(percent int) {
+		owner := a.config.Transfers[a.driver(view, m.args.From)]
+		to, err = sparse.CopyVolume(ctx, owner, m.to.volumes, m.to.spec, spec, from, func(percent int) {
 			if percent/5 > last {
 				last = percent / 5
 				m.tell(ctx, min(percent, 99), "copying to pool "+m.args.Pool)

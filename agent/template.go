@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/sparse"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -83,7 +84,8 @@ func (a *Agent) imageOf(ctx context.Context, o *operation, volume *api.Volume, d
 	id := uuid.NewSHA1(templateSpace(), []byte(o.task.Name)).String()
 	var made plugins.MadeImage
 	a.apart(func() {
-		made, err = maker.MakeImage(ctx, pool, of, id, func(percent int) { o.tell(ctx, percent, "copying disk "+disk) })
+		owner := a.config.Transfers[a.driver(o.view, volume.Pool)]
+		made, err = sparse.MakeImage(ctx, owner, maker, pool, of, id, func(percent int) { o.tell(ctx, percent, "copying disk "+disk) })
 		if err == nil {
 			err = a.enterImage(ctx, o, into, made)
 		}

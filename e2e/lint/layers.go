@@ -77,7 +77,7 @@ var layers = []layer{
 
 	{"PluginContract", "plugins", "api Helper", "", "contracts bring no library with them"},
 	{"Library", "plugins/acme plugins/anomaly plugins/backup* plugins/bitmaps plugins/history plugins/hostnet plugins/image* plugins/nbd " +
-		"internal/service/vm/lib/starttime plugins/outbound internal/lib/thin internal/service/san/lib/volumegroup " +
+		"internal/service/vm/lib/starttime plugins/outbound internal/lib/sparse internal/lib/thin internal/service/san/lib/volumegroup " +
 		"plugins/notify internal/service/backup/lib/clusterbackup internal/lib/diskio " +
 		"internal/lib/ranges internal/service/vmimport/lib/vmsource/...",
 		basics + "plugins Library", anyLibrary,

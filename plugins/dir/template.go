@@ -6,12 +6,14 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"syscall"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -136,7 +138,9 @@ func (p *pool) checksum(ctx context.Context, image plugins.Stored) (string, erro
 	}
 	defer func() { _ = f.Close() }()
 	sum := sha256.New()
-	if _, err := copyWhile(ctx, sum, f); err != nil {
+	phase := progress.Begin(ctx, "computing the checksum", image.FileBytes)
+	defer phase.End()
+	if _, err := copyWhile(ctx, io.MultiWriter(sum, phase), f); err != nil {
 		return "", fmt.Errorf("read image %s: %w", image.ID, err)
 	}
 	return hex.EncodeToString(sum.Sum(nil)), nil

@@ -1,7 +1,6 @@
 package lvm
 
 import (
-	"cmp"
 	"context"
 	"encoding/xml"
 	"errors"
@@ -52,25 +51,20 @@ func (s *Storage) DiffDisk(ctx context.Context, disk plugins.DiskSpec, from, to 
 	if err != nil {
 		return err
 	}
-	var devices [2]string
-	for i, name := range []string{cmp.Or(from, to), to} {
-		moment, err := c.moment(id, name)
-		if err == nil {
-			devices[i], err = p.thinID(ctx, moment)
-		}
+	if from != "" {
+		from, err = c.moment(id, from)
 		if err != nil {
 			return err
 		}
 	}
-	moment := plugins.BlockMoment(id, to)
-	if err := p.activate(ctx, moment, c.volumes[moment]); err != nil { // and with it the pool
-		return err
-	}
-	out, err := p.thinDelta(ctx, devices[0], devices[1])
+	to, err = c.moment(id, to)
 	if err != nil {
 		return err
 	}
-	return readDelta(out, from == "", c.volumes[moment].bytes, each)
+	if err := p.activate(ctx, to, c.volumes[to]); err != nil { // and with it the pool
+		return err
+	}
+	return p.diff(ctx, from, to, c.volumes[to].bytes, each)
 }
 
 // thinID is the number of a thin volume in the metadata of its pool.

@@ -53,3 +53,24 @@ func TestThinPoolsKeepTheContracts(t *testing.T) {
 		t.Run(name, func(t *testing.T) { t.Parallel(); run(t) })
 	}
 }
+
+func TestALargeVolumeCostsOnlyItsData(t *testing.T) {
+	t.Parallel()
+	if !lab.OnHost() {
+		host().Retest(t, "^TestALargeVolumeCostsOnlyItsData$")
+		return
+	}
+	must(t, "pvcreate", "-qq", "/dev/vda")
+	must(t, "vgcreate", "-qq", group, "/dev/vda")
+	files, err := dir.Open(dir.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	roomy := kind()
+	roomy.New = func(t testing.TB) plugins.PoolSpec { // a transfer asks for space in steps of 256 MiB
+		pool := thinPool(t)
+		must(t, "lvextend", "-qq", "--size", "+256M", group+"/"+pool.LVM.ThinPool)
+		return pool
+	}
+	plugintest.LargeVolume(t, plugintest.LargeVolumeRig{Kind: roomy, Store: open(t), Files: files})
+}

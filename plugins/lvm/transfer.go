@@ -26,7 +26,7 @@ type manifest struct {
 	InUse     bool     `json:"in_use"` // the volume itself does not follow
 }
 
-// SendVolume implements plugins.Transfers. It reads each snapshot twice from end to end.
+// SendVolume implements plugins.Transfers. It reads the chunks that each snapshot does not share with the one before.
 func (s *Storage) SendVolume(ctx context.Context, spec plugins.PoolSpec, t plugins.Transfer, w io.Writer) error {
 	p, release, err := s.claim(ctx, spec, t.ID)
 	if err != nil {
@@ -43,23 +43,26 @@ func (s *Storage) SendVolume(ctx context.Context, spec plugins.PoolSpec, t plugi
 	}
 	var devices []string
 	for _, name := range m.Moments {
-		devices = append(devices, p.source(plugins.BlockMoment(t.ID, name)).Path)
+		devices = append(devices, plugins.BlockMoment(t.ID, name))
 	}
 	if !t.InUse {
-		devices = append(devices, volume.Source.Path)
+		devices = append(devices, volumePrefix+t.ID)
 	}
 	advanced := t.Counter(int64(len(devices)) * m.SizeBytes)
 	var before *os.File
-	for _, path := range devices {
-		f, err := os.Open(path)
+	var older string
+	for _, name := range devices {
+		f, err := p.openSynced(ctx, c, name)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = f.Close() }()
-		if err := plugins.WriteExtents(ctx, w, f, before, m.SizeBytes, advanced); err != nil {
+		ranges := p.rangesToRead(ctx, older, name, m.SizeBytes)
+		if err := plugins.WriteRanges(ctx, w, f, before, m.SizeBytes, ranges, advanced); err != nil {
 			return err
 		}
 		before = f
+		older = name
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func readSnapshot(t *testing.T, store DiffStore, disk plugins.DiskSpec, name str
 	return content
 }
 
-func runProgram(t *testing.T, program string, args ...string) {
+func runProgram(t testing.TB, program string, args ...string) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), program, args...).CombinedOutput() // #nosec G204 -- the suite's own arguments
 	if err != nil {

@@ -170,6 +170,15 @@ func TestPoolsOfCephKeepTheContracts(t *testing.T) {
 	}
 }
 
+func TestALargeVolumeCostsOnlyItsData(t *testing.T) {
+	c := cluster{lab.StartCeph(t)}
+	files, err := dir.Open(dir.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	plugintest.LargeVolume(t, plugintest.LargeVolumeRig{Kind: c.kind(), Store: open(t), Files: files})
+}
+
 // interrupted puts a pool into the states that a process leaves which is killed
 // between two steps.
 func interrupted(t *testing.T, c cluster) {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -108,6 +110,26 @@ func TestWrittenRangesExcludeFreedOnes(t *testing.T) {
 	err := readWrites(bytes.NewReader(raw), 1000, true, infallible(func(plugins.Range) {}),
 		infallible(func(r plugins.Range) { got = append(got, r) }))
 	if want := []plugins.Range{{Length: 10}, {Offset: 990, Length: 10}}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+}
+
+func TestChangesOmitTheHolesOfBothSnapshots(t *testing.T) {
+	const size = 2 << 40
+	dir := t.TempDir()
+	for name, content := range map[string][]byte{
+		"zfs":         []byte("#!/bin/sh\ncd ${0%/*}\nif [ $3 = -i ]; then cat incremental; else cat ${3#*@}; fi\n"),
+		"older":       stream(written(1, 0, 10), freed(10, 90), written(1, 100, 10), freed(110, size)),
+		"incremental": stream(freed(10, size-20), written(1, size-10, 10)),
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p := &pool{s: &Storage{config: Config{ZFS: filepath.Join(dir, "zfs")}}}
+	got, err := p.changes(t.Context(), dataset{sizeBytes: size, usedBytes: 30}, "v@older", "v@newer")
+	want := []plugins.Range{{Length: 10}, {Offset: 100, Length: 10}, {Offset: size - 10, Length: 10}}
+	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -122,22 +123,18 @@ func (s *Storage) ApplyDisk(ctx context.Context, disk plugins.DiskSpec, name str
 		if err != nil {
 			return err
 		}
-		current := volume + revertSnapshot
-		if _, left := f.snapshot(revertSnapshot); left {
-			if err := p.destroy(ctx, current); err != nil {
-				return err
-			}
-		}
-		if err := p.change(ctx, "snapshot", p.full(current)); err != nil {
-			return err
-		}
-		err = p.explainWrite(ctx, p.copyBack(ctx, f.dataset, volume+snapshotPrefix+name, current))
-		return errors.Join(err, p.destroy(context.WithoutCancel(ctx), current))
+		return p.withCurrent(ctx, f, func(current string) error {
+			return p.explainWrite(ctx, p.copyBack(ctx, f.dataset, volume+snapshotPrefix+name, current))
+		})
 	})
 }
 
 // copyBack restores from a snapshot the ranges in which the current snapshot may differ from it.
 func (p *pool) copyBack(ctx context.Context, volume dataset, snapshot, current string) error {
+	ranges, err := p.changes(ctx, volume, snapshot, current)
+	if err != nil {
+		return err
+	}
 	from, err := p.openDevice(ctx, snapshot, os.O_RDONLY)
 	if err != nil {
 		return err
@@ -147,8 +144,19 @@ func (p *pool) copyBack(ctx context.Context, volume dataset, snapshot, current s
 	if err != nil {
 		return err
 	}
+	return finish(to, copyRanges(ctx, to, from, ranges))
+}
+
+// copyRanges makes the ranges of one device equal to those of another.
+func copyRanges(ctx context.Context, to, from *os.File, ranges []plugins.Range) error {
+	var totalBytes int64
+	for _, r := range ranges {
+		totalBytes += r.Length
+	}
+	phase := progress.Begin(ctx, "copying from the snapshot", totalBytes)
+	defer phase.End()
 	want, have, zeros := make([]byte, copyBytes), make([]byte, copyBytes), make([]byte, copyBytes)
-	return finish(to, p.diff(ctx, snapshot, current, volume.sizeBytes, func(r plugins.Range) error {
+	for _, r := range ranges {
 		for at, end := r.Offset, r.Offset+r.Length; at < end; at += copyBytes {
 			n := min(copyBytes, end-at)
 			err := errors.Join(ctx.Err(), readAt(from, want[:n], at), readAt(to, have[:n], at))
@@ -160,11 +168,12 @@ func (p *pool) copyBack(ctx context.Context, volume dataset, snapshot, current s
 				_, err = to.WriteAt(want[:n], at)
 			}
 			if err != nil {
-				return fmt.Errorf("copy from %s: %w", snapshot, err)
+				return fmt.Errorf("copy from %s: %w", from.Name(), err)
 			}
+			phase.Add(n)
 		}
-		return nil
-	}))
+	}
+	return nil
 }
 
 // readAt fills p, with zeros beyond the end of f.

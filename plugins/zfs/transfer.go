@@ -22,7 +22,7 @@ type manifest struct {
 	InUse     bool     `json:"in_use"` // the volume itself does not follow
 }
 
-// SendVolume implements plugins.Transfers. It reads each snapshot twice, in full.
+// SendVolume implements plugins.Transfers.
 func (s *Storage) SendVolume(ctx context.Context, spec plugins.PoolSpec, t plugins.Transfer, w io.Writer) error {
 	p, release, err := s.claim(ctx, spec, t.ID)
 	if err != nil {
@@ -40,16 +40,19 @@ func (s *Storage) SendVolume(ctx context.Context, spec plugins.PoolSpec, t plugi
 	parts := m.parts(volume.name)
 	advanced := t.Counter(int64(len(parts)) * m.SizeBytes)
 	var previous *os.File
+	var older string
 	for _, name := range parts {
 		f, err := p.openDevice(ctx, name, os.O_RDONLY)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = f.Close() }()
-		if err := plugins.WriteExtents(ctx, w, f, previous, m.SizeBytes, advanced); err != nil {
+		ranges := p.rangesToRead(ctx, volume, older, name, f)
+		if err := plugins.WriteRanges(ctx, w, f, previous, m.SizeBytes, ranges, advanced); err != nil {
 			return err
 		}
 		previous = f
+		older = name
 	}
 	return nil
 }

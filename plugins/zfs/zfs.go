@@ -33,7 +33,7 @@ const (
 	basePrefix     = "@base-"
 	snapshotPrefix = "@" + plugins.MomentPrefix
 	imageSnapshot  = "@image"
-	revertSnapshot = "@revert" // the volume before ApplyDisk wrote to it
+	revertSnapshot = "@revert" // the current content, while a rollback or a copy lists its blocks
 )
 
 const (

@@ -51,6 +51,11 @@ func TestZFSPoolsKeepTheContracts(t *testing.T) {
 			must(t, err)
 			plugintest.TemplateOf(t, kind, files, open(t), write, read)
 		},
+		"ALargeVolumeCostsOnlyItsData": func(t *testing.T) {
+			files, err := dir.Open(dir.Config{})
+			must(t, err)
+			plugintest.LargeVolume(t, plugintest.LargeVolumeRig{Kind: kind, Store: open(t), Files: files})
+		},
 		"DiffsCoverEveryChange":          diffs,
 		"RevertsKeepTheSnapshotTree":     tree,
 		"ClonesOutliveTheirOrigins":      origins,
