@@ -13,10 +13,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/google/uuid"
-	"golang.org/x/time/rate"
 
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
@@ -24,9 +22,6 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
-
-// progressEvery is the time between two reports of progress.
-const progressEvery = 2 * time.Second
 
 // Config connects the service to the cluster and to the stores.
 type Config struct {
@@ -138,7 +133,6 @@ func readManifest(ctx context.Context, repo *backupstore.Repo, id string) (m *ba
 type writer struct {
 	Config
 	node     agent.Node
-	step     func(ctx context.Context, percent int, step string)
 	failed   func(error) error // wraps an error of the store
 	args     api.BackupArgs
 	repo     *backupstore.Repo
@@ -148,7 +142,7 @@ type writer struct {
 }
 
 func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
-	row, w := fsm.BackupOfTask(t.View(), t.Row()), &writer{Config: c, node: t.Node, step: t.Step}
+	row, w := fsm.BackupOfTask(t.View(), t.Row()), &writer{Config: c, node: t.Node}
 	if row == nil {
 		return nil // an earlier attempt was committed
 	}
@@ -265,7 +259,7 @@ func (w *writer) parentOf(volumeID string) *backupstore.Disk {
 }
 
 func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
-	b, seldom := &w.meta.Backup, rate.Sometimes{Interval: progressEvery}
+	b := &w.meta.Backup
 	full := w.args.Full || b.Time.Sub(w.meta.FullReadAt) > api.BackupFullRead
 	if full {
 		w.meta.FullReadAt = b.Time
@@ -291,14 +285,10 @@ func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
 		}
 		source := &watchedView{DiskView: view}
 		parent := w.parentOf(d.VolumeID)
+		stop := unblockReads(ctx, view)
 		disk, stats, err := w.repo.WriteDisk(ctx, d.Name, source, backupstore.WriteOptions{Parent: parent, Full: full,
-			DistantStore: b.Plan != "" || w.meta.StandbyRound != 0,
-			Progress: func(done int64) {
-				seldom.Do(func() {
-					w.step(ctx, (100*i+int(100*done/max(1, view.Size())))/len(b.Disks),
-						fmt.Sprintf("disk %s: %s of %s", d.Name, api.FormatSize(done), api.FormatSize(view.Size())))
-				})
-			}})
+			DistantStore: b.Plan != "" || w.meta.StandbyRound != 0})
+		stop()
 		b.AddedBytes += stats.AddedBytes        // after a failure, they count as garbage
 		if err != nil && source.failed.Load() { // e.g. the guest has stopped
 			return api.Errorf(api.CodeUnavailable, "disk %s could not be read: %v", d.Name, err)

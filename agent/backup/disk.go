@@ -9,6 +9,15 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 )
 
+// unblockReads ends the connection of a view when ctx ends before stop is called, because ReadAt cannot be canceled.
+func unblockReads(ctx context.Context, view plugins.DiskView) (stop func() bool) {
+	return context.AfterFunc(ctx, func() {
+		if connection, ok := view.(io.Closer); ok {
+			_ = connection.Close() // the capture closes it again, and reports errors
+		}
+	})
+}
+
 // watchedView remembers whether a disk failed, to tell its errors from those of the store.
 type watchedView struct {
 	plugins.DiskView

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
@@ -27,6 +28,9 @@ type patch struct {
 }
 
 func (p patch) apply(ctx context.Context, w io.WriterAt) error {
+	phase := progress.Begin(ctx, "writing the standby", thin.Sum(p.ranges))
+	defer phase.End()
+	w = countedWriter{w, phase}
 	if p.blank {
 		return p.source.CopyTo(ctx, w, nil)
 	}
@@ -56,12 +60,15 @@ func (p patch) dataBytes(ctx context.Context) (sum int64, _ error) {
 
 // compareDisks lists the blocks in which two disks differ. The smaller one counts as padded with zeros. Common holes are not read.
 func compareDisks(ctx context.Context, a, b plugins.DiskView) (ranges []plugins.Range, err error) {
+	phase := progress.Begin(ctx, "comparing the standby", 0)
+	defer phase.End()
+	defer unblockReads(ctx, b)()
 	for start := int64(0); ; start += compareWindowBytes {
 		start, err = nextWindow(ctx, start, a, b)
 		if err != nil || start >= max(a.Size(), b.Size()) {
 			return ranges, err
 		}
-		found, err := compareWindow(ctx, start, a, b)
+		found, err := compareWindow(ctx, phase, start, a, b)
 		if err != nil {
 			return nil, err
 		}
@@ -101,7 +108,7 @@ func allocatedInAny(ctx context.Context, within plugins.Range, disks ...plugins.
 }
 
 // compareWindow is compareDisks for the window at start.
-func compareWindow(ctx context.Context, start int64, a, b plugins.DiskView) (ranges []plugins.Range, _ error) {
+func compareWindow(ctx context.Context, phase *progress.Phase, start int64, a, b plugins.DiskView) (ranges []plugins.Range, _ error) {
 	used, err := usedBlocks(ctx, start, a, b)
 	if err != nil || !slices.Contains(used, true) {
 		return nil, err
@@ -120,6 +127,7 @@ func compareWindow(ctx context.Context, start int64, a, b plugins.DiskView) (ran
 		if err := readPadded(b, ofB, at); err != nil {
 			return nil, err
 		}
+		phase.Add(compareBytes)
 		if !bytes.Equal(ofA, ofB) {
 			ranges = append(ranges, plugins.Range{Offset: at, Length: min(compareBytes, size-at)})
 		}

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/panics"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
@@ -89,14 +91,16 @@ func (c Config) transfer(ctx context.Context, n agent.Node, x *api.Transfer, slo
 		}
 		began := time.Now()
 		report.Epoch, report.Gen = n.Epoch(), cmp.Or(fsm.Instances.Get(n.State().Read(), x.VM), &api.Instance{}).Gen
-		result, err := c.send(ctx, n, x)
+		work, stop := watchFor(ctx, n, api.KindRecoveryPlan+"/"+x.Plan, planStep)
+		result, err := c.send(work, n, x)
+		err = stop(err)
 		if <-slots; time.Since(began) > transferLong {
 			tries = 1
 		}
 		if report.TransferResult = result; err == nil {
 			break
 		}
-		if !agent.MayPass(err) || tries == transferTries {
+		if !agent.MayPass(err) || errors.Is(err, progress.ErrStalled) || tries == transferTries {
 			report.TransferResult = api.TransferResult{Error: err.Error()}
 			break
 		}
@@ -121,7 +125,7 @@ func (c Config) send(ctx context.Context, n agent.Node, x *api.Transfer) (result
 		return result, err
 	}
 	config.Tenant, config.BandwidthBytes, config.CacheDir = plan.Tenant, plan.Bandwidth, filepath.Join(c.CacheDir, config.StoreID)
-	w := &writer{Config: c, node: n, step: func(context.Context, int, string) {}, failed: func(err error) error { return err }}
+	w := &writer{Config: c, node: n, failed: func(err error) error { return err }}
 	if w.repo, err = backupstore.Open(ctx, config); err != nil {
 		return result, err
 	}

@@ -172,6 +172,9 @@ func (d *storedDisk) CopyPart(ctx context.Context, w io.WriterAt, part plugins.R
 	} else {
 		err = d.CopyRange(ctx, w, part, progress)
 	}
+	if err == nil && progress != nil {
+		progress(part.Offset + part.Length)
+	}
 	d.complete = err == nil && part.Offset+part.Length == d.Size()
 	salvage := d.TakeSalvaged()
 	salvage.Note = strings.Join(d.notes, "; ")

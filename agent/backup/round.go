@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
 	"github.com/debvisor/debvisor/internal/lib/panics"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 )
 
 // Limits of each kind of work for standbys on one node.
@@ -128,7 +130,7 @@ func (r *rounds) deliver(ctx context.Context, e fsm.Entry) error {
 
 // worthRetrying reports whether a failure may be gone before a user should hear of it.
 func worthRetrying(err error, failures int) bool {
-	return failures < roundTries && api.CodeOf(err) != api.CodeLimit
+	return failures < roundTries && api.CodeOf(err) != api.CodeLimit && !errors.Is(err, progress.ErrStalled)
 }
 
 func errorText(err error) string { return api.CleanText(err.Error(), api.TextLengthMax) }

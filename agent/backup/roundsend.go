@@ -23,8 +23,9 @@ func (r *rounds) sendPoint(ctx context.Context, view *fsm.View, s *api.LocalStan
 		r.node.AwaitReader(ctx, vm.ID, agent.StandbySeries) // a long backup must not occupy a slot
 		earlierBytes := report.Content.AddedBytes
 		err := r.sending.run(ctx, s.Held == nil, func() (err error) {
-			report.Content, err = r.sendOnce(ctx, vm, s)
-			return err
+			work, stop := r.watch(ctx, vm.ID)
+			report.Content, err = r.sendOnce(work, vm, s)
+			return stop(err)
 		})
 		report.Content.AddedBytes += earlierBytes
 		if ctx.Err() != nil || err != nil && r.interrupted(s, err) {
@@ -93,8 +94,7 @@ func (r *rounds) newWriter(ctx context.Context, vm *api.VM, round *api.StandbyRo
 	if err != nil {
 		return nil, err
 	}
-	w := &writer{Config: r.Config, node: r.node, repo: repo, step: func(context.Context, int, string) {},
-		failed: func(err error) error { return err }}
+	w := &writer{Config: r.Config, node: r.node, repo: repo, failed: func(err error) error { return err }}
 	w.manifest.ID = uuid.NewString()
 	w.meta.StandbyRound = round.Number
 	w.meta.Backup = api.Backup{Meta: api.Meta{Tenant: vm.Tenant, Name: vm.Name}, VM: vm.Name, VMID: vm.ID}
@@ -145,8 +145,9 @@ func (r *rounds) saveFormerCopy(ctx context.Context, f *api.FormerCopy) {
 	var err error
 	for failures := 0; worthRetrying(err, failures) && roundRetry.Wait(ctx, failures) == nil; failures++ {
 		err = r.saving.run(ctx, true, func() (err error) {
-			report.Content, err = r.saveOnce(ctx, f)
-			return err
+			work, stop := r.watch(ctx, f.Definition.VM.ID)
+			report.Content, err = r.saveOnce(work, f)
+			return stop(err)
 		})
 		if err == nil {
 			err = r.deliver(ctx, fsm.SaveFormerCopy.Entry(report))

@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
@@ -20,7 +21,6 @@ const (
 	verifyFirstDelay = 10 * time.Minute // after a standby got its volumes
 	verifyTurnMax    = 10 * time.Second // for which a verification holds the volumes
 	verifyRestShare  = 3                // a routine verification rests this many times as long as it reads
-	verifyBusyMax    = 30 * time.Minute // that a verification waits for the volumes
 )
 
 var verifyRetry = backoff.Policy{First: 30 * time.Second, Max: time.Hour}
@@ -100,6 +100,7 @@ type verification struct {
 	routine  bool
 	checked  map[string]int64 // by volume ID, the offset up to which it matches
 	repaired bool
+	phase    *progress.Phase
 }
 
 func (v *verification) run(ctx context.Context) error {
@@ -110,20 +111,27 @@ func (v *verification) run(ctx context.Context) error {
 		}
 		defer release()
 	}
+	s := fsm.LocalStandbys.Get(v.view(), v.vmID)
+	if s == nil || s.Held == nil {
+		return errNothingToVerify
+	}
 	v.checked = map[string]int64{}
-	progress := time.Now()
+	work, stop := v.watch(ctx, v.vmID)
+	v.phase = progress.Begin(work, "verifying the standby on node "+s.Node, s.Held.Content.DataBytes)
+	defer v.phase.End()
+	return stop(v.takeTurns(work))
+}
+
+func (v *verification) takeTurns(ctx context.Context) error {
 	for {
 		began := time.Now()
 		done, err := v.takeTurn(ctx)
-		if err == nil {
-			progress = time.Now()
-		}
-		if done || err != nil && (!errors.Is(err, errStandbyBusy) || time.Since(progress) > verifyBusyMax) {
+		if done || err != nil && !errors.Is(err, errStandbyBusy) {
 			return err
 		}
 		rest := roundRetry.First
 		if v.routine {
-			rest = max(rest, verifyRestShare*time.Since(began))
+			rest = max(rest, verifyRestShare*min(time.Since(began), verifyTurnMax))
 		}
 		if !v.node.Wait(ctx, rest) {
 			return ctx.Err()
@@ -267,13 +275,14 @@ func (t *verifyTurn) findDamage(ctx context.Context, i int, source *backupstore.
 		if err != nil {
 			return err
 		}
+		defer unblockReads(ctx, disk)()
 		for t.checked[id] < max(source.Size(), disk.Size()) {
 			t.checked[id], err = nextWindow(ctx, t.checked[id], source, disk)
 			if err != nil {
 				return err
 			}
 			volume := &tolerantDisk{DiskView: disk}
-			damage, err = compareWindow(ctx, t.checked[id], source, volume)
+			damage, err = compareWindow(ctx, t.phase, t.checked[id], source, volume)
 			damage = append(damage, volume.unreadable...)
 			if err != nil || len(damage) > 0 {
 				return err

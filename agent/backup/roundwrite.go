@@ -23,7 +23,10 @@ type lostPointError struct{ error }
 // writePoint brings the volumes of a standby from the held point to the next one.
 func (r *rounds) writePoint(ctx context.Context, s *api.LocalStandby) {
 	for failures := 0; roundRetry.Wait(ctx, failures) == nil; failures++ {
-		err := r.writing.run(ctx, s.Held == nil, func() error { return r.writeOnce(ctx, s) })
+		err := r.writing.run(ctx, s.Held == nil, func() error {
+			work, stop := r.watch(ctx, s.Name)
+			return stop(r.writeOnce(work, s))
+		})
 		_, lost := errors.AsType[lostPointError](err)
 		switch {
 		case ctx.Err() != nil:
@@ -349,6 +352,9 @@ func (c Config) openPoint(ctx context.Context, view *fsm.View, row *api.VolumeRe
 	}
 	return promotedDisk{state: state}, nil
 }
+
+// Size implements agent.RestoreSource. There is nothing to copy.
+func (promotedDisk) Size() int64 { return 0 }
 
 // CopyTo implements agent.RestoreSource.
 func (promotedDisk) CopyTo(context.Context, io.WriterAt, func(int64)) error { return nil }

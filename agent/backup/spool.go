@@ -14,6 +14,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -137,6 +138,9 @@ type spooledDisk struct {
 	changes, state   string
 }
 
+// Size implements agent.RestoreSource. It is unknown.
+func (spooledDisk) Size() int64 { return 0 }
+
 // CopyTo implements agent.RestoreSource.
 func (d spooledDisk) CopyTo(ctx context.Context, w io.WriterAt, _ func(int64)) error {
 	file, err := os.Open(d.changes)
@@ -144,6 +148,9 @@ func (d spooledDisk) CopyTo(ctx context.Context, w io.WriterAt, _ func(int64)) e
 		return err
 	}
 	defer func() { _ = file.Close() }() // it was only read
+	phase := progress.Begin(ctx, "writing the fetched changes", 0)
+	defer phase.End()
+	w = countedWriter{w, phase}
 	in := gob.NewDecoder(file)
 	for ctx.Err() == nil {
 		var one change

@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/internal/lib/atomicfile"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
 	"github.com/debvisor/debvisor/internal/lib/panics"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 )
 
 const (
@@ -111,7 +112,8 @@ func (c Config) fetchAndReport(ctx context.Context, n agent.Node, s *api.Standby
 	if now == nil || now.Next == nil || now.Next.Attempt != s.Next.Attempt {
 		return nil
 	}
-	failure := c.fetchUpdate(ctx, view, now)
+	work, stop := progress.Watch(ctx, progress.StallLimit, nil)
+	failure := stop(c.fetchUpdate(work, view, now))
 	report := fsm.FetchReport{VM: s.Name, Attempt: s.Next.Attempt, Node: n.Name(), Epoch: n.Epoch()}
 	if failure != nil {
 		report.Error = api.CleanText(failure.Error(), api.TextLengthMax)
@@ -144,7 +146,9 @@ func (c Config) fetchChanges(ctx context.Context, view *fsm.View, row *api.Volum
 	if err != nil {
 		return err
 	}
-	defer func() { _ = source.Close() }() // it was only read
+	defer func() { _ = source.Close() }()                                     // it was only read
+	phase := progress.Begin(ctx, "fetching the changes of disk "+row.Disk, 0) // the store counts its reads
+	defer phase.End()
 	file := c.spool().changesFile(b, held, row.Disk)
 	err = recordChanges(file, func(w io.WriterAt) error { return source.CopyTo(ctx, w, func(int64) {}) })
 	if err == nil || held.Damage == "" {

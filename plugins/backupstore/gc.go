@@ -293,10 +293,13 @@ func (r *Repo) evacuate(ctx context.Context, manifests map[string][]uint32) (*ev
 	if err != nil {
 		return e, err
 	}
+	phase := beginRepacking(ctx, sources)
+	defer phase.End()
 	for _, s := range sources {
 		if err := e.movePack(ctx, s); err != nil {
 			return e, e.finish(ctx, err)
 		}
+		phase.Add(s.neededBytes)
 	}
 	err = r.walkAll(ctx, manifests, func(names []blockName) error {
 		return parallel(ctx, r.workers, names, e.move)

@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
 )
 
 // survey finds the leaves that have data to read, and how many bytes of it. parentLeaves is 0 without a usable parent.
-func (w *diskWriter) survey(ctx context.Context, parentLeaves int) (map[int]int64, error) {
+func (w *diskWriter) survey(ctx context.Context, name string, parentLeaves int) (map[int]int64, error) {
+	phase := progress.Begin(ctx, "finding the data of disk "+name, w.view.Size())
+	defer phase.End()
 	tracked := plugins.Range{Length: min(w.view.Size(), int64(parentLeaves)*leafBytes)}
 	if w.options.Full {
 		tracked.Length = 0
@@ -22,6 +25,7 @@ func (w *diskWriter) survey(ctx context.Context, parentLeaves int) (map[int]int6
 			if err := w.surveyWindow(ctx, window, part == tracked, unread); err != nil {
 				return nil, err
 			}
+			phase.Add(window.Length)
 		}
 	}
 	return unread, nil
@@ -39,14 +43,22 @@ func (w *diskWriter) surveyWindow(ctx context.Context, window plugins.Range, has
 		return err
 	}
 	for leaf := range thin.Split(window, leafBytes) {
-		for _, data := range overlapping(allocated, leaf) {
-			data = intersection(data, leaf)
-			for _, change := range overlapping(changed, data) {
-				unread[int(leaf.Offset/leafBytes)] += intersection(change, data).Length
-			}
+		if bytes := commonBytes(leaf, allocated, changed); bytes > 0 {
+			unread[int(leaf.Offset/leafBytes)] = bytes
 		}
 	}
 	return ctx.Err()
+}
+
+// commonBytes counts the bytes of a range that are in both lists.
+func commonBytes(within plugins.Range, a, b []plugins.Range) (bytes int64) {
+	for _, ofA := range overlapping(a, within) {
+		ofA = intersection(ofA, within)
+		for _, ofB := range overlapping(b, ofA) {
+			bytes += intersection(ofA, ofB).Length
+		}
+	}
+	return bytes
 }
 
 // changed lists the ranges that may differ from the parent.

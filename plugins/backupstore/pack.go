@@ -100,6 +100,7 @@ func (r *Repo) readPack(ctx context.Context, id packID, offset, length int64) ([
 	if err != nil {
 		return nil, err
 	}
+	advance(ctx)
 	return data, r.throttle(ctx, len(data))
 }
 

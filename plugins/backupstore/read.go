@@ -162,7 +162,7 @@ func (d *Reader) CopyRange(ctx context.Context, w io.WriterAt, within plugins.Ra
 	var mu sync.Mutex
 	done := within.Offset
 	end := min(d.Size(), within.Offset+within.Length)
-	advance := func(to func() int64) {
+	report := func(to func() int64) {
 		mu.Lock()
 		defer mu.Unlock()
 		if done = to(); progress != nil {
@@ -179,13 +179,13 @@ func (d *Reader) CopyRange(ctx context.Context, w io.WriterAt, within plugins.Ra
 		}
 		err = parallel(ctx, d.r.workers, runs, func(ctx context.Context, run []placedBlock) error {
 			n, err := d.copyRun(ctx, run, w)
-			advance(func() int64 { return done + n })
+			report(func() int64 { return done + n })
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		advance(func() int64 { return min(end, (leaf+1)*leafBytes) })
+		report(func() int64 { return min(end, (leaf+1)*leafBytes) })
 	}
 	return ctx.Err()
 }

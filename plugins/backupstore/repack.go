@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 )
 
 // repackSource is a pack with blocks that backups need and that have no usable copy.
@@ -36,6 +37,14 @@ func (r *Repo) repackSources(ctx context.Context, manifests map[string][]uint32)
 		}
 	})
 	return slices.SortedFunc(maps.Values(sources), func(a, b *repackSource) int { return cmp.Compare(a.neededBytes, b.neededBytes) }), err
+}
+
+func beginRepacking(ctx context.Context, sources []*repackSource) *progress.Phase {
+	var totalBytes int64
+	for _, s := range sources {
+		totalBytes += s.neededBytes
+	}
+	return progress.Begin(ctx, "repacking", totalBytes)
 }
 
 // movePack copies the needed blocks of one pack.
@@ -68,10 +77,13 @@ func (r *Repo) sweepStepwise(ctx context.Context, manifests map[string][]uint32,
 		return err
 	}
 	ctx = withReserve(ctx)
+	phase := beginRepacking(ctx, sources)
+	defer phase.End()
 	for _, s := range sources {
 		e := r.newEvacuation()
 		err := e.finish(ctx, e.movePack(ctx, s))
 		stats.RepackedBytes += e.packer.added
+		phase.Add(s.neededBytes)
 		if err != nil {
 			return err
 		}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/panics"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 )
 
 const (
@@ -257,11 +258,19 @@ func (r *Repo) throttle(ctx context.Context, n int) error {
 	for ; r.limiter != nil && n > 0; n -= blockBytes {
 		select {
 		case <-time.After(r.limiter.ReserveN(time.Now(), min(n, blockBytes)).Delay()):
+			advance(ctx)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 	return nil
+}
+
+// advance counts work that has no figures to show, such as the reading of an index, as progress.
+func advance(ctx context.Context) {
+	phase := progress.Begin(ctx, "", 0)
+	phase.Add(1)
+	phase.End()
 }
 
 // parallel calls do for each item, at most limit at a time, until one fails.
@@ -278,6 +287,7 @@ func parallel[T any](ctx context.Context, limit int, items []T, do func(context.
 				if err := do(ctx, items[i]); err != nil {
 					return err
 				}
+				advance(ctx)
 			}
 			return nil
 		})

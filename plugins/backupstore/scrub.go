@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 )
 
 const namedPacksMax = 20 // in the text of an error
@@ -220,6 +221,12 @@ func (r *Repo) scrubPacks(ctx context.Context, packs map[packID]packState) (read
 	if err != nil {
 		return 0, err
 	}
+	var totalBytes int64
+	for _, pack := range packs {
+		totalBytes += pack.storedBytes
+	}
+	phase := progress.Begin(ctx, "verifying packs", totalBytes)
+	defer phase.End()
 	for id := range packs {
 		data, err := r.readPack(ctx, id, 0, -1)
 		if is(err, api.CodeNotFound) {
@@ -228,6 +235,7 @@ func (r *Repo) scrubPacks(ctx context.Context, packs map[packID]packState) (read
 			return readBytes, err
 		}
 		readBytes += int64(len(data))
+		phase.Add(int64(len(data)))
 		damage, err := r.checkPack(ctx, id, data)
 		if err != nil {
 			return readBytes, err

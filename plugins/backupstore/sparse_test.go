@@ -2,11 +2,15 @@ package backupstore_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"runtime"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
@@ -125,5 +129,39 @@ func TestReadersSkipEmptyLeaves(t *testing.T) {
 	runtime.ReadMemStats(&after)
 	if used := int64(after.TotalAlloc - before.TotalAlloc); len(ranges) != 3 || used > 256*api.MiB { // all leaves take 2 GiB
 		t.Errorf("found %v with %s of memory", ranges, api.FormatSize(used))
+	}
+}
+
+// slowDisk takes a minute for each read, and never finishes those from an offset on.
+type slowDisk struct {
+	*disk
+	ctx       context.Context
+	hangsFrom int64
+}
+
+func (d slowDisk) ReadAt(p []byte, offset int64) (int, error) {
+	if offset >= d.hangsFrom {
+		<-d.ctx.Done()
+		return 0, io.ErrClosedPipe
+	}
+	<-time.After(time.Minute)
+	return d.disk.ReadAt(p, offset)
+}
+
+func TestABackupReportsItsDataAndEndsOnlyWhenItStalls(t *testing.T) {
+	for hangsFrom, want := range map[int64]error{api.TiB: progress.ErrStalled, 2 * api.TiB: nil} {
+		synctest.Test(t, func(t *testing.T) {
+			f, _ := inMemory(t)
+			var last progress.Report
+			ctx, stop := progress.Watch(t.Context(), 2*time.Minute, func(r progress.Report) {
+				if r.LeftBytes > 0 {
+					last = r
+				}
+			})
+			_, _, err := f.open().WriteDisk(ctx, "root", slowDisk{newThinDisk(2 * api.TiB).disk, ctx, hangsFrom}, backupstore.WriteOptions{})
+			if err := stop(err); !errors.Is(err, want) || last.TotalBytes != 4*block || last.LeftBytes != block {
+				t.Errorf("got %v after %+v, want %v", err, last, want)
+			}
+		})
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/panics"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -58,6 +59,7 @@ type diskWriter struct {
 	packer  *packer
 	view    plugins.DiskView
 	options WriteOptions
+	phase   *progress.Phase // counts the bytes that the survey has found
 
 	mu    sync.Mutex
 	stats Stats
@@ -153,10 +155,16 @@ func (w *diskWriter) writeLeaves(ctx context.Context, disk Disk) (leaves []block
 			return nil, err
 		}
 	}
-	unread, err := w.survey(ctx, len(parentLeaves))
+	unread, err := w.survey(ctx, disk.Name, len(parentLeaves))
 	if err != nil {
 		return nil, err
 	}
+	var totalBytes int64
+	for _, bytes := range unread {
+		totalBytes += bytes
+	}
+	w.phase = progress.Begin(ctx, "storing disk "+disk.Name, totalBytes)
+	defer w.phase.End()
 	leaves = make([]blockName, divideUp(disk.SizeBytes, leafBytes))
 	for i := range leaves {
 		hadData := i < len(parentLeaves) && !parentLeaves[i].hole()
@@ -182,6 +190,7 @@ func (w *diskWriter) writeLeaves(ctx context.Context, disk Disk) (leaves []block
 			return nil, err
 		}
 		w.progress(within.Offset + within.Length)
+		advance(ctx)
 	}
 	w.progress(disk.SizeBytes)
 	return leaves, nil
@@ -207,6 +216,10 @@ func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, pare
 	allocated, err := w.allocated(ctx, within, parent != nil)
 	if err != nil {
 		return nil, err
+	}
+	surveyed := changed
+	if w.options.Full {
+		surveyed = []plugins.Range{within}
 	}
 	patches := parent != nil && w.patches()
 	group, running := errgroup.WithContext(ctx)
@@ -236,6 +249,7 @@ func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, pare
 				} else {
 					names[i], err = w.readAndStore(running, block, parts)
 				}
+				w.phase.Add(commonBytes(block, allocated, surveyed))
 				return err
 			})
 		}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"iter"
 
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -52,6 +53,8 @@ func Holes(within plugins.Range, data []plugins.Range) (holes []plugins.Range) {
 // Zero makes ranges of w read as zeros. If w has the methods Allocated and WriteZeros of an NBD client, it leaves the holes alone
 // and sends no zeros.
 func Zero(ctx context.Context, w io.WriterAt, ranges ...plugins.Range) error {
+	phase := progress.Begin(ctx, "", 0) // a thick volume has to write them
+	defer phase.End()
 	for _, r := range ranges {
 		for part := range Split(r, QueryBytes) {
 			data, err := allocated(ctx, w, part)
@@ -61,6 +64,7 @@ func Zero(ctx context.Context, w io.WriterAt, ranges ...plugins.Range) error {
 			if err := writeZeros(ctx, w, data); err != nil {
 				return err
 			}
+			phase.Add(part.Length)
 		}
 	}
 	return nil
