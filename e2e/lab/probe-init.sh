@@ -39,9 +39,9 @@ store() {
   dd of="/dev/$1" oflag=seek_bytes seek="$2" bs="$3" count=1 iflag=fullblock conv=notrunc,fsync status=none
 }
 
-# load DISK: prints a disk, bypassing the page cache.
+# load DISK OFFSET LENGTH: prints a part of a disk, bypassing the page cache.
 load() {
-  dd if="/dev/$1" bs=1M iflag=direct status=none
+  dd if="/dev/$1" iflag=direct,skip_bytes skip="$2" bs="$3" count=1 status=none
 }
 
 # Byte 42 of the ACPI table is the address of a page, and byte 40 of that page is the ID (QEMU, docs/specs/vmgenid).

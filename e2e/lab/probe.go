@@ -13,6 +13,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -113,16 +114,36 @@ func (p Probe) Hardware() (h Hardware, err error) {
 	return h, nil
 }
 
-// Read has the guest read a whole disk, such as vda.
-func (p Probe) Read(disk string) ([]byte, error) { return p.ask("load "+disk, nil) }
+// Size asks the guest for the size of a disk, such as vda, in bytes.
+func (p Probe) Size(disk string) (int64, error) {
+	out, err := p.ask("blockdev --getsize64 /dev/"+disk, nil)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(strings.TrimSpace(string(out)), 10, 64)
+}
+
+// Read has the guest read whole sectors of a disk.
+func (p Probe) Read(disk string, offset, length int64) ([]byte, error) {
+	return p.ask(fmt.Sprintf("load %s %d %d", disk, offset, length), nil)
+}
+
+// Discard has the guest discard whole sectors of a disk, and flush it.
+func (p Probe) Discard(disk string, offset, length int64) error {
+	if _, err := p.ask(fmt.Sprintf("blkdiscard -o %d -l %d /dev/%s", offset, length, disk), nil); err != nil {
+		return err
+	}
+	_, err := p.ask("dd if=/dev/null conv=notrunc,fsync of=/dev/"+disk, nil)
+	return err
+}
 
 // Write has the guest write to a disk and flush it.
-func (p Probe) Write(disk string, offset int, data []byte) error {
+func (p Probe) Write(disk string, offset int64, data []byte) error {
 	_, err := p.ask(fmt.Sprintf("store %s %d %d", disk, offset, len(data)), data)
 	return err
 }
 
-// ask runs a function of probe-init.sh. A random tag encloses its output, and the exit status follows.
+// ask runs a program, or a function of probe-init.sh. A random tag encloses its output, and the exit status follows.
 func (p Probe) ask(request string, input []byte) ([]byte, error) {
 	conn, err := net.Dial("unix", p.socket)
 	if err != nil {

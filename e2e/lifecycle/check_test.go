@@ -3,7 +3,6 @@ package lifecycle_test
 import (
 	"bytes"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -247,8 +246,7 @@ func (w *world) checkBackup(b *backup) {
 		fail("a backup cannot be read", "%v", result)
 	}
 	for name, want := range b.disks {
-		got, err := os.ReadFile(filepath.Join(out, name+".raw"))
-		check(err)
+		got := readRaw(filepath.Join(out, name+".raw"))
 		compare("a backup has other bytes", "disk "+name+" of backup "+b.name, got, want)
 	}
 }

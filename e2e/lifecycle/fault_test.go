@@ -132,7 +132,9 @@ func (w *world) damageStandby() {
 	w.checkStandby(g)
 	damaged := pick(w, g.standbyCopies())
 	w.note("# disk %s in the standby of vm %s is damaged", damaged.disk, g.name)
-	g.region.writeVolume(damaged.path, w.random.IntN(mib/2), w.noise(512))
+	g.sizeOf(damaged.disk).scatter(w.random.IntN(mib-sectorBytes), w.noise(sectorBytes), func(at int64, part []byte) {
+		g.region.writeVolume(damaged.path, at, part)
+	})
 	for _, store := range g.region.stores() {
 		if store.State.Node == g.standbyStatus().Node && store.State.Writable() && !slices.Contains(stores, store.Name) {
 			w.try(g.region, "backup-store scrub %s", store.Name)

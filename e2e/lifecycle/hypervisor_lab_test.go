@@ -15,33 +15,52 @@ import (
 	"github.com/digitalocean/go-libvirt"
 	"github.com/digitalocean/go-libvirt/socket/dialers"
 	"github.com/google/uuid"
+	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 	"github.com/debvisor/debvisor/e2e/lab"
+	"github.com/debvisor/debvisor/plugins"
 )
 
 const labSteps = "layout:1 restore-deleted:5095 " + // a live restore with a separate volume
 	"write:1 add-nic:1 add-disk:1 add-disk:1 remove-nic:1 detach:1 write:2 restart:1 migrate-busy:1 snapshot:1 write:1 rollback:1 " +
 	"rollback-memory:1 export-import:1 backup:1 write:1 restore-replace:1 standby-add:1 standby-promote:1 power-cut:1 lose-host:1"
 
+var onLibvirt = platform{
+	start: startLibvirt, enlarge: mountSparse, target: "lifecycle-libvirt", omits: []string{"update", "full-pool", "san"}, stepsMax: 60,
+}
+
+// mountSparse mounts a file system that is far larger than the machine's.
+func mountSparse(t *testing.T, dir string) {
+	device := lab.BlockDeviceFor(t, 7*largeBytes).Path
+	h := libvirtHosts{t: t}
+	h.run("mkfs.ext4", "-q", "-m", "0", "-N", "100000", "-O", "sparse_super2,^has_journal,^resize_inode", device)
+	check(unix.Mount(device, dir, "ext4", 0, "noinit_itable,nobarrier,no_prefetch_block_bitmaps"))
+	t.Cleanup(func() { check(unix.Unmount(dir, unix.MNT_DETACH)) })
+}
+
+func TestARealLargeDiskGoesThroughEveryOperation(t *testing.T) {
+	lab.Require(t)
+	onLibvirt.examine(t, "fixed", parseSteps(t, largeDiskSteps))
+}
+
 func TestRealGuestsKeepTheirDataAndHardware(t *testing.T) {
 	lab.Require(t)
-	p := platform{start: startLibvirt, target: "lifecycle-libvirt", omits: []string{"update", "full-pool", "san"}, stepsMax: 60}
-	if !p.playRequested(t) {
-		p.examine(t, "fixed", parseSteps(t, labSteps))
+	if !onLibvirt.playRequested(t) {
+		onLibvirt.examine(t, "fixed", parseSteps(t, labSteps))
 	}
 }
 
 func TestRealMovesKeepBackupsAndRoundsIncremental(t *testing.T) {
 	lab.Require(t)
-	platform{start: startLibvirt}.script(t, (*world).moveInEveryWay)
+	onLibvirt.script(t, (*world).moveInEveryWay)
 }
 
 func TestRealMigrationsSurviveFailures(t *testing.T) {
 	lab.Require(t)
 	for phase := range phaseCount {
 		t.Run(fmt.Sprint("phase", phase), func(t *testing.T) {
-			platform{start: startLibvirt}.script(t, func(w *world) { w.interruptBothEnds(phase) })
+			onLibvirt.script(t, func(w *world) { w.interruptBothEnds(phase) })
 		})
 	}
 }
@@ -93,12 +112,10 @@ func (h libvirtHosts) reinstall(host *harness.Node) { check(h.daemons[host].Rein
 
 func (h libvirtHosts) readVolume(path string) []byte {
 	h.run("qemu-img", "convert", "--force-share", "-f", "qcow2", "-O", "raw", path, h.scratch)
-	data, err := os.ReadFile(h.scratch)
-	check(err)
-	return data
+	return readRaw(h.scratch)
 }
 
-func (h libvirtHosts) writeVolume(path string, offset int, data []byte) {
+func (h libvirtHosts) writeVolume(path string, offset int64, data []byte) {
 	check(os.WriteFile(h.scratch, data, 0o600))
 	h.run("qemu-io", "-f", "qcow2", "-c", fmt.Sprintf("write -s %s %d %d", h.scratch, offset, len(data)), path)
 }
@@ -169,14 +186,23 @@ func (d libvirtDomain) nameOf(seen lab.Device) string {
 	return seen.Name
 }
 
-func (d libvirtDomain) write(disk string, offset int, data []byte) {
+func (d libvirtDomain) write(disk string, offset int64, data []byte) {
+	check(d.guest.Write(d.deviceOf(disk), offset, data))
+}
+
+func (d libvirtDomain) discard(disk string, r plugins.Range) {
+	check(d.guest.Discard(d.deviceOf(disk), r.Offset, r.Length))
+}
+
+// deviceOf returns the guest's name for a disk.
+func (d libvirtDomain) deviceOf(disk string) string {
 	hardware, err := d.guest.Hardware()
 	check(err)
 	found := filter(hardware.Disks, func(seen lab.Device) bool { return d.nameOf(seen) == disk })
 	if len(found) != 1 {
 		fail("a guest lacks a disk", "%s is not among %v", disk, hardware.Disks)
 	}
-	check(d.guest.Write(found[0].Name, offset, data))
+	return found[0].Name
 }
 
 func (d libvirtDomain) look() view {
@@ -186,8 +212,13 @@ func (d libvirtDomain) look() view {
 	for _, disk := range hardware.Disks {
 		name := d.nameOf(disk)
 		v.disks[name] = device{address: disk.Address, serial: disk.ID}
-		v.data[name], err = d.guest.Read(disk.Name)
+		size, err := d.guest.Size(disk.Name)
 		check(err)
+		for _, window := range diskSize(size).windows() {
+			data, err := d.guest.Read(disk.Name, window.Offset, window.Length)
+			check(err)
+			v.data[name] = append(v.data[name], data...)
+		}
 	}
 	for _, nic := range hardware.NICs {
 		v.nics[nic.ID] = device{address: nic.Address}

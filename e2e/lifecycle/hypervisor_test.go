@@ -1,6 +1,8 @@
 package lifecycle_test
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"io/fs"
 	"os"
@@ -16,12 +18,21 @@ import (
 // platform is the kind of hosts on which a scenario is played.
 type platform struct {
 	start    func(t *testing.T, nodes []*harness.Node) hypervisor
-	target   string   // of make
-	omits    []string // operations
-	stepsMax int      // of a random scenario; 0: no limit
+	enlarge  func(t *testing.T, dir string) // lets the pools below an empty directory accept large disks
+	target   string                         // of make
+	omits    []string                       // operations
+	stepsMax int                            // of a random scenario; 0: no limit
 }
 
-var simulated = platform{start: func(*testing.T, []*harness.Node) hypervisor { return simulator{} }, target: "lifecycle"}
+var simulated = platform{
+	start: func(*testing.T, []*harness.Node) hypervisor { return simulator{} }, enlarge: enlargeSimulated, target: "lifecycle",
+}
+
+func enlargeSimulated(_ *testing.T, dir string) {
+	space, err := json.Marshal(sim.Space{SizeBytes: 100 * largeBytes})
+	check(err)
+	check(os.WriteFile(filepath.Join(dir, sim.SpaceFile), space, 0o600))
+}
 
 // hypervisor reaches the hosts of a region without the product.
 type hypervisor interface {
@@ -30,13 +41,14 @@ type hypervisor interface {
 	endGuests(host *harness.Node)
 	reinstall(host *harness.Node) // removes what is stored outside the data directory
 	readVolume(path string) []byte
-	writeVolume(path string, offset int, data []byte)
+	writeVolume(path string, offset int64, data []byte)
 }
 
 // domain is a running guest.
 type domain interface {
 	volumes() map[string]string // paths by disk name
-	write(disk string, offset int, data []byte)
+	write(disk string, offset int64, data []byte)
+	discard(disk string, r plugins.Range)
 	look() view
 }
 
@@ -77,14 +89,20 @@ func (simulator) endGuests(host *harness.Node) {
 
 func (simulator) reinstall(*harness.Node) {}
 
-func (simulator) readVolume(path string) []byte {
-	data, err := sim.ReadBytes(path)
-	check(err)
+func (simulator) readVolume(path string) (data []byte) {
+	check(sim.ViewDisk(path, func(disk plugins.DiskView) error {
+		data = diskSize(disk.Size()).gather(disk, func(within plugins.Range) []plugins.Range {
+			ranges, err := disk.Allocated(context.Background(), within)
+			check(err)
+			return ranges
+		})
+		return nil
+	}))
 	return data
 }
 
-func (simulator) writeVolume(path string, offset int, data []byte) {
-	check(sim.WriteBytes(path, int64(offset), data))
+func (simulator) writeVolume(path string, offset int64, data []byte) {
+	check(sim.WriteBytes(path, offset, data))
 }
 
 // simulatedDomain is a record of the simulator.
@@ -101,8 +119,12 @@ func (d simulatedDomain) volumes() map[string]string {
 	return paths
 }
 
-func (d simulatedDomain) write(disk string, offset int, data []byte) {
+func (d simulatedDomain) write(disk string, offset int64, data []byte) {
 	simulator{}.writeVolume(d.volumes()[disk], offset, data)
+}
+
+func (d simulatedDomain) discard(disk string, r plugins.Range) {
+	check(sim.Discard(d.volumes()[disk], r))
 }
 
 func (d simulatedDomain) look() view {

@@ -42,7 +42,9 @@ func (w *world) startRegion(name string, l layout) *region {
 		addresses = append(addresses, harness.FreeAddress(w.t))
 	}
 	key := w.path(name + "-admin.key")
-	c := harness.Own(w.t, harness.ShortDir(w.t), "DEBVISOR_ADDR="+strings.Join(addresses, ","), "DEBVISOR_CACERT="+w.path(name+"-ca.pem"),
+	dir := harness.ShortDir(w.t)
+	w.platform.enlarge(w.t, dir)
+	c := harness.Own(w.t, dir, "DEBVISOR_ADDR="+strings.Join(addresses, ","), "DEBVISOR_CACERT="+w.path(name+"-ca.pem"),
 		"DEBVISOR_KEY_FILE="+key)
 	r := &region{Cluster: c, name: name, flags: map[*harness.Node]string{}}
 	for i, zone := range l.zones {

@@ -103,7 +103,7 @@ func (g *guest) hcl() string {
 	}
 	volumes := ""
 	for _, name := range g.disks.names() {
-		size := fmt.Sprintf("size = \"%dMiB\"", len(g.disks[name])/mib)
+		size := fmt.Sprintf("size = \"%dMiB\"", g.sizeOf(name)/mib)
 		switch name {
 		case "root":
 			text += fmt.Sprintf("  disk %q {\n    image = \"base\"\n    %s\n  }\n", name, size)

@@ -8,6 +8,7 @@ type operation struct {
 
 var operations = map[string]operation{
 	"write":    {run: (*world).write, weight: 14},
+	"discard":  {run: (*world).discard, weight: 3},
 	"power":    {run: (*world).togglePower, weight: 3},
 	"rename":   {run: (*world).rename, weight: 2},
 	"relabel":  {run: (*world).relabel, weight: 3},
@@ -69,7 +70,8 @@ var operations = map[string]operation{
 	"rescue":          {run: (*world).rescueFromTrash, weight: 1},
 	"purge":           {run: (*world).purgeTrash, weight: 1},
 
-	"san": {run: (*world).liveOnSAN, weight: 1, slow: true},
+	"large-disk": {run: (*world).useLargeDisk, weight: 1, slow: true},
+	"san":        {run: (*world).liveOnSAN, weight: 1, slow: true},
 
 	"drain":     {run: (*world).drain, weight: 1},
 	"reinstall": {run: (*world).reinstallHost, weight: 1, slow: true},

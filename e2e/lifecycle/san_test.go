@@ -46,33 +46,26 @@ func (w *world) liveOnSAN() {
 
 func (w *world) sanEvents(g *guest) []func() {
 	r := g.region
-	onlyIt := func(operation func()) func() {
-		return func() {
-			all := w.guests
-			w.guests = []*guest{g}
-			defer func() { w.guests = append(all, w.guests[1:]...) }()
-			operation()
-		}
-	}
+	onlyIt := func(operation func()) func() { return w.only(g, operation) }
 	return []func(){
 		onlyIt(w.migrate), onlyIt(w.migrate), onlyIt(w.growDisk), onlyIt(w.snapshot), onlyIt(w.rollBack), onlyIt(w.rollBackWithMemory),
 		onlyIt(w.trashAndRestore), onlyIt(w.rename),
-		func() { w.checkSANCopy(g, fmt.Sprintf("backup restore %s --yes --name", w.backUpGuest(g).name)) },
+		func() { w.checkCopy(g, fmt.Sprintf("backup restore %s --yes --name", w.backUpGuest(g).name)) },
 		func() {
 			w.setPower(g, false)
-			w.checkSANCopy(g, "vm clone "+g.name)
+			w.checkCopy(g, "vm clone "+g.name)
 			w.setPower(g, true)
 		},
 		func() {
 			file := w.path(w.newName("export"))
 			w.run(r, "vm export %s --out %s", g.name, file)
-			w.checkSANCopy(g, "vm import "+file+" --pool san --new-macs --name")
+			w.checkCopy(g, "vm import "+file+" --pool san --new-macs --name")
 		},
 	}
 }
 
-// checkSANCopy completes a command with the name of a new VM, which must have the guest's bytes.
-func (w *world) checkSANCopy(g *guest, command string) {
+// checkCopy completes a command with the name of a new VM, which must have the guest's bytes.
+func (w *world) checkCopy(g *guest, command string) {
 	copied := &guest{name: w.newName("copy"), region: g.region, disks: g.disks}
 	w.run(g.region, "%s %s", command, copied.name)
 	w.checkDisks(copied)

@@ -125,8 +125,7 @@ func (w *world) backupCopies(g *guest, id string) (copies []survivor) {
 			continue // it shares a damaged block
 		}
 		for _, d := range b.Disks {
-			data, err := os.ReadFile(filepath.Join(out, d.Name+".raw"))
-			check(err)
+			data := readRaw(filepath.Join(out, d.Name+".raw"))
 			copies = append(copies, survivor{name: "backup " + b.Name, disk: d.Name, path: w.path(b.Store), data: data})
 		}
 	}

@@ -37,7 +37,7 @@ func (w *world) writeToDisk(g *guest, name string, data []byte) {
 	w.note("# vm %s writes %d bytes to disk %s at %d", g.name, len(data), name, offset)
 	eventually(func() { // a write counts only if no migration has paused the guest meanwhile
 		d := w.domainOf(g)
-		d.write(name, offset, data)
+		g.sizeOf(name).scatter(offset, data, func(at int64, part []byte) { d.write(name, at, part) })
 		if w.domainOf(g).volumes()[name] != d.volumes()[name] {
 			fail("a guest keeps moving", "vm %s", g.name)
 		}
@@ -154,7 +154,10 @@ func (w *world) addDiskTo(g *guest) {
 
 func (w *world) growDisk() {
 	g := pick(w, w.guests)
-	name := pick(w, g.disks.names())
+	w.grow(g, pick(w, g.disks.names()))
+}
+
+func (w *world) grow(g *guest, name string) {
 	g.disks[name] = slices.Concat(g.disks[name], make([]byte, mib))
 	if !declared(g) || w.coin() {
 		w.run(g.region, "vm disk resize %s %s --size +1MiB", g.name, name)

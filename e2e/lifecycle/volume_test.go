@@ -17,7 +17,11 @@ func (w *world) moveVolume() { w.moveVolumeOf(pick(w, w.guests)) }
 
 // moveVolumeOf moves a disk whose pool no file declares.
 func (w *world) moveVolumeOf(g *guest) {
-	d := pick(w, g.vm().Disks, func(d api.Disk) bool { return d.Name != "data" })
+	w.moveVolumeNamed(g, pick(w, g.disks.names(), func(name string) bool { return name != "data" }))
+}
+
+func (w *world) moveVolumeNamed(g *guest, disk string) {
+	d := filter(g.vm().Disks, func(d api.Disk) bool { return d.Name == disk })[0]
 	pool := "fast"
 	if g.region.replicaOf(d.Volume).Pool == pool {
 		pool = "local"

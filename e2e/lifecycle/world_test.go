@@ -83,12 +83,13 @@ func (w *world) setUp(l layout) {
 	}
 	w.guests = []*guest{
 		{name: "web", file: "web.hcl", region: w.east, running: true, disks: disks{"root": image}},
-		{name: "db", file: "db.hcl", region: w.east, running: true, disks: disks{"data": make([]byte, mib), "log": make([]byte, mib)}},
+		{name: "db", file: "db.hcl", region: w.east, running: true, disks: disks{"data": make([]byte, mib), largeDisk: make([]byte, mib)}},
 	}
 	for _, g := range w.guests {
 		g.networks = []string{w.createNetwork()}
 		w.apply(g)
 	}
+	w.writeToDisk(w.guests[1], largeDisk, w.noise(mib))
 	w.check()
 }
 
@@ -103,6 +104,16 @@ func (w *world) perform(s step) bool {
 	}
 	w.check()
 	return true
+}
+
+// only returns an operation that can pick no other guest.
+func (w *world) only(g *guest, operation func()) func() {
+	return func() {
+		all := w.guests
+		w.guests = []*guest{g}
+		defer func() { w.guests = append(all, w.guests[1:]...) }()
+		operation()
+	}
 }
 
 func (w *world) regions() []*region {

@@ -3,10 +3,12 @@ package sim
 import (
 	"encoding/json"
 	"os"
+	"path/filepath"
 	"time"
 )
 
 // SpaceFile, in the directory of a pool, holds a Space as JSON. The pool then reports that instead of the space of its file system.
+// One in a directory above applies to all pools below it that have none.
 const SpaceFile = ".simulated-space.json"
 
 // Space is the size of a simulated pool, and a use that grows steadily.
@@ -23,7 +25,11 @@ func (s Space) Used(at time.Time) int64 {
 }
 
 func simulatedSpace(pool *os.Root) (s Space, ok bool) {
-	raw, err := pool.ReadFile(SpaceFile)
-	ok = err == nil && json.Unmarshal(raw, &s) == nil
-	return s, ok
+	for dir := pool.Name(); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if raw, err := os.ReadFile(filepath.Join(dir, SpaceFile)); err == nil {
+			err = json.Unmarshal(raw, &s)
+			return s, err == nil
+		}
+	}
+	return s, false
 }
