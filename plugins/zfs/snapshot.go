@@ -14,6 +14,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/progress"
+	"github.com/debvisor/debvisor/internal/lib/ranges"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -131,7 +132,7 @@ func (s *Storage) ApplyDisk(ctx context.Context, disk plugins.DiskSpec, name str
 
 // copyBack restores from a snapshot the ranges in which the current snapshot may differ from it.
 func (p *pool) copyBack(ctx context.Context, volume dataset, snapshot, current string) error {
-	ranges, err := p.changes(ctx, volume, snapshot, current)
+	changed, err := p.changes(ctx, volume, snapshot, current)
 	if err != nil {
 		return err
 	}
@@ -144,19 +145,15 @@ func (p *pool) copyBack(ctx context.Context, volume dataset, snapshot, current s
 	if err != nil {
 		return err
 	}
-	return finish(to, copyRanges(ctx, to, from, ranges))
+	return finish(to, copyRanges(ctx, to, from, changed))
 }
 
 // copyRanges makes the ranges of one device equal to those of another.
-func copyRanges(ctx context.Context, to, from *os.File, ranges []plugins.Range) error {
-	var totalBytes int64
-	for _, r := range ranges {
-		totalBytes += r.Length
-	}
-	phase := progress.Begin(ctx, "copying from the snapshot", totalBytes)
+func copyRanges(ctx context.Context, to, from *os.File, list []plugins.Range) error {
+	phase := progress.Begin(ctx, "copying from the snapshot", ranges.Bytes(list))
 	defer phase.End()
 	want, have, zeros := make([]byte, copyBytes), make([]byte, copyBytes), make([]byte, copyBytes)
-	for _, r := range ranges {
+	for _, r := range list {
 		for at, end := r.Offset, r.Offset+r.Length; at < end; at += copyBytes {
 			n := min(copyBytes, end-at)
 			err := errors.Join(ctx.Err(), readAt(from, want[:n], at), readAt(to, have[:n], at))

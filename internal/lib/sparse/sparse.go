@@ -14,6 +14,7 @@ import (
 	"sort"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/ranges"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/nbd"
 )
@@ -98,12 +99,12 @@ func (v view) Changed(_ context.Context, within plugins.Range) ([]plugins.Range,
 
 // Allocated omits only the holes around the first range, because QEMU asks again for each extent.
 func (v view) Allocated(_ context.Context, within plugins.Range) (found []plugins.Range, _ error) {
-	first := sort.Search(len(v.Data), func(i int) bool { return end(v.Data[i]) > within.Offset })
+	first := sort.Search(len(v.Data), func(i int) bool { return ranges.End(v.Data[i]) > within.Offset })
 	for i, r := range v.Data[first:min(first+2, len(v.Data))] {
 		start := max(r.Offset, within.Offset)
-		stop := end(within)
+		stop := ranges.End(within)
 		if i == 0 {
-			stop = min(stop, end(r))
+			stop = min(stop, ranges.End(r))
 		}
 		if start < stop {
 			found = append(found, plugins.Range{Offset: start, Length: stop - start})

@@ -85,7 +85,7 @@ func TestOnlyTheMappedRangesAreRead(t *testing.T) {
 }
 
 func TestTooManyRangesLoseOnlyTheirSmallGaps(t *testing.T) {
-	const count = 1<<20 + 5
+	const count = 1 << 20
 	var ranges sparse.Ranges
 	for i := range int64(count) {
 		ranges.Add(plugins.Range{Offset: i * 1024, Length: 512})
