@@ -42,7 +42,12 @@ func downtimes(ctx context.Context, b *bench) error {
 }
 
 // withMovers runs a measurement on three nodes with real libvirt and a shared pool.
-func (b *bench) withMovers(ctx context.Context, measure func(*movers) error) (err error) {
+func (b *bench) withMovers(ctx context.Context, measure func(*movers) error) error {
+	return b.withMoversIn(ctx, "", measure)
+}
+
+// withMoversIn is withMovers in a directory; empty: a temporary one.
+func (b *bench) withMoversIn(ctx context.Context, labDir string, measure func(*movers) error) (err error) {
 	if why := lab.Unavailable(); why != nil {
 		b.add("real guests", "not measured: "+why.Error(), "", true)
 		return nil
@@ -51,7 +56,7 @@ func (b *bench) withMovers(ctx context.Context, measure func(*movers) error) (er
 	if err != nil {
 		return err
 	}
-	l, err := lab.Start(ctx, 3, lab.Config{})
+	l, err := lab.Start(ctx, 3, lab.Config{Dir: labDir})
 	if err != nil {
 		return err
 	}
@@ -316,6 +321,11 @@ func (m *movers) still(ctx context.Context, guest string, at *int, move func(ctx
 		return 0, err
 	}
 	*at = to
+	return m.awaitPause(ctx, guest, from, to)
+}
+
+// awaitPause reads from the events how long a migration between two daemons paused a guest.
+func (m *movers) awaitPause(ctx context.Context, guest string, from, to int) (time.Duration, error) {
 	var paused time.Time
 	for deadline := time.After(movePatience); ; {
 		select {
@@ -324,6 +334,8 @@ func (m *movers) still(ctx context.Context, guest string, at *int, move func(ctx
 			case e.guest != guest:
 			case !e.goesOn && e.daemon == from && paused.IsZero():
 				paused = e.at
+			case e.goesOn && e.daemon == from: // that pause was not for the switchover
+				paused = time.Time{}
 			case e.goesOn && e.daemon == to && !paused.IsZero():
 				return e.at.Sub(paused), nil
 			}

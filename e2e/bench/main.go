@@ -61,6 +61,7 @@ func sections() []section {
 		{"overlay", "TCP across a network that spans the cluster next to a VXLAN link built by hand", overlayThroughput},
 		{"migration", "how long a guest stands still next to virsh migrate --live", downtimes},
 		{"migrationtime", "total time of a live migration next to virsh migrate --parallel --tls", migrationTimes},
+		{"disksize", "each disk operation on 2 TiB next to 2 GiB, with the same data", diskSizes},
 		{"vmstart", "from vm start to the guest's first output, next to virsh start", startTimes},
 		{"guestio", "fio and iperf3 in a guest next to one with the devices of a new Proxmox VE VM", guestIO},
 		{"jobburst", "1,000 host commands that are due in the same second", withJobs("jobburst", jobBurst)},
@@ -87,6 +88,7 @@ type bench struct {
 	baseline string // an earlier binary; empty: none
 	dir      string // scratch
 	nab      string // folder of the Numenta Anomaly Benchmark
+	diskRows string // of the section disksize, separated by commas; empty: all
 	turns    int
 	window   time.Duration // of one turn of a load
 	kills    int
@@ -110,6 +112,7 @@ func main() {
 	flag.IntVar(&b.moves, "moves", 20, "migrations by debvisor, and as many by virsh")
 	flag.StringVar(&b.nab, "nab", "", "folder of the Numenta Anomaly Benchmark, with data/ and labels/")
 	flag.StringVar(&only, "only", "", "sections to run, separated by commas; empty: all")
+	flag.StringVar(&b.diskRows, "rows", "", "rows of the section disksize, separated by commas; empty: all")
 	flag.StringVar(&out, "out", "", "write the results to this file as well, as Markdown")
 	flag.StringVar(&step, "backup-step", "", "run one step of the backup section; bench passes this flag to itself")
 	flag.Parse()
