@@ -32,6 +32,8 @@ type LargeVolumeRig struct {
 	Take, Apply func(t testing.TB, s plugins.Source, name string)
 	// Write fills each range with its byte, and discards it for 0. Check fails unless the ranges hold those bytes. nil: qemu-io does.
 	Write, Check func(t testing.TB, s plugins.Source, ranges map[plugins.Range]byte)
+	// Attach makes a volume available to qemu-io. nil: it always is.
+	Attach func(t testing.TB, s plugins.Source)
 }
 
 // largeVolume is a volume, and the bytes that it must hold.
@@ -51,8 +53,8 @@ func LargeVolume(t *testing.T, rig LargeVolumeRig) {
 	l.now = map[plugins.Range]byte{}
 	l.snapshots = map[string]map[plugins.Range]byte{}
 	l.volume = create(t, l.Store, l.pool, l.Format, l.SizeBytes)
-	across := min(4*api.GiB, l.SizeBytes/4) - patternBytes/2
-	middle := l.SizeBytes / 2
+	across := min(4*api.GiB, l.SizeBytes/2) - patternBytes/2
+	middle := l.SizeBytes / 4 * 3
 	last := l.SizeBytes - patternBytes
 	l.write(t, map[int64]byte{0: 1, across: 2, across + patternBytes: 0, middle: 0, middle + 8*patternBytes: 3, last: 4})
 	l.first = l.snapshot(t)
@@ -87,23 +89,26 @@ func (r LargeVolumeRig) withDefaults() LargeVolumeRig {
 		}
 	}
 	if r.Write == nil {
-		r.Write = patternCommand("write")
-		r.Check = patternCommand("read")
+		r.Write = r.patternCommand("write")
+		r.Check = r.patternCommand("read")
 	}
 	return r
 }
 
 // patternCommand runs a command of qemu-io on each range.
-func patternCommand(verb string) func(testing.TB, plugins.Source, map[plugins.Range]byte) {
+func (r LargeVolumeRig) patternCommand(verb string) func(testing.TB, plugins.Source, map[plugins.Range]byte) {
 	return func(t testing.TB, s plugins.Source, ranges map[plugins.Range]byte) {
 		t.Helper()
+		if r.Attach != nil {
+			r.Attach(t, s)
+		}
 		args := []string{"--discard=unmap", "--image-opts", s.ImageOptions()}
-		for r, value := range ranges {
+		for at, value := range ranges {
 			command := fmt.Sprintf("%s -P %d", verb, value)
 			if verb == "write" && value == 0 {
 				command = "discard"
 			}
-			args = append(args, "-c", fmt.Sprintf("%s -q %d %d", command, r.Offset, r.Length))
+			args = append(args, "-c", fmt.Sprintf("%s -q %d %d", command, at.Offset, at.Length))
 		}
 		runProgram(t, "qemu-io", args...)
 	}

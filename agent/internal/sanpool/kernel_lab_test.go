@@ -137,6 +137,9 @@ func TestSANPoolsKeepTheContracts(t *testing.T) {
 	t.Run("Volumes", func(t *testing.T) {
 		plugintest.Volumes(t, kind, func(testing.TB) plugintest.VolumeStore { return k }, k.write, k.read)
 	})
+	t.Run("LargeVolume", func(t *testing.T) {
+		plugintest.LargeVolume(t, plugintest.LargeVolumeRig{Kind: kind, Store: k, SizeBytes: 16 * api.GiB, Attach: k.attach})
+	})
 }
 
 func (k *target) hidesOldData(t *testing.T) {
