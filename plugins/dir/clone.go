@@ -333,11 +333,7 @@ func (s *Storage) CopyVolume(ctx context.Context, spec plugins.PoolSpec, volume 
 	if volume.SizeBytes, err = cloneSize(volume, from); err != nil {
 		return none, err
 	}
-	need, err := s.img.Measure(ctx, from.Source, volume.Moment, volume.Format)
-	if err != nil {
-		return none, fmt.Errorf("measure volume %s: %w", from.ID, err)
-	}
-	if err := p.checkSpace(need); err != nil {
+	if err := s.checkCopySpace(ctx, p, volume, from); err != nil {
 		return none, err
 	}
 	err = p.store(api.KindVolume, volume.ID, volume.Format, "copy volume "+from.ID, func(temp string) error {
@@ -348,6 +344,20 @@ func (s *Storage) CopyVolume(ctx context.Context, spec plugins.PoolSpec, volume 
 	}
 	s.logger.Info("volume copied", "id", volume.ID, "pool", p.Name, "from", from.Source.Path, "size_bytes", volume.SizeBytes)
 	return p.find(api.KindVolume, volume.ID)
+}
+
+// checkCopySpace measures the source only if it might not fit. Once a guest has discarded its free space, a qcow2 file has tables
+// for the whole disk, and measuring reads all of them.
+func (s *Storage) checkCopySpace(ctx context.Context, p *pool, volume plugins.VolumeSpec, from plugins.Stored) error {
+	tablesMax := volumeHead + volume.SizeBytes/1000
+	if p.checkSpace(volume.SizeBytes+tablesMax) == nil {
+		return nil
+	}
+	need, err := s.img.Measure(ctx, from.Source, volume.Moment, volume.Format)
+	if err != nil {
+		return fmt.Errorf("measure volume %s: %w", from.ID, err)
+	}
+	return p.checkSpace(need)
 }
 
 func (s *Storage) copyInto(ctx context.Context, p *pool, name string, volume plugins.VolumeSpec, from plugins.Stored, progress func(int)) error {
