@@ -35,6 +35,9 @@ func (c *Cluster) Fates(lost []string, confirmed bool, pace Pace) []api.Fate {
 	out, down := []api.Fate{}, []api.Fate{}
 	fate := func(g *guest) api.Fate { return api.Fate{VM: api.Key(g.vm.Tenant, g.vm.Name), From: names[g]} }
 	leaves := func(g *guest) bool {
+		if g.arriving { // the VM still runs on its source
+			return false
+		}
 		why := ""
 		if !confirmed {
 			why = c.unguarded(g, c.byName[names[g]])

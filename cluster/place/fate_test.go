@@ -113,3 +113,18 @@ func TestFatesTellWhoComesBackAndWhyOthersDoNot(t *testing.T) {
 		t.Errorf("once the machine is confirmed to be off: got %+v", confirmed)
 	}
 }
+
+func TestAMigratingVMHasNoFateOnItsTarget(t *testing.T) {
+	t.Parallel()
+	fenced := func(n *api.Node) { n.HostClass = api.HostClassB }
+	in := input(node("n1", fenced), node("n2", fenced))
+	v := vm("web", func(v *api.VM) { v.HA = api.HALease })
+	v.ID = v.Name
+	in.Guards = map[string]string{v.ID: api.HALease}
+	in.VMs = []place.Placed{{VM: v, Node: "n1"}}
+	in.Arriving = []place.Placed{{VM: v, Node: "n2"}}
+	c := place.New(in)
+	if fates := c.Fates([]string{"n2"}, false, place.Pace{PerNode: 1}); len(fates) > 0 || c.Protection().VMs != 1 {
+		t.Errorf("got %+v and %+v", fates, c.Protection())
+	}
+}

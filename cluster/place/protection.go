@@ -11,7 +11,7 @@ func (c *Cluster) Protection() api.Protection {
 	var p api.Protection
 	for _, h := range c.nodes {
 		for g := range h.guests {
-			if !g.vm.On() {
+			if !g.vm.On() || g.arriving {
 				continue
 			}
 			p.VMs++
