@@ -1,10 +1,13 @@
 package agent_test
 
 import (
+	"strings"
 	"testing"
 
+	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/ha/supervisor"
 )
 
 func (h *host) setHA(name, mode string) {
@@ -45,4 +48,30 @@ func TestLeaseHAIsTurnedOnAndOffByARestart(t *testing.T) {
 	if _, err := h.log.apply(fsm.GuardInstance.Entry(late)); api.CodeOf(err) != api.CodeConflict {
 		t.Errorf("a late proposal: %v", err)
 	}
+}
+
+// slowSupervisor has yet to learn that a guest was started.
+type slowSupervisor struct{ agent.Supervisor }
+
+func (s slowSupervisor) Tell(e supervisor.Event) {
+	if _, started := e.(supervisor.Started); !started {
+		s.Supervisor.Tell(e)
+	}
+}
+
+func TestAGuestThatStartsUnderALeaseIsNotCalledFrozen(t *testing.T) {
+	t.Parallel()
+	h := supervisedOne(t)
+	usual := h.change
+	h.change = func(c *agent.Config) {
+		usual(c)
+		c.Supervisor = slowSupervisor{c.Supervisor}
+	}
+	h.start()
+	h.until("the node has a watchdog", func(v *fsm.View) bool { return fsm.Nodes.Get(v, h.name).Guard(api.HALease) != "" })
+	id := h.create(leased("web"))
+	h.until("the paused guest is reported without blaming the lease", func(*fsm.View) bool {
+		i := h.instance(id)
+		return i.State == api.InstancePaused && !strings.Contains(i.Reason, "lease")
+	})
 }

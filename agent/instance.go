@@ -501,6 +501,8 @@ func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 	switch reason := a.pauseReason(s); {
 	case reason != "":
 		r.Reason = reason
+	case s.frozen() && a.leased() && a.whyFrozen(s) == reasonFrozen: // every such guest starts paused
+		r.Reason = "waiting for the supervisor to let it run"
 	case s.frozen():
 		r.Reason = a.whyFrozen(s)
 	case d.State == api.InstancePaused:
