@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -70,5 +71,21 @@ func TestBeginningsKeepNoMoreThanTheirRoom(t *testing.T) {
 	}
 	if got := string(b.Bytes()); got != "abcde" {
 		t.Errorf("kept %q", got)
+	}
+}
+
+func TestASilentProgramAdvancesByItsIO(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ctx, stop := progress.Watch(ctx, progress.StallLimit, func(r progress.Report) {
+		if r.Advanced {
+			cancel()
+		}
+	})
+	const script = "for i in {1..120}; do printf %9000s >/dev/null; sleep 1; done"
+	_, err := plugins.RunProgram(ctx, progress.UntilStalled, nil, "/bin/bash", "-c", script)
+	if err := stop(err); !errors.Is(err, context.Canceled) {
+		t.Errorf("no progress was reported: %v", err)
 	}
 }

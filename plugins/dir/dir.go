@@ -25,23 +25,23 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
 // The layout of a pool.
 const (
-	imagesDir   = "images"
-	volumesDir  = "volumes"
-	basesDir    = "bases" // what linked clones share: once a volume, written by none since
-	lockName    = ".lock"
-	lockEvery   = 20 * time.Millisecond // pace of waiting for another machine
-	dirMode     = fs.FileMode(0o711)    // QEMU may run as another user: it enters, it cannot list
-	imageMode   = fs.FileMode(0o644)    // shared by the guests cloned from it, written by none
-	volumeMode  = fs.FileMode(0o600)    // libvirt hands it to QEMU's user
-	blockBytes  = 512                   // of what stat counts
-	volumeHead  = int64(1 * api.MiB)    // what a new thin volume takes at most
-	copyPiece   = 1 << 20               // bytes between two looks at the context
-	makeTimeout = 30 * time.Minute      // of one run of qemu-img
+	imagesDir  = "images"
+	volumesDir = "volumes"
+	basesDir   = "bases" // what linked clones share: once a volume, written by none since
+	lockName   = ".lock"
+	lockEvery  = 20 * time.Millisecond // pace of waiting for another machine
+	dirMode    = fs.FileMode(0o711)    // QEMU may run as another user: it enters, it cannot list
+	imageMode  = fs.FileMode(0o644)    // shared by the guests cloned from it, written by none
+	volumeMode = fs.FileMode(0o600)    // libvirt hands it to QEMU's user
+	blockBytes = 512                   // of what stat counts
+	volumeHead = int64(1 * api.MiB)    // what a new thin volume takes at most
+	copyPiece  = 1 << 20               // bytes between two looks at the context
 )
 
 // unfilledName ends the name of the marker that package libvirt keeps beside a volume during a live restore.
@@ -388,6 +388,6 @@ func (p *pool) lock(ctx context.Context, how int) (release func(), err error) {
 
 // run executes qemu-img with these arguments.
 func (s *Storage) run(ctx context.Context, args ...string) error {
-	_, err := s.img.Run(ctx, makeTimeout, nil, args...)
+	_, err := s.img.Run(ctx, progress.UntilStalled, nil, args...)
 	return err
 }

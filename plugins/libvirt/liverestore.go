@@ -16,6 +16,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/nbd"
 )
@@ -188,6 +189,8 @@ type filling struct {
 	source   plugins.Source
 	progress func(percent int)
 
+	phase *progress.Phase // counts in bytes, because a percent of a large disk takes long
+
 	pulling bool // it has started a block job
 	idle    int  // polls that found no guest on the disk
 	copied  bool // qemu-img has copied everything
@@ -204,11 +207,12 @@ type offlineFill struct {
 
 // FillDisk copies the backing store into a disk, whether its guest runs, stops or starts meanwhile. It returns nil when
 // the disk is complete. After an error, another call continues the copy.
-func (h *Hypervisor) FillDisk(ctx context.Context, id string, source plugins.Source, progress func(percent int)) error {
+func (h *Hypervisor) FillDisk(ctx context.Context, id string, source plugins.Source, tell func(percent int)) error {
 	if err := errors.Join(plugins.CheckID(id), checkSource(source)); err != nil {
 		return err
 	}
-	f := &filling{h: h, id: id, source: source, progress: progress}
+	f := &filling{h: h, id: id, source: source, progress: tell, phase: progress.Begin(ctx, "", 0)}
+	defer f.phase.End()
 	tick := time.NewTicker(fillPoll)
 	defer tick.Stop()
 	for {
@@ -220,7 +224,7 @@ func (h *Hypervisor) FillDisk(ctx context.Context, id string, source plugins.Sou
 			return err
 		}
 		if percent > 0 {
-			progress(percent)
+			tell(percent)
 		}
 		select {
 		case <-ctx.Done():
@@ -284,6 +288,7 @@ func (f *filling) pull(ctx context.Context, c *conn, guest *found, disk diskXML)
 	case err != nil:
 		return 0, err
 	case exists != 0:
+		f.phase.Set(int64(end-at), int64(end))
 		return int(100 * at / max(1, end)), nil
 	case !f.pulling:
 		f.pulling = true
@@ -338,7 +343,7 @@ func (f *filling) rebase(ctx context.Context) *offlineFill {
 	go func() {
 		defer close(o.ended)
 		defer cancel()
-		_, o.err = plugins.RunProgram(ctx, api.TaskDeadlineMax, func(percent int) {
+		_, o.err = plugins.RunProgram(ctx, progress.UntilStalled, func(percent int) {
 			select {
 			case o.percent <- percent:
 			default:

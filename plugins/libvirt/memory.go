@@ -86,7 +86,7 @@ func (h *Hypervisor) saveMemory(ctx context.Context, m *monitor, f *found, snaps
 	if err != nil {
 		return err
 	}
-	err = m.conn.call(ctx, func(l *libvirt.Libvirt) error {
+	err = m.saving(f.xml.UUID).call(ctx, m.conn, func(l *libvirt.Libvirt) error {
 		_, err := l.DomainSnapshotCreateXML(f.handle, text, uint32(libvirt.DomainSnapshotCreateNoMetadata))
 		return err
 	})
@@ -154,7 +154,6 @@ func (h *Hypervisor) restore(ctx context.Context, c *conn, domain plugins.Domain
 		return err
 	}
 	defer m.close()
-	m.patience = jobPatience
 	flags := libvirt.DomainSaveRunning
 	if domain.Guarded || domain.Paused {
 		flags = libvirt.DomainSavePaused
@@ -163,7 +162,7 @@ func (h *Hypervisor) restore(ctx context.Context, c *conn, domain plugins.Domain
 	if domain.Guarded {
 		enclosed = h.encloseSoon(domain.ID, domain.Gen)
 	}
-	err = m.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error {
+	err = loading(domain.ID).call(context.WithoutCancel(ctx), m, func(l *libvirt.Libvirt) error {
 		return l.DomainRestoreFlags(h.memoryPath(domain.ID, snapshot), libvirt.OptString{text}, uint32(flags))
 	})
 	if err = cmp.Or(err, enclosed()); err != nil { // the next listing ends one that is not enclosed

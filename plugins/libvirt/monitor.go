@@ -11,11 +11,12 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 )
 
 // Pace and bounds of QEMU's own jobs.
 const (
-	jobPatience  = 35 * time.Minute // with one answer of QEMU: it answers nothing while it writes a guest's memory
+	jobPatience  = progress.StallLimit // with one answer of QEMU, except during silentWork
 	jobPollMin   = 20 * time.Millisecond
 	jobPollMax   = time.Second
 	monitorMax   = 4 << 20 // bytes of an answer, as in libvirt
@@ -29,6 +30,8 @@ type monitor struct {
 	conn    *conn
 	handle  libvirt.Domain
 	adopted []adoptedDisk // which the guest has by paths of others
+
+	memoryBytes int64 // of the guest; 0: unknown
 }
 
 // monitor opens a connection of its own, so that a QEMU that answers nothing
@@ -43,6 +46,9 @@ func (h *Hypervisor) monitor(ctx context.Context, f *found) (*monitor, error) {
 	}
 	c.patience = jobPatience
 	m := &monitor{conn: c, handle: f.handle}
+	if f.xml != nil {
+		m.memoryBytes = f.xml.Memory.kib() * api.KiB
+	}
 	if f.mark != nil {
 		m.adopted = f.mark.Adopted
 	}

@@ -7,16 +7,13 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/diskio"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/internal/diskuse"
 )
-
-// imageTimeout bounds one run of qemu-img: to delete a snapshot of a large disk.
-const imageTimeout = 10 * time.Minute
 
 // images reaches the snapshots within the files of disks that no guest has open.
 type images struct{}
@@ -26,7 +23,7 @@ type images struct{}
 func imageOptions(path string) string { return diskio.QCOW2At(path).ImageOptions() }
 
 func (i images) run(ctx context.Context, args ...string) ([]byte, error) {
-	out, err := plugins.RunProgram(ctx, imageTimeout, nil, "qemu-img", args...)
+	out, err := plugins.RunProgram(ctx, progress.UntilStalled, nil, "qemu-img", args...)
 	switch text := plugins.Complaint(err); {
 	case err == nil || ctx.Err() != nil:
 		return out, err

@@ -85,7 +85,7 @@ func (h *Hypervisor) snapshotRunning(ctx context.Context, f *found, spec plugins
 		return taken, err
 	}
 	defer m.close()
-	if err := m.finish(ctx, jobID(spec.ID)); err != nil && api.CodeOf(err) != api.CodeInvalid {
+	if err := m.finishInterrupted(ctx, spec); err != nil && api.CodeOf(err) != api.CodeInvalid {
 		return taken, err // one that an interrupted call began may go on
 	}
 	if err := h.endCapture(ctx, f, spec.Disks); err != nil {
@@ -170,11 +170,7 @@ func notAttached(d plugins.DiskSpec) error {
 
 func (m *monitor) take(ctx context.Context, nodes []string, spec plugins.SnapshotSpec) error {
 	if spec.Memory {
-		err := m.ask(ctx, "snapshot-save", map[string]any{"job-id": jobID(spec.ID), "tag": spec.ID, "vmstate": nodes[0], "devices": nodes}, nil)
-		if err != nil {
-			return err
-		}
-		return m.finish(ctx, jobID(spec.ID))
+		return m.memoryJob(ctx, m.saving(spec.DomainID), "snapshot-save", spec.ID, nodes)
 	}
 	type action struct {
 		Type string            `json:"type"`
@@ -184,7 +180,7 @@ func (m *monitor) take(ctx context.Context, nodes []string, spec plugins.Snapsho
 	for _, n := range nodes {
 		actions = append(actions, action{"blockdev-snapshot-internal-sync", map[string]string{"device": n, "name": spec.ID}})
 	}
-	return m.ask(ctx, "transaction", map[string]any{"actions": actions}, nil)
+	return m.changeSnapshots(ctx, spec, "transaction", object{"actions": actions})
 }
 
 // drop removes the snapshot from the disks of a running guest that have it.
@@ -198,7 +194,7 @@ func (m *monitor) drop(ctx context.Context, spec plugins.SnapshotSpec) error {
 		if b == nil || b.snapshot(spec.ID) == nil {
 			continue
 		}
-		if err := m.ask(ctx, "blockdev-snapshot-delete-internal-sync", map[string]string{"device": b.Name, "name": spec.ID}, nil); err != nil {
+		if err := m.changeSnapshots(ctx, spec, "blockdev-snapshot-delete-internal-sync", object{"device": b.Name, "name": spec.ID}); err != nil {
 			return err
 		}
 	}
@@ -267,7 +263,7 @@ func (h *Hypervisor) DeleteSnapshot(ctx context.Context, spec plugins.SnapshotSp
 			return err
 		}
 		defer m.close()
-		if err := m.finish(ctx, jobID(spec.ID)); err != nil && api.CodeOf(err) != api.CodeInvalid {
+		if err := m.finishInterrupted(ctx, spec); err != nil && api.CodeOf(err) != api.CodeInvalid {
 			return err
 		}
 		if err := h.endCapture(ctx, f, spec.Disks); err != nil {
@@ -397,11 +393,7 @@ func (h *Hypervisor) load(ctx context.Context, f *found, spec plugins.SnapshotSp
 	if have < len(nodes) {
 		return api.Errorf(api.CodeNotFound, "only %d of %d disks have the snapshot", have, len(nodes))
 	}
-	err = m.ask(ctx, "snapshot-load", map[string]any{"job-id": jobID(spec.ID), "tag": spec.ID, "vmstate": nodes[0], "devices": nodes}, nil)
-	if err != nil {
-		return err
-	}
-	return m.finish(ctx, jobID(spec.ID))
+	return m.memoryJob(ctx, loading(spec.DomainID), "snapshot-load", spec.ID, nodes)
 }
 
 // remade is the description of a guest as libvirt gave it, with the mark and

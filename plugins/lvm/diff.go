@@ -8,14 +8,14 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
 const (
-	diffTimeout  = 30 * time.Minute
+	diffTimeout  = progress.UntilStalled
 	metadataLock = "metadata snapshot" // a thin pool has at most one
 	chunkMax     = 1 << 21             // sectors; device-mapper allows 1 GiB
 )

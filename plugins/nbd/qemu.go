@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"os"
 	"os/exec"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -20,7 +22,6 @@ import (
 const (
 	startTimeout = 2 * time.Minute
 	dialInterval = 5 * time.Millisecond
-	flushTimeout = 10 * time.Minute
 	exitTimeout  = time.Minute // it stores the dirty bitmaps of a disk as it exits
 )
 
@@ -68,7 +69,7 @@ func Open(ctx context.Context, image Image) (*Process, error) {
 		defer cancel()
 		defer close(p.exited)
 		args = append(args, "--image-opts", image.Options)
-		_, p.err = plugins.RunProgram(life, api.TaskDeadlineMax, nil, cmp.Or(image.Program, "qemu-nbd"), args...)
+		_, p.err = plugins.RunProgram(life, math.MaxInt64, nil, cmp.Or(image.Program, "qemu-nbd"), args...)
 	}()
 	conn, err := awaitSocket(start, socket)
 	if err == nil {
@@ -118,9 +119,10 @@ func explain(err error) error {
 func (p *Process) Close() (err error) {
 	defer p.kill()
 	if p.writable {
-		ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
-		defer cancel()
-		err = p.Flush(ctx)
+		ctx, stop := progress.Watch(context.Background(), progress.StallLimit, nil)
+		phase := progress.Begin(ctx, "flushing the disk", 0)
+		err = stop(p.Flush(ctx))
+		phase.End()
 	}
 	err = errors.Join(err, p.Client.Close())
 	defer time.AfterFunc(exitTimeout, p.kill).Stop()

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -297,7 +298,7 @@ func (p *pool) remove(ctx context.Context, name string) error {
 	} else if !missing(err) {
 		return err
 	}
-	_, err := p.run(ctx, removeTimeout, p.s.config.RBD, "rbd", "rm", "--no-progress", p.at(name))
+	_, err := p.run(ctx, progress.UntilStalled, p.s.config.RBD, "rbd", "rm", "--no-progress", p.at(name))
 	if missing(err) {
 		return nil
 	}

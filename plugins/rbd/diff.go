@@ -5,13 +5,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
-
-// diffTimeout bounds one comparison, which may ask for the snapshots of every object.
-const diffTimeout = 2 * time.Hour
 
 var _ plugins.SnapshotDiffs = (*Storage)(nil)
 
@@ -26,7 +23,7 @@ func (s *Storage) DiffDisk(ctx context.Context, disk plugins.DiskSpec, from, to 
 	if from != "" {
 		args = append(args, "--from-snap", plugins.MomentPrefix+from)
 	}
-	out, err := p.run(ctx, diffTimeout, s.config.RBD, "rbd", args...)
+	out, err := p.run(ctx, progress.UntilStalled, s.config.RBD, "rbd", args...)
 	if err != nil {
 		return err
 	}

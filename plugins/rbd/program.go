@@ -16,9 +16,8 @@ import (
 
 // Bounds of one run of a program.
 const (
-	askTimeout    = 2 * time.Minute
-	removeTimeout = 30 * time.Minute // of a large volume
-	cleanTimeout  = time.Minute      // to take away what was begun in vain
+	askTimeout   = 2 * time.Minute
+	cleanTimeout = time.Minute // to take away what was begun in vain
 )
 
 // rbd asks Ceph about images.

@@ -4,15 +4,11 @@ import (
 	"context"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
-
-// rollbackTimeout bounds putting one volume back: Ceph copies every object that
-// differs.
-const rollbackTimeout = 30 * time.Minute
 
 var _ plugins.DiskSnapshots = (*Storage)(nil)
 
@@ -60,7 +56,7 @@ func (s *Storage) TakeDisk(ctx context.Context, disk plugins.DiskSpec, name stri
 // that is neither: it is to be repeated.
 func (s *Storage) ApplyDisk(ctx context.Context, disk plugins.DiskSpec, name string) error {
 	return s.onSnapshot(ctx, disk, name, func(p *pool, at string) error {
-		_, err := p.run(ctx, rollbackTimeout, s.config.RBD, "rbd", "snap", "rollback", "--no-progress", at)
+		_, err := p.run(ctx, progress.UntilStalled, s.config.RBD, "rbd", "snap", "rollback", "--no-progress", at)
 		return err
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -18,7 +19,7 @@ import (
 const (
 	readTimeout   = 2 * time.Minute
 	changeTimeout = 10 * time.Minute
-	sendTimeout   = api.TaskDeadlineMax
+	sendTimeout   = progress.UntilStalled
 	deviceTimeout = time.Minute      // for udev to link a device
 	listTimeout   = 5 * time.Second  // the same, before List reports the device as missing
 	busyTimeout   = 10 * time.Second // for udev to close a device that it examines

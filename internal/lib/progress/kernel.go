@@ -22,24 +22,31 @@ const (
 // Follow counts what a process of this host reads and writes, until stop is called. It suits work that reports nothing itself.
 func (p *Phase) Follow(pid int) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	read := func() int64 { // asynchronous I/O appears only in the second pair
-		file := fmt.Sprintf("/proc/%d/io", pid)
-		return max(sumCounters(file, "rchar", "wchar"), sumCounters(file, "read_bytes", "write_bytes"))
-	}
-	last := read()
+	file := fmt.Sprintf("/proc/%d/io", pid)
+	calls := growthOf(file, "rchar", "wchar")
+	blocks := growthOf(file, "read_bytes", "write_bytes") // asynchronous I/O appears only here
 	var running sync.WaitGroup
 	running.Go(func() {
 		every(ctx, processInterval, func() {
-			now := read()
-			if now-last >= processBytesMin {
-				p.Add(now - last)
+			bytes := max(calls(), blocks())
+			if bytes >= processBytesMin {
+				p.Add(bytes)
 			}
-			last = now
 		})
 	})
 	return func() {
 		cancel()
 		running.Wait()
+	}
+}
+
+// growthOf returns a function that says how much counters have grown since its last call.
+func growthOf(file string, names ...string) func() int64 {
+	sum := sumCounters(file, names...)
+	return func() int64 {
+		before := sum
+		sum = sumCounters(file, names...)
+		return sum - before
 	}
 }
 

@@ -42,7 +42,7 @@ func TestOnlyUsefulWorkPreventsAStall(t *testing.T) {
 				p := progress.Begin(ctx, "copying disk root", 100)
 				for i := range int64(20) {
 					c.step(work{p, ctx, i})
-					time.Sleep(limit / 2)
+					<-time.After(limit / 2)
 				}
 				for _, err := range []error{stop(ctx.Err()), stopOuter(outer.Err())} {
 					if errors.Is(err, progress.ErrStalled) != c.stalls {
@@ -62,10 +62,10 @@ func TestReportsAreFewAndHaveARate(t *testing.T) {
 		var reports []progress.Report
 		ctx, stop := progress.Watch(t.Context(), limit, func(r progress.Report) { reports = append(reports, r) })
 		p := progress.Begin(ctx, "copying", api.TiB)
-		time.Sleep(time.Millisecond)
+		<-time.After(time.Millisecond)
 		for range 3600 {
 			p.Add(api.MiB)
-			time.Sleep(time.Second)
+			<-time.After(time.Second)
 		}
 		if err := stop(ctx.Err()); err != nil {
 			t.Fatal(err)

@@ -38,7 +38,7 @@ type Report struct {
 	TotalBytes      int64  // 0: unknown
 	LeftBytes       int64
 	DoneBytes       int64
-	BytesPerSecond  int64 // of useful work since the last report
+	BytesPerSecond  int64 // of useful work
 	ThrottlePercent int
 	Idle            time.Duration // since any phase advanced, in whole minutes
 	Advanced        bool          // any phase has advanced since the last report
@@ -56,7 +56,7 @@ func (r Report) String() string {
 		text += ", " + api.FormatSize(r.BytesPerSecond) + "/s"
 	}
 	if r.ThrottlePercent > 0 {
-		text += fmt.Sprintf(", vCPUs throttled by %d %%", r.ThrottlePercent)
+		text += fmt.Sprintf(", guest throttled by %d%%", r.ThrottlePercent)
 	}
 	if r.Idle > 0 {
 		text += ", no progress for " + api.TimeSpan(r.Idle)
@@ -180,6 +180,7 @@ type reporter struct {
 	began      time.Time
 	reportedAt time.Time
 	phase      *Phase
+	movedAt    time.Time // of the last report in which phase had done more
 	last       Report
 }
 
@@ -190,13 +191,7 @@ func (r *reporter) next(idle time.Duration) (report Report, due bool) {
 	p := r.watch.shown()
 	if p != nil {
 		report = p.report()
-		bytes := report.DoneBytes
-		since := p.began
-		if p == r.phase {
-			bytes -= r.last.DoneBytes
-			since = r.reportedAt
-		}
-		report.BytesPerSecond = int64(float64(bytes) / max(time.Since(since), checkInterval).Seconds())
+		report.BytesPerSecond = r.rate(p, report.DoneBytes, idle)
 	}
 	report.Idle = idle.Truncate(idleShownAfter)
 	report.Advanced, _ = r.watch.take(&r.watch.advanced)
@@ -205,6 +200,23 @@ func (r *reporter) next(idle time.Duration) (report Report, due bool) {
 	r.last = report
 	r.reportedAt = time.Now()
 	return report, due
+}
+
+// rate measures between two changes of a phase's figures, which for a copy that counts in percent are minutes apart.
+func (r *reporter) rate(p *Phase, doneBytes int64, idle time.Duration) int64 {
+	switch {
+	case p != r.phase:
+		r.movedAt = p.began
+	case doneBytes > r.last.DoneBytes:
+		doneBytes -= r.last.DoneBytes
+	case idle < idleShownAfter:
+		return r.last.BytesPerSecond
+	default:
+		return 0
+	}
+	elapsed := max(time.Since(r.movedAt), checkInterval)
+	r.movedAt = time.Now()
+	return int64(float64(doneBytes) / elapsed.Seconds())
 }
 
 // every calls do after each interval until ctx ends.

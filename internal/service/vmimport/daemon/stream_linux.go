@@ -11,6 +11,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/tunnel"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/internal/service/vmimport"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
 )
@@ -21,7 +22,7 @@ import (
 const (
 	bufferBytes     = 64 << 10
 	repliesBytesMax = 1 << 20
-	stallMax        = 15 * time.Minute // for the receiver to take data or to reply; flushing a volume may take ten
+	stallMax        = 2 * progress.StallLimit // for the receiver to take data or to reply; it ends a stalled flush itself
 	outcomeWait     = 5 * time.Second
 )
 
