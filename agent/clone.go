@@ -124,7 +124,10 @@ func (a *Agent) fill(ctx context.Context, view *fsm.View, r *api.Replica, volume
 	if err != nil {
 		return plugins.Stored{}, err
 	}
-	return sparse.CopyVolume(ctx, a.config.Transfers[a.driver(view, source.Pool)], into, pool, spec, from, a.copyProgress(ctx, r))
+	a.tellReplica(ctx, r, "copying")
+	tell, end := beginPercent(ctx, "copying", from)
+	defer end()
+	return sparse.CopyVolume(ctx, a.config.Transfers[a.driver(view, source.Pool)], into, pool, spec, from, tell)
 }
 
 func (a *Agent) driver(view *fsm.View, pool string) string {
@@ -140,17 +143,6 @@ func (a *Agent) takeCopy(ctx context.Context, r *api.Replica, volume *api.Volume
 		release, err = a.copies.take(ctx, volume.Pool, volume.Tenant, a.copyLimits, func(why string) { a.tellReplica(ctx, r, why) })
 	})
 	return release, err
-}
-
-// copyProgress tells how far a copy is, ten times at most.
-func (a *Agent) copyProgress(ctx context.Context, r *api.Replica) func(int) {
-	last := -1
-	return func(percent int) {
-		if percent/10 > last {
-			last = percent / 10
-			a.tellReplica(ctx, r, fmt.Sprintf("copying: %d%%", percent))
-		}
-	}
 }
 
 // tellReplica says what a copy that is being made waits for, or how far it is.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -25,7 +26,6 @@ const (
 	downloadRateMin  = 1 << 10         // bytes a second of a server that is not given up
 	downloadStepMin  = 64 << 10        // bytes that a try has to bring for the tries to be counted anew
 	downloadPiece    = 1 << 20         // bytes of one write
-	downloadShow     = 2 * time.Second // at least, between two reports of progress
 	etagLengthMax    = 256
 )
 
@@ -36,21 +36,14 @@ func (a *Agent) fetchImage(ctx context.Context, o *operation) error {
 	if image == nil {
 		return api.Errorf(api.CodeNotFound, "no longer exists").On(api.KindImage, o.task.Object)
 	}
-	last := time.Time{}
-	show := func(done, total int64) {
-		if now := a.config.Clock(); now.Sub(last) >= downloadShow {
-			last = now
-			o.tell(ctx, int(100*done/max(total, 1)), fmt.Sprintf("%s of %s", api.FormatSize(done), api.FormatSize(total)))
-		}
-	}
 	var err error
-	a.apart(func() { _, err = a.downloadOnce(ctx, image, fsm.DefaultPool, show) })
+	a.apart(func() { _, err = a.downloadOnce(ctx, image, fsm.DefaultPool) })
 	return err
 }
 
 // downloadOnce downloads the image into a pool and reports the copy. Those who
 // want the same one wait for the same download.
-func (a *Agent) downloadOnce(ctx context.Context, image *api.Image, pool string, show func(done, total int64)) (plugins.Stored, error) {
+func (a *Agent) downloadOnce(ctx context.Context, image *api.Image, pool string) (plugins.Stored, error) {
 	out, err, _ := a.imports.Do("url/"+pool+"/"+image.ID, func() (any, error) {
 		select {
 		case a.fetches <- struct{}{}:
@@ -58,7 +51,7 @@ func (a *Agent) downloadOnce(ctx context.Context, image *api.Image, pool string,
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		return a.download(ctx, image, pool, show)
+		return a.download(ctx, image, pool)
 	})
 	if err != nil {
 		return plugins.Stored{}, err
@@ -69,7 +62,7 @@ func (a *Agent) downloadOnce(ctx context.Context, image *api.Image, pool string,
 
 // download makes tries until the image is stored, as long as they bring
 // anything.
-func (a *Agent) download(ctx context.Context, image *api.Image, pool string, show func(done, total int64)) (plugins.Stored, error) {
+func (a *Agent) download(ctx context.Context, image *api.Image, pool string) (plugins.Stored, error) {
 	stage, err := a.stageImage(ctx, image, pool)
 	if err != nil {
 		return plugins.Stored{}, err
@@ -78,7 +71,7 @@ func (a *Agent) download(ctx context.Context, image *api.Image, pool string, sho
 	if have := stage.Stored(); have != nil {
 		return *have, nil
 	}
-	d := &download{client: a.config.Outbound, image: image, stage: stage, show: show, window: a.config.Timings.Download}
+	d := &download{client: a.config.Outbound, image: image, stage: stage, window: a.config.Timings.Download}
 	for failures := 0; ; {
 		before := stage.Offset()
 		err := d.try(ctx)
@@ -125,7 +118,6 @@ type download struct {
 	client *http.Client
 	image  *api.Image
 	stage  plugins.Stage
-	show   func(done, total int64)
 	window time.Duration // within which enough has to come
 }
 
@@ -275,6 +267,8 @@ func contentRange(s string) (at, total int64, ok bool) {
 
 // receive appends the body, up to the end of the file.
 func (d *download) receive(ctx context.Context, body io.Reader, total int64, p *pace) error {
+	phase := progress.Begin(ctx, "downloading", max(0, total-d.stage.Offset()))
+	defer phase.End()
 	buffer := make([]byte, downloadPiece)
 	for {
 		n, err := body.Read(buffer)
@@ -286,7 +280,7 @@ func (d *download) receive(ctx context.Context, body io.Reader, total int64, p *
 			if _, err := d.stage.Write(buffer[:n]); err != nil {
 				return err
 			}
-			d.show(d.stage.Offset(), total)
+			phase.Add(int64(n))
 		}
 		switch {
 		case errors.Is(err, io.EOF) && d.stage.Offset() == total:

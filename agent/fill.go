@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/agent/internal/sanpool"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -127,16 +128,10 @@ func (a *Agent) copyBackup(ctx context.Context, r *api.Replica, row *api.VolumeR
 			return err
 		}
 	}
-	var mu sync.Mutex
-	last := int64(-1)
-	progress := func(done int64) {
-		mu.Lock()
-		defer mu.Unlock()
-		if percent := 100 * done / max(1, source.Size()); percent/10 > last {
-			last = percent / 10
-			a.tellReplica(ctx, r, restoreProgress(int(percent)))
-		}
-	}
+	a.tellReplica(ctx, r, phaseRestoring)
+	phase := progress.Begin(ctx, phaseRestoring, source.Size())
+	defer phase.End()
+	tell := func(doneBytes int64) { phase.Set(source.Size()-doneBytes, source.Size()) }
 	open := func() (plugins.DiskWriter, error) { return a.config.Changes.OpenDisk(ctx, to) }
 	parts, resumable := source.(resume.Source)
 	if !resumable {
@@ -144,9 +139,9 @@ func (a *Agent) copyBackup(ctx context.Context, r *api.Replica, row *api.VolumeR
 		if err != nil {
 			return err
 		}
-		return errors.Join(source.CopyTo(ctx, w, progress), w.Close())
+		return errors.Join(source.CopyTo(ctx, w, tell), w.Close())
 	}
-	fill := resume.Fill{Source: parts, Open: open, Progress: progress, File: a.checkpointFile(volume.ID),
+	fill := resume.Fill{Source: parts, Open: open, Progress: tell, File: a.checkpointFile(volume.ID),
 		Identity: fmt.Sprintln(row.Backup, row.Modified, r.Created, to.Path)}
 	salvage, err := fill.Run(ctx)
 	if err != nil || !row.Salvage {

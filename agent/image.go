@@ -318,7 +318,7 @@ func (a *Agent) importFromURL(ctx context.Context, image *api.Image, pool string
 	if url, _ := a.changedSources.Load(image.ID); url == image.URL {
 		return plugins.Stored{}, a.sourceChanged(image)
 	}
-	stored, err := a.download(ctx, image, pool, func(int64, int64) {})
+	stored, err := a.download(ctx, image, pool)
 	if image.Imported() && api.CodeOf(err) == api.CodeInvalid && api.AsError(err).Field != "url" { // the content was refused
 		a.log.Warn("the URL of an image now serves a different file", "image", key, "error", err)
 		a.changedSources.Store(image.ID, image.URL)

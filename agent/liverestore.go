@@ -35,11 +35,9 @@ type Filler interface {
 const (
 	liveRetry       = 5 * time.Second // after a failure
 	liveResumePause = time.Second     // before a guest is resumed that may pause again at once
-	livePercentStep = 5               // between two reports
+	phaseRestoring  = "restoring"
 	pausedForBackup = "a disk is being restored, and its backup is unreachable or its pool is full; the VM resumes automatically"
 )
-
-func restoreProgress(percent int) string { return fmt.Sprintf("restoring: %d%%", percent) }
 
 // restoreLive keeps one goroutine running for each volume of this node that is being restored live.
 func (a *Agent) restoreLive(ctx context.Context) error {
@@ -157,9 +155,10 @@ func guestOfVolume(view fsm.Reader, volume *api.Volume) string {
 // fill retries the copy until it succeeds or the store has failed. The guest keeps reading between the tries.
 func (l *liveRestore) fill(ctx context.Context, filler Filler, guest string, disk plugins.Source, view *servedBackup) error {
 	for {
-		err := filler.FillDisk(ctx, guest, disk, func(percent int) {
-			l.tell(ctx, restoreProgress(min(percent, 99)/livePercentStep*livePercentStep))
-		})
+		work, stop := watchVolume(ctx, l.a, l.row.Name, func(text string) { l.tell(ctx, text) })
+		tell, end := beginPercent(work, phaseRestoring, plugins.Stored{SizeBytes: view.Size()})
+		err := stop(filler.FillDisk(work, guest, disk, tell))
+		end()
 		if err == nil {
 			return nil
 		}

@@ -99,6 +99,7 @@ func (a *Agent) migrate(ctx context.Context, o *operation) error {
 	}
 	a.log.Info("migrating VM", "vm", o.row.VM, "id", o.id, "to", m.to, "volumes", len(m.copies))
 	err = carryOver(ctx, m)
+	Task{o: o}.Amend(func(t *api.Task) { t.Step = "" }) // the last phase stays in the row
 	if err == nil {
 		a.log.Info("VM migrated", "vm", o.row.VM, "id", o.id, "to", m.to)
 		return nil
@@ -108,7 +109,9 @@ func (a *Agent) migrate(ctx context.Context, o *operation) error {
 		return errAgain
 	}
 	reason := printable(err.Error())
-	if ctx.Err() != nil {
+	if stalled(ctx) {
+		reason = api.AsError(context.Cause(ctx)).Message
+	} else if ctx.Err() != nil {
 		reason = "the agent on " + a.config.Name + " is stopping"
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
@@ -236,6 +239,9 @@ func (a *Agent) cross(ctx context.Context, m *move) error {
 		return a.commitMove(ctx, m, func() time.Duration { return 0 })
 	}
 	departure := a.departure(m, control)
+	phases := beginPasses(ctx, m.o, "starting the copy to node "+m.to)
+	defer phases.end()
+	departure.Tell = func(p plugins.Progress) { phases.tell(departurePhase(p), p) }
 	err = a.config.Migrator.Send(ctx, departure)
 	return converge.Explain(err, m.o.vm, m.args, departure.DowntimeLimit)
 }
@@ -257,45 +263,18 @@ func (a *Agent) departure(m *move, control net.Conn) plugins.Departure {
 		}
 	}
 	d.Baseline = m.baseline
-	d.Tell = func(p plugins.Progress) {
-		if p.ChangedBlocks {
-			a.tellProgress(o, 1, stepOf("copying changed blocks to the standby", p))
-			return
-		}
-		a.tellProgress(o, percentOf(p), stepOf(api.MigrationPhaseCopying, p))
-	}
 	d.Commit = func(ctx context.Context, downtime func() time.Duration) error { return a.commitMove(ctx, m, downtime) }
 	return d
 }
 
-// percentOf is 1 to 99: it has begun, and is not done.
-func percentOf(p plugins.Progress) int {
-	return min(99, max(1, int(100*(p.TotalBytes-p.LeftBytes)/max(1, p.TotalBytes))))
-}
-
-func stepOf(phase string, p plugins.Progress) string {
-	if p.ThrottlePercent > 0 {
-		phase += fmt.Sprintf(" (guest throttled by %d%%)", p.ThrottlePercent)
+func departurePhase(p plugins.Progress) string {
+	switch {
+	case p.ChangedBlocks:
+		return "copying changed blocks to the standby"
+	case p.Disks:
+		return "copying disks"
 	}
-	return fmt.Sprintf("%s: %s left of %s", phase, api.FormatSize(p.LeftBytes), api.FormatSize(p.TotalBytes))
-}
-
-// tellProgress is operation.step for work that is done apart already.
-func (a *Agent) tellProgress(o *operation, percent int, text string) {
-	if o.task.Percent == percent && o.task.Step == text {
-		return
-	}
-	within, cancel := context.WithTimeout(context.Background(), proposeTimeout)
-	defer cancel()
-	r := a.taskReport(o.task)
-	r.Percent, r.Step = percent, text
-	if _, err := a.propose(within, fsm.ReportTask.Entry(r)); err != nil {
-		a.log.Debug("cannot record progress", "task", o.task.Name, "error", err)
-		return
-	}
-	told := *o.task
-	told.Percent, told.Step = percent, text
-	o.task = &told
+	return api.MigrationPhaseCopying
 }
 
 // awaitCopies waits until the destination has made the volumes that are to be

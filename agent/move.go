@@ -150,20 +150,10 @@ func (a *Agent) moveVolume(ctx context.Context, o *operation) error {
 	return m.online(ctx)
 }
 
-// tell records progress; it may be called beside the workers. That nobody hears
-// it stops nothing.
-func (m *moving) tell(ctx context.Context, percent int, text string) {
-	r := m.a.taskReport(m.o.task)
-	r.Percent, r.Step = percent, text
-	if _, err := m.a.propose(ctx, fsm.ReportTask.Entry(r)); err != nil && ctx.Err() == nil {
-		m.a.log.Debug("cannot record progress", "task", m.o.task.Name, "error", err)
-	}
-}
-
 // turn waits for this copy's turn beside the workers.
 func (m *moving) turn(ctx context.Context) (release func(), err error) {
 	m.a.apart(func() {
-		release, err = m.a.copies.take(ctx, m.args.Pool, m.volume.Tenant, m.a.copyLimits, func(why string) { m.tell(ctx, m.o.task.Percent, why) })
+		release, err = m.a.copies.take(ctx, m.args.Pool, m.volume.Tenant, m.a.copyLimits, func(why string) { m.o.tell(ctx, 0, why) })
 	})
 	return release, err
 }
@@ -185,15 +175,15 @@ func (m *moving) offline(ctx context.Context) error {
 		return err
 	}
 	var to plugins.Stored
-	last := -1
+	m.o.step(ctx, 0, "copying to pool "+m.args.Pool)
 	a.apart(func() {
+		tell, end := beginPercent(ctx, "copying to pool "+m.args.Pool, from)
+		defer end()
 		spec := plugins.VolumeSpec{ID: id, SizeBytes: from.SizeBytes, Format: formatOf(m.volume, from.Source)}
 		owner := a.config.Transfers[a.driver(view, m.args.From)]
 		to, err = sparse.CopyVolume(ctx, owner, m.to.volumes, m.to.spec, spec, from, func(percent int) {
-			if percent/5 > last {
-				last = percent / 5
-				m.tell(ctx, min(percent, 99), "copying to pool "+m.args.Pool)
-			}
+			m.o.copied.Store(true)
+			tell(percent)
 		})
 	})
 	if err == nil {
@@ -283,7 +273,7 @@ func (m *moving) online(ctx context.Context) error {
 		a.apart(func() { err = follow(ctx, from, to) })
 	}
 	if err != nil {
-		if ctx.Err() == nil || !a.wanted(o) {
+		if ctx.Err() == nil || stalled(ctx) || !a.wanted(o) {
 			err = m.undo(ctx, err)
 		}
 		return err // else this agent ends, and the next one goes on
@@ -360,7 +350,9 @@ func formatOf(volume *api.Volume, from plugins.Source) string {
 // follow waits until the copy is complete. It gives up when the VM is to be
 // stopped: then the volume is copied once the guest is off.
 func (m *moving) follow(ctx context.Context, from, to plugins.Source) error {
-	last := -1
+	name := "copying to pool " + m.args.Pool + " while the VM is running"
+	phases := beginPasses(ctx, m.o, name)
+	defer phases.end()
 	for {
 		within, cancel := context.WithTimeout(ctx, actTimeout)
 		c, err := m.a.config.Disks.DiskCopy(within, m.o.id, from, to)
@@ -372,10 +364,11 @@ func (m *moving) follow(ctx context.Context, from, to plugins.Source) error {
 			return nil
 		case !c.Active:
 			return api.Errorf(api.CodeUnavailable, "the copy failed: pool %s is full or has an error", m.args.Pool)
-		case c.Percent/5 > last:
-			last = c.Percent / 5
-			m.tell(ctx, min(c.Percent, 98), "copying to pool "+m.args.Pool+" while the VM is running")
+		case c.TotalBytes == 0: // the hypervisor counts only in percent
+			c.TotalBytes = m.volume.SizeBytes
+			c.LeftBytes = c.TotalBytes * int64(100-c.Percent) / 100
 		}
+		phases.tell(name, plugins.Progress{TotalBytes: c.TotalBytes, LeftBytes: c.LeftBytes})
 		if vm := vmByID(m.a.view(), m.o.id); vm == nil || !vm.On() {
 			return api.Errorf(api.CodeUnavailable, "the VM is stopping; the volume will be moved when it is off")
 		}

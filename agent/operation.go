@@ -7,9 +7,11 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/repeated"
 )
 
 // do carries out one task. It may be called again for the same task after a
@@ -17,7 +19,7 @@ import (
 // at what is there, and goes on from it. nil ends the task as done; errAgain
 // looks at everything anew; an error that may pass (unavailable, no leader,
 // unknown outcome, limit, or what a guest waits for) gives the task back to be
-// tried again later; any other fails it. ctx ends when the task was cancelled, was
+// tried again later; any other fails it. ctx ends when the task was cancelled, has stalled, was
 // taken away, or is about a VM that was deleted or is to be stopped by force.
 type do func(ctx context.Context, o *operation) error
 
@@ -28,6 +30,9 @@ type operation struct {
 	task *api.Task // as last told: step replaces it
 	name string    // of the task; it is watched while step replaces the task
 	*sight
+
+	percent atomic.Int64 // as last told
+	copied  atomic.Bool  // this attempt has begun a copy that the next one would repeat in full
 }
 
 // vmOperations is what this node does with a VM that it owns. One runs at a
@@ -92,7 +97,7 @@ func (a *Agent) operate(ctx context.Context, key string, o *operation, do do) er
 		err = wakeGuest(within, a, o.sight) // QEMU cannot reliably pause, save or migrate a sleeping guest
 	}
 	if err == nil {
-		err = do(within, o)
+		err = o.watched(within, do)
 	}
 	if waits, ok := errors.AsType[*waitingError](err); ok {
 		err = api.Errorf(api.CodeUnavailable, "%s", waits.reason)
@@ -109,6 +114,8 @@ func (a *Agent) operate(ctx context.Context, key string, o *operation, do do) er
 		return err
 	case unwanted:
 		return a.giveUp(ctx, o)
+	case mayPass(err) && o.copied.Load() && repeated.Same(o.task.Error, a.explain(o.task, err)):
+		err = a.finish(ctx, o.task, api.TaskFailed, repeated.Final(a.explain(o.task, err)))
 	case mayPass(err):
 		err = a.release(ctx, o.task, a.explain(o.task, err))
 	default:
@@ -201,6 +208,7 @@ func (o *operation) args(into any) error {
 
 // step tells how far the task is. That nobody hears it does not stop the work.
 func (o *operation) step(ctx context.Context, percent int, text string) {
+	o.percent.Store(int64(percent))
 	if err := o.a.progress(ctx, o.task, percent, text); err != nil && ctx.Err() == nil {
 		o.a.log.Debug("cannot record progress", "task", o.task.Name, "error", err)
 		return
@@ -212,9 +220,8 @@ func (o *operation) step(ctx context.Context, percent int, text string) {
 
 // tell is step for work that waits beside the workers.
 func (o *operation) tell(ctx context.Context, percent int, text string) {
+	o.percent.Store(int64(percent))
 	r := o.a.taskReport(o.task)
 	r.Percent, r.Step = percent, text
-	if _, err := o.a.propose(ctx, fsm.ReportTask.Entry(r)); err != nil && ctx.Err() == nil {
-		o.a.log.Debug("cannot record progress", "task", o.task.Name, "error", err)
-	}
+	proposeProgress(ctx, o.a, fsm.ReportTask.Entry(r))
 }

@@ -42,7 +42,9 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 	if r.Kind == api.KindImage {
 		stored, err = a.makeImage(ctx, view, r)
 	} else {
-		stored, err = a.makeVolume(ctx, view, r)
+		work, stop := watchVolume(ctx, a, r.OfID, func(text string) { a.tellReplica(ctx, r, text) })
+		stored, err = a.makeVolume(work, view, r)
+		err = stop(err)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -53,7 +55,7 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 	report := fsm.ReplicaReport{Kind: r.Kind, OfID: r.OfID, Pool: r.Pool, State: api.ReplicaReady,
 		SizeBytes: stored.SizeBytes, UsedBytes: stored.UsedBytes, FileBytes: stored.FileBytes}
 	if row := fsm.VolumeRestores.Get(a.view(), r.OfID); a.liveFiller(row) != nil {
-		report.Reason = restoreProgress(0)
+		report.Reason = phaseRestoring
 	} else {
 		report.Filled = row != nil && row.Live
 	}

@@ -188,7 +188,9 @@ func copyImage(ctx context.Context, a *Agent, r *api.Replica, volume *api.Volume
 		return stored, err
 	}
 	defer release()
-	a.apart(func() { stored, err = to.volumes.CopyVolume(ctx, to.spec, spec, from, a.copyProgress(ctx, r)) })
+	tell, end := beginPercent(ctx, "copying", from)
+	defer end()
+	a.apart(func() { stored, err = to.volumes.CopyVolume(ctx, to.spec, spec, from, tell) })
 	return stored, err
 }
 

@@ -9,15 +9,17 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
-// Bounds of work on snapshots.
-const (
-	memoryTimeout = 30 * time.Minute // to write or read a guest's memory
-	revertTimeout = 30 * time.Minute // to put all disks back
-	freezeLimit   = 20 * time.Second // of a quiesced snapshot: then the guest thaws by itself
-)
+// freezeLimit bounds a quiesced snapshot: then the guest thaws by itself.
+const freezeLimit = 20 * time.Second
+
+// revertTimeout bounds the repair of a former copy whose rollback was interrupted.
+const revertTimeout = 30 * time.Minute
+
+const phaseRollback = "rolling back the disks"
 
 // onSnapshots is do where this node can keep snapshots.
 func (a *Agent) onSnapshots(do do) do {
@@ -157,16 +159,20 @@ func (a *Agent) snapshot(ctx context.Context, o *operation, spec plugins.Snapsho
 	}
 	limit := actTimeout
 	if spec.Memory {
-		limit = memoryTimeout
-		o.guest.clockAttempts = clockAttemptsMax // the guest is paused while its memory is written
+		limit = progress.StallLimit - 2*actTimeout // with its cleanup, it ends before the task's own watch, which would retry
+		o.guest.clockAttempts = clockAttemptsMax   // the guest is paused while its memory is written
 	}
-	within, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
 	a.apart(func() {
-		var taken plugins.SnapshotTaken
-		taken, err = a.config.Snapshots.Snapshot(within, spec)
-		report.SizeBytes, report.Machine = taken.MemoryBytes, taken.Machine
+		err = untilStalled(ctx, limit, "taking the snapshot", func(ctx context.Context) error {
+			taken, err := a.config.Snapshots.Snapshot(ctx, spec)
+			report.SizeBytes, report.Machine = taken.MemoryBytes, taken.Machine
+			return err
+		})
 	})
+	if errors.Is(err, progress.ErrStalled) { // another attempt would pause the guest again
+		stall := api.AsError(err)
+		return api.Errorf(api.CodeConflict, "%s", stall.Message).Do("%s", stall.Next)
+	}
 	return err
 }
 
@@ -276,9 +282,9 @@ func (a *Agent) deleteSnapshot(ctx context.Context, o *operation) error {
 			return err
 		}
 	}
-	within, cancel := context.WithTimeout(ctx, memoryTimeout)
-	defer cancel()
-	a.apart(func() { err = a.config.Snapshots.DeleteSnapshot(within, spec) })
+	phase := progress.Begin(ctx, "deleting the snapshot", 0)
+	defer phase.End()
+	a.apart(func() { err = a.config.Snapshots.DeleteSnapshot(ctx, spec) })
 	if err != nil {
 		return err
 	}
@@ -352,13 +358,12 @@ func (a *Agent) putBack(ctx context.Context, o *operation, row *api.Snapshot, sp
 			return errAgain
 		}
 	}
-	o.step(ctx, fsm.RollbackPercent, "rolling back the disks")
+	o.step(ctx, fsm.RollbackPercent, phaseRollback)
 	// Not broken off: disks at different times are no use to anybody. Some stores
 	// copy everything that differs.
-	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), revertTimeout)
-	defer cancel()
+	within := context.WithoutCancel(ctx)
 	var err error
-	a.apart(func() { err = a.config.Snapshots.RevertSnapshot(within, spec) })
+	a.apart(func() { err = rollBack(within, a.config.Snapshots.RevertSnapshot, spec) })
 	if err != nil {
 		return err
 	}
@@ -389,19 +394,19 @@ func (a *Agent) continueGuest(ctx context.Context, o *operation, spec plugins.Sn
 		return nil // stopped by force meanwhile
 	}
 	o.step(ctx, 80, "restoring the VM's memory")
-	within, cancel := context.WithTimeout(ctx, memoryTimeout)
-	defer cancel()
+	phase := progress.Begin(ctx, "restoring the VM's memory", 0)
+	defer phase.End()
 	var err error
 	if !o.executing() && (tried || o.task.Attempt > 1) {
 		// It may have gone on once, and written what its memory knows nothing of.
-		if a.apart(func() { err = a.config.Snapshots.RevertSnapshot(within, spec) }); err != nil {
+		if a.apart(func() { err = a.config.Snapshots.RevertSnapshot(ctx, spec) }); err != nil {
 			return err
 		}
 	}
 	o.loads = o.task.Name
 	o.guest.clockAttempts = clockAttemptsMax
-	err = a.tryStart(within, o.sight, func(_ context.Context, domain plugins.DomainSpec) (err error) {
-		if a.apart(func() { err = a.config.Snapshots.StartSnapshot(within, domain, spec) }); err != nil {
+	err = a.tryStart(ctx, o.sight, func(_ context.Context, domain plugins.DomainSpec) (err error) {
+		if a.apart(func() { err = a.config.Snapshots.StartSnapshot(ctx, domain, spec) }); err != nil {
 			return err
 		}
 		now, _ := a.records.find(o.id)
@@ -451,9 +456,12 @@ func (a *Agent) abortRevert(ctx context.Context, o *operation) error {
 	if err != nil {
 		return err
 	}
-	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), revertTimeout)
-	defer cancel()
-	return a.config.Snapshots.AbortRevert(within, spec)
+	return rollBack(context.WithoutCancel(ctx), a.config.Snapshots.AbortRevert, spec)
+}
+
+// rollBack runs a step of a rollback until it stalls. The next call resumes it.
+func rollBack(ctx context.Context, step func(context.Context, plugins.SnapshotSpec) error, spec plugins.SnapshotSpec) error {
+	return untilStalled(ctx, progress.StallLimit, phaseRollback, func(ctx context.Context) error { return step(ctx, spec) })
 }
 
 // pruneVolumes removes the snapshots of a deleted VM from volumes that outlive

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -171,7 +172,7 @@ func (a *Agent) startRecord(ctx context.Context, s *sight, one record, volumes [
 
 func (s *sight) startTimeout() time.Duration {
 	if s.loads != "" {
-		return memoryTimeout
+		return math.MaxInt64 / 2 // the task ends it when it stalls
 	}
 	return actTimeout
 }

@@ -63,13 +63,13 @@ func (a *Agent) makeTemplate(ctx context.Context, o *operation) error {
 
 // imageOf makes the image and enters it.
 func (a *Agent) imageOf(ctx context.Context, o *operation, volume *api.Volume, disk string, of plugins.VolumeAt) error {
+	stored, err := findAttached(ctx, a, o.view, volume)
+	if err != nil {
+		return err
+	}
 	into := volume.Pool
 	if p := fsm.Pools.Get(o.view, into); p == nil || !p.Files() { // what is no file becomes one in the pool that keeps those of images
 		into = fsm.DefaultPool
-		stored, err := findAttached(ctx, a, o.view, volume)
-		if err != nil {
-			return err
-		}
 		of.In = &stored
 	}
 	_, pool, err := a.pool(o.view, into)
@@ -84,8 +84,13 @@ func (a *Agent) imageOf(ctx context.Context, o *operation, volume *api.Volume, d
 	id := uuid.NewSHA1(templateSpace(), []byte(o.task.Name)).String()
 	var made plugins.MadeImage
 	a.apart(func() {
+		tell, end := beginPercent(ctx, "copying disk "+disk, stored)
+		defer end()
 		owner := a.config.Transfers[a.driver(o.view, volume.Pool)]
-		made, err = sparse.MakeImage(ctx, owner, maker, pool, of, id, func(percent int) { o.tell(ctx, percent, "copying disk "+disk) })
+		made, err = sparse.MakeImage(ctx, owner, maker, pool, of, id, func(percent int) {
+			o.copied.Store(true)
+			tell(percent)
+		})
 		if err == nil {
 			err = a.enterImage(ctx, o, into, made)
 		}

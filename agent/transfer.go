@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -20,10 +21,8 @@ import (
 // alone has of snapshots and, of a VM that is off, its local disks and what its TPM and its UEFI have stored. One
 // more answer says that all of it is durable at the destination.
 
-const (
-	transferTellEvery = time.Second // between two reports of progress
-	transferBurst     = 256 << 10   // bytes that a limit of the bandwidth lets pass at once
-)
+// transferBurst is how many bytes a limit of the bandwidth lets pass at once.
+const transferBurst = 256 << 10
 
 // transfers reports whether anything goes before the guest, or instead of it.
 func (o *offer) transfers() bool { return o.HostState || o.Standby || len(o.Transfers) > 0 }
@@ -46,7 +45,10 @@ func (a *Agent) transfer(ctx context.Context, m *move, conn net.Conn) error {
 			end(answer.Error)
 		}
 	}()
-	if err := a.sendAll(within, m, limited(within, transferStream{conn}, m.args.BandwidthBytesMax)); err != nil {
+	sent := progress.Begin(ctx, "sending data to node "+m.to, 0) // it lasts until the target has stored all of it
+	defer sent.End()
+	stream := io.MultiWriter(transferStream{conn}, sent)
+	if err := a.sendAll(within, m, limited(within, stream, m.args.BandwidthBytesMax)); err != nil {
 		end(err)
 	}
 	<-answered
@@ -79,12 +81,19 @@ func (a *Agent) sendAll(ctx context.Context, m *move, w io.Writer) error {
 			return err
 		}
 	}
-	for i, id := range m.offer.Transfers {
+	phases := beginPasses(ctx, m.o, "")
+	defer phases.end()
+	name := api.MigrationPhaseSnapshots // the guest is yet to come
+	if m.offer.Off {
+		name = api.MigrationPhaseVolume
+	}
+	for _, id := range m.offer.Transfers {
 		volume, store, pool, err := a.transferred(id)
 		if err != nil {
 			return err
 		}
-		if err := store.SendVolume(ctx, pool, plugins.Transfer{ID: id, InUse: !m.offer.Off, Tell: a.transferTeller(m, i, volume)}, w); err != nil {
+		tell := func(p plugins.Progress) { phases.tell(name+" "+volume.Name, p) }
+		if err := store.SendVolume(ctx, pool, plugins.Transfer{ID: id, InUse: !m.offer.Off, Tell: tell}, w); err != nil {
 			return fmt.Errorf("send volume %s: %w", volume.Name, err)
 		}
 	}
@@ -92,20 +101,6 @@ func (a *Agent) sendAll(ctx context.Context, m *move, w io.Writer) error {
 		return plugins.WriteManifest(w, encodedRecords(ctx, a, m.o.id, m.copies, m.baseline.Disks))
 	}
 	return nil
-}
-
-// transferTeller reports how far the volume at that place of the offer is.
-func (a *Agent) transferTeller(m *move, i int, volume *api.Volume) func(plugins.Progress) {
-	seldom := &rate.Sometimes{Interval: transferTellEvery}
-	return func(p plugins.Progress) {
-		seldom.Do(func() {
-			percent, phase := 1, api.MigrationPhaseSnapshots // the guest is yet to come
-			if m.offer.Off {
-				percent, phase = (100*i+percentOf(p))/len(m.offer.Transfers), api.MigrationPhaseVolume
-			}
-			a.tellProgress(m.o, percent, stepOf(phase+" "+volume.Name, p))
-		})
-	}
 }
 
 // transferred finds a volume, and what transfers it on this machine.

@@ -1,0 +1,138 @@
+package agent_test
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/ha/timing"
+	"github.com/debvisor/debvisor/internal/lib/progress"
+	"github.com/debvisor/debvisor/internal/lib/repeated"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+// scriptedMigrator reports figures once a minute, and never finishes.
+type scriptedMigrator struct {
+	plugins.Migrator
+	figures func(minute int64) plugins.Progress
+}
+
+func (m scriptedMigrator) Send(ctx context.Context, d plugins.Departure) error {
+	for minute := int64(0); ; minute++ {
+		d.Tell(m.figures(minute))
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(time.Minute):
+		}
+	}
+}
+
+// beginScripted starts the migration t1, in virtual time.
+func beginScripted(t *testing.T, version uint32, figures func(int64) plugins.Progress) (to *host) {
+	from, to := pair(t, func(h *host) {
+		h.times = timing.Default
+		h.change = func(c *agent.Config) { c.Migrator = scriptedMigrator{c.Migrator, figures} }
+	})
+	from.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: version}))
+	from.run(vm("web"))
+	to.ask("t1", "web", api.MigrateArgs{CopyStorage: true})
+	to.leadMoves(to.log.f.Read(), "t1")
+	return to
+}
+
+func (h *host) taskAfter(d time.Duration, name string) *api.Task {
+	<-time.After(d)
+	return fsm.Tasks.Get(h.log.f.Read(), name)
+}
+
+func TestShrinkingPassesExtendTheDeadlineFromVersion5(t *testing.T) {
+	t.Parallel()
+	for _, version := range []uint32{fsm.Version5 - 1, fsm.Version5} {
+		synctest.Test(t, func(t *testing.T) {
+			to := beginScripted(t, version, func(minute int64) plugins.Progress {
+				left := []int64{100, 0, 50 - minute}[min(minute, 2)]
+				return plugins.Progress{TotalBytes: 100 * api.GiB, LeftBytes: left * api.GiB}
+			})
+			task := to.taskAfter(progress.StallLimit+5*time.Minute, "t1")
+			extended := task.Deadline.Sub(task.CreatedAt) > api.MigrationDeadline+progress.StallLimit
+			if task.State != api.TaskRunning || extended != (version == fsm.Version5) || !strings.Contains(task.Step, "MiB/s") {
+				t.Errorf("version %d: %+v", version, task)
+			}
+		})
+	}
+}
+
+func TestAStalledCopyEndsAndIsRepeatedOnlyOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		to := beginScripted(t, fsm.VersionMax, func(minute int64) plugins.Progress {
+			return plugins.Progress{Disks: true, TotalBytes: (2 + minute) * api.GiB, LeftBytes: api.GiB}
+		})
+		task := to.taskAfter(progress.StallLimit+time.Minute, "t1")
+		if task.State != api.TaskPending || !strings.Contains(task.Error.Message, "copying disks") {
+			t.Fatalf("after the first attempt: %+v", task)
+		}
+		to.leadMoves(to.log.f.Read(), "t1")
+		task = to.taskAfter(progress.StallLimit+time.Minute, "t1")
+		if task.State != api.TaskFailed || !repeated.IsFinal(task.Error) {
+			t.Errorf("after the second attempt: %+v", task)
+		}
+		if i := to.instance(to.vm("web").ID); i.Owner != "node1" || i.State != api.InstanceRunning || i.Migration != nil {
+			t.Errorf("the instance is %+v", i)
+		}
+	})
+}
+
+// slowRollback hangs twice, and then works for 35 minutes.
+type slowRollback struct {
+	plugins.Snapshotter
+	calls atomic.Int32
+}
+
+func (s *slowRollback) RevertSnapshot(ctx context.Context, spec plugins.SnapshotSpec) error {
+	if s.calls.Add(1) <= 2 {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	phase := progress.Begin(ctx, "", 0)
+	defer phase.End()
+	for range 35 {
+		<-time.After(time.Minute)
+		phase.Add(1)
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return s.Snapshotter.RevertSnapshot(ctx, spec)
+}
+
+func TestARollbackResumesAfterStallsAndTakesItsTime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := one(t, func(h *host) {
+			h.times = timing.Default
+			h.change = func(c *agent.Config) { c.Snapshots = &slowRollback{Snapshotter: c.Snapshots} }
+		})
+		h.run(vm("web"))
+		h.task("take", api.TaskSnapshot, "web", `{"name":"before"}`)
+		h.untilTask("take", api.TaskDone)
+		h.task("back", api.TaskSnapshotRevert, "web", `{"name":"before"}`)
+		for range 2 {
+			task := h.taskAfter(progress.StallLimit+time.Minute, "back")
+			if task.State != api.TaskPending || task.Error.Code != api.CodeUnavailable || task.Percent != fsm.RollbackPercent {
+				t.Fatalf("after a stall: %+v", task)
+			}
+			h.dispatch("back")
+		}
+		if task := h.taskAfter(36*time.Minute, "back"); task.State != api.TaskDone {
+			t.Errorf("got %+v", task)
+		}
+	})
+}
