@@ -59,6 +59,7 @@ type drain struct {
 	moved time.Duration // when the last VM that ran had left, by the clock of this node; 0: not yet
 
 	standbyDeadline time.Duration // by that clock; 0: the wait for standbys has not begun
+	followed        string        // the last task that followStandby has submitted
 }
 
 // offPatience is how long a node is given to let go of VMs that are off: one of an older
@@ -122,6 +123,7 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 	data := ""
 	if done && !updating {
 		data, done = d.dataText(view)
+		d.followStandby(ctx, view)
 	}
 	d.tell(report, left, done, drainText(left, flying, len(stay), off)+offReason+data)
 	if left > 0 && flying == 0 && len(stay) == left {

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,7 @@ import (
 )
 
 const (
+	longDrain       = time.Hour
 	standbyMoveWait = time.Minute // for the next standby to begin its move; the others then stay
 	plannedNamesMax = 100         // of each sort of data that stays, in the plan of a drain
 	resultNamesMax  = 5           // and in its result
@@ -90,6 +92,26 @@ func (d *drain) leavingStandby(view *fsm.View) (waiting *api.LocalStandby) {
 		}
 	}
 	return waiting
+}
+
+// followStandby gives a long drain a child task that advances with the copy of a moving standby, and so extends its deadline.
+func (d *drain) followStandby(ctx context.Context, view *fsm.View) {
+	if view.ClusterVersion() < fsm.Version5 || d.c.now(view).Sub(d.task.CreatedAt) < longDrain {
+		return
+	}
+	s := d.leavingStandby(view)
+	if s == nil || !standbyMovesFrom(view, s, d.node) {
+		return
+	}
+	vm := fsm.VMOfStandby(view, s)
+	child := fsm.TaskSubmit{Name: d.child(vm, 0), Verb: api.TaskStandbySync, Kind: api.KindVM, Object: api.Key(vm.Tenant, vm.Name)}
+	if child.Name == d.followed || fsm.Tasks.Get(view, child.Name) != nil {
+		return
+	}
+	d.followed = child.Name
+	if _, err := d.c.propose(ctx, fsm.SubmitTask.Entry(child)); err != nil {
+		d.c.log.Warn("cannot follow the move of a standby", "vm", child.Object, "error", err)
+	}
 }
 
 // standbyMovesFrom reports whether a standby keeps its old copy on a node, while nothing keeps its new one from being filled.

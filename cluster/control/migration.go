@@ -2,6 +2,7 @@ package control
 
 import (
 	"encoding/json"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -78,7 +79,8 @@ const standbyLook = 500 * time.Millisecond
 // awaitStandby shows the step that a migration waits for, and has the standby verified.
 func awaitStandby(s *survey, task *api.Task, vm *api.VM, node, step string) {
 	s.due(s.now.Add(standbyLook))
-	if api.CleanText(step, api.TextLengthMax) != task.Step || fsm.LocalStandbys.Get(s.view, vm.ID).VerifyAfter.Before(task.CreatedAt) {
+	shown := strings.HasPrefix(task.Step, api.CleanText(step, api.TextLengthMax)) // the standby's node appends its figures
+	if !shown || fsm.LocalStandbys.Get(s.view, vm.ID).VerifyAfter.Before(task.CreatedAt) {
 		entry := fsm.AwaitStandby.Entry(fsm.MigrationWait{Task: task.Name, Node: node})
 		s.moves = append(s.moves, move{task: task.Name, entries: []fsm.Entry{entry}})
 	}

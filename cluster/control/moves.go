@@ -11,6 +11,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/repeated"
 	"github.com/debvisor/debvisor/internal/service/migration/lib/converge"
 )
 
@@ -84,10 +85,11 @@ func (m *moves) state(view *fsm.View, vm *api.VM) moveState {
 			s.arrived = true
 			return s
 		}
+		again := t.Percent > 0 && repeated.Same(s.reason, t.Error)
 		if s.reason = t.Error; s.reason == nil {
 			s.reason = api.Errorf(api.CodeConflict, "was %s", t.State)
 		}
-		if converge.Stalled(t.Error) {
+		if converge.Stalled(t.Error) || repeated.IsFinal(t.Error) || again {
 			break
 		}
 	}

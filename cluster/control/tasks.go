@@ -49,7 +49,8 @@ type survey struct {
 	next    time.Time // when something becomes due by itself; zero: never
 	limit   int       // of tasks running at once on one node, and on the leader itself
 	busy    map[string]int
-	objects map[string]bool // verb and object of what runs
+	objects map[string]bool   // verb and object of what runs
+	queued  map[string]string // by name of a pending task, the slots that it waits for
 	moves   []move
 	round   Round // of placement; nil: nobody asked yet
 }
@@ -72,7 +73,9 @@ func (s *survey) due(at time.Time) {
 func (t *tasks) step(ctx context.Context) (next time.Duration, accepted bool) {
 	view := t.c.cluster.State().Read()
 	s := &survey{view: view, now: t.c.now(view), limit: fsm.Settings(view).TasksPerNode, busy: map[string]int{}, objects: map[string]bool{}}
-	for task := range fsm.Tasks.By(view, "state", api.TaskRunning) {
+	s.queued = map[string]string{}
+	running := slices.Collect(fsm.Tasks.By(view, "state", api.TaskRunning))
+	for _, task := range running {
 		t.running(s, task)
 	}
 	var pending []*api.Task
@@ -82,6 +85,7 @@ func (t *tasks) step(ctx context.Context) (next time.Duration, accepted bool) {
 	for _, task := range fair(pending) {
 		t.pending(s, task)
 	}
+	extendWaiting(s, append(running, pending...))
 	next = tasksIdle
 	if !s.next.IsZero() {
 		next = max(0, min(next, s.next.Sub(s.now)))
@@ -205,6 +209,7 @@ func (t *tasks) pending(s *survey, task *api.Task) {
 	}
 	object := task.Verb + " " + task.Object
 	if s.busy[slotsOf(task, route.node)] >= s.limit || task.Object != "" && s.objects[object] {
+		s.queued[task.Name] = slotsOf(task, route.node)
 		return // the end of one that runs wakes the loop
 	}
 	s.busy[slotsOf(task, route.node)]++

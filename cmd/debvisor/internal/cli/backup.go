@@ -231,9 +231,7 @@ func (a *app) backUp(ctx context.Context, c *client.Client, f *taskFlags, vm str
 	}); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, f.timeout)
-	defer cancel()
-	task, err := a.waitTask(ctx, c, action.Task.Name)
+	task, err := f.task(ctx, a, c, action.Task)
 	if err == nil {
 		err = json.Unmarshal(task.Args, &in)
 	}

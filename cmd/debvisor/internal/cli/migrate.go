@@ -68,9 +68,7 @@ func (a *app) migrate(ctx context.Context, c *client.Client, ch *change, w *wait
 	if !w.wait {
 		return a.result(action, "vm %s: task %s", clean(name), action.Task.Name)
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.timeout)
-	defer cancel()
-	if _, err := a.waitTask(ctx, c, action.Task.Name); err != nil {
+	if _, err := w.task(ctx, a, c, action.Task); err != nil {
 		return err
 	}
 	row, err := getVM(ctx, c, a.tenantName(), name, client.ReadOptions{})

@@ -54,9 +54,7 @@ func (a *app) followTask(ctx context.Context, c *client.Client, w *waiting, task
 	if !w.wait {
 		return a.result(task, "task %s", task.Name)
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.timeout)
-	defer cancel()
-	ended, err := a.waitTask(ctx, c, task.Name)
+	ended, err := w.task(ctx, a, c, task)
 	if err != nil {
 		return err
 	}

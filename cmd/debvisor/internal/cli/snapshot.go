@@ -144,9 +144,7 @@ func (a *app) settleSnapshot(ctx context.Context, c *client.Client, w *waiting, 
 		format = strings.NewReplacer(" created", " is being created", " deleted", " is being deleted").Replace(format)
 		return a.result(action, "task %s: "+format, append([]any{action.Task.Name}, args...)...)
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.timeout)
-	defer cancel()
-	task, err := a.waitTask(ctx, c, action.Task.Name)
+	task, err := w.task(ctx, a, c, action.Task)
 	if err != nil {
 		return err
 	}

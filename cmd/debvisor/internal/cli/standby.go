@@ -134,9 +134,7 @@ func (s *standbyTask) run(ctx context.Context, a *app, c *client.Client, vm stri
 	if !s.waiting.wait {
 		return a.result(action.Task, "started; follow it with: debvisor task wait %s", clean(action.Task.Name))
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.waiting.timeout)
-	defer cancel()
-	task, err := a.waitTask(ctx, c, action.Task.Name)
+	task, err := s.waiting.task(ctx, a, c, action.Task)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -141,9 +140,7 @@ func moveVolumeCommand(a *app) *cobra.Command {
 			if !w.wait {
 				return a.result(task, "volume %s: task %s", clean(args[0]), task.Name)
 			}
-			ctx, cancel := context.WithTimeout(ctx, w.timeout)
-			defer cancel()
-			if _, err := a.waitTask(ctx, c, task.Name); err != nil {
+			if _, err := w.task(ctx, a, c, task); err != nil {
 				return err
 			}
 			row, err := getVolume(ctx, c, a.tenantName(), args[0], client.ReadOptions{})
@@ -154,8 +151,7 @@ func moveVolumeCommand(a *app) *cobra.Command {
 		}),
 	}
 	ch.flags(cmd)
-	w.flags(cmd)
-	_ = cmd.Flags().Set("timeout", (12 * time.Hour).String())
+	w.flagsFor(cmd, movesTimeout)
 	cmd.Flags().StringVar(&pool, "pool", "", "target storage pool")
 	_ = cmd.MarkFlagRequired("pool")
 	_ = cmd.RegisterFlagCompletionFunc("pool", a.completeNames(pools()))

@@ -138,6 +138,24 @@ func notThere(name, tenant string, row *vmRow, reason string) error {
 	return e
 }
 
+// task is waitTask within the timeout. The default timeout starts again for as long as the task advances.
+func (w *waiting) task(ctx context.Context, a *app, c *client.Client, task *api.Task) (*api.Task, error) {
+	for {
+		within, cancel := context.WithTimeout(ctx, w.timeout)
+		ended, err := a.waitTask(within, c, task.Name)
+		timedOut := errors.Is(within.Err(), context.DeadlineExceeded)
+		cancel()
+		if err == nil || !timedOut || w.limited {
+			return ended, err
+		}
+		now, _, readErr := client.Resource[api.Task](c, api.KindTask).Get(ctx, "", task.Name, client.ReadOptions{})
+		if readErr != nil || !now.Deadline.After(task.Deadline) {
+			return ended, err
+		}
+		task = now
+	}
+}
+
 // waitTask blocks until the task ends, and fails when the task did. At the end of ctx it
 // says how far the task was.
 func (a *app) waitTask(ctx context.Context, c *client.Client, name string) (*api.Task, error) {

@@ -123,6 +123,11 @@ func (t *turn) download(ctx context.Context) Step {
 	g := t.survey(t.view, t.node.Name, t.now)
 	if g.unsettled != "" {
 		t.notBefore(t.u.ModifiedAt)
+		for task := range fsm.Tasks.By(t.view, "object", api.KindVM+"/"+g.unsettled) {
+			if task.Verb == api.TaskMigrate && t.args.MaxWait == 0 {
+				t.notBefore(fsm.TaskAdvancedAt(task))
+			}
+		}
 		return t.wait(t.limit(healthTimeout), "waiting for vm "+g.unsettled+" to finish starting or migrating")
 	}
 	if problem := unmovableProblem(t.args, g.reasons); problem != "" {

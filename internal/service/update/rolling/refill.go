@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/repeated"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/migration/lib/converge"
 )
@@ -46,7 +47,7 @@ func (t *turn) migrateBack() Step {
 		case last != nil && last.State == api.TaskDone, vm == nil || !vm.On() || i == nil || i.Owner == t.node.Name:
 		case last != nil && converge.Stalled(last.Error):
 			staying = append(staying, fmt.Sprintf("%s (%s)", i.VM, failureText(last)))
-		case tries == refillTriesMax:
+		case tries == refillTriesMax || t.failsUnchanged(id, tries):
 			return Step{Failure: fmt.Sprintf("vm %s did not migrate back: %s", i.VM, failureText(last))}
 		default:
 			away = append(away, vm)
@@ -89,6 +90,16 @@ func (t *turn) lastMigration(vmID string) (last *api.Task, tries int) {
 		}
 	}
 	return nil, 0
+}
+
+// failsUnchanged reports whether the last two copies of a VM have failed in the same way.
+func (t *turn) failsUnchanged(vmID string, tries int) bool {
+	last := fsm.Tasks.Get(t.view, t.migrationName(vmID, tries))
+	if last == nil {
+		return false
+	}
+	before := fsm.Tasks.Get(t.view, t.migrationName(vmID, tries-1))
+	return repeated.IsFinal(last.Error) || before != nil && last.Percent > 0 && repeated.Same(before.Error, last.Error)
 }
 
 func (t *turn) migrate(vm *api.VM) Step {

@@ -69,11 +69,13 @@ func (t *turn) sync() Step {
 		return t.enter(api.UpdateDone)
 	}
 	vm := fsm.VMs.Get(t.view, behind[0])
-	name := fmt.Sprintf("update-sync-%d-%.13s", t.u.Step, vm.ID)
+	name := t.syncName(vm.ID)
 	s := fsm.LocalStandbys.Get(t.view, vm.ID)
 	status := fsm.StandbyStatusOf(t.view, s, t.now)
 	idle := status.State == api.StandbyReady || status.State == api.StandbyFailing && getsRounds(t.view, s)
-	if fsm.Tasks.Get(t.view, name) == nil && idle {
+	follows := t.view.ClusterVersion() >= fsm.Version5 && t.args.MaxWait == 0
+	longCopy := follows && status.State == api.StandbyCopying && t.now.Sub(t.since) > healthTimeout // only a task records its progress
+	if fsm.Tasks.Get(t.view, name) == nil && (idle || longCopy) {
 		entry := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: name, Verb: api.TaskStandbySync, Kind: api.KindVM, Object: behind[0]})
 		return Step{Entry: &entry}
 	}
@@ -81,5 +83,21 @@ func (t *turn) sync() Step {
 	if status.State == api.StandbyFailing || status.State == api.StandbyBlocked {
 		text += service.ReasonText(status.Reason)
 	}
+	if follows {
+		t.followSyncs()
+	}
 	return t.wait(t.limit(standbyTimeout), text)
+}
+
+func (t *turn) syncName(vmID string) string {
+	return fmt.Sprintf("update-sync-%d-%.13s", t.u.Step, vmID)
+}
+
+// followSyncs restarts the wait at the last progress of the rounds that this phase has asked for.
+func (t *turn) followSyncs() {
+	for s := range fsm.LocalStandbys.All(t.view) {
+		if task := fsm.Tasks.Get(t.view, t.syncName(s.Name)); task != nil {
+			t.notBefore(fsm.TaskAdvancedAt(task))
+		}
+	}
 }
