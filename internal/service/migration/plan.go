@@ -17,8 +17,9 @@ func Service() service.Service {
 	return service.Service{PlanNotes: planNotes}
 }
 
-// planNotes warns of guests that cannot run while their memory is copied.
+// planNotes notes long copies, and warns of guests that cannot run while their memory is copied.
 func planNotes(c service.Caller, plan *service.Plan) error {
+	noteDurations(c, plan)
 	targets := plan.Targets()
 	var names []string
 	for _, key := range slices.Sorted(maps.Keys(targets)) {
