@@ -3,12 +3,13 @@
 package libvirt_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -23,6 +24,7 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/dir"
 	"github.com/debvisor/debvisor/plugins/libvirt"
+	"github.com/debvisor/debvisor/plugins/nbd"
 )
 
 const (
@@ -137,10 +139,7 @@ func (r *largeRig) refresh(to *diskCopy) (changedBytes int64) {
 			parts, err := side.Allocated(r.Context(), within)
 			succeed(r, err)
 			for _, part := range parts {
-				data := make([]byte, min(part.Length, fewBytes))
-				_, err := view.ReadAt(data, part.Offset)
-				succeed(r, err)
-				_, err = w.WriteAt(data, part.Offset)
+				_, err = w.WriteAt(r.read(view, part), part.Offset)
 				succeed(r, err)
 			}
 		}
@@ -151,12 +150,35 @@ func (r *largeRig) refresh(to *diskCopy) (changedBytes int64) {
 	return changedBytes
 }
 
+// compare reads wherever the disk or its copy has data. qemu-img would take minutes after a large discard.
 func (r *largeRig) compare(other plugins.Source) {
 	r.Helper()
-	compare := exec.Command("qemu-img", "compare", "-U", "--image-opts", r.disk().ImageOptions(), other.ImageOptions())
-	if out, err := compare.CombinedOutput(); err != nil {
-		r.Errorf("the disk differs from its copy: %s", out)
+	var sides []*nbd.Process
+	var data []plugins.Range
+	for _, source := range []plugins.Source{r.disk(), other} {
+		side, err := nbd.Open(r.Context(), nbd.Image{Options: source.ImageOptions() + ",force-share=on"})
+		succeed(r, err)
+		defer func() { succeed(r, side.Close()) }()
+		allocated, err := side.Allocated(r.Context(), plugins.Range{Length: r.volume.SizeBytes})
+		succeed(r, err)
+		sides = append(sides, side)
+		data = append(data, allocated...)
 	}
+	for _, part := range data {
+		if !bytes.Equal(r.read(sides[0], part), r.read(sides[1], part)) {
+			r.Errorf("the disk differs from its copy in %+v", part)
+		}
+	}
+}
+
+func (r *largeRig) read(disk io.ReaderAt, part plugins.Range) []byte {
+	if part.Length > fewBytes {
+		r.Fatalf("holes count as data in %+v", part)
+	}
+	data := make([]byte, part.Length)
+	_, err := disk.ReadAt(data, part.Offset)
+	succeed(r, err)
+	return data
 }
 
 func (r *largeRig) few(what string, bytes int64) {
