@@ -3,6 +3,7 @@ package libvirt
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/digitalocean/go-libvirt"
 	"github.com/google/uuid"
@@ -13,8 +14,11 @@ import (
 	"github.com/debvisor/debvisor/plugins/nbd"
 )
 
-// deviceRangesMax bounds the list of one device in message.DeviceData.
-const deviceRangesMax = 4096
+// Limits of message.DeviceData. Without it, a migration only writes more zeros.
+const (
+	deviceRangesMax = 4096             // of one device
+	deviceDataWait  = 10 * time.Minute // for all devices; the source sees no progress meanwhile
+)
 
 // arrivingDisks is the target's end of mirrors.
 type arrivingDisks struct {
@@ -56,9 +60,9 @@ func (a *arrivingDisks) awaitFinish(ctx context.Context, t *talk, cookie []byte)
 // exportsOf names the exports that libvirt has created for an arriving guest, by the paths of its disks at the source.
 func exportsOf(f *found, in plugins.Arrival) map[string]string {
 	exports := map[string]string{}
-	for _, path := range in.Copy {
+	for path, file := range in.Files {
 		for _, disk := range f.xml.Devices.Disks {
-			if disk.Alias != nil && disk.Source.path() == in.Files[path].Path {
+			if disk.Alias != nil && disk.Source.path() == file.Path {
 				exports[path] = "drive-" + disk.Alias.Name
 			}
 		}
@@ -68,11 +72,14 @@ func exportsOf(f *found, in plugins.Arrival) map[string]string {
 
 // deviceData asks the storage of each thin device where it has data. Zeros that were written elsewhere would fill its pool.
 func (a *arrivingDisks) deviceData(ctx context.Context) map[string][]plugins.Range {
+	ctx, cancel := context.WithTimeout(ctx, deviceDataWait)
+	defer cancel()
 	all := map[string][]plugins.Range{}
 	for _, path := range a.in.Copy {
 		disk := plugins.DiskSpec{Name: path, Source: a.in.Files[path]}
 		diffs := a.h.diffsOf(disk)
-		if diffs == nil {
+		_, byReading := diffs.(plugins.SnapshotWrites)
+		if diffs == nil || byReading && a.in.Updated != nil { // it would read a whole standby
 			continue
 		}
 		var data []plugins.Range

@@ -52,6 +52,7 @@ type largeRig struct {
 	volume          plugins.VolumeSpec
 	backup, standby *diskCopy
 	text            string // that the guest last wrote to each of its places
+	bandwidthMax    int64
 	link            *rate.Limiter
 
 	diskBytes, memoryBytes atomic.Int64 // that the last migration has sent
@@ -206,7 +207,7 @@ func (r *largeRig) dial(ctx context.Context, channel string) (net.Conn, error) {
 func (r *largeRig) migrate(target plugins.Source) {
 	r.Helper()
 	d := plugins.Departure{ID: r.spec.ID, Gen: r.spec.Gen, Dial: r.dial, Connections: api.MigrationConnectionsDefault,
-		DowntimeLimit: api.DowntimeLimitMSDefault * time.Millisecond}
+		DowntimeLimit: api.DowntimeLimitMSDefault * time.Millisecond, BandwidthMax: r.bandwidthMax}
 	a := announced(r, r.from, r.spec, r.disk().Path, target)
 	if target != r.disk() {
 		d.Copy = []string{r.disk().Path}
@@ -277,6 +278,13 @@ func TestALargeDiskMigrates(t *testing.T) {
 			r.migrate(stale)
 		})
 	}
+}
+
+func TestALargeDiskLosesNoWriteBetweenSlowPasses(t *testing.T) {
+	r := newLargeRig(t, api.FormatQCOW2)
+	r.shell("dd if=/dev/urandom of=/dev/vda bs=1M count=20 seek=600000 oflag=direct 2>/dev/null;")
+	r.bandwidthMax = 8 * api.MiB
+	r.migrateWriting(r.blank())
 }
 
 func TestALargeDiskKeepsItsData(t *testing.T) {

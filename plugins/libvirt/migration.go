@@ -331,6 +331,7 @@ func (s *departure) cross(ctx context.Context, f *found) ([]byte, error) {
 		failed := api.Errorf(api.CodeUnavailable, "QEMU on the target node could not receive the VM: %s", answer.QEMUErrors)
 		failed.Details = []*api.Error{api.Errorf(api.CodeUnavailable, "the source node reports: %v", performed)}
 		performed = failed
+		err = nil // the target only confirms the end
 	}
 	if err = errors.Join(performed, err); err == nil && answer.Arrived == nil {
 		err = unexpected()

@@ -29,6 +29,7 @@ const (
 	chunksAtOnce   = 8
 	spansMax       = 1024            // of the changes of a disk, whose allocation is queried one by one
 	shortPass      = 2 * time.Second // after such a pass, little enough is left to start the mirrors
+	unflushedMax   = 1 << 30         // bytes, so that a flush of the target is never long
 	passFlushMax   = 10 * time.Minute
 )
 
@@ -37,6 +38,8 @@ type sentDisk struct {
 	plugins.DiskSpec
 	drive *drive
 	relay *nbd.Relay
+
+	unflushedBytes atomic.Int64
 
 	data  []plugins.Range // to copy
 	freed []plugins.Range // holes here that may still have data on the target
@@ -213,7 +216,12 @@ func (m *mirrors) pass(ctx context.Context, tell func(leftBytes int64)) (took ti
 	if err != nil {
 		return took, err
 	}
-	return took, m.eachDisk(ctx, func(_ context.Context, d *sentDisk) error { return d.targetError(d.relay.Flush(passFlushMax)) })
+	return took, m.eachDisk(ctx, func(_ context.Context, d *sentDisk) error { return d.flush() })
+}
+
+func (d *sentDisk) flush() error {
+	d.unflushedBytes.Store(0)
+	return d.targetError(d.relay.Flush(passFlushMax))
 }
 
 func (d *sentDisk) clearFreed(ctx context.Context) error {
@@ -243,7 +251,7 @@ func (m *mirrors) copyData(ctx context.Context, d *sentDisk, source *nbd.Client,
 					return err
 				}
 				left.Add(-chunk.Length)
-				if err := m.pace(copying, buffer[:chunk.Length]); err != nil {
+				if err := m.pace(copying, d, buffer[:chunk.Length]); err != nil {
 					return err
 				}
 			}
@@ -277,9 +285,17 @@ func (m *mirrors) copyChunk(d *sentDisk, source *nbd.Client, chunk plugins.Range
 	return d.targetError(d.relay.Fill(chunk, buffer))
 }
 
-// pace keeps the bandwidth limit after a chunk. Zeros are not sent, so they do not count.
-func (m *mirrors) pace(ctx context.Context, sent []byte) error {
-	if m.out.BandwidthMax == 0 || bytes.Count(sent, []byte{0}) == len(sent) {
+// pace keeps the limits of unflushed data and of bandwidth after a chunk. Zeros are not sent, so they do not count.
+func (m *mirrors) pace(ctx context.Context, d *sentDisk, sent []byte) error {
+	if bytes.Count(sent, []byte{0}) == len(sent) {
+		return nil
+	}
+	if d.unflushedBytes.Add(int64(len(sent))) > unflushedMax {
+		if err := d.flush(); err != nil {
+			return err
+		}
+	}
+	if m.out.BandwidthMax == 0 {
 		return nil
 	}
 	return m.bandwidth.WaitN(ctx, len(sent))

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"errors"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -87,4 +88,33 @@ func TestASilentTargetReleasesTheGuestAndFailsTheRelay(t *testing.T) {
 			t.Error("the target counts as complete")
 		}
 	})
+}
+
+func TestZerosAreSentOnlyWhereTheTargetMayHoldData(t *testing.T) {
+	rig := newRelayRig(t)
+	rig.AssumeZerosOutside(nil)
+	if err := rig.Fill(plugins.Range{Length: 8}, nil); err != nil || string(rig.target) != "........" {
+		t.Fatalf("a blank target has %q: %v", rig.target, err)
+	}
+	if err := rig.Fill(plugins.Range{Length: 2}, []byte("oo")); err != nil {
+		t.Fatal(err)
+	}
+	discarded := plugins.Range{Offset: 1, Length: 1}
+	if err := rig.mirror.Trim(t.Context(), discarded); err != nil || string(rig.target) != "o\x00......" {
+		t.Fatalf("after a discard, the target has %q: %v", rig.target, err)
+	}
+	if got := rig.Forwarded(); len(got) != 1 || got[0] != discarded {
+		t.Errorf("the mirror has forwarded %v", got)
+	}
+}
+
+func TestADataMapCoversEveryByteOfItsRanges(t *testing.T) {
+	const size = 2<<40 + 512
+	data := newDataMap(size)
+	data.add(plugins.Range{Offset: 4<<30 - 1, Length: 2})
+	data.add(plugins.Range{Offset: size - 1, Length: 1})
+	want := []plugins.Range{{Offset: 4<<30 - dataBlockBytes, Length: 2 * dataBlockBytes}, {Offset: 2 << 40, Length: 512}}
+	if got := data.within(plugins.Range{Length: size}); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
 }
