@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/diskio"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
 	"github.com/debvisor/debvisor/plugins/nbd"
@@ -60,7 +61,7 @@ func (g *guestDisks) readRecords(ctx context.Context, disk plugins.DiskSpec) (re
 }
 
 func (g *guestDisks) storedChanges(ctx context.Context, disk plugins.DiskSpec, mark string) ([]plugins.Range, error) {
-	image := nbd.Image{Program: g.h.config.QemuNBD, Options: disk.Source.ImageOptions(), Bitmap: bitmaps.Prefix + mark}
+	image := nbd.Image{Program: g.h.config.QemuNBD, Options: diskio.SequentialOptions(disk.Source), Bitmap: bitmaps.Prefix + mark}
 	p, err := nbd.Open(ctx, image)
 	if err != nil {
 		return nil, err

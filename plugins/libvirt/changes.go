@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/diskio"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
 	"github.com/debvisor/debvisor/plugins/internal/diskuse"
@@ -239,7 +240,7 @@ func (c *capture) Disk(ctx context.Context, i int) (plugins.DiskView, error) {
 // open serves a disk, or its snapshot, with qemu-nbd.
 func (c *capture) open(ctx context.Context, d *capturedDisk) (view *diskView, err error) {
 	view = &diskView{untracked: d.untracked}
-	image := nbd.Image{Program: c.h.config.QemuNBD, Options: d.Source.ImageOptions()}
+	image := nbd.Image{Program: c.h.config.QemuNBD, Options: diskio.SequentialOptions(d.Source)}
 	if d.diffs != nil {
 		if image.Options, err = d.diffs.SnapshotOptions(ctx, d.DiskSpec, c.mark); err != nil {
 			return nil, err
@@ -304,7 +305,7 @@ func (h *Hypervisor) OpenDisk(ctx context.Context, source plugins.Source) (plugi
 	if err := diskuse.Check(source.Path, diskuse.Write); err != nil {
 		return nil, err
 	}
-	p, err := nbd.Open(ctx, nbd.Image{Program: h.config.QemuNBD, Options: source.ImageOptions(), Writable: true})
+	p, err := nbd.Open(ctx, nbd.Image{Program: h.config.QemuNBD, Options: diskio.SequentialOptions(source), Writable: true})
 	if err != nil {
 		return nil, err
 	}

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/diskio"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/dir"
 	"github.com/debvisor/debvisor/plugins/libvirt"
@@ -157,7 +158,7 @@ func (r *largeRig) compare(other plugins.Source) {
 	var sides []*nbd.Process
 	var data []plugins.Range
 	for _, source := range []plugins.Source{r.disk(), other} {
-		side, err := nbd.Open(r.Context(), nbd.Image{Options: source.ImageOptions() + ",force-share=on"})
+		side, err := nbd.Open(r.Context(), nbd.Image{Options: diskio.SequentialOptions(source) + ",force-share=on"})
 		succeed(r, err)
 		defer func() { succeed(r, side.Close()) }()
 		allocated, err := side.Allocated(r.Context(), plugins.Range{Length: r.volume.SizeBytes})

@@ -20,7 +20,7 @@ type images struct{}
 
 // imageOptions names a qcow2 file to qemu-img without letting it guess: a comma
 // in a path is written twice.
-func imageOptions(path string) string { return diskio.QCOW2At(path).ImageOptions() }
+func imageOptions(path string) string { return diskio.SequentialOptions(diskio.QCOW2At(path)) }
 
 func (i images) run(ctx context.Context, args ...string) ([]byte, error) {
 	out, err := plugins.RunProgram(ctx, progress.UntilStalled, nil, "qemu-img", args...)

@@ -64,7 +64,9 @@ func TestModesThatTheHostLacksAreExcluded(t *testing.T) {
 
 func TestTheMetadataCacheCoversTheDiskWithinABound(t *testing.T) {
 	source := plugins.Source{Path: filepath.Join(t.TempDir(), "disk"), Format: api.FormatQCOW2}
-	for tables, want := range map[uint32]int64{512: 0, 1024: 64*api.MiB + 256*api.KiB, 1<<32 - 1: 128*api.MiB + 256*api.KiB} {
+	const refcounts = 256 * api.KiB
+	sizes := map[uint32]int64{512: 0, 1024: 64*api.MiB + refcounts, 4096: 256*api.MiB + refcounts, 1<<32 - 1: 128*api.MiB + refcounts}
+	for tables, want := range sizes {
 		header := make([]byte, 72)
 		binary.BigEndian.PutUint32(header[20:], 16)
 		binary.BigEndian.PutUint32(header[36:], tables)

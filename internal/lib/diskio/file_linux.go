@@ -2,6 +2,7 @@ package diskio
 
 import (
 	"encoding/binary"
+	"fmt"
 	"io"
 	"os"
 	"syscall"
@@ -13,7 +14,8 @@ import (
 // Sizes of qcow2's metadata cache (docs/qcow2-cache.txt of QEMU).
 const (
 	l2CacheDefault   = 32 * api.MiB
-	l2CacheMax       = 128 * api.MiB
+	l2CacheMax       = 512 * api.MiB
+	l2CachePartial   = 128 * api.MiB // if the tables do not fit
 	refcountClusters = 4
 )
 
@@ -28,23 +30,47 @@ func FileSystem(source plugins.Source) uint32 {
 
 // MetadataCacheBytes returns the size of a cache for all tables of a qcow2 file, within a bound. It is zero if QEMU's
 // default is enough, or if the file cannot be read, which QEMU then reports.
+//
+// QEMU divides a cache that is too small into entries of 4 KiB, and searches all of them at each miss. Half a cache therefore
+// makes a pass over the tables several times slower.
 func MetadataCacheBytes(source plugins.Source) int64 {
-	if source.Format != api.FormatQCOW2 {
+	tableBytes, clusterBytes := qcow2Tables(source)
+	if tableBytes <= l2CacheDefault {
 		return 0
+	}
+	if tableBytes > l2CacheMax {
+		tableBytes = l2CachePartial
+	}
+	return tableBytes + refcountClusters*clusterBytes
+}
+
+// SequentialOptions is source.ImageOptions for a program that goes through a disk in order. It then loads whole tables at once.
+func SequentialOptions(source plugins.Source) string {
+	tableBytes, clusterBytes := qcow2Tables(source)
+	if tableBytes <= l2CacheDefault {
+		return source.ImageOptions()
+	}
+	return fmt.Sprintf("%s,l2-cache-entry-size=%d", source.ImageOptions(), clusterBytes)
+}
+
+// qcow2Tables returns the most that the L2 tables of a qcow2 image can take, and its cluster size. Both are zero for other sources.
+func qcow2Tables(source plugins.Source) (tableBytes, clusterBytes int64) {
+	if source.Format != api.FormatQCOW2 {
+		return 0, 0
 	}
 	f, err := os.Open(source.Path)
 	if err != nil {
-		return 0
+		return 0, 0
 	}
 	defer func() { _ = f.Close() }()
 	var header [40]byte
 	if _, err := io.ReadFull(f, header[:]); err != nil {
-		return 0
+		return 0, 0
 	}
 	clusterBits := binary.BigEndian.Uint32(header[20:])
-	tables := int64(binary.BigEndian.Uint32(header[36:])) // l1_size; each L2 table is one cluster
-	if clusterBits > 21 || tables<<clusterBits <= l2CacheDefault {
-		return 0
+	if clusterBits > 21 {
+		return 0, 0
 	}
-	return min(tables<<clusterBits, l2CacheMax) + refcountClusters<<clusterBits
+	tables := int64(binary.BigEndian.Uint32(header[36:])) // l1_size; each L2 table is one cluster
+	return tables << clusterBits, 1 << clusterBits
 }
