@@ -160,6 +160,11 @@ lifecycle: $(if $(RACE),build-race,build) ## play random administrator scenarios
 lifecycle-libvirt: setup-lab build ## the same on real libvirt, with guests that report their data and hardware
 	DEBVISOR_BINARY=$(CURDIR)/bin/debvisor $(LIFECYCLE) -tags=e2e,lab -run=RealGuests $(SCENARIOS)
 
+.PHONY: lab-debian13
+lab-debian13: setup-lab build guest ## run the tests of large disks with Debian 13's libvirt and QEMU; takes RUN and PKG
+	DEBVISOR_BINARY=$(CURDIR)/bin/debvisor go test -vet=off -count=1 -timeout=1h -p=1 -v -tags=e2e,lab \
+	  -exec $(CURDIR)/e2e/setup/debian13.sh -run '$(or $(value RUN),LargeDisk)' $(or $(PKG),./plugins/libvirt ./e2e/lifecycle)
+
 .PHONY: build-race
 build-race: setup-race
 	CGO_ENABLED=1 $(BUILD) -race -o bin/debvisor-race ./cmd/debvisor
