@@ -212,9 +212,7 @@ func (v *IdleVolumes) UndoRollback(ctx context.Context, f *api.FormerCopy) error
 	if len(spec.Disks) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, revertTimeout)
-	defer cancel()
-	return snapshots.AbortRevert(ctx, spec)
+	return rollBack(ctx, snapshots.AbortRevert, spec)
 }
 
 // lastRollback is the snapshot of a former copy's last rollback. If the cluster has forgotten that task, it is the newest one.

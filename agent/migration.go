@@ -188,6 +188,8 @@ func (a *Agent) beginMove(ctx context.Context, m *move) error {
 	baseline := ""
 	if m.baseline != nil {
 		baseline = m.baseline.Mark
+	}
+	if len(m.copies) > 0 && !m.offer.Off && a.config.Changes != nil {
 		one.Captured = true // so that the mirrors are removed if this process dies
 	}
 	if err := a.records.put(o.id, one); err != nil {

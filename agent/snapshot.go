@@ -16,9 +16,6 @@ import (
 // freezeLimit bounds a quiesced snapshot: then the guest thaws by itself.
 const freezeLimit = 20 * time.Second
 
-// revertTimeout bounds the repair of a former copy whose rollback was interrupted.
-const revertTimeout = 30 * time.Minute
-
 const phaseRollback = "rolling back the disks"
 
 // onSnapshots is do where this node can keep snapshots.
