@@ -308,6 +308,9 @@ func (m *moving) begin(ctx context.Context) (from, to plugins.Source, err error)
 		if err := m.clear(ctx); err != nil {
 			return from, to, err
 		}
+		if err := m.checkRoomForZeros(ctx, here.SizeBytes); err != nil {
+			return from, to, err
+		}
 		one.Move = &diskMove{Task: m.o.task.Name, Volume: m.o.task.Object, ID: id, From: m.args.From, To: m.args.Pool, Whole: m.volume.Whole}
 		if err := a.records.put(m.o.id, one); err != nil {
 			return from, to, err
@@ -353,6 +356,8 @@ func (m *moving) follow(ctx context.Context, from, to plugins.Source) error {
 	name := "copying to pool " + m.args.Pool + " while the VM is running"
 	phases := beginPasses(ctx, m.o, name)
 	defer phases.end()
+	zeros := watchZeroing(to)
+	defer zeros.end()
 	for {
 		within, cancel := context.WithTimeout(ctx, actTimeout)
 		c, err := m.a.config.Disks.DiskCopy(within, m.o.id, from, to)
@@ -364,6 +369,8 @@ func (m *moving) follow(ctx context.Context, from, to plugins.Source) error {
 			return nil
 		case !c.Active:
 			return api.Errorf(api.CodeUnavailable, "the copy failed: pool %s is full or has an error", m.args.Pool)
+		case c.TotalBytes == 0 && c.Percent == 0:
+			zeros.measure(ctx)
 		case c.TotalBytes == 0: // the hypervisor counts only in percent
 			c.TotalBytes = m.volume.SizeBytes
 			c.LeftBytes = c.TotalBytes * int64(100-c.Percent) / 100

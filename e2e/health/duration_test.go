@@ -22,5 +22,9 @@ func TestAPlanEstimatesACopyByItsData(t *testing.T) {
 		const slow = `POST vms/db/migrate {"copy_storage":true,"bandwidth_bytes_max":1048576}`
 		w.wantNote(slow, "14.2 hours", true)
 		w.wantNote(slow, "debvisor upgrade activate", version < fsm.Version5)
+
+		thin := &api.LVMPool{VolumeGroup: "vg0", ThinPool: "thin"}
+		w.must(fsm.Pools.Put(&api.Pool{Meta: api.Meta{Name: "thin"}, Driver: api.PoolLVMThin, LVM: thin}))
+		w.wantNote(`POST volumes/data/move {"pool":"thin"}`, "all 2 TiB", true)
 	}
 }

@@ -140,7 +140,9 @@ func (h *Hypervisor) DiskCopy(ctx context.Context, id string, from, to plugins.S
 		}
 		return c.call(ctx, func(l *libvirt.Libvirt) error {
 			found, _, _, done, all, err := l.DomainGetBlockJobInfo(f.handle, d.Target.Dev, 0)
-			if err == nil && found > 0 && all > 0 {
+			if err == nil && found > 0 && all > 1 { // libvirt reports 0 of 1 while QEMU has no figures
+				out.TotalBytes = int64(all)
+				out.LeftBytes = int64(all - min(done, all))
 				out.Percent = int(100 * min(done, all) / all)
 			}
 			return err

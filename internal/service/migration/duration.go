@@ -79,6 +79,10 @@ func noteTask(c service.Caller, plan *service.Plan, t *api.Task) {
 	}
 	e := estimateTask(c, plan, t)
 	e.note(plan, api.TaskText(t.Verb))
+	if sizeBytes := liveDeviceMoveBytes(plan.Before, t); sizeBytes > 0 {
+		const text = "while its VM is running, all %s of the volume are copied and may take space; stop the VM to copy only its data"
+		plan.Notes = append(plan.Notes, fmt.Sprintf(text, api.FormatSize(sizeBytes)))
+	}
 	if limit := t.Deadline.Sub(t.CreatedAt); plan.Before.ClusterVersion() < fsm.Version5 && e.duration() > limit/2 {
 		const text = "%s%s fails at its fixed deadline after %s; to have deadlines follow progress, run: debvisor upgrade activate"
 		plan.Notes = append(plan.Notes, fmt.Sprintf(text, api.PlanWarning, api.TaskText(t.Verb), api.TimeSpan(limit)))
@@ -102,7 +106,7 @@ func estimateTask(c service.Caller, plan *service.Plan, t *api.Task) (e estimate
 			}
 		}
 	case t.Verb == api.TaskMoveVolume:
-		e.bytes = volumeData(view, fsm.Volumes.Get(view, t.Object))
+		e.bytes = cmp.Or(liveDeviceMoveBytes(view, t), volumeData(view, fsm.Volumes.Get(view, t.Object)))
 	case vm == nil:
 	case t.Verb == api.TaskMigrate:
 		args := argsOf[api.MigrateArgs](t)
@@ -123,6 +127,25 @@ func estimateTask(c service.Caller, plan *service.Plan, t *api.Task) (e estimate
 		}
 	}
 	return e
+}
+
+// liveDeviceMoveBytes is the full size of a volume that a task moves to or from a device under its guest; otherwise 0.
+// QEMU sees no holes in a device.
+func liveDeviceMoveBytes(view *fsm.View, t *api.Task) int64 {
+	v := fsm.Volumes.Get(view, t.Object)
+	if t.Verb != api.TaskMoveVolume || v == nil {
+		return 0
+	}
+	isDevice := func(name string) bool {
+		pool := fsm.Pools.Get(view, name)
+		return pool != nil && (pool.Driver == api.PoolLVMThin || pool.Driver == api.PoolZFS)
+	}
+	for vm := range fsm.VMs.By(view, "volume", t.Object) {
+		if vm.On() && (isDevice(v.Pool) || isDevice(argsOf[api.VolumeMove](t).Pool)) {
+			return v.SizeBytes
+		}
+	}
+	return 0
 }
 
 func migrationData(view *fsm.View, vm *api.VM, node string) (bytes int64) {
