@@ -4,8 +4,13 @@ package lifecycle_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
 
 func TestMovesKeepBackupsAndRoundsIncremental(t *testing.T) {
@@ -113,5 +118,33 @@ func TestAHostUpdateAndADrainCopyNoDiskOfAVMWithAStandby(t *testing.T) {
 		if w.locate(g)["root"].path != standby || g.standbyStatus().Node == own.host.Name {
 			fail("a drain ignores the standby", "%+v", g.standbyStatus())
 		}
+	})
+}
+
+// slowSimulator opens disks so slowly that a verification reports its progress.
+type slowSimulator struct{ simulator }
+
+func (s slowSimulator) agentConfig(n *harness.Node) string {
+	return strings.Replace(s.simulator.agentConfig(n), "40ms", "3s", 1)
+}
+
+func TestAMigrationShowsTheVerificationThatItWaitsFor(t *testing.T) {
+	t.Parallel()
+	slow := simulated
+	slow.start = func(*testing.T, []*harness.Node) hypervisor { return slowSimulator{} }
+	slow.script(t, func(w *world) {
+		w.setStandby(w.guests[0], automatic)
+		w.run(w.east, "vm migrate web --copy-storage --no-wait")
+		shows := func(t api.Task) bool {
+			return t.State == api.TaskPending && strings.Contains(t.Step, api.FormatSize(mib))
+		}
+		eventually(func() {
+			for range 5 { // the leader must not replace it
+				if tasks := list[api.Task](w.east, "tasks"); !slices.ContainsFunc(tasks, shows) {
+					fail("a waiting migration shows no progress", "%+v", tasks)
+				}
+				harness.Pause(150 * time.Millisecond)
+			}
+		})
 	})
 }
