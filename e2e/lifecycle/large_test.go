@@ -147,6 +147,7 @@ func (w *world) useLargeDisk() {
 		event()
 		eventually(w.checkIdle)
 		w.checkDisks(g)
+		w.checkNothingIsGone() // it also lists the snapshot for the rollback
 	}
 }
 
