@@ -44,6 +44,14 @@ load() {
   dd if="/dev/$1" iflag=direct,skip_bytes skip="$2" bs="$3" count=1 status=none
 }
 
+# discard DISK OFFSET LENGTH: discards a part of a disk, and flushes it.
+discard() {
+  # The default limit would split the range inside clusters, which qcow2 then keeps.
+  echo 1073741824 >"/sys/block/$1/queue/discard_max_bytes" &&
+    blkdiscard -o "$2" -l "$3" "/dev/$1" &&
+    dd if=/dev/null of="/dev/$1" conv=notrunc,fsync status=none
+}
+
 # Byte 42 of the ACPI table is the address of a page, and byte 40 of that page is the ID (QEMU, docs/specs/vmgenid).
 generation=
 if table=$(grep -ls VMGENID /sys/firmware/acpi/tables/SSDT*); then

@@ -130,10 +130,7 @@ func (p Probe) Read(disk string, offset, length int64) ([]byte, error) {
 
 // Discard has the guest discard whole sectors of a disk, and flush it.
 func (p Probe) Discard(disk string, offset, length int64) error {
-	if _, err := p.ask(fmt.Sprintf("blkdiscard -o %d -l %d /dev/%s", offset, length, disk), nil); err != nil {
-		return err
-	}
-	_, err := p.ask("dd if=/dev/null conv=notrunc,fsync of=/dev/"+disk, nil)
+	_, err := p.ask(fmt.Sprintf("discard %s %d %d", disk, offset, length), nil)
 	return err
 }
 
