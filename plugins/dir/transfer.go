@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
 	"github.com/debvisor/debvisor/plugins/internal/diskuse"
@@ -32,7 +33,7 @@ const (
 	tableMax      = 32 * api.MiB                                    // QEMU opens no file with a larger one
 	backingAt     = 8                                               // in the header: where the name of the backing file is, and how long
 	backingBytes  = 12
-	repairTimeout = api.MigrationDeadline
+	repairTimeout = progress.UntilStalled
 )
 
 var _ plugins.Transfers = (*Storage)(nil)
