@@ -3,9 +3,11 @@ package agent
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/repeated"
 	"github.com/debvisor/debvisor/internal/lib/sparse"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -127,7 +129,35 @@ func (a *Agent) fill(ctx context.Context, view *fsm.View, r *api.Replica, volume
 	a.tellReplica(ctx, r, "copying")
 	tell, end := beginPercent(ctx, "copying", from)
 	defer end()
-	return sparse.CopyVolume(ctx, a.config.Transfers[a.driver(view, source.Pool)], into, pool, spec, from, tell)
+	var begun atomic.Bool
+	stored, err := sparse.CopyVolume(ctx, a.config.Transfers[a.driver(view, source.Pool)], into, pool, spec, from, func(percent int) {
+		begun.Store(percent > 0)
+		tell(percent)
+	})
+	if err == nil {
+		a.failedClones.Delete(volume.ID)
+	} else if begun.Load() && !lacksSpace(err) { // the next attempt checks the space before it copies
+		err = noteFailedClone(a, volume.ID, err)
+	}
+	return stored, err
+}
+
+// lastCloneError is nil unless a copy for that clone has failed since this agent started.
+func lastCloneError(a *Agent, id string) *api.Error {
+	found, _ := a.failedClones.Load(id)
+	last, _ := found.(*api.Error)
+	return last
+}
+
+// noteFailedClone returns err, or a final error if the last copy failed in the same way.
+func noteFailedClone(a *Agent, id string, err error) error {
+	failure := api.Errorf(api.CodeOf(err), "%v", err)
+	if repeated.Same(lastCloneError(a, id), failure) {
+		failure = repeated.Final(failure).Do("two copies failed in this way; fix the cause, then delete the clone and create it again")
+		err = failure
+	}
+	a.failedClones.Store(id, failure)
+	return err
 }
 
 func (a *Agent) driver(view *fsm.View, pool string) string {

@@ -136,3 +136,35 @@ func TestARollbackResumesAfterStallsAndTakesItsTime(t *testing.T) {
 		}
 	})
 }
+
+// badSector fails each copy halfway.
+type badSector struct {
+	plugins.Volumes
+	copies *atomic.Int64
+}
+
+func (b badSector) CopyVolume(_ context.Context, _ plugins.PoolSpec, _ plugins.VolumeSpec, _ plugins.Stored,
+	tell func(int)) (plugins.Stored, error) {
+	tell(50)
+	return plugins.Stored{}, api.Errorf(api.CodeUnavailable, "cannot read byte %d", b.copies.Add(1))
+}
+
+func TestACloneThatFailsTwiceAlikeIsNotCopiedAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var copies atomic.Int64
+		h, _ := pair(t, func(h *host) {
+			h.times = timing.Default
+			h.change = func(c *agent.Config) { c.Volumes[api.PoolDir] = badSector{c.Volumes[api.PoolDir], &copies} }
+		})
+		data := api.Meta{Name: "data", Tenant: api.DefaultTenant}
+		put(h, fsm.Volumes.Put, api.Volume{Meta: data, Pool: fsm.DefaultPool, SizeBytes: api.GiB, Node: h.name})
+		h.untilSize("data", api.GiB)
+		h.clone("copy", "data", api.CloneFull)
+		<-time.After(5 * time.Minute)
+		replica := fsm.Replicas.Get(h.log.f.Read(), api.ReplicaName(h.volume("copy").ID, h.name))
+		if copies.Load() != 2 || replica.State != api.ReplicaFailed {
+			t.Errorf("after %d copies, the clone is %+v", copies.Load(), replica)
+		}
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/agent/internal/standbyfile"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/repeated"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -19,12 +20,15 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 	case r == nil || r.Node != a.config.Name || a.claims.importRuns(r.OfID):
 		return nil
 	case r.Delete:
+		a.failedClones.Delete(r.OfID)
 		return a.deleteReplica(ctx, view, r)
 	case r.Trashed:
 		return nil
 	case r.State == api.ReplicaReady:
 		return a.growReplica(ctx, view, r)
 	case r.State == api.ReplicaLost:
+		return nil
+	case r.State == api.ReplicaFailed && repeated.IsFinal(lastCloneError(a, r.OfID)):
 		return nil
 	}
 	if v := fsm.Volumes.Get(view, r.Of); v != nil && v.ID == r.OfID && v.Import != nil { // only RunImport creates it

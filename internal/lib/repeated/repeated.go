@@ -10,8 +10,8 @@ import (
 // field marks the errors of Final.
 const field = "attempt"
 
-// figures are times, ports and offsets, which differ between two occurrences of one failure.
-var figures = regexp.MustCompile(`\b\d[\d.:TZ-]*`)
+// figures are UUIDs, times, ports and offsets, which differ between two occurrences of one failure.
+var figures = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f-]{27}|\b\d[\d.:TZ-]*`)
 
 // Same reports whether two attempts have failed in the same way. Either error may be nil.
 func Same(a, b *api.Error) bool {
