@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/debvisor/debvisor/internal/lib/progress"
+	"github.com/debvisor/debvisor/internal/lib/ranges"
 	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
@@ -28,7 +29,7 @@ type patch struct {
 }
 
 func (p patch) apply(ctx context.Context, w io.WriterAt) error {
-	phase := progress.Begin(ctx, "writing the standby", thin.Sum(p.ranges))
+	phase := progress.Begin(ctx, "writing the standby", ranges.Bytes(p.ranges))
 	defer phase.End()
 	w = countedWriter{w, phase}
 	if p.blank {
@@ -53,7 +54,7 @@ func (p patch) dataBytes(ctx context.Context) (sum int64, _ error) {
 		if err != nil {
 			return 0, err
 		}
-		sum += thin.Sum(parts)
+		sum += ranges.Bytes(parts)
 	}
 	return sum, nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/progress"
+	"github.com/debvisor/debvisor/internal/lib/ranges"
 	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -83,10 +84,10 @@ func (w countedWriter) WriteAt(p []byte, offset int64) (int, error) {
 }
 
 // WriteZeros is for thin.Zero.
-func (w countedWriter) WriteZeros(ctx context.Context, ranges ...plugins.Range) error {
-	if err := thin.Zero(ctx, w.to, ranges...); err != nil {
+func (w countedWriter) WriteZeros(ctx context.Context, list ...plugins.Range) error {
+	if err := thin.Zero(ctx, w.to, list...); err != nil {
 		return err
 	}
-	w.phase.Add(thin.Sum(ranges))
+	w.phase.Add(ranges.Bytes(list))
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/lib/thin"
+	"github.com/debvisor/debvisor/internal/lib/ranges"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/nbd"
 )
@@ -261,7 +261,7 @@ func (v *diskView) Changed(ctx context.Context, within plugins.Range) (out []plu
 		now.file, before.file = nil, nil
 	}
 	candidates, err := v.used(within, now, before)
-	a := make([]byte, min(markGranularity, thin.Sum(candidates)))
+	a := make([]byte, min(markGranularity, ranges.Bytes(candidates)))
 	b := make([]byte, len(a))
 	for _, r := range candidates {
 		for at, end := r.Offset, r.Offset+r.Length; at < end; {

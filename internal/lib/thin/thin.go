@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/debvisor/debvisor/internal/lib/progress"
+	"github.com/debvisor/debvisor/internal/lib/ranges"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -18,44 +19,21 @@ const zerosBytes = 256 << 10 // of one write to a target that has no faster way
 
 // Split divides a range into parts of at most partBytes.
 func Split(r plugins.Range, partBytes int64) iter.Seq[plugins.Range] {
-	return func(yield func(plugins.Range) bool) {
-		for done := int64(0); done < r.Length; done += partBytes {
-			if !yield(plugins.Range{Offset: r.Offset + done, Length: min(partBytes, r.Length-done)}) {
-				return
-			}
-		}
-	}
+	return ranges.Pieces([]plugins.Range{r}, partBytes)
 }
 
-// Sum adds up the lengths of ranges.
-func Sum(ranges []plugins.Range) (bytes int64) {
-	for _, r := range ranges {
-		bytes += r.Length
-	}
-	return bytes
-}
-
-// Holes lists the rest of a range. The sorted ranges with data lie within it.
-func Holes(within plugins.Range, data []plugins.Range) (holes []plugins.Range) {
-	at := within.Offset
-	for _, r := range data {
-		if r.Offset > at {
-			holes = append(holes, plugins.Range{Offset: at, Length: r.Offset - at})
-		}
-		at = r.Offset + r.Length
-	}
-	if end := within.Offset + within.Length; end > at {
-		holes = append(holes, plugins.Range{Offset: at, Length: end - at})
-	}
+// Holes lists the parts of a range that are outside the sorted ranges with data.
+func Holes(within plugins.Range, data []plugins.Range) []plugins.Range {
+	_, holes := ranges.Partition([]plugins.Range{within}, data)
 	return holes
 }
 
 // Zero makes ranges of w read as zeros. If w has the methods Allocated and WriteZeros of an NBD client, it leaves the holes alone
 // and sends no zeros.
-func Zero(ctx context.Context, w io.WriterAt, ranges ...plugins.Range) error {
+func Zero(ctx context.Context, w io.WriterAt, list ...plugins.Range) error {
 	phase := progress.Begin(ctx, "", 0) // a thick volume has to write them
 	defer phase.End()
-	for _, r := range ranges {
+	for _, r := range list {
 		for part := range Split(r, QueryBytes) {
 			data, err := allocated(ctx, w, part)
 			if err != nil {
@@ -80,15 +58,15 @@ func allocated(ctx context.Context, w io.WriterAt, within plugins.Range) ([]plug
 	return []plugins.Range{within}, nil
 }
 
-func writeZeros(ctx context.Context, w io.WriterAt, ranges []plugins.Range) error {
+func writeZeros(ctx context.Context, w io.WriterAt, list []plugins.Range) error {
 	type zeroer interface {
 		WriteZeros(context.Context, ...plugins.Range) error
 	}
 	if disk, ok := w.(zeroer); ok {
-		return disk.WriteZeros(ctx, ranges...)
+		return disk.WriteZeros(ctx, list...)
 	}
 	zeros := make([]byte, zerosBytes)
-	for _, r := range ranges {
+	for _, r := range list {
 		for part := range Split(r, zerosBytes) {
 			if err := ctx.Err(); err != nil {
 				return err
