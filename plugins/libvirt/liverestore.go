@@ -10,7 +10,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -179,7 +178,7 @@ func (h *Hypervisor) ServeBacking(ctx context.Context, id string, source plugins
 	ready()
 	// During a block pull, QEMU 7.2 completes a guest's read without data or error if a query of the block status fails.
 	// Without block status it only reads, and a read that fails pauses the guest.
-	return nbd.Serve(ctx, listener, map[string]plugins.DiskView{backing.export: nbd.DataOnly{DiskView: view}})
+	return nbd.Serve(ctx, listener, map[string]plugins.DiskView{backing.export: nbd.DataOnly{DiskView: view}, backing.export + mapSuffix: view})
 }
 
 // filling is one call of FillDisk.
@@ -191,13 +190,14 @@ type filling struct {
 
 	phase *progress.Phase // counts in bytes, because a percent of a large disk takes long
 
+	data    backupData
 	pulling bool // it has started a block job
 	idle    int  // polls that found no guest on the disk
-	copied  bool // qemu-img has copied everything
+	copied  bool // an offline fill has copied everything
 	done    bool
 }
 
-// offlineFill is a run of qemu-img on a disk, which a start of the guest ends.
+// offlineFill is a run of qemu-nbd on a disk, which a start of the guest ends.
 type offlineFill struct {
 	cancel  context.CancelFunc
 	ended   chan struct{}
@@ -213,6 +213,9 @@ func (h *Hypervisor) FillDisk(ctx context.Context, id string, source plugins.Sou
 	}
 	f := &filling{h: h, id: id, source: source, progress: tell, phase: progress.Begin(ctx, "", 0)}
 	defer f.phase.End()
+	if err := f.listData(ctx); err != nil {
+		return err
+	}
 	tick := time.NewTicker(fillPoll)
 	defer tick.Stop()
 	for {
@@ -269,7 +272,7 @@ func (f *filling) step(ctx context.Context) (percent int, offline *offlineFill, 
 	if f.idle++; f.idle < fillIdlePolls {
 		return 0, nil, nil
 	}
-	return 0, f.rebase(ctx), nil
+	return 0, f.startOffline(ctx), nil
 }
 
 // pull starts or watches the block job of a guest that executes.
@@ -291,6 +294,11 @@ func (f *filling) pull(ctx context.Context, c *conn, guest *found, disk diskXML)
 		f.phase.Set(int64(end-at), int64(end))
 		return int(100 * at / max(1, end)), nil
 	case !f.pulling:
+		if f.data.sparse() {
+			if err := f.copySparse(ctx, c, guest, disk); err != nil || !f.data.complete() {
+				return f.data.percent(), err
+			}
+		}
 		f.pulling = true
 		return 0, c.call(ctx, func(l *libvirt.Libvirt) error { return l.DomainBlockPull(guest.handle, disk.Target.Dev, 0, 0) })
 	}
@@ -332,23 +340,20 @@ func (f *filling) flush(ctx context.Context, guest *found) error {
 	return markFilled(f.source)
 }
 
-// rebase starts to fill a disk that no guest has open. It writes through, because qemu-img ignores a failed last flush.
-func (f *filling) rebase(ctx context.Context) *offlineFill {
+// startOffline starts to fill a disk that no guest has open.
+func (f *filling) startOffline(ctx context.Context) *offlineFill {
 	ctx, cancel := context.WithCancel(ctx)
 	o := &offlineFill{cancel: cancel, ended: make(chan struct{}), percent: make(chan int, 1)}
 	f.h.offlineFills.Store(f.source.Path, o)
-	backing := f.h.backingOf(f.source)
-	options := imageOptions(f.source.Path) + ",backing.driver=raw,backing.file.driver=nbd,backing.file.export=" + backing.export +
-		",backing.file.server.type=unix,backing.file.server.path=" + strings.ReplaceAll(backing.socket, ",", ",,")
 	go func() {
 		defer close(o.ended)
 		defer cancel()
-		_, o.err = plugins.RunProgram(ctx, progress.UntilStalled, func(percent int) {
+		o.err = f.copyOffline(ctx, func(percent int) {
 			select {
 			case o.percent <- percent:
 			default:
 			}
-		}, "qemu-img", "rebase", "-p", "-t", "writethrough", "-b", "", "--image-opts", options)
+		})
 	}()
 	return o
 }
