@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/internal/service/migration/lib/converge"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -282,6 +283,8 @@ func departurePhase(p plugins.Progress) string {
 // awaitCopies waits until the destination has made the volumes that are to be
 // filled.
 func (a *Agent) awaitCopies(ctx context.Context, m *move) error {
+	phase := progress.Begin(ctx, api.MigrationPhasePrepare, 0) // blank volumes are quick to create, so a long wait is a stall
+	defer phase.End()
 	state := a.config.Cluster.State()
 	for {
 		advanced := state.Advanced()
