@@ -62,11 +62,13 @@ func taskState(t *api.Task) string {
 // retries reports whether an attempt of the task has failed and the task goes on. An update changes the leader on purpose.
 func retries(t *api.Task) bool { return t.Error != nil && !t.Ended() && t.Verb != api.TaskUpdate }
 
-// taskNote is the error of the task or of its last failed attempt, or else its current step.
+// taskNote is the current step of the task, and the error of its last failed attempt.
 func taskNote(t *api.Task) string {
 	switch {
 	case t.Error == nil, !t.Ended() && !retries(t):
 		return t.Step
+	case t.State == api.TaskRunning && t.Step != "":
+		return fmt.Sprintf("%s (attempt %d failed: %v)", t.Step, t.Attempt-1, t.Error)
 	case t.State == api.TaskRunning:
 		return fmt.Sprintf("attempt %d failed: %v", t.Attempt-1, t.Error)
 	case t.State == api.TaskPending:

@@ -58,7 +58,7 @@ func TestTasksAreListedNewestFirstWithTheErrorOfARetry(t *testing.T) {
 	t.Parallel()
 	failure := api.Errorf(api.CodeUnavailable, "no route")
 	task := func(name string, created uint64) api.Task {
-		return api.Task{Meta: api.Meta{Name: name, Created: created}, State: api.TaskRunning, Attempt: 3, Error: failure}
+		return api.Task{Meta: api.Meta{Name: name, Created: created}, State: api.TaskRunning, Attempt: 3, Error: failure, Step: "copying"}
 	}
 	f := newFakeCluster(t, map[string]any{"GET /v1/tasks": list(task("a", 2), task("b", 9), task("c", 5)), "GET /v1/tasks/a": task("a", 2)})
 	var names []string
@@ -68,7 +68,7 @@ func TestTasksAreListedNewestFirstWithTheErrorOfARetry(t *testing.T) {
 	if want := []string{"NAME", "b", "c", "a"}; !slices.Equal(names, want) {
 		t.Errorf("got %v, want %v", names, want)
 	}
-	wantText(t, f.command(t, "task", "show", "a").out, "retrying", "attempt 2 failed: no route")
+	wantText(t, f.command(t, "task", "show", "a").out, "retrying", "copying", "attempt 2 failed: no route")
 }
 
 // journalOf serves an audit log with a record at every tenth index up to end, in pages as a node does.

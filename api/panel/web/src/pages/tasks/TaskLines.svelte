@@ -3,7 +3,7 @@
   import State from '$/parts/State.svelte'
   import Time from '$/parts/Time.svelte'
   import t from '$/texts/en/tasks'
-  import { ended, retries, toneOf } from './task'
+  import { ended, noteOf, retries, toneOf } from './task'
 
   // Tasks in short, with how far they are.
   let { tasks, object = true, empty }: { tasks: Objects['Task'][]; object?: boolean; empty: string } = $props()
@@ -16,7 +16,7 @@
       <State tone={toneOf(task)} text="" />
       <a href="/tasks/{task.name}">{t.verbs[task.verb] ?? task.verb}{#if object && task.object}<strong> {task.object.split('/').pop()}</strong>{/if}</a>
       <span class="soft" title={task.error?.message}>
-        {#if retries(task)}{t.retrying}: {task.error?.message}
+        {#if retries(task)}{t.retrying}: {noteOf(task)}
         {:else if ended(task)}{task.error?.message ?? t.states[task.state]}
         {:else}{task.step || t.states[task.state]}{/if}
       </span>

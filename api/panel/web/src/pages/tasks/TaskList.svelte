@@ -13,7 +13,7 @@
   import { refusal } from '$/session/can.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/tasks'
-  import { cancelTasks, ended, secondsOf, stateOf, toneOf } from './task'
+  import { cancelTasks, ended, noteOf, secondsOf, stateOf, toneOf } from './task'
 
   type Task = (typeof tasks.items)[number]
   const tasks = follow('task')
@@ -23,7 +23,7 @@
     { id: 'task', title: t.what, value: (task) => t.verbs[task.verb] ?? task.verb },
     { id: 'object', title: t.object, value: (task) => task.object?.split('/').pop(), cell: object },
     { id: 'state', title: t.state, value: stateOf, cell: state, width: 130 },
-    { id: 'step', title: t.step, value: (task) => task.error?.message ?? (ended(task) ? '' : task.step), cell: step, minor: true },
+    { id: 'step', title: t.step, value: noteOf, cell: step, minor: true },
     { id: 'node', title: t.node, value: (task) => task.node, width: 100, minor: true },
     { id: 'by', title: t.by, value: (task) => actorOf(task.by), width: 110, minor: true },
     { id: 'took', title: t.took, value: (task) => secondsOf(task), cell: took, width: 90, end: true, minor: true },
@@ -36,7 +36,7 @@
 {#snippet state(task: Task)}
   <State tone={toneOf(task)} text={task.state === 'running' && task.percent ? `${stateOf(task)} ${task.percent} %` : stateOf(task)} />
 {/snippet}
-{#snippet step(task: Task)}<span class="soft" title={task.error?.message}>{task.error?.message ?? (ended(task) ? '' : task.step)}</span>{/snippet}
+{#snippet step(task: Task)}<span class="soft" title={task.error?.message}>{noteOf(task)}</span>{/snippet}
 {#snippet took(task: Task)}{@const seconds = secondsOf(task)}{seconds === undefined ? '' : duration(seconds)}{/snippet}
 {#snippet asked(task: Task)}<Time at={task.created_at} />{/snippet}
 

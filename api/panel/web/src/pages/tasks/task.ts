@@ -8,6 +8,13 @@ import t from '../../texts/en/tasks'
 
 type Task = Objects['Task']
 
+/** The step of a task that has not ended, and the error of its last failed attempt. */
+export function noteOf(task: Task): string {
+  const error = task.error?.message
+  if (error && task.step && task.state === 'running') return `${task.step} (${error})`
+  return error ?? (ended(task) ? '' : (task.step ?? ''))
+}
+
 export function ended(task: Task): boolean {
   return ['done', 'failed', 'cancelled'].includes(task.state)
 }
