@@ -129,9 +129,10 @@ func (a *Agent) copyBackup(ctx context.Context, r *api.Replica, row *api.VolumeR
 		}
 	}
 	a.tellReplica(ctx, r, phaseRestoring)
-	phase := progress.Begin(ctx, phaseRestoring, source.Size())
+	left := resume.Remaining(ctx, source)
+	phase := progress.Begin(ctx, phaseRestoring, left(0))
 	defer phase.End()
-	tell := func(doneBytes int64) { phase.Set(source.Size()-doneBytes, source.Size()) }
+	tell := func(offset int64) { phase.Set(left(offset), left(0)) }
 	open := func() (plugins.DiskWriter, error) { return a.config.Changes.OpenDisk(ctx, to) }
 	parts, resumable := source.(resume.Source)
 	if !resumable {

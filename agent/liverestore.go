@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/debvisor/debvisor/agent/internal/resume"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/plugins"
@@ -154,9 +155,10 @@ func guestOfVolume(view fsm.Reader, volume *api.Volume) string {
 
 // fill retries the copy until it succeeds or the store has failed. The guest keeps reading between the tries.
 func (l *liveRestore) fill(ctx context.Context, filler Filler, guest string, disk plugins.Source, view *servedBackup) error {
+	left := resume.Remaining(ctx, view.DiskView)
 	for {
 		work, stop := watchVolume(ctx, l.a, l.row.Name, func(text string) { l.tell(ctx, text) })
-		tell, end := beginPercent(work, phaseRestoring, plugins.Stored{SizeBytes: view.Size()})
+		tell, end := beginPercent(work, phaseRestoring, plugins.Stored{SizeBytes: left(0)})
 		err := stop(filler.FillDisk(work, guest, disk, tell))
 		end()
 		if err == nil {

@@ -32,6 +32,22 @@ type Source interface {
 	CopyPart(ctx context.Context, w io.WriterAt, part plugins.Range, progress func(doneBytes int64)) (api.Salvage, error)
 }
 
+// Remaining returns a function that counts the bytes to restore from an offset on. If disk is a Source, only its regions count.
+func Remaining(ctx context.Context, disk interface{ Size() int64 }) func(offset int64) int64 {
+	regions := []plugins.Range{{Length: disk.Size()}}
+	if source, ok := disk.(Source); ok {
+		if found, err := source.Regions(ctx); err == nil { // the copy reports the error
+			regions = found
+		}
+	}
+	return func(offset int64) (bytes int64) {
+		for _, r := range regions {
+			bytes += min(r.Length, max(0, r.Offset+r.Length-offset))
+		}
+		return bytes
+	}
+}
+
 // Fill is the restore of one volume. Nothing else may write to the volume until it is complete.
 type Fill struct {
 	Source   Source

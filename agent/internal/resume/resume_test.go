@@ -84,3 +84,12 @@ func TestARangeWithoutDataIsOnePart(t *testing.T) {
 		t.Errorf("copied %d parts: %v", len(d.copied), err)
 	}
 }
+
+func TestHolesAreNoPartOfTheRemainingWork(t *testing.T) {
+	left := resume.Remaining(t.Context(), &thinDisk{})
+	for offset, parts := range map[int64]int64{0: 2, 65 * resume.PartBytes: 1, api.TiB: 0} {
+		if got := left(offset); got != parts*resume.PartBytes {
+			t.Errorf("%d bytes are left at %d, want %d parts", got, offset, parts)
+		}
+	}
+}
