@@ -178,7 +178,8 @@ func (h *Hypervisor) ServeBacking(ctx context.Context, id string, source plugins
 	ready()
 	// During a block pull, QEMU 7.2 completes a guest's read without data or error if a query of the block status fails.
 	// Without block status it only reads, and a read that fails pauses the guest.
-	return nbd.Serve(ctx, listener, map[string]plugins.DiskView{backing.export: nbd.DataOnly{DiskView: view}, backing.export + mapSuffix: view})
+	views := map[string]plugins.DiskView{backing.export: nbd.DataOnly{DiskView: view}, backing.export + mapSuffix: view}
+	return nbd.Serve(ctx, listener, views)
 }
 
 // filling is one call of FillDisk.

@@ -323,6 +323,9 @@ func (s *departure) cross(ctx context.Context, f *found) ([]byte, error) {
 	} else {
 		finish.Cookie, performed = s.perform(ctx, answer.Prepared.Cookie)
 	}
+	if ctx.Err() != nil { // the control stream has expired, and a failed write would make its end look like damage to TLS
+		return nil, s.confirm(nil, ctx.Err())
+	}
 	finish.Cancelled = performed != nil
 	silent := time.AfterFunc(2*finishWait, func() { _ = s.out.Control.SetDeadline(time.Now()) })
 	answer, err = s.talk.ask(message{Finish: &finish})

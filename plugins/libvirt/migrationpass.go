@@ -237,7 +237,10 @@ func (d *sentDisk) clearFreed(ctx context.Context) error {
 }
 
 func (m *mirrors) copyData(ctx context.Context, d *sentDisk, source *nbd.Client, left *atomic.Int64, report func()) error {
-	workers := chunksAtOnce
+	workers := int64(chunksAtOnce)
+	if m.out.BandwidthMax > 0 { // each worker can be one chunk ahead of the limit
+		workers = min(workers, 1+m.out.BandwidthMax/(chunksAtOnce*chunkBytes))
+	}
 	if m.mirroring {
 		workers = 1 // Relay.Copy has one window
 	}
