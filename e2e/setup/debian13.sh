@@ -3,7 +3,7 @@
 # The command gets a mount namespace with Debian 13's /usr, which the first run builds and caches. All other files are this machine's.
 set -euo pipefail
 packages=libvirt-daemon,libvirt-daemon-driver-qemu,libvirt-daemon-driver-secret,libvirt-clients,qemu-system-x86,qemu-utils
-packages+=,iproute2,nftables,dnsmasq-base,procps,mount,ovmf,swtpm,swtpm-tools,xz-utils
+packages+=,iproute2,nftables,dnsmasq-base,procps,mount,ovmf,swtpm,swtpm-tools,xz-utils,e2fsprogs,xfsprogs
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/debvisor-lab/debian13-$(sha256sum <<<"$packages" | cut -c1-12)
 
 mkdir -p "$cache"
