@@ -128,6 +128,9 @@ func (w *world) discardIn(g *guest, disk string, offset, length int) {
 	r := plugins.Range{Offset: parts[0].Offset, Length: last.Offset + last.Length - parts[0].Offset}
 	w.note("# vm %s discards %d bytes of disk %s at %d", g.name, r.Length, disk, r.Offset)
 	eventually(func() { w.domainOf(g).discard(disk, r) })
+	for _, part := range parts { // Linux ends a request one sector before each 4 GiB, so qcow2 has kept that cluster
+		eventually(func() { w.domainOf(g).discard(disk, part) })
+	}
 	g.disks[disk] = slices.Clone(g.disks[disk])
 	clear(g.disks[disk][offset:][:length])
 }
@@ -190,6 +193,7 @@ func (w *world) largeDiskEvents(g *guest) []func() {
 			w.backUpGuest(g)
 			w.checkStandby(g)
 			w.discardIn(g, largeDisk, clusterBytes, mib-2*clusterBytes)
+			w.checkDisks(g)
 			w.only(g, w.migrate)()
 			w.checkIncremental(g, smallWriteBytes)
 		},
