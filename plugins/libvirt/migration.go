@@ -316,6 +316,11 @@ func (s *departure) cross(ctx context.Context, f *found) ([]byte, error) {
 			s.params[i].Value = *libvirt.NewTypedParamValueString(dest)
 		}
 	}
+	if !s.relayed && len(s.out.Copy) > 0 {
+		if err := s.h.withDisks(ctx, s.out.ID, f, nil, s.parkMarks); err != nil {
+			return nil, err
+		}
+	}
 	var finish migrationFinish
 	var performed error
 	if s.relayed {

@@ -17,6 +17,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/bitmaps"
 	"github.com/debvisor/debvisor/plugins/nbd"
 )
 
@@ -91,6 +92,9 @@ func (m *mirrors) run(ctx context.Context, prepared message) (finish migrationFi
 		return finish, err
 	}
 	if err := m.announce(ctx); err != nil {
+		return finish, err
+	}
+	if err := m.parkMarks(ctx, m.guest); err != nil {
 		return finish, err
 	}
 	finish.Cookie, err = m.perform(ctx, prepared.Prepared.Cookie)
@@ -259,6 +263,9 @@ func (m *monitor) awaitJob(ctx context.Context, id string, done func(*job) bool)
 func (m *monitor) removeMirrors(ctx context.Context, nodes map[string]blockNode) (err error) {
 	for name, node := range nodes {
 		for _, bitmap := range node.Bitmaps {
+			if mark, parked := strings.CutPrefix(bitmap.Name, parkedPrefix); parked {
+				_ = m.replaceBitmap(ctx, name, bitmap.Name, bitmaps.Prefix+mark, true) // it keeps recording until the next try
+			}
 			switch bitmap.Name {
 			case frozenPrefix + name:
 				err = errors.Join(err, m.endExport(ctx, name))

@@ -24,6 +24,7 @@ import (
 // resumed, in one transaction. Until then the disk has no mark, which costs a full read at worst.
 const (
 	arrivedBitmap = "dv-arrived"
+	parkedPrefix  = "dv-parked-" // of a mark that is not stored
 	patternNode   = "dv-pattern" // has no data; only a request to a node can set the bits of a bitmap
 
 	recordRangesMax = 1 << 18 // in all records of a guest; more are joined
@@ -34,8 +35,37 @@ type diskRecords map[string][]plugins.ChangeRecord
 
 var cookieBitmaps = regexp.MustCompile(`(?s)<blockDirtyBitmaps>.*</blockDirtyBitmaps>`)
 
-// withoutBitmaps removes libvirt's offer to migrate bitmaps from a cookie. Both ends do so, because the other may run release 1.1.0.
+// withoutBitmaps removes libvirt's offer to migrate bitmaps from a cookie. parkMarks has to follow.
 func withoutBitmaps(cookie []byte) []byte { return cookieBitmaps.ReplaceAll(cookie, nil) }
+
+// parkMarks turns the stored marks of the copied disks into bitmaps in memory, which removeMirrors turns back. QEMU would otherwise
+// store them at the switchover. QEMU 7.2 can hang in that write, and then never resumes the guest.
+func (s *departure) parkMarks(ctx context.Context, g *guestDisks) error {
+	ctx = context.WithoutCancel(ctx) // a request that QEMU runs late could undo the cleanup
+	for path, d := range g.drives {
+		if !d.persistent || !slices.Contains(s.out.Copy, path) {
+			continue
+		}
+		marks, err := liveBitmaps{g.m, d}.List(ctx)
+		for mark, complete := range marks {
+			if err == nil && complete {
+				err = g.m.replaceBitmap(ctx, d.node, bitmaps.Prefix+mark, parkedPrefix+mark, false)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// replaceBitmap continues a bitmap under another name, without missing a write.
+func (m *monitor) replaceBitmap(ctx context.Context, node, old, name string, persistent bool) error {
+	return m.transaction(ctx,
+		action{"block-dirty-bitmap-add", object{"node": node, "name": name, "granularity": bitmaps.Granularity, "persistent": persistent}},
+		action{"block-dirty-bitmap-merge", object{"node": node, "target": name, "bitmaps": []string{old}}},
+		action{"block-dirty-bitmap-remove", object{"node": node, "name": old}})
+}
 
 // readRecords returns the complete bitmaps of the copied disks.
 func (m *mirrors) readRecords(ctx context.Context) (diskRecords, error) {
