@@ -250,6 +250,8 @@ type Plan struct {
 	HostNetworks []HostNetworkPlan `json:"host_networks,omitzero"` // of the nodes whose network changes
 
 	Risks []Risk `json:"risks,omitzero"` // the protections that it ends, and the conditions that it makes fail
+
+	NoteDetails []Note `json:"note_details,omitzero"` // the notes as data, in the same order; absent up to release 1.1.0
 }
 
 // PlannedEffect is when an edit of a VM reaches its guest, which runs.

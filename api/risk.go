@@ -18,7 +18,7 @@ const RisksMax = 200
 type Risk struct {
 	Kind string `json:"kind"`
 	Key  string `json:"key"`
-	// backups, replication, standby, ha, snapshots, forward, alert_route, connection or fallback_link
+	// backups, replication, standby, ha, snapshots, forward, alert_route, connection, fallback_link or copy
 	Protection string `json:"protection,omitzero"`
 	Condition  string `json:"condition,omitzero"` // its code
 	Text       string `json:"text"`               // also a warning among the plan's notes

@@ -119,12 +119,20 @@ func checkCompliance(tx *Tx, op string) *api.Error {
 }
 
 // complianceWarnings are the notes for a plan with the changes of tx.
-func complianceWarnings(tx *Tx) (notes []string) {
+func complianceWarnings(tx *Tx) (notes []api.Note) {
+	listed := map[string]bool{}
 	for f := range newViolations(tx, api.ComplianceWarn, api.ComplianceRefuse) {
+		note := api.Note{Severity: api.SeverityWarning, Code: "compliance_violation", Text: violationText(tx, f)}
 		if len(notes) == complianceWarningsMax {
-			return append(notes, api.PlanWarning+"further violations of compliance rules are omitted")
+			note.Text = "further violations of compliance rules are omitted"
+			return append(notes, note)
 		}
-		if note := api.PlanWarning + violationText(tx, f); !slices.Contains(notes, note) {
+		key := api.Key(f.Tenant, f.VM)
+		if _, written := tx.changed(rowRef{api.KindVM, key}); written {
+			note = note.On(api.KindVM, key)
+		}
+		if !listed[note.Text] {
+			listed[note.Text] = true
 			notes = append(notes, note)
 		}
 	}

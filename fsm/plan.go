@@ -45,7 +45,10 @@ func (f *FSM) Plan(entries []Entry) (*api.Plan, *View, error) {
 		plan.Revisions[c.Kind+"/"+c.Key] = f.registry.byKind[c.Kind].untyped().revision(before, c.Key)
 	}
 	merged.Time = b.sys.Time
-	plan.Notes = complianceWarnings(merged)
+	plan.NoteDetails = complianceWarnings(merged)
+	for _, note := range plan.NoteDetails {
+		plan.Notes = append(plan.Notes, note.String())
+	}
 	b.commit()
 	return plan, copied.view(), nil
 }
