@@ -10,9 +10,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionAlertValues is the cluster version from which an alert has a metric, a value and a threshold.
-const VersionAlertValues = 3
-
 const (
 	// ResolvedPatience is how long the resolution of an alert is owed to a receiver that fails.
 	ResolvedPatience = 3 * 24 * time.Hour

@@ -6,10 +6,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionStoreReports is the cluster version from which nodes report damage outside of tasks, salvaged volumes, locked
-// manifests, retired recovery keys and the warnings of stores.
-const VersionStoreReports = 3
-
 // DamageReport is the body of backup.damage.
 type DamageReport struct {
 	Node    string        `json:"node"`

@@ -6,8 +6,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-const versionAutomaticBalancing = 4
-
 // BalanceMove is the body of instance.balance.
 type BalanceMove struct {
 	VM     string          `json:"vm"`  // the VM's ID

@@ -4,9 +4,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionCustomBaselines is the cluster version from which custom metrics have baselines, and baselines can be deleted.
-const VersionCustomBaselines = 3
-
 // Baselines is the table of api.Baseline.
 var Baselines = table[api.Baseline](api.KindBaseline)
 

@@ -11,9 +11,6 @@ import (
 // certificatesTrimMax is how many expired certificates one entry forgets.
 const certificatesTrimMax = 100
 
-// VersionCertificateLog is the cluster version from which certificates of all roles are recorded, with their names.
-const VersionCertificateLog = 3
-
 // RecordCertificate notes a certificate of a node that the CA issued, once, and
 // forgets up to 100 that have expired.
 var RecordCertificate = transition("certificate.record", Certificates, func(tx *Tx, c api.Certificate) (*api.Certificate, *api.Error) {

@@ -8,9 +8,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionClusterPower is the cluster version that brings cluster shutdowns, ordered starts and watchdog tests.
-const VersionClusterPower = 4
-
 const (
 	clusterShutdownName = "shutdown"
 	hostsShare          = 5 // the hosts get one fifth of a shutdown's time

@@ -9,9 +9,6 @@ import (
 
 // A restore or a failover creates volumes in the form in which they were declared, so that the VM's file still describes them.
 
-// VersionDeclaredForm is the cluster version from which recovered volumes keep their declared form.
-const VersionDeclaredForm = 3
-
 // definitionBytesMax keeps a definition with its firewalls well within one log entry.
 const definitionBytesMax = 160 << 10
 

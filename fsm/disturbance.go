@@ -6,9 +6,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// versionDisturbance is the cluster version from which Apply asks Disturbance.Obstacle.
-const versionDisturbance = 4
-
 // Disturbance is an update or a configuration change of a host, which may take its node out of service.
 type Disturbance struct {
 	Node    string

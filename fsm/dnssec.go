@@ -173,9 +173,6 @@ var ConfirmDS = effect("dns_zone.confirm_ds", func(tx *Tx, in DSConfirm) *api.Er
 	})
 }).forUsers().from(3)
 
-// versionDSCheck is the cluster version from which a restore of the cluster asks for a check of the DS records.
-const versionDSCheck = 4
-
 // mayHaveLostKey reports whether a registrar may have the DS record of a key that a restored state lacks. That includes a zone
 // which was not signed yet. A hosted parent was restored too, and a private domain has no registrar.
 func mayHaveLostKey(tx *Tx, state *api.DNSState) bool {

@@ -9,9 +9,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionFirmware is the cluster version from which the cluster keeps a copy of each VM's UEFI variables and TPM state.
-const VersionFirmware = 3
-
 // FirmwareCopies is the table of api.FirmwareCopy. The content is in SealedSecrets.
 var FirmwareCopies = table[api.FirmwareCopy]("firmware_copy", since[api.FirmwareCopy](VersionFirmware))
 

@@ -25,16 +25,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// Versions of the log's meaning. A new cluster starts at VersionMax; Propose
-// refuses what the replicated cluster version does not allow yet.
-const (
-	VersionMin uint32 = 1
-	VersionMax uint32 = Version5 // the highest that this binary understands
-)
-
-// Version5 is the cluster version of everything that is new since release 1.1.0.
-const Version5 = 5
-
 // ErrUpgrade is wrapped by what ApplyBatch returns for an entry that this
 // binary does not understand. The node must stop; the entry must not be skipped.
 var ErrUpgrade = errors.New("this node does not understand an entry of the log: upgrade this node")

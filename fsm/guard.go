@@ -4,10 +4,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionGuardAtStart is the cluster version from which a change to or from lease-based HA takes effect at the VM's next start.
-// Before, only a migration or a new assignment applies it.
-const VersionGuardAtStart = 3
-
 // NextGuard is the guard with which the VM's next guest on this node must start. A node that loses its watchdog does not take
 // the lease from a VM that has it. Storage fencing begins later, with OpenInstance.
 func NextGuard(n *api.Node, vm *api.VM, i *api.Instance) string {

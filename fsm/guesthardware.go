@@ -9,9 +9,6 @@ import (
 
 // An instance keeps the hardware that its guest knows. See docs/adr/0053-the-instance-keeps-the-guests-hardware.md.
 
-// VersionGuestHardware is the cluster version from which instances have an api.GuestHardware.
-const VersionGuestHardware = 4
-
 // RollbackPercent is the progress from which a rollback may have changed disks.
 const RollbackPercent = 40
 

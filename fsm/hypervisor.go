@@ -7,9 +7,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionHypervisors is the cluster version from which placement knows other hypervisors than KVM.
-const VersionHypervisors = 3
-
 // NodeRuns reports whether a node has the hypervisor of a VM.
 func NodeRuns(r Reader, n *api.Node, vm *api.VM) bool {
 	return r.ClusterVersion() < VersionHypervisors || n.Hypervisor.Runs(vm)

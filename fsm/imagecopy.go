@@ -6,9 +6,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionImageCopies is the cluster version from which Apply protects the last copy of an image, and checks disks against its size.
-const VersionImageCopies = 3
-
 // ImageDiskBytes returns the size of the disk in an image, or 0 if no node has reported it.
 func ImageDiskBytes(r Reader, image *api.Image) (bytes int64) {
 	for stored := range Replicas.By(r, "of_id", image.ID) {

@@ -9,8 +9,6 @@ import (
 // ImportedSecret is the description of the secrets that an import creates. Such a secret is deleted with its last VM or backup.
 const ImportedSecret = "OVF property of an imported VM" // #nosec G101 -- a description
 
-const versionImportedSecrets = 4
-
 func followImportedSecrets(tx *Tx) {
 	if tx.ClusterVersion() < versionImportedSecrets {
 		return

@@ -6,8 +6,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-const versionFallbackLink = 4
-
 // NodeFallback is the body of node.fallback.
 type NodeFallback struct {
 	Node    string `json:"node"`

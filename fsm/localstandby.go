@@ -7,9 +7,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionLocalStandby is the cluster version that brings standbys on another node.
-const VersionLocalStandby = 3
-
 // The tables of standbys on another node. Those in another region are in Standbys.
 var (
 	// LocalStandbys has a row for each VM that has a standby block.

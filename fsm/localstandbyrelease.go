@@ -8,9 +8,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionSafeStandby is the cluster version from which standbys are verified, move without a gap, and are set aside when they end.
-const VersionSafeStandby = 4
-
 func safeStandbys(r Reader) bool { return r.ClusterVersion() >= VersionSafeStandby }
 
 // copyContent describes the volumes of a standby or a former copy when they are released.

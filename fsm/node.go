@@ -140,9 +140,6 @@ func nodeByID(tx *Tx, id string) (*api.Node, *api.Error) {
 	return nil, api.Errorf(api.CodeNotFound, "is not a member").On(api.KindNode, id)
 }
 
-// VersionCPUVendors is the cluster version from which nodes report the vendor of their CPUs and the width of their IOMMU.
-const VersionCPUVendors = 4
-
 // NodeReport is the body of node.report.
 type NodeReport struct {
 	Node       string             `json:"node"`

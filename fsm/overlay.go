@@ -8,9 +8,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionOverlay is the cluster version from which a network can span the cluster.
-const VersionOverlay uint32 = 3
-
 // Overlays is the table of api.Overlay.
 var Overlays = table[api.Overlay]("overlay", since[api.Overlay](VersionOverlay),
 	indexed("vni", func(o *api.Overlay) []string { return []string{strconv.Itoa(o.VNI)} }))

@@ -6,9 +6,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionSleep is the cluster version from which nodes report that a guest sleeps.
-const VersionSleep = 4
-
 // VMPause is the body of instance.pause and instance.resume.
 type VMPause struct {
 	VM string `json:"vm"` // key

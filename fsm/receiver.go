@@ -7,9 +7,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionReceiverEvidence is the cluster version from which the last accepted message of each receiver is recorded.
-const VersionReceiverEvidence = 3
-
 // receiverSuccesses has at most one row for each receiver.
 var receiverSuccesses = table[api.ReceiverSuccess]("receiver_success", since[api.ReceiverSuccess](VersionReceiverEvidence))
 

@@ -6,10 +6,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionReclaim is the cluster version from which a volume's state follows its file: it is lost while
-// the file is missing, and ready again once a node has it.
-const VersionReclaim uint32 = 2
-
 // ReplicaCheck is the body of replica.check: what a node found when it looked for a volume in its pool.
 type ReplicaCheck struct {
 	Replica  string `json:"replica"`  // name of the row

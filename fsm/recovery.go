@@ -190,9 +190,6 @@ func timesOf(f api.FailoverTimes) timing.Times {
 	return timing.Times{Renew: f.Renew, Lease: f.Lease, Watchdog: f.Watchdog, Expiry: f.Expiry}
 }
 
-// versionRecovered is the cluster version from which an instance remembers its failover.
-const versionRecovered = 4
-
 // recovered is the host failure that a new assignment ends; nil: there was none.
 func recovered(tx *Tx, i *api.Instance) *api.Recovery {
 	if tx.ClusterVersion() < versionRecovered || i.Drill != nil {

@@ -23,9 +23,6 @@ type ReplicaReport struct {
 	NoSpace bool `json:"no_space,omitzero" since:"3"` // it failed because the pool has too little space
 }
 
-// VersionNoSpace is the cluster version from which a report may set NoSpace.
-const VersionNoSpace = 3
-
 // ReportReplica records what a node has stored.
 var ReportReplica = transition("replica.report", Replicas, func(tx *Tx, in ReplicaReport) (*api.Replica, *api.Error) {
 	if _, err := liveNode(tx, in.Node, in.Epoch); err != nil {

@@ -43,9 +43,6 @@ func FailoverObstacle(r Reader, vm *api.VM) *api.Error {
 	return YieldObstacle(r, vm)
 }
 
-// VersionRestartWithFirmware is the cluster version from which a restart policy also moves a VM with UEFI or a TPM.
-const VersionRestartWithFirmware = 4
-
 // RestartMoveObstacle says why another node cannot try a VM that has exhausted its restart policy; nil: it can.
 func RestartMoveObstacle(r Reader, vm *api.VM) *api.Error {
 	if r.ClusterVersion() < VersionRestartWithFirmware {

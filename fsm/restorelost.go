@@ -8,10 +8,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionDiskRecovery is the cluster version from which a restore can give each disk a source of its own, and keeps the
-// volumes that it could not read.
-const VersionDiskRecovery = 4
-
 // PoolProblem says why the node of a replica cannot use its local pool; empty: it can, or the pool is shared.
 func PoolProblem(r Reader, stored *api.Replica) string {
 	node := Nodes.Get(r, stored.Node)

@@ -8,8 +8,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-const versionSAN = 4
-
 // SANGroups has one row for each pool of driver san.
 var SANGroups = table[api.SANGroup]("san_group", since[api.SANGroup](versionSAN))
 

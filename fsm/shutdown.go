@@ -9,9 +9,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionGuestSettings is the cluster version that brings shutdown timeouts, hardware version 3, and dedicated resources.
-const VersionGuestSettings uint32 = 3
-
 // ShutdownOf returns how a task stops the guest of its VM. stops is false for a verb that stops none.
 func ShutdownOf(r Reader, t *api.Task) (options api.ShutdownOptions, stops bool) {
 	// Arguments that cannot be parsed are refused when the task is submitted or run.

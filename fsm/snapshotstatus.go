@@ -6,9 +6,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionLastingSnapshots is the cluster version from which snapshots survive the growth of a disk, and say what prevents a rollback.
-const VersionLastingSnapshots = 4
-
 // noRollback begins the last part of the reason of a snapshot whose disks the VM no longer has.
 const noRollback = "cannot be rolled back: "
 

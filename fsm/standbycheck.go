@@ -6,9 +6,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionStandbyChecks is the cluster version from which the checks of standbys are stored.
-const VersionStandbyChecks = 3
-
 // CheckedStandby is the body of replication.checked.
 type CheckedStandby struct {
 	PlanKey

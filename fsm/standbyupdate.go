@@ -11,9 +11,6 @@ import (
 // A standby keeps its content until the next one is certain: its node first reads all changes from the store and fills any new
 // volumes. Only then are the changes written, and the new volumes take the place of the old ones.
 
-// VersionPartialFailover is the cluster version from which each VM of a plan is staged and failed over on its own.
-const VersionPartialFailover = 3
-
 func partialFailovers(r Reader) bool { return r.ClusterVersion() >= VersionPartialFailover }
 
 // StandbyNode is the node that writes a standby's volumes.

@@ -6,9 +6,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionUnassignedMigration is the cluster version from which a stopped VM without a node can be migrated.
-const VersionUnassignedMigration = 4
-
 // MigrationSource is the node that a VM would migrate from: its owner, or else the node with the local disks of a stopped VM.
 // Empty: there is none.
 func MigrationSource(r Reader, vm *api.VM) string {

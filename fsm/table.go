@@ -121,6 +121,9 @@ func indexed[T any](name string, values func(*T) []string) option[T] {
 	return func(d *declaration) { d.indexes = append(d.indexes, i) }
 }
 
+// IndexObjectID names the index that finds a node, image, volume or VM by its ID, for Table.By.
+const IndexObjectID = "id_of"
+
 // since declares the cluster version of a table that the API does not show. The others take it from their api.Kind.
 func since[T any](version uint32) option[T] {
 	return func(d *declaration) { d.since = version }

@@ -32,9 +32,6 @@ var RestoreTrash = effect("trash.restore", func(tx *Tx, in TrashRestore) *api.Er
 	return restoreVM(tx, VMRevert{VM: vm, VolumeIDs: item.VolumeIDs})
 }).forUsers().from(2)
 
-// VersionRescuedUnmanaged is the cluster version from which an object that leaves the trash under another name belongs to no file.
-const VersionRescuedUnmanaged = 4
-
 // undeclared is a copy of an item whose object no apply --prune deletes.
 func undeclared(item *api.TrashItem) *api.TrashItem {
 	rescued := *item

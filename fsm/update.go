@@ -7,9 +7,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionUpdates is the cluster version that brings rolling host updates.
-const VersionUpdates uint32 = 3
-
 const rollingUpdateName = "last"
 
 // The tables of rolling updates. The first has one row, and the others have one for each node.

@@ -9,9 +9,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionVMIdentity is the cluster version from which baselines, alerts and silences follow the ID of their VM.
-const VersionVMIdentity = 3
-
 var (
 	// parkedBaselines has the pinned baselines of VMs that may return, by VM ID.
 	parkedBaselines = table[api.Baseline]("parked_baseline", since[api.Baseline](VersionVMIdentity))

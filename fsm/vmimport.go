@@ -10,9 +10,6 @@ import (
 // An import creates its volumes first, with api.Volume.Import set. Their replicas stay pending until import.finish, so everything
 // that waits for a new volume waits for the import too. See docs/adr/0035-imports-stream-into-volumes.md.
 
-// VersionImport is the cluster version from which disks are imported straight into volumes.
-const VersionImport = 3
-
 // ImportIdle is the reason of a replica whose import is not transferring data.
 const ImportIdle = "the import is incomplete; repeat it to resume"
 

@@ -8,9 +8,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VersionDiskRecords is the cluster version from which nodes report the VMs and volumes that a restored state lacks.
-const VersionDiskRecords = 4
-
 const (
 	rewindsMax   = 16
 	vmRecordsMax = 100_000
