@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/standby/lib/standbystate"
 )
 
 // A migration onto a standby writes the VM's last changes to the standby's volumes, and its commit swaps the copies as a promotion
@@ -58,7 +59,7 @@ func standbyMigrationObstacle(r Reader, vm *api.VM, s *api.LocalStandby) string 
 		return source
 	case len(snapshotsOf(r, vm.ID)) > 0:
 		return "its snapshots are not in the standby"
-	case s.Unrepairable || s.Writing && s.Next == nil:
+	case standbystate.Of(s).NeedsNewVolumes():
 		return "the standby needs new volumes"
 	case vm.On() != Runnable(r, vm).On():
 		return "the VM is being started or stopped"

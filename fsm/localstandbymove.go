@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/standby/lib/standbystate"
 )
 
 // RateStandbyNode records why the VM could not start on its standby's node. An empty error says that it could.
@@ -24,7 +25,7 @@ var RateStandbyNode = effect("standby.rate", func(tx *Tx, in StandbyStep) *api.E
 
 // leaveVolumes takes its volumes from a standby that is about to get new ones. With hold, a usable copy stays as its previous one.
 func leaveVolumes(tx *Tx, vm *api.VM, s *api.LocalStandby, hold bool) {
-	usable := standbyNodeProblem(tx, vm, s) == "" && len(UncopiedDisks(tx, vm, s)) == 0 && !s.Writing && s.Damaged == ""
+	usable := standbyNodeProblem(tx, vm, s) == "" && len(UncopiedDisks(tx, vm, s)) == 0 && standbystate.Of(s).Usable()
 	if usable || !hold {
 		releasePrevious(tx, vm, s)
 	}
@@ -47,7 +48,8 @@ func leaveVolumes(tx *Tx, vm *api.VM, s *api.LocalStandby, hold bool) {
 
 // onlyStoredPoint is the newest point of a standby if its volumes do not hold that intact; otherwise nil.
 func onlyStoredPoint(r Reader, s *api.LocalStandby) *api.StandbyPoint {
-	intact := s.Held != nil && s.Next == nil && !s.Writing && s.Damaged == "" && !CopyLost(r, s.Disks)
+	state := standbystate.Of(s)
+	intact := state.Phase == standbystate.Idle && state.Usable() && !CopyLost(r, s.Disks)
 	if intact || !safeStandbys(r) {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/standby/lib/standbystate"
 )
 
 // continuesMax is how many former volumes a promoted one remembers.
@@ -55,11 +56,11 @@ func damagedStandby(vm *api.VM, s *api.LocalStandby) *api.Error {
 }
 
 // StandbyBeingWritten reports whether a promotion has to wait for the next point.
-func StandbyBeingWritten(s *api.LocalStandby) bool { return s.Next != nil && s.Error == "" }
+func StandbyBeingWritten(s *api.LocalStandby) bool { return standbystate.Of(s).Advancing() }
 
 // StandbyCurrent reports whether a standby has all writes of its stopped VM.
 func StandbyCurrent(r Reader, vm *api.VM, s *api.LocalStandby) bool {
-	return s.Held != nil && s.Held.Final && !s.Writing && len(UncopiedDisks(r, vm, s)) == 0
+	return standbystate.Of(s).Complete() && s.Held.Final && len(UncopiedDisks(r, vm, s)) == 0
 }
 
 // lossObstacle says why a VM may not start from the point that its standby holds; nil: it may.
@@ -80,7 +81,7 @@ func lossObstacle(r Reader, vm *api.VM, s *api.LocalStandby, accepted bool, now 
 	}
 	uncopied := UncopiedDisks(r, vm, s)
 	switch {
-	case s.Writing && !StandbyBeingWritten(s):
+	case standbystate.Of(s).Partial():
 		return vmConflict(vm, "its standby holds a partial round: %s", cmp.Or(s.Error, "its store was deleted")).Do(otherwise)
 	case len(uncopied) == len(vm.Disks):
 		return vmConflict(vm, "its standby has no complete copy yet").Do(otherwise)
@@ -193,7 +194,8 @@ var PromoteStandby = transition("standby.promote", Instances, func(tx *Tx, in Pr
 		return nil, err
 	}
 	have := Instances.Get(tx, vm.ID)
-	if have == nil || have.Migration != nil || in.Node == "" || in.Node != copyNode(tx, s.Disks) || s.Writing || StandbyBeingWritten(s) {
+	state := standbystate.Of(s)
+	if have == nil || have.Migration != nil || in.Node == "" || in.Node != copyNode(tx, s.Disks) || state.Mixed() || state.Advancing() {
 		return nil, vmConflict(vm, "is migrating, or has no complete standby on node %.64q", in.Node)
 	}
 	task, err := authorizePromotion(tx, vm, s, in.Task)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/standby/lib/standbystate"
 )
 
 func safeStandbys(r Reader) bool { return r.ClusterVersion() >= VersionSafeStandby }
@@ -22,7 +23,7 @@ type copyContent struct {
 
 func standbyContent(tx *Tx, vm *api.VM, s *api.LocalStandby) copyContent {
 	c := copyContent{vm: vm, snapshots: s.Snapshots, origin: api.SetAsideStandby, unique: s.Unconfirmed}
-	if s.Held == nil || s.Writing || s.Damaged != "" {
+	if !standbystate.Of(s).Usable() {
 		return c
 	}
 	c.time = notFinal(s.Held, tx.Time).Time

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/standby/lib/standbystate"
 )
 
 // The steps of a round leave no audit record, because each VM has thousands a day. They have no request ID either, so each
@@ -225,7 +226,7 @@ var ReportStandbyWrite = effect("standby.write", func(tx *Tx, in WriteReport) *a
 	if err != nil {
 		return err
 	}
-	if s.Node != in.Node || s.Next == nil || s.Next.Number != in.Round || in.Step == WriteDone && !s.Writing {
+	if s.Node != in.Node || s.Next == nil || s.Next.Number != in.Round || in.Step == WriteDone && !standbystate.Of(s).Mixed() {
 		return vmConflict(vm, "has no round %d to write on node %s", in.Round, in.Node)
 	}
 	if s.Overwritten != in.Overwritten || StandbyReceiving(tx, s) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/standby/lib/standbystate"
 )
 
 // UncopiedDisks names the disks of a VM of which its standby has no copy to start from.
@@ -91,7 +92,7 @@ func StandbyStatusOf(r Reader, s *api.LocalStandby, now time.Time) api.StandbySt
 	vm := VMOfStandby(r, s)
 	status := api.StandbyStatus{Tenant: vm.Tenant, VM: vm.Name, From: DiskNode(r, vm), Node: cmp.Or(copyNode(r, s.Disks), s.Node),
 		RPO: vm.Standby.RPOLimit(), MaxLoss: vm.Standby.LossLimit(), Wait: vm.Standby.WaitTime(), Promoted: s.Promoted}
-	partial := s.Writing && !StandbyBeingWritten(s)
+	partial := standbystate.Of(s).Partial()
 	if s.Held != nil && len(UncopiedDisks(r, vm, s)) == 0 && !partial && !s.Unconfirmed && standbyNodeProblem(r, vm, s) == "" {
 		status.SyncedAt = s.Held.Time
 		status.Loss = new(StandbyLoss(r, s, now))

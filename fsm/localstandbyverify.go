@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/standby/lib/standbystate"
 )
 
 // The findings of a node that compares the volumes of a standby with the held point in its store.
@@ -26,7 +27,7 @@ type VerifyReport struct {
 
 // StandbyVerifiable reports whether the volumes of a standby should equal its held point. After a cluster restore they may be newer.
 func StandbyVerifiable(r Reader, s *api.LocalStandby) bool {
-	return s.Held != nil && !s.Writing && !s.Unconfirmed && !CopyLost(r, s.Disks)
+	return standbystate.Of(s).Complete() && !s.Unconfirmed && !CopyLost(r, s.Disks)
 }
 
 // ReportStandbyVerification records a finding about the volumes of a standby.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/standby/lib/standbystate"
 )
 
 // StandbyPlacement is the body of standby.prepare.
@@ -55,7 +56,7 @@ func needsRebuild(r Reader, vm *api.VM, s *api.LocalStandby) bool {
 	if vm.Standby.Pool == "" && slices.ContainsFunc(s.Disks, func(d api.StandbyDisk) bool { return sourceHasMoved(r, d, s.Node) }) {
 		return true
 	}
-	return s.Unrepairable || s.Writing && s.Next == nil || CopyLost(r, s.Disks)
+	return standbystate.Of(s).NeedsNewVolumes() || CopyLost(r, s.Disks)
 }
 
 // sourceHasMoved reports whether a copy should follow its source to another pool. After a promotion between unlike pools, the
@@ -247,7 +248,7 @@ func uniqueCopy(r Reader, d api.StandbyDisk, snapshots []api.Snapshot) bool {
 
 // trashCopiesV3 moves a complete standby to the trash in cluster version 3, which deletes the copies that it releases.
 func trashCopiesV3(tx *Tx, s *api.LocalStandby) {
-	if safeStandbys(tx) || s.Writing || CopyLost(tx, s.Disks) {
+	if safeStandbys(tx) || standbystate.Of(s).Mixed() || CopyLost(tx, s.Disks) {
 		return
 	}
 	for _, d := range s.Disks {

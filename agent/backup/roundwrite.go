@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/diskreserve"
+	"github.com/debvisor/debvisor/internal/service/standby/lib/standbystate"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
@@ -168,7 +169,7 @@ func (u *update) settleMarks(ctx context.Context) error {
 // begun reports whether an earlier attempt has given up the held point.
 func (u *update) begun() bool {
 	s := fsm.LocalStandbys.Get(u.view(), u.standby.Name)
-	return s != nil && s.Writing
+	return s != nil && standbystate.Of(s).Mixed()
 }
 
 func (u *update) record(state string) error {

@@ -28,6 +28,9 @@ type layer struct {
 
 const anyLibrary = "*"
 
+// applyRules are the helpers that Apply runs.
+const applyRules = "internal/service/vm/lib/dedicated internal/service/standby/lib/standbystate"
+
 // Sets of layers that several rules allow.
 const (
 	basics      = "api Helper Vocabulary "
@@ -47,9 +50,9 @@ var layers = []layer{
 		"a simulation drives production rules without a machine"},
 
 	{"Domain", "api", "", "", "everything may import the domain, and Apply runs it"},
-	{"State", "fsm", "api ha/ownership ha/timing internal/service/vm/lib/dedicated", "github.com/hashicorp/go-memdb",
+	{"State", "fsm", "api ha/ownership ha/timing " + applyRules, "github.com/hashicorp/go-memdb",
 		"Apply is a function of the state and the entry"},
-	{"Helper", "internal/service/vm/lib/dedicated", "api", "", "Apply and placement share these rules"},
+	{"Helper", applyRules, "api", "", "Apply shares these rules"},
 	{"Failover", "ha/ownership", "api", "", "Apply and the simulation share these rules"},
 	{"Failover", "ha/lease ha/recovery ha/supervisor ha/timing ha/watch", "", "", "failover is decided by functions of events and times"},
 	{"Fencing", "ha/... cmd/supervisor", "Fencing ha/supervisor ha/timing", "golang.org/x/sys",

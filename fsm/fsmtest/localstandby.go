@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/standby/lib/standbystate"
 	"github.com/debvisor/debvisor/internal/service/standby/standbytest"
 )
 
@@ -156,6 +157,9 @@ func checkLocalStandbys(view *fsm.View) error {
 		vm := fsm.VMOfStandby(view, s)
 		if vm == nil || vm.Standby == nil || s.Held != nil && s.Held.Final && vm.On() {
 			return fmt.Errorf("the standby %s has no VM with the block, or a final point of one that is on", s.Name)
+		}
+		if err := standbystate.Check(s); err != nil {
+			return fmt.Errorf("the standby %s: %w", s.Name, err)
 		}
 		copies = slices.Concat(copies, s.Disks, cmp.Or(s.Previous, &api.PreviousStandby{}).Disks)
 	}

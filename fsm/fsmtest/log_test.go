@@ -3,6 +3,7 @@ package fsmtest_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/fsm/fsmtest"
+	"github.com/debvisor/debvisor/internal/service/standby/lib/standbystate"
 )
 
 // drawn takes a generator's choices from rapid.
@@ -71,7 +73,20 @@ func check(m *fsmtest.Machine, before *fsm.View, e fsm.Entry, out fsm.Outcome, y
 	if err := fsmtest.CheckState(after); err != nil {
 		return err
 	}
+	if err := checkStandbyTransitions(before, after); err != nil {
+		return err
+	}
 	return checkRecord(before, after, e, out, y)
+}
+
+func checkStandbyTransitions(before, after *fsm.View) error {
+	for was := range fsm.LocalStandbys.All(before) {
+		now := fsm.LocalStandbys.Get(after, was.Name)
+		if now != nil && !standbystate.Of(was).LeadsTo(standbystate.Of(now)) {
+			return fmt.Errorf("the standby %s went from %v to %v", was.Name, standbystate.Of(was), standbystate.Of(now))
+		}
+	}
+	return nil
 }
 
 var quietOps = []string{fsm.RenewNodes.Op(), fsm.UseKeys.Op(), fsm.LearnBaselines.Op(), fsm.ReportConsumption.Op(), fsm.AddToStatement.Op(),

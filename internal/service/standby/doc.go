@@ -1,5 +1,6 @@
 // Package standby reports on standbys, the copies of a VM's local disks on another node: their status, conditions, plan notes
-// and explanations. All of them derive from fsm.StandbyStatusOf.
+// and explanations. All of them derive from fsm.StandbyStatusOf. Package lib/standbystate says what the volumes hold,
+// and has the table of transitions.
 //
 // Package rounds has the leader's loop and tasks, agent/backup moves the data, and api/httpd has the routes beside the other
 // verbs of VMs. See docs/guide/standby.md.

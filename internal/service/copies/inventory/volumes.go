@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/standby/lib/standbystate"
 )
 
 // Disks lists the VM's own disks, in their order.
@@ -159,7 +160,7 @@ func (in *Inventory) standby(vm *api.VM) []*Copy {
 		c.setState(api.CopyIncomplete, "it holds no complete round")
 		return []*Copy{c}
 	}
-	if s.Next != nil && !fsm.StandbyBeingWritten(s) || s.Next == nil && s.Writing {
+	if state := standbystate.Of(s); state.Phase == standbystate.Stalled || state.Partial() {
 		c.setState(api.CopyIncomplete, "its last round was not written to its volumes")
 	}
 	if point == s.Stored {
