@@ -44,7 +44,7 @@ func watchFor(ctx context.Context, n agent.Node, object string, step func(*fsm.V
 
 // watch is watchFor for work on the standby of a VM.
 func (r *rounds) watch(ctx context.Context, vmID string) (context.Context, func(error) error) {
-	for vm := range fsm.VMs.By(r.view(), "id_of", vmID) {
+	for vm := range fsm.VMs.By(r.view(), fsm.IndexObjectID, vmID) {
 		return watchFor(ctx, r.node, api.KindVM+"/"+api.Key(vm.Tenant, vm.Name), standbyStep)
 	}
 	return progress.Watch(ctx, progress.StallLimit, nil)
