@@ -3,6 +3,7 @@ package mounttable
 
 import (
 	"io/fs"
+	"path"
 	"strings"
 )
 
@@ -45,6 +46,17 @@ func Parse(text string) (table Table) {
 		table = append(table, entry)
 	}
 	return table
+}
+
+// FstabPoints lists the mount points in a file of fstab(5), except those of autofs.
+func FstabPoints(text string) (points []string) {
+	for line := range strings.Lines(text) {
+		fields := strings.Fields(line)
+		if len(fields) >= 3 && !strings.HasPrefix(fields[0], "#") && fields[2] != "autofs" {
+			points = append(points, path.Clean(unescape(fields[1])))
+		}
+	}
+	return points
 }
 
 // Of returns the mount that holds a clean path. The last mount at a place hides the others.

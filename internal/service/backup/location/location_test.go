@@ -10,14 +10,23 @@ import (
 	"github.com/debvisor/debvisor/internal/service/backup/location"
 )
 
+const mountInfo = `1 1 0:1 / / rw - ext4 none rw
+2 1 0:2 / /tmp rw - tmpfs none rw
+3 1 0:3 / /dev rw - devtmpfs none rw
+4 1 0:4 / /var/tmp/disk rw - xfs none rw
+5 1 0:5 / /mnt/nas rw - nfs4 none rw
+6 1 0:6 / /srv/auto rw - autofs none rw
+`
+
 func TestDirectoriesThatLoseBackupsAreFound(t *testing.T) {
 	link := filepath.Join(t.TempDir(), "link")
 	if err := os.Symlink("/dev", link); err != nil {
 		t.Fatal(err)
 	}
 	host := location.Host{DataDir: "/tmp/node", Pools: map[string]string{"fast": "/srv/vms"}, Root: fstest.MapFS{
-		"proc/self/mounts": {Data: []byte("a / ext4\nb /tmp tmpfs\nc /dev devtmpfs\nd /var/tmp/disk xfs\ne /mnt/nas nfs4\nf /srv/auto autofs")},
-		"etc/fstab":        {Data: []byte("a / ext4\ne /mnt/nas nfs4\n#x /srv xfs\ns none swap\ng /srv/usb\\040disk/ ext4\nf /srv/auto nfs4")},
+		"proc/self/mountinfo": {Data: []byte(mountInfo)},
+
+		"etc/fstab": {Data: []byte("a / ext4\ne /mnt/nas nfs4\n#x /srv xfs\ns none swap\ng /srv/usb\\040disk/ ext4\nf /srv/auto nfs4")},
 
 		"etc/systemd/system/srv-unit.mount": {Data: []byte("[Mount]\nWhere=/srv/unit\n")},
 	}}
