@@ -32,6 +32,7 @@ const (
 	Drain   Verb = "drain"   // move every VM off a node
 	Balance Verb = "balance" // carry out proposed moves
 	Console Verb = "console" // talk to the guest
+	SSH     Verb = "ssh"     // connect to its SSH server; a rule that names Console also applies to this
 	Guest   Verb = "guest"   // ask the guest's agent
 	Reveal  Verb = "reveal"  // the value of a secret, in the open or in a VM
 
@@ -60,7 +61,7 @@ const ClusterTenant = "@cluster"
 // Verbs lists every verb.
 func Verbs() []Verb {
 	return []Verb{Read, List, Watch, Create, Update, Delete, Plan, Start, Stop, Restart, Migrate, Drain, Balance, Console, Guest, Reveal,
-		Snapshot, Revert, Submit, Cancel, Upload, History, Verify, Backup, Restore, Execute, Logs}
+		Snapshot, Revert, Submit, Cancel, Upload, History, Verify, Backup, Restore, Execute, Logs, SSH}
 }
 
 // Known reports whether v is one of Verbs.
@@ -68,7 +69,7 @@ func (v Verb) Known() bool {
 	switch v {
 	case Read, List, Watch, Create, Update, Delete, Plan, Start, Stop, Restart, Migrate, Drain, Balance, Console, Guest, Reveal, Snapshot, Revert, Submit, Cancel, Upload, History, Verify, Backup, Restore:
 		return true
-	case Execute, Logs:
+	case Execute, Logs, SSH:
 		return true
 	}
 	return false

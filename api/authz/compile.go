@@ -154,6 +154,9 @@ func (p *Policies) index(i int) {
 	}
 	indexList(&p.roles, p.words, i, r.Roles, Any)
 	indexList(&p.verbs, p.words, i, r.Verbs, Any)
+	if slices.Contains(r.Verbs, Console) {
+		p.verbs.add(p.words, i, SSH)
+	}
 	indexList(&p.kinds, p.words, i, r.Kinds, Any)
 	indexList(&p.tenants, p.words, i, r.Tenants, Any)
 	if len(r.Principals) == 0 {

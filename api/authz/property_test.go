@@ -114,6 +114,7 @@ func applies(r *authz.Rule, q *authz.Request) bool {
 	}
 	role := slices.Contains(r.Roles, "*") || slices.ContainsFunc(q.Roles, func(s string) bool { return slices.Contains(r.Roles, s) })
 	verb := slices.Contains(r.Verbs, "*") || slices.Contains(r.Verbs, q.Verb)
+	verb = verb || q.Verb == authz.SSH && slices.Contains(r.Verbs, authz.Console)
 	draft := q.Draft && r.Effect == authz.Allow
 	name := len(r.Names) == 0 || draft && q.Name == "" || q.Name != "" && slices.ContainsFunc(r.Names, func(n string) bool {
 		return n == q.Name || strings.HasSuffix(n, "*") && strings.HasPrefix(q.Name, n[:len(n)-1])

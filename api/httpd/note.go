@@ -43,7 +43,7 @@ const verbSignIn = "sign-in"
 // consoles, guests, backups, and contents that leave the cluster or come into it.
 func sensitive(r *route) bool {
 	switch r.right.Verb {
-	case authz.Console, authz.Guest, authz.Reveal, authz.Backup, authz.Restore:
+	case authz.Console, authz.SSH, authz.Guest, authz.Reveal, authz.Backup, authz.Restore:
 		return true
 	}
 	return r.noted || r.binary || r.method == http.MethodGet && r.media == "application/octet-stream"
@@ -76,6 +76,9 @@ func (x *exchange) noteShown() {
 		return
 	}
 	a := x.access()
+	if a.Verb == string(authz.SSH) { // consumers of the audit log know an SSH tunnel by this verb
+		a.Verb = string(authz.Console)
+	}
 	a.Rule, a.Reason = x.decision.Rule, x.decision.Reason
 	x.keep(a)
 }

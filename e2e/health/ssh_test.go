@@ -1,6 +1,7 @@
 package health_test
 
 import (
+	"fmt"
 	"net/http"
 	"testing"
 
@@ -29,4 +30,42 @@ func TestTheSSHTunnelLeadsOnlyToAnAssignedPrivateAddress(t *testing.T) {
 			t.Errorf("%s without the permission: %d", path, got.Code)
 		}
 	}
+}
+
+func TestConsoleRulesCoverSSHButNotTheReverse(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	for name, c := range map[string]struct {
+		allow, deny  string
+		console, ssh bool
+	}{
+		"both":         {"console", "delete", true, true},
+		"console-only": {"console", "ssh", true, false},
+		"ssh-only":     {"ssh", "delete", false, true},
+		"neither":      {"*", "console", false, false},
+	} {
+		w.call("root", http.MethodPost, "/v1/roles", roleJSON(name, c.allow, c.deny))
+		w.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: name, Hash: httpd.HashSecret(rootSecret), Role: name}))
+		for route, want := range map[string]bool{"console": c.console, "vnc": c.console, "ssh": c.ssh, "ssh-target": c.ssh} {
+			got := w.request(name, http.MethodGet, "/v1/vms/web/"+route, "")
+			if (got.Code != http.StatusForbidden) != want {
+				t.Errorf("role %s, %s: %d %s", name, route, got.Code, got.Body)
+			}
+		}
+	}
+}
+
+func TestTheVerbSSHWaitsUntilEveryNodeEnforcesIt(t *testing.T) {
+	t.Parallel()
+	w := newWorldAt(t, 4)
+	w.call("root", http.MethodPost, "/v1/roles", roleJSON("old", "*", "console"))
+	got := w.request("root", http.MethodPost, "/v1/roles", roleJSON("new", "console", "ssh"))
+	if got.Code != http.StatusServiceUnavailable {
+		t.Errorf("%d %s", got.Code, got.Body)
+	}
+}
+
+func roleJSON(name, allow, deny string) string {
+	const form = `{"name": %q, "rules": [{"verbs": [%q], "kinds": ["vm"]}, {"effect": "deny", "verbs": [%q], "kinds": ["vm"]}]}`
+	return fmt.Sprintf(form, name, allow, deny)
 }

@@ -9,7 +9,7 @@ import (
 func Service() service.Service {
 	return service.Service{
 		Conditions: map[string]service.Judge{api.KindVM: judgeVMs},
-		Admit:      map[string]service.Admit{api.KindVM: admit},
+		Admit:      map[string]service.Admit{api.KindVM: admit, api.KindRole: admitRole},
 		PlanNotes:  planNotes,
 		Safeguards: safeguards,
 		Routes:     append(sshRoutes(), defaultsRoute()),

@@ -1,8 +1,10 @@
 package vm
 
 import (
+	"fmt"
 	"net/http"
 	"net/netip"
+	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -42,7 +44,7 @@ type sshInput struct {
 }
 
 func sshRoutes() []service.Route {
-	right := authz.Right{Verb: authz.Console, Kind: api.KindVM, Scope: authz.ScopeTenant}
+	right := authz.Right{Verb: authz.SSH, Kind: api.KindVM, Scope: authz.ScopeTenant}
 	return []service.Route{
 		service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/vms/{name}/ssh-target", Right: right, Answer: api.SSHTarget{},
 			Summary: "Show the address that a VM's SSH tunnel connects to"}, showSSHTarget),
@@ -72,4 +74,19 @@ func showSSHTarget(r service.Request, in *sshInput) error {
 		return err
 	}
 	return r.Answer(api.SSHTarget{Network: network.Name, Address: address.String()})
+}
+
+// admitRole refuses the verb ssh while a node may run a release that ignores it, even in a deny rule.
+func admitRole(_ service.Caller, view *fsm.View, _, after api.Object) error {
+	role, ok := after.(*api.Role)
+	if !ok || view.ClusterVersion() >= fsm.Version5 {
+		return nil
+	}
+	for i, rule := range role.Rules {
+		if slices.Contains(rule.Verbs, string(authz.SSH)) {
+			return api.Errorf(api.CodeUnavailable, "the verb ssh needs cluster version %d", fsm.Version5).
+				On(api.KindRole, role.Name).At(fmt.Sprintf("rules[%d].verbs", i)).Do("upgrade every node, then run: debvisor upgrade activate")
+		}
+	}
+	return nil
 }
