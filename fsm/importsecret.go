@@ -6,11 +6,12 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// ImportedSecret is the description of the secrets that an import creates. Such a secret is deleted with its last VM or backup.
+// ImportedSecret is the description of the secrets that an import created up to release 1.1.0. In cluster version 4 only, such a
+// secret is deleted with its last VM or backup.
 const ImportedSecret = "OVF property of an imported VM" // #nosec G101 -- a description
 
 func followImportedSecrets(tx *Tx) {
-	if tx.ClusterVersion() < versionImportedSecrets {
+	if tx.ClusterVersion() != versionImportedSecrets {
 		return
 	}
 	for _, c := range tx.changes {

@@ -7,8 +7,16 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 )
 
-func TestAnImportedSecretLastsAsLongAsABackupOfItsVM(t *testing.T) {
-	c, work := withOpenStore(t, 4)
+func TestOnlyVersion4DeletesAnImportedSecretWithItsLastBackup(t *testing.T) {
+	for version, want := range map[uint32]bool{3: true, 4: false, fsm.Version5: true} {
+		if got := importedSecretStays(t, version); got != want {
+			t.Errorf("version %d keeps the secret: %t", version, got)
+		}
+	}
+}
+
+func importedSecretStays(t *testing.T, version uint32) bool {
+	c, work := withOpenStore(t, version)
 	c.do(fsm.StoreSecret.Entry(fsm.SecretStore{Tenant: api.DefaultTenant, Name: "admin", Description: fsm.ImportedSecret, SizeBytes: 1,
 		Ciphertext: []byte("c"), DataKey: []byte("d"), KeyID: "k"}))
 	db := vm("db")
@@ -34,7 +42,5 @@ func TestAnImportedSecretLastsAsLongAsABackupOfItsVM(t *testing.T) {
 	c.do(fsm.DropBackups.Entry(fsm.BackupDrop{Backups: []string{"default/old"}}))
 	work.Checked = []fsm.BackupCheck{{Manifest: nodeID(9), Gone: true}}
 	c.do(fsm.ReportBackupWork.Entry(work))
-	if fsm.Secrets.Get(c.f.Read(), "default/admin") != nil {
-		t.Error("the secret outlasts the last backup")
-	}
+	return fsm.Secrets.Get(c.f.Read(), "default/admin") != nil
 }

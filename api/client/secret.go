@@ -43,3 +43,12 @@ func (c *Client) DeleteSecret(ctx context.Context, tenant, name string, options 
 }
 
 func secretPath(name, what string) string { return "/v1/secrets/" + url.PathEscape(name) + what }
+
+// UnusedSecrets lists the secrets of a tenant, or with "*" of all tenants, that nothing in the cluster refers to.
+func (c *Client) UnusedSecrets(ctx context.Context, tenant string) ([]api.Secret, error) {
+	list, err := read[[]api.Secret](ctx, c, "/v1/unused_secrets", tenantQuery(tenant))
+	if err != nil {
+		return nil, err
+	}
+	return *list, nil
+}

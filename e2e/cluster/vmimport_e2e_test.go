@@ -257,27 +257,29 @@ func TestAnImportedVMThatFitsNowhereWaitsForANode(t *testing.T) {
 	s.compare()
 }
 
-func TestImportedSecretsEndWithTheirLastVM(t *testing.T) {
+func TestImportedSecretsAreUnusedAfterTheirLastVM(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	s := newImportSource(t, c, "appliance")
 	s.conf = filepath.Join(filepath.Dir(s.conf), "a.ovf")
 	s.check(os.WriteFile(s.conf, []byte(applianceOVF), 0o600))
-	step := func(kept bool, command string) {
+	step := func(used bool, command string) {
 		t.Helper()
 		c.Must(strings.Fields(command)...)
-		if r := c.Must("secret", "list", "-o", "json"); strings.Contains(r.Stdout, "-ovf-") != kept {
-			t.Fatalf("after %s, the secret should exist: %t\n%v", command, kept, r)
+		if r := c.Must("secret", "unused", "-o", "json"); strings.Contains(r.Stdout, "-ovf-") == used {
+			t.Fatalf("after %s, the secret should be in use: %t\n%v", command, used, r)
 		}
 	}
 	dir := t.TempDir()
-	step(false, "backup-store create vault --url "+dir+"/store --node node1 --recovery-key-out "+dir+"/key")
+	step(true, "backup-store create vault --url "+dir+"/store --node node1 --recovery-key-out "+dir+"/key")
 	step(true, "vm import "+s.conf+" --property admin=first")
+	step(true, "vm export appliance --out "+dir+"/export")
 	step(true, "vm clone appliance twin")
 	step(true, "vm rename twin other")
 	step(true, "vm delete other --yes")
 	step(true, "vm delete appliance --yes --purge")
 	step(false, "trash purge vm/other --yes")
+	step(true, "vm import "+dir+"/export")
 
 	step(true, "vm import "+s.conf+" --name saved --property admin=second")
 	step(true, "backup create saved --name first")
@@ -288,8 +290,8 @@ func TestImportedSecretsEndWithTheirLastVM(t *testing.T) {
 	}
 	step(true, "vm delete saved --yes --purge")
 	c.Must("backup", "delete", "first", "--yes")
-	harness.Until(t, time.Minute, "the secret ends with the last backup", func() (bool, string) {
-		r := c.Must("secret", "list", "-o", "json")
-		return !strings.Contains(r.Stdout, "-ovf-"), r.String()
+	harness.Until(t, time.Minute, "the secret is unused after the last backup", func() (bool, string) {
+		r := c.Must("secret", "unused", "-o", "json")
+		return strings.Contains(r.Stdout, "-ovf-"), r.String()
 	})
 }

@@ -17,17 +17,26 @@ const interval = 5 * time.Second
 func New() control.Service {
 	return control.Service{Run: func(ctx context.Context, l control.Leader) error {
 		for l.Wait(ctx, interval, nil) {
-			view := l.State().Read()
-			keys := Due(view, l.Now(view), api.TrashItemsMax)
-			if len(keys) == 0 {
-				continue
-			}
-			if _, err := l.Propose(ctx, fsm.ExpireTrash.Entry(fsm.TrashPurge{Items: keys})); err != nil && ctx.Err() == nil {
+			err := expire(ctx, l)
+			if err != nil && ctx.Err() == nil {
 				l.Log().Warn("cannot purge expired trash", "error", err)
 			}
 		}
 		return nil
 	}}
+}
+
+func expire(ctx context.Context, l control.Leader) error {
+	if err := keepImportedSecrets(ctx, l, l.State().Read()); err != nil {
+		return err
+	}
+	view := l.State().Read()
+	keys := Due(view, l.Now(view), api.TrashItemsMax)
+	if len(keys) == 0 {
+		return nil
+	}
+	_, err := l.Propose(ctx, fsm.ExpireTrash.Entry(fsm.TrashPurge{Items: keys}))
+	return err
 }
 
 // Due lists the keys of the items that have expired, and of the oldest items of a tenant that has more than limit.

@@ -13,6 +13,10 @@ import (
 
 func routes() []service.Route {
 	return []service.Route{
+		service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/unused_secrets", Answer: []api.Secret{},
+			Right:       authz.Right{Verb: authz.List, Kind: api.KindSecret, Scope: authz.ScopeTenant},
+			Summary:     "List the secrets that no object, snapshot, backup or trash item refers to",
+			Description: "An exported VM or a program outside the cluster may still need them."}, listUnused),
 		service.Handle(service.Route{Method: http.MethodPut, Path: "/v1/secrets/{name}/metadata",
 			Right: authz.Right{Verb: authz.Update, Kind: api.KindSecret, Scope: authz.ScopeTenant},
 			Body:  api.SecretMetadata{}, Answer: api.Secret{}, Change: true,

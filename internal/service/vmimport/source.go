@@ -189,6 +189,9 @@ func (s *session) isSecret(property string) bool {
 	return s.source.Passwords[property] != "" || slices.Contains(s.files.Request.Secrets, property)
 }
 
+// secretDescription must differ from fsm.ImportedSecret, which cluster version 4 takes as permission to delete the secret.
+const secretDescription = "OVF property of an imported appliance" // #nosec G101 -- a description
+
 // hidePasswords moves the values of secret properties into new secrets. A VM that exists keeps its own.
 func (s *session) hidePasswords(view *fsm.View, vm *api.VM) error {
 	const vmPartMax, randomPart = 40, 8
@@ -206,7 +209,7 @@ func (s *session) hidePasswords(view *fsm.View, vm *api.VM) error {
 			continue
 		}
 		name := prefix + strings.ToLower(rand.Text()[:randomPart])
-		entry, err := s.NewSecret(name, fsm.ImportedSecret, []byte(p.Value))
+		entry, err := s.NewSecret(name, secretDescription, []byte(p.Value))
 		if err != nil {
 			return err
 		}

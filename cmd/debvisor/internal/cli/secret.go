@@ -44,10 +44,37 @@ func storedSecrets() *noun[api.Secret] {
 func secretCommand(a *app) *cobra.Command {
 	n := storedSecrets()
 	cmd := n.command(a, putSecretCommand(a, n), getSecretCommand(a, n), rotateSecretCommand(a, n), setSecretCommand(a, n),
-		n.deleteCommand(a, ""))
+		unusedSecretsCommand(a, n), n.deleteCommand(a, ""))
 	cmd.Long = `Manages secrets. Values are stored encrypted (sealed), and only voters can
 decrypt them. list and show never display the value. In HCL, refer to a secret
 as secret("db/root").`
+	return cmd
+}
+
+func unusedSecretsCommand(a *app, n *noun[api.Secret]) *cobra.Command {
+	var all bool
+	cmd := &cobra.Command{
+		Use: "unused", Short: "List the secrets that nothing in the cluster uses",
+		Long: `Lists the secrets that no object, snapshot, backup or trash item refers to. An
+exported VM or a program outside the cluster may still need them.`,
+		Example: "  debvisor secret unused\n  debvisor secret unused -A -o json",
+		Args:    exactly(),
+		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
+			unused, err := c.UnusedSecrets(ctx, tenantOf(client.ListOptions{Tenant: a.tenantName(), All: all}))
+			switch {
+			case err != nil:
+				return err
+			case a.structured():
+				return a.emit(unused)
+			case len(unused) == 0:
+				a.notef("no unused secrets")
+			default:
+				a.printf("%s", n.render(a, unused, all))
+			}
+			return nil
+		}),
+	}
+	cmd.Flags().BoolVarP(&all, "all-tenants", "A", false, "list objects of all tenants")
 	return cmd
 }
 

@@ -3,6 +3,7 @@
   import { listHref } from '$/form/href'
   import { capital, pluralOf } from '$/form/schema'
   import { bytes } from '$/format'
+  import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import FormDialog from '$/parts/FormDialog.svelte'
@@ -25,10 +26,13 @@
   const tenants = follow('tenant')
   const rows = $derived(settings.tenant ? secrets.items.filter((secret) => secret.tenant === settings.tenant) : secrets.items)
   const create = $derived(can('create', 'secret', session.tenant))
+  const unused = polled<Secret[]>(() => `/v1/unused_secrets?tenant=${settings.tenant || '*'}`, () => secrets.items)
+  const unusedIDs = $derived(new Set(unused.now?.map((secret) => secret.id)))
 
   const columns: Column<Secret>[] = [
     { id: 'name', title: t.name, value: (secret) => secret.name },
     { id: 'tenant', title: t.tenant, value: (secret) => secret.tenant, width: 140 },
+    { id: 'usage', title: t.usage, value: (secret) => (unusedIDs.has(secret.id) ? t.unused : ''), width: 100 },
     { id: 'description', title: t.description, value: (secret) => secret.description, minor: true },
     { id: 'version', title: t.version, value: (secret) => secret.version, width: 90, end: true, minor: true },
     { id: 'size', title: t.size, value: (secret) => secret.size_bytes, cell: size, width: 90, end: true, minor: true },

@@ -6,6 +6,8 @@ export default {
   nameHint: 'One to four names separated by dots, e.g. db.root. In HCL, write secret("db/root").',
   tenant: 'Tenant',
   description: 'Description',
+  usage: 'Usage',
+  unused: 'Unused',
   version: 'Version',
   size: 'Size',
   by: 'Updated by',
