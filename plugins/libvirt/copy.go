@@ -3,12 +3,14 @@ package libvirt
 import (
 	"context"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/diskio"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -102,6 +104,12 @@ func (h *Hypervisor) CopyDisk(ctx context.Context, id string, from, to plugins.S
 		}
 		if err := h.grantAccess(ctx, c, to); err != nil {
 			return err
+		}
+		if d.Driver != nil && d.Driver.IO == diskio.IOUring {
+			// NFS before 4.2 cannot pad, but the fault needs a read that ends within microseconds.
+			if err := diskio.PadForIOUring(to); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+				return fmt.Errorf("extend %s to whole blocks: %w", to.Path, err)
+			}
 		}
 		kind, source := sourceXML(to)
 		target := diskXML{Type: kind, Device: "disk", Driver: &diskDriverXML{Name: "qemu", Type: to.Format, Discard: "unmap"}, Source: source, Target: d.Target}

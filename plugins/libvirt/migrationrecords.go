@@ -39,7 +39,7 @@ var cookieBitmaps = regexp.MustCompile(`(?s)<blockDirtyBitmaps>.*</blockDirtyBit
 func withoutBitmaps(cookie []byte) []byte { return cookieBitmaps.ReplaceAll(cookie, nil) }
 
 // parkMarks turns the stored marks of the copied disks into bitmaps in memory, which removeMirrors turns back. QEMU would otherwise
-// store them at the switchover. QEMU 7.2 can hang in that write, and then never resumes the guest.
+// store them while the guest is paused. A guest that release 1.1.0 started can even hang there: see diskio.PadForIOUring.
 func (s *departure) parkMarks(ctx context.Context, g *guestDisks) error {
 	ctx = context.WithoutCancel(ctx) // a request that QEMU runs late could undo the cleanup
 	for path, d := range g.drives {

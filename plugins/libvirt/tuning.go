@@ -218,10 +218,16 @@ func tuneDisk(disk *element, sources []plugins.Source, host diskio.Host, ioThrea
 		return nil
 	}
 	bus := disk.child("target").value("bus")
-	driver.setAttr("io", host.Mode(diskio.Disk{
+	mode := host.Mode(diskio.Disk{
 		Source: sources[i], FileSystem: diskio.FileSystem(sources[i]),
 		Direct: driver.value("cache") == "none", IOThread: ioThreads && (bus == "virtio" || bus == "scsi"),
-	}))
+	})
+	if mode == diskio.IOUring && disk.child("readonly") == nil {
+		if err := diskio.PadForIOUring(sources[i]); err != nil {
+			mode = diskio.Threads
+		}
+	}
+	driver.setAttr("io", mode)
 	cache := metadataCache(sources[i])
 	if cache == nil {
 		return nil

@@ -199,6 +199,11 @@ func TestAGuestGetsTheIOModeAndCPUsOfEachHost(t *testing.T) {
 	}
 	succeed(t, from.Confine(t.Context(), spec.ID, nil))
 	wantParts(t, machines[0].liveXML(t, spec.ID), best, "vcpu='1' cpuset='1'", "emulatorpin cpuset='0-")
+	file, err := os.Stat(spec.Disks[0].Source.Path)
+	succeed(t, err)
+	if best == "io='io_uring'" && file.Size()%512 != 0 {
+		t.Errorf("the file has %d bytes, so a read of its end can hang QEMU", file.Size())
+	}
 
 	a := announced(t, from, spec, spec.Disks[0].Source.Path, spec.Disks[0].Source)
 	sent, received := move(t, from, to, plugins.Departure{ID: spec.ID, Gen: spec.Gen}, a, func() error { return nil })
@@ -209,7 +214,7 @@ func TestAGuestGetsTheIOModeAndCPUsOfEachHost(t *testing.T) {
 		machines[1].withIOThreads(t, "iothread='1' cpuset='0'", "!iothread"))
 	undrifted(t, to)
 
-	_, err := to.Stop(t.Context(), spec.ID, 0)
+	_, err = to.Stop(t.Context(), spec.ID, 0)
 	succeed(t, err)
 	succeed(t, to.Start(t.Context(), spec))
 	wantParts(t, machines[1].liveXML(t, spec.ID), "io='threads'")

@@ -1,6 +1,7 @@
 package diskio_test
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"os"
@@ -84,6 +85,26 @@ func TestOnlyBtrfsOnOlderKernelsBreaksDirectWrites(t *testing.T) {
 		root := fstest.MapFS{"proc/sys/kernel/osrelease": {Data: []byte(release)}}
 		if diskio.BreaksDirectWrites(root, diskio.Btrfs) != want || diskio.BreaksDirectWrites(root, diskio.Ext4) {
 			t.Errorf("Linux %q: want %t for Btrfs, and false for ext4", release, want)
+		}
+	}
+}
+
+func TestOnlyQCOW2FilesArePaddedToWholeBlocks(t *testing.T) {
+	for _, c := range []struct {
+		format      string
+		size, added int
+	}{{api.FormatQCOW2, 65636, 3996}, {api.FormatQCOW2, 65536, 0}, {api.FormatRaw, 512, 0}} {
+		source := plugins.Source{Path: filepath.Join(t.TempDir(), "disk"), Format: c.format}
+		content := bytes.Repeat([]byte{7}, c.size)
+		if err := os.WriteFile(source.Path, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := diskio.PadForIOUring(source); err != nil {
+			t.Fatal(err)
+		}
+		got, err := os.ReadFile(source.Path)
+		if err != nil || !bytes.Equal(got, append(content, make([]byte, c.added)...)) {
+			t.Errorf("%+v: got %d bytes (%v)", c, len(got), err)
 		}
 	}
 }

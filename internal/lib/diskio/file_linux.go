@@ -2,6 +2,7 @@ package diskio
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -26,6 +27,29 @@ func FileSystem(source plugins.Source) uint32 {
 		return 0
 	}
 	return uint32(stat.Type)
+}
+
+// blockBytesMax is the largest alignment that QEMU uses for direct I/O.
+const blockBytesMax = 4096
+
+// PadForIOUring extends a qcow2 file to whole blocks before QEMU opens it. qemu-img leaves other lengths, so that a direct read of
+// the last block is short. QEMU before 10.0.7 can forget to submit the rest of such a read (ioq_submit in block/io_uring.c), and
+// then waits for ever.
+func PadForIOUring(source plugins.Source) error {
+	if !source.File() || source.Format != api.FormatQCOW2 {
+		return nil
+	}
+	info, err := os.Stat(source.Path)
+	if err != nil || info.Size()%blockBytesMax == 0 {
+		return err
+	}
+	f, err := os.OpenFile(source.Path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	// Unlike a write or a truncation, this cannot replace data.
+	err = syscall.Fallocate(int(f.Fd()), 0, info.Size(), blockBytesMax-info.Size()%blockBytesMax)
+	return errors.Join(err, f.Close())
 }
 
 // MetadataCacheBytes returns the size of a cache for all tables of a qcow2 file, within a bound. It is zero if QEMU's
