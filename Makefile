@@ -41,7 +41,11 @@ LINT_SINCE := 5d6e580
 # only on the command line, so that a variable in the environment cannot narrow the gate.
 RUN :=
 PKG :=
-TIER = build/tier -run '$(value RUN)' -pkg '$(PKG)' -gotestsum build/gotestsum
+PROGRESS := e2e/setup/progress.sh
+TIER = $(PROGRESS) testing build/tier -run '$(value RUN)' -pkg '$(PKG)' $(if $(FRESH),-fresh) -gotestsum build/gotestsum
+
+# A target compares the time since then with its budget (e2e/internal/budget).
+export BUDGET_START := $(or $(BUDGET_START),$(shell date +%s))
 
 # The HashiCorp Vault that tests ask, where the machine has none of its own.
 VAULT := 1.21.4
@@ -65,16 +69,21 @@ ifeq ($(shell uname -s)-$(shell id -u),Linux-0)
 export DEBVISOR_REQUIRE_LIBVIRT ?= 1
 endif
 
-.PHONY: help panel build build-clients deb demo unit test test-all race e2e lab lint lint-go gosec holes fmt bench fuzz soak prove lifecycle
-.PHONY: generate guest setup setup-test setup-race setup-e2e setup-lab setup-zfs setup-browser setup-vault setup-s3 setup-bench check-go clean build/tier
+.PHONY: help panel build build-clients deb demo unit test check test-all race e2e lab lint lint-go gosec holes vulncheck fmt bench fuzz soak prove lifecycle
+.PHONY: generate guest setup setup-test setup-check setup-race setup-e2e setup-lab setup-zfs setup-browser setup-vault setup-s3 setup-bench check-go clean build/tier
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 24
 
-build: check-go panel ## build bin/debvisor with the panel in it, static and stripped
+build: check-go panel precompile ## build bin/debvisor with the panel in it, static and stripped
 	$(BUILD) -o build/supervisor ./cmd/supervisor
 	gzip -9nc build/supervisor >cmd/debvisor/internal/cli/embedded/supervisor.gz
 	$(BUILD) -o bin/debvisor ./cmd/debvisor
+
+# Under make -j, this runs while packages are installed and the panel is built.
+.PHONY: precompile
+precompile: check-go
+	@e2e/setup/precompile.sh ./cmd/debvisor
 
 .PHONY: provider setup-tofu
 provider: check-go ## build bin/terraform-provider-debvisor, for Terraform and OpenTofu
@@ -123,24 +132,36 @@ define announce
 @$(if $(HAS_ROOT),test -e bin/guest/tiny.qcow2 || echo "setup: will download Debian's kernel and BusyBox for the guest in bin/guest")
 endef
 
+# Installing and compiling overlap.
+PREPARE = $(PROGRESS) "installing and compiling" $(MAKE) -j3
+
 demo: check-go ## start three nodes here and boot a real guest from an HCL file; without root, a simulated one
 	$(call announce,guest)
-	@$(MAKE) $(if $(HAS_ROOT),guest) build
-	$(BUILD) -o build/demo ./e2e/demo
-	$(if $(HAS_ROOT),e2e/setup/root.sh env DEMO_EXIT=$(DEMO_EXIT) build/demo,build/demo -sim)
+	+@$(PREPARE) build $(if $(HAS_ROOT),guest) build/demo
+	$(if $(HAS_ROOT),e2e/setup/root.sh env DEMO_EXIT=$(DEMO_EXIT) BUDGET_START=$(BUDGET_START) build/demo,build/demo -sim)
+
+.PHONY: build/demo
+build/demo: precompile
+	$(BUILD) -o $@ ./e2e/demo
 
 # The gate has to give the same answer every time, so its property tests use one seed.
-unit test test-all: export RAPID_SEED ?= 1
+unit test check test-all: export RAPID_SEED ?= 1
 
 unit: check-go ## run go test on PKG with the flags of the gate; installs nothing
 	go test -vet=off -run '$(value RUN)' $(or $(PKG),./...)
 
-test: check-go ## run the gate: linters, quick tests and one real guest; RUN=pattern and PKG=path select tests
+test: check-go ## run the quick tests and one real guest; RUN=pattern and PKG=path select tests, and FRESH=1 ignores cached results
 	$(call announce,guest test)
-	@test -d bin/opentofu-$(OPENTOFU) || echo "setup: will download OpenTofu into bin, if micromamba is installed"
-	@$(MAKE) $(if $(HAS_ROOT),guest setup-test) build
-	@$(MAKE) -j2 setup-tofu build/tier $(if $(value RUN)$(PKG),,lint)
+	@$(if $(FRESH),rm -f build/panel-tests.ok)
+	+@$(PREPARE) build $(if $(HAS_ROOT),guest setup-test) build/tier $(if $(value RUN)$(PKG),,test-panel)
 	@$(TIER) test
+
+check: check-go ## run the rest of the gate: linters, compatibility with releases, and the slowest tests; takes RUN and PKG
+	$(call announce,guest test check)
+	@test -d bin/opentofu-$(OPENTOFU) || echo "setup: will download OpenTofu into bin, if micromamba is installed"
+	+@$(PREPARE) build $(if $(HAS_ROOT),guest setup-test) build/tier setup-tofu
+	@$(if $(value RUN)$(PKG),,$(PROGRESS) linting $(MAKE) -j2 lint)
+	@$(TIER) check
 
 race: setup-race setup-e2e setup-vault setup-s3 build/tier $(if $(value RUN)$(PKG),,build-clients) ## run tests under the race detector
 	@$(TIER) race
@@ -161,21 +182,27 @@ lifecycle-libvirt: setup-lab build ## the same on real libvirt, with guests that
 	DEBVISOR_BINARY=$(CURDIR)/bin/debvisor $(LIFECYCLE) -tags=e2e,lab -run=RealGuests $(SCENARIOS)
 
 .PHONY: lab-debian13
-lab-debian13: setup-lab build guest ## run the tests of large disks with Debian 13's libvirt and QEMU; takes RUN and PKG
-	DEBVISOR_BINARY=$(CURDIR)/bin/debvisor go test -vet=off -count=1 -timeout=1h -p=1 -v -tags=e2e,lab \
-	  -exec $(CURDIR)/e2e/setup/debian13.sh -run '$(or $(value RUN),LargeDisk)' $(or $(PKG),./plugins/libvirt ./e2e/lifecycle)
+lab-debian13: setup-lab build guest build/tier ## run the tests of large disks with Debian 13's libvirt and QEMU; takes RUN and PKG
+	@$(TIER) $(if $(value RUN),,-run LargeDisk) $(if $(PKG),,-pkg './plugins/libvirt ./e2e/lifecycle') $@
 
 .PHONY: build-race
 build-race: setup-race
 	CGO_ENABLED=1 $(BUILD) -race -o bin/debvisor-race ./cmd/debvisor
 
-LAB_PARTS := lab-libvirt lab-storage lab-guests lab-hosts lab-kvm lab-xen lab-xen-adapter lab-apps
+LAB_PARTS := lab-libvirt lab-storage lab-guests lab-lifecycle lab-failover lab-san lab-hosts lab-updates lab-networks lab-kernel \
+  lab-kvm lab-xen lab-xen-adapter lab-apps
 .PHONY: $(LAB_PARTS)
 lab: setup-race setup-zfs setup-browser ## run all parts of the lab
 lab-libvirt: setup-race ## test the libvirt adapter on real libvirt and QEMU
 lab-storage: setup-zfs ## test pools on real Ceph, LVM, ZFS, NFS and SCSI
 lab-guests: setup-browser ## test clusters with real guests
-lab-hosts: ## test the package, networks and watchdogs on stock Debian hosts
+lab-lifecycle: ## test fixed scenarios of an administrator with real guests
+lab-failover: ## test the failover and the standbys of real guests
+lab-san: ## test two emulated hosts that share a SCSI disk
+lab-hosts: ## test the package and power control on stock Debian hosts
+lab-updates: ## test host updates, and migrations between releases
+lab-networks: ## test the network configuration of stock Debian hosts
+lab-kernel: ## test bridges, firewalls and watchdogs on Debian's kernel
 lab-apps: ## test the tutorial, the built-in apps and vulnerability scans in Debian guests
 lab-kvm: ## test the README, a backup and a lease on KVM, inside an emulated Debian host
 lab-xen: ## test the package and live migration on Xen, inside emulated Debian hosts
@@ -183,12 +210,11 @@ lab-xen-adapter: ## test the libvirt adapter on Xen, inside emulated Debian host
 lab $(LAB_PARTS): setup-lab build guest build/tier
 	@$(TIER) $@
 
-test-all: setup-lab setup-zfs setup-race setup-browser setup-vault setup-s3 setup-tofu build ## run test, race, e2e and lab
-	@$(MAKE) guest build/tier $(if $(value RUN)$(PKG),,lint build-clients)
-	@$(TIER) test race e2e lab
+test-all: setup-lab setup-zfs setup-race setup-browser setup-vault setup-s3 setup-tofu build ## run test, check, race, e2e and lab
+	@$(MAKE) guest setup-test build/tier $(if $(value RUN)$(PKG),,lint test-panel build-clients)
+	@$(TIER) test check race e2e lab
 
-lint: lint-go scripts ## run the Go linters, the panel's type check and shellcheck
-	@$(if $(HAS_ROOT)$(shell command -v npm),$(MAKE) check-panel,echo "make: skipping the panel's checks, which require Node and npm")
+lint: lint-go check-panel scripts ## run the Go linters, the panel's type check and shellcheck
 
 # The tag planted is limited to its own package, because it would recompile everything that imports it.
 VET := go vet -vettool=$(CURDIR)/build/vettool -json
@@ -198,9 +224,17 @@ lint-go: check-go
 	$(VET) -tags=e2e,lab,soak,planted ./cluster >>build/lint.json
 	go run ./e2e/newcode $(LINT_SINCE) build/lint.json
 
-.PHONY: check-panel
-check-panel: build/panel-types.ok # and the tests that need no browser
+HAS_NODE = $(HAS_ROOT)$(shell command -v npm)
+.PHONY: check-panel test-panel
+check-panel:
+	@$(if $(HAS_NODE),$(MAKE) build/panel-types.ok,echo "make: skipping the panel's type check, which requires Node and npm")
+
+test-panel: panel # the tests that need no browser
+	@$(if $(HAS_NODE),$(MAKE) build/panel-tests.ok,echo "make: skipping the panel's tests, which require Node and npm")
+
+build/panel-tests.ok: $(WEB_SOURCES) $(shell find $(WEB)/src -type d)
 	cd $(WEB) && $(CURDIR)/e2e/setup/node.sh npm run --silent test -- --reporter=dot
+	@mkdir -p build && touch $@
 
 build/panel-types.ok: $(WEB_SOURCES) $(shell find $(WEB)/src -type d)
 	cd $(WEB) && $(CURDIR)/e2e/setup/node.sh npm run --silent check
@@ -208,7 +242,7 @@ build/panel-types.ok: $(WEB_SOURCES) $(shell find $(WEB)/src -type d)
 
 .PHONY: scripts
 scripts:
-	@$(if $(HAS_ROOT),$(MAKE) setup-test)
+	@$(if $(HAS_ROOT),$(MAKE) setup-check)
 	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh e2e/lab/{stock,probe}-*.sh packaging/{*.sh,postinst,prerm,postrm,guests-*,ansible-inventory}; \
 	  else echo "make: skipping the check of the scripts, which requires shellcheck"; fi
 
@@ -221,7 +255,8 @@ gosec: check-go ## scan the code for vulnerabilities; docs/security/scanners.md 
 	  -log=build/gosec.log -fmt=sarif -out=build/reports/gosec.sarif -stdout -verbose=text \
 	  -exclude-dir=e2e -exclude-dir=ha/hatest -exclude-dir=fsm/fsmtest -exclude-dir=plugins/plugintest $(or $(PKG),./...)
 
-holes: check-go $(WEB)/node_modules/.package-lock.json ## check the dependencies and Go for known vulnerabilities; run it before a release
+holes: vulncheck
+vulncheck: check-go $(WEB)/node_modules/.package-lock.json ## check the dependencies and Go for known vulnerabilities; run it before a release
 	@cd $(WEB) && if said=$$($(CURDIR)/e2e/setup/node.sh npm audit 2>&1); then echo "$$said"; \
 	  elif grep -q 'audit endpoint returned an error' <<<"$$said"; then echo "make: npm's advisory database is unreachable; the panel's dependencies were not checked"; \
 	  else echo "$$said"; exit 1; fi
@@ -270,6 +305,9 @@ setup: check-go ## install the Debian packages that run a real guest
 
 setup-test: check-go
 	e2e/setup/install.sh e2e/setup/test-packages.txt
+
+setup-check: check-go
+	e2e/setup/install.sh e2e/setup/check-packages.txt
 
 setup-race: check-go
 	e2e/setup/install.sh e2e/setup/race-packages.txt

@@ -9,12 +9,12 @@ LAST_RELEASE = $(firstword $(EARLIER_TAGS) 9f101183)
 # Omits test support, generated code and the example plugin.
 PRODUCT = $(shell go list ./... | grep -Ev '/e2e/|/(daemon|fsm|ha|plugin|scsi|state)test$$|/api/rpc/debvisor/|/sdk/example$$')
 
-TIERS := test e2e lab
+TIERS := test check e2e lab
 # These adapters need their real counterparts, so they count only together with the lab.
 LAB_ADAPTERS := $(addprefix %/plugins/,backupfiles libvirt lvm rbd scsi zfs)
 COVER_PKG = $(if $(filter lab%,$(TIERS)),$(PRODUCT),$(filter-out $(LAB_ADAPTERS),$(PRODUCT)))
 COVER_MIN := 85
-coverage: check-go ## measure the coverage of the product in TIERS (test e2e lab); fails below 85 %
+coverage: check-go ## measure the coverage of the product in TIERS (test check e2e lab); fails below 85 %
 	@packaging/coverage.sh $(COVER_MIN) '$(COVER_PKG)' $(TIERS) PKG='$(or $(PKG),./...)'
 
 # Mutations skip subdirectories, and the files of internal/service that are no admission checks.

@@ -9,7 +9,8 @@ on:
       target:
         description: Make target
         type: choice
-        options: [test, race, e2e, lab-libvirt, lab-storage, lab-guests, lab-hosts, lab-kvm, lab-xen, lab-xen-adapter, lab-apps, coverage, bench-compare, mutation, prove, soak, fuzz]
+        options: [test, check, race, e2e, lab-libvirt, lab-storage, lab-guests, lab-lifecycle, lab-failover, lab-san, lab-hosts, lab-updates, lab-networks, lab-kernel,
+          lab-kvm, lab-xen, lab-xen-adapter, lab-apps, coverage, bench-compare, mutation, prove, soak, fuzz]
 permissions: { contents: read }
 jobs:
   make:
@@ -19,7 +20,8 @@ jobs:
         target: >-
           ${{ fromJSON(inputs.target && format('["{0}"]', inputs.target)
           || github.event_name == 'schedule'
-          && '["race", "e2e", "lab-libvirt", "lab-storage", "lab-guests", "lab-hosts", "lab-kvm", "lab-xen", "lab-xen-adapter", "lab-apps", "coverage", "bench-compare"]' || '["test"]') }}
+          && '["race", "e2e", "lab-libvirt", "lab-storage", "lab-guests", "lab-lifecycle", "lab-failover", "lab-san", "lab-hosts", "lab-updates", "lab-networks", "lab-kernel",
+          "lab-kvm", "lab-xen", "lab-xen-adapter", "lab-apps", "coverage", "bench-compare"]' || '["test", "check"]') }}
     runs-on: ubuntu-24.04
     # The tests need Debian, and root for namespaces and guests.
     container: { image: "buildpack-deps:bookworm", options: --privileged --init }
@@ -27,7 +29,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { fetch-depth: 0, persist-credentials: false }
       - uses: ./.github/actions/setup
-      - run: git config --global --add safe.directory "$PWD" && make "$TARGET"
+      - run: git config --global --add safe.directory "$PWD" && make "$TARGET" FRESH=1
         env: { TARGET: "${{ matrix.target }}" }
       - if: ${{ !cancelled() }}
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0

@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/e2e/internal/budget"
 )
 
 const (
@@ -62,7 +63,7 @@ func idle(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	b.add("stripped binary", api.FormatSize(info.Size()), "100 MiB", info.Size() <= 100*api.MiB)
+	b.add("stripped binary", api.FormatSize(info.Size()), api.FormatSize(budget.BinaryBytes), info.Size() <= budget.BinaryBytes)
 	if err := b.supervisor(ctx); err != nil {
 		return err
 	}

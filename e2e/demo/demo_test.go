@@ -49,6 +49,9 @@ func TestDemoBootsAGuestAndCleansUp(t *testing.T) {
 			t.Errorf("the demo does not show %q\n%s", want, out)
 		}
 	}
+	if before, _, _ := strings.Cut(string(out), "PING"); !strings.Contains(before, "web panel now: https://") {
+		t.Errorf("the demo offers the panel only at its end\n%s", out)
+	}
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
 		t.Errorf("the demo leaves %s: %v", dir, err)
 	}

@@ -27,6 +27,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/e2e/internal/budget"
 	"github.com/debvisor/debvisor/e2e/lab"
 	"github.com/debvisor/debvisor/e2e/lint"
 )
@@ -48,6 +49,8 @@ const (
 	guestReady = "GUEST-READY" // what the tiny guest prints when it is up
 	marker     = ".debvisor-demo"
 )
+
+var began = budget.Start()
 
 func main() {
 	// The cluster's process is bound to the thread that starts it (Pdeathsig),
@@ -147,6 +150,7 @@ func runReal(ctx context.Context, dir string, stay bool) (err error) {
 // present runs the demo's commands, and then stops the cluster.
 func (c *clusterProcess) present(ctx context.Context, stay bool) (err error) {
 	defer func() { err = errors.Join(err, c.stop()) }()
+	offerPanel(c)
 	if err := c.show(ctx); err != nil {
 		if ctx.Err() != nil {
 			return errors.New("interrupted; what it made is removed")
@@ -228,9 +232,11 @@ func (c *clusterProcess) show(ctx context.Context) error {
 	if err := c.command(ctx, "vm", "console", vmName, "--replay", "--no-input", "--until", guestReady, "--timeout", bootTimeout.String()); err != nil {
 		return err
 	}
+	say("The first guest has booted after %s", budget.Compare("demo", time.Since(began)))
 	if err := c.command(ctx, "why", "vm/"+vmName); err != nil {
 		return err
 	}
+	offerPanel(c)
 	return c.showNetwork(ctx)
 }
 
@@ -265,6 +271,12 @@ func (c *clusterProcess) waitRunning(ctx context.Context, vm string) (*api.Insta
 			}
 		}
 	}
+}
+
+func offerPanel(c *clusterProcess) {
+	address, _, _ := strings.Cut(c.env["DEBVISOR_ADDR"], ",")
+	say("You can open the web panel now: https://%s/", address)
+	fmt.Printf("   Sign in with the key in %s. The demo continues meanwhile.\n", c.envFile())
 }
 
 func tryNext(c *clusterProcess) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/debvisor/debvisor/e2e/lint"
 )
@@ -60,31 +61,49 @@ func TestMakeListsItsTargets(t *testing.T) {
 	if err != nil {
 		t.Fatalf("make: %v\n%s", err, out)
 	}
-	for _, target := range []string{"build", "deb", "demo", "test", "race", "lint", "fmt", "bench", "fuzz", "soak", "e2e", "lab", "test-all"} {
+	for _, target := range []string{"build", "deb", "demo", "test", "check", "race", "lint", "fmt",
+		"bench", "fuzz", "soak", "e2e", "lab", "test-all"} {
 		if !regexp.MustCompile(`(?m)^  make ` + target + ` +\S.*$`).Match(out) {
 			t.Errorf("make does not say what make %s does:\n%s", target, out)
 		}
 	}
 }
 
-// CI runs the gate, and the gate runs the linters.
-func TestEveryChangePassesAllChecks(t *testing.T) {
+func TestTheGateCountsBothTargetsAndEveryFailure(t *testing.T) {
 	t.Parallel()
-	root := repositoryRoot(t)
-	ci, err := os.ReadFile(filepath.Join(root, ".ci", "run"))
+	script, err := os.ReadFile(filepath.Join(repositoryRoot(t), ".ci", "run"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Contains(ci, []byte("exec make test\n")) {
-		t.Error(".ci/run does not end in make test")
+	const passes = "echo 2 passed, 0 failed, 1 skipped"
+	for _, c := range []struct{ test, check, want string }{
+		{passes, passes, "4 passed, 0 failed, 2 skipped"},
+		{passes, "exit 2", "2 passed, 1 failed, 1 skipped"},
+		{"echo 1 passed, 3 failed, 0 skipped; exit 2", passes, "3 passed, 3 failed, 1 skipped"},
+	} {
+		dir := t.TempDir()
+		makefile := "test:\n\t@" + c.test + "\ncheck:\n\t@" + c.check + "\n"
+		if err := os.CopyFS(dir, fstest.MapFS{".ci/run": {Data: script}, "Makefile": {Data: []byte(makefile)}}); err != nil {
+			t.Fatal(err)
+		}
+		out, err := exec.CommandContext(t.Context(), "bash", filepath.Join(dir, ".ci", "run")).CombinedOutput()
+		if !bytes.HasSuffix(out, []byte("\n"+c.want+"\n")) || (err == nil) != (c.test == c.check) {
+			t.Errorf("want %s, got %v:\n%s", c.want, err, out)
+		}
 	}
+}
+
+func TestEveryChangePassesAllChecks(t *testing.T) {
+	t.Parallel()
+	root := repositoryRoot(t)
 	for target, c := range map[string]struct {
 		runs  []string
 		omits string
 	}{
-		"test": {[]string{"go vet -vettool", "./e2e/newcode", "npm run --silent check", "shellcheck", "build/tier -run"}, heavySetup},
-		"demo": {[]string{"guest-packages.txt"}, heavySetup},
-		"race": {[]string{"GOOS=darwin", "GOOS=windows"}, `lab/packages|browser`},
+		"test":  {[]string{"build/tier -run", "npm run --silent test"}, heavySetup + `|vettool|opentofu|check-packages`},
+		"check": {[]string{"go vet -vettool", "./e2e/newcode", "npm run --silent check", "shellcheck", "build/tier -run"}, heavySetup},
+		"demo":  {[]string{"guest-packages.txt"}, heavySetup},
+		"race":  {[]string{"GOOS=darwin", "GOOS=windows"}, `lab/packages|browser`},
 	} {
 		// Even a dry run executes the recipe of the panel, which may install Node.
 		cmd := exec.CommandContext(t.Context(), "make", "--dry-run", "--always-make", "HAS_ROOT=yes", "MAKE=make --old-file=panel",

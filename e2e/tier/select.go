@@ -77,8 +77,12 @@ func (s step) tests(f testFile) []string {
 	if s.requires != "" && f.builds(without(s.tags, s.requires)) {
 		return nil
 	}
+	var taken []string
+	for _, other := range s.after {
+		taken = append(taken, other.tests(f)...)
+	}
 	return slices.DeleteFunc(slices.Clone(f.tests), func(name string) bool {
-		return s.only != nil && !s.only.MatchString(name) || s.skip != nil && s.skip.MatchString(name)
+		return slices.Contains(taken, name) || s.only != nil && !s.only.MatchString(name) || s.skip != nil && s.skip.MatchString(name)
 	})
 }
 
@@ -86,10 +90,11 @@ func without(tags []string, tag string) []string {
 	return slices.DeleteFunc(slices.Clone(tags), func(t string) bool { return t == tag })
 }
 
-// filter is what RUN and PKG select.
+// filter is what RUN, PKG and FRESH select.
 type filter struct {
 	run      string
 	packages []string
+	fresh    bool // no cached results
 }
 
 var parenthesized = regexp.MustCompile(`\([^()]*\)`)
@@ -127,13 +132,26 @@ func (s step) arguments(files []testFile, f filter) ([]string, error) {
 	}
 	// A tag only adds files, so a step that omits some of them has to name its tests.
 	run := f.run
-	if s.requires != "" || s.only != nil || s.skip != nil {
-		run = "^(" + strings.Join(slices.Sorted(maps.Keys(names)), "|") + ")$"
+	if s.requires != "" || s.only != nil || s.after != nil {
+		run = exactly(slices.Sorted(maps.Keys(names)))
 		if nested {
 			run += "/" + subtests
 		}
 	}
 	// The flag -race sets the tag race. The linter runs vet.
-	common := []string{"-count=1", "-vet=off", "-tags=" + strings.Join(without(s.tags, "race"), ","), "-run=" + run}
-	return slices.Concat(common, s.flags, slices.Sorted(maps.Keys(packages))), nil
+	args := []string{"-vet=off", "-tags=" + strings.Join(without(s.tags, "race"), ","), "-run=" + run}
+	if !s.cached || f.fresh {
+		args = slices.Insert(args, 0, "-count=1")
+	}
+	if s.skip != nil {
+		args = append(args, "-skip="+s.skip.String())
+	}
+	args = append(args, s.flags...)
+	for _, pkg := range s.first {
+		if packages[pkg] {
+			args = append(args, pkg)
+			delete(packages, pkg)
+		}
+	}
+	return append(args, slices.Sorted(maps.Keys(packages))...), nil
 }

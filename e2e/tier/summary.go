@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/debvisor/debvisor/e2e/leaks"
 	"github.com/debvisor/debvisor/e2e/lint"
@@ -27,6 +28,7 @@ type summary struct {
 	passed, skipped int
 	failed, notes   []string
 	seconds         map[string]float64 // by name, of top-level tests
+	cpu             time.Duration      // of compiling, linking and running
 }
 
 // event is one line of go test -json.
@@ -121,9 +123,12 @@ func (s *summary) printSlowest(out io.Writer) {
 // print writes the closing lines and reports whether the tier passed.
 func (s *summary) print(out io.Writer) bool {
 	if s.passed == 0 && len(s.failed) == 0 {
-		s.failed = append(s.failed, "no test ran; check RUN, PKG and the tier")
+		s.failed = append(s.failed, "no test ran; check RUN, PKG and the tier (make check has the slow tests of the gate)")
 	}
 	s.printSlowest(out)
+	if s.cpu > 0 {
+		fmt.Fprintf(out, "CPU  %s, with compiling; see %s/*.cpu for each package\n", s.cpu.Round(time.Second), logDir)
+	}
 	for _, note := range s.notes {
 		fmt.Fprintln(out, "NOTE", note)
 	}

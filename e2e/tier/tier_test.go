@@ -7,7 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/debvisor/debvisor/e2e/internal/budget"
 	"github.com/debvisor/debvisor/e2e/lint"
 )
 
@@ -18,7 +20,7 @@ func orphans(t *testing.T, root string) (names []string, total int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	steps := stepsOf("test", "race", "e2e", "lab")
+	steps := stepsOf("test", "check", "race", "e2e", "lab")
 	steps = append(steps, slices.DeleteFunc(slices.Clone(tiers["soak"]), func(s step) bool { return s.requires == "" })...)
 	for _, f := range files {
 		for _, name := range f.tests {
@@ -80,6 +82,71 @@ func TestEveryLabTestRunsInExactlyOneStep(t *testing.T) {
 			if n := runs[f.path+" "+name]; n != 1 {
 				t.Errorf("%s %s runs in %d steps", f.path, name, n)
 			}
+		}
+	}
+}
+
+func TestTestAndCheckDivideTheGate(t *testing.T) {
+	files, err := findTestFiles(moduleRoot(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	known := map[string]bool{}
+	quickByPackage := map[string]int{}
+	for _, f := range files {
+		var run []string
+		for _, s := range stepsOf("test", "check") {
+			run = append(run, s.tests(f)...)
+		}
+		untagged := step{}.tests(f)
+		slices.Sort(run)
+		slices.Sort(untagged)
+		if !slices.Equal(run, untagged) {
+			t.Errorf("%s: the gate runs %q of %q", f.path, run, untagged)
+		}
+		for _, name := range untagged {
+			known[name] = true
+		}
+		if len(untagged) > 0 && !f.in([]string{"./e2e/..."}) {
+			quickByPackage[filepath.Dir(f.path)] += len(quickStep.tests(f))
+		}
+	}
+	for pkg, n := range quickByPackage {
+		if n == 0 {
+			t.Errorf("make test runs no test of %s", pkg)
+		}
+	}
+	for _, name := range slowTests {
+		if !known[name] {
+			t.Errorf("slow.txt lists %s, which is no test of the gate", name)
+		}
+	}
+}
+
+func TestEveryTierReportsAMissedBudget(t *testing.T) {
+	for name := range tiers {
+		quick := budget.Compare(name, time.Minute)
+		slow := budget.Compare(name, time.Hour)
+		if name != "soak" && (!strings.Contains(quick, "(budget") || !strings.Contains(slow, "OVER")) {
+			t.Errorf("%s: got %q and %q", name, quick, slow)
+		}
+	}
+}
+
+func TestOnlyMakeTestReusesResults(t *testing.T) {
+	files, err := findTestFiles(tagged(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, fresh := range []bool{false, true} {
+		args, err := quickStep.arguments(files, filter{fresh: fresh})
+		if err != nil || slices.Contains(args, "-count=1") != fresh {
+			t.Errorf("fresh=%v: got %q (%v)", fresh, args, err)
+		}
+	}
+	for name, steps := range tiers {
+		if name != "test" && slices.ContainsFunc(steps, func(s step) bool { return s.cached }) {
+			t.Errorf("%s reuses results", name)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	_ "embed"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,6 +16,10 @@ type step struct {
 	except   []string       // patterns of packages to omit
 	only     *regexp.Regexp // names of tests; nil: all
 	skip     *regexp.Regexp // names of tests to omit; nil: none
+	after    []step         // omit the tests that these run
+	first    []string       // packages to start before the others, because they take longest
+	cached   bool           // go test may reuse the result of an unchanged package
+	wrapper  string         // a script that starts each test binary
 	flags    []string       // for go test
 	env      []string       // added to its environment
 }
@@ -27,8 +32,6 @@ var (
 )
 
 var (
-	// smokePackages start real processes in the gate.
-	smokePackages = []string{"./e2e/cluster", "./e2e/demo", "./e2e/lifecycle"}
 	// racePackages share memory between goroutines. ./ha/... is omitted: under the race detector it
 	// needs more than eight minutes on two cores.
 	racePackages = []string{"./fsm", "./cluster/...", "./agent/...", "./api/...", "./plugins/...", "./internal/...", "./cmd/..."}
@@ -36,37 +39,40 @@ var (
 	serial = []string{"-p=1", "-parallel=1"}
 )
 
-// The lab is divided by package and by name. A test that none of these matches belongs to lab-guests.
+//go:embed slow.txt
+var slowList string
+
+// slowTests are the names in slow.txt.
+var slowTests = regexp.MustCompile(`(?m)^\w+`).FindAllString(slowList, -1)
+
+// The gate has every test without a tag. make check runs those that make test omits.
 var (
-	libvirtPackages = []string{"./plugins/libvirt"}
-	storagePackages = []string{"./plugins/dir", "./plugins/lvm", "./plugins/rbd", "./plugins/scsi", "./plugins/zfs",
-		"./agent/internal/sanpool"}
-	hostPackages     = []string{"./e2e/lab", "./ha/...", "./plugins/bridge"}
-	assignedPackages = slices.Concat(libvirtPackages, storagePackages, hostPackages)
+	gateFlags = []string{"-p=3", "-parallel=4", "-timeout=15m"}
+	// These tests have small heaps, so they would spend much of their time collecting garbage.
+	gateEnv = []string{"GOGC=400"}
 
-	storageTests = "Ceph|StorageShuts|SingleFiles|IncrementsOnZFS|RealZFSMirror"
-	hostTests    = "OnDebian|NetworkBackend|ThatCuts"
-	kvmTests     = "OnRealKVM"
-	xenTests     = "OnRealXen"
-	dom0Tests    = "OfTheXenAdapter"
-	appTests     = "RealApps|RealImageAndItsVM|TutorialWorks"
-	// concurrentTests call the libvirt adapter from several goroutines, so they run under the race detector.
-	concurrentTests = "AtOnce|HungDaemon|StreamDrops|(Hypervisor|Migrator)KeepsItsContract"
+	checkPackages = []string{"./e2e/compat", "./e2e/gen", "./e2e/health", "./e2e/ldap", "./e2e/lifecycle", "./e2e/lint",
+		"./e2e/newcode", "./e2e/tier"}
 
-	labSerial = append([]string{"-timeout=2h"}, serial...)
-	labPairs  = []string{"-timeout=70m", "-parallel=2"}
+	quickStep = step{
+		name:   "quick",
+		except: checkPackages,
+		skip:   regexp.MustCompile(exactly(slowTests)),
+		first:  []string{"./e2e/demo", "./e2e/cluster"},
+		cached: true, flags: gateFlags, env: gateEnv,
+	}
+	slowStep = step{
+		name:  "slow",
+		after: []step{quickStep},
+		first: []string{"./e2e/lifecycle", "./cmd/debvisor/internal/cli", "./e2e/health"},
+		flags: gateFlags, env: gateEnv,
+	}
 )
 
-// labParts are the tiers that the name "lab" stands for.
-var labParts = []string{"lab-libvirt", "lab-storage", "lab-guests", "lab-hosts", "lab-kvm", "lab-xen", "lab-xen-adapter", "lab-apps"}
-
-// tiers are named after their make targets.
-var tiers = map[string][]step{
-	"test": {
-		// These tests have small heaps, so they would spend much of their time collecting garbage.
-		{name: "unit", except: smokePackages, flags: []string{"-p=3", "-parallel=4", "-timeout=15m"}, env: []string{"GOGC=400"}},
-		{name: "smoke", packages: smokePackages, flags: append([]string{"-timeout=15m"}, serial...)},
-	},
+// tiers are named after their make targets. Package budget says how long each may take.
+var tiers = withLab(map[string][]step{
+	"test":  {quickStep},
+	"check": {slowStep},
 	"race": {
 		{name: "race", tags: []string{"e2e", "race"}, packages: racePackages, flags: []string{"-race", "-timeout=90m"}},
 	},
@@ -76,41 +82,8 @@ var tiers = map[string][]step{
 		{name: "clusters", tags: []string{"e2e"}, requires: "e2e", packages: []string{"./e2e/..."},
 			flags: []string{"-p=1", "-parallel=3", "-timeout=90m"}},
 	},
-	"lab-libvirt": {
-		{name: "adapter", tags: labTags, requires: "lab", packages: libvirtPackages,
-			skip: anyOf(storageTests, concurrentTests), flags: labPairs},
-		{name: "race", tags: append([]string{"race"}, labTags...), requires: "lab", packages: libvirtPackages,
-			only: anyOf(concurrentTests), skip: anyOf(storageTests), flags: append([]string{"-race"}, labPairs...)},
-	},
-	"lab-storage": {
-		{name: "pools", tags: labTags, requires: "lab", packages: storagePackages, flags: labSerial},
-		{name: "guests", tags: labTags, requires: "lab", except: slices.Concat(storagePackages, hostPackages),
-			only: anyOf(storageTests), flags: labSerial},
-	},
-	"lab-guests": {
-		{name: "clusters", tags: labTags, requires: "lab", except: assignedPackages,
-			skip: anyOf(storageTests, hostTests, kvmTests, xenTests, dom0Tests, appTests), flags: labSerial},
-	},
-	"lab-hosts": {
-		{name: "kernel", tags: labTags, requires: "lab", packages: hostPackages, flags: labSerial},
-		{name: "debian", tags: labTags, requires: "lab", except: assignedPackages,
-			only: anyOf(hostTests), skip: anyOf(storageTests), flags: labSerial},
-	},
-	"lab-kvm": {
-		{name: "kvm", tags: labTags, requires: "lab", except: assignedPackages,
-			only: anyOf(kvmTests), skip: anyOf(storageTests, hostTests), flags: labSerial},
-	},
-	"lab-xen": {
-		{name: "xen", tags: labTags, requires: "lab", except: assignedPackages,
-			only: anyOf(xenTests), skip: anyOf(storageTests, hostTests, kvmTests, appTests), flags: labSerial},
-	},
-	"lab-xen-adapter": {
-		{name: "dom0", tags: labTags, requires: "lab", except: assignedPackages,
-			only: anyOf(dom0Tests), skip: anyOf(storageTests, hostTests, kvmTests, xenTests, appTests), flags: labPairs},
-	},
-	"lab-apps": {
-		{name: "debian", tags: labTags, requires: "lab", except: assignedPackages,
-			only: anyOf(appTests), skip: anyOf(storageTests, hostTests, kvmTests), flags: labSerial},
+	"lab-debian13": {
+		{name: "large", tags: labTags, requires: "lab", wrapper: "e2e/setup/debian13.sh", flags: labSerial},
 	},
 	"soak": {
 		long("simulation", "./ha/hatest", "NoVMRunsTwice"),
@@ -127,13 +100,13 @@ var tiers = map[string][]step{
 			"EitherLinkMayFail|FallbackLinkSurvives|"+
 			"BoardsBringVMsBack|RealGuestsFailOver|StorageShutsARealGuestOut|GuestsUnderTheLeaseMove|RealGuestMigrates"),
 	},
-}
+})
 
 // expand replaces "lab" with its parts.
 func expand(names ...string) (expanded []string) {
 	for _, name := range names {
 		if name == "lab" {
-			expanded = append(expanded, labParts...)
+			expanded = append(expanded, labParts()...)
 		} else {
 			expanded = append(expanded, name)
 		}
@@ -141,7 +114,8 @@ func expand(names ...string) (expanded []string) {
 	return expanded
 }
 
-func anyOf(patterns ...string) *regexp.Regexp { return regexp.MustCompile(strings.Join(patterns, "|")) }
+// exactly is the pattern that matches only these names.
+func exactly(names []string) string { return "^(" + strings.Join(names, "|") + ")$" }
 
 // long is a step that runs tests of other tiers without a timeout; the Makefile raises their trial counts.
 func long(name, pkg, prefixes string) step {

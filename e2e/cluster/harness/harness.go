@@ -88,6 +88,10 @@ func Binary(t testing.TB) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// go test reuses a result only while the files that the test has looked at are unchanged.
+	if _, err := os.Stat(binary); err != nil {
+		t.Fatal(err)
+	}
 	return binary
 }
 
