@@ -20,7 +20,7 @@ type Condition struct {
 	Code     string `json:"code"`     // the problem that is checked for, e.g. node_down; also the event of its alert rule
 	Severity string `json:"severity"` // of that problem: info, warning or critical
 	Reason   string `json:"reason"`
-	Next     string `json:"next,omitzero"` // the command to run next
+	Next     string `json:"next,omitzero"` // the command to run next; only the plan of a repair that can lose writes
 	Advice   Advice `json:"advice,omitzero"`
 
 	ObservedAt time.Time `json:"observed_at,omitzero"` // time of the evidence; absent: there is none
@@ -33,6 +33,13 @@ type Advice struct {
 	Manual  string        `json:"manual,omitzero"`  // what a person has to do or decide, in full sentences
 	Command string        `json:"command,omitzero"` // that repairs; words in capitals stand for values that only the user knows
 	Action  *AdviceAction `json:"action,omitzero"`  // absent: the command needs values, or a confirmation of its own
+	Parts   *AdviceParts  `json:"parts,omitzero"`   // the command, for programs
+}
+
+// AdviceParts is an advised command before it is quoted for a shell.
+type AdviceParts struct {
+	Words  []string `json:"words"`           // the arguments of debvisor, without the tenant
+	Tenant string   `json:"tenant,omitzero"` // absent: the default one
 }
 
 // AdviceAction is the API request that does the same as an advised command. It accepts plan=true.

@@ -36,9 +36,18 @@ type Error struct {
 	Next    string   `json:"next,omitzero"`    // the suggested next step
 	Details []*Error `json:"details,omitzero"` // the individual errors, if there are several
 
+	Override *Override `json:"override,omitzero" since:"5"` // the option of the request that avoids this refusal
+	Objects  []string  `json:"objects,omitzero" since:"5"`  // KIND/KEY of other objects that the texts name
+
 	RetryAfter int `json:"retry_after,omitzero"` // seconds to wait before a retry; 0: unknown
 
 	RequestID string `json:"request_id,omitzero"` // ID of the failed request; set only in responses to clients
+}
+
+// Override lets a client offer its own control where the next step of a refusal names a flag of the CLI.
+type Override struct {
+	Option string `json:"option"` // parameter or field of the request, e.g. force
+	Hint   string `json:"hint"`   // the next step, without flags and without the names of the error's objects
 }
 
 // Error renders one line: object, field, message, what is allowed, next step.
@@ -111,6 +120,20 @@ func (e *Error) Allow(format string, args ...any) *Error {
 func (e *Error) Do(format string, args ...any) *Error {
 	writeSpans(args)
 	e.Next = fmt.Sprintf(format, args...)
+	return e
+}
+
+// Unless adds the option of the request that avoids the refusal.
+func (e *Error) Unless(option, hint string) *Error {
+	e.Override = &Override{Option: option, Hint: hint}
+	return e
+}
+
+// Naming records an object that the texts name although the request did not, so that the API can hide it. It ignores an empty key.
+func (e *Error) Naming(kind, key string) *Error {
+	if key != "" {
+		e.Objects = append(e.Objects, kind+"/"+key)
+	}
 	return e
 }
 

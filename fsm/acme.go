@@ -45,7 +45,9 @@ func checkACMECertificate(tx *Tx, before, after *api.ACMECertificate) *api.Error
 	for c := range ServiceCertificates.All(tx) {
 		for n := range Nodes.All(tx) {
 			if c.Selects(n) && slices.ContainsFunc(c.NamesOn(n.Name), after.Covers) {
-				return api.Invalid("names", "includes a name of service_certificate %s", c.Name).Do("use different names for the API and the service")
+				return api.Invalid("names", "includes a name of service_certificate %s", c.Name).
+					Do("use different names for the API and the service").
+					Naming(api.KindServiceCertificate, c.Name)
 			}
 		}
 	}

@@ -65,8 +65,10 @@ func (s *addressing) settle(given []string) ([]string, *api.Error) {
 			if err := checkAddress(s.network, text); err != nil {
 				return nil, err
 			}
-			if other := s.holder(text); other != "" {
-				return nil, api.Errorf(api.CodeConflict, "%s is used by %s", text, other).Do("choose another address, or leave it out to have one chosen")
+			if other, key := s.holder(text); other != "" {
+				return nil, api.Errorf(api.CodeConflict, "%s is used by %s", text, other).
+					Do("choose another address, or leave it out to have one chosen").
+					Naming(api.KindVM, key)
 			}
 		} else {
 			for _, subnet := range s.network.Prefixes() {
@@ -95,33 +97,38 @@ func ofKind(list []string, four bool) string {
 	return ""
 }
 
+func (s *addressing) unheld(text string) bool {
+	who, _ := s.holder(text)
+	return who == ""
+}
+
 // holder names who on the wire has the address: another interface of this VM, or
 // another VM. What the VM had there stays its own, even if others have it too:
 // earlier versions looked at each network alone.
-func (s *addressing) holder(text string) string {
+func (s *addressing) holder(text string) (who, vmKey string) {
 	had := 0
 	if s.before != nil {
 		had = s.count(s.before.Tenant, s.before.NICs, text)
 	}
 	if now := s.count(s.vm.Tenant, s.settled, text); now > 0 && now >= had {
-		return "another interface of this VM"
+		return "another interface of this VM", ""
 	}
 	if had > 0 {
-		return ""
+		return "", ""
 	}
 	if user := floatingUser(s.tx, text); user != "" {
 		if network := first(Networks.By(s.tx, "device", s.device)); network != nil && !network.Local() {
-			return user
+			return user, ""
 		}
 	}
 	// By address and not by network: a search passes each VM once at most,
 	// however many networks share the wire.
 	for other := range VMs.By(s.tx, "address", text) {
 		if other.ID != s.vm.ID && s.count(other.Tenant, other.NICs, text) > 0 {
-			return nameFor(s.vm, other)
+			return nameFor(s.vm, other), namedKey(s.vm.Tenant, &other.Meta)
 		}
 	}
-	return ""
+	return "", ""
 }
 
 // count is how many of a tenant's interfaces have the address on the wire.
@@ -141,7 +148,7 @@ func (s *addressing) count(tenant string, nics []api.NIC, text string) int {
 // choose is the address that the interface had, or the first free one from a
 // point that follows from the VM's ID.
 func (s *addressing) choose(subnet netip.Prefix) string {
-	if had := ofKind(s.had, subnet.Addr().Is4()); had != "" && checkAddress(s.network, had) == nil && s.holder(had) == "" {
+	if had := ofKind(s.had, subnet.Addr().Is4()); had != "" && checkAddress(s.network, had) == nil && s.unheld(had) {
 		return had
 	}
 	spans := s.network.Spans(subnet)
@@ -160,7 +167,7 @@ func (s *addressing) choose(subnet netip.Prefix) string {
 			offset -= total
 		}
 		text := nth(spans, offset).String()
-		if checkAddress(s.network, text) == nil && s.holder(text) == "" && s.count(s.vm.Tenant, s.later, text) == 0 {
+		if checkAddress(s.network, text) == nil && s.unheld(text) && s.count(s.vm.Tenant, s.later, text) == 0 {
 			return text
 		}
 	}

@@ -206,7 +206,7 @@ func adoptDisk(tx *Tx, vm *api.VM, record *api.VMRecord, position int) *api.Erro
 	if have != nil {
 		if other := first(VMs.By(tx, "volume", keyOf(&have.Meta))); other != nil && other.ID != vm.ID {
 			return vmConflict(vm, "had volume %s, which the restored state gives to %s", have.Name, nameFor(vm, other)).
-				Do("adopt the disks of that VM first, or detach the volume from it")
+				Do("adopt the disks of that VM first, or detach the volume from it").Naming(api.KindVM, namedKey(vm.Tenant, &other.Meta))
 		}
 	}
 	if have == nil || have.Name != v.Name {
@@ -251,7 +251,7 @@ func bringBack(tx *Tx, vm api.VM, record *api.VMRecord, firewalls []api.Firewall
 			Do("start that node, or power it off and remove it from the cluster")
 	}
 	if VMs.Get(tx, keyOf(&vm.Meta)) != nil {
-		return nameTaken(api.KindVM, vm.Tenant, vm.Name).Do("choose another name with --as")
+		return nameTaken(api.KindVM, vm.Tenant, vm.Name).Do("choose another name with --as").Unless("name", "choose another name")
 	}
 	if err := createFirewalls(tx, vm.Tenant, firewalls); err != nil {
 		return err

@@ -107,7 +107,8 @@ func submitCopy(tx *Tx, t *api.Task) *api.Error {
 	}
 	for _, other := range BackupsOf(tx, from.Tenant, from.VMID) {
 		if other.Store == args.Store && other.Manifest == from.Manifest && other.State != api.BackupFailed {
-			return api.Errorf(api.CodeConflict, "is already in store %s, as %s", args.Store, other.Name)
+			return api.Errorf(api.CodeConflict, "is already in store %s, as %s", args.Store, other.Name).
+				Naming(api.KindBackup, keyOf(&other.Meta))
 		}
 	}
 	b := api.Backup{Meta: api.Meta{Tenant: from.Tenant, Labels: from.Labels}, VM: from.VM, VMID: from.VMID, Policy: from.Policy,
@@ -330,7 +331,8 @@ var ReportBackupWork = effect("backup.report", func(tx *Tx, in BackupWork) *api.
 
 func completeBackup(tx *Tx, b api.Backup, in BackupWork) *api.Error {
 	if other := BackupOfManifest(tx, b.Store, in.Written.Manifest); other != nil && other.ID != b.ID {
-		return api.Errorf(api.CodeConflict, "is already in the store, as %s", other.Name).On(api.KindBackup, api.Key(b.Tenant, b.Name))
+		return api.Errorf(api.CodeConflict, "is already in the store, as %s", other.Name).On(api.KindBackup, api.Key(b.Tenant, b.Name)).
+			Naming(api.KindBackup, keyOf(&other.Meta))
 	}
 	b.BackupContent, b.State, b.Task = *in.Written, api.BackupReady, ""
 	state := *BackupStoreStates.Get(tx, b.Store)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -53,15 +54,21 @@ type BackupVerdict struct {
 	Inspects  bool   // Next only shows more, and repairs nothing
 	// Unbooted is the backup whose restore test has passed without a sign of life from the guest.
 	Unbooted string
+	// Command is the value that Next was written from; nil if the state is ok.
+	Command *cmdline.Command
 }
 
-func (v BackupVerdict) ok(reason string) BackupVerdict { return v.with(api.ConditionOK, reason, "") }
+func (v BackupVerdict) ok(reason string) BackupVerdict {
+	v = v.with(api.ConditionOK, reason, cmdline.Command{})
+	v.Command = nil
+	return v
+}
 
-func (v BackupVerdict) failing(reason, next string) BackupVerdict {
+func (v BackupVerdict) failing(reason string, next cmdline.Command) BackupVerdict {
 	return v.with(api.ConditionFailing, reason, next)
 }
 
-func (v BackupVerdict) unknown(reason, next string) BackupVerdict {
+func (v BackupVerdict) unknown(reason string, next cmdline.Command) BackupVerdict {
 	return v.with(api.ConditionUnknown, reason, next)
 }
 
@@ -77,10 +84,11 @@ func (v BackupVerdict) inspecting() BackupVerdict {
 	return v
 }
 
-func (v BackupVerdict) with(state, reason, next string) BackupVerdict {
+func (v BackupVerdict) with(state, reason string, next cmdline.Command) BackupVerdict {
 	v.State = state
 	v.Reason = reason
-	v.Next = next
+	v.Next = cmdline.Quote(next.Words...)
+	v.Command = &next
 	return v
 }
 
@@ -312,40 +320,43 @@ func (p *Protection) judgeStore(state *api.BackupStoreState, damaged int) Backup
 	access := p.accessTo(state.Name)
 	v := BackupVerdict{Code: api.EventBackupFailed, At: p.now, Cause: access.downNode}
 	subject := "backup store " + state.Name
-	check := "backup-store check " + state.Name
+	check := cmdline.CheckStore(state.Name)
 	used := slices.ContainsFunc(slices.Collect(BackupPolicies.All(p.r)), func(b *api.BackupPolicy) bool {
 		return !b.Disabled && (b.Store == state.Name || b.CopyTo == state.Name)
 	})
 	switch maintained := laterOf(state.MaintainedAt, state.CreatedAt); {
 	case p.nodeRemoved(state):
-		return v.failing(subject+" is on node "+state.Node+", which was removed", "backup-store set "+state.Name+" --node NODE").
+		return v.failing(subject+" is on node "+state.Node+", which was removed",
+			cmdline.New("backup-store set %s --node NODE", state.Name)).
 			after("Make the store's directory available on another node.")
 	case access.downNode != "":
-		return v.failing(subject+" is on node "+state.Node+", which is unreachable", "why node/"+state.Node).inspecting()
+		return v.failing(subject+" is on node "+state.Node+", which is unreachable", cmdline.New("why node/%s", state.Node)).inspecting()
 	case state.Outage != "":
 		return v.failing(subject+" is unavailable: "+state.Outage, check).
 			after("Mount the store's directory again, or restore the access to its bucket.")
 	case state.Error != "":
 		v.At = state.FailedAt
 		if state.Writable() {
-			check = "backup-store gc " + state.Name
+			check = cmdline.CollectGarbage(state.Name)
 		}
 		return v.failing("the maintenance of "+subject+" failed: "+state.Error, check).
 			after("Fix the cause of the error in the store.")
 	case access.readOnly && used:
 		return v.failing(subject+" is read-only, but a policy writes to it",
-			"backup-store attach "+state.Name+" --recovery-key FILE --take-over").
+			cmdline.New("backup-store attach %s --recovery-key FILE --take-over", state.Name)).
 			after("Make sure that no other cluster writes to the store any more.")
 	case damaged > 0:
-		return v.failing(fmt.Sprintf("%s has damaged backups: %d", subject, damaged), "backup list --all-tenants").inspecting().
+		return v.failing(fmt.Sprintf("%s has damaged backups: %d", subject, damaged),
+			cmdline.New("backup list --all-tenants")).inspecting().
 			after("Check the store's disks and back up the affected VMs again. Only then delete the backups that stay damaged.")
 	case p.now.Sub(maintained) > maintenanceAgeMax:
-		return v.failing(subject+" has had no daily maintenance since "+maintained.UTC().Format(time.RFC3339), "task list").inspecting().
+		return v.failing(subject+" has had no daily maintenance since "+maintained.UTC().Format(time.RFC3339),
+			cmdline.New("task list")).inspecting().
 			after("Find the store's unfinished task, and repair the node or storage that it waits for.")
 	case state.Generation == 0:
 		return v.unknown(subject+" is not open yet", check)
 	case access.problem != "":
-		return v.unknown(access.problem, "cluster status").inspecting()
+		return v.unknown(access.problem, cmdline.New("cluster status")).inspecting()
 	}
 	return v.ok(subject + " is available")
 }

@@ -132,7 +132,8 @@ func planRestore(r Reader, key string, args api.RestoreBackupArgs, test bool) (p
 	}
 	if err == nil && p.form != nil && p.replaced != nil && b.Damage != "" && !args.Salvage {
 		err = api.Errorf(api.CodeConflict, "is damaged, so vm %s keeps its disks", p.replaced.Name).On(api.KindBackup, key).
-			Do("choose another backup, or add --salvage to restore its intact blocks")
+			Do("choose another backup, or add --salvage to restore its intact blocks").
+			Unless("salvage", "choose another backup, or salvage its intact blocks")
 	}
 	return plan, p.notes, err
 }

@@ -53,7 +53,7 @@ func checkBackupStore(tx *Tx, before, after *api.BackupStore) *api.Error {
 	if after == nil {
 		for _, b := range slices.Collect(Backups.By(tx, "store", before.Name)) {
 			if err := BackupInUse(tx, b); err != nil {
-				return err
+				return err.Naming(api.KindBackup, keyOf(&b.Meta))
 			}
 			forgetBackup(tx, b)
 		}
@@ -70,7 +70,8 @@ func checkBackupStore(tx *Tx, before, after *api.BackupStore) *api.Error {
 	}
 	for other := range BackupStores.All(tx) {
 		if other.Name != after.Name && (strings.HasPrefix(other.URL+"/", after.URL+"/") || strings.HasPrefix(after.URL, other.URL+"/")) {
-			return api.Errorf(api.CodeConflict, "overlaps with backup store %s", other.Name).At("url")
+			return api.Errorf(api.CodeConflict, "overlaps with backup store %s", other.Name).At("url").
+				Naming(api.KindBackupStore, other.Name)
 		}
 	}
 	if err := checkShareOverlap(tx, storeShare(after)); err != nil {

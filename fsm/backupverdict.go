@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -66,7 +67,7 @@ func (j *vmJudgment) judgePolicy(policy *api.BackupPolicy) {
 	if j.MayBackUp != nil && !j.MayBackUp(policy, j.vm) {
 		v := BackupVerdict{Code: api.EventBackupFailed, Policy: policy.Name, Check: api.CheckBackup, At: j.now}
 		j.verdicts = append(j.verdicts,
-			v.failing("the owner of policy "+policy.Name+" may not back it up", "owner take backup_policy/"+policy.Name))
+			v.failing("the owner of policy "+policy.Name+" may not back it up", cmdline.TakeOwnership(api.KindBackupPolicy, policy.Name)))
 		return
 	}
 	j.allowed = append(j.allowed, policy)
@@ -92,12 +93,12 @@ func (j *vmJudgment) judgeManualWork() {
 			reason += "; " + err.Next
 		}
 		j.verdicts = append(j.verdicts,
-			v.failing("backup "+last.Name+" failed: "+reason, "backup create "+j.vm.Name+" --store "+last.Store).after(fixBackup))
+			v.failing("backup "+last.Name+" failed: "+reason, cmdline.CreateBackup(j.vm.Name, last.Store)).after(fixBackup))
 	}
 	if tested := j.lastTested(""); tested != nil && !tested.Test.Passed && !slices.Contains(j.reported, tested) {
 		v := BackupVerdict{Code: api.EventBackupFailed, Check: api.CheckRestoreTest, At: tested.Test.Time}
 		j.verdicts = append(j.verdicts,
-			v.failing("its last restore test failed: "+tested.Test.Detail, "backup test "+cmp.Or(j.newest(protects), tested).Name).
+			v.failing("its last restore test failed: "+tested.Test.Detail, cmdline.TestBackup(cmp.Or(j.newest(protects), tested).Name)).
 				after(fixRestoreTest))
 	}
 }
@@ -173,14 +174,14 @@ func (d *backupDestination) verdict(code string) BackupVerdict {
 }
 
 // retry is the command that writes to the store now.
-func (d *backupDestination) retry() string {
+func (d *backupDestination) retry() cmdline.Command {
 	if d.source == nil {
-		return "backup create " + d.vm.Name + " --store " + d.policy.Store
+		return cmdline.CreateBackup(d.vm.Name, d.policy.Store)
 	}
 	if d.last != nil && d.last.State == api.BackupReady && d.last.Manifest == d.source.Manifest { // it cannot be copied twice
-		return "backup create " + d.vm.Name + " --store " + d.store
+		return cmdline.CreateBackup(d.vm.Name, d.store)
 	}
-	return "backup copy " + d.source.Name + " --to " + d.store
+	return cmdline.CopyBackup(d.source.Name, d.store)
 }
 
 // waited is how long the policy has covered the VM, at least. An edit of either may have begun that.
@@ -208,7 +209,7 @@ func (d *backupDestination) age() BackupVerdict {
 			", older than the RPO of policy "+d.policy.Name, d.retry()).after(unblockBackups)
 	}
 	if problem := d.accessTo(d.store).problem; problem != "" {
-		return v.unknown(problem, "backup status").inspecting()
+		return v.unknown(problem, cmdline.New("backup status")).inspecting()
 	}
 	if disk := d.missingDisk(d.good); disk != "" {
 		return v.unknown("its newest "+d.check+" in store "+d.store+" lacks disk "+strconv.Quote(disk), d.retry())
@@ -223,7 +224,8 @@ func (d *backupDestination) lastRun() BackupVerdict {
 	v.At = d.now
 	if err := CaptureRefusal(d.r, d.vm); err != nil && d.check == api.CheckBackup {
 		d.reported = append(d.reported, d.last)
-		return v.failing("policy "+d.policy.Name+" cannot back it up: "+err.Message+"; "+err.Next, "volume move --help").inspecting().
+		return v.failing("policy "+d.policy.Name+" cannot back it up: "+err.Message+"; "+err.Next,
+			cmdline.New("volume move --help")).inspecting().
 			after("Move the VM's volumes to a pool that can be backed up while it runs, or stop the VM.")
 	}
 	switch access := d.accessTo(d.store); {
@@ -233,12 +235,13 @@ func (d *backupDestination) lastRun() BackupVerdict {
 		return v.failing(d.check+" "+d.last.Name+" of policy "+d.policy.Name+" failed: "+d.last.Reason, d.retry()).after(fixBackup)
 	case access.lost || access.cutOff || access.readOnly:
 		v.Inherited = true
-		return v.failing(cmp.Or(access.problem, "backup store "+d.store+" is read-only"), "backup status").inspecting()
+		return v.failing(cmp.Or(access.problem, "backup store "+d.store+" is read-only"), cmdline.New("backup status")).inspecting()
 	case d.last != nil && d.last.Damage != "":
 		v.At = d.last.ModifiedAt
 		return v.failing(d.check+" "+d.last.Name+" is damaged: "+d.last.Damage, d.retry())
 	case d.last != d.good && d.alerted(v): // a retry replaces the row of the failure
-		return v.failing("its last "+d.check+" to store "+d.store+" failed, and is being retried", "task list").inspecting().after(fixBackup)
+		return v.failing("its last "+d.check+" to store "+d.store+" failed, and is being retried",
+			cmdline.New("task list")).inspecting().after(fixBackup)
 	case d.good == nil:
 		return v.unknown("policy "+d.policy.Name+" has not completed its first "+d.check, d.retry())
 	}
@@ -252,7 +255,7 @@ func (d *backupDestination) restoreTest(tested *api.Backup) BackupVerdict {
 	if d.good == nil && tested == nil {
 		return v.unknown("it has no backup to test", d.retry())
 	}
-	next := "backup test " + cmp.Or(d.good, tested).Name
+	next := cmdline.TestBackup(cmp.Or(d.good, tested).Name)
 	if tested == nil {
 		v = v.unknown("it is waiting for its first restore test", next)
 		return d.dueTest(v, d.waited()-d.targetRPO(d.policy))
@@ -288,13 +291,14 @@ func (d *backupDestination) dueTest(v BackupVerdict, late time.Duration) BackupV
 	}
 	fresh := v
 	fresh.At = d.now
-	next := "backup test " + d.good.Name
+	next := cmdline.TestBackup(d.good.Name)
 	if d.MayTest != nil && !d.MayTest(d.policy, d.good) {
-		return fresh.failing("the owner of policy "+d.policy.Name+" may not test its backups", "owner take backup_policy/"+d.policy.Name)
+		return fresh.failing("the owner of policy "+d.policy.Name+" may not test its backups",
+			cmdline.TakeOwnership(api.KindBackupPolicy, d.policy.Name))
 	}
 	if refusal := d.testRefusal(); refusal != "" {
 		if d.tests.quota[d.policy] != "" {
-			return fresh.failing("its restore test cannot start: "+refusal, "tenant usage "+d.vm.Tenant).inspecting().
+			return fresh.failing("its restore test cannot start: "+refusal, cmdline.New("tenant usage %s", d.vm.Tenant)).inspecting().
 				after("Raise the tenant's quota, so that it has room for a temporary copy of the VM.")
 		}
 		return fresh.failing("its restore test cannot start: "+refusal, next).

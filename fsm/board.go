@@ -32,7 +32,9 @@ func checkBoard(tx *Tx, _, after *api.Board) *api.Error {
 	}
 	for other := range Boards.By(tx, "machine", after.At().String()+" "+after.System) {
 		if other.Name != after.Name {
-			return api.Invalid("address", "is that of the board of node %s", other.Name).Do("look at which machine it switches: a wrong one would lose its VMs")
+			return api.Invalid("address", "is that of the board of node %s", other.Name).
+				Do("look at which machine it switches: a wrong one would lose its VMs").
+				Naming(api.KindBoard, other.Name)
 		}
 	}
 	if lacksSecret(tx, after.Credential()) {

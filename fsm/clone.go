@@ -26,7 +26,8 @@ func settleClone(tx *Tx, v *api.Volume) *api.Error {
 		}
 	} else if vm := VolumeUser(tx, source); vm != nil {
 		return api.Errorf(api.CodeConflict, "%s is in use by vm %s, which is not off", v.Source, vm.Name).
-			Do("name a snapshot of it, or stop the VM first: debvisor vm stop %s", vm.Name).At("source")
+			Do("name a snapshot of it, or stop the VM first: debvisor vm stop %s", vm.Name).At("source").
+			Naming(api.KindVM, keyOf(&vm.Meta))
 	}
 	made := madeReplica(tx, source)
 	if made == nil {
@@ -82,7 +83,7 @@ func checkLinked(tx *Tx, v, source *api.Volume) *api.Error {
 	}
 	if s := snapshotWithin(tx, source); s != nil { // the base would take them
 		return api.Errorf(api.CodeConflict, "%s holds snapshot %s, which a linked clone would take from it", v.Source, s.Name).
-			Do("make a full clone, or delete its snapshots first").At("source")
+			Do("make a full clone, or delete its snapshots first").At("source").Naming(api.KindSnapshot, keyOf(&s.Meta))
 	}
 	return nil
 }
@@ -107,7 +108,7 @@ func checkMoment(tx *Tx, source *api.Volume, name string) *api.Error {
 
 // copiedFrom is what is being copied as it was at the snapshot: a volume, or a
 // task that makes an image; empty: nothing is.
-func copiedFrom(tx *Tx, s *api.Snapshot) string {
+func copiedFrom(tx *Tx, s *api.Snapshot) (by, volumeKey string) {
 	for _, d := range s.Disks {
 		v := first(Volumes.By(tx, "id_of", d.VolumeID))
 		if v == nil {
@@ -115,7 +116,7 @@ func copiedFrom(tx *Tx, s *api.Snapshot) string {
 		}
 		for clone := range Volumes.By(tx, "source", api.Key(v.Tenant, v.Name)) {
 			if clone.Snapshot == s.Name && awaitsSource(tx, clone) {
-				return "volume " + clone.Name
+				return "volume " + clone.Name, keyOf(&clone.Meta)
 			}
 		}
 	}
@@ -124,10 +125,10 @@ func copiedFrom(tx *Tx, s *api.Snapshot) string {
 			continue
 		}
 		if args, err := templateArgs(t); err == nil && api.SnapshotName(s.VM, args.Snapshot) == s.Name {
-			return "task " + t.Name
+			return "task " + t.Name, ""
 		}
 	}
-	return ""
+	return "", ""
 }
 
 // snapshotWithin is a snapshot that lies within the volume; nil: there is none.

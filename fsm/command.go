@@ -30,6 +30,10 @@ func (c Command[In]) Op() string { return c.op }
 func (c Command[In]) Entry(in In) Entry { return entryOf(c.op, in) }
 
 func entryOf(op string, in any) Entry {
+	if report, ok := in.(TaskReport); ok { // it may pass on a refusal, and its sender does not check the cluster version
+		report.Error = textsOnly(report.Error)
+		in = report
+	}
 	body, err := json.Marshal(in)
 	if err != nil {
 		panic(fmt.Sprintf("encode %s: %v", op, err)) // a type that cannot be encoded: a bug

@@ -71,7 +71,8 @@ func checkDevicePool(tx *Tx, before, after *api.DevicePool) *api.Error {
 		if !after.Allows(vm.Tenant) || i != nil && slices.ContainsFunc(i.Devices, func(c api.DeviceClaim) bool {
 			return c.Pool == after.Name && !after.Matches(i.Owner, c.Address, c.Model)
 		}) {
-			return api.Errorf(api.CodeConflict, "vm %s would lose its device", keyOf(&vm.Meta)).Do("remove the device from that VM first")
+			return api.Errorf(api.CodeConflict, "vm %s would lose its device", keyOf(&vm.Meta)).Do("remove the device from that VM first").
+				Naming(api.KindVM, keyOf(&vm.Meta))
 		}
 	}
 	return nil

@@ -80,7 +80,8 @@ func (d Disturbance) quorumObstacle(r Reader) *api.Error {
 		return nil
 	case allUp:
 		return api.Errorf(api.CodeConflict, "the cluster has fewer than 3 voters, and would lose quorum during the reboot").
-			On(api.KindNode, d.Node).Do("add a witness, or use --reboot never and reboot the host yourself")
+			On(api.KindNode, d.Node).Do("add a witness, or use --reboot never and reboot the host yourself").
+			Unless("reboot", "add a witness, or update without a reboot and reboot the host yourself")
 	}
 	return api.Errorf(api.CodeConflict, "only %d of %d voters would remain available; the cluster would lose quorum", remaining, voters).
 		On(api.KindNode, d.Node).Do("bring the other voters back, and let host configuration rollouts finish")

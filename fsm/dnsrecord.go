@@ -93,13 +93,13 @@ func checkSameHost(tx *Tx, z *api.DNSZone, record *api.DNSRecord) *api.Error {
 		case other == record:
 		case other.Type == record.Type:
 			return api.Errorf(api.CodeConflict, "the %s records of %s are already in dns_record %s", record.Type, name, other.Name).
-				At("host").Do("put all values into one dns_record")
+				At("host").Do("put all values into one dns_record").Naming(api.KindDNSRecord, keyOf(&other.Meta))
 		case either("CNAME"):
 			return api.Errorf(api.CodeConflict, "%s also has %s records (dns_record %s), and a CNAME cannot stand beside other data",
-				name, other.Type, other.Name).At("type").Do("remove one of the two")
+				name, other.Type, other.Name).At("type").Do("remove one of the two").Naming(api.KindDNSRecord, keyOf(&other.Meta))
 		case either("DNAME") && either("NS"):
 			return api.Errorf(api.CodeConflict, "%s cannot have both DNAME and NS records (dns_record %s)", name, other.Name).
-				At("type").Do("remove one of the two")
+				At("type").Do("remove one of the two").Naming(api.KindDNSRecord, keyOf(&other.Meta))
 		}
 	}
 	return nil
@@ -110,7 +110,8 @@ func checkDNAME(tx *Tx, z *api.DNSZone, record *api.DNSRecord) *api.Error {
 	refusal := func(dname, below *api.DNSRecord) *api.Error {
 		name := api.DNSName(below.Host, z.Domain)
 		return api.Errorf(api.CodeConflict, "%s lies below the DNAME of %s", name, api.DNSName(dname.Host, z.Domain)).
-			At("host").Do("remove dns_record %s or %s", below.Name, dname.Name)
+			At("host").Do("remove dns_record %s or %s", below.Name, dname.Name).Naming(api.KindDNSRecord, keyOf(&dname.Meta)).
+			Naming(api.KindDNSRecord, keyOf(&below.Meta))
 	}
 	if dname := DNSRecordAbove(tx, z, record.Host, "DNAME"); dname != nil {
 		return refusal(dname, record)

@@ -150,7 +150,7 @@ func checkDNSZone(tx *Tx, c change) *api.Error {
 	if before != nil {
 		if record := first(DNSRecordsOf(tx, before)); record != nil {
 			return api.Errorf(api.CodeConflict, "still has records, such as %s %s (dns_record %s)", record.Host, record.Type, record.Name).
-				Do("delete it with its records: debvisor dns zone delete %s", before.Name)
+				Do("delete it with its records: debvisor dns zone delete %s", before.Name).Naming(api.KindDNSRecord, keyOf(&record.Meta))
 		}
 	}
 	if z == nil {
@@ -164,7 +164,9 @@ func checkDNSZone(tx *Tx, c change) *api.Error {
 			return foreignDomain(z)
 		}
 		if other != z {
-			return api.Errorf(api.CodeConflict, "%s is already hosted by dns_zone %s", z.Domain, other.Name).At("domain").Do("use that zone")
+			return api.Errorf(api.CodeConflict, "%s is already hosted by dns_zone %s", z.Domain, other.Name).At("domain").
+				Do("use that zone").
+				Naming(api.KindDNSZone, keyOf(&other.Meta))
 		}
 	}
 	if DNSZones.Len(tx) > api.DNSZonesMax || len(slices.Collect(DNSZones.Prefix(tx, z.Tenant+"/"))) > api.DNSZonesTenantMax {
@@ -196,13 +198,14 @@ func checkDNSGrants(tx *Tx, c change) *api.Error {
 		for other := range Tenants.By(tx, "dns_domain", domain) {
 			if other != after && slices.Contains(has, domain) {
 				return api.Errorf(api.CodeConflict, "%s is granted to tenant %s", domain, other.Name).At("dns_domains").
-					Do("grant a subdomain, or remove the other grant first")
+					Do("grant a subdomain, or remove the other grant first").Naming(api.KindTenant, other.Name)
 			}
 		}
 		for z := range dnsZonesWithin(tx, domain) {
 			if DNSDomainHolder(tx, z.Domain) != z.Tenant {
 				return api.Errorf(api.CodeConflict, "would take %s from tenant %s, which hosts it as dns_zone %s", z.Domain, z.Tenant, z.Name).
-					At("dns_domains").Do("delete that zone first, or grant %s to tenant %s", z.Domain, z.Tenant)
+					At("dns_domains").Do("delete that zone first, or grant %s to tenant %s", z.Domain, z.Tenant).
+					Naming(api.KindDNSZone, keyOf(&z.Meta))
 			}
 		}
 	}

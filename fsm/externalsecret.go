@@ -129,7 +129,7 @@ func checkStoreUnused(tx *Tx, store string) *api.Error {
 	for _, use := range declaredSecretUses(tx, tx.b.registry.tables) {
 		if use.Store == store {
 			return api.Errorf(api.CodeConflict, "is used by %s %s", use.Kind, use.ObjectKey()).
-				Do("change or delete that %s first", use.Kind)
+				Do("change or delete that %s first", use.Kind).Naming(use.Kind, use.ObjectKey())
 		}
 	}
 	return nil

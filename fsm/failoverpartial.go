@@ -342,7 +342,8 @@ func chooseRetried(tx *Tx, rep *api.Replication, in api.RetryFailoverArgs) (name
 		}
 		if w.Uncertain && !in.Force {
 			return nil, api.Errorf(api.CodeConflict, "another region may have started vm %s while it owned the plan", w.Name).
-				Do("make sure that the VM is off there and add --force, or choose other VMs with --vms")
+				Do("make sure that the VM is off there and add --force, or choose other VMs with --vms").
+				Naming(api.KindVM, api.Key(rep.Tenant, w.Name)).Unless("force", "make sure that the VM is off there, or choose other VMs")
 		}
 		if in.Point != 0 {
 			b := backupOfVM(PointBackups(tx, rep, in.Point), w.ID)
@@ -440,7 +441,7 @@ func checkWaitingName(r Reader, vm *api.VM) *api.Error {
 
 func waitsForRetry(rep *api.Replication, vm string) *api.Error {
 	return api.Errorf(api.CodeConflict, "is reserved for vm %s, which waits for a failover", vm).
-		Do("start it with: debvisor failover retry %s; or remove it from that plan", rep.Name)
+		Do("start it with: debvisor failover retry %s; or remove it from that plan", rep.Name).Naming(api.KindVM, api.Key(rep.Tenant, vm))
 }
 
 // EndTest lets a test that keeps its clones remove them. It works in both regions.

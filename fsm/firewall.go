@@ -10,11 +10,13 @@ func checkFirewall(tx *Tx, before, after *api.Firewall) *api.Error {
 	if after == nil {
 		key := api.Key(before.Tenant, before.Name)
 		for v := range VMs.By(tx, "firewall", key) {
-			return api.Errorf(api.CodeConflict, "vm %s has it on an interface", v.Name).Do("take it off the VM first")
+			return api.Errorf(api.CodeConflict, "vm %s has it on an interface", v.Name).Do("take it off the VM first").
+				Naming(api.KindVM, keyOf(&v.Meta))
 		}
 		for f := range Firewalls.By(tx, "group", key) {
 			if f.Name != before.Name {
-				return api.Errorf(api.CodeConflict, "firewall %s names it as a group", f.Name).Do("change its rules first")
+				return api.Errorf(api.CodeConflict, "firewall %s names it as a group", f.Name).Do("change its rules first").
+					Naming(api.KindFirewall, keyOf(&f.Meta))
 			}
 		}
 		return nil

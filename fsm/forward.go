@@ -133,13 +133,13 @@ func checkForward(tx *Tx, f *api.Forward) *api.Error {
 	if f.Address == config.APIAddress {
 		return usedBy("address", f.Address, "the cluster as its api_address")
 	}
-	if user := addressUser(tx, f.Floating(), f); user != "" {
-		return usedBy("address", f.Address, user)
+	if user, key := addressUser(tx, f.Floating(), f); user != "" {
+		return usedBy("address", f.Address, user).Naming(api.KindForward, key)
 	}
 	for other := range Forwards.By(tx, "vm_id", f.VMID) {
 		if other != f && other.Tenant == f.Tenant && len(f.Ports)+len(other.Ports) == 0 && other.Floating().Is4() == f.Floating().Is4() {
 			return api.Errorf(api.CodeConflict, "forward %s already maps all traffic of the VM", other.Name).At("ports").
-				Do("list the ports of one of the two forwards")
+				Do("list the ports of one of the two forwards").Naming(api.KindForward, keyOf(&other.Meta))
 		}
 	}
 	return nil
@@ -200,7 +200,7 @@ func checkNodePorts(tx *Tx, f *api.Forward) *api.Error {
 	for other := range Forwards.By(tx, "address", onNodes) {
 		for _, m := range other.Mappings() {
 			if other != f && slices.ContainsFunc(wanted, m.Overlaps) {
-				return usedBy("ports", m.String(), forwardName(other, f))
+				return usedBy("ports", m.String(), forwardName(other, f)).Naming(api.KindForward, namedKey(f.Tenant, &other.Meta))
 			}
 		}
 	}
@@ -216,36 +216,36 @@ func forwardName(f, asking *api.Forward) string {
 }
 
 // addressUser names the user of an address on the hosts' networks, other than asking; empty: the address is free.
-func addressUser(tx *Tx, address netip.Addr, asking *api.Forward) string {
+func addressUser(tx *Tx, address netip.Addr, asking *api.Forward) (who, forwardKey string) {
 	for other := range Forwards.By(tx, "address", address.String()) {
 		if other != asking {
-			return forwardName(other, asking)
+			return forwardName(other, asking), namedKey(cmp.Or(asking, other).Tenant, &other.Meta)
 		}
 	}
 	for n := range Nodes.All(tx) {
 		if own, err := netip.ParseAddrPort(n.Address); err == nil && own.Addr() == address {
-			return "node " + n.Name
+			return "node " + n.Name, ""
 		}
 	}
 	for n := range HostNetworks.All(tx) {
 		if slices.Contains(addressesAndGateways(n), address) {
-			return "the host network of node " + n.Name
+			return "the host network of node " + n.Name, ""
 		}
 	}
 	for network := range Networks.All(tx) {
 		if network.Local() && slices.ContainsFunc(network.Prefixes(), func(p netip.Prefix) bool { return p.Contains(address) }) {
-			return "a NAT or isolated network"
+			return "a NAT or isolated network", ""
 		}
 	}
 	for vm := range VMs.By(tx, "address", address.String()) {
 		for i := range vm.NICs {
 			network := Networks.Get(tx, api.Key(vm.Tenant, vm.NICs[i].Network))
 			if network != nil && !network.Local() && slices.Contains(vm.NICs[i].Addresses, address.String()) {
-				return "a VM"
+				return "a VM", ""
 			}
 		}
 	}
-	return ""
+	return "", ""
 }
 
 func addressesAndGateways(n *api.HostNetwork) (all []netip.Addr) {
@@ -291,14 +291,15 @@ func checkForwardSettings(tx *Tx, before, after *api.Config) *api.Error {
 		if f.Address == "" {
 			field = "forward_ports"
 		}
-		return api.Errorf(api.CodeConflict, "would exclude %s", forwardName(f, nil)).At(field).Do("change or delete that forward first")
+		return api.Errorf(api.CodeConflict, "would exclude %s", forwardName(f, nil)).At(field).Do("change or delete that forward first").
+			Naming(api.KindForward, keyOf(&f.Meta))
 	}
 	address, _ := netip.ParseAddr(after.APIAddress)
 	if !address.IsValid() || before != nil && before.APIAddress == after.APIAddress {
 		return nil
 	}
-	if user := addressUser(tx, address, nil); user != "" {
-		return usedBy("api_address", after.APIAddress, user)
+	if user, key := addressUser(tx, address, nil); user != "" {
+		return usedBy("api_address", after.APIAddress, user).Naming(api.KindForward, key)
 	}
 	return nil
 }

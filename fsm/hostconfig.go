@@ -52,7 +52,8 @@ func checkHostConfig(tx *Tx, before, after *api.HostConfig) *api.Error {
 		return nil
 	}
 	if before == nil && HostConfigs.Len(tx) >= api.HostConfigsMax {
-		return api.Errorf(api.CodeLimit, "the cluster has %d host configurations", api.HostConfigsMax).Do("merge or delete some")
+		return api.Errorf(api.CodeLimit, "the cluster has %d host configurations", api.HostConfigsMax).
+			Do("merge or delete some")
 	}
 	r := loadRollout(tx, after, tx.Index)
 	if before != nil {
@@ -115,7 +116,9 @@ func (r *rollout) commit(tx *Tx) *api.Error {
 		for _, claim := range slices.Sorted(maps.Keys(claimsOf(tx, HostRollouts.Get(tx, other.Name)))) {
 			if own[claim] {
 				return api.Errorf(api.CodeConflict, "%s belongs to host_config %s", claim, other.Name).
-					Do("remove it there and let that rollout reach every node, or select the nodes of the two by different values of one label")
+					Do("remove it there and let that rollout reach every node, "+
+						"or select the nodes of the two by different values of one label").
+					Naming(api.KindHostConfig, other.Name)
 			}
 		}
 	}
@@ -237,7 +240,8 @@ func rollBackRollout(tx *Tx, r *rollout, to uint64) *api.Error {
 		return nil
 	}
 	if to == 0 && r.State != api.RolloutComplete {
-		return api.Errorf(api.CodeConflict, "has been rolled back already").Do("choose a version with --to")
+		return api.Errorf(api.CodeConflict, "has been rolled back already").Do("choose a version with --to").
+			Unless("to", "choose a version")
 	}
 	for _, n := range r.Completed {
 		if to == 0 && n < r.Target && !slices.ContainsFunc(r.Completed, func(m uint64) bool { return n < m && m < r.Target }) {
@@ -245,7 +249,8 @@ func rollBackRollout(tx *Tx, r *rollout, to uint64) *api.Error {
 		}
 	}
 	if to == 0 {
-		return api.Errorf(api.CodeConflict, "has no earlier version whose rollout completed").Do("choose a version with --to")
+		return api.Errorf(api.CodeConflict, "has no earlier version whose rollout completed").Do("choose a version with --to").
+			Unless("to", "choose a version")
 	}
 	if HostContentOf(tx, r.Name, to) == nil {
 		return api.Invalid("to", "there is no version %d", to).Do("see: debvisor host-config versions %s", r.Name)

@@ -174,7 +174,8 @@ func (p *restorePlanner) hypervisor(vm *api.VM) *api.Error {
 	case p.args.Hypervisor != "":
 		setHypervisor(vm, p.args.Hypervisor)
 	case node != nil && !NodeRuns(p.r, node, vm):
-		return wrongHypervisor(node, vm).At("node").Do("choose another node, or add --hypervisor %s", node.Hypervisor.Type())
+		return wrongHypervisor(node, vm).At("node").Do("choose another node, or add --hypervisor %s", node.Hypervisor.Type()).
+			Unless("hypervisor", "choose another node or hypervisor")
 	default:
 		useAvailableHypervisor(p.r, vm, p.note)
 	}
@@ -184,7 +185,8 @@ func (p *restorePlanner) hypervisor(vm *api.VM) *api.Error {
 	}
 	hypervisor := cmp.Or(vm.Hypervisor, vm.DefaultHypervisor, DefaultHypervisor(p.r))
 	if err := api.Unsupported(hypervisor, api.CapLiveRestore); err != nil && p.args.Live {
-		return err.At("live").Do("use --start instead, or add --hypervisor kvm")
+		return err.At("live").Do("use --start instead, or add --hypervisor kvm").
+			Unless("hypervisor", "start the VM after the restore, or restore it to KVM")
 	}
 	return nil
 }

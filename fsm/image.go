@@ -86,11 +86,14 @@ func dropImage(tx *Tx, image *api.Image) *api.Error {
 	key := api.Key(image.Tenant, image.Name)
 	for v := range Volumes.By(tx, "image", key) {
 		if !v.Whole {
-			return api.Errorf(api.CodeConflict, "volume %s/%s is a linked clone of it", v.Tenant, v.Name).Do("delete the volume first, or move it to another pool")
+			return api.Errorf(api.CodeConflict, "volume %s/%s is a linked clone of it", v.Tenant, v.Name).
+				Do("delete the volume first, or move it to another pool").
+				Naming(api.KindVolume, keyOf(&v.Meta))
 		}
 	}
 	for v := range VMs.By(tx, "image", key) {
-		return api.Errorf(api.CodeConflict, "vm %s/%s boots from it or has it in a drive", v.Tenant, v.Name).Do("change the VM first")
+		return api.Errorf(api.CodeConflict, "vm %s/%s boots from it or has it in a drive", v.Tenant, v.Name).Do("change the VM first").
+			Naming(api.KindVM, keyOf(&v.Meta))
 	}
 	if t := activeTask(tx, api.TaskFetch, api.KindImage, key); t != nil {
 		ended := *t

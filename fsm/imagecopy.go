@@ -72,7 +72,8 @@ func CheckImagesRemain(r Reader, node string) *api.Error {
 		}
 	}
 	return api.Errorf(api.CodeConflict, "has the only copy of image %s, which a VM or volume needs", keyOf(&images[0].Meta)).
-		On(api.KindNode, node).Do("%s; if it is lost anyway, repeat with --force", next)
+		On(api.KindNode, node).Do("%s; if it is lost anyway, repeat with --force", next).Naming(api.KindImage, keyOf(&images[0].Meta)).
+		Unless("force", next)
 }
 
 // copyImagesAway asks other nodes to copy the images that would be lost with a node.

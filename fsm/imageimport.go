@@ -37,7 +37,7 @@ func importImage(tx *Tx, in ImageImport) (*api.Image, *api.Error) {
 	}
 	if vm := first(VMs.By(tx, "image", key)); vm != nil && in.Format != api.FormatRaw && have.Format == "" {
 		return nil, api.Invalid("format", "the file is a %s disk, but vm %s uses the image as an ISO, kernel or initrd", in.Format, vm.Name).
-			On(api.KindImage, key).Do("change the VM, then import the image again")
+			On(api.KindImage, key).Do("change the VM, then import the image again").Naming(api.KindVM, keyOf(&vm.Meta))
 	}
 	if err := checkBorrowedFormat(tx, have, in.Format); err != nil {
 		return nil, err

@@ -114,7 +114,7 @@ func checkJobRelations(tx *Tx) *api.Error {
 			if job == nil {
 				if other := first(Jobs.By(tx, field, c.key)); other != nil {
 					return api.Errorf(api.CodeConflict, "is named in %s of job %s", field, other.Name).On(api.KindJob, c.key).
-						Do("change or delete that job first")
+						Do("change or delete that job first").Naming(api.KindJob, keyOf(&other.Meta))
 				}
 				continue
 			}
@@ -275,7 +275,8 @@ var RetryJob = transition("job.retry", JobRuns, func(tx *Tx, in JobRequest) (*ap
 		if in.Number == 0 && newer.Trigger == api.TriggerRetry && newer.Slot.Equal(runs[at].Slot) &&
 			(newer.State == api.RunDone || !api.RunEnded(newer.State)) {
 			return nil, api.Errorf(api.CodeConflict, "run %d already retries run %d, and is %s", newer.Number, runs[at].Number, newer.State).
-				On(api.KindJob, in.Job).Do("repeat it anyway with --run %d", runs[at].Number)
+				On(api.KindJob, in.Job).Do("repeat it anyway with --run %d", runs[at].Number).
+				Unless("run", "to repeat the earlier run anyway, choose that run")
 		}
 	}
 	run := api.JobRun{Trigger: api.TriggerRetry, Slot: runs[at].Slot, By: tx.By, Force: true, Except: slices.Clone(runs[at].Except),

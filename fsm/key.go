@@ -50,7 +50,7 @@ func createKey(tx *Tx, in KeyCreate) (*api.APIKey, *api.Error) {
 		}
 		if other := first(APIKeys.By(tx, "into", k.Into)); other != nil {
 			return nil, api.Errorf(api.CodeConflict, "%s holds API key %s already", k.Into, other.Name).At("into").On(api.KindAPIKey, in.Name).
-				Do("name another secret, or delete that key first: debvisor key delete %s", other.Name)
+				Do("name another secret, or delete that key first: debvisor key delete %s", other.Name).Naming(api.KindAPIKey, other.Name)
 		}
 	}
 	if err := wantOwner(tx, &k); err != nil {

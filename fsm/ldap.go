@@ -124,7 +124,8 @@ func followUserEdit(tx *Tx, before, after *api.User) {
 func checkLDAPGrants(tx *Tx, role string, loses func(tenants []string) bool) *api.Error {
 	for p := range LDAPProviders.All(tx) {
 		if slices.ContainsFunc(p.Grants, func(g api.LDAPGrant) bool { return slices.Contains(g.Roles, role) && loses(g.Tenants) }) {
-			return api.Errorf(api.CodeConflict, "is granted by LDAP provider %s", p.Name).Do("remove it from the grants first")
+			return api.Errorf(api.CodeConflict, "is granted by LDAP provider %s", p.Name).Do("remove it from the grants first").
+				Naming(api.KindLDAP, p.Name)
 		}
 	}
 	return nil

@@ -43,7 +43,8 @@ func leaveOpen(tx *Tx, vm string, had []string, after *api.VM) *api.Error {
 		}
 	}
 	if len(left) > api.LeftOpenMax {
-		return api.Errorf(api.CodeLimit, "its guest has yet to let go of %d disks", len(left)).Allow("at most %d", api.LeftOpenMax).Do("restart the VM").At("disks")
+		return api.Errorf(api.CodeLimit, "its guest has yet to let go of %d disks", len(left)).Allow("at most %d", api.LeftOpenMax).
+			Do("restart the VM").At("disks")
 	}
 	if !slices.Equal(left, have.LeftOpen) {
 		i := *have
@@ -99,7 +100,9 @@ func checkClosed(tx *Tx, vm *api.VM, v *api.Volume) *api.Error {
 			node = i.Recovery.From
 		}
 		return api.Errorf(api.CodeConflict, "%s was a disk of vm %s, whose guest on node %s may still write to it", v.Name, i.VM, node).
-			Do("try again once that guest is gone or has let go of it; if its machine is off, confirm that: debvisor node confirm-off %s", node).At("volume")
+			Do("try again once that guest is gone or has let go of it; "+
+				"if its machine is off, confirm that: debvisor node confirm-off %s", node).At("volume").
+			Naming(api.KindVM, i.VM)
 	}
 	return nil
 }

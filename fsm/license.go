@@ -101,7 +101,7 @@ func checkIssuer(tx *Tx, before, after *api.LicenseIssuer) *api.Error {
 	for l := range Licenses.All(tx) {
 		if LicenseAt(tx, l, tx.Time).Claims.KeyID == api.LicenseKeyID(key) {
 			return api.Errorf(api.CodeConflict, "signed license %s/%s", l.Tenant, l.Name).
-				Do("delete that license first; add another issuer for a new key")
+				Do("delete that license first; add another issuer for a new key").Naming(api.KindLicense, keyOf(&l.Meta))
 		}
 	}
 	return nil

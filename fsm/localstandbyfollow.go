@@ -154,12 +154,12 @@ func StandbyVolumeError(r Reader, v *api.Volume) *api.Error {
 	for f := range FormerCopies.By(r, "vm_id", v.StandbyOf) {
 		if slices.ContainsFunc(f.Disks, func(d api.StandbyDisk) bool { return d.Volume == v.ID }) {
 			return api.Errorf(api.CodeConflict, "is a former disk of vm %s, which node %s has not saved yet", f.Definition.VM.Name, f.Node).
-				On(api.KindVolume, keyOf(&v.Meta)).Do("see: debvisor standby list")
+				On(api.KindVolume, keyOf(&v.Meta)).Do("see: debvisor standby list").Naming(api.KindVM, keyOf(&f.Definition.VM.Meta))
 		}
 	}
 	vm := cmp.Or(first(VMs.By(r, "id_of", v.StandbyOf)), &api.VM{})
 	return api.Errorf(api.CodeConflict, "belongs to the standby of vm %s", vm.Name).On(api.KindVolume, keyOf(&v.Meta)).
-		Do("change the VM's standby instead: debvisor vm set %s --help", vm.Name)
+		Do("change the VM's standby instead: debvisor vm set %s --help", vm.Name).Naming(api.KindVM, keyOf(&vm.Meta))
 }
 
 // checkStaysLocal refuses to move a replicated volume to a shared pool. Its VM would resume from two different instants.

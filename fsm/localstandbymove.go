@@ -116,7 +116,8 @@ func evacuatePrevious(tx *Tx, node string, force bool) *api.Error {
 		vm := VMOfStandby(tx, row)
 		if !force && s.Held == nil {
 			return api.Errorf(api.CodeConflict, "holds the only complete standby of vm %s, which is moving", keyOf(&vm.Meta)).
-				On(api.KindNode, node).Do("wait for the new copy: debvisor standby sync %s --tenant %s", vm.Name, vm.Tenant)
+				On(api.KindNode, node).Do("wait for the new copy: debvisor standby sync %s --tenant %s", vm.Name, vm.Tenant).
+				Naming(api.KindVM, keyOf(&vm.Meta))
 		}
 		releasePrevious(tx, vm, &s)
 		LocalStandbys.put(tx, s)

@@ -313,7 +313,8 @@ func evacuateStandbys(tx *Tx, node string, force bool) *api.Error {
 		held = slices.DeleteFunc(held, func(b *api.Backup) bool { return b.State == api.BackupDeleting }) // a dead node never finishes that
 		if len(held) > 0 && !force {
 			return api.Errorf(api.CodeConflict, "holds backup %s, with writes that a failover left behind", keyOf(&held[0].Meta)).
-				On(api.KindNode, node).Do("copy the backup to another store if you need it, and then delete it")
+				On(api.KindNode, node).Do("copy the backup to another store if you need it, and then delete it").
+				Naming(api.KindBackup, keyOf(&held[0].Meta))
 		}
 		if len(held) > 0 {
 			continue

@@ -79,7 +79,9 @@ func boundVolumes(r Reader, vm *api.VM) []*api.Error {
 	var out []*api.Error
 	for _, v := range LocalVolumes(r, vm) {
 		if other := dependent(r, v); other != nil {
-			out = append(out, vmConflict(vm, "volume %s has the linked clone %s, which lies with it", v.Name, other.Name).Do("delete the clone, or clone it in full"))
+			out = append(out, vmConflict(vm, "volume %s has the linked clone %s, which lies with it", v.Name, other.Name).
+				Do("delete the clone, or clone it in full").
+				Naming(api.KindVolume, keyOf(&other.Meta)))
 		}
 		for stored := range Replicas.By(r, "of_id", v.ID) {
 			if stored.From == "" && !stored.Delete && (stored.State == api.ReplicaLost || stored.State == api.ReplicaFailed) {
@@ -342,7 +344,8 @@ func leftBehind(tx *Tx, from, to string, moved []string, vm *api.VM) *api.Error 
 		}
 		if r := Replicas.Get(tx, api.ReplicaName(v.ID, from)); pool.SeenByAll() || r != nil && !r.Delete {
 			return api.Errorf(api.CodeConflict, "disk %s would not be on node %s", d.Name, to).On(api.KindVM, api.Key(vm.Tenant, vm.Name)).
-				Do("migrate with copy_storage, or choose a node that has pool %s", v.Pool)
+				Do("migrate with copy_storage, or choose a node that has pool %s", v.Pool).
+				Unless("copy_storage", "copy its storage too, or choose a node that has its pool")
 		}
 	}
 	return nil

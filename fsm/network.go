@@ -11,7 +11,8 @@ import (
 func checkNetwork(tx *Tx, before, after *api.Network) *api.Error {
 	if after == nil {
 		for v := range VMs.By(tx, "network", api.Key(before.Tenant, before.Name)) {
-			return api.Errorf(api.CodeConflict, "vm %s/%s uses it", v.Tenant, v.Name).Do("take the interface off the VM first")
+			return api.Errorf(api.CodeConflict, "vm %s/%s uses it", v.Tenant, v.Name).Do("take the interface off the VM first").
+				Naming(api.KindVM, keyOf(&v.Meta))
 		}
 		Overlays.delete(tx, api.Key(before.Tenant, before.Name))
 		return nil
@@ -42,7 +43,8 @@ func checkNetworkInUse(tx *Tx, before, after *api.Network) *api.Error {
 		// Running guests would stay on the old bridge, and no longer reach those
 		// that start later.
 		fixed := func(field string, old any) *api.Error {
-			return api.Invalid(field, "is fixed while vm %s uses the network", v.Name).Allow("%v", old).Do("make a new network")
+			return api.Invalid(field, "is fixed while vm %s uses the network", v.Name).Allow("%v", old).Do("make a new network").
+				Naming(api.KindVM, keyOf(&v.Meta))
 		}
 		switch {
 		case before.Driver != after.Driver:
@@ -59,7 +61,8 @@ func checkNetworkInUse(tx *Tx, before, after *api.Network) *api.Error {
 				for _, text := range n.Addresses {
 					if err := checkAddress(after, text); err != nil {
 						return api.Errorf(api.CodeConflict, "vm %s has the address %s, which would no longer fit: %s", v.Name, text, err.Message).
-							Do("give the VM another address first, or make a new network").At("subnets")
+							Do("give the VM another address first, or make a new network").At("subnets").
+							Naming(api.KindVM, keyOf(&v.Meta))
 					}
 				}
 			}
@@ -111,7 +114,7 @@ func checkOverlap(tx *Tx, n *api.Network) *api.Error {
 					whose = "network " + other.Name
 				}
 				return api.Errorf(api.CodeConflict, "%s overlaps a subnet of %s", a, whose).
-					Do("choose another subnet").At(fmt.Sprintf("subnets[%d]", i))
+					Do("choose another subnet").At(fmt.Sprintf("subnets[%d]", i)).Naming(api.KindNetwork, namedKey(n.Tenant, &other.Meta))
 			}
 		}
 	}

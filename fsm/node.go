@@ -333,7 +333,8 @@ var ConfirmOffNode = transition("node.confirm_off", Nodes, func(tx *Tx, in NodeC
 		return nil, api.Errorf(api.CodeConflict, "has registered again: it is on").On(api.KindNode, in.Node).Do("look at it again")
 	}
 	if l := Leases.Get(tx, in.Node); have.Lease == api.NodeLive && l != nil && l.Seq != in.Seq {
-		return nil, api.Errorf(api.CodeConflict, "has renewed its lease since: it is on").On(api.KindNode, in.Node).Do("look at it again")
+		return nil, api.Errorf(api.CodeConflict, "has renewed its lease since: it is on").On(api.KindNode, in.Node).
+			Do("look at it again")
 	}
 	reason := "its host " + have.Name + " is off"
 	if in.Task != "" {
@@ -449,17 +450,21 @@ var RemoveNode = effect("node.remove", func(tx *Tx, in NodeRemove) *api.Error {
 	for i := range Instances.By(tx, "owner", in.Node) {
 		if i.Migration != nil {
 			return api.Errorf(api.CodeConflict, "vm %s migrates from it to %s", i.VM, i.Migration.To).On(api.KindNode, in.Node).
-				Do("wait until the migration has ended; if the machine is off for good, confirm that first: debvisor node confirm-off %s", in.Node)
+				Do("wait until the migration has ended; "+
+					"if the machine is off for good, confirm that first: debvisor node confirm-off %s", in.Node).
+				Naming(api.KindVM, i.VM)
 		}
 		if err := ownsStopped(tx, n, i); err != nil {
 			return err
 		}
 		return api.Errorf(api.CodeConflict, "owns vm %s", i.VM).On(api.KindNode, in.Node).
-			Do("delete or move its VMs first; if the machine is off for good, confirm that first: debvisor node confirm-off %s", in.Node)
+			Do("delete or move its VMs first; if the machine is off for good, confirm that first: debvisor node confirm-off %s", in.Node).
+			Naming(api.KindVM, i.VM)
 	}
 	for i := range Instances.By(tx, "unfenced", in.Node) {
 		return api.Errorf(api.CodeConflict, "may still run vm %s: its storage has yet to shut the node out", i.VM).On(api.KindNode, in.Node).
-			Do("wait until it has; if the machine is off, confirm that first: debvisor node confirm-off %s", in.Node)
+			Do("wait until it has; if the machine is off, confirm that first: debvisor node confirm-off %s", in.Node).
+			Naming(api.KindVM, i.VM)
 	}
 	if err := checkLeftSANs(tx, in.Node); err != nil {
 		return err
@@ -472,12 +477,15 @@ var RemoveNode = effect("node.remove", func(tx *Tx, in NodeRemove) *api.Error {
 	}
 	if !in.Force {
 		for i := range Instances.By(tx, "arriving", in.Node) {
-			return api.Errorf(api.CodeConflict, "vm %s migrates to it", i.VM).On(api.KindNode, in.Node).Do("wait until the migration has ended, or cancel it")
+			return api.Errorf(api.CodeConflict, "vm %s migrates to it", i.VM).On(api.KindNode, in.Node).
+				Do("wait until the migration has ended, or cancel it").
+				Naming(api.KindVM, i.VM)
 		}
 		for r := range Replicas.By(tx, "node", in.Node) {
 			if r.Kind == api.KindVolume && !r.Delete && !r.Trashed && heir(tx, r) == "" {
 				return api.Errorf(api.CodeConflict, "holds volume %s", r.Of).On(api.KindNode, in.Node).
-					Do("delete or move its volumes first; if they are lost anyway, repeat with force")
+					Do("delete or move its volumes first; if they are lost anyway, repeat with force").Naming(api.KindVolume, r.Of).
+					Unless("force", "delete or move its volumes first, unless they are already lost")
 			}
 		}
 	}

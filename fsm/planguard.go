@@ -83,7 +83,7 @@ func reservedBy(r Reader, s *api.Standby) *api.Error {
 		return waitsForRetry(rep, w.Name)
 	}
 	return api.Errorf(api.CodeConflict, "is reserved for vm %s, which runs in region %s", s.VM, rep.OwnerRegion).
-		Do("fail over with: debvisor failover execute %s", rep.Name)
+		Do("fail over with: debvisor failover execute %s", rep.Name).Naming(api.KindVM, s.VM)
 }
 
 func checkHeldVM(tx *Tx, before, after *api.VM) *api.Error {
@@ -120,9 +120,10 @@ func checkHeldVM(tx *Tx, before, after *api.VM) *api.Error {
 		return nil
 	case tx.renamed[after.ID] != 0:
 		return api.Errorf(api.CodeConflict, "cannot be renamed while it belongs to recovery plan %s", rep.Name).
-			Do("remove it from the plan first")
+			Do("remove it from the plan first").Naming(api.KindRecoveryPlan, keyOf(&rep.Meta))
 	case rep.Witness != "" && after.HA != api.HALease && before != nil && before.HA == api.HALease:
-		return api.Invalid("ha", `must stay "lease" while recovery plan %s is automatic`, rep.Name)
+		return api.Invalid("ha", `must stay "lease" while recovery plan %s is automatic`, rep.Name).
+			Naming(api.KindRecoveryPlan, keyOf(&rep.Meta))
 	case after.On() && (before == nil || !before.On()):
 		return StartRefusal(tx, after)
 	}
@@ -201,5 +202,5 @@ func pointInUse(r Reader, b *api.Backup) *api.Error {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "is a recovery point of plan %s", b.Plan).On(api.KindBackup, key).
-		Do("wait until newer points have replaced it, or delete the plan")
+		Do("wait until newer points have replaced it, or delete the plan").Naming(api.KindRecoveryPlan, keyOf(&rep.Meta))
 }

@@ -5,7 +5,8 @@ import "github.com/debvisor/debvisor/api"
 func checkPool(tx *Tx, before, after *api.Pool) *api.Error {
 	if after == nil {
 		for v := range Volumes.By(tx, "pool", before.Name) {
-			return api.Errorf(api.CodeConflict, "holds volume %s/%s", v.Tenant, v.Name).Do("delete its volumes first")
+			return api.Errorf(api.CodeConflict, "holds volume %s/%s", v.Tenant, v.Name).Do("delete its volumes first").
+				Naming(api.KindVolume, keyOf(&v.Meta))
 		}
 		if err := followSANPool(tx, before, nil); err != nil {
 			return err
@@ -19,7 +20,9 @@ func checkPool(tx *Tx, before, after *api.Pool) *api.Error {
 			}
 		}
 		if t := movingInto(tx, before.Name); t != nil {
-			return api.Errorf(api.CodeConflict, "volume %s is being moved into it by task %s", t.Object, t.Name).Do("wait for it, or cancel it")
+			return api.Errorf(api.CodeConflict, "volume %s is being moved into it by task %s", t.Object, t.Name).
+				Do("wait for it, or cancel it").
+				Naming(api.KindVolume, t.Object)
 		}
 		dropCached(tx, before.Name)
 		return nil
@@ -46,7 +49,8 @@ func checkPool(tx *Tx, before, after *api.Pool) *api.Error {
 	}
 	for r := range Replicas.By(tx, "pool", before.Name) {
 		if r.Kind == api.KindVolume && !after.On(r.Node) {
-			return api.Invalid("nodes", "node %s holds volume %s", r.Node, r.Of).Do("keep the node, or delete the volume first")
+			return api.Invalid("nodes", "node %s holds volume %s", r.Node, r.Of).Do("keep the node, or delete the volume first").
+				Naming(api.KindVolume, r.Of)
 		}
 	}
 	if before.Driver == after.Driver && before.Place() == after.Place() && before.SeenByAll() == after.SeenByAll() {
@@ -74,7 +78,9 @@ func checkPlace(tx *Tx, before, after *api.Pool) *api.Error {
 			continue
 		}
 		return api.Invalid(placeField(after), "is %s, and pool %s lies in %s on the same nodes", after.Place(), other.Name, other.Place()).
-			Allow("a place of its own, neither inside that of another pool nor around it").Do("use pool %s, or name another place", other.Name)
+			Allow("a place of its own, neither inside that of another pool nor around it").
+			Do("use pool %s, or name another place", other.Name).
+			Naming(api.KindPool, other.Name)
 	}
 	return nil
 }

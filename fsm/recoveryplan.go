@@ -183,10 +183,12 @@ func checkPlanVMs(tx *Tx, before, after *api.RecoveryPlan) *api.Error {
 		}
 		if other := ReplicationOf(tx, vm.ID); other != nil && other.Name != after.Name {
 			return api.Errorf(api.CodeConflict, "vm %s already belongs to recovery plan %s; a second plan could form a replication loop",
-				vm.Name, other.Name).Do("change that plan instead")
+				vm.Name, other.Name).Do("change that plan instead").Naming(api.KindRecoveryPlan, keyOf(&other.Meta)).
+				Naming(api.KindVM, keyOf(&vm.Meta))
 		}
 		if after.Strategy == api.PlanAutomatic && vm.HA != api.HALease {
-			return api.Invalid("strategy", `an automatic failover needs ha = "lease" on vm %s`, vm.Name)
+			return api.Invalid("strategy", `an automatic failover needs ha = "lease" on vm %s`, vm.Name).
+				Naming(api.KindVM, keyOf(&vm.Meta))
 		}
 	}
 	return nil
@@ -357,7 +359,7 @@ func leavePlans(tx *Tx, peer *api.Region) *api.Error {
 		rep, _ := editPlan(tx, keyOf(&row.Meta))
 		if rep.Witness == peer.ClusterID {
 			return api.Errorf(api.CodeConflict, "is still the witness of recovery plan %s", rep.Name).
-				Do("run: debvisor replication sync %s", rep.Name)
+				Do("run: debvisor replication sync %s", rep.Name).Naming(api.KindRecoveryPlan, keyOf(&rep.Meta))
 		}
 		gone := func(id string) bool { return id == peer.ClusterID }
 		rep.Peers, rep.Awaited = slices.DeleteFunc(rep.Peers, gone), slices.DeleteFunc(rep.Awaited, gone)

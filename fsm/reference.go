@@ -103,7 +103,7 @@ func (t *untypedTable) holds(r Reader, kind, key string) *api.Error {
 	}
 	if kind == api.KindTenant && t.tenantScope && t.kind != api.KindSnapshot { // snapshots go with their VM
 		if row := t.firstBy(r, indexID+"_prefix", key+"/"); row != nil {
-			return standard(row)
+			return standard(row).Naming(t.kind, t.keyOf(row))
 		}
 	}
 	for _, ref := range t.references {
@@ -111,9 +111,9 @@ func (t *untypedTable) holds(r Reader, kind, key string) *api.Error {
 			continue
 		}
 		if row := t.firstBy(r, ref.field, key); row != nil && ref.inUse != nil {
-			return ref.inUse(row.Head().Name)
+			return ref.inUse(row.Head().Name).Naming(t.kind, t.keyOf(row))
 		} else if row != nil {
-			return standard(row)
+			return standard(row).Naming(t.kind, t.keyOf(row))
 		}
 	}
 	return nil
@@ -154,4 +154,12 @@ func namedFirst(kind string) []string {
 		return []string{api.KindVM, api.KindSecretStore, api.KindAPIKey, api.KindSecretHook, api.KindOIDC, api.KindBoard}
 	}
 	return nil
+}
+
+// namedKey is the key of an object for Error.Naming, if it belongs to a tenant. Refusals do not name the objects of other tenants.
+func namedKey(tenant string, object *api.Meta) string {
+	if object.Tenant != tenant {
+		return ""
+	}
+	return keyOf(object)
 }

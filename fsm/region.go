@@ -105,7 +105,8 @@ func addRegion(tx *Tx, r api.Region) (*api.Region, *api.Error) {
 		}
 		r = again
 	case Regions.Get(tx, r.Name) != nil:
-		return nil, api.Errorf(api.CodeConflict, "the name is taken").On(api.KindRegion, r.Name).Do("choose a local name with --as")
+		return nil, api.Errorf(api.CodeConflict, "the name is taken").On(api.KindRegion, r.Name).Do("choose a local name with --as").
+			Unless("name", "choose a local name")
 	case Regions.Len(tx) >= api.RegionsMax:
 		return nil, api.Errorf(api.CodeLimit, "there are %d regions", api.RegionsMax).Allow("at most %d", api.RegionsMax)
 	default:

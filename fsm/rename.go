@@ -102,7 +102,8 @@ func busy(tx *Tx, vm *api.VM) *api.Error {
 		objects = append(objects, api.KindVolume+"/"+key)
 		for clone := range Volumes.By(tx, "source", key) {
 			if awaitsSource(tx, clone) {
-				return api.Errorf(api.CodeConflict, "is being copied to volume %s", clone.Name).Do("wait until that volume is ready")
+				return api.Errorf(api.CodeConflict, "is being copied to volume %s", clone.Name).Do("wait until that volume is ready").
+					Naming(api.KindVolume, keyOf(&clone.Meta))
 			}
 		}
 	}

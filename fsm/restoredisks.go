@@ -379,7 +379,8 @@ func replaceVolume(tx *Tx, vm *api.VM, planned RestoredVolume) (*api.Volume, *ap
 func retireVolume(tx *Tx, vm *api.VM, old *api.Volume, planned RestoredVolume) *api.Error {
 	key := keyOf(&old.Meta)
 	if user := first(VMs.By(tx, "volume", key)); old.ID != planned.Replaces || user != nil && user.ID != vm.ID {
-		return nameTaken(api.KindVolume, old.Tenant, old.Name).Do("restore the VM under another name with --name")
+		return nameTaken(api.KindVolume, old.Tenant, old.Name).Do("restore the VM under another name with --name").
+			Unless("name", "restore the VM under another name")
 	}
 	if t := movedBy(tx, key); t != nil {
 		return api.Errorf(api.CodeConflict, "is being moved, by task %s", t.Name).Do("wait for it, or cancel it")

@@ -167,11 +167,13 @@ func unmanaged(labels map[string]string) map[string]string {
 // replace keeps the settings that decide how an existing VM is protected and where it runs.
 func (p *restorePlanner) replace(vm, have *api.VM) *api.Error {
 	if !p.args.Replace {
-		return nameTaken(api.KindVM, vm.Tenant, vm.Name).Do("restore to a new VM with --name, or replace its disks with --replace")
+		return nameTaken(api.KindVM, vm.Tenant, vm.Name).Do("restore to a new VM with --name, or replace its disks with --replace").
+			Unless("replace", "restore to a VM with another name, or replace the disks of this one")
 	}
 	if p.copy && p.args.Name == "" {
 		return vmConflict(have, "is not the VM of backup %s, which only had the same name", p.b.Name).
-			Do("replace it anyway with --replace --name %s, or restore to a new VM with another --name", have.Name)
+			Do("replace it anyway with --replace --name %s, or restore to a new VM with another --name", have.Name).
+			Unless("name", "enter the VM's name to replace it anyway, or restore to a new VM")
 	}
 	p.replaced = have
 	vm.ID = have.ID
@@ -287,7 +289,8 @@ func (p *restorePlanner) interfaces(vm *api.VM) *api.Error {
 		n := &vm.NICs[i]
 		moved := p.args.Network != "" && p.args.Network != n.Network
 		if n.Network = cmp.Or(p.args.Network, n.Network); Networks.Get(p.r, api.Key(vm.Tenant, n.Network)) == nil {
-			return missing("network", api.KindNetwork, n.Network).Do("create it, or restore with --network or --no-network")
+			return missing("network", api.KindNetwork, n.Network).Do("create it, or restore with --network or --no-network").
+				Unless("network", "create it, or restore with another network or none")
 		}
 		if copied {
 			n.MAC = ""

@@ -89,7 +89,7 @@ func (p *restorePlanner) chooseNode(vm *api.VM) *api.Error {
 		}
 		if staying || !p.anyNode(func(n *api.Node) bool { return pool.On(n.Name) && poolReason(n, pool.Name) == "" }) {
 			return vmConflict(vm, "cannot be restored to pool %s on node %s: %s", pool.Name, owner.Name, poolReason(owner, pool.Name)).
-				Do("repair that pool, or choose another one with --pool")
+				Do("repair that pool, or choose another one with --pool").Unless("pool", "repair that pool, or choose another one")
 		}
 		p.form.Relocate = true
 	}

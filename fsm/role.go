@@ -126,22 +126,24 @@ func dropRole(tx *Tx, role, after *api.Role) *api.Error {
 	}
 	for k := range APIKeys.By(tx, "role", role.Name) {
 		if loses(k.Tenants) {
-			return api.Errorf(api.CodeConflict, "key %s has it", k.Name).Do("revoke the key, or make another one first")
+			return api.Errorf(api.CodeConflict, "key %s has it", k.Name).Do("revoke the key, or make another one first").
+				Naming(api.KindAPIKey, k.Name)
 		}
 	}
 	for u := range Users.By(tx, "role", role.Name) {
 		if loses(u.Tenants) {
-			return api.Errorf(api.CodeConflict, "user %s has it", u.Name).Do("take it from the user first")
+			return api.Errorf(api.CodeConflict, "user %s has it", u.Name).Do("take it from the user first").Naming(api.KindUser, u.Name)
 		}
 	}
 	for o := range OIDCProviders.By(tx, "role", role.Name) {
 		if slices.ContainsFunc(o.Grants, func(g api.OIDCGrant) bool { return slices.Contains(g.Roles, role.Name) && loses(g.Tenants) }) {
-			return api.Errorf(api.CodeConflict, "oidc_provider %s grants it", o.Name).Do("take it from the grants first")
+			return api.Errorf(api.CodeConflict, "oidc_provider %s grants it", o.Name).Do("take it from the grants first").
+				Naming(api.KindOIDC, o.Name)
 		}
 	}
 	for r := range Roles.By(tx, "inherits", role.Name) {
 		if loses(r.Tenants) {
-			return api.Errorf(api.CodeConflict, "role %s inherits it", r.Name).Do("change that role first")
+			return api.Errorf(api.CodeConflict, "role %s inherits it", r.Name).Do("change that role first").Naming(api.KindRole, r.Name)
 		}
 	}
 	return checkLDAPGrants(tx, role.Name, loses)

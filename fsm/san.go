@@ -312,7 +312,8 @@ func dropSANGroup(tx *Tx, pool string) *api.Error {
 	for stored := range Replicas.By(tx, "pool", pool) {
 		if stored.Kind == api.KindVolume {
 			return api.Errorf(api.CodeConflict, "still stores volume %s", stored.Of).
-				Do("delete its volumes, purge them from the trash, and wait until they are removed: debvisor trash list")
+				Do("delete its volumes, purge them from the trash, and wait until they are removed: debvisor trash list").
+				Naming(api.KindVolume, stored.Of)
 		}
 	}
 	if users := sanUsers(tx, SANGroups.Get(tx, pool)); len(users) > 0 {

@@ -7,11 +7,14 @@ import "github.com/debvisor/debvisor/api"
 func checkSecretStore(tx *Tx, before, after *api.SecretStore) *api.Error {
 	if after == nil {
 		if vm := first(VMs.By(tx, "secret_store", before.Name)); vm != nil {
-			return api.Errorf(api.CodeConflict, "is used by vm %s/%s", vm.Tenant, vm.Name).Do("take the secret out of the VM first")
+			return api.Errorf(api.CodeConflict, "is used by vm %s/%s", vm.Tenant, vm.Name).Do("take the secret out of the VM first").
+				Naming(api.KindVM, keyOf(&vm.Meta))
 		}
 		for k := range APIKeys.Ordered(tx, "into") {
 			if _, at, stored := k.Outside(); stored && at.Store == before.Name {
-				return api.Errorf(api.CodeConflict, "holds API key %s, which is put there by itself", k.Name).Do("delete the key first: debvisor key delete %s", k.Name)
+				return api.Errorf(api.CodeConflict, "holds API key %s, which is put there by itself", k.Name).
+					Do("delete the key first: debvisor key delete %s", k.Name).
+					Naming(api.KindAPIKey, k.Name)
 			}
 		}
 		return checkStoreUnused(tx, before.Name)

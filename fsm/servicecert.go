@@ -26,7 +26,9 @@ func checkServiceCertificate(tx *Tx, before, after *api.ServiceCertificate) *api
 	}
 	for other := range ServiceCertificates.All(tx) {
 		if other.Name != after.Name && other.Directory == after.Directory && !excludeEachOther(other.Nodes, after.Nodes) {
-			return api.Errorf(api.CodeConflict, "belongs to service_certificate %s", other.Name).At("directory").Do("choose another directory")
+			return api.Errorf(api.CodeConflict, "belongs to service_certificate %s", other.Name).At("directory").
+				Do("choose another directory").
+				Naming(api.KindServiceCertificate, other.Name)
 		}
 	}
 	if before != nil && (!slices.Equal(before.Names, after.Names) || !slices.Equal(before.Reload, after.Reload) ||

@@ -30,10 +30,10 @@ func checkShareOverlap(tx *Tx, use shareUse) *api.Error {
 		case other.kind == use.kind && other.name == use.name, use.source == "" && other.source == "":
 		case pathsOverlap(use.source, other.source):
 			return api.Errorf(api.CodeConflict, "its share overlaps with %s of %s %s", other.source, other.kind, other.name).
-				Do("use a separate directory on the server")
+				Do("use a separate directory on the server").Naming(other.kind, other.name)
 		case pathsOverlap(use.path, other.path):
 			return api.Errorf(api.CodeConflict, "its directory overlaps with %s of %s %s", other.path, other.kind, other.name).
-				Do("use another directory; the mount point of a share belongs to one pool or store")
+				Do("use another directory; the mount point of a share belongs to one pool or store").Naming(other.kind, other.name)
 		}
 	}
 	return nil
@@ -66,7 +66,7 @@ func checkPoolShare(tx *Tx, before, after *api.Pool) *api.Error {
 		for vm := range VMs.By(tx, "volume", api.Key(v.Tenant, v.Name)) {
 			if mayHaveDisksOpen(vm, Instances.Get(tx, vm.ID)) {
 				return api.Errorf(api.CodeConflict, "cannot change while vm %s/%s uses the pool", vm.Tenant, vm.Name).At("nfs").
-					Do("shut down the VMs of the pool first, or move their volumes to a new pool")
+					Do("shut down the VMs of the pool first, or move their volumes to a new pool").Naming(api.KindVM, keyOf(&vm.Meta))
 			}
 		}
 	}

@@ -58,7 +58,11 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	out.raw([]byte(snapshotMagic))
 	out.json(frameSystem, s.view.sys)
 	for _, q := range s.requests {
-		out.json(frameRequest, q)
+		stored := *q
+		if s.view.ClusterVersion() < Version5 {
+			stored.Err = textsOnly(q.Err)
+		}
+		out.json(frameRequest, &stored)
 	}
 	for _, t := range s.tables {
 		if t.Since() > s.view.ClusterVersion() {

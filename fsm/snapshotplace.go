@@ -34,7 +34,8 @@ func boundSnapshots(r Reader, vm *api.VM) []*api.Error {
 		for _, d := range s.Disks {
 			if v := first(Volumes.By(r, "id_of", d.VolumeID)); localVolume(r, v) && !hasDisk(r, vm, v.ID) {
 				out = append(out, vmConflict(vm, "has snapshot %s, which holds volume %s: that was detached since, and stays on its node", s.OwnName(), v.Name).
-					Do("delete it first: debvisor vm snapshot delete %s %s", vm.Name, s.OwnName()))
+					Do("delete it first: debvisor vm snapshot delete %s %s", vm.Name, s.OwnName()).
+					Naming(api.KindSnapshot, keyOf(&s.Meta)))
 			}
 		}
 	}

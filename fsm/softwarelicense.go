@@ -142,7 +142,7 @@ func checkLicensedNode(tx *Tx, vm *api.VM, from, to string) *api.Error {
 func allowsNode(tx *Tx, l *api.SoftwareLicense, vm *api.VM, node string) *api.Error {
 	if n := Nodes.Get(tx, node); n != nil && !api.MatchLabels(n.Labels, l.Nodes) {
 		return api.Errorf(api.CodeConflict, "does not allow vm %s on node %s", vm.Name, node).On(api.KindSoftwareLicense, l.Name).
-			Do("migrate the VM to a licensed node first")
+			Do("migrate the VM to a licensed node first").Naming(api.KindVM, keyOf(&vm.Meta))
 	}
 	return nil
 }

@@ -97,7 +97,12 @@ func ownsStopped(tx *Tx, n *api.Node, i *api.Instance) *api.Error {
 		return nil
 	}
 	if why := MigrationObstacles(tx, vm); len(why) > 0 {
-		return api.Errorf(api.CodeConflict, "owns vm %s, which cannot leave: %s", i.VM, why[0].Message).On(api.KindNode, n.Name).Do("%s", why[0].Next)
+		err := api.Errorf(api.CodeConflict, "owns vm %s, which cannot leave: %s", i.VM, why[0].Message).On(api.KindNode, n.Name).
+			Do("%s", why[0].Next)
+		err.Objects = why[0].Objects
+		return err.Naming(api.KindVM, i.VM)
 	}
-	return api.Errorf(api.CodeConflict, "owns vm %s, which is off", i.VM).On(api.KindNode, n.Name).Do("drain it first, and such VMs leave it: debvisor node drain %s", n.Name)
+	return api.Errorf(api.CodeConflict, "owns vm %s, which is off", i.VM).On(api.KindNode, n.Name).
+		Do("drain it first, and such VMs leave it: debvisor node drain %s", n.Name).
+		Naming(api.KindVM, i.VM)
 }

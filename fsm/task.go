@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -261,6 +262,21 @@ func cleanError(err *api.Error) *api.Error {
 		}
 	}
 	return e
+}
+
+// textsOnly is an error as every cluster version can store it: without the fields of version 5.
+func textsOnly(err *api.Error) *api.Error {
+	if err == nil {
+		return nil
+	}
+	out := *err
+	out.Override = nil
+	out.Objects = nil
+	out.Details = slices.Clone(err.Details)
+	for i, detail := range out.Details {
+		out.Details[i] = textsOnly(detail)
+	}
+	return &out
 }
 
 func cleanDetail(err *api.Error) *api.Error {

@@ -64,7 +64,8 @@ func restoreVolume(tx *Tx, item *api.TrashItem, name, owner string) *api.Error {
 	v := *item.Volume
 	v.Name, v.OwnerVM, v.Modified = name, owner, 0
 	if Volumes.Get(tx, api.Key(v.Tenant, name)) != nil {
-		return nameTaken(api.KindVolume, v.Tenant, name).Do("restore under another name with --as, or delete that volume")
+		return nameTaken(api.KindVolume, v.Tenant, name).Do("restore under another name with --as, or delete that volume").
+			Unless("name", "restore under another name, or delete that volume")
 	}
 	Trash.delete(tx, api.Key(item.Tenant, item.Name))
 	if item.Empty { // a node may still be removing what it began under the old ID
@@ -107,7 +108,8 @@ func restoreVM(tx *Tx, in VMRevert) *api.Error {
 	}
 	have := VMs.Get(tx, key)
 	if have != nil && vm.Modified == 0 {
-		return nameTaken(api.KindVM, vm.Tenant, vm.Name).Do("restore under another name with --as, or rename that VM")
+		return nameTaken(api.KindVM, vm.Tenant, vm.Name).Do("restore under another name with --as, or rename that VM").
+			Unless("name", "restore under another name, or rename that VM")
 	}
 	if now := VMs.base.revision(tx, key); now != vm.Modified {
 		return VMs.base.conflict(key, now, vm.Modified)
@@ -243,7 +245,7 @@ func yieldAddresses(tx *Tx, vm *api.VM) {
 		}
 		if network := Networks.Get(tx, api.Key(vm.Tenant, n.Network)); network != nil {
 			s := addressing{tx: tx, vm: vm, device: network.Device()}
-			n.Addresses = slices.DeleteFunc(slices.Clone(n.Addresses), func(text string) bool { return s.holder(text) != "" })
+			n.Addresses = slices.DeleteFunc(slices.Clone(n.Addresses), func(text string) bool { return !s.unheld(text) })
 		}
 	}
 }

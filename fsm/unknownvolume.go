@@ -196,7 +196,8 @@ func (in UnknownChoice) findSeparate(r Reader) (api.UnknownVolume, *api.Error) {
 	if record := OpenRecordWith(r, in.ID); err == nil && record != nil {
 		vm := cmp.Or(RecordedVM(r, record), &record.Definition.VM)
 		return found, vmConflict(vm, "had volume %s as a disk before the cluster was restored", in.ID).
-			Do("give the VM its disks with: debvisor vm adopt-disks %s; or add --keep-restored to release them", vm.Name)
+			Do("give the VM its disks with: debvisor vm adopt-disks %s; or add --keep-restored to release them", vm.Name).
+			Naming(api.KindVM, keyOf(&vm.Meta))
 	}
 	return found, err
 }

@@ -128,11 +128,11 @@ func disruptionObstacle(tx *Tx, u *api.NodeUpdate, claimed bool) *api.Error {
 	}
 	for i := range Instances.By(tx, "owner", u.Name) {
 		if i.Executing() {
-			return updateConflict(u, "still runs vm %s", i.VM)
+			return updateConflict(u, "still runs vm %s", i.VM).Naming(api.KindVM, i.VM)
 		}
 	}
 	if i := first(Instances.By(tx, "arriving", u.Name)); i != nil {
-		return updateConflict(u, "is the target of a migration of vm %s", i.VM)
+		return updateConflict(u, "is the target of a migration of vm %s", i.VM).Naming(api.KindVM, i.VM)
 	}
 	d := Disturbance{Node: u.Name, Reboots: u.Phase == api.UpdateReboot, claimed: claimed}
 	if tx.ClusterVersion() < versionDisturbance {

@@ -38,7 +38,7 @@ func checkVLANsInUse(tx *Tx, before, after *api.Network) *api.Error {
 		for _, nic := range vm.NICs {
 			if _, lost := api.SplitVLANs(nic.VLANs, after.VLANs); nic.Network == after.Name && len(lost) > 0 {
 				return api.Errorf(api.CodeConflict, "vm %s uses VLAN %s", vm.Name, strings.Join(lost, ", ")).
-					Do("remove it from the VM's NIC first").At("vlans")
+					Do("remove it from the VM's NIC first").At("vlans").Naming(api.KindVM, keyOf(&vm.Meta))
 			}
 		}
 	}

@@ -18,7 +18,8 @@ func checkVM(tx *Tx, before, after *api.VM) *api.Error {
 	}
 	if before == nil {
 		if other := first(VMs.By(tx, "id_of", after.ID)); other != nil {
-			return api.Invalid("id", "is that of %s", nameFor(after, other)).Allow("leave it out")
+			return api.Invalid("id", "is that of %s", nameFor(after, other)).Allow("leave it out").
+				Naming(api.KindVM, namedKey(after.Tenant, &other.Meta))
 		}
 		if Instances.Get(tx, after.ID) != nil && !tx.reviving {
 			return api.Invalid("id", "a guest with this ID is still being removed").Do("wait until it is gone")
@@ -197,7 +198,7 @@ func settleNICs(tx *Tx, before, vm *api.VM) *api.Error {
 		}
 		if other := otherWithMAC(tx, n.MAC, vm.ID); other != nil {
 			return api.Errorf(api.CodeConflict, "%s is used by %s", n.MAC, nameFor(vm, other)).
-				Do("choose another address").At(fmt.Sprintf("nics[%d].mac", i))
+				Do("choose another address").At(fmt.Sprintf("nics[%d].mac", i)).Naming(api.KindVM, namedKey(vm.Tenant, &other.Meta))
 		}
 		nics[i] = n
 	}
@@ -338,7 +339,9 @@ func settleDisks(tx *Tx, before, vm *api.VM) *api.Error {
 		}
 		for other := range VMs.By(tx, "volume", key) {
 			if other.ID != vm.ID {
-				return at(api.Errorf(api.CodeConflict, "%s is attached to vm %s", d.Volume, other.Name).Do("detach it there first").At("volume"))
+				return at(api.Errorf(api.CodeConflict, "%s is attached to vm %s", d.Volume, other.Name).
+					Do("detach it there first").At("volume").
+					Naming(api.KindVM, keyOf(&other.Meta)))
 			}
 		}
 		if err := checkClosed(tx, vm, Volumes.Get(tx, key)); err != nil {

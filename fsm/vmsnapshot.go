@@ -329,8 +329,10 @@ func submitSnapshotDelete(tx *Tx, t *api.Task) *api.Error {
 
 // notCopied refuses to let go of a snapshot that something is being copied from.
 func notCopied(tx *Tx, s *api.Snapshot) *api.Error {
-	if by := copiedFrom(tx, s); by != "" {
-		return api.Errorf(api.CodeConflict, "is being copied by %s", by).On(api.KindSnapshot, api.Key(s.Tenant, s.Name)).Do("wait until that is made, or delete it")
+	if by, key := copiedFrom(tx, s); by != "" {
+		return api.Errorf(api.CodeConflict, "is being copied by %s", by).On(api.KindSnapshot, api.Key(s.Tenant, s.Name)).
+			Do("wait until that is made, or delete it").
+			Naming(api.KindVolume, key)
 	}
 	return nil
 }
@@ -569,7 +571,7 @@ var DueSnapshot = transition("snapshot.due", Instances, func(tx *Tx, in Snapshot
 	submit := TaskSubmit{Name: in.Task, Verb: api.TaskSnapshot, Kind: api.KindVM, Object: api.Key(vm.Tenant, vm.Name), Args: args}
 	if beyond := cmp.Or(CaptureRefusal(tx, vm), beyondQuota(tx, submit)); beyond != nil {
 		Tasks.put(tx, api.Task{Meta: api.Meta{Name: in.Task, Tenant: vm.Tenant}, Verb: submit.Verb, Kind: submit.Kind, Object: submit.Object, Args: args,
-			By: tx.By, Deadline: tx.Time, State: api.TaskFailed, EndedAt: tx.Time, Error: beyond})
+			By: tx.By, Deadline: tx.Time, State: api.TaskFailed, EndedAt: tx.Time, Error: textsOnly(beyond)})
 		return stored, nil
 	}
 	_, refused := submitTask(tx, submit)

@@ -114,11 +114,15 @@ func dropVolume(tx *Tx, volume *api.Volume) *api.Error {
 		return protectedError(api.KindVolume, &volume.Meta)
 	}
 	if clone := dependent(tx, volume); clone != nil {
-		return api.Errorf(api.CodeConflict, "volume %s/%s is a clone that needs it", clone.Tenant, clone.Name).Do("delete that volume first")
+		return api.Errorf(api.CodeConflict, "volume %s/%s is a clone that needs it", clone.Tenant, clone.Name).
+			Do("delete that volume first").
+			Naming(api.KindVolume, keyOf(&clone.Meta))
 	}
 	for v := range VMs.By(tx, "volume", api.Key(volume.Tenant, volume.Name)) {
 		if v.ID != tx.dropping {
-			return api.Errorf(api.CodeConflict, "vm %s/%s uses it", v.Tenant, v.Name).Do("take the disk off the VM first, or delete the VM")
+			return api.Errorf(api.CodeConflict, "vm %s/%s uses it", v.Tenant, v.Name).
+				Do("take the disk off the VM first, or delete the VM").
+				Naming(api.KindVM, keyOf(&v.Meta))
 		}
 	}
 	unfilled := VolumeRestores.Get(tx, volume.ID)

@@ -40,10 +40,13 @@ func submitMove(tx *Tx, t *api.Task) *api.Error {
 		return err
 	}
 	if clone := dependent(tx, v); clone != nil {
-		return api.Errorf(api.CodeConflict, "volume %s/%s is a clone that needs it where it is", clone.Tenant, clone.Name).Do("move or delete that volume first")
+		return api.Errorf(api.CodeConflict, "volume %s/%s is a clone that needs it where it is", clone.Tenant, clone.Name).
+			Do("move or delete that volume first").
+			Naming(api.KindVolume, keyOf(&clone.Meta))
 	}
 	if s := snapshotWithin(tx, v); s != nil {
-		return api.Errorf(api.CodeConflict, "holds snapshot %s, which does not move with it", s.Name).Do("delete its snapshots first")
+		return api.Errorf(api.CodeConflict, "holds snapshot %s, which does not move with it", s.Name).Do("delete its snapshots first").
+			Naming(api.KindSnapshot, keyOf(&s.Meta))
 	}
 	made := madeReplica(tx, v)
 	if made == nil {
@@ -198,7 +201,8 @@ func mayMove(tx *Tx, v *api.Volume, made *api.Replica, in VolumeMoved) *api.Erro
 	}
 	for vm := range VMs.By(tx, "volume", in.Volume) {
 		if vm.ID != in.VM {
-			return api.Errorf(api.CodeConflict, "is attached to vm %s", vm.Name).On(api.KindVolume, in.Volume)
+			return api.Errorf(api.CodeConflict, "is attached to vm %s", vm.Name).On(api.KindVolume, in.Volume).
+				Naming(api.KindVM, keyOf(&vm.Meta))
 		}
 		return nil
 	}

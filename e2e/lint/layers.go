@@ -29,7 +29,7 @@ type layer struct {
 const anyLibrary = "*"
 
 // applyRules are the helpers that Apply runs.
-const applyRules = "internal/service/vm/lib/dedicated internal/service/standby/lib/standbystate"
+const applyRules = "internal/lib/cmdline internal/service/vm/lib/dedicated internal/service/standby/lib/standbystate"
 
 // Sets of layers that several rules allow.
 const (
