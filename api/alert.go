@@ -46,6 +46,9 @@ type Alert struct {
 	Summary  string `json:"summary"`
 	State    string `json:"state"` // firing or resolved
 
+	// KIND/KEY of further objects that the summary describes; a key without a name stands for all of its kind
+	Objects []string `json:"objects,omitzero" since:"5"`
+
 	Metric    string   `json:"metric,omitzero" since:"3"`    // metric that the rule reads, if it reads exactly one
 	Value     *float64 `json:"value,omitzero" since:"3"`     // value of the metric or expression when the alert fired
 	Threshold *float64 `json:"threshold,omitzero" since:"3"` // limit that the value crossed
