@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 func (s *Server) registerAdoption() error {
@@ -61,7 +62,7 @@ func (x *exchange) adopt(in *namedInput) error {
 		return err
 	}
 	if in.Plan {
-		return x.planNoted(found.Changes, entries...)
+		return x.planNoted(plannote.FromLines("adoption", found.Changes, api.KindVM+"/"+api.Key(args.Tenant, args.Name)), entries...)
 	}
 	now := x.stamped(entries)
 	if _, _, err := x.s.cfg.Cluster.State().Plan(now); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service/backup"
 	"github.com/debvisor/debvisor/internal/service/copies"
 )
@@ -176,10 +177,9 @@ func (x *exchange) restoreBackup(in *backupInput) error {
 	if err != nil {
 		return err
 	}
-	notes = append(warnings, notes...)
-	x.lost = notes
+	x.notes = append(warnings, plannote.FromLines("restore", notes, api.KindBackup+"/"+plan.Backup)...)
 	return x.change(in.Plan, fsm.RestoreBackup.Entry(plan), func(fsm.Outcome) error {
-		done := api.Restored{Notes: notes, Volumes: []string{}}
+		done := api.Restored{Notes: plannote.Lines(x.notes), Volumes: []string{}}
 		if plan.Volume != nil {
 			done.Volumes = append(done.Volumes, plan.Volume.Name)
 		} else if done.VM = fsm.VMs.Get(x.s.cfg.Cluster.State().Read(), api.Key(x.tenant, plan.VM.Name)); done.VM != nil {
@@ -229,7 +229,8 @@ func (x *exchange) pruneBackups(in *tenantChangeInput) error {
 	})
 	done := api.PrunedBackups{Backups: []string{}, More: len(keys) > fsm.OperationsMax}
 	for _, key := range keys[min(len(keys), fsm.OperationsMax):] {
-		x.lost = append(x.lost, "backup "+key+" is deleted permanently, by a further request")
+		x.notes = append(x.notes, plannote.Info("data_deleted", "backup %s is deleted permanently, by a further request", key).
+			On(api.KindBackup, key))
 	}
 	keys = keys[:min(len(keys), fsm.OperationsMax)]
 	for _, key := range keys {

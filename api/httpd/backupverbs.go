@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service/backup"
 )
 
@@ -72,7 +73,8 @@ func (x *exchange) copyBackup(in *backupInput) error {
 			return err
 		}
 		if policy := fsm.BackupPolicies.Get(view, api.Key(b.Tenant, b.Policy)); policy != nil {
-			x.lost = []string{"the keep rules of backup policy " + b.Policy + " also apply to the copy"}
+			x.notes = []api.Note{plannote.Info("backup_retention", "the keep rules of backup policy %s also apply to the copy", b.Policy).
+				On(api.KindBackup, key)}
 			if err := backup.MayAddTo(caller{x}, view, policy, &api.VM{Meta: api.Meta{Tenant: b.Tenant, ID: b.VMID}}); err != nil {
 				return err
 			}

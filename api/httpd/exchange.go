@@ -45,11 +45,11 @@ type exchange struct {
 	began      time.Time
 	heard      time.Time // what the cluster's time was, and when that was here: see now
 	heardAt    time.Time
-	patient    bool     // the answer was written with patience
-	held       int64    // bytes that its body takes
-	abreast    bool     // this node knows all revisions that the request can name
-	reverts    bool     // what it writes was there before, as it is
-	lost       []string // of what was there before, what it does not bring back
+	patient    bool       // the answer was written with patience
+	held       int64      // bytes that its body takes
+	abreast    bool       // this node knows all revisions that the request can name
+	reverts    bool       // what it writes was there before, as it is
+	notes      []api.Note // for the plan of the change
 
 	restores *api.TrashItem     // the VM that a revert takes out of the trash
 	renamed  map[string]*api.VM // VMs that the request renames, by their new key

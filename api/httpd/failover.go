@@ -3,7 +3,6 @@ package httpd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 
 	"github.com/debvisor/debvisor/api"
@@ -11,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/api/recovery"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	plans "github.com/debvisor/debvisor/internal/service/recovery"
 )
 
@@ -61,7 +61,7 @@ func (s *Server) registerFailovers() error {
 				if err != nil {
 					return err
 				}
-				x.lost = []string{api.PlanWarning + recovery.KeepWarning}
+				x.notes = []api.Note{plannote.Warning("failover", "%s", recovery.KeepWarning).On(api.KindRecoveryPlan, key)}
 				return x.change(in.Plan, fsm.KeepPlan.Entry(fsm.PlanKey{Plan: key}), func(out fsm.Outcome) error {
 					return x.stored(http.StatusOK, x.s.resources[api.KindReplication], key, out)
 				})
@@ -199,15 +199,17 @@ func (x *exchange) beginFailover(in *recoveryChangeInput) error {
 	case p.Mode == api.FailoverForced && args.Confirm != p.From && !in.Plan:
 		return api.Invalid("confirm", "must name the owner's region. %s", recovery.ForceWarning(p.From)).Allow("%q", p.From)
 	}
-	x.lost = append([]string{recovery.Stake(p)}, p.Notes...)
+	x.notes = plannote.FromLines("failover", append([]string{recovery.Stake(p)}, p.Notes...), api.KindRecoveryPlan+"/"+key)
 	if p.Mode == api.FailoverForced {
-		x.lost = append(x.lost, api.PlanWarning+recovery.ForceWarning(p.From))
+		x.notes = append(x.notes, plannote.Warning("failover", "%s", recovery.ForceWarning(p.From)).On(api.KindRecoveryPlan, key))
 	}
 	for _, vm := range p.VMs {
-		x.lost = append(x.lost, fmt.Sprintf("vm %s goes to node %s of region %s, powered %s", vm.Name, vm.Node, p.To, vm.Power))
+		x.notes = append(x.notes, plannote.Info("failover", "vm %s goes to node %s of region %s, powered %s", vm.Name, vm.Node, p.To,
+			vm.Power).On(api.KindVM, api.Key(x.tenant, vm.Name)))
 	}
 	for _, vm := range p.Waiting {
-		x.lost = append(x.lost, api.PlanWarning+"vm "+vm.Name+" does not start: "+vm.Reason)
+		x.notes = append(x.notes, plannote.Warning("failover", "vm %s does not start: %s", vm.Name, vm.Reason).
+			On(api.KindVM, api.Key(x.tenant, vm.Name)))
 	}
 	request := fsm.FailoverRequest{PlanKey: fsm.PlanKey{Plan: key}, Mode: p.Mode, To: p.To, Point: args.Point, Reason: args.Reason,
 		VMs: args.VMs, Keep: args.Keep, Shutdown: args.Shutdown}

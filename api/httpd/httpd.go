@@ -157,6 +157,8 @@ type Config struct {
 	Balance  func(view *fsm.View, now time.Time, movesMax int) api.Balance
 	// Drain predicts the migrations of a drain; nil: plans do not list them.
 	Drain func(view *fsm.View, node string) (moves []api.PlannedPlacement, notes []string)
+	// PreviewDrain is Drain with the notes as data, and takes precedence.
+	PreviewDrain func(view *fsm.View, node string) ([]api.PlannedPlacement, []api.Note)
 	// Fates tells of VMs what the loss of hosts would do to them.
 	Fates  func(view *fsm.View, q FateQuery) ([]api.Fate, error)
 	Backup func(ctx context.Context, w io.Writer, passphrase string) error

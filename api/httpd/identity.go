@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -94,7 +95,8 @@ func (x *exchange) clone(in *vmInput) error {
 		return err
 	}
 	if vm.CloudInit != nil && vm.CloudInit.Network != source.CloudInit.Network {
-		x.lost = []string{"the cloud-init network configuration is not copied, because it names a MAC or a static address"}
+		x.notes = []api.Note{plannote.Info("cloud_init",
+			"the cloud-init network configuration is not copied, because it names a MAC or a static address")}
 	}
 	entry, err := fsm.VMs.Put(&vm)
 	if err != nil {

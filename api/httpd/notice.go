@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 type noticesInput struct {
@@ -84,7 +85,7 @@ func (x *exchange) readNotices(in *clusterCreateInput) error {
 	}
 	entry := fsm.SetPreferences.Entry(fsm.PreferencesSet{Of: x.self(), Read: &api.NoticeMark{Index: body.Index, Time: at}})
 	if in.Plan {
-		return x.planNoted([]string{"your notifications up to this index would be marked as read"}, entry)
+		return x.planNoted([]api.Note{plannote.Info("account", "your notifications up to this index would be marked as read")}, entry)
 	}
 	return x.change(false, entry, x.nothing)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api/personal"
 	"github.com/debvisor/debvisor/cluster/privacy"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // Limits of the additional search terms of an export.
@@ -103,5 +104,6 @@ func (x *exchange) forgetUser(in *namedInput) error {
 		return err
 	}
 	erasure := subject.Report(view, after)
-	return x.planNoted(append([]string{"erases: " + strings.Join(erasure.Erased, ", ")}, erasure.Notes()...), entry)
+	erased := plannote.Info("erasure", "erases: %s", strings.Join(erasure.Erased, ", "))
+	return x.planNoted(append([]api.Note{erased}, plannote.FromLines("erasure", erasure.Notes())...), entry)
 }

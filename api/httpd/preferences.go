@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 type ownReadInput struct {
@@ -95,7 +96,7 @@ func (x *exchange) setPreferences(in *ownPutInput) error {
 	set.Document = json.RawMessage(orEmpty(raw))
 	entry := fsm.SetPreferences.Entry(set)
 	if in.Plan {
-		return x.planNoted([]string{"your preferences would be replaced"}, entry)
+		return x.planNoted([]api.Note{plannote.Info("account", "your preferences would be replaced")}, entry)
 	}
 	return x.change(false, entry, func(fsm.Outcome) error {
 		return x.sendPreferences(fsm.Preferences.Get(x.s.cfg.Cluster.State().Read(), set.Of))

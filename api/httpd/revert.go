@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service/dependents"
 )
 
@@ -58,15 +59,18 @@ func (x *exchange) revert(in *revertInput) error {
 		if err != nil {
 			return err
 		}
-		if entry, x.lost, err = res.restore(view, past, body.To); err != nil {
+		var lost []string
+		entry, lost, err = res.restore(view, past, body.To)
+		if err != nil {
 			return err
 		}
+		x.notes = revertNotes(k.Name, key, lost)
 		if withData, ok, err := x.revertData(view, k.Name, past, body.To); err != nil {
 			return err
 		} else if ok {
 			entry = withData
 		} else if len(fields) == 0 && !in.Plan {
-			return x.answer(http.StatusOK, api.Applied{Index: view.Index(), Lost: x.lost})
+			return x.answer(http.StatusOK, api.Applied{Index: view.Index(), Lost: plannote.Lines(x.notes)})
 		}
 		x.reverts = true
 	}
@@ -74,7 +78,7 @@ func (x *exchange) revert(in *revertInput) error {
 		return err
 	}
 	return x.change(in.Plan, entry, func(out fsm.Outcome) error {
-		lost := append(x.lost, notRestored(x.s.cfg.Cluster.State().Read(), x.restores)...)
+		lost := append(plannote.Lines(x.notes), notRestored(x.s.cfg.Cluster.State().Read(), x.restores)...)
 		return x.answer(http.StatusOK, api.Applied{Index: out.Index, Changed: 1, Lost: lost})
 	})
 }
@@ -241,4 +245,12 @@ func madeFrom(image, source string) string {
 		return "from volume " + source
 	}
 	return "blank"
+}
+
+// revertNotes lists the parts of an object that a revert does not restore.
+func revertNotes(kind, key string, lost []string) (notes []api.Note) {
+	for _, text := range lost {
+		notes = append(notes, plannote.Info("not_revertible", "%s", text).On(kind, key))
+	}
+	return notes
 }

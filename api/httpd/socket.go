@@ -124,20 +124,17 @@ func (s socket) NewSecret(name, description string, value []byte) (fsm.Entry, er
 	return fsm.StoreSecret.Entry(sealed), nil
 }
 
-func (s socket) Plan(entries ...fsm.Entry) ([]string, *fsm.View, error) {
+func (s socket) Plan(entries ...fsm.Entry) ([]api.Note, *fsm.View, error) {
 	x := s.x
 	state := x.s.cfg.Cluster.State().Copy()
 	plan, after, err := state.Plan(x.stamped(slices.Clone(entries)))
 	if err != nil {
 		return nil, nil, x.unlessSeen(err)
 	}
-	if x.barred != nil {
-		plan.Notes = append(plan.Notes, "You do not have permission to apply this plan: "+api.AsError(x.barred).Error())
-	}
 	if err := notePlan(x, state, plan, after, entries); err != nil {
 		return nil, nil, err
 	}
-	return plan.Notes, after, nil
+	return plan.NoteDetails, after, nil
 }
 
 func (s socket) Place(view *fsm.View, vm *api.VM) api.Decision {

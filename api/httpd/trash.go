@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // trashInput are the parameters of a verb on an item of the trash.
@@ -97,21 +98,22 @@ func (x *exchange) restoreTrash(in *trashInput) error {
 	}
 	entry := fsm.RestoreTrash.Entry(fsm.TrashRestore{Tenant: x.tenant, Item: in.Name, Name: body.Name})
 	warnings := pruneWarning(x.s.cfg.Cluster.State().Read(), item, body.Name)
-	x.lost = append(x.lost, warnings...)
+	x.notes = append(x.notes, warnings...)
 	return x.change(in.Plan, entry, func(out fsm.Outcome) error {
-		lost := append(notRestored(x.s.cfg.Cluster.State().Read(), item), warnings...)
+		lost := append(notRestored(x.s.cfg.Cluster.State().Read(), item), plannote.Lines(warnings)...)
 		return x.answer(http.StatusOK, api.Applied{Index: out.Index, Changed: 1, Lost: lost})
 	})
 }
 
 // pruneWarning is for an object that gets another name, and that an older cluster version leaves in its set of files.
-func pruneWarning(view *fsm.View, item *api.TrashItem, name string) []string {
+func pruneWarning(view *fsm.View, item *api.TrashItem, name string) []api.Note {
 	if item == nil || name == "" || name == item.Of || item.Labels[api.ManagedLabel] == "" ||
 		view.ClusterVersion() >= fsm.VersionRescuedUnmanaged {
 		return nil
 	}
-	return []string{fmt.Sprintf("%sapply --prune will delete %s %s, unless you remove its label %s or add it to the files of %s",
-		api.PlanWarning, item.Kind, name, api.ManagedLabel, item.Labels[api.ManagedLabel])}
+	return []api.Note{plannote.Warning("pruned_later",
+		"apply --prune will delete %s %s, unless you remove its label %s or add it to the files of %s", item.Kind, name,
+		api.ManagedLabel, item.Labels[api.ManagedLabel]).On(item.Kind, api.Key(item.Tenant, name))}
 }
 
 // notRestored lists what a VM that came out of the trash has lost.
@@ -207,7 +209,7 @@ func (x *exchange) revertData(view *fsm.View, kind string, past json.RawMessage,
 		if item == nil || fsm.Volumes.Get(view, key) != nil {
 			return entry, false, nil
 		}
-		x.lost = nil
+		x.notes = nil
 		return fsm.RestoreTrash.Entry(fsm.TrashRestore{Tenant: vm.Tenant, Item: item.Name, Name: vm.Name}), true, x.mayReadTrashed(view, item, "")
 	}
 	if vm.Modified, ok = 0, item != nil; fsm.VMs.Get(view, key) != nil {
@@ -248,7 +250,7 @@ func (x *exchange) revertData(view *fsm.View, kind string, past json.RawMessage,
 	if !ok {
 		return entry, false, nil
 	}
-	x.lost = lost
+	x.notes = revertNotes(kind, key, lost)
 	return fsm.RevertVM.Entry(fsm.VMRevert{VM: vm, VolumeIDs: ids}), true, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/dependents"
 )
@@ -50,7 +51,7 @@ func (x *exchange) change(plan bool, entry fsm.Entry, done func(fsm.Outcome) err
 		return err
 	}
 	if plan {
-		return x.withDependents(entry, x.planNoted(x.lost, entry))
+		return x.withDependents(entry, x.planNoted(x.notes, entry))
 	}
 	if x.ctx().Err() != nil { // a check before this one may have been cut short
 		return api.Errorf(api.CodeUnavailable, "the request ended before its change was submitted").Do("retry")
@@ -152,8 +153,8 @@ func (x *exchange) planMoves(moves []api.PlannedPlacement, entries ...fsm.Entry)
 }
 
 // planNoted is plan, and tells what the rows do not.
-func (x *exchange) planNoted(notes []string, entries ...fsm.Entry) error {
-	return x.planWith(&api.Plan{Notes: notes}, entries...)
+func (x *exchange) planNoted(notes []api.Note, entries ...fsm.Entry) error {
+	return x.planWith(&api.Plan{NoteDetails: notes}, entries...)
 }
 
 // stamped is the entries in the name of the caller, as of now.
@@ -188,10 +189,8 @@ func (x *exchange) computePlan(more *api.Plan, entries ...fsm.Entry) (*api.Plan,
 		return nil, x.suggestImage(x.unlessSeen(err))
 	}
 	plan.Placements = x.placements(after, plan.Changes)
-	plan.Placements, plan.Notes = append(plan.Placements, more.Placements...), append(plan.Notes, more.Notes...)
-	if x.barred != nil {
-		plan.Notes = append(plan.Notes, "You do not have permission to apply this plan: "+api.AsError(x.barred).Error())
-	}
+	plan.Placements = append(plan.Placements, more.Placements...)
+	plannote.Add(plan, more.NoteDetails...)
 	plan.Effects = effects(state.Read(), after, plan.Changes)
 	plan.Changes = byIdentity(plan.Changes)
 	if err := notePlan(x, state, plan, after, entries); err != nil {
@@ -207,6 +206,9 @@ func (x *exchange) computePlan(more *api.Plan, entries ...fsm.Entry) (*api.Plan,
 
 // notePlan lets the services complete a plan that was computed on state, which must not change.
 func notePlan(x *exchange, state *fsm.FSM, plan *api.Plan, after *fsm.View, entries []fsm.Entry) error {
+	if x.barred != nil {
+		plannote.Add(plan, plannote.Info(plannote.PermissionDenied, "You do not have permission to apply this plan: %v", api.AsError(x.barred)))
+	}
 	return x.s.services.PlanNotes(caller{x}, &service.Plan{Plan: plan, Before: state.Read(), After: after,
 		Operations: operationsIn(entries), Applicable: x.barred == nil, Foresee: state.Foresee,
 		Fates: func(view *fsm.View) ([]api.Fate, error) { return x.s.cfg.Fates(view, FateQuery{Planned: true}) }})

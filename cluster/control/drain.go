@@ -11,6 +11,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // drain carries out a task of verb TaskDrain: every running VM of the node is
@@ -202,14 +203,21 @@ func guestsOf(view *fsm.View, node string) (moving []*api.VM, leaving, off int) 
 	return append(running, resting...), leaving, off
 }
 
-// PlanDrain predicts where a drain would migrate each VM. The notes name the local disks that it copies and the data that stays.
+// PlanDrain is PreviewDrain with the notes as lines.
 func PlanDrain(view *fsm.View, round Round, node string, now time.Time) (moves []api.PlannedPlacement, notes []string) {
+	moves, details := PreviewDrain(view, round, node, now)
+	return moves, plannote.Lines(details)
+}
+
+// PreviewDrain predicts where a drain would migrate each VM. The notes name the local disks that it copies and the data that stays.
+func PreviewDrain(view *fsm.View, round Round, node string, now time.Time) (moves []api.PlannedPlacement, notes []api.Note) {
 	moving, leaving, off := guestsOf(view, node)
 	for _, vm := range moving {
 		key := api.Key(vm.Tenant, vm.Name)
 		if reasons := fsm.MigrationObstacles(view, vm); len(reasons) > 0 {
 			why := reasons[0].Reworded()
-			notes = append(notes, strings.TrimSuffix(fmt.Sprintf("vm %s cannot be migrated: %s; %s", key, why.Message, why.Next), "; "))
+			reason := strings.TrimSuffix(why.Message+"; "+why.Next, "; ")
+			notes = append(notes, plannote.Info(plannote.Unmovable, "vm %s cannot be migrated: %s", key, reason).On(api.KindVM, key))
 			continue
 		}
 		decision := round.Move(vm, node, api.MigrateArgs{CopyStorage: true}, now)
@@ -222,15 +230,19 @@ func PlanDrain(view *fsm.View, round Round, node string, now time.Time) (moves [
 				}
 			}
 		}
-		if len(local) > 0 && decision.Node != "" {
-			notes = append(notes, fmt.Sprintf("vm %s has local disks, which are copied to %s: %s", key, decision.Node, strings.Join(local, ", ")))
+		// A migration onto the standby sends only changed blocks, as the standby's own note says.
+		if len(local) > 0 && decision.Node != "" && !fsm.StandbyTargetOf(view, vm).Usable(decision.Node) {
+			notes = append(notes, plannote.Info("local_disks", "vm %s has local disks, which are copied to %s: %s", key, decision.Node,
+				strings.Join(local, ", ")).On(api.KindVM, key))
 		}
 	}
 	if leaving > 0 {
-		notes = append(notes, fmt.Sprintf("stopped VMs that get a node at their next start: %d", leaving))
+		notes = append(notes, plannote.Info("stopped_vms", "stopped VMs that get a node at their next start: %d", leaving).
+			On(api.KindNode, node))
 	}
 	if off > 0 {
-		notes = append(notes, fmt.Sprintf("VMs that are not running and stay on the node: %d", off))
+		notes = append(notes, plannote.Info("stopped_vms", "VMs that are not running and stay on the node: %d", off).
+			On(api.KindNode, node))
 	}
 	return moves, append(notes, dataNotes(view, node, now, moves)...)
 }

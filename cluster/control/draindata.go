@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
 
@@ -211,27 +212,30 @@ func (d *drain) dataText(view *fsm.View) (text string, done bool) {
 }
 
 // dataNotes says what a drain with these moves does with the other data on its node.
-func dataNotes(view *fsm.View, node string, now time.Time, moves []api.PlannedPlacement) (notes []string) {
+func dataNotes(view *fsm.View, node string, now time.Time, moves []api.PlannedPlacement) (notes []api.Note) {
 	leaving := map[string]bool{}
 	for _, m := range moves {
 		leaving[api.CopyDisk+"/"+m.VM] = m.Decision.Node != ""
 		if vm := fsm.VMs.Get(view, m.VM); vm != nil && fsm.StandbyTargetOf(view, vm).Usable(m.Decision.Node) {
-			notes = append(notes, fmt.Sprintf("the new standby of vm %s then leaves %s if another node can take it", m.VM, node))
+			notes = append(notes, plannote.Info("standby_move", "the new standby of vm %s then leaves %s if another node can take it",
+				m.VM, node).On(api.KindVM, m.VM))
 		}
 	}
 	for s := range fsm.LocalStandbys.By(view, "node", node) {
 		if vm := fsm.VMOfStandby(view, s); standbyMayLeave(view, s) {
 			key := api.Key(vm.Tenant, vm.Name)
 			leaving[api.CopyStandby+"/"+key] = true
-			notes = append(notes, fmt.Sprintf("the standby of vm %s moves if another node can take it, and stays otherwise", key))
+			notes = append(notes, plannote.Info("standby_move",
+				"the standby of vm %s moves if another node can take it, and stays otherwise", key).On(api.KindVM, key))
 		}
 	}
 	for _, image := range fsm.ImagesOnlyOn(view, node) {
 		key := api.Key(image.Tenant, image.Name)
-		notes = append(notes, fmt.Sprintf("image %s is only on %s, and is copied elsewhere if possible", key, node))
+		notes = append(notes, plannote.Info("image_copy", "image %s is only on %s, and is copied elsewhere if possible", key, node).
+			On(api.KindImage, key))
 	}
 	for _, text := range remainsOn(view, node, now, leaving).sentences(plannedNamesMax) {
-		notes = append(notes, fmt.Sprintf("%sdata stays on %s (%s)", api.PlanWarning, node, text))
+		notes = append(notes, plannote.Warning("data_stays", "data stays on %s (%s)", node, text).On(api.KindNode, node))
 	}
 	return notes
 }

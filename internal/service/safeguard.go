@@ -8,6 +8,9 @@ import (
 // Items stands for the names of the lost items in the result of Safeguard.Loss.
 const Items = "{items}"
 
+// RiskCopy is the Type of a copy of a VM's data. A copy can outlast its VM, so its service checks what the reader may see.
+const RiskCopy = "copy"
+
 // Safeguard is a protection that an object has in one state. Package risk compares those before and after a change.
 type Safeguard struct {
 	Type   string // e.g. api.RiskBackups
@@ -27,6 +30,7 @@ type Safeguard struct {
 // Survey collects the protections in one state.
 type Survey struct {
 	Reader     Caller // a Loss names no other object that the reader may not see
+	Plan       *Plan
 	View       *fsm.View
 	VMs        []*api.VM       // that the change may affect
 	Changed    map[string]bool // the kinds that it writes

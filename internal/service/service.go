@@ -4,8 +4,6 @@
 package service
 
 import (
-	"encoding/json"
-
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 )
@@ -34,55 +32,6 @@ type Admit func(c Caller, view *fsm.View, before, after api.Object) error
 
 // List is all services, in the order in which their notes appear in a plan.
 type List []Service
-
-// Plan is a plan of changes with the states that it leads from and to.
-type Plan struct {
-	*api.Plan
-	Before, After *fsm.View
-	Operations    []fsm.Operation
-	Applicable    bool // the caller may also apply it
-
-	// Foresee is fsm.FSM.Foresee on the state before the change.
-	Foresee func(*api.Task) *fsm.View
-	// Fates is Evidence.Fates for any state.
-	Fates func(*fsm.View) ([]api.Fate, error)
-}
-
-// Targets returns the nodes that the plan places or moves VMs on, by the VM's key.
-func (plan *Plan) Targets() map[string]string {
-	targets := map[string]string{}
-	for _, p := range plan.Placements {
-		if p.Decision.Node != "" {
-			targets[p.VM] = p.Decision.Node
-		}
-	}
-	for _, change := range plan.Changes {
-		if change.Kind != api.KindTask || len(change.Before) > 0 {
-			continue
-		}
-		var args api.BalanceArgs
-		task := fsm.Tasks.Get(plan.After, change.Key)
-		if task != nil && task.Verb == api.TaskBalance && json.Unmarshal(task.Args, &args) == nil {
-			for _, move := range args.Moves {
-				targets[move.VM] = move.To
-			}
-		}
-	}
-	return targets
-}
-
-// PlanNotes lets every service complete a plan.
-func (l List) PlanNotes(c Caller, plan *Plan) error {
-	for _, s := range l {
-		if s.PlanNotes == nil {
-			continue
-		}
-		if err := s.PlanNotes(c, plan); err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 // Why is how a kind is explained; zero if no service explains it. Several services may each set other fields.
 func (l List) Why(kind string) (why Why) {

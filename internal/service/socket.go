@@ -19,7 +19,7 @@ type Socket interface {
 	// NewSecret checks the permission to create a secret, and returns the entry that does.
 	NewSecret(name, description string, value []byte) (fsm.Entry, error)
 	// Plan returns the notes of the services on the entries and the state after them, or their refusal.
-	Plan(entries ...fsm.Entry) (notes []string, after *fsm.View, err error)
+	Plan(entries ...fsm.Entry) (notes []api.Note, after *fsm.View, err error)
 	// Place returns where a VM of that state would start.
 	Place(view *fsm.View, vm *api.VM) api.Decision
 	// Commit proposes an entry in the caller's name. It checks no permission.

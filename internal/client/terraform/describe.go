@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api/cost"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/internal/client/setplan"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // describePlan says what a plan adds to a plan of only its first operations.
@@ -52,8 +53,8 @@ func planLines(plan *api.Plan) []string {
 	for _, d := range deletions {
 		lines = append(lines, strings.TrimSuffix(fmt.Sprintf("Deletes %s %s: %s", d.Kind, d.Key, d.Note), ": "))
 	}
-	for _, note := range plan.Notes {
-		lines = append(lines, strings.TrimPrefix(note, api.PlanWarning))
+	for _, note := range plannote.Of(plan) {
+		lines = append(lines, note.Text)
 	}
 	for _, effect := range plan.Effects {
 		var names []string

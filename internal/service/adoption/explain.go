@@ -2,33 +2,40 @@ package adoption
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
-type notes struct{ *service.Plan }
-
-func (n notes) add(format string, args ...any) {
-	n.Notes = append(n.Notes, fmt.Sprintf(format, args...))
+type notes struct {
+	*service.Plan
+	vms []string // keys of the VMs that the notes are about
 }
 
-func (n notes) warn(format string, args ...any) { n.add(api.PlanWarning+format, args...) }
+const noteCode = "disk_adoption"
+
+func (n notes) add(format string, args ...any) {
+	n.Add(plannote.Info(noteCode, format, args...).On(api.KindVM, n.vms...))
+}
+
+func (n notes) warn(format string, args ...any) {
+	n.Add(plannote.Warning(noteCode, format, args...).On(api.KindVM, n.vms...))
+}
 
 func planNotes(_ service.Caller, plan *service.Plan) error {
 	for _, o := range plan.Operations {
 		switch o.Op {
 		case fsm.ConfirmRestore.Op():
-			notes{plan}.confirmation()
+			notes{Plan: plan}.confirmation()
 		case fsm.AdoptDisks.Op():
 			var in fsm.DiskAdoption
 			if err := json.Unmarshal(o.Body, &in); err != nil {
 				return err
 			}
-			notes{plan}.adoption(in)
+			notes{Plan: plan}.adoption(in)
 		case fsm.AdoptVolume.Op(), fsm.DiscardVolume.Op():
 			var in fsm.UnknownChoice
 			if err := json.Unmarshal(o.Body, &in); err != nil {
@@ -38,7 +45,7 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 			if err != nil {
 				return err
 			}
-			notes{plan}.volume(found, o.Op == fsm.DiscardVolume.Op())
+			notes{Plan: plan}.volume(found, o.Op == fsm.DiscardVolume.Op())
 		}
 	}
 	return nil
@@ -58,12 +65,13 @@ func (n notes) adoption(in fsm.DiskAdoption) {
 		n.warn("node %s ran release 1.0.0, so the volumes are matched to the disks by their order; check them in the guest", record.Owner)
 	}
 	vm := fsm.RecordedVM(n.After, record)
+	n.vms = []string{api.Key(vm.Tenant, vm.Name)}
 	if had := fsm.RecordedVM(n.Before, record); had != nil {
 		n.outdated(had, record)
 	} else {
 		n.add("vm %s is brought back as it was defined at %s", vm.Name, service.TimeText(record.Time))
 		_, omitted := fsm.PlanDiskAdoption(n.Before, record, api.AdoptDisksArgs{Name: vm.Name})
-		n.Notes = append(n.Notes, omitted...)
+		n.Add(plannote.FromLines(noteCode, omitted, api.KindVM+"/"+n.vms[0])...)
 	}
 	for i, v := range record.Definition.Volumes {
 		for stored := range fsm.Replicas.By(n.After, "of_id", v.ID) {

@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/cluster/analysis"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -44,7 +45,7 @@ func noteRules(caller service.Caller, plan *service.Plan) {
 		if problems := review.problems(caller.Context(), rule); len(problems) > 0 {
 			warn(plan, c.Kind, c.Key, problems...)
 		} else if note := review.backtest(caller.Context(), rule); note != "" {
-			plan.Notes = append(plan.Notes, c.Kind+" "+c.Key+" "+note)
+			plan.Add(plannote.Info(plannote.AlertBacktest, "%s %s %s", c.Kind, c.Key, note).On(c.Kind, c.Key))
 		}
 	}
 }

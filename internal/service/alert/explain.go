@@ -5,6 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -21,7 +22,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 
 func warn(plan *service.Plan, kind, name string, problems ...string) {
 	for _, problem := range problems {
-		plan.Notes = append(plan.Notes, api.PlanWarning+kind+" "+name+": "+problem)
+		plan.Add(plannote.Warning("alert_ineffective", "%s %s: %s", kind, name, problem).On(kind, name))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/client/setplan"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/secret"
 )
@@ -72,7 +73,7 @@ func (p *planner) clusterPlan(r service.Request, entry fsm.Entry) (*api.Plan, er
 	if err != nil {
 		return nil, err
 	}
-	plan.Notes = append(plan.Notes, p.notes...)
+	plannote.Add(plan, p.notes...)
 	plan.Effects = slices.DeleteFunc(plan.Effects, func(e api.PlannedEffect) bool {
 		return slices.ContainsFunc(p.stop, func(vm *api.VM) bool { return e.VM == api.Key(vm.Tenant, vm.Name) })
 	})
@@ -92,7 +93,8 @@ func preview(r service.Request, in *namedInput) error {
 		return err
 	}
 	out := api.AppPreview{Catalog: p.next.Catalog, App: p.next.App, Version: p.next.Version, From: p.installed.Version, Digest: p.digest(),
-		Images: p.images, Outputs: p.next.Outputs, Unchanged: p.unchanged(), Plan: api.Plan{Changes: []api.Change{}, Notes: p.notes}}
+		Images: p.images, Outputs: p.next.Outputs, Unchanged: p.unchanged(), Plan: api.Plan{Changes: []api.Change{}}}
+	plannote.Add(&out.Plan, p.notes...)
 	if refusal := p.awaited(); refusal != nil {
 		out.Blocked = refusal.Message
 	}

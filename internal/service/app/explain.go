@@ -7,21 +7,22 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
 func planNotes(c service.Caller, plan *service.Plan) error {
 	for _, change := range plan.Changes {
 		if change.Kind == api.KindCatalog || change.Kind == fsm.CatalogContents.Kind() {
-			plan.Notes = append(plan.Notes, catalogNotes(c, plan, change.Key)...)
+			plan.Add(catalogNotes(c, plan, change.Key)...)
 		}
 	}
 	return nil
 }
 
-func catalogNotes(c service.Caller, plan *service.Plan, name string) (notes []string) {
+func catalogNotes(c service.Caller, plan *service.Plan, name string) (notes []api.Note) {
 	warn := func(format string, args ...any) {
-		notes = append(notes, api.PlanWarning+"catalog "+name+" "+fmt.Sprintf(format, args...))
+		notes = append(notes, plannote.Warning("catalog", "catalog %s %s", name, fmt.Sprintf(format, args...)).On(api.KindCatalog, name))
 	}
 	var affected []string
 	for app := range fsm.Apps.All(plan.After) {

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/app/lib/appcatalog"
 	"github.com/debvisor/debvisor/internal/service/vm/vmdefaults"
@@ -34,17 +34,21 @@ type planner struct {
 	images      []api.AppImage        // that the change needs
 	stop        []*api.VM             // must be off for the change
 	discarded   []string              // IDs of the VMs and volumes that it deletes
-	notes       []string
+	notes       []api.Note
 	waiting     string // why it must wait
 }
 
-func (p *planner) note(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(p.notes, text) {
-		p.notes = append(p.notes, text)
+func (p *planner) addNote(note api.Note) {
+	if !plannote.Contains(p.notes, note) {
+		p.notes = append(p.notes, note.On(api.KindApp, api.Key(p.tenant, p.next.Name)))
 	}
 }
 
-func (p *planner) warn(format string, args ...any) { p.note(api.PlanWarning+format, args...) }
+func (p *planner) note(format string, args ...any) { p.addNote(plannote.Info("app", format, args...)) }
+
+func (p *planner) warn(format string, args ...any) {
+	p.addNote(plannote.Warning("app", format, args...))
+}
 
 // digest identifies what a user confirms: the content, and what is deleted. It stays the same while the VMs shut down.
 func (p *planner) digest() string { return digestOf(&p.next, p.discarded) }

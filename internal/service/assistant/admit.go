@@ -6,6 +6,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/assistant/chat"
 )
@@ -36,11 +37,11 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		return nil
 	}
 	endpoint := chat.Endpoint(after.URL)
-	plan.Notes = append(plan.Notes, api.PlanWarning+"when a user asks the model, the facts of that diagnosis are sent to "+endpoint+
-		": the names, labels, addresses, sizes, errors, changes and metrics of objects, "+
-		"but no secrets, cloud-init data, command output or user names")
+	plan.Add(plannote.Warning("assistant_data",
+		"when a user asks the model, the facts of that diagnosis are sent to %s: the names, labels, addresses, sizes, "+
+			"errors, changes and metrics of objects, but no secrets, cloud-init data, command output or user names", endpoint))
 	if !strings.HasPrefix(strings.ToLower(endpoint), "https:") {
-		plan.Notes = append(plan.Notes, api.PlanWarning+"requests to the model are not encrypted")
+		plan.Add(plannote.Warning("assistant_unencrypted", "requests to the model are not encrypted"))
 	}
 	return nil
 }

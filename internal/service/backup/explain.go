@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -54,28 +55,30 @@ func presentStore(s *service.Story, key string) string {
 
 // planNotes says in a plan what becomes of backups, and removes the cluster's own records from it.
 func planNotes(caller service.Caller, plan *service.Plan) error {
-	plan.Notes = append(plan.Notes, keyNotes(plan)...)
-	plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool {
+	plan.Add(keyNotes(plan)...)
+	plan.Hide(func(c api.Change) bool {
 		return c.Kind == api.KindBackupStoreState || c.Kind == fsm.VolumeRestores.Kind() || c.Kind == fsm.BackupDefinitions.Kind()
 	})
 	for _, c := range plan.Changes {
 		switch b, p := fsm.Backups.Get(plan.After, c.Key), fsm.BackupPolicies.Get(plan.After, c.Key); {
 		case c.Kind == api.KindBackupStore && c.Action() == "delete" && !holdsOnlyPoints(plan.Before, c.Key):
-			plan.Notes = append(plan.Notes, api.PlanWarning+"the cluster removes its keys and backup records for store "+c.Key+
-				"; the data stays in the store and can be opened only with the recovery key")
+			plan.Add(plannote.Warning("backup_store_removal",
+				"the cluster removes its keys and backup records for store %s; the data stays in the store and can be opened "+
+					"only with the recovery key", c.Key).On(c.Kind, c.Key))
 		case c.Kind == api.KindBackup && b != nil && b.State == api.BackupDeleting:
-			plan.Notes = append(plan.Notes, "backup "+c.Key+" is deleted permanently")
-			plan.Notes = append(plan.Notes, onlyCopyWarnings(plan.After, b)...)
+			plan.Add(plannote.Info("data_deleted", "backup %s is deleted permanently", c.Key).On(c.Kind, c.Key))
 		case c.Kind == api.KindBackup && b != nil && expiresOnRelease(plan, b, caller.Now()):
-			plan.Notes = append(plan.Notes, api.PlanWarning+"backup_policy "+b.Policy+" then permanently deletes backup "+c.Key)
+			plan.Add(plannote.Warning("backup_retention", "backup_policy %s then permanently deletes backup %s", b.Policy, c.Key).
+				On(c.Kind, c.Key))
 		case c.Kind == api.KindTask:
-			plan.Notes = append(plan.Notes, rollbackNotes(plan.After, fsm.Tasks.Get(plan.After, c.Key))...)
+			plan.Add(rollbackNotes(plan.After, fsm.Tasks.Get(plan.After, c.Key))...)
 		case c.Kind == api.KindVM:
-			plan.Notes = append(plan.Notes, vmNotes(plan, c.Key)...)
+			plan.Add(vmNotes(plan, c.Key)...)
 		case c.Kind == api.KindBackupPolicy && p != nil && !p.Disabled:
-			plan.Notes = append(plan.Notes, "backup_policy "+c.Key+" "+coverageText(caller, plan.After, p))
+			plan.Add(plannote.Info(plannote.BackupCoverage, "backup_policy %s %s", c.Key, coverageText(caller, plan.After, p)).
+				On(c.Kind, c.Key))
 			if deletes := retentionText(caller, plan.After, p); deletes != "" {
-				plan.Notes = append(plan.Notes, api.PlanWarning+"backup_policy "+c.Key+" "+deletes)
+				plan.Add(plannote.Warning("backup_retention", "backup_policy %s %s", c.Key, deletes).On(c.Kind, c.Key))
 			}
 		}
 	}
@@ -89,24 +92,8 @@ func expiresOnRelease(plan *service.Plan, b *api.Backup, now time.Time) bool {
 	return was != nil && was.Kept && p != nil && !p.Disabled && slices.Contains(fsm.ExpiredByPolicy(plan.After, p, now), key)
 }
 
-// onlyCopyWarnings says what no other backup holds once one is deleted.
-func onlyCopyWarnings(after *fsm.View, b *api.Backup) (warnings []string) {
-	subject := api.PlanWarning + "backup " + api.Key(b.Tenant, b.Name)
-	if b.Diverged {
-		warnings = append(warnings, subject+" holds the writes that a forced failover left behind")
-	}
-	others := fsm.BackupsOf(after, b.Tenant, b.VMID)
-	if !slices.ContainsFunc(others, (*api.Backup).Good) {
-		return append(warnings, subject+" is the last backup of vm "+b.VM)
-	}
-	for _, disk := range fsm.DisksOnlyIn(b, others) {
-		warnings = append(warnings, subject+" is the last backup of disk "+disk+" of vm "+b.VM)
-	}
-	return warnings
-}
-
 // vmNotes reports new exclusions, and recovered disks that get their declared form back.
-func vmNotes(plan *service.Plan, key string) (notes []string) {
+func vmNotes(plan *service.Plan, key string) (notes []api.Note) {
 	was, is := cmp.Or(fsm.VMs.Get(plan.Before, key), &api.VM{}), fsm.VMs.Get(plan.After, key)
 	if is == nil {
 		return nil
@@ -115,20 +102,23 @@ func vmNotes(plan *service.Plan, key string) (notes []string) {
 		switch {
 		case slices.Contains(was.ExcludeFromBackup, name):
 		case name == api.AllPolicies:
-			notes = append(notes, "no backup policy backs up vm "+key)
+			notes = append(notes, plannote.Info("backup_exclusion", "no backup policy backs up vm %s", key).On(api.KindVM, key))
 		case fsm.BackupPolicies.Get(plan.After, api.Key(is.Tenant, name)) == nil:
-			notes = append(notes, api.PlanWarning+"vm "+key+" is excluded from backup policy "+name+", which does not exist")
+			notes = append(notes, plannote.Warning("backup_exclusion", "vm %s is excluded from backup policy %s, which does not exist",
+				key, name).On(api.KindVM, key))
 		default:
-			notes = append(notes, "backup policy "+name+" skips vm "+key)
+			notes = append(notes, plannote.Info("backup_exclusion", "backup policy %s skips vm %s", name, key).On(api.KindVM, key))
 		}
 	}
 	for _, d := range is.Disks {
 		if d.ExcludeFromBackup && !slices.Contains(was.ExcludedDisks(), d.Name) {
-			notes = append(notes, "backup policies omit disk "+d.Name+" of vm "+key)
+			notes = append(notes, plannote.Info("backup_exclusion", "backup policies omit disk %s of vm %s", d.Name, key).
+				On(api.KindVM, key))
 		}
 		if v := fsm.LostForm(plan.Before, was, d); v != nil && v.ID == fsm.Volumes.Get(plan.After, api.Key(is.Tenant, d.Volume)).ID {
-			notes = append(notes, fmt.Sprintf("%sdisk %s of vm %s keeps its recovered data, in volume %s; only its declaration changes%s",
-				api.PlanWarning, d.Name, key, d.Volume, setAsideText(plan, api.Key(is.Tenant, d.Volume))))
+			notes = append(notes, plannote.Warning("recovered_disk",
+				"disk %s of vm %s keeps its recovered data, in volume %s; only its declaration changes%s", d.Name, key, d.Volume,
+				setAsideText(plan, api.Key(is.Tenant, d.Volume))).On(api.KindVM, key))
 		}
 	}
 	return notes

@@ -2,16 +2,16 @@ package backup
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // rollbackNotes warns of the labels that a snapshot rollback takes from a VM. t may be any task, or nil.
-func rollbackNotes(view *fsm.View, t *api.Task) []string {
+func rollbackNotes(view *fsm.View, t *api.Task) []api.Note {
 	var args api.SnapshotRevertArgs
 	if t == nil || t.Verb != api.TaskSnapshotRevert || t.Ended() || json.Unmarshal(t.Args, &args) != nil {
 		return nil
@@ -36,6 +36,7 @@ func rollbackNotes(view *fsm.View, t *api.Task) []string {
 	}
 	slices.Sort(lost)
 	labels := strings.Join(lost, " ")
-	warning := fmt.Sprintf("%svm %s loses the labels %s", api.PlanWarning, vm.Name, labels)
-	return []string{fmt.Sprintf("%s; to keep them, then run: debvisor vm label %s %s", warning, vm.Name, labels)}
+	warning := plannote.Warning("labels_lost", "vm %s loses the labels %s; to keep them, then run: debvisor vm label %[1]s %[2]s",
+		vm.Name, labels)
+	return []api.Note{warning.On(api.KindVM, t.Object)}
 }

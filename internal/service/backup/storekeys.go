@@ -2,12 +2,12 @@ package backup
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -80,7 +80,7 @@ func ReviveStore(view *fsm.View, past *api.BackupStore, _ uint64) (lost []string
 }
 
 // keyNotes says what a plan does to recovery keys.
-func keyNotes(plan *service.Plan) (notes []string) {
+func keyNotes(plan *service.Plan) (notes []api.Note) {
 	for _, c := range plan.Changes {
 		switch c.Kind {
 		case api.KindBackupStore:
@@ -88,8 +88,9 @@ func keyNotes(plan *service.Plan) (notes []string) {
 			if before != nil && after != nil {
 				notes = append(notes, keyChangeNotes(plan.Before, before, fsm.RecoveryKeysOf(plan.After, after))...)
 			} else if before != nil && len(fsm.RecoveryKeysOf(plan.Before, before)) > 0 && !holdsOnlyPoints(plan.Before, c.Key) {
-				notes = append(notes, api.PlanWarning+"to attach backup store "+c.Key+" again, you need the recovery key of "+
-					strings.Join(fsm.BackupStoreStates.Get(plan.Before, c.Key).Recipients, " or "))
+				notes = append(notes, plannote.Warning("recovery_key",
+					"to attach backup store %s again, you need the recovery key of %s", c.Key,
+					strings.Join(fsm.BackupStoreStates.Get(plan.Before, c.Key).Recipients, " or ")).On(c.Kind, c.Key))
 			}
 		case api.KindTask:
 			notes = append(notes, taskKeyNotes(plan.After, fsm.Tasks.Get(plan.After, c.Key))...)
@@ -98,7 +99,7 @@ func keyNotes(plan *service.Plan) (notes []string) {
 	return notes
 }
 
-func taskKeyNotes(view *fsm.View, t *api.Task) []string {
+func taskKeyNotes(view *fsm.View, t *api.Task) []api.Note {
 	var args api.MaintainArgs
 	if t == nil || t.Verb != api.TaskMaintainStore || t.Ended() || json.Unmarshal(t.Args, &args) != nil {
 		return nil
@@ -108,29 +109,36 @@ func taskKeyNotes(view *fsm.View, t *api.Task) []string {
 	case args.RecoveryKey != "":
 		return keyChangeNotes(view, store, []string{args.RecoveryKey})
 	case args.Rotate:
-		return []string{"the recovery keys of backup store " + store.Name + " stay valid"}
+		return []api.Note{plannote.Info("recovery_key", "the recovery keys of backup store %s stay valid", store.Name).
+			On(api.KindBackupStore, store.Name)}
 	case args.Attach:
-		return []string{"backup store " + store.Name + " keeps the recovery keys that open it now; they replace its recovery_keys setting"}
+		return []api.Note{plannote.Info("recovery_key",
+			"backup store %s keeps the recovery keys that open it now; they replace its recovery_keys setting", store.Name).
+			On(api.KindBackupStore, store.Name)}
 	case args.ClusterBackup:
-		return []string{fmt.Sprintf("backup store %s gets a new cluster backup; it keeps the newest %d, and older ones are deleted",
-			store.Name, api.ClusterBackupsKept)}
+		return []api.Note{plannote.Info("cluster_backup",
+			"backup store %s gets a new cluster backup; it keeps the newest %d, and older ones are deleted", store.Name,
+			api.ClusterBackupsKept).On(api.KindBackupStore, store.Name)}
 	}
 	return nil
 }
 
-func keyChangeNotes(view *fsm.View, store *api.BackupStore, wanted []string) (notes []string) {
+func keyChangeNotes(view *fsm.View, store *api.BackupStore, wanted []string) (notes []api.Note) {
 	current := fsm.RecoveryKeysOf(view, store)
 	retired := api.KeysNotIn(current, wanted)
 	for _, key := range retired {
-		notes = append(notes, api.PlanWarning+"after this change, recovery key "+key+" no longer opens backup store "+store.Name)
+		notes = append(notes, plannote.Warning("recovery_key", "after this change, recovery key %s no longer opens backup store %s",
+			key, store.Name).On(api.KindBackupStore, store.Name))
 	}
 	if added := api.KeysNotIn(wanted, current); len(added) > 0 {
-		notes = append(notes, api.PlanWarning+"backup store "+store.Name+" gets the recovery key "+strings.Join(added, " and ")+
-			"; keep the private key outside the cluster")
+		notes = append(notes, plannote.Warning("recovery_key",
+			"backup store %s gets the recovery key %s; keep the private key outside the cluster", store.Name,
+			strings.Join(added, " and ")).On(api.KindBackupStore, store.Name))
 	}
 	if len(retired) > 0 && store.Lock > 0 {
-		notes = append(notes, api.PlanWarning+"the old key file of backup store "+store.Name+
-			" is locked, so a retired key can still decrypt the key generations that exist now")
+		notes = append(notes, plannote.Warning("recovery_key",
+			"the old key file of backup store %s is locked, so a retired key can still decrypt the key generations that exist now",
+			store.Name).On(api.KindBackupStore, store.Name))
 	}
 	return notes
 }

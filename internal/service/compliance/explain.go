@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/compliance"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -15,9 +16,9 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 	for _, c := range plan.Changes {
 		if c.Kind == api.KindComplianceRule && len(c.After) > 0 && !caller.TenantBound() {
 			rule := fsm.ComplianceRules.Get(plan.After, c.Key)
-			plan.Notes = append(plan.Notes, compliance.Summary(plan.After, rule))
+			plan.Add(plannote.Info("compliance_summary", "%s", compliance.Summary(plan.After, rule)).On(c.Kind, c.Key))
 			for _, problem := range imageProblems(plan.After, rule, caller.Now()) {
-				plan.Notes = append(plan.Notes, api.PlanWarning+"compliance rule "+rule.Name+": "+problem)
+				plan.Add(plannote.Warning("compliance_rule", "compliance rule %s: %s", rule.Name, problem).On(c.Kind, c.Key))
 			}
 		}
 	}

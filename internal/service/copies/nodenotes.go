@@ -1,18 +1,18 @@
 package copies
 
 import (
-	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
 
 // poweredOffNotes says what happens to each VM of a node that is confirmed to be off. A VM with a standby has that service's notes.
-func poweredOffNotes(c service.Caller, plan *service.Plan, after *inventory.Inventory) (notes []string) {
+func poweredOffNotes(c service.Caller, plan *service.Plan, after *inventory.Inventory) (notes []api.Note) {
 	if !slices.ContainsFunc(plan.Operations, func(o fsm.Operation) bool { return o.Op == fsm.ConfirmOffNode.Op() }) {
 		return nil
 	}
@@ -28,23 +28,25 @@ func poweredOffNotes(c service.Caller, plan *service.Plan, after *inventory.Inve
 		case fsm.LostWithHost(plan.After, vm):
 			notes = append(notes, strandedWarning(vm, was.Owner, Visible(c, after.Of(vm))))
 		case vm.On():
-			notes = append(notes, fmt.Sprintf("vm %s restarts on another node, if one is eligible", is.VM))
+			notes = append(notes, plannote.Info("failover", "vm %s restarts on another node, if one is eligible", is.VM).
+				On(api.KindVM, is.VM))
 		}
 	}
 	return notes
 }
 
-func strandedWarning(vm *api.VM, node string, copies []*inventory.Copy) string {
+func strandedWarning(vm *api.VM, node string, copies []*inventory.Copy) api.Note {
 	for _, one := range copies {
 		if one.Independent() && one.Reachable() {
-			return warning(vm, "cannot start without its disks on node %s; you can then recover it from a copy, e.g. %s", node, one.Dated())
+			return warning("disks_stranded", vm, "cannot start without its disks on node %s; you can then recover it from a copy, e.g. %s",
+				node, one.Dated())
 		}
 	}
-	return warning(vm, "cannot start without its disks on node %s, and no other copy is listed as available", node)
+	return warning("disks_stranded", vm, "cannot start without its disks on node %s, and no other copy is listed as available", node)
 }
 
 // migrationWarnings names the VMs whose disks would move to the node that has all of their backups.
-func migrationWarnings(c service.Caller, plan *service.Plan, before *inventory.Inventory) (warnings []string) {
+func migrationWarnings(c service.Caller, plan *service.Plan, before *inventory.Inventory) (warnings []api.Note) {
 	evidence := sync.OnceValue(func() *service.Evidence { return c.Evidence(c.Context(), plan.Before) })
 	for _, placement := range plan.Placements {
 		vm := fsm.VMs.Get(plan.Before, placement.VM)
@@ -60,7 +62,8 @@ func migrationWarnings(c service.Caller, plan *service.Plan, before *inventory.I
 			return one.Kind == api.CopyDisk || one.Kind == api.CopySnapshot
 		})
 		if slices.ContainsFunc(Visible(c, staying), isBackup) && onlyHost(evidence(), staying) == to {
-			warnings = append(warnings, warning(vm, "moves to node %s, which also has all of its backups; losing that node would lose both", to))
+			warnings = append(warnings, warning("copies_on_one_node", vm,
+				"moves to node %s, which also has all of its backups; losing that node would lose both", to))
 		}
 	}
 	return warnings

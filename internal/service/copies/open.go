@@ -49,7 +49,7 @@ func (r *recovery) endsBefore(standby, other *inventory.Copy) bool {
 
 // CheckRestore opens the backup of a restore that would replace volumes, and refuses the restore if that fails. It returns
 // warnings about newer copies.
-func CheckRestore(c service.Caller, view *fsm.View, plan *fsm.BackupRestore) (warnings []string, _ error) {
+func CheckRestore(c service.Caller, view *fsm.View, plan *fsm.BackupRestore) (warnings []api.Note, _ error) {
 	b := fsm.Backups.Get(view, plan.Backup)
 	if plan.VM == nil || b == nil {
 		return nil, nil
@@ -76,7 +76,7 @@ func CheckRestore(c service.Caller, view *fsm.View, plan *fsm.BackupRestore) (wa
 }
 
 // replacedWarnings is about a VM that has lost disks. It names the newer data that a restore sends to the trash.
-func replacedWarnings(known *inventory.Inventory, vm *api.VM, form *fsm.RestoreForm) (warnings []string) {
+func replacedWarnings(known *inventory.Inventory, vm *api.VM, form *fsm.RestoreForm) (warnings []api.Note) {
 	if form == nil || len(known.LostDisks(vm)) == 0 {
 		return nil
 	}
@@ -85,11 +85,13 @@ func replacedWarnings(known *inventory.Inventory, vm *api.VM, form *fsm.RestoreF
 		switch {
 		case at < 0 || d.State == api.CopyIncomplete:
 		case d.Reachable():
-			warnings = append(warnings, warning(vm, "also loses the newer data of its healthy disk %s; to keep that, run instead: %s",
+			warnings = append(warnings, warning("writes_lost", vm,
+				"also loses the newer data of its healthy disk %s; to keep that, run instead: %s",
 				d.Name(), command("vm recover", vm, "")))
 		case form.Volumes[at].KeepAs == "":
-			warnings = append(warnings, warning(vm, "has newer data on disk %s if that returns, but before cluster version %d it "+
-				"expires in the trash; to keep it, then run: debvisor trash restore volume/%s --as NAME%s", d.Name(), fsm.VersionDiskRecovery,
+			warnings = append(warnings, warning("writes_lost", vm,
+				"has newer data on disk %s if that returns, but before cluster version %d it "+
+					"expires in the trash; to keep it, then run: debvisor trash restore volume/%s --as NAME%s", d.Name(), fsm.VersionDiskRecovery,
 				form.Volumes[at].Volume.Name, service.TenantFlag(vm.Tenant)))
 		}
 	}

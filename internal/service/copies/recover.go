@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
@@ -80,9 +81,8 @@ func (r *recovery) send(request service.Request, call service.Call, planOnly boo
 		return err
 	}
 	// The operation names a newer copy too, but does not know why it was passed over.
-	repeated := newerWarnings(request, inventory.New(r.view, request.Now()), r.vm, r.used()[0].ID)
-	preview.Notes = slices.DeleteFunc(preview.Notes, func(note string) bool { return slices.Contains(repeated, note) })
-	preview.Notes = append(r.notes(), preview.Notes...)
+	notes := slices.DeleteFunc(preview.NoteDetails, func(note api.Note) bool { return note.Code == codeNewerCopy })
+	plannote.Set(&preview.Plan, append(r.notes(), notes...))
 	if planOnly {
 		return request.Answer(preview.Plan)
 	}
@@ -124,7 +124,7 @@ func (r *recovery) restoreDisks(request service.Request, options service.WriteOp
 	if err != nil {
 		return err
 	}
-	plan.Notes = slices.Concat(r.notes(), notes, plan.Notes)
+	plannote.Set(plan, slices.Concat(r.notes(), plannote.FromLines("restore", notes, api.KindVM+"/"+keyOf(r.vm)), plan.NoteDetails))
 	if options.Plan {
 		return request.Answer(plan)
 	}

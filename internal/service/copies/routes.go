@@ -77,9 +77,10 @@ func listCopies(r service.Request, in *vmInput) error {
 	list := listOf(Visible(r, all))
 	list.LostDisks = diskNames(known.LostDisks(vm))
 	if len(list.LostDisks) > 0 {
-		list.Notes = append(list.Notes, warning(vm, "cannot read %s", disksText(list.LostDisks)))
+		list.Notes = append(list.Notes, warning("disks_lost", vm, "cannot read %s", disksText(list.LostDisks)).String())
 	} else if host := onlyHost(r.Evidence(r.Context(), view), all); host != "" {
-		list.Notes = append(list.Notes, warning(vm, "has its disks and all copies that a recovery would use on node %s", host))
+		note := warning("copies_on_one_node", vm, "has its disks and all copies that a recovery would use on node %s", host)
+		list.Notes = append(list.Notes, note.String())
 	}
 	return r.Answer(list)
 }

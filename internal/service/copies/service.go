@@ -15,6 +15,7 @@ func Service() service.Service {
 		Conditions: map[string]service.Judge{api.KindVM: judgeVMs, api.KindVolume: judgeVolumes},
 		Advise:     adviseNode,
 		PlanNotes:  planNotes,
+		Safeguards: safeguards,
 		Routes:     routes(),
 	}
 }

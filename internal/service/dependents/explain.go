@@ -2,12 +2,12 @@ package dependents
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -70,11 +70,7 @@ func List(names []string) string {
 
 func planNotes(c service.Caller, plan *service.Plan) error {
 	if slices.ContainsFunc(plan.Changes, func(change api.Change) bool { return change.Kind == api.KindVM }) {
-		plan.Changes = slices.DeleteFunc(plan.Changes, func(change api.Change) bool { return fsm.FollowsVM(change.Kind) })
-		maps.DeleteFunc(plan.Revisions, func(ref string, _ uint64) bool {
-			kind, _, _ := strings.Cut(ref, "/")
-			return fsm.FollowsVM(kind)
-		})
+		plan.HideWithRevisions(func(change api.Change) bool { return fsm.FollowsVM(change.Kind) })
 	}
 	named := mentions{}
 	for i := range plan.Changes {
@@ -98,19 +94,17 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	return nil
 }
 
-func warn(plan *service.Plan, format string, args ...any) {
-	plan.Notes = append(plan.Notes, api.PlanWarning+fmt.Sprintf(format, args...))
-}
-
 // noteRemoval covers a deletion or a rename.
 func noteRemoval(c service.Caller, plan *service.Plan, named mentions, change *api.Change) {
 	named.note(c, plan, change)
 	if loss := Loss(change.Kind); loss != "" {
-		plan.Notes = append(plan.Notes, fmt.Sprintf("%s %s: a revert does not restore %s", change.Kind, change.Key, loss))
+		plan.Add(plannote.Info("not_revertible", "%s %s: a revert does not restore %s", change.Kind, change.Key, loss).
+			On(change.Kind, change.Key))
 	}
 	baseline := fsm.BaselineOf(plan.Before, change.Kind, change.Key)
 	if baseline != nil && baseline.Pinned && (change.Kind != api.KindVM || plan.Before.ClusterVersion() < fsm.VersionVMIdentity) {
-		warn(plan, "the pinned baseline of %s %s is deleted", change.Kind, change.Key)
+		plan.Add(plannote.Warning("baseline_deleted", "the pinned baseline of %s %s is deleted", change.Kind, change.Key).
+			On(change.Kind, change.Key))
 	}
 }
 
@@ -122,6 +116,6 @@ func notePlugin(c service.Caller, plan *service.Plan, name string) {
 		return
 	}
 	if names := Referrers(c, plan.After, api.KindPlugin, name); len(names) > 0 {
-		warn(plan, "without plugin %s, these stop working: %s", name, List(names))
+		plan.Add(plannote.Warning("dependents", "without plugin %s, these stop working: %s", name, List(names)).On(api.KindPlugin, name))
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/lib/reference"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -35,7 +36,8 @@ func (m mentions) note(c service.Caller, plan *service.Plan, change *api.Change)
 		}
 	}
 	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
-		warn(plan, "the name of %s %s stays in %s; %s", change.Kind, change.Key, List(byKind[kind]), effect(kind))
+		plan.Add(plannote.Warning("dependents", "the name of %s %s stays in %s; %s", change.Kind, change.Key, List(byKind[kind]), effect(kind)).
+			On(change.Kind, change.Key))
 	}
 }
 

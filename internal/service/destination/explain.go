@@ -2,7 +2,6 @@ package destination
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/panics"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -33,7 +33,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	q := questionOf(plan.After, uses)
 	if len(q.Targets) > targetsMax {
 		q.Targets = q.Targets[:targetsMax]
-		plan.Notes = append(plan.Notes, fmt.Sprintf("only the first %d outside addresses were checked", targetsMax))
+		plan.Add(plannote.Info("destination_unchecked", "only the first %d outside addresses were checked", targetsMax))
 	}
 	answers := askNodes(c.Context(), checker, plan.Before, q)
 	for _, u := range uses {
@@ -45,14 +45,11 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 }
 
 // addNote also lists a warning as a risk, because no condition fails before the first call.
-func addNote(plan *service.Plan, u use, note string) {
-	if slices.Contains(plan.Notes, note) {
-		return
-	}
-	plan.Notes = append(plan.Notes, note)
-	text, warning := strings.CutPrefix(note, api.PlanWarning)
-	if warning && len(plan.Risks) < api.RisksMax {
-		plan.Risks = append(plan.Risks, api.Risk{Kind: u.kind, Key: u.key, Protection: riskConnection, Text: text})
+func addNote(plan *service.Plan, u use, note api.Note) {
+	plan.Add(note)
+	risk := api.Risk{Kind: u.kind, Key: u.key, Protection: riskConnection, Text: note.Text}
+	if note.Severity == api.SeverityWarning && len(plan.Risks) < api.RisksMax && !slices.Contains(plan.Risks, risk) {
+		plan.Risks = append(plan.Risks, risk)
 	}
 }
 
@@ -60,7 +57,8 @@ func addNote(plan *service.Plan, u use, note string) {
 func changedUses(plan *service.Plan, kind, key string) []use {
 	after := fsm.ObjectOf(plan.After, kind, key)
 	if r, ok := after.(*api.Receiver); ok && r.URLSecret != "" {
-		plan.Notes = append(plan.Notes, "the secret URL of receiver "+key+" was not checked; send a test message")
+		plan.Add(plannote.Info("destination_unchecked", "the secret URL of receiver %s was not checked; send a test message", key).
+			On(kind, key))
 	}
 	uses := usesOf(kind, after)
 	if kind == api.KindImage && slices.Equal(uses, usesOf(kind, fsm.ObjectOf(plan.Before, kind, key))) {
@@ -84,8 +82,8 @@ func reviewDestination(c service.Caller, plan *service.Plan, name string) []use 
 		return users
 	}
 	for _, u := range users {
-		addNote(plan, u, fmt.Sprintf("%s%s %s no longer trusts the former CA of destination %s",
-			api.PlanWarning, u.kind, u.key, name))
+		addNote(plan, u, plannote.Warning("destination_untrusted", "%s %s no longer trusts the former CA of destination %s",
+			u.kind, u.key, name).On(u.kind, u.key))
 	}
 	return users
 }
@@ -128,7 +126,7 @@ func askNodes(ctx context.Context, checker Checker, view *fsm.View, q Question) 
 }
 
 // notesOn has one note for all nodes that agree on a target.
-func notesOn(c service.Caller, u use, target int, answers []*answer) (notes []string) {
+func notesOn(c service.Caller, u use, target int, answers []*answer) (notes []api.Note) {
 	refused := map[string][]string{}
 	unchecked := map[string][]string{}
 	for _, a := range answers {
@@ -150,15 +148,15 @@ func notesOn(c service.Caller, u use, target int, answers []*answer) (notes []st
 		if c.TenantBound() {
 			nodes = "nodes"
 		}
-		notes = append(notes, fmt.Sprintf("%s%s %s: %s will refuse %s, because it %s",
-			api.PlanWarning, u.kind, u.key, nodes, u.Endpoint, reason))
+		notes = append(notes, plannote.Warning("destination_refused", "%s %s: %s will refuse %s, because it %s", u.kind, u.key, nodes,
+			u.Endpoint, reason).On(u.kind, u.key))
 	}
 	if u.Tenant { // a proxy may resolve the name of an image
 		return notes
 	}
 	for _, reason := range slices.Sorted(maps.Keys(unchecked)) {
-		notes = append(notes, fmt.Sprintf("%s was not checked on %s: %s",
-			u.Endpoint, service.FirstOf(unchecked[reason]), reason))
+		notes = append(notes, plannote.Info("destination_unchecked", "%s was not checked on %s: %s", u.Endpoint,
+			service.FirstOf(unchecked[reason]), reason))
 	}
 	return notes
 }

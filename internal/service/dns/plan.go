@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -14,7 +15,7 @@ import (
 const recordWarningsMax = 100
 
 func planNotes(c service.Caller, plan *service.Plan) error {
-	var warnings []string
+	var warnings []api.Note
 	for i := range plan.Changes {
 		switch change := &plan.Changes[i]; change.Kind {
 		case api.KindDNSRecord:
@@ -36,16 +37,16 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 		}
 	}
 	if more := len(warnings) - recordWarningsMax; more > 0 {
-		warnings = append(warnings[:recordWarningsMax], fmt.Sprintf("%s%d more warnings about DNS records", api.PlanWarning, more))
+		warnings = append(warnings[:recordWarningsMax], plannote.Warning("omitted", "%d more warnings about DNS records", more))
 	}
-	plan.Notes = append(plan.Notes, warnings...)
+	plan.Add(warnings...)
 	return nil
 }
 
-func plannedRecordWarnings(view *fsm.View, record *api.DNSRecord) (notes []string) {
+func plannedRecordWarnings(view *fsm.View, record *api.DNSRecord) (notes []api.Note) {
 	key := api.Key(record.Tenant, record.Name)
 	for _, warning := range recordWarnings(view, fsm.DNSZones.Get(view, api.Key(record.Tenant, record.Zone)), record) {
-		notes = append(notes, fmt.Sprintf("%sdns_record %s: %s", api.PlanWarning, key, warning))
+		notes = append(notes, plannote.Warning("dns_record", "dns_record %s: %s", key, warning).On(api.KindDNSRecord, key))
 	}
 	return notes
 }
@@ -58,36 +59,38 @@ func noteGrants(c service.Caller, plan *service.Plan, change *api.Change) {
 			continue
 		}
 		if hidden := recordsOfParent(c, plan.After, domain); hidden != "" {
-			plan.Notes = append(plan.Notes, fmt.Sprintf("%sa zone for %s will hide %s", api.PlanWarning, domain, hidden))
+			plan.Add(plannote.Warning("dns_hidden", "a zone for %s will hide %s", domain, hidden).On(change.Kind, change.Key))
 		}
 	}
 }
 
 func noteZone(c service.Caller, plan *service.Plan, key string) {
-	note := func(prefix, text string) { plan.Notes = append(plan.Notes, prefix+"dns_zone "+key+": "+text) }
+	note := func(severity, text string) {
+		plan.Add(api.Note{Severity: severity, Code: plannote.DNSZone, Text: "dns_zone " + key + ": " + text}.On(api.KindDNSZone, key))
+	}
 	was := fsm.DNSZones.Get(plan.Before, key)
 	z := fsm.DNSZones.Get(plan.After, key)
 	if z == nil {
 		if was != nil && fsm.DNSZoneOf(plan.After, was.Domain) == nil {
-			note(api.PlanWarning, deletionWarning(plan, was))
+			note(api.SeverityWarning, deletionWarning(plan, was))
 		}
 		return
 	}
 	for _, warning := range zoneWarnings(c, plan.After, z) {
-		note(api.PlanWarning, warning)
+		note(api.SeverityWarning, warning)
 	}
 	showDS := "debvisor dns zone ds " + z.Name + service.TenantFlag(z.Tenant)
 	switch status := dnssecStatus(plan.After, z); {
 	case status.KeyWanted && len(status.Keys) > 0:
-		note("", "a second key is added, and both sign until you confirm the new DS record; see: "+showDS)
+		note(api.SeverityInfo, "a second key is added, and both sign until you confirm the new DS record; see: "+showDS)
 	case status.KeyWanted:
-		note("", "it gets a signing key; for its DS record, run: "+showDS)
+		note(api.SeverityInfo, "it gets a signing key; for its DS record, run: "+showDS)
 	case status.Unconfirmed:
-		note(api.PlanWarning, status.Advice+" Run: "+status.Next)
+		note(api.SeverityWarning, status.Advice+" Run: "+status.Next)
 	case !status.RetireAt.IsZero():
-		note(api.PlanWarning, status.Advice)
+		note(api.SeverityWarning, status.Advice)
 	case was == nil && len(status.Keys) > 0:
-		note("", "it keeps the signing key that "+z.Domain+" had before")
+		note(api.SeverityInfo, "it keeps the signing key that "+z.Domain+" had before")
 	}
 }
 
@@ -119,19 +122,20 @@ func noteAutomaticRecords(c service.Caller, plan *service.Plan, domain string) {
 	after := automaticRecords(plan.After, domain)
 	note := func(verb string, these, others map[string]api.DNSSet) {
 		var lines []string
-		prefix := ""
+		newNote := plannote.Info
 		for line, set := range these {
 			if _, both := others[line]; both || !c.Sees(set.Kind, api.Key(z.Tenant, set.Name)) {
 				continue
 			}
 			lines = append(lines, line)
 			if fsm.DNSRecordAt(plan.After, z, set.Host, "A", "AAAA", "CNAME", "NS") != nil { // a stored record takes the name
-				prefix = api.PlanWarning
+				newNote = plannote.Warning
 			}
 		}
 		slices.Sort(lines)
 		if len(lines) > 0 {
-			plan.Notes = append(plan.Notes, fmt.Sprintf("%s%s %s automatic DNS records: %s", prefix, domain, verb, service.FirstOf(lines)))
+			plan.Add(newNote("dns_automatic", "%s %s automatic DNS records: %s", domain, verb, service.FirstOf(lines)).
+				On(api.KindDNSZone, api.Key(z.Tenant, z.Name)))
 		}
 	}
 	note("loses", before, after)

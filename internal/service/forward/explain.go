@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -56,8 +57,8 @@ func noteExposure(c service.Caller, plan *service.Plan, key string) {
 			return
 		}
 	}
-	plan.Notes = append(plan.Notes, fmt.Sprintf("forward %s opens vm %s to %s: %s",
-		key, f.VM, cmp.Or(service.FirstOf(f.From), "all clients"), entrance(f)))
+	plan.Add(plannote.Info("forward_exposure", "forward %s opens vm %s to %s: %s", key, f.VM,
+		cmp.Or(service.FirstOf(f.From), "all clients"), entrance(f)).On(api.KindForward, key))
 }
 
 // noteUnreachable warns that a change does not close a forward yet. The rules of a node outlive its agent.
@@ -68,7 +69,7 @@ func noteUnreachable(c service.Caller, plan *service.Plan, key string) {
 	}
 	i := cmp.Or(fsm.Instances.Get(plan.Before, was.VMID), &api.Instance{})
 	if node := fsm.Nodes.Get(plan.Before, i.Owner); node != nil && (node.Lost || node.Lease != api.NodeLive) {
-		plan.Notes = append(plan.Notes, fmt.Sprintf("%snode %s is unreachable, and may keep serving forward %s as before until it returns",
-			api.PlanWarning, node.Name, key))
+		plan.Add(plannote.Warning("forward_stale", "node %s is unreachable, and may keep serving forward %s as before until it returns",
+			node.Name, key).On(api.KindForward, key))
 	}
 }

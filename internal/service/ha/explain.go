@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -41,7 +42,7 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 
 // warn also lists a risk, because a VM that is not running yet has no condition that could.
 func warn(plan *service.Plan, key, text string) {
-	plan.Notes = append(plan.Notes, api.PlanWarning+text)
+	plan.Add(plannote.Warning(api.EventHANotReady, "%s", text).On(api.KindVM, key))
 	listed := func(r api.Risk) bool { return r.Key == key && r.Condition == api.EventHANotReady }
 	if len(plan.Risks) < api.RisksMax && !slices.ContainsFunc(plan.Risks, listed) {
 		plan.Risks = append(plan.Risks, api.Risk{Kind: api.KindVM, Key: key, Condition: api.EventHANotReady, Text: text})

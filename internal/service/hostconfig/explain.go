@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -83,7 +84,8 @@ func presentHostConfig(s *service.Story, name string) string {
 // planNotes adds to a plan what the rows do not say about a rollout.
 func planNotes(_ service.Caller, plan *service.Plan) error {
 	note := func(name, format string, args ...any) {
-		plan.Notes = append(plan.Notes, api.PlanWarning+api.KindHostConfig+" "+name+": "+fmt.Sprintf(format, args...))
+		plan.Add(plannote.Warning("host_config", "%s %s: %s", api.KindHostConfig, name, fmt.Sprintf(format, args...)).
+			On(api.KindHostConfig, name))
 	}
 	for i := range plan.Changes {
 		c := &plan.Changes[i]

@@ -3,11 +3,11 @@ package hostnetwork
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/hostconfig"
 )
@@ -27,7 +27,8 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 			continue
 		}
 		warn := func(format string, args ...any) {
-			plan.Notes = append(plan.Notes, api.PlanWarning+api.KindHostNetwork+" "+node+": "+fmt.Sprintf(format, args...))
+			plan.Add(plannote.Warning("host_network", "%s %s: %s", api.KindHostNetwork, node, fmt.Sprintf(format, args...)).
+				On(api.KindHostNetwork, node))
 		}
 		if len(c.After) == 0 {
 			warn("the host keeps its network configuration")
@@ -38,7 +39,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 			return api.AsError(err).On(api.KindHostNetwork, node)
 		}
 	}
-	plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool { // a version repeats the host_network
+	plan.Hide(func(c api.Change) bool { // a version repeats the host_network
 		_, ok := api.HostNetworkNode(c.Key)
 		return ok && c.Kind == api.KindConfigVersion
 	})

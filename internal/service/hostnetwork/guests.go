@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -186,7 +187,7 @@ func warnOfBlockedVLANs(caller service.Caller, plan *service.Plan, kind, key str
 			_, use.vlans = api.SplitVLANs(use.vlans, old.vlans)
 		}
 		for _, problem := range use.problems(caller, plan.After) {
-			plan.Notes = append(plan.Notes, api.PlanWarning+kind+" "+shortName(key)+": "+problem)
+			plan.Add(plannote.Warning("vlan_blocked", "%s %s: %s", kind, shortName(key), problem).On(kind, key))
 		}
 	}
 }

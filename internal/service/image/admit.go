@@ -1,13 +1,13 @@
 package image
 
 import (
-	"fmt"
 	"path"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -48,7 +48,8 @@ func noteUnbootable(plan *service.Plan) {
 		if subject == "cpu_model" && vm.CPUModel == "" {
 			subject = "the cluster's CPU baseline"
 		}
-		plan.Notes = append(plan.Notes, fmt.Sprintf("%svm %s will not boot: %s %s; %s", api.PlanWarning, vm.Name, subject, err.Message, err.Next))
+		plan.Add(plannote.Warning("unbootable", "vm %s will not boot: %s %s; %s", vm.Name, subject, err.Message, err.Next).
+			On(c.Kind, c.Key))
 	}
 }
 

@@ -1,11 +1,10 @@
 package image
 
 import (
-	"fmt"
-
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -17,7 +16,8 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 			continue
 		}
 		if e, ok := catalog.Of(image); ok {
-			plan.Notes = append(plan.Notes, fmt.Sprintf("%s %s: %s would be downloaded from %s", api.KindImage, c.Key, e.Title, image.URL))
+			plan.Add(plannote.Info(plannote.ImageDownload, "%s %s: %s would be downloaded from %s", api.KindImage, c.Key, e.Title,
+				image.URL).On(c.Kind, c.Key))
 			delete(plan.Revisions, c.Kind+"/"+c.Key)
 		}
 	}
@@ -39,8 +39,9 @@ func noteOversized(plan *service.Plan) {
 		}
 		size := fsm.ImageDiskBytes(plan.After, image)
 		if most := poolBytes(plan.After, volume.Pool); most > 0 && size > most {
-			plan.Notes = append(plan.Notes, fmt.Sprintf("%svolume %s gets %s from image %s, but pool %s holds at most %s; choose a larger pool",
-				api.PlanWarning, volume.Name, api.FormatSize(size), image.Name, volume.Pool, api.FormatSize(most)))
+			plan.Add(plannote.Warning("pool_too_small",
+				"volume %s gets %s from image %s, but pool %s holds at most %s; choose a larger pool", volume.Name,
+				api.FormatSize(size), image.Name, volume.Pool, api.FormatSize(most)).On(c.Kind, c.Key))
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	control "github.com/debvisor/debvisor/cluster/control/job"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -134,7 +135,7 @@ func presentRun(s *service.Story, key string) string {
 
 // planNotes adds the next slots of each changed job to a plan, and removes the cluster's own records from it.
 func planNotes(caller service.Caller, plan *service.Plan) error {
-	plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool {
+	plan.Hide(func(c api.Change) bool {
 		return c.Kind == api.KindJobState || c.Kind == api.KindJobRun && c.Action() == "delete"
 	})
 	warnAboutSchedules(plan)
@@ -161,7 +162,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 			slots = append(slots, "each up to "+api.TimeSpan(job.Spread)+" later")
 		}
 		if len(slots) > 0 {
-			plan.Notes = append(plan.Notes, fmt.Sprintf("job %s runs next at %s", c.Key, strings.Join(slots, ", ")))
+			plan.Add(plannote.Info(plannote.JobSchedule, "job %s runs next at %s", c.Key, strings.Join(slots, ", ")).On(c.Kind, c.Key))
 		}
 	}
 	return nil

@@ -1,13 +1,13 @@
 package job
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -40,7 +40,7 @@ func warnAboutQuotas(plan *service.Plan, now time.Time) {
 	}
 	for _, tenant := range slices.Sorted(maps.Keys(limits)) {
 		warn := func(format string) {
-			plan.Notes = append(plan.Notes, api.PlanWarning+fmt.Sprintf(format, tenant, limits[tenant]))
+			plan.Add(plannote.Warning("job_quota", format, tenant, limits[tenant]))
 		}
 		f := forecast{view: plan.After, from: now.Truncate(api.JobQuotaPeriod), limit: limits[tenant]}
 		if f.exceeds(tenant) { // no number is shown, because it covers jobs and VMs that the caller may not read

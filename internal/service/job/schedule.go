@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -21,7 +22,7 @@ type schedule struct {
 func warnAboutSchedules(plan *service.Plan) {
 	for _, c := range plan.Changes {
 		warn := func(format string, args ...any) {
-			plan.Notes = append(plan.Notes, api.PlanWarning+c.Kind+" "+c.Key+": "+fmt.Sprintf(format, args...))
+			plan.Add(plannote.Warning("schedule", "%s %s: %s", c.Kind, c.Key, fmt.Sprintf(format, args...)).On(c.Kind, c.Key))
 		}
 		before := scheduleOf(plan.Before, c.Kind, c.Key)
 		after := scheduleOf(plan.After, c.Kind, c.Key)
@@ -65,7 +66,8 @@ func warnAboutSnapshots(plan *service.Plan, job *api.Job) {
 	if !repeats || job.Action == nil || job.Action.FullVerb() != api.TaskSnapshot || job.Action.Args["name"] != "" {
 		return
 	}
-	plan.Notes = append(plan.Notes, fmt.Sprintf("%sjob %s never prunes its snapshots, so it fails once a VM has %d; "+
-		"a snapshot schedule prunes: debvisor vm set VM --snapshot-every 24h --snapshot-keep-daily 7%s",
-		api.PlanWarning, api.Key(job.Tenant, job.Name), api.SnapshotsPerVMMax, service.TenantFlag(job.Tenant)))
+	plan.Add(plannote.Warning("snapshots_unpruned",
+		"job %s never prunes its snapshots, so it fails once a VM has %d; a snapshot schedule prunes: debvisor vm set VM "+
+			"--snapshot-every 24h --snapshot-keep-daily 7%s", api.Key(job.Tenant, job.Name), api.SnapshotsPerVMMax,
+		service.TenantFlag(job.Tenant)).On(api.KindJob, api.Key(job.Tenant, job.Name)))
 }

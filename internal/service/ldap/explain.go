@@ -2,21 +2,18 @@ package ldap
 
 import (
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/ldap/lib/directory"
 )
 
 // planNotes names the users that a change of a provider affects, and removes the internal records of accounts from a plan.
 func planNotes(c service.Caller, plan *service.Plan) error {
-	internal := fsm.LDAPAccounts.Kind()
-	plan.Changes = slices.DeleteFunc(plan.Changes, func(change api.Change) bool { return change.Kind == internal })
-	maps.DeleteFunc(plan.Revisions, func(ref string, _ uint64) bool { return strings.HasPrefix(ref, internal+"/") })
+	plan.HideWithRevisions(func(change api.Change) bool { return change.Kind == fsm.LDAPAccounts.Kind() })
 	for _, change := range plan.Changes {
 		switch change.Kind {
 		case api.KindLDAP:
@@ -28,18 +25,17 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	return nil
 }
 
-func warn(plan *service.Plan, format string, args ...any) {
-	plan.Notes = append(plan.Notes, api.PlanWarning+fmt.Sprintf(format, args...))
-}
-
 func noteProvider(c service.Caller, plan *service.Plan, name string) {
+	warn := func(format string, args ...any) {
+		plan.Add(plannote.Warning("ldap_grants", format, args...).On(api.KindLDAP, name))
+	}
 	after := fsm.LDAPProviders.Get(plan.After, name)
 	granted := map[string]bool{}
 	if after != nil {
 		for _, g := range after.Grants {
 			granted[directory.CanonicalDN(g.Group)] = true
 			if g.Group == api.LDAPEveryone && slices.Contains(g.Roles, api.RoleAdmin) {
-				warn(plan, "ldap_provider %s makes every user of the directory an admin", name)
+				warn("ldap_provider %s makes every user of the directory an admin", name)
 			}
 		}
 	}
@@ -53,10 +49,10 @@ func noteProvider(c service.Caller, plan *service.Plan, name string) {
 	switch {
 	case len(losers) == 0:
 	case after == nil:
-		warn(plan, "the users of ldap_provider %s are disabled, and even a revert does not bring back their API keys: %s", name,
+		warn("the users of ldap_provider %s are disabled, and even a revert does not bring back their API keys: %s", name,
 			service.FirstOf(losers))
 	default:
-		warn(plan, "these users of ldap_provider %s lose their grant, and are disabled unless another one matches: %s", name,
+		warn("these users of ldap_provider %s lose their grant, and are disabled unless another one matches: %s", name,
 			service.FirstOf(losers))
 	}
 }
@@ -67,17 +63,20 @@ func noteUser(plan *service.Plan, change *api.Change) {
 	if provider == "" {
 		return
 	}
+	warn := func(format string, args ...any) {
+		plan.Add(plannote.Warning("ldap_user", format, args...).On(change.Kind, change.Key))
+	}
 	lostAccess := len(change.After) > 0 && was.Disabled && !fsm.DisabledByAdmin(plan.Before, &was)
 	switch {
 	case lostAccess && !is.Disabled:
-		warn(plan, "user %s has lost its access through LDAP; its API keys work again until the next check disables it", was.Name)
+		warn("user %s has lost its access through LDAP; its API keys work again until the next check disables it", was.Name)
 	case fsm.LDAPProviders.Get(plan.After, provider) == nil:
 	case lostAccess:
-		warn(plan, "user %s now stays disabled even if the directory restores its access, until an admin enables it", was.Name)
+		warn("user %s now stays disabled even if the directory restores its access, until an admin enables it", was.Name)
 	case len(change.After) == 0:
-		warn(plan, "a sign-in through ldap_provider %s creates user %s again; to block the user, disable it instead", provider, was.Name)
+		warn("a sign-in through ldap_provider %s creates user %s again; to block the user, disable it instead", provider, was.Name)
 	case !slices.Equal(was.Roles, is.Roles) || !slices.Equal(was.Tenants, is.Tenants):
-		warn(plan, "the next check resets the roles and tenants of user %s; change the grants of ldap_provider %s instead", was.Name, provider)
+		warn("the next check resets the roles and tenants of user %s; change the grants of ldap_provider %s instead", was.Name, provider)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -38,9 +39,9 @@ func (e estimate) note(plan *service.Plan, subject string) {
 	}
 	text := fmt.Sprintf("%s may copy %s, which takes %s at %s/s", subject, api.FormatSize(e.bytes), span, api.FormatSize(e.rate()))
 	if e.guest != "" && d >= longPause {
-		plan.Notes = append(plan.Notes, api.PlanWarning+text+"; the VM is "+e.guest+" for that time")
+		plan.Add(plannote.Warning("copy_duration", "%s; the VM is %s for that time", text, e.guest))
 	} else if d >= longCopy {
-		plan.Notes = append(plan.Notes, text)
+		plan.Add(plannote.Info("copy_duration", "%s", text))
 	}
 }
 
@@ -81,11 +82,11 @@ func noteTask(c service.Caller, plan *service.Plan, t *api.Task) {
 	e.note(plan, api.TaskText(t.Verb))
 	if sizeBytes := liveDeviceMoveBytes(plan.Before, t); sizeBytes > 0 {
 		const text = "while its VM is running, all %s of the volume are copied and may take space; stop the VM to copy only its data"
-		plan.Notes = append(plan.Notes, fmt.Sprintf(text, api.FormatSize(sizeBytes)))
+		plan.Add(plannote.Info("copy_size", text, api.FormatSize(sizeBytes)).On(t.Kind, t.Object))
 	}
 	if limit := t.Deadline.Sub(t.CreatedAt); plan.Before.ClusterVersion() < fsm.Version5 && e.duration() > limit/2 {
-		const text = "%s%s fails at its fixed deadline after %s; to have deadlines follow progress, run: debvisor upgrade activate"
-		plan.Notes = append(plan.Notes, fmt.Sprintf(text, api.PlanWarning, api.TaskText(t.Verb), api.TimeSpan(limit)))
+		const text = "%s fails at its fixed deadline after %s; to have deadlines follow progress, run: debvisor upgrade activate"
+		plan.Add(plannote.Warning("task_deadline", text, api.TaskText(t.Verb), api.TimeSpan(limit)))
 	}
 }
 

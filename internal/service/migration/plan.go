@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/migration/lib/converge"
 )
@@ -21,16 +22,18 @@ func Service() service.Service {
 func planNotes(c service.Caller, plan *service.Plan) error {
 	noteDurations(c, plan)
 	targets := plan.Targets()
-	var names []string
+	var names, keys []string
 	for _, key := range slices.Sorted(maps.Keys(targets)) {
 		vm := fsm.VMs.Get(plan.Before, key)
 		if vm != nil && pauses(plan.After, vm, targets[key]) && c.Sees(api.KindVM, key) {
 			names = append(names, vm.Name)
+			keys = append(keys, key)
 		}
 	}
 	if len(names) > 0 {
-		plan.Notes = append(plan.Notes, api.PlanWarning+"vm "+service.FirstOf(names)+
-			": paused until all memory is copied, because live migration needs KVM or QEMU 9.0")
+		plan.Add(plannote.Warning("migration_pause",
+			"vm %s: paused until all memory is copied, because live migration needs KVM or QEMU 9.0", service.FirstOf(names)).
+			On(api.KindVM, keys...))
 	}
 	return nil
 }

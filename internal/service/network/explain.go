@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -20,18 +21,20 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 		}
 		after := locate(plan.After, key, targets)
 		if nodes := nodesOf(after); len(nodes) > 1 && separates(plan.Before, key, after) {
-			plan.Notes = append(plan.Notes, api.PlanWarning+splitText(plan.After, n, nodes))
+			plan.Add(plannote.Warning("network_split", "%s", splitText(plan.After, n, nodes)).On(api.KindNetwork, key))
 		}
 	}
-	var names []string
+	var names, keys []string
 	for _, key := range slices.Sorted(maps.Keys(targets)) {
 		vm := fsm.VMs.Get(plan.Before, key)
 		if vm != nil && leavesGateway(plan.Before, vm, targets[key]) && c.Sees(api.KindVM, key) {
 			names = append(names, vm.Name)
+			keys = append(keys, key)
 		}
 	}
 	if len(names) > 0 {
-		plan.Notes = append(plan.Notes, api.PlanWarning+"vm "+service.FirstOf(names)+": open connections through NAT break in the migration")
+		plan.Add(plannote.Warning("nat_connections", "vm %s: open connections through NAT break in the migration",
+			service.FirstOf(names)).On(api.KindVM, keys...))
 	}
 	return nil
 }

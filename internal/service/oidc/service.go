@@ -1,10 +1,9 @@
 package oidc
 
 import (
-	"fmt"
-
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -25,9 +24,9 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		}
 		for i, grant := range provider.Grants {
 			if first := provider.Grant([]string{grant.Group}); first != &provider.Grants[i] {
-				plan.Notes = append(plan.Notes, fmt.Sprintf(
-					"warning: OIDC provider %s: the grant for %q never applies, because the one for %q comes first; reorder the grants",
-					provider.Name, grant.Group, first.Group))
+				plan.Add(plannote.Warning("grant_shadowed",
+					"OIDC provider %s: the grant for %q never applies, because the one for %q comes first; reorder the grants",
+					provider.Name, grant.Group, first.Group).On(change.Kind, change.Key))
 			}
 		}
 	}

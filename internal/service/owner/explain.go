@@ -1,20 +1,17 @@
 package owner
 
 import (
-	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
 // planNotes replaces the records of owners in a plan with the warnings of the objects that it saves.
 func planNotes(c service.Caller, plan *service.Plan) error {
-	plan.Changes = slices.DeleteFunc(plan.Changes, func(change api.Change) bool { return change.Kind == fsm.Owners.Kind() })
-	maps.DeleteFunc(plan.Revisions, func(ref string, _ uint64) bool { return strings.HasPrefix(ref, fsm.Owners.Kind()+"/") })
+	plan.HideWithRevisions(func(change api.Change) bool { return change.Kind == fsm.Owners.Kind() })
 	for _, change := range plan.Changes {
 		if change.Kind == api.KindRole && len(change.After) == 0 {
 			noteLiftedRules(c, plan, change.Key)
@@ -26,11 +23,11 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 		was := fsm.OwnerOf(plan.Before, change.Kind, change.Key)
 		is := fsm.OwnerOf(plan.After, change.Kind, change.Key)
 		if was != nil && is != nil && was.PrincipalID != is.PrincipalID {
-			plan.Notes = append(plan.Notes, fmt.Sprintf("%s %s gets the owner %s instead of %s", change.Kind, change.Key, is.Principal,
-				was.Principal))
+			plan.Add(plannote.Info("owner_changed", "%s %s gets the owner %s instead of %s", change.Kind, change.Key, is.Principal,
+				was.Principal).On(change.Kind, change.Key))
 		}
 		for _, warning := range service.Warnings(c, plan.After, change.Kind, o) {
-			plan.Notes = append(plan.Notes, api.PlanWarning+change.Kind+" "+change.Key+": "+warning)
+			plan.Add(plannote.Warning("owner_limited", "%s %s: %s", change.Kind, change.Key, warning).On(change.Kind, change.Key))
 		}
 	}
 	return nil
@@ -50,6 +47,7 @@ func noteLiftedRules(c service.Caller, plan *service.Plan, role string) {
 		}
 	}
 	if len(names) > 0 {
-		plan.Notes = append(plan.Notes, api.PlanWarning+"the deny rules of role "+role+" stop limiting "+service.FirstOf(names))
+		plan.Add(plannote.Warning("deny_lifted", "the deny rules of role %s stop limiting %s", role, service.FirstOf(names)).
+			On(api.KindRole, role))
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -110,30 +111,32 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 			planned := status(c, plan.After)
 			addHosts(c, plan.After, &planned)
 			planned.Warnings = append(planned.Warnings, canceledTasks(c, plan.After)...)
-			plan.Notes = append(plan.Notes, shutdownNotes(planned)...)
+			plan.Add(shutdownNotes(planned)...)
 		case fsm.ResumeCluster.Op():
-			plan.Notes = append(plan.Notes, resumeNote(fsm.ActiveClusterShutdown(plan.Before)))
+			plan.Add(resumeNote(fsm.ActiveClusterShutdown(plan.Before)))
 		case fsm.SubmitTask.Op():
 			var task fsm.TaskSubmit
 			if json.Unmarshal(o.Body, &task) == nil && task.Verb == api.TaskFenceTest {
-				plan.Notes = append(plan.Notes, api.PlanWarning+"node "+task.Object+" is reset without a shutdown; "+
-					"its other programs, and any storage that it serves, are down until it has booted")
+				plan.Add(plannote.Warning("node_reset",
+					"node %s is reset without a shutdown; its other programs, and any storage that it serves, are down until "+
+						"it has booted", task.Object).On(api.KindNode, task.Object))
 			}
 		}
 	}
 	return nil
 }
 
-func shutdownNotes(status api.ShutdownStatus) (notes []string) {
+func shutdownNotes(status api.ShutdownStatus) (notes []api.Note) {
 	for i, step := range status.Steps {
 		when := "first"
 		if i > 0 {
 			when = "next, after " + api.TimeSpan(step.Latest) + " at the latest"
 		}
-		notes = append(notes, fmt.Sprintf("priority %d shuts down %s: %s", step.Priority, when, nameList(step.VMs)))
+		notes = append(notes, plannote.Info("cluster_shutdown", "priority %d shuts down %s: %s", step.Priority, when,
+			nameList(step.VMs)))
 	}
 	limit := status.Shutdown.ForceAt.Sub(status.Shutdown.BeganAt).Round(time.Second)
-	notes = append(notes, "guests that still run after "+api.TimeSpan(limit)+" are force stopped")
+	notes = append(notes, plannote.Info("cluster_shutdown", "guests that still run after %s are force stopped", api.TimeSpan(limit)))
 	var off []string
 	for _, host := range status.Hosts {
 		if host.PowersOff {
@@ -141,23 +144,25 @@ func shutdownNotes(status api.ShutdownStatus) (notes []string) {
 		}
 	}
 	if len(off) > 0 {
-		notes = append(notes, "then these hosts power off: "+nameList(off))
+		notes = append(notes, plannote.Info("cluster_shutdown", "then these hosts power off: %s", nameList(off)))
 	}
-	notes = append(notes, "the VMs start again when the hosts boot, or after: debvisor cluster resume")
+	notes = append(notes, plannote.Info("cluster_shutdown",
+		"the VMs start again when the hosts boot, or after: debvisor cluster resume"))
 	for _, warning := range status.Warnings {
-		notes = append(notes, api.PlanWarning+warning)
+		notes = append(notes, plannote.Warning("cluster_shutdown", "%s", warning))
 	}
 	return notes
 }
 
-func resumeNote(s *api.ClusterShutdown) string {
+func resumeNote(s *api.ClusterShutdown) api.Note {
+	const code = "cluster_resume"
 	switch {
 	case s == nil:
-		return "the cluster is not shut down"
+		return plannote.Info(code, "the cluster is not shut down")
 	case s.Phase == api.ShutdownHosts && !s.KeepHosts:
-		return api.PlanWarning + "hosts that have begun to power off continue, and you have to power them on again"
+		return plannote.Warning(code, "hosts that have begun to power off continue, and you have to power them on again")
 	}
-	return "the VMs that the shutdown has stopped start again, in order of priority"
+	return plannote.Info(code, "the VMs that the shutdown has stopped start again, in order of priority")
 }
 
 // advise replaces advice that cannot work during a shutdown.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -17,14 +18,14 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		switch change.Kind {
 		case api.KindRecoveryPlan:
 			for _, text := range editWarnings(plan, change.Key) {
-				plan.Notes = append(plan.Notes, api.PlanWarning+text)
+				plan.Add(plannote.Warning("recovery_plan", "%s", text).On(change.Kind, change.Key))
 			}
 		case api.KindFailover:
-			plan.Notes = append(plan.Notes, failoverNotes(plan, change.Key)...)
+			plan.Add(failoverNotes(plan, change.Key)...)
 		}
 	}
 	if len(plan.Changes) > 1 {
-		plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool {
+		plan.Hide(func(c api.Change) bool {
 			return c.Kind == api.KindReplication || c.Kind == fsm.Standbys.Kind() || c.Kind == fsm.Transfers.Kind()
 		})
 	}
@@ -73,7 +74,7 @@ func deletionWarning(view *fsm.View, rep *api.Replication, plan *api.RecoveryPla
 	return text
 }
 
-func failoverNotes(plan *service.Plan, key string) (notes []string) {
+func failoverNotes(plan *service.Plan, key string) (notes []api.Note) {
 	before := fsm.Failovers.Get(plan.Before, key)
 	after := fsm.Failovers.Get(plan.After, key)
 	if before.Held() && !after.Held() {
@@ -81,13 +82,15 @@ func failoverNotes(plan *service.Plan, key string) (notes []string) {
 			!fsm.FailoverOf(plan.After, rep).Retry {
 			return nil // the preview of the new failover has this warning
 		}
-		return []string{api.PlanWarning + "the clones of test " + before.Name + " are deleted permanently"}
+		return []api.Note{plannote.Warning("data_deleted", "the clones of test %s are deleted permanently", before.Name).
+			On(api.KindFailover, key)}
 	}
 	if before != nil || after == nil || !after.Retry {
 		return nil
 	}
 	for _, b := range fsm.FailoverBackups(plan.After, fsm.Replications.Get(plan.After, api.Key(after.Tenant, after.Plan)), after) {
-		notes = append(notes, fmt.Sprintf("vm %s starts from recovery point %d of %s", b.VM, b.Point, b.Time.UTC().Format(time.RFC3339)))
+		notes = append(notes, plannote.Info("failover", "vm %s starts from recovery point %d of %s", b.VM, b.Point,
+			b.Time.UTC().Format(time.RFC3339)).On(api.KindVM, api.Key(b.Tenant, b.VM)))
 	}
 	return notes
 }

@@ -1,15 +1,13 @@
 package risk
 
 import (
-	"fmt"
-	"slices"
-
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
-// Service returns the service's part of the API. It has to run before other services remove their bookkeeping rows from a plan.
+// Service returns the service's part of the API.
 func Service() service.Service { return service.Service{PlanNotes: planNotes} }
 
 // comparison collects the risks of one plan.
@@ -27,19 +25,29 @@ func planNotes(reader service.Caller, plan *service.Plan) error {
 	if len(plan.Changes) == 0 {
 		return nil
 	}
-	c := &comparison{reader: reader, plan: plan, after: outcome(plan), scope: scopeOf(plan), explained: map[conditionID]int{}}
+	risks := compare(reader, plan, fsm.VMs.Len(plan.Before) <= smallClusterVMs)
+	plan.Risks = risks[:min(len(risks), api.RisksMax)]
+	var warnings []api.Note
+	for _, r := range plan.Risks {
+		code := r.Condition
+		if r.Protection != "" {
+			code = r.Protection + "_lost"
+		}
+		warnings = append(warnings, plannote.Warning(code, "%s", r.Text).On(r.Kind, r.Key))
+	}
+	if more := len(risks) - len(plan.Risks); more > 0 {
+		warnings = append(warnings, plannote.Warning("omitted", "%d more risks are not listed", more))
+	}
+	plannote.Set(plan.Plan, append(warnings, plan.NoteDetails...))
+	return nil
+}
+
+// compare finds the risks of a plan. Unless whole is set, it judges only the part of the cluster that the plan can affect.
+func compare(reader service.Caller, plan *service.Plan, whole bool) []api.Risk {
+	c := &comparison{reader: reader, plan: plan, after: outcome(plan), scope: scopeOf(plan, whole), explained: map[conditionID]int{}}
 	c.compareSafeguards()
 	c.compareConditions()
-	plan.Risks = c.risks[:min(len(c.risks), api.RisksMax)]
-	var warnings []string
-	for _, r := range plan.Risks {
-		warnings = append(warnings, api.PlanWarning+r.Text)
-	}
-	if more := len(c.risks) - len(plan.Risks); more > 0 {
-		warnings = append(warnings, fmt.Sprintf("%s%d more risks are not listed", api.PlanWarning, more))
-	}
-	plan.Notes = slices.Concat(warnings, plan.Notes)
-	return nil
+	return c.risks
 }
 
 // outcome is the state after a plan. For a task that changes settings as it runs, it is the state after that task.

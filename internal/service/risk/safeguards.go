@@ -21,7 +21,7 @@ func (id safeguardID) anyProvider() safeguardID {
 }
 
 func (c *comparison) survey(view *fsm.View) ([]service.Safeguard, map[safeguardID]bool) {
-	survey := &service.Survey{Reader: c.reader, View: view, VMs: c.scope.vmsIn(view), Changed: c.scope.changed}
+	survey := &service.Survey{Reader: c.reader, Plan: c.plan, View: view, VMs: c.scope.vmsIn(view), Changed: c.scope.changed}
 	for _, s := range c.reader.Services() {
 		if s.Safeguards != nil {
 			s.Safeguards(survey)
@@ -49,12 +49,14 @@ func (c *comparison) compareSafeguards() {
 		if has[id] {
 			continue
 		}
-		c.scope.whole = true // e.g. its policy may cover no VM any more
+		if s.Type != service.RiskCopy {
+			c.scope.whole = true // e.g. its policy may cover no VM any more
+		}
 		if replaced[id.anyProvider()] {
 			continue
 		}
 		r := api.Risk{Kind: s.Kind, Key: service.RefOf(s.Kind, s.Object).Key, Protection: s.Type, Text: s.Loss(c.after)}
-		if r.Text == "" || !c.reader.Sees(r.Kind, r.Key) {
+		if r.Text == "" || s.Type != service.RiskCopy && !c.reader.Sees(r.Kind, r.Key) {
 			continue
 		}
 		if items[r] == nil {

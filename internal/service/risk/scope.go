@@ -20,7 +20,16 @@ const (
 var sharedKinds = []string{
 	api.KindConfig, api.KindTenant, api.KindNode, api.KindHostNetwork, api.KindPool, api.KindNetwork, api.KindFirewall,
 	api.KindBackupStore, api.KindBackupPolicy, api.KindRecoveryPlan, api.KindRegion, api.KindRole, api.KindUser, api.KindAPIKey,
-	api.KindComplianceRule, api.KindVulnConfig,
+	api.KindComplianceRule, api.KindVulnConfig, fsm.VulnFeeds.Kind(), fsm.ClusterShutdowns.Kind(),
+}
+
+// judgedAs maps the kinds that hold the state of other objects to the kinds of those objects.
+var judgedAs = map[string]string{
+	api.KindBackupStoreState:   api.KindBackupStore,
+	api.KindJobRun:             api.KindJob,
+	api.KindJobState:           api.KindJob,
+	fsm.CatalogFailures.Kind(): api.KindCatalog,
+	fsm.CatalogContents.Kind(): api.KindCatalog,
 }
 
 // dependentKinds have conditions that follow from objects of other kinds. They cost nothing in a cluster that has none.
@@ -34,19 +43,36 @@ type scope struct {
 	whole   bool
 	changed map[string]bool // kinds
 	vms     map[string]bool // IDs
+	volumes []string        // keys of the volumes of these VMs
 }
 
-func scopeOf(plan *service.Plan) scope {
-	s := scope{whole: fsm.VMs.Len(plan.Before) <= smallClusterVMs, changed: map[string]bool{}, vms: map[string]bool{}}
+func scopeOf(plan *service.Plan, whole bool) scope {
+	s := scope{whole: whole, changed: map[string]bool{}, vms: map[string]bool{}}
 	for _, change := range plan.Changes {
 		s.changed[change.Kind] = true
 		s.whole = s.whole || slices.Contains(sharedKinds, change.Kind)
 		s.addVMsOf(plan.Before, change.Kind, change.Key)
 		s.addVMsOf(plan.After, change.Kind, change.Key)
 	}
+	for id := range s.vms {
+		s.whole = s.whole || fsm.OpenRecord(plan.After, id) != nil // a condition of the restored cluster reports it
+	}
 	onlyOwners := len(s.changed) == 1 && s.changed[fsm.Owners.Kind()]
 	s.whole = s.whole || onlyOwners || len(s.vms) > singleVMsMax || s.affectsFailover(plan)
+	if !s.whole && !s.changed[api.KindVolume] { // otherwise all volumes are judged
+		s.volumes = volumesOf(slices.Concat(s.vmsIn(plan.Before), s.vmsIn(plan.After)))
+	}
 	return s
+}
+
+func volumesOf(vms []*api.VM) (keys []string) {
+	for _, vm := range vms {
+		for _, disk := range vm.Disks {
+			keys = append(keys, api.Key(vm.Tenant, disk.Volume))
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }
 
 // affectsFailover reports whether an edit of placed VMs may change where VMs with HA would restart.
@@ -124,7 +150,13 @@ func (s scope) conditions(services service.List, e *service.Evidence) (all []*se
 	for _, vm := range s.vmsIn(e.View) {
 		all = append(all, services.ConditionsOf(e, api.KindVM, api.Key(vm.Tenant, vm.Name))...)
 	}
-	kinds := maps.Clone(s.changed)
+	for _, key := range s.volumes {
+		all = append(all, services.ConditionsOf(e, api.KindVolume, key)...)
+	}
+	kinds := map[string]bool{}
+	for kind := range s.changed {
+		kinds[cmp.Or(judgedAs[kind], kind)] = true
+	}
 	delete(kinds, api.KindVM)
 	for _, kind := range dependentKinds {
 		kinds[kind] = true

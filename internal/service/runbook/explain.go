@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/alert"
 	"github.com/debvisor/debvisor/internal/service/runbook/builtin"
@@ -62,23 +63,24 @@ func suspension(c service.Caller, view *fsm.View, book *api.Runbook) string {
 func planNotes(c service.Caller, plan *service.Plan) error {
 	for _, change := range plan.Changes {
 		if change.Kind == api.KindRunbook {
-			plan.Notes = append(plan.Notes, runbookNotes(c, plan.After, change.Key)...)
+			plan.Add(runbookNotes(c, plan.After, change.Key)...)
 		}
 	}
 	return nil
 }
 
-func runbookNotes(c service.Caller, view *fsm.View, name string) (notes []string) {
+func runbookNotes(c service.Caller, view *fsm.View, name string) (notes []api.Note) {
 	book := fsm.Runbooks.Get(view, name)
 	if book == nil || book.Disabled {
 		return nil
 	}
 	for _, problem := range problems(view, book) {
-		notes = append(notes, "warning: runbook "+name+": "+problem)
+		notes = append(notes, plannote.Warning("runbook", "runbook %s: %s", name, problem).On(api.KindRunbook, name))
 	}
 	rule := fsm.AlertRules.Get(view, book.Match["rule"])
 	if rule != nil && rule.Metric != "" && !series.BuiltIn(rule.Metric) && len(book.Steps) > 0 {
-		notes = append(notes, "warning: runbook "+name+": an alert about a tenant's custom metric has no object, so it starts no step")
+		notes = append(notes, plannote.Warning("runbook",
+			"runbook %s: an alert about a tenant's custom metric has no object, so it starts no step", name).On(api.KindRunbook, name))
 	}
 	if !book.Automatic() {
 		return notes
@@ -89,9 +91,9 @@ func runbookNotes(c service.Caller, view *fsm.View, name string) (notes []string
 			objects = append(objects, a.Kind+" "+a.Object)
 		}
 	}
-	note := "runbook " + name + " will act without approval, with your permissions"
+	note := plannote.Info("runbook_automatic", "runbook %s will act without approval, with your permissions", name).On(api.KindRunbook, name)
 	if len(objects) > 0 {
-		note += "; it matches firing alerts about " + service.FirstOf(objects)
+		note.Text += "; it matches firing alerts about " + service.FirstOf(objects)
 	}
 	return append(notes, note)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/runbook/builtin"
 )
@@ -219,7 +220,9 @@ func undo(r service.Request, in *changeInput) error {
 		return err
 	}
 	if in.Plan {
-		preview.Notes = append(preview.Notes, notes...)
+		for _, text := range notes {
+			plannote.Add(&preview.Plan, plannote.Info("not_revertible", "%s", text).On(api.KindProposal, p.Name))
+		}
 		return r.Answer(preview.Plan)
 	}
 	if err := r.Send(call, nil); err != nil {

@@ -1,10 +1,9 @@
 package san
 
 import (
-	"fmt"
-
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -18,14 +17,15 @@ func Service() service.Service {
 }
 
 func planNotes(_ service.Caller, plan *service.Plan) error {
-	note := func(format string, args ...any) { plan.Notes = append(plan.Notes, fmt.Sprintf(format, args...)) }
 	for group := range fsm.SANGroups.All(plan.After) {
 		if fsm.SANGroups.Get(plan.Before, group.Name) == nil {
-			note("volume group %s must exist on all nodes of the pool, and nothing else may change it from now on; no LUN is formatted",
-				fsm.Pools.Get(plan.After, group.Name).Place())
+			plan.Add(plannote.Info("san_group",
+				"volume group %s must exist on all nodes of the pool, and nothing else may change it from now on; no LUN is formatted",
+				fsm.Pools.Get(plan.After, group.Name).Place()).On(api.KindPool, group.Name))
 		}
 		if givesUpHosts(plan) {
-			note("%sthe missing hosts must be powered off: VMs that still run there would corrupt pool %s", api.PlanWarning, group.Name)
+			plan.Add(plannote.Warning("san_unfenced", "the missing hosts must be powered off: VMs that still run there would corrupt pool %s",
+				group.Name).On(api.KindPool, group.Name))
 		}
 	}
 	return nil

@@ -3,13 +3,12 @@ package secret
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -42,20 +41,13 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 		}
 		for _, risk := range dependencies(plan.After, use) {
 			if !had[[2]string{use.Object.ID, use.Store + risk}] && c.Decide(authz.Read, use.Kind, use.Object).Allowed {
-				p.warn("%s depends on secret store %s: while that is sealed or unreachable, %s", userOf(use), use.Store, risk)
+				p.Add(plannote.Warning("secret_dependency", "%s depends on secret store %s: while that is sealed or unreachable, %s",
+					userOf(use), use.Store, risk).On(use.Kind, service.RefOf(use.Kind, use.Object).Key))
 			}
 		}
 	}
 	return nil
 }
-
-func (p planner) note(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(p.Notes, text) {
-		p.Notes = append(p.Notes, text)
-	}
-}
-
-func (p planner) warn(format string, args ...any) { p.note(api.PlanWarning+format, args...) }
 
 // checkReference never contacts a store that is not saved yet, which would send a credential to an unapproved address.
 func (p planner) checkReference(ctx context.Context, use fsm.SecretUse) {
@@ -65,14 +57,16 @@ func (p planner) checkReference(ctx context.Context, use fsm.SecretUse) {
 		return
 	}
 	if fsm.SecretStores.Get(p.Before, use.Store) != fsm.SecretStores.Get(p.After, use.Store) {
-		p.note("values in secret store %s can be checked only after it is saved: debvisor secret-store test %[1]s", use.Store)
+		p.Add(plannote.Info("secret_unchecked",
+			"values in secret store %s can be checked only after it is saved: debvisor secret-store test %[1]s", use.Store))
 		return
 	}
 	problem, err := p.backend.CheckSecret(ctx, use.Key)
 	if err != nil {
-		p.warn("values in secret store %s were not checked: %v", use.Store, err)
+		p.Add(plannote.Warning("secret_unchecked", "values in secret store %s were not checked: %v", use.Store, err))
 	} else if problem.Reason != "" {
-		p.warn("secret %s of %s cannot be read: %s", reference, userOf(use), problem.Reason)
+		p.Add(plannote.Warning("secret_unreadable", "secret %s of %s cannot be read: %s", reference, userOf(use), problem.Reason).
+			On(use.Kind, service.RefOf(use.Kind, use.Object).Key))
 	}
 }
 
@@ -119,7 +113,8 @@ func (p planner) noteRestarts(ctx context.Context) {
 		case api.TaskSecretRestart:
 			for _, vm := range fsm.RollingRestartVMs(p.After, task) {
 				if p.caller.Sees(api.KindVM, api.Key(vm.Tenant, vm.Name)) {
-					p.note("a secret hook restarts vm %s, one VM at a time", vm.Name)
+					p.Add(plannote.Info("secret_hook", "a secret hook restarts vm %s, one VM at a time", vm.Name).
+						On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 				}
 			}
 		case api.TaskRestart, api.TaskDrill, api.TaskStandbyPromote, api.TaskSnapshotRevert:
@@ -136,7 +131,7 @@ func (p planner) noteRestart(ctx context.Context, task *api.Task) {
 		return
 	}
 	if fsm.IsHookTask(task) {
-		p.note("a secret hook restarts vm %s", vm.Name)
+		p.Add(plannote.Info("secret_hook", "a secret hook restarts vm %s", vm.Name).On(api.KindVM, task.Object))
 	}
 	p.checkStart(ctx, vm, "")
 }
@@ -163,6 +158,7 @@ func (p planner) checkStart(ctx context.Context, vm *api.VM, prefix string) {
 		return
 	}
 	if err := CheckVM(ctx, p.backend, vm); api.CodeOf(err) == api.CodeConflict {
-		p.warn("vm %s %s%s", vm.Name, prefix, api.AsError(err).Message)
+		p.Add(plannote.Warning("secret_unreadable", "vm %s %s%s", vm.Name, prefix, api.AsError(err).Message).
+			On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 	}
 }

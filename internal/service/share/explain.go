@@ -1,45 +1,45 @@
 package share
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/share/mount"
 )
 
 func planNotes(c service.Caller, plan *service.Plan) error {
-	note := func(format string, args ...any) { plan.Notes = append(plan.Notes, fmt.Sprintf(format, args...)) }
 	for _, change := range plan.Changes {
 		if change.Kind != api.KindPool && change.Kind != api.KindBackupStore {
 			continue
 		}
+		add := func(note api.Note) { plan.Add(note.On(change.Kind, change.Key)) }
 		was := mount.SpecOf(fsm.ObjectOf(plan.Before, change.Kind, change.Key))
 		spec := mount.SpecOf(fsm.ObjectOf(plan.After, change.Kind, change.Key))
 		switch {
 		case spec.Same(was):
 			continue
 		case spec.Source == "" && len(change.After) > 0:
-			note("%s%s is unmounted, so %s %s has no data until you mount it yourself", api.PlanWarning, was.Source, was.Kind, was.Name)
+			add(plannote.Warning("share", "%s is unmounted, so %s %s has no data until you mount it yourself", was.Source, was.Kind, was.Name))
 		case spec.Source == "":
-			note("nodes unmount %s once it is idle; mounts that were set up by hand stay", was.Source)
+			add(plannote.Info("share", "nodes unmount %s once it is idle; mounts that were set up by hand stay", was.Source))
 		case was.Source != "" && was.Source != spec.Source:
-			note("%sno data is copied: %s must already have the current files of %s", api.PlanWarning, spec.Source, was.Source)
+			add(plannote.Warning("share", "no data is copied: %s must already have the current files of %s", spec.Source, was.Source))
 		case was.Source != "" && was.Options != spec.Options:
-			note("the new options of %s take effect when a node mounts it again, e.g. after a reboot", spec.Source)
+			add(plannote.Info("share", "the new options of %s take effect when a node mounts it again, e.g. after a reboot", spec.Source))
 		}
 		if spec.Source != "" {
-			plan.Notes = append(plan.Notes, mountNotes(c, plan.After, spec)...)
+			plan.Add(mountNotes(c, plan.After, spec)...)
 		}
 	}
 	return nil
 }
 
-func mountNotes(c service.Caller, view *fsm.View, spec mount.Spec) []string {
-	notes := []string{fmt.Sprintf("nodes that allow host commands, also later ones, install %s and mount %s at %s",
-		spec.Package(), spec.Source, spec.Point)}
+func mountNotes(c service.Caller, view *fsm.View, spec mount.Spec) []api.Note {
+	notes := []api.Note{plannote.Info("share", "nodes that allow host commands, also later ones, install %s and mount %s at %s",
+		spec.Package(), spec.Source, spec.Point).On(spec.Kind, spec.Name)}
 	var manual []string
 	for _, report := range inspect(c, view, spec) {
 		if report.State == api.MountManual {
@@ -47,7 +47,8 @@ func mountNotes(c service.Caller, view *fsm.View, spec mount.Spec) []string {
 		}
 	}
 	if len(manual) > 0 {
-		notes = append(notes, fmt.Sprintf("on %s, mount it by hand: %s", service.FirstOf(manual), strings.Join(spec.Steps(), " && ")))
+		notes = append(notes, plannote.Info(plannote.ManualMount, "on %s, mount it by hand: %s", service.FirstOf(manual),
+			strings.Join(spec.Steps(), " && ")).On(spec.Kind, spec.Name).On(api.KindNode, manual...))
 	}
 	return notes
 }

@@ -20,7 +20,7 @@ func (n notes) releasedCopies(vm *api.VM, s *api.LocalStandby) {
 		case fsm.TrashOf(n.After, api.KindVolume, vm.Tenant, d.Volume) != nil:
 			n.say(vm, "has a standby of disk %s, which goes to the trash", d.Holds)
 		case fsm.OutlivesSource(n.Before, d):
-			n.warn(vm, "permanently loses the standby of disk %s, which may be its last copy", d.Holds)
+			n.warn(vm, "permanently loses the standby of disk %s", d.Holds)
 		}
 	}
 }

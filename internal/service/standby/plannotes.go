@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -51,11 +52,11 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 }
 
 func (n notes) say(vm *api.VM, format string, args ...any) {
-	n.Notes = append(n.Notes, "vm "+vm.Name+" "+fmt.Sprintf(format, args...))
+	n.Add(plannote.Info(plannote.Standby, "vm %s %s", vm.Name, fmt.Sprintf(format, args...)).On(api.KindVM, keyOf(vm)))
 }
 
 func (n notes) warn(vm *api.VM, format string, args ...any) {
-	n.Notes = append(n.Notes, api.PlanWarning+"vm "+vm.Name+" "+fmt.Sprintf(format, args...))
+	n.Add(plannote.Warning(plannote.Standby, "vm %s %s", vm.Name, fmt.Sprintf(format, args...)).On(api.KindVM, keyOf(vm)))
 }
 
 func (n notes) edit(vm *api.VM) {

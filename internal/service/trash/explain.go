@@ -1,19 +1,18 @@
 package trash
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
 // planNotes replaces the bookkeeping rows of the trash in a plan with what becomes of the data.
 func planNotes(_ service.Caller, plan *service.Plan) error {
-	plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool {
+	plan.Hide(func(c api.Change) bool {
 		switch c.Kind {
 		case api.KindReplica:
 			was, is := fsm.Replicas.Get(plan.Before, c.Key), fsm.Replicas.Get(plan.After, c.Key)
@@ -31,43 +30,26 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		}
 		if item := fsm.TrashOf(plan.After, c.Kind, was.Tenant, was.ID); item != nil {
 			plan.Trashed = append(plan.Trashed, c.Kind+"/"+c.Key)
-			plan.Notes = append(plan.Notes, fmt.Sprintf("%s %s stays in the trash until %s", c.Kind, c.Key, item.Expires.Format(time.RFC3339)))
-			if lost := lostSnapshots(plan.After, item); len(lost) > 0 {
-				plan.Notes = append(plan.Notes, fmt.Sprintf("%sthese snapshots are deleted permanently, because they include a volume that "+
-					"does not go to the trash with vm %s: %s", api.PlanWarning, c.Key, strings.Join(lost, ", ")))
-			}
-			if warning := fullPool(plan.After, item); warning != "" && !slices.Contains(plan.Notes, warning) {
-				plan.Notes = append(plan.Notes, warning)
+			plan.Add(plannote.Info("trashed", "%s %s stays in the trash until %s", c.Kind, c.Key, item.Expires.Format(time.RFC3339)).
+				On(c.Kind, c.Key))
+			if pool := fullPool(plan.After, item); pool != "" {
+				plan.Add(plannote.Warning("pool_full", "pool %s is full, so its trash may be purged at once", pool))
 			}
 		} else if c.Kind == api.KindVolume {
-			plan.Notes = append(plan.Notes, fmt.Sprintf("the data of volume %s is deleted permanently", c.Key))
+			plan.Add(plannote.Info("data_deleted", "the data of volume %s is deleted permanently", c.Key).On(c.Kind, c.Key))
 		}
 	}
 	return nil
 }
 
-// lostSnapshots names the snapshots that do not return with a deleted VM.
-func lostSnapshots(view *fsm.View, item *api.TrashItem) (names []string) {
-	own := map[string]bool{}
-	for _, volume := range fsm.TrashedWith(view, item) {
-		own[volume.OfID] = true
-	}
-	for _, s := range item.Snapshots {
-		if slices.ContainsFunc(s.Disks, func(d api.SnapshotDisk) bool { return !own[d.VolumeID] }) {
-			names = append(names, s.Name)
-		}
-	}
-	return names
-}
-
-// fullPool warns of an item whose pool is so full that it is purged early; empty: there is space.
+// fullPool names the pool of an item if it is so full that the item is purged early; empty: there is space.
 func fullPool(view *fsm.View, item *api.TrashItem) string {
 	for r := range fsm.Replicas.By(view, "of_id", item.OfID) {
 		if n := fsm.Nodes.Get(view, r.Node); n != nil && slices.ContainsFunc(n.Pools, func(s api.PoolStatus) bool {
 			return s.Pool == r.Pool && s.TotalBytes > 0 &&
 				(s.UsedPercent() >= fsm.Settings(view).PoolFullPercent || s.FreeBytes <= fsm.Pools.Get(view, r.Pool).ReserveBytes)
 		}) {
-			return api.PlanWarning + "pool " + r.Pool + " is full, so its trash may be purged at once"
+			return r.Pool
 		}
 	}
 	return ""

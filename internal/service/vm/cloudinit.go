@@ -1,11 +1,11 @@
 package vm
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -24,8 +24,9 @@ func noteCloudInit(plan *service.Plan, was, vm *api.VM) {
 	if vm.CloudInit == nil {
 		advice = ""
 	}
-	plan.Notes = append(plan.Notes, fmt.Sprintf("%scloud-init runs only at the first boot of vm %s, so a restart does "+
-		"not apply this change; %sremoved users, keys and files stay in the guest", api.PlanWarning, vm.Name, advice))
+	plan.Add(plannote.Warning("cloud_init",
+		"cloud-init runs only at the first boot of vm %s, so a restart does not apply this change; %sremoved users, keys and "+
+			"files stay in the guest", vm.Name, advice).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 	for i := range plan.Effects {
 		if effect := &plan.Effects[i]; effect.VM == api.Key(vm.Tenant, vm.Name) {
 			effect.NextStart = slices.DeleteFunc(effect.NextStart, func(field string) bool { return field == cloudInitField })

@@ -1,12 +1,14 @@
 package vm
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/vm/lib/cpumodel"
 )
@@ -15,9 +17,12 @@ import (
 func noteCPUs(plan *service.Plan) {
 	for _, c := range plan.Changes {
 		warning := ""
+		key := c.Key
 		switch {
 		case c.Kind == api.KindTask && len(c.Before) == 0:
-			warning = vendorWarning(plan.After, fsm.Tasks.Get(plan.After, c.Key))
+			task := fsm.Tasks.Get(plan.After, c.Key)
+			warning = vendorWarning(plan.After, task)
+			key = cmp.Or(task, &api.Task{}).Object
 		case c.Kind == api.KindVM:
 			warning = nestingWarning(plan.After, c.Key)
 			if warning == nestingWarning(plan.Before, c.Key) {
@@ -25,7 +30,7 @@ func noteCPUs(plan *service.Plan) {
 			}
 		}
 		if warning != "" {
-			plan.Notes = append(plan.Notes, api.PlanWarning+warning)
+			plan.Add(plannote.Warning("cpu", "%s", warning).On(api.KindVM, key))
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -24,22 +25,24 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		if c.Kind != api.KindVM || len(c.Before) > 0 || vm == nil {
 			continue
 		}
-		warn := func(text string) { plan.Notes = append(plan.Notes, api.PlanWarning+"vm "+vm.Name+" "+text) }
+		warn := func(code, text string) {
+			plan.Add(plannote.Warning(code, "vm %s %s", vm.Name, text).On(c.Kind, c.Key))
+		}
 		if len(vm.NICs) == 0 {
 			command := "debvisor vm nic attach " + vm.Name + " NETWORK"
 			if vm.Tenant != api.DefaultTenant {
 				command += " --tenant " + vm.Tenant
 			}
-			warn("has no network interface; add one with: " + command)
+			warn(plannote.NoNetwork, "has no network interface; add one with: "+command)
 		} else if !slices.ContainsFunc(vm.NICs, func(n api.NIC) bool { return admitsTraffic(caller, plan.After, vm.Tenant, n) }) {
-			warn("accepts no connections, because its firewalls have no ingress rule")
+			warn("no_ingress", "accepts no connections, because its firewalls have no ingress rule")
 		}
 		fromNetwork := slices.ContainsFunc(vm.NICs, func(n api.NIC) bool { return n.BootOrder > 0 })
 		if vm.CloudInit != nil && len(vm.Disks)+len(vm.CDROMs) == 0 && vm.Boot == nil && !fromNetwork {
-			warn("has nothing to boot; give it an image or an ISO")
+			warn("unbootable", "has nothing to boot; give it an image or an ISO")
 		}
 		if bootsCloudImage(plan.After, vm) && !hasLogin(vm.CloudInit) {
-			warn("has no login, because cloud images have no password; give it an SSH key, a password or user-data")
+			warn("no_login", "has no login, because cloud images have no password; give it an SSH key, a password or user-data")
 		}
 	}
 	return nil

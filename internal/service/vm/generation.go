@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -62,8 +63,9 @@ func noteTaskGeneration(plan *service.Plan, t *api.Task) {
 	s := fsm.Snapshots.Get(plan.After, api.Key(vm.Tenant, api.SnapshotName(vm.Name, args.Name)))
 	switch {
 	case s != nil && s.Memory && !savedWithGenerationID(s):
-		plan.Notes = append(plan.Notes, fmt.Sprintf("%sthe saved memory of vm %s has no generation ID, so a domain controller would not "+
-			"detect the rollback; if the VM is one, choose a snapshot without memory", api.PlanWarning, vm.Name))
+		plan.Add(plannote.Warning(plannote.GenerationID,
+			"the saved memory of vm %s has no generation ID, so a domain controller would not detect the rollback; if the VM "+
+				"is one, choose a snapshot without memory", vm.Name).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 		warnWithoutGeneration(plan, vm, "that rollback either")
 	case hasGenerationID(plan.After, vm):
 		noteNewGeneration(plan, vm)
@@ -78,34 +80,32 @@ func savedWithGenerationID(s *api.Snapshot) bool {
 }
 
 func noteNewGeneration(plan *service.Plan, vm *api.VM) {
-	plan.Notes = append(plan.Notes, "vm "+vm.Name+" gets a new generation ID, by which Windows detects that its disks have changed")
+	plan.Add(plannote.Info(plannote.GenerationID,
+		"vm %s gets a new generation ID, by which Windows detects that its disks have changed", vm.Name).
+		On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 }
 
 func warnWithoutGeneration(plan *service.Plan, vm *api.VM, event string) {
 	if vm.OS != api.OSWindows || hasGenerationID(plan.After, vm) {
 		return
 	}
-	warning := fmt.Sprintf("%svm %s has no generation ID, so a domain controller would not detect %s, and could stop replicating",
-		api.PlanWarning, vm.Name, event)
+	warning := plannote.Warning(plannote.GenerationID,
+		"vm %s has no generation ID, so a domain controller would not detect %s, and could stop replicating", vm.Name, event)
 	switch {
 	case !vm.Supports(api.CapDeviceIdentity):
 	case plan.After.ClusterVersion() < fsm.VersionGuestHardware:
-		warning += "; it can get one after: debvisor upgrade activate"
+		warning.Text += "; it can get one after: debvisor upgrade activate"
 	default:
-		warning += fmt.Sprintf("; add one from its next start on: debvisor vm set %s --generation-id on%s", vm.Name,
+		warning.Text += fmt.Sprintf("; add one from its next start on: debvisor vm set %s --generation-id on%s", vm.Name,
 			service.TenantFlag(vm.Tenant))
 	}
-	plan.Notes = append(plan.Notes, warning)
+	plan.Add(warning.On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 }
 
 // hideKeptHardware removes the instances from a plan that only follow the disks and NICs of their VM.
 func hideKeptHardware(plan *service.Plan) {
-	plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool {
-		if c.Kind != api.KindInstance || !onlyHardwareDiffers(fsm.Instances.Get(plan.Before, c.Key), fsm.Instances.Get(plan.After, c.Key)) {
-			return false
-		}
-		delete(plan.Revisions, c.Kind+"/"+c.Key)
-		return true
+	plan.HideWithRevisions(func(c api.Change) bool {
+		return c.Kind == api.KindInstance && onlyHardwareDiffers(fsm.Instances.Get(plan.Before, c.Key), fsm.Instances.Get(plan.After, c.Key))
 	})
 }
 

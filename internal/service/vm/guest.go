@@ -1,10 +1,9 @@
 package vm
 
 import (
-	"fmt"
-
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -47,7 +46,7 @@ func noteStop(plan *service.Plan, vm *api.VM, options api.ShutdownOptions) {
 		return
 	}
 	if i := fsm.Instances.Get(plan.Before, vm.ID); i.Executing() {
-		plan.Notes = append(plan.Notes, options.Describe(vm, i))
+		plan.Add(plannote.Info(plannote.GuestShutdown, "%s", options.Describe(vm, i)).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 	}
 }
 
@@ -58,7 +57,7 @@ func noteDeletion(plan *service.Plan, vm *api.VM) {
 	case i.Shutdown != nil || fsm.TrashOf(plan.After, api.KindVM, vm.Tenant, vm.ID) != nil:
 		noteStop(plan, vm, api.ShutdownOptions{})
 	default:
-		plan.Notes = append(plan.Notes, vm.DescribePurge())
+		plan.Add(plannote.Info(plannote.GuestShutdown, "%s", vm.DescribePurge()).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 	}
 }
 
@@ -67,7 +66,8 @@ func noteHardware(plan *service.Plan, was, vm *api.VM) {
 	from := was.NextHardwareVersion(i)
 	to := vm.NextHardwareVersion(i)
 	if from != to {
-		plan.Notes = append(plan.Notes, fmt.Sprintf(
-			"vm %s changes from hardware version %d to %d at its next start; the guest then sees a changed CPU and devices", vm.Name, from, to))
+		plan.Add(plannote.Info(plannote.GuestHardware,
+			"vm %s changes from hardware version %d to %d at its next start; the guest then sees a changed CPU and devices", vm.Name,
+			from, to).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 	}
 }

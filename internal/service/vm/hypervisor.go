@@ -2,12 +2,12 @@ package vm
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -32,39 +32,40 @@ func hypervisorNotes(caller service.Caller, plan *service.Plan) {
 	}
 }
 
-func addNote(plan *service.Plan, format string, args ...any) {
-	if note := fmt.Sprintf(format, args...); !slices.Contains(plan.Notes, note) {
-		plan.Notes = append(plan.Notes, note)
-	}
+func warnOfHypervisor(plan *service.Plan, vm *api.VM, format string, args ...any) {
+	plan.Add(plannote.Warning("hypervisor", format, args...).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 }
 
 func noteHypervisor(plan *service.Plan, was, vm *api.VM) {
+	note := func(format string, args ...any) {
+		plan.Add(plannote.Info(plannote.GuestHardware, format, args...).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
+	}
 	title := api.HypervisorTitle(vm.HypervisorType())
 	changed := cmp.Or(was, &api.VM{}).HypervisorType() != vm.HypervisorType()
 	if changed && vm.DefaultHypervisor != "" {
-		addNote(plan, "vm %s runs on %s, and stays there until you set its hypervisor", vm.Name, title)
+		note("vm %s runs on %s, and stays there until you set its hypervisor", vm.Name, title)
 	}
 	if changed && !fsm.AnyNodeRuns(plan.After, vm) {
-		addNote(plan, api.PlanWarning+"vm %s cannot start, because no reachable node can run it on %s; add one, or change the "+
+		warnOfHypervisor(plan, vm, "vm %s cannot start, because no reachable node can run it on %s; add one, or change the "+
 			"VM's hypervisor", vm.Name, title)
 	}
 	if changed && vm.Firmware == "uefi" && !vm.Supports(api.CapUEFIVariables) {
-		addNote(plan, api.PlanWarning+"vm %s has no UEFI boot entries on %s, so its disk needs the loader EFI/BOOT/BOOTX64.EFI", vm.Name, title)
+		warnOfHypervisor(plan, vm, "vm %s has no UEFI boot entries on %s, so its disk needs the loader EFI/BOOT/BOOTX64.EFI", vm.Name, title)
 	}
 	unplaced := func(p api.PlannedPlacement) bool { return p.VM == api.Key(vm.Tenant, vm.Name) && p.Decision.Node == "" }
 	switch moves := fsm.Relocation(plan.After, vm) != nil; {
 	case moves && slices.ContainsFunc(plan.Placements, unplaced):
-		addNote(plan, api.PlanWarning+"vm %s cannot move or start until a %s node can take it", vm.Name, title)
+		warnOfHypervisor(plan, vm, "vm %s cannot move or start until a %s node can take it", vm.Name, title)
 	case moves:
-		addNote(plan, "vm %s migrates offline to a %s node; local disks to copy: %d", vm.Name, title, len(fsm.LocalVolumes(plan.After, vm)))
+		note("vm %s migrates offline to a %s node; local disks to copy: %d", vm.Name, title, len(fsm.LocalVolumes(plan.After, vm)))
 	}
 	if was == nil || !changed && was.Paravirtual() == vm.Paravirtual() {
 		return
 	}
 	for _, change := range deviceChanges(was, vm) {
-		addNote(plan, "vm %s: %s", vm.Name, change)
+		note("vm %s: %s", vm.Name, change)
 	}
-	addNote(plan, api.PlanWarning+"vm %s sees other devices on %s: its guest needs their drivers, and must find disks by UUID or "+
+	warnOfHypervisor(plan, vm, "vm %s sees other devices on %s: its guest needs their drivers, and must find disks by UUID or "+
 		"label and interfaces by MAC", vm.Name, title)
 }
 
@@ -72,7 +73,7 @@ func noteHypervisor(plan *service.Plan, was, vm *api.VM) {
 func noteUnprotected(plan *service.Plan, vm *api.VM) {
 	if failing := failingSchedules(plan.After, vm); len(failing) > 0 {
 		obstacle := fsm.CaptureObstacle(plan.After, vm)
-		addNote(plan, api.PlanWarning+"vm %s gets no scheduled %s while it runs: %s; %s", vm.Name, strings.Join(failing, " or "),
+		warnOfHypervisor(plan, vm, "vm %s gets no scheduled %s while it runs: %s; %s", vm.Name, strings.Join(failing, " or "),
 			obstacle.Message, obstacle.Next)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/remote"
@@ -64,13 +65,13 @@ func (s *session) prepare() (err error) {
 		return s.withRemedy(err)
 	}
 	notes, _, err := s.planWith(s.entry)
-	s.plan.Notes = append(s.plan.Notes, notes...)
+	s.plan.Add(notes...)
 	s.plan.Findings = s.source.Findings
 	s.plan.Node = s.transfer.Target
 	return err
 }
 
-func (s *session) planWith(entry fsm.Entry) ([]string, *fsm.View, error) {
+func (s *session) planWith(entry fsm.Entry) ([]api.Note, *fsm.View, error) {
 	return s.Plan(append(slices.Clone(s.secrets), entry)...)
 }
 
@@ -96,7 +97,8 @@ func (s *session) admit(view *fsm.View) (err error) {
 	}
 	if pool := fsm.Pools.Get(view, s.plan.Pool); pool != nil && pool.SeenByAll() && s.plan.VM.Standby != nil {
 		s.plan.VM.Standby = nil
-		s.plan.Notes = append(s.plan.Notes, "The VM gets no standby, because pool "+pool.Name+" is shared.")
+		s.plan.Add(plannote.Info(plannote.Standby, "The VM gets no standby, because pool %s is shared.", pool.Name).
+			On(api.KindPool, pool.Name))
 	}
 	s.key = api.Key(s.tenant, s.plan.VM.Name)
 	return s.AdmitNew(s.plan.VM)
@@ -149,7 +151,8 @@ func (s *session) planResume(view *fsm.View, have *api.Meta) error {
 		s.transfer.Target = cmp.Or(s.transfer.Target, replica.Node)
 	}
 	if s.restart {
-		s.plan.Notes = append(s.plan.Notes, "The transfer starts over, because a block device does not show whether it has changed.")
+		s.plan.Add(plannote.Info("import_restart",
+			"The transfer starts over, because a block device does not show whether it has changed.").On(s.kind, s.key))
 	}
 	err := s.chooseTarget(view)
 	s.entry = fsm.ResumeImport.Entry(fsm.ImportResume{Import: have.ID, ImportTransfer: s.transfer})
@@ -186,8 +189,8 @@ func (s *session) place(view *fsm.View, vm api.VM) {
 	decision := s.Place(view, &vm)
 	s.transfer.Target = cmp.Or(decision.Node, vm.Placement.Node)
 	if decision.Node == "" {
-		s.plan.Notes = append(s.plan.Notes, api.PlanWarning+"the VM could not start now: "+s.whyUnplaced(decision),
-			"Until it fits on the node with its disks, it cannot be backed up, exported or migrated either.")
+		s.plan.Add(plannote.Warning("unplaced", "the VM could not start now: %s", s.whyUnplaced(decision)),
+			plannote.Info("unplaced", "Until it fits on the node with its disks, it cannot be backed up, exported or migrated either."))
 	}
 }
 

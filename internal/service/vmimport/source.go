@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmexport"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/remote"
@@ -133,8 +134,9 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 		vm.Disks[i].Pool = s.plan.Pool
 	}
 	if len(vm.Disks) == 0 {
-		s.plan.Notes = append(s.plan.Notes, api.PlanWarning+"the VM has no disk, so no data is imported; "+
-			"check the dropped items, or add a disk afterward with debvisor vm disk attach")
+		s.plan.Add(plannote.Warning("no_disk",
+			"the VM has no disk, so no data is imported; check the dropped items, or add a disk afterward with debvisor vm "+
+				"disk attach").On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 	}
 	s.fitHardware(view)
 	if request.NewMACs {
@@ -179,7 +181,8 @@ func (s *session) fitHardware(view *fsm.View) {
 func (s *session) warnOfTwins(view *fsm.View, vm *api.VM) {
 	for other := range fsm.VMs.Prefix(view, s.tenant+"/") {
 		if other.Name != vm.Name && cmp.Or(other.SMBIOS.UUID, other.ID) == vm.SMBIOS.UUID && s.Sees(api.KindVM, api.Key(s.tenant, other.Name)) {
-			s.plan.Notes = append(s.plan.Notes, api.PlanWarning+"vm "+other.Name+" has the same SMBIOS UUID; for a copy, add --new-macs")
+			s.plan.Add(plannote.Warning("duplicate_uuid", "vm %s has the same SMBIOS UUID; for a copy, add --new-macs", other.Name).
+				On(api.KindVM, api.Key(s.tenant, other.Name)))
 			return
 		}
 	}

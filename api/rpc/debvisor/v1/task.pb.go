@@ -786,7 +786,9 @@ type Plan struct {
 	// Of the tenants whose monthly cost changes.
 	Costs []*PlannedCost `protobuf:"bytes,8,rep,name=costs,proto3" json:"costs,omitempty"`
 	// The protections that it ends, and the conditions that it makes fail.
-	Risks         []*Risk `protobuf:"bytes,9,rep,name=risks,proto3" json:"risks,omitempty"`
+	Risks []*Risk `protobuf:"bytes,9,rep,name=risks,proto3" json:"risks,omitempty"`
+	// The notes as data, in the same order.
+	NoteDetails   []*Note `protobuf:"bytes,10,rep,name=note_details,json=noteDetails,proto3" json:"note_details,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -884,12 +886,92 @@ func (x *Plan) GetRisks() []*Risk {
 	return nil
 }
 
+func (x *Plan) GetNoteDetails() []*Note {
+	if x != nil {
+		return x.NoteDetails
+	}
+	return nil
+}
+
+// Note is an effect of a change that the rows of its plan do not show.
+type Note struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// info or warning.
+	Severity string `protobuf:"bytes,1,opt,name=severity,proto3" json:"severity,omitempty"`
+	// The topic, e.g. forward_exposure; later releases add codes.
+	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
+	// "kind/key" of the objects that it is about, its subject first.
+	Objects []string `protobuf:"bytes,3,rep,name=objects,proto3" json:"objects,omitempty"`
+	// For people; the wording may change.
+	Text          string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Note) Reset() {
+	*x = Note{}
+	mi := &file_debvisor_v1_task_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Note) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Note) ProtoMessage() {}
+
+func (x *Note) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_task_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Note.ProtoReflect.Descriptor instead.
+func (*Note) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Note) GetSeverity() string {
+	if x != nil {
+		return x.Severity
+	}
+	return ""
+}
+
+func (x *Note) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *Note) GetObjects() []string {
+	if x != nil {
+		return x.Objects
+	}
+	return nil
+}
+
+func (x *Note) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // Risk is a protection that a change ends, a condition that it makes fail, or both.
 type Risk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Key   string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	// backups, replication, standby, ha, snapshots, forward, alert_route or connection.
+	// backups, replication, standby, ha, snapshots, forward, alert_route, connection, fallback_link or copy.
 	Protection string `protobuf:"bytes,3,opt,name=protection,proto3" json:"protection,omitempty"`
 	// Its code.
 	Condition string `protobuf:"bytes,4,opt,name=condition,proto3" json:"condition,omitempty"`
@@ -901,7 +983,7 @@ type Risk struct {
 
 func (x *Risk) Reset() {
 	*x = Risk{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[7]
+	mi := &file_debvisor_v1_task_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +995,7 @@ func (x *Risk) String() string {
 func (*Risk) ProtoMessage() {}
 
 func (x *Risk) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[7]
+	mi := &file_debvisor_v1_task_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +1008,7 @@ func (x *Risk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Risk.ProtoReflect.Descriptor instead.
 func (*Risk) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{7}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Risk) GetKind() string {
@@ -982,7 +1064,7 @@ type PlannedCost struct {
 
 func (x *PlannedCost) Reset() {
 	*x = PlannedCost{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[8]
+	mi := &file_debvisor_v1_task_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -994,7 +1076,7 @@ func (x *PlannedCost) String() string {
 func (*PlannedCost) ProtoMessage() {}
 
 func (x *PlannedCost) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[8]
+	mi := &file_debvisor_v1_task_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1007,7 +1089,7 @@ func (x *PlannedCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedCost.ProtoReflect.Descriptor instead.
 func (*PlannedCost) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{8}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PlannedCost) GetTenant() string {
@@ -1067,7 +1149,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[9]
+	mi := &file_debvisor_v1_task_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1079,7 +1161,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[9]
+	mi := &file_debvisor_v1_task_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1092,7 +1174,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{9}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Change) GetKind() string {
@@ -1134,7 +1216,7 @@ type PlannedPlacement struct {
 
 func (x *PlannedPlacement) Reset() {
 	*x = PlannedPlacement{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[10]
+	mi := &file_debvisor_v1_task_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1228,7 @@ func (x *PlannedPlacement) String() string {
 func (*PlannedPlacement) ProtoMessage() {}
 
 func (x *PlannedPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[10]
+	mi := &file_debvisor_v1_task_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1241,7 @@ func (x *PlannedPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedPlacement.ProtoReflect.Descriptor instead.
 func (*PlannedPlacement) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{10}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PlannedPlacement) GetVm() string {
@@ -1188,7 +1270,7 @@ type PlannedEffect struct {
 
 func (x *PlannedEffect) Reset() {
 	*x = PlannedEffect{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[11]
+	mi := &file_debvisor_v1_task_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1282,7 @@ func (x *PlannedEffect) String() string {
 func (*PlannedEffect) ProtoMessage() {}
 
 func (x *PlannedEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[11]
+	mi := &file_debvisor_v1_task_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1213,7 +1295,7 @@ func (x *PlannedEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedEffect.ProtoReflect.Descriptor instead.
 func (*PlannedEffect) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{11}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PlannedEffect) GetVm() string {
@@ -1250,7 +1332,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[12]
+	mi := &file_debvisor_v1_task_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1344,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[12]
+	mi := &file_debvisor_v1_task_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1357,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{12}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetTaskRequest) GetName() string {
@@ -1308,7 +1390,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[13]
+	mi := &file_debvisor_v1_task_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1402,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[13]
+	mi := &file_debvisor_v1_task_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1415,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{13}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -1361,7 +1443,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[14]
+	mi := &file_debvisor_v1_task_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1373,7 +1455,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[14]
+	mi := &file_debvisor_v1_task_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1386,7 +1468,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{14}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListTasksRequest) GetTenant() string {
@@ -1446,7 +1528,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[15]
+	mi := &file_debvisor_v1_task_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1458,7 +1540,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[15]
+	mi := &file_debvisor_v1_task_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1471,7 +1553,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{15}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListTasksResponse) GetItems() []*Task {
@@ -1518,7 +1600,7 @@ type WatchTaskRequest struct {
 
 func (x *WatchTaskRequest) Reset() {
 	*x = WatchTaskRequest{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[16]
+	mi := &file_debvisor_v1_task_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1530,7 +1612,7 @@ func (x *WatchTaskRequest) String() string {
 func (*WatchTaskRequest) ProtoMessage() {}
 
 func (x *WatchTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[16]
+	mi := &file_debvisor_v1_task_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1543,7 +1625,7 @@ func (x *WatchTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTaskRequest.ProtoReflect.Descriptor instead.
 func (*WatchTaskRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{16}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchTaskRequest) GetName() string {
@@ -1563,7 +1645,7 @@ type WatchTaskResponse struct {
 
 func (x *WatchTaskResponse) Reset() {
 	*x = WatchTaskResponse{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[17]
+	mi := &file_debvisor_v1_task_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1575,7 +1657,7 @@ func (x *WatchTaskResponse) String() string {
 func (*WatchTaskResponse) ProtoMessage() {}
 
 func (x *WatchTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[17]
+	mi := &file_debvisor_v1_task_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1588,7 +1670,7 @@ func (x *WatchTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTaskResponse.ProtoReflect.Descriptor instead.
 func (*WatchTaskResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{17}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WatchTaskResponse) GetTask() *Task {
@@ -1615,7 +1697,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[18]
+	mi := &file_debvisor_v1_task_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1627,7 +1709,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[18]
+	mi := &file_debvisor_v1_task_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1640,7 +1722,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{18}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CancelTaskRequest) GetName() string {
@@ -1667,7 +1749,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[19]
+	mi := &file_debvisor_v1_task_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1679,7 +1761,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[19]
+	mi := &file_debvisor_v1_task_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1692,7 +1774,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{19}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CancelTaskResponse) GetTask() *Task {
@@ -1796,7 +1878,7 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04fits\x18\x02 \x01(\bR\x04fits\x12\x14\n" +
 	"\x05score\x18\x03 \x01(\x01R\x05score\x12\x18\n" +
-	"\areasons\x18\x04 \x03(\tR\areasons\"\xc7\x03\n" +
+	"\areasons\x18\x04 \x03(\tR\areasons\"\xfd\x03\n" +
 	"\x04Plan\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12-\n" +
 	"\achanges\x18\x02 \x03(\v2\x13.debvisor.v1.ChangeR\achanges\x12=\n" +
@@ -1808,10 +1890,17 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\trevisions\x18\x06 \x03(\v2 .debvisor.v1.Plan.RevisionsEntryR\trevisions\x12\x18\n" +
 	"\atrashed\x18\a \x03(\tR\atrashed\x12.\n" +
 	"\x05costs\x18\b \x03(\v2\x18.debvisor.v1.PlannedCostR\x05costs\x12'\n" +
-	"\x05risks\x18\t \x03(\v2\x11.debvisor.v1.RiskR\x05risks\x1a<\n" +
+	"\x05risks\x18\t \x03(\v2\x11.debvisor.v1.RiskR\x05risks\x124\n" +
+	"\fnote_details\x18\n" +
+	" \x03(\v2\x11.debvisor.v1.NoteR\vnoteDetails\x1a<\n" +
 	"\x0eRevisionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"~\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"d\n" +
+	"\x04Note\x12\x1a\n" +
+	"\bseverity\x18\x01 \x01(\tR\bseverity\x12\x12\n" +
+	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
+	"\aobjects\x18\x03 \x03(\tR\aobjects\x12\x12\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\"~\n" +
 	"\x04Risk\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1e\n" +
@@ -1894,7 +1983,7 @@ func file_debvisor_v1_task_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_task_proto_rawDescData
 }
 
-var file_debvisor_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_debvisor_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_debvisor_v1_task_proto_goTypes = []any{
 	(*Task)(nil),                  // 0: debvisor.v1.Task
 	(*Usage)(nil),                 // 1: debvisor.v1.Usage
@@ -1903,72 +1992,74 @@ var file_debvisor_v1_task_proto_goTypes = []any{
 	(*Decision)(nil),              // 4: debvisor.v1.Decision
 	(*Candidate)(nil),             // 5: debvisor.v1.Candidate
 	(*Plan)(nil),                  // 6: debvisor.v1.Plan
-	(*Risk)(nil),                  // 7: debvisor.v1.Risk
-	(*PlannedCost)(nil),           // 8: debvisor.v1.PlannedCost
-	(*Change)(nil),                // 9: debvisor.v1.Change
-	(*PlannedPlacement)(nil),      // 10: debvisor.v1.PlannedPlacement
-	(*PlannedEffect)(nil),         // 11: debvisor.v1.PlannedEffect
-	(*GetTaskRequest)(nil),        // 12: debvisor.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),       // 13: debvisor.v1.GetTaskResponse
-	(*ListTasksRequest)(nil),      // 14: debvisor.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),     // 15: debvisor.v1.ListTasksResponse
-	(*WatchTaskRequest)(nil),      // 16: debvisor.v1.WatchTaskRequest
-	(*WatchTaskResponse)(nil),     // 17: debvisor.v1.WatchTaskResponse
-	(*CancelTaskRequest)(nil),     // 18: debvisor.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),    // 19: debvisor.v1.CancelTaskResponse
-	nil,                           // 20: debvisor.v1.Task.LabelsEntry
-	nil,                           // 21: debvisor.v1.Plan.RevisionsEntry
-	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
-	(*structpb.Struct)(nil),       // 23: google.protobuf.Struct
-	(*Error)(nil),                 // 24: debvisor.v1.Error
-	(*structpb.Value)(nil),        // 25: google.protobuf.Value
+	(*Note)(nil),                  // 7: debvisor.v1.Note
+	(*Risk)(nil),                  // 8: debvisor.v1.Risk
+	(*PlannedCost)(nil),           // 9: debvisor.v1.PlannedCost
+	(*Change)(nil),                // 10: debvisor.v1.Change
+	(*PlannedPlacement)(nil),      // 11: debvisor.v1.PlannedPlacement
+	(*PlannedEffect)(nil),         // 12: debvisor.v1.PlannedEffect
+	(*GetTaskRequest)(nil),        // 13: debvisor.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),       // 14: debvisor.v1.GetTaskResponse
+	(*ListTasksRequest)(nil),      // 15: debvisor.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),     // 16: debvisor.v1.ListTasksResponse
+	(*WatchTaskRequest)(nil),      // 17: debvisor.v1.WatchTaskRequest
+	(*WatchTaskResponse)(nil),     // 18: debvisor.v1.WatchTaskResponse
+	(*CancelTaskRequest)(nil),     // 19: debvisor.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),    // 20: debvisor.v1.CancelTaskResponse
+	nil,                           // 21: debvisor.v1.Task.LabelsEntry
+	nil,                           // 22: debvisor.v1.Plan.RevisionsEntry
+	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
+	(*structpb.Struct)(nil),       // 24: google.protobuf.Struct
+	(*Error)(nil),                 // 25: debvisor.v1.Error
+	(*structpb.Value)(nil),        // 26: google.protobuf.Value
 }
 var file_debvisor_v1_task_proto_depIdxs = []int32{
-	20, // 0: debvisor.v1.Task.labels:type_name -> debvisor.v1.Task.LabelsEntry
-	22, // 1: debvisor.v1.Task.created_at:type_name -> google.protobuf.Timestamp
-	22, // 2: debvisor.v1.Task.modified_at:type_name -> google.protobuf.Timestamp
-	23, // 3: debvisor.v1.Task.args:type_name -> google.protobuf.Struct
-	22, // 4: debvisor.v1.Task.deadline:type_name -> google.protobuf.Timestamp
-	22, // 5: debvisor.v1.Task.not_before:type_name -> google.protobuf.Timestamp
-	24, // 6: debvisor.v1.Task.error:type_name -> debvisor.v1.Error
+	21, // 0: debvisor.v1.Task.labels:type_name -> debvisor.v1.Task.LabelsEntry
+	23, // 1: debvisor.v1.Task.created_at:type_name -> google.protobuf.Timestamp
+	23, // 2: debvisor.v1.Task.modified_at:type_name -> google.protobuf.Timestamp
+	24, // 3: debvisor.v1.Task.args:type_name -> google.protobuf.Struct
+	23, // 4: debvisor.v1.Task.deadline:type_name -> google.protobuf.Timestamp
+	23, // 5: debvisor.v1.Task.not_before:type_name -> google.protobuf.Timestamp
+	25, // 6: debvisor.v1.Task.error:type_name -> debvisor.v1.Error
 	4,  // 7: debvisor.v1.Task.decision:type_name -> debvisor.v1.Decision
-	22, // 8: debvisor.v1.Task.started_at:type_name -> google.protobuf.Timestamp
-	22, // 9: debvisor.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
+	23, // 8: debvisor.v1.Task.started_at:type_name -> google.protobuf.Timestamp
+	23, // 9: debvisor.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
 	3,  // 10: debvisor.v1.Task.drill:type_name -> debvisor.v1.Drill
 	2,  // 11: debvisor.v1.Task.board:type_name -> debvisor.v1.BoardAnswer
 	1,  // 12: debvisor.v1.Task.reserves:type_name -> debvisor.v1.Usage
-	25, // 13: debvisor.v1.Task.result:type_name -> google.protobuf.Value
-	22, // 14: debvisor.v1.BoardAnswer.at:type_name -> google.protobuf.Timestamp
-	22, // 15: debvisor.v1.Drill.since:type_name -> google.protobuf.Timestamp
+	26, // 13: debvisor.v1.Task.result:type_name -> google.protobuf.Value
+	23, // 14: debvisor.v1.BoardAnswer.at:type_name -> google.protobuf.Timestamp
+	23, // 15: debvisor.v1.Drill.since:type_name -> google.protobuf.Timestamp
 	5,  // 16: debvisor.v1.Decision.candidates:type_name -> debvisor.v1.Candidate
-	22, // 17: debvisor.v1.Decision.at:type_name -> google.protobuf.Timestamp
-	9,  // 18: debvisor.v1.Plan.changes:type_name -> debvisor.v1.Change
-	10, // 19: debvisor.v1.Plan.placements:type_name -> debvisor.v1.PlannedPlacement
-	11, // 20: debvisor.v1.Plan.effects:type_name -> debvisor.v1.PlannedEffect
-	21, // 21: debvisor.v1.Plan.revisions:type_name -> debvisor.v1.Plan.RevisionsEntry
-	8,  // 22: debvisor.v1.Plan.costs:type_name -> debvisor.v1.PlannedCost
-	7,  // 23: debvisor.v1.Plan.risks:type_name -> debvisor.v1.Risk
-	23, // 24: debvisor.v1.Change.before:type_name -> google.protobuf.Struct
-	23, // 25: debvisor.v1.Change.after:type_name -> google.protobuf.Struct
-	4,  // 26: debvisor.v1.PlannedPlacement.decision:type_name -> debvisor.v1.Decision
-	0,  // 27: debvisor.v1.GetTaskResponse.task:type_name -> debvisor.v1.Task
-	0,  // 28: debvisor.v1.ListTasksResponse.items:type_name -> debvisor.v1.Task
-	0,  // 29: debvisor.v1.WatchTaskResponse.task:type_name -> debvisor.v1.Task
-	0,  // 30: debvisor.v1.CancelTaskResponse.task:type_name -> debvisor.v1.Task
-	6,  // 31: debvisor.v1.CancelTaskResponse.plan:type_name -> debvisor.v1.Plan
-	12, // 32: debvisor.v1.TaskService.GetTask:input_type -> debvisor.v1.GetTaskRequest
-	14, // 33: debvisor.v1.TaskService.ListTasks:input_type -> debvisor.v1.ListTasksRequest
-	16, // 34: debvisor.v1.TaskService.WatchTask:input_type -> debvisor.v1.WatchTaskRequest
-	18, // 35: debvisor.v1.TaskService.CancelTask:input_type -> debvisor.v1.CancelTaskRequest
-	13, // 36: debvisor.v1.TaskService.GetTask:output_type -> debvisor.v1.GetTaskResponse
-	15, // 37: debvisor.v1.TaskService.ListTasks:output_type -> debvisor.v1.ListTasksResponse
-	17, // 38: debvisor.v1.TaskService.WatchTask:output_type -> debvisor.v1.WatchTaskResponse
-	19, // 39: debvisor.v1.TaskService.CancelTask:output_type -> debvisor.v1.CancelTaskResponse
-	36, // [36:40] is the sub-list for method output_type
-	32, // [32:36] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	23, // 17: debvisor.v1.Decision.at:type_name -> google.protobuf.Timestamp
+	10, // 18: debvisor.v1.Plan.changes:type_name -> debvisor.v1.Change
+	11, // 19: debvisor.v1.Plan.placements:type_name -> debvisor.v1.PlannedPlacement
+	12, // 20: debvisor.v1.Plan.effects:type_name -> debvisor.v1.PlannedEffect
+	22, // 21: debvisor.v1.Plan.revisions:type_name -> debvisor.v1.Plan.RevisionsEntry
+	9,  // 22: debvisor.v1.Plan.costs:type_name -> debvisor.v1.PlannedCost
+	8,  // 23: debvisor.v1.Plan.risks:type_name -> debvisor.v1.Risk
+	7,  // 24: debvisor.v1.Plan.note_details:type_name -> debvisor.v1.Note
+	24, // 25: debvisor.v1.Change.before:type_name -> google.protobuf.Struct
+	24, // 26: debvisor.v1.Change.after:type_name -> google.protobuf.Struct
+	4,  // 27: debvisor.v1.PlannedPlacement.decision:type_name -> debvisor.v1.Decision
+	0,  // 28: debvisor.v1.GetTaskResponse.task:type_name -> debvisor.v1.Task
+	0,  // 29: debvisor.v1.ListTasksResponse.items:type_name -> debvisor.v1.Task
+	0,  // 30: debvisor.v1.WatchTaskResponse.task:type_name -> debvisor.v1.Task
+	0,  // 31: debvisor.v1.CancelTaskResponse.task:type_name -> debvisor.v1.Task
+	6,  // 32: debvisor.v1.CancelTaskResponse.plan:type_name -> debvisor.v1.Plan
+	13, // 33: debvisor.v1.TaskService.GetTask:input_type -> debvisor.v1.GetTaskRequest
+	15, // 34: debvisor.v1.TaskService.ListTasks:input_type -> debvisor.v1.ListTasksRequest
+	17, // 35: debvisor.v1.TaskService.WatchTask:input_type -> debvisor.v1.WatchTaskRequest
+	19, // 36: debvisor.v1.TaskService.CancelTask:input_type -> debvisor.v1.CancelTaskRequest
+	14, // 37: debvisor.v1.TaskService.GetTask:output_type -> debvisor.v1.GetTaskResponse
+	16, // 38: debvisor.v1.TaskService.ListTasks:output_type -> debvisor.v1.ListTasksResponse
+	18, // 39: debvisor.v1.TaskService.WatchTask:output_type -> debvisor.v1.WatchTaskResponse
+	20, // 40: debvisor.v1.TaskService.CancelTask:output_type -> debvisor.v1.CancelTaskResponse
+	37, // [37:41] is the sub-list for method output_type
+	33, // [33:37] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_task_proto_init() }
@@ -1984,7 +2075,7 @@ func file_debvisor_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_task_proto_rawDesc), len(file_debvisor_v1_task_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

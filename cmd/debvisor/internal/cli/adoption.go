@@ -28,9 +28,7 @@ func (ch *adoptionChange) run(a *app, givesUp bool, done string, send func(...cl
 		if _, err := send(client.AsPlan(&plan)); err != nil {
 			return err
 		}
-		for _, note := range plan.Notes {
-			a.notef("%s", clean(note))
-		}
+		a.reportPlan(&plan)
 	}
 	if !ch.plan && !ch.yes {
 		confirmed, err := a.confirm("continue?", !givesUp)

@@ -84,9 +84,3 @@ func matchText(match map[string]string, matchers []string) string {
 	}
 	return strings.Join(matchers, ",")
 }
-
-// warnsOnSave reports whether the server may accept an object of a kind that cannot work, and says so only in its plan.
-func warnsOnSave(kind string) bool {
-	return kind == api.KindAlertRule || kind == api.KindAlertRoute || kind == api.KindSilence || kind == api.KindBackupPolicy ||
-		kind == api.KindNetwork || kind == api.KindForward || kind == api.KindCatalog || kind == api.KindComplianceRule
-}

@@ -90,9 +90,7 @@ func (a *app) printf(format string, args ...any) { fmt.Fprintf(a.out, format, ar
 
 // notef writes what is not the result: progress, hints, warnings.
 func (a *app) notef(format string, args ...any) {
-	line := fmt.Sprintf(format, args...)
-	a.risks.printed(line)
-	fmt.Fprintln(a.errOut, line)
+	fmt.Fprintln(a.errOut, fmt.Sprintf(format, args...))
 }
 
 // client connects to the cluster that the flags and the environment name. It

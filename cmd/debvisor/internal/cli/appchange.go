@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
@@ -207,9 +208,7 @@ func (ch *appChange) show(p *api.AppPreview) {
 	for line := range strings.Lines(p.Diff) {
 		a.printf("%s\n", clean(strings.TrimSuffix(line, "\n")))
 	}
-	for _, note := range p.Plan.Notes {
-		a.say(2, note)
-	}
+	a.showNotes("", plannote.Of(&p.Plan))
 	for i := range p.Plan.Effects {
 		a.showEffect(&p.Plan.Effects[i])
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/internal/client/awayplan"
 	"github.com/debvisor/debvisor/internal/client/setplan"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
@@ -138,9 +139,10 @@ type proposal struct {
 	Networks    []api.HostNetworkPlan  `json:"host_networks,omitzero"`
 	Guests      []string               `json:"guests,omitzero"` // how guests are stopped, or their hardware changes
 	Warnings    []string               `json:"warnings,omitzero"`
-	Risks       []api.Risk             `json:"risks,omitzero"`     // also among the warnings
-	Schedules   []string               `json:"schedules,omitzero"` // the next slots of each changed job, and downloads
-	Backtests   []string               `json:"backtests,omitzero"` // how often each changed alert rule would have fired
+	Risks       []api.Risk             `json:"risks,omitzero"`        // also among the warnings
+	Schedules   []string               `json:"schedules,omitzero"`    // the next slots of each changed job, and downloads
+	Backtests   []string               `json:"backtests,omitzero"`    // how often each changed alert rule would have fired
+	NoteDetails []api.Note             `json:"note_details,omitzero"` // all notes, including those in the lists above
 	Outputs     setOutputs             `json:"outputs,omitzero"`
 	apply       api.Apply
 	late        api.Apply // after it: pools whose volumes have to be gone before
@@ -214,7 +216,7 @@ func (a *app) planSet(cmd *cobra.Command, c *client.Client, f *fileFlags, set *s
 			p.Differences = append(p.Differences, spec.Prune(set.Name, set.Objects, have.list)...)
 		}
 		a.skipAway(away, p)
-		p.Warnings = append(p.Warnings, healthWarnings(cmd.Context(), c, set.Objects, have)...)
+		p.addNotes(healthWarnings(cmd.Context(), c, set.Objects, have)...)
 	}
 	if err := p.reviewRecoveryKeys(cmd.Context(), a, c); err != nil {
 		return nil, err
@@ -233,18 +235,7 @@ func (a *app) planSet(cmd *cobra.Command, c *client.Client, f *fileFlags, set *s
 	}
 	p.Risks = plan.Risks
 	p.Placements, p.Effects, p.Costs, p.Networks = plan.Placements, plan.Effects, plan.Costs, plan.HostNetworks
-	for _, note := range plan.Notes {
-		if strings.HasPrefix(note, api.PlanWarning) {
-			p.Warnings = append(p.Warnings, note)
-		} else if strings.HasPrefix(note, api.KindAlertRule+" ") {
-			p.Backtests = append(p.Backtests, note)
-		} else if aboutGuest(note) {
-			p.Guests = append(p.Guests, note)
-		} else if strings.HasPrefix(note, api.KindJob+" ") || strings.HasPrefix(note, api.KindBackupPolicy+" ") ||
-			strings.HasPrefix(note, api.KindImage+" ") {
-			p.Schedules = append(p.Schedules, note)
-		}
-	}
+	p.addNotes(plannote.Of(&plan)...)
 	err = p.complete(&plan)
 	for _, d := range p.Differences {
 		if d.Action != spec.None {
@@ -419,9 +410,7 @@ func (a *app) showProposal(p *proposal) error {
 	}
 	a.printf("%s", render(p.Differences, a.color()))
 	a.showNetworkPlans(p.Networks...)
-	for _, warning := range slices.Concat(p.Guests, p.Schedules, p.Backtests, p.Warnings) {
-		a.say(2, warning)
-	}
+	a.showNotes("", p.NoteDetails)
 	for i := range p.Effects {
 		a.showEffect(&p.Effects[i])
 	}
@@ -460,6 +449,7 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 	}
 	if a.structured() {
 		a.asText(func() { a.showNetworkPlans(p.Networks...) })
+		a.reportNotes(plannote.Warnings(p.NoteDetails))
 	}
 	if err := p.mayRetireKeys(a, f.yes); err != nil {
 		return err
@@ -505,11 +495,9 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 // showUnchanged ends an apply that has nothing to change.
 func (a *app) showUnchanged(p *proposal) error {
 	defer a.showOutputs(p.Outputs)
+	a.reportNotes(p.NoteDetails)
 	if a.structured() || len(p.Warnings) == 0 {
-		return a.result(outcome{Warnings: p.Warnings, Outputs: p.Outputs}, "nothing to do")
-	}
-	for _, warning := range p.Warnings {
-		a.say(2, warning)
+		return a.result(outcome{Warnings: p.Warnings, NoteDetails: p.NoteDetails, Outputs: p.Outputs}, "nothing to do")
 	}
 	a.printf("nothing to do, but see the warnings above\n")
 	return nil
@@ -517,15 +505,17 @@ func (a *app) showUnchanged(p *proposal) error {
 
 // outcome is what apply and destroy tell programs.
 type outcome struct {
-	Changed  int        `json:"changed"`
-	VMs      []vmRow    `json:"vms,omitzero"`
-	Warnings []string   `json:"warnings,omitzero"` // of the plan
-	Outputs  setOutputs `json:"outputs,omitzero"`
+	Changed     int        `json:"changed"`
+	VMs         []vmRow    `json:"vms,omitzero"`
+	Warnings    []string   `json:"warnings,omitzero"` // of the plan
+	NoteDetails []api.Note `json:"note_details,omitzero"`
+	Outputs     setOutputs `json:"outputs,omitzero"`
 }
 
 // afterApply waits for the VMs that changed, and tells what became of them.
 func (a *app) afterApply(ctx context.Context, c *client.Client, p *proposal, wait bool) error {
-	done := outcome{Changed: len(p.apply.Operations) + len(p.late.Operations), Warnings: p.Warnings, Outputs: p.Outputs}
+	done := outcome{Changed: len(p.apply.Operations) + len(p.late.Operations),
+		Warnings: p.Warnings, NoteDetails: p.NoteDetails, Outputs: p.Outputs}
 	for _, n := range p.Networks {
 		a.notef("the network of %s is changing; see: debvisor host-network show %[1]s", clean(n.Node))
 	}

@@ -261,14 +261,9 @@ Policies prune their own backups. Garbage collection frees the space.`,
 			if _, err := c.PruneBackups(ctx, a.tenantName(), in, client.AsPlan(&plan)); err != nil {
 				return err
 			}
-			if ok, err := a.confirmNotes(plan.Notes, "permanently delete all backups that these rules do not keep?"); err != nil || !ok {
+			if ok, err := a.confirmNotes(&plan, "permanently delete all backups that these rules do not keep?"); err != nil || !ok {
 				return err
 			}
-		} else {
-			ch.warn(a, func(o ...client.Option) error {
-				_, err := c.PruneBackups(ctx, a.tenantName(), in, o...)
-				return err
-			})
 		}
 		all := api.PrunedBackups{Backups: []string{}, More: true}
 		for ; all.More; ch.requestID = "" {

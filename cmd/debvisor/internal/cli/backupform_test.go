@@ -41,9 +41,9 @@ vm "db" {
 }`
 
 // withLedger has the VM db of ledgerFile, and its backup "good" in the store "vault".
-func withLedger(t *testing.T) backupUser {
+func withLedger(t *testing.T, devFlags ...string) backupUser {
 	t.Parallel()
-	u := backupUser{userOfDev(t, t.TempDir()), t.TempDir(), bytes.Repeat([]byte("ledger, "), int(api.MiB/8))}
+	u := backupUser{userOfDev(t, t.TempDir(), devFlags...), t.TempDir(), bytes.Repeat([]byte("ledger, "), int(api.MiB/8))}
 	u.must("image create disk --format raw --file " + writeIn(t, u.dir, "disk.raw", string(u.disk)))
 	u.must("apply -f " + writeIn(t, u.dir, "db.hcl", ledgerFile))
 	u.must("backup-store create vault --url " + u.dir + "/vault --recovery-key-out " + u.dir + "/key")

@@ -55,9 +55,7 @@ func (r *keyRotation) replaceRecoveryKeys(ctx context.Context, a *app, c *client
 	if r.plan {
 		return a.showPlan(plan)
 	}
-	for _, note := range plan.Notes {
-		a.notef("%s", clean(note))
-	}
+	a.reportPlan(plan)
 	if !r.yes {
 		if ok, err := a.confirm("replace all recovery keys of backup store "+clean(name)+"?", true); err != nil || !ok {
 			return err

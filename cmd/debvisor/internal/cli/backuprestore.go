@@ -6,12 +6,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // restoring is a restore from the command line.
@@ -22,8 +22,6 @@ type restoring struct {
 
 	selection api.BackupSelection
 	labels    []string
-
-	shown []string // notes that the user has seen
 }
 
 func restoreBackupCommand(a *app) *cobra.Command {
@@ -96,7 +94,10 @@ func (r *restoring) start(ctx context.Context, a *app, c *client.Client, name st
 	if err != nil || planned {
 		return nil, err
 	}
-	a.showNotes(done.Notes, r.shown)
+	notes := plannote.FromLines(plannote.Other, done.Notes)
+	a.reportNotes(plannote.Warnings(notes))
+	notes = slices.DeleteFunc(notes, func(note api.Note) bool { return note.Severity == api.SeverityWarning })
+	a.renderNotes(a.errOut, "", notes...)
 	return done, nil
 }
 
@@ -169,14 +170,11 @@ func (r *restoring) prepare(ctx context.Context, a *app, c *client.Client, name 
 		}
 	}
 	if !r.yes && (vm != "" || len(plan.Trashed) > 0) {
-		if ok, err := a.confirmNotes(plan.Notes, question+" with those of "+slotText(b.Time)+"?"); err != nil || !ok {
+		if ok, err := a.confirmNotes(&plan, question+" with those of "+slotText(b.Time)+"?"); err != nil || !ok {
 			return false, err
 		}
 	}
-	if r.yes || !a.asking {
-		r.shown = slices.DeleteFunc(slices.Clone(plan.Notes), func(note string) bool { return !strings.HasPrefix(note, api.PlanWarning) })
-		a.showNotes(r.shown, nil)
-	}
+	a.reportWarnings(&plan)
 	if vm == "" || r.noSafety {
 		return true, nil
 	}

@@ -36,7 +36,7 @@ func (u backupUser) survivesTheCluster() {
 	next.must("backup create web --name healed")
 	next.says("backup verify unchanged", "is intact")
 	next.says("backup-store show vault", "/vault")
-	next.says("backup-store delete vault --plan", "the data stays in the store")
+	next.says("backup-store delete vault --plan -o wide", "the data stays in the store")
 }
 
 // damageLargestPack returns the beginning of the pack's name.

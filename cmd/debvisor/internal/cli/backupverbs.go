@@ -16,13 +16,11 @@ import (
 )
 
 // confirmNotes shows the notes of a plan to a person, and asks whether to continue.
-func (a *app) confirmNotes(notes []string, question string) (bool, error) {
+func (a *app) confirmNotes(plan *api.Plan, question string) (bool, error) {
 	if !a.asking {
 		return true, nil
 	}
-	for _, note := range notes {
-		a.notef("%s", clean(note))
-	}
+	a.reportPlan(plan)
 	return a.confirm(question, true)
 }
 
@@ -87,13 +85,7 @@ func deleteBackupsCommand(a *app) *cobra.Command {
 func (a *app) warnOfDeletion(remove func(...client.Option) error) (warned bool) {
 	var plan api.Plan
 	_ = remove(client.AsPlan(&plan)) // the deletion itself reports a refusal
-	for _, note := range plan.Notes {
-		if strings.HasPrefix(note, api.PlanWarning) {
-			a.notef("%s", clean(note))
-			warned = true
-		}
-	}
-	return warned
+	return a.reportWarnings(&plan)
 }
 
 func keepBackupCommand(a *app) *cobra.Command {

@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/internal/lib/fielddiff"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
@@ -19,7 +20,7 @@ import (
 type change struct {
 	plan      bool
 	requestID string
-	// previewed is set once warn has shown the plan's warnings.
+	// previewed is set once the command has shown the plan's warnings.
 	previewed bool
 	// personal marks a change of the caller's own account. It has no risks, and a preview would count a wrong password twice.
 	personal bool
@@ -52,7 +53,7 @@ func (ch *change) do(a *app, f func(o ...client.Option) error) (planned bool, er
 	return true, a.showPlan(&plan)
 }
 
-// warn shows the warnings in the plan of a change that is about to be made. If it is refused, the change itself reports why.
+// warn shows the warnings of a change ahead of do, for a command that asks first. If it is refused, the change itself reports why.
 // It reports whether the change deletes a volume without the trash.
 func (ch *change) warn(a *app, f func(o ...client.Option) error) (destroys bool) {
 	var plan api.Plan
@@ -60,11 +61,7 @@ func (ch *change) warn(a *app, f func(o ...client.Option) error) (destroys bool)
 		return false
 	}
 	ch.previewed = true
-	for _, note := range plan.Notes {
-		if strings.HasPrefix(note, api.PlanWarning) {
-			a.notef("%s", clean(note))
-		}
-	}
+	a.reportWarnings(&plan)
 	return slices.ContainsFunc(plan.Changes, func(c api.Change) bool {
 		return c.Kind == api.KindVolume && len(c.After) == 0 && !slices.Contains(plan.Trashed, c.Kind+"/"+c.Key)
 	})
@@ -115,24 +112,14 @@ func (a *app) showPlan(plan *api.Plan) error {
 		a.say(4, fmt.Sprintf("  vm %s would run on %s: %s", p.VM, where, p.Decision.Summary))
 	}
 	a.showNetworkPlans(plan.HostNetworks...)
-	for _, note := range plan.Notes {
-		isRisk := func(r api.Risk) bool { return note == api.PlanWarning+r.Text }
-		about := func(c api.Change) bool { return len(c.After) == 0 && strings.HasPrefix(note, c.Kind+" "+c.Key+": ") }
-		if strings.HasPrefix(note, api.PlanWarning+api.KindVM+" ") || strings.HasPrefix(note, api.PlanWarning+api.KindNetwork+" ") ||
-			slices.ContainsFunc(plan.Changes, about) || slices.ContainsFunc(plan.Risks, isRisk) {
-			a.say(4, "  "+note)
-		} else {
-			a.printf("  %s\n", clean(note))
-		}
-	}
+	notes := plannote.Of(plan)
+	a.showNotes("  ", notes)
 	a.showCosts(plan.Costs)
-	if len(plan.Changes) > 0 || !slices.ContainsFunc(plan.Notes, isWarning) { // a change of internal rows shows only in its notes
+	if len(plan.Changes) > 0 || len(plannote.Warnings(notes)) == 0 { // a change of internal rows shows only in its notes
 		a.printf("%s\n", planSummary(plan.Changes))
 	}
 	return nil
 }
-
-func isWarning(note string) bool { return strings.HasPrefix(note, api.PlanWarning) }
 
 // showEffect says when an edit reaches a guest that runs.
 func (a *app) showEffect(e *api.PlannedEffect) {

@@ -85,9 +85,7 @@ func confirmPlanned(a *app, question string, send func(...client.Option) error) 
 	if err := send(client.AsPlan(&plan)); err != nil {
 		return err
 	}
-	for _, note := range plan.Notes {
-		a.notef("%s", clean(note))
-	}
+	a.reportPlan(&plan)
 	confirmed, err := a.confirm(question, false)
 	if err != nil || confirmed {
 		return err

@@ -62,12 +62,6 @@ func (cr *creation[T, P]) make(ctx context.Context, a *app, c *client.Client, ch
 			return err
 		}
 	}
-	if warnsOnSave(cr.kind) {
-		ch.warn(a, func(o ...client.Option) error {
-			_, err := client.Resource[T, P](c, cr.kind).Put(ctx, v, o...)
-			return err
-		})
-	}
 	var made *T
 	planned, err := ch.do(a, func(o ...client.Option) (err error) {
 		made, err = client.Resource[T, P](c, cr.kind).Put(ctx, v, o...)

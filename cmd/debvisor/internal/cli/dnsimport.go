@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service/dns/lib/zonefile"
 )
 
@@ -90,7 +91,7 @@ func (im *dnsImport) run(ctx context.Context, a *app, c *client.Client, name str
 		p.before = &target.Zone
 	}
 	for _, warning := range source.Warnings() {
-		p.Warnings = append(p.Warnings, api.PlanWarning+warning)
+		p.addNotes(plannote.Warning("zone_file", "%s", warning))
 	}
 	if changes.Kept > 0 {
 		a.notef("record sets that are not in the import: %d; they stay unless you add --prune", changes.Kept)

@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service/dns/lib/zonefile"
 )
 
@@ -65,6 +66,7 @@ func (p *dnsPlan) run(ctx context.Context, a *app, c *client.Client, f *dnsPlanF
 	if f.plan {
 		return false, nil
 	}
+	a.reportNotes(plannote.Warnings(p.NoteDetails))
 	if !f.yes && len(p.batches) > 0 {
 		if ok, err := a.confirm(question, true); err != nil || !ok {
 			return false, err
@@ -181,8 +183,9 @@ func (p *dnsPlan) check(ctx context.Context, a *app, c *client.Client) error {
 		}
 	}
 	if len(parts) > 1 && p.after == nil && p.before.DNSSEC {
-		p.Warnings = append(p.Warnings, api.PlanWarning+"the zone is signed; remove its DS record at the registrar first")
+		p.addNotes(plannote.Warning(plannote.DNSZone, "the zone is signed; remove its DS record at the registrar first"))
 	}
+	p.Warnings = plannote.Lines(p.NoteDetails)
 	return nil
 }
 
@@ -195,13 +198,14 @@ func (p *dnsPlan) checkPart(ctx context.Context, c *client.Client, operations []
 		return p.locate(err, operations)
 	}
 	// A warning about a new zone counts only if every part gets it: another part may have the address of its name server.
-	repeated := func(note string) bool {
-		return zoneRepeated && strings.HasPrefix(note, api.PlanWarning+api.KindDNSZone+" ")
+	repeated := func(note api.Note) bool {
+		return zoneRepeated && note.Code == plannote.DNSZone && note.Severity == api.SeverityWarning
 	}
-	p.Warnings = slices.DeleteFunc(p.Warnings, func(note string) bool { return repeated(note) && !slices.Contains(plan.Notes, note) })
-	for _, note := range slices.DeleteFunc(plan.Notes, repeated) {
-		if len(p.Warnings) < dnsWarningsMax && !slices.Contains(p.Warnings, note) {
-			p.Warnings = append(p.Warnings, note)
+	notes := plannote.Of(&plan)
+	p.NoteDetails = slices.DeleteFunc(p.NoteDetails, func(note api.Note) bool { return repeated(note) && !plannote.Contains(notes, note) })
+	for _, note := range slices.DeleteFunc(notes, repeated) {
+		if len(p.NoteDetails) < dnsWarningsMax && !plannote.Contains(p.NoteDetails, note) {
+			p.NoteDetails = append(p.NoteDetails, note)
 		}
 	}
 	return nil
@@ -305,9 +309,7 @@ func (p *dnsPlan) show(a *app, all bool) {
 		a.showDNSRecord(colorDelete, "-", p.before, change.Before)
 		a.showDNSRecord(colorCreate, "+", p.after, change.After)
 	}
-	for _, warning := range p.Warnings {
-		a.say(2, warning)
-	}
+	a.showNotes("", p.NoteDetails)
 	if len(p.batches) > 1 {
 		a.printf("This change is too large to be atomic. It is applied in %d steps.\n", len(p.batches))
 	}

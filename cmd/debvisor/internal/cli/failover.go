@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/recovery"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 func failovers() *noun[api.Failover] {
@@ -129,17 +130,13 @@ func (a *app) failOver(ctx context.Context, c *client.Client, cmd *cobra.Command
 	} else if !a.structured() && (f.plan || !f.yes) {
 		a.printPreview(p)
 	} else {
-		for _, note := range p.Notes {
-			if strings.HasPrefix(note, api.PlanWarning) {
-				a.notef("%s", clean(note))
-			}
-		}
+		a.reportNotes(plannote.Warnings(previewNotes(p)))
 	}
 	if p.Problem != "" {
 		return api.Errorf(api.CodeConflict, "cannot fail over to region %s: %s", p.To, p.Problem).On(api.KindRecoveryPlan, plan)
 	}
 	if p.Mode == api.FailoverForced {
-		a.notef("warning: %s", clean(recovery.ForceWarning(p.From)))
+		a.renderNotes(a.errOut, "", plannote.Warning("failover", "%s", recovery.ForceWarning(p.From)))
 		f.args.Confirm = p.From
 	}
 	if err != nil || f.plan {
@@ -184,9 +181,7 @@ func (a *app) printFailoverPlan(send func(...client.Option) (*api.Failover, erro
 	if _, err := send(client.AsPlan(&plan)); err != nil {
 		return err
 	}
-	for _, note := range plan.Notes {
-		a.say(2, note)
-	}
+	a.showNotes("", plannote.Of(&plan))
 	a.printf("dry run: nothing was changed\n")
 	return nil
 }
@@ -199,12 +194,7 @@ func (a *app) printPreview(p *api.FailoverPreview) {
 			dash(strings.Join(vm.Networks, ",")), dash(strings.Join(vm.Addresses, ","))})
 	}
 	a.printf("\n%s\n", t.render(a.limit()))
-	for _, note := range p.Notes {
-		a.say(2, labelNote(note))
-	}
-	for _, vm := range p.Waiting {
-		a.say(2, "vm "+vm.Name+" does not start: "+vm.Reason)
-	}
+	a.showNotes("", previewNotes(p))
 	a.say(2, recovery.Stake(p))
 }
 
@@ -281,7 +271,7 @@ another region has taken over the plan, the VMs then run in two regions.`,
 			return err
 		}
 		if !ch.plan {
-			a.notef("warning: %s", recovery.KeepWarning)
+			a.renderNotes(a.errOut, "", plannote.Warning("failover", "%s", recovery.KeepWarning))
 		}
 		if !yes && !ch.plan {
 			if ok, err := a.confirmByName(cmd, "the plan", args[0]); err != nil || !ok {
@@ -364,10 +354,19 @@ func (a *app) clientFor(c *client.Client, region string) (*client.Client, error)
 	return c.InRegion(region), nil
 }
 
-// labelNote marks a note as such, unless it is a warning.
-func labelNote(note string) string {
-	if strings.HasPrefix(note, api.PlanWarning) {
-		return note
+// previewNotes includes a warning for each VM that does not start.
+func previewNotes(p *api.FailoverPreview) []api.Note {
+	notes := plannote.FromLines(plannote.Other, p.Notes)
+	for _, vm := range p.Waiting {
+		notes = append(notes, plannote.Warning(plannote.Other, "vm %s does not start: %s", vm.Name, vm.Reason))
 	}
-	return "note: " + note
+	return notes
+}
+
+// labelNote labels a line among the notes of a failover.
+func labelNote(line string) string {
+	if plannote.FromLines(plannote.Other, []string{line})[0].Severity == api.SeverityWarning {
+		return line
+	}
+	return "note: " + line
 }

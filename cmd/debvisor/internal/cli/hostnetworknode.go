@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // networkResultWait is how long a command waits for a node's result, besides the confirmation time.
@@ -161,9 +162,7 @@ func (h *networkNode) submit(ctx context.Context, call func(...client.Option) er
 	}
 	o.asText(func() {
 		o.showNetworkPlans(plan.HostNetworks...)
-		for _, note := range plan.Notes {
-			o.say(2, note)
-		}
+		o.showNotes("", plannote.Of(&plan))
 	})
 	if o.ch.plan {
 		return nil

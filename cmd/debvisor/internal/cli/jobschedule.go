@@ -65,10 +65,6 @@ variables and secrets that are not given.`,
 		for _, note := range e.keptNotes(job, len(args) > 1) {
 			a.notef("%s", note)
 		}
-		ch.warn(a, func(o ...client.Option) error {
-			_, err := client.Resource[api.Job](c, api.KindJob).Put(ctx, job, o...)
-			return err
-		})
 		return a.saveJob(ctx, c, &ch, job)
 	})
 	ch.flags(cmd)

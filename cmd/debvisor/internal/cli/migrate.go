@@ -60,7 +60,6 @@ func (a *app) migrate(ctx context.Context, c *client.Client, ch *change, w *wait
 		action, err = c.MigrateVM(ctx, a.tenantName(), name, args, o...)
 		return err
 	}
-	ch.warn(a, send)
 	planned, err := ch.do(a, send)
 	if err != nil || planned {
 		return err

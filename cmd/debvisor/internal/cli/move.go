@@ -34,7 +34,6 @@ the task, VMs that have already moved stay on their new nodes.`,
 				action, err = c.DrainNode(ctx, names[0], args, o...)
 				return err
 			}
-			ch.warn(a, send)
 			planned, err := ch.do(a, send)
 			if err != nil || planned {
 				return err

@@ -2,12 +2,12 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // conditionsByKey has all conditions of the objects of a kind, worst first. A server of an older release has none.
@@ -59,7 +59,7 @@ func worstState(conditions []api.Condition) string {
 }
 
 // healthWarnings names the failing conditions of the declared objects that exist. It never keeps a file from being applied.
-func healthWarnings(ctx context.Context, c *client.Client, desired []spec.Object, have *inventory) (warnings []string) {
+func healthWarnings(ctx context.Context, c *client.Client, desired []spec.Object, have *inventory) (warnings []api.Note) {
 	declared := map[string]bool{}
 	for _, o := range desired {
 		if have.current(o.Kind, o.Key) != nil {
@@ -71,13 +71,14 @@ func healthWarnings(ctx context.Context, c *client.Client, desired []spec.Object
 	}
 	conditions, err := c.Conditions(ctx, client.ConditionQuery{})
 	if err != nil && api.CodeOf(err) != api.CodeNotFound { // an older release has no conditions
-		return []string{uncheckedWarning(err)}
+		return []api.Note{uncheckedWarning(err)}
 	}
 	reported := map[string]bool{}
 	for _, one := range conditions {
 		ref := one.Kind + "/" + one.Key()
 		if one.State == api.ConditionFailing && declared[ref] {
-			warnings = append(warnings, fmt.Sprintf("%sfailing now: %s; next: %s", api.PlanWarning, one.Reason, one.Next))
+			warnings = append(warnings, plannote.Warning("failing_now", "failing now: %s; next: %s", one.Reason, one.Next).
+				On(one.Kind, one.Key()))
 			reported[ref] = reported[ref] || one.Code == api.EventHostConfigFailed
 		}
 	}
@@ -88,10 +89,10 @@ func healthWarnings(ctx context.Context, c *client.Client, desired []spec.Object
 }
 
 // rollbackWarnings covers the rollbacks that are no failing condition: those of a user, and all on an older release.
-func rollbackWarnings(ctx context.Context, c *client.Client, wanted func(ref string) bool) (warnings []string) {
+func rollbackWarnings(ctx context.Context, c *client.Client, wanted func(ref string) bool) (warnings []api.Note) {
 	rollouts, err := client.Resource[api.HostRollout](c, api.KindHostRollout).All(ctx, client.ListOptions{})
 	if err != nil {
-		return []string{uncheckedWarning(err)}
+		return []api.Note{uncheckedWarning(err)}
 	}
 	for _, r := range rollouts.Items {
 		ref := api.KindHostConfig + "/" + r.Name
@@ -101,13 +102,14 @@ func rollbackWarnings(ctx context.Context, c *client.Client, wanted func(ref str
 			command = "host-network retry " + node
 		}
 		if r.Target != r.Latest && wanted(ref) {
-			warnings = append(warnings, fmt.Sprintf("%sversion %d of %s was rolled back; roll it out again with: debvisor %s",
-				api.PlanWarning, r.Latest, ref, command))
+			warnings = append(warnings, plannote.Warning("rolled_back",
+				"version %d of %s was rolled back; roll it out again with: debvisor %s", r.Latest, ref, command).
+				On(api.KindHostRollout, r.Name))
 		}
 	}
 	return warnings
 }
 
-func uncheckedWarning(err error) string {
-	return api.PlanWarning + "the health of the declared objects is unknown: " + err.Error()
+func uncheckedWarning(err error) api.Note {
+	return plannote.Warning("health_unknown", "the health of the declared objects is unknown: %v", err)
 }

@@ -101,7 +101,6 @@ func (a *app) forEach(names []string, f func(name string) error) (err error) {
 // say writes a line for people. Where it is too long it goes on below, behind
 // so many spaces.
 func (a *app) say(indent int, text string) {
-	a.risks.printed(text)
 	a.printf("%s\n", wrap(clean(text), a.limit(), indent, 0))
 }
 

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -89,14 +88,7 @@ func (a *app) confirmTakeOver(ctx context.Context, c *client.Client, r reference
 	if _, err := c.TakeOver(ctx, r.kind.Name, r.tenant, r.name, client.AsPlan(&plan)); err != nil {
 		return err
 	}
-	warned := false
-	for _, note := range plan.Notes {
-		if strings.HasPrefix(note, api.PlanWarning) {
-			fmt.Fprintln(a.errOut, clean(note))
-			warned = true
-		}
-	}
-	if !warned {
+	if !a.reportWarnings(&plan) {
 		return nil
 	}
 	confirmed, err := a.confirm("take it over?", false)

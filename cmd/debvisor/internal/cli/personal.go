@@ -85,11 +85,5 @@ func (a *app) planForget(ctx context.Context, c *client.Client, user string) err
 	if _, err := c.ForgetUser(ctx, user, client.AsPlan(&plan)); err != nil {
 		return err
 	}
-	if !a.structured() {
-		for _, note := range plan.Notes {
-			a.say(2, note)
-		}
-		plan.Notes = nil
-	}
 	return a.showPlan(&plan)
 }

@@ -145,7 +145,6 @@ func pluginChange(a *app, verb, short, done string,
 			p, err = call(c, ctx, args[0], o...)
 			return err
 		}
-		ch.warn(a, send)
 		planned, err := ch.edit(a, send)
 		if err != nil || planned {
 			return err

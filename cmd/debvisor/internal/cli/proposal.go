@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/lib/redact"
 )
 
@@ -204,9 +205,7 @@ func printStepPlan(a *app, plan *api.Plan) {
 	for _, p := range plan.Placements {
 		a.say(4, fmt.Sprintf("  vm %s would run on %s: %s", p.VM, cmp.Or(p.Decision.Node, "no node"), p.Decision.Summary))
 	}
-	for _, note := range plan.Notes {
-		a.say(4, "  "+note)
-	}
+	a.renderNotes(a.out, "  ", plannote.Of(plan)...)
 	a.showCosts(plan.Costs)
 }
 

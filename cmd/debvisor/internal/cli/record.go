@@ -371,9 +371,6 @@ object. Reverting to a revision before its creation deletes the object.`,
 				applied, err = c.Revert(ctx, r.kind.Name, r.tenant, r.name, to, o...)
 				return err
 			}
-			if r.kind.Name == api.KindDNSZone {
-				ch.warn(a, revert)
-			}
 			planned, err := ch.do(a, revert)
 			if err != nil || planned {
 				return err

@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/recovery"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 func recoveryPlans() *noun[api.RecoveryPlan] {
@@ -139,11 +140,6 @@ func (p *planFlags) save(ctx context.Context, a *app, c *client.Client, plan *ap
 	if _, err := plans.Put(ctx, plan, client.AsPlan(&dryRun)); err != nil && check && p.requestID == "" {
 		return err
 	}
-	for _, note := range dryRun.Notes {
-		if strings.HasPrefix(note, api.PlanWarning) && !p.plan {
-			a.notef("%s", clean(note))
-		}
-	}
 	if check {
 		previews, err := c.CheckRecoveryPlan(ctx, plan)
 		if err != nil {
@@ -153,9 +149,7 @@ func (p *planFlags) save(ctx context.Context, a *app, c *client.Client, plan *ap
 			if target.Problem != "" {
 				return api.Errorf(api.CodeConflict, "cannot replicate to region %s: %s", target.To, target.Problem).On(api.KindRecoveryPlan, plan.Name)
 			}
-			for _, note := range target.Notes {
-				a.notef("%s", clean(labelNote(note)))
-			}
+			a.reportNotes(plannote.FromLines(plannote.Other, target.Notes))
 		}
 	}
 	planned, err := p.do(a, func(o ...client.Option) (err error) {

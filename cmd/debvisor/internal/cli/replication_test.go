@@ -5,6 +5,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/debvisor/debvisor/api"
 )
 
 // eastAndWest are two clusters that allow each other everything.
@@ -40,7 +42,7 @@ func TestPlansAreCheckedAndDeclared(t *testing.T) {
 	east.says("plan --set shop -f "+file, "1 unchanged")
 	east.must("replication setup shop --rpo 2m --test-every 0")
 	east.exits(statusConflict, "replication create shop --vms db --to west")
-	east.must("replication set shop --keep 5")
+	east.comparesNotes(api.KindRecoveryPlan, "replication set shop --keep 5", "")
 	east.says("replication show shop", `"2m"`, "= 5")
 	east.must("replication sync shop")
 	east.says("replication status shop", "owner", "2m", "not armed", "db, web")

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -15,10 +14,13 @@ const failOnRiskFlag = "fail-on-risk"
 
 // riskGuard follows all plans of one command, so that --fail-on-risk holds however that command plans.
 type riskGuard struct {
-	strict bool // --fail-on-risk
-	dryRun bool // the command only shows its plan
-	found  atomic.Bool
-	shown  sync.Map // warnings that were printed, and the first plan of each condition
+	strict     bool // --fail-on-risk
+	dryRun     bool // the command only shows its plan
+	found      atomic.Bool
+	conditions sync.Map // the first plan of each
+
+	notesMu sync.Mutex
+	notes   map[string][]api.Note // that were printed, by their text
 }
 
 func addRiskFlag(cmd *cobra.Command) {
@@ -29,13 +31,6 @@ func (g *riskGuard) readFlags(cmd *cobra.Command) {
 	g.strict, _ = cmd.Flags().GetBool(failOnRiskFlag) // false for a command without the flag
 	g.dryRun, _ = cmd.Flags().GetBool("plan")
 	g.dryRun = g.dryRun || cmd.Name() == "plan"
-}
-
-// printed notes a line of output, so that a warning appears only once.
-func (g *riskGuard) printed(line string) {
-	if line = strings.TrimSpace(line); strings.HasPrefix(line, api.PlanWarning) {
-		g.shown.Store(line, true)
-	}
 }
 
 // refusal is nil unless --fail-on-risk has found a risk.
@@ -56,30 +51,30 @@ func (a *app) checkRisks(plan *api.Plan) error {
 	if a.risks.dryRun {
 		return nil
 	}
-	a.showRisks(plan)
+	a.reportWarnings(plan)
 	return a.risks.refusal()
 }
 
-func (a *app) showRisks(plan *api.Plan) {
+// skipRepeatedConditions counts the conditions of an earlier plan as shown. Their reasons can include an age, which changes.
+func (g *riskGuard) skipRepeatedConditions(plan *api.Plan) {
 	for _, r := range plan.Risks {
-		warning := clean(api.PlanWarning + r.Text)
-		_, shown := a.risks.shown.Load(warning)
-		if r.Protection == "" { // the reason of a condition can include an age, which changes from one plan to the next
-			r.Text = ""
-			earlier, _ := a.risks.shown.LoadOrStore(r, plan)
-			shown = shown || earlier != plan
+		if r.Protection != "" {
+			continue
 		}
-		if !shown {
-			a.notef("%s", warning)
+		earlier, _ := g.conditions.LoadOrStore(api.Risk{Kind: r.Kind, Key: r.Key, Condition: r.Condition}, plan)
+		if earlier != plan {
+			g.markShown(api.Note{Text: r.Text}.On(r.Kind, r.Key))
 		}
 	}
 }
 
-// preview shows the risks of a change just before it is sent. If there is no plan, the change itself reports why.
+// preview shows the warnings of a change just before it is sent. If there is no plan, the change itself reports why.
 func (ch *change) preview(a *app) client.Option {
 	return client.WithPreview(func(plan *api.Plan, err error) error {
 		if err == nil {
-			a.showRisks(plan)
+			if !ch.previewed {
+				a.reportWarnings(plan)
+			}
 			return nil
 		}
 		code := api.CodeOf(err)

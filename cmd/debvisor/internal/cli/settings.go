@@ -141,7 +141,6 @@ func (a *app) saver(cmd *cobra.Command, kind api.Kind) saveFunc {
 			row = cmp.Or(stored, row)
 			return err
 		}
-		ch.warn(a, put)
 		planned, err := ch.edit(a, put)
 		if err != nil || planned {
 			return err

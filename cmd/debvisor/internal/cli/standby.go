@@ -183,11 +183,7 @@ writes that were not replicated as a backup.`,
 				if err := confirmPromotion(a, args[0], start); err != nil {
 					return err
 				}
-			} else {
-				task.change.warn(a, func(o ...client.Option) error {
-					_, err := start(o...)
-					return err
-				})
+				task.change.previewed = true
 			}
 			return task.run(ctx, a, c, args[0], start)
 		})}
@@ -202,9 +198,7 @@ func confirmPromotion(a *app, vm string, start standbyCall) error {
 	if _, err := start(client.AsPlan(&plan)); err != nil {
 		return err
 	}
-	for _, note := range plan.Notes {
-		a.notef("%s", wrap(clean(note), a.limit(), 2, 0))
-	}
+	a.reportPlan(&plan)
 	ok, err := a.confirm("move vm "+clean(vm)+" to its standby?", true)
 	if err == nil && !ok {
 		return errors.New("canceled; nothing was changed")

@@ -29,6 +29,11 @@ func TestAStandbyIsSetPromotedAndRemoved(t *testing.T) {
 	if before.State != api.StandbyReady || before.Wait != 0 || before.MaxLoss != 5*time.Hour {
 		t.Errorf("after a sync: %+v", before)
 	}
+	var drain api.Plan
+	decodeJSON(t, u.must("node drain "+before.From+" --plan -o json"), &drain)
+	if !hasNote(&drain, "standby_move") || hasNote(&drain, "local_disks") {
+		t.Errorf("a drain onto the standby copies no whole disk: %q", drain.Notes)
+	}
 	fits(t, u.must("standby list db").out)
 	fits(t, u.must("standby promote db --accept-loss --plan").out)
 	u.refuses(map[string]string{

@@ -164,9 +164,6 @@ func setUserCommand(a *app) *cobra.Command {
 				u = cmp.Or(changed, u)
 				return err
 			}
-			if u.LDAPProvider() != "" {
-				ch.warn(a, save)
-			}
 			planned, err := ch.edit(a, save)
 			if err != nil || planned {
 				return err

@@ -30,7 +30,6 @@ type vmFlags struct {
 	catalog         catalog.Entry // of --image; zero for any other image
 	offline         bool          // --network none
 	downloadTimeout time.Duration // 0: --timeout
-	warnings        []string      // from the plan
 }
 
 func createVMCommand(a *app) *cobra.Command {

@@ -18,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service/vm/vmdefaults"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
 )
@@ -201,10 +202,11 @@ func (f *vmFlags) prepare(ctx context.Context, a *app, c *client.Client, vm *api
 	if err != nil {
 		return nil //nolint:nilerr // the request itself reports what is wrong
 	}
-	for _, note := range plan.Notes {
-		if strings.HasPrefix(note, api.PlanWarning) && (!f.offline || !strings.Contains(note, "no network interface")) {
-			f.warnings = append(f.warnings, note)
-		} else if strings.HasPrefix(note, "You do not have permission") {
+	for _, note := range plannote.Of(&plan) {
+		if note.Code == plannote.NoNetwork && f.offline {
+			a.risks.markShown(note) // the user asked for that
+		}
+		if note.Code == plannote.PermissionDenied {
 			return nil // likewise
 		}
 	}
@@ -216,11 +218,8 @@ func (f *vmFlags) prepare(ctx context.Context, a *app, c *client.Client, vm *api
 	return a.downloadFromCatalog(ctx, c, vm.Tenant, f.catalog.Name)
 }
 
-// advise prints the warnings about a new VM, and how to reach it.
+// advise prints how to reach a new VM.
 func (f *vmFlags) advise(a *app, vm *api.VM) {
-	for _, warning := range f.warnings {
-		a.notef("%s", clean(warning))
-	}
 	name := vm.Name
 	if vm.Tenant != api.DefaultTenant {
 		name += " --tenant " + vm.Tenant

@@ -143,9 +143,7 @@ func (im *importing) showRemarks(plan *remote.Plan) {
 	if len(plan.Findings) > 0 {
 		im.a.showFindings(plan.Findings)
 	}
-	for _, note := range plan.Notes {
-		im.a.notef("%s", clean(note))
-	}
+	im.a.renderNotes(im.a.errOut, "", plan.AllNotes()...)
 }
 
 func (im *importing) showPlan(plan *remote.Plan, images []exportedFile) error {

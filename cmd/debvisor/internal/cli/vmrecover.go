@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // vmRecovery is a recovery of VMs from the command line.
@@ -117,15 +117,12 @@ func (r *vmRecovery) start(ctx context.Context, a *app, c *client.Client, ch cha
 	}
 	if r.plan {
 		a.printf("vm %s:\n", clean(key))
-		for _, note := range plan.Notes {
-			a.say(4, "  "+note)
-		}
+		a.showNotes("  ", plannote.Of(&plan))
 		return nil, nil
 	}
 	a.notef("vm %s:", clean(key))
-	for _, note := range plan.Notes {
-		a.notef("%s", wrap("  "+clean(note), a.limit(), 4, 0))
-	}
+	a.renderNotes(a.errOut, "  ", plannote.Of(&plan)...)
+	ch.previewed = true
 	if !r.yes {
 		confirmed, err := a.confirm("recover vm "+clean(name)+"?", true)
 		if err != nil {
@@ -142,17 +139,8 @@ func (r *vmRecovery) start(ctx context.Context, a *app, c *client.Client, ch cha
 	if err != nil {
 		return nil, err
 	}
-	a.showNotes(done.Notes, plan.Notes)
+	a.reportNotes(plannote.FromLines(plannote.Other, done.Notes))
 	return done, nil
-}
-
-// showNotes writes the notes that the user has not seen yet to standard error.
-func (a *app) showNotes(notes, seen []string) {
-	for _, note := range notes {
-		if !slices.Contains(seen, note) {
-			a.notef("%s", clean(note))
-		}
-	}
 }
 
 // finish waits for a recovery, and reports its result.

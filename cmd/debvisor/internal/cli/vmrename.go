@@ -41,7 +41,6 @@ func renaming(a *app, cmd *cobra.Command, read func(args []string) (api.RenameAr
 			vm, err = c.RenameVM(ctx, a.tenantName(), args[0], request, o...)
 			return err
 		}
-		ch.warn(a, rename)
 		planned, err := ch.do(a, rename)
 		if err != nil || planned {
 			return err

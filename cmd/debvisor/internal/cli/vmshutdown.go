@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // shutdownHelp ends the help of every command that stops a guest.
@@ -63,12 +63,6 @@ func (w *waiting) covering(vm *api.VM, o api.ShutdownOptions) *waiting {
 	return w.plus(o.Timeout(vm, nil))
 }
 
-// aboutGuest reports whether the note of a plan begins with a VM's name. Notes about its row, such as the trash's, have its key.
-func aboutGuest(note string) bool {
-	words := strings.Fields(note)
-	return len(words) > 1 && words[0] == api.KindVM && !strings.Contains(words[1], "/")
-}
-
 // deleteVMCommand is vm delete. With --grace or --no-force, it deletes a VM only after its guest has stopped.
 func deleteVMCommand(a *app, n *noun[vmRow]) *cobra.Command {
 	var how api.ShutdownOptions
@@ -88,9 +82,9 @@ func deleteVMCommand(a *app, n *noun[vmRow]) *cobra.Command {
 		if !plan {
 			return false, a.shutDownVM(ctx, c, name, how)
 		}
-		usual := api.ShutdownOptions{}.Describe(&row.VM, row.Instance)
-		planned.Notes = slices.DeleteFunc(planned.Notes, func(note string) bool { return note == usual || note == row.DescribePurge() })
-		planned.Notes = append(planned.Notes, how.Describe(&row.VM, row.Instance))
+		notes := slices.DeleteFunc(plannote.Of(&planned), func(note api.Note) bool { return note.Code == plannote.GuestShutdown })
+		custom := plannote.Info(plannote.GuestShutdown, "%s", how.Describe(&row.VM, row.Instance))
+		plannote.Set(&planned, append(notes, custom.On(api.KindVM, api.Key(row.Tenant, row.Name))))
 		return true, a.showPlan(&planned)
 	}
 	cmd := trashingDelete(a, &own, " with their own disks and snapshots")

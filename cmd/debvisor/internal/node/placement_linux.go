@@ -167,8 +167,8 @@ func decidedMove(view *fsm.View, vm *api.VM, args api.MigrateArgs) api.Decision 
 	return placer{}.Begin(view).Move(vm, fsm.MigrationSource(view, vm), args, time.Now().UTC())
 }
 
-func plannedDrain(view *fsm.View, node string) ([]api.PlannedPlacement, []string) {
-	return control.PlanDrain(view, placer{}.Begin(view), node, time.Now().UTC())
+func plannedDrain(view *fsm.View, node string) ([]api.PlannedPlacement, []api.Note) {
+	return control.PreviewDrain(view, placer{}.Begin(view), node, time.Now().UTC())
 }
 
 // proposedBalance proposes moves in the cluster as the view shows it.

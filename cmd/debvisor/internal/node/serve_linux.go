@@ -43,7 +43,7 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		Ready:             n.unready,
 		Placements:        plannedPlacements,
 		Moves:             decidedMove,
-		Drain:             plannedDrain,
+		PreviewDrain:      plannedDrain,
 		Balance:           proposedBalance,
 		Fates:             n.fates.of,
 		Backup:            n.server.Backup,

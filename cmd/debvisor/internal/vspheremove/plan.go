@@ -185,8 +185,8 @@ func (m *Mover) planVM(ctx context.Context, vm *VM) {
 	vm.Pool = plan.Pool
 	vm.Findings = withToolsAdvice(plan.Findings)
 	vm.Networks = networksOf(vm, plan.VM)
-	for _, note := range plan.Notes {
-		vm.Warnings = append(vm.Warnings, strings.TrimPrefix(note, api.PlanWarning))
+	for _, note := range plan.AllNotes() {
+		vm.Warnings = append(vm.Warnings, note.Text)
 	}
 	if len(plan.VM.Disks) != len(vm.Source.Disks) {
 		vm.block(api.Errorf(api.CodeInvalid, "only %d of its %d disks have a supported address", len(plan.VM.Disks), len(vm.Source.Disks)).

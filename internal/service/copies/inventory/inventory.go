@@ -135,7 +135,7 @@ func (in *Inventory) index(tenant string) *tenantIndex {
 // Of lists every copy of a VM's data: its disks, and then the other copies from the newest to the oldest. A deleted VM is given
 // without disks.
 func (in *Inventory) Of(vm *api.VM) []*Copy {
-	others := slices.Concat(in.standby(vm), in.backups(vm), in.unusedVolumes(vm), in.unknownOf(vm), in.regions(vm), in.snapshots(vm))
+	others := slices.Concat(in.standby(vm), in.backups(vm), in.unusedVolumes(vm), in.unknownOf(vm), in.regions(vm), in.Snapshots(vm))
 	lineages := in.lineages(vm)
 	for _, c := range others {
 		matchDisks(c, vm, lineages)

@@ -98,7 +98,8 @@ func (in *Inventory) volumeByID(tenant, id string) *api.Volume {
 	return nil
 }
 
-func (in *Inventory) snapshots(vm *api.VM) (copies []*Copy) {
+// Snapshots lists the snapshots of a VM. Unlike Of, it builds no index, and does not match their disks.
+func (in *Inventory) Snapshots(vm *api.VM) (copies []*Copy) {
 	all := slices.Collect(fsm.Snapshots.By(in.view, "vm_id", vm.ID))
 	left := slices.Clone(cmp.Or(fsm.LocalStandbys.Get(in.view, vm.ID), &api.LocalStandby{}).Snapshots)
 	for f := range fsm.FormerCopies.By(in.view, "vm_id", vm.ID) {

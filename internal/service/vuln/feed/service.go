@@ -1,11 +1,11 @@
 package feed
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -76,14 +76,15 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	}
 	switch {
 	case after.AutoUpdate && (!before.AutoUpdate || before.OSVURL != after.OSVURL || before.KEVURL != after.KEVURL):
-		plan.Notes = append(plan.Notes, fmt.Sprintf("the leader will download vulnerability feeds from %s and %s every %s",
+		plan.Add(plannote.Info("vulnerability_feed", "the leader will download vulnerability feeds from %s and %s every %s",
 			after.OSVURL, after.KEVURL, api.TimeSpan(after.UpdateEvery)))
 	case before.AutoUpdate && !after.AutoUpdate:
-		plan.Notes = append(plan.Notes, "without updates or imports of the feed, every vulnerability score becomes unknown within a week")
+		plan.Add(plannote.Info("vulnerability_feed",
+			"without updates or imports of the feed, every vulnerability score becomes unknown within a week"))
 	}
 	for _, e := range after.Accept {
 		if !c.Now().Before(e.Expires()) {
-			plan.Notes = append(plan.Notes, fmt.Sprintf("the exception for %s has expired and has no effect", e.Name))
+			plan.Add(plannote.Info("exception_expired", "the exception for %s has expired and has no effect", e.Name))
 		}
 	}
 	return nil

@@ -7,11 +7,15 @@ it('lists first, and warns of, the VMs that a drain cannot move', () => {
     index: 1,
     changes: [{ kind: 'task', key: 't', after: { verb: 'node.drain' } }],
     placements: [{ vm: 'default/a', decision: { node: 'n2', summary: '' } }],
-    notes: ['vm default/a has local disks', 'vm default/ab cannot be migrated: pinned', 'other'],
+    note_details: [
+      { severity: 'info', code: 'local_disks', objects: ['vm/default/a'], text: 'has local disks' },
+      { severity: 'info', code: 'unmovable', objects: ['vm/default/ab'], text: 'pinned' },
+      { severity: 'info', code: 'stopped_vms', text: 'other' },
+    ],
   } as Objects['Plan']
   const moves = [{ vm: 'default/ab', notes: [] }, { vm: 'default/a', node: 'n2', notes: ['has local disks'] }]
   expect(movesIn([plan])).toEqual({ moves, notes: ['other'] })
-  expect(warningsIn([plan])).toEqual(['vm default/ab cannot be migrated: pinned'])
+  expect(warningsIn([plan])).toEqual(['pinned'])
 })
 
 it('counts as lost whatever the plan does not move to the trash', () => {

@@ -2,24 +2,24 @@ import type { Objects } from '../api/client'
 import t from '../texts/en/plans'
 
 type Plan = Objects['Plan']
-
-const warningMark = 'warning: '
-const stays = /^vm (\S+) cannot be migrated: /
-const manualMount = /^on (.+?), mount it by hand: /
+type Note = Objects['Note']
 
 export const shortKey = (key: string): string => key.replace(/^default\//, '')
 
-const notesIn = (plans: readonly Plan[]): string[] => [...new Set(plans.flatMap((plan) => plan.notes ?? []))]
+const notesIn = (plans: readonly Plan[]): Note[] => plans.flatMap((plan) => plan.note_details ?? [])
 
-const isWarning = (note: string): boolean => note.startsWith(warningMark) || stays.test(note) || manualMount.test(note)
+const keysOf = (note: Note, kind: string): string[] =>
+  (note.objects ?? []).filter((object) => object.startsWith(`${kind}/`)).map((object) => object.slice(kind.length + 1))
+
+const isWarning = ({ severity, code }: Note): boolean => severity === 'warning' || code === 'unmovable' || code === 'manual_mount'
+
+const textsOf = (notes: Note[]): string[] => [...new Set(notes.map(({ text }) => text))]
 
 /** warningsIn lists what needs attention, without the codes of conditions. */
 export function warningsIn(plans: readonly Plan[] = []): string[] {
-  const codes = new Set(plans.flatMap((plan) => plan.risks ?? []).map(({ condition }) => ` (${condition})`))
-  return notesIn(plans).filter(isWarning).map((note) => {
-    const nodes = manualMount.exec(note)?.[1]
-    return nodes ? t.manualMount(nodes) : note.replace(warningMark, '').replace(/ \(\w+\)/g, (text) => (codes.has(text) ? '' : text))
-  })
+  const texts = notesIn(plans).filter(isWarning).map((note) =>
+    note.code === 'manual_mount' ? t.manualMount(keysOf(note, 'node').join(', ')) : note.text.replace(` (${note.code})`, ''))
+  return [...new Set(texts)]
 }
 
 /** Move is a row in the table of a plan that places VMs. */
@@ -35,17 +35,18 @@ export function movesIn(plans: readonly Plan[]): { moves: Move[]; notes: string[
   const placements = plans.flatMap((plan) => plan.placements ?? [])
   const tasks = plans.flatMap((plan) => plan.changes ?? []).filter(({ kind }) => kind === 'task')
   const drains = tasks.some(({ after }) => (after as Objects['Task'] | undefined)?.verb === 'node.drain')
-  if (!drains && placements.length < 2) return { moves: [], notes: all }
+  if (!drains && placements.length < 2) return { moves: [], notes: textsOf(all) }
 
-  const about = (vm: string): string[] => all.filter((note) => note.startsWith(`vm ${vm} `))
-  const staying = notesIn(plans).flatMap((note) => stays.exec(note)?.[1] ?? []).map((vm): Move => ({ vm, notes: [] }))
+  const about = (vm: string): Note[] => all.filter((note) => keysOf(note, 'vm')[0] === vm)
+  const unmovable = notesIn(plans).filter(({ code }) => code === 'unmovable')
+  const staying = unmovable.flatMap((note) => keysOf(note, 'vm')).map((vm): Move => ({ vm, notes: [] }))
   const placed = placements.map(({ vm, decision: { node, summary } }): Move => {
-    const notes = about(vm).map((note) => note.slice(`vm ${vm} `.length))
+    const notes = textsOf(about(vm))
     return { vm, node, notes: node || !summary ? notes : [summary, ...notes] }
   })
   const listed = new Set(placements.flatMap(({ vm }) => about(vm)))
   const moves = [...staying, ...placed].sort((a, b) => Number(!!a.node) - Number(!!b.node))
-  return { moves, notes: all.filter((note) => !listed.has(note)) }
+  return { moves, notes: textsOf(all.filter((note) => !listed.has(note))) }
 }
 
 /** removalsIn separates what can be restored from the trash from what is lost. A VM takes its snapshots along. */

@@ -67,7 +67,7 @@
 {:else if planned.problem}
   <ProblemView problem={planned.problem} retry={() => attempt++} />
 {:else if plan}
-  <Warnings warnings={plan.notes ?? []} />
+  <Warnings warnings={(plan.note_details ?? []).map(({ text }) => text)} />
   <Card title={t.plan}>
     <p>{plan.resumes ? t.resumes(plan.vm.name) : t.creates(plan.vm.name, plan.vm.cpus, bytes(plan.vm.memory_bytes))}</p>
     {#if plan.node}<p>{t.location(plan.pool, plan.node)}</p>{/if}

@@ -9,6 +9,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
 )
 
@@ -128,6 +129,19 @@ type Plan struct {
 	Node     string             `json:"node,omitzero"` // writes the volumes
 	Pool     string             `json:"pool"`
 	Resumes  bool               `json:"resumes,omitzero"` // the object exists, and its import is incomplete
+
+	NoteDetails []api.Note `json:"note_details,omitzero"` // as in api.Plan
+}
+
+// Add appends notes.
+func (p *Plan) Add(notes ...api.Note) {
+	p.NoteDetails = append(p.NoteDetails, notes...)
+	p.Notes = plannote.Lines(p.NoteDetails)
+}
+
+// AllNotes returns the notes, also if the server sends only their lines.
+func (p *Plan) AllNotes() []api.Note {
+	return plannote.Of(&api.Plan{Notes: p.Notes, NoteDetails: p.NoteDetails})
 }
 
 // Progress is how much of the source has been read. The first one says where the transfer resumes.

@@ -1,0 +1,67 @@
+// Package plannote creates and reads the notes of plans. It keeps api.Plan.Notes derived from api.Plan.NoteDetails.
+package plannote
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// The codes that clients branch on. Each other code stands where its note is written. No code is ever renamed.
+const (
+	AlertBacktest    = "alert_backtest"
+	BackupCoverage   = "backup_coverage"
+	DNSZone          = "dns_zone"
+	GenerationID     = "generation_id"
+	GuestHardware    = "guest_hardware"
+	GuestShutdown    = "guest_shutdown"
+	ImageDownload    = "image_download"
+	JobSchedule      = "job_schedule"
+	ManualMount      = "manual_mount"
+	NoNetwork        = "no_network"
+	PermissionDenied = "permission_denied"
+	Standby          = "standby"
+	Unmovable        = "unmovable"
+)
+
+// Info returns a note that only the plan shows.
+func Info(code, format string, args ...any) api.Note {
+	return api.Note{Severity: api.SeverityInfo, Code: code, Text: fmt.Sprintf(format, args...)}
+}
+
+// Warning returns a note that the command itself shows too.
+func Warning(code, format string, args ...any) api.Note {
+	return api.Note{Severity: api.SeverityWarning, Code: code, Text: fmt.Sprintf(format, args...)}
+}
+
+// Add appends notes to a plan.
+func Add(plan *api.Plan, notes ...api.Note) {
+	plan.NoteDetails = append(plan.NoteDetails, notes...)
+	plan.Notes = append(plan.Notes, Lines(notes)...)
+}
+
+// Set replaces the notes of a plan.
+func Set(plan *api.Plan, notes []api.Note) {
+	plan.NoteDetails = nil
+	plan.Notes = nil
+	Add(plan, notes...)
+}
+
+// Lines returns notes in the form of api.Plan.Notes.
+func Lines(notes []api.Note) (lines []string) {
+	for _, note := range notes {
+		lines = append(lines, note.String())
+	}
+	return lines
+}
+
+// Warnings returns the warnings among notes.
+func Warnings(notes []api.Note) []api.Note {
+	return slices.DeleteFunc(slices.Clone(notes), func(note api.Note) bool { return note.Severity != api.SeverityWarning })
+}
+
+// Contains reports whether a note would repeat one of the others.
+func Contains(notes []api.Note, note api.Note) bool {
+	return slices.ContainsFunc(notes, func(other api.Note) bool { return other.Text == note.Text })
+}
