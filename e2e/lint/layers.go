@@ -31,6 +31,18 @@ const anyLibrary = "*"
 // applyRules are the helpers that Apply runs.
 const applyRules = "internal/lib/cmdline internal/service/vm/lib/dedicated internal/service/standby/lib/standbystate"
 
+// A package below lib needs no cluster state. It is a Helper, and imports only api and other helpers, unless it is listed here.
+const (
+	// These also import shared packages below api, e.g. api/spec.
+	libVocabulary = "internal/lib/schema internal/service/app/lib/appcatalog internal/service/history/lib/querylimit"
+	// These also import the contracts or formats in plugins.
+	libLibraries = "internal/lib/diskio internal/lib/ranges internal/lib/sparse internal/lib/thin " +
+		"internal/service/backup/lib/clusterbackup internal/service/san/lib/volumegroup internal/service/vm/lib/starttime " +
+		"internal/service/vmimport/lib/vmsource/..."
+	// These implement such a contract on a host.
+	libAdapters = "internal/service/forward/lib/floating internal/service/san/lib/*"
+)
+
 // Sets of layers that several rules allow.
 const (
 	basics      = "api Helper Vocabulary "
@@ -74,18 +86,15 @@ var layers = []layer{
 	{"Client", "api/client/... internal/client/awayplan", basics + "api/client api/rpc/debvisor/...", anyLibrary,
 		"a client brings no server with it"},
 	{"Server", "api/authn api/rpc", basics, anyLibrary, "passwords and messages between nodes are checked without a cluster"},
-	{"Vocabulary", "api/... internal/service/history/lib/querylimit internal/lib/schema internal/client/setplan " +
-		"internal/service/app/lib/appcatalog internal/service/vm/vmdefaults",
+	{"Vocabulary", "api/... internal/client/setplan internal/service/vm/vmdefaults " + libVocabulary,
 		basics, anyLibrary, "clients and nodes share it, so it needs no cluster"},
 
 	{"PluginContract", "plugins", "api Helper", "", "contracts bring no library with them"},
 	{"Library", "plugins/acme plugins/anomaly plugins/backup* plugins/bitmaps plugins/history plugins/hostnet plugins/image* plugins/nbd " +
-		"internal/service/vm/lib/starttime plugins/outbound internal/lib/sparse internal/lib/thin internal/service/san/lib/volumegroup " +
-		"plugins/notify internal/service/backup/lib/clusterbackup internal/lib/diskio " +
-		"internal/lib/ranges internal/service/vmimport/lib/vmsource/...",
+		"plugins/notify plugins/outbound " + libLibraries,
 		basics + "plugins Library", anyLibrary,
 		"formats and protocols work without a cluster"},
-	{"Adapter", "internal/service/forward/lib/floating internal/service/san/lib/*", adapterImports, anyLibrary, adapterReason},
+	{"Adapter", libAdapters, adapterImports, anyLibrary, adapterReason},
 	{"Helper", "internal/lib/... internal/service/*/lib/... internal/client/... internal/release plugins/internal/diskuse " +
 		"plugins/internal/xenport", "api Helper", anyLibrary, "nearly every layer imports helpers"},
 	{"Adapter", "plugins/...", adapterImports, anyLibrary, adapterReason},
