@@ -66,6 +66,7 @@ func TestTheVerbSSHWaitsUntilEveryNodeEnforcesIt(t *testing.T) {
 }
 
 func roleJSON(name, allow, deny string) string {
-	const form = `{"name": %q, "rules": [{"verbs": [%q], "kinds": ["vm"]}, {"effect": "deny", "verbs": [%q], "kinds": ["vm"]}]}`
+	const form = `{"name": %q, "inherits": ["viewer"],
+		"rules": [{"verbs": [%q], "kinds": ["vm"]}, {"effect": "deny", "verbs": [%q], "kinds": ["vm"]}]}`
 	return fmt.Sprintf(form, name, allow, deny)
 }

@@ -28,6 +28,8 @@ func reading() map[string]string {
 		"image list": "", "network check": "private",
 		"image show": "tiny", "key list": "", "key show": "admin", "network list": "", "oidc list": "", "oidc show": "corp", "network show": "lan", "notifications list": "", "node domains": "node1", "node list": "",
 		"node show": "node1", "node stats": "node1", "plan": "-f ../../../../docs/examples/first-vm.hcl", "pool list": "", "pool show": "local",
+		"secret unused": "",
+
 		"pool stats": "local", "preferences show": "", "secret list": "", "secret show": "db/root", "secret get": "db/root", "secret-store list": "", "secret-hook list": "", "secret-hook show": "told", "secret-store show": "vault", "role list": "", "role show": "night", "session list": "", "session show": "SESSION", "simulate": "--kill node1", "drill": "", "task list": "", "task show": "TASK", "task wait": "TASK", "tenant list": "",
 		"tenant show": "default", "tenant usage": "default", "top": "", "user list": "", "user show": "ada", "whoami": "", "version": "--server", "vm disk list": "web", "vm nic list": "web", "vm guest info": "web",
 		"vm list": "-A", "vm log": "web", "vm show": "web", "vm snapshot list": "web", "vm snapshot show": "web one", "vm stats": "web",

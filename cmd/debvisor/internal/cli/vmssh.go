@@ -144,7 +144,7 @@ func vmSSHCommand(a *app) *cobra.Command {
 		Long: `Runs your ssh client with the VM's address and its cloud-init user, and exits
 with ssh's status. A NAT or isolated network is reachable only from the VM's
 node, so from any other machine the cluster carries the connection. That needs
-the permission console on the VM, and no account on the node.`,
+the permission ssh or console on the VM, and no account on the node.`,
 		Example: "  debvisor vm ssh web\n  debvisor vm ssh ada@web -- uptime\n  debvisor vm ssh web --jump root@10.0.0.1",
 		Args:    atLeastOne("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
