@@ -34,7 +34,7 @@ func Of(plan *api.Plan) []api.Note {
 	notes := FromLines(Other, plan.Notes)
 	for i, line := range plan.Notes {
 		for _, known := range releasedCodes {
-			if known.line.MatchString(line) {
+			if known.line.MatchString(line) { // foreign text: debvisor up to 1.1.0
 				notes[i].Code = known.code
 				break
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
 
 const (
@@ -20,12 +21,13 @@ const (
 var sharedKinds = []string{
 	api.KindConfig, api.KindTenant, api.KindNode, api.KindHostNetwork, api.KindPool, api.KindNetwork, api.KindFirewall,
 	api.KindBackupStore, api.KindBackupPolicy, api.KindRecoveryPlan, api.KindRegion, api.KindRole, api.KindUser, api.KindAPIKey,
-	api.KindComplianceRule, api.KindVulnConfig, fsm.VulnFeeds.Kind(), fsm.ClusterShutdowns.Kind(),
+	api.KindComplianceRule, api.KindVulnConfig, fsm.VulnFeeds.Kind(), fsm.ClusterShutdowns.Kind(), fsm.VMRecords.Kind(),
 }
 
 // judgedAs maps the kinds that hold the state of other objects to the kinds of those objects.
 var judgedAs = map[string]string{
 	api.KindBackupStoreState:   api.KindBackupStore,
+	fsm.NodeUpdates.Kind():     api.KindNode,
 	api.KindJobRun:             api.KindJob,
 	api.KindJobState:           api.KindJob,
 	fsm.CatalogFailures.Kind(): api.KindCatalog,
@@ -43,7 +45,6 @@ type scope struct {
 	whole   bool
 	changed map[string]bool // kinds
 	vms     map[string]bool // IDs
-	volumes []string        // keys of the volumes of these VMs
 }
 
 func scopeOf(plan *service.Plan, whole bool) scope {
@@ -54,25 +55,19 @@ func scopeOf(plan *service.Plan, whole bool) scope {
 		s.addVMsOf(plan.Before, change.Kind, change.Key)
 		s.addVMsOf(plan.After, change.Kind, change.Key)
 	}
-	for id := range s.vms {
-		s.whole = s.whole || fsm.OpenRecord(plan.After, id) != nil // a condition of the restored cluster reports it
-	}
 	onlyOwners := len(s.changed) == 1 && s.changed[fsm.Owners.Kind()]
-	s.whole = s.whole || onlyOwners || len(s.vms) > singleVMsMax || s.affectsFailover(plan)
-	if !s.whole && !s.changed[api.KindVolume] { // otherwise all volumes are judged
-		s.volumes = volumesOf(slices.Concat(s.vmsIn(plan.Before), s.vmsIn(plan.After)))
-	}
+	s.whole = s.whole || onlyOwners || len(s.vms) > singleVMsMax || s.affectsFailover(plan) || s.hasLostDisks(plan.After)
 	return s
 }
 
-func volumesOf(vms []*api.VM) (keys []string) {
-	for _, vm := range vms {
-		for _, disk := range vm.Disks {
-			keys = append(keys, api.Key(vm.Tenant, disk.Volume))
+// hasLostDisks reports whether the conditions of volumes, or of a restored cluster, may speak for one of the VMs.
+func (s scope) hasLostDisks(view *fsm.View) bool {
+	for id := range s.vms {
+		if fsm.OpenRecord(view, id) != nil {
+			return true
 		}
 	}
-	slices.Sort(keys)
-	return slices.Compact(keys)
+	return slices.ContainsFunc(s.vmsIn(view), func(vm *api.VM) bool { return !vm.On() && inventory.NeedsRecovery(view, vm) })
 }
 
 // affectsFailover reports whether an edit of placed VMs may change where VMs with HA would restart.
@@ -149,9 +144,6 @@ func (s scope) conditions(services service.List, e *service.Evidence) (all []*se
 	}
 	for _, vm := range s.vmsIn(e.View) {
 		all = append(all, services.ConditionsOf(e, api.KindVM, api.Key(vm.Tenant, vm.Name))...)
-	}
-	for _, key := range s.volumes {
-		all = append(all, services.ConditionsOf(e, api.KindVolume, key)...)
 	}
 	kinds := map[string]bool{}
 	for kind := range s.changed {

@@ -6,7 +6,9 @@ type Note = Objects['Note']
 
 export const shortKey = (key: string): string => key.replace(/^default\//, '')
 
-const notesIn = (plans: readonly Plan[]): Note[] => plans.flatMap((plan) => plan.note_details ?? [])
+// A region with release 1.1.0 or older sends only lines, which are listed as they are.
+const notesIn = (plans: readonly Plan[]): Note[] =>
+  plans.flatMap((plan) => plan.note_details ?? (plan.notes ?? []).map((text) => ({ severity: 'info', code: 'other', text })))
 
 const keysOf = (note: Note, kind: string): string[] =>
   (note.objects ?? []).filter((object) => object.startsWith(`${kind}/`)).map((object) => object.slice(kind.length + 1))
