@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -62,7 +63,8 @@ func (a *Agent) adoption(ctx context.Context, guest plugins.ForeignGuest, args a
 		vm.Name = guest.Name
 	}
 	if err := api.CheckName("name", vm.Name); err != nil {
-		_ = w.refuse("name", "%q is not a valid VM name", api.CleanText(vm.Name, api.NameLengthMax)).Do("choose one with --name")
+		_ = w.refuse("name", "%q is not a valid VM name", api.CleanText(vm.Name, api.NameLengthMax)).Do("choose one with --name").
+			Unless("name", "choose another name")
 		vm.Name = "adopted"
 	}
 	if w.view.ClusterVersion() == fsm.VersionMin {
@@ -250,7 +252,7 @@ func (w *adopting) boot(ctx context.Context) error {
 		}
 		if *f.name == "" {
 			_ = w.refuse("os."+f.what, "%s is not registered as an image", f.path).Do("import it: debvisor image create %s --format raw --file %s",
-				f.what, f.path)
+				f.what, cmdline.Quote(f.path))
 			*f.name = "unknown"
 		}
 	}

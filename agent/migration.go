@@ -159,7 +159,7 @@ func (a *Agent) planMove(ctx context.Context, o *operation) (*move, error) {
 	if len(m.copies) > 0 && !m.args.CopyStorage {
 		l.reasons = append(l.reasons, api.Errorf(api.CodeConflict, "%d of its disks are local to node %s", len(m.copies), a.config.Name).
 			On(api.KindVM, o.row.VM).
-			Do("add --copy-storage to copy them during the migration"))
+			Do("add --copy-storage to copy them during the migration").Unless("copy_storage", "copy them during the migration"))
 	}
 	if refusal := fsm.MigrationRefusal(o.vm, l.reasons, nil); refusal != nil {
 		return nil, refusal

@@ -313,7 +313,7 @@ func ApplyParts(cluster Cluster, journal Journal) func(ctx context.Context, task
 		entry.Auth = &fsm.Auth{Key: part.Key, Session: part.Session, Certificate: part.Certificate, Revision: part.KeyRevision}
 		entry.Origin = askedFrom(ctx, journal, task)
 		_, err := cluster.Propose(ctx, entry)
-		return err
+		return forAnyReader(err)
 	}
 }
 

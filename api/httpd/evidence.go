@@ -64,7 +64,7 @@ func (x *exchange) conditionsOf(view *fsm.View, kind, key string) (out []api.Con
 	}
 	for _, c := range x.s.services.ConditionsOf(x.s.Evidence(x.ctx(), view), kind, key) {
 		if c.VisibleTo(caller{x}) {
-			out = append(out, c.Condition)
+			out = append(out, c.ShownTo(caller{x}).Condition)
 		}
 	}
 	return out

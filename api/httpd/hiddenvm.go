@@ -29,7 +29,7 @@ func (x *exchange) aboutHiddenVM(r *rules, q *authz.Request) bool {
 	}
 	view := x.s.cfg.Cluster.State().Read()
 	res := x.s.resources[q.Kind]
-	return caller{x}.HasDenyRules() && x.hidesAny(r, x.vmsNamedBy(view, res.object(view, res.kind().Key(q.Tenant, q.Name))))
+	return caller{x}.HasDenyRules() && x.namesDenied(r, view, res.object(view, res.kind().Key(q.Tenant, q.Name)))
 }
 
 // namedHiddenVM is aboutHiddenVM for the former row of an object, which may be deleted.
@@ -45,22 +45,15 @@ func (x *exchange) namedHiddenVM(kind api.Kind, row json.RawMessage) bool {
 	if err := json.Unmarshal(row, o); err != nil {
 		return true
 	}
-	return x.hidesAny(r, x.vmsNamedBy(x.s.cfg.Cluster.State().Read(), o))
+	return x.namesDenied(r, x.s.cfg.Cluster.State().Read(), o)
 }
 
 func (x *exchange) hidesAny(r *rules, vms []*api.Meta) bool {
-	return slices.ContainsFunc(vms, func(vm *api.Meta) bool {
-		q := x.question(authz.Read, api.KindVM, vm.Tenant, vm.Name)
-		q.Labels = vm.Labels
-		decision := x.judge(r, &q)
-		return !decision.Allowed && decision.Rule != ""
-	})
+	return slices.ContainsFunc(vms, func(vm *api.Meta) bool { return x.denies(r, api.KindVM, vm) })
 }
 
 func (x *exchange) vmsNamedBy(view *fsm.View, o api.Object) []*api.Meta {
 	switch o := o.(type) {
-	case *api.Alert:
-		return vmsOfAlert(view, o)
 	case *api.Forward:
 		return vmsOfForward(view, o)
 	case *api.Instance:
@@ -105,19 +98,6 @@ func vmsCalled(view *fsm.View, key string) []*api.Meta {
 		}
 	}
 	return vms
-}
-
-func vmsOfAlert(view *fsm.View, a *api.Alert) []*api.Meta {
-	switch {
-	case a.Kind == api.KindForward:
-		return vmsOfForward(view, fsm.Forwards.Get(view, a.Object))
-	case a.Kind != api.KindVM:
-		return nil
-	case fsm.VMs.Get(view, a.Object) != nil:
-		return vmsCalled(view, a.Object)
-	}
-	tenant, name := api.SplitKey(a.Object)
-	return []*api.Meta{{Tenant: tenant, Name: name, Labels: a.Labels}}
 }
 
 func vmsOfForward(view *fsm.View, f *api.Forward) []*api.Meta {

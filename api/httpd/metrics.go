@@ -1,7 +1,6 @@
 package httpd
 
 import (
-	"cmp"
 	"net/http"
 	"slices"
 	"strconv"
@@ -68,7 +67,7 @@ func (x *exchange) metricsHandler() http.Handler {
 	return promhttp.HandlerFor(prometheus.GathererFunc(x.visibleMetrics), promhttp.HandlerOpts{DisableCompression: true})
 }
 
-// visibleMetrics omits the series of the VMs that a deny rule hides from the caller.
+// visibleMetrics omits the series of the objects that a deny rule hides from the caller.
 func (x *exchange) visibleMetrics() ([]*dto.MetricFamily, error) {
 	r, err := x.rules()
 	if err != nil {
@@ -78,32 +77,47 @@ func (x *exchange) visibleMetrics() ([]*dto.MetricFamily, error) {
 	if !(caller{x}).HasDenyRules() {
 		return families, err
 	}
-	view := x.s.cfg.Cluster.State().Read()
+	filter := x.notDenied(r, x.s.cfg.Cluster.State().Read())
 	for _, family := range families {
 		family.Metric = slices.DeleteFunc(family.Metric, func(m *dto.Metric) bool {
-			kind, key := objectOfSeries(family.GetName(), m)
-			if kind == api.KindVM {
-				return x.hidesAny(r, vmsCalled(view, key))
-			}
-			return namesVMs(kind) && x.hidesAny(r, x.vmsNamedBy(view, x.s.resources[kind].object(view, key)))
+			return filter.Hidden(objectsOfSeries(family.GetName(), m)...) != ""
 		})
 	}
 	return slices.DeleteFunc(families, func(family *dto.MetricFamily) bool { return len(family.Metric) == 0 }), err
 }
 
-func objectOfSeries(family string, m *dto.Metric) (kind, key string) {
+// kindsByMetric says what the label "name" stands for, by the prefix of a metric without the label "kind".
+var kindsByMetric = map[string]string{
+	"debvisor_backup_":           api.KindVM,
+	"debvisor_budget_":           api.KindBudget,
+	"debvisor_device_":           api.KindDevicePool,
+	"debvisor_job_":              api.KindJob,
+	"debvisor_license_":          api.KindLicense,
+	"debvisor_replication_":      api.KindRecoveryPlan,
+	"debvisor_software_license_": api.KindSoftwareLicense,
+}
+
+// objectsOfSeries lists the objects that the labels of a series name, as KIND/KEY.
+func objectsOfSeries(family string, m *dto.Metric) (objects []string) {
 	labels := map[string]string{}
 	for _, label := range m.GetLabel() {
 		labels[label.GetName()] = label.GetValue()
 	}
-	key = api.Key(labels[api.KindTenant], cmp.Or(labels[api.KindVM], labels["name"]))
-	switch {
-	case labels[api.KindVM] != "":
-		return api.KindVM, key
-	case labels["name"] == "":
-		return "", ""
-	case strings.HasPrefix(family, "debvisor_backup_"):
-		return api.KindVM, key
+	add := func(kindName, name string) {
+		if kind, ok := api.LookupKind(kindName); ok && name != "" {
+			objects = append(objects, kindName+"/"+kind.Key(labels[api.KindTenant], name))
+		}
 	}
-	return labels["kind"], key
+	add(api.KindVM, labels[api.KindVM])
+	add(api.KindPool, labels[api.KindPool])
+	add(labels["kind"], labels["name"])
+	if strings.HasPrefix(family, "debvisor_backup_") {
+		add(api.KindBackupStore, labels["store"])
+	}
+	for prefix, kind := range kindsByMetric {
+		if strings.HasPrefix(family, prefix) {
+			add(kind, labels["name"])
+		}
+	}
+	return objects
 }

@@ -65,7 +65,7 @@ func (x *exchange) overview(s *api.ClusterStatus) {
 	var all []api.Attention
 	for _, c := range failing {
 		if c.Code == api.EventQuorumLost || c.VisibleTo(caller{x}) {
-			all = append(all, attentionOf(c))
+			all = append(all, attentionOf(c.ShownTo(caller{x})))
 		}
 	}
 	all = append(all, thinReserves(s)...)

@@ -146,9 +146,10 @@ func (x *exchange) exists(kind, key string, more error) error {
 // existsAlready begins what Apply says of a name that is taken.
 const existsAlready = "already exists"
 
-// unlessSeen is the error of a change, without the revision of what stood in its way
+// unlessSeen is the error of a change, without the name or revision of what stood in its way
 // where the caller may not read that.
 func (x *exchange) unlessSeen(err error) error {
+	err = filterError(x.sees, err)
 	if api.CodeOf(err) != api.CodeConflict {
 		return err
 	}

@@ -31,6 +31,9 @@ type Problem struct {
 	RequestID string       `json:"request_id"`
 	Reasons   []string     `json:"reasons,omitzero" doc:"why the node is not ready"`
 
+	Override *api.Override `json:"override,omitzero" doc:"the option of the request that avoids this refusal"`
+	Objects  []string      `json:"objects,omitzero" doc:"KIND/KEY of other objects that the texts name"`
+
 	RetryAfter int `json:"retry_after,omitzero" doc:"seconds to wait before retrying"`
 }
 
@@ -81,7 +84,7 @@ func problemOf(err error, requestID string) *Problem {
 	e = e.Reworded()
 	return &Problem{Type: "urn:debvisor:error:" + string(e.Code), Title: http.StatusText(status), Status: status, Detail: e.Error(),
 		Code: e.Code, Message: e.Message, Kind: e.Kind, Key: e.Key, Field: e.Field, Allowed: e.Allowed, Next: e.Next,
-		Details: e.Details, RequestID: requestID, RetryAfter: e.RetryAfter}
+		Details: e.Details, RequestID: requestID, RetryAfter: e.RetryAfter, Override: e.Override, Objects: e.Objects}
 }
 
 // fail answers with a problem. Once an answer has begun, it breaks the
@@ -91,6 +94,7 @@ func (x *exchange) fail(err error) {
 	if err == nil {
 		return
 	}
+	err = filterError(x.sees, err)
 	if x.w.status != 0 {
 		if !errors.Is(context.Cause(x.ctx()), context.Canceled) { // else the client has gone
 			x.s.log.Warn("response interrupted", "request_id", x.requestID, "path", x.r.URL.Path, "error", err)

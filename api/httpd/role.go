@@ -133,7 +133,7 @@ func (x *exchange) judge(r *rules, q *authz.Request) authz.Decision {
 		return authz.Decision{Reason: "it does not exist, or is about an object that you may not read"}
 	}
 	if r.denies && x.aboutHiddenVM(r, q) {
-		return authz.Decision{Reason: "it is about a VM that you may not read"}
+		return authz.Decision{Reason: "it is about an object that you may not read"}
 	}
 	o := x.who.owner
 	if o == nil {

@@ -69,7 +69,7 @@ func (s socket) sendError(err error) {
 		s.x.s.log.Error("request failed", "request_id", s.x.requestID, "path", s.x.r.URL.Path, "error", err)
 	}
 	s.x.noteRefused(err)
-	raw, _ := json.Marshal(map[string]*Problem{"error": problemOf(err, s.x.requestID)}) // a plain struct
+	raw, _ := json.Marshal(map[string]*Problem{"error": problemOf(filterError(s.x.sees, err), s.x.requestID)}) // a plain struct
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), WriteIdleMax)
 	defer cancel()
 	_ = s.conn.Write(ctx, websocket.MessageText, raw) // the client may have gone

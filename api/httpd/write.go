@@ -132,7 +132,10 @@ func (x *exchange) propose(entry fsm.Entry) (fsm.Outcome, error) {
 		return out, api.Errorf(api.CodeUnknown, "the change was submitted, but its outcome is unknown").
 			Do("retry with Idempotency-Key: %s", x.requestID)
 	}
-	return out, err
+	if out.Replayed {
+		return out, filterError(x.stillSees, err)
+	}
+	return out, filterError(x.sees, err)
 }
 
 // origin is where the request came from and why it is allowed, for the journal.

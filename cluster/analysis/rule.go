@@ -40,6 +40,7 @@ type Observation struct {
 	Kind, Object string            // default: ObjectOf(Labels)
 	State        State
 	Summary      string
+	Objects      []string // as in api.Alert
 
 	Metric           string
 	Value, Threshold *float64 // nil: there is none

@@ -54,7 +54,8 @@ func (l *Link) Invite(g peering.Grant) (fsm.Entry, peering.Invitation, error) {
 		Expires: l.server.Time().UTC().Add(api.RegionInviteLife).Truncate(time.Second)}
 	raw, err := json.Marshal(t)
 	if g.As != "" && fsm.Regions.Get(l.view(), g.As) != nil {
-		err = api.Errorf(api.CodeConflict, "the name is taken").On(api.KindRegion, g.As).Do("choose another name with --as, or omit it")
+		err = api.Errorf(api.CodeConflict, "the name is taken").On(api.KindRegion, g.As).Do("choose another name with --as, or omit it").
+			Unless("name", "choose another name, or omit it")
 	}
 	return fsm.InviteRegion.Entry(invite), peering.Invitation{Token: tokenPrefix + base64.RawURLEncoding.EncodeToString(raw),
 		Expires: invite.Expires}, err

@@ -201,5 +201,6 @@ func (s *Service) handOverOwn(ctx context.Context) error {
 
 func onlyCopyError(node string, cause error) error {
 	return api.Errorf(api.CodeConflict, "may have the only copy of some metric history: %v", cause).On(api.KindNode, node).
-		Do("try again in a few minutes, or accept the loss with --force")
+		Do("try again in a few minutes, or accept the loss with --force").
+		Unless("force", "try again in a few minutes, or accept the loss")
 }

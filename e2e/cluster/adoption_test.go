@@ -248,14 +248,15 @@ func awaitMissingHost(t *testing.T, c *harness.Cluster, host, vm string) {
 	var all []api.Condition
 	decode(t, c.Run("health", "-o", "json"), &all)
 	advises := func(c api.Condition) bool {
-		return c.Code == api.EventRestoreUnconfirmed && strings.Contains(c.Reason, host) && c.Next == "debvisor cluster confirm-restore"
+		return c.Code == api.EventRestoreUnconfirmed && strings.Contains(c.Reason, host) &&
+			c.Advice.Command == "debvisor cluster confirm-restore"
 	}
 	if !slices.ContainsFunc(all, advises) {
 		t.Fatalf("health does not name %s: %+v", host, all)
 	}
 }
 
-// followAdviceOnDisks runs the next command of each condition about outdated or unknown disks, until none fails.
+// followAdviceOnDisks runs the advised command of each condition about outdated or unknown disks, until none fails.
 func followAdviceOnDisks(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	harness.Until(t, 2*time.Minute, "all disks are adopted", func() (bool, string) {
@@ -267,7 +268,7 @@ func followAdviceOnDisks(t *testing.T, c *harness.Cluster) {
 		if i < 0 {
 			return true, ""
 		}
-		t.Log(c.Must(strings.Fields(all[i].Next)[1:]...))
+		t.Log(c.Must(strings.Fields(all[i].Advice.Command)[1:]...))
 		return false, all[i].Reason
 	})
 }

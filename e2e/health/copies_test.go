@@ -51,7 +51,7 @@ func TestARecoveredClusterAdvisesGivingUpOnlyNodesWithVMs(t *testing.T) {
 	for node, hasVMs := range map[string]bool{"node2": true, "node3": false} {
 		p := promise{kind: api.KindNode, name: node, code: api.EventNodeDown}
 		c := p.worstOf(get[[]api.Condition](w, "/v1/conditions"))
-		if c.State != api.ConditionFailing || (c.Next == "debvisor node confirm-off "+node) != hasVMs {
+		if c.State != api.ConditionFailing || (c.Next == "debvisor node confirm-off "+node+" --plan") != hasVMs {
 			t.Errorf("%s: got %+v", node, c)
 		}
 	}

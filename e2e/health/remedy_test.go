@@ -97,6 +97,13 @@ func (s step) follow(w *world, c api.Condition) {
 	if s.person != nil {
 		s.person(w)
 	}
+	if s.command != "" && c.Next != advice.Command {
+		before := w.view().Index() + w.hostRepairs
+		w.cli(strings.Fields(c.Next)[1:]...)
+		if advice.Manual == "" || w.view().Index()+w.hostRepairs != before {
+			w.Errorf("%s must only plan a repair that a person decides on", c.Next)
+		}
+	}
 	if s.command != "" {
 		w.obey(advice, args)
 	}

@@ -205,7 +205,7 @@ func TestAnUnconfirmedStandbyAdvisesTheCommandThatHelps(t *testing.T) {
 	}
 	w.do(fsm.RecoverCluster.Entry(fsm.ClusterRecover{Node: "node1"}))
 	w.register("node3")
-	expect("debvisor vm recover web")
+	expect("debvisor vm recover web --plan")
 	w.register("node2")
 	expect("debvisor standby sync web --confirm")
 }

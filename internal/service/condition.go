@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // hysteresisPercent is how far below its limit a usage must fall before its alert ends.
@@ -46,6 +47,9 @@ type Condition struct {
 	Incomplete bool
 	// Object has the ID and the labels of the condition's object.
 	Object *api.Meta
+
+	advice      Advice // Next and Advice are derived from it
+	defaultNext bool
 }
 
 // Conditions judges every object, worst first.
@@ -130,7 +134,7 @@ func (r *Report) Check(object *api.Meta, code string) *Condition {
 	c := &Condition{Object: object, Condition: api.Condition{Kind: r.kind, Tenant: object.Tenant, Name: object.Name, Code: code,
 		State: api.ConditionUnknown, Severity: cmp.Or(api.LookupConditionCode(code).Severity, api.SeverityInfo), ObservedAt: r.Now}}
 	if r.Status.Leader == "" {
-		c.Next = "debvisor doctor" // the default, why, needs a leader
+		c.derive(Advice{Command: cmdline.New("doctor"), Inspects: true}) // the default, why, needs a leader
 	}
 	if r.only == "" || r.only == c.Key() {
 		r.conditions = append(r.conditions, c)
@@ -209,8 +213,7 @@ func (c *Condition) set(state, format string, args []any) *Condition {
 
 // OK says that the promise is kept. Every reason names its object, because it is also the summary of an alert.
 func (c *Condition) OK(format string, args ...any) *Condition {
-	c.Next = ""
-	c.Advice = api.Advice{}
+	c.derive(Advice{})
 	return c.set(api.ConditionOK, format, args)
 }
 
@@ -234,61 +237,6 @@ func (c *Condition) Unreported(node string) *Condition {
 func (c *Condition) Missing(format string, args ...any) *Condition {
 	c.NotSetUp = true
 	return c.Unknown(format, args...)
-}
-
-func (c *Condition) withDefaultNext() *Condition {
-	if c.Next != "" {
-		return c
-	}
-	if c.Kind == authz.KindCluster {
-		return c.See("cluster status")
-	}
-	return c.See("why %s/%s", c.Kind, c.Name)
-}
-
-// Do advises a command that repairs, given without the program's name and the tenant.
-func (c *Condition) Do(format string, args ...any) *Condition {
-	c.See(format, args...)
-	c.Advice.Command = c.Next
-	return c
-}
-
-// See is Do for a command that only shows more. A failing condition then needs Manually or Because.
-func (c *Condition) See(format string, args ...any) *Condition {
-	c.Advice.Command = ""
-	c.Next = "debvisor " + fmt.Sprintf(format, args...)
-	if c.Tenant != "" && c.Tenant != api.DefaultTenant {
-		c.Next += " --tenant " + c.Tenant
-	}
-	return c
-}
-
-// Manually says in full sentences what a person does, before the command of Do if there is one. Alerts carry the text outside
-// the cluster, so it quotes no errors or output.
-func (c *Condition) Manually(format string, args ...any) *Condition {
-	c.Advice.Manual = fmt.Sprintf(format, args...)
-	return c
-}
-
-// Instead replaces all earlier advice, unless the new one is empty. Its command is complete.
-func (c *Condition) Instead(advice api.Advice) *Condition {
-	if advice == (api.Advice{}) {
-		return c
-	}
-	c.Advice = advice
-	c.Next = advice.Command
-	return c.withDefaultNext()
-}
-
-// AdviceText is the advice in one line; without any, it names the next command.
-func (c *Condition) AdviceText() string {
-	switch {
-	case c.Advice.Manual == "":
-		return "run: " + c.Next
-	case c.Advice.Command == "":
-		return c.Advice.Manual + " See: " + c.Next
-	}
-	return c.Advice.Manual + " Then run: " + c.Next
 }
 
 // At sets the time of the evidence, which is otherwise the present.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -210,7 +211,7 @@ func checkPassable(dir string) error {
 		}
 		if info.Mode().Perm()&0o001 == 0 {
 			return api.Errorf(api.CodeUnavailable, "dnsmasq cannot read its files, because the directory %s is not accessible to other users", dir).
-				Do("run: chmod o+x %s", dir)
+				Do("run: chmod o+x %s", cmdline.Quote(dir))
 		}
 		if dir == filepath.Dir(dir) {
 			return nil

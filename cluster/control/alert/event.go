@@ -48,7 +48,7 @@ func (p *pass) observe(rule *api.AlertRule) (out []analysis.Observation) {
 	unknown := map[[2]string]bool{} // objects of which nothing is known, by kind and key
 	for _, c := range p.conditions[rule.Event] {
 		o := analysis.Observation{State: analysis.Unchanged, Kind: c.Kind, Object: c.Key(), Summary: c.Reason,
-			Labels: analysis.LabelsOf(c.Kind, c.Key())}
+			Labels: analysis.LabelsOf(c.Kind, c.Key()), Objects: c.Objects()}
 		maps.Copy(o.Labels, c.Labels)
 		if c.State == api.ConditionFailing && !c.Superseded || c.Waiting {
 			o.State = analysis.Active

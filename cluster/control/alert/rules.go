@@ -247,6 +247,9 @@ func (p *pass) alertOf(rule *api.AlertRule, subject string, o analysis.Observati
 		a.Value = finite(o.Value)
 		a.Threshold = finite(o.Threshold)
 	}
+	if p.view.ClusterVersion() >= fsm.Version5 {
+		a.Objects = o.Objects
+	}
 	if a.Kind == "" {
 		a.Kind, a.Object = analysis.ObjectOf(o.Labels)
 	}

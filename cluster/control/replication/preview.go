@@ -391,7 +391,8 @@ func (s *Service) previewTo(ctx context.Context, view *fsm.View, rep *api.Replic
 		if err := persist(ctx, askLimit/4, func() error { return s.call(ctx, rep.OwnerRegion, ServiceClaims, Claims{}, &Claims{}) }); err != nil {
 			return p, api.Errorf(api.CodeConflict, "its owner, region %s, is not responding: %v", rep.OwnerRegion, api.AsError(err).Message).
 				On(api.KindRecoveryPlan, q.Plan).
-				Do("if that region is down, retry with --force; if it is only disconnected, the VMs will run in both regions")
+				Do("if that region is down, retry with --force; if it is only disconnected, the VMs will run in both regions").
+				Unless("force", "if that region is down, force the failover; if it is only disconnected, the VMs will run in both regions")
 		}
 		if rep.Point(0) == nil || rep.Unsaved {
 			p = s.askOwner(ctx, view, rep, q)

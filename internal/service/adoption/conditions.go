@@ -2,11 +2,11 @@ package adoption
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -22,7 +22,7 @@ func judgeVMs(r *service.Report) {
 func advise(view *fsm.View, c *service.Condition) {
 	adviseWait(view, c)
 	if vm := fsm.VMs.Get(view, c.Key()); c.Kind == api.KindVM && vm != nil {
-		c.Instead(api.Advice{Command: nextForVM(view, vm.ID)})
+		c.Instead(service.Advice{Command: nextForVM(view, vm.ID)})
 	}
 	v := fsm.Volumes.Get(view, c.Key())
 	if c.Kind != api.KindVolume || v == nil {
@@ -32,7 +32,7 @@ func advise(view *fsm.View, c *service.Condition) {
 		c.Instead(adviceForVolume(view, found[0]))
 	}
 	for vm := range fsm.VMs.By(view, "volume", c.Key()) {
-		c.Instead(api.Advice{Command: nextForVM(view, vm.ID)})
+		c.Instead(service.Advice{Command: nextForVM(view, vm.ID)})
 	}
 }
 
@@ -41,6 +41,12 @@ func judgePools(r *service.Report) {
 		c := r.Check(&fsm.Pools.Get(r.View, found.Pool).Meta, api.EventVolumeUnknown).With("node", found.Node).With("volume", found.ID)
 		c.Fail("pool %s on %s has the unknown volume %s: %s", found.Pool, found.Node, found.ID, describe(r.View, found))
 		c.Reveals = api.KindVolume
+		if found.Record.Name != "" {
+			c.Names = append(c.Names, service.Ref{Kind: api.KindVolume, Key: api.Key(found.Record.Tenant, found.Record.Name)})
+		}
+		if found.Record.VM != "" {
+			c.Names = append(c.Names, service.Ref{Kind: api.KindVM, Key: api.Key(found.Record.Tenant, found.Record.VM)})
+		}
 		c.Instead(adviceForVolume(r.View, found))
 	}
 }
@@ -76,56 +82,55 @@ func judgeMissingVMs(r *service.Report) {
 		c := r.Check(r.Cluster(), api.EventVolumeUnknown).With("vm_id", vm.ID)
 		c.Fail("the restored cluster lacks vm %s, which had disks at %s", api.Key(vm.Tenant, vm.Name), service.TimeText(record.Time))
 		c.Reveals = api.KindVM
-		c.Instead(api.Advice{Command: nextForVM(r.View, vm.ID)})
+		c.Names = []service.Ref{service.RefOf(api.KindVM, &vm.Meta)}
+		c.Instead(service.Advice{Command: nextForVM(r.View, vm.ID)})
 	}
 }
 
 // nextForVM is the next command on the way to a VM's newer disks; empty: it has none.
-func nextForVM(view fsm.Reader, vmID string) string {
+func nextForVM(view fsm.Reader, vmID string) cmdline.Command {
 	record := fsm.OpenRecord(view, vmID)
 	if record == nil {
-		return ""
+		return cmdline.Command{}
 	}
 	vm := cmp.Or(fsm.RecordedVM(view, record), &record.Definition.VM)
-	command := "debvisor vm adopt-disks " + vm.Name
+	command := cmdline.New("vm adopt-disks %s", vm.Name)
 	switch {
 	case fsm.Tenants.Get(view, vm.Tenant) == nil:
-		return "debvisor tenant create " + vm.Tenant
+		return cmdline.New("tenant create %s", vm.Tenant)
 	case fsm.Instances.Get(view, vmID).Executing():
-		command = "debvisor vm stop " + vm.Name
+		command = cmdline.New("vm stop %s", vm.Name)
 	case findRecord(view, vm.Tenant, vm.Name) != record:
-		command = "debvisor vm adopt-disks " + vmID
+		command = cmdline.New("vm adopt-disks %s", vmID)
 	}
-	if vm.Tenant != api.DefaultTenant {
-		command += " --tenant " + vm.Tenant
-	}
-	return command
+	return command.For(vm)
 }
 
-func adviceForVolume(view fsm.Reader, found api.UnknownVolume) api.Advice {
-	advice := api.Advice{Command: nextForVolume(view, found)}
+func adviceForVolume(view fsm.Reader, found api.UnknownVolume) service.Advice {
+	advice := service.Advice{Command: nextForVolume(view, found)}
 	if fsm.OpenRecordWith(view, found.ID) == nil && fsm.Superseded(view, found) && fsm.Undone(view, found.Record.Time) {
 		advice.Manual = "The volume may have writes that the known one lacks. Continue only if nobody needs them."
+		advice.Command = advice.Command.LosingWrites()
 	}
 	return advice
 }
 
 // nextForVolume is the command that adopts an unknown volume, or that discards it if the cluster has a newer copy.
-func nextForVolume(view fsm.Reader, found api.UnknownVolume) string {
+func nextForVolume(view fsm.Reader, found api.UnknownVolume) cmdline.Command {
 	if record := fsm.OpenRecordWith(view, found.ID); record != nil {
 		return nextForVM(view, record.Name)
 	}
-	command := "debvisor volume adopt " + found.ID
+	command := cmdline.New("volume adopt %s", found.ID)
 	if fsm.Superseded(view, found) {
-		command = "debvisor volume discard " + found.ID
+		command = cmdline.New("volume discard %s", found.ID)
 		if !fsm.Undone(view, found.Record.Time) { // otherwise it may have writes that the known volume lacks
-			command += " --yes"
+			command = command.With("--yes")
 		}
 	} else if tenant := found.Record.Tenant; tenant != "" && fsm.Tenants.Get(view, tenant) == nil {
-		return "debvisor tenant create " + tenant
+		return cmdline.New("tenant create %s", tenant)
 	}
 	if len(fsm.UnknownWithID(view, found.ID)) > 1 {
-		command += fmt.Sprintf(" --node %s --pool %s", found.Node, found.Pool)
+		command = command.With("--node %s --pool %s", found.Node, found.Pool)
 	}
 	return command
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -18,22 +19,24 @@ func judgeCluster(r *service.Report) {
 }
 
 // explainWait says why a restored cluster waits, and how to end that.
-func explainWait(view *fsm.View, wait *api.RestoreWait) (reason string, advice api.Advice) {
-	const confirm = "debvisor cluster confirm-restore"
+func explainWait(view *fsm.View, wait *api.RestoreWait) (reason string, advice service.Advice) {
+	confirm := cmdline.New("cluster confirm-restore").LosingWrites()
 	missing := fsm.MissingHosts(view, wait)
 	switch {
 	case view.ClusterVersion() < fsm.VersionDiskRecords:
 		return fmt.Sprintf("hosts cannot report newer disks before cluster version %d", fsm.VersionDiskRecords),
-			api.Advice{Manual: "Install this release on all hosts.", Command: "debvisor upgrade activate"}
+			service.Advice{Manual: "Install this release on all hosts.", Command: cmdline.New("upgrade activate")}
 	case len(missing) > 0:
 		return "former hosts may have newer disks: " + strings.Join(missing, ", "),
-			api.Advice{Manual: "Join the former hosts (debvisor node token). Confirm only if the missing ones are lost.", Command: confirm}
+			service.Advice{Manual: "Join the former hosts (debvisor node token). Confirm only if the missing ones are lost.",
+				Command: confirm}
 	case len(wait.Awaited) > 0:
 		return "nodes have not reported their disks yet: " + strings.Join(wait.Awaited, ", "),
-			api.Advice{Manual: "Start the agents of the nodes that have not reported. Remove a node only if it is lost."}
+			service.Advice{Manual: "Start the agents of the nodes that have not reported. Remove a node only if it is lost."}
 	}
 	return "a host is new or may have run release 1.0.0, so the records of their disks may be incomplete",
-		api.Advice{Manual: "Check whether an unknown volume is the newer disk of a VM (debvisor vm copies --unowned).", Command: confirm}
+		service.Advice{Manual: "Check whether an unknown volume is the newer disk of a VM (debvisor vm copies --unowned).",
+			Command: confirm}
 }
 
 // adviseWait puts the end of the wait before the repair of a VM or volume, whose data may be on a host that has yet to join.

@@ -1,5 +1,5 @@
 // Package advice completes the advice of failing conditions. Each judge says what repairs its own problem. This service runs
-// after them: it refers a consequence to its cause, and adds the API request behind a command, for the panel's buttons.
+// after them: it refers a consequence to its cause.
 // The tests in e2e/health follow all advice, by command and by request.
 package advice
 
@@ -16,5 +16,4 @@ func complete(_ *fsm.View, c *service.Condition) {
 	if c.Advice == (api.Advice{}) && c.CausedBy != "" {
 		c.Manually("First follow the advice for %s, which is the cause.", c.CausedBy)
 	}
-	c.Advice.Action = actionOf(c.Advice.Command)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -34,7 +35,7 @@ func judgeSetup(r *service.Report) {
 
 func judgeReceivers(r *service.Report) {
 	for receiver := range fsm.Receivers.All(r.View) {
-		c := r.Check(&receiver.Meta, api.EventReceiverFailed).Do("alert test %s", receiver.Name)
+		c := r.Check(&receiver.Meta, api.EventReceiverFailed).Repair(cmdline.TestReceiver(receiver.Name))
 		state, failure, at := fsm.ReceiverState(r.View, receiver, r.Now)
 		switch {
 		case state == api.ConditionFailing:

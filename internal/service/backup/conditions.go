@@ -4,6 +4,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -35,13 +36,13 @@ func report(r *service.Report, object *api.Meta, v fsm.BackupVerdict, causeKind 
 	case api.ConditionOK:
 		return c.OK("%s", v.Reason).At(v.At)
 	case api.ConditionFailing:
-		c.Do("%s", v.Next).Fail("%s", v.Reason).At(v.At)
+		c.Repair(*v.Command).Fail("%s", v.Reason).At(v.At)
 	default:
-		c.Do("%s", v.Next).Unknown("%s", v.Reason)
+		c.Repair(*v.Command).Unknown("%s", v.Reason)
 	}
-	c.Advice.Manual = v.Manual
+	c.Manually("%s", v.Manual)
 	if v.Inspects {
-		c.See("%s", v.Next)
+		c.Inspect(*v.Command)
 	}
 	if v.Cause != "" {
 		c.Because(causeKind, v.Cause)
@@ -144,7 +145,7 @@ func judgePolicies(r *service.Report) {
 		runs := tallies[[3]string{p.Tenant, p.Name, api.EventBackupFailed}]
 		switch {
 		case p.Disabled:
-			c.Do("backup-policy set %s --disabled=false", p.Name).Fail("backup policy %s is disabled", c.Key())
+			c.Repair(cmdline.EnableBackupPolicy(p.Name)).Fail("backup policy %s is disabled", c.Key())
 		case runs == nil && p.ByName():
 			c.Fail("backup policy %s covers no VM", c.Key())
 			c.Manually("Add VMs to the policy, or delete it if it is obsolete.")
@@ -193,7 +194,7 @@ func judgeStores(r *service.Report) {
 			verdict.Reason = "backup store " + state.Name + " cannot be read, and its node has a new store for standbys"
 			verdict.Manual = "Bring its directory back and check the store. If it is permanently lost, delete the store to forget its backups."
 			verdict.Inspects = true
-			verdict.Next = "backup-store delete " + state.Name + " --plan"
+			verdict.Command = new(cmdline.New("backup-store delete %s --plan", state.Name))
 		}
 		report(r, &state.Meta, verdict, api.KindNode)
 		if state.Generation == 0 || !fsm.BackupStores.Get(r.View, state.Name).Directory() ||
@@ -202,7 +203,7 @@ func judgeStores(r *service.Report) {
 		}
 		c := r.Check(&state.Meta, api.EventBackupStoreUnsafe).At(state.MaintainedAt)
 		if state.Warning != "" {
-			c.Do("backup-store check %s", state.Name).Fail("backup store %s: %s", state.Name, state.Warning)
+			c.Repair(cmdline.CheckStore(state.Name)).Fail("backup store %s: %s", state.Name, state.Warning)
 			c.Manually("Move the store's files to permanent storage outside all pools, and mount that at the same path.")
 		} else {
 			c.OK("backup store %s is in a permanent location", state.Name)

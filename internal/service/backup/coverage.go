@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -25,7 +26,7 @@ func judgeCoverage(r *service.Report, vm *api.VM, last *api.Backup) {
 		c.Do("backup-policy create NAME --store %s --all-vms --every 24h", last.Store)
 		fail("was deleted")
 	case policy.Disabled:
-		c.Do("backup-policy set %s --disabled=false", policy.Name).Because(api.KindBackupPolicy, key)
+		c.Repair(cmdline.EnableBackupPolicy(policy.Name)).Because(api.KindBackupPolicy, key)
 		c.Superseded = true // by backup_policy_idle
 		fail("is disabled")
 	case policy.ByName():
@@ -33,19 +34,19 @@ func judgeCoverage(r *service.Report, vm *api.VM, last *api.Backup) {
 		fail("no longer names it")
 	case policy.ModifiedAt.After(last.Time): // the mistake may be in the policy, and a new label could end other protections
 		c.Manually("Correct the labels that policy %s selects, or those of the VM.", policy.Name).See("history backup_policy/%s", policy.Name)
-		fail("now requires " + missingLabels(policy, vm))
+		fail("now requires " + strings.Join(missingLabels(policy, vm), " "))
 	default:
-		c.Do("vm label %s %s", vm.Name, missingLabels(policy, vm))
-		fail("requires " + missingLabels(policy, vm))
+		c.Repair(cmdline.Command{Words: append([]string{"vm", "label", vm.Name}, missingLabels(policy, vm)...)})
+		fail("requires " + strings.Join(missingLabels(policy, vm), " "))
 	}
 }
 
-func missingLabels(policy *api.BackupPolicy, vm *api.VM) string {
+func missingLabels(policy *api.BackupPolicy, vm *api.VM) []string {
 	var pairs []string
 	for _, key := range slices.Sorted(maps.Keys(policy.VMs)) {
 		if vm.Labels[key] != policy.VMs[key] {
 			pairs = append(pairs, key+"="+policy.VMs[key])
 		}
 	}
-	return strings.Join(pairs, " ")
+	return pairs
 }

@@ -3,10 +3,10 @@ package backup
 import (
 	"encoding/json"
 	"slices"
-	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
@@ -35,7 +35,7 @@ func rollbackNotes(view *fsm.View, t *api.Task) []api.Note {
 		return nil
 	}
 	slices.Sort(lost)
-	labels := strings.Join(lost, " ")
+	labels := cmdline.Quote(lost...)
 	warning := plannote.Warning("labels_lost", "vm %s loses the labels %s; to keep them, then run: debvisor vm label %[1]s %[2]s",
 		vm.Name, labels)
 	return []api.Note{warning.On(api.KindVM, t.Object)}

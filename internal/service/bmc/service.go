@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -20,7 +21,7 @@ func Service() service.Service {
 func judgeBMCs(r *service.Report) {
 	for b := range fsm.Boards.All(r.View) {
 		answer := cmp.Or(fsm.Nodes.Get(r.View, b.Name), &api.Node{}).Board
-		c := r.Check(&b.Meta, api.EventBMCFailed).Do("node power %s", b.Name)
+		c := r.Check(&b.Meta, api.EventBMCFailed).Repair(cmdline.CheckBMC(b.Name))
 		switch {
 		case answer.At.Before(b.ModifiedAt):
 			c.Unknown("the BMC of node %s has not been checked with its current settings", b.Name)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -22,14 +23,14 @@ func judgeNodes(r *service.Report) {
 		switch host, reported := r.Hosts[node.Name]; {
 		case own != nil && own.NotAfter.Sub(r.Now) < own.NotAfter.Sub(own.CreatedAt)/overdueShare:
 			c.Fail("the certificate of node %s was not renewed and expires at %s", node.Name, service.TimeText(own.NotAfter)).
-				Do("node renew %s", node.Name)
+				Repair(cmdline.RenewNode(node.Name))
 		case !reported:
 			c.Unknown("node %s has not reported on its browser certificate", node.Name).Because(api.KindNode, node.Name)
 		case !host.CertificateEnd.IsZero() && host.CertificateEnd.Sub(r.Now) < browserWarning:
 			c.Fail("the browser certificate of node %s expires at %s", node.Name, service.TimeText(host.CertificateEnd)).See("doctor")
 			c.Manually("Replace the browser certificate that agent.hcl names on %s, or renew its ACME certificate.", node.Name)
 		case own == nil:
-			c.Unknown("the certificate of node %s is not on record yet", node.Name).Do("node renew %s", node.Name)
+			c.Unknown("the certificate of node %s is not on record yet", node.Name).Repair(cmdline.RenewNode(node.Name))
 		default:
 			c.OK("the certificate of node %s is valid until %s", node.Name, service.TimeText(own.NotAfter))
 		}
@@ -47,18 +48,18 @@ func newestOf(view *fsm.View, node *api.Node) (newest *api.Certificate) {
 
 func judgeACME(r *service.Report) {
 	for c := range fsm.ACMECertificates.All(r.View) {
-		judgeRenewals(r, r.Check(&c.Meta, api.EventCertificateFailed), "acme-cert")
+		judgeRenewals(r, r.Check(&c.Meta, api.EventCertificateFailed), cmdline.RenewACMECertificate(c.Name))
 	}
 }
 
 func judgeServices(r *service.Report) {
 	for c := range fsm.ServiceCertificates.All(r.View) {
-		judgeRenewals(r, r.Check(&c.Meta, api.EventCertificateFailed), "service-cert")
+		judgeRenewals(r, r.Check(&c.Meta, api.EventCertificateFailed), cmdline.RenewServiceCertificate(c.Name))
 	}
 }
 
 // judgeRenewals lets the worst node speak for a certificate.
-func judgeRenewals(r *service.Report, c *service.Condition, noun string) {
+func judgeRenewals(r *service.Report, c *service.Condition, renew cmdline.Command) {
 	states := fsm.CertificateStatesOf(r.View, c.Kind, c.Name)
 	if len(states) == 0 {
 		c.Unknown("%s %s: no node has the labels that it selects", c.Kind, c.Name)
@@ -69,14 +70,14 @@ func judgeRenewals(r *service.Report, c *service.Condition, noun string) {
 		switch {
 		case s.Failures > 0 || s.Serial != "" && r.Now.After(s.NotAfter):
 			c.Fail("%s %s: %s", c.Kind, c.Name, s.Summary(r.Now)).At(s.ModifiedAt)
-			c.Do("%s renew %s", noun, c.Name)
+			c.Repair(renew)
 			if s.Failures > 0 {
 				c.Manually("Fix the cause of the last attempt's error.")
 			}
 			return
 		case r.Now.Sub(cmp.Or(s.RenewAt, s.ModifiedAt)) > issueGrace:
 			c.Fail("%s %s was not renewed on time: %s", c.Kind, c.Name, s.Summary(r.Now)).At(s.ModifiedAt)
-			c.Do("%s renew %s", noun, c.Name)
+			c.Repair(renew)
 			return
 		case s.RenewAt.IsZero():
 			c.Unknown("%s %s: %s", c.Kind, c.Name, s.Summary(r.Now))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
@@ -95,13 +96,13 @@ func judgeLoss(r *service.Report, v *api.Volume, stored *api.Replica) {
 			See("volume delete %s --plan", v.Name)
 		c.Manually("Bring its storage back. Only if that is impossible and no copy exists, delete the volume or its VM.")
 		for _, vm := range users {
-			Advise(r, c.See("vm copies %s", vm.Name), vm)
+			Advise(r, c.Inspect(cmdline.New("vm copies %s", vm.Name).For(vm)), vm)
 		}
 		return
 	}
 	for _, vm := range users {
 		if problem := fsm.PoolProblem(r.View, stored); problem != "" && r.Reachable(stored.Node) && !inventory.NeedsRecovery(r.View, vm) {
-			r.Check(&v.Meta, api.EventVolumeLost).See("vm recover %s --plan", vm.Name).
+			r.Check(&v.Meta, api.EventVolumeLost).Inspect(cmdline.New("vm recover %s --plan", vm.Name).For(vm)).
 				Unknown("volume %s is in use, but its pool is unavailable: %s", stored.Of, problem)
 		}
 		if vm.On() || !inventory.NeedsRecovery(r.View, vm) || awaitsItsNode(r, vm) { // a VM that is on has the condition vm_down
@@ -158,13 +159,13 @@ func mayStillRun(view *fsm.View, node *api.Node) bool {
 // adviseNode tells how to give up a lost node on which VMs wait.
 func adviseNode(view *fsm.View, c *service.Condition) {
 	node := fsm.Nodes.Get(view, c.Name)
-	if c.Code != api.EventNodeDown || node == nil || !mayStillRun(view, node) || c.Next != "debvisor why node/"+node.Name {
+	if c.Code != api.EventNodeDown || node == nil || !mayStillRun(view, node) || !c.HasDefaultNext() {
 		return
 	}
 	for range fsm.Instances.By(view, "owner", node.Name) {
-		c.Manually("Power on node %s and start its agent, and do not run the next command. "+
+		c.Manually("Power on node %s and start its agent, and do not run the repair command. "+
 			"Run it only if the node cannot return, and you have made sure that it is powered off.", node.Name)
-		c.Do("node confirm-off %s", node.Name)
+		c.Repair(cmdline.New("node confirm-off %s", node.Name).LosingWrites())
 		return
 	}
 }
@@ -192,5 +193,5 @@ func Advise(r *service.Report, c *service.Condition, vm *api.VM) {
 // AdviseRecovery advises going back to a copy, as the second choice.
 func AdviseRecovery(c *service.Condition, vm *api.VM) {
 	c.Manually("If the VM's node or storage can be brought back, do that instead, because a copy lacks the newest writes.")
-	c.Do("vm recover %s", vm.Name)
+	c.Repair(cmdline.New("vm recover %s", vm.Name).For(vm).LosingWrites())
 }

@@ -156,7 +156,7 @@ func (b *Briefings) brief(reader service.Caller, view *fsm.View, route *api.Aler
 		return out
 	}
 	if known.condition != nil && known.condition.VisibleTo(reader) {
-		out.Advice = known.condition.AdviceText()
+		out.Advice = known.condition.ShownTo(reader).AdviceText()
 	}
 	for _, f := range known.facts {
 		if len(out.Facts) < briefingFactsMax && Visible(reader, view, &f) && fitsAudience(route, a, &f) {

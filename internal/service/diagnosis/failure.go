@@ -43,6 +43,7 @@ func (q *inquiry) conditions(s *subject) (out []*service.Condition) {
 }
 
 func (q *inquiry) conditionFact(s *subject, c *service.Condition) api.DiagnosisFact {
+	c = c.ShownTo(q.caller)
 	f := about(api.FactFailure, s, "%s", c.Reason)
 	f.Time = c.ObservedAt
 	f.Next = c.Next
@@ -52,6 +53,9 @@ func (q *inquiry) conditionFact(s *subject, c *service.Condition) api.DiagnosisF
 	}
 	if c.Reveals != "" {
 		f.Sources = append(f.Sources, listOf(c.Reveals, c.OwningTenant()))
+	}
+	if c.AdvisedVM() != "" && c.Kind != api.KindVM {
+		f.Sources = append(f.Sources, q.lookup(api.KindVM, c.AdvisedVM()).source(""))
 	}
 	for _, named := range c.Names {
 		f.Sources = append(f.Sources, q.lookup(named.Kind, named.Key).source(""))

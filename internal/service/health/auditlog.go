@@ -5,6 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -49,7 +50,7 @@ func judgeAuditDamage(c *service.Condition, log *service.AuditLogReport) {
 	case log == nil:
 		c.Unknown("node %s has not reported on its audit log", c.Name)
 	case log.Lossy:
-		c.Fail(text, c.Name, log.Damage).Do("audit repair %s --accept-loss", c.Name)
+		c.Fail(text, c.Name, log.Damage).Repair(cmdline.New("audit repair %s --accept-loss", c.Name).LosingWrites())
 		c.Manually("Start every node that may have the missing records, and continue only if none has them.")
 	case log.Damage != "":
 		c.Fail(text, c.Name, log.Damage).Do("audit repair %s", c.Name)

@@ -3,6 +3,7 @@ package health
 import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -26,7 +27,7 @@ func judgeStoreSpace(r *service.Report) {
 		case usage.Total == 0:
 			c.Unknown("node %s has not measured the file system of backup store %s", state.Node, c.Name).Because(api.KindBackupStore, c.Name)
 		case r.Reached(c, usage.Percent(), storePercentMax):
-			c.Fail(text, c.Name, usage.Percent(), free).Do("backup-store gc %s", c.Name)
+			c.Fail(text, c.Name, usage.Percent(), free).Repair(cmdline.CollectGarbage(c.Name))
 			c.Manually("Add space to the file system, or delete backups that you no longer need.")
 		default:
 			c.OK(text, c.Name, usage.Percent(), free)

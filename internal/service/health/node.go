@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -29,7 +30,7 @@ func judgeCluster(r *service.Report) {
 	} else {
 		c.OK("the leader of the cluster is %s", r.Status.Leader)
 	}
-	c = r.Check(r.Cluster(), api.EventFailoverDisabled).Do("cluster arm")
+	c = r.Check(r.Cluster(), api.EventFailoverDisabled).Repair(cmdline.EnableFailover())
 	if why := fsm.FailoverOff(r.View); why != "" {
 		c.Fail("HA failover is disabled: %s. VMs on a failed node are not restarted", why)
 		c.Manually("Finish the work for which failover was disabled.")

@@ -55,7 +55,7 @@ func list(r service.Request, in *listInput) error {
 	for _, c := range conditions {
 		selected := key != "" || in.Tenant == "" || in.Tenant == c.OwningTenant()
 		if selected && (in.All || c.State != api.ConditionOK) && visible(c) {
-			items = append(items, c.Condition)
+			items = append(items, c.ShownTo(r).Condition)
 		}
 	}
 	return r.Answer(items)

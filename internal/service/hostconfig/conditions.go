@@ -5,13 +5,14 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/redact"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
 func judgeConfigs(r *service.Report) {
 	for config := range fsm.HostConfigs.All(r.View) {
-		JudgeRollout(r, &config.Meta, config, "host-config status")
+		JudgeRollout(r, &config.Meta, config, cmdline.New("host-config status %s", config.Name))
 	}
 }
 
@@ -41,13 +42,13 @@ func summarize(verdicts []fsm.HostVerdict) (f findings) {
 	return f
 }
 
-// JudgeRollout adds the conditions of a host configuration or network. command shows an object of that kind.
-func JudgeRollout(r *service.Report, object *api.Meta, config *api.HostConfig, command string) {
+// JudgeRollout adds the conditions of a host configuration or network. show is the command that shows it.
+func JudgeRollout(r *service.Report, object *api.Meta, config *api.HostConfig, show cmdline.Command) {
 	rollout := fsm.HostRollouts.Get(r.View, config.Name)
 	verdicts := fsm.HostVerdicts(r.View, config, r.Now, r.Reachable)
 	f := summarize(verdicts)
 
-	c := r.Check(object, api.EventHostConfigFailed).See("%s %s", command, object.Name)
+	c := r.Check(object, api.EventHostConfigFailed).Inspect(show)
 	name := c.Kind + " " + c.Name
 	switch {
 	case len(verdicts) == 0:
@@ -66,7 +67,7 @@ func JudgeRollout(r *service.Report, object *api.Meta, config *api.HostConfig, c
 		c.OK("%s has version %d on all its nodes", name, rollout.Target)
 	}
 
-	c = r.Check(object, api.EventHostConfigDrifted).See("%s %s", command, object.Name)
+	c = r.Check(object, api.EventHostConfigDrifted).Inspect(show)
 	switch {
 	case len(f.drifted) > 0:
 		c.Fail("%s has drifted on %s: %s", name, service.FirstOf(f.drifted), service.FirstOf(f.drift))
@@ -91,9 +92,10 @@ func adviseRollout(r *service.Report, c *service.Condition, rollout *api.HostRol
 	case c.Kind == api.KindHostNetwork:
 		c.Manually("Fix the cause on the host, or correct the declared network.").Do("host-network retry %s", c.Name)
 	case failed:
-		c.Manually("Fix the cause on the host, or correct the configuration.").Do("host-config promote %s", c.Name)
+		c.Manually("Fix the cause on the host, or correct the configuration.").Repair(cmdline.PromoteHostConfig(c.Name))
 	default:
-		c.Manually("Decide whether the remaining nodes should get this version. If not, roll it back.").Do("host-config promote %s", c.Name)
+		c.Manually("Decide whether the remaining nodes should get this version. If not, roll it back.").
+			Repair(cmdline.PromoteHostConfig(c.Name))
 	}
 }
 

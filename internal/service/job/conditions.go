@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	control "github.com/debvisor/debvisor/cluster/control/job"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -103,7 +104,7 @@ func (h *history) judgeResult(r *service.Report) {
 func (h *history) adviseRun(c *service.Condition) {
 	c.Manually("Fix the cause (debvisor job logs %s%s), and make sure that the job is safe to repeat.", h.job.Name,
 		service.TenantFlag(h.job.Tenant))
-	c.Do("job execute %s", h.job.Name)
+	c.Repair(cmdline.ExecuteJob(h.job.Name))
 	if h.failure != nil && h.failure.Targets > 1 { // the others have done their work
 		c.Do("job retry %s --run %d", h.job.Name, h.failure.Number)
 	}
@@ -139,13 +140,13 @@ func (h *history) judgeSchedule(r *service.Report) {
 	case succeeded:
 		c.OK("job %s is on schedule; it last succeeded at %s", c.Key(), service.TimeText(h.success.EndedAt)).At(h.success.EndedAt)
 	case expired:
-		c.Fail(overdueText, c.Key(), "it did not run at its only slot "+service.TimeText(h.job.At)).Do("job execute %s", h.job.Name)
+		c.Fail(overdueText, c.Key(), "it did not run at its only slot "+service.TimeText(h.job.At)).Repair(cmdline.ExecuteJob(h.job.Name))
 	case len(h.active) > 0 && r.Alerting(c): // overlapping slots have pushed the cause out of the history
 		c.Fail(overdueText, c.Key(), RunText(Explained(r.View, h.active[0], r.Now)))
 		c.Manually(unblockAdvice)
 	case h.limited && h.success == nil && r.Alerting(c): // so have limited runs
 		c.Fail(overdueText, c.Key(), "it has no recent success on all its targets")
-		c.Do("job execute %s", h.job.Name)
+		c.Repair(cmdline.ExecuteJob(h.job.Name))
 	case len(h.active) > 0 && h.active[0].State == api.RunRunning && h.state.Done > 0 && !h.failed():
 		c.OK("job %s: run %d is within its time limit", c.Key(), h.active[0].Number)
 	default:

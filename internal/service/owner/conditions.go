@@ -2,6 +2,7 @@ package owner
 
 import (
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -26,7 +27,7 @@ func judgeOwners(r *service.Report, kind string) {
 		if suspended == "" || owner == nil {
 			continue
 		}
-		c := r.Check(o.Head(), api.EventOwnerMissing).Do("owner take %s/%s", kind, o.Head().Name)
+		c := r.Check(o.Head(), api.EventOwnerMissing).Repair(cmdline.TakeOwnership(kind, o.Head().Name))
 		if owner.Problem != nil {
 			c.Fail("%s %s: %s: %s", kind, key, api.AsError(owner.Problem).Message, suspended)
 		} else {

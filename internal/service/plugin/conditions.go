@@ -3,6 +3,7 @@ package plugin
 import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -21,13 +22,13 @@ func judgePlugins(r *service.Report) {
 			case s.State == api.PluginFailed:
 				c.Fail("plugin %s failed on %s%s", p.Name, s.Node, service.ReasonText(s.Reason))
 				c.Manually("Correct the plugin's file or settings on %s.", s.Node)
-				c.Do("plugin reload %s", p.Name)
+				c.Repair(cmdline.ReloadPlugin(p.Name))
 			case s.State != api.PluginIdle && s.State != api.PluginRunning:
 				c.Unknown("plugin %s is %s on %s", p.Name, s.State, s.Node)
 			case s.Reason != "":
 				c.Fail("plugin %s has a problem on %s: %s", p.Name, s.Node, s.Reason)
 				c.Manually("Correct the plugin's file or settings on %s.", s.Node)
-				c.Do("plugin reload %s", p.Name)
+				c.Repair(cmdline.ReloadPlugin(p.Name))
 			default:
 				c.OK("plugin %s is %s on %s", p.Name, s.State, s.Node)
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -170,6 +171,6 @@ func advise(view *fsm.View, c *service.Condition) {
 	affected := []string{api.EventFailoverDisabled, api.EventVMDown, api.EventHANotReady}
 	if fsm.ActiveClusterShutdown(view) != nil && slices.Contains(affected, c.Code) {
 		c.Manually("The cluster was shut down. Make sure that the power is back.")
-		c.Do("cluster resume")
+		c.Repair(cmdline.ResumeCluster())
 	}
 }

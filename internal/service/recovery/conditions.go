@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/recovery"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -77,7 +78,8 @@ func judgeReadiness(r *service.Report, plan *api.RecoveryPlan, rep *api.Replicat
 	case run.Running() && !run.Held():
 		c.Unknown(planReason, c.Key(), "its standby is not checked during a failover or test")
 	case unsent > 0:
-		c.Do("replication sync %s", plan.Name).Unknown("recovery plan %s: region %s has nothing yet of %d of its VMs", c.Key(), target, unsent)
+		c.Repair(cmdline.SyncReplication(plan.Name)).
+			Unknown("recovery plan %s: region %s has nothing yet of %d of its VMs", c.Key(), target, unsent)
 	case doubt != "":
 		c.Unknown(planReason, c.Key(), doubt)
 	default:
@@ -89,7 +91,7 @@ func judgeReadiness(r *service.Report, plan *api.RecoveryPlan, rep *api.Replicat
 func adviseSync(c *service.Condition, rep *api.Replication) {
 	c.Manually("Repair the link between the regions, and make sure that the target's store is available and has space.")
 	if rep.Role == api.RoleOwner {
-		c.Do("replication sync %s", c.Name)
+		c.Repair(cmdline.SyncReplication(c.Name))
 	}
 }
 
@@ -101,7 +103,7 @@ func adviseReadiness(r *service.Report, c *service.Condition, rep *api.Replicati
 	case len(rep.Waiting) > 0:
 		c.Manually("Provide what the waiting VMs need, and retry the failover in the region that owns the plan.")
 	case len(rep.Omitted) > 0 && rep.Role == api.RoleOwner:
-		c.Do("owner take recovery_plan/%s", c.Name)
+		c.Repair(cmdline.TakeOwnership(api.KindRecoveryPlan, c.Name))
 	case len(recovery.Problems(rep)) > 0:
 		c.Manually("Provide the storage, networks and capacity that the VMs need in the standby region.")
 	case fsm.SelectsNoVM(r.View, rep):

@@ -51,7 +51,7 @@ func (c *comparison) compareConditions() {
 		if at, ok := c.explained[id]; ok {
 			c.risks[at].Condition = is.Code
 		} else if !is.Superseded {
-			c.risks = append(c.risks, api.Risk{Kind: is.Kind, Key: is.Key(), Condition: is.Code, Text: failureText(is)})
+			c.risks = append(c.risks, api.Risk{Kind: is.Kind, Key: is.Key(), Condition: is.Code, Text: failureText(is.ShownTo(c.reader))})
 		}
 	}
 }

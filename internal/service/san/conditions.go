@@ -5,6 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -28,7 +29,8 @@ func judgePools(r *service.Report) {
 			adviseOn(r, c, awaited[0])
 		case pool.SAN.Maintenance:
 			c.Fail("pool %s is in maintenance: %s", pool.Name, frozen)
-			c.Manually("Wait until your own LVM commands have ended.").Do("pool set %s --maintenance=false", pool.Name)
+			c.Manually("Wait until your own LVM commands have ended.").
+				Repair(cmdline.New("pool set %s --maintenance=false", pool.Name).LosingWrites())
 		case lock.Node != "" && (isLost(r, lock.Node) || r.Now.Sub(lock.Since) > lockTimeMax):
 			c.Fail("node %s has held the lock of pool %s since %s: %s", lock.Node, pool.Name, service.TimeText(lock.Since), frozen)
 			adviseOn(r, c, lock.Node)
@@ -76,7 +78,7 @@ func adviseOn(r *service.Report, c *service.Condition, node string) {
 		c.See("node show %s", node)
 		return
 	}
-	c.Manually("Power on node %s and start its agent, and do not run the next command. "+
+	c.Manually("Power on node %s and start its agent, and do not run the repair command. "+
 		"Run it only if the node cannot return, and you have made sure that it is powered off.", node)
-	c.Do("node confirm-off %s", node)
+	c.Repair(cmdline.New("node confirm-off %s", node).LosingWrites())
 }

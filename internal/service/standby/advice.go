@@ -3,6 +3,7 @@ package standby
 import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies"
 )
@@ -43,13 +44,13 @@ func adviseReplication(r *service.Report, c *service.Condition, vm *api.VM, s *a
 	case homeless && (s.Error != "" || !hasSpareNode(r, vm, status)):
 		c.Manually("Provide a second node that can run the VM, with space and quota for its disks. The standby is then created there.")
 	case s.Damaged != "" && !s.Unrepairable:
-		c.Do("backup-store scrub %s", s.Held.Store)
+		c.Repair(cmdline.ScrubStore(s.Held.Store))
 	case s.Unfit != "" && !r.Down(status.Node):
 		c.Manually("Make room for the VM on node %s, or provide another node that can run it.", status.Node)
 	case s.Error != "" && !r.Down(status.Node):
-		c.Manually("Fix the cause of the error, e.g. free space on the standby's node.").Do("standby sync %s", vm.Name)
+		c.Manually("Fix the cause of the error, e.g. free space on the standby's node.").Repair(cmdline.SyncStandby(vm.Name))
 	default:
-		c.Do("standby sync %s", vm.Name)
+		c.Repair(cmdline.SyncStandby(vm.Name))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -64,22 +65,22 @@ func adviseResuming(c *service.Condition, view *fsm.View, u *api.NodeUpdate) {
 		c.See("task show %s -o json", task.Name).Manually(repeat)
 		return
 	}
-	options := ""
+	command := cmdline.New("node update %s", u.Name)
 	if args.Reboot != "" && args.Reboot != api.RebootIfNeeded {
-		options += " --reboot " + args.Reboot
+		command = command.With("--reboot %s", args.Reboot)
 	}
 	if args.Unmovable == api.UnmovableShutdown {
-		options += " --unmovable " + args.Unmovable
+		command = command.With("--unmovable %s", args.Unmovable)
 	}
 	if args.MaxWait != 0 {
-		options += " --max-wait " + args.MaxWait.String()
+		command = command.With("--max-wait %s", args.MaxWait.String())
 	}
 	effect := ", and may reboot it"
 	if args.Reboot == api.RebootNever {
 		effect = ""
 	}
 	c.Manually("Fix the cause on the host. The update then resumes%s.", effect)
-	c.Do("node update %s%s", u.Name, options)
+	c.Repair(command)
 }
 
 func judge(r *service.Report) {

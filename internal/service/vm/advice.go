@@ -3,6 +3,7 @@ package vm
 import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -12,11 +13,11 @@ func adviseStart(c *service.Condition, vm *api.VM, i *api.Instance) {
 	case i.Owner == "":
 		c.Manually("Provide a node that can run the VM: bring its node back, free capacity, or relax its placement rules.")
 	case i.Sleeping:
-		c.Do("vm resume %s", vm.Name)
+		c.Repair(cmdline.ResumeVM(vm.Name))
 	case i.State == api.InstancePaused:
-		c.Manually("If its storage is full or has failed, repair that first.").Do("vm resume %s", vm.Name)
+		c.Manually("If its storage is full or has failed, repair that first.").Repair(cmdline.ResumeVM(vm.Name))
 	case i.GivenUp.On(vm, i.Owner):
-		c.Manually("Fix what keeps stopping the guest.").Do("vm start %s", vm.Name)
+		c.Manually("Fix what keeps stopping the guest.").Repair(cmdline.StartVM(vm.Name))
 	default:
 		c.Manually("Fix the cause on node %s, or in the VM's settings. The node keeps trying to start it.", i.Owner)
 	}
@@ -30,7 +31,7 @@ func adviseFailover(view *fsm.View, c *service.Condition, vm *api.VM, i *api.Ins
 	case vm.Standby != nil:
 		c.Manually("Make sure that its standby is current, and on a node with room for the VM.").See("standby list %s", vm.Name)
 	case fsm.StandbyUnfit(view, vm) == nil:
-		c.Do("vm set %s --standby-rpo 1m", vm.Name)
+		c.Repair(cmdline.AddStandby(vm.Name))
 	case vm.Placement.Node != "":
 		c.Manually("Remove the VM's pin to node %s.", vm.Placement.Node)
 	case len(fsm.LocalVolumes(view, vm)) > 0:
@@ -52,6 +53,6 @@ func adviseFencing(view *fsm.View, c *service.Condition, vm *api.VM, i *api.Inst
 	case vm.HA == api.HAStorage && (node.Guard(vm.HA) == "" || node.UnfencedDisk(vm, volume) != ""):
 		c.Manually("Move all of the VM's volumes to a pool that supports fencing, or use ha = lease with a watchdog.")
 	default:
-		c.Manually("Choose a time at which the guest may reboot.").Do("vm restart %s", vm.Name)
+		c.Manually("Choose a time at which the guest may reboot.").Repair(cmdline.New("vm restart %s", vm.Name).LosingWrites())
 	}
 }

@@ -109,7 +109,7 @@ func (s *session) withRemedy(err error) error {
 	e := api.AsError(err)
 	refused := strings.HasSuffix(e.Field, ".mac") || e.Code == api.CodeForbidden && strings.HasPrefix(e.Field, "nics[")
 	if refused && !s.files.Request.NewMACs {
-		return e.Do("to assign new MAC addresses, add --new-macs")
+		return e.Do("to assign new MAC addresses, add --new-macs").Unless("new_macs", "assign new MAC addresses")
 	}
 	return err
 }
@@ -130,7 +130,7 @@ func (s *session) planResume(view *fsm.View, have *api.Meta) error {
 	if len(volumes) == 0 || !s.Sees(s.kind, s.key) || !s.planOnly && !s.Decide(authz.Create, s.kind, have).Allowed {
 		exists := api.Errorf(api.CodeConflict, "already exists").On(s.kind, s.key)
 		if s.kind == api.KindVM {
-			return exists.Do("import it under another name with --name NAME")
+			return exists.Do("import it under another name with --name NAME").Unless("name", "import it under another name")
 		}
 		return exists.Do("choose another name")
 	}
@@ -207,7 +207,7 @@ func checkTarget(view *fsm.View, name string) error {
 	case name == "":
 	case node == nil:
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindNode, api.CleanText(name, api.NameLengthMax)).
-			Do("choose another node, or omit --node")
+			Do("choose another node, or omit --node").Unless("node", "choose another node, or let the cluster choose")
 	case node.Lease != api.NodeLive:
 		return api.Errorf(api.CodeUnavailable, "is unreachable").On(api.KindNode, name).Do("repeat the import when the node is back")
 	}

@@ -2,7 +2,7 @@ package cli
 
 import "github.com/debvisor/debvisor/api"
 
-// printAdvice prints the manual step of a condition, and then its command. That is not wrapped, so that it can be copied.
+// printAdvice prints the manual step of a condition, and then its commands. Those are not wrapped, so that they can be copied.
 func (a *app) printAdvice(indent string, c api.Condition) {
 	if c.Advice.Manual != "" {
 		lead := indent + "fix: "
@@ -10,5 +10,8 @@ func (a *app) printAdvice(indent string, c api.Condition) {
 	}
 	if c.Next != "" {
 		a.printf("%snext: %s\n", indent, clean(c.Next))
+	}
+	if c.Advice.Command != "" && c.Advice.Command != c.Next {
+		a.printf("%srepair: %s\n", indent, clean(c.Advice.Command))
 	}
 }

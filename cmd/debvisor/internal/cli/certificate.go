@@ -21,6 +21,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 func certificates() *noun[api.Certificate] {
@@ -78,7 +79,8 @@ to the file.`,
 				user = args[0]
 			}
 			if _, err := os.Lstat(file); err == nil && !ch.plan {
-				return api.Invalid("out", "%s already exists", file).Do("choose another file, or renew this one: debvisor certificate renew %s", file)
+				return api.Invalid("out", "%s already exists", file).
+					Do("choose another file, or renew this one: debvisor certificate renew %s", cmdline.Quote(file))
 			}
 			return a.newCertificate(ctx, c, &ch, user, life, file)
 		}),

@@ -14,6 +14,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -176,7 +177,8 @@ VM disks are not included; see "debvisor backup".`,
 			if err != nil {
 				return err
 			}
-			return a.result(map[string]any{"file": out, "size_bytes": size}, "%s: %s; restore it with: debvisor cluster restore %s", out, api.FormatSize(size), out)
+			return a.result(map[string]any{"file": out, "size_bytes": size}, "%s: %s; restore it with: debvisor cluster restore %s",
+				out, api.FormatSize(size), cmdline.Quote(out))
 		},
 	}
 	cmd.Flags().StringVar(&out, "out", "", "file to write; it must not exist")

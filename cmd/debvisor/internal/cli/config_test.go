@@ -261,12 +261,3 @@ func TestAgentLivesWhereItsNodeWasMade(t *testing.T) {
 		t.Errorf("a damaged file: %v", err)
 	}
 }
-
-func TestShellQuoteMakesOneWord(t *testing.T) {
-	t.Parallel()
-	for in, want := range map[string]string{"/a/b.pem": "/a/b.pem", "": "''", "a b": "'a b'", "it's": `'it'\''s'`, "$(x)": "'$(x)'"} {
-		if got := shellQuote(in); got != want {
-			t.Errorf("shellQuote(%q) = %s, want %s", in, got, want)
-		}
-	}
-}

@@ -16,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Limits of a development cluster.
@@ -357,7 +358,7 @@ func (d *dev) writeEnv() error {
 		return fmt.Errorf("read admin key: %w", err)
 	}
 	text := fmt.Sprintf("export DEBVISOR_ADDR=%s\nexport DEBVISOR_CACERT=%s\nexport DEBVISOR_KEY=%s\n",
-		strings.Join(d.addresses(), ","), shellQuote(d.caFile()), strings.TrimSpace(string(key)))
+		strings.Join(d.addresses(), ","), cmdline.Quote(d.caFile()), strings.TrimSpace(string(key)))
 	if d.state.DNSPort != "" {
 		text += "export DEBVISOR_DNS=" + d.dnsAddress(d.present()[0]) + "\n"
 	}

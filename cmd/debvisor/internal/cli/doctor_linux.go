@@ -21,6 +21,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 	"github.com/debvisor/debvisor/ha/watchdog"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/zfsarc"
 	"github.com/debvisor/debvisor/plugins/libvirt"
 )
@@ -134,7 +135,8 @@ func checkFirmware(stateDir string) check {
 	case len(outdated) > 0:
 		return check{Name: "ovmf", State: checkWarning,
 			Detail: "the VMs with these IDs lack Microsoft's 2023 Secure Boot certificates: " + strings.Join(outdated, ", "),
-			Next:   "suspend BitLocker, stop the VM, and before you start it, run: touch " + filepath.Join(stateDir, "ID", "enroll-2023")}
+			Next: "suspend BitLocker, stop the VM, and before you start it, run: touch " +
+				cmdline.Quote(filepath.Join(stateDir, "ID", "enroll-2023"))}
 	}
 	return check{Name: "ovmf", State: checkOK, Detail: "UEFI firmware is installed; Secure Boot trusts Microsoft's 2023 certificates"}
 }

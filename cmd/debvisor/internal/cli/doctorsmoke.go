@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/power/lib/testguest"
 )
 
@@ -59,7 +60,7 @@ func (a *app) smokeTest(ctx context.Context) (checks []check) {
 		args := append([]string{noun, "delete", name, "--yes"}, flags...)
 		c, status := a.smokeStep(context.WithoutCancel(ctx), "delete "+noun, noun+" "+name+" is deleted", args...)
 		if c.State == checkFailed {
-			c.Next = "if it exists, run: debvisor " + strings.Join(args, " ")
+			c.Next = "if it exists, run: debvisor " + cmdline.Quote(args...)
 		}
 		if status != statusNotFound {
 			checks = append(checks, c)

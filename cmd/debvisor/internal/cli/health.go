@@ -89,7 +89,9 @@ func (a *app) printProblems(conditions []api.Condition) {
 			a.say(2, conditionState(c)+": "+c.Reason)
 		}
 		if c.State == api.ConditionFailing {
-			c.Next = c.Advice.Command // one that only looks may be the command that is running
+			if c.Advice.Command == "" {
+				c.Next = "" // one that only looks may be the command that is running
+			}
 			a.printAdvice("  ", c)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // adminKeyName is the name of the key that init makes.
@@ -259,7 +260,7 @@ func (a *app) showFounded(f *founded, keyFile string) error {
 		a.printf("on the next host, within %v:\n  debvisor join %s@%s\n", api.JoinTokenLife, f.Token, f.Address)
 	}
 	a.printf("to use the CLI from any host:\n  export DEBVISOR_ADDR=%s DEBVISOR_CACERT=%s DEBVISOR_KEY_FILE=%s\n",
-		f.Address, shellQuote(f.CAFile), shellQuote(cmp.Or(f.KeyFile, "FILE")))
+		f.Address, cmdline.Quote(f.CAFile), cmdline.Quote(cmp.Or(f.KeyFile, "FILE")))
 	return nil
 }
 

@@ -61,7 +61,7 @@ func sourceMessages(t *testing.T, root string) map[string][]string {
 }
 
 func mayQuoteCommands(source []byte) bool {
-	return slices.ContainsFunc([]string{"debvisor ", "Condition", "service.Report", "BackupVerdict"}, func(sign string) bool {
+	return slices.ContainsFunc([]string{"debvisor ", "Condition", "service.Report", "cmdline."}, func(sign string) bool {
 		return bytes.Contains(source, []byte(sign))
 	})
 }
@@ -111,8 +111,8 @@ func advisedCommand(call *ast.CallExpr, judges bool) ast.Expr {
 	switch name := method.Sel.Name; {
 	case judges && (name == "Do" || name == "See") && !slices.Contains([]string{"api", "err"}, firstIdentifier(method)):
 		return call.Args[0]
-	case (name == "failing" || name == "unknown") && len(call.Args) == 2 && slices.Contains([]string{"v", "fresh"}, firstIdentifier(method)):
-		return call.Args[1]
+	case name == "New" && firstIdentifier(method) == "cmdline":
+		return call.Args[0]
 	}
 	return nil
 }

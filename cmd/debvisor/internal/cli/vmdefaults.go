@@ -18,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service/vm/vmdefaults"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
@@ -37,7 +38,7 @@ func (f *vmFlags) fillDefaults(ctx context.Context, cmd *cobra.Command, c *clien
 	for _, image := range append([]string{f.image}, f.cdroms...) {
 		if ext := filepath.Ext(image); strings.ContainsAny(image, `/\`) || ext == ".iso" || ext == ".qcow2" || ext == ".img" {
 			return usage(cmd, "%q is a file, not an image; upload it first: debvisor image create %s --file %s", image,
-				vmsource.Name(strings.TrimSuffix(filepath.Base(image), ext)), shellQuote(image))
+				vmsource.Name(strings.TrimSuffix(filepath.Base(image), ext)), cmdline.Quote(image))
 		}
 	}
 	if f.catalog, err = catalogEntry(ctx, c, tenant, f.image); err != nil {

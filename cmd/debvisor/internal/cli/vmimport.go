@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/localfs"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/remote"
 )
@@ -144,7 +145,7 @@ func (im *importing) runVolume(ctx context.Context, name, file string) error {
 		return err
 	}
 	if info.IsDir() {
-		return api.Invalid("--file", "is a directory").Do("to import a whole VM, run: debvisor vm import %s", file)
+		return api.Invalid("--file", "is a directory").Do("to import a whole VM, run: debvisor vm import %s", cmdline.Quote(file))
 	}
 	// A guest controls the content of a raw disk, so that must not decide the format.
 	if im.request.Format == "" && (!info.Mode().IsRegular() || strings.EqualFold(filepath.Ext(file), ".raw")) {

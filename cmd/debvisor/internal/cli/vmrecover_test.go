@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -82,16 +83,21 @@ func idsOfCopies(list api.DataCopies) string {
 	return strings.Join(ids, " ")
 }
 
-// adviceFor is the next command of a failing condition, without the program; empty: none with that code fails.
+// adviceFor is the advised command of a failing condition, without the program; empty: none with that code fails.
 func (u *user) adviceFor(code string) string {
+	c := u.failing(code)
+	return strings.TrimPrefix(cmp.Or(c.Advice.Command, c.Next), "debvisor ")
+}
+
+func (u *user) failing(code string) api.Condition {
 	var conditions []api.Condition
 	decodeJSON(u.t, outputOf{out: u.run(u.t, "health", "-o", "json").out}, &conditions)
 	for _, c := range conditions {
 		if c.Code == code && c.State == api.ConditionFailing {
-			return strings.TrimPrefix(c.Next, "debvisor ")
+			return c
 		}
 	}
-	return ""
+	return api.Condition{}
 }
 
 func TestADeadDiskIsRecoveredAloneAndKeptForItsReturn(t *testing.T) {

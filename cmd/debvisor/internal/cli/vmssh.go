@@ -18,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -164,7 +165,7 @@ the permission ssh or console on the VM, and no account on the node.`,
 			argv = append(argv, args[1:]...)
 			words := []string{"ssh"}
 			for _, arg := range argv {
-				words = append(words, shellQuote(arg))
+				words = append(words, cmdline.Quote(arg))
 			}
 			return a.result(append([]string{"ssh"}, argv...), "%s", strings.Join(words, " "))
 		}),
@@ -306,13 +307,4 @@ func (a *app) runSSH(argv, command []string) error {
 		return fmt.Errorf("run ssh: %w; install an OpenSSH client", err)
 	}
 	return nil
-}
-
-// shellQuote makes s one word of a shell.
-func shellQuote(s string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:,@%+="
-	if strings.Trim(s, plain) == "" && s != "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

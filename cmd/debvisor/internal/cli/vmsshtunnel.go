@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const tunnelRetry = 2 * time.Second // between attempts to reach a booting guest
@@ -102,7 +103,7 @@ func proxyQuote(word string) string {
 	if os.PathSeparator == '\\' {
 		return `"` + word + `"`
 	}
-	return shellQuote(word)
+	return cmdline.Quote(word)
 }
 
 // relaySSH connects standard input and output to the guest's SSH server, until either side ends.

@@ -32,6 +32,7 @@ func (s *server) health(ctx context.Context, in healthInput) (any, error) {
 	for i := range all {
 		counts[all[i].State]++
 		all[i].Advice.Action = nil // no tool can send it
+		all[i].Advice.Parts = nil
 	}
 	rest := all[min(in.Offset, uint(len(all))):]
 	return fitting(min(len(rest), pageSize(in.Limit)), func(count int) (any, error) {

@@ -3,7 +3,6 @@ package vspheremove
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/internal/client/vsphere"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/remote"
 )
@@ -100,7 +100,7 @@ func (m *Mover) findEarlier(ctx context.Context, vms []*VM) error {
 		names[vm.Name]++
 	}
 	for _, vm := range vms {
-		switch rename := fmt.Sprintf("choose one with --name %q", vm.Source.Path+"=NAME"); {
+		switch rename := "choose one with --name " + cmdline.Quote(vm.Source.Path+"=NAME"); {
 		case vm.Source.ID != "" && ids[vm.Source.ID] > 1:
 			vm.block(api.Errorf(api.CodeConflict, "another VM has the same instance UUID").Do("register one of them again in vSphere, as a copy"))
 		case isDisposable(vm.stored) && !m.Rehearse:

@@ -5,6 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -31,12 +32,12 @@ func judge(r *service.Report) {
 	case config.AutoUpdate && feed.Failures > 0:
 		c.Fail("the vulnerability feed cannot be updated: %s", feed.Error)
 		c.Manually("Correct the feed's address, or let the leader reach it.")
-		c.Do("vuln feed update")
+		c.Repair(cmdline.UpdateVulnFeed())
 	case feed.Image == "":
 		c.Unknown("the vulnerability feed has not been downloaded yet")
 	case len(problems) > 0:
 		c.Fail("vulnerability feed: %s", strings.Join(problems, "; "))
-		c.Do("vuln feed update")
+		c.Repair(cmdline.UpdateVulnFeed())
 		if !config.AutoUpdate { // the cluster may have no internet access
 			c.Manually("Download current feeds.").Do("vuln feed import FILE")
 		}

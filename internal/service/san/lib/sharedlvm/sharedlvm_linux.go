@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/san/lib/volumegroup"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -65,7 +66,7 @@ func (h *Host) Settled() error {
 	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		_ = file.Close() // it was only read
 		return api.Errorf(api.CodeUnavailable, "another agent on this host, or an LVM command of a former agent, is still running").
-			Do("wait until it has ended, or reboot the host; to find it, run: fuser -v %s", h.lockPath)
+			Do("wait until it has ended, or reboot the host; to find it, run: fuser -v %s", cmdline.Quote(h.lockPath))
 	}
 	h.lock = file
 	return nil

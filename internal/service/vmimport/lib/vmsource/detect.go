@@ -91,7 +91,8 @@ func (s *Source) readText(f *File, o Options) error {
 
 func (o *Options) checkWithoutOVF(file string) error {
 	if o.VM != "" || o.Deployment != "" || len(o.Properties) > 0 {
-		return refuse(file, "is not an OVF package").Do("omit --vm, --deployment and --property")
+		return refuse(file, "is not an OVF package").Do("omit --vm, --deployment and --property").
+			Unless("vm", "omit the options for OVF packages")
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // NoNetwork, chosen as the network of a NIC, drops that NIC.
@@ -26,12 +27,14 @@ func (s *Source) Connect(have []api.Network, chosen map[string]string) error {
 		nics[i].Network = cmp.Or(choice(from), matchingNetwork(have, from), s.fallbackNetwork(have))
 		if nics[i].Network == "" {
 			return api.Errorf(api.CodeNotFound, "no network matches %.80q, which NIC %s uses", from, from.NIC).
-				Do("choose one with --network %q, or drop the NIC with --network %q", from.key()+"=NAME", from.key()+"="+NoNetwork)
+				Do("choose one with --network %s, or drop the NIC with --network %s",
+					cmdline.Quote(from.key()+"=NAME"), cmdline.Quote(from.key()+"="+NoNetwork)).
+				Unless("networks", "choose a network, or drop the NIC")
 		}
 		for j, other := range s.Networks[:i] {
 			if nics[j].Network == nics[i].Network && other.key() != from.key() && (choice(from) == "" || choice(other) == "") {
 				return api.Errorf(api.CodeConflict, "%.80q and %.80q would both become network %s", other, from, nics[i].Network).
-					Do("choose a network for each with --network OLD=NEW")
+					Do("choose a network for each with --network OLD=NEW").Unless("networks", "choose a network for each")
 			}
 		}
 	}

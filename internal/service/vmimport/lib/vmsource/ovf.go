@@ -26,7 +26,8 @@ type ovf struct {
 
 func (s *Source) readOVF(descriptor *File, options Options) (*ovf, error) {
 	if len(options.Disks) > 0 {
-		return nil, refuse(descriptor.Name, "is an OVF package, which names its own disks").Do("omit --disk and --disk-dir")
+		return nil, refuse(descriptor.Name, "is an OVF package, which names its own disks").Do("omit --disk and --disk-dir").
+			Unless("disks", "assign no files to disks")
 	}
 	text, err := descriptor.text()
 	if err != nil {
@@ -80,7 +81,8 @@ func (o *ovf) chooseSystem() error {
 	case len(byID) == 0 && len(byName) == 1:
 		o.system = byName[0]
 	case o.options.VM == "":
-		return refuse(o.descriptor.Name, "describes %d VMs: %s", len(ids), choices(ids)).Do("import each with --vm NAME")
+		return refuse(o.descriptor.Name, "describes %d VMs: %s", len(ids), choices(ids)).Do("import each with --vm NAME").
+			Unless("vm", "import one VM at a time")
 	default:
 		return refuse(o.descriptor.Name, "has no single VM %.80q for --vm", o.options.VM).Allow("%s", choices(ids))
 	}

@@ -61,7 +61,7 @@ func (o *ovf) readProperties() error {
 	}
 	if len(missing) > 0 {
 		return refuse(o.descriptor.Name, "requires values for the properties %s", choices(missing)).
-			Do("add --property KEY=VALUE for each, or --property KEY= to leave one empty")
+			Do("add --property KEY=VALUE for each, or --property KEY= to leave one empty").Unless("properties", "set each property")
 	}
 	return o.keepProperties()
 }
@@ -222,7 +222,7 @@ func (o *ovf) fitProperties() error {
 	}
 	if total > api.OVFEnvironmentMax {
 		return refuse(o.descriptor.Name, "would have %d bytes of properties", total).Allow("at most %d", api.OVFEnvironmentMax).
-			Do("shorten the values of --property and --property-file")
+			Do("shorten the values of --property and --property-file").Unless("properties", "shorten the values of the properties")
 	}
 	return nil
 }

@@ -197,7 +197,8 @@ func (p *proxmox) checkSize(key, text string, f *File) error {
 		return nil
 	}
 	return refuse(f.Name, "holds %s, but disk %s has %s", api.FormatSize(f.DiskBytes), key, api.FormatSize(size)).
-		Do("name the complete file with --disk %s=PATH, with the extension of its format; if size= is outdated, run qm disk rescan", key)
+		Do("name the complete file with --disk %s=PATH, with the extension of its format; if size= is outdated, run qm disk rescan", key).
+		Unless("disks", "choose the complete file; if size= is outdated, run qm disk rescan")
 }
 
 // openVolume opens and inspects the file of a device.
@@ -211,7 +212,8 @@ func (p *proxmox) openVolume(key string, o qmOptions) (*File, error) {
 		return nil, err
 	}
 	if other := p.users[name]; other != "" {
-		return nil, refuse("disk "+key, "would get the file of disk %s, %s", other, name).Do("name each file with --disk DEVICE=PATH")
+		return nil, refuse("disk "+key, "would get the file of disk %s, %s", other, name).Do("name each file with --disk DEVICE=PATH").
+			Unless("disks", "choose a file for each disk")
 	}
 	p.users[name] = key
 	f, err := p.folder.open(name)
@@ -262,7 +264,7 @@ func (p *proxmox) findVolume(key string) (string, error) {
 	}
 	p.choices.Disks = append(p.choices.Disks, key)
 	return "", refuse("disk "+key, "(%s) %s", api.CleanText(p.volumeOf[key], 255), problem).
-		Do("name its file with --disk %s=PATH, or omit it with --disk %s=%s", key, key, NoDisk)
+		Do("name its file with --disk %s=PATH, or omit it with --disk %s=%s", key, key, NoDisk).Unless("disks", "choose its file too")
 }
 
 // candidates lists the file with the name of a device's volume, or else its converted copies and what vma extract writes.

@@ -59,7 +59,8 @@ func readState(ctx context.Context, key string, f *File) ([]byte, error) {
 
 func refuseState(key string, f *File, reason string) error {
 	return refuse(f.Name, "cannot be imported as %s: %s", key, reason).
-		Do("name the right file with --disk %s=PATH, or omit it with --disk %s=%s", key, key, NoDisk)
+		Do("name the right file with --disk %s=PATH, or omit it with --disk %s=%s", key, key, NoDisk).
+		Unless("disks", "choose the right file")
 }
 
 // openState returns the file of a device, or nil if it is omitted or empty. The state is not known yet for a backup.

@@ -140,7 +140,8 @@ func OpenDisks(ctx context.Context, files FS, disks ...DiskFile) (*Source, error
 		}
 		if d.Format == "" && f.lacksHeader() {
 			return nil, refuse(f.Name, "does not have the header of the format that its name implies").
-				Do("copy the file again; if it is a raw disk, add --file-format raw")
+				Do("copy the file again; if it is a raw disk, add --file-format raw").
+				Unless("format", "copy the file again, or import it as a raw disk")
 		}
 		if d.Format == "" {
 			s.Note(Kept, "format", "read as %s", strings.TrimSpace(f.image.Format+" "+f.image.Compression))

@@ -234,7 +234,8 @@ func (v *vmx) readDisk(drive vmxDrive, reference string) error {
 		return err
 	}
 	if f.image != nil {
-		return refuse("disk "+drive.key, "would get the file of another disk, %.255q", f.Name).Do("name each file with --disk DEVICE=PATH")
+		return refuse("disk "+drive.key, "would get the file of another disk, %.255q", f.Name).Do("name each file with --disk DEVICE=PATH").
+			Unless("disks", "choose a file for each disk")
 	}
 	if err := v.folder.checkUnlocked(f); err != nil {
 		return err
@@ -270,7 +271,7 @@ func (v *vmx) diskFile(key, reference string) (*File, error) {
 	if err != nil {
 		v.choices.Disks = append(v.choices.Disks, key)
 		return nil, refuse("disk "+key, "(%s) is not in the VM's directory", api.CleanText(reference, 255)).
-			Do("name its file with --disk %s=PATH; to omit it, use --disk %s=%s", key, key, NoDisk)
+			Do("name its file with --disk %s=PATH; to omit it, use --disk %s=%s", key, key, NoDisk).Unless("disks", "choose its file too")
 	}
 	f, err := v.folder.open(name)
 	if err != nil {

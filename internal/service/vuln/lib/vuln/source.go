@@ -71,7 +71,8 @@ func CheckReplacement(stored, next []api.VulnFeedSource, now time.Time) error {
 	for _, old := range stored {
 		if problem := replacementProblem(old, FindSource(next, old.Name), now); problem != "" {
 			return api.Errorf(api.CodeConflict, "the new %s feed %s", old.Name, problem).
-				Do("download it again, or repeat with --force to replace the stored feed anyway")
+				Do("download it again, or repeat with --force to replace the stored feed anyway").
+				Unless("force", "download it again, or replace the stored feed anyway")
 		}
 	}
 	return nil

@@ -1,0 +1,85 @@
+package httpd
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// filterError applies a filter to the refusal in an error, and keeps its status.
+func filterError(filter service.Filter, err error) error {
+	refusal := api.AsError(err)
+	shown := filter.Refusal(refusal)
+	if shown == refusal {
+		return err
+	}
+	if status, ok := errors.AsType[*statusError](err); ok {
+		return withStatus(status.status, shown)
+	}
+	return shown
+}
+
+// stillSees is the filter for a remembered refusal. An object that is gone since may have had the labels of a deny rule.
+func (x *exchange) stillSees(kind, key string) bool {
+	return x.sees(kind, key) && (!(caller{x}).HasDenyRules() || fsm.ObjectOf(x.s.cfg.Cluster.State().Read(), kind, key) != nil)
+}
+
+// notDenied is the filter for alerts and metrics. They have their own permissions, so only a deny rule hides their objects.
+func (x *exchange) notDenied(r *rules, view *fsm.View) service.Filter {
+	return func(kind, key string) bool {
+		res, stored := x.s.resources[kind]
+		switch {
+		case !stored:
+			return true
+		case kind == api.KindVM:
+			return !x.hidesAny(r, vmsCalled(view, key))
+		case res.head(view, key) != nil:
+			return !x.denies(r, kind, res.head(view, key)) && !x.hidesAny(r, x.vmsNamedBy(view, res.object(view, key)))
+		}
+		tenant, name := api.SplitKey(key)
+		deniedWith := func(labels map[string]string) bool {
+			return x.denies(r, kind, &api.Meta{Tenant: tenant, Name: name, Labels: labels})
+		}
+		return !deniedWith(nil) && (name == "" || !slices.ContainsFunc(r.deniedLabels, deniedWith)) // its labels are no longer known
+	}
+}
+
+// denies reports whether a rule denies reading an object.
+func (x *exchange) denies(r *rules, kind string, object *api.Meta) bool {
+	q := x.question(authz.Read, kind, object.Tenant, object.Name)
+	q.Labels = object.Labels
+	decision := x.judge(r, &q)
+	return !decision.Allowed && decision.Rule != ""
+}
+
+// namesDenied reports whether a row names an object that a deny rule hides.
+func (x *exchange) namesDenied(r *rules, view *fsm.View, o api.Object) bool {
+	a, ok := o.(*api.Alert)
+	if !ok {
+		return x.hidesAny(r, x.vmsNamedBy(view, o))
+	}
+	filter := x.notDenied(r, view)
+	if filter.Hidden(a.Objects...) != "" {
+		return true
+	}
+	if a.Kind == api.KindVM && fsm.VMs.Get(view, a.Object) == nil { // the alert has its labels
+		tenant, name := api.SplitKey(a.Object)
+		return x.denies(r, a.Kind, &api.Meta{Tenant: tenant, Name: name, Labels: a.Labels})
+	}
+	return a.Kind != api.KindAlert && !filter(a.Kind, a.Object)
+}
+
+// forAnyReader is the refusal of a large apply as its task stores it, where no filter can judge it later.
+func forAnyReader(err error) error {
+	refusal := api.AsError(err)
+	shown := service.Filter(func(_, _ string) bool { return false }).Refusal(refusal)
+	if shown == refusal {
+		return err
+	}
+	return api.Errorf(shown.Code, "is blocked by another object").On(shown.Kind, shown.Key).At(shown.Field).
+		Do("plan the change again to see the reason")
+}

@@ -1,0 +1,92 @@
+package httpd_test
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+const noDeals = `{"inherits":["admin"],"rules":[{"effect":"deny","verbs":["*"],"kinds":["vm","volume"],"labels":{"deal":"yes"}}]}`
+
+func withMerger(t *testing.T) *server {
+	s := newServer(t)
+	s.want(201, "PUT", "/v1/networks/inner", `{"driver":"isolated","subnets":["10.87.0.0/24"]}`)
+	s.want(201, "PUT", "/v1/firewalls/wall", `{}`)
+	s.want(201, "PUT", "/v1/pools/fast", `{"driver":"dir","path":"/srv/fast"}`)
+	s.want(201, "PUT", "/v1/volumes/merger-data", `{"pool":"fast","size_bytes":1048576,"labels":{"deal":"yes"}}`)
+	s.want(201, "PUT", "/v1/volumes/open", `{"pool":"local","size_bytes":1048576}`)
+	s.want(201, "PUT", "/v1/vms/merger", `{"cpus":1,"memory_bytes":134217728,"labels":{"deal":"yes"},
+		"disks":[{"name":"root","volume":"open"}],
+		"nics":[{"network":"inner","firewalls":["wall"],"mac":"52:54:00:00:00:07","addresses":["10.87.0.7"]}]}`)
+	s.runOn("default/merger")
+	return s
+}
+
+func TestARefusalNamesOnlyVisibleObjects(t *testing.T) {
+	t.Parallel()
+	s := withMerger(t)
+	denied := s.asRole("no-deals", noDeals)
+	vm := func(more string) string { return `{"name":"new","cpus":1,"memory_bytes":134217728,` + more + `}` }
+	for _, r := range []struct{ method, path, body string }{
+		{"DELETE", "/v1/networks/inner", ""},
+		{"DELETE", "/v1/firewalls/wall", ""},
+		{"DELETE", "/v1/pools/fast", ""},
+		{"DELETE", "/v1/volumes/open", ""},
+		{"POST", "/v1/vms", vm(`"nics":[{"network":"inner","mac":"52:54:00:00:00:07"}]`)},
+		{"POST", "/v1/vms", vm(`"nics":[{"network":"inner","addresses":["10.87.0.7"]}]`)},
+	} {
+		for _, query := range []string{"", "?plan=true"} {
+			if got := s.want(409, r.method, r.path+query, r.body, "If-Match", "*"); !bytes.Contains(got.body, []byte("merger")) {
+				t.Errorf("%v%s: an admin gets no name: %s", r, query, got.body)
+			}
+			if got := denied(409, r.method, r.path+query, r.body, "If-Match", "*"); bytes.Contains(got.body, []byte("merger")) {
+				t.Errorf("%v%s: %s", r, query, got.body)
+			}
+		}
+	}
+}
+
+func TestARetriedRefusalHidesAnObjectThatIsGone(t *testing.T) {
+	t.Parallel()
+	s := withMerger(t)
+	denied := s.asRole("no-deals", noDeals)
+	headers := []string{"If-Match", "*", "Idempotency-Key", "delete-the-network"}
+	denied(409, "DELETE", "/v1/networks/inner", "", headers...)
+	if got := s.call("DELETE", "/v1/vms/merger", "", "If-Match", "*"); got.status >= 300 {
+		t.Fatalf("got %s", got.body)
+	}
+	var snapshot bytes.Buffer
+	if _, err := s.f.Snapshot().WriteTo(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.f.Restore(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	if got := denied(409, "DELETE", "/v1/networks/inner", "", headers...); bytes.Contains(got.body, []byte("merger")) {
+		t.Errorf("got %s", got.body)
+	}
+}
+
+func TestAnAlertIsHiddenWithItsObjects(t *testing.T) {
+	t.Parallel()
+	s := withMerger(t)
+	s.want(201, "PUT", "/v1/alert_rules/lost", `{"event":"volume_lost"}`)
+	denied := s.asRole("no-deals", noDeals)
+	alert := func(kind, key string, objects ...string) api.Alert {
+		return api.Alert{Rule: "lost", Subject: key, Kind: kind, Object: key, Objects: objects, Severity: api.SeverityWarning, Summary: key}
+	}
+	s.do(fsm.ChangeAlerts.Entry(fsm.AlertChanges{Fire: []api.Alert{
+		alert(api.KindVolume, "default/open", "volume/default/"),
+		alert(api.KindVolume, "default/merger-data"),
+		alert(api.KindVolume, "default/deleted"),
+		alert(api.KindNode, "node1", "vm/default/merger"),
+	}}))
+	var all, shown struct{ Items []api.Alert }
+	s.want(200, "GET", "/v1/alerts", "").into(t, &all)
+	denied(200, "GET", "/v1/alerts", "").into(t, &shown)
+	if len(all.Items) != 4 || len(shown.Items) != 1 || shown.Items[0].Object != "default/open" {
+		t.Errorf("of %d alerts, got %+v", len(all.Items), shown.Items)
+	}
+}

@@ -1,0 +1,109 @@
+package service
+
+import (
+	"fmt"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
+)
+
+// Advice is the one value from which a condition's next command, its repair and the panel's request are derived.
+type Advice struct {
+	Manual   string
+	Command  cmdline.Command
+	Inspects bool // the command only shows more
+}
+
+// Repair advises a command that repairs. It acts in the condition's tenant, if there is one.
+func (c *Condition) Repair(command cmdline.Command) *Condition {
+	return c.setAdvice(Advice{Manual: c.advice.Manual, Command: command})
+}
+
+// Inspect is Repair for a command that only shows more. A failing condition then needs Manually or Because.
+func (c *Condition) Inspect(command cmdline.Command) *Condition {
+	return c.setAdvice(Advice{Manual: c.advice.Manual, Command: command, Inspects: true})
+}
+
+// Do is Repair with the arguments of cmdline.New.
+func (c *Condition) Do(format string, args ...any) *Condition {
+	return c.Repair(cmdline.New(format, args...))
+}
+
+// See is Inspect with the arguments of cmdline.New.
+func (c *Condition) See(format string, args ...any) *Condition {
+	return c.Inspect(cmdline.New(format, args...))
+}
+
+// Manually says in full sentences what a person does, before the repair if there is one. Alerts carry the text outside
+// the cluster, so it quotes no errors or output.
+func (c *Condition) Manually(format string, args ...any) *Condition {
+	c.advice.Manual = fmt.Sprintf(format, args...)
+	c.Advice.Manual = c.advice.Manual
+	return c
+}
+
+// Instead replaces all earlier advice, unless the new one is empty. Its command has its own tenant.
+func (c *Condition) Instead(advice Advice) *Condition {
+	if advice.Manual == "" && advice.Command.Words == nil {
+		return c
+	}
+	return c.derive(advice).withDefaultNext()
+}
+
+func (c *Condition) withDefaultNext() *Condition {
+	switch {
+	case c.Next != "":
+		return c
+	case c.Kind == authz.KindCluster:
+		c.See("cluster status")
+	default:
+		c.See("why %s/%s", c.Kind, c.Name)
+	}
+	c.defaultNext = true
+	return c
+}
+
+// HasDefaultNext reports whether no judge has chosen a command.
+func (c *Condition) HasDefaultNext() bool { return c.defaultNext }
+
+// AdvisedVM is the key of the VM that the command was marked with; see cmdline.Command.For.
+func (c *Condition) AdvisedVM() string { return c.advice.Command.VM }
+
+func (c *Condition) setAdvice(advice Advice) *Condition {
+	if c.Tenant != "" {
+		advice.Command = advice.Command.In(c.Tenant)
+	}
+	return c.derive(advice)
+}
+
+func (c *Condition) derive(advice Advice) *Condition {
+	command := advice.Command
+	c.advice = advice
+	c.defaultNext = false
+	c.Next = command.String()
+	c.Advice = api.Advice{Manual: advice.Manual}
+	if advice.Inspects || command.Words == nil {
+		return c
+	}
+	c.Advice.Command = c.Next
+	c.Advice.Parts = &api.AdviceParts{Words: command.Words, Tenant: command.Tenant}
+	if command.Request.Path != "" {
+		c.Advice.Action = new(command.Request)
+	}
+	if command.Lossy { // a client of 1.0.0 runs next without reading the manual step
+		c.Next = command.With("--plan").String()
+	}
+	return c
+}
+
+// AdviceText is the advice in one line; without any, it names the next command.
+func (c *Condition) AdviceText() string {
+	switch {
+	case c.Advice.Manual == "":
+		return "run: " + c.Next
+	case c.Advice.Command == "":
+		return c.Advice.Manual + " See: " + c.Next
+	}
+	return c.Advice.Manual + " Then run: " + c.Advice.Command
+}

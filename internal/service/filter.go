@@ -1,0 +1,79 @@
+package service
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// Filter reports whether a reader may see an object; Caller.Sees is one. It judges a message by the objects that the message
+// carries. A text is replaced as a whole, because the gaps in an edited one could reveal a name.
+type Filter func(kind, key string) bool
+
+// Hidden returns the kind of the first object, given as KIND/KEY, that the reader may not see; empty: all are visible.
+func (sees Filter) Hidden(objects ...string) string {
+	for _, object := range objects {
+		kind, key, _ := strings.Cut(object, "/")
+		if !sees(kind, key) {
+			return kind
+		}
+	}
+	return ""
+}
+
+// Refusal returns a refusal as the reader may see it. It is the same pointer if nothing is hidden, and otherwise a copy.
+func (sees Filter) Refusal(e *api.Error) *api.Error {
+	if e == nil {
+		return nil
+	}
+	out := *e
+	out.Details = slices.Clone(e.Details)
+	for i, detail := range e.Details {
+		out.Details[i] = sees.Refusal(detail)
+	}
+	kind := sees.Hidden(e.Objects...)
+	if kind == "" || kind == api.KindAPIKey && e.Kind == api.KindSecret { // an admin has stored that key there for the reader
+		if slices.Equal(out.Details, e.Details) {
+			return e
+		}
+		return &out
+	}
+	out.Message = "is blocked by " + unnamed(kind)
+	out.Allowed = ""
+	out.Next = "ask an administrator"
+	out.Objects = nil
+	if slices.Contains(e.Objects, e.Kind+"/"+e.Key) {
+		out.On("", "")
+		out.Message = "the change " + out.Message
+	}
+	return &out
+}
+
+func unnamed(kind string) string {
+	if kind == api.KindVM {
+		return "a VM that you may not read"
+	}
+	return "an object of the kind " + kind + " that you may not read"
+}
+
+// ShownTo returns a condition that is visible to a reader, without any advice that names a hidden VM.
+func (c *Condition) ShownTo(reader Caller) *Condition {
+	if c.AdvisedVM() == "" || reader.Sees(api.KindVM, c.AdvisedVM()) {
+		return c
+	}
+	shown := *c
+	return shown.Instead(Advice{Manual: "Ask an administrator, because the next step concerns " + unnamed(api.KindVM) + "."})
+}
+
+// Objects lists what the reason describes besides the condition's own object, as KIND/KEY. A key without a name stands for
+// all objects of its kind.
+func (c *Condition) Objects() (objects []string) {
+	for _, named := range c.Names {
+		objects = append(objects, named.Kind+"/"+named.Key)
+	}
+	if kind, ok := api.LookupKind(c.Reveals); ok {
+		objects = append(objects, kind.Name+"/"+kind.Key(c.OwningTenant(), ""))
+	}
+	return objects
+}
