@@ -26,6 +26,17 @@ try {
   await button(dialog, 'Enable failover').click()
   await dialog.waitFor({ state: 'hidden' })
   await button(main, 'Enable failover').waitFor({ state: 'hidden' })
+
+  await go(page, '/nodes/node3')
+  await main.getByRole('button', { name: /More/ }).first().click()
+  await page.getByRole('menuitem', { name: /Remove/ }).click()
+  const refusal = dialog.getByRole('alert')
+  if ((await refusal.innerText()).includes('--force')) faults.add(page.url(), 'the refusal advises a flag')
+  await inspect('override')
+  await refusal.getByRole('button', { name: /Remove even if/ }).click()
+  await dialog.getByRole('checkbox', { checked: true }).waitFor()
+  await dialog.getByText(/ledger/).first().waitFor()
+  await refusal.waitFor({ state: 'hidden' })
 } catch (cause) {
   faults.add(page.url(), cause.stack)
   await page.screenshot({ path: join(shots, 'failed.png') })

@@ -12,6 +12,7 @@ func TestTheButtonOfAConditionPlansAndRepairs(t *testing.T) {
 	t.Parallel()
 	needs(t)
 	c := harness.Start(t, harness.Options{})
+	c.Must("volume", "create", "ledger", "--size", "1MiB", "--node", "node3")
 	c.Must("cluster", "disarm", "a new switch")
 	browse(t, c, "advice.mjs", shots(t, "advice"))
 }

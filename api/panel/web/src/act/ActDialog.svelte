@@ -119,10 +119,23 @@
     then?.(outcomes.map(({ answer }) => answer), $state.snapshot(chosen))
   }
 
+  /** override only selects a choice: the user still sees the new plan, and confirms it. */
+  function override(name: string): void {
+    chosen[name] = true
+    outcomes = []
+    stage = 'asking'
+  }
+
   function close(): void {
     acting.act = undefined
   }
 </script>
+
+{#snippet overrides(refusal: Problem)}
+  {#each choices.filter(({ name }) => refusal.options.includes(name) && chosen[name] === false) as { name, label } (name)}
+    <Button onclick={() => override(name)}>{label}</Button>
+  {/each}
+{/snippet}
 
 <Dialog title={act.title} {close} {busy}>
   <form id="act" onsubmit={go}>
@@ -157,7 +170,7 @@
       {/each}
 
       {#if problem && !choices.some((choice) => problem?.fields[choice.name])}
-        <ProblemView {problem} retry={() => attempt++} />
+        <ProblemView {problem} retry={() => attempt++}>{@render overrides(problem)}</ProblemView>
       {:else if !problem}
         <PlanView {plans} effect={act.effect} lost={act.lost ?? []} more={Math.max(0, act.steps.length - plannedMax)} />
       {/if}
@@ -171,7 +184,9 @@
       {#if first}<Same command={act.command?.(first, chosen)} change={changeOf(first)} />{/if}
     {:else}
       {#if failed.length > 1}<p>{t.act.failed(failed.length)}</p>{/if}
-      {#each failed.slice(0, 5) as outcome (outcome.step.name)}<ProblemView problem={outcome.problem!} />{/each}
+      {#each failed.slice(0, 5) as outcome (outcome.step.name)}
+        <ProblemView problem={outcome.problem!}>{#if act.steps.length === 1}{@render overrides(outcome.problem!)}{/if}</ProblemView>
+      {/each}
       {#each tasks as task (task.name)}
         <div class="task">
           <span>{task.object?.split('/').pop()}</span>

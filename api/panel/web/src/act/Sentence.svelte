@@ -29,6 +29,11 @@
     return (i ? rest : capitalized(rest)).replace(/\($/, '')
   }
 
+  function withTenant(words: string[]): { words: string[]; tenant?: string } {
+    const at = words.indexOf('--tenant')
+    return at < 0 ? { words, tenant: 'default' } : { words: words.toSpliced(at, 2), tenant: words[at + 1] }
+  }
+
   /** pageOf finds the page for a command that only shows something, or that names no object. */
   function pageOf(words: string[]): Remedy | undefined {
     const [noun = '', verb = '', name] = words
@@ -36,7 +41,7 @@
     if (!Object.hasOwn(kinds, kind)) return undefined
     if (verb === 'list' || !name) return { label: t.open(wordsOf(kinds[kind].plural)), href: listOf(kind) }
     if (!['show', 'status'].includes(verb) || !/^[a-z\d][a-z\d-]*$/.test(name)) return undefined
-    const tenant = words.includes('--tenant') ? words[words.indexOf('--tenant') + 1] : 'default'
+    const { tenant } = withTenant(words)
     return { label: t.open(name), href: hrefOf(kind, name, tenant) }
   }
 </script>
@@ -56,7 +61,7 @@
     {@render link(page, part.text)}
   {:else if part.words}
     <code>{part.text}</code>
-    {@render link(remedyOf(part.text), part.text)}
+    {@render link(remedyOf(withTenant(part.words)), part.text)}
   {:else}{proseOf(part.text, i)}{/if}
 {/each}
 

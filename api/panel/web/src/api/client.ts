@@ -7,10 +7,25 @@ import type { components, paths } from './schema'
 export type Objects = components['schemas']
 export type ProblemBody = Objects['Problem']
 
+type Refusal = Partial<ProblemBody> & { message: string }
+
+/** lineOf is the server's line for a refusal, with the hint of its override in place of the advice for the CLI. */
+function lineOf({ kind, key, field, message, allowed, next, override }: Refusal): string {
+  const text = [kind && `${kind}/${key ?? ''}`, field, allowed ? t.allowed(message, allowed) : message].filter(Boolean).join(': ')
+  return [text, override?.hint ?? next].filter(Boolean).join('; ')
+}
+
 /** Problem is an error that the API answered, or that kept it from answering. */
 export class Problem extends Error {
-  constructor(readonly body: Partial<ProblemBody> & { message: string }) {
-    super(body.detail || body.message)
+  readonly body: Refusal
+  /** The options of the request that avoid the refusal. */
+  readonly options: string[]
+  constructor(body: Refusal) {
+    const all = [body, ...(body.details ?? [])]
+    const options = all.flatMap((one) => one.override?.option ?? [])
+    super(options.length ? all.map(lineOf).join('\n') : body.detail || body.message)
+    this.body = { ...body, next: body.override?.hint ?? body.next }
+    this.options = options
     this.name = 'Problem'
   }
   get code(): string {

@@ -15,7 +15,7 @@
 
   const { kind, name, tenant, advice } = $derived(condition)
   const command = $derived(advice?.command ?? condition.next)
-  const remedy = $derived(remedyOf(advice?.command))
+  const remedy = $derived(remedyOf(advice?.parts))
   const page = $derived(hrefOf(kind, name, tenant))
   const cause = $derived.by(() => {
     const [kind = '', ...key] = condition.caused_by?.split('/') ?? []
@@ -43,7 +43,9 @@
   {/if}
   {#snippet footer()}
     {#if page && page !== route.path}<Button onclick={() => follow({ href: page })}>{t.open(name)}</Button>{/if}
-    {#if command?.includes('--store STORE')}<Button onclick={() => follow({ href: createHref('backup_store') })}>{t.addStore}</Button>{/if}
+    {#if advice?.parts?.words?.includes('STORE')}
+      <Button onclick={() => follow({ href: createHref('backup_store') })}>{t.addStore}</Button>
+    {/if}
     {#if remedy}
       <Button onclick={() => follow(remedy)}>{remedy.label}</Button>
     {:else if cause.href && cause.href !== page}

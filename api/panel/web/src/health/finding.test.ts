@@ -45,10 +45,10 @@ it('is green only if nothing is failing, firing, unknown or missing', () => {
 })
 
 it('keeps the tenant of advice, and opens no dialog that would drop a flag', () => {
-  expect(remedyOf('debvisor vm recover db --tenant shop')?.run).toBeDefined()
-  expect(remedyOf('debvisor vm recover db --from standby --tenant shop')?.href).toBe('/vms/shop/db/copies')
-  expect(remedyOf('debvisor budget set q1 --month AMOUNT --tenant shop')?.href).toBe('/edit/budget/shop/q1')
-  expect(remedyOf('debvisor vm recover --lost')).toBeUndefined()
+  expect(remedyOf({ words: ['vm', 'recover', 'db'], tenant: 'shop' })?.run).toBeDefined()
+  expect(remedyOf({ words: ['vm', 'recover', 'db', '--from', 'standby'], tenant: 'shop' })?.href).toBe('/vms/shop/db/copies')
+  expect(remedyOf({ words: ['budget', 'set', 'q1', '--month', 'AMOUNT'], tenant: 'shop' })?.href).toBe('/edit/budget/shop/q1')
+  expect(remedyOf({ words: ['vm', 'recover', '--lost'] })).toBeUndefined()
   expect(remedyOf(undefined)).toBeUndefined()
 })
 

@@ -1,3 +1,4 @@
+import type { Objects } from '../api/client'
 import { editHref, isWritable } from '../form/href'
 import texts from '../texts/en/health'
 
@@ -12,36 +13,52 @@ export interface Remedy {
 
 const vms = () => import('../pages/vms/actions')
 const copies = () => import('../pages/copies/copies')
+const nodes = () => import('../pages/nodes/node')
 
-// The first match counts. A dialog needs the whole command to match, so that no flag of the advice is dropped.
-const remedies: [RegExp, (name: string, tenant: string) => Remedy][] = [
-  [/^vm recover (\w\S*)$/, (name, tenant) => ({ label: t.recover, run: async () => (await copies()).recoverNewest(tenant, name) })],
-  [/^vm recover (\w\S*) /, (name, tenant) => ({ label: t.copies, href: `/vms/${tenant}/${name}/copies` })],
-  [/^vm adopt-disks (\S+)$/, (name, tenant) => ({ label: t.adopt, run: async () => (await copies()).adoptDisks(tenant, name) })],
-  [/^vm (?:set|label) (\S+)/, (name, tenant) => ({ label: t.edit, href: `/vms/${tenant}/${name}/edit` })],
-  [/^volume (adopt|discard) /, () => ({ label: t.unowned, href: '/storage/unowned' })],
-  [/^cluster confirm-restore$/, () => ({ label: t.confirmRestore, run: async () => (await copies()).confirmRestore() })],
-  [/^node confirm-off (\S+)$/, (name) => ({ label: t.confirmOff, href: `/nodes/${name}?confirm=off` })],
-  [/^node uncordon (\S+)$/, (name) => ({ label: t.uncordon, run: async () => (await import('../pages/nodes/node')).open({ name }) })],
-  [/^node update /, () => ({ label: t.updates, href: '/updates' })],
-  [/^audit repair (\S+)/, (name) => ({ label: t.repairAudit, href: `/audit/verify?node=${name}` })],
-  [/^backup create (\S+) --store STORE$/, (name, tenant) => ({ label: t.backUp, run: async () => (await vms()).backUpVMs([{ name, tenant }]) })],
-  [/^backup-(policy|store) create /, () => ({ label: t.setUpBackups, href: '/setup/backups' })],
-  [/^destination create /, () => ({ label: t.allow, href: '/destinations' })],
-  [/^upgrade activate/, () => ({ label: t.activate, href: '/cluster' })],
-  [/^license install /, () => ({ label: t.licenses, href: '/licenses' })],
-]
+interface Target {
+  name: string
+  tenant: string
+  flags: string[]
+}
 
-/** remedyOf translates an advised command for which the server has no single request. */
-export function remedyOf(advised = ''): Remedy | undefined {
-  const tenantFlag = / --tenant (\S+)/
-  const tenant = tenantFlag.exec(advised)?.[1] ?? 'default'
-  const command = advised.replace(/^debvisor /, '').replace(tenantFlag, '')
-  for (const [pattern, make] of remedies) {
-    const found = pattern.exec(command)
-    if (found) return make(found[1] ?? '', tenant)
-  }
-  const [noun = '', verb, name = ''] = command.split(' ')
+const editVM = ({ name, tenant }: Target) => name && { label: t.edit, href: `/vms/${tenant}/${name}/edit` }
+const unowned = () => ({ label: t.unowned, href: '/storage/unowned' })
+const setUpBackups = () => ({ label: t.setUpBackups, href: '/setup/backups' })
+
+/** exactly offers a dialog only for a command without further flags, so that none of the advice is dropped. */
+const exactly = ({ name, flags }: Target, remedy: Remedy) => name && !flags.length && remedy
+
+const remedies: Record<string, (target: Target) => Remedy | false | ''> = {
+  'vm recover': (vm) =>
+    exactly(vm, { label: t.recover, run: async () => (await copies()).recoverNewest(vm.tenant, vm.name) }) ||
+    (vm.name && { label: t.copies, href: `/vms/${vm.tenant}/${vm.name}/copies` }),
+  'vm adopt-disks': (vm) => exactly(vm, { label: t.adopt, run: async () => (await copies()).adoptDisks(vm.tenant, vm.name) }),
+  'vm set': editVM,
+  'vm label': editVM,
+  'volume adopt': unowned,
+  'volume discard': unowned,
+  'cluster confirm-restore': ({ flags }) =>
+    !flags.length && { label: t.confirmRestore, run: async () => (await copies()).confirmRestore() },
+  'node confirm-off': (node) => exactly(node, { label: t.confirmOff, href: `/nodes/${node.name}?confirm=off` }),
+  'node uncordon': (node) => exactly(node, { label: t.uncordon, run: async () => (await nodes()).open({ name: node.name }) }),
+  'node update': () => ({ label: t.updates, href: '/updates' }),
+  'audit repair': ({ name }) => name && { label: t.repairAudit, href: `/audit/verify?node=${name}` },
+  'backup create': ({ name, tenant, flags }) =>
+    flags.length === 2 && flags[1] === 'STORE' && { label: t.backUp, run: async () => (await vms()).backUpVMs([{ name, tenant }]) },
+  'backup-policy create': setUpBackups,
+  'backup-store create': setUpBackups,
+  'destination create': () => ({ label: t.allow, href: '/destinations' }),
+  'upgrade activate': () => ({ label: t.activate, href: '/cluster' }),
+  'license install': () => ({ label: t.licenses, href: '/licenses' }),
+}
+
+/** remedyOf finds the dialog or page for an advised command for which the server has no single request. */
+export function remedyOf(command?: Objects['AdviceParts']): Remedy | undefined {
+  const tenant = command?.tenant ?? 'default'
+  const [noun = '', verb, ...flags] = command?.words ?? []
+  const name = flags[0]?.startsWith('-') ? '' : (flags.shift() ?? '')
+  const make = remedies[`${noun} ${verb}`]
+  if (make) return make({ name, tenant, flags }) || undefined
   const kind = noun.replaceAll('-', '_')
   return verb === 'set' && isWritable(kind) && /^[a-z\d]/.test(name) ? { label: t.edit, href: editHref(kind, name, tenant) } : undefined
 }

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import type { Snippet } from 'svelte'
   import Sentence from '$/act/Sentence.svelte'
   import { plainError } from '$/act/wording'
   import type { Problem } from '$/api/client'
@@ -6,7 +7,7 @@
   import Button from './Button.svelte'
   import Copy from './Copy.svelte'
 
-  let { problem, retry }: { problem: Problem; retry?: () => void } = $props()
+  let { problem, retry, children }: { problem: Problem; retry?: () => void; children?: Snippet } = $props()
 
   const directoryIsDown = $derived(problem.code === 'unavailable' && problem.body.kind === 'ldap_provider')
 </script>
@@ -16,6 +17,7 @@
   {#each plainError(problem.message, Object.keys(problem.fields)) as text, i (i)}<p><Sentence {text} /></p>{/each}
   {#if problem.body.next && !problem.message.includes(problem.body.next)}<p class="soft"><Sentence text={problem.body.next} /></p>{/if}
   <footer>
+    {@render children?.()}
     {#if retry}<Button onclick={retry}>{t.retry}</Button>{/if}
     {#if problem.body.request_id}
       <span class="faint">{t.requestID} <code>{problem.body.request_id}</code></span>

@@ -9,7 +9,7 @@
   let { condition }: { condition: Condition } = $props()
 
   const repair = $derived(repairOf(condition))
-  const remedy = $derived(remedyOf(condition.advice?.command))
+  const remedy = $derived(remedyOf(condition.advice?.parts))
   let explained = $state.raw<Condition>()
 
   // An open dialog follows new advice for its condition. It stays as it is if this row now shows another one.

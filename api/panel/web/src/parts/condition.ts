@@ -30,6 +30,6 @@ export function repairOf({ advice, name }: Condition): Act | undefined {
     verb: label,
     done: t.requested,
     steps: [{ name, change }],
-    command: () => advice.command?.split(' ').slice(1),
+    command: () => advice.parts?.words?.concat(tenant ? ['--tenant', tenant] : []),
   }
 }

@@ -82,17 +82,10 @@ export function serve({ tenant, files, options, plan, signal, watch }: Request):
       if (read) {
         answered = answered.then(() => answer(read))
         answered.catch(reject)
-      } else if (error) reject(withoutFlags(error))
+      } else if (error) reject(new Problem(error))
       else if (done) resolve(done.vm)
       else watch(message)
     }
   })
   return result.finally(() => socket.close())
-}
-
-/** withoutFlags drops the advice to add a flag of the CLI, for which the form has a field. */
-function withoutFlags(error: ProblemBody): Problem {
-  if (!error.next?.includes(' --') || error.next.includes('debvisor ')) return new Problem(error)
-  const detail = error.detail.replace(error.next, '').replace(/[;:\s]+$/, '')
-  return new Problem({ ...error, detail, next: t.changeOptions })
 }

@@ -35,7 +35,6 @@ export default {
   required: 'The appliance requires a value.',
   secretHint: 'Stored as a secret',
   repeatSecrets: (keys: string) => `To resume, enter these properties again: ${keys}. The VM keeps the values of the first attempt.`,
-  changeOptions: 'Change the settings of the import, or choose other files.',
   needsImages: (names: string) => `The VM needs these kernels or ISOs of the export as images: ${names}.`,
   uploadImages: 'Upload images',
   imageDiffers: (name: string) => `Image ${name} already exists with different content. Delete it, or import into another tenant.`,
