@@ -29,7 +29,7 @@ const copySuffix = ".compacting"
 // errCopyOutdated abandons a copy, because records were or will be changed before its end.
 var errCopyOutdated = errors.New("the copy is outdated")
 
-// Compact compresses the records from before AllowCompression. Then, if more than half of the file is free and the disk has
+// Compact compresses the records from before AllowCompression. Then, if much of the file is free and the disk has
 // enough availableBytes, it replaces the file with a smaller copy. Reads and writes continue meanwhile.
 // It is cheap when there is nothing to do.
 func (j *Journal) Compact(ctx context.Context, availableBytes int64) (err error) {
@@ -48,7 +48,8 @@ func (j *Journal) Compact(ctx context.Context, availableBytes int64) (err error)
 	if err != nil {
 		return err
 	}
-	if total-used < max(used, shrinkGainMin) || availableBytes < used+shrinkMarginMin || j.Healthy() != nil {
+	worthwhile := total-used >= max(used, shrinkGainMin) || hasLongFreelist(total, used)
+	if !worthwhile || availableBytes < used+shrinkMarginMin || j.Healthy() != nil {
 		return nil
 	}
 	err = j.shrink(ctx)

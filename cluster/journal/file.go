@@ -2,6 +2,9 @@ package journal
 
 import (
 	"errors"
+	"math"
+	"os"
+	"runtime/debug"
 
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
@@ -10,8 +13,15 @@ import (
 // growBytes is the step in which the file grows.
 const growBytes = 256 << 10
 
+// mapSpareBytes are mapped beyond the end of a large file. A writer that needs a larger map has to wait for inspectLater.
+const mapSpareBytes = 1 << 30
+
 func openFile(path string) (*bbolt.DB, error) {
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: openTimeout, FreelistType: bbolt.FreelistMapType, NoFreelistSync: true})
+	options := &bbolt.Options{Timeout: openTimeout, FreelistType: bbolt.FreelistMapType}
+	if info, err := os.Stat(path); err == nil && info.Size() > smallFileBytes {
+		options.InitialMmapSize = int(min(info.Size()+mapSpareBytes, math.MaxInt))
+	}
+	db, err := bbolt.Open(path, 0o600, options)
 	if err != nil {
 		return nil, err
 	}
@@ -20,7 +30,10 @@ func openFile(path string) (*bbolt.DB, error) {
 }
 
 // view reads the current file, which Compact may replace at any time.
-func (j *Journal) view(read func(*bbolt.Tx, *recordCursor) error) error {
+func (j *Journal) view(read func(*bbolt.Tx, *recordCursor) error) (err error) {
+	defer j.distrustIfCorrupt(&err)
+	defer recovered(&err)
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	for {
 		db := j.db.Load()
 		err := db.View(func(tx *bbolt.Tx) error { return j.withCursor(tx, read) })
@@ -32,13 +45,36 @@ func (j *Journal) view(read func(*bbolt.Tx, *recordCursor) error) error {
 }
 
 // update changes the current file in one transaction.
-func (j *Journal) update(write func(*bbolt.Tx, *recordCursor) error) error {
+func (j *Journal) update(write func(*bbolt.Tx, *recordCursor) error) (err error) {
+	defer j.distrustIfCorrupt(&err)
+	defer recovered(&err)
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	j.writing.Lock()
 	defer j.writing.Unlock()
 	if j.unwritable != nil {
 		return j.unwritable
 	}
-	return j.db.Load().Update(func(tx *bbolt.Tx) error { return j.withCursor(tx, write) })
+	return j.db.Load().Update(func(tx *bbolt.Tx) error {
+		// The stored list of free pages spares Open a walk through the file. Each commit writes it whole, so a long one waits for Compact.
+		tx.DB().NoFreelistSync = hasLongFreelist(tx.Size(), usedBytes(tx))
+		return j.withCursor(tx, write)
+	})
+}
+
+func (j *Journal) distrustIfCorrupt(err *error) {
+	if errors.Is(*err, errCorrupt) {
+		j.distrust()
+	}
+}
+
+// A file is too large if more than freeBytesMax, and more than one in freeShareMax of its bytes, are free.
+const (
+	freeBytesMax = 64 << 20
+	freeShareMax = 64
+)
+
+func hasLongFreelist(totalBytes, usedBytes int64) bool {
+	return totalBytes-usedBytes > max(freeBytesMax, totalBytes/freeShareMax)
 }
 
 func (j *Journal) closeFile() error {

@@ -30,13 +30,14 @@ import (
 
 // Limits of the journal.
 const (
-	queueRecordsMax = 8192                   // records waiting for the disk; Append waits beyond
-	batchRecordsMax = 2048                   // records of one transaction
-	linger          = 500 * time.Millisecond // readers do not wait for it: they flush
-	commitTimeout   = 5 * time.Second        // a longer write makes the journal unhealthy
-	retryFull       = 2 * time.Second        // between attempts on a full disk
-	openTimeout     = time.Second            // for the file's lock
-	tailChecked     = 1024                   // records verified at open
+	queueRecordsMax  = 8192                   // records waiting for the disk; Append waits beyond
+	batchRecordsMax  = 2048                   // records of one transaction
+	linger           = 500 * time.Millisecond // readers do not wait for it: they flush
+	commitTimeout    = 5 * time.Second        // a longer write makes the journal unhealthy
+	retryFull        = 2 * time.Second        // between attempts on a full disk
+	openTimeout      = time.Second            // for the file's lock
+	tailChecked      = 1024                   // records verified at open
+	tailCheckedBytes = 16 << 20               // of those records
 )
 
 // Entry is one record with its canonical encoding.
@@ -57,12 +58,18 @@ type Config struct {
 	// SetAsideDamaged makes Open rename a damaged file, record an Incident and start a new file, instead of failing.
 	// The caller must have ruled out that a newer release wrote the file.
 	SetAsideDamaged bool
+	// Progress, when set, is called often while Open advances through the file.
+	Progress func()
 }
 
 // Journal is an open journal. Its methods are safe for concurrent use.
 type Journal struct {
 	cfg Config
 	db  atomic.Pointer[bbolt.DB]
+
+	opened          *bbolt.DB // the file that Open found
+	partlyInspected bool      // by Open
+	distrusted      atomic.Bool
 
 	damaged     atomic.Uint64 // see DamagedThrough
 	compressing atomic.Bool
@@ -74,9 +81,9 @@ type Journal struct {
 	noting   sync.Mutex // guards incident; taken last
 	incident Incident
 
-	wake chan struct{} // cap 1: something was queued, or a flush is wanted
-	stop chan struct{}
-	done chan struct{}
+	wake  chan struct{} // cap 1: something was queued, or a flush is wanted
+	stop  chan struct{}
+	loops sync.WaitGroup
 
 	mu       sync.Mutex    // guards what follows
 	changed  chan struct{} // closed and replaced when stored, queue or failure change
@@ -109,6 +116,8 @@ type gap struct {
 
 var errClosed = errors.New("the audit log is closed")
 
+var errCorrupt = errors.New("the audit log file is corrupt")
+
 // bucket names are functions' constants, since a slice cannot be a constant.
 const (
 	bucketRecords = "records" // big-endian index -> hash, canonical record
@@ -128,13 +137,19 @@ func Open(cfg Config) (*Journal, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
-	j := &Journal{cfg: cfg, wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}), changed: make(chan struct{})}
+	if cfg.Progress == nil {
+		cfg.Progress = func() {}
+	}
+	j := &Journal{cfg: cfg, wake: make(chan struct{}, 1), stop: make(chan struct{}), changed: make(chan struct{})}
 	if err := j.open(); err != nil {
 		return nil, &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("cannot open the audit log %s: %v", cfg.Path, err),
 			Next: cmp.Or(DiskTrouble(err),
 				"check the file's permissions; if it is damaged, move it away and start the node again")}
 	}
-	go j.run()
+	j.loops.Go(j.run)
+	if j.partlyInspected {
+		j.loops.Go(j.inspectLater)
+	}
 	return j, nil
 }
 
@@ -146,14 +161,17 @@ func (j *Journal) open() (err error) {
 	if err := Begin(j.cfg.Path); err != nil {
 		return err
 	}
-	if err := Whole(j.cfg.Path); err != nil {
-		return err
+	if !j.cfg.SetAsideDamaged {
+		if err := Whole(j.cfg.Path); err != nil {
+			return err
+		}
 	}
 	db, err := openFile(j.cfg.Path)
 	if err != nil {
 		return err
 	}
 	j.db.Store(db)
+	j.opened = db
 	_ = os.Remove(j.cfg.Path + copySuffix) // left by a crash; it only takes space
 	defer func() {
 		if err != nil {
@@ -225,7 +243,10 @@ func (j *Journal) load(tx *bbolt.Tx, cursor *recordCursor) error {
 // checkTail verifies the last records, where an interrupted write would show, and up to plainMax uncompressed ones.
 func (j *Journal) checkTail(cursor *recordCursor, plainMax int) error {
 	k, v := cursor.Last()
-	for n := 0; k != nil && (n < tailChecked || n < plainMax && !cursor.inBlock); n++ {
+	checkedBytes := 0
+	for n := 0; k != nil && (n < tailChecked && checkedBytes < tailCheckedBytes || n < plainMax && !cursor.inBlock); n++ {
+		j.cfg.Progress()
+		checkedBytes += len(v)
 		next, canonical, err := decodeRecord(k, v)
 		if err != nil {
 			return err
@@ -320,6 +341,7 @@ func (j *Journal) Expect(ctx context.Context, index uint64, hash api.Hash) error
 		return nil
 	}
 	if at.index != j.stored.index {
+		j.distrust()
 		return brokenAt(at.index)
 	}
 	j.missing(index, hash)
@@ -466,7 +488,8 @@ func (j *Journal) Close() error {
 	j.announce()
 	j.mu.Unlock()
 	close(j.stop)
-	<-j.done
+	j.loops.Wait()
+	j.trust()
 	return errors.Join(flushErr, j.closeFile())
 }
 
@@ -515,7 +538,7 @@ func DiskTrouble(err error) (next string) {
 // sense, and a broken file must not end the process without a word.
 func recovered(err *error) {
 	if p := recover(); p != nil {
-		*err = fmt.Errorf("the audit log file is corrupt: %v", p)
+		*err = fmt.Errorf("%w: %v", errCorrupt, p)
 	}
 }
 

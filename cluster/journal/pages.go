@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"os"
 
 	"go.etcd.io/bbolt"
@@ -19,6 +20,11 @@ const (
 	leafPage        = 2
 	bucketElement   = 1
 	pageBytesLimit  = 256 << 20 // far above the largest record
+
+	metaFreelistOffset = 48
+	noFreelist         = math.MaxUint64
+	freelistPage       = 0x10
+	longFreelist       = math.MaxUint16 // as the number of elements: the first element is the real number
 )
 
 // pageReader reads a bbolt file that may be damaged anywhere. bbolt trusts its pages: one wrong bit can make it loop, or
@@ -27,33 +33,47 @@ type pageReader struct {
 	file      *os.File
 	pageBytes uint64
 	pages     uint64
-	seen      map[uint64]bool
+	seen      []bool
+	freelist  uint64 // the page that lists the free ones
 	buckets   map[string][]byte
 	problem   error
+
+	endsOnly bool        // follow only the first and the last element of each branch
+	proceed  func() bool // if set, it is asked before each page, and false ends the walk with errInterrupted
 }
 
+var errInterrupted = errors.New("the inspection was interrupted")
+
 // openPages trusts only the two meta pages, which have checksums. The caller closes the reader's file.
-func openPages(path string) (_ *pageReader, err error) {
+func openPages(path string) (r *pageReader, err error) {
 	defer recovered(&err)
 	db, err := openReadOnly(path)
 	if err != nil {
 		return nil, err
 	}
 	defer db.release()
-	r := &pageReader{pageBytes: uint64(db.Info().PageSize), seen: map[uint64]bool{}, buckets: map[string][]byte{}}
-	var root uint64
 	err = db.View(func(tx *bbolt.Tx) error {
-		root = uint64(tx.Cursor().Bucket().Root())
-		r.pages = uint64(tx.Size()) / r.pageBytes
-		return nil
+		r, err = pagesOf(tx, path)
+		return err
 	})
+	return r, err
+}
+
+// pagesOf reads the file as a transaction sees it. Nothing may be committed between the start of that and this call's return.
+func pagesOf(tx *bbolt.Tx, path string) (*pageReader, error) {
+	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	r.file, err = os.Open(path)
-	if err != nil {
-		return nil, err
+	r := &pageReader{file: file, pageBytes: uint64(tx.DB().Info().PageSize), buckets: map[string][]byte{}}
+	r.pages = uint64(tx.Size()) / r.pageBytes
+	r.seen = make([]bool, r.pages)
+	var freelist [8]byte
+	if _, err := file.ReadAt(freelist[:], int64(tx.ID()%2)*int64(r.pageBytes)+metaFreelistOffset); err != nil {
+		return nil, errors.Join(err, file.Close())
 	}
+	r.freelist = binary.NativeEndian.Uint64(freelist[:])
+	root := uint64(tx.Cursor().Bucket().Root())
 	walk := pageWalk{pageReader: r, flags: bucketElement, yield: func(name, head []byte) bool {
 		r.buckets[string(name)] = head
 		return true
@@ -65,6 +85,40 @@ func openPages(path string) (_ *pageReader, err error) {
 func (r *pageReader) note(err error) {
 	if r.problem == nil {
 		r.problem = err
+	}
+}
+
+// claimFreePages checks the stored list of free pages, and makes them invalid in any bucket.
+func (r *pageReader) claimFreePages() {
+	if r.freelist == noFreelist {
+		return
+	}
+	invalid := errors.New("the list of free pages is invalid")
+	order := binary.NativeEndian
+	page := r.read(r.freelist)
+	if page == nil || order.Uint16(page[8:]) != freelistPage {
+		r.note(invalid)
+		return
+	}
+	count := uint64(order.Uint16(page[10:]))
+	ids := page[pageHeadBytes:]
+	if count == longFreelist {
+		count = order.Uint64(ids)
+		ids = ids[8:]
+	}
+	if count > uint64(len(ids)/8) {
+		r.note(invalid)
+		return
+	}
+	previous := uint64(1) // the second meta page
+	for i := range count {
+		id := order.Uint64(ids[8*i:])
+		if id <= previous || id >= r.pages || r.seen[id] {
+			r.note(invalid)
+			return
+		}
+		r.seen[id] = true
+		previous = id
 	}
 }
 
@@ -93,7 +147,7 @@ func (r *pageReader) read(id uint64) []byte {
 		return nil
 	}
 	count := 1 + uint64(binary.NativeEndian.Uint32(head[12:]))
-	if binary.NativeEndian.Uint64(head) != id || id+count > r.pages || count*r.pageBytes > pageBytesLimit {
+	if binary.NativeEndian.Uint64(head) != id || id >= r.pages || id+count > r.pages || count*r.pageBytes > pageBytesLimit {
 		return nil
 	}
 	for n := range count {
@@ -121,6 +175,10 @@ type pageWalk struct {
 
 // page visits a page whose first key must be first, unless that is nil.
 func (w *pageWalk) page(page, first []byte) {
+	if w.proceed != nil && !w.proceed() {
+		w.note(errInterrupted)
+		w.stopped = true
+	}
 	elements, err := parsePage(page)
 	if err != nil {
 		w.note(err)
@@ -128,12 +186,14 @@ func (w *pageWalk) page(page, first []byte) {
 	if first != nil && (len(elements) == 0 || !bytes.Equal(elements[0].key, first)) {
 		w.note(errors.New("a page does not match its parent"))
 	}
-	for _, e := range elements {
+	for i, e := range elements {
 		if w.stopped {
 			return
 		}
 		if e.branch {
-			w.page(w.read(e.child), e.key)
+			if !w.endsOnly || i == 0 || i == len(elements)-1 {
+				w.page(w.read(e.child), e.key)
+			}
 			continue
 		}
 		if e.flags != w.flags || bytes.Compare(w.last, e.key) >= 0 {

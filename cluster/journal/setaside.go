@@ -4,11 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"time"
 
@@ -79,7 +76,7 @@ func (j *Journal) setAsideIfDamaged() error {
 	if !j.cfg.SetAsideDamaged || !Exists(j.cfg.Path) {
 		return nil
 	}
-	damage := inspect(j.cfg.Path)
+	damage := j.inspectAtOpen()
 	if damage == nil || !causedByContent(damage) {
 		return damage
 	}
@@ -90,6 +87,7 @@ func (j *Journal) setAsideIfDamaged() error {
 	if err := j.keep(path, damage); err != nil {
 		return err
 	}
+	j.trust()
 	return Begin(path)
 }
 
@@ -117,79 +115,37 @@ func (j *Journal) keep(path string, damage error) error {
 	return os.Rename(path, kept)
 }
 
-// inspect checks the structure of a file and its uncompressed records, and does not change it.
-func inspect(path string) (err error) {
-	defer recovered(&err)
-	if info, err := os.Stat(path); err == nil && info.Size() == 0 {
-		return errors.New("the file is empty")
-	}
-	pages, err := openPages(path)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = pages.file.Close() }() // it was only read
-	for name := range pages.buckets {
-		if !slices.Contains([]string{bucketRecords, bucketObjects, bucketBlocks, bucketMeta}, name) {
-			return errors.New("a bucket is unknown")
-		}
-		for key, value := range pages.bucket(name) {
-			if !wellFormed(name, key, value) {
-				return fmt.Errorf("an entry of its %s is invalid", name)
-			}
-		}
-	}
-	if pages.problem != nil || len(pages.buckets) == 0 { // none: it was just created
-		return pages.problem
-	}
-	return inspectRecords(path)
-}
-
-func wellFormed(bucket string, key, value []byte) bool {
-	switch {
-	case bucket == bucketObjects:
-		return len(key) > keyBytes
-	case bucket != bucketMeta:
-		return len(key) == keyBytes && len(value) >= keyBytes
-	case string(key) == keyFormat:
-		return string(value) == formatOne || string(value) == formatTwo
-	}
-	return string(key) == keyFloor || string(key) == keyGaps
-}
-
-func inspectRecords(path string) error {
-	db, err := openReadOnly(path)
-	if err != nil {
-		return err
-	}
-	defer db.release()
-	trial := &Journal{}
-	trial.db.Store(db.DB)
-	if err := trial.view(trial.load); err != nil {
-		return err
-	}
-	err = trial.view(func(tx *bbolt.Tx, cursor *recordCursor) error {
-		plain, _ := cursor.plain.First()
-		if plain != nil && objectIndex(plain) <= max(trial.floor.index, lastCompressed(tx)) {
-			return errors.New("its records are out of order")
-		}
-		return trial.checkTail(cursor, math.MaxInt)
-	})
-	if trial.noteDamage(err) { // of a block, which does not stop new records
-		return nil
-	}
-	return err
-}
-
 // SetAside replaces the file of an open journal that has damaged records. All records but the last become a gap.
-func (j *Journal) SetAside() (err error) {
-	defer recovered(&err)
+func (j *Journal) SetAside() error {
 	j.compacting.Lock()
 	defer j.compacting.Unlock()
+	return j.setAside(brokenAt(j.DamagedThrough()))
+}
+
+// replaceDamaged is SetAside for damage that Open has not looked for. It reports whether the file that Open found is replaced.
+func (j *Journal) replaceDamaged(damage error) bool {
+	j.compacting.Lock()
+	defer j.compacting.Unlock()
+	if j.db.Load() != j.opened {
+		return true
+	}
+	if err := j.setAside(damage); err != nil {
+		j.cfg.Logger.Error("cannot replace the damaged audit log", "damage", damage, "error", err)
+		return false
+	}
+	return true
+}
+
+// setAside needs the lock compacting.
+func (j *Journal) setAside(damage error) (err error) {
+	defer recovered(&err)
 	old := j.db.Load()
-	err = j.replaceFile(brokenAt(j.DamagedThrough()))
+	err = j.replaceFile(damage)
 	if j.db.Load() != old {
 		err = errors.Join(err, old.Close()) // it waits for readers, which may still find the damage
 		j.damaged.Store(0)
+		j.distrusted.Store(false)
+		j.trust()
 	}
 	return err
 }

@@ -18,7 +18,6 @@ import (
 // run is the writer: it collects what is queued for a moment and commits it in
 // one transaction, so that many entries share one fsync.
 func (j *Journal) run() {
-	defer close(j.done)
 	for {
 		select {
 		case <-j.stop:
@@ -82,11 +81,24 @@ func (j *Journal) writeSome() bool {
 	batch, at := j.queue[:n:n], j.stored
 	gaps, floor := slices.Clone(j.gaps), j.floor.index
 	j.started = time.Now()
+	unchecked := j.partlyInspected && j.db.Load() == j.opened
 	j.mu.Unlock()
 
 	last, err := j.commit(batch, at, gaps, floor)
 	for isFull(err) && j.cfg.FreeSpace != nil && j.cfg.FreeSpace() {
 		last, err = j.commit(batch, at, gaps, floor)
+	}
+	if unchecked && errors.Is(err, errCorrupt) {
+		j.mu.Lock()
+		j.started = time.Time{}
+		j.announce()
+		j.mu.Unlock()
+		if j.replaceDamaged(err) {
+			return true
+		}
+	}
+	if unchecked && err != nil && !isFull(err) {
+		j.distrust()
 	}
 
 	j.mu.Lock()
