@@ -116,7 +116,7 @@ type Config struct {
 	SnapshotBytes   int64         // of log entries between snapshots; 0: 8 MiB
 	TrailingEntries uint64        // log entries kept behind a snapshot; 0: 10240
 	SnapshotEvery   time.Duration // how often the need of a snapshot is checked; 0: 30 s
-	StoreDeadline   time.Duration // of one call of the log's disk; 0: 2 s
+	StoreDeadline   time.Duration // of one call of a leader's log; 0: 2 s
 
 	// SignIn checks a person's password and begins a session. It is called on
 	// the leader. nil: nobody signs in.
@@ -302,7 +302,7 @@ func (s *Server) open() error {
 	opening := s.beginOpening()
 	defer opening.end()
 	s.journal, err = journal.Open(journal.Config{Path: s.dir.file(fileJournal), Logger: s.logger.Named("journal"), Failing: s.cfg.FailJournal,
-		FreeSpace: s.dir.reserve.Release, SetAsideDamaged: true})
+		FreeSpace: s.dir.reserve.Release, SetAsideDamaged: true, Progress: opening.advance})
 	if err != nil {
 		return err
 	}
@@ -378,6 +378,7 @@ func (s *Server) openRaft(storesAreOpen func()) error {
 		}
 		return damaged(s.dir, fmt.Errorf("start raft: %w", err))
 	}
+	g.server.Store(s)
 	s.trans.absent.server.Store(s)
 	s.trans.yield(last - min(last, s.raft.AppliedIndex()))
 	s.trans.inbound.judge(s.mayLead, s.declineSnapshot)

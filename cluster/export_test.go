@@ -212,3 +212,16 @@ func (s *Server) AsForwarded(e *fsm.Entry) (raw []byte, err error) {
 func (s *Server) OpenForBoard(node, board string) (*rpc.SecretOpened, error) {
 	return s.openFor(node, &rpc.SecretWanted{Board: board})
 }
+
+// Installs is how often the last snapshot was installed.
+func (s *Server) Installs() int {
+	s.snaps.mu.Lock()
+	defer s.snaps.mu.Unlock()
+	return s.snaps.repeats
+}
+
+// BeginOpening returns the function that reports a start's progress, and the context of Config.Opening.
+func (s *Server) BeginOpening() (advance func(), ctx context.Context) {
+	o := s.beginOpening()
+	return o.advance, o.ctx
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -93,11 +94,20 @@ func (s *Server) declineSnapshot(call raft.RPC) bool {
 	}
 	at, err := positionOf(s.stores.log, offer.LastLogIndex, offer.LastLogTerm)
 	older := at == beforeLog || s.snaps.latest() > offer.LastLogIndex
+	known := at == withinLog || s.hasJustInstalled(offer)
 	// A leader that insists on an older one has found nothing in this log that it could go on from.
-	if err == nil && at != withinLog && (!older || s.declined.again(offer.LastLogIndex) > sameInstallsMax) {
+	if err == nil && !known && (!older || s.declined.again(offer.LastLogIndex) > sameInstallsMax) {
 		return false
 	}
 	_, errRead := io.Copy(io.Discard, call.Reader)
 	call.Respond(&raft.InstallSnapshotResponse{Term: term, Success: err == nil}, errors.Join(err, errRead))
 	return true
+}
+
+// hasJustInstalled reports whether Raft continues from this snapshot. The leader repeats its offer if the install has outlasted its call.
+// It is false while Raft remembers a conflicting tail, which only the restart after repeated installs removes.
+func (s *Server) hasJustInstalled(offer *raft.InstallSnapshotRequest) bool {
+	stats := s.raft.Stats()
+	lastLog, err := strconv.ParseUint(stats["last_log_index"], 10, 64)
+	return err == nil && lastLog < offer.LastLogIndex && stats["last_snapshot_index"] == strconv.FormatUint(offer.LastLogIndex, 10)
 }

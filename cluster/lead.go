@@ -223,7 +223,7 @@ func (s *Server) proveCommits(ctx context.Context) {
 
 // commitsInTime commits a barrier. If that fails for the whole deadline while
 // this node still leads, the process ends. The barrier also waits for the replay of the log after a start, which another start
-// would only repeat, so the deadline is renewed while entries are being applied.
+// would only repeat, so the deadline is renewed while entries are being applied. A slow disk is left to the guard.
 func (s *Server) commitsInTime(ctx context.Context) bool {
 	deadline := time.Now().Add(s.cfg.CommitDeadline)
 	applied := s.state.Index()
@@ -235,7 +235,7 @@ func (s *Server) commitsInTime(ctx context.Context) bool {
 		if ctx.Err() != nil || s.raft.State() != raft.Leader || s.draining.Load() {
 			return false
 		}
-		if index := s.state.Index(); index > applied {
+		if index := s.state.Index(); index > applied || s.stores.guard.slow() {
 			applied = index
 			deadline = time.Now().Add(s.cfg.CommitDeadline)
 		}

@@ -8,15 +8,17 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
 const (
-	// storesPatience is for how long Config.Opening goes on while journal and log are not open. A disk
-	// that takes longer hangs, and its host is not to pass for healthy.
+	// storesPatience is for how long Config.Opening goes on while the opening of journal and log makes no progress.
+	// Such a disk hangs, and its host is not to pass for healthy.
 	storesPatience = 10 * time.Second
 	votersEvery    = 5 * time.Second // between two looks whether Config.VotersFile is still right
 )
@@ -34,25 +36,61 @@ type Opening struct {
 // opener runs Config.Opening, one call at a time.
 type opener struct {
 	server   *Server
-	patience *time.Timer // ends the first call, unless the stores are open by then
+	advanced atomic.Bool   // since watch has last looked
+	opened   chan struct{} // closed when the stores are open
+	watching sync.WaitGroup
 
 	voters []Peer // that the call was told of
+	ctx    context.Context
 	cancel context.CancelFunc
 	call   sync.WaitGroup
 }
 
 // beginOpening calls Config.Opening with the voters that the former process has left, if any.
 func (s *Server) beginOpening() *opener {
-	o := &opener{server: s}
+	o := &opener{server: s, opened: make(chan struct{})}
 	o.begin(takeVoters(s.cfg.VotersFile))
-	o.patience = time.AfterFunc(storesPatience, o.cancel)
+	o.watching.Go(o.watch)
 	return o
+}
+
+func (o *opener) advance() { o.advanced.Store(true) }
+
+// watch ends the first call when the disk hangs. The libraries of the stores report no progress, so their reads count too.
+func (o *opener) watch() {
+	read := diskReads()
+	for idle := time.Duration(0); idle < storesPatience; {
+		select {
+		case <-o.opened:
+			return
+		case <-o.ctx.Done():
+			return
+		case <-time.After(time.Second):
+		}
+		idle += time.Second
+		before := read
+		read = diskReads()
+		if o.advanced.Swap(false) || read != before {
+			idle = 0
+		}
+	}
+	o.cancel()
+}
+
+// diskReads changes whenever this process reads from a block device. It is empty if the kernel does not count that.
+func diskReads() string {
+	counters, _ := os.ReadFile("/proc/self/io")
+	_, rest, _ := strings.Cut(string(counters), "read_bytes:")
+	count, _, _ := strings.Cut(rest, "\n")
+	return count
 }
 
 // storesAreOpen lets the call go on if the log names the same voters, and begins another one otherwise.
 func (o *opener) storesAreOpen() {
 	voters := o.server.otherVoters(o.server.membersOnDisk())
-	if o.patience.Stop() && slices.Equal(voters, o.voters) {
+	close(o.opened)
+	o.watching.Wait()
+	if o.ctx.Err() == nil && slices.Equal(voters, o.voters) {
 		return
 	}
 	o.end()
@@ -61,8 +99,8 @@ func (o *opener) storesAreOpen() {
 
 // end ends the call, and waits for it.
 func (o *opener) end() {
-	o.patience.Stop()
 	o.cancel()
+	o.watching.Wait()
 	o.call.Wait()
 }
 
@@ -70,6 +108,7 @@ func (o *opener) begin(voters []Peer) {
 	s := o.server
 	ctx, cancel := context.WithCancel(s.ctx)
 	o.voters, o.cancel = voters, cancel
+	o.ctx = ctx
 	if s.cfg.Opening == nil || len(voters) == 0 {
 		return
 	}

@@ -23,6 +23,10 @@ func (s *Server) WriteProblem() error {
 	if p := s.stores.guard.poison.Load(); p != nil {
 		return *p
 	}
+	if g := s.stores.guard; g.slow() {
+		return api.Errorf(api.CodeUnavailable, "the disk of the Raft log has not answered for more than %v", g.deadline).
+			Do("check the disk that holds the data directory, and what else uses it")
+	}
 	if err := s.journal.Healthy(); err != nil {
 		return err
 	}

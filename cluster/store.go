@@ -31,7 +31,8 @@ const (
 )
 
 const (
-	storeDeadline   = 2 * time.Second // one call of a store; a disk that takes longer hangs
+	storeDeadline   = 2 * time.Second // one call of a store, after which a leader gives way
+	hungDiskLimit   = time.Minute     // one call of a store, after which any node exits
 	deadlineSteps   = 8
 	storeLockWait   = time.Second
 	logCacheEntries = 512
@@ -46,13 +47,15 @@ const (
 
 // guard watches the log and the stable store of one node. The first failed
 // write poisons both: after a failed fsync the kernel may drop the page and
-// report success on the next attempt. A call beyond the deadline means a disk
-// that hangs, and a leader on it would hang the cluster. Both end the process.
+// report success on the next attempt. That ends the process, as does a disk
+// that hangs. A leader has less time than others, because it hangs the cluster.
 type guard struct {
 	deadline time.Duration
 	fatal    func(error)
 
-	poison atomic.Pointer[error]
+	poison  atomic.Pointer[error]
+	server  atomic.Pointer[Server] // set once Raft runs
+	overdue atomic.Int32           // calls that are beyond the deadline
 
 	mu      sync.Mutex // guards samples and next
 	samples []time.Duration
@@ -89,55 +92,72 @@ func (g *guard) read(what string, call func() error) error {
 }
 
 // timed notices a hung call while it hangs; the caller stays blocked with it.
-// The deadline passes in steps, so that the time for which this process was
+// Time passes in steps, so that the time for which this process was
 // stopped or its machine slept counts as one step: that disk does not hang.
 func (g *guard) timed(what string, call func() error) error {
-	w := &hangWatch{left: deadlineSteps, step: g.deadline / deadlineSteps, hangs: func() {
-		_ = g.fail(fmt.Errorf("%s is taking longer than %v: the disk is hung", what, g.deadline))
-	}}
+	w := &hangWatch{guard: g, what: what}
 	w.start()
 	defer w.stop()
 	return call()
 }
 
-// hangWatch calls hangs after so many steps unless it is stopped before.
+// hangWatch watches one call.
 type hangWatch struct {
-	step  time.Duration
-	hangs func()
+	guard *guard
+	what  string
 
-	mu    sync.Mutex // guards what follows
-	left  int        // steps; 0: stopped or done
-	timer *time.Timer
+	mu      sync.Mutex // guards what follows
+	steps   int
+	stopped bool
+	timer   *time.Timer
 }
 
 func (w *hangWatch) start() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.timer = time.AfterFunc(w.step, w.tick)
+	w.timer = time.AfterFunc(w.guard.deadline/deadlineSteps, w.tick)
 }
 
 func (w *hangWatch) tick() {
 	w.mu.Lock()
-	if w.left == 0 {
-		w.mu.Unlock()
+	defer w.mu.Unlock()
+	if w.stopped {
 		return
 	}
-	w.left--
-	if w.left > 0 {
-		w.timer.Reset(w.step)
-		w.mu.Unlock()
+	g := w.guard
+	w.steps++
+	if w.steps == deadlineSteps {
+		g.overdue.Add(1)
+		if s := g.server.Load(); s != nil {
+			s.logger.Warn("the disk of the Raft log is slow", "call", w.what, "waited", g.deadline)
+		}
+	}
+	waited := g.deadline * time.Duration(w.steps) / deadlineSteps
+	if waited >= g.deadline && (waited >= hungDiskLimit || g.blocksOthers()) {
+		_ = g.fail(fmt.Errorf("%s is taking longer than %v: the disk is hung", w.what, waited))
 		return
 	}
-	w.mu.Unlock()
-	w.hangs()
+	w.timer.Reset(g.deadline / deadlineSteps)
 }
 
 func (w *hangWatch) stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.left = 0
+	w.stopped = true
 	w.timer.Stop()
+	if w.steps >= deadlineSteps {
+		w.guard.overdue.Add(-1)
+	}
 }
+
+// blocksOthers reports whether this node leads although another voter could.
+func (g *guard) blocksOthers() bool {
+	s := g.server.Load()
+	return s != nil && s.raft.State() == raft.Leader && len(s.otherVoters(s.raft.GetConfiguration().Configuration().Servers)) > 0
+}
+
+// slow reports whether a call is beyond the deadline.
+func (g *guard) slow() bool { return g.overdue.Load() > 0 }
 
 func (g *guard) fail(err error) error {
 	err = &api.Error{Code: api.CodeUnavailable, Message: "the raft log cannot be written: " + err.Error(),

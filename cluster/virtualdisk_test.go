@@ -5,6 +5,7 @@ package cluster_test
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +19,8 @@ import (
 type virtualDisk struct {
 	t   *testing.T
 	lie time.Duration // for so long what is said to be on the disk is not
+
+	slowDeletion atomic.Int64 // the time that each deletion takes
 
 	mu      sync.Mutex // guards what follows
 	mem     raft.LogStore
@@ -131,5 +134,8 @@ func (d *virtualDisk) StoreLogs(logs []*raft.Log) error {
 }
 
 func (d *virtualDisk) DeleteRange(from, to uint64) error {
+	if slow := d.slowDeletion.Load(); slow > 0 {
+		<-time.After(time.Duration(slow))
+	}
 	return d.change(func(s raft.LogStore) error { return s.DeleteRange(from, to) })
 }

@@ -175,7 +175,7 @@ func (b *badDisks) hangs() {
 }
 
 // hangsBeside lets the syncs of a node hang that does not lead: the others go on, it says
-// why it ends, and they say that it is away.
+// so, and they report it.
 func (b *badDisks) hangsBeside() {
 	b.t.Helper()
 	leader := b.Leader()
@@ -183,7 +183,7 @@ func (b *badDisks) hangsBeside() {
 	since := b.logged(n)
 	b.disks[n].Hang()
 	b.t.Logf("the disk of another node hung: no write was acknowledged for %v", b.writes(50, n))
-	b.says(n, since, "the disk is hung")
+	b.says(n, since, "the disk of the Raft log is slow")
 	harness.Until(b.t, time.Minute, "the others miss "+n.Name, func() (bool, string) {
 		status, err := b.Leader(b.Others(n)...).Status(5 * time.Second)
 		if err != nil {
