@@ -173,6 +173,7 @@ func submitVerify(tx *Tx, t *api.Task) *api.Error {
 }
 
 // BackupInUse says why a backup cannot be deleted now; nil: nothing reads or writes it, and no user keeps it.
+// hideBackups has to know each of these reasons.
 func BackupInUse(r Reader, b *api.Backup) *api.Error {
 	key, task := api.Key(b.Tenant, b.Name), b.Task
 	if b.Kept && b.State == api.BackupReady {
@@ -207,8 +208,12 @@ func BackupHeld(r Reader, b *api.Backup, now time.Time) *api.Error {
 
 func forgetBackup(tx *Tx, b *api.Backup) {
 	Backups.delete(tx, api.Key(b.Tenant, b.Name))
-	if b.Definition != "" && first(Backups.By(tx, "definition", b.Definition)) == nil {
-		BackupDefinitions.delete(tx, b.Definition)
+	dropUnusedDefinition(tx, b.Definition)
+}
+
+func dropUnusedDefinition(tx *Tx, name string) {
+	if BackupDefinitions.Get(tx, name) != nil && first(Backups.By(tx, "definition", name)) == nil {
+		BackupDefinitions.delete(tx, name)
 	}
 }
 

@@ -28,9 +28,10 @@ var (
 )
 
 func backupService() service {
-	return service{tables: []anyTable{BackupStores, BackupStoreStates, BackupPolicies, Backups, BackupDefinitions, VolumeRestores},
+	return service{tables: []anyTable{BackupStores, BackupStoreStates, BackupPolicies, Backups, BackupDefinitions, VolumeRestores,
+		deletedStores},
 		transitions: []erasable{AttachBackupStore, ReportBackupWork, DropBackups, RestoreBackup, KeepBackup,
-			ReportBackupDamage, ReportSalvage, ReportStoreProbe},
+			ReportBackupDamage, ReportSalvage, ReportStoreProbe, sweepBackups},
 		rules: map[string]any{api.KindBackupStore: rule[api.BackupStore](checkBackupStore),
 			api.KindBackupPolicy: rule[api.BackupPolicy](checkBackupPolicy)},
 		tasks: map[string]taskHooks{
@@ -51,11 +52,8 @@ func RecoverySecret(store string) string { return "_recovery/" + store }
 // checkBackupStore keeps the state of a store. Deleting a store forgets its backups and keys, and leaves its data.
 func checkBackupStore(tx *Tx, before, after *api.BackupStore) *api.Error {
 	if after == nil {
-		for _, b := range slices.Collect(Backups.By(tx, "store", before.Name)) {
-			if err := BackupInUse(tx, b); err != nil {
-				return err.Naming(api.KindBackup, keyOf(&b.Meta))
-			}
-			forgetBackup(tx, b)
+		if err := forgetBackupsOf(tx, before.Name); err != nil {
+			return err
 		}
 		BackupStoreStates.delete(tx, before.Name)
 		SealedSecrets.delete(tx, KeyringSecret(before.Name))

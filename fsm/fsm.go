@@ -132,7 +132,7 @@ func (v *View) row(table, key string) any {
 	if err != nil {
 		panic(err) // the schema is wrong
 	}
-	return raw
+	return unlessHidden(v, table, raw)
 }
 
 // Index is the log index of the last entry that the view has applied.

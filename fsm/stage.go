@@ -37,6 +37,7 @@ func stages() []stage {
 		follower(followDNS),
 		follower(followTenants),
 		follower(followScanned),
+		follower(followReplacedBackups),
 		follower(holdLicenses),
 		follower(meter),
 	}

@@ -234,8 +234,12 @@ func (t Table[T, P]) scan(r Reader, index, value string) iter.Seq[*T] {
 	}
 }
 
-// search skips the index of an empty table: each change looks at the tables of many services, and most are unused.
 func (t *untypedTable) search(r Reader, index, value string) rowIterator {
+	return withoutHidden(r, t.kind, t.searchStored(r, index, value))
+}
+
+// searchStored skips the index of an empty table: each change looks at the tables of many services, and most are unused.
+func (t *untypedTable) searchStored(r Reader, index, value string) rowIterator {
 	if unnamable(value) || r.counted(t.kind) == 0 {
 		return noRows{}
 	}
@@ -265,10 +269,11 @@ func (t *untypedTable) after(r Reader, key string) iter.Seq2[string, json.RawMes
 		if unnamable(key) {
 			return
 		}
-		it, err := r.reader().LowerBound(t.kind, indexID, key)
+		stored, err := r.reader().LowerBound(t.kind, indexID, key)
 		if err != nil {
 			panic(err)
 		}
+		it := withoutHidden(r, t.kind, stored)
 		for raw := it.Next(); raw != nil; raw = it.Next() {
 			row := raw.(anyRow).head()
 			if row.key > key && !yield(row.key, row.json) {
@@ -278,7 +283,7 @@ func (t *untypedTable) after(r Reader, key string) iter.Seq2[string, json.RawMes
 	}
 }
 
-// Len is how many rows there are. It is known without looking at them.
+// Len is how many rows there are. It is known without looking at them, so the backups of a deleted store count until their removal.
 func (t Table[T, P]) Len(r Reader) int { return r.counted(t.base.kind) }
 
 // Ordered yields the rows that have a value in the index of that name, in the

@@ -92,7 +92,9 @@ func (tx *Tx) counted(what string) int { return tx.b.sys.counts[what] }
 
 func (tx *Tx) used(tenant string) api.Usage { return tx.b.sys.usage[tenant] }
 
-func (tx *Tx) row(table, key string) any {
+func (tx *Tx) row(table, key string) any { return unlessHidden(tx, table, tx.storedRow(table, key)) }
+
+func (tx *Tx) storedRow(table, key string) any {
 	if unnamable(key) || tx.counted(table) == 0 {
 		return nil
 	}
@@ -160,7 +162,7 @@ func (t *untypedTable) store(tx *Tx, r anyRow) api.Object {
 
 // delete removes the row of that key, if there is one.
 func (t *untypedTable) delete(tx *Tx, key string) {
-	if tx.row(t.kind, key) != nil {
+	if tx.storedRow(t.kind, key) != nil {
 		tx.write(t.kind, key, nil)
 	}
 	if t.hasOwner {
@@ -172,7 +174,7 @@ func (t *untypedTable) delete(tx *Tx, key string) {
 func (tx *Tx) write(kind, key string, after anyRow) {
 	ref := rowRef{kind, key}
 	var before anyRow
-	if raw := tx.row(ref.kind, key); raw != nil {
+	if raw := tx.storedRow(ref.kind, key); raw != nil {
 		before = raw.(anyRow)
 	}
 	if at, ok := tx.changed(ref); ok {

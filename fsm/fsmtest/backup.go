@@ -129,8 +129,9 @@ func checkBackups(view *fsm.View) error {
 		}
 		used[b.Definition] = true
 	}
+	_, sweeping := fsm.NextBackupSweep(view) // hidden backups keep their definitions
 	for d := range fsm.BackupDefinitions.All(view) {
-		if !used[d.Name] {
+		if !used[d.Name] && !sweeping {
 			return fmt.Errorf("no backup has the definition %s", d.Name)
 		}
 	}

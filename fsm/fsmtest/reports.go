@@ -235,6 +235,7 @@ func workMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.FinishTask.Op():      func(g *Generator) fsm.Entry { return fsm.FinishTask.Entry(g.taskReport()) },
 		fsm.CancelTask.Op():      func(g *Generator) fsm.Entry { return fsm.CancelTask.Entry(fsm.TaskName{Name: g.task()}) },
 		fsm.ExpireTask.Op():      func(g *Generator) fsm.Entry { return fsm.ExpireTask.Entry(fsm.TaskName{Name: g.task()}) },
+		"backup.sweep":           sweep,
 		fsm.AdvanceTask.Op():     func(g *Generator) fsm.Entry { return fsm.AdvanceTask.Entry(fsm.TaskAdvance{Name: g.task()}) },
 		fsm.TrimTasks.Op():       func(*Generator) fsm.Entry { return fsm.TrimTasks.Entry(fsm.TasksTrim{}) },
 	}
@@ -528,3 +529,8 @@ func (g *Generator) taskReport() fsm.TaskReport {
 
 // serial is the name of a certificate.
 func serial(n int) string { return hash(n)[:32] }
+
+// sweep finds nothing to remove, because no random log has a large store.
+func sweep(g *Generator) fsm.Entry {
+	return fsm.Entry{Op: "backup.sweep", Body: []byte(`{"store":"` + pick(g, "vault", "") + `"}`)}
+}

@@ -62,7 +62,7 @@ func (c Config) run(ctx context.Context, l control.Leader) error {
 	refused := refusals{} // e.g. a restore test that exceeds a quota
 	for {
 		advanced, view := l.State().Advanced(), l.State().Read()
-		if fsm.BackupStores.Len(view) == 0 {
+		if _, sweep := fsm.NextBackupSweep(view); !sweep && fsm.BackupStores.Len(view) == 0 {
 			if !l.Wait(ctx, -1, fsm.BackupStores.Watch(view)) {
 				return nil
 			}
@@ -146,6 +146,9 @@ func (c Config) Due(view *fsm.View, now time.Time, skip func(about string) bool)
 				r.writers["node/"]++
 			}
 		}
+	}
+	if entry, due := fsm.NextBackupSweep(view); due {
+		r.due = append(r.due, Work{About: "sweep", Entry: entry})
 	}
 	for state := range fsm.BackupStoreStates.All(view) {
 		if !r.unattended(fsm.BackupStores.Get(view, state.Name)) {
