@@ -13,6 +13,7 @@ import (
 
 // planNotes warns of the obstacles to a failover that a plan introduces, unless one of its risks says the same.
 func planNotes(_ service.Caller, plan *service.Plan) error {
+	warnOfResets(plan)
 	for _, c := range plan.Changes {
 		vm := fsm.VMs.Get(plan.After, c.Key)
 		if c.Kind != api.KindVM || vm == nil {
