@@ -56,6 +56,7 @@ func presentStore(s *service.Story, key string) string {
 // planNotes says in a plan what becomes of backups, and removes the cluster's own records from it.
 func planNotes(caller service.Caller, plan *service.Plan) error {
 	plan.Add(keyNotes(plan)...)
+	warnOfLongEntry(plan)
 	plan.Hide(func(c api.Change) bool {
 		return c.Kind == api.KindBackupStoreState || c.Kind == fsm.VolumeRestores.Kind() || c.Kind == fsm.BackupDefinitions.Kind()
 	})
@@ -83,6 +84,16 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		}
 	}
 	return nil
+}
+
+// warnOfLongEntry covers the time until a store's backups are removed in steps.
+func warnOfLongEntry(plan *service.Plan) {
+	const harmless = 10 * fsm.BackupSweepRows
+	removed := fsm.Backups.Len(plan.Before) - fsm.Backups.Len(plan.After)
+	if removed > harmless && plan.Before.ClusterVersion() < fsm.Version5 {
+		plan.Add(plannote.Warning("long_entry", "removing %d backups at once can pause or stop VMs with HA; "+
+			"first finish the upgrade: debvisor upgrade activate", removed))
+	}
 }
 
 // expiresOnRelease reports whether only the mark that a plan removes has kept a backup from its policy's retention.
