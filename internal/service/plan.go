@@ -103,15 +103,14 @@ func (plan *Plan) filterNotes(reader Caller) {
 			named[Ref{task.Kind, task.Object}] = true
 		}
 	}
-	hidden := func(object string) bool {
-		kind, key, _ := strings.Cut(object, "/")
-		return !named[Ref{kind, key}] && fsm.ObjectOf(plan.Before, kind, key) != nil && !reader.Sees(kind, key)
-	}
+	sees := Filter(func(kind, key string) bool {
+		return named[Ref{kind, key}] || fsm.ObjectOf(plan.Before, kind, key) == nil || reader.Sees(kind, key)
+	})
 	var notes []api.Note
 	seen := map[[2]string]bool{}
 	for _, note := range plan.NoteDetails {
 		id := [2]string{note.Text, strings.Join(note.Objects, " ")}
-		if !seen[id] && !slices.ContainsFunc(note.Objects, hidden) {
+		if !seen[id] && sees.Hidden(note.Objects...) == "" {
 			notes = append(notes, note)
 		}
 		seen[id] = true

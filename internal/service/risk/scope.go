@@ -63,11 +63,12 @@ func scopeOf(plan *service.Plan, whole bool) scope {
 // hasLostDisks reports whether the conditions of volumes, or of a restored cluster, may speak for one of the VMs.
 func (s scope) hasLostDisks(view *fsm.View) bool {
 	for id := range s.vms {
-		if fsm.OpenRecord(view, id) != nil {
+		vm := service.VMIn(view, &api.VM{Meta: api.Meta{ID: id}})
+		if fsm.OpenRecord(view, id) != nil || vm != nil && !vm.On() && inventory.NeedsRecovery(view, vm) {
 			return true
 		}
 	}
-	return slices.ContainsFunc(s.vmsIn(view), func(vm *api.VM) bool { return !vm.On() && inventory.NeedsRecovery(view, vm) })
+	return false
 }
 
 // affectsFailover reports whether an edit of placed VMs may change where VMs with HA would restart.

@@ -179,7 +179,7 @@ func printProposalStep(a *app, d *api.ProposalDetail, i int) {
 		a.say(4, "  "+proposalStepState(step))
 	}
 	for _, warning := range step.Warnings {
-		a.say(4, "  "+api.PlanWarning+strings.TrimPrefix(warning, api.PlanWarning))
+		a.say(4, "  "+api.PlanWarning+warning)
 	}
 	for _, planned := range d.Plans {
 		switch {
