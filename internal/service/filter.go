@@ -44,7 +44,8 @@ func (sees Filter) Refusal(e *api.Error) *api.Error {
 	out.Next = "ask an administrator"
 	out.Objects = nil
 	if slices.Contains(e.Objects, e.Kind+"/"+e.Key) {
-		out.On("", "")
+		out.Kind = ""
+		out.Key = ""
 		out.Message = "the change " + out.Message
 	}
 	return &out

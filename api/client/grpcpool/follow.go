@@ -66,7 +66,11 @@ func ErrorOf(err error) *api.Error {
 
 func apiError(e *debvisorv1.Error) *api.Error {
 	out := &api.Error{Code: api.Code(e.GetCode()), Message: e.GetMessage(), Kind: e.GetKind(), Key: e.GetKey(), Field: e.GetField(),
-		Allowed: e.GetAllowed(), Next: e.GetNext(), RetryAfter: int(e.GetRetryAfter()), RequestID: e.GetRequestId()}
+		Allowed: e.GetAllowed(), Next: e.GetNext(), RetryAfter: int(e.GetRetryAfter()), RequestID: e.GetRequestId(),
+		Objects: e.GetObjects()}
+	if o := e.GetOverride(); o != nil {
+		out = out.Unless(o.GetOption(), o.GetHint())
+	}
 	for _, d := range e.GetDetails() {
 		out.Details = append(out.Details, apiError(d))
 	}

@@ -46,7 +46,11 @@ type Error struct {
 	// Seconds to wait before a retry; 0: unknown.
 	RetryAfter int32 `protobuf:"varint,9,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
 	// ID of the failed request, as in the node's log.
-	RequestId     string `protobuf:"bytes,10,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	RequestId string `protobuf:"bytes,10,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// The option of the request that avoids this refusal.
+	Override *Override `protobuf:"bytes,11,opt,name=override,proto3" json:"override,omitempty"`
+	// KIND/KEY of other objects that the texts name.
+	Objects       []string `protobuf:"bytes,12,rep,name=objects,proto3" json:"objects,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -151,11 +155,80 @@ func (x *Error) GetRequestId() string {
 	return ""
 }
 
+func (x *Error) GetOverride() *Override {
+	if x != nil {
+		return x.Override
+	}
+	return nil
+}
+
+func (x *Error) GetObjects() []string {
+	if x != nil {
+		return x.Objects
+	}
+	return nil
+}
+
+// Override lets a client offer its own control where the next step names a flag of the CLI.
+type Override struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The field of the request, e.g. force.
+	Option string `protobuf:"bytes,1,opt,name=option,proto3" json:"option,omitempty"`
+	// The next step, without flags.
+	Hint          string `protobuf:"bytes,2,opt,name=hint,proto3" json:"hint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Override) Reset() {
+	*x = Override{}
+	mi := &file_debvisor_v1_error_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Override) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Override) ProtoMessage() {}
+
+func (x *Override) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_error_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Override.ProtoReflect.Descriptor instead.
+func (*Override) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_error_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Override) GetOption() string {
+	if x != nil {
+		return x.Option
+	}
+	return ""
+}
+
+func (x *Override) GetHint() string {
+	if x != nil {
+		return x.Hint
+	}
+	return ""
+}
+
 var File_debvisor_v1_error_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_error_proto_rawDesc = "" +
 	"\n" +
-	"\x17debvisor/v1/error.proto\x12\vdebvisor.v1\"\x8d\x02\n" +
+	"\x17debvisor/v1/error.proto\x12\vdebvisor.v1\"\xda\x02\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x12\n" +
@@ -169,7 +242,12 @@ const file_debvisor_v1_error_proto_rawDesc = "" +
 	"retryAfter\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\n" +
-	" \x01(\tR\trequestIdB=Z;github.com/debvisor/debvisor/api/rpc/debvisor/v1;debvisorv1b\x06proto3"
+	" \x01(\tR\trequestId\x121\n" +
+	"\boverride\x18\v \x01(\v2\x15.debvisor.v1.OverrideR\boverride\x12\x18\n" +
+	"\aobjects\x18\f \x03(\tR\aobjects\"6\n" +
+	"\bOverride\x12\x16\n" +
+	"\x06option\x18\x01 \x01(\tR\x06option\x12\x12\n" +
+	"\x04hint\x18\x02 \x01(\tR\x04hintB=Z;github.com/debvisor/debvisor/api/rpc/debvisor/v1;debvisorv1b\x06proto3"
 
 var (
 	file_debvisor_v1_error_proto_rawDescOnce sync.Once
@@ -183,17 +261,19 @@ func file_debvisor_v1_error_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_error_proto_rawDescData
 }
 
-var file_debvisor_v1_error_proto_msgTypes = make([]protoimpl.MessageInfo, 1)
+var file_debvisor_v1_error_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_debvisor_v1_error_proto_goTypes = []any{
-	(*Error)(nil), // 0: debvisor.v1.Error
+	(*Error)(nil),    // 0: debvisor.v1.Error
+	(*Override)(nil), // 1: debvisor.v1.Override
 }
 var file_debvisor_v1_error_proto_depIdxs = []int32{
 	0, // 0: debvisor.v1.Error.details:type_name -> debvisor.v1.Error
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	1, // 1: debvisor.v1.Error.override:type_name -> debvisor.v1.Override
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_error_proto_init() }
@@ -207,7 +287,7 @@ func file_debvisor_v1_error_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_error_proto_rawDesc), len(file_debvisor_v1_error_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   1,
+			NumMessages:   2,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
