@@ -195,6 +195,9 @@ func TestWhatIsSensitiveIsKept(t *testing.T) {
 	kept := 0
 	err := s.api.Walk(func(method, path string) {
 		right, _ := s.api.Right(method, path)
+		if right.Verb == authz.SSH {
+			right.Verb = authz.Console // as releases without that verb record it
+		}
 		content := strings.HasSuffix(path, "/content") || strings.HasSuffix(path, "/export")
 		sensitive := right.Verb == authz.Console || right.Verb == authz.Guest || right.Verb == authz.Reveal || right.Verb == authz.Backup || content
 		sensitive = sensitive || right.Verb == authz.Restore || path == "/v1/compliance/report"

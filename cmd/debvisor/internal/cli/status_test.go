@@ -176,7 +176,6 @@ func unplanned() map[string]string {
 		"image export":    "writes files here",
 		"login":           "begins a session, and keeps it here",
 		"logout":          "ends the session that is kept here",
-		"audit repair":    "changes a node's own file, and keeps the old one",
 		"node log-level":  "changes a running process, not the state",
 		"local vm start":  "acts while no leader could answer a plan",
 		"local vm stop":   "acts while no leader could answer a plan",
@@ -207,7 +206,7 @@ func unplanned() map[string]string {
 func looking() []string {
 	return []string{"list", "show", "simulate", "status", "wait", "verify", "why", "history", "diff", "events", "plan", "doctor", "version", "stats", "top", "log", "console",
 		"copies", "catalog", "ip", "ssh", "profile", "check-ssh", "inventory", "mounts", "hardware",
-		"features", "findings", "fingerprint", "report",
+		"features", "findings", "fingerprint", "report", "unused",
 		"health", "eval", "logs", "next", "graph", "versions", "drift", "files", "extract", "replay", "who", "analyze",
 		"report", "energy", "export", "pricing", "diagnose", "updates", "pprof", "support-bundle",
 		"screenshot", "info", "get", "domains", "usage", "can-i", "why-denied", "test", "whoami", "agent", "supervisor", "dev", "init", "join", "help", "bash", "zsh", "fish", "powershell"}
