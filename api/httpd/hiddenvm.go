@@ -100,11 +100,18 @@ func vmsCalled(view *fsm.View, key string) []*api.Meta {
 	return vms
 }
 
+// vmsOfForward also finds a VM in the trash, which the forward's alerts and history still name.
 func vmsOfForward(view *fsm.View, f *api.Forward) []*api.Meta {
-	if f == nil || f.VM == "" {
+	if f == nil {
 		return nil
 	}
-	return vmsCalled(view, api.Key(f.Tenant, f.VM))
+	if f.VM != "" {
+		return vmsCalled(view, api.Key(f.Tenant, f.VM))
+	}
+	if item := fsm.TrashOf(view, api.KindVM, f.Tenant, f.VMID); item != nil && item.VM != nil {
+		return []*api.Meta{&item.VM.Meta}
+	}
+	return nil
 }
 
 func vmsOfRun(view *fsm.View, run *api.JobRun) (vms []*api.Meta) {

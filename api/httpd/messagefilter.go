@@ -3,10 +3,12 @@ package httpd
 import (
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -46,6 +48,43 @@ func (x *exchange) notDenied(r *rules, view *fsm.View) service.Filter {
 		}
 		return !deniedWith(nil) && (name == "" || !slices.ContainsFunc(r.deniedLabels, deniedWith)) // its labels are no longer known
 	}
+}
+
+// hideSideEffects replaces the rows of denied objects and of other tenants with their number. Rows of the kinds that the
+// request itself changes stay, because the caller has named them.
+func hideSideEffects(x *exchange, plan *service.Plan) error {
+	denying := caller{x}.HasDenyRules()
+	if !denying && !x.bounded() {
+		return nil
+	}
+	r, err := x.rules()
+	if err != nil {
+		return err
+	}
+	named := map[string]bool{}
+	for _, o := range plan.Operations {
+		kind, _, _ := strings.Cut(o.Op, ".")
+		named[kind] = true
+	}
+	allowed := x.notDenied(r, plan.Before)
+	count := 0
+	plan.HideWithRevisions(func(c api.Change) bool {
+		res, stored := x.s.resources[c.Kind]
+		if !stored || named[c.Kind] || len(c.Before) == 0 {
+			return false
+		}
+		tenant, _ := api.SplitKey(c.Key)
+		foreign := res.kind().TenantScope && x.bounded() && tenant != x.tenant && !x.sees(c.Kind, c.Key)
+		if !foreign && (!denying || allowed(c.Kind, c.Key)) {
+			return false
+		}
+		count++
+		return true
+	})
+	if count > 0 {
+		plan.Add(plannote.Warning("hidden_changes", "this also changes or deletes objects that you may not read: %d", count))
+	}
+	return nil
 }
 
 // denies reports whether a rule denies reading an object.

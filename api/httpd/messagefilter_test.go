@@ -2,6 +2,7 @@ package httpd_test
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -89,4 +90,35 @@ func TestAnAlertIsHiddenWithItsObjects(t *testing.T) {
 	if len(all.Items) != 4 || len(shown.Items) != 1 || shown.Items[0].Object != "default/open" {
 		t.Errorf("of %d alerts, got %+v", len(all.Items), shown.Items)
 	}
+}
+
+func TestAPlanOnlyCountsTheHiddenObjectsThatItChanges(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	s.want(201, "PUT", "/v1/vms/web", `{"cpus":1,"memory_bytes":134217728,"disks":[{"name":"root","size_bytes":1048576}]}`)
+	denied := s.asRole("no-volumes", `{"inherits":["admin"],"rules":[{"effect":"deny","verbs":["read"],"kinds":["volume"]}]}`)
+	var whole, shown api.Plan
+	s.want(200, "DELETE", "/v1/vms/web?plan=true", "", "If-Match", "*").into(t, &whole)
+	denied(200, "DELETE", "/v1/vms/web?plan=true", "", "If-Match", "*").into(t, &shown)
+	isVolume := func(c api.Change) bool { return c.Kind == api.KindVolume }
+	if !slices.ContainsFunc(whole.Changes, isVolume) || slices.ContainsFunc(shown.Changes, isVolume) {
+		t.Errorf("of %d changes, %d are shown", len(whole.Changes), len(shown.Changes))
+	}
+	counted := slices.ContainsFunc(shown.NoteDetails, func(n api.Note) bool { return n.Code == "hidden_changes" })
+	if _, named := shown.Revisions["volume/default/web-root"]; named || !counted {
+		t.Errorf("got %v and %v", shown.Revisions, shown.Notes)
+	}
+}
+
+func TestAForwardStaysHiddenWhileItsVMIsInTheTrash(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	s.addNATGuests()
+	s.want(201, "PUT", "/v1/forwards/ssh", `{"vm":"prod","ports":["tcp/20022"]}`)
+	denied := s.asRole("no-prod", `{"inherits":["admin"],"rules":[{"effect":"deny","verbs":["*"],"kinds":["vm"],"labels":{"env":"prod"}}]}`)
+	if got := s.call("DELETE", "/v1/vms/prod", "", "If-Match", "*"); got.status >= 300 {
+		t.Fatalf("got %s", got.body)
+	}
+	s.want(200, "GET", "/v1/forwards/ssh", "")
+	denied(404, "GET", "/v1/forwards/ssh", "")
 }

@@ -212,9 +212,13 @@ func notePlan(x *exchange, state *fsm.FSM, plan *api.Plan, after *fsm.View, entr
 	if x.barred != nil {
 		plannote.Add(plan, plannote.Info(plannote.PermissionDenied, "You do not have permission to apply this plan: %v", api.AsError(x.barred)))
 	}
-	return x.s.services.PlanNotes(caller{x}, &service.Plan{Plan: plan, Before: state.Read(), After: after,
+	full := &service.Plan{Plan: plan, Before: state.Read(), After: after,
 		Operations: operationsIn(entries), Applicable: x.barred == nil, Foresee: state.Foresee,
-		Fates: func(view *fsm.View) ([]api.Fate, error) { return x.s.cfg.Fates(view, FateQuery{Planned: true}) }})
+		Fates: func(view *fsm.View) ([]api.Fate, error) { return x.s.cfg.Fates(view, FateQuery{Planned: true}) }}
+	if err := hideSideEffects(x, full); err != nil {
+		return err
+	}
+	return x.s.services.PlanNotes(caller{x}, full)
 }
 
 // settle completes and checks the Meta of a body: the path and the query name
