@@ -192,6 +192,6 @@ func Advise(r *service.Report, c *service.Condition, vm *api.VM) {
 
 // AdviseRecovery advises going back to a copy, as the second choice.
 func AdviseRecovery(c *service.Condition, vm *api.VM) {
-	c.Manually("If the VM's node or storage can be brought back, do that instead, because a copy lacks the newest writes.")
+	c.Manually("If the VM's node or storage can be brought back, do that instead of a recovery, because a copy lacks the newest writes.")
 	c.Repair(cmdline.New("vm recover %s", vm.Name).For(vm).LosingWrites())
 }

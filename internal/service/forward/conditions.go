@@ -20,7 +20,7 @@ func judgeForwards(r *service.Report) {
 			c.Fail("%s", describe(f, path)).Because(api.KindVM, api.Key(f.Tenant, f.VM)).See("why vm/%s", f.VM)
 		case f.VM == "":
 			c.Fail("%s", describe(f, path)).Do("forward set %s --vm VM", f.Name)
-			c.Manually("Restore the VM from the trash, or choose another one.")
+			c.Manually("Restore the VM from the trash if it is still there, or choose another one.")
 		case path.Node == "":
 			c.Fail("%s", describe(f, path))
 			c.Manually("Give vm %s a NIC on a NAT network, and make sure that the forward's owner may change the VM.", f.VM)

@@ -87,6 +87,7 @@ func TestEveryWayToSaveAKindShowsTheSameNotes(t *testing.T) {
 			own.comparesNotes(row.kind, words.Replace(row.command), row.code)
 		})
 	}
+	u.must("host-network confirm node1") // ends the helper that would revert it
 	for _, kind := range api.Kinds() {
 		if kind.UserEdits && !covered[kind.Name] {
 			t.Errorf("savedKinds has no command for the kind %s", kind.Name)
