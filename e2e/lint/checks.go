@@ -83,7 +83,8 @@ var pureImports = []string{"net/netip", "net/url"}
 
 // pureFolders are what Apply runs: the machine, and the rules of the objects that
 // it asks; and what decides about failover, which is simulated as it is.
-var pureFolders = []string{"internal/service/standby/lib/standbystate", "fsm", "api", "ha/lease", "ha/recovery", "ha/supervisor", "ha/timing", "ha/watch"}
+var pureFolders = []string{"internal/service/standby/lib/standbystate", "fsm", "api", "ha/lease", "ha/recovery",
+	"ha/supervisor", "ha/timing", "ha/watch"}
 
 // pureFunctions are those of impure packages that only compute.
 var pureFunctions = []string{"net.HardwareAddr", "net.JoinHostPort", "net.ParseIP", "net.ParseMAC", "net.SplitHostPort"}
