@@ -193,7 +193,11 @@ func (b *badDisks) hangsBeside() {
 		return at >= 0 && status.Members[at].Reason != "", status.Summary
 	})
 	b.disks[n].Heal()
-	b.restart(n)
+	b.writes(50, n)
+	if !n.Alive() {
+		b.t.Fatalf("one slow write has ended %s", n.Name)
+	}
+	b.up(n)
 }
 
 // slow has a leader whose syncs take long: up to a second each it may lead on, and writes
