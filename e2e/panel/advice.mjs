@@ -28,9 +28,12 @@ try {
   await button(main, 'Enable failover').waitFor({ state: 'hidden' })
 
   await go(page, '/nodes/node3')
-  await main.getByRole('button', { name: /More/ }).first().click()
-  await page.getByRole('menuitem', { name: /Remove/ }).click()
+  await button(page, 'More').click()
+  faults.deaf = true // the plan is refused with status 409
+  await page.getByRole('button', { name: /^Remove/ }).click()
   const refusal = dialog.getByRole('alert')
+  await refusal.waitFor()
+  faults.deaf = false
   if ((await refusal.innerText()).includes('--force')) faults.add(page.url(), 'the refusal advises a flag')
   await inspect('override')
   await refusal.getByRole('button', { name: /Remove even if/ }).click()
