@@ -197,9 +197,12 @@ func (a *Agent) changePending(s *sight, r *reader) bool {
 }
 
 // serveReader captures the disks for a reader that waits, or removes what a former one may have left. It runs in the
-// VM's job, after that has done everything else.
-func (a *Agent) serveReader(ctx context.Context, s *sight) error {
+// VM's job, after that has done everything else. atStart is the reader that the job found when it began, or nil.
+func (a *Agent) serveReader(ctx context.Context, s *sight, atStart any) error {
 	found, _ := a.readers.Load(s.id)
+	if found != atStart {
+		return nil // its arrival or end has queued another job, which first makes any pending change
+	}
 	r, wanted := found.(*reader)
 	one, _ := a.records.find(s.id)
 	if !wanted && !one.Captured || a.openReader(s.id) != nil {

@@ -62,6 +62,7 @@ func vmByID(view *fsm.View, id string) *api.VM {
 
 // reconcileInstance makes the guest of one VM what the tables say.
 func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict {
+	waiting, _ := a.readers.Load(id)
 	s, lost := a.look(id)
 	a.checkReader(ctx, s)
 	if v, done := a.settleMigration(ctx, s, lost); done {
@@ -120,7 +121,7 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 		v.err = a.growDisks(ctx, s)
 	}
 	if !errors.Is(v.err, errAgain) && ctx.Err() == nil {
-		v.err = cmp.Or(v.err, a.serveReader(ctx, s))
+		v.err = cmp.Or(v.err, a.serveReader(ctx, s, waiting))
 	}
 	return v
 }
