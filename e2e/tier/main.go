@@ -96,6 +96,9 @@ const coverEnv = "DEBVISOR_COVER"
 func (s step) measured(root, log string, args []string) []string {
 	times := filepath.Join(root, strings.TrimSuffix(log, ".json")+".cpu")
 	_ = os.Remove(times) // of the previous run
+	if !slices.Contains(args, "-count=1") && os.Getenv(coverEnv) == "" {
+		return args // go test caches no result of a wrapped binary
+	}
 	wrappers := []string{filepath.Join(root, "e2e/setup/cputime.sh"), times}
 	if s.wrapper != "" {
 		wrappers = append(wrappers, filepath.Join(root, s.wrapper))

@@ -127,7 +127,7 @@ func (s *summary) print(out io.Writer) bool {
 	}
 	s.printSlowest(out)
 	if s.cpu > 0 {
-		fmt.Fprintf(out, "CPU  %s, with compiling; see %s/*.cpu for each package\n", s.cpu.Round(time.Second), logDir)
+		fmt.Fprintf(out, "CPU  %s, with compiling\n", s.cpu.Round(time.Second))
 	}
 	for _, note := range s.notes {
 		fmt.Fprintln(out, "NOTE", note)

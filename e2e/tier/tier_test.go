@@ -134,6 +134,7 @@ func TestEveryTierReportsAMissedBudget(t *testing.T) {
 }
 
 func TestOnlyMakeTestReusesResults(t *testing.T) {
+	t.Setenv(coverEnv, "")
 	files, err := findTestFiles(tagged(t))
 	if err != nil {
 		t.Fatal(err)
@@ -142,6 +143,9 @@ func TestOnlyMakeTestReusesResults(t *testing.T) {
 		args, err := quickStep.arguments(files, filter{fresh: fresh})
 		if err != nil || slices.Contains(args, "-count=1") != fresh {
 			t.Errorf("fresh=%v: got %q (%v)", fresh, args, err)
+		}
+		if all := quickStep.measured(t.TempDir(), "log.json", args); strings.HasPrefix(all[0], "-exec") != fresh {
+			t.Errorf("fresh=%v: got %q; -exec turns the cache off", fresh, all)
 		}
 	}
 	for name, steps := range tiers {
