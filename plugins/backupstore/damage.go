@@ -2,11 +2,9 @@ package backupstore
 
 import (
 	"context"
-	"errors"
+	"maps"
 	"slices"
 	"time"
-
-	"github.com/debvisor/debvisor/api"
 )
 
 // FoundLoss reports whether this Repo has needed a block or a manifest of which no copy is readable.
@@ -24,22 +22,45 @@ func (r *Repo) Damaged(ctx context.Context) (map[string]*DamageError, error) {
 	if err := r.reload(ctx); err != nil {
 		return nil, err
 	}
-	damaged := map[string]*DamageError{}
-	intact, used := map[blockName]bool{}, map[packID]bool{}
-	err = r.eachManifest(ctx, manifests, func(id string, m *Manifest, err error) error {
-		if err == nil {
-			err = r.checkBlocks(ctx, m, intact, used)
-			if isDamage(err) { // it may just have been deleted or moved
-				err = except(r.Verify(ctx, id, false), api.CodeNotFound)
-			}
+	suspects, err := r.walkBackups(ctx, manifests, r.blockChecker(nil))
+	if err != nil {
+		return nil, err
+	}
+	return r.confirmDamage(ctx, suspects)
+}
+
+// Check is Damaged for some backups. Successive calls share one listing of the packs, unless they find damage.
+func (r *Repo) Check(ctx context.Context, manifests []*Manifest) (map[string]*DamageError, error) {
+	w := r.newWalk(r.blockChecker(nil))
+	for _, m := range manifests {
+		w.add(m)
+	}
+	if err := w.run(ctx); err != nil {
+		return nil, err
+	}
+	return r.confirmDamage(ctx, w.damaged)
+}
+
+// confirmDamage checks backups again, because they may just have been deleted, or their blocks moved.
+func (r *Repo) confirmDamage(ctx context.Context, suspects map[string]*DamageError) (map[string]*DamageError, error) {
+	for pass := 0; pass < reloadsMax && len(suspects) > 0; pass++ {
+		manifests, err := r.listManifests(ctx, "")
+		if err != nil {
+			return nil, err
 		}
-		if damage, ok := errors.AsType[*DamageError](err); ok {
-			damaged[id] = damage
-			return nil
+		maps.DeleteFunc(manifests, func(id string, _ []uint32) bool { return suspects[id] == nil })
+		if _, err := r.loadDamage(ctx); err != nil {
+			return nil, err
 		}
-		return err
-	})
-	return damaged, err
+		if err := r.reload(ctx); err != nil {
+			return nil, err
+		}
+		suspects, err = r.walkBackups(ctx, manifests, r.blockChecker(nil))
+		if err != nil {
+			return suspects, err
+		}
+	}
+	return suspects, nil
 }
 
 // VerifyReuse makes writers read and check each pack before they rely on it, so that they upload its bad blocks again.

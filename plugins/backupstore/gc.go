@@ -3,7 +3,6 @@ package backupstore
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"math/big"
 	"slices"
@@ -198,18 +197,7 @@ func (r *Repo) beginGC(ctx context.Context) (records map[string][]packID, manife
 
 // walkAll visits the blocks of all backups.
 func (r *Repo) walkAll(ctx context.Context, manifests map[string][]uint32, visit func([]blockName) error) error {
-	seen := map[blockName]bool{}
-	blocked := map[string]*DamageError{}
-	err := r.eachManifest(ctx, manifests, func(id string, m *Manifest, err error) error {
-		for i := 0; err == nil && i < len(m.contents()); i++ {
-			err = r.walk(ctx, m.contents()[i], seen, visit)
-		}
-		if damage, ok := errors.AsType[*DamageError](err); ok {
-			blocked[id] = damage
-			return nil
-		}
-		return err
-	})
+	blocked, err := r.walkBackups(ctx, manifests, visit)
 	if err == nil && len(blocked) > 0 {
 		return &BlockedError{blocked}
 	}

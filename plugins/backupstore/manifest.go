@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -64,7 +65,7 @@ func (r *Repo) Commit(ctx context.Context, m *Manifest) error {
 	if len(m.Metadata) > metadataBytesMax {
 		return api.Errorf(api.CodeLimit, "the metadata of the backup has %d bytes", len(m.Metadata)).Allow("at most %d", metadataBytesMax)
 	}
-	if old, err := r.Manifest(ctx, m.ID); err == nil {
+	if old, err := r.findManifest(ctx, m.ID); err == nil {
 		return adopt(m, old)
 	} else if !is(err, api.CodeNotFound) {
 		return err
@@ -134,6 +135,17 @@ func (r *Repo) Manifest(ctx context.Context, id string) (*Manifest, error) {
 	if err := checkManifestID(id); err != nil {
 		return nil, err
 	}
+	for generation := r.generation(); generation > 0; generation-- { // in a directory, a listing reads the names of all manifests
+		m, err := r.readManifest(ctx, id, []uint32{generation})
+		if !is(err, api.CodeNotFound) && !isDamage(err) {
+			return m, err
+		}
+	}
+	return r.findManifest(ctx, id)
+}
+
+// findManifest is Manifest for a backup that is probably missing.
+func (r *Repo) findManifest(ctx context.Context, id string) (*Manifest, error) {
 	for range reloadsMax { // a rewrite may replace it between listing and reading
 		all, err := r.listManifests(ctx, id)
 		if err != nil {
@@ -222,23 +234,21 @@ func (r *Repo) readManifest(ctx context.Context, id string, generations []uint32
 	return m, err
 }
 
-// eachManifest visits all backups. The error is that of a manifest that is damaged.
+// eachManifest visits all backups, one at a time and in no particular order. The error is that of a manifest that is damaged.
 func (r *Repo) eachManifest(ctx context.Context, all map[string][]uint32, visit func(id string, m *Manifest, err error) error) error {
-	for _, id := range slices.Sorted(maps.Keys(all)) {
+	var mu sync.Mutex
+	return parallel(ctx, requestsMax, slices.Collect(maps.Keys(all)), func(ctx context.Context, id string) error {
 		m, err := r.readManifest(ctx, id, all[id])
 		if is(err, api.CodeNotFound) {
-			m, err = r.Manifest(ctx, id)
+			m, err = r.findManifest(ctx, id)
 		}
-		if err == nil || isDamage(err) {
-			err = visit(id, m, err)
-		} else {
-			err = except(err, api.CodeNotFound) // it was deleted since the listing
+		if err != nil && !isDamage(err) {
+			return except(err, api.CodeNotFound) // it was deleted since the listing
 		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+		mu.Lock()
+		defer mu.Unlock()
+		return visit(id, m, err)
+	})
 }
 
 func (r *Repo) parseManifest(id string, generation uint32, raw []byte) (*Manifest, error) {

@@ -275,16 +275,21 @@ func advance(ctx context.Context) {
 
 // parallel calls do for each item, at most limit at a time, until one fails.
 func parallel[T any](ctx context.Context, limit int, items []T, do func(context.Context, T) error) error {
+	return parallelRange(ctx, limit, len(items), func(ctx context.Context, i int) error { return do(ctx, items[i]) })
+}
+
+// parallelRange is parallel for the numbers below count.
+func parallelRange(ctx context.Context, limit, count int, do func(context.Context, int) error) error {
 	var next atomic.Int64
 	group, ctx := errgroup.WithContext(ctx)
-	for range min(limit, len(items)) {
+	for range min(limit, count) {
 		group.Go(func() (err error) {
 			defer panics.CatchError(ctx, &err)
-			for i := next.Add(1) - 1; i < int64(len(items)); i = next.Add(1) - 1 {
+			for i := next.Add(1) - 1; i < int64(count); i = next.Add(1) - 1 {
 				if err := ctx.Err(); err != nil {
 					return err
 				}
-				if err := do(ctx, items[i]); err != nil {
+				if err := do(ctx, int(i)); err != nil {
 					return err
 				}
 				advance(ctx)

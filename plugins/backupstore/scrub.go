@@ -95,7 +95,7 @@ func (r *Repo) Verify(ctx context.Context, id string, data bool) error {
 			return err
 		}
 		used := map[packID]bool{}
-		damage := r.checkBlocks(ctx, m, map[blockName]bool{}, used)
+		damage := r.checkBlocks(ctx, m, used)
 		if damage != nil && !isDamage(damage) {
 			return damage
 		}
@@ -120,18 +120,30 @@ func (r *Repo) Verify(ctx context.Context, id string, data bool) error {
 	}
 }
 
-// checkBlocks looks up all blocks of a backup, and adds their packs to used. It skips the leaves in intact.
-func (r *Repo) checkBlocks(ctx context.Context, m *Manifest, intact map[blockName]bool, used map[packID]bool) error {
-	check := func(names []blockName) error {
+// checkBlocks looks up all blocks of a backup, and adds their packs to used.
+func (r *Repo) checkBlocks(ctx context.Context, m *Manifest, used map[packID]bool) error {
+	w := r.newWalk(r.blockChecker(used))
+	w.add(m)
+	if err := w.run(ctx); err != nil || w.damaged[m.ID] == nil {
+		return err
+	}
+	return w.damaged[m.ID]
+}
+
+// blockChecker returns a visitor that refuses blocks without a good copy. It adds the packs of the others to used, unless that is nil.
+func (r *Repo) blockChecker(used map[packID]bool) func([]blockName) error {
+	return func(names []blockName) error {
 		var damage damageSet
 		for _, name := range names {
 			copies, err := r.index.copies(name)
 			if err != nil {
 				return err
 			}
-			if len(copies) > 0 && copies[0].health <= copyCondemned {
+			good := len(copies) > 0 && copies[0].health <= copyCondemned
+			if good && used != nil {
 				used[copies[0].pack] = true
-			} else if len(copies) > 0 || !damage.unlocated {
+			}
+			if !good && (len(copies) > 0 || !damage.unlocated) {
 				damage.unlocated = damage.unlocated || len(copies) == 0
 				if err := damage.collect(r.lost(copies)); err != nil {
 					return err
@@ -140,13 +152,6 @@ func (r *Repo) checkBlocks(ctx context.Context, m *Manifest, intact map[blockNam
 		}
 		return damage.result()
 	}
-	var damage damageSet
-	for _, disk := range m.contents() {
-		if err := damage.collect(r.walk(ctx, disk, intact, check)); err != nil {
-			return err
-		}
-	}
-	return damage.result()
 }
 
 // damageSet combines several findings into one error.

@@ -89,12 +89,6 @@ func (r *Repo) readNode(ctx context.Context, name blockName, count int64) ([]blo
 	return names, nil
 }
 
-// walk passes the names of a disk's blocks and nodes to visit, in batches and without holes. It skips the leaves in
-// seen, and adds those for which visit succeeds. It continues after damage, and then returns all of it as one error.
-func (r *Repo) walk(ctx context.Context, d Disk, seen map[blockName]bool, visit func([]blockName) error) error {
-	return r.walkWith(ctx, d, seen, r.readLeaf, visit)
-}
-
 // leafReader returns the names in leaf i of a disk.
 type leafReader func(ctx context.Context, d Disk, i int, name blockName) ([]blockName, error)
 
