@@ -36,7 +36,8 @@ type maintenance struct {
 	wasWritable bool     // if not, no task of this cluster is about to report a manifest
 	newTenants  []string // tenants that are younger than a backup that they got
 
-	standbyNotes []string // what a scrub has found in the standbys of its node
+	secrets      map[string]bool // keys of those that were imported
+	standbyNotes []string        // what a scrub has found in the standbys of its node
 
 	found, damaged int
 	known          int    // backups in the store that the cluster listed already
@@ -53,7 +54,7 @@ type maintenance struct {
 
 func (c Config) maintain(ctx context.Context, t agent.Task) (err error) {
 	name := t.Row().Object
-	m := &maintenance{Config: c, task: t, store: fsm.BackupStores.Get(t.View(), name)}
+	m := &maintenance{Config: c, task: t, store: fsm.BackupStores.Get(t.View(), name), secrets: map[string]bool{}}
 	if err := t.Args(&m.args); err != nil || m.store == nil {
 		return err
 	}
@@ -117,7 +118,7 @@ func (m *maintenance) run(ctx context.Context) error {
 	}{
 		{writer && m.hasExpired(), "deleting expired backups", m.deleteBackups},
 		{collect && m.store.ForStandbys(), "deleting replaced points", m.eachTenant(m.deletePoints)},
-		{a.Daily || a.Attach || a.GC || a.Scrub, "listing backups", m.eachTenant(m.scan)},
+		{a.Daily || a.Attach || a.GC || a.Scrub, "listing backups", m.scan},
 		{writer && len(fsm.UnsavedHolds(m.task.View(), m.store.Name)) > 0, "marking kept backups", m.eachTenant(m.saveHolds)},
 		{writer && m.clusterBackupDue(), "backing up the cluster", m.backUpCluster},
 		{writer && m.isCheck(), "checking backups", m.eachTenant(m.checkBackups)},
@@ -290,81 +291,6 @@ func (m *maintenance) readyBackups(view *fsm.View, tenant string) []*api.Backup 
 	})
 }
 
-// scan makes the cluster's list of backups equal to the store's.
-func (m *maintenance) scan(ctx context.Context, tenant string, repo *backupstore.Repo) error {
-	known := m.readyBackups(m.task.State().Read(), tenant) // before the listing, so that each had its manifest by then
-	ids, err := repo.Manifests(ctx)
-	if err != nil || tenant == api.BackupScopeCluster {
-		return err
-	}
-	slices.Sort(ids)
-	var gone []fsm.BackupCheck
-	for _, b := range known {
-		if _, listed := slices.BinarySearch(ids, b.Manifest); !listed {
-			gone = append(gone, fsm.BackupCheck{Manifest: b.Manifest, Gone: true})
-		}
-	}
-	m.known += len(known) - len(gone)
-	secrets := map[string]*api.BackupMetadata{} // the newest backup that has each
-	for _, id := range ids {
-		meta, err := m.importBackup(ctx, tenant, repo, id)
-		if err != nil {
-			return err
-		}
-		for name := range meta.Secrets {
-			if secrets[name] == nil || secrets[name].Backup.Time.Before(meta.Backup.Time) {
-				secrets[name] = &meta
-			}
-		}
-	}
-	if _, err := m.readHolds(ctx, repo); err != nil {
-		return err
-	}
-	for name, meta := range secrets {
-		if err := m.importSecret(ctx, tenant, name, meta.Secrets[name]); err != nil {
-			return err
-		}
-	}
-	return m.reportChecks(ctx, gone)
-}
-
-// importBackup adds a manifest that the cluster does not know, unless its task is about to report it.
-func (m *maintenance) importBackup(ctx context.Context, tenant string, repo *backupstore.Repo, id string) (none api.BackupMetadata,
-	_ error) {
-	if fsm.KnowsManifest(m.task.State().Read(), m.store.Name, id) {
-		return none, nil
-	}
-	manifest, meta, err := readManifest(ctx, repo, id)
-	if err == nil && m.skipsPoint(&meta) {
-		return none, nil
-	}
-	if t := fsm.Tasks.Get(m.task.State().Read(), meta.Backup.Task); err == nil && m.wasWritable && t != nil && !t.Ended() {
-		return none, nil
-	}
-	if err == nil {
-		var check fsm.BackupCheck
-		check, err = inspect(ctx, repo, id, false)
-		b := &meta.Backup
-		b.Tenant, b.Manifest, b.Damage, b.LockedUntil = tenant, id, check.Damage, manifest.LockedUntil
-	}
-	if err == nil {
-		err = m.report(ctx, fsm.BackupWork{Found: &meta.Backup, Definition: meta.Definition})
-	}
-	if err == nil && meta.StandbyRound != 0 && m.task.View().ClusterVersion() >= fsm.VersionStoreReports {
-		err = m.report(ctx, fsm.BackupWork{Hold: &fsm.HoldReport{Manifest: id, BackupHold: api.BackupHold{Diverged: true}, Found: true}})
-	}
-	if err == nil {
-		m.found++
-		m.noteTenant(&meta.Backup)
-		return meta, nil
-	}
-	if agent.MayPass(err) || ctx.Err() != nil {
-		return none, err
-	}
-	m.task.Log().Warn("a manifest in a backup store cannot be used", "store", m.store.Name, "tenant", tenant, "id", id, "error", err)
-	return none, nil
-}
-
 // noteTenant records a tenant that may only share its name with the one that an attached backup belongs to.
 func (m *maintenance) noteTenant(b *api.Backup) {
 	tenant := fsm.Tenants.Get(m.task.View(), b.Tenant)
@@ -378,10 +304,12 @@ func (m *maintenance) noteTenant(b *api.Backup) {
 
 // importSecret restores a secret that VMs in an attached store need and the cluster lacks.
 func (m *maintenance) importSecret(ctx context.Context, tenant, name string, value []byte) error {
-	if !m.args.Attach || fsm.Secrets.Get(m.task.State().Read(), api.Key(tenant, name)) != nil {
+	key := api.Key(tenant, name)
+	if !m.args.Attach || m.secrets[key] || fsm.Secrets.Get(m.task.State().Read(), key) != nil {
 		return nil
 	}
-	sealed, err := m.Seal(ctx, api.Key(tenant, name), value)
+	m.secrets[key] = true
+	sealed, err := m.Seal(ctx, key, value)
 	if err != nil {
 		return ofCluster(err)
 	}

@@ -1,0 +1,251 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/panics"
+	"github.com/debvisor/debvisor/internal/lib/progress"
+	"github.com/debvisor/debvisor/plugins/backupstore"
+)
+
+const (
+	manifestReadsMax    = 8             // at a time
+	importProposalsMax  = 32            // at a time; Raft commits them together, and a lease renewal may wait behind them
+	importBatchMax      = 512           // backups that are checked together, and then listed
+	importBatchBytesMax = 256 * api.GiB // of data in the different VMs of a batch
+)
+
+// unknownBackup is a manifest that the cluster does not list.
+type unknownBackup struct {
+	id, vmID  string
+	time      time.Time
+	dataBytes int64
+	secrets   []string
+}
+
+// foundBackup is the content of such a manifest.
+type foundBackup struct {
+	manifest *backupstore.Manifest
+	meta     api.BackupMetadata
+	imported bool
+}
+
+// scan makes the cluster's list of backups equal to the store's. The newest backup of each VM, in all tenants, comes first.
+// No backup is listed before it is checked: retention would count a damaged one as good, and delete the intact ones before it.
+func (m *maintenance) scan(ctx context.Context) error {
+	older := map[string][]unknownBackup{}
+	first := m.eachTenant(func(ctx context.Context, tenant string, repo *backupstore.Repo) error {
+		unknown, err := m.findUnknown(ctx, tenant, repo)
+		if err != nil || tenant == api.BackupScopeCluster {
+			return err
+		}
+		newest, rest := splitNewest(unknown)
+		if err := m.importBackups(ctx, tenant, repo, newest); err != nil {
+			return err
+		}
+		older[tenant] = rest
+		return nil
+	})(ctx)
+	for tenant, rest := range older {
+		err := m.inTenant(ctx, tenant, func(ctx context.Context, tenant string, repo *backupstore.Repo) error {
+			if err := m.importBackups(ctx, tenant, repo, rest); err != nil {
+				return err
+			}
+			_, err := m.readHolds(ctx, repo)
+			return err
+		})
+		first = cmp.Or(first, err)
+	}
+	return first
+}
+
+// findUnknown also reports the backups whose manifest is gone.
+func (m *maintenance) findUnknown(ctx context.Context, tenant string, repo *backupstore.Repo) (unknown []unknownBackup, _ error) {
+	known := m.readyBackups(m.task.State().Read(), tenant) // before the listing, so that each had its manifest by then
+	ids, err := repo.Manifests(ctx)
+	if err != nil || tenant == api.BackupScopeCluster {
+		return nil, err
+	}
+	var gone []fsm.BackupCheck
+	for _, b := range known {
+		if _, listed := slices.BinarySearch(ids, b.Manifest); !listed {
+			gone = append(gone, fsm.BackupCheck{Manifest: b.Manifest, Gone: true})
+		}
+	}
+	m.known += len(known) - len(gone)
+	if err := m.reportChecks(ctx, gone); err != nil {
+		return nil, err
+	}
+	err = m.readUnknown(ctx, tenant, repo, ids, func(found *foundBackup) {
+		b := &found.meta.Backup
+		unknown = append(unknown, unknownBackup{b.Manifest, b.VMID, b.Time, b.DataBytes, slices.Collect(maps.Keys(found.meta.Secrets))})
+	})
+	return unknown, err
+}
+
+// splitNewest returns the newest backup of each VM and the newest that has each secret, newest first. The others are
+// grouped by VM, so that the blocks that they share are looked up once.
+func splitNewest(all []unknownBackup) (newest, older []unknownBackup) {
+	slices.SortFunc(all, func(a, b unknownBackup) int { return b.time.Compare(a.time) })
+	vms, secrets := map[string]bool{}, map[string]bool{}
+	for _, b := range all {
+		before := len(vms) + len(secrets)
+		vms[b.vmID] = true
+		for _, name := range b.secrets {
+			secrets[name] = true
+		}
+		if len(vms)+len(secrets) > before {
+			newest = append(newest, b)
+		} else {
+			older = append(older, b)
+		}
+	}
+	slices.SortFunc(older, func(a, b unknownBackup) int { return cmp.Or(cmp.Compare(a.vmID, b.vmID), b.time.Compare(a.time)) })
+	return newest, older
+}
+
+// readUnknown visits the manifests that the cluster does not know, unless their task is about to report them. Visits do not overlap.
+func (m *maintenance) readUnknown(ctx context.Context, tenant string, repo *backupstore.Repo, ids []string,
+	visit func(*foundBackup)) error {
+	var mu sync.Mutex
+	view := m.task.State().Read()
+	ids = slices.DeleteFunc(ids, func(id string) bool { return fsm.KnowsManifest(view, m.store.Name, id) })
+	return concurrently(ctx, manifestReadsMax, ids, func(id string) error {
+		manifest, meta, err := readManifest(ctx, repo, id)
+		if err != nil || m.skipsPoint(&meta) {
+			return m.skipUnusable(ctx, tenant, id, err)
+		}
+		if t := fsm.Tasks.Get(m.task.State().Read(), meta.Backup.Task); m.wasWritable && t != nil && !t.Ended() {
+			return nil
+		}
+		meta.Backup.Tenant = tenant
+		meta.Backup.Manifest = id
+		meta.Backup.LockedUntil = manifest.LockedUntil
+		meta.Backup.Damage = ""
+		mu.Lock()
+		defer mu.Unlock()
+		visit(&foundBackup{manifest: manifest, meta: meta})
+		return nil
+	})
+}
+
+// skipUnusable only logs an error that another attempt would have too.
+func (m *maintenance) skipUnusable(ctx context.Context, tenant, id string, err error) error {
+	if err == nil || agent.MayPass(err) || ctx.Err() != nil {
+		return err
+	}
+	m.task.Log().Warn("a manifest in a backup store cannot be used", "store", m.store.Name, "tenant", tenant, "id", id, "error", err)
+	return nil
+}
+
+func (m *maintenance) importBackups(ctx context.Context, tenant string, repo *backupstore.Repo, unknown []unknownBackup) error {
+	for len(unknown) > 0 {
+		ids := nextBatch(unknown)
+		unknown = unknown[len(ids):]
+		var batch []*foundBackup
+		if err := m.readUnknown(ctx, tenant, repo, ids, func(b *foundBackup) { batch = append(batch, b) }); err != nil {
+			return err
+		}
+		if err := m.importBatch(ctx, tenant, repo, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// nextBatch returns the IDs of the first backups, at least one.
+func nextBatch(unknown []unknownBackup) (ids []string) {
+	var dataBytes int64
+	for i, b := range unknown[:min(len(unknown), importBatchMax)] {
+		if i == 0 || b.vmID != unknown[i-1].vmID {
+			dataBytes += b.dataBytes
+			if i > 0 && dataBytes > importBatchBytesMax {
+				break
+			}
+		}
+		ids = append(ids, b.id)
+	}
+	return ids
+}
+
+func (m *maintenance) importBatch(ctx context.Context, tenant string, repo *backupstore.Repo, batch []*foundBackup) error {
+	slices.SortFunc(batch, func(a, b *foundBackup) int { return b.meta.Backup.Time.Compare(a.meta.Backup.Time) })
+	var manifests []*backupstore.Manifest
+	for _, b := range batch {
+		manifests = append(manifests, b.manifest)
+	}
+	damaged, unchecked := repo.Check(ctx, manifests)
+	limit := importProposalsMax
+	if agent.MayPass(unchecked) {
+		return unchecked
+	} else if unchecked != nil { // e.g. one of them needs a newer key, which must not hide the others
+		limit = 1
+	}
+	err := concurrently(ctx, limit, batch, func(b *foundBackup) (err error) {
+		if unchecked != nil {
+			damaged, err = repo.Check(ctx, []*backupstore.Manifest{b.manifest})
+		}
+		if err == nil {
+			err = m.reportFound(ctx, &b.meta, damaged[b.manifest.ID])
+		}
+		b.imported = err == nil
+		return m.skipUnusable(ctx, tenant, b.manifest.ID, err)
+	})
+	if err != nil {
+		return err
+	}
+	for _, b := range slices.DeleteFunc(batch, func(b *foundBackup) bool { return !b.imported }) {
+		m.found++
+		m.noteTenant(&b.meta.Backup)
+		for name, value := range b.meta.Secrets {
+			if err := m.importSecret(ctx, tenant, name, value); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (m *maintenance) reportFound(ctx context.Context, meta *api.BackupMetadata, damage *backupstore.DamageError) error {
+	if damage != nil {
+		meta.Backup.Damage = damageText(damage)
+	}
+	err := m.report(ctx, fsm.BackupWork{Found: &meta.Backup, Definition: meta.Definition})
+	if err != nil || meta.StandbyRound == 0 || m.task.View().ClusterVersion() < fsm.VersionStoreReports {
+		return err
+	}
+	hold := fsm.HoldReport{Manifest: meta.Backup.Manifest, BackupHold: api.BackupHold{Diverged: true}, Found: true}
+	return m.report(ctx, fsm.BackupWork{Hold: &hold})
+}
+
+// concurrently calls do for each item, at most limit at a time, until one fails.
+func concurrently[T any](ctx context.Context, limit int, items []T, do func(T) error) error {
+	phase := progress.Begin(ctx, "", 0)
+	defer phase.End()
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(limit)
+	for _, item := range items {
+		if running.Err() != nil {
+			break
+		}
+		group.Go(func() (err error) {
+			defer panics.CatchError(ctx, &err)
+			defer phase.Add(1)
+			return do(item)
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	return ctx.Err()
+}
