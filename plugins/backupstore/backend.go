@@ -29,7 +29,8 @@ type Backend interface {
 	Put(ctx context.Context, name string, data []byte, lockUntil time.Time) error
 	// Get reads a range, or with a negative length the rest of the object. It returns less if the object ends earlier.
 	Get(ctx context.Context, name string, offset, length int64) ([]byte, error)
-	// List returns all objects whose names begin with prefix, at any depth, in no particular order.
+	// List returns all objects whose names begin with prefix, at any depth, in no particular order. For the
+	// whole name of a pack, it may return only that pack.
 	List(ctx context.Context, prefix string) ([]Object, error)
 	// Delete removes an object. A missing one is no error; a locked one is CodeForbidden.
 	Delete(ctx context.Context, name string) error

@@ -22,7 +22,7 @@ func (r *Repo) Damaged(ctx context.Context) (map[string]*DamageError, error) {
 	if err := r.reload(ctx); err != nil {
 		return nil, err
 	}
-	suspects, err := r.walkBackups(ctx, manifests, r.blockChecker(nil))
+	suspects, err := r.walkBackups(ctx, manifests, r.blockChecker(ctx, nil))
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +31,10 @@ func (r *Repo) Damaged(ctx context.Context) (map[string]*DamageError, error) {
 
 // Check is Damaged for some backups. Successive calls share one listing of the packs, unless they find damage.
 func (r *Repo) Check(ctx context.Context, manifests []*Manifest) (map[string]*DamageError, error) {
-	w := r.newWalk(r.blockChecker(nil))
+	if err := r.listOnce(ctx); err != nil {
+		return nil, err
+	}
+	w := r.newWalk(r.blockChecker(ctx, nil))
 	for _, m := range manifests {
 		w.add(m)
 	}
@@ -55,7 +58,7 @@ func (r *Repo) confirmDamage(ctx context.Context, suspects map[string]*DamageErr
 		if err := r.reload(ctx); err != nil {
 			return nil, err
 		}
-		suspects, err = r.walkBackups(ctx, manifests, r.blockChecker(nil))
+		suspects, err = r.walkBackups(ctx, manifests, r.blockChecker(ctx, nil))
 		if err != nil {
 			return suspects, err
 		}
@@ -75,7 +78,7 @@ func (r *Repo) verifyCopies(ctx context.Context, name blockName) error {
 	r.verifying.Lock()
 	defer r.verifying.Unlock()
 	for {
-		e, ok, err := r.index.usable(name)
+		e, ok, err := r.usable(ctx, name, true)
 		if !ok || r.verified[e.pack] {
 			return err
 		}
@@ -134,6 +137,7 @@ func (r *Repo) noteDamage(id packID, damage damageRecord) {
 	if known := x.damage[id]; damage.Pack != "" && (known.Pack == "" || !slices.Equal(known.Blocks, damage.Blocks)) {
 		r.sawNew.Store(true)
 	}
+	x.changes.Add(1)
 	x.damage[id] = damage
 	x.findings[id] = damage
 }

@@ -121,32 +121,6 @@ func (d *directory) readable() error {
 	return err
 }
 
-func (d *directory) List(ctx context.Context, prefix string) ([]Object, error) {
-	return call(ctx, d, prefix+"*", listTimeout, func(string) ([]Object, error) {
-		var objects []Object
-		err := fs.WalkDir(os.DirFS(d.root), path.Dir(prefix), func(name string, entry fs.DirEntry, err error) error {
-			var info fs.FileInfo
-			switch {
-			case err != nil:
-			case entry.IsDir() && (name == temporaryDir || name == "lost+found"):
-				return fs.SkipDir
-			case !entry.IsDir() && strings.HasPrefix(name, prefix):
-				if info, err = entry.Info(); err == nil {
-					objects = append(objects, Object{name, info.Size()})
-				}
-			}
-			if err == nil || errors.Is(err, fs.ErrNotExist) {
-				return ctx.Err()
-			}
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-		return objects, d.present()
-	})
-}
-
 func (d *directory) Delete(ctx context.Context, name string) error {
 	_, err := call(ctx, d, name, callTimeout, func(file string) (any, error) {
 		removeAbandoned(filepath.Join(d.root, temporaryDir))

@@ -1,11 +1,8 @@
 package backupstore
 
 import (
-	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"hash/crc32"
 	"os"
 	"path/filepath"
 	"testing"
@@ -105,18 +102,28 @@ func FuzzConfigAndKeyFile(f *testing.F) {
 }
 
 func FuzzSegment(f *testing.F) {
-	seed := entry{name: blockName{1}, length: 9}.record()
-	f.Add(bytes.Repeat(seed[:], pageRecords+1))
-	f.Add(seed[:9])
-	f.Fuzz(func(t *testing.T, raw []byte) {
-		path := filepath.Join(t.TempDir(), segmentSuffix(crc32.ChecksumIEEE(raw)))
-		if err := os.WriteFile(path, raw, 0o600); err != nil {
+	r := entry{name: blockName{1}}.record()
+	f.Add(r[:], uint32(1))
+	f.Add(r[:7], uint32(1000))
+	f.Fuzz(func(t *testing.T, records []byte, count uint32) {
+		page := make([]byte, pageBytes)
+		copy(page, records)
+		binary.BigEndian.PutUint32(page[pageBytes-8:], count)
+		binary.BigEndian.PutUint32(page[pageBytes-4:], (&segment{homePages: 1}).checksum(page, 0))
+		name := filepath.Join(t.TempDir(), fmt.Sprintf(segmentName, 0, 1, 1, count, 0))
+		if err := os.WriteFile(name, page, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if s, _, err := openSegment(path); err == nil {
-			if _, err := s.find(blockName{1}, nil); errors.Join(err, s.file.Close()) != nil {
-				t.Error(err)
-			}
+		s, err := openSegment(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.close()
+		if _, err := s.find(blockName(page), nil); err != nil {
+			t.Error(err)
+		}
+		if _, err := segmentInMemory(1, merged([]*segment{s, s}, func(packID) bool { return true })); err != nil {
+			t.Error(err)
 		}
 	})
 }

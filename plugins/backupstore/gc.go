@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math/big"
 	"slices"
 	"strings"
 	"sync"
@@ -62,11 +61,11 @@ func (r *Repo) Condemn(ctx context.Context, options CondemnOptions) (stats GCSta
 	if err != nil {
 		return stats, err
 	}
-	live, err := r.mark(ctx, manifests)
+	c, err := r.mark(ctx, manifests)
 	if err != nil {
 		return stats, err
 	}
-	wasteful, err := r.wastefulPacks(ctx, live, &stats)
+	wasteful, err := r.wastefulPacks(ctx, c, &stats)
 	if err != nil {
 		return stats, err
 	}
@@ -77,10 +76,11 @@ func (r *Repo) Condemn(ctx context.Context, options CondemnOptions) (stats GCSta
 	for id := range victims {
 		r.index.condemned[id] = true
 	}
+	r.index.changes.Add(1)
 	r.index.mu.Unlock()
 	e := &evacuation{}
 	if len(victims) > 0 {
-		e, err = r.evacuate(ctx, manifests)
+		e, err = r.evacuate(ctx, c, r.condemnedPacks())
 		if stats.RepackedBytes = e.packer.added; err != nil {
 			return stats, err
 		}
@@ -109,17 +109,21 @@ func (r *Repo) Condemn(ctx context.Context, options CondemnOptions) (stats GCSta
 }
 
 // wastefulPacks returns the sparse and damaged packs that are not condemned yet, and counts the garbage in the others.
-func (r *Repo) wastefulPacks(ctx context.Context, live map[packID]int64, stats *GCStats) (map[packID]packState, error) {
+func (r *Repo) wastefulPacks(ctx context.Context, c *census, stats *GCStats) (map[packID]packState, error) {
 	percent, err := r.livePercent(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return r.index.present(func(id packID, p packState) bool {
-		if r.index.condemned[id] || r.settled != nil && !r.settled[r.packName(id)] {
+		if r.index.condemned[id] || r.settled != nil && !r.settled[id] {
 			return false
 		}
-		unused := p.storedBytes - live[id] - tagBytes - footerBytes
-		if unused > 0 && live[id]*100 < p.storedBytes*percent || r.index.damaged(id, p) {
+		use := c.packs[id]
+		if use == nil { // it is broken, or was written during the walk
+			return p.broken()
+		}
+		unused := p.storedBytes - use.liveBytes - tagBytes - footerBytes
+		if unused > 0 && use.liveBytes*100 < p.storedBytes*percent || r.index.damaged(id, p) {
 			return true
 		}
 		stats.UnusedBytes += unused
@@ -136,19 +140,25 @@ func (r *Repo) Sweep(ctx context.Context) (stats GCStats, err error) {
 	if err != nil {
 		return stats, err
 	}
-	if doomed := r.condemnedPacks(); len(doomed) > 0 {
-		if err := r.checkSurvivors(ctx, manifests, doomed); err != nil {
-			return stats, err
-		}
+	doomed := r.condemnedPacks()
+	if len(doomed) == 0 {
+		return stats, r.deleteObsoleteRecords(ctx, records)
 	}
-	if err := r.sweepAll(ctx, manifests, &stats); err != nil {
+	c, err := r.mark(ctx, manifests)
+	if err != nil {
+		return stats, err
+	}
+	if err := r.checkSurvivors(ctx, c, doomed); err != nil {
+		return stats, err
+	}
+	if err := r.sweepAll(ctx, c, &stats); err != nil {
 		return stats, err
 	}
 	if stats.StuckBytes > 0 {
-		if err := r.sweepStepwise(ctx, manifests, &stats); err != nil {
+		if err := r.sweepStepwise(ctx, c, &stats); err != nil {
 			return stats, err
 		}
-		if err := r.sweepAll(ctx, manifests, &stats); err != nil {
+		if err := r.sweepAll(ctx, c, &stats); err != nil {
 			return stats, err
 		}
 	}
@@ -160,14 +170,14 @@ func (r *Repo) condemnedPacks() map[packID]packState {
 }
 
 // sweepAll empties and deletes the condemned packs, and counts those that remain.
-func (r *Repo) sweepAll(ctx context.Context, manifests map[string][]uint32, stats *GCStats) error {
+func (r *Repo) sweepAll(ctx context.Context, c *census, stats *GCStats) error {
 	stats.StuckBytes = 0
 	stats.LockedBytes = 0
 	doomed := r.condemnedPacks()
 	if len(doomed) == 0 {
 		return nil
 	}
-	e, err := r.evacuate(ctx, manifests)
+	e, err := r.evacuate(ctx, c, doomed)
 	stats.RepackedBytes += e.packer.added
 	if err != nil {
 		return err
@@ -189,7 +199,11 @@ func (r *Repo) beginGC(ctx context.Context) (records map[string][]packID, manife
 	if manifests, err = r.listManifests(ctx, ""); err != nil {
 		return nil, nil, err
 	}
-	if records, err = r.reloadAll(ctx); err == nil && r.index.newer {
+	records, err = r.loadRecords(ctx)
+	if err == nil {
+		err = r.reload(ctx)
+	}
+	if err == nil && r.index.newer {
 		err = keysRotated()
 	}
 	return records, manifests, err
@@ -204,50 +218,17 @@ func (r *Repo) walkAll(ctx context.Context, manifests map[string][]uint32, visit
 	return err
 }
 
-// eachCopies visits the copies of each block of all backups.
-func (r *Repo) eachCopies(ctx context.Context, manifests map[string][]uint32, visit func([]blockCopy)) error {
-	return r.walkAll(ctx, manifests, func(names []blockName) error {
-		for _, name := range names {
-			copies, err := r.index.copies(name)
-			if err != nil {
-				return err
-			}
-			if len(copies) > 0 {
-				visit(copies)
-			}
-		}
-		return nil
-	})
-}
-
-// mark returns the live bytes of each pack. Only the best copy of a block is live.
-func (r *Repo) mark(ctx context.Context, manifests map[string][]uint32) (map[packID]int64, error) {
-	live, marked := map[packID]int64{}, map[packID]*big.Int{}
-	return live, r.eachCopies(ctx, manifests, func(copies []blockCopy) {
-		best := copies[0]
-		bits := marked[best.pack]
-		if bits == nil {
-			bits = new(big.Int)
-			marked[best.pack] = bits
-		}
-		if bits.Bit(int(best.ordinal)) == 0 {
-			bits.SetBit(bits, int(best.ordinal), 1)
-			live[best.pack] += int64(best.length) + entryBytes
-		}
-	})
-}
-
 // checkSurvivors reads the packs that hold the other copy of a needed block in a doomed pack. Without this, a sweep
 // could delete a good copy and keep one that is corrupt.
-func (r *Repo) checkSurvivors(ctx context.Context, manifests map[string][]uint32, doomed map[packID]packState) error {
+func (r *Repo) checkSurvivors(ctx context.Context, c *census, doomed map[packID]packState) error {
 	survivors := map[packID]bool{}
-	err := r.eachCopies(ctx, manifests, func(copies []blockCopy) {
+	err := r.walkCondemned(ctx, c, doomed, r.withCopies(ctx, func(copies []blockCopy) {
 		if slices.ContainsFunc(copies, func(c blockCopy) bool { return doomed[c.pack].present }) {
 			for _, c := range copies {
 				survivors[c.pack] = survivors[c.pack] || c.health == copyUsable
 			}
 		}
-	})
+	}))
 	if err != nil {
 		return err
 	}
@@ -273,11 +254,11 @@ func (r *Repo) newEvacuation() *evacuation {
 	return &evacuation{packer: r.newPacker(), sources: map[packID]bool{}, stuck: map[packID]bool{}}
 }
 
-// evacuate goes pack by pack, so that the copies have emptied whole packs if the store becomes full. A walk of all backups
+// evacuate goes pack by pack, so that the copies have emptied whole packs if the store becomes full. A second pass
 // then finds the blocks of damaged packs.
-func (r *Repo) evacuate(ctx context.Context, manifests map[string][]uint32) (*evacuation, error) {
+func (r *Repo) evacuate(ctx context.Context, c *census, doomed map[packID]packState) (*evacuation, error) {
 	e := r.newEvacuation()
-	sources, err := r.repackSources(ctx, manifests)
+	sources, err := r.repackSources(ctx, c, doomed)
 	if err != nil {
 		return e, err
 	}
@@ -289,7 +270,7 @@ func (r *Repo) evacuate(ctx context.Context, manifests map[string][]uint32) (*ev
 		}
 		phase.Add(s.neededBytes)
 	}
-	err = r.walkAll(ctx, manifests, func(names []blockName) error {
+	err = r.walkCondemned(ctx, c, doomed, func(names []blockName) error {
 		return parallel(ctx, r.workers, names, e.move)
 	})
 	return e, e.finish(ctx, err)
@@ -311,14 +292,14 @@ func (e *evacuation) finish(ctx context.Context, failure error) error {
 
 func (e *evacuation) move(ctx context.Context, name blockName) error {
 	r := e.packer.r
-	copies, err := r.index.copies(name)
+	copies, err := r.copies(ctx, name)
 	if err != nil || len(copies) > 0 && copies[0].health == copyUsable {
 		return err
 	}
 	if full := e.note(e.sources, copies, nil); full {
 		return nil
 	}
-	if isNew, err := e.packer.claim(name); !isNew {
+	if isNew, err := e.packer.claim(ctx, name); !isNew {
 		return err
 	}
 	s := r.scratch.Get().(*scratch)

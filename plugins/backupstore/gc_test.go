@@ -1,6 +1,7 @@
 package backupstore_test
 
 import (
+	"flag"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -128,6 +129,10 @@ type schedule struct {
 	crashed bool
 	writers []*writer
 	backups []finished
+	last    finished // the newest backup, even if it is damaged or deleted
+
+	blocks, spacing int64         // of the blocks that writers change
+	committed       func(*writer) // may be nil
 }
 
 type finished struct {
@@ -137,20 +142,21 @@ type finished struct {
 
 type writer struct {
 	finished
-	repo    *backupstore.Repo
-	awaited bool // it was opened before a Condemn
+	repo      *backupstore.Repo
+	awaited   bool // it was opened before a Condemn
+	disturbed bool // a pack was harmed since it was opened, so it may fail
+	misled    bool // only a record that it has not read shows that, so a later check may report its backup
 }
 
-const (
-	scheduleSeeds = 12
-	scheduleSteps = 70
-)
+const scheduleSteps = 70
+
+var seeds = flag.Int("seeds", 12, "number of random schedules")
 
 func TestGCLosesNoBlock(t *testing.T) {
-	for seed := range uint64(scheduleSeeds) {
+	for seed := range uint64(*seeds) {
 		t.Logf("seed %d", seed)
 		f, store := inMemory(t)
-		s := &schedule{fixture: f, store: store, random: rand.New(rand.NewPCG(seed, 0))}
+		s := &schedule{fixture: f, store: store, random: rand.New(rand.NewPCG(seed, 0)), blocks: 4, spacing: 1}
 		f.Lock = time.Duration(seed%3/2) * 5 * time.Hour
 		steps := []func(){s.begin, s.advance, s.advance, s.advance, s.remove, s.condemn, s.sweep}
 		for range scheduleSteps {
@@ -202,13 +208,16 @@ func (s *schedule) advance() {
 	ctx, w := s.t.Context(), s.writers[s.random.IntN(len(s.writers))]
 	if w.manifest == nil {
 		var options backupstore.WriteOptions
-		if w.content = newDisk(3*block + 3000); len(s.backups) > 0 {
-			parent := s.backups[s.random.IntN(len(s.backups))]
+		if w.content = newDisk((s.blocks-1)*s.spacing*block + 3000); s.last.manifest != nil {
+			parent := s.last
+			if len(s.backups) > 0 && s.random.IntN(3) == 0 {
+				parent = s.backups[s.random.IntN(len(s.backups))]
+			}
 			w.content, options.Parent = parent.content.clone(), &parent.manifest.Disks[0]
 			clear(w.content.changed)
 		}
 		for range 2 {
-			w.content.write(s.random.Int64N(4), s.random.Uint64N(8))
+			w.content.write(s.random.Int64N(s.blocks)*s.spacing, s.random.Uint64N(2*uint64(s.blocks)))
 		}
 		if s.attempt(func() error {
 			written, _, err := w.repo.WriteDisk(ctx, "root", w.content, options)
@@ -217,11 +226,27 @@ func (s *schedule) advance() {
 		}) {
 			return
 		}
-	} else if s.attempt(func() error { return w.repo.Commit(ctx, w.manifest) }) {
+	} else if s.attempt(func() error { return s.commit(w) }) {
 		s.backups = append(s.backups, w.finished)
+		s.last = w.finished
+		if s.committed != nil {
+			s.committed(w)
+		}
+	} else if w.misled { // its manifest may have arrived
+		check(s.t, s.open().Delete(ctx, w.manifest.ID))
 	}
-	check(s.t, w.repo.Close())
+	if !s.crashed {
+		check(s.t, w.repo.Close())
+	}
 	s.writers = slices.DeleteFunc(s.writers, func(other *writer) bool { return other == w })
+}
+
+func (s *schedule) commit(w *writer) error {
+	err := w.repo.Commit(s.t.Context(), w.manifest)
+	if code := api.CodeOf(err); w.disturbed && (code == api.CodeConflict || code == api.CodeInvalid) {
+		s.crashed = true
+	}
+	return err
 }
 
 func (s *schedule) remove() {
@@ -250,10 +275,14 @@ func (s *schedule) condemn() {
 	}
 }
 
-func (s *schedule) sweep() {
+func (s *schedule) awaitWriters() {
 	for slices.ContainsFunc(s.writers, func(w *writer) bool { return w.awaited }) {
 		s.advance()
 	}
+}
+
+func (s *schedule) sweep() {
+	s.awaitWriters()
 	r := s.open()
 	s.attempt(func() error {
 		_, err := r.Sweep(s.t.Context())
@@ -265,8 +294,10 @@ func (s *schedule) sweep() {
 }
 
 func (s *schedule) verify() {
-	s.CacheDir = ""
-	r := s.open()
+	cold := *s.fixture
+	cold.CacheDir = ""
+	cold.Epoch = 0
+	r := cold.open()
 	for _, b := range s.backups {
 		check(s.t, restore(s.t.Context(), r, b.manifest.ID, b.content))
 	}

@@ -43,6 +43,9 @@ func (w *diskWriter) surveyWindow(ctx context.Context, window plugins.Range, has
 		return err
 	}
 	for leaf := range thin.Split(window, leafBytes) {
+		if len(overlapping(changed, leaf)) > 0 {
+			w.touched[int(leaf.Offset/leafBytes)] = true
+		}
 		if bytes := commonBytes(leaf, allocated, changed); bytes > 0 {
 			unread[int(leaf.Offset/leafBytes)] = bytes
 		}
@@ -113,7 +116,7 @@ func (w *diskWriter) patchAndStore(ctx context.Context, block plugins.Range, ear
 	content := s.plain[:block.Length]
 	clear(content)
 	if !earlier.hole() {
-		copies, err := w.r.index.copies(earlier)
+		copies, err := w.r.copies(ctx, earlier)
 		if err != nil {
 			return blockName{}, err
 		}

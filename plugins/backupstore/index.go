@@ -3,37 +3,44 @@ package backupstore
 import (
 	"bytes"
 	"cmp"
-	"context"
-	"errors"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/debvisor/debvisor/api"
+	"sync/atomic"
 )
 
 const (
-	recentBlocksMax = 16 << 10 // entries in memory before they become a segment
-	segmentRatio    = 4        // each segment is at least this many times as large as the next
+	recentBlocksMax    = 32 << 10  // entries in memory before they become a segment
+	segmentRatio       = 4         // each segment is at least this many times as large as all smaller ones together
+	listingSegmentsMax = 64        // new segments that a listing collects before it merges them
+	uncachedBytesMax   = 128 << 20 // of segments that stay in memory, because the cache has no room
+	deadPacksShare     = 4         // the cache is rewritten when it has this part more packs than the store
+	deadPacksMin       = 256       // but not for fewer
 )
 
 // index finds blocks. Segments say which blocks a pack holds, which never changes, so Repos can share them without
 // locks. Whether a pack exists, is condemned or is damaged comes from the store and is kept for each Repo.
 type index struct {
-	dir string
+	dir         string
+	cachedPacks int64 // in the segments when the index was opened
 
-	mu        sync.RWMutex
-	segments  []*segment
-	recent    map[blockName][]entry
-	packs     map[packID]packState
-	additions uint64 // counts calls of add
-	condemned map[packID]bool
-	damage    map[packID]damageRecord
-	findings  map[packID]damageRecord // of this Repo, which override the records in the store
-	newer     bool                    // the store has packs of an unknown key generation
+	lookups atomic.Int64
+	listed  atomic.Bool   // a listing has succeeded, so a pack without a state is missing
+	changes atomic.Uint64 // rises whenever a pack may have stopped being sound; never 0
+
+	mu         sync.RWMutex
+	segments   []*segment
+	recent     map[blockName][]entry
+	packs      map[packID]packState
+	clock      uint32 // rises before each request for packs; never 0
+	listing    bool   // one has begun, and none has succeeded since
+	incomplete bool   // see beginListing
+	condemned  map[packID]bool
+	damage     map[packID]damageRecord
+	findings   map[packID]damageRecord // of this Repo, which override the records in the store
+	newer      bool                    // the store has packs of an unknown key generation
 
 	scanned      map[blockName][]entry // in packs without a valid trailer
 	scannedPacks map[packID]bool
@@ -41,15 +48,17 @@ type index struct {
 
 type packState struct {
 	present      bool
+	seen         uint32 // the clock when the store last answered for it
 	storedBytes  int64  // in the store's listing
 	indexedBytes int64  // when its trailer was read; 0: its blocks are unknown
-	addition     uint64 // the value of additions when it was added
 }
 
 // broken reports a pack that has no valid trailer, or has changed its size.
 func (p packState) broken() bool {
 	return p.present && (p.indexedBytes == 0 || p.indexedBytes != p.storedBytes)
 }
+
+func (p packState) whole() bool { return p.present && !p.broken() }
 
 // health orders the copies of a block, best first.
 type health int
@@ -69,7 +78,8 @@ type blockCopy struct {
 
 func openIndex(dir string) (*index, error) {
 	x := &index{dir: dir, recent: map[blockName][]entry{}, packs: map[packID]packState{}, findings: map[packID]damageRecord{},
-		scanned: map[blockName][]entry{}, scannedPacks: map[packID]bool{}}
+		scanned: map[blockName][]entry{}, scannedPacks: map[packID]bool{}, clock: 1}
+	x.changes.Store(1)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, cacheFailed(err)
 	}
@@ -82,16 +92,15 @@ func openIndex(dir string) (*index, error) {
 		if strings.HasPrefix(file.Name(), temporaryPrefix) {
 			continue
 		}
-		s, packs, err := openSegment(filepath.Join(dir, file.Name()))
+		s, err := openSegment(filepath.Join(dir, file.Name()))
 		if err != nil { // the trailers of its packs will be read again
 			_ = os.Remove(filepath.Join(dir, file.Name()))
 			continue
 		}
 		x.segments = append(x.segments, s)
-		for _, e := range packs {
-			x.packs[e.pack] = packState{indexedBytes: int64(e.length)}
-		}
+		x.cachedPacks += s.packs
 	}
+	x.sortSegments()
 	return x, nil
 }
 
@@ -100,7 +109,7 @@ func (x *index) close() error {
 	defer x.mu.Unlock()
 	err := x.spill()
 	for _, s := range x.segments {
-		err = errors.Join(err, s.file.Close())
+		s.close()
 	}
 	x.segments = nil
 	return err
@@ -110,14 +119,13 @@ func (x *index) close() error {
 func (x *index) add(id packID, size int64, entries []entry) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.additions++
-	state := packState{present: true, storedBytes: size, indexedBytes: x.packs[id].indexedBytes, addition: x.additions}
+	state := packState{present: true, storedBytes: size, indexedBytes: x.packs[id].indexedBytes, seen: x.clock}
 	if len(entries) > 0 && state.indexedBytes == 0 {
 		state.indexedBytes = size
 		for _, e := range entries {
 			x.recent[e.name] = append(x.recent[e.name], e)
 		}
-		x.recent[blockName{}] = append(x.recent[blockName{}], entry{pack: id, length: uint32(size)})
+		x.recent[id.indexName()] = []entry{{name: id.indexName(), pack: id, offset: uint32(size)}}
 	}
 	x.packs[id] = state
 	if len(x.recent) < recentBlocksMax {
@@ -126,70 +134,167 @@ func (x *index) add(id packID, size int64, entries []entry) error {
 	return x.spill()
 }
 
-// spill turns the recent entries into a segment, and merges segments of similar size.
+// spill turns the recent entries into a segment.
 func (x *index) spill() error {
 	if len(x.recent) == 0 {
 		return nil
 	}
-	records := make([]record, 0, len(x.recent))
+	records := make([]*record, 0, len(x.recent))
 	for _, entries := range x.recent {
 		for _, e := range entries {
-			records = append(records, e.record())
+			records = append(records, new(e.record()))
 		}
 	}
 	slices.SortFunc(records, compareRecords)
-	s, err := writeSegment(x.dir, func(emit func(*record)) error {
-		for i := range records {
-			emit(&records[i])
+	produce := func(emit func(*record) error) (err error) {
+		for i := 0; i < len(records) && err == nil; i++ {
+			err = emit(records[i])
 		}
-		return nil
-	})
+		return err
+	}
+	s, err := writeSegment(x.dir, int64(len(records)), produce)
+	if err != nil && x.uncachedBytes() < uncachedBytesMax {
+		s, err = segmentInMemory(int64(len(records)), produce)
+	}
 	if err != nil {
 		return cacheFailed(err)
 	}
 	clear(x.recent)
 	x.segments = append(x.segments, s)
-	return x.compact()
-}
-
-func (x *index) compact() error {
-	slices.SortFunc(x.segments, func(a, b *segment) int { return cmp.Compare(a.count, b.count) })
-	for i := 0; i+1 < len(x.segments); i++ {
-		small, large := x.segments[i], x.segments[i+1]
-		if large.count > small.count*segmentRatio {
-			continue
-		}
-		merged, err := mergeSegments(x.dir, large, small, func(id packID) bool { return x.packs[id].indexedBytes > 0 })
-		if err != nil {
-			return cacheFailed(err)
-		}
-		for _, old := range []*segment{small, large} {
-			_ = old.file.Close()    // it was only read
-			_ = os.Remove(old.path) // another Repo may have merged it too
-		}
-		x.segments = slices.Replace(x.segments, i, i+2, merged)
-		return x.compact()
-	}
+	x.sortSegments()
+	x.compact()
 	return nil
 }
 
-// copies returns the known copies of a block, best first. The order is the same in every Repo.
-func (x *index) copies(name blockName) (copies []blockCopy, err error) {
+func (x *index) uncachedBytes() (total int64) {
+	for _, s := range x.segments {
+		if s.file == nil {
+			total += s.pages * pageBytes
+		}
+	}
+	return total
+}
+
+func (x *index) sortSegments() {
+	slices.SortFunc(x.segments, func(a, b *segment) int { return cmp.Compare(a.count, b.count) })
+}
+
+func (x *index) hasCorruptSegment() bool {
+	return slices.ContainsFunc(x.segments, func(s *segment) bool { return s.corrupt.Load() })
+}
+
+// compact merges segments of similar size, as many as the cache has room for. A failure only leaves lookups slower.
+func (x *index) compact() {
+	if x.listing { // merging as it goes would rewrite a new index many times
+		if len(x.segments) >= listingSegmentsMax && x.segments[listingSegmentsMax-1].count < segmentRatio*recentBlocksMax {
+			x.merge(listingSegmentsMax, false)
+		}
+		return
+	}
+	var choices []int
+	var records, packs int64
+	for i, s := range x.segments {
+		if i > 0 && s.count <= records*segmentRatio {
+			choices = append(choices, i+1)
+		}
+		records += s.count
+		packs += s.packs
+	}
+	stored := int64(len(x.packs))
+	if x.listed.Load() && packs-stored > max(deadPacksMin, stored/deadPacksShare) && x.merge(len(x.segments), true) {
+		return
+	}
+	for _, n := range slices.Backward(choices) {
+		if n == len(x.segments) && !x.listed.Load() && x.outgrown() {
+			continue
+		}
+		if x.merge(n, false) {
+			return
+		}
+	}
+}
+
+// outgrown reports that the largest segment is due for a merge. That waits for the next Open, which lists the packs: otherwise
+// the cache of a node that needs no listing would keep deleted packs for ever.
+func (x *index) outgrown() bool {
+	var smaller, largest int64
+	for _, s := range x.segments {
+		smaller += largest
+		largest = s.count
+	}
+	return x.cachedPacks > deadPacksMin && largest <= smaller*segmentRatio
+}
+
+// merge replaces the n smallest segments by one, without the packs that are known to be gone. With shrinks, it counts first.
+func (x *index) merge(n int, shrinks bool) bool {
+	complete := x.listed.Load() && !x.listing
+	produce := merged(x.segments[:n], func(id packID) bool { return !complete || x.packs[id].indexedBytes > 0 })
+	var count int64
+	for _, s := range x.segments[:n] {
+		count += s.count
+	}
+	if shrinks {
+		count = 0
+		_ = produce(func(*record) error { // a failure marks its segment
+			count++
+			return nil
+		})
+	}
+	if x.hasCorruptSegment() {
+		return false
+	}
+	s, err := writeSegment(x.dir, count, produce)
+	if err != nil {
+		return false
+	}
+	for _, old := range x.segments[:n] {
+		old.close()
+		_ = os.Remove(old.path) // another Repo may have merged it too
+	}
+	x.segments = slices.Replace(x.segments, 0, n, s)
+	x.sortSegments()
+	return true
+}
+
+// indexedBytes is the size that a pack had when its trailer was read; 0: its blocks are unknown. The caller holds the lock.
+func (x *index) indexedBytes(id packID) int64 {
+	found := x.recent[id.indexName()]
+	for i := len(x.segments) - 1; i >= 0 && len(found) == 0; i-- {
+		found, _ = x.segments[i].find(id.indexName(), nil) // a failure marks the segment
+	}
+	if len(found) == 0 {
+		return 0
+	}
+	return int64(found[0].offset)
+}
+
+// copies returns the known copies of a block, best first. The order is the same in every Repo. The result is valid only
+// if no pack is unconfirmed.
+func (x *index) copies(name blockName) (copies []blockCopy, unconfirmed []packID, err error) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	entries := slices.Concat(x.recent[name], x.scanned[name])
+	x.lookups.Add(1)
+	if x.incomplete {
+		return nil, nil, errCorruptSegment
+	}
+	entries := append(make([]entry, 0, 4), x.recent[name]...)
+	entries = append(entries, x.scanned[name]...)
 	for _, s := range x.segments {
-		if entries, err = s.find(name, entries); err != nil {
-			return nil, cacheFailed(err)
+		entries, err = s.find(name, entries)
+		if err != nil {
+			return nil, nil, err
 		}
 	}
 	for _, e := range entries {
+		if !x.listed.Load() && x.packs[e.pack].seen == 0 {
+			unconfirmed = append(unconfirmed, e.pack)
+		}
 		copies = append(copies, blockCopy{e, x.healthOf(e)})
 	}
 	slices.SortFunc(copies, func(a, b blockCopy) int {
 		return cmp.Or(cmp.Compare(a.health, b.health), bytes.Compare(b.pack[:], a.pack[:])) // newer generations first
 	})
-	return slices.Compact(copies), nil
+	return slices.Compact(copies), unconfirmed, nil
 }
 
 func (x *index) healthOf(e entry) health {
@@ -204,13 +309,11 @@ func (x *index) healthOf(e entry) health {
 	return copyUsable
 }
 
-// usable returns a copy that a new backup may rely on.
-func (x *index) usable(name blockName) (entry, bool, error) {
-	copies, err := x.copies(name)
-	if len(copies) == 0 || copies[0].health != copyUsable {
-		return entry{}, false, err
-	}
-	return copies[0].entry, true, nil
+// sound reports whether every block of a pack is usable.
+func (x *index) sound(id packID) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.packs[id].whole() && !x.condemned[id] && x.damage[id].Pack == ""
 }
 
 // present returns the packs that are in the store and match.
@@ -224,89 +327,4 @@ func (x *index) present(match func(packID, packState) bool) map[packID]packState
 		}
 	}
 	return packs
-}
-
-// reloadAll reads the records and then the list of packs. In the other order, a sweep in between could remove a pack
-// and its record, and the pack would look usable. It returns the names of the condemnation records with their packs.
-func (r *Repo) reloadAll(ctx context.Context) (map[string][]packID, error) {
-	records, err := r.loadCondemned(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := r.loadDamage(ctx); err != nil {
-		return nil, err
-	}
-	return records, r.reload(ctx)
-}
-
-// reload lists the packs, and reads the trailers of new ones. Concurrent callers share one listing. The set of
-// condemned packs stays as it is: Sweep waits for this Repo before it deletes any that were condemned since it opened.
-func (r *Repo) reload(ctx context.Context) error {
-	asked := r.reloads.Load()
-	r.reloading.Lock()
-	defer r.reloading.Unlock()
-	if r.reloaded > asked {
-		return nil
-	}
-	number := r.reloads.Add(1)
-	r.index.mu.RLock()
-	before := r.index.additions
-	r.index.mu.RUnlock()
-	objects, err := r.cfg.Backend.List(ctx, r.prefix+"packs/")
-	if err != nil {
-		return err
-	}
-	listed := make(map[packID]int64, len(objects))
-	for _, o := range objects {
-		if id, ok := parsePackID(path.Base(o.Name)); ok && o.Name == r.packName(id) {
-			listed[id] = o.Size
-		}
-	}
-	err = parallel(ctx, requestsMax, r.index.unread(listed, r.generation()), func(ctx context.Context, id packID) error {
-		entries, err := r.readTrailer(ctx, id, listed[id])
-		if err != nil {
-			return except(err, api.CodeNotFound)
-		}
-		return r.index.add(id, listed[id], entries)
-	})
-	if err != nil {
-		return err
-	}
-	r.index.forget(listed, before)
-	r.reloaded = number
-	return nil
-}
-
-// unread notes the listed packs as present if their blocks are known, and returns the others.
-func (x *index) unread(listed map[packID]int64, generation uint32) (unread []packID) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for id, size := range listed {
-		switch state := x.packs[id]; {
-		case id.generation() > generation:
-			x.newer = true
-		case state.indexedBytes == 0:
-			unread = append(unread, id)
-		default:
-			state.present, state.storedBytes = true, size
-			x.packs[id] = state
-		}
-	}
-	return unread
-}
-
-// forget drops the packs that a listing lacks, unless they were added after it began. The next merge drops their entries.
-func (x *index) forget(listed map[packID]int64, before uint64) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for id, state := range x.packs {
-		if _, ok := listed[id]; !ok && state.addition <= before {
-			delete(x.packs, id)
-		}
-	}
-}
-
-func cacheFailed(err error) error {
-	return api.Errorf(api.CodeUnavailable, "cannot use the local index cache of the backup store: %v", err).
-		Do("check the free space and the permissions of the cache directory")
 }

@@ -3,6 +3,7 @@ package backupstore
 import (
 	"encoding/binary"
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -15,13 +16,18 @@ func TestIndexFindsBlocksAcrossSpillsAndMerges(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if unread := x.unread(listed, 1); len(unread) > 0 {
-			t.Fatalf("the cache lacks %d packs", len(unread))
+		for id, size := range listed {
+			if !x.noteListed(id, size, 1) {
+				t.Fatalf("the cache lacks pack %s", id)
+			}
 		}
-		for i := range 20 {
+		if round == 2 { // its segments stay in memory
+			FillCacheDisk(t)
+		}
+		for i := range 40 {
 			id, entries := packID{3: 1, 4: byte(round), 5: byte(i)}, make([]entry, 1000)
 			for j := range entries {
-				entries[j] = entry{pack: id, offset: uint32(j), length: 1, ordinal: uint32(j)}
+				entries[j] = entry{pack: id, offset: uint32(j), length: sealedBytesMax, ordinal: uint32(packBlocksMax - 1 - j)}
 				if _, _ = source.Read(entries[j].name[:]); j%100 == 0 { // equal prefixes span pages
 					binary.BigEndian.PutUint64(entries[j].name[:], 1<<63)
 				}
@@ -32,7 +38,7 @@ func TestIndexFindsBlocksAcrossSpillsAndMerges(t *testing.T) {
 			all, listed[id] = append(all, entries...), 1
 		}
 		for i := 0; i < len(all); i += 5 {
-			if got, ok, err := x.usable(all[i].name); !ok || got != all[i] {
+			if got, _, err := x.copies(all[i].name); !slices.Equal(got, []blockCopy{{all[i], copyUsable}}) {
 				t.Fatalf("found %+v instead of %+v: %v", got, all[i], err)
 			}
 		}

@@ -2,7 +2,6 @@ package backupstore
 
 import (
 	"context"
-	"path"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -103,7 +102,7 @@ func (r *Repo) putPack(ctx context.Context, id packID, data []byte) error {
 }
 
 // retain locks packs, and the objects without which they cannot be restored.
-func (r *Repo) retain(ctx context.Context, packs []string, until time.Time) error {
+func (r *Repo) retain(ctx context.Context, packs []packID, until time.Time) error {
 	if until.IsZero() {
 		return nil
 	}
@@ -124,8 +123,9 @@ func (r *Repo) retain(ctx context.Context, packs []string, until time.Time) erro
 	}
 	until = r.packLockEnd(until)
 	locked := r.rememberedLocks(until)
-	return parallel(ctx, requestsMax, packs, func(ctx context.Context, name string) error {
-		if locked[path.Base(name)] {
+	return parallel(ctx, requestsMax, packs, func(ctx context.Context, id packID) error {
+		name := r.packName(id)
+		if locked[id.String()] {
 			return nil
 		}
 		if err := b.Retain(ctx, name, until); err != nil {

@@ -15,9 +15,7 @@ import (
 // A writer to a locked store keeps two more caches beside the index: the packs that it has locked, and the leaves of each
 // disk's last backup. Both only save requests, so their errors are ignored.
 
-const lockCacheAgeMax = 40 * day // since a file was last used
-
-// openLockCache creates the directory of these caches, and removes the files that are no longer used.
+// openLockCache creates the directory of these caches.
 func (r *Repo) openLockCache() {
 	if r.cfg.Lock <= 0 && !r.cfg.CacheTrees || r.cfg.CacheDir == "" {
 		return
@@ -32,21 +30,17 @@ func (r *Repo) openLockCache() {
 		r.lockScope = b.text + " " + b.versions[configName]
 		b.mu.Unlock()
 	}
-	entries, _ := os.ReadDir(dir)
-	for _, entry := range entries {
-		if info, err := entry.Info(); err == nil && time.Since(info.ModTime()) > lockCacheAgeMax {
-			_ = os.Remove(filepath.Join(dir, entry.Name()))
-		}
-	}
 }
 
 func (r *Repo) openCacheFile(key string, flag int) (*os.File, error) {
 	if r.lockCache == "" {
 		return nil, os.ErrNotExist
 	}
-	name := filepath.Join(r.lockCache, hex.EncodeToString(mac(r.cfg.Keys.Naming, []byte("cache "+key))))
-	_ = os.Chtimes(name, time.Time{}, time.Now())
-	return os.OpenFile(name, flag|os.O_CREATE|os.O_RDWR, 0o600)
+	return openUsed(filepath.Join(r.lockCache, r.cacheName(key)), flag|os.O_CREATE|os.O_RDWR)
+}
+
+func (r *Repo) cacheName(key string) string {
+	return hex.EncodeToString(mac(r.cfg.Keys.Naming, []byte("cache "+key)))
 }
 
 func (r *Repo) openLockList(until time.Time) (*os.File, error) {
@@ -59,7 +53,7 @@ func (r *Repo) rememberLock(pack string, until time.Time) {
 	if err != nil {
 		return
 	}
-	_, _ = fmt.Fprintln(f, path.Base(pack))
+	_, _ = fmt.Fprintln(cacheWriter{f}, path.Base(pack))
 	_ = f.Close()
 }
 
@@ -77,7 +71,7 @@ func (r *Repo) rememberedLocks(until time.Time) map[string]bool {
 	return locked
 }
 
-// cachedLeaf is a leafReader for writers. Each lineage has a file with a slot for each leaf, and a leaf's name shows whether its
+// cachedLeaf is readLeaf for writers. Each lineage has a file with a slot for each leaf, and a leaf's name shows whether its
 // slot is current. Checks and restores must not use it, because they have to notice a leaf that is damaged in the store.
 func (r *Repo) cachedLeaf(ctx context.Context, d Disk, i int, name blockName) ([]blockName, error) {
 	if d.Lineage == "" || name.hole() {
@@ -104,6 +98,8 @@ func (r *Repo) cachedLeaf(ctx context.Context, d Disk, i int, name blockName) ([
 	for at := range names {
 		copy(slot[at*nameBytes:], names[at][:])
 	}
-	_, _ = f.WriteAt(slot, offset)
+	if checkCacheRoom(r.lockCache, int64(len(slot))) == nil {
+		_, _ = f.WriteAt(slot, offset)
+	}
 	return names, nil
 }

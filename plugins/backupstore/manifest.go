@@ -102,32 +102,32 @@ func adopt(m, stored *Manifest) error {
 	return nil
 }
 
-// packsOf returns the names of the packs that a new backup relies on.
-func (r *Repo) packsOf(ctx context.Context, m *Manifest) (names []string, err error) {
-	if err := r.reload(ctx); err != nil {
+// packsOf returns the packs that a new backup relies on. The store has shown each of them during this call.
+func (r *Repo) packsOf(ctx context.Context, m *Manifest) ([]packID, error) {
+	packs, err := r.locateAll(ctx, m)
+	if err == nil {
+		if stored, err := r.stillStored(ctx, packs); stored || err != nil {
+			return packs, err
+		}
+	} else if !is(err, api.CodeConflict) {
 		return nil, err
 	}
-	packs, seen := map[packID]bool{}, map[blockName]bool{}
+	if err := r.reload(ctx); err != nil { // other packs may have the missing blocks
+		return nil, err
+	}
+	return r.locateAll(ctx, m)
+}
+
+func (r *Repo) locateAll(ctx context.Context, m *Manifest) (all []packID, _ error) {
 	for _, disk := range m.contents() {
-		err := r.walkWith(ctx, disk, seen, r.cachedLeaf, func(names []blockName) error {
-			for _, name := range names {
-				e, ok, err := r.index.usable(name)
-				if !ok {
-					return cmp.Or[error](err, api.Errorf(api.CodeConflict,
-						"data of disk %q was removed from the backup store or damaged during the backup", disk.Name).Do("run the backup again"))
-				}
-				packs[e.pack] = true
-			}
-			return nil
-		})
+		packs, err := r.locate(ctx, disk)
 		if err != nil {
 			return nil, err
 		}
+		all = append(all, packs...)
 	}
-	for id := range packs {
-		names = append(names, r.packName(id))
-	}
-	return names, nil
+	slices.SortFunc(all, func(a, b packID) int { return bytes.Compare(a[:], b[:]) })
+	return slices.Compact(all), nil
 }
 
 // Manifest reads a backup. An unknown ID is CodeNotFound, and an unreadable manifest a *DamageError.

@@ -64,7 +64,14 @@ func isPack(name string) bool {
 }
 
 func (r *Repo) packName(id packID) string {
-	return path.Join(r.prefix, "packs", hex.EncodeToString(id[4:5]), id.String())
+	text := id.String()
+	return r.prefix + "packs/" + text[8:10] + "/" + text
+}
+
+// packNamed is the inverse of packName.
+func (r *Repo) packNamed(name string) (packID, bool) {
+	id, ok := parsePackID(path.Base(name))
+	return id, ok && name == r.packName(id)
 }
 
 // entry says where a block is stored.
@@ -141,7 +148,7 @@ func parseTrailer(aead cipher.AEAD, id packID, tail []byte, size int64) []entry 
 	var offset int64
 	for ; len(plain) > 0; plain = plain[entryBytes:] {
 		e := entry{blockName(plain), id, uint32(offset), binary.BigEndian.Uint32(plain[nameBytes:]), uint32(len(entries))}
-		if e.length > sealedBytesMax || e.name.hole() {
+		if e.length > sealedBytesMax || e.name.hole() || e.name.level() == packLevel {
 			return nil
 		}
 		entries, offset = append(entries, e), offset+int64(e.length)
@@ -256,13 +263,13 @@ func (p *openPack) seal() []byte {
 func (r *Repo) newPacker() *packer { return &packer{r: r, claimed: map[blockName]bool{}} }
 
 // claim reports whether the caller has to add the block, because it is neither stored nor on its way.
-func (p *packer) claim(name blockName) (bool, error) {
+func (p *packer) claim(ctx context.Context, name blockName) (bool, error) {
 	p.claims.Lock()
 	defer p.claims.Unlock()
 	if p.claimed[name] {
 		return false, nil
 	}
-	if _, ok, err := p.r.index.usable(name); ok || err != nil {
+	if _, ok, err := p.r.usable(ctx, name, false); ok || err != nil {
 		return false, err
 	}
 	p.claimed[name] = true
@@ -332,6 +339,7 @@ func (p *packer) upload(ctx context.Context, pack *openPack) error {
 	p.claims.Lock()
 	defer p.claims.Unlock()
 	p.added += size
+	p.r.uploadedBytes.Add(size)
 	for _, e := range pack.entries {
 		delete(p.claimed, e.name)
 	}

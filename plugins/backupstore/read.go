@@ -208,7 +208,7 @@ func (d *Reader) planRuns(ctx context.Context, leaf int64, within plugins.Range)
 		if name.hole() || offset < within.Offset || offset >= within.Offset+within.Length {
 			continue
 		}
-		copies, err := d.r.index.copies(name)
+		copies, err := d.r.copies(ctx, name)
 		if err != nil {
 			return nil, err
 		}
@@ -275,7 +275,7 @@ func (d *Reader) copyRun(ctx context.Context, run []placedBlock, w io.WriterAt) 
 func (r *Repo) readBlock(ctx context.Context, name blockName, length int64, s *scratch) ([]byte, error) {
 	scanned := false
 	for reloads := 0; ; reloads++ {
-		copies, err := r.index.copies(name)
+		copies, err := r.copies(ctx, name)
 		if err != nil {
 			return nil, err
 		}

@@ -88,6 +88,7 @@ func (r *Repo) loadCondemned(ctx context.Context) (map[string][]packID, error) {
 	r.index.mu.Lock()
 	defer r.index.mu.Unlock()
 	r.index.condemned = condemned
+	r.index.changes.Add(1)
 	return packs, nil
 }
 
@@ -114,5 +115,6 @@ func (r *Repo) loadDamage(ctx context.Context) (map[packID][]string, error) {
 	defer r.index.mu.Unlock()
 	maps.Copy(damage, r.index.findings)
 	r.index.damage = damage
+	r.index.changes.Add(1)
 	return names, nil
 }

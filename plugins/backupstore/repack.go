@@ -20,12 +20,14 @@ type repackSource struct {
 }
 
 // repackSources lists the condemned packs that have a valid trailer, beginning with those that need the least room to move.
-func (r *Repo) repackSources(ctx context.Context, manifests map[string][]uint32) ([]*repackSource, error) {
+func (r *Repo) repackSources(ctx context.Context, c *census, doomed map[packID]packState) ([]*repackSource, error) {
 	sources := map[packID]*repackSource{}
-	for id, p := range r.index.present(func(id packID, p packState) bool { return r.index.condemned[id] && !p.broken() }) {
-		sources[id] = &repackSource{id: id, storedBytes: p.storedBytes}
+	for id, p := range doomed {
+		if !p.broken() {
+			sources[id] = &repackSource{id: id, storedBytes: p.storedBytes}
+		}
 	}
-	err := r.eachCopies(ctx, manifests, func(copies []blockCopy) {
+	err := r.walkCondemned(ctx, c, doomed, r.withCopies(ctx, func(copies []blockCopy) {
 		if copies[0].health == copyUsable {
 			return
 		}
@@ -35,7 +37,7 @@ func (r *Repo) repackSources(ctx context.Context, manifests map[string][]uint32)
 				s.neededBytes += int64(c.length)
 			}
 		}
-	})
+	}))
 	return slices.SortedFunc(maps.Values(sources), func(a, b *repackSource) int { return cmp.Compare(a.neededBytes, b.neededBytes) }), err
 }
 
@@ -68,11 +70,11 @@ func (e *evacuation) movePack(ctx context.Context, s *repackSource) error {
 
 // sweepStepwise deletes each condemned pack as soon as its blocks are copied, so that it needs room for only one pack.
 // It stops without an error when even that is lacking.
-func (r *Repo) sweepStepwise(ctx context.Context, manifests map[string][]uint32, stats *GCStats) error {
+func (r *Repo) sweepStepwise(ctx context.Context, c *census, stats *GCStats) error {
 	if err := r.reload(ctx); err != nil {
 		return err
 	}
-	sources, err := r.repackSources(ctx, manifests)
+	sources, err := r.repackSources(ctx, c, r.condemnedPacks())
 	if err != nil {
 		return err
 	}
@@ -103,8 +105,10 @@ func (r *Repo) sweepStepwise(ctx context.Context, manifests map[string][]uint32,
 // SpareNewerPacks keeps Condemn from taking a pack for garbage unless it is in a listing of the store. List the store, wait
 // for the running writers, and then condemn: otherwise the packs of an unfinished backup look unused, and Sweep copies them all.
 func (r *Repo) SpareNewerPacks(listing []Object) {
-	r.settled = map[string]bool{}
+	r.settled = map[packID]bool{}
 	for _, o := range listing {
-		r.settled[o.Name] = true
+		if id, ok := r.packNamed(o.Name); ok {
+			r.settled[id] = true
+		}
 	}
 }

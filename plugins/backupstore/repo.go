@@ -37,7 +37,7 @@ type Config struct {
 	StoreID, Tenant string
 	Keys            api.BackupKeyring // already derived with For(Tenant)
 	Epoch           uint64            // the writer epoch; 0: read-only
-	CacheDir        string            // holds the index, and may be shared; empty: a temporary directory
+	CacheDir        string            // holds the index, and may be shared; see PruneCache; empty: a temporary directory
 	Level           int               // of zstd, 1 to 19; 0: the default
 	Lock            time.Duration     // how long new backups are locked; 0: not at all
 	BandwidthBytes  int64             // of pack data per second, on average; 0: unlimited
@@ -64,6 +64,10 @@ type Repo struct {
 	reloading sync.Mutex
 	reloads   atomic.Uint64 // counts reloads that have begun
 	reloaded  uint64        // the last that succeeded
+	probes    int64         // packs that confirm was asked for
+
+	uploadedBytes atomic.Int64
+	blockMaps     sync.Map // of *blockMap by lineage, from WriteDisk until Commit
 
 	lockCache, lockScope string // see openLockCache
 
@@ -72,7 +76,7 @@ type Repo struct {
 	sawNew     atomic.Bool // a pack had damage that was not recorded yet
 	salvaging  atomic.Bool
 
-	settled map[string]bool // see SpareNewerPacks; nil: all packs
+	settled map[packID]bool // see SpareNewerPacks; nil: all packs
 
 	verifying sync.Mutex
 	verified  map[packID]bool // nil: writers trust the packs that they reuse
@@ -104,7 +108,10 @@ func Open(ctx context.Context, cfg Config) (*Repo, error) {
 	err := r.allocate()
 	if err == nil {
 		r.openLockCache()
-		_, err = r.reloadAll(ctx)
+		_, err = r.loadRecords(ctx)
+	}
+	if err == nil && (r.probesMax() == 0 || r.index.outgrown()) {
+		err = r.reload(ctx)
 	}
 	if err != nil {
 		_ = r.Close() // the first error is the one to report

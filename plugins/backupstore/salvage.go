@@ -87,5 +87,5 @@ func (d *Reader) readCopies(block int64) ([]byte, error) {
 // knownLost saves a salvage the listings for each of thousands of blocks in missing packs: the index was reloaded for the
 // first of them. A block in a pack that is still listed gets its listings, because garbage collection may have moved it.
 func (r *Repo) knownLost(copies []blockCopy) bool {
-	return r.salvaging.Load() && r.sawLoss.Load() && (len(copies) == 0 || copies[0].health == copyGone)
+	return r.salvaging.Load() && r.sawLoss.Load() && r.index.listed.Load() && (len(copies) == 0 || copies[0].health == copyGone)
 }

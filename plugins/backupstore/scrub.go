@@ -122,7 +122,7 @@ func (r *Repo) Verify(ctx context.Context, id string, data bool) error {
 
 // checkBlocks looks up all blocks of a backup, and adds their packs to used.
 func (r *Repo) checkBlocks(ctx context.Context, m *Manifest, used map[packID]bool) error {
-	w := r.newWalk(r.blockChecker(used))
+	w := r.newWalk(r.blockChecker(ctx, used))
 	w.add(m)
 	if err := w.run(ctx); err != nil || w.damaged[m.ID] == nil {
 		return err
@@ -131,11 +131,11 @@ func (r *Repo) checkBlocks(ctx context.Context, m *Manifest, used map[packID]boo
 }
 
 // blockChecker returns a visitor that refuses blocks without a good copy. It adds the packs of the others to used, unless that is nil.
-func (r *Repo) blockChecker(used map[packID]bool) func([]blockName) error {
+func (r *Repo) blockChecker(ctx context.Context, used map[packID]bool) func([]blockName) error {
 	return func(names []blockName) error {
 		var damage damageSet
 		for _, name := range names {
-			copies, err := r.index.copies(name)
+			copies, err := r.copies(ctx, name)
 			if err != nil {
 				return err
 			}

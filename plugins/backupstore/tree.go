@@ -1,7 +1,6 @@
 package backupstore
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
 	"slices"
@@ -89,32 +88,7 @@ func (r *Repo) readNode(ctx context.Context, name blockName, count int64) ([]blo
 	return names, nil
 }
 
-// leafReader returns the names in leaf i of a disk.
-type leafReader func(ctx context.Context, d Disk, i int, name blockName) ([]blockName, error)
-
+// readLeaf returns the names in leaf i of a disk.
 func (r *Repo) readLeaf(ctx context.Context, d Disk, i int, name blockName) ([]blockName, error) {
 	return r.readNode(ctx, name, d.blocksIn(i))
-}
-
-func (r *Repo) walkWith(ctx context.Context, d Disk, seen map[blockName]bool, read leafReader, visit func([]blockName) error) error {
-	leaves, inner, err := r.readTree(ctx, d)
-	if err != nil {
-		return err
-	}
-	var damage damageSet
-	for i, leaf := range leaves {
-		if leaf.hole() || seen[leaf] {
-			continue
-		}
-		names, err := read(ctx, d, i, leaf)
-		if err == nil {
-			err = visit(append(slices.DeleteFunc(names, blockName.hole), leaf))
-		}
-		seen[leaf] = err == nil
-		if err := damage.collect(err); err != nil {
-			return err
-		}
-	}
-	err = damage.collect(visit(inner))
-	return cmp.Or(err, damage.result())
 }

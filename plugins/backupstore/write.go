@@ -60,6 +60,8 @@ type diskWriter struct {
 	view    plugins.DiskView
 	options WriteOptions
 	phase   *progress.Phase // counts the bytes that the survey has found
+	mapped  *blockMap
+	touched map[int]bool // the leaves that may differ from the parent
 
 	mu    sync.Mutex
 	stats Stats
@@ -79,7 +81,7 @@ func (r *Repo) WriteDisk(ctx context.Context, name string, view plugins.DiskView
 	if options.Parent != nil && options.Parent.Lineage != "" {
 		disk.Lineage = options.Parent.Lineage
 	}
-	w := &diskWriter{r: r, packer: r.newPacker(), view: view, options: options}
+	w := &diskWriter{r: r, packer: r.newPacker(), view: view, options: options, touched: map[int]bool{}}
 	leaves, err := w.writeLeaves(ctx, disk)
 	return w.finish(ctx, disk, leaves, err)
 }
@@ -159,6 +161,14 @@ func (w *diskWriter) writeLeaves(ctx context.Context, disk Disk) (leaves []block
 	if err != nil {
 		return nil, err
 	}
+	w.mapped, err = w.r.takeMap(ctx, disk)
+	if err != nil {
+		return nil, err
+	}
+	defer w.r.blockMaps.Store(disk.Lineage, w.mapped)
+	if err := w.readUnchangedLeaves(ctx, parentLeaves); err != nil {
+		return nil, err
+	}
 	var totalBytes int64
 	for _, bytes := range unread {
 		totalBytes += bytes
@@ -172,28 +182,77 @@ func (w *diskWriter) writeLeaves(ctx context.Context, disk Disk) (leaves []block
 		if unread[i] == 0 && !hadData && !mayHaveGrown {
 			continue
 		}
-		var parent []blockName
-		if i < len(parentLeaves) {
-			if parent, err = w.r.cachedLeaf(ctx, *w.options.Parent, i, parentLeaves[i]); !unreadableParent(err) && err != nil {
-				return nil, err
-			}
-		}
-		if parent != nil {
-			parent = parent[:w.options.Parent.blocksKeptIn(i, disk.SizeBytes)]
-		}
-		within := disk.leafRange(int64(i))
-		names, err := w.writeBlocks(ctx, within, parent)
+		leaves[i], err = w.writeLeaf(ctx, disk, i, parentLeaves)
 		if err != nil {
 			return nil, err
 		}
-		if leaves[i], err = w.storeNode(ctx, names, 1); err != nil {
-			return nil, err
-		}
+		within := disk.leafRange(int64(i))
 		w.progress(within.Offset + within.Length)
 		advance(ctx)
 	}
 	w.progress(disk.SizeBytes)
 	return leaves, nil
+}
+
+// unchangedLeaf reports whether a whole leaf of the parent needs no work for each block, and counts its blocks.
+func (w *diskWriter) unchangedLeaf(i int, parentLeaves []blockName) (blocks int, ok bool) {
+	if i >= len(parentLeaves) || w.touched[i] || w.r.verified != nil || w.options.Parent.leafRange(int64(i)).Length < leafBytes {
+		return 0, false
+	}
+	return w.mapped.intact(i, parentLeaves[i])
+}
+
+// readUnchangedLeaves finds those that are damaged in the store, so that this backup replaces them.
+func (w *diskWriter) readUnchangedLeaves(ctx context.Context, parentLeaves []blockName) error {
+	if w.r.lockCache != "" {
+		return nil
+	}
+	var unchanged []blockName
+	for i, name := range parentLeaves {
+		if _, ok := w.unchangedLeaf(i, parentLeaves); ok {
+			unchanged = append(unchanged, name)
+		}
+	}
+	return parallel(ctx, requestsMax, unchanged, func(ctx context.Context, name blockName) error {
+		s := w.r.scratch.Get().(*scratch)
+		defer w.r.scratch.Put(s)
+		_, err := w.r.readBlock(ctx, name, fanout*nameBytes, s)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.mapped.read[name] = err == nil
+		if unreadableParent(err) {
+			return nil
+		}
+		return err
+	})
+}
+
+func (w *diskWriter) writeLeaf(ctx context.Context, disk Disk, i int, parentLeaves []blockName) (leaf blockName, err error) {
+	earlier := nameAt(parentLeaves, int64(i))
+	if blocks, ok := w.unchangedLeaf(i, parentLeaves); ok && (w.mapped.read[earlier] || w.r.lockCache != "") {
+		w.count(Stats{DataBytes: int64(blocks) * blockBytes})
+		return earlier, nil
+	}
+	var parent []blockName
+	if i < len(parentLeaves) {
+		parent, err = w.r.cachedLeaf(ctx, *w.options.Parent, i, earlier)
+		if err != nil && !unreadableParent(err) {
+			return leaf, err
+		}
+	}
+	if parent != nil {
+		parent = parent[:w.options.Parent.blocksKeptIn(i, disk.SizeBytes)]
+	}
+	places := w.mapped.soundPlaces(i, earlier)
+	names, err := w.writeBlocks(ctx, disk.leafRange(int64(i)), parent, places)
+	if err != nil {
+		return leaf, err
+	}
+	leaf, err = w.storeNode(ctx, names, 1)
+	if _, known := w.mapped.intact(i, leaf); err == nil && !known {
+		w.mapped.inherit(i, leaf, names, parent, places)
+	}
+	return leaf, err
 }
 
 // blocksKeptIn counts the blocks of a leaf that keep their length if the disk grows to sizeBytes. A short last one does not.
@@ -207,8 +266,9 @@ func (d Disk) blocksKeptIn(leaf int, sizeBytes int64) int64 {
 // unreadableParent reports an error of a parent that is damaged, gone, or under a newer key, rather than of the store.
 func unreadableParent(err error) bool { return is(err, api.CodeInvalid) || is(err, api.CodeConflict) }
 
-// writeBlocks stores the blocks of one leaf. parent has the earlier names of all or the first ones, or is nil.
-func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, parent []blockName) ([]blockName, error) {
+// writeBlocks stores the blocks of one leaf. parent has the earlier names of all or the first ones, or is nil, and
+// places says where those are.
+func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, parent []blockName, places []place) ([]blockName, error) {
 	changed, err := w.changed(ctx, within, parent != nil)
 	if err != nil {
 		return nil, err
@@ -226,6 +286,7 @@ func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, pare
 	group.SetLimit(w.r.workers)
 	names := make([]blockName, divideUp(within.Length, blockBytes))
 	unchanged := make([]bool, len(names))
+	var reused Stats
 	backwards := parent != nil && w.avoidsPrefetch(within, changed)
 	for step := 0; step < len(names) && err == nil && running.Err() == nil; step++ {
 		i := step
@@ -237,8 +298,11 @@ func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, pare
 		parts := overlapping(allocated, block)
 		done := len(parts) == 0
 		if !done && unchanged[i] && !w.options.Full {
-			if done, err = w.reuse(running, parent[i], block.Length); done {
+			if done, err = w.reuse(running, parent[i], &places[i]); done {
 				names[i] = parent[i]
+			}
+			if done && !parent[i].hole() {
+				reused.DataBytes += block.Length
 			}
 		}
 		if !done && err == nil {
@@ -260,6 +324,7 @@ func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, pare
 	if err := cmp.Or(group.Wait(), err, ctx.Err()); err != nil {
 		return nil, err
 	}
+	w.count(reused)
 	for i := range names {
 		if w.options.Full && unchanged[i] && names[i] != parent[i] {
 			w.count(Stats{Missed: 1})
@@ -275,17 +340,17 @@ func overlapping(ranges []plugins.Range, within plugins.Range) []plugins.Range {
 	return ranges[from:max(from, to)]
 }
 
-// reuse reports whether a block of the parent can be used without reading it.
-func (w *diskWriter) reuse(ctx context.Context, name blockName, length int64) (bool, error) {
-	if name.hole() {
+// reuse reports whether a block of the parent can be used without reading it, and notes its place.
+func (w *diskWriter) reuse(ctx context.Context, name blockName, at *place) (bool, error) {
+	if *at >= placeFirst && w.r.verified == nil || name.hole() {
 		return true, nil
 	}
 	if err := w.r.verifyCopies(ctx, name); err != nil {
 		return false, err
 	}
-	_, ok, err := w.r.index.usable(name)
+	e, ok, err := w.r.usable(ctx, name, true)
 	if ok {
-		w.count(Stats{DataBytes: length})
+		*at = w.mapped.placeOf(e.pack)
 	}
 	return ok, err
 }
@@ -328,7 +393,7 @@ func (w *diskWriter) store(ctx context.Context, content []byte, level byte, s *s
 	if err := w.r.verifyCopies(ctx, name); err != nil {
 		return name, err
 	}
-	isNew, err := w.packer.claim(name)
+	isNew, err := w.packer.claim(ctx, name)
 	if level == 0 {
 		w.count(Stats{DataBytes: int64(len(content))})
 	}
