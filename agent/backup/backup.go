@@ -26,6 +26,7 @@ import (
 // Config connects the service to the cluster and to the stores.
 type Config struct {
 	CacheDir string // for the indexes of stores; it may be deleted
+	IndexDir string // holds the indexes instead of CacheDir, which keeps what was fetched for standbys; it may be empty
 	// Grant asks the voters for a tenant's keys, or with an empty tenant for all keys of a store.
 	Grant func(ctx context.Context, store, tenant string) (api.BackupGrant, error)
 	// Connect reaches a store. A directory that this node lacks is reached through the node that has it.
@@ -77,7 +78,7 @@ func (c Config) open(ctx context.Context, view *fsm.View, name, tenant string, b
 func (c Config) repoConfig(store *api.BackupStore, state *api.BackupStoreState, backend backupstore.Backend, tenant string,
 	keys api.BackupKeyring) backupstore.Config {
 	return backupstore.Config{Backend: backend, StoreID: state.StoreID, Tenant: tenant, Keys: keys, Epoch: state.Epoch,
-		CacheDir: filepath.Join(c.CacheDir, state.StoreID), Level: store.Compression, Lock: store.Lock, StoreName: store.Name,
+		CacheDir: filepath.Join(c.indexDir(), state.StoreID), Level: store.Compression, Lock: store.Lock, StoreName: store.Name,
 		CacheTrees: store.ForStandbys()}
 }
 

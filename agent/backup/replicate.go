@@ -124,7 +124,9 @@ func (c Config) send(ctx context.Context, n agent.Node, x *api.Transfer) (result
 	if err != nil {
 		return result, err
 	}
-	config.Tenant, config.BandwidthBytes, config.CacheDir = plan.Tenant, plan.Bandwidth, filepath.Join(c.CacheDir, config.StoreID)
+	config.Tenant = plan.Tenant
+	config.BandwidthBytes = plan.Bandwidth
+	config.CacheDir = filepath.Join(c.indexDir(), peerCachePrefix+x.Region)
 	w := &writer{Config: c, node: n, failed: func(err error) error { return err }}
 	if w.repo, err = backupstore.Open(ctx, config); err != nil {
 		return result, err

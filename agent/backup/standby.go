@@ -33,6 +33,7 @@ func (c Config) runRecovery(ctx context.Context, n agent.Node) error {
 	defer panics.Catch(ctx)
 	panics.Go(ctx, &standbys, func() { c.prepareStandbys(ctx, n) })
 	panics.Go(ctx, &standbys, func() { c.runRounds(ctx, n) })
+	panics.Go(ctx, &standbys, func() { c.keepCache(ctx, n) })
 	return c.replicate(ctx, n)
 }
 

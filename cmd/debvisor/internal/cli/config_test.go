@@ -56,6 +56,7 @@ func TestMistakesInTheConfigurationAreNamed(t *testing.T) {
 		{"log without an end", "raft {\n  trailing_logs = 1e9\n}\n", "raft.trailing_logs: invalid value 1000000000"},
 		{"interval without a unit", "raft {\n  snapshot_interval = \"30\"\n}\n", `raft.snapshot_interval: invalid value "30"`},
 		{"share", "share = 100\n", "share: invalid value 100"},
+		{"cache", "backup_cache_dir = \"here\"\n", `backup_cache_dir: invalid value "here" (allowed: an absolute directory path)`},
 		{"archive", "audit_archive = \"here\"\n", `audit_archive: invalid value "here" (allowed: an absolute directory path)`},
 		{"form of a stream", "audit_stream \"syslg\" \"a\" {}\n", `did you mean "syslog"?`},
 		{"file of a stream", "audit_stream \"file\" \"a\" {\n  path = \"log\"\n}\n", `audit_stream.path: invalid value "log"`},

@@ -78,6 +78,8 @@ type Config struct {
 	Credentials  string        `hcl:"credentials,optional"`
 	AuditArchive string        `hcl:"audit_archive,optional"` // directory for audit records past their retention; default: they are deleted
 	AuditStreams []auditStream `hcl:"audit_stream,block"`     // sends the audit log to a file, syslog or an OTLP collector; repeatable
+	// directory for the index cache of backup stores, about 270 MiB for each TiB stored; default: the data directory
+	BackupCacheDir string `hcl:"backup_cache_dir,optional"`
 	// whether HA VMs leave when the agent stops: auto (default: unless systemd restarts it), leave or stay
 	OnStop string `hcl:"on_stop,optional"`
 	// encrypts this node's seal keys with Vault's transit engine; without it they are stored unencrypted
@@ -201,17 +203,11 @@ func (c *Config) Validate() error {
 	if !filepath.IsAbs(c.DataDir) {
 		return api.Invalid("data_dir", "invalid value %q", c.DataDir).Allow("an absolute directory path")
 	}
-	if c.HostRoot != "" && !filepath.IsAbs(c.HostRoot) {
-		return api.Invalid("host_root", "invalid value %q", c.HostRoot).Allow("an absolute directory path")
-	}
-	if c.PluginDir != "" && !filepath.IsAbs(c.PluginDir) {
-		return api.Invalid("plugin_dir", "invalid value %q", c.PluginDir).Allow("an absolute directory path")
-	}
-	if c.AuditArchive != "" && !filepath.IsAbs(c.AuditArchive) {
-		return api.Invalid("audit_archive", "invalid value %q", c.AuditArchive).Allow("an absolute directory path")
-	}
-	if c.Credentials != "" && !filepath.IsAbs(c.Credentials) {
-		return api.Invalid("credentials", "invalid value %q", c.Credentials).Allow("an absolute directory path")
+	for _, dir := range []struct{ setting, path string }{{"host_root", c.HostRoot}, {"plugin_dir", c.PluginDir},
+		{"audit_archive", c.AuditArchive}, {"credentials", c.Credentials}, {"backup_cache_dir", c.BackupCacheDir}} {
+		if dir.path != "" && !filepath.IsAbs(dir.path) {
+			return api.Invalid(dir.setting, "invalid value %q", dir.path).Allow("an absolute directory path")
+		}
 	}
 	if err := CheckOverlayAddress("overlay_address", c.OverlayAddress); err != nil {
 		return err

@@ -26,6 +26,8 @@ import (
 	"github.com/debvisor/debvisor/plugins/outbound"
 )
 
+const cacheName = "backup-cache"
+
 // storeCall serves a directory store to a node that lacks the directory. Its argument is the name of the store.
 var storeCall = nodecall.NewStream[string]("backup-store", nodecall.AnyNode)
 
@@ -37,6 +39,7 @@ type Config struct {
 	PeerStore func(ctx context.Context, target, plan string) (backupstore.Config, error)
 	Shutdown  <-chan struct{} // closed when the node stops
 	Systemd   bool            // the node is a systemd service, with private temporary directories
+	CacheDir  string          // in which the indexes of stores get a directory; empty: the data directory
 	// CheckShare refuses a store whose NFS or SMB share is not mounted on this node. wait allows for a first attempt.
 	CheckShare func(ctx context.Context, store *api.BackupStore, wait bool) error
 }
@@ -61,7 +64,8 @@ func (d *Daemon) Service() daemon.Service {
 	return daemon.Service{
 		Leader: d.withProbes(scheduler.New(scheduler.Config{State: d.node.Cluster.State(), PingGuest: d.pingGuest,
 			Permissions: d.permissions})),
-		Agent: backup.New(backup.Config{CacheDir: d.CacheDir(), Grant: d.node.Cluster.BackupGrant, Connect: d.connectBackupStore,
+		Agent: backup.New(backup.Config{CacheDir: filepath.Join(d.node.DataDir, cacheName), IndexDir: d.CacheDir(),
+			Grant: d.node.Cluster.BackupGrant, Connect: d.connectBackupStore,
 			BackUpCluster: d.node.Cluster.Backup, Peer: d.config.PeerStore, VMSecret: d.vmSecret, Seal: d.seal, Marks: marks{d.node},
 			CheckDirectory: d.checkDirectory, Probe: d.askForProbe, ClusterContent: d.node.Cluster.BackupUnencrypted}),
 		Calls: []nodecall.Handler{storeCall.Handle(d.serveBackupStore), probeCall.Handle(d.serveProbe), openCall.Handle(d.serveOpen),
@@ -73,7 +77,12 @@ func (d *Daemon) Service() daemon.Service {
 }
 
 // CacheDir returns the directory in which this node caches the indexes of stores.
-func (d *Daemon) CacheDir() string { return filepath.Join(d.node.DataDir, "backup-cache") }
+func (d *Daemon) CacheDir() string {
+	if d.config.CacheDir == "" {
+		return filepath.Join(d.node.DataDir, cacheName)
+	}
+	return filepath.Join(d.config.CacheDir, cacheName+"-"+d.node.Name) // the node deletes only in a directory of its own
+}
 
 // OpenStoreForPeer opens a store on the leader, with the keys of one tenant.
 func (d *Daemon) OpenStoreForPeer(ctx context.Context, name, tenant string) (backupstore.Backend, api.BackupKeyring, error) {
