@@ -50,6 +50,9 @@ func backups(ctx context.Context, b *bench) error {
 	b.addBackup("first backup", ours["first"], theirs["first"], 0.7, 1.1)
 	b.addBackup("after 100 scattered writes of 4 KiB", ours["next"], theirs["next"], 0.1, 0.4)
 	b.addBackup("restore", ours["restore"], theirs["restore"], 0.7, 0)
+	if err := b.compareCollection(ctx, dir); err != nil {
+		return err
+	}
 	large, err := runBackupStep(ctx, dir, "large")
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -18,8 +19,6 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
-
-const firstBackupID, nextBackupID = "00000000-0000-4000-8000-000000000001", "00000000-0000-4000-8000-000000000002"
 
 // backupStep runs one task of the backup engine, and prints the peak resident memory of this process in bytes.
 func backupStep(ctx context.Context, step, dir string) error {
@@ -29,7 +28,7 @@ func backupStep(ctx context.Context, step, dir string) error {
 	}
 	key := bytes.Repeat([]byte{1}, api.BackupKeyBytes)
 	keys := api.BackupKeyring{Naming: key, Data: [][]byte{key}}
-	if step == "first" || step == "large" {
+	if step == "first" || step == "large" || step == "day 0" {
 		_, public := backupstore.NewRecoveryKey()
 		if err := backupstore.Init(ctx, backend, "bench", keys, []string{public}, 0); err != nil {
 			return err
@@ -41,9 +40,12 @@ func backupStep(ctx context.Context, step, dir string) error {
 	if err != nil {
 		return err
 	}
-	if step == "restore" {
+	switch step {
+	case "collect":
+		err = collectOlderHalf(ctx, repo)
+	case "restore":
 		err = restoreImage(ctx, repo, filepath.Join(dir, "restored.raw"))
-	} else {
+	default:
 		err = backUpImage(ctx, repo, step, dir)
 	}
 	status, statusErr := os.ReadFile("/proc/self/status")
@@ -69,21 +71,26 @@ func backUpImage(ctx context.Context, repo *backupstore.Repo, step, dir string) 
 	}
 	var view plugins.DiskView = image
 	var options backupstore.WriteOptions
-	id := firstBackupID
+	day := 0
 	switch step {
 	case "large":
 		view = repeatedImage{image}
 	case "next":
-		parent, err := repo.Manifest(ctx, firstBackupID)
+		day = 1
+	default:
+		_, _ = fmt.Sscanf(step, "day %d", &day) // "first" is day 0
+	}
+	if day > 0 {
+		parent, err := repo.Manifest(ctx, dailyBackupID(day-1))
 		raw, readErr := os.ReadFile(filepath.Join(dir, "changed.json"))
 		if err := errors.Join(err, readErr, json.Unmarshal(raw, &image.changed)); err != nil {
 			return err
 		}
-		id, options.Parent = nextBackupID, &parent.Disks[0]
+		options.Parent = &parent.Disks[0]
 	}
 	disk, _, err := repo.WriteDisk(ctx, "root", view, options)
 	if err == nil {
-		err = repo.Commit(ctx, &backupstore.Manifest{ID: id, Disks: []backupstore.Disk{disk}})
+		err = repo.Commit(ctx, &backupstore.Manifest{ID: dailyBackupID(day), Time: time.Now(), Disks: []backupstore.Disk{disk}})
 	}
 	if err != nil || step != "large" {
 		return err
@@ -93,7 +100,7 @@ func backUpImage(ctx context.Context, repo *backupstore.Repo, step, dir string) 
 
 // restoreImage does not sync the file, because restic does not either.
 func restoreImage(ctx context.Context, repo *backupstore.Repo, path string) error {
-	m, err := repo.Manifest(ctx, nextBackupID)
+	m, err := repo.Manifest(ctx, dailyBackupID(1))
 	if err != nil {
 		return err
 	}
