@@ -47,7 +47,7 @@ func slowBackup(t *testing.T, c *harness.Cluster, name, bandwidth string) (task 
 	decode(t, c.Must("backup", "create", "web", "--name", name, "--full", "--bandwidth", bandwidth, "--no-wait", "-o", "json"), &task)
 	harness.Until(t, time.Minute, "the backup reads a disk", func() (bool, string) {
 		decode(t, c.Must("task", "show", task.Name, "-o", "json"), &task)
-		return strings.HasPrefix(task.Step, "disk "), task.State + " " + task.Step
+		return strings.HasPrefix(task.Step, "storing disk "), task.State + " " + task.Step
 	})
 	return task
 }
