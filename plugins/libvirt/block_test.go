@@ -148,7 +148,8 @@ func (g *blockGuest) moves(t *testing.T) {
 	moveDisk(t, g.h, id, to, g.anotherBlank)
 	undrifted(t, g.h)
 	tell(t, g.h, id, "echo in-a-file | dd of=/dev/vdc seek=2 conv=sync,fsync bs=512; echo 3 >/proc/sys/vm/drop_caches; "+
-		"for at in 0 1 2; do dd if=/dev/vdc bs=512 skip=$at count=1 2>/dev/null | head -n 1; done | tr '\\n' =; echo $((7*11))", "of-moved=on-device=in-a-file=77")
+		"echo $(for at in 0 1 2; do dd if=/dev/vdc bs=512 skip=$at count=1 2>/dev/null | head -n 1; done | tr '\\n' =)$((7*11))",
+		"of-moved=on-device=in-a-file=77")
 	g.spec.Disks[2].Source = g.anotherBlank
 }
 
