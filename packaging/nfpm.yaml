@@ -47,6 +47,7 @@ contents:
   - { src: build/package/usr, dst: /usr, type: tree }
   - { src: docs/deployment/debvisor.service, dst: /usr/lib/systemd/system/debvisor.service }
   - { src: docs/deployment/debvisor-supervisor.service, dst: /usr/lib/systemd/system/debvisor-supervisor.service }
+  - { src: docs/deployment/debvisor.slice, dst: /usr/lib/systemd/system/debvisor.slice }
   - { src: docs/deployment/xen/libvirtd.conf, dst: /usr/lib/systemd/system/libvirtd.service.d/debvisor.conf }
   - { src: docs/deployment/xen/libvirt-guests.conf, dst: /usr/lib/systemd/system/libvirt-guests.service.d/debvisor.conf }
   - { src: docs/deployment/xen/xendomains.conf, dst: /usr/lib/systemd/system/xendomains.service.d/debvisor.conf }

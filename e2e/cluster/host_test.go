@@ -128,13 +128,13 @@ func TestTheUnitsAreUnderstood(t *testing.T) {
 	if err != nil {
 		t.Skip("requires systemd-analyze")
 	}
-	for _, name := range []string{"debvisor.service", "debvisor-supervisor.service"} {
+	for _, name := range []string{"debvisor.service", "debvisor-supervisor.service", "debvisor.slice"} {
 		raw, err := os.ReadFile(filepath.Join(harness.Root(t), "docs/deployment", name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		const installed = "ExecStart=/usr/bin/debvisor "
-		if !strings.Contains(string(raw), installed) {
+		if filepath.Ext(name) == ".service" && !strings.Contains(string(raw), installed) {
 			t.Fatalf("%s does not start %q", name, installed)
 		}
 		unit := filepath.Join(t.TempDir(), name)

@@ -48,7 +48,8 @@ func (h kvmHost) prepare(deb string, guest lab.Guest) {
 	h.until("test -c /dev/kvm")
 	// Compiling a guest's AppArmor profile takes minutes here. TestTheInstallGuideWorksOnDebian covers AppArmor.
 	h.must(`echo 'security_driver = "none"' >>/etc/libvirt/qemu.conf; systemctl try-restart libvirtd`)
-	h.must("systemctl set-property --runtime system.slice CPUWeight=1000") // a booting guest must not starve the agent
+	h.must("systemctl set-property --runtime system.slice CPUWeight=1000")   // a booting guest must not starve libvirt
+	h.must("systemctl set-property --runtime debvisor.slice CPUWeight=1000") // nor the agent
 	h.must("ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519; mkdir -p /etc/debvisor " + mirror)
 	h.put(deb, filepath.Base(deb))
 	h.put(guest.Disk, mirror+"/debian-13-generic-amd64.qcow2")
