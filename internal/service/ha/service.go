@@ -2,10 +2,15 @@ package ha
 
 import (
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
 // Service returns the service's part of the API.
 func Service() service.Service {
-	return service.Service{PlanNotes: planNotes, Safeguards: safeguards, Conditions: map[string]service.Judge{api.KindNode: judgeFailovers}}
+	return service.Service{
+		PlanNotes:  planNotes,
+		Safeguards: safeguards,
+		Conditions: map[string]service.Judge{api.KindNode: judgeFailovers, authz.KindCluster: judgeResets},
+	}
 }

@@ -33,6 +33,7 @@ export default {
   dnssec_expiring: ['DNSSEC signatures', 'DNSSEC signatures expire'],
   failover_disabled: ['Automatic failover', 'Failover is disabled'],
   failover_failed: ['Region failover', 'Region failover failed'],
+  fallback_link_not_set_up: ['Fallback link', 'Fallback link is not set up'],
   firewall_unavailable: ['Firewall', 'Firewall cannot be applied'],
   forward_failed: ['Port forward', 'Port forward does not work'],
   ha_not_ready: ['High availability', 'Would not fail over'],
