@@ -22,6 +22,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/journal"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 )
 
 // The forms of the Raft log.
@@ -72,7 +73,9 @@ func (g *guard) write(what string, call func() error) error {
 		return *p
 	}
 	started := time.Now()
+	done := writeback.Urgent()
 	err := g.timed(what, call)
+	done()
 	g.sample(time.Since(started))
 	if err == nil {
 		if p := g.poison.Load(); p != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 )
 
 const (
@@ -51,7 +52,7 @@ func (q QemuImg) ConvertForeign(ctx context.Context, from, format, to string, by
 	if failed, ok := errors.AsType[*ProgramError](err); err != nil && (!ok || failed.Exit != exitNoCheck) {
 		return unreadable(err)
 	}
-	_, err = run("convert", "-q", "-O", api.FormatQCOW2, source, to)
+	_, err = run("convert", "-q", "-t", writeback.CacheMode(to), "-O", api.FormatQCOW2, source, to)
 	return unreadable(err)
 }
 

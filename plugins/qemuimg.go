@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/progress"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins/internal/diskuse"
 )
 
@@ -167,7 +168,8 @@ func readMeasurement(out []byte) (m measurement, _ error) {
 // ConvertToFile writes what the source holds, or held at a snapshot within it,
 // into a new file.
 func (q QemuImg) ConvertToFile(ctx context.Context, source Source, moment, format, path string, progress func(int)) error {
-	_, err := q.runAt(ctx, convertTimeout, progress, source, moment, []string{"convert", "-p", "-O", format, "--image-opts"}, path)
+	args := []string{"convert", "-p", "-t", writeback.CacheMode(path), "-O", format, "--image-opts"}
+	_, err := q.runAt(ctx, convertTimeout, progress, source, moment, args, path)
 	return err
 }
 
@@ -175,7 +177,11 @@ func (q QemuImg) ConvertToFile(ctx context.Context, source Source, moment, forma
 // into a volume that exists, is at least as large and reads as zeros. It is
 // durable when it returns.
 func (q QemuImg) ConvertToDevice(ctx context.Context, source Source, moment string, to Source, progress func(int)) error {
+	cache := "writeback"
+	if to.Kind == SourceBlock {
+		cache = "none" // see package writeback
+	}
 	_, err := q.runAt(ctx, convertTimeout, progress, source, moment,
-		[]string{"convert", "-p", "-n", "-t", "writeback", "--target-is-zero", "--image-opts", "--target-image-opts"}, to.ImageOptions())
+		[]string{"convert", "-p", "-n", "-t", cache, "--target-is-zero", "--image-opts", "--target-image-opts"}, to.ImageOptions())
 	return err
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/progress"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 )
 
 // ReceivedFiles is the pattern of the files that an adapter receives images into,
@@ -44,7 +45,7 @@ func RemoveReceived(dir string) error {
 // Storage.ImportImage says. It returns the virtual size of the disk within.
 func (q QemuImg) ReceiveImage(ctx context.Context, f *os.File, image ImageSpec, r io.Reader) (virtualBytes int64, err error) {
 	sum := sha256.New()
-	n, err := copyWhile(ctx, io.MultiWriter(f, sum), io.LimitReader(r, image.SizeBytes+1))
+	n, err := copyWhile(ctx, io.MultiWriter(writeback.NewWriter(f), sum), io.LimitReader(r, image.SizeBytes+1))
 	if err != nil {
 		return 0, err
 	}

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 )
 
 // Stager takes in images that may arrive in several pieces, with interruptions
@@ -83,6 +84,7 @@ type Part struct {
 	name   string
 	image  ImageSpec
 	file   *os.File
+	paced  *writeback.Writer
 	sum    hash.Hash
 	offset int64
 	note   string
@@ -100,6 +102,7 @@ func OpenPart(ctx context.Context, root *os.Root, dir string, image ImageSpec) (
 		return nil, fmt.Errorf("open partial image %s: %w", image.ID, err)
 	}
 	p.file = f
+	p.paced = writeback.NewWriter(f)
 	if err := p.recall(ctx); err != nil {
 		_ = f.Close()
 		return nil, err
@@ -183,7 +186,11 @@ func (p *Part) Write(b []byte) (int, error) {
 		p.discard()
 		return 0, p.wrong("size_bytes", "the file is larger than the expected %d bytes", p.most())
 	}
-	n, err := p.file.Write(b)
+	n, err := p.paced.Write(b)
+	if errors.Is(err, writeback.ErrFlush) {
+		p.discard() // a resumed transfer would verify the page cache, and not what the disk has lost
+		return 0, err
+	}
 	p.sum.Write(b[:n])
 	p.offset += int64(n)
 	return n, err

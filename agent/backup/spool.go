@@ -16,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/internal/lib/thin"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -122,7 +123,7 @@ func recordChanges(name string, write func(io.WriterAt) error) error {
 		_ = os.Remove(file.Name())
 	}()
 	freeBytes := float64(space.Bavail) * float64(space.Bsize)
-	recorder := &changeRecorder{out: gob.NewEncoder(file), leftBytes: int64(freeBytes / spoolShare)}
+	recorder := &changeRecorder{out: gob.NewEncoder(writeback.NewWriter(file)), leftBytes: int64(freeBytes / spoolShare)}
 	if err := write(recorder); err != nil || recorder.leftBytes < 0 {
 		return err
 	}

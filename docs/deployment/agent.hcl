@@ -2,7 +2,7 @@
 # optional. The values shown are defaults, or examples where there is no default.
 # Flags with the same name take precedence; see debvisor agent --help.
 
-data_dir   = "/var/lib/debvisor" # created by debvisor init or debvisor join
+data_dir   = "/var/lib/debvisor" # created by debvisor init or debvisor join; at most 81 bytes
 hypervisor = "auto"              # libvirt if it is installed, otherwise sim
 accel      = "auto"              # kvm: never emulate VMs; tcg: always emulate them; xen: require Xen
 log_level  = "info"              # trace, debug, info, warn, error

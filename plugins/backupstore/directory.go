@@ -16,6 +16,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/diskreserve"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 )
 
 const (
@@ -218,7 +219,8 @@ func (d *directory) create(ctx context.Context, file string, data []byte) error 
 		return err
 	}
 	defer func() { _ = os.Remove(f.Name()) }()
-	if _, err = f.Write(data); err == nil {
+	_, err = writeback.NewWriter(f).Write(data)
+	if err == nil {
 		err = f.Sync()
 	}
 	if err := errors.Join(err, f.Close()); err != nil {

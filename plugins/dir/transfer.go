@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/progress"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
 	"github.com/debvisor/debvisor/plugins/internal/diskuse"
@@ -211,7 +212,7 @@ func (s *Storage) receiveLayer(ctx context.Context, p *pool, l *layerFile, torn 
 		return err
 	}
 	defer func() { _ = f.Close() }()
-	if err := plugins.ReadExtents(ctx, r, plugins.Rationed(f, l.FileBytes, p.checkSpace), l.FileBytes); err != nil {
+	if err := plugins.ReadExtents(ctx, r, plugins.Rationed(writeback.NewWriter(f), l.FileBytes, p.checkSpace), l.FileBytes); err != nil {
 		return err
 	}
 	l.diskBytes = l.FileBytes

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -85,7 +86,9 @@ func (s *Storage) fill(ctx context.Context, p *pool, name string, volume plugins
 	path, size := filepath.Join(p.Path, name), strconv.FormatInt(volume.SizeBytes, 10)
 	if volume.Format == api.FormatRaw {
 		if image != nil {
-			if err := s.run(ctx, "convert", "-q", "-f", image.Source.Format, "-O", api.FormatRaw, image.Source.Path, path); err != nil {
+			from := image.Source
+			err := s.run(ctx, "convert", "-q", "-t", writeback.CacheMode(path), "-f", from.Format, "-O", api.FormatRaw, from.Path, path)
+			if err != nil {
 				return err
 			}
 		}

@@ -14,8 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/imagefile"
 )
@@ -24,7 +23,6 @@ const (
 	bufferBytes   = 1 << 20
 	unpackBuffers = 4        // of bufferBytes bytes each, between unpacking and hashing
 	holeBytes     = 64 << 10 // zeros that are skipped instead of written; divides bufferBytes
-	writeBehind   = 32 << 20 // bytes after which the disk is asked to start writing, so that the final sync is short
 )
 
 // unpacker identifies a file that is still growing and, if it is compressed, unpacks it into the pool.
@@ -155,6 +153,7 @@ func copySparse(ctx context.Context, out *os.File, in io.Reader, bytesMax int64)
 			free <- b[:cap(b)]
 		}
 	})
+	paced := writeback.NewWriter(out)
 	for err == nil {
 		b := <-free
 		var n int
@@ -164,10 +163,8 @@ func copySparse(ctx context.Context, out *os.File, in io.Reader, bytesMax int64)
 			err = plugins.TooLargeUnpacked(bytesMax)
 			break
 		}
-		err = cmp.Or(ctx.Err(), writeSparse(out, b[:n], sizeBytes, zeros), err)
-		if sizeBytes += int64(n); sizeBytes%writeBehind == 0 {
-			_ = unix.SyncFileRange(int(out.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // only a hint
-		}
+		err = cmp.Or(ctx.Err(), writeSparse(paced, b[:n], sizeBytes, zeros), err)
+		sizeBytes += int64(n)
 	}
 	close(filled)
 	hashing.Wait()
@@ -178,7 +175,7 @@ func copySparse(ctx context.Context, out *os.File, in io.Reader, bytesMax int64)
 }
 
 // writeSparse writes b at an offset, except for its blocks of zeros.
-func writeSparse(out *os.File, b []byte, offset int64, zeros []byte) error {
+func writeSparse(out io.WriterAt, b []byte, offset int64, zeros []byte) error {
 	for block := range slices.Chunk(b, len(zeros)) {
 		if !bytes.Equal(block, zeros[:len(block)]) {
 			if _, err := out.WriteAt(block, offset); err != nil {

@@ -309,7 +309,7 @@ func (h *Hypervisor) OpenDisk(ctx context.Context, source plugins.Source) (plugi
 	if err != nil {
 		return nil, err
 	}
-	return p, nil
+	return paceDisk(p, source)
 }
 
 func checkSource(source plugins.Source) error {

@@ -124,7 +124,7 @@ func (h *Hypervisor) CopyDisk(ctx context.Context, id string, from, to plugins.S
 			return fmt.Errorf("encode disk: %w", err)
 		}
 		return c.call(ctx, func(l *libvirt.Libvirt) error {
-			return l.DomainBlockCopy(f.handle, d.Target.Dev, string(text), nil,
+			return l.DomainBlockCopy(f.handle, d.Target.Dev, string(text), mirrorParams(d, to),
 				libvirt.DomainBlockCopyReuseExt|libvirt.DomainBlockCopyTransientJob|libvirt.DomainBlockCopySynchronousWrites)
 		})
 	}, from)
@@ -141,6 +141,7 @@ func (h *Hypervisor) DiskCopy(ctx context.Context, id string, from, to plugins.S
 		if d.Mirror == nil || !d.Mirror.Source.is(to) {
 			return nil
 		}
+		h.throttleJob(id, d, from, to)
 		out = plugins.DiskCopy{Active: true, Complete: d.Mirror.Ready == "yes"}
 		if out.Complete {
 			out.Percent = 100

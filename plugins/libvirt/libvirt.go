@@ -72,6 +72,9 @@ type Hypervisor struct {
 	arrivedRecords sync.Map       // diskRecords that are not marks yet, by the ID of the guest
 	adopting       sync.WaitGroup // see adoptRecordsSoon
 
+	throttled  sync.Map       // the paths that block jobs under throttleJob write
+	throttling sync.WaitGroup // see throttleJob
+
 	agentLocks locks // per domain: held during a call to its guest agent
 
 	lastTPMDir atomic.Pointer[string] // see knownTPMDir
@@ -126,6 +129,10 @@ func Open(config Config) (*Hypervisor, error) {
 	if err := os.MkdirAll(config.StateDir, 0o711); err != nil { // #nosec G301 -- QEMU, as another user, passes through
 		return nil, fmt.Errorf("create state directory: %w", err)
 	}
+	if excess := len(filepath.Join(config.StateDir, "m-01234567", channelMemory)) - socketPathMax; excess > 0 { // see socketDir
+		config.Logger.Warn("data_dir is too long for Unix sockets, so live migrations, live restores, standby rounds and backups of "+
+			"running VMs will fail; move it to a shorter path", "excess_bytes", excess)
+	}
 	disks := plugins.SnapshotKinds{plugins.SourceFile: images{}, sourceVariables: variables{}}
 	maps.Copy(disks, config.Snapshots)
 	return &Hypervisor{
@@ -158,6 +165,7 @@ func (h *Hypervisor) Close() error {
 		<-l.done // within farewellTimeout
 	}
 	h.adopting.Wait()
+	h.throttling.Wait()
 	return nil
 }
 

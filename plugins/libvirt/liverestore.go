@@ -16,6 +16,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/progress"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/nbd"
 )
@@ -196,6 +197,8 @@ type filling struct {
 	idle    int  // polls that found no guest on the disk
 	copied  bool // an offline fill has copied everything
 	done    bool
+
+	pacer writeback.Pacer // of readTurn
 }
 
 // offlineFill is a run of qemu-nbd on a disk, which a start of the guest ends.
@@ -292,6 +295,7 @@ func (f *filling) pull(ctx context.Context, c *conn, guest *found, disk diskXML)
 	case err != nil:
 		return 0, err
 	case exists != 0:
+		f.h.throttleJob(f.id, &disk, f.source, f.source)
 		f.phase.Set(int64(end-at), int64(end))
 		return int(100 * at / max(1, end)), nil
 	case !f.pulling:
@@ -301,7 +305,9 @@ func (f *filling) pull(ctx context.Context, c *conn, guest *found, disk diskXML)
 			}
 		}
 		f.pulling = true
-		return 0, c.call(ctx, func(l *libvirt.Libvirt) error { return l.DomainBlockPull(guest.handle, disk.Target.Dev, 0, 0) })
+		return 0, c.call(ctx, func(l *libvirt.Libvirt) error {
+			return l.DomainBlockPull(guest.handle, disk.Target.Dev, jobSpeed(&disk, f.source), libvirt.DomainBlockPullBandwidthBytes)
+		})
 	}
 	if err := f.h.read(ctx, c, guest); err != nil { // the job may have succeeded a moment ago
 		return 0, err

@@ -18,6 +18,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -86,10 +87,15 @@ func (h *Hypervisor) saveMemory(ctx context.Context, m *monitor, f *found, snaps
 	if err != nil {
 		return err
 	}
+	stop, err := h.throttleMemory(ctx, f.handle, path+".part")
+	if err != nil {
+		return err
+	}
 	err = m.saving(f.xml.UUID).call(ctx, m.conn, func(l *libvirt.Libvirt) error {
 		_, err := l.DomainSnapshotCreateXML(f.handle, text, uint32(libvirt.DomainSnapshotCreateNoMetadata))
 		return err
 	})
+	stop()
 	if err == nil {
 		err = os.Rename(path+".part", path)
 	}
@@ -220,7 +226,7 @@ func (h *Hypervisor) receiveMemories(ctx context.Context, id string, lengths map
 		if err != nil {
 			return err
 		}
-		err = plugins.ReadExtents(ctx, r, f, n)
+		err = plugins.ReadExtents(ctx, r, writeback.NewWriter(f), n)
 		if err == nil {
 			err = f.Truncate(n)
 		}

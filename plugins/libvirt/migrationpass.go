@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/internal/lib/ranges"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/internal/service/migration/lib/converge"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
@@ -29,7 +30,6 @@ const (
 	chunksAtOnce   = 8
 	spansMax       = 1024            // of the changes of a disk, whose allocation is queried one by one
 	shortPass      = 2 * time.Second // after such a pass, little enough is left to start the mirrors
-	unflushedMax   = 1 << 30         // bytes, so that a flush of the target is never long
 	passFlushMax   = 10 * time.Minute
 )
 
@@ -39,7 +39,7 @@ type sentDisk struct {
 	drive *drive
 	relay *nbd.Relay
 
-	unflushedBytes atomic.Int64
+	pacer writeback.Pacer
 
 	data  []plugins.Range // to copy
 	freed []plugins.Range // holes here that may still have data on the target
@@ -220,7 +220,6 @@ func (m *mirrors) pass(ctx context.Context, tell func(leftBytes int64)) (took ti
 }
 
 func (d *sentDisk) flush() error {
-	d.unflushedBytes.Store(0)
 	return d.targetError(d.relay.Flush(passFlushMax))
 }
 
@@ -293,10 +292,8 @@ func (m *mirrors) pace(ctx context.Context, d *sentDisk, sent []byte) error {
 	if bytes.Count(sent, []byte{0}) == len(sent) {
 		return nil
 	}
-	if d.unflushedBytes.Add(int64(len(sent))) > unflushedMax {
-		if err := d.flush(); err != nil {
-			return err
-		}
+	if err := d.pacer.Wrote(len(sent), d.flush); err != nil {
+		return err
 	}
 	if m.out.BandwidthMax == 0 {
 		return nil

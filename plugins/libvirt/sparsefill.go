@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/ranges"
 	"github.com/debvisor/debvisor/internal/lib/thin"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/nbd"
 )
@@ -65,6 +66,9 @@ func (f *filling) readTurn(ctx context.Context, filter *nbd.Client, data *backup
 			if _, err := filter.ReadAt(buffer[:part.Length], part.Offset); err != nil {
 				return err
 			}
+			if err := f.pace(ctx, filter, part.Length); err != nil {
+				return err
+			}
 			data.doneBytes += part.Length
 			f.phase.Add(part.Length)
 			if time.Since(began) > fillTurn {
@@ -73,6 +77,18 @@ func (f *filling) readTurn(ctx context.Context, filter *nbd.Client, data *backup
 		}
 	}
 	return nil
+}
+
+// pace bounds the unflushed data that reads through a filter leave.
+func (f *filling) pace(ctx context.Context, filter *nbd.Client, bytes int64) error {
+	if !onHostDisk(f.source) {
+		return nil
+	}
+	err := f.pacer.Wrote(int(bytes), func() error { return filter.Flush(ctx) })
+	if err != nil {
+		f.pacer = writeback.Pacer{} // a start of the guest interrupts an offline copy, and another process starts again
+	}
+	return err
 }
 
 // copyOffline fills a disk that no guest has open.

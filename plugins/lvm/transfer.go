@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -116,6 +117,6 @@ func (p *pool) receiveExtents(ctx context.Context, volume plugins.Stored, r io.R
 		}
 		return p.checkSpace(c, need)
 	}
-	to := plugins.Rationed(f, volume.SizeBytes, room)
+	to := plugins.Rationed(writeback.NewWriter(f), volume.SizeBytes, room)
 	return errors.Join(plugins.ReadExtents(ctx, r, to, volume.SizeBytes), f.Sync(), f.Close())
 }

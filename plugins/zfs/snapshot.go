@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/internal/lib/ranges"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -152,6 +153,7 @@ func (p *pool) copyBack(ctx context.Context, volume dataset, snapshot, current s
 func copyRanges(ctx context.Context, to, from *os.File, list []plugins.Range) error {
 	phase := progress.Begin(ctx, "copying from the snapshot", ranges.Bytes(list))
 	defer phase.End()
+	paced := writeback.NewWriter(to)
 	want, have, zeros := make([]byte, copyBytes), make([]byte, copyBytes), make([]byte, copyBytes)
 	for _, r := range list {
 		for at, end := r.Offset, r.Offset+r.Length; at < end; at += copyBytes {
@@ -162,7 +164,7 @@ func copyRanges(ctx context.Context, to, from *os.File, list []plugins.Range) er
 			case bytes.Equal(want[:n], zeros[:n]):
 				err = discard(to, at, n)
 			default:
-				_, err = to.WriteAt(want[:n], at)
+				_, err = paced.WriteAt(want[:n], at)
 			}
 			if err != nil {
 				return fmt.Errorf("copy from %s: %w", from.Name(), err)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -106,7 +107,7 @@ func (p *pool) receiveExtents(ctx context.Context, volume dataset, r io.Reader) 
 	if err != nil {
 		return err
 	}
-	to := plugins.Rationed(f, volume.sizeBytes, func(needBytes int64) error {
+	to := plugins.Rationed(writeback.NewWriter(f), volume.sizeBytes, func(needBytes int64) error {
 		if err := f.Sync(); err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
@@ -115,7 +116,7 @@ func (w *extractWriter) writeDisk(ctx context.Context, name string, part func(*b
 		if err := f.Truncate(disk.Size()); err != nil {
 			return err
 		}
-		return disk.CopyTo(ctx, f, func(done int64) { w.step("%s: %d %%", name, 10*(10*done/max(1, disk.Size()))) })
+		return disk.CopyTo(ctx, writeback.NewWriter(f), func(done int64) { w.step("%s: %d %%", name, 10*(10*done/max(1, disk.Size()))) })
 	})
 	if salvaged := disk.TakeSalvaged(); err == nil && !salvaged.Empty() {
 		w.salvaged[name] = salvaged

@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 )
 
 func backupFilesCommand(a *app) *cobra.Command {
@@ -78,7 +79,7 @@ func saveNewFile(out string, read func(io.Writer) error) (int64, error) {
 		return 0, fmt.Errorf("create the file for --out: %w", err)
 	}
 	defer func() { _ = os.Remove(f.Name()) }()
-	err = read(f)
+	err = read(writeback.NewWriter(f))
 	size, seekErr := f.Seek(0, io.SeekCurrent)
 	if err := cmp.Or(err, seekErr, f.Sync(), f.Close()); err != nil {
 		return 0, err

@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 )
 
 const (
@@ -198,7 +199,8 @@ func (a *app) backup(ctx context.Context, c *client.Client, out, secret string) 
 		return 0, fmt.Errorf("write backup: %w", err)
 	}
 	defer os.Remove(f.Name())
-	if err = c.Backup(ctx, secret, f); err == nil {
+	err = c.Backup(ctx, secret, writeback.NewWriter(f))
+	if err == nil {
 		err = f.Sync()
 	}
 	stat, statErr := f.Stat()

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 )
 
 // partSuffix names a file that is not complete.
@@ -55,9 +57,13 @@ func (a *app) receiveImage(ctx context.Context, c *client.Client, image *api.Ima
 	}
 	p := a.progress()
 	defer p.end()
-	err = c.DownloadImage(ctx, image, part, func(done, total int64) { p.bytes("download "+image.Name, done, total) })
-	if code := api.CodeOf(err); code == api.CodeInvalid || code == api.CodeConflict {
-		err = errors.Join(err, part.Close(), os.Remove(file+partSuffix)) // it is the beginning of something else
+	paced := struct {
+		io.ReadSeeker
+		io.Writer
+	}{part, writeback.NewWriter(part)}
+	err = c.DownloadImage(ctx, image, paced, func(done, total int64) { p.bytes("download "+image.Name, done, total) })
+	if code := api.CodeOf(err); code == api.CodeInvalid || code == api.CodeConflict || errors.Is(err, writeback.ErrFlush) {
+		err = errors.Join(err, part.Close(), os.Remove(file+partSuffix)) // it is the beginning of something else, or damaged
 		return err
 	}
 	if err = errors.Join(err, part.Sync(), part.Close()); err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
 
@@ -59,7 +60,7 @@ func (r *run) download(ctx context.Context, address, path string) error {
 	if err != nil {
 		return err
 	}
-	err = r.receive(file, response.Body, stalled)
+	err = r.receive(writeback.NewWriter(file), response.Body, stalled)
 	return errors.Join(err, file.Close())
 }
 

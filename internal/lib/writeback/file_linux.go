@@ -1,0 +1,44 @@
+package writeback
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// exempt reports whether a file is on a file server. The log is never there, and each flush would cost a round trip.
+func exempt(file *os.File) bool {
+	var stat unix.Statfs_t
+	return unix.Fstatfs(int(file.Fd()), &stat) == nil && remote(&stat)
+}
+
+func remote(stat *unix.Statfs_t) bool {
+	switch uint32(stat.Type) {
+	case unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC:
+		return true
+	}
+	return false
+}
+
+func startWriting(file *os.File) {
+	_ = unix.SyncFileRange(int(file.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // only a hint; the flush reports errors
+}
+
+// CacheMode is the argument of -t with which qemu-img leaves no unflushed data in a file. The file need not exist yet.
+func CacheMode(path string) string {
+	var stat unix.Statfs_t
+	if unix.Statfs(filepath.Dir(path), &stat) == nil && remote(&stat) {
+		return "writeback"
+	}
+	if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) {
+		defer func() { _ = os.Remove(path) }() // even a refused open creates it
+	}
+	file, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE|unix.O_DIRECT, 0o600) // #nosec G304 -- the caller's own volume
+	if err != nil {
+		return "writethrough"
+	}
+	_ = file.Close() // it was not written
+	return "none"
+}

@@ -1,0 +1,13 @@
+//go:build !linux
+
+package writeback
+
+import "os"
+
+// exempt is always true, because nodes run only on Linux.
+func exempt(*os.File) bool { return true }
+
+func startWriting(*os.File) {}
+
+// CacheMode is the argument of -t for qemu-img.
+func CacheMode(string) string { return "writeback" }
