@@ -131,6 +131,6 @@ func (s *slowHost) copies(name, line string) {
 	s.t.Logf("%s: took %.1f s, longest commit %.2f s", name, took.Seconds(), longest.Seconds())
 	is := waitRunning(s.t, c, "leased", time.Minute)
 	if stalls := s.stalls() - before; stalls > 0 || is.Guard != api.HALease || !is.StartedAt.Equal(was.StartedAt) {
-		s.t.Errorf("%s: %d stalls; the guest has the guard %q, and started at %v, then %v", name, stalls, is.Guard, was.StartedAt, is.StartedAt)
+		s.t.Errorf("%s: %d stalls; guard %q, started at %v, then %v", name, stalls, is.Guard, was.StartedAt, is.StartedAt)
 	}
 }
