@@ -25,7 +25,7 @@ var smallStorePacks int64 = 256
 // probesMax is the number of packs above which a listing is cheaper than a request for each.
 func (r *Repo) probesMax() int64 {
 	packs := r.index.cachedPacks
-	if packs < smallStorePacks {
+	if packs < smallStorePacks || r.cfg.Lock > 0 { // with a lock, the number of billed requests is independent of the backup
 		return 0
 	}
 	if _, local := r.cfg.Backend.(*directory); local {

@@ -195,6 +195,7 @@ func (s *fakeS3) wantPacksLocked(t *testing.T, until time.Time) {
 }
 
 func TestUnchangedBackupToALockedBucketSendsConstantRequests(t *testing.T) {
+	backupstore.TreatStoresAsLarge(t)
 	var counts []int
 	for _, packs := range []int64{2, 9} {
 		s := newFakeS3()
