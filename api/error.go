@@ -39,6 +39,8 @@ type Error struct {
 	Override *Override `json:"override,omitzero" since:"5"` // the option of the request that avoids this refusal
 	Objects  []string  `json:"objects,omitzero" since:"5"`  // KIND/KEY of other objects that the texts name
 
+	Command *AdviceParts `json:"command,omitzero" since:"5"` // the command in the next step, if it is known as data
+
 	RetryAfter int `json:"retry_after,omitzero"` // seconds to wait before a retry; 0: unknown
 
 	RequestID string `json:"request_id,omitzero"` // ID of the failed request; set only in responses to clients
@@ -51,9 +53,16 @@ type Override struct {
 }
 
 // Error renders one line: object, field, message, what is allowed, next step.
-func (e *Error) Error() string {
+func (e *Error) Error() string { return e.line("/") }
+
+// Display is Error for people: it is reworded, and has no slash after a kind without a key. Apply must not store it.
+func (e *Error) Display() string { return e.Reworded().line("") }
+
+func (e *Error) line(noKey string) string {
 	var b strings.Builder
-	if e.Kind != "" || e.Key != "" {
+	if e.Kind != "" && e.Key == "" {
+		b.WriteString(e.Kind + noKey + ": ")
+	} else if e.Key != "" {
 		fmt.Fprintf(&b, "%s/%s: ", e.Kind, e.Key)
 	}
 	if e.Field != "" {
@@ -67,7 +76,7 @@ func (e *Error) Error() string {
 		fmt.Fprintf(&b, "; %s", e.Next)
 	}
 	for _, d := range e.Details {
-		b.WriteString("\n  " + d.Error())
+		b.WriteString("\n  " + d.line(noKey))
 	}
 	return b.String()
 }
@@ -116,10 +125,16 @@ func (e *Error) Allow(format string, args ...any) *Error {
 	return e
 }
 
-// Do adds the next step.
+// Do adds the next step. An argument with the method Parts() *AdviceParts also becomes its Command.
 func (e *Error) Do(format string, args ...any) *Error {
 	writeSpans(args)
 	e.Next = fmt.Sprintf(format, args...)
+	e.Command = nil
+	for _, arg := range args {
+		if command, ok := arg.(interface{ Parts() *AdviceParts }); ok {
+			e.Command = command.Parts()
+		}
+	}
 	return e
 }
 

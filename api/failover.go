@@ -192,6 +192,8 @@ type FailoverPreview struct {
 	Problem string        `json:"problem,omitzero"` // why the VMs could not start there
 
 	Waiting []WaitingVM `json:"waiting,omitzero"` // VMs that would not start; vms does not list them
+
+	NoteDetails []Note `json:"note_details,omitzero"` // the notes as data
 }
 
 // PreviewedVM is a VM as it would be at the target.

@@ -8,6 +8,9 @@ type Note struct {
 	Code     string   `json:"code"`             // the topic, e.g. forward_exposure; later releases add codes
 	Objects  []string `json:"objects,omitzero"` // "kind/key" of the objects that it is about, its subject first
 	Text     string   `json:"text"`             // for people; the wording may change
+
+	Command *AdviceParts `json:"command,omitzero"` // the command that the text advises, if it is known as data
+	Hint    string       `json:"hint,omitzero"`    // the text without commands and flags, for a client with its own controls
 }
 
 // On returns the note with further objects of one kind.

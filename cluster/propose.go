@@ -40,6 +40,7 @@ const (
 // again with the same RequestID to learn it. CodeNoLeader and CodeUnavailable
 // mean that it was not.
 func (s *Server) Propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error) {
+	e = e.ForVersion(s.State().Read().ClusterVersion())
 	span := trace.From(ctx).Child("propose")
 	out, err := s.proposeUntilKnown(trace.With(ctx, span.Context), e)
 	s.cfg.Tracer.End(&span, failureOf(err, out.Err), "debvisor.op", e.Op)

@@ -21,6 +21,12 @@ type DiskAdoption struct {
 
 // PlanDiskAdoption prepares the adoption of an open record. The notes name the settings that a VM which is brought back loses.
 func PlanDiskAdoption(r Reader, record *api.VMRecord, args api.AdoptDisksArgs) (DiskAdoption, []string) {
+	in, notes := PreviewDiskAdoption(r, record, args)
+	return in, noteLines(notes)
+}
+
+// PreviewDiskAdoption is PlanDiskAdoption with its notes as data.
+func PreviewDiskAdoption(r Reader, record *api.VMRecord, args api.AdoptDisksArgs) (DiskAdoption, []api.Note) {
 	in := DiskAdoption{Record: record.Name, Revision: record.Modified, KeepRestored: args.KeepRestored}
 	if args.KeepRestored || RecordedVM(r, record) != nil {
 		return in, nil
@@ -52,7 +58,7 @@ func PlanDiskAdoption(r Reader, record *api.VMRecord, args api.AdoptDisksArgs) (
 	vm.NICs = p.recordedNICs(&vm)
 	in.VM = &vm
 	in.Firewalls = p.form.Firewalls
-	return in, p.notes
+	return in, p.details
 }
 
 // recordedNICs omits the interfaces whose networks the state lacks.
@@ -60,7 +66,7 @@ func (p *restorePlanner) recordedNICs(vm *api.VM) (usable []api.NIC) {
 	for _, n := range vm.NICs {
 		network := Networks.Get(p.r, api.Key(vm.Tenant, n.Network))
 		if network == nil {
-			p.note("%sinterface %s is omitted, because network %s does not exist; create the network first to keep it", api.PlanWarning,
+			p.warn("interface %s is omitted, because network %s does not exist; create the network first to keep it",
 				n.MAC, n.Network)
 			continue
 		}

@@ -108,19 +108,32 @@ type BackupRestore struct {
 
 // PlanRestore turns a request into the objects to create. notes says what differs from the backup.
 func PlanRestore(r Reader, key string, args api.RestoreBackupArgs) (plan BackupRestore, notes []string, err *api.Error) {
+	plan, details, err := PreviewRestore(r, key, args)
+	return plan, noteLines(details), err
+}
+
+// PreviewRestore is PlanRestore with its notes as data.
+func PreviewRestore(r Reader, key string, args api.RestoreBackupArgs) (BackupRestore, []api.Note, *api.Error) {
 	return planRestore(r, key, args, false)
 }
 
+func noteLines(notes []api.Note) (lines []string) {
+	for _, note := range notes {
+		lines = append(lines, note.String())
+	}
+	return lines
+}
+
 // planRestore runs inside Apply for a test, so what it then returns must not change within a cluster version.
-func planRestore(r Reader, key string, args api.RestoreBackupArgs, test bool) (plan BackupRestore, notes []string, err *api.Error) {
+func planRestore(r Reader, key string, args api.RestoreBackupArgs, test bool) (plan BackupRestore, notes []api.Note, err *api.Error) {
 	b, err := readyBackup(r, key)
 	if err != nil {
 		return plan, nil, err
 	}
+	p := restorePlanner{r: r, b: b, def: BackupDefinitions.Get(r, b.Definition), args: args, test: test}
 	if b.Damage != "" {
-		notes = append(notes, api.PlanWarning+"the backup is damaged: "+b.Damage)
+		p.warn("the backup is damaged: %s", b.Damage)
 	}
-	p := restorePlanner{r: r, b: b, def: BackupDefinitions.Get(r, b.Definition), args: args, test: test, notes: notes}
 	if r.ClusterVersion() >= VersionDeclaredForm && args.Disk == "" {
 		p.form = &RestoreForm{}
 	}
@@ -135,16 +148,17 @@ func planRestore(r Reader, key string, args api.RestoreBackupArgs, test bool) (p
 			Do("choose another backup, or add --salvage to restore its intact blocks").
 			Unless("salvage", "choose another backup, or salvage its intact blocks")
 	}
-	return plan, p.notes, err
+	return plan, p.details, err
 }
 
 type restorePlanner struct {
-	r     Reader
-	b     *api.Backup
-	args  api.RestoreBackupArgs
-	def   *api.BackupDefinition
-	test  bool
-	notes []string
+	r       Reader
+	b       *api.Backup
+	args    api.RestoreBackupArgs
+	def     *api.BackupDefinition
+	test    bool
+	notes   []string // details, in their released form
+	details []api.Note
 
 	form     *RestoreForm // nil before VersionDeclaredForm
 	replaced *api.VM      // nil: the restore creates a VM
@@ -152,7 +166,16 @@ type restorePlanner struct {
 }
 
 func (p *restorePlanner) note(format string, args ...any) {
-	p.notes = append(p.notes, fmt.Sprintf(format, args...))
+	p.add(api.Note{Severity: api.SeverityInfo, Code: "restore", Text: fmt.Sprintf(format, args...)})
+}
+
+func (p *restorePlanner) add(note api.Note) {
+	p.details = append(p.details, note)
+	p.notes = append(p.notes, note.String())
+}
+
+func (p *restorePlanner) warn(format string, args ...any) {
+	p.add(api.Note{Severity: api.SeverityWarning, Code: "restore", Text: fmt.Sprintf(format, args...)})
 }
 
 func (p *restorePlanner) pool(d *api.BackupDisk) string {

@@ -30,8 +30,8 @@ func (c Command[In]) Op() string { return c.op }
 func (c Command[In]) Entry(in In) Entry { return entryOf(c.op, in) }
 
 func entryOf(op string, in any) Entry {
-	if report, ok := in.(TaskReport); ok { // it may pass on a refusal, and its sender does not check the cluster version
-		report.Error = textsOnly(report.Error)
+	if report, ok := in.(TaskReport); ok { // it may pass on a refusal; see Entry.ForVersion
+		report.Error = taskError(report.Error, VersionMax)
 		in = report
 	}
 	body, err := json.Marshal(in)

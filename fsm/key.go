@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // KeyCreate is the body of api_key.create.
@@ -73,7 +74,8 @@ func wantOwner(tx *Tx, k *api.APIKey) *api.Error {
 	case owner == nil:
 		return missing("owner", api.KindUser, k.Owner)
 	case owner.Disabled:
-		return api.Errorf(api.CodeConflict, "%s is disabled", k.Owner).At("owner").Do("enable it first: debvisor user set %s --disabled=false", k.Owner)
+		return api.Errorf(api.CodeConflict, "%s is disabled", k.Owner).At("owner").
+			Do("enable it first: %s", cmdline.New("user set %s --disabled=false", k.Owner))
 	}
 	if _, ok := CommonTenants(k.Tenants, owner.Tenants); !ok {
 		return api.Invalid("tenants", "has none of those of %s", k.Owner).Allow("some of %v, or nothing: all of them", owner.Tenants)

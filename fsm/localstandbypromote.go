@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/standby/lib/standbystate"
 )
 
@@ -28,7 +29,7 @@ func PromotionObstacle(r Reader, vm *api.VM, args api.StandbyPromoteArgs, now ti
 	}
 	if i := Instances.Get(r, vm.ID); i != nil && i.Owner != "" && !nodeIsLive(r, i.Owner) {
 		return vmConflict(vm, "may still be running on node %s, which is unreachable", i.Owner).
-			Do("make sure that the node is powered off, and then run: debvisor node confirm-off %s", i.Owner)
+			Do("make sure that the node is powered off, and then run: %s", cmdline.New("node confirm-off %s", i.Owner))
 	}
 	if s.Node != "" && !s.Unconfirmed && !nodeIsLive(r, s.Node) {
 		return vmConflict(vm, "its standby's node %s is unreachable", s.Node).Do("see: debvisor standby list")

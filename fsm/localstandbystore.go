@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // standbyStoresMax is how many stores for standbys one node may have. Only the newest gets new points.
@@ -54,7 +55,7 @@ func checkNotForStandbys(r Reader, names ...string) *api.Error {
 	for _, name := range names {
 		if store := BackupStores.Get(r, name); store != nil && store.ForStandbys() && r.ClusterVersion() >= VersionLocalStandby {
 			return api.Errorf(api.CodeConflict, "is reserved for the standbys on node %s", store.Node).On(api.KindBackupStore, name).
-				Do("use another store, or create one: debvisor backup-store create --help")
+				Do("use another store, or create one: %s", cmdline.New("backup-store create --help"))
 		}
 	}
 	return nil

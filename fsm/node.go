@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // NodeJoin is what a new member says of itself, and the body of node.join.
@@ -458,12 +459,13 @@ var RemoveNode = effect("node.remove", func(tx *Tx, in NodeRemove) *api.Error {
 			return err
 		}
 		return api.Errorf(api.CodeConflict, "owns vm %s", i.VM).On(api.KindNode, in.Node).
-			Do("delete or move its VMs first; if the machine is off for good, confirm that first: debvisor node confirm-off %s", in.Node).
+			Do("delete or move its VMs first; if the machine is off for good, confirm that first: %s",
+				cmdline.New("node confirm-off %s", in.Node)).
 			Naming(api.KindVM, i.VM)
 	}
 	for i := range Instances.By(tx, "unfenced", in.Node) {
 		return api.Errorf(api.CodeConflict, "may still run vm %s: its storage has yet to shut the node out", i.VM).On(api.KindNode, in.Node).
-			Do("wait until it has; if the machine is off, confirm that first: debvisor node confirm-off %s", in.Node).
+			Do("wait until it has; if the machine is off, confirm that first: %s", cmdline.New("node confirm-off %s", in.Node)).
 			Naming(api.KindVM, i.VM)
 	}
 	if err := checkLeftSANs(tx, in.Node); err != nil {

@@ -122,7 +122,8 @@ func notOwner(rep *api.Replication) *api.Error {
 	if rep.Role == api.RoleOwner {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "is owned by region %s", rep.OwnerRegion).Do("repeat this with --region %s", rep.OwnerRegion)
+	return api.Errorf(api.CodeConflict, "is owned by region %s", rep.OwnerRegion).Do("repeat this with --region %s", rep.OwnerRegion).
+		Unless("region", "switch to that region")
 }
 
 func checkRecoveryPlan(tx *Tx, before, after *api.RecoveryPlan) *api.Error {

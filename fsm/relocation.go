@@ -112,7 +112,8 @@ func nodeOfDisks(r Reader, vm *api.VM) *api.Node {
 func submitRelocation(tx *Tx, vm *api.VM, from *api.Node) *api.Error {
 	if from.Lease != api.NodeLive {
 		return vmConflict(vm, "cannot move to another hypervisor while its node %s is unreachable", from.Name).
-			Do("wait for the node, or restore a backup with --hypervisor %s", vm.HypervisorType())
+			Do("wait for the node, or restore a backup with --hypervisor %s", vm.HypervisorType()).
+			Unless("hypervisor", "wait for the node, or restore a backup to the other hypervisor")
 	}
 	if err := assignStopped(tx, vm, from, from.Name+" has the VM's disks, and sends them to a node with its hypervisor"); err != nil {
 		return err

@@ -102,7 +102,7 @@ func (p *restorePlanner) withCurrentDisks(disks []plannedDisk) []plannedDisk {
 		if slices.ContainsFunc(p.replaced.Disks, func(now api.Disk) bool { return now.Name == d.Name }) {
 			disks[i].Name = fmt.Sprintf("%.32s-restored", d.Name)
 		}
-		p.note("%sdisk %s is added to vm %s; add it to the VM's file too, or the next apply removes it", api.PlanWarning,
+		p.warn("disk %s is added to vm %s; add it to the VM's file too, or the next apply removes it",
 			disks[i].Name, p.replaced.Name)
 	}
 	for _, now := range rest {
@@ -140,7 +140,7 @@ func (p *restorePlanner) planVolume(vm *api.VM, d *plannedDisk) *api.Error {
 		v.Node = node
 	}
 	if d.held == "" {
-		p.note("%svm %s: disk %s is blank, because the backup does not hold it", api.PlanWarning, vm.Name, d.Name)
+		p.warn("vm %s: disk %s is blank, because the backup does not hold it", vm.Name, d.Name)
 	}
 	d.Volume = v.Name
 	planned := RestoredVolume{Volume: v, Own: v.OwnerVM != "", Disk: d.held}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // volumeUnreachable reports whether a volume is lost, or only on a node that is not live.
@@ -79,7 +80,7 @@ func checkHostReachable(r Reader, vm *api.VM) *api.Error {
 		return nil
 	}
 	return vmConflict(vm, "is on node %s, which is unreachable", i.Owner).
-		Do("start that node, or if it is powered off, run: debvisor node confirm-off %s", i.Owner)
+		Do("start that node, or if it is powered off, run: %s", cmdline.New("node confirm-off %s", i.Owner))
 }
 
 func (p *restorePlanner) anyNode(fits func(*api.Node) bool) bool {
@@ -232,8 +233,8 @@ func (p *restorePlanner) blankDisks(vm *api.VM) *api.Error {
 	for i := range vm.Disks {
 		d, was := &vm.Disks[i], p.b.Disk(vm.Disks[i].Name)
 		if !p.copy && (d.Image != "" || d.Source != "" || declaredVolume(p.def, *was, was.Pool).OwnerVM == "") {
-			p.note("%sdisk %s loses its image, source or separate volume in cluster version 2, so the VM's file is refused until you run: "+
-				"debvisor upgrade activate", api.PlanWarning, d.Name)
+			p.warn("disk %s loses its image, source or separate volume in cluster version 2, so the VM's file is refused until you run: "+
+				"debvisor upgrade activate", d.Name)
 		}
 		describeAs(d, api.Disk{Pool: p.pool(was), SizeBytes: max(was.SizeBytes, api.VolumeSizeMin)})
 		if err := checkLivePool(p.r, d.Pool); err != nil && p.args.Live {
@@ -268,7 +269,7 @@ func (p *restorePlanner) images(vm *api.VM) {
 	}
 	for _, name := range []string{vm.Boot.Kernel, vm.Boot.Initrd} {
 		if name != "" && ImageFor(p.r, vm.Tenant, name) == nil {
-			p.note("%sdirect kernel boot is omitted, because image %s does not exist", api.PlanWarning, name)
+			p.warn("direct kernel boot is omitted, because image %s does not exist", name)
 			vm.Boot = nil
 		}
 	}
@@ -336,8 +337,8 @@ func (p *restorePlanner) firewalls(tenant string, n *api.NIC) {
 			continue
 		}
 		n.Link = api.LinkDown
-		p.note("%sthe interface on network %s is down, because firewall %s does not exist and is not in the backup; "+
-			"create it and add it to the interface before you set the link up", api.PlanWarning, n.Network, name)
+		p.warn("the interface on network %s is down, because firewall %s does not exist and is not in the backup; "+
+			"create it and add it to the interface before you set the link up", n.Network, name)
 	}
 	n.Firewalls = usable
 }

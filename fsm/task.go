@@ -265,24 +265,48 @@ func cleanError(err *api.Error) *api.Error {
 }
 
 // textsOnly is an error as every cluster version can store it: without the fields of version 5.
-func textsOnly(err *api.Error) *api.Error {
+func textsOnly(err *api.Error) *api.Error { return taskError(err, VersionMin) }
+
+// taskError is an error with the fields that a task keeps under a cluster version.
+func taskError(err *api.Error, version uint32) *api.Error {
 	if err == nil {
 		return nil
 	}
 	out := *err
 	out.Override = nil
-	out.Objects = nil
+	out.Command = nil
+	if version < Version5 {
+		out.Objects = nil
+	}
 	out.Details = slices.Clone(err.Details)
 	for i, detail := range out.Details {
-		out.Details[i] = textsOnly(detail)
+		out.Details[i] = taskError(detail, version)
 	}
 	return &out
 }
 
+// ForVersion removes from the report of a task what the active cluster version cannot store. Other entries are unchanged.
+func (e Entry) ForVersion(active uint32) Entry {
+	if active >= Version5 || e.Op != FinishTask.Op() && e.Op != ReleaseTask.Op() {
+		return e
+	}
+	var report TaskReport
+	if err := json.Unmarshal(e.Body, &report); err != nil || report.Error == nil {
+		return e
+	}
+	report.Error = textsOnly(report.Error)
+	e.Body = entryOf(e.Op, report).Body
+	return e
+}
+
 func cleanDetail(err *api.Error) *api.Error {
 	text := func(s string) string { return api.CleanText(s, api.TextLengthMax) }
+	var objects []string
+	for _, object := range err.Objects[:min(len(err.Objects), errorDetailsMax)] {
+		objects = append(objects, text(object))
+	}
 	return &api.Error{Code: api.Code(text(string(err.Code))), Message: text(err.Message), Kind: text(err.Kind), Key: text(err.Key),
-		Field: text(err.Field), Allowed: text(err.Allowed), Next: text(err.Next), RequestID: text(err.RequestID)}
+		Field: text(err.Field), Allowed: text(err.Allowed), Next: text(err.Next), RequestID: text(err.RequestID), Objects: objects}
 }
 
 func endTask(tx *Tx, t *api.Task, state string) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // RecordOfVolume describes a volume for a node that can see its replica.
@@ -187,7 +188,8 @@ func (in UnknownChoice) Find(r Reader) (api.UnknownVolume, *api.Error) {
 		return all[0], nil
 	}
 	return api.UnknownVolume{}, api.Errorf(api.CodeConflict, "%d unknown volumes have the ID %s", len(all), in.ID).
-		Do("choose one, e.g. with --node %s --pool %s", all[0].Node, all[0].Pool)
+		Do("choose one, e.g. with --node %s --pool %s", all[0].Node, all[0].Pool).
+		Unless("node", "choose one by its node and pool")
 }
 
 // findSeparate is Find for a volume that no VM waits for.
@@ -210,7 +212,8 @@ var AdoptVolume = effect("volume.adopt", func(tx *Tx, in UnknownChoice) *api.Err
 	}
 	if Superseded(tx, found) {
 		return api.Errorf(api.CodeConflict, "volume %s on node %s is an older copy of a volume that the cluster has elsewhere",
-			found.ID, found.Node).Do("delete the copy with: debvisor volume discard %s", found.ID)
+			found.ID, found.Node).
+			Do("delete the copy with: %s", cmdline.New("volume discard %s", found.ID))
 	}
 	_, err = adoptSeparately(tx, in, found)
 	return err

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // from declares the cluster version that brings the command.
@@ -18,7 +19,7 @@ func (c Command[In]) from(version uint32) Command[In] { c.since = version; retur
 
 func tooNew(what string, since, active uint32) *api.Error {
 	return api.Errorf(api.CodeUnavailable, "%s needs cluster version %d, but version %d is active", what, since, active).
-		Do("upgrade every node, then run: debvisor upgrade activate")
+		Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
 }
 
 // checkBody refuses a decoded body that nodes of the active version would not understand.

@@ -571,7 +571,7 @@ var DueSnapshot = transition("snapshot.due", Instances, func(tx *Tx, in Snapshot
 	submit := TaskSubmit{Name: in.Task, Verb: api.TaskSnapshot, Kind: api.KindVM, Object: api.Key(vm.Tenant, vm.Name), Args: args}
 	if beyond := cmp.Or(CaptureRefusal(tx, vm), beyondQuota(tx, submit)); beyond != nil {
 		Tasks.put(tx, api.Task{Meta: api.Meta{Name: in.Task, Tenant: vm.Tenant}, Verb: submit.Verb, Kind: submit.Kind, Object: submit.Object, Args: args,
-			By: tx.By, Deadline: tx.Time, State: api.TaskFailed, EndedAt: tx.Time, Error: textsOnly(beyond)})
+			By: tx.By, Deadline: tx.Time, State: api.TaskFailed, EndedAt: tx.Time, Error: taskError(beyond, tx.ClusterVersion())})
 		return stored, nil
 	}
 	_, refused := submitTask(tx, submit)

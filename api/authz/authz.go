@@ -51,6 +51,21 @@ const (
 	Restore Verb = "restore" // the whole replicated state
 )
 
+// Phrase is the verb as it stands before an object in a sentence.
+func (v Verb) Phrase() string {
+	switch v {
+	case SSH:
+		return "connect with SSH to"
+	case Console:
+		return "open the console of"
+	case Guest:
+		return "use the guest agent of"
+	case Logs, History:
+		return "read the " + string(v) + " of"
+	}
+	return string(v)
+}
+
 // Any stands for every value in the lists of a rule that may name it.
 const Any = "*"
 
@@ -164,6 +179,6 @@ func (d Decision) Err(r *Request) error {
 	if r.Tenant != "" {
 		key = api.Key(r.Tenant, r.Name)
 	}
-	return api.Errorf(api.CodeForbidden, "%s may not %s %s: %s", r.Principal, r.Verb, r.Kind, d.Reason).
+	return api.Errorf(api.CodeForbidden, "%s may not %s %s: %s", r.Principal, r.Verb.Phrase(), r.Kind, d.Reason).
 		On(r.Kind, key).Do("ask an administrator for a role that allows it")
 }

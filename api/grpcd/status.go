@@ -104,6 +104,9 @@ func detailed(e *api.Error) *status.Status {
 func errorDetail(e *api.Error) *debvisorv1.Error {
 	out := &debvisorv1.Error{Code: string(e.Code), Message: e.Message, Kind: e.Kind, Key: e.Key, Field: e.Field, Allowed: e.Allowed,
 		Next: e.Next, RetryAfter: int32(min(e.RetryAfter, 1<<30)), RequestId: e.RequestID, Objects: e.Objects}
+	if c := e.Command; c != nil {
+		out.Command = &debvisorv1.AdviceParts{Words: c.Words, Tenant: c.Tenant}
+	}
 	if o := e.Override; o != nil {
 		out.Override = &debvisorv1.Override{Option: o.Option, Hint: o.Hint}
 	}

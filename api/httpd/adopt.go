@@ -32,7 +32,7 @@ func (x *exchange) adopt(in *namedInput) error {
 		return err
 	}
 	if t := fsm.Tasks.Get(view, x.derivedName("task")); t != nil && !in.Plan {
-		return x.answer(http.StatusOK, api.Action{Task: t}) // the request is repeated: the domain may be adopted by now
+		return x.answer(http.StatusOK, api.Action{Task: filterTask(x, t)}) // the request is repeated: the domain may be adopted by now
 	}
 	node := fsm.Nodes.Get(view, in.Name)
 	if node == nil {
@@ -62,7 +62,7 @@ func (x *exchange) adopt(in *namedInput) error {
 		return err
 	}
 	if in.Plan {
-		return x.planNoted(plannote.FromLines("adoption", found.Changes, api.KindVM+"/"+api.Key(args.Tenant, args.Name)), entries...)
+		return x.planNoted(plannote.About(plannote.Infos("adoption", found.Changes), api.KindVM, api.Key(args.Tenant, args.Name)), entries...)
 	}
 	now := x.stamped(entries)
 	if _, _, err := x.s.cfg.Cluster.State().Plan(now); err != nil {

@@ -287,7 +287,7 @@ func (x *exchange) applyParts(plan bool, parts []api.Apply) error {
 	}
 	x.index(out.Index)
 	done := api.Applied{Index: out.Index}
-	if task := fsm.Tasks.Get(x.s.cfg.Cluster.State().Read(), api.PartName(set, len(parts)-1)); task != nil {
+	if task := filterTask(x, fsm.Tasks.Get(x.s.cfg.Cluster.State().Read(), api.PartName(set, len(parts)-1))); task != nil {
 		shown := *task
 		summarizePart(&shown)
 		done.Task = &shown
@@ -313,7 +313,10 @@ func ApplyParts(cluster Cluster, journal Journal) func(ctx context.Context, task
 		entry.Auth = &fsm.Auth{Key: part.Key, Session: part.Session, Certificate: part.Certificate, Revision: part.KeyRevision}
 		entry.Origin = askedFrom(ctx, journal, task)
 		_, err := cluster.Propose(ctx, entry)
-		return forAnyReader(err)
+		if cluster.State().Read().ClusterVersion() < fsm.Version5 {
+			return forAnyReader(err)
+		}
+		return err
 	}
 }
 

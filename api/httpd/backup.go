@@ -122,7 +122,7 @@ func (x *exchange) backUpVM(in *vmInput) error {
 }
 
 // planRestore also checks that the caller may read the VM in the backup, and create what the restore creates.
-func (x *exchange) planRestore(name string, args api.RestoreBackupArgs) (plan fsm.BackupRestore, notes []string, _ error) {
+func (x *exchange) planRestore(name string, args api.RestoreBackupArgs) (plan fsm.BackupRestore, notes []api.Note, _ error) {
 	args.Hypervisor = strings.ToLower(args.Hypervisor)
 	view, err := x.barrier(ReadOptions{})
 	if err != nil {
@@ -133,7 +133,7 @@ func (x *exchange) planRestore(name string, args api.RestoreBackupArgs) (plan fs
 			return plan, nil, err
 		}
 	}
-	plan, notes, refusal := fsm.PlanRestore(view, api.Key(x.tenant, name), args)
+	plan, notes, refusal := fsm.PreviewRestore(view, api.Key(x.tenant, name), args)
 	if plan.VM != nil {
 		plan.VM.Labels = fsm.Selectable(view, plan.VM).Labels
 	}
@@ -177,7 +177,7 @@ func (x *exchange) restoreBackup(in *backupInput) error {
 	if err != nil {
 		return err
 	}
-	x.notes = append(warnings, plannote.FromLines("restore", notes, api.KindBackup+"/"+plan.Backup)...)
+	x.notes = append(warnings, plannote.About(notes, api.KindBackup, plan.Backup)...)
 	return x.change(in.Plan, fsm.RestoreBackup.Entry(plan), func(fsm.Outcome) error {
 		done := api.Restored{Notes: plannote.Lines(x.notes), Volumes: []string{}}
 		if plan.Volume != nil {
@@ -284,7 +284,7 @@ func (x *exchange) attachStore(in *namedInput) error {
 		TakeOver:    body.TakeOver,
 		RecoveryKey: fsm.Sealed{Ciphertext: sealed.Ciphertext, DataKey: sealed.DataKey, KeyID: sealed.KeyID}})
 	return x.change(in.Plan, entry, func(out fsm.Outcome) error {
-		return x.answer(http.StatusOK, api.Action{Task: fsm.Tasks.Get(x.s.cfg.Cluster.State().Read(), out.Key)})
+		return x.answer(http.StatusOK, api.Action{Task: filterTask(x, fsm.Tasks.Get(x.s.cfg.Cluster.State().Read(), out.Key))})
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/cluster/analysis"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 type customHistoryInput struct {
@@ -67,7 +68,8 @@ func customTrends(x *exchange, key string) error {
 func admitCustomBaseline(x *exchange, key string) error {
 	if active := x.s.cfg.Cluster.State().Read().ClusterVersion(); active < fsm.VersionCustomBaselines {
 		return api.Errorf(api.CodeConflict, "a baseline of a custom metric needs cluster version %d, but version %d is active",
-			fsm.VersionCustomBaselines, active).Do("upgrade every node, then run: debvisor upgrade activate")
+			fsm.VersionCustomBaselines, active).
+			Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
 	}
 	return checkCustomMetric(x.visibleSeries(), key)
 }

@@ -154,7 +154,7 @@ func (f *filter) show(r *api.Record) *api.Record {
 		if len(f.kinds) > 0 && !slices.Contains(f.kinds, c.Kind) || !f.selects(&c, r.Index) {
 			continue
 		}
-		if c, ok := f.x.s.showChange(c); ok {
+		if c, ok := f.x.s.showChange(filterChange(f.x, c)); ok {
 			changes = append(changes, c)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/api/recovery"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	plans "github.com/debvisor/debvisor/internal/service/recovery"
 )
@@ -61,7 +62,7 @@ func (s *Server) registerFailovers() error {
 				if err != nil {
 					return err
 				}
-				x.notes = []api.Note{plannote.Warning("failover", "%s", recovery.KeepWarning).On(api.KindRecoveryPlan, key)}
+				x.notes = []api.Note{plannote.Warning(plannote.Failover, "%s", recovery.KeepWarning).On(api.KindRecoveryPlan, key)}
 				return x.change(in.Plan, fsm.KeepPlan.Entry(fsm.PlanKey{Plan: key}), func(out fsm.Outcome) error {
 					return x.stored(http.StatusOK, x.s.resources[api.KindReplication], key, out)
 				})
@@ -143,7 +144,7 @@ func (x *exchange) failoverArgs(name string, planOnly bool) (key string, args ap
 		err = api.Invalid("vms", "has %d entries", len(*args.VMs)).Allow("1 to %d names; omit it for all VMs", api.PlanVMsMax)
 	case (args.Keep || args.VMs != nil) && x.s.cfg.Cluster.State().Read().ClusterVersion() < fsm.VersionPartialFailover:
 		err = api.Errorf(api.CodeConflict, "choosing VMs and keeping a test need cluster version %d", fsm.VersionPartialFailover).
-			Do("upgrade every node, then run: debvisor upgrade activate")
+			Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
 	default:
 		if key, err = x.mayRecover(name, planOnly); err == nil && x.s.cfg.Recovery == nil {
 			err = noRecovery()
@@ -193,22 +194,24 @@ func (x *exchange) beginFailover(in *recoveryChangeInput) error {
 	switch {
 	case p.At != "":
 		return api.Errorf(api.CodeConflict, "this failover has to be started in region %s", p.At).On(api.KindRecoveryPlan, key).
-			Do("retry there, e.g. with --region %s", p.At)
+			Do("retry there, e.g. with --region %s", p.At).
+			Unless("region", "switch to that region")
 	case p.Problem != "":
 		return api.Errorf(api.CodeConflict, "cannot fail over to region %s: %s", p.To, p.Problem).On(api.KindRecoveryPlan, key)
 	case p.Mode == api.FailoverForced && args.Confirm != p.From && !in.Plan:
 		return api.Invalid("confirm", "must name the owner's region. %s", recovery.ForceWarning(p.From)).Allow("%q", p.From)
 	}
-	x.notes = plannote.FromLines("failover", append([]string{recovery.Stake(p)}, p.Notes...), api.KindRecoveryPlan+"/"+key)
+	stake := plannote.Info(plannote.Failover, "%s", recovery.Stake(p))
+	x.notes = plannote.About(append([]api.Note{stake}, plannote.OfPreview(p)...), api.KindRecoveryPlan, key)
 	if p.Mode == api.FailoverForced {
-		x.notes = append(x.notes, plannote.Warning("failover", "%s", recovery.ForceWarning(p.From)).On(api.KindRecoveryPlan, key))
+		x.notes = append(x.notes, plannote.Warning(plannote.Failover, "%s", recovery.ForceWarning(p.From)).On(api.KindRecoveryPlan, key))
 	}
 	for _, vm := range p.VMs {
-		x.notes = append(x.notes, plannote.Info("failover", "vm %s goes to node %s of region %s, powered %s", vm.Name, vm.Node, p.To,
+		x.notes = append(x.notes, plannote.Info(plannote.Failover, "vm %s goes to node %s of region %s, powered %s", vm.Name, vm.Node, p.To,
 			vm.Power).On(api.KindVM, api.Key(x.tenant, vm.Name)))
 	}
 	for _, vm := range p.Waiting {
-		x.notes = append(x.notes, plannote.Warning("failover", "vm %s does not start: %s", vm.Name, vm.Reason).
+		x.notes = append(x.notes, plannote.Warning(plannote.Failover, "vm %s does not start: %s", vm.Name, vm.Reason).
 			On(api.KindVM, api.Key(x.tenant, vm.Name)))
 	}
 	request := fsm.FailoverRequest{PlanKey: fsm.PlanKey{Plan: key}, Mode: p.Mode, To: p.To, Point: args.Point, Reason: args.Reason,

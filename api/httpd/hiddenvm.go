@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"cmp"
 	"encoding/json"
 	"regexp"
 	"slices"
@@ -52,10 +53,10 @@ func (x *exchange) hidesAny(r *rules, vms []*api.Meta) bool {
 	return slices.ContainsFunc(vms, func(vm *api.Meta) bool { return x.denies(r, api.KindVM, vm) })
 }
 
-func (x *exchange) vmsNamedBy(view *fsm.View, o api.Object) []*api.Meta {
+func (x *exchange) vmsNamedBy(r *rules, view *fsm.View, o api.Object) []*api.Meta {
 	switch o := o.(type) {
 	case *api.Forward:
-		return vmsOfForward(view, o)
+		return vmsOfForward(r, view, o)
 	case *api.Instance:
 		return vmsCalled(view, o.VM)
 	case *api.JobRun:
@@ -79,10 +80,7 @@ func (x *exchange) vmsOnceCalled(view *fsm.View, key string) []*api.Meta {
 	if err != nil {
 		return vms // every request is denied
 	}
-	for _, labels := range r.deniedLabels {
-		vms = append(vms, &api.Meta{Tenant: vm.Tenant, Name: vm.Name, Labels: labels})
-	}
-	return vms
+	return r.possibleVMs(vm.Tenant, vm.Name)
 }
 
 // vmsCalled returns the VM with a key, or else those in the trash. Of any other VM, only the name is known.
@@ -100,18 +98,40 @@ func vmsCalled(view *fsm.View, key string) []*api.Meta {
 	return vms
 }
 
-// vmsOfForward also finds a VM in the trash, which the forward's alerts and history still name.
-func vmsOfForward(view *fsm.View, f *api.Forward) []*api.Meta {
+// boundVM is the VM of a forward, also in the trash; nil after a purge, or without a forward.
+func boundVM(view *fsm.View, f *api.Forward) *api.VM {
 	if f == nil {
 		return nil
 	}
-	if f.VM != "" {
-		return vmsCalled(view, api.Key(f.Tenant, f.VM))
+	if vm := fsm.ForwardedVM(view, f); vm != nil {
+		return vm
 	}
-	if item := fsm.TrashOf(view, api.KindVM, f.Tenant, f.VMID); item != nil && item.VM != nil {
-		return []*api.Meta{&item.VM.Meta}
+	if item := fsm.TrashOf(view, api.KindVM, f.Tenant, f.VMID); item != nil {
+		return item.VM
 	}
 	return nil
+}
+
+// vmsOfForward also takes a former state of a forward, which may name a VM that was renamed or purged since.
+func vmsOfForward(r *rules, view *fsm.View, f *api.Forward) []*api.Meta {
+	if vm := boundVM(view, f); vm != nil {
+		return []*api.Meta{&vm.Meta, {Tenant: vm.Tenant, Name: cmp.Or(f.VM, vm.Name), Labels: vm.Labels}}
+	}
+	if f == nil || f.VM == "" {
+		return nil
+	}
+	return r.possibleVMs(f.Tenant, f.VM)
+}
+
+// possibleVMs stands in for a VM that is gone. It had one of these names, and may have had the labels of any deny rule.
+func (r *rules) possibleVMs(tenant string, names ...string) (vms []*api.Meta) {
+	for _, name := range names {
+		vms = append(vms, &api.Meta{Tenant: tenant, Name: name})
+		for _, labels := range r.deniedLabels {
+			vms = append(vms, &api.Meta{Tenant: tenant, Name: name, Labels: labels})
+		}
+	}
+	return vms
 }
 
 func vmsOfRun(view *fsm.View, run *api.JobRun) (vms []*api.Meta) {

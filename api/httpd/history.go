@@ -107,8 +107,12 @@ func (x *exchange) history(in *historyInput) error {
 // seenOf is the object's change in a record, as far as the caller may see it.
 func (x *exchange) seenOf(r *api.Record, kind, key string) (c api.Change, ok bool) {
 	if found := changeOf(r, kind, key); found != nil {
-		c = *found
+		c = filterChange(x, *found)
 		ok = x.withoutFormer(&c)
+	}
+	if ok && kind == api.KindAlert { // a deleted one has no row by which the request could be refused
+		alerts := x.s.resources[kind].kind()
+		ok = !x.namedHiddenVM(alerts, c.Before) && !x.namedHiddenVM(alerts, c.After)
 	}
 	return c, ok
 }

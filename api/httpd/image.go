@@ -266,7 +266,7 @@ func (x *exchange) submit(plan bool, verb, kind, name string, args any) error {
 	}
 	entry := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: x.derivedName("task"), Verb: verb, Kind: kind, Object: api.Key(x.tenant, name), Args: raw})
 	return x.change(plan, entry, func(out fsm.Outcome) error {
-		return x.answer(http.StatusOK, fsm.Tasks.Get(x.s.cfg.Cluster.State().Read(), out.Key))
+		return x.answer(http.StatusOK, filterTask(x, fsm.Tasks.Get(x.s.cfg.Cluster.State().Read(), out.Key)))
 	})
 }
 

@@ -1,6 +1,8 @@
 package httpd
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -40,7 +42,7 @@ func (x *exchange) notDenied(r *rules, view *fsm.View) service.Filter {
 		case kind == api.KindVM:
 			return !x.hidesAny(r, vmsCalled(view, key))
 		case res.head(view, key) != nil:
-			return !x.denies(r, kind, res.head(view, key)) && !x.hidesAny(r, x.vmsNamedBy(view, res.object(view, key)))
+			return !x.denies(r, kind, res.head(view, key)) && !x.hidesAny(r, x.vmsNamedBy(r, view, res.object(view, key)))
 		}
 		tenant, name := api.SplitKey(key)
 		deniedWith := func(labels map[string]string) bool {
@@ -99,10 +101,14 @@ func (x *exchange) denies(r *rules, kind string, object *api.Meta) bool {
 func (x *exchange) namesDenied(r *rules, view *fsm.View, o api.Object) bool {
 	a, ok := o.(*api.Alert)
 	if !ok {
-		return x.hidesAny(r, x.vmsNamedBy(view, o))
+		return x.hidesAny(r, x.vmsNamedBy(r, view, o))
 	}
 	filter := x.notDenied(r, view)
 	if filter.Hidden(a.Objects...) != "" {
+		return true
+	}
+	if a.Kind == api.KindForward && boundVM(view, fsm.Forwards.Get(view, a.Object)) == nil &&
+		x.hidesAny(r, r.possibleVMs(tenantOfKey(a.Object), r.deniedNames...)) { // its summary may name the VM that is gone
 		return true
 	}
 	if a.Kind == api.KindVM && fsm.VMs.Get(view, a.Object) == nil { // the alert has its labels
@@ -112,7 +118,44 @@ func (x *exchange) namesDenied(r *rules, view *fsm.View, o api.Object) bool {
 	return a.Kind != api.KindAlert && !filter(a.Kind, a.Object)
 }
 
-// forAnyReader is the refusal of a large apply as its task stores it, where no filter can judge it later.
+// filterTask returns a task with its error as the caller may see it.
+func filterTask(x *exchange, t *api.Task) *api.Task {
+	if t == nil || t.Error == nil {
+		return t
+	}
+	shown := *t
+	shown.Error = service.Filter(x.stillSees).Refusal(t.Error)
+	return &shown
+}
+
+// filterRow removes the names of hidden objects from a row that the caller may read: a task, or a former state of a forward.
+func filterRow(x *exchange, kind string, row json.RawMessage) json.RawMessage {
+	switch {
+	case kind == api.KindTask && bytes.Contains(row, []byte(`"objects":`)):
+		return editRow(row, func(t *api.Task) { t.Error = filterTask(x, t).Error })
+	case kind == api.KindForward && x.namedHiddenVM(x.s.resources[kind].kind(), row):
+		return editRow(row, func(f *api.Forward) { f.VM = "" })
+	}
+	return row
+}
+
+func filterChange(x *exchange, c api.Change) api.Change {
+	c.Before = filterRow(x, c.Kind, c.Before)
+	c.After = filterRow(x, c.Kind, c.After)
+	return c
+}
+
+func editRow[T any](row json.RawMessage, edit func(*T)) json.RawMessage {
+	var object T
+	if err := json.Unmarshal(row, &object); err != nil {
+		return json.RawMessage("{}")
+	}
+	edit(&object)
+	edited, _ := json.Marshal(&object) // it was just decoded
+	return edited
+}
+
+// forAnyReader is the refusal of a large apply as its task stores it before cluster version 5, without its objects.
 func forAnyReader(err error) error {
 	refusal := api.AsError(err)
 	shown := service.Filter(func(_, _ string) bool { return false }).Refusal(refusal)

@@ -122,3 +122,63 @@ func TestAForwardStaysHiddenWhileItsVMIsInTheTrash(t *testing.T) {
 	s.want(200, "GET", "/v1/forwards/ssh", "")
 	denied(404, "GET", "/v1/forwards/ssh", "")
 }
+
+// onlyTheAdminFinds checks that an admin finds a word at each path, and that another reader does not.
+func onlyTheAdminFinds(t *testing.T, s *server, other asker, word string, paths ...string) {
+	t.Helper()
+	for _, path := range paths {
+		if got := s.want(200, "GET", path, ""); !bytes.Contains(got.body, []byte(word)) {
+			t.Errorf("%s: an admin gets no name: %s", path, got.body)
+		}
+		if got := other(200, "GET", path, ""); bytes.Contains(got.body, []byte(word)) {
+			t.Errorf("%s names a hidden object: %s", path, got.body)
+		}
+	}
+}
+
+func TestAForwardDoesNotNameItsHiddenVMAfterAPurge(t *testing.T) {
+	t.Parallel()
+	for _, selector := range []string{`"labels":{"env":"prod"}`, `"names":["pro*"]`} {
+		s := newServer(t)
+		s.addNATGuests()
+		s.want(201, "PUT", "/v1/alert_rules/lost", `{"event":"volume_lost"}`)
+		s.want(201, "PUT", "/v1/forwards/ssh", `{"vm":"prod","ports":["tcp/20022"]}`)
+		then := u(s.f.Index())
+		s.do(fsm.ChangeAlerts.Entry(fsm.AlertChanges{Fire: []api.Alert{{Rule: "lost", Subject: "ssh", Kind: api.KindForward,
+			Object: "default/ssh", Severity: api.SeverityWarning, Summary: "vm prod is stopped"}}}))
+		denied := s.asRole("limited", `{"inherits":["admin"],"rules":[{"effect":"deny","verbs":["*"],"kinds":["vm"],`+selector+`}]}`)
+		s.want(204, "DELETE", "/v1/vms/prod", "", "If-Match", "*")
+		if got := s.call("DELETE", "/v1/trash/"+api.TrashName(api.KindVM, "prod", s.f.Index()), ""); got.status >= 300 {
+			t.Fatalf("got %s", got.body)
+		}
+		onlyTheAdminFinds(t, s, denied, "prod", "/v1/alerts", "/v1/history/forward/ssh", "/v1/why/forward/ssh",
+			"/v1/diff/forward/ssh?from="+then, "/v1/forwards/ssh?at="+then, "/v1/forwards?at="+then)
+		denied(204, "DELETE", "/v1/forwards/ssh", "", "If-Match", "*")
+		onlyTheAdminFinds(t, s, denied, "prod", "/v1/alerts", "/v1/history/forward/ssh")
+	}
+}
+
+func TestTheErrorOfATaskNamesOnlyVisibleObjects(t *testing.T) {
+	t.Parallel()
+	s := withMerger(t)
+	s.want(201, "PUT", "/v1/vms/web", vmBody("web"))
+	s.runOn("default/web")
+	denied := s.asRole("no-deals", noDeals)
+	var restart api.Action
+	denied(200, "POST", "/v1/vms/web/restart", "", "Idempotency-Key", "restart-the-vm").into(t, &restart)
+	name := restart.Task.Name
+	then := u(s.f.Index())
+	s.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: name, Node: "node1", Epoch: 1}))
+	s.do(fsm.FinishTask.Entry(fsm.TaskReport{Name: name, Node: "node1", Epoch: 1, Attempt: 1, State: api.TaskFailed,
+		Error: api.Errorf(api.CodeConflict, "vm merger has its address").Naming(api.KindVM, "default/merger")}))
+
+	onlyTheAdminFinds(t, s, denied, "merger", "/v1/tasks", "/v1/tasks?at="+u(s.f.Index()), "/v1/tasks/"+name, "/v1/history/task/"+name,
+		"/v1/diff/task/"+name+"?from="+then, "/v1/why/task/"+name, "/v1/why/vm/web")
+	notices := denied(200, "GET", "/v1/notifications", "")
+	retry := denied(200, "POST", "/v1/vms/web/restart", "", "Idempotency-Key", "restart-the-vm")
+	for _, body := range [][]byte{notices.body, retry.body} {
+		if !bytes.Contains(body, []byte(name)) || bytes.Contains(body, []byte("merger")) {
+			t.Errorf("got %s", body)
+		}
+	}
+}

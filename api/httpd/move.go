@@ -93,5 +93,5 @@ func (c *Config) previewDrain(view *fsm.View, node string) ([]api.PlannedPlaceme
 		return c.PreviewDrain(view, node)
 	}
 	moves, lines := c.Drain(view, node)
-	return moves, plannote.FromLines(plannote.Other, lines)
+	return moves, plannote.FromLines(plannote.Other, lines) // from a program that still sets the released hook
 }

@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 type noticesInput struct {
@@ -174,6 +176,10 @@ func (r *noticeReader) all(view *fsm.View) (*api.Notices, error) {
 			return
 		}
 		shown := n.Notice
+		if failure := service.Filter(r.x.stillSees).Refusal(n.failure); failure != nil {
+			shown.Text += ": " + failure.Message
+			shown.Next = cmp.Or(failure.Next, shown.Next)
+		}
 		if shown.Unread = unread; unread {
 			out.Unread++
 		}

@@ -19,6 +19,8 @@ type told struct {
 	number int    // of the change, as the book counts them
 	gone   string // instead of all that: an audience whose notices end here
 
+	failure *api.Error // of a task; it is filtered for each reader, and completes the text
+
 	boundOnly bool // only for users who are limited to tenants, since they cannot read the alert itself
 }
 
@@ -162,7 +164,7 @@ func (b *noticeBook) toldLately(n *told) bool {
 		if n.Time.Sub(o.Time) > noticeAgain {
 			break
 		}
-		if o.Event == n.Event && o.Object == n.Object && o.Text == n.Text {
+		if o.Event == n.Event && o.Object == n.Object && o.Text == n.Text && errorText(o.failure) == errorText(n.failure) {
 			return true
 		}
 	}

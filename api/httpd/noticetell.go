@@ -116,12 +116,7 @@ func taskEnded(before, after *api.Task) []*told {
 		return []*told{n}
 	}
 	n.Event, n.Level, n.Text, n.Next = api.NoticeTaskFailed, api.NoticeError, what+" failed", "see why: debvisor task show "+after.Name
-	if after.Error != nil {
-		n.Text += ": " + after.Error.Message
-		if after.Error.Next != "" {
-			n.Next = after.Error.Next
-		}
-	}
+	n.failure = after.Error
 	return []*told{n}
 }
 

@@ -105,5 +105,5 @@ func (x *exchange) forgetUser(in *namedInput) error {
 	}
 	erasure := subject.Report(view, after)
 	erased := plannote.Info("erasure", "erases: %s", strings.Join(erasure.Erased, ", "))
-	return x.planNoted(append([]api.Note{erased}, plannote.FromLines("erasure", erasure.Notes())...), entry)
+	return x.planNoted(append([]api.Note{erased}, erasure.NoteDetails()...), entry)
 }

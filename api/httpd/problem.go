@@ -34,6 +34,8 @@ type Problem struct {
 	Override *api.Override `json:"override,omitzero" doc:"the option of the request that avoids this refusal"`
 	Objects  []string      `json:"objects,omitzero" doc:"KIND/KEY of other objects that the texts name"`
 
+	Command *api.AdviceParts `json:"command,omitzero" doc:"the command in the next step, if it is known as data"`
+
 	RetryAfter int `json:"retry_after,omitzero" doc:"seconds to wait before retrying"`
 }
 
@@ -81,10 +83,11 @@ func problemOf(err error, requestID string) *Problem {
 	if errors.As(err, &s) {
 		status, e = s.status, s.err
 	}
+	detail := e.Display()
 	e = e.Reworded()
-	return &Problem{Type: "urn:debvisor:error:" + string(e.Code), Title: http.StatusText(status), Status: status, Detail: e.Error(),
+	return &Problem{Type: "urn:debvisor:error:" + string(e.Code), Title: http.StatusText(status), Status: status, Detail: detail,
 		Code: e.Code, Message: e.Message, Kind: e.Kind, Key: e.Key, Field: e.Field, Allowed: e.Allowed, Next: e.Next,
-		Details: e.Details, RequestID: requestID, RetryAfter: e.RetryAfter, Override: e.Override, Objects: e.Objects}
+		Details: e.Details, RequestID: requestID, RetryAfter: e.RetryAfter, Override: e.Override, Objects: e.Objects, Command: e.Command}
 }
 
 // fail answers with a problem. Once an answer has begun, it breaks the

@@ -67,7 +67,7 @@ func (x *exchange) pruneSnapshots(in *vmInput) error {
 			return &e
 		}
 		x.index(done.Index)
-		out.Tasks = append(out.Tasks, fsm.Tasks.Get(x.s.cfg.Cluster.State().Read(), done.Key))
+		out.Tasks = append(out.Tasks, filterTask(x, fsm.Tasks.Get(x.s.cfg.Cluster.State().Read(), done.Key)))
 	}
 	return x.answer(http.StatusOK, out)
 }

@@ -31,6 +31,7 @@ type rules struct {
 	denying map[string]bool // roles of a rule that denies
 
 	deniedLabels []map[string]string // of the deny rules that have any
+	deniedNames  []string            // every deny rule matches one of them
 }
 
 // at is the rules in force.
@@ -77,12 +78,13 @@ func compile(roles []*api.Role, extra []authz.Rule) (*rules, error) {
 	if err != nil {
 		return nil, err
 	}
-	made := &rules{Policies: policies, denying: map[string]bool{}}
+	made := &rules{Policies: policies, denying: map[string]bool{}, deniedNames: []string{"*"}}
 	for _, r := range policies.Rules() {
 		if r.Effect != authz.Deny {
 			continue
 		}
 		made.denies = true
+		made.deniedNames = append(made.deniedNames, r.Names...) // a pattern matches itself
 		if len(r.Labels) > 0 {
 			made.deniedLabels = append(made.deniedLabels, r.Labels)
 		}

@@ -135,6 +135,6 @@ func (x *exchange) guestTask(plan bool, vm, verb string, arguments any) error {
 	entry := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: x.derivedName("task"), Verb: verb, Kind: api.KindVM, Object: key, Args: args})
 	return x.change(plan, entry, func(out fsm.Outcome) error {
 		view := x.s.cfg.Cluster.State().Read()
-		return x.answer(http.StatusOK, api.Action{VM: fsm.VMs.Get(view, key), Task: fsm.Tasks.Get(view, out.Key)})
+		return x.answer(http.StatusOK, api.Action{VM: fsm.VMs.Get(view, key), Task: filterTask(x, fsm.Tasks.Get(view, out.Key))})
 	})
 }

@@ -44,7 +44,7 @@ func (x *exchange) submitTask(plan bool, verb, kind, key string, args any) error
 	entry := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: x.derivedName("task"), Verb: verb, Kind: kind, Object: key, Args: raw})
 	return x.change(plan, entry, func(out fsm.Outcome) error {
 		view := x.s.cfg.Cluster.State().Read()
-		action := api.Action{Task: fsm.Tasks.Get(view, out.Key)}
+		action := api.Action{Task: filterTask(x, fsm.Tasks.Get(view, out.Key))}
 		if kind == api.KindVM {
 			action.VM = fsm.VMs.Get(view, key)
 		}

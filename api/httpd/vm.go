@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // vmInput are the parameters of a verb on a VM.
@@ -79,7 +80,7 @@ func (x *exchange) drill(in *vmInput) error {
 	if err := fsm.DrillObstacle(view, vm); err != nil {
 		i := fsm.Instances.Get(view, vm.ID)
 		if i != nil && i.State == api.InstanceRunning && vm.Standby == nil && fsm.StandbyUnfit(view, vm) == nil {
-			err = err.Do("move its disks to a shared pool, or add a standby: debvisor vm set %s --standby-rpo 1m", vm.Name)
+			err = err.Do("move its disks to a shared pool, or add a standby: %s", cmdline.New("vm set %s --standby-rpo 1m", vm.Name).For(vm))
 		}
 		return err.OnMissing(api.KindVM, key)
 	}

@@ -44,6 +44,6 @@ func (x *exchange) moveVolume(in *volumeInput) error {
 	entry := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: x.derivedName("task"), Verb: api.TaskMoveVolume, Kind: api.KindVolume,
 		Object: api.Key(x.tenant, in.Name), Args: args})
 	return x.change(in.Plan, entry, func(out fsm.Outcome) error {
-		return x.answer(http.StatusOK, fsm.Tasks.Get(x.s.cfg.Cluster.State().Read(), out.Key))
+		return x.answer(http.StatusOK, filterTask(x, fsm.Tasks.Get(x.s.cfg.Cluster.State().Read(), out.Key)))
 	})
 }

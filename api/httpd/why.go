@@ -362,7 +362,7 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 		return fmt.Sprintf("%s is %s%s", key, either(n.Lost, "unreachable", n.Lease), nodeText(n)) +
 			update.NodeText(s.view, key), nil
 	case api.KindTask:
-		t := fsm.Tasks.Get(s.view, key)
+		t := filterTask(s.x, fsm.Tasks.Get(s.view, key))
 		return fmt.Sprintf("task %s (%s) is %s%s%s", key, t.Verb, t.State, service.OnNode(t.Node), errorText(t.Error)) + s.waits(t), nil
 	}
 	head := res.head(s.view, key)

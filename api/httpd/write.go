@@ -407,7 +407,7 @@ func (x *exchange) stored(status int, res resourceOf, key string, out fsm.Outcom
 		return x.send(status, res.show(raw))
 	}
 	x.w.Header().Set("ETag", etag(head.Modified))
-	return x.send(status, res.show(row))
+	return x.send(status, res.show(filterRow(x, res.kind().Name, row)))
 }
 
 func (x *exchange) remove(res resourceOf, in *putInput, purge bool) error {
@@ -509,7 +509,7 @@ func (x *exchange) object(res resourceOf, in *objectInput) error {
 	if in.At != 0 {
 		return x.send(http.StatusOK, res.show(row))
 	}
-	return x.send(http.StatusOK, res.showNow(view, row))
+	return x.send(http.StatusOK, res.showNow(view, filterRow(x, k.Name, row)))
 }
 
 // rowAt is a row as it was at an index; nil when there was none.
@@ -527,5 +527,5 @@ func (x *exchange) rowAt(res resourceOf, view *fsm.View, key string, at uint64) 
 	if len(row) == 0 || x.former(res.kind(), key, row) {
 		return nil, nil
 	}
-	return row, nil
+	return filterRow(x, res.kind().Name, row), nil
 }

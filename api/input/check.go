@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // problemsMax is how many problems one error lists.
@@ -32,7 +33,8 @@ func Check(o api.Object, c Cluster) error {
 				err = err.Details[0]
 			}
 			return api.Errorf(api.CodeUnavailable, "this value needs cluster version %d, but version %d is active",
-				needed, c.Version).At(err.Field).Do("upgrade every node, then run: debvisor upgrade activate")
+				needed, c.Version).At(err.Field).
+				Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
 		}
 	}
 	found := findProblems(o, c)

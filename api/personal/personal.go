@@ -4,6 +4,9 @@ package personal
 import (
 	"encoding/json"
 	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // PersonalData is everything that a cluster stores about one person. Pages after the first have only records.
@@ -57,12 +60,15 @@ type RetainedData struct {
 }
 
 // Notes describes the retained data and the warnings in sentences.
-func (e *Erasure) Notes() (notes []string) {
+func (e *Erasure) Notes() []string { return plannote.Lines(e.NoteDetails()) }
+
+// NoteDetails is Notes as data.
+func (e *Erasure) NoteDetails() (notes []api.Note) {
 	for _, r := range e.Retained {
-		notes = append(notes, "retained in "+r.Location+": "+r.Data+". Kept until "+r.Until+".")
+		notes = append(notes, plannote.Info("erasure", "retained in %s: %s. Kept until %s.", r.Location, r.Data, r.Until))
 	}
 	for _, w := range e.Warnings {
-		notes = append(notes, "warning: "+w)
+		notes = append(notes, plannote.Warning("erasure", "%s", w))
 	}
 	return notes
 }

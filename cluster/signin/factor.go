@@ -100,7 +100,8 @@ func (d *Desk) checkFactor(view *fsm.View, a *Attempt) (*fsm.FactorUse, error) {
 	}
 	if a.Code == "" {
 		return nil, api.Errorf(api.CodeUnauthenticated, "an MFA code is required").At("code").
-			Do("give the code from your authenticator app, or a recovery code; scripts use --code-file")
+			Do("give the code from your authenticator app, or a recovery code; scripts use --code-file").
+			Unless("code", "enter the code from your authenticator app, or a recovery code")
 	}
 	return d.checkCode(f, a)
 }

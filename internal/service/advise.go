@@ -87,7 +87,7 @@ func (c *Condition) derive(advice Advice) *Condition {
 		return c
 	}
 	c.Advice.Command = c.Next
-	c.Advice.Parts = &api.AdviceParts{Words: command.Words, Tenant: command.Tenant}
+	c.Advice.Parts = command.Parts()
 	if command.Request.Path != "" {
 		c.Advice.Action = new(command.Request)
 	}

@@ -43,6 +43,7 @@ func (sees Filter) Refusal(e *api.Error) *api.Error {
 	out.Allowed = ""
 	out.Next = "ask an administrator"
 	out.Objects = nil
+	out.Command = nil
 	if slices.Contains(e.Objects, e.Kind+"/"+e.Key) {
 		out.Kind = ""
 		out.Key = ""
@@ -55,7 +56,11 @@ func unnamed(kind string) string {
 	if kind == api.KindVM {
 		return "a VM that you may not read"
 	}
-	return "an object of the kind " + kind + " that you may not read"
+	noun := strings.NewReplacer("_", " ", "api", "API", "acme", "ACME", "dns", "DNS", "ldap", "LDAP", "oidc", "OIDC").Replace(kind)
+	if strings.IndexAny(noun, "aeioALO") == 0 {
+		return "an " + noun + " that you may not read"
+	}
+	return "a " + noun + " that you may not read"
 }
 
 // ShownTo returns a condition that is visible to a reader, without any advice that names a hidden VM.

@@ -12,31 +12,32 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const causeLengthMax = 300
 
 // createCommand is the command that allows HOST:PORT.
-func createCommand(endpoint string) string {
-	return fmt.Sprintf("debvisor destination create NAME --address %s", endpoint)
+func createCommand(endpoint string) cmdline.Command {
+	return cmdline.New("destination create NAME --address %s", endpoint)
 }
 
-func (g *guard) addressAdvice(ip netip.Addr) string {
+func (g *guard) adviseAddress(e *api.Error, ip netip.Addr) *api.Error {
 	if g.Destinations == nil || g.endpoint == "" || neverAllowed(ip) != "" {
-		return "use a public address, or add its network to outbound_allow in the nodes' configuration"
+		return e.Do("use a public address, or add its network to outbound_allow in the nodes' configuration")
 	}
-	return "allow it with outbound_allow in each agent.hcl, or as an admin with: " + createCommand(g.endpoint)
+	return e.Do("allow it with outbound_allow in each agent.hcl, or as an admin with: %s", createCommand(g.endpoint))
 }
 
-func (g *guard) httpAdvice() string {
+func (g *guard) adviseHTTP(e *api.Error) *api.Error {
 	address, err := netip.ParseAddrPort(g.endpoint)
 	switch {
 	case g.Destinations == nil, err == nil && neverAllowed(address.Addr()) != "":
-		return "use https, or set outbound_http in the nodes' configuration"
+		return e.Do("use https, or set outbound_http in the nodes' configuration")
 	case g.allowed:
-		return "use https, or set allow_http in the destination"
+		return e.Do("use https, or set allow_http in the destination")
 	}
-	return "use https, set outbound_http in each agent.hcl, or run: " + createCommand(g.endpoint) + " --allow-http"
+	return e.Do("use https, set outbound_http in each agent.hcl, or run: %s", createCommand(g.endpoint).With("--allow-http"))
 }
 
 // Explain returns the cause of a failed connection with the next step, and without the URL, which may hold a token.
@@ -55,7 +56,8 @@ func Explain(err error, endpoint string) *api.Error {
 		return cause.Do("add its CA to outbound_ca in each agent.hcl")
 	case unknownCA:
 		return cause.Do("add its CA with --ca-file, to the object if that has the flag or else to the destination for %s; "+
-			"or add it to outbound_ca in each agent.hcl", endpoint)
+			"or add it to outbound_ca in each agent.hcl", endpoint).
+			Unless("ca", "add its CA to the object, to the destination for "+endpoint+", or to outbound_ca in each agent.hcl")
 	case errors.As(err, new(x509.HostnameError)):
 		return cause.Do("use a name that the server's certificate contains")
 	case errors.As(err, new(x509.CertificateInvalidError)):

@@ -198,7 +198,7 @@ func (g *guard) checkURL(u *url.URL) error {
 	refuse := func(format string, args ...any) *api.Error { return api.Invalid("url", format, args...) }
 	switch {
 	case u.Scheme == "http" && !g.AllowHTTP:
-		return refuse("the connection is not encrypted").Allow("https").Do("%s", g.httpAdvice())
+		return g.adviseHTTP(refuse("the connection is not encrypted").Allow("https"))
 	case u.Scheme != "https" && u.Scheme != "http":
 		return refuse("unsupported scheme %q", u.Scheme).Allow("https")
 	case u.User != nil:
@@ -333,7 +333,7 @@ func (g *guard) control(_, address string, _ syscall.RawConn) error {
 func (g *guard) checkAddr(to netip.AddrPort) error {
 	ip := to.Addr()
 	refuse := func(what string) *api.Error {
-		return api.Invalid("url", "points to %s, %s", ip, what).Do("%s", g.addressAdvice(ip))
+		return g.adviseAddress(api.Invalid("url", "points to %s, %s", ip, what), ip)
 	}
 	if to.Port() == 0 {
 		return api.Invalid("url", "has no valid port").Allow("1 to 65535")

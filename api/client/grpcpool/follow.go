@@ -68,6 +68,9 @@ func apiError(e *debvisorv1.Error) *api.Error {
 	out := &api.Error{Code: api.Code(e.GetCode()), Message: e.GetMessage(), Kind: e.GetKind(), Key: e.GetKey(), Field: e.GetField(),
 		Allowed: e.GetAllowed(), Next: e.GetNext(), RetryAfter: int(e.GetRetryAfter()), RequestID: e.GetRequestId(),
 		Objects: e.GetObjects()}
+	if c := e.GetCommand(); c != nil {
+		out.Command = &api.AdviceParts{Words: c.GetWords(), Tenant: c.GetTenant()}
+	}
 	if o := e.GetOverride(); o != nil {
 		out = out.Unless(o.GetOption(), o.GetHint())
 	}

@@ -108,7 +108,7 @@ func (p *pass) watchAction(action *api.JobAction, t *api.JobTarget) (u fsm.Targe
 		switch task := fsm.Tasks.Get(p.view, t.Task); {
 		case task == nil:
 			return ends(api.RunLost, "task %s no longer exists", t.Task)
-		case task.State == api.TaskFailed && task.Error != nil:
+		case task.State == api.TaskFailed && task.Error != nil && len(task.Error.Objects) == 0: // only the task can hide those
 			return ends(api.RunFailed, "task %s failed: %s", t.Task, task.Error.Message)
 		case task.Ended(): // tasks and runs use the same words
 			return ends(task.State, "task %s is %s", t.Task, task.State)

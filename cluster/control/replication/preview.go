@@ -10,10 +10,25 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // askLimit is how long a preview waits for a peer.
 const askLimit = 10 * time.Second
+
+// addNotes extends a preview, which may come from a region with an older release.
+func addNotes(p *api.FailoverPreview, notes ...api.Note) {
+	p.NoteDetails = append(plannote.OfPreview(p), notes...)
+	p.Notes = plannote.Lines(p.NoteDetails)
+}
+
+func infoNote(format string, args ...any) api.Note {
+	return plannote.Info(plannote.Failover, format, args...)
+}
+
+func warningNote(format string, args ...any) api.Note {
+	return plannote.Warning(plannote.Failover, format, args...)
+}
 
 // fit says how the VMs of a peer would start in this region. Problem is set if any of them would not.
 func (s *Service) fit(region string, in fsm.Arrivals) api.FailoverPreview {
@@ -34,7 +49,7 @@ func (s *Service) fitBeside(region string, in fsm.Arrivals, others []*api.VM) (o
 		out.Problem = err.Error()
 		return out
 	}
-	out.Notes = notes
+	addNotes(&out, plannote.Infos(plannote.Failover, notes)...)
 	leave := func(vm *api.VM, reason string) {
 		w := fsm.NewWaitingVM(&api.Backup{VM: vm.Name, VMID: vm.ID}, reason)
 		w.Backup = ""
@@ -77,7 +92,9 @@ func (s *Service) fitPoint(view *fsm.View, rep *api.Replication, q Question) (ou
 	if point == nil && (q.Point != 0 || q.VMs != nil || !rep.HoldsVMs()) {
 		return api.FailoverPreview{VMs: []api.PreviewedVM{}, Problem: "the target has no such recovery point yet"}
 	} else if point == nil {
-		return api.FailoverPreview{VMs: []api.PreviewedVM{}, Notes: []string{"the VMs start from the disks that they had in this region"}}
+		out.VMs = []api.PreviewedVM{}
+		addNotes(&out, infoNote("the VMs start from the disks that they had in this region"))
+		return out
 	}
 	q.Point = point.Number
 	if partial(view) {
@@ -89,7 +106,7 @@ func (s *Service) fitPoint(view *fsm.View, rep *api.Replication, q Question) (ou
 				"or first run: debvisor upgrade activate", newer[0].Name, point.Number)
 		}
 	}
-	out.Notes = append(out.Notes, snapshotWarnings(view, rep, q.Mode)...)
+	addNotes(&out, snapshotWarnings(view, rep, q.Mode)...)
 	out.Point = point.Number
 	out.PointAt = point.TakenAt()
 	out.AtStake = max(out.AtStake, s.clusterTime().Sub(out.PointAt)).Round(time.Second)
@@ -141,7 +158,7 @@ func (s *Service) Fit(ctx context.Context, peer *api.Region, in Question) (out a
 	chosen.VMs = slices.DeleteFunc(slices.Clone(chosen.VMs), func(vm fsm.ReceivedVM) bool { return !run.Chooses(vm.Definition.VM.Name) })
 	out = s.fit(peer.Name, chosen)
 	noteChoice(&out, run, in.Arrivals.VMs)
-	out.Notes = append(out.Notes, snapshotWarnings(view, rep, run.Mode)...)
+	addNotes(&out, snapshotWarnings(view, rep, run.Mode)...)
 	if rep != nil && rep.Point(0) != nil {
 		out.Point, out.PointAt = rep.Point(0).Number, rep.Point(0).Time
 	}
@@ -165,8 +182,11 @@ func (s *Service) askOwner(ctx context.Context, view *fsm.View, rep *api.Replica
 	q.Handover = true
 	out := api.FailoverPreview{VMs: []api.PreviewedVM{}}
 	if err := s.call(ctx, rep.OwnerRegion, ServiceFit, q, &out); err != nil {
-		out.Notes = append(snapshotWarnings(view, rep, q.Mode), api.PlanWarning+
-			"the VMs were not checked, because this region has not received them yet; to check them, use --plan in region "+rep.OwnerRegion)
+		addNotes(&out, snapshotWarnings(view, rep, q.Mode)...)
+		note := warningNote("the VMs were not checked, because this region has not received them yet")
+		note.Hint = note.Text + "; to check them, plan the failover in region " + rep.OwnerRegion
+		note.Text += "; to check them, use --plan in region " + rep.OwnerRegion
+		addNotes(&out, note)
 	}
 	out.At = ""
 	out.Problem = api.CleanText(out.Problem, api.TextLengthMax)
@@ -297,12 +317,11 @@ func (s *Service) Preview(ctx context.Context, key string, args api.FailoverArgs
 	}
 	out.Plan, out.From = rep.Name, rep.OwnerRegion
 	if n := len(rep.Omitted); n > 0 && rep.Role == api.RoleOwner {
-		out.Notes = append(out.Notes, fmt.Sprintf("%sselected VMs that stay in this region, because they are not replicated: %d",
-			api.PlanWarning, n))
+		addNotes(out, warningNote("selected VMs that stay in this region, because they are not replicated: %d", n))
 	}
 	explainPreview(view, rep, out)
 	if out.Mode == api.FailoverGraceful {
-		out.Notes = append(out.Notes, shutdownNote(args.Shutdown))
+		addNotes(out, infoNote("%s", shutdownNote(args.Shutdown)))
 	}
 	if out.Mode == api.FailoverGraceful && rep.Role == api.RoleOwner {
 		out.Problem = cmp.Or(handoverObstacle(view, rep, out.To), out.Problem)
@@ -317,7 +336,7 @@ func (s *Service) Preview(ctx context.Context, key string, args api.FailoverArgs
 func explainPreview(view *fsm.View, rep *api.Replication, p *api.FailoverPreview) {
 	switch {
 	case p.Mode == api.FailoverForced && !partial(view):
-		p.Notes = append(p.Notes, api.PlanWarning+"at cluster version 2, VMs and disks that were added since the point remain only as backups")
+		addNotes(p, warningNote("at cluster version 2, VMs and disks that were added since the point remain only as backups"))
 	case p.Mode != api.FailoverGraceful || !partial(view):
 	case p.Problem != "" && len(p.VMs) > 0:
 		var names []string
@@ -326,14 +345,14 @@ func explainPreview(view *fsm.View, rep *api.Replication, p *api.FailoverPreview
 		}
 		p.Problem += "; to fail over the VMs that can start, use --vms " + strings.Join(names, ",")
 	case len(p.Waiting) > 0:
-		p.Notes = append(p.Notes, api.PlanWarning+"the whole plan moves, so the VMs that were not chosen are shut down too")
+		addNotes(p, warningNote("the whole plan moves, so the VMs that were not chosen are shut down too"))
 	}
 	if run := fsm.FailoverOf(view, rep); run.Held() && p.Mode != api.FailoverTest {
-		p.Notes = append(p.Notes, api.PlanWarning+"the clones of test "+run.Name+" are deleted permanently")
+		addNotes(p, warningNote("the clones of test %s are deleted permanently", run.Name))
 	}
 	for _, w := range rep.Waiting {
 		if p.Mode != api.FailoverTest {
-			p.Notes = append(p.Notes, "vm "+w.Name+" still waits; it returns with its disks when the plan reaches the region where it last ran")
+			addNotes(p, infoNote("vm %s still waits; it returns with its disks when the plan reaches the region where it last ran", w.Name))
 		}
 	}
 }

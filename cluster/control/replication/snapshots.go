@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -43,7 +42,7 @@ func unsavedSnapshots(view *fsm.View, vm *api.VM) (names []string) {
 const snapshotAdvice = "; that node has the VM's snapshots, so start it, or give them up with a failback or by removing the node"
 
 // snapshotWarnings says which snapshots a failover to this region loses. rep may be nil.
-func snapshotWarnings(view *fsm.View, rep *api.Replication, mode string) []string {
+func snapshotWarnings(view *fsm.View, rep *api.Replication, mode string) []api.Note {
 	if rep == nil || mode == api.FailoverTest {
 		return nil
 	}
@@ -58,6 +57,5 @@ func snapshotWarnings(view *fsm.View, rep *api.Replication, mode string) []strin
 		return nil
 	}
 	slices.Sort(names)
-	return []string{fmt.Sprintf("%sthese snapshots are deleted, because their nodes at the target are down: %s", api.PlanWarning,
-		strings.Join(names, ", "))}
+	return []api.Note{warningNote("these snapshots are deleted, because their nodes at the target are down: %s", strings.Join(names, ", "))}
 }

@@ -153,14 +153,14 @@ func (s *Service) previewPoint(view *fsm.View, rep *api.Replication, run *api.Fa
 	for _, b := range a.ready {
 		if slices.Contains(a.Fallback, b.VMID) {
 			out.AtStake = max(out.AtStake, s.clusterTime().Sub(b.Time))
-			out.Notes = append(out.Notes, fmt.Sprintf("vm %s starts from the older recovery point %d, because point %d cannot be read",
+			addNotes(&out, infoNote("vm %s starts from the older recovery point %d, because point %d cannot be read",
 				b.VM, b.Point, run.Point))
 		}
 	}
 	age, notes := fsm.StaleData(rep, run, slices.Concat(a.ready, a.pending), s.clusterTime())
 	out.AtStake = max(out.AtStake, age)
 	for _, text := range notes {
-		out.Notes = append(out.Notes, api.PlanWarning+text)
+		addNotes(&out, warningNote("%s", text))
 	}
 	out.Waiting = append(out.Waiting, fsm.NewerVMs(view, rep, run.Point)...)
 	noteChoice(&out, run, fsm.BackupArrivals(view, rep, all).VMs)

@@ -59,6 +59,9 @@ func (c Command) LosingWrites() Command {
 	return c
 }
 
+// Parts is the command as the API shows it.
+func (c Command) Parts() *api.AdviceParts { return &api.AdviceParts{Words: c.Words, Tenant: c.Tenant} }
+
 // String is the complete line for a shell; empty for no command.
 func (c Command) String() string {
 	if len(c.Words) == 0 {

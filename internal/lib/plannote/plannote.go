@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // The codes that clients branch on. Each other code stands where its note is written. No code is ever renamed.
@@ -13,6 +14,7 @@ const (
 	AlertBacktest    = "alert_backtest"
 	BackupCoverage   = "backup_coverage"
 	DNSZone          = "dns_zone"
+	Failover         = "failover"
 	GenerationID     = "generation_id"
 	GuestHardware    = "guest_hardware"
 	GuestShutdown    = "guest_shutdown"
@@ -30,9 +32,33 @@ func Info(code, format string, args ...any) api.Note {
 	return api.Note{Severity: api.SeverityInfo, Code: code, Text: fmt.Sprintf(format, args...)}
 }
 
+// Infos returns one such note for each text.
+func Infos(code string, texts []string) (notes []api.Note) {
+	for _, text := range texts {
+		notes = append(notes, Info(code, "%s", text))
+	}
+	return notes
+}
+
 // Warning returns a note that the command itself shows too.
 func Warning(code, format string, args ...any) api.Note {
 	return api.Note{Severity: api.SeverityWarning, Code: code, Text: fmt.Sprintf(format, args...)}
+}
+
+// Advise ends the text of a note with a command, after a lead such as "; run: ". The text before that becomes the hint.
+func Advise(note api.Note, lead string, command cmdline.Command) api.Note {
+	note.Hint = note.Text
+	note.Text += lead + command.String()
+	note.Command = command.Parts()
+	return note
+}
+
+// About returns copies of notes that are also about an object.
+func About(notes []api.Note, kind, key string) (about []api.Note) {
+	for _, note := range notes {
+		about = append(about, note.On(kind, key))
+	}
+	return about
 }
 
 // Add appends notes to a plan.

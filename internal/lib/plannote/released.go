@@ -43,11 +43,19 @@ func Of(plan *api.Plan) []api.Note {
 	return notes
 }
 
-// FromLines reverses Lines. It is for released functions and fields that carry notes as strings. Objects are "kind/key".
-func FromLines(code string, lines []string, objects ...string) (notes []api.Note) {
+// OfPreview returns the notes of a failover preview, also of one from a server that sends only their lines.
+func OfPreview(preview *api.FailoverPreview) []api.Note {
+	if len(preview.NoteDetails) > 0 {
+		return preview.NoteDetails
+	}
+	return FromLines(Failover, preview.Notes)
+}
+
+// FromLines reverses Lines. It is for clients of released fields that carry notes as strings.
+func FromLines(code string, lines []string) (notes []api.Note) {
 	for _, line := range lines {
 		text, warning := strings.CutPrefix(line, api.PlanWarning)
-		note := api.Note{Severity: api.SeverityInfo, Code: code, Objects: objects, Text: text}
+		note := api.Note{Severity: api.SeverityInfo, Code: code, Text: text}
 		if warning {
 			note.Severity = api.SeverityWarning
 		}

@@ -70,8 +70,11 @@ func (n notes) adoption(in fsm.DiskAdoption) {
 		n.outdated(had, record)
 	} else {
 		n.add("vm %s is brought back as it was defined at %s", vm.Name, service.TimeText(record.Time))
-		_, omitted := fsm.PlanDiskAdoption(n.Before, record, api.AdoptDisksArgs{Name: vm.Name})
-		n.Add(plannote.FromLines(noteCode, omitted, api.KindVM+"/"+n.vms[0])...)
+		_, omitted := fsm.PreviewDiskAdoption(n.Before, record, api.AdoptDisksArgs{Name: vm.Name})
+		for _, note := range omitted {
+			note.Code = noteCode
+			n.Add(note.On(api.KindVM, n.vms...))
+		}
 	}
 	for i, v := range record.Definition.Volumes {
 		for stored := range fsm.Replicas.By(n.After, "of_id", v.ID) {

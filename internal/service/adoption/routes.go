@@ -6,6 +6,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -58,7 +59,8 @@ func begin(r service.Request, body any) (*fsm.View, error) {
 	}
 	if view.ClusterVersion() < fsm.VersionDiskRecords {
 		return nil, api.Errorf(api.CodeConflict, "this needs cluster version %d, but version %d is active", fsm.VersionDiskRecords,
-			view.ClusterVersion()).Do("upgrade every node, then run: debvisor upgrade activate")
+			view.ClusterVersion()).
+			Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
 	}
 	return view, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
@@ -73,7 +74,7 @@ func (r *recovery) checkVM() error {
 	}
 	if node := unfencedNode(r.view, r.vm); node != "" {
 		return r.refuse("may still be running on node %s, which is unreachable", node).
-			Do("start that node, or make sure that it is powered off and run: debvisor node confirm-off %s", node)
+			Do("start that node, or make sure that it is powered off and run: %s", cmdline.New("node confirm-off %s", node))
 	}
 	for _, d := range r.lost {
 		if beingSearched(r.view, d) {
@@ -94,7 +95,8 @@ func (r *recovery) checkVM() error {
 	if err := fsm.StartRefusal(r.view, r.vm); err != nil {
 		return err
 	}
-	return r.refuse("has no lost disk").Do("to replace healthy disks, add --from COPY --all-disks; see: %s", command("vm copies", r.vm, ""))
+	return r.refuse("has no lost disk").Do("to replace healthy disks, add --from COPY --all-disks; see: %s", command("vm copies", r.vm, "")).
+		Unless("all_disks", "to replace healthy disks, choose a copy and replace all disks")
 }
 
 // beingSearched reports whether a disk is only lost because its node was removed, and a node of that name is about to look for it.

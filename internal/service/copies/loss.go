@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
@@ -106,6 +107,7 @@ func (r *recovery) ageNotes() []api.Note {
 	}
 	note := warning("recovery", r.vm, "then has disks of different ages; check applications and volume groups that span them")
 	if len(r.kept) > 0 && !r.args.AllDisks {
+		note.Hint = note.Text + "; to avoid that, replace the healthy disks too"
 		note.Text += "; to replace the healthy disks too, add --all-disks"
 	}
 	return []api.Note{note}
@@ -120,6 +122,6 @@ func newerWarnings(c service.Caller, in *inventory.Inventory, vm *api.VM, id str
 	if len(newer) == 0 {
 		return nil
 	}
-	return []api.Note{warning(codeNewerCopy, vm, "has newer data in %s%s; see: %s", newer[0].Dated(), service.ReasonText(newer[0].Reason),
-		command("vm copies", vm, ""))}
+	note := warning(codeNewerCopy, vm, "has newer data in %s%s", newer[0].Dated(), service.ReasonText(newer[0].Reason))
+	return []api.Note{plannote.Advise(note, "; see: ", cmdline.New("vm copies %s", vm.Name).For(vm))}
 }

@@ -110,7 +110,8 @@ func (r *recovery) restoreDisks(request service.Request, options service.WriteOp
 	if r.view.ClusterVersion() < fsm.VersionDiskRecovery {
 		return r.refuse("would get %s from %s, which needs cluster version %d", disksText(r.disksFrom(r.used()[0])), r.used()[0],
 			fsm.VersionDiskRecovery).
-			Do("run debvisor upgrade activate, or take all disks from one standby or backup with --all-disks --from COPY")
+			Do("run debvisor upgrade activate, or take all disks from one standby or backup with --all-disks --from COPY").
+			Unless("all_disks", "activate the upgrade, or take all disks from one standby or backup")
 	}
 	if err := service.RequireAll(request, r.permissions(options.Plan)); err != nil {
 		return err
@@ -124,7 +125,8 @@ func (r *recovery) restoreDisks(request service.Request, options service.WriteOp
 	if err != nil {
 		return err
 	}
-	plannote.Set(plan, slices.Concat(r.notes(), plannote.FromLines("restore", notes, api.KindVM+"/"+keyOf(r.vm)), plan.NoteDetails))
+	plannote.Set(plan, slices.Concat(r.notes(), plannote.About(plannote.FromLines("restore", notes), api.KindVM, keyOf(r.vm)),
+		plan.NoteDetails))
 	if options.Plan {
 		return request.Answer(plan)
 	}

@@ -282,7 +282,9 @@ func (q *inquiry) taskFact(s *subject, t *api.Task) api.DiagnosisFact {
 	if strings.Contains(t.Verb, "test") || s.kind == api.KindJob || s.kind == api.KindPlugin { // their errors may quote output
 		f.Redacted = f.Text
 	}
-	if t.Error != nil {
+	if t.Error != nil && len(t.Error.Objects) > 0 { // a diagnosis may be stored for other readers
+		f.Text += "; see: debvisor task show " + t.Name
+	} else if t.Error != nil {
 		f.Text += ": " + api.Reword(t.Error.Message)
 	}
 	if past, ok := service.Backend[Past](q.caller); ok {

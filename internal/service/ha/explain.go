@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -19,86 +20,93 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		if c.Kind != api.KindVM || vm == nil {
 			continue
 		}
-		var known, warnings []string
+		var known []api.Note
 		for before := range fsm.VMs.By(plan.Before, "id_of", vm.ID) {
 			if mode(before) == mode(vm) {
 				known = obstacles(plan.Before, before)
-			} else if text := delay(plan.After, vm); text != "" {
-				warnings = append(warnings, text)
+			} else if note, ok := delay(plan.After, vm); ok {
+				warnOfVM(plan, vm, note)
 			}
 		}
-		for _, text := range obstacles(plan.After, vm) {
-			if !slices.Contains(known, text) {
-				warnings = append(warnings, text)
-			}
-		}
-		for _, text := range warnings {
-			if !slices.ContainsFunc(plan.Risks, func(r api.Risk) bool { return r.Key == c.Key && strings.HasSuffix(r.Text, text) }) {
-				warn(plan, c.Key, "vm "+vm.Name+" "+text)
+		for _, note := range obstacles(plan.After, vm) {
+			if !plannote.Contains(known, note) {
+				warnOfVM(plan, vm, note)
 			}
 		}
 	}
 	return nil
 }
 
-// warn also lists a risk, because a VM that is not running yet has no condition that could.
-func warn(plan *service.Plan, key, text string) {
-	plan.Add(plannote.Warning(api.EventHANotReady, "%s", text).On(api.KindVM, key))
+// notReady is a warning that continues a sentence about a VM.
+func notReady(text string) api.Note { return plannote.Warning(api.EventHANotReady, "%s", text) }
+
+// warnOfVM completes such a sentence. If the note of a risk already says the same, that only gets the command.
+func warnOfVM(plan *service.Plan, vm *api.VM, note api.Note) {
+	key := api.Key(vm.Tenant, vm.Name)
+	for i, other := range plan.NoteDetails {
+		if slices.Contains(other.Objects, api.KindVM+"/"+key) && strings.HasSuffix(other.Text, note.Text) {
+			plan.NoteDetails[i].Command = note.Command
+			return
+		}
+	}
+	note.Text = "vm " + vm.Name + " " + note.Text
+	if note.Hint != "" {
+		note.Hint = "vm " + vm.Name + " " + note.Hint
+	}
+	plan.Add(note.On(api.KindVM, key))
+
+	// A VM that is not running yet has no condition that could list the risk.
 	listed := func(r api.Risk) bool { return r.Key == key && r.Condition == api.EventHANotReady }
 	if len(plan.Risks) < api.RisksMax && !slices.ContainsFunc(plan.Risks, listed) {
-		plan.Risks = append(plan.Risks, api.Risk{Kind: api.KindVM, Key: key, Condition: api.EventHANotReady, Text: text})
+		plan.Risks = append(plan.Risks, api.Risk{Kind: api.KindVM, Key: key, Condition: api.EventHANotReady, Text: note.Text})
 	}
 }
 
 func mode(vm *api.VM) string { return cmp.Or(vm.HA, api.HANone) }
 
-func command(vm *api.VM, verb string) string {
-	text := "debvisor vm " + verb + " " + vm.Name
-	if vm.Tenant != api.DefaultTenant {
-		text += " --tenant " + vm.Tenant
-	}
-	return text
-}
-
-// delay says when a changed HA mode takes effect; empty: it needs no further step.
-func delay(view *fsm.View, vm *api.VM) string {
+// delay says when a changed HA mode takes effect, if that needs a further step.
+func delay(view *fsm.View, vm *api.VM) (note api.Note, ok bool) {
 	i := fsm.Instances.Get(view, vm.ID)
 	if i == nil || i.Owner == "" || cmp.Or(i.Guard, api.HANone) == mode(vm) {
-		return ""
+		return note, false
 	}
 	text := "gets ha = " + mode(vm) + " only "
 	ofLease := i.Guard == api.HALease || vm.HA == api.HALease
 	switch {
 	case ofLease && view.ClusterVersion() < fsm.VersionGuardAtStart:
-		return text + "at its next migration; from cluster version 3, a restart is enough: " + command(vm, "migrate")
+		note = notReady(text + "at its next migration; from cluster version 3, a restart is enough")
+		return plannote.Advise(note, ": ", cmdline.New("vm migrate %s", vm.Name).For(vm)), true
 	case !vm.On() || i.State == api.InstanceStopped:
-		return ""
+		return note, false
 	}
-	return text + "at its next restart or migration; a reboot inside the guest is not enough: " + command(vm, "restart")
+	note = notReady(text + "at its next restart or migration; a reboot inside the guest is not enough")
+	return plannote.Advise(note, ": ", cmdline.New("vm restart %s", vm.Name).For(vm)), true
 }
 
+const cannot = "cannot fail over: "
+
 // obstacles lists what keeps a VM with HA from failing over whole. Free capacity is left to the condition ha_not_ready.
-func obstacles(view *fsm.View, vm *api.VM) (texts []string) {
+func obstacles(view *fsm.View, vm *api.VM) (notes []api.Note) {
 	if mode(vm) == api.HANone {
 		return nil
 	}
-	const cannot = "cannot fail over: "
 	for _, d := range vm.Disks {
 		if pool := poolOf(view, vm, d); pool != nil && !pool.SeenByAll() && vm.Standby == nil {
-			texts = append(texts, cannot+"its disk "+d.Name+" is in the local pool "+pool.Name+
-				"; use a shared pool (debvisor volume move), or add a standby: "+command(vm, "set")+" --standby-rpo 1m")
+			note := notReady(cannot + "its disk " + d.Name + " is in the local pool " + pool.Name + "; use a shared pool")
+			note = plannote.Advise(note, " (debvisor volume move), or add a standby: ", cmdline.New("vm set %s --standby-rpo 1m", vm.Name).For(vm))
+			note.Hint += ", or add a standby"
+			notes = append(notes, note)
 		}
 	}
 	if vm.Placement.Node != "" {
-		texts = append(texts, cannot+"placement.node ties it to "+vm.Placement.Node)
+		notes = append(notes, notReady(cannot+"placement.node ties it to "+vm.Placement.Node))
 	}
-	if why := nodeObstacle(view, vm); why != "" {
-		texts = append(texts, cannot+why)
-	}
+	notes = append(notes, nodeObstacles(view, vm)...)
 	if state := api.Reword(vm.HostState()); state != "" && view.ClusterVersion() < fsm.VersionFirmware {
-		texts = append(texts, "would fail over without "+state+" until cluster version 3 is active: debvisor upgrade activate")
+		note := notReady("would fail over without " + state + " until cluster version 3 is active")
+		notes = append(notes, plannote.Advise(note, ": ", cmdline.New("upgrade activate")))
 	}
-	return texts
+	return notes
 }
 
 func poolOf(view *fsm.View, vm *api.VM, d api.Disk) *api.Pool {
@@ -109,8 +117,8 @@ func poolOf(view *fsm.View, vm *api.VM, d api.Disk) *api.Pool {
 	return fsm.Pools.Get(view, volume.Pool)
 }
 
-// nodeObstacle checks the fencing of the VM's node, or of all its possible nodes if it has none yet.
-func nodeObstacle(view *fsm.View, vm *api.VM) string {
+// nodeObstacles checks the fencing of the VM's node, or of all its possible nodes if it has none yet.
+func nodeObstacles(view *fsm.View, vm *api.VM) []api.Note {
 	var hosts []*api.Node
 	for n := range fsm.Nodes.All(view) {
 		if !n.Witness && api.MatchLabels(n.Labels, vm.Placement.Nodes) {
@@ -118,10 +126,10 @@ func nodeObstacle(view *fsm.View, vm *api.VM) string {
 		}
 	}
 	if len(hosts) < 2 {
-		return "no second node can run it"
+		return []api.Note{notReady(cannot + "no second node can run it")}
 	}
 	if fsm.Nodes.Len(view) < 3 {
-		return "two nodes lose quorum when one fails; join a third node or a witness"
+		return []api.Note{notReady(cannot + "two nodes lose quorum when one fails; join a third node or a witness")}
 	}
 	if i := fsm.Instances.Get(view, vm.ID); i != nil && i.Owner != "" {
 		hosts = []*api.Node{fsm.Nodes.Get(view, i.Owner)}
@@ -129,9 +137,9 @@ func nodeObstacle(view *fsm.View, vm *api.VM) string {
 	fenced := func(n *api.Node) bool { return n != nil && fsm.GuardOn(view, n, vm) != "" }
 	switch {
 	case slices.ContainsFunc(hosts, fenced):
-		return ""
+		return nil
 	case vm.HA == api.HALease:
-		return "its node has no watchdog fencing; see: debvisor node list -o wide"
+		return []api.Note{plannote.Advise(notReady(cannot+"its node has no watchdog fencing"), "; see: ", cmdline.New("node list -o wide"))}
 	}
-	return "ha = storage needs at least one disk, and all disks in pools that can fence its node"
+	return []api.Note{notReady(cannot + "ha = storage needs at least one disk, and all disks in pools that can fence its node")}
 }

@@ -31,7 +31,7 @@ func whyUnprotected(view *fsm.View, vm *api.VM) string {
 		return "cannot fail over while failover is disabled"
 	}
 	if all := obstacles(view, vm); len(all) > 0 {
-		return all[0]
+		return all[0].Text
 	}
 	return ""
 }

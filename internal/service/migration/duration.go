@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -85,8 +86,8 @@ func noteTask(c service.Caller, plan *service.Plan, t *api.Task) {
 		plan.Add(plannote.Info("copy_size", text, api.FormatSize(sizeBytes)).On(t.Kind, t.Object))
 	}
 	if limit := t.Deadline.Sub(t.CreatedAt); plan.Before.ClusterVersion() < fsm.Version5 && e.duration() > limit/2 {
-		const text = "%s fails at its fixed deadline after %s; to have deadlines follow progress, run: debvisor upgrade activate"
-		plan.Add(plannote.Warning("task_deadline", text, api.TaskText(t.Verb), api.TimeSpan(limit)))
+		note := plannote.Warning("task_deadline", "%s fails at its fixed deadline after %s", api.TaskText(t.Verb), api.TimeSpan(limit))
+		plan.Add(plannote.Advise(note, "; to have deadlines follow progress, run: ", cmdline.New("upgrade activate")))
 	}
 }
 

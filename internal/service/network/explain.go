@@ -1,12 +1,12 @@
 package network
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -21,7 +21,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 		}
 		after := locate(plan.After, key, targets)
 		if nodes := nodesOf(after); len(nodes) > 1 && separates(plan.Before, key, after) {
-			plan.Add(plannote.Warning("network_split", "%s", splitText(plan.After, n, nodes)).On(api.KindNetwork, key))
+			plan.Add(splitNote(plan.After, n, nodes).On(api.KindNetwork, key))
 		}
 	}
 	var names, keys []string
@@ -93,16 +93,14 @@ func separates(before *fsm.View, network string, after map[string]string) bool {
 	return false
 }
 
-func splitText(view *fsm.View, n *api.Network, nodes []string) string {
-	command := "debvisor network set " + n.Name + " --span cluster"
-	if n.Tenant != api.DefaultTenant {
-		command += " --tenant " + n.Tenant
-	}
+func splitNote(view *fsm.View, n *api.Network, nodes []string) api.Note {
+	lead := "; run: "
 	if view.ClusterVersion() < fsm.VersionOverlay {
-		command = "debvisor upgrade activate, then: " + command
+		lead += "debvisor upgrade activate, then: "
 	}
-	return fmt.Sprintf("network %s does not span the cluster, so its VMs on different nodes (%s) cannot reach each other; run: %s",
-		n.Name, service.FirstOf(nodes), command)
+	note := plannote.Warning("network_split",
+		"network %s does not span the cluster, so its VMs on different nodes (%s) cannot reach each other", n.Name, service.FirstOf(nodes))
+	return plannote.Advise(note, lead, cmdline.New("network set %s --span cluster", n.Name).In(n.Tenant))
 }
 
 // leavesGateway reports whether a running VM leaves the node that tracks its NAT connections.

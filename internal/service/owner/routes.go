@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -90,7 +91,8 @@ func take(r service.Request, in *takeInput) error {
 	}
 	if view.ClusterVersion() < fsm.Owners.Since() && kind.Name != api.KindJob {
 		return api.Errorf(api.CodeUnavailable, "owners need cluster version %d, but version %d is active", fsm.Owners.Since(),
-			view.ClusterVersion()).Do("upgrade every node, then run: debvisor upgrade activate")
+			view.ClusterVersion()).
+			Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
 	}
 	table := tables()[kind.Name]
 	key := kind.Key(r.Tenant(), in.Name)

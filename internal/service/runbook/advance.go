@@ -225,7 +225,7 @@ func taskResult(view *fsm.View, step *api.ProposalStep) progress {
 		return progress{result: api.RunDone}
 	case !task.Ended():
 		return progress{}
-	case task.Error == nil || step.Verb == api.VerbDrain: // the error of a drain names VMs
+	case task.Error == nil || step.Verb == api.VerbDrain || len(task.Error.Objects) > 0: // only the task hides the objects in its error
 		return progress{api.RunFailed, "its task did not succeed (" + task.State + "); see: debvisor task show " + task.Name}
 	}
 	return progress{api.RunFailed, task.Error.Reworded().Error()}

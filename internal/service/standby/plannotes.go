@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -71,6 +72,11 @@ func (n notes) edit(vm *api.VM) {
 	case s != nil && n.moves(before, vm, s):
 		n.warn(vm, "gets a new standby instead of the one on node %s, and cannot fail over until all disks are copied", s.Node)
 	}
+	if withoutHA(vm) && !withoutHA(before) {
+		note := plannote.Warning(plannote.Standby, "vm %s has HA off, so it fails over only after its node is confirmed to be powered off",
+			vm.Name).On(api.KindVM, keyOf(vm))
+		n.Add(plannote.Advise(note, "; to enable HA, run: ", cmdline.New("vm set %s --ha lease", vm.Name).For(vm)))
+	}
 	known := weaknesses(n.Before, before)
 	for _, text := range weaknesses(n.After, vm) {
 		if !slices.Contains(known, text) {
@@ -78,6 +84,8 @@ func (n notes) edit(vm *api.VM) {
 		}
 	}
 }
+
+func withoutHA(vm *api.VM) bool { return vm.Standby != nil && cmp.Or(vm.HA, api.HANone) == api.HANone }
 
 // moves reports whether an edit names another node or pool than a standby has.
 func (n notes) moves(before, after *api.VM, s *api.LocalStandby) bool {
@@ -103,10 +111,6 @@ func weaknesses(view *fsm.View, vm *api.VM) (texts []string) {
 	})
 	if len(hosts) < 2 {
 		texts = append(texts, "has no second node for its standby")
-	}
-	if cmp.Or(vm.HA, api.HANone) == api.HANone {
-		texts = append(texts, "has HA off, so it fails over only after its node is confirmed to be powered off; to enable HA, run: "+
-			"debvisor vm set "+vm.Name+" --ha lease"+service.TenantFlag(vm.Tenant))
 	}
 	if policy.LossLimit() <= policy.RPOLimit() {
 		texts = append(texts, fmt.Sprintf("may need an operator for every failover, because max_loss (%s) is not above the RPO (%s)",

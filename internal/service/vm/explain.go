@@ -6,6 +6,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -29,11 +30,8 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 			plan.Add(plannote.Warning(code, "vm %s %s", vm.Name, text).On(c.Kind, c.Key))
 		}
 		if len(vm.NICs) == 0 {
-			command := "debvisor vm nic attach " + vm.Name + " NETWORK"
-			if vm.Tenant != api.DefaultTenant {
-				command += " --tenant " + vm.Tenant
-			}
-			warn(plannote.NoNetwork, "has no network interface; add one with: "+command)
+			note := plannote.Warning(plannote.NoNetwork, "vm %s has no network interface", vm.Name).On(c.Kind, c.Key)
+			plan.Add(plannote.Advise(note, "; add one with: ", cmdline.New("vm nic attach %s NETWORK", vm.Name).For(vm)))
 		} else if !slices.ContainsFunc(vm.NICs, func(n api.NIC) bool { return admitsTraffic(caller, plan.After, vm.Tenant, n) }) {
 			warn("no_ingress", "accepts no connections, because its firewalls have no ingress rule")
 		}

@@ -2,12 +2,12 @@ package vm
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -94,10 +94,9 @@ func warnWithoutGeneration(plan *service.Plan, vm *api.VM, event string) {
 	switch {
 	case !vm.Supports(api.CapDeviceIdentity):
 	case plan.After.ClusterVersion() < fsm.VersionGuestHardware:
-		warning.Text += "; it can get one after: debvisor upgrade activate"
+		warning = plannote.Advise(warning, "; it can get one after: ", cmdline.New("upgrade activate"))
 	default:
-		warning.Text += fmt.Sprintf("; add one from its next start on: debvisor vm set %s --generation-id on%s", vm.Name,
-			service.TenantFlag(vm.Tenant))
+		warning = plannote.Advise(warning, "; add one from its next start on: ", cmdline.New("vm set %s --generation-id on", vm.Name).For(vm))
 	}
 	plan.Add(warning.On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -67,7 +68,8 @@ func showSSHTarget(r service.Request, in *sshInput) error {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindVM, key)
 	}
 	if view.ClusterVersion() < versionSSH {
-		return api.Errorf(api.CodeConflict, "SSH tunnels need cluster version %d", versionSSH).Do("run: debvisor upgrade activate")
+		return api.Errorf(api.CodeConflict, "SSH tunnels need cluster version %d", versionSSH).
+			Do("run: %s", cmdline.New("upgrade activate"))
 	}
 	network, address, err := SSHTarget(view, vm)
 	if err != nil {
@@ -85,7 +87,8 @@ func admitRole(_ service.Caller, view *fsm.View, _, after api.Object) error {
 	for i, rule := range role.Rules {
 		if slices.Contains(rule.Verbs, string(authz.SSH)) {
 			return api.Errorf(api.CodeUnavailable, "the verb ssh needs cluster version %d", fsm.Version5).
-				On(api.KindRole, role.Name).At(fmt.Sprintf("rules[%d].verbs", i)).Do("upgrade every node, then run: debvisor upgrade activate")
+				On(api.KindRole, role.Name).At(fmt.Sprintf("rules[%d].verbs", i)).
+				Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
@@ -46,7 +47,7 @@ func (s *session) prepare() (err error) {
 	}
 	if view.ClusterVersion() < fsm.VersionImport {
 		return api.Errorf(api.CodeConflict, "importing into volumes needs cluster version %d", fsm.VersionImport).
-			Do("finish the upgrade: debvisor upgrade activate")
+			Do("finish the upgrade: %s", cmdline.New("upgrade activate"))
 	}
 	if err := s.identify(); err != nil {
 		return err

@@ -181,8 +181,10 @@ func (s *session) fitHardware(view *fsm.View) {
 func (s *session) warnOfTwins(view *fsm.View, vm *api.VM) {
 	for other := range fsm.VMs.Prefix(view, s.tenant+"/") {
 		if other.Name != vm.Name && cmp.Or(other.SMBIOS.UUID, other.ID) == vm.SMBIOS.UUID && s.Sees(api.KindVM, api.Key(s.tenant, other.Name)) {
-			s.plan.Add(plannote.Warning("duplicate_uuid", "vm %s has the same SMBIOS UUID; for a copy, add --new-macs", other.Name).
-				On(api.KindVM, api.Key(s.tenant, other.Name)))
+			note := plannote.Warning("duplicate_uuid", "vm %s has the same SMBIOS UUID", other.Name)
+			note.Hint = note.Text + "; for a copy, assign new MAC addresses"
+			note.Text += "; for a copy, add --new-macs"
+			s.plan.Add(note.On(api.KindVM, api.Key(s.tenant, other.Name)))
 			return
 		}
 	}

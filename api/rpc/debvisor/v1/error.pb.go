@@ -50,7 +50,9 @@ type Error struct {
 	// The option of the request that avoids this refusal.
 	Override *Override `protobuf:"bytes,11,opt,name=override,proto3" json:"override,omitempty"`
 	// KIND/KEY of other objects that the texts name.
-	Objects       []string `protobuf:"bytes,12,rep,name=objects,proto3" json:"objects,omitempty"`
+	Objects []string `protobuf:"bytes,12,rep,name=objects,proto3" json:"objects,omitempty"`
+	// The command in the next step, if it is known as data.
+	Command       *AdviceParts `protobuf:"bytes,13,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -169,6 +171,68 @@ func (x *Error) GetObjects() []string {
 	return nil
 }
 
+func (x *Error) GetCommand() *AdviceParts {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+// AdviceParts is an advised command before it is quoted for a shell.
+type AdviceParts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The arguments of debvisor, without the tenant.
+	Words []string `protobuf:"bytes,1,rep,name=words,proto3" json:"words,omitempty"`
+	// Empty: the default tenant.
+	Tenant        string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdviceParts) Reset() {
+	*x = AdviceParts{}
+	mi := &file_debvisor_v1_error_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdviceParts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdviceParts) ProtoMessage() {}
+
+func (x *AdviceParts) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_error_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdviceParts.ProtoReflect.Descriptor instead.
+func (*AdviceParts) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_error_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *AdviceParts) GetWords() []string {
+	if x != nil {
+		return x.Words
+	}
+	return nil
+}
+
+func (x *AdviceParts) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
 // Override lets a client offer its own control where the next step names a flag of the CLI.
 type Override struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -182,7 +246,7 @@ type Override struct {
 
 func (x *Override) Reset() {
 	*x = Override{}
-	mi := &file_debvisor_v1_error_proto_msgTypes[1]
+	mi := &file_debvisor_v1_error_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -194,7 +258,7 @@ func (x *Override) String() string {
 func (*Override) ProtoMessage() {}
 
 func (x *Override) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_error_proto_msgTypes[1]
+	mi := &file_debvisor_v1_error_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -207,7 +271,7 @@ func (x *Override) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Override.ProtoReflect.Descriptor instead.
 func (*Override) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_error_proto_rawDescGZIP(), []int{1}
+	return file_debvisor_v1_error_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Override) GetOption() string {
@@ -228,7 +292,7 @@ var File_debvisor_v1_error_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_error_proto_rawDesc = "" +
 	"\n" +
-	"\x17debvisor/v1/error.proto\x12\vdebvisor.v1\"\xda\x02\n" +
+	"\x17debvisor/v1/error.proto\x12\vdebvisor.v1\"\x8e\x03\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x12\n" +
@@ -244,7 +308,11 @@ const file_debvisor_v1_error_proto_rawDesc = "" +
 	"request_id\x18\n" +
 	" \x01(\tR\trequestId\x121\n" +
 	"\boverride\x18\v \x01(\v2\x15.debvisor.v1.OverrideR\boverride\x12\x18\n" +
-	"\aobjects\x18\f \x03(\tR\aobjects\"6\n" +
+	"\aobjects\x18\f \x03(\tR\aobjects\x122\n" +
+	"\acommand\x18\r \x01(\v2\x18.debvisor.v1.AdvicePartsR\acommand\";\n" +
+	"\vAdviceParts\x12\x14\n" +
+	"\x05words\x18\x01 \x03(\tR\x05words\x12\x16\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\"6\n" +
 	"\bOverride\x12\x16\n" +
 	"\x06option\x18\x01 \x01(\tR\x06option\x12\x12\n" +
 	"\x04hint\x18\x02 \x01(\tR\x04hintB=Z;github.com/debvisor/debvisor/api/rpc/debvisor/v1;debvisorv1b\x06proto3"
@@ -261,19 +329,21 @@ func file_debvisor_v1_error_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_error_proto_rawDescData
 }
 
-var file_debvisor_v1_error_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_debvisor_v1_error_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_debvisor_v1_error_proto_goTypes = []any{
-	(*Error)(nil),    // 0: debvisor.v1.Error
-	(*Override)(nil), // 1: debvisor.v1.Override
+	(*Error)(nil),       // 0: debvisor.v1.Error
+	(*AdviceParts)(nil), // 1: debvisor.v1.AdviceParts
+	(*Override)(nil),    // 2: debvisor.v1.Override
 }
 var file_debvisor_v1_error_proto_depIdxs = []int32{
 	0, // 0: debvisor.v1.Error.details:type_name -> debvisor.v1.Error
-	1, // 1: debvisor.v1.Error.override:type_name -> debvisor.v1.Override
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	2, // 1: debvisor.v1.Error.override:type_name -> debvisor.v1.Override
+	1, // 2: debvisor.v1.Error.command:type_name -> debvisor.v1.AdviceParts
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_error_proto_init() }
@@ -287,7 +357,7 @@ func file_debvisor_v1_error_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_error_proto_rawDesc), len(file_debvisor_v1_error_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -903,7 +903,11 @@ type Note struct {
 	// "kind/key" of the objects that it is about, its subject first.
 	Objects []string `protobuf:"bytes,3,rep,name=objects,proto3" json:"objects,omitempty"`
 	// For people; the wording may change.
-	Text          string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	// The command that the text advises, if it is known as data.
+	Command *AdviceParts `protobuf:"bytes,5,opt,name=command,proto3" json:"command,omitempty"`
+	// The text without commands and flags, for a client with its own controls.
+	Hint          string `protobuf:"bytes,6,opt,name=hint,proto3" json:"hint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -962,6 +966,20 @@ func (x *Note) GetObjects() []string {
 func (x *Note) GetText() string {
 	if x != nil {
 		return x.Text
+	}
+	return ""
+}
+
+func (x *Note) GetCommand() *AdviceParts {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *Note) GetHint() string {
+	if x != nil {
+		return x.Hint
 	}
 	return ""
 }
@@ -1895,12 +1913,14 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	" \x03(\v2\x11.debvisor.v1.NoteR\vnoteDetails\x1a<\n" +
 	"\x0eRevisionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"d\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xac\x01\n" +
 	"\x04Note\x12\x1a\n" +
 	"\bseverity\x18\x01 \x01(\tR\bseverity\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
 	"\aobjects\x18\x03 \x03(\tR\aobjects\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\"~\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\x122\n" +
+	"\acommand\x18\x05 \x01(\v2\x18.debvisor.v1.AdvicePartsR\acommand\x12\x12\n" +
+	"\x04hint\x18\x06 \x01(\tR\x04hint\"~\n" +
 	"\x04Risk\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1e\n" +
@@ -2012,6 +2032,7 @@ var file_debvisor_v1_task_proto_goTypes = []any{
 	(*structpb.Struct)(nil),       // 24: google.protobuf.Struct
 	(*Error)(nil),                 // 25: debvisor.v1.Error
 	(*structpb.Value)(nil),        // 26: google.protobuf.Value
+	(*AdviceParts)(nil),           // 27: debvisor.v1.AdviceParts
 }
 var file_debvisor_v1_task_proto_depIdxs = []int32{
 	21, // 0: debvisor.v1.Task.labels:type_name -> debvisor.v1.Task.LabelsEntry
@@ -2039,27 +2060,28 @@ var file_debvisor_v1_task_proto_depIdxs = []int32{
 	9,  // 22: debvisor.v1.Plan.costs:type_name -> debvisor.v1.PlannedCost
 	8,  // 23: debvisor.v1.Plan.risks:type_name -> debvisor.v1.Risk
 	7,  // 24: debvisor.v1.Plan.note_details:type_name -> debvisor.v1.Note
-	24, // 25: debvisor.v1.Change.before:type_name -> google.protobuf.Struct
-	24, // 26: debvisor.v1.Change.after:type_name -> google.protobuf.Struct
-	4,  // 27: debvisor.v1.PlannedPlacement.decision:type_name -> debvisor.v1.Decision
-	0,  // 28: debvisor.v1.GetTaskResponse.task:type_name -> debvisor.v1.Task
-	0,  // 29: debvisor.v1.ListTasksResponse.items:type_name -> debvisor.v1.Task
-	0,  // 30: debvisor.v1.WatchTaskResponse.task:type_name -> debvisor.v1.Task
-	0,  // 31: debvisor.v1.CancelTaskResponse.task:type_name -> debvisor.v1.Task
-	6,  // 32: debvisor.v1.CancelTaskResponse.plan:type_name -> debvisor.v1.Plan
-	13, // 33: debvisor.v1.TaskService.GetTask:input_type -> debvisor.v1.GetTaskRequest
-	15, // 34: debvisor.v1.TaskService.ListTasks:input_type -> debvisor.v1.ListTasksRequest
-	17, // 35: debvisor.v1.TaskService.WatchTask:input_type -> debvisor.v1.WatchTaskRequest
-	19, // 36: debvisor.v1.TaskService.CancelTask:input_type -> debvisor.v1.CancelTaskRequest
-	14, // 37: debvisor.v1.TaskService.GetTask:output_type -> debvisor.v1.GetTaskResponse
-	16, // 38: debvisor.v1.TaskService.ListTasks:output_type -> debvisor.v1.ListTasksResponse
-	18, // 39: debvisor.v1.TaskService.WatchTask:output_type -> debvisor.v1.WatchTaskResponse
-	20, // 40: debvisor.v1.TaskService.CancelTask:output_type -> debvisor.v1.CancelTaskResponse
-	37, // [37:41] is the sub-list for method output_type
-	33, // [33:37] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	27, // 25: debvisor.v1.Note.command:type_name -> debvisor.v1.AdviceParts
+	24, // 26: debvisor.v1.Change.before:type_name -> google.protobuf.Struct
+	24, // 27: debvisor.v1.Change.after:type_name -> google.protobuf.Struct
+	4,  // 28: debvisor.v1.PlannedPlacement.decision:type_name -> debvisor.v1.Decision
+	0,  // 29: debvisor.v1.GetTaskResponse.task:type_name -> debvisor.v1.Task
+	0,  // 30: debvisor.v1.ListTasksResponse.items:type_name -> debvisor.v1.Task
+	0,  // 31: debvisor.v1.WatchTaskResponse.task:type_name -> debvisor.v1.Task
+	0,  // 32: debvisor.v1.CancelTaskResponse.task:type_name -> debvisor.v1.Task
+	6,  // 33: debvisor.v1.CancelTaskResponse.plan:type_name -> debvisor.v1.Plan
+	13, // 34: debvisor.v1.TaskService.GetTask:input_type -> debvisor.v1.GetTaskRequest
+	15, // 35: debvisor.v1.TaskService.ListTasks:input_type -> debvisor.v1.ListTasksRequest
+	17, // 36: debvisor.v1.TaskService.WatchTask:input_type -> debvisor.v1.WatchTaskRequest
+	19, // 37: debvisor.v1.TaskService.CancelTask:input_type -> debvisor.v1.CancelTaskRequest
+	14, // 38: debvisor.v1.TaskService.GetTask:output_type -> debvisor.v1.GetTaskResponse
+	16, // 39: debvisor.v1.TaskService.ListTasks:output_type -> debvisor.v1.ListTasksResponse
+	18, // 40: debvisor.v1.TaskService.WatchTask:output_type -> debvisor.v1.WatchTaskResponse
+	20, // 41: debvisor.v1.TaskService.CancelTask:output_type -> debvisor.v1.CancelTaskResponse
+	38, // [38:42] is the sub-list for method output_type
+	34, // [34:38] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_task_proto_init() }

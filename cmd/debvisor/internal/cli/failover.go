@@ -356,7 +356,7 @@ func (a *app) clientFor(c *client.Client, region string) (*client.Client, error)
 
 // previewNotes includes a warning for each VM that does not start.
 func previewNotes(p *api.FailoverPreview) []api.Note {
-	notes := plannote.FromLines(plannote.Other, p.Notes)
+	notes := plannote.OfPreview(p)
 	for _, vm := range p.Waiting {
 		notes = append(notes, plannote.Warning(plannote.Other, "vm %s does not start: %s", vm.Name, vm.Reason))
 	}

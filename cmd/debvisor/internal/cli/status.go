@@ -117,7 +117,7 @@ func describe(err error) string {
 	}
 	for _, err := range errs {
 		if e, ok := errors.AsType[*api.Error](err); ok { // it may come from local validation, a task or an older node
-			text = strings.Replace(text, e.Error(), e.Reworded().Error(), 1)
+			text = strings.Replace(text, e.Error(), e.Display(), 1)
 		}
 	}
 	lines := strings.Split(text, "\n")

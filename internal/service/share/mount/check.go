@@ -92,7 +92,8 @@ func (m *Mounter) Check(s Spec) error {
 	case s.Kind == api.KindPool:
 		return err.Do("for the manual steps, run: debvisor pool mounts %s", s.Name)
 	}
-	return err.Do("mount it by hand, or choose another node for the store with --node")
+	return err.Do("mount it by hand, or choose another node for the store with --node").
+		Unless("node", "mount it by hand, or choose another node for the store")
 }
 
 // Inspect also looks into the mount point.

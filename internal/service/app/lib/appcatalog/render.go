@@ -86,7 +86,8 @@ func Evaluate(ctx context.Context, app *api.CatalogApp, in Installation) (*spec.
 		return nil, err
 	}
 	if value, given := in.Variables[NameVariable]; given && value != in.Name {
-		return nil, api.Invalid("variables", "%s is the name of the installation", NameVariable).Do("set it with --name")
+		return nil, api.Invalid("variables", "%s is the name of the installation", NameVariable).Do("set it with --name").
+			Unless("name", "enter it as the name")
 	}
 	files := []spec.File{fileOf(app)}
 	declaresName := func(b *hclsyntax.Block) bool { return b.Type == "variable" && slices.Contains(b.Labels, NameVariable) }
