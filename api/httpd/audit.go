@@ -34,6 +34,7 @@ type auditInput struct {
 	Outcome   string `query:"outcome" maxLength:"63" doc:"done, refused, or a code such as forbidden"`
 	RequestID string `query:"request_id" maxLength:"128" doc:"only records of this request ID"`
 	Control   string `query:"control" maxLength:"63" doc:"only evidence for this compliance control, e.g. pci-dss:10.2.1.5"`
+	Summary   bool   `query:"summary" doc:"only the latest changes by users and keys, newest first, with shortened rows and no next page"`
 }
 
 type requestInput struct {
@@ -97,7 +98,12 @@ func (x *exchange) audit(in *auditInput) error {
 		from = max(from, since)
 	}
 	out := page[api.TaggedRecord]{Items: []api.TaggedRecord{}, Index: view.Index()}
-	if err := x.scan(&out, q, from, in.Limit); err != nil {
+	if in.Summary {
+		err = summarizeAudit(x, &out, q, from, in.Limit)
+	} else {
+		err = x.scan(&out, q, from, in.Limit)
+	}
+	if err != nil {
 		return err
 	}
 	x.index(view.Index())
@@ -305,7 +311,7 @@ func (x *exchange) refusals(id string) ([]api.Denial, error) {
 
 // explain says it in a sentence, and which roles would have allowed it.
 func (x *exchange) explain(d *api.Denial) {
-	what := strings.TrimSpace(d.Verb + " " + d.Kind + " " + d.Object)
+	what := strings.TrimSpace(authz.Verb(d.Verb).Phrase() + " " + d.Kind + " " + d.Object)
 	d.Summary = fmt.Sprintf("%s may not %s: %s", d.By, what, d.Reason)
 	switch {
 	case d.By == "": // nobody was signed in

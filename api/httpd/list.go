@@ -23,6 +23,11 @@ type listInput struct {
 	Limit  int      `query:"limit" minimum:"1" maximum:"50000" default:"100" doc:"maximum number of objects per page"`
 	After  string   `query:"after" maxLength:"200" doc:"cursor: the field next of the previous page"`
 	At     uint64   `query:"at" doc:"read the state as of this index"`
+
+	Object     string   `query:"object" maxLength:"256" doc:"for tasks: only those about this object, as KIND/KEY"`
+	Verb       string   `query:"verb" maxLength:"63" doc:"for tasks: only those with this verb, e.g. vm.backup"`
+	Unresolved bool     `query:"unresolved" doc:"for tasks: only unfinished ones, and failures of the last day that no retry has resolved"`
+	VMID       []string `query:"vm_id,explode" maxItems:"64" doc:"for backups: only those of the VM with this ID; may be repeated"`
 }
 
 // objectInput are the parameters of a read of one object.
@@ -98,8 +103,9 @@ type selection struct {
 	res    resourceOf
 	tenant string // empty: no tenant, or all
 	labels map[string]string
-	words  []string // each of which an object must have, in lower case
-	asks   bool     // each object needs a decision of its own
+	only   kindFilter // nil: all
+	words  []string   // each of which an object must have, in lower case
+	asks   bool       // each object needs a decision of its own
 }
 
 func (x *exchange) selection(res resourceOf, tenant string, labels []string) (*selection, error) {
@@ -127,6 +133,9 @@ func parseSelector(pairs []string) (map[string]string, error) {
 
 // shows reports whether an object belongs to the list.
 func (x *exchange) shows(sel *selection, view *fsm.View, key string) bool {
+	if sel.only != nil && !sel.only(view, sel.res.object(view, key)) {
+		return false
+	}
 	if sel.owner != "" {
 		if k := fsm.APIKeys.Get(view, key); k == nil || k.Owner != sel.owner {
 			return false
@@ -174,6 +183,10 @@ func (x *exchange) list(res resourceOf, in *listInput) error {
 		}
 	}
 	sel, err := x.selection(res, tenant, in.Label)
+	if err != nil {
+		return err
+	}
+	sel.only, err = in.filterFor(res.kind().Name)
 	if err != nil {
 		return err
 	}

@@ -57,6 +57,7 @@ type statsInput struct {
 type vmsStatsInput struct {
 	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the VMs, or * for all; default: default"`
 	Node   string `query:"node" maxLength:"63" doc:"only VMs on this node"`
+	Top    int    `query:"top" minimum:"0" doc:"only the N busiest VMs by each of CPU, memory, disk and network; default: all"`
 }
 
 // statsList is what several nodes said.
@@ -166,7 +167,28 @@ func (x *exchange) vmsStats(in *vmsStatsInput) error {
 		return err
 	}
 	answers, missing := askNodes(x.ctx(), nodes, x.s.cfg.Stats.VMs)
-	return x.answer(http.StatusOK, statsList[api.VMStats]{Items: x.shownVMs(sel, view, answers), Missing: missing})
+	return x.answer(http.StatusOK, statsList[api.VMStats]{Items: busiest(x.shownVMs(sel, view, answers), in.Top), Missing: missing})
+}
+
+// busiest keeps the n VMs that use the most of each resource; all of them if n is 0.
+func busiest(vms []api.VMStats, n int) []api.VMStats {
+	if n == 0 || n >= len(vms) {
+		return vms
+	}
+	kept := map[string]bool{}
+	ranked := slices.Clone(vms)
+	for _, usage := range []func(api.VMStats) float64{
+		func(vm api.VMStats) float64 { return vm.Now.CPUPercent / float64(max(vm.CPUs, 1)) },
+		func(vm api.VMStats) float64 { return float64(vm.Now.MemoryRSSBytes) },
+		func(vm api.VMStats) float64 { return vm.Now.DiskReadRate + vm.Now.DiskWriteRate },
+		func(vm api.VMStats) float64 { return vm.Now.NetReceiveRate + vm.Now.NetSendRate },
+	} {
+		slices.SortStableFunc(ranked, func(a, b api.VMStats) int { return cmp.Compare(usage(b), usage(a)) })
+		for _, vm := range ranked[:n] {
+			kept[vm.ID] = true
+		}
+	}
+	return slices.DeleteFunc(vms, func(vm api.VMStats) bool { return !kept[vm.ID] })
 }
 
 // shownVMs are those of several nodes' VMs that belong to the list, by tenant and name.
