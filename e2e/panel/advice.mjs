@@ -35,6 +35,7 @@ try {
   await refusal.waitFor()
   faults.deaf = false
   if ((await refusal.innerText()).includes('--force')) faults.add(page.url(), 'the refusal advises a flag')
+  await refusal.getByRole('link', { name: /^Open ledger/ }).waitFor()
   await inspect('override')
   await refusal.getByRole('button', { name: /Remove even if/ }).click()
   await dialog.getByRole('checkbox', { checked: true }).waitFor()

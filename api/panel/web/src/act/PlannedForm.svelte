@@ -16,6 +16,7 @@
   import Same from './Same.svelte'
   import Sentence, { type Fixes } from './Sentence.svelte'
   import type { Plan } from './act.svelte'
+  import { linkOf } from './links'
   import { warningsIn } from './plan'
 
   interface Props {
@@ -53,9 +54,9 @@
   const named = $derived(Object.keys(problem?.fields ?? {}))
   const elsewhere = $derived(!named.length || named.some((name) => !ownerOf(name, fields)))
 
-  const warnings = $derived([...warningsIn(plan && [plan]), ...own])
+  const warnings = $derived([...warningsIn(plan && [plan]), ...own.map((text) => ({ text }))])
   let dismissed = $state.raw<string[]>([]) // a new warning unfolds them again
-  const folded = $derived(warnings.every((warning) => dismissed.includes(warning)))
+  const folded = $derived(warnings.every(({ text }) => dismissed.includes(text)))
   let barHeight = $state(0)
 
   const away = $derived(live.link === 'offline') // it is planned once the node is back
@@ -157,7 +158,7 @@
           {#if back}<Button href={back}>{parts.cancel}</Button>{/if}
           <span aria-live="polite">
             {#if warnings.length}
-              <button type="button" aria-expanded={!folded} onclick={() => (dismissed = folded ? [] : warnings)}>
+              <button type="button" aria-expanded={!folded} onclick={() => (dismissed = folded ? [] : warnings.map(({ text }) => text))}>
                 <Icon name="warn" />{plans.warnings(warnings.length)}<Icon name={folded ? 'up' : 'down'} />
               </button>
             {/if}
@@ -172,7 +173,7 @@
       {:else if problem}
         <Card>
           <p class="soft">{t.marked}</p>
-          {#if problem.body.next}<p class="soft"><Sentence text={t.next(problem.body.next)} /></p>{/if}
+          {#if problem.body.next}<p class="soft"><Sentence text={t.next(problem.body.next)} link={linkOf(problem.body)} /></p>{/if}
         </Card>
       {/if}
       {#if plan}

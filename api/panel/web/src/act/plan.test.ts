@@ -15,7 +15,7 @@ it('lists first, and warns of, the VMs that a drain cannot move', () => {
   } as Objects['Plan']
   const moves = [{ vm: 'default/ab', notes: [] }, { vm: 'default/a', node: 'n2', notes: ['has local disks'] }]
   expect(movesIn([plan])).toEqual({ moves, notes: ['other'] })
-  expect(warningsIn([plan])).toEqual(['pinned'])
+  expect(warningsIn([plan])).toMatchObject([{ text: 'pinned', objects: ['vm/default/ab'] }])
 })
 
 it('counts as lost whatever the plan does not move to the trash', () => {

@@ -17,11 +17,17 @@ const isWarning = ({ severity, code }: Note): boolean => severity === 'warning' 
 
 const textsOf = (notes: Note[]): string[] => [...new Set(notes.map(({ text }) => text))]
 
-/** warningsIn lists what needs attention, without the codes of conditions. */
-export function warningsIn(plans: readonly Plan[] = []): string[] {
-  const texts = notesIn(plans).filter(isWarning).map((note) =>
-    note.code === 'manual_mount' ? t.manualMount(keysOf(note, 'node').join(', ')) : note.text.replace(` (${note.code})`, ''))
-  return [...new Set(texts)]
+export type Warning = Pick<Note, 'text' | 'hint' | 'command' | 'objects'>
+
+/** warningsIn lists what needs attention, without the codes of conditions, and without the objects that the plans change. */
+export function warningsIn(plans: readonly Plan[] = []): Warning[] {
+  const changed = new Set(plans.flatMap((plan) => plan.changes ?? []).map(({ kind, key }) => `${kind}/${key}`))
+  const byText = new Map<string, Warning>()
+  for (const note of notesIn(plans).filter(isWarning)) {
+    const text = note.code === 'manual_mount' ? t.manualMount(keysOf(note, 'node').join(', ')) : note.text.replace(` (${note.code})`, '')
+    byText.set(text, { ...note, text, objects: note.objects?.filter((object) => !changed.has(object)) })
+  }
+  return [...byText.values()]
 }
 
 /** Move is a row in the table of a plan that places VMs. */

@@ -1,9 +1,10 @@
 import { expect, it } from 'vitest'
 import { partsOf, plain, plainError } from './wording'
 
-it('finds the commands in a sentence, and leaves them as they are', () => {
+it('leaves the commands in a sentence as they are', () => {
   const parts = partsOf('debvisor did not; move it (debvisor volume move), or run: debvisor vm set a --labels b=c,d=e; then wait')
-  expect(parts.flatMap(({ words }) => words?.join(' ') ?? [])).toEqual(['volume move', 'vm set a --labels b=c,d=e'])
+  const literal = parts.filter((part) => part.literal).map(({ text }) => text)
+  expect(literal).toEqual(['debvisor volume move', 'debvisor vm set a --labels b=c,d=e'])
 })
 
 it('puts kinds and known fields into words, but not the text of users', () => {

@@ -4,15 +4,16 @@ import { localTimes } from '../format'
 import { wordsOf } from '../parts/fields'
 import t from '../texts/en/plans'
 
+// This only decides the typeface, and keeps a command from being reworded. Links and buttons come from data: see links.ts.
 const command = /((?<=: )debvisor [a-z](?:[^;,()\n]|,(?! ))*|(?<=\()debvisor [a-z][^()]*(?=\)))/
 const kindPrefix = /(?<=^|: )([a-z_]+)\/(?=\S*: )/g
 const quoted = /("[^"]*")/
 const identifier = /(?<![\w/.=@-])[a-z][a-z\d]*(?:_[a-z\d]+)+(?![\w/=@-]|\.\w)/g
 
-/** Part is a piece of a sentence: prose, or a command with its arguments after "debvisor". */
+/** Part is a piece of a sentence: prose, or a command to copy. */
 export interface Part {
   text: string
-  words?: string[]
+  literal?: boolean
 }
 
 function reword(prose: string, labels: Record<string, string>): string {
@@ -24,7 +25,7 @@ function reword(prose: string, labels: Record<string, string>): string {
 /** partsOf puts kinds, terms and the fields in `labels` into words. Commands, quoted text and other identifiers stay as they are. */
 export function partsOf(sentence: string, labels: Record<string, string> = {}): Part[] {
   return sentence.split(command).map((text, i) => {
-    if (i % 2) return { text, words: text.trim().split(' ').slice(1) }
+    if (i % 2) return { text, literal: true }
     return { text: text.split(quoted).map((piece, at) => (at % 2 ? piece : reword(piece, labels))).join('') }
   })
 }

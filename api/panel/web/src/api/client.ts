@@ -11,7 +11,7 @@ type Refusal = Partial<ProblemBody> & { message: string }
 
 /** lineOf is the server's line for a refusal, with the hint of its override in place of the advice for the CLI. */
 function lineOf({ kind, key, field, message, allowed, next, override }: Refusal): string {
-  const text = [kind && `${kind}/${key ?? ''}`, field, allowed ? t.allowed(message, allowed) : message].filter(Boolean).join(': ')
+  const text = [key ? `${kind}/${key}` : kind, field, allowed ? t.allowed(message, allowed) : message].filter(Boolean).join(': ')
   return [text, override?.hint ?? next].filter(Boolean).join('; ')
 }
 

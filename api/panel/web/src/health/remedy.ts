@@ -33,6 +33,7 @@ const remedies: Record<string, (target: Target) => Remedy | false | ''> = {
     exactly(vm, { label: t.recover, run: async () => (await copies()).recoverNewest(vm.tenant, vm.name) }) ||
     (vm.name && { label: t.copies, href: `/vms/${vm.tenant}/${vm.name}/copies` }),
   'vm adopt-disks': (vm) => exactly(vm, { label: t.adopt, run: async () => (await copies()).adoptDisks(vm.tenant, vm.name) }),
+  'vm copies': ({ name, tenant }) => (name ? { label: t.copies, href: `/vms/${tenant}/${name}/copies` } : unowned()),
   'vm set': editVM,
   'vm label': editVM,
   'volume adopt': unowned,

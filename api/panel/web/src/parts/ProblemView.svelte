@@ -1,6 +1,7 @@
 <script lang="ts">
   import type { Snippet } from 'svelte'
   import Sentence from '$/act/Sentence.svelte'
+  import { linkOf } from '$/act/links'
   import { plainError } from '$/act/wording'
   import type { Problem } from '$/api/client'
   import t from '$/texts/en/parts'
@@ -9,12 +10,15 @@
 
   let { problem, retry, children }: { problem: Problem; retry?: () => void; children?: Snippet } = $props()
 
+  const link = $derived([problem.body, ...(problem.body.details ?? [])].map(linkOf).find(Boolean))
   const directoryIsDown = $derived(problem.code === 'unavailable' && problem.body.kind === 'ldap_provider')
 </script>
 
 <div class="problem" role="alert">
   <strong>{t.problem[directoryIsDown ? 'directory' : problem.code] ?? t.problem.title}</strong>
-  {#each plainError(problem.message, Object.keys(problem.fields)) as text, i (i)}<p><Sentence {text} /></p>{/each}
+  {#each plainError(problem.message, Object.keys(problem.fields)) as text, i (i)}
+    <p><Sentence {text} link={i ? undefined : link} /></p>
+  {/each}
   {#if problem.body.next && !problem.message.includes(problem.body.next)}<p class="soft"><Sentence text={problem.body.next} /></p>{/if}
   <footer>
     {@render children?.()}

@@ -1,11 +1,13 @@
 <script lang="ts">
   import type { Snippet } from 'svelte'
   import Sentence, { type Fixes } from '$/act/Sentence.svelte'
+  import { linkOf } from '$/act/links'
+  import type { Warning } from '$/act/plan'
   import t from '$/texts/en/parts'
   import Icon from './Icon.svelte'
 
   interface Props {
-    warnings: string[]
+    warnings: (Warning | string)[]
     planned?: boolean // they are about a change that is not made yet, so none is folded
     fixes?: Fixes
     more?: Snippet
@@ -15,9 +17,16 @@
   const shownMax = $derived(planned ? Infinity : 2) // more would push the page off a phone's screen
 </script>
 
-{#snippet list(texts: string[])}
+{#snippet list(some: typeof warnings)}
   <ul>
-    {#each texts as text, i (i)}<li><span><Icon name="warn" /></span><p><Sentence {text} {fixes} /></p></li>{/each}
+    {#each some as one, i (i)}
+      {@const note: Warning = typeof one === 'string' ? { text: one } : one}
+      {@const fix = note.command && fixes?.(note.command.words ?? [])}
+      <!-- A command that changes something stays beside its link, because its flags say what to do. -->
+      {@const replaced = fix || !note.command || ['list', 'copies'].includes(note.command.words?.[1] ?? '')}
+      {@const text = (replaced && note.hint) || note.text}
+      <li><span><Icon name="warn" /></span><p><Sentence {text} {fix} link={linkOf(note)} /></p></li>
+    {/each}
   </ul>
 {/snippet}
 

@@ -67,7 +67,7 @@
 {:else if planned.problem}
   <ProblemView problem={planned.problem} retry={() => attempt++} />
 {:else if plan}
-  <Warnings warnings={(plan.note_details ?? []).map(({ text }) => text)} />
+  <Warnings warnings={(plan.note_details ?? []).map(({ text, hint, command }) => ({ text, hint, command }))} />
   <Card title={t.plan}>
     <p>{plan.resumes ? t.resumes(plan.vm.name) : t.creates(plan.vm.name, plan.vm.cpus, bytes(plan.vm.memory_bytes))}</p>
     {#if plan.node}<p>{t.location(plan.pool, plan.node)}</p>{/if}
