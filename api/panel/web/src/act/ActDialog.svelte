@@ -1,6 +1,6 @@
 <script lang="ts">
   import { type Change, type Problem, problemOf, send } from '$/api/client'
-  import { live } from '$/live/store.svelte'
+  import { latestOf } from '$/live/tasks'
   import Amount from '$/parts/Amount.svelte'
   import Button from '$/parts/Button.svelte'
   import Dialog from '$/parts/Dialog.svelte'
@@ -76,7 +76,7 @@
   const danger = $derived(act.danger || plans?.some(({ changes }) => changes?.some(({ kind, after }) => kind === 'volume' && !after)))
   const first = $derived(act.steps[0])
 
-  const tasks = $derived(outcomes.flatMap(({ task }) => (task ? [live.list('task').get(task.name) ?? task] : [])))
+  const tasks = $derived(outcomes.flatMap(({ task }) => (task ? [latestOf(task)] : [])))
   const failed = $derived(outcomes.filter((outcome) => outcome.problem))
   const stand = $derived(standOf(outcomes, stage === 'ended', tasks))
   const busy = $derived(stage === 'working')

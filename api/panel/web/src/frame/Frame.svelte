@@ -3,6 +3,7 @@
   import { MediaQuery } from 'svelte/reactivity'
   import { provideAttention } from '$/health/attention.svelte'
   import { follow, live } from '$/live/store.svelte'
+  import { unresolved } from '$/live/tasks'
   import Button from '$/parts/Button.svelte'
   import Icon from '$/parts/Icon.svelte'
   import Menu from '$/parts/Menu.svelte'
@@ -27,7 +28,7 @@
 
   const phone = new MediaQuery('max-width: 720px')
   provideAttention()
-  follow('task')
+  follow('task', unresolved)
   follow('node')
 
   let searching = $state(false)

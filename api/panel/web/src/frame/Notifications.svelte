@@ -2,6 +2,7 @@
   import { toast } from '$/act/act.svelte'
   import { type Objects, problemOf } from '$/api/client'
   import { live } from '$/live/store.svelte'
+  import { unresolved } from '$/live/tasks'
   import { hrefOf } from '$/pages/registry'
   import Menu from '$/parts/Menu.svelte'
   import State from '$/parts/State.svelte'
@@ -11,7 +12,7 @@
   import { notices } from './notices.svelte'
 
   const tones: Record<string, Tone> = { info: 'good', warning: 'warn', error: 'bad' }
-  const tasks = live.list('task')
+  const tasks = live.list('task', unresolved)
   const running = $derived(tasks.items.filter((task) => task.state === 'running' || task.state === 'pending').length)
 
   $effect(() => notices.watch())

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { matchesOf } from '$/live/matches.svelte'
   import { type Kind, follow } from '$/live/store.svelte'
   import Icon from '$/parts/Icon.svelte'
   import { areas } from '$/pages/registry'
@@ -19,7 +20,12 @@
     ),
   ]
   follow('instance') // the state and the addresses of VMs
-  const lists = areas.flatMap((area) => (area.objects ?? []).filter((object) => !object.apart).map((object) => ({ area, object, list: follow(object.kind as Kind) })))
+  const lists = areas.flatMap((area) =>
+    (area.objects ?? []).filter((object) => !object.apart).map((object) => {
+      const kind = object.kind as Kind
+      return { area, object, list: object.many ? matchesOf(kind, () => query) : follow(kind) }
+    }),
+  )
   const sources = $derived(
     lists.map(({ area, object, list }) => ({
       deeds: object.deeds ?? [],

@@ -27,13 +27,20 @@ const quietMax = silenceMax + 5_000 // of the tab that has the stream
 const answerWithin = 2_000 // ms, of that tab to a new one
 const paintEvery = 50 // at most this often, in ms, whatever arrives
 
-/** List is all objects of one kind that the caller may see, kept up to date. */
+/** The query of a list that has no rows, and only tells its readers of changes. */
+export const changesOnly = 'none'
+
+/**
+ * List is the objects of one kind that the caller may see, kept up to date. Its query only limits what is downloaded.
+ * Every object that changes later is added, so readers still filter.
+ */
 export class List<K extends Kind> {
   /** Grows with every change; what reads items depends on it. */
   private version = $state(0)
   loaded = $state(false)
   problem = $state.raw<Problem | undefined>()
   readonly rows: Rows<Kinds[K] & Row>
+  readAt = 0 // index of the last complete read
   reading = 0 // at the same time
   users = 0
   timer: ReturnType<typeof setTimeout> | undefined
@@ -43,6 +50,7 @@ export class List<K extends Kind> {
 
   constructor(
     readonly kind: K,
+    private query: string,
     private readonly refused: () => Promise<string | undefined>,
   ) {
     this.rows = new Rows((row) => keyOf(kind, row))
@@ -72,11 +80,28 @@ export class List<K extends Kind> {
   }
 
   apply(change: Change, index: number): void {
+    if (this.query === changesOnly) return this.touched()
     const changed = change.after ? this.rows.put(change.after as Kinds[K] & Row) : this.rows.remove(change.key, index)
     if (changed) this.touched()
   }
 
+  private async fetchPage(after: string): Promise<Response> {
+    const query = new URLSearchParams(this.query)
+    query.set('limit', String(pageSize))
+    if (after) query.set('after', after)
+    if (!query.has('tenant') && (kinds[this.kind].tenantScope || owned.has(this.kind))) query.set('tenant', '*')
+    const response = await fetch(inRegion(`${pathOf(this.kind)}?${query}`))
+    if (response.status !== 400 || !this.query) return response
+    this.query = '' // a region with an older release refuses the parameters
+    return this.fetchPage(after)
+  }
+
   async read(): Promise<void> {
+    if (this.query === changesOnly) {
+      if (this.loaded) this.touched() // changes were missed
+      this.loaded = true
+      return
+    }
     this.reading++
     try {
       const reason = await this.refused()
@@ -85,9 +110,7 @@ export class List<K extends Kind> {
       const seen = new Set<string>()
       let first = 0
       do {
-        const query = new URLSearchParams({ limit: String(pageSize), ...(after ? { after } : {}) })
-        if (kinds[this.kind].tenantScope || owned.has(this.kind)) query.set('tenant', '*')
-        const response = await fetch(inRegion(`${pathOf(this.kind)}?${query}`))
+        const response = await this.fetchPage(after)
         if (response.status === 401) credentials.lost()
         if (!response.ok) throw await readProblem(response)
         noteTime(response)
@@ -105,6 +128,7 @@ export class List<K extends Kind> {
         if (!seen.has(key) && (row.modified ?? 0) <= first) this.rows.byKey.delete(key)
       }
       this.rows.settle()
+      this.readAt = first
       this.problem = undefined
     } catch (cause) {
       this.problem = problemOf(cause)
@@ -132,7 +156,7 @@ class Live {
   refused: (kind: Kind) => Promise<string | undefined> = () => Promise.resolve(undefined)
   /** Whether the browser's cookie still is that of the session that start was told of. */
   same: () => Promise<boolean> = () => Promise.resolve(true)
-  private lists = new Map<Kind, List<Kind>>()
+  private lists = new Map<string, List<Kind>>() // by kind and query
   private index = 0 // up to which everything was heard
   private kinds: string[] = [] // that the stream brings
   private watchers = new Set<(record: Record_) => void>()
@@ -155,25 +179,27 @@ class Live {
     addEventListener('pageshow', (event) => event.persisted && this.want(true))
   }
 
-  /** list is all objects of a kind. Called in a component, it stays up to date while that is shown. */
-  list<K extends Kind>(kind: K): List<K> {
-    let list = this.lists.get(kind) as unknown as List<K> | undefined
+  /** list is the objects of a kind. Called in a component, it stays up to date while that is shown. */
+  list<K extends Kind>(kind: K, query = ''): List<K> {
+    const key = `${kind}?${query}`
+    let list = this.lists.get(key) as unknown as List<K> | undefined
     if (!list) {
-      list = new List(kind, () => this.refused(kind))
-      this.lists.set(kind, list as unknown as List<Kind>)
+      list = new List(kind, query, () => this.refused(kind))
+      this.lists.set(key, list as unknown as List<Kind>)
       this.want()
     }
     return list
   }
 
-  hold(kind: Kind): () => void {
-    const list = this.list(kind)
+  hold(kind: Kind, query = ''): () => void {
+    const key = `${kind}?${query}`
+    const list = this.list(kind, query)
     list.users++
     clearTimeout(list.timer)
     return () => {
-      if (--list.users > 0 || this.lists.get(kind) !== (list as unknown)) return // or it was forgotten, and the one in its place is another's
+      if (--list.users > 0 || this.lists.get(key) !== (list as unknown)) return // or another one has replaced it
       list.timer = setTimeout(() => {
-        this.lists.delete(kind)
+        this.lists.delete(key)
         this.want()
       }, keptFor)
     }
@@ -248,7 +274,7 @@ class Live {
     queueMicrotask(() => {
       for (const path of this.answers.keys()) if (!this.figures.has(path)) this.answers.delete(path)
       const wants = { kinds: this.wanted(), figures: [...this.figures.keys()].sort(), index: this.index }
-      const said = JSON.stringify([wants.kinds, wants.figures])
+      const said = JSON.stringify([[...this.lists.keys()], wants.figures]) // the answer makes it read new lists
       if (!this.tabs || !this.lists.size || said === this.said) return
       this.said = said
       this.tabs.say({ say: 'want', tab: this.tab, wants })
@@ -256,7 +282,8 @@ class Live {
   }
 
   private wanted(): string[] {
-    return [...new Set([...this.lists.keys(), 'role'])].sort() // roles tell what one may
+    const listed = [...this.lists.values()].map(({ kind }) => kind)
+    return [...new Set([...listed, 'role'])].sort() // roles tell what one may
   }
 
   private hear(word: Word): void {
@@ -308,7 +335,9 @@ class Live {
     this.index = index
     if (!message.data) return
     const record = JSON.parse(message.data) as Record_
-    for (const change of record.changes ?? []) this.lists.get(change.kind as Kind)?.apply(change, record.index)
+    for (const change of record.changes ?? []) {
+      for (const list of this.lists.values()) if (list.kind === change.kind) list.apply(change, record.index)
+    }
     for (const watcher of this.watchers) watcher(record)
   }
 
@@ -327,10 +356,10 @@ function responseOf({ status, body }: Answer): Response {
 export const live = new Live()
 
 /**
- * follow gives a component all objects of a kind, kept up to date for as long
+ * follow gives a component the objects of a kind, kept up to date for as long
  * as the component is there. Call it where the component is set up.
  */
-export function follow<K extends Kind>(kind: K): List<K> {
-  $effect(() => live.hold(kind))
-  return live.list(kind)
+export function follow<K extends Kind>(kind: K, query = ''): List<K> {
+  $effect(() => live.hold(kind, query))
+  return live.list(kind, query)
 }

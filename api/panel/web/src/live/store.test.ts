@@ -1,7 +1,7 @@
 import { afterEach, expect, it, vi } from 'vitest'
 
 vi.hoisted(() => vi.stubGlobal('location', { origin: 'https://node1' }))
-const { live } = await import('./store.svelte')
+const { changesOnly, live } = await import('./store.svelte')
 
 afterEach(() => vi.useRealTimers())
 
@@ -23,4 +23,21 @@ it('keeps the lists of whoever comes next, when the pages from before go away', 
   live.hold('vm')
   vi.runAllTimers()
   expect(live.list('vm')).toBe(list)
+})
+
+it('reads the whole list from a server that refuses its query', async () => {
+  const page = { items: [{ name: 'a' }], index: 1 }
+  vi.stubGlobal('fetch', async (path: string) => Response.json(page, { status: path.includes('verb=') ? 400 : 200 }))
+  const list = live.list('task', 'verb=vm.backup')
+  await list.read()
+  expect(list.items).toEqual(page.items)
+})
+
+it('neither reads nor keeps the objects of which it only follows the changes', async () => {
+  vi.stubGlobal('fetch', vi.fn())
+  const list = live.list('backup', changesOnly)
+  await list.read()
+  list.apply({ kind: 'backup', key: 'default/a', after: { name: 'a' } }, 2)
+  expect(fetch).not.toHaveBeenCalled()
+  expect(list.items).toEqual([])
 })

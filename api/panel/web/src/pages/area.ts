@@ -64,5 +64,6 @@ export interface Area {
     deeds?: Deed[]
     addresses?: (name: string, tenant: string) => (string | undefined)[] // IP and MAC addresses that find it in the palette
     apart?: boolean // the palette has none of them
+    many?: boolean // too many to download: the palette has the server search them
   }[]
 }

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { untrack } from 'svelte'
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
@@ -15,7 +16,9 @@
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
-  const [backups, vms, stores] = [follow('backup'), follow('vm'), follow('backup_store')]
+  const backups = follow('backup', untrack(() => `tenant=${tenant}&search=${name}`))
+  const vms = follow('vm')
+  const stores = follow('backup_store')
   const backup = $derived(backups.get(`${tenant}/${name}`))
   const reason = (verb: string): string | undefined => refusal(verb, 'backup', tenant, name) ?? (backup?.state === 'ready' ? undefined : t.notReady)
   const above = { title: t.title, href: '/backups/all' }

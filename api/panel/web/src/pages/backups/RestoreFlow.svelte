@@ -1,9 +1,9 @@
 <script lang="ts">
   import { untrack } from 'svelte'
-  import { type Objects, api, data } from '$/api/client'
+  import type { Objects } from '$/api/client'
   import Flow from '$/flow/Flow.svelte'
   import Select from '$/flow/Select.svelte'
-  import { preview, remember } from '$/flow/flow.svelte'
+  import { remember } from '$/flow/flow.svelte'
   import { moment } from '$/format'
   import { follow } from '$/live/store.svelte'
   import { hrefOf, stateText, toneOf } from '$/pages/vms/guest'
@@ -17,7 +17,8 @@
   import texts from '$/texts/en/backupflows'
   import flow from '$/texts/en/flow'
   import RestoreReview from './RestoreReview.svelte'
-  import { backupsOf, look, stateOf, typeOf } from './backup'
+  import { look, stateOf, typeOf } from './backup'
+  import { followBackups } from './ofvm.svelte'
   import { type Started, progressOf, restoreInPlace } from './restore'
 
   let { vm }: { vm: Objects['VM'] } = $props()
@@ -25,7 +26,7 @@
   const t = texts.restore
   const { name, tenant = 'default' } = untrack(() => vm)
   const { saved, reset } = remember(`restore/${name}`, tenant, { backup: '', started: null as Started | null })
-  const backups = follow('backup')
+  const backups = followBackups(() => vm)
   const volumes = follow('volume')
   const replicas = follow('replica')
   const instances = follow('instance')
@@ -35,14 +36,9 @@
   if (route.query.has('backup')) reset()
   $effect(() => untrack(() => route.go(restoreInPlace(vm), { replace: true })))
 
-  const known = preview(
-    () => (backups.items.length ? { tenant, vm: name } : undefined),
-    (query) => data(api.GET('/v1/backup_newest', { params: { query } })),
-  )
-  const newest = $derived(known.answer?.vms?.[0])
-  const usable = $derived(backupsOf(vm, newest?.vm_ids ?? [], backups.items).filter((one) => one.state === 'ready'))
+  const usable = $derived(backups.items.filter((one) => one.state === 'ready'))
   const options = $derived(usable.map((one) => [one.name, [moment(one.time), typeOf(one), one.store, look(stateOf(one)).text].join(' · ')]))
-  const choice = $derived(usable.find((one) => one.name === (selected || newest?.backup))?.name ?? '')
+  const choice = $derived(usable.find((one) => one.name === (selected || backups.newest))?.name ?? '')
   const backup = $derived(usable.find((one) => one.name === saved.backup))
 
   const guest = $derived({ vm, instance: instances.get(vm.id ?? '') })
@@ -61,7 +57,7 @@
   {step}
   {reset}
   loaded={backups.loaded && volumes.loaded && replicas.loaded}
-  problem={backups.problem ?? known.problem ?? volumes.problem ?? replicas.problem}
+  problem={backups.problem ?? volumes.problem ?? replicas.problem}
 >
   {#if saved.started}
     <p role="status">{step === 'done' ? t.done(name, saved.backup) : t.running}</p>

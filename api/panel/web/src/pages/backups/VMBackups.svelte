@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { type Objects, type Problem, api, data, problemOf } from '$/api/client'
+  import type { Objects } from '$/api/client'
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
@@ -11,38 +11,24 @@
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/backups'
   import { backUpVMs } from '../vms/actions'
-  import { backupsOf, keyOf, look, restore, restoreNewest, stateOf, takesBackups, typeOf } from './backup'
+  import { keyOf, look, restore, restoreNewest, stateOf, takesBackups, typeOf } from './backup'
+  import { followBackups } from './ofvm.svelte'
   import { restoreInPlace } from './restore'
   import { followStatus } from './status.svelte'
 
   let { vm }: { vm: Objects['VM'] } = $props()
 
-  const [backups, stores] = [follow('backup'), follow('backup_store')]
+  const backups = followBackups(() => vm)
+  const stores = follow('backup_store')
   const names = $derived(stores.items.filter(takesBackups).map((store) => store.name))
   const reason = $derived(refusal('backup', 'vm', vm.tenant, vm.name) ?? (names.length || stores.problem || !stores.loaded ? undefined : t.noStores))
   const mayNotRestore = $derived(refusal('restore', 'backup', vm.tenant))
 
   const verdicts = followStatus(() => vm.tenant ?? '')
   const verdict = $derived(verdicts.status?.vms?.find((s) => s.vm === vm.name))
-
-  let ids = $state.raw<string[]>([]) // a restore can give a VM a new ID
-  let problem = $state.raw<Problem>()
-  const backedUpVMs = $derived(new Set(backups.items.map((b) => b.vm_id)).size)
-
-  $effect(() => {
-    if (!backedUpVMs) return // it asks again when an attached store adds an ID
-    let gone = false
-    ids = []
-    problem = undefined
-    data(api.GET('/v1/backup_newest', { params: { query: { tenant: vm.tenant, vm: vm.name } } })).then(
-      (answer) => gone || (ids = answer.vms?.[0]?.vm_ids ?? []),
-      (cause) => gone || (problem = problemOf(cause)),
-    )
-    return () => (gone = true)
-  })
 </script>
 
-{#if problem}<ProblemView {problem} />{/if}
+{#if backups.problem}<ProblemView problem={backups.problem} />{/if}
 {#if verdict}
   <Card title={t.protection}>
     {#snippet more()}
@@ -62,7 +48,7 @@
   <Rows
     heads={[t.name, t.state, t.type, t.time, t.store, t.added, '']}
     empty={t.none}
-    rows={backupsOf(vm, ids, backups.items).map((b) => [
+    rows={backups.items.map((b) => [
       { text: b.name, href: `/backups/${keyOf(b)}` },
       look(stateOf(b)),
       ...[typeOf(b), moment(b.time), b.store, bytes(b.added_bytes ?? 0)].map((text) => ({ text })),

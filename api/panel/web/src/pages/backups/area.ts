@@ -25,7 +25,7 @@ export default {
     { title: t.restore, run: () => route.go('/restore') },
   ],
   objects: [
-    { kind: 'backup', href: (name, tenant) => `/backups/${tenant}/${name}` },
+    { kind: 'backup', href: (name, tenant) => `/backups/${tenant}/${name}`, many: true },
     { kind: 'backup_store', href: (name) => `/backup-stores/${name}` },
     { kind: 'backup_policy', href: (name, tenant) => `/backup-policies/${tenant}/${name}` },
   ],

@@ -22,7 +22,7 @@
 
   const boards = follow('board')
   const nodes = follow('node')
-  const tasks = follow('task')
+  const tasks = follow('task', 'verb=node.power')
   const board = $derived(boards.get(name))
   const node = $derived(nodes.get(name))
   const said = $derived(node?.board)

@@ -18,7 +18,7 @@
 
   const images = follow('image')
   const replicas = follow('replica')
-  const tasks = follow('task')
+  const tasks = follow('task', 'verb=image.fetch')
   const vms = follow('vm')
   const tenant = $derived(session.tenant)
   const catalog = polled<{ items: CatalogEntry[] }>(() => `/v1/image-catalog?tenant=${tenant}`)

@@ -26,7 +26,7 @@
   const tabs = [{ id: 'vulnerabilities', title: areas.vulnerabilities.title }]
   const images = follow('image')
   const replicas = follow('replica')
-  const tasks = follow('task')
+  const tasks = follow('task', 'verb=image.fetch')
   const volumes = follow('volume')
   const image = $derived(images.get(`${tenant}/${name}`))
   const places = $derived(image ? placesOf(image, replicas.items) : [])

@@ -28,7 +28,7 @@ async function inspect(image: Image, tenant: string): Promise<void> {
 export function offersOf(tenant: () => string): { readonly all: Offer[]; readonly catalog: CatalogEntry[]; readonly loaded: boolean } {
   const images = follow('image')
   const replicas = follow('replica')
-  const tasks = follow('task')
+  const tasks = follow('task', 'verb=image.fetch')
   const shared = polled<{ items?: Image[] }>(() => `/v1/shared-images?tenant=${tenant()}`)
   const builtIn = polled<{ items?: CatalogEntry[] }>(() => `/v1/image-catalog?tenant=${tenant()}`)
   const catalog = $derived(builtIn.now?.items ?? [])

@@ -8,6 +8,7 @@
   import { bytes } from '$/format'
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
+  import { unresolved } from '$/live/tasks'
   import { ended } from '$/pages/tasks/task'
   import { hrefOf } from '$/pages/vms/guest'
   import { temporaryName } from '$/pages/vms/snapshotname'
@@ -34,7 +35,7 @@
     finished: false,
   })
   const images = follow('image')
-  const tasks = follow('task')
+  const tasks = follow('task', unresolved)
   const snapshots = follow('snapshot')
   const work = new Work()
 

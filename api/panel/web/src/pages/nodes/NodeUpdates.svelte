@@ -12,7 +12,7 @@
   import UpdatePlan from './UpdatePlan.svelte'
   import { pendingOf, progressOf, readUpdates, rebootOf, warningsOf } from './updates'
 
-  const tasks = follow('task')
+  const tasks = follow('task', 'verb=node.update')
   const revision = $derived(Math.max(0, ...tasks.items.filter((task) => task.verb === 'node.update').map((task) => task.modified ?? 0)))
   const status = readUpdates(() => revision)
   const hosts = $derived(status.now?.hosts ?? [])

@@ -3,6 +3,7 @@
   import { useAttention } from '$/health/attention.svelte'
   import { type Finding, subjectOf } from '$/health/finding'
   import { follow } from '$/live/store.svelte'
+  import { unresolved } from '$/live/tasks'
   import { type Proposal, stepsOf } from '$/pages/runbooks/proposal'
   import Card from '$/parts/Card.svelte'
   import Icon from '$/parts/Icon.svelte'
@@ -12,7 +13,7 @@
   import { failedTasks } from './summary'
 
   const attention = useAttention()
-  const tasks = follow('task')
+  const tasks = follow('task', unresolved)
   const proposals = follow('proposal')
 
   function fromProposal(proposal: Proposal): Finding {

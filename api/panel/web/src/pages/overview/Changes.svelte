@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { type Objects, api, data } from '$/api/client'
+  import { type Objects, api, data, problemOf } from '$/api/client'
   import { live } from '$/live/store.svelte'
   import Card from '$/parts/Card.svelte'
   import Time from '$/parts/Time.svelte'
@@ -18,9 +18,19 @@
     changes = [...changes, ...fresh].sort((a, b) => b.index - a.index).slice(0, changesMax)
   }
 
+  async function newest(): Promise<Objects['TaggedRecord'][]> {
+    try {
+      const page = await data(api.GET('/v1/audit', { params: { query: { summary: true, since: '2h', limit: changesMax } } }))
+      return page.items ?? []
+    } catch (cause) {
+      if (problemOf(cause).code !== 'invalid') throw cause // a region with an older release has no summary
+      return recent(changesMax, (query) => data(api.GET('/v1/audit', { params: { query: { ...query, outcome: 'done' } } })))
+    }
+  }
+
   async function read(): Promise<void> {
     try {
-      add(await recent(changesMax, (query) => data(api.GET('/v1/audit', { params: { query: { ...query, outcome: 'done' } } }))))
+      add(await newest())
       note = t.changesNone
     } catch {
       note = t.changesHidden // not everybody may read the audit log

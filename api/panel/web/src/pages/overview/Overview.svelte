@@ -4,6 +4,7 @@
   import { factsOf } from '$/frame/resilience'
   import { figures } from '$/live/figures.svelte'
   import { follow } from '$/live/store.svelte'
+  import { unresolved } from '$/live/tasks'
   import TaskLines from '$/pages/tasks/TaskLines.svelte'
   import { ended } from '$/pages/tasks/task'
   import TenantUsage from '$/pages/tenants/TenantUsage.svelte'
@@ -27,7 +28,7 @@
   const nodes = follow('node')
   const instances = follow('instance')
   const vms = follow('vm')
-  const tasks = follow('task')
+  const tasks = follow('task', unresolved)
   const pools = follow('pool')
   const guests = followGuests()
 

@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
+  import { region } from '$/api/region'
   import { bytes, rate } from '$/format'
   import { figures } from '$/live/figures.svelte'
   import { polled } from '$/live/polled.svelte'
@@ -9,7 +10,7 @@
   import Rows from '$/parts/Rows.svelte'
   import { session } from '$/session/session.svelte'
   import t from '$/texts/en/overview'
-  import { type Matrix, busiest, lineOf, measures } from './usage'
+  import { type Matrix, busiest, lineOf, measures, topMax } from './usage'
 
   // The last hour of the cluster, or of the user's VMs, and the VMs that use the most now.
   let { memory }: { memory: number } = $props()
@@ -19,7 +20,8 @@
   const history = (query: () => string) => polled<Matrix>(() => `/v1/prometheus/api/v1/query?query=${encodeURIComponent(`${query()}[1h:1m]`)}`)
   const cpu = history(() => (own ? 'avg(vm_cpu_percent)' : 'avg(node_cpu_percent)'))
   const used = history(() => (own ? 'sum(vm_memory_rss_bytes)' : 'sum(node_memory_used_bytes)'))
-  const stats = figures<{ items: Objects['VMStats'][] }>(() => '/v1/stats/vms?tenant=*')
+  const top = region ? '' : `&top=${topMax}` // another region may run a release without this parameter
+  const stats = figures<{ items: Objects['VMStats'][] }>(() => `/v1/stats/vms?tenant=*${top}`)
 
   let by = $state<keyof typeof measures>('cpu')
   const rows = $derived(

@@ -9,7 +9,7 @@ export interface Matrix {
 }
 
 const step = 60 // seconds between two points
-const topMax = 8
+export const topMax = 8
 
 /** lineOf makes a chart's line of the first series. A minute without data is a gap. */
 export function lineOf(matrix: Matrix, label: string): { times: number[]; series: { label: string; values: (number | null)[] }[] } {

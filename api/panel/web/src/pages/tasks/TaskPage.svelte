@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { untrack } from 'svelte'
   import { Problem } from '$/api/client'
   import { duration, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
@@ -19,7 +20,7 @@
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
 
-  const tasks = follow('task')
+  const tasks = follow('task', untrack(() => `search=${name}`))
   const task = $derived(tasks.get(name))
   const title = $derived(task ? (t.verbs[task.verb] ?? task.verb) : name)
   const seconds = $derived(task && secondsOf(task))

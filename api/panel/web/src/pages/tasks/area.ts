@@ -14,5 +14,5 @@ export default {
     { path: '/tasks', load: () => import('./TaskList.svelte') },
     { path: '/tasks/:name/:tab?', load: () => import('./TaskPage.svelte') },
   ],
-  objects: [{ kind: 'task', href: (name) => `/tasks/${name}` }],
+  objects: [{ kind: 'task', href: (name) => `/tasks/${name}`, many: true }],
 } satisfies Area

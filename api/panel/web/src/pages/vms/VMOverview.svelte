@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { untrack } from 'svelte'
   import { commandOf } from '$/act/call'
   import { tenantFlag } from '$/act/flags'
   import type { Objects } from '$/api/client'
@@ -30,7 +31,7 @@
   const vm = $derived(guest.vm)
   const instance = $derived(guest.instance)
   const tasksMax = 6
-  const tasks = follow('task')
+  const tasks = follow('task', untrack(() => `object=vm/${vm.tenant}/${vm.name}`))
   const own = $derived(
     tasks.items
       .filter((task) => task.kind === 'vm' && task.object === `${vm.tenant}/${vm.name}`)

@@ -11,16 +11,16 @@ type VM = Objects['VM']
 const waitMax = 6 * 3_600_000 // ms for a snapshot or a copy
 
 /** until waits for a condition on a live list. */
-async function until(kind: Kind, holds: () => boolean): Promise<void> {
+async function until(kind: Kind, holds: () => boolean, query = ''): Promise<void> {
   await tick() // an effect that is created while the dialog closes would never run
-  const release = live.hold(kind)
+  const release = live.hold(kind, query)
   let stop = (): void => {}
   let timer: ReturnType<typeof setTimeout>
   return new Promise<void>((resolve, reject) => {
     timer = setTimeout(() => reject(new Error(one.cloneTimeout)), waitMax)
     stop = $effect.root(() => {
       $effect(() => {
-        const { problem } = live.list(kind)
+        const { problem } = live.list(kind, query)
         if (problem?.status === 403) reject(problem)
         else if (holds()) resolve()
       })
@@ -34,8 +34,9 @@ async function until(kind: Kind, holds: () => boolean): Promise<void> {
 
 /** cloneFrom waits for the task that takes a snapshot, clones the VM from it, and deletes it once the disks are copied. */
 async function cloneFrom(taken: string, clone: Change, drop: Change): Promise<void> {
-  const task = () => live.list('task').get(taken)
-  await until('task', () => ['done', 'failed', 'cancelled'].includes(task()?.state ?? ''))
+  const query = `search=${taken}`
+  const task = () => live.list('task', query).get(taken)
+  await until('task', () => ['done', 'failed', 'cancelled'].includes(task()?.state ?? ''), query)
   if (task()?.state !== 'done') throw new Error(task()?.error?.message ?? one.cloneCanceled)
   let copy: VM
   try {

@@ -13,7 +13,7 @@
   let { tab = '' }: { tab?: string } = $props()
 
   const tabs = $derived([{ id: '', title: t.scores }, ...(refusal('read', 'vuln_config') ? [] : [{ id: 'feed', title: t.feed.title }])])
-  const tasks = follow('task')
+  const tasks = follow('task', 'verb=vuln_feed.update')
   let refreshes = $state(0)
   const revision = $derived(refreshes + tasks.items.filter((task) => task.verb === 'vuln_feed.update').map((task) => task.state).join())
 
