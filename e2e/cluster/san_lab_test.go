@@ -41,8 +41,8 @@ func TestTwoHostsShareASAN(t *testing.T) {
 		s.do("image create numbers --addr 10.9.0.1:7443 --format raw --file " + filepath.Join(s.Dir, "numbers"))
 		s.do("vm create db --image numbers --memory 64MiB --disk 64MiB --pool san --network none --ha lease --node node1")
 		s.do("vm set db --node= --shutdown-timeout 1s")
-		s.moves()
 		s.awaitNumber(ringBlocks)
+		s.moves()
 		s.growsWithSnapshots()
 		s.backsUpChanges()
 		s.migrates()
@@ -212,7 +212,6 @@ func (s *sanSite) failsOver() {
 func (s *sanSite) replacesTheVM() {
 	h := s.hosts[0]
 	s.do("vm snapshot revert db second --yes")
-	s.do("vm stop db") // with a guest beside the restore, the last host is too slow to keep the quorum
 	s.do("backup restore changes --name copy --yes")
 	s.do("vm delete db --purge --yes")
 	s.await("health", "may still be active on node node2")
@@ -225,9 +224,8 @@ func (s *sanSite) replacesTheVM() {
 	s.awaitWrites(16)
 }
 
-// moves runs while the disk is nearly empty. Flushing a full copy stalls the Raft log on the same emulated disk.
+// moves copies the full disk onto the disk of the Raft log, and back.
 func (s *sanSite) moves() {
-	s.awaitNumber(1)
 	s.do("volume move db-root --pool local")
 	s.do("volume move db-root --pool san")
 }
