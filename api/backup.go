@@ -35,7 +35,7 @@ const (
 
 // Limits of backups.
 const (
-	BackupsMax     = 200_000 // in the cluster
+	BackupsMax     = 200_000 // in the cluster before version 5
 	BackupDeadline = 7 * 24 * time.Hour
 	BackupsPerNode = 2                // scheduled backups at a time
 	BackupRetry    = 15 * time.Minute // after a scheduled backup, copy or maintenance failed

@@ -24,6 +24,8 @@ var (
 		indexed("diverged", func(b *api.Backup) []string { return valueIf(b.Diverged, b.VMID) }),
 		indexed("task", func(b *api.Backup) []string { return nameOrNone(b.Task) }),
 		indexed("unsaved_hold", func(b *api.Backup) []string { return valueIf(hasUnsavedHold(b), b.Store) }),
+		indexed("damaged", func(b *api.Backup) []string { return valueIf(b.Damage != "", b.Store) }),
+		indexed("claimed", func(b *api.Backup) []string { return valueIf(b.Kept || b.Task != "" || b.Plan != "", b.Store) }),
 		indexed("deleting", func(b *api.Backup) []string { return valueIf(b.State == api.BackupDeleting, b.Store) }))
 	// BackupDefinitions is the table of api.BackupDefinition. The API does not show it, because it holds cloud-init data.
 	BackupDefinitions = table[api.BackupDefinition]("backup_definition", since[api.BackupDefinition](2))
@@ -32,8 +34,17 @@ var (
 // BackupsOf lists the backups of a VM in a tenant, newest first.
 func BackupsOf(r Reader, tenant, vmID string) []*api.Backup {
 	all := slices.DeleteFunc(slices.Collect(Backups.By(r, "vm_id", vmID)), func(b *api.Backup) bool { return b.Tenant != tenant })
-	slices.SortStableFunc(all, newestBackupFirst)
+	slices.Reverse(all) // names end in the time, so this leaves little to sort
+	slices.SortFunc(all, func(a, b *api.Backup) int { return cmp.Or(newestBackupFirst(a, b), strings.Compare(a.Name, b.Name)) })
 	return all
+}
+
+// backupsMax is the most backups in a cluster: from version 5, 100 for each of 5,000 VMs in each of two stores.
+func backupsMax(r Reader) int {
+	if r.ClusterVersion() < Version5 {
+		return api.BackupsMax
+	}
+	return 1_000_000
 }
 
 func newestBackupFirst(a, b *api.Backup) int {
@@ -135,8 +146,8 @@ func beginBackup(tx *Tx, t *api.Task, b api.Backup, args api.BackupArgs, name, s
 			forgetBackup(tx, old)
 		}
 	}
-	if Backups.Len(tx) >= api.BackupsMax {
-		return api.Errorf(api.CodeLimit, "the cluster has %d backups", api.BackupsMax).Do("delete some: debvisor backup prune --help")
+	if Backups.Len(tx) >= backupsMax(tx) {
+		return api.Errorf(api.CodeLimit, "the cluster has %d backups", backupsMax(tx)).Do("delete some: debvisor backup prune --help")
 	}
 	if args.Name == "" {
 		args.Name = freeBackupName(tx, b.Tenant, name, suffix)
@@ -173,7 +184,7 @@ func submitVerify(tx *Tx, t *api.Task) *api.Error {
 }
 
 // BackupInUse says why a backup cannot be deleted now; nil: nothing reads or writes it, and no user keeps it.
-// hideBackups has to know each of these reasons.
+// backupsPerhapsInUse has to know each of these reasons.
 func BackupInUse(r Reader, b *api.Backup) *api.Error {
 	key, task := api.Key(b.Tenant, b.Name), b.Task
 	if b.Kept && b.State == api.BackupReady {
@@ -351,8 +362,8 @@ func importBackup(tx *Tx, store string, found api.Backup, definition *api.Backup
 	if err := api.CheckName("name", found.Name); err != nil {
 		return err
 	}
-	if KnowsManifest(tx, store, found.Manifest) || Backups.Len(tx) >= api.BackupsMax {
-		return api.Errorf(api.CodeConflict, "is already known, or the cluster has %d backups", api.BackupsMax).On(api.KindBackup, found.Name)
+	if KnowsManifest(tx, store, found.Manifest) || Backups.Len(tx) >= backupsMax(tx) {
+		return api.Errorf(api.CodeConflict, "is already known, or the cluster has %d backups", backupsMax(tx)).On(api.KindBackup, found.Name)
 	}
 	if unfinished := BackupOfManifest(tx, store, found.Manifest); unfinished != nil {
 		b := *unfinished

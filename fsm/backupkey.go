@@ -50,8 +50,8 @@ func retiredKey(field, key, store string) *api.Error {
 
 // checkNoKeyRotation refuses a new recovery key that an unfinished rotation would retire without having named it.
 func checkNoKeyRotation(tx *Tx, store, exceptTask string) *api.Error {
-	for t := range Tasks.By(tx, "object", api.KindBackupStore+"/"+store) {
-		if !t.Ended() && t.Name != exceptTask && maintainArgs(t).RecoveryKey != "" {
+	for t := range Tasks.By(tx, "active", api.KindBackupStore+"/"+store) {
+		if t.Name != exceptTask && maintainArgs(t).RecoveryKey != "" {
 			return api.Errorf(api.CodeConflict, "task %s is replacing its recovery keys", t.Name).On(api.KindBackupStore, store).
 				Do("wait for the task, or cancel it")
 		}

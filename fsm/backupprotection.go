@@ -32,10 +32,9 @@ type Protection struct {
 	rpo      map[*api.BackupPolicy]time.Duration
 	access   map[string]*storeAccess
 
-	// The first verdict about a VM fills these.
-	backups  map[string][]*api.Backup // by the current ID of their VM
-	alerting map[[4]string]bool       // by VM, code, policy and check
-	tests    testQueue
+	relatives func(*api.VM) []string
+	alerting  map[[4]string]bool // by VM, code, policy and check; nil: not read yet
+	tests     testQueue
 }
 
 // BackupVerdict says whether one promise about backups is kept.
@@ -95,7 +94,8 @@ func (v BackupVerdict) with(state, reason string, next cmdline.Command) BackupVe
 // NewProtection returns a Protection for one state and time.
 func NewProtection(r Reader, now time.Time) *Protection {
 	return &Protection{r: r, now: now, policies: NewPolicyIndex(r), rpo: map[*api.BackupPolicy]time.Duration{},
-		access: map[string]*storeAccess{}}
+		access: map[string]*storeAccess{}, relatives: BackupRelatives(r),
+		tests: testQueue{tries: map[*api.BackupPolicy]int{}, quota: map[*api.BackupPolicy]string{}}}
 }
 
 // Of says how well a VM is protected. Of several policies, it shows the strictest targets and the worst verdict.
@@ -199,39 +199,43 @@ func (p *Protection) targetRPO(policy *api.BackupPolicy) time.Duration {
 	return p.rpo[policy]
 }
 
-// index groups the backups by VM. Those of a former ID go to the VM that was restored from them.
-func (p *Protection) index() {
-	p.backups = make(map[string][]*api.Backup, VMs.Len(p.r))
-	p.tests = testQueue{busy: map[string]bool{}, tries: map[*api.BackupPolicy]int{}, quota: map[*api.BackupPolicy]string{}}
+// backupsOf lists the backups of a VM, newest first. Those of a former ID go to the VM that was restored from them.
+func (p *Protection) backupsOf(vm *api.VM) []*api.Backup {
+	own := BackupsOf(p.r, vm.Tenant, vm.ID)
+	for _, id := range p.relatives(vm) {
+		if first(VMs.By(p.r, IndexObjectID, id)) != nil {
+			continue
+		}
+		orphans := slices.DeleteFunc(BackupsOf(p.r, vm.Tenant, id), func(b *api.Backup) bool {
+			return b.State != api.BackupReady || b.Plan != ""
+		})
+		if len(orphans) == 0 {
+			continue
+		}
+		if successor := VMOfBackup(p.r, orphans[0]); successor != nil && successor.ID == vm.ID {
+			own = append(own, orphans...)
+			slices.SortFunc(own, newestBackupFirst)
+		}
+	}
+	return own
+}
+
+// testing reports whether a restore test uses up quota of a tenant, or just has.
+func (p *Protection) testing(tenant string) bool {
+	if p.tests.busy != nil {
+		return p.tests.busy[tenant]
+	}
+	p.tests.busy = map[string]bool{}
+	testedAt := catalogOf(p.r).testedAt
 	for vm := range VMs.All(p.r) {
-		p.backups[vm.ID] = nil
-		if IsTestVM(p.r, vm) && vm.Labels[api.LabelRestoreTest] != "" {
+		if p.now.Sub(testedAt[vm.Tenant]) < testStartGrace || vm.Labels[api.LabelRestoreTest] != "" && IsTestVM(p.r, vm) {
 			p.tests.busy[vm.Tenant] = true
 		}
 	}
-	var orphans []*api.Backup
-	for b := range Backups.All(p.r) {
-		if own, exists := p.backups[b.VMID]; exists {
-			p.backups[b.VMID] = append(own, b)
-		} else if b.State == api.BackupReady && b.Plan == "" {
-			orphans = append(orphans, b)
-		}
-		if b.Test != nil && p.now.Sub(b.Test.Time) < testStartGrace {
-			p.tests.busy[b.Tenant] = true
-		}
-	}
-	slices.SortFunc(orphans, newestBackupFirst)
-	successors := map[string]*api.VM{}
-	for _, b := range orphans {
-		vm, known := successors[b.VMID]
-		if !known {
-			vm = VMOfBackup(p.r, b)
-			successors[b.VMID] = vm
-		}
-		if vm != nil {
-			p.backups[vm.ID] = append(p.backups[vm.ID], b)
-		}
-	}
+	return p.tests.busy[tenant]
+}
+
+func (p *Protection) readAlerts() {
 	p.alerting = map[[4]string]bool{}
 	for a := range Alerts.Ordered(p.r, "firing") {
 		if a.Kind == api.KindVM && a.Labels["check"] != "" {

@@ -147,8 +147,8 @@ var AttachBackupStore = transition("backup_store.attach", Tasks, func(tx *Tx, in
 			return nil, err
 		}
 	}
-	for t := range Tasks.By(tx, "object", api.KindBackupStore+"/"+in.Name) {
-		if !t.Ended() && maintainArgs(t).Attach {
+	for t := range Tasks.By(tx, "active", api.KindBackupStore+"/"+in.Name) {
+		if maintainArgs(t).Attach {
 			return nil, api.Errorf(api.CodeConflict, "is being attached, by task %s", t.Name).On(api.KindBackupStore, in.Name)
 		}
 	}
@@ -241,7 +241,7 @@ func endMaintenance(tx *Tx, t *api.Task) {
 // onlyFoundDamage is true for a complete scrub that has marked backups. Unlike an error of the store, the marks end with the damage.
 func onlyFoundDamage(tx *Tx, t *api.Task, state *api.BackupStoreState) bool {
 	return tx.ClusterVersion() >= VersionStoreReports && maintainArgs(t).Scrub && !state.ScrubbedAt.Before(t.CreatedAt) &&
-		slices.ContainsFunc(slices.Collect(Backups.By(tx, "store", state.Name)), func(b *api.Backup) bool { return b.Damage != "" })
+		first(Backups.By(tx, "damaged", state.Name)) != nil
 }
 
 // StoreProbe is the body of backup_store.probe.
@@ -390,9 +390,9 @@ func BackupAccess(r Reader, node, store, tenant string) (allowed bool, maintenan
 	uses := func(b *api.Backup) {
 		allowed = allowed || b != nil && b.Store == store && (tenant == "" || tenant == b.Tenant)
 	}
-	for t := range Tasks.By(r, "node", node) {
+	for t := range Tasks.By(r, "running", node) {
 		switch {
-		case t.State != api.TaskRunning || n == nil || t.Epoch != n.Epoch:
+		case n == nil || t.Epoch != n.Epoch:
 		case t.Verb == api.TaskMaintainStore && t.Object == store:
 			allowed, maintenance = true, t
 		case t.Kind == api.KindBackup:

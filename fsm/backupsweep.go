@@ -76,9 +76,12 @@ func (v visibleRows) Next() any {
 
 // forgetBackupsOf removes the backups of a store that is being deleted. A plan names them all.
 func forgetBackupsOf(tx *Tx, store string) *api.Error {
-	all := slices.Collect(Backups.By(tx, "store", store))
-	if len(all) > BackupSweepRows && tx.ClusterVersion() >= Version5 && !tx.planning {
-		return hideBackups(tx, store, all)
+	var all []*api.Backup
+	for b := range Backups.By(tx, "store", store) {
+		if len(all) == BackupSweepRows && tx.ClusterVersion() >= Version5 && !tx.planning {
+			return hideBackups(tx, store, all)
+		}
+		all = append(all, b)
 	}
 	for _, b := range all {
 		if err := BackupInUse(tx, b); err != nil {
@@ -89,37 +92,31 @@ func forgetBackupsOf(tx *Tx, store string) *api.Error {
 	return nil
 }
 
-func hideBackups(tx *Tx, store string, all []*api.Backup) *api.Error {
-	read := backupsBeingRead(tx)
-	for _, b := range all {
-		if !b.Kept && b.Task == "" && b.Plan == "" && !read[b] {
-			continue // BackupInUse would take several lookups to find nothing
-		}
+func hideBackups(tx *Tx, store string, firstStep []*api.Backup) *api.Error {
+	for _, b := range backupsPerhapsInUse(tx, store) {
 		if err := BackupInUse(tx, b); err != nil {
 			return err.Naming(api.KindBackup, keyOf(&b.Meta))
 		}
 	}
-	for _, b := range all[:BackupSweepRows] { // this also wakes those who watch the table
+	for _, b := range firstStep { // this also wakes those who watch the table
 		forgetBackup(tx, b)
 	}
 	deletedStores.put(tx, deletedStore{api.Meta{Name: store}})
 	return nil
 }
 
-func backupsBeingRead(r Reader) map[*api.Backup]bool {
-	read := map[*api.Backup]bool{}
-	for _, state := range []string{api.TaskPending, api.TaskRunning} {
-		for t := range Tasks.By(r, "state", state) {
-			if t.Kind == api.KindBackup {
-				read[Backups.Get(r, t.Object)] = true
-			}
+// backupsPerhapsInUse finds the backups of a store that BackupInUse may refuse, without reading the others.
+func backupsPerhapsInUse(r Reader, store string) []*api.Backup {
+	found := slices.Collect(Backups.By(r, "claimed", store))
+	for t := range Tasks.Ordered(r, "active") {
+		if t.Kind == api.KindBackup {
+			found = append(found, Backups.Get(r, t.Object))
 		}
 	}
 	for restore := range VolumeRestores.All(r) {
-		read[Backups.Get(r, restore.Backup)] = true
-		read[Backups.Get(r, restore.Since)] = true
+		found = append(found, Backups.Get(r, restore.Backup), Backups.Get(r, restore.Since))
 	}
-	return read
+	return slices.DeleteFunc(found, func(b *api.Backup) bool { return b == nil || b.Store != store })
 }
 
 type backupSweep struct {
@@ -131,6 +128,9 @@ var sweepBackups = effect("backup.sweep", func(tx *Tx, in backupSweep) *api.Erro
 		return err
 	}
 	deletions := deletionsOf(tx)
+	if deletions[in.Store] == 0 {
+		return nil
+	}
 	stored := Backups.base.searchStored(tx, "store", in.Store)
 	var hidden []*api.Backup
 	for raw := stored.Next(); raw != nil && len(hidden) < BackupSweepRows; raw = stored.Next() {

@@ -27,7 +27,7 @@ const (
 
 // testQueue is what is known about restore tests that are due.
 type testQueue struct {
-	busy  map[string]bool // tenants in which a test uses up quota, or just has
+	busy  map[string]bool // by tenant; nil: not read yet
 	total int
 	tries map[*api.BackupPolicy]int
 	quota map[*api.BackupPolicy]string // the last dry run's refusal, if it was for lack of quota
@@ -48,12 +48,7 @@ type vmJudgment struct {
 func protects(b *api.Backup) bool { return b.Good() && !b.Safety && !b.Diverged }
 
 func (p *Protection) judge(vm *api.VM) *vmJudgment {
-	if p.backups == nil {
-		p.index()
-	}
-	j := &vmJudgment{Protection: p, vm: vm}
-	j.own = slices.DeleteFunc(slices.Clone(p.backups[vm.ID]), func(b *api.Backup) bool { return b.Tenant != vm.Tenant })
-	slices.SortFunc(j.own, newestBackupFirst)
+	j := &vmJudgment{Protection: p, vm: vm, own: p.backupsOf(vm)}
 	for _, policy := range p.policies.Covering(Selectable(p.r, vm)) {
 		j.judgePolicy(policy)
 	}
@@ -122,6 +117,9 @@ func (j *vmJudgment) lastTested(store string) (last *api.Backup) {
 
 // alerted reports whether an alert about a verdict is firing. Only a success ends it, and not a retry or an edit.
 func (j *vmJudgment) alerted(v BackupVerdict) bool {
+	if j.alerting == nil {
+		j.readAlerts()
+	}
 	return len(j.alerting) > 0 && j.alerting[[4]string{keyOf(&j.vm.Meta), v.Code, v.Policy, v.Check}]
 }
 
@@ -313,7 +311,7 @@ func (d *backupDestination) dueTest(v BackupVerdict, late time.Duration) BackupV
 // testRefusal says why the test would not start now. Once the dry runs are used up, a full quota counts for the whole policy.
 func (d *backupDestination) testRefusal() string {
 	queue := &d.tests
-	if d.Try == nil || queue.busy[d.vm.Tenant] || d.now.Sub(d.good.ModifiedAt) < testStartGrace {
+	if d.Try == nil || d.testing(d.vm.Tenant) || d.now.Sub(d.good.ModifiedAt) < testStartGrace {
 		return ""
 	}
 	if queue.total >= testTriesMax || queue.tries[d.policy] >= testTriesPerPolicy {

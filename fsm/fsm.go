@@ -36,8 +36,11 @@ type FSM struct {
 
 	current atomic.Pointer[generation] // swapped as a whole by Restore
 
+	writing sync.Mutex // held while a view can be ahead of recent
+
 	mu      sync.Mutex
 	advance chan struct{} // closed and replaced whenever the index grows; guarded by mu
+	change  chan struct{} // likewise, but not for lease renewals
 	recent  recentRecords // the last records, for event streams
 }
 
@@ -47,6 +50,7 @@ type generation struct {
 	requests *requests
 	sums     sums
 	latest   atomic.Pointer[View] // shared by all readers; nil before the first batch and during a commit
+	catalog  atomic.Pointer[cachedCatalog]
 }
 
 // Committed is an entry as the log holds it. Data is nil for entries that are
@@ -75,7 +79,7 @@ type Yield struct {
 
 // New makes an empty FSM.
 func New() *FSM {
-	f := &FSM{registry: newRegistry(), advance: make(chan struct{})}
+	f := &FSM{registry: newRegistry(), advance: make(chan struct{}), change: make(chan struct{})}
 	f.recent.limit, f.recent.most = recentRecordsMax, recentBytesMax
 	f.current.Store(f.newGeneration())
 	return f
@@ -92,6 +96,7 @@ func (f *FSM) newGeneration() *generation {
 // View is a consistent snapshot of the state for reading. It costs nothing to
 // make and never changes.
 type View struct {
+	db  *memdb.MemDB // a snapshot
 	txn *memdb.Txn
 	sys *system
 	gen *generation
@@ -114,8 +119,9 @@ func (g *generation) view() *View {
 	if v := g.latest.Load(); v != nil {
 		return v
 	}
-	txn := g.db.Txn(false)
-	return &View{txn: txn, sys: readSystem(txn), gen: g}
+	db := g.db.Snapshot()
+	txn := db.Txn(false)
+	return &View{db: db, txn: txn, sys: readSystem(txn), gen: g}
 }
 
 func (v *View) reader() *memdb.Txn { return v.txn }
@@ -176,8 +182,19 @@ func (f *FSM) Advanced() <-chan struct{} {
 	return f.advance
 }
 
-func (f *FSM) wake() {
+// Changed is Advanced, except that lease renewals do not close the channel.
+func (f *FSM) Changed() <-chan struct{} {
 	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.change
+}
+
+func (f *FSM) wake(changed bool) {
+	f.mu.Lock()
+	if changed {
+		close(f.change)
+		f.change = make(chan struct{})
+	}
 	close(f.advance)
 	f.advance = make(chan struct{})
 	f.mu.Unlock()
@@ -188,7 +205,10 @@ func (f *FSM) wake() {
 // its record. A non-nil error means that this node must stop: nothing of the
 // batch was applied.
 func (f *FSM) ApplyBatch(batch []Committed) ([]Outcome, []Yield, error) {
+	f.writing.Lock()
+	defer f.writing.Unlock()
 	gen := f.current.Load()
+	before := gen.view().sys.changed
 	outcomes, yields, err := f.registry.applyBatch(gen, batch)
 	if err != nil {
 		return nil, nil, err
@@ -196,7 +216,7 @@ func (f *FSM) ApplyBatch(batch []Committed) ([]Outcome, []Yield, error) {
 	f.mu.Lock()
 	f.recent.add(yields)
 	f.mu.Unlock()
-	f.wake()
+	f.wake(gen.view().sys.changed != before)
 	return outcomes, yields, nil
 }
 
@@ -236,6 +256,9 @@ func (r *registry) applyBatch(gen *generation, batch []Committed) ([]Outcome, []
 		}
 		if v := b.sys.ClusterVersion; v > VersionMax {
 			return nil, nil, fmt.Errorf("entry %d activates cluster version %d: %w", c.Index, v, ErrUpgrade)
+		}
+		if entries[i].Op != RenewNodes.Op() {
+			b.sys.changed = c.Index
 		}
 		outcomes[i] = outcome
 		sums = append(sums, sumAt{c.Index, b.sys.Rows})

@@ -63,6 +63,8 @@ var (
 	Tasks = table[api.Task](api.KindTask,
 		indexed("state", func(t *api.Task) []string { return []string{t.State} }),
 		indexed("node", func(t *api.Task) []string { return []string{t.Node} }),
+		indexed("running", func(t *api.Task) []string { return valueIf(t.State == api.TaskRunning, t.Node) }),
+		indexed("active", func(t *api.Task) []string { return valueIf(!t.Ended(), t.Kind+"/"+t.Object) }),
 		indexed("ended", func(t *api.Task) []string {
 			if !t.Ended() {
 				return nil

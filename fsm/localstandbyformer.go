@@ -154,8 +154,8 @@ var SaveFormerCopy = effect("standby.save", func(tx *Tx, in PointReport) *api.Er
 }).forAgents().from(VersionLocalStandby)
 
 func addDivergedBackup(tx *Tx, f *api.FormerCopy, point *api.StandbyPoint) *api.Error {
-	if Backups.Len(tx) >= api.BackupsMax {
-		return api.Errorf(api.CodeLimit, "the cluster has %d backups", api.BackupsMax).Do("delete some: debvisor backup prune --help")
+	if Backups.Len(tx) >= backupsMax(tx) {
+		return api.Errorf(api.CodeLimit, "the cluster has %d backups", backupsMax(tx)).Do("delete some: debvisor backup prune --help")
 	}
 	vm := &f.Definition.VM
 	name := freeBackupName(tx, vm.Tenant, vm.Name, f.Time.UTC().Format("-diverged-20060102-150405"))

@@ -142,18 +142,6 @@ func meterChange(tx *Tx, c change) (all bool) {
 	return false
 }
 
-func meterAll(tx *Tx) {
-	for vm := range VMs.All(tx) {
-		meterVM(tx, vm.ID)
-	}
-	for v := range Volumes.All(tx) {
-		meterVolume(tx, v.ID)
-	}
-	for n := range Nodes.All(tx) {
-		meterNode(tx, n.ID)
-	}
-}
-
 func executesOn(i *api.Instance) string {
 	if i == nil || i.State != api.InstanceRunning && i.State != api.InstancePaused {
 		return ""
@@ -258,9 +246,10 @@ func setFootprint(tx *Tx, kind, id string, f *api.Footprint) {
 	if m.Overflows >= labelledOverflowsMax && tx.Time.Unix()-m.Since < 3600 {
 		m.Now.Labels = nil
 	}
-	m.Uses, m.Since = m.Accrued(tx.Time.Unix()), 0
+	at := max(tx.Time.Unix(), m.Since) // a sweep runs at an earlier time
+	m.Uses, m.Since = m.Accrued(at), 0
 	if f != nil {
-		m.Now, m.Since = *f, tx.Time.Unix()
+		m.Now, m.Since = *f, at
 	}
 	putMeter(tx, m)
 }

@@ -70,7 +70,7 @@ func (f *FSM) try(run func(tx *Tx) *api.Error) (*View, *api.Error) {
 // is for trials: it remembers no request and no record from before, and wakes nobody who watches a
 // kind or a row.
 func (f *FSM) Copy() *FSM {
-	c := &FSM{registry: f.registry, advance: make(chan struct{})}
+	c := &FSM{registry: f.registry, advance: make(chan struct{}), change: make(chan struct{})}
 	c.recent.limit, c.recent.most = recentRecordsMax, recentBytesMax
 	c.current.Store(f.copied())
 	c.recent.floor = c.Index()
@@ -83,7 +83,9 @@ func (f *FSM) copied() *generation {
 		gen := f.current.Load()
 		db := gen.db.Snapshot()
 		if f.current.Load() == gen { // as in Read
-			return &generation{db: db, requests: newRequests()}
+			copied := &generation{db: db, requests: newRequests()}
+			copied.catalog.Store(catalogAt(gen.view()))
+			return copied
 		}
 	}
 }

@@ -22,8 +22,8 @@ const pricedTenants = "tenant with price"
 func costService() service {
 	return service{
 		tables: []anyTable{PriceBooks, RetiredBooks, NodeCosts, CostConfigs, Budgets, Meterings, Meters, Statements, StatementParts,
-			LicenseIssuers, Licenses, LicenseRecords, SoftwareLicenses, LicenseHolds},
-		transitions: []erasable{ReportConsumption, AddToStatement, RevokeLicense},
+			LicenseIssuers, Licenses, LicenseRecords, SoftwareLicenses, LicenseHolds, meterSweeps},
+		transitions: []erasable{ReportConsumption, AddToStatement, RevokeLicense, sweepMeters},
 		rules: map[string]any{
 			api.KindPriceBook:       costLimited(PriceBooks, checkPriceBook),
 			api.KindNodeCost:        costLimited(NodeCosts, nil),

@@ -13,7 +13,7 @@ const recentRecordsMax = 8192
 
 // recentBytesMax bounds the encodings of the records that are kept: a record
 // holds its rows twice, and a row may have 256 KiB.
-const recentBytesMax = 64 << 20
+const recentBytesMax = 16 << 20
 
 // recentRecords is a window over the last records, oldest first.
 type recentRecords struct {
@@ -68,4 +68,17 @@ func (f *FSM) Recent(index uint64, max int) (records []*api.Record, ok bool) {
 		all = all[:max]
 	}
 	return all[:len(all):len(all)], true
+}
+
+// ChangesSince lists what the records after an index have changed, up to a view. It returns false if there are too many.
+func (f *FSM) ChangesSince(index uint64, view *View) (changes []api.Change, ok bool) {
+	f.writing.Lock()
+	records, ok := f.Recent(index, recentRecordsMax)
+	f.writing.Unlock()
+	for _, r := range records {
+		if r.Index <= view.Index() {
+			changes = append(changes, r.Changes...)
+		}
+	}
+	return changes, ok && len(records) < recentRecordsMax
 }

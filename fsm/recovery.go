@@ -60,10 +60,8 @@ func lose(tx *Tx, i api.Instance, n *api.Node, reason string, unfenced bool) {
 // shutOut says that a node whose machine is off needs no storage to shut it out.
 func shutOut(tx *Tx, node string) {
 	var waiting []api.Instance
-	for i := range Instances.All(tx) {
-		if i.Recovery != nil && i.Recovery.Unfenced && i.Recovery.From == node {
-			waiting = append(waiting, *i)
-		}
+	for i := range Instances.By(tx, "unfenced", node) {
+		waiting = append(waiting, *i)
 	}
 	for _, i := range waiting {
 		r := *i.Recovery

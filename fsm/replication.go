@@ -404,10 +404,10 @@ func acceptBackup(tx *Tx, rep *api.Replication, peer *api.Region, in ReceivedVM)
 		}
 		forgetBackup(tx, found)
 	}
-	if Backups.Len(tx) >= api.BackupsMax || slices.ContainsFunc(PointBackups(tx, rep, number), func(o *api.Backup) bool {
+	if Backups.Len(tx) >= backupsMax(tx) || slices.ContainsFunc(PointBackups(tx, rep, number), func(o *api.Backup) bool {
 		return o.VMID == b.VMID || o.VM == b.VM
 	}) {
-		return api.Errorf(api.CodeLimit, "the target has %d backups, or the point has vm %s twice", api.BackupsMax, vm.Name)
+		return api.Errorf(api.CodeLimit, "the target has %d backups, or the point has vm %s twice", backupsMax(tx), vm.Name)
 	}
 	b.Name = freeBackupName(tx, b.Tenant, vm.Name, rep.Receiving.Time.UTC().Format("-20060102-150405"))
 	return putBackup(tx, b, &in.Definition)

@@ -166,8 +166,8 @@ func backupOfPoint(tx *Tx, vm *api.VM) (string, *api.Error) {
 	if b := BackupOfManifest(tx, point.Store, point.Content.Manifest); b != nil {
 		return keyOf(&b.Meta), nil
 	}
-	if Backups.Len(tx) >= api.BackupsMax {
-		return "", api.Errorf(api.CodeLimit, "the cluster has %d backups", api.BackupsMax).Do("delete some: debvisor backup prune --help")
+	if Backups.Len(tx) >= backupsMax(tx) {
+		return "", api.Errorf(api.CodeLimit, "the cluster has %d backups", backupsMax(tx)).Do("delete some: debvisor backup prune --help")
 	}
 	def := formerDefinition(tx, vm)
 	def.VM.Disks = nil

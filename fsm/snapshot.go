@@ -119,10 +119,12 @@ func (f *FSM) Restore(r io.Reader) error {
 	if err != nil {
 		return err
 	}
+	f.writing.Lock()
 	old := f.current.Swap(gen)
 	f.mu.Lock()
 	f.recent.reset()
 	f.mu.Unlock()
+	f.writing.Unlock()
 	txn := old.db.Txn(true)
 	for _, t := range f.registry.tables {
 		if err := t.untyped().abandon(txn); err != nil {
@@ -130,7 +132,7 @@ func (f *FSM) Restore(r io.Reader) error {
 		}
 	}
 	txn.Commit()
-	f.wake()
+	f.wake(true)
 	return nil
 }
 

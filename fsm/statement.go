@@ -58,7 +58,7 @@ type StatementBatch struct {
 // AddToStatement moves a month's uses from some meters to its statement. The last batch closes the month.
 var AddToStatement = effect("statement.add", func(tx *Tx, in StatementBatch) *api.Error {
 	metering := Meterings.Get(tx, api.ConfigName)
-	if metering == nil || metering.Month != in.Month || !Closable(in.Month, tx.Time) {
+	if metering == nil || metering.Month != in.Month || !Closable(in.Month, tx.Time) || meterSweeps.Len(tx) > 0 {
 		return api.Errorf(api.CodeConflict, "this month cannot be closed now")
 	}
 	s := *PricesOf(tx, in.Month)

@@ -25,6 +25,8 @@ type system struct {
 	room   *room                // follows from the nodes and the settings; nil: not looked at
 
 	complianceRules []*api.ComplianceRule // a cache of their table; nil: not read yet
+
+	changed uint64 // index of the last entry other than renewals that this process has applied
 }
 
 // activeTasks is under which name the tasks that have not ended are counted.

@@ -247,6 +247,9 @@ func (t *untypedTable) searchStored(r Reader, index, value string) rowIterator {
 	if err != nil {
 		panic(fmt.Sprintf("index %s of %s: %v", index, t.kind, err)) // an index that kinds.go does not declare
 	}
+	if tx, ok := r.(*Tx); ok && tx.b.observe != nil {
+		return tx.b.observe(t.kind, it)
+	}
 	return it
 }
 

@@ -65,6 +65,8 @@ type batch struct {
 	sys       system
 	ownCounts bool // counts and usage of sys are its own: readers have the old ones
 	tx        *Tx  // of the entry being applied
+
+	observe func(kind string, rows rowIterator) rowIterator // lets tests count the rows that a command reads
 }
 
 func newBatch(r *registry, gen *generation) *batch {

@@ -72,8 +72,8 @@ func setVulnFeed(tx *Tx, in VulnFeedChange) (*api.VulnFeed, *api.Error) {
 
 // ActiveFeedUpdate returns the update of the feed that has not ended, or nil.
 func ActiveFeedUpdate(r Reader) *api.Task {
-	for t := range Tasks.All(r) {
-		if t.Verb == api.TaskVulnFeedUpdate && !t.Ended() {
+	for t := range Tasks.Ordered(r, "active") {
+		if t.Verb == api.TaskVulnFeedUpdate {
 			return t
 		}
 	}

@@ -38,6 +38,7 @@ func Open(view *fsm.View, name string, now time.Time) (*Month, error) {
 	if _, err := time.Parse(api.MonthLayout, name); err != nil {
 		return nil, api.Invalid("month", "invalid value %q", api.CleanText(name, api.NameLengthMax)).Allow("a year and a month, e.g. 2027-01")
 	}
+	view = fsm.WithCurrentMeters(view)
 	m := &Month{Statement: fsm.PricesOf(view, name), view: view, rates: map[tariff]*rates{}, Through: now.Truncate(time.Second)}
 	if m.Start, m.End = fsm.MonthBounds(name); now.After(m.End) {
 		m.Through = m.End

@@ -15,6 +15,7 @@ import (
 func costMakers() map[string]func(*Generator) fsm.Entry {
 	m := map[string]func(*Generator) fsm.Entry{
 		fsm.ReportConsumption.Op(): (*Generator).consumption,
+		"meter.sweep":              func(*Generator) fsm.Entry { return fsm.Entry{Op: "meter.sweep", Body: []byte("{}")} },
 		fsm.AddToStatement.Op():    (*Generator).statementBatch,
 		fsm.RevokeLicense.Op(): func(g *Generator) fsm.Entry {
 			return fsm.RevokeLicense.Entry(fsm.LicenseRevocation{ID: pick(g, g.name("lic", 20), "Wrong")})

@@ -91,7 +91,7 @@ func checkStandbyTransitions(before, after *fsm.View) error {
 
 var quietOps = []string{fsm.RenewNodes.Op(), fsm.UseKeys.Op(), fsm.LearnBaselines.Op(), fsm.ReportConsumption.Op(), fsm.AddToStatement.Op(),
 	fsm.SaveFirmware.Op(), fsm.OpenStandbyRound.Op(), fsm.FailStandby.Op(), fsm.ReportStandbyPoint.Op(), fsm.ReportStandbyWrite.Op(),
-	fsm.OpenFormerCopy.Op(), fsm.FailFormerCopy.Op(), fsm.ReportPackages.Op()}
+	fsm.OpenFormerCopy.Op(), fsm.FailFormerCopy.Op(), fsm.ReportPackages.Op(), "meter.sweep"}
 
 // checkRecord: the record says what happened, and its chain verifies.
 func checkRecord(before, after *fsm.View, e fsm.Entry, out fsm.Outcome, y *fsm.Yield) error {

@@ -1,4 +1,4 @@
-// Package statement is the leader's loop that closes metered months.
+// Package statement is the leader's loop that applies new prices to the meters, and closes metered months.
 package statement
 
 import (
@@ -16,19 +16,36 @@ const (
 )
 
 // New returns the service.
-func New() control.Service {
-	return control.Service{Run: func(ctx context.Context, l control.Leader) error {
-		for pause := interval; l.Wait(ctx, pause, nil); {
-			batch, err := billing.NextBatch(l.State().Read())
-			if pause = interval; batch != nil {
-				if _, err = l.Propose(ctx, fsm.AddToStatement.Entry(*batch)); err == nil {
-					pause = batchPause
-				}
-			}
-			if err != nil && ctx.Err() == nil {
-				l.Log().Warn("cannot close billing month", "error", err)
-			}
+func New() control.Service { return control.Service{Run: run} }
+
+func run(ctx context.Context, l control.Leader) error {
+	for {
+		view := l.State().Read()
+		entry, due, changed := fsm.NextMeterSweep(view)
+		var err error
+		if !due {
+			entry, due, err = nextBatch(view)
 		}
-		return nil
-	}}
+		if due {
+			_, err = l.Propose(ctx, entry)
+		}
+		pause := interval
+		if err != nil && ctx.Err() == nil {
+			l.Log().Warn("cannot update the meters or close the billing month", "error", err)
+		} else if due {
+			pause = batchPause
+			changed = nil
+		}
+		if !l.Wait(ctx, pause, changed) {
+			return nil
+		}
+	}
+}
+
+func nextBatch(view *fsm.View) (_ fsm.Entry, due bool, _ error) {
+	batch, err := billing.NextBatch(view)
+	if batch == nil {
+		return fsm.Entry{}, false, err
+	}
+	return fsm.AddToStatement.Entry(*batch), true, nil
 }

@@ -100,7 +100,7 @@ func warnOfLongEntry(plan *service.Plan) {
 func expiresOnRelease(plan *service.Plan, b *api.Backup, now time.Time) bool {
 	key := api.Key(b.Tenant, b.Name)
 	was, p := fsm.Backups.Get(plan.Before, key), fsm.BackupPolicies.Get(plan.After, api.Key(b.Tenant, b.Policy))
-	return was != nil && was.Kept && p != nil && !p.Disabled && slices.Contains(fsm.ExpiredByPolicy(plan.After, p, now), key)
+	return was != nil && was.Kept && p != nil && !p.Disabled && slices.Contains(fsm.ExpiredOfVM(plan.After, p, b.VMID, now), key)
 }
 
 // vmNotes reports new exclusions, and recovered disks that get their declared form back.

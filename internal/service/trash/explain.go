@@ -12,6 +12,10 @@ import (
 
 // planNotes replaces the bookkeeping rows of the trash in a plan with what becomes of the data.
 func planNotes(_ service.Caller, plan *service.Plan) error {
+	if purged := fsm.Trash.Len(plan.Before) - fsm.Trash.Len(plan.After); purged > api.TrashItemsMax/2 {
+		plan.Add(plannote.Warning("long_entry", "purging %d deleted VMs and volumes at once can pause VMs with HA; "+
+			"first purge them from the trash, or let them expire", purged))
+	}
 	plan.Hide(func(c api.Change) bool {
 		switch c.Kind {
 		case api.KindReplica:

@@ -65,10 +65,8 @@ func (c *content) watch(ctx context.Context, l Leader, backend backupstore.Backe
 }
 
 func inMaintenance(view *fsm.View, store string) bool {
-	for t := range fsm.Tasks.By(view, "object", api.KindBackupStore+"/"+store) {
-		if !t.Ended() {
-			return true
-		}
+	for range fsm.Tasks.By(view, "active", api.KindBackupStore+"/"+store) {
+		return true
 	}
 	return false
 }

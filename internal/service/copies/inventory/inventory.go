@@ -110,24 +110,24 @@ type Inventory struct {
 	view *fsm.View
 	now  time.Time
 
-	tenants map[string]*tenantIndex
-	unknown []api.UnknownVolume // nil: not read yet
+	relatives func(*api.VM) []string
+	tenants   map[string]*tenantIndex
+	unknown   []api.UnknownVolume // nil: not read yet
 }
 
 // tenantIndex has the copies of one tenant that no index of the state leads to. Its keys are IDs of VMs.
 type tenantIndex struct {
-	backups map[string][]*api.Backup
 	volumes map[string][]unusedVolume // the empty key: no VM is known
 }
 
 // New returns the inventory of a state, at the cluster's time now.
 func New(view *fsm.View, now time.Time) *Inventory {
-	return &Inventory{view: view, now: now, tenants: map[string]*tenantIndex{}}
+	return &Inventory{view: view, now: now, relatives: fsm.BackupRelatives(view), tenants: map[string]*tenantIndex{}}
 }
 
 func (in *Inventory) index(tenant string) *tenantIndex {
 	if in.tenants[tenant] == nil {
-		in.tenants[tenant] = &tenantIndex{backups: in.indexBackups(tenant), volumes: in.indexVolumes(tenant)}
+		in.tenants[tenant] = &tenantIndex{volumes: in.indexVolumes(tenant)}
 	}
 	return in.tenants[tenant]
 }

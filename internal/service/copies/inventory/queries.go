@@ -67,7 +67,7 @@ func (in *Inventory) Owners(tenant string) []*api.VM {
 			former[id] = api.Meta{Name: cmp.Or(former[id].Name, in.record(v).VM), Labels: v.Labels}
 		}
 	}
-	for id, backups := range index.backups {
+	for id, backups := range in.indexBackups(tenant, fsm.Backups.Prefix(in.view, tenant+"/")) {
 		newest := slices.MaxFunc(backups, func(a, b *api.Backup) int { return a.Time.Compare(b.Time) })
 		former[id] = api.Meta{Name: newest.VM, Labels: newest.Labels}
 	}

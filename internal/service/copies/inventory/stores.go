@@ -1,7 +1,9 @@
 package inventory
 
 import (
+	"cmp"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
@@ -9,11 +11,11 @@ import (
 )
 
 // indexBackups follows a VM to the new ID that a restore may have given it.
-func (in *Inventory) indexBackups(tenant string) map[string][]*api.Backup {
+func (in *Inventory) indexBackups(tenant string, all iter.Seq[*api.Backup]) map[string][]*api.Backup {
 	recorded := map[string][]*api.Backup{}
 	var ids []string
-	for b := range fsm.Backups.Prefix(in.view, tenant+"/") {
-		if b.State != api.BackupReady {
+	for b := range all {
+		if b.Tenant != tenant || b.State != api.BackupReady {
 			continue
 		}
 		if recorded[b.VMID] == nil {
@@ -34,7 +36,11 @@ func (in *Inventory) indexBackups(tenant string) map[string][]*api.Backup {
 }
 
 func (in *Inventory) backups(vm *api.VM) (copies []*Copy) {
-	for _, b := range in.index(vm.Tenant).backups[vm.ID] {
+	var related []*api.Backup
+	for _, id := range append(in.relatives(cmp.Or(in.vmByID(vm.Tenant, vm.ID), vm)), vm.ID) {
+		related = slices.AppendSeq(related, fsm.Backups.By(in.view, "vm_id", id))
+	}
+	for _, b := range in.indexBackups(vm.Tenant, slices.Values(related))[vm.ID] {
 		c := newCopy(api.CopyBackup, b.Name, api.KindBackup, &b.Meta)
 		c.Stored = b
 		c.Time = b.Time
