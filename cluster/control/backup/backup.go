@@ -3,12 +3,12 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -17,8 +17,12 @@ import (
 )
 
 const (
-	idle       = 15 * time.Second       // between rounds when nothing changes
-	pause      = 100 * time.Millisecond // at least, between rounds
+	idle       = time.Second            // between rounds when nothing changes
+	pause      = 50 * time.Millisecond  // at least, between rounds
+	idleMax    = 15 * time.Second       // likewise, after a long round
+	restMax    = 500 * time.Millisecond // after a round, so that a free slot is filled within a second
+	placeWait  = 15 * time.Second       // for which a backup takes a slot while its VM has no node
+	prunedMax  = 250                    // backups in one entry
 	restShare  = 20                     // the loop rests this many times as long as it computes
 	reviewsMax = 8                      // dry runs of refused work in one round
 	day        = 24 * time.Hour
@@ -60,8 +64,10 @@ func New(c Config) control.Service {
 
 func (c Config) run(ctx context.Context, l control.Leader) error {
 	refused := refusals{} // e.g. a restore test that exceeds a quota
+	waiting := &queues{}
 	for {
-		advanced, view := l.State().Advanced(), l.State().Read()
+		changed := l.State().Changed()
+		view := l.State().Read()
 		if _, sweep := fsm.NextBackupSweep(view); !sweep && fsm.BackupStores.Len(view) == 0 {
 			if !l.Wait(ctx, -1, fsm.BackupStores.Watch(view)) {
 				return nil
@@ -70,7 +76,8 @@ func (c Config) run(ctx context.Context, l control.Leader) error {
 		}
 		began, now := time.Now(), l.Now(view)
 		refused.review(l.State(), now)
-		due := c.Due(view, now, func(about string) bool { return now.Before(refused[about].until) })
+		waiting.follow(l.State(), view, now)
+		due := c.dueOf(waiting, view, now, func(about string) bool { return now.Before(refused[about].until) })
 		rest := max(pause, restShare*time.Since(began))
 		for _, d := range due {
 			if out, err := l.Propose(ctx, d.Entry); out.Err != nil {
@@ -78,7 +85,7 @@ func (c Config) run(ctx context.Context, l control.Leader) error {
 				l.Log().Warn("scheduled backup work was refused", "work", d.About, "error", err)
 			}
 		}
-		if !l.Wait(ctx, rest, nil) || !l.Wait(ctx, idle, advanced) {
+		if !l.Wait(ctx, min(rest, restMax), nil) || !l.Wait(ctx, min(max(rest, idle), idleMax), changed) {
 			return nil
 		}
 	}
@@ -132,6 +139,12 @@ func Due(view *fsm.View, now time.Time, skip func(about string) bool) []Work {
 
 // Due lists the work that should start now, except what skip selects.
 func (c Config) Due(view *fsm.View, now time.Time, skip func(about string) bool) []Work {
+	all := &queues{}
+	all.survey(view, now)
+	return c.dueOf(all, view, now, skip)
+}
+
+func (c Config) dueOf(waiting *queues, view *fsm.View, now time.Time, skip func(about string) bool) []Work {
 	r := &round{view: view, now: now, skip: skip, active: map[string]bool{}, writers: map[string]int{}}
 	for _, state := range []string{api.TaskPending, api.TaskRunning} {
 		for t := range fsm.Tasks.By(view, "state", state) {
@@ -141,7 +154,7 @@ func (c Config) Due(view *fsm.View, now time.Time, skip func(about string) bool)
 			} else if b != nil && r.owner(b.VMID) != "" { // one that waits for a lost node takes no slot
 				r.writers["store/"+b.Store]++
 				r.writers["node/"+r.owner(b.VMID)]++
-			} else if b != nil && now.Sub(t.CreatedAt) < idle { // its VM is about to get a node
+			} else if b != nil && now.Sub(t.CreatedAt) < placeWait { // its VM is about to get a node
 				r.writers["store/"+b.Store]++
 				r.writers["node/"]++
 			}
@@ -156,25 +169,24 @@ func (c Config) Due(view *fsm.View, now time.Time, skip func(about string) bool)
 			r.collectPoints(state)
 		}
 	}
-	policies, covered := fsm.NewPolicyIndex(view), map[*api.BackupPolicy][]*api.VM{}
-	for vm := range fsm.VMs.All(view) {
-		for _, policy := range policies.Covering(fsm.Selectable(view, vm)) {
-			covered[policy] = append(covered[policy], vm)
-		}
+	for _, p := range waiting.ordered {
+		r.apply(p, sync.OnceValue(func() Permissions { return c.permissions(view, p.BackupPolicy) }))
 	}
-	for policy := range fsm.BackupPolicies.All(view) {
-		if !policy.Disabled {
-			r.apply(policy, c.permissions(view, policy), covered[policy])
-		}
-	}
-	for vm := range fsm.VMs.All(view) {
-		if t := fsm.Tasks.Get(view, vm.Labels[api.LabelRestoreTest]); t != nil && fsm.FinishedTestVM(view, t) == vm {
+	waiting.testVMs.visit(func() bool { return true }, r.removeTestVM)
+	return r.due
+}
+
+// removeTestVM deletes the VM of a restore test that has ended, and reports whether it still exists.
+func (r *round) removeTestVM(id string) bool {
+	for vm := range fsm.VMs.By(r.view, fsm.IndexObjectID, id) {
+		if t := fsm.Tasks.Get(r.view, vm.Labels[api.LabelRestoreTest]); t != nil && fsm.FinishedTestVM(r.view, t) == vm {
 			entry := fsm.VMs.Delete(vm.Tenant, vm.Name, vm.Modified)
 			entry.Body, _ = json.Marshal(fsm.Deletion{Tenant: vm.Tenant, Name: vm.Name, Modified: vm.Modified, Purge: true})
 			r.add("remove "+vm.ID, entry)
 		}
+		return true
 	}
-	return r.due
+	return false
 }
 
 // owner is the live node of a VM; empty: it has none.
@@ -249,6 +261,27 @@ func (r *round) repairedSince(store string, failed time.Time) bool {
 type series struct {
 	vm      *api.VM
 	backups []*api.Backup
+	good    *api.Backup // the newest good one in the policy's first store; it may be nil
+	last    time.Time   // of that backup
+}
+
+// seriesOf returns false if the policy does not cover such a VM.
+func seriesOf(view *fsm.View, p *api.BackupPolicy, vmID string) (s series, ok bool) {
+	for vm := range fsm.VMs.By(view, fsm.IndexObjectID, vmID) {
+		s.vm = vm
+	}
+	if s.vm == nil || s.vm.Tenant != p.Tenant || !p.Covers(fsm.Selectable(view, s.vm)) {
+		return s, false
+	}
+	s.backups = slices.DeleteFunc(fsm.BackupsOf(view, p.Tenant, vmID), func(b *api.Backup) bool { return b.Policy != p.Name })
+	s.good = s.newest(p.Store, (*api.Backup).Good)
+	if b := s.good; b != nil {
+		s.last = b.Time
+		if b.CreatedAt.After(b.Time) && b.CreatedAt.Sub(b.Time) < time.Minute { // the node's clock may be behind the cluster's
+			s.last = b.CreatedAt
+		}
+	}
+	return s, true
 }
 
 // newest is the newest backup in a store that satisfies a condition; nil: there is none.
@@ -261,49 +294,65 @@ func (s series) newest(store string, condition func(*api.Backup) bool) *api.Back
 
 // blocked reports whether a backup to the store is under way, or has just failed.
 func (r *round) blocked(p *api.BackupPolicy, s series, store string) bool {
-	return fsm.WritableStore(r.view, store) != nil || s.newest(store, func(b *api.Backup) bool {
+	return s.newest(store, func(b *api.Backup) bool {
 		return b.State == api.BackupCreating || b.State == api.BackupFailed && r.now.Sub(b.ModifiedAt) < api.BackupRetry &&
 			!r.repairedSince(store, b.ModifiedAt) && !r.repairedSince(p.Store, b.ModifiedAt)
-	}) != nil || r.writers["store/"+store] >= fsm.BackupStores.Get(r.view, store).Slots()
+	}) != nil
 }
 
-func (r *round) apply(p *api.BackupPolicy, may Permissions, vms []*api.VM) {
-	var all []series
-	for _, vm := range vms {
-		if !may.BackUp(vm) {
-			continue
+// hasSlot returns a function that reports whether another backup or copy may write to a store.
+func (r *round) hasSlot(store string) func() bool {
+	slots := sync.OnceValue(func() int {
+		if fsm.WritableStore(r.view, store) != nil {
+			return 0
 		}
-		all = append(all, series{vm, slices.DeleteFunc(fsm.BackupsOf(r.view, vm.Tenant, vm.ID),
-			func(b *api.Backup) bool { return b.Policy != p.Name })})
+		return fsm.BackupStores.Get(r.view, store).Slots()
+	})
+	return func() bool { return r.writers["store/"+store] < slots() }
+}
+
+func (r *round) apply(q *policyQueues, may func() Permissions) {
+	p := q.BackupPolicy
+	allowed := func(id string) (series, bool) {
+		s, covered := seriesOf(r.view, p, id)
+		return s, covered && may().BackUp(s.vm)
 	}
-	last := func(s series) (t time.Time) {
-		if b := s.newest(p.Store, (*api.Backup).Good); b != nil {
-			t = b.Time
-			if b.CreatedAt.After(t) && b.CreatedAt.Sub(t) < time.Minute { // the node's clock may be behind the cluster's
-				t = b.CreatedAt
+	inWindow := sync.OnceValue(func() bool { return p.InWindow(r.now) })
+	if len(q.backups.ids) > 0 && (p.Cron == "" || q.slot.After(p.CreatedAt)) && inWindow() {
+		q.backups.visit(r.hasSlot(p.Store), func(id string) bool {
+			if r.writers["node/"+r.owner(id)] >= api.BackupsPerNode {
+				return true
 			}
-		}
-		return t
-	}
-	slices.SortStableFunc(all, func(a, b series) int { return cmp.Or(last(a).Compare(last(b)), b.vm.Priority-a.vm.Priority) })
-	slot := p.Schedule().Last(r.now)
-	open := p.InWindow(r.now) && (p.Cron == "" || slot.After(p.CreatedAt))
-	for _, s := range all {
-		if open && last(s).Before(slot) {
-			r.backUp(p, s)
-		}
-		if b := s.newest(p.Store, (*api.Backup).Good); b != nil {
-			r.copy(p, s, b)
-			if may.Test(b) {
-				r.test(p, s, b)
+			s, ok := allowed(id)
+			due := ok && s.last.Before(q.slot)
+			if due {
+				r.backUp(p, s)
 			}
-		}
+			return due
+		})
 	}
-	expired := slices.DeleteFunc(fsm.ExpiredByPolicy(r.view, p, r.now), func(key string) bool {
-		return !may.Delete(fsm.Backups.Get(r.view, key))
+	q.copies.visit(r.hasSlot(p.CopyTo), func(id string) bool {
+		s, ok := allowed(id)
+		return ok && s.good != nil && r.copy(p, s)
+	})
+	q.tests.visit(func() bool { return !r.active[api.TaskTestBackup] && inWindow() }, func(id string) bool {
+		s, ok := allowed(id)
+		return ok && s.good != nil && may().Test(s.good) && r.test(p, s)
+	})
+	r.prune(q, may)
+}
+
+func (r *round) prune(p *policyQueues, may func() Permissions) {
+	var expired []string
+	p.retention.visit(func() bool { return len(expired) < prunedMax }, func(id string) bool {
+		keys := slices.DeleteFunc(fsm.ExpiredOfVM(r.view, p.BackupPolicy, id, r.now), func(key string) bool {
+			return !may().Delete(fsm.Backups.Get(r.view, key))
+		})
+		expired = append(expired, keys...)
+		return len(keys) > 0
 	})
 	if len(expired) > 0 {
-		r.add("prune "+p.ID, fsm.DropBackups.Entry(fsm.BackupDrop{Backups: expired[:min(len(expired), fsm.OperationsMax)], Retention: true}))
+		r.add("prune "+p.ID, fsm.DropBackups.Entry(fsm.BackupDrop{Backups: expired[:min(len(expired), prunedMax)], Retention: true}))
 	}
 }
 
@@ -312,8 +361,7 @@ func (r *round) backUp(p *api.BackupPolicy, s series) {
 	if node == "" && !r.placeable(s.vm) {
 		return
 	}
-	if r.blocked(p, s, p.Store) || r.writers["node/"+node] >= api.BackupsPerNode || fsm.Restoring(r.view, s.vm) ||
-		fsm.Importing(r.view, s.vm) || fsm.DisksInDoubt(r.view, s.vm) != nil {
+	if r.blocked(p, s, p.Store) || fsm.Restoring(r.view, s.vm) || fsm.Importing(r.view, s.vm) || fsm.DisksInDoubt(r.view, s.vm) != nil {
 		return
 	}
 	if r.submit(api.TaskBackup, api.KindVM, api.Key(p.Tenant, s.vm.Name), api.BackupArgs{Store: p.Store, Bandwidth: p.Bandwidth,
@@ -341,25 +389,29 @@ func (r *round) placeable(vm *api.VM) bool {
 }
 
 // copy copies the newest backup only, so a second store that was away catches up at once.
-func (r *round) copy(p *api.BackupPolicy, s series, b *api.Backup) {
-	if p.CopyTo == "" || r.blocked(p, s, p.CopyTo) ||
-		s.newest(p.CopyTo, func(c *api.Backup) bool { return c.Manifest == b.Manifest && c.State != api.BackupFailed }) != nil {
-		return
+func (r *round) copy(p *api.BackupPolicy, s series) (due bool) {
+	b := s.good
+	if s.newest(p.CopyTo, func(c *api.Backup) bool { return c.Manifest == b.Manifest && c.State != api.BackupFailed }) != nil {
+		return false
 	}
-	if r.submit(api.TaskCopyBackup, api.KindBackup, api.Key(b.Tenant, b.Name), api.BackupArgs{Store: p.CopyTo, Bandwidth: p.Bandwidth}) {
+	args := api.BackupArgs{Store: p.CopyTo, Bandwidth: p.Bandwidth}
+	if !r.blocked(p, s, p.CopyTo) && r.submit(api.TaskCopyBackup, api.KindBackup, api.Key(b.Tenant, b.Name), args) {
 		r.writers["store/"+p.CopyTo]++
 	}
+	return true
 }
 
 // test starts one restore test at a time in the cluster. It repeats a failed one once its store or backup is repaired.
-func (r *round) test(p *api.BackupPolicy, s series, b *api.Backup) {
+func (r *round) test(p *api.BackupPolicy, s series) (due bool) {
 	current := func(o *api.Backup) bool {
 		if o.Test == nil || r.now.Sub(o.Test.Time) >= p.Test.Every {
 			return false
 		}
 		return o.Test.Passed || o.Good() && !r.repairedSince(p.Store, o.Test.Time)
 	}
-	if p.Test != nil && !r.active[api.TaskTestBackup] && s.newest(p.Store, current) == nil && p.InWindow(r.now) {
-		r.submit(api.TaskTestBackup, api.KindBackup, api.Key(b.Tenant, b.Name), nil)
+	if s.newest(p.Store, current) != nil {
+		return false
 	}
+	r.submit(api.TaskTestBackup, api.KindBackup, api.Key(p.Tenant, s.good.Name), nil)
+	return true
 }

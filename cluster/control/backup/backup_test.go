@@ -21,6 +21,8 @@ type world struct {
 	now   time.Time
 	full  bool // the store refuses backups
 	begun int  // backups
+
+	leader backup.Scheduler
 }
 
 func uuid(n uint64) string { return fmt.Sprintf("%08d-0000-4000-8000-000000000000", n) }
@@ -69,7 +71,11 @@ func (w *world) must(e fsm.Entry, err error) {
 func (w *world) after(d time.Duration) {
 	w.now = w.now.Add(d)
 	for range 2 {
-		for _, work := range backup.Due(w.view(), w.now, func(string) bool { return false }) {
+		due := w.leader.Due(w.m.FSM, w.now)
+		if surveyed := backup.Due(w.view(), w.now, func(string) bool { return false }); len(surveyed) != len(due) {
+			w.Fatalf("the queues find %v, and a survey %v", due, surveyed)
+		}
+		for _, work := range due {
 			w.must(work.Entry, nil)
 		}
 	}
@@ -198,5 +204,15 @@ func TestAFailedScrubDelaysNoDeletion(t *testing.T) {
 	w.run(time.Second, time.Second)
 	if b := fsm.Backups.Get(w.view(), key); b != nil {
 		t.Errorf("the backup is still %s", b.State)
+	}
+}
+
+func TestANightReadsEachVMAFewTimes(t *testing.T) {
+	const vms = 40
+	w := newWorld(t, vms, api.BackupPolicy{Every: time.Hour, KeepLast: 1})
+	w.leader.SurveyOnce = true
+	w.run(time.Minute, 110*time.Minute)
+	if w.begun != 2*vms || fsm.Backups.Len(w.view()) != vms || w.leader.Looks > 4*w.begun {
+		t.Errorf("%d backups began after %d looks at a VM, and %d are kept", w.begun, w.leader.Looks, fsm.Backups.Len(w.view()))
 	}
 }

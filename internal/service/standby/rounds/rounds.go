@@ -17,16 +17,18 @@ import (
 )
 
 const (
-	idle       = time.Second           // between two looks when nothing changes
-	pause      = 20 * time.Millisecond // at least, between two looks
-	restShare  = 10                    // the loop rests this many times as long as it computes
-	flightsMax = 16                    // proposals at a time
+	idle        = time.Second           // between two looks when nothing changes
+	pause       = 20 * time.Millisecond // at least, between two looks
+	restShare   = 10                    // the loop rests this many times as long as it computes
+	surveyShare = 300                   // likewise, between two surveys
+	flightsMax  = 16                    // proposals at a time
 
-	retryPause   = 15 * time.Second // after a failure
-	saveRetryMax = 15 * time.Minute // each attempt at a former copy reads whole disks, so the pause grows to this
-	replaceWait  = 5 * time.Minute  // for a node to return, before another one gets a full copy
-	unfitWait    = time.Minute      // for a node to suit the VM again, before its standby leaves
-	surveyPause  = 2 * time.Second  // at least, between two checks that all standbys are in the right place
+	retryPause     = 15 * time.Second // after a failure
+	saveRetryMax   = 15 * time.Minute // each attempt at a former copy reads whole disks, so the pause grows to this
+	replaceWait    = 5 * time.Minute  // for a node to return, before another one gets a full copy
+	unfitWait      = time.Minute      // for a node to suit the VM again, before its standby leaves
+	surveyPause    = 2 * time.Second  // at least, between two checks that all standbys are in the right place
+	surveyPauseMax = time.Minute
 )
 
 // Placement is a picture of the cluster. place.Cluster implements it.
@@ -51,15 +53,20 @@ func New(c Config) control.Service {
 
 func (c Config) run(ctx context.Context, l control.Leader) error {
 	var nextSurvey time.Time
+	var seen uint64 // index of the last look that left nothing undone
 	for {
-		advanced := c.State.Advanced()
+		advanced := c.State.Changed()
 		view := c.State.Read()
 		began := time.Now()
 		survey := began.After(nextSurvey)
-		due := c.Due(view, l.Now(view), survey)
+		current := &look{Config: c, view: view, now: l.Now(view), survey: survey}
+		if !survey {
+			current.skip = resting(c.State, seen, view, current.now)
+		}
+		due := current.run()
 		rest := max(pause, restShare*time.Since(began))
 		if survey {
-			nextSurvey = began.Add(max(surveyPause, restShare*rest))
+			nextSurvey = began.Add(min(max(surveyPause, surveyShare*time.Since(began)), surveyPauseMax))
 		}
 		var flights errgroup.Group
 		flights.SetLimit(flightsMax)
@@ -72,6 +79,8 @@ func (c Config) run(ctx context.Context, l control.Leader) error {
 		if err := flights.Wait(); err != nil {
 			l.Log().Debug("cannot advance standbys", "error", err)
 			rest = max(rest, idle)
+		} else if !current.placed {
+			seen = view.Index()
 		}
 		wait := idle
 		if fsm.LocalStandbys.Len(view)+fsm.FormerCopies.Len(view) == 0 {
@@ -90,6 +99,7 @@ type look struct {
 	view    *fsm.View
 	now     time.Time
 	cluster func() Placement
+	skip    func(*api.VM, *api.LocalStandby) bool // may be nil
 	due     []fsm.Entry
 	survey  bool // it also checks the standbys that have a node, which needs the picture
 	placed  bool // a standby has got a node, so the picture is out of date
@@ -98,12 +108,18 @@ type look struct {
 // Due lists the entries to propose now. A survey also checks the standbys that have a node.
 func (c Config) Due(view *fsm.View, now time.Time, survey bool) []fsm.Entry {
 	l := &look{Config: c, view: view, now: now, survey: survey}
-	l.cluster = sync.OnceValue(func() Placement { return c.Picture(view) })
-	for f := range fsm.FormerCopies.All(view) {
+	return l.run()
+}
+
+func (l *look) run() []fsm.Entry {
+	l.cluster = sync.OnceValue(func() Placement { return l.Picture(l.view) })
+	for f := range fsm.FormerCopies.All(l.view) {
 		l.save(f)
 	}
-	for s := range fsm.LocalStandbys.All(view) {
-		l.advance(fsm.VMOfStandby(view, s), s)
+	for s := range fsm.LocalStandbys.All(l.view) {
+		if vm := fsm.VMOfStandby(l.view, s); l.skip == nil || !l.skip(vm, s) {
+			l.advance(vm, s)
+		}
 	}
 	return l.due
 }
@@ -115,8 +131,8 @@ func (l *look) live(node string) bool {
 
 // activeTasks lists the tasks about an object that have one of the verbs and have not ended.
 func (l *look) activeTasks(kind, key string, verbs ...string) []*api.Task {
-	all := slices.Collect(fsm.Tasks.By(l.view, "object", kind+"/"+key))
-	return slices.DeleteFunc(all, func(t *api.Task) bool { return t.Ended() || !slices.Contains(verbs, t.Verb) })
+	all := slices.Collect(fsm.Tasks.By(l.view, "active", kind+"/"+key))
+	return slices.DeleteFunc(all, func(t *api.Task) bool { return !slices.Contains(verbs, t.Verb) })
 }
 
 // requested is the log index after which a task needs a round; 0: no task waits for one.
