@@ -14,6 +14,8 @@ const (
 	diskRecordsPause = 100 * time.Millisecond // at least, between two passes over the records
 	diskRecordsRest  = 10                     // ratio of the pause to the pass, which limits its share of a core
 	diskRecordsAgain = 5 * time.Second        // at most, between two passes
+	diskRecordsPerVM = 100 * time.Millisecond // until a pass reads all VMs again, although few have changed
+	diskRecordsAll   = time.Minute            // at most, likewise
 )
 
 // recordedNode implements diskrecord.Node.
@@ -42,12 +44,20 @@ func (n recordedNode) UnlistedSnapshots(ctx context.Context, v *api.Volume) ([]p
 
 // keepDiskRecords makes this node's records of its disks follow the state.
 func keepDiskRecords(ctx context.Context, n Node) error {
+	var synced *fsm.View
+	var syncAgain time.Time
 	for {
 		view := n.a.view()
 		began := time.Now()
-		if err := n.a.diskRecords.Sync(ctx); err != nil && ctx.Err() == nil && n.Epoch() != 0 && n.a.seen.first("disk-records") {
-			n.Log().Warn("cannot update the records of this node's disks; retrying", "error", err)
+		if began.After(syncAgain) || !n.a.diskRecords.Follow(synced, view) {
+			syncAgain = time.Time{}
+			if err := n.a.diskRecords.Sync(ctx); err == nil {
+				syncAgain = began.Add(min(diskRecordsAll, diskRecordsPerVM*time.Duration(fsm.VMs.Len(view))))
+			} else if ctx.Err() == nil && n.Epoch() != 0 && n.a.seen.first("disk-records") {
+				n.Log().Warn("cannot update the records of this node's disks; retrying", "error", err)
+			}
 		}
+		synced = view
 		if !wait(ctx, min(diskRecordsAgain, max(diskRecordsPause, diskRecordsRest*time.Since(began)))) {
 			return nil
 		}

@@ -85,7 +85,7 @@ func (a *Agent) addChanges(changes []api.Change) {
 				a.addInstance(vm.ID)
 			}
 			a.addSpares(view, vm)
-			if vm == nil || filtered(vm) || wasFiltered(c) {
+			if vm == nil || changesFilters(c) {
 				a.queue.add(keyNetworks) // rules and address servers follow it
 			}
 		case api.KindReplica:
@@ -220,10 +220,8 @@ func (a *Agent) addAll() {
 			a.queue.add(keyReplica + r.Name)
 		}
 	}
-	for t := range fsm.Tasks.By(view, "node", a.config.Name) {
-		if t.State == api.TaskRunning {
-			a.queue.add(keyTask + t.Name)
-		}
+	for t := range fsm.Tasks.By(view, "running", a.config.Name) {
+		a.queue.add(keyTask + t.Name)
 	}
 	a.queue.add(keyNetworks)
 }

@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -30,6 +30,8 @@ const (
 type networks struct {
 	changing sync.Mutex        // one change at a time: a trial ends before the next begins
 	saved    savedProtection   // guarded by changing
+	passes   atomic.Uint64     // of protect that have begun
+	applied  uint64            // the last pass that succeeded; guarded by changing
 	mu       sync.Mutex        // guards below
 	problems map[string]string // by network: why this node cannot offer it
 
@@ -288,20 +290,6 @@ func (a *Agent) failingServers(view *fsm.View) map[string]string {
 	return problems
 }
 
-// filtered reports whether rules or an address server know of the VM.
-func filtered(vm *api.VM) bool {
-	return slices.ContainsFunc(vm.NICs, func(n api.NIC) bool {
-		return len(n.Addresses)+len(n.Firewalls)+len(n.VLANs) > 0 || n.AntiSpoof != ""
-	})
-}
-
-// wasFiltered is filtered for the VM as it was before a change: what it gave up
-// has to go from the rules of all nodes.
-func wasFiltered(c *api.Change) bool {
-	var before api.VM
-	return len(c.Before) > 0 && (json.Unmarshal(c.Before, &before) != nil || filtered(&before))
-}
-
 // plugIn makes the networks of a VM and returns what its guest plugs into.
 func (a *Agent) plugIn(ctx context.Context, view *fsm.View, vm *api.VM) ([]plugins.NICSpec, error) {
 	var nics []plugins.NICSpec
@@ -358,8 +346,13 @@ func portOf(vm *api.VM, network *api.Network, nic *api.NIC) plugins.Port {
 // protect makes the rules of this machine what the tables say. Guests that
 // start afterwards find them there.
 func (a *Agent) protect(ctx context.Context) error {
+	earlier := a.networks.passes.Load()
 	a.networks.changing.Lock()
 	defer a.networks.changing.Unlock()
+	if a.networks.applied > earlier {
+		return nil // guests that start together share a pass, which reads all VMs of their networks
+	}
+	pass := a.networks.passes.Add(1)
 	synced := a.isSynced()
 	view := a.view()
 	p, err := a.protection(ctx, view)
@@ -374,6 +367,9 @@ func (a *Agent) protect(ctx context.Context) error {
 	omitted := omitLargeGroups(&p)
 	tunnelErr, err := applyProtection(ctx, a.config.Network, p)
 	a.networks.noteRules(ctx, errors.Join(err, omitted))
+	if err == nil {
+		a.networks.applied = pass
+	}
 	if err != nil && p.Overlay != nil {
 		tunnelErr = err
 	}

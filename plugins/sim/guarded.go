@@ -33,6 +33,7 @@ const (
 	spawnTimeout = 30 * time.Second
 	endTimeout   = 10 * time.Second // for a killed process to be gone
 	endPoll      = 10 * time.Millisecond
+	cellsAtOnce  = 4                      // with more guests, the looks are rarer
 	cellsEvery   = 100 * time.Millisecond // between looks at the processes of guests
 )
 
@@ -224,9 +225,14 @@ func (h *Hypervisor) watchCells() {
 			all = append(all, d)
 		}
 		h.mu.Unlock()
+		guarded := 0
 		for _, d := range all {
 			h.watchCell(d, shown)
+			if r := d.record.Load(); r != nil && r.Spec.Guarded {
+				guarded++
+			}
 		}
+		ticker.Reset(cellsEvery * time.Duration(1+guarded/cellsAtOnce))
 	}
 }
 

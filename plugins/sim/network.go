@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
@@ -23,6 +24,8 @@ const (
 // Network simulates bridges and what is on them. It implements
 // plugins.Network.
 type Network struct {
+	decoded atomic.Value // the records of the domains by their text, because each listing reads them all
+
 	bridges *drawer
 	domains *drawer
 	state   *drawer
@@ -227,10 +230,18 @@ func (n *Network) executing(f func(plugins.DomainSpec, plugins.NICSpec)) error {
 	if err != nil {
 		return err
 	}
+	known, _ := n.decoded.Load().(map[string]*record)
+	decoded := map[string]*record{}
+	defer n.decoded.Store(decoded)
 	for _, id := range ids {
-		var r record
-		if err := n.domains.load(id, &r); err != nil || !r.executing() {
+		raw, err := n.domains.root.ReadFile(id + recordSuffix)
+		r := known[string(raw)]
+		if err != nil || r == nil && json.Unmarshal(raw, &r) != nil {
 			continue // removed since it was listed
+		}
+		decoded[string(raw)] = r
+		if r == nil || !r.executing() {
+			continue
 		}
 		for _, nic := range r.Spec.NICs {
 			f(r.Spec, nic)
