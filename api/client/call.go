@@ -268,7 +268,11 @@ func (c *Client) send(ctx context.Context, address string, call *call, body []by
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	giveUp := func(after time.Duration) *time.Timer {
-		return time.AfterFunc(after, func() { cancel(&failure{fmt.Errorf("did not respond within %v", after), address}) })
+		return time.AfterFunc(after, func() {
+			if !c.plansOn(ctx, address, call) {
+				cancel(&failure{fmt.Errorf("did not respond within %v", after), address})
+			}
+		})
 	}
 	limit, connect := attemptMax+call.wait, attemptMax+call.wait
 	if call.hurry {

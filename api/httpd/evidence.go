@@ -15,7 +15,7 @@ const availableReadWait = time.Second
 
 // Evidence gathers what conditions are derived from. It needs no quorum, and returns within a few seconds.
 func (s *Server) Evidence(ctx context.Context, view *fsm.View) *service.Evidence {
-	status, err := s.cfg.Status(ctx)
+	status, err := s.members(ctx)
 	if err != nil {
 		status = &api.ClusterStatus{} // no leader and no node is known to work
 	}
@@ -49,7 +49,7 @@ func (r serviceRequest) ReadAvailable() *fsm.View {
 	ctx, cancel := context.WithTimeout(r.x.ctx(), availableReadWait)
 	defer cancel()
 	state := r.x.s.cfg.Cluster.State()
-	if status, err := r.x.s.cfg.Status(ctx); err == nil {
+	if status, err := r.x.s.members(ctx); err == nil {
 		_ = state.Wait(ctx, status.Index) // an older state is better than none
 	}
 	view := state.Read()
@@ -78,4 +78,12 @@ func (s *Server) panics() *panics.Monitor {
 		}
 	}
 	return nil
+}
+
+// members is the status of the nodes. Its cost does not grow with the number of VMs.
+func (s *Server) members(ctx context.Context) (*api.ClusterStatus, error) {
+	if s.cfg.Members == nil {
+		return s.cfg.Status(ctx)
+	}
+	return s.cfg.Members(ctx), nil
 }

@@ -145,7 +145,8 @@ type Config struct {
 	Foreign    func(ctx context.Context, node string) (api.ForeignDomains, error)  // guests that debvisor does not manage; nil: nobody knows
 	Adoption   func(ctx context.Context, args api.AdoptArgs) (api.Adoption, error) // what such a guest would become; nil: nobody knows
 	Status     func(ctx context.Context) (*api.ClusterStatus, error)
-	Ready      func() []string // reasons why this node does not serve; none when it does
+	Members    func(ctx context.Context) *api.ClusterStatus // Status without its simulation of losses; may be nil
+	Ready      func() []string                              // reasons why this node does not serve; none when it does
 	Placements func(view *fsm.View, vms []*api.VM) []api.PlannedPlacement
 	// Moves tells where the running guest of a VM would migrate to, or with the
 	// candidates of the decision why nowhere; nil: nobody knows before it is tried.

@@ -31,7 +31,7 @@ func (x *exchange) unreachableNodes(*unreachableInput) error {
 	if err != nil {
 		return err
 	}
-	status, err := x.s.cfg.Status(x.ctx())
+	status, err := x.s.members(x.ctx())
 	if err != nil {
 		return err
 	}

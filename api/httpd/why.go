@@ -411,7 +411,7 @@ func (s *story) unheard(vm *api.VM, host string) string {
 	if !vm.On() {
 		return ""
 	}
-	status, err := s.x.s.cfg.Status(s.x.ctx())
+	status, err := s.x.s.members(s.x.ctx())
 	if err != nil {
 		return ""
 	}

@@ -37,14 +37,18 @@ var judgedAs = map[string]string{
 // dependentKinds have conditions that follow from objects of other kinds. They cost nothing in a cluster that has none.
 var dependentKinds = []string{
 	api.KindForward, api.KindRecoveryPlan, api.KindDNSZone, api.KindAlertRoute, api.KindRunbook,
-	api.KindBudget, api.KindSoftwareLicense, api.KindComplianceRule,
+	api.KindSoftwareLicense, api.KindComplianceRule,
 }
+
+// pricingKinds can change costs while the meters stay as they are. A task changes them only when it runs.
+var pricingKinds = []string{api.KindPriceBook, api.KindNodeCost, api.KindCostConfig, api.KindSoftwareLicense, api.KindTask}
 
 // scope is the part of the cluster that a plan is compared in.
 type scope struct {
 	whole   bool
 	changed map[string]bool // kinds
 	vms     map[string]bool // IDs
+	costs   bool            // it may change what a tenant is charged
 }
 
 func scopeOf(plan *service.Plan, whole bool) scope {
@@ -55,6 +59,8 @@ func scopeOf(plan *service.Plan, whole bool) scope {
 		s.addVMsOf(plan.Before, change.Kind, change.Key)
 		s.addVMsOf(plan.After, change.Kind, change.Key)
 	}
+	metered := fsm.Meters.Watch(plan.Before) != fsm.Meters.Watch(plan.After) // each version of a table has its own channel
+	s.costs = metered || slices.ContainsFunc(pricingKinds, func(kind string) bool { return s.changed[kind] })
 	onlyOwners := len(s.changed) == 1 && s.changed[fsm.Owners.Kind()]
 	s.whole = s.whole || onlyOwners || len(s.vms) > singleVMsMax || s.affectsFailover(plan) || s.hasLostDisks(plan.After)
 	return s
@@ -153,6 +159,9 @@ func (s scope) conditions(services service.List, e *service.Evidence) (all []*se
 	delete(kinds, api.KindVM)
 	for _, kind := range dependentKinds {
 		kinds[kind] = true
+	}
+	if s.costs {
+		kinds[api.KindBudget] = true
 	}
 	if fsm.Apps.Len(e.View) > 0 && (s.changed[api.KindVM] || s.changed[api.KindVolume]) {
 		for app := range fsm.Apps.All(e.View) {

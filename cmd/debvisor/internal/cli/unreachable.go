@@ -32,12 +32,28 @@ func unreachableNodes(ctx context.Context, c *client.Client, tenant string, o cl
 	return out, err
 }
 
+// unreachableHosts is unreachableNodes for the states of VMs. It avoids the cluster's status, which judges every object.
+func unreachableHosts(ctx context.Context, c *client.Client, tenant string, o client.ReadOptions) (map[string]bool, error) {
+	out := map[string]bool{}
+	if o.At != 0 {
+		return out, nil
+	}
+	names, err := c.UnreachableNodes(ctx, tenant)
+	if slices.Contains([]api.Code{api.CodeForbidden, api.CodeNotFound}, api.CodeOf(err)) {
+		return unreachableNodes(ctx, c, tenant, o)
+	}
+	for _, name := range names {
+		out[name] = true
+	}
+	return out, err
+}
+
 // setStates fills in the state that each row shows.
 func setStates(ctx context.Context, c *client.Client, tenant string, o client.ReadOptions, rows []vmRow) error {
 	var unreachable map[string]bool
 	if slices.ContainsFunc(rows, func(r vmRow) bool { return r.node() != "" }) {
 		var err error
-		if unreachable, err = unreachableNodes(ctx, c, tenant, o); err != nil {
+		if unreachable, err = unreachableHosts(ctx, c, tenant, o); err != nil {
 			return err
 		}
 	}

@@ -59,7 +59,7 @@ func (f *fates) of(view *fsm.View, q httpd.FateQuery) ([]api.Fate, error) {
 		f.begin(view) // a rehearsal is worth a picture of now
 		return f.picture.Fates(q.Lost, q.Confirmed, f.pace), nil
 	}
-	if q.Now || !f.memo.fresh() {
+	if q.Now || !f.memo.fresh() && !f.memo.holdsFor(fsm.VMs.Get(view, q.VM)) {
 		f.begin(view)
 	}
 	if q.VM != "" {
@@ -76,7 +76,7 @@ func (f *fates) of(view *fsm.View, q httpd.FateQuery) ([]api.Fate, error) {
 }
 
 func (f *fates) begin(view *fsm.View) {
-	f.memo.take(view)
+	defer f.memo.take(view)
 	f.picture, f.pace, f.known = place.New(pictureOf(view)), paceOf(view), map[string][]api.Fate{}
 }
 

@@ -11,6 +11,9 @@ import (
 const (
 	trimEvery     = 10 * time.Second
 	quietBytesMax = 16 << 20 // that a quiet node allocates within trimEvery
+
+	garbageBytesMax = 64 << 20 // between two collections, unless gcPercentMin allows more
+	gcPercentMin    = 50
 )
 
 // trimMemory returns unused memory to the host while the node is quiet, once it has grown by a quarter.
@@ -25,6 +28,7 @@ func trimMemory(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
+		limitGarbage()
 		allocated, held := memoryUse()
 		if trimmed = min(trimmed, held); allocated-before <= quietBytesMax && held > trimmed+trimmed/4 {
 			runtime.GC() // a sync.Pool survives one collection
@@ -42,4 +46,12 @@ func memoryUse() (allocated, held uint64) {
 	}
 	metrics.Read(s)
 	return s[0].Value.Uint64(), s[1].Value.Uint64() - s[2].Value.Uint64()
+}
+
+// limitGarbage lowers gcPercent as the state grows, so that a large one does not take three times its size from the guests.
+func limitGarbage() {
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	percent := 100 * garbageBytesMax / max(1, live[0].Value.Uint64())
+	debug.SetGCPercent(int(min(max(percent, gcPercentMin), gcPercent)))
 }

@@ -214,7 +214,7 @@ func (s *survival) of(view *fsm.View) ([]api.Survival, api.Protection) {
 		return s.answer, s.ha
 	}
 	s.members = members
-	s.memo.take(view)
+	defer s.memo.take(view) // the pause begins after the work, or each waiting request would repeat it
 	picture := place.New(pictureOf(view))
 	s.answer, s.ha = picture.Survives(), picture.Protection()
 	return s.answer, s.ha
@@ -224,6 +224,8 @@ func (s *survival) of(view *fsm.View) ([]api.Survival, api.Protection) {
 type memo struct {
 	until   time.Time         // of the pause
 	changed []<-chan struct{} // any closed: the answer is old
+
+	standbys []<-chan struct{} // any closed: it is old as far as standbys are concerned
 }
 
 // The pause between two computations grows with their cost, so that the status of a small cluster is always current.
@@ -237,8 +239,9 @@ func (m *memo) take(view *fsm.View) {
 	m.changed = []<-chan struct{}{fsm.Nodes.Watch(view), fsm.VMs.Watch(view), fsm.Instances.Watch(view), fsm.Replicas.Watch(view),
 		fsm.Volumes.Watch(view), fsm.Pools.Watch(view), fsm.Configs.Watch(view), fsm.SoftwareLicenses.Watch(view),
 		fsm.DevicePools.Watch(view), fsm.DeviceInventories.Watch(view)}
+	m.standbys = nil
 	if fsm.LocalStandbys.Len(view) > 0 { // their possible loss grows with every renewal
-		m.changed = append(m.changed, fsm.Leases.Watch(view), fsm.LocalStandbys.Watch(view))
+		m.standbys = append(m.standbys, fsm.Leases.Watch(view), fsm.LocalStandbys.Watch(view))
 	}
 }
 
@@ -246,8 +249,16 @@ func (m *memo) fresh() bool {
 	return m.changed != nil && (time.Now().Before(m.until) || !m.old())
 }
 
-func (m *memo) old() bool {
-	for _, ch := range m.changed {
+func (m *memo) old() bool { return anyClosed(m.changed) || anyClosed(m.standbys) }
+
+// holdsFor reports whether nothing has changed but the age of other VMs' standbys, and that only a little. vm may be nil.
+func (m *memo) holdsFor(vm *api.VM) bool {
+	const ageMax = 30 * time.Second
+	return vm != nil && vm.Standby == nil && time.Since(m.until) < ageMax && !anyClosed(m.changed)
+}
+
+func anyClosed(channels []<-chan struct{}) bool {
+	for _, ch := range channels {
 		select {
 		case <-ch:
 			return true

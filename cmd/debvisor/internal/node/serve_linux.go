@@ -40,6 +40,7 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		Votes:             n.forServices().Votes,
 		CatalogMirror:     n.config.ImageMirror,
 		Status:            n.clusterStatus,
+		Members:           n.memberStatus,
 		Ready:             n.unready,
 		Placements:        plannedPlacements,
 		Moves:             decidedMove,

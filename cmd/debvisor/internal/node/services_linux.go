@@ -163,4 +163,4 @@ func (n *node) hostServices(self daemon.Node, simulated bool) daemon.Services {
 }
 
 // seenMembers returns the members as this node sees them.
-func (n *node) seenMembers() []api.Member { return n.localStatus().Members }
+func (n *node) seenMembers() []api.Member { return n.localMembers().Members }

@@ -22,22 +22,44 @@ const (
 // statusCall returns the cluster as the called node sees it.
 var statusCall = nodecall.New[nodecall.None, *api.ClusterStatus]("status", nodecall.AnyNode, statusBytesMax)
 
+// membersCall is statusCall without the simulation of losses, which reads every VM. Releases up to 1.1.0 lack it.
+var membersCall = nodecall.New[nodecall.None, *api.ClusterStatus]("members", nodecall.AnyNode, statusBytesMax)
+
 // clusterStatus tells how the cluster looks: as its leader sees it, which
 // knows when it last heard of whom, or else as this node does.
 func (n *node) clusterStatus(ctx context.Context) (*api.ClusterStatus, error) {
+	status := n.memberStatus(ctx)
+	ctx, cancel := context.WithTimeout(ctx, askLeaderFor)
+	defer cancel()
+	_ = n.server.State().Wait(ctx, status.Index) // an older state is better than none
+	n.addSurvival(status)
+	return status, nil
+}
+
+// memberStatus is clusterStatus without the simulation of losses.
+func (n *node) memberStatus(ctx context.Context) *api.ClusterStatus {
 	leader, ok := n.server.Leader()
 	if ok && leader.ID != n.server.Self().ID && leader.Name != "" {
 		if status, err := n.askStatus(ctx, leader); err == nil {
-			return status, nil
+			return status
 		}
 	}
-	return n.localStatus(), nil
+	return n.localMembers()
 }
 
 func (n *node) askStatus(ctx context.Context, leader cluster.Peer) (*api.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, askLeaderFor)
 	defer cancel()
+	if row := fsm.Nodes.Get(n.server.State().Read(), leader.Name); row != nil && row.ClusterVersion >= fsm.Version5 {
+		if status, err := membersCall.Ask(ctx, n.calls, leader.Name, nodecall.None{}); err == nil {
+			return status, nil
+		}
+	}
 	return statusCall.Ask(ctx, n.calls, leader.Name, nodecall.None{})
+}
+
+func (n *node) serveMembers(context.Context, nodecall.Caller, nodecall.None) (*api.ClusterStatus, error) {
+	return n.localMembers(), nil
 }
 
 func (n *node) serveStatus(context.Context, nodecall.Caller, nodecall.None) (*api.ClusterStatus, error) {
@@ -46,6 +68,12 @@ func (n *node) serveStatus(context.Context, nodecall.Caller, nodecall.None) (*ap
 
 // localStatus is the cluster as this node sees it.
 func (n *node) localStatus() *api.ClusterStatus {
+	status := n.localMembers()
+	n.addSurvival(status)
+	return status
+}
+
+func (n *node) localMembers() *api.ClusterStatus {
 	view, stats := n.server.State().Read(), n.server.Stats()
 	status := &api.ClusterStatus{
 		ClusterID: n.server.ClusterID(), Leader: stats.Leader.Name, Term: stats.Term, Index: view.Index(),
@@ -79,9 +107,12 @@ func (n *node) localStatus() *api.ClusterStatus {
 		}
 	}
 	summarise(status)
-	survival, protection := n.survival.of(view)
-	status.Survival, status.Protection = withReachableVoters(survival, status), &protection
 	return status
+}
+
+func (n *node) addSurvival(status *api.ClusterStatus) {
+	survival, protection := n.survival.of(n.server.State().Read())
+	status.Survival, status.Protection = withReachableVoters(survival, status), &protection
 }
 
 // withReachableVoters corrects a simulation that goes by leases, which expire late, and never without a leader.

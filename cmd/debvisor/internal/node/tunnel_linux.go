@@ -14,7 +14,7 @@ var renewCall = nodecall.NewStream[nodecall.None](renew.Service, nodecall.AnyNod
 
 // callHandlers returns the calls of the cluster itself and those of its services.
 func (n *node) callHandlers() []nodecall.Handler {
-	handlers := []nodecall.Handler{statusCall.Handle(n.serveStatus), renewCall.Handle(n.serveRenewals)}
+	handlers := []nodecall.Handler{statusCall.Handle(n.serveStatus), membersCall.Handle(n.serveMembers), renewCall.Handle(n.serveRenewals)}
 	for _, s := range n.services {
 		handlers = append(handlers, s.Calls...)
 	}
