@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -41,6 +42,19 @@ func (d *dev) load(address string) (*loadClient, error) {
 }
 
 func (l *loadClient) call(ctx context.Context, method, path string, body []byte) (int, error) {
+	return l.copy(ctx, method, path, body, io.Discard)
+}
+
+// decode reads the answer as JSON.
+func (l *loadClient) decode(ctx context.Context, method, path, body string, into any) error {
+	var answer bytes.Buffer
+	if _, err := l.copy(ctx, method, path, []byte(body), &answer); err != nil {
+		return fmt.Errorf("%w: %s", err, &answer)
+	}
+	return json.Unmarshal(answer.Bytes(), into)
+}
+
+func (l *loadClient) copy(ctx context.Context, method, path string, body []byte, to io.Writer) (int, error) {
 	req, err := http.NewRequestWithContext(ctx, method, l.base+path, bytes.NewReader(body))
 	if err != nil {
 		return 0, err
@@ -54,7 +68,7 @@ func (l *loadClient) call(ctx context.Context, method, path string, body []byte)
 		return 0, err
 	}
 	defer resp.Body.Close()
-	n, err := io.Copy(io.Discard, io.LimitReader(resp.Body, answerBytesMax))
+	n, err := io.Copy(to, io.LimitReader(resp.Body, answerBytesMax))
 	if err == nil && resp.StatusCode >= 300 {
 		err = fmt.Errorf("%s %s: %s", method, path, resp.Status)
 	}

@@ -43,7 +43,9 @@ func sections() []section {
 		{"cli", "start of the CLI next to restic version", cliStart},
 		{"idle", "memory and processor of an idle node, size of the binary", idle},
 		{"footprint", "one node with 100 VMs and every service", footprint},
-		{"tenfold", "each service at 1,000 VMs next to 100", tenfold},
+		{"reports", "each service at 1,000 VMs next to 100", reports},
+		{"tenfold", "a furnished cluster next to one with a tenth of its VMs", tenfold},
+		{"aged", "whether guests freeze in a furnished cluster with a large audit log", aged},
 		{"users", "a mix of users that ramps up and down", users},
 		{"hundred", "the renewals of 100 idle nodes", hundred},
 		{"image", "a 1 GiB image next to cp and sha256sum, and a clone of it", imported},
@@ -93,7 +95,9 @@ type bench struct {
 	turns    int
 	window   time.Duration // of one turn of a load
 	kills    int
-	moves    int // of a guest, by debvisor and by virsh each
+	vms      int   // of a furnished cluster
+	auditMB  int64 // size of its audit log in the section aged
+	moves    int   // of a guest, by debvisor and by virsh each
 	rows     []row
 }
 
@@ -109,6 +113,8 @@ func main() {
 	flag.StringVar(&b.baseline, "baseline", "", "an earlier debvisor, which the section plan compares with")
 	flag.IntVar(&b.turns, "turns", 3, "turns of each load; the median counts")
 	flag.DurationVar(&b.window, "window", 3*time.Second, "length of a turn")
+	flag.IntVar(&b.vms, "vms", 500, "VMs in the sections tenfold and aged")
+	flag.Int64Var(&b.auditMB, "audit-mb", 4000, "size of the audit log in the section aged, in MB")
 	flag.IntVar(&b.kills, "kills", 30, "leader kills")
 	flag.IntVar(&b.moves, "moves", 20, "migrations by debvisor, and as many by virsh")
 	flag.StringVar(&b.nab, "nab", "", "folder of the Numenta Anomaly Benchmark, with data/ and labels/")

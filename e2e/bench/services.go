@@ -140,9 +140,9 @@ func footprint(ctx context.Context, b *bench) error {
 	return errors.Join(r.err, err)
 }
 
-// tenfold compares the services of five nodes at 100 VMs and at 1,000, with ten times as many jobs, policies and rules.
-func tenfold(ctx context.Context, b *bench) (err error) {
-	r := b.startServices(ctx, "tenfold", 5)
+// reports compares the services of five nodes at 100 VMs and at 1,000, with ten times as many jobs, policies and rules.
+func reports(ctx context.Context, b *bench) (err error) {
+	r := b.startServices(ctx, "reports", 5)
 	defer r.stop()
 	var times [2][]time.Duration
 	for i, sizes := range [][2]int{{0, usualVMs}, {usualVMs, 10 * usualVMs}} {
