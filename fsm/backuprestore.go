@@ -157,7 +157,6 @@ type restorePlanner struct {
 	args    api.RestoreBackupArgs
 	def     *api.BackupDefinition
 	test    bool
-	notes   []string // details, in their released form
 	details []api.Note
 
 	form     *RestoreForm // nil before VersionDeclaredForm
@@ -166,16 +165,11 @@ type restorePlanner struct {
 }
 
 func (p *restorePlanner) note(format string, args ...any) {
-	p.add(api.Note{Severity: api.SeverityInfo, Code: "restore", Text: fmt.Sprintf(format, args...)})
-}
-
-func (p *restorePlanner) add(note api.Note) {
-	p.details = append(p.details, note)
-	p.notes = append(p.notes, note.String())
+	p.details = append(p.details, api.Note{Severity: api.SeverityInfo, Code: "restore", Text: fmt.Sprintf(format, args...)})
 }
 
 func (p *restorePlanner) warn(format string, args ...any) {
-	p.add(api.Note{Severity: api.SeverityWarning, Code: "restore", Text: fmt.Sprintf(format, args...)})
+	p.details = append(p.details, api.Note{Severity: api.SeverityWarning, Code: "restore", Text: fmt.Sprintf(format, args...)})
 }
 
 func (p *restorePlanner) pool(d *api.BackupDisk) string {

@@ -17,6 +17,12 @@ type DiskSource struct {
 
 // PlanDiskRecovery plans a restore that replaces only the named disks of a VM, and keeps its definition. pool may be empty.
 func PlanDiskRecovery(r Reader, have *api.VM, sources map[string]DiskSource, pool string) (BackupRestore, []string, *api.Error) {
+plan, notes, err := PreviewDiskRecovery(r, have, sources, pool)
+return plan, noteLines(notes), err
+}
+
+// PreviewDiskRecovery is PlanDiskRecovery with its notes as data.
+func PreviewDiskRecovery(r Reader, have *api.VM, sources map[string]DiskSource, pool string) (BackupRestore, []api.Note, *api.Error) {
 	p := restorePlanner{r: r, replaced: have, form: &RestoreForm{}, args: api.RestoreBackupArgs{Pool: pool}}
 	vm := *have
 	p.placement(&vm)
@@ -35,7 +41,7 @@ func PlanDiskRecovery(r Reader, have *api.VM, sources map[string]DiskSource, poo
 		}
 	}
 	err := p.chooseNode(&vm)
-	return BackupRestore{VM: &vm, Form: p.form}, p.notes, err
+	return BackupRestore{VM: &vm, Form: p.form}, p.details, err
 }
 
 func (p *restorePlanner) planSource(vm *api.VM, disk api.Disk, current *api.Volume, source DiskSource) *api.Error {

@@ -116,7 +116,7 @@ func (r *recovery) restoreDisks(request service.Request, options service.WriteOp
 	if err := service.RequireAll(request, r.permissions(options.Plan)); err != nil {
 		return err
 	}
-	restore, notes, refusal := fsm.PlanDiskRecovery(r.view, r.vm, r.diskSources(), r.args.Pool)
+	restore, notes, refusal := fsm.PreviewDiskRecovery(r.view, r.vm, r.diskSources(), r.args.Pool)
 	if refusal != nil {
 		return refusal
 	}
@@ -125,7 +125,7 @@ func (r *recovery) restoreDisks(request service.Request, options service.WriteOp
 	if err != nil {
 		return err
 	}
-	plannote.Set(plan, slices.Concat(r.notes(), plannote.About(plannote.FromLines("restore", notes), api.KindVM, keyOf(r.vm)),
+	plannote.Set(plan, slices.Concat(r.notes(), plannote.About(notes, api.KindVM, keyOf(r.vm)),
 		plan.NoteDetails))
 	if options.Plan {
 		return request.Answer(plan)
