@@ -56,6 +56,8 @@ type ListOptions struct {
 	After  string // cursor: Next of the page before
 	Search string // only objects that have each of these words in their name, tenant, ID or a label
 	Owner  string // of API keys: only those that belong to this user or service account
+
+	VMIDs []string // of backups: only those of these VMs; releases up to 1.1.0 answer CodeInvalid
 }
 
 // List is one page of objects.
@@ -96,6 +98,9 @@ func (o ListOptions) apply(call *call) {
 	}
 	for _, k := range slices.Sorted(maps.Keys(o.Labels)) {
 		q.Add("label", k+"="+o.Labels[k])
+	}
+	for _, id := range o.VMIDs {
+		q.Add("vm_id", id)
 	}
 	if o.Owner != "" {
 		q.Set("owner", o.Owner)

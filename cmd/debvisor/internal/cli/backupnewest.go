@@ -125,9 +125,21 @@ func addVMFilter(a *app, n *noun[api.Backup], cmd *cobra.Command) {
 		if cmd.Flags().Changed("vm") && *vm == "" {
 			return nil, emptyFlag(cmd, "vm")
 		}
+		if *vm == "" {
+			return unfiltered(ctx, c, o)
+		}
+		narrow := o
+		if chosen, err := c.NewestBackups(ctx, o.Tenant, api.BackupSelection{VM: *vm}); err == nil && len(chosen.VMs) > 0 {
+			narrow.VMIDs = chosen.VMs[0].VMIDs
+		}
+		if len(narrow.VMIDs) > 0 {
+			if list, err := unfiltered(ctx, c, narrow); err == nil { // an older node refuses the filter
+				return list, nil
+			}
+		}
 		list, err := unfiltered(ctx, c, o)
-		if err != nil || *vm == "" {
-			return list, err
+		if err != nil {
+			return nil, err
 		}
 		list.Items, err = onlyOfVM(ctx, c, o.Tenant, *vm, list.Items)
 		return list, err
