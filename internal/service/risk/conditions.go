@@ -51,7 +51,7 @@ func (c *comparison) compareConditions() {
 		if at, ok := c.explained[id]; ok {
 			c.risks[at].Condition = is.Code
 		} else if !is.Superseded {
-			c.risks = append(c.risks, api.Risk{Kind: is.Kind, Key: is.Key(), Condition: is.Code, Text: failureText(is.ShownTo(c.reader))})
+			c.addFailure(is.ShownTo(c.reader))
 		}
 	}
 }
@@ -66,13 +66,14 @@ func (c *comparison) newFailure(was, is *service.Condition) bool {
 	return edited && is.Kind != api.KindVM && is.Kind != api.KindNode && was.Key() == is.Key() && was.Reason != is.Reason
 }
 
-// failureText includes a command that repairs the condition, because the reader may want the change anyway.
-func failureText(c *service.Condition) string {
-	text := "after this change, " + c.Reason + " (" + c.Code + ")"
-	if c.Advice.Command != "" && c.Advice.Manual == "" {
-		text += "; to repair that, run: " + c.Advice.Command
+// addFailure includes a command that repairs the condition, because the reader may want the change anyway.
+func (c *comparison) addFailure(is *service.Condition) {
+	text := "after this change, " + is.Reason + " (" + is.Code + ")"
+	if is.Advice.Command != "" && is.Advice.Manual == "" {
+		c.repairs[len(c.risks)] = api.Note{Hint: text, Command: is.Advice.Parts}
+		text += "; to repair that, run: " + is.Advice.Command
 	}
-	return text
+	c.risks = append(c.risks, api.Risk{Kind: is.Kind, Key: is.Key(), Condition: is.Code, Text: text})
 }
 
 // lastingFailures omits those whose cause is only under way, such as the forward of a VM that is starting.

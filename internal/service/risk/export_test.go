@@ -10,5 +10,5 @@ func Narrow(plan *service.Plan) bool { return !scopeOf(plan, false).whole }
 
 // Compare returns the risks of a plan.
 func Compare(reader service.Caller, plan *service.Plan, whole bool) []api.Risk {
-	return compare(reader, plan, whole)
+	return compare(reader, plan, whole).risks
 }

@@ -18,6 +18,7 @@ type comparison struct {
 	scope  scope
 
 	risks     []api.Risk
+	repairs   map[int]api.Note    // the hint and the command of a risk, by its position
 	explained map[conditionID]int // the position of the risk that a condition would repeat
 }
 
@@ -25,15 +26,19 @@ func planNotes(reader service.Caller, plan *service.Plan) error {
 	if len(plan.Changes) == 0 {
 		return nil
 	}
-	risks := compare(reader, plan, fsm.VMs.Len(plan.Before) <= smallClusterVMs)
+	c := compare(reader, plan, fsm.VMs.Len(plan.Before) <= smallClusterVMs)
+	risks := c.risks
 	plan.Risks = risks[:min(len(risks), api.RisksMax)]
 	var warnings []api.Note
-	for _, r := range plan.Risks {
+	for i, r := range plan.Risks {
 		code := r.Condition
 		if r.Protection != "" {
 			code = r.Protection + "_lost"
 		}
-		warnings = append(warnings, plannote.Warning(code, "%s", r.Text).On(r.Kind, r.Key))
+		note := plannote.Warning(code, "%s", r.Text).On(r.Kind, r.Key)
+		note.Hint = c.repairs[i].Hint
+		note.Command = c.repairs[i].Command
+		warnings = append(warnings, note)
 	}
 	if more := len(risks) - len(plan.Risks); more > 0 {
 		warnings = append(warnings, plannote.Warning("omitted", "%d more risks are not listed", more))
@@ -43,11 +48,12 @@ func planNotes(reader service.Caller, plan *service.Plan) error {
 }
 
 // compare finds the risks of a plan. Unless whole is set, it judges only the part of the cluster that the plan can affect.
-func compare(reader service.Caller, plan *service.Plan, whole bool) []api.Risk {
+func compare(reader service.Caller, plan *service.Plan, whole bool) *comparison {
 	c := &comparison{reader: reader, plan: plan, after: outcome(plan), scope: scopeOf(plan, whole), explained: map[conditionID]int{}}
+	c.repairs = map[int]api.Note{}
 	c.compareSafeguards()
 	c.compareConditions()
-	return c.risks
+	return c
 }
 
 // outcome is the state after a plan. For a task that changes settings as it runs, it is the state after that task.
