@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -39,6 +40,7 @@ func TestComplianceChecksFailUntilTheirRemedy(t *testing.T) {
 		{"restore-tests", "backup test first"},
 	} {
 		is := func(status string) bool {
+			<-time.After(50 * time.Millisecond) // a key may ask for 20 reports a second
 			checks := u.complianceReport("soc2").Checks
 			return slices.ContainsFunc(checks, func(c api.ComplianceCheck) bool { return c.ID == step[0] && c.Status == status })
 		}
