@@ -179,7 +179,7 @@ func (q QemuImg) ConvertToFile(ctx context.Context, source Source, moment, forma
 func (q QemuImg) ConvertToDevice(ctx context.Context, source Source, moment string, to Source, progress func(int)) error {
 	cache := "writeback"
 	if to.Kind == SourceBlock {
-		cache = "none" // see package writeback
+		cache = "directsync" // see writeback.CacheMode
 	}
 	_, err := q.runAt(ctx, convertTimeout, progress, source, moment,
 		[]string{"convert", "-p", "-n", "-t", cache, "--target-is-zero", "--image-opts", "--target-image-opts"}, to.ImageOptions())

@@ -27,10 +27,11 @@ func startWriting(file *os.File) {
 }
 
 // CacheMode is the argument of -t with which qemu-img leaves no unflushed data in a file. The file need not exist yet.
+// qemu-img ignores a failure of its last flush, and hides it from the caller's own. So it flushes either each write, or nothing.
 func CacheMode(path string) string {
 	var stat unix.Statfs_t
 	if unix.Statfs(filepath.Dir(path), &stat) == nil && remote(&stat) {
-		return "writeback"
+		return "unsafe"
 	}
 	if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) {
 		defer func() { _ = os.Remove(path) }() // even a refused open creates it
@@ -40,5 +41,5 @@ func CacheMode(path string) string {
 		return "writethrough"
 	}
 	_ = file.Close() // it was not written
-	return "none"
+	return "directsync"
 }
