@@ -35,14 +35,20 @@ type unknownBackup struct {
 
 // foundBackup is the content of such a manifest.
 type foundBackup struct {
-	manifest *backupstore.Manifest
-	meta     api.BackupMetadata
-	imported bool
+	manifest  *backupstore.Manifest
+	meta      api.BackupMetadata
+	imported  bool
+	postponed bool
 }
 
 // scan makes the cluster's list of backups equal to the store's. The newest backup of each VM, in all tenants, comes first.
 // No backup is listed before it is checked: retention would count a damaged one as good, and delete the intact ones before it.
+// Damaged backups come last, because retention deletes one that is older than all the intact ones that it knows.
 func (m *maintenance) scan(ctx context.Context) error {
+	damaged := map[string][]unknownBackup{}
+	postpone := func(b *api.Backup) {
+		damaged[b.Tenant] = append(damaged[b.Tenant], unknownBackup{id: b.Manifest, vmID: b.VMID, dataBytes: b.DataBytes})
+	}
 	older := map[string][]unknownBackup{}
 	first := m.eachTenant(func(ctx context.Context, tenant string, repo *backupstore.Repo) error {
 		unknown, err := m.findUnknown(ctx, tenant, repo)
@@ -50,7 +56,7 @@ func (m *maintenance) scan(ctx context.Context) error {
 			return err
 		}
 		newest, rest := splitNewest(unknown)
-		if err := m.importBackups(ctx, tenant, repo, newest); err != nil {
+		if err := m.importBackups(ctx, tenant, repo, newest, postpone); err != nil {
 			return err
 		}
 		older[tenant] = rest
@@ -58,7 +64,10 @@ func (m *maintenance) scan(ctx context.Context) error {
 	})(ctx)
 	for tenant, rest := range older {
 		err := m.inTenant(ctx, tenant, func(ctx context.Context, tenant string, repo *backupstore.Repo) error {
-			if err := m.importBackups(ctx, tenant, repo, rest); err != nil {
+			if err := m.importBackups(ctx, tenant, repo, rest, postpone); err != nil {
+				return err
+			}
+			if err := m.importBackups(ctx, tenant, repo, damaged[tenant], nil); err != nil {
 				return err
 			}
 			_, err := m.readHolds(ctx, repo)
@@ -84,6 +93,9 @@ func (m *maintenance) findUnknown(ctx context.Context, tenant string, repo *back
 	}
 	m.known += len(known) - len(gone)
 	if err := m.reportChecks(ctx, gone); err != nil {
+		return nil, err
+	}
+	if err := m.resumeSecrets(ctx, tenant, repo, known); err != nil {
 		return nil, err
 	}
 	err = m.readUnknown(ctx, tenant, repo, ids, func(found *foundBackup) {
@@ -148,7 +160,9 @@ func (m *maintenance) skipUnusable(ctx context.Context, tenant, id string, err e
 	return nil
 }
 
-func (m *maintenance) importBackups(ctx context.Context, tenant string, repo *backupstore.Repo, unknown []unknownBackup) error {
+// importBackups passes damaged backups to postpone instead, unless that is nil.
+func (m *maintenance) importBackups(ctx context.Context, tenant string, repo *backupstore.Repo, unknown []unknownBackup,
+	postpone func(*api.Backup)) error {
 	for len(unknown) > 0 {
 		ids := nextBatch(unknown)
 		unknown = unknown[len(ids):]
@@ -156,8 +170,13 @@ func (m *maintenance) importBackups(ctx context.Context, tenant string, repo *ba
 		if err := m.readUnknown(ctx, tenant, repo, ids, func(b *foundBackup) { batch = append(batch, b) }); err != nil {
 			return err
 		}
-		if err := m.importBatch(ctx, tenant, repo, batch); err != nil {
+		if err := m.importBatch(ctx, tenant, repo, batch, postpone != nil); err != nil {
 			return err
+		}
+		for _, b := range batch {
+			if b.postponed {
+				postpone(&b.meta.Backup)
+			}
 		}
 	}
 	return nil
@@ -178,7 +197,7 @@ func nextBatch(unknown []unknownBackup) (ids []string) {
 	return ids
 }
 
-func (m *maintenance) importBatch(ctx context.Context, tenant string, repo *backupstore.Repo, batch []*foundBackup) error {
+func (m *maintenance) importBatch(ctx context.Context, tenant string, repo *backupstore.Repo, batch []*foundBackup, onlyIntact bool) error {
 	slices.SortFunc(batch, func(a, b *foundBackup) int { return b.meta.Backup.Time.Compare(a.meta.Backup.Time) })
 	var manifests []*backupstore.Manifest
 	for _, b := range batch {
@@ -195,6 +214,10 @@ func (m *maintenance) importBatch(ctx context.Context, tenant string, repo *back
 		if unchecked != nil {
 			damaged, err = repo.Check(ctx, []*backupstore.Manifest{b.manifest})
 		}
+		if err == nil && onlyIntact && damaged[b.manifest.ID] != nil {
+			b.postponed = true
+			return nil
+		}
 		if err == nil {
 			err = m.reportFound(ctx, &b.meta, damaged[b.manifest.ID])
 		}
@@ -204,13 +227,49 @@ func (m *maintenance) importBatch(ctx context.Context, tenant string, repo *back
 	if err != nil {
 		return err
 	}
-	for _, b := range slices.DeleteFunc(batch, func(b *foundBackup) bool { return !b.imported }) {
-		m.found++
-		m.noteTenant(&b.meta.Backup)
-		for name, value := range b.meta.Secrets {
-			if err := m.importSecret(ctx, tenant, name, value); err != nil {
+	for _, b := range batch {
+		if b.imported {
+			m.found++
+			m.noteTenant(&b.meta.Backup)
+		}
+		if b.imported || b.postponed && fsm.Tenants.Get(m.task.State().Read(), tenant) != nil {
+			if err := m.importSecrets(ctx, tenant, &b.meta); err != nil {
 				return err
 			}
+		}
+	}
+	return nil
+}
+
+func (m *maintenance) importSecrets(ctx context.Context, tenant string, meta *api.BackupMetadata) error {
+	for name, value := range meta.Secrets {
+		if err := m.importSecret(ctx, tenant, name, value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resumeSecrets completes an attach that was interrupted between listing the newest backups and restoring their secrets.
+func (m *maintenance) resumeSecrets(ctx context.Context, tenant string, repo *backupstore.Repo, known []*api.Backup) error {
+	if !m.args.Attach {
+		return nil
+	}
+	slices.SortFunc(known, func(a, b *api.Backup) int { return b.Time.Compare(a.Time) })
+	seen := map[string]bool{}
+	for _, b := range known {
+		newest := !seen[b.VMID]
+		seen[b.VMID] = true
+		attached := b.Created > m.task.Row().Created || b.Time.Before(m.store.CreatedAt) && b.CopyOf == ""
+		if !newest || !attached {
+			continue
+		}
+		_, meta, err := readManifest(ctx, repo, b.Manifest)
+		if err := m.skipUnusable(ctx, tenant, b.Manifest, err); err != nil {
+			return err
+		}
+		if err := m.importSecrets(ctx, tenant, &meta); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -73,3 +73,28 @@ func TestAScrubSaysHowToRemoveBadPacksThatNoBackupNeeds(t *testing.T) {
 	u.must("backup-store gc vault")
 	u.must("backup-store scrub vault")
 }
+
+func TestAnAttachListsDamagedBackupsLastAndCanBeResumed(t *testing.T) {
+	t.Parallel()
+	u := withVault(t)
+	u.must("secret put token --file " + writeIn(t, u.dir, "token", "hunter2-hunter2"))
+	blank := strings.NewReplacer(`"web"`, `"blank"`, `image = "disk"`, `size = "1MiB"`, "uefi", "bios").Replace(backedUpFile)
+	u.must("apply -f " + writeIn(t, u.dir, "vm.hcl", blank))
+	u.must("backup create blank --name older")
+	u.must("backup create blank --name newer")
+	u.damageLargestPack()
+
+	next := backupUser{userOfDev(t, t.TempDir()), u.dir, u.disk}
+	attach := "backup-store attach vault --url " + u.dir + "/vault --recovery-key " + u.dir + "/key"
+	next.must(attach)
+	listed := map[string]api.Backup{}
+	for _, b := range next.backups() {
+		listed[b.Name] = b
+	}
+	if len(listed) != 3 || listed["first"].Damage == "" || listed["first"].Created < listed["older"].Created {
+		t.Errorf("got %+v", listed)
+	}
+	next.must("secret delete token --yes") // as if the attach had ended before it restored the secret
+	next.must(attach)
+	next.says("secret list", "token")
+}
