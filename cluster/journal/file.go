@@ -3,8 +3,9 @@ package journal
 import (
 	"errors"
 	"math"
-	"os"
+	"runtime"
 	"runtime/debug"
+	"syscall"
 
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
@@ -13,15 +14,20 @@ import (
 // growBytes is the step in which the file grows.
 const growBytes = 256 << 10
 
-// mapSpareBytes are mapped beyond the end of a large file. A writer that needs a larger map has to wait for inspectLater.
-const mapSpareBytes = 1 << 30
+// mapBytes of address space are reserved for the file, which takes no memory. A writer that needed a larger map would wait for
+// every reader, such as a verification or a compaction, and lease renewals would fail meanwhile.
+const mapBytes = min(128<<30, math.MaxInt/4)
 
 func openFile(path string) (*bbolt.DB, error) {
 	options := &bbolt.Options{Timeout: openTimeout, FreelistType: bbolt.FreelistMapType}
-	if info, err := os.Stat(path); err == nil && info.Size() > smallFileBytes {
-		options.InitialMmapSize = int(min(info.Size()+mapSpareBytes, math.MaxInt))
+	if runtime.GOOS == "linux" { // Windows would extend the file
+		options.InitialMmapSize = mapBytes
 	}
 	db, err := bbolt.Open(path, 0o600, options)
+	if errors.Is(err, syscall.ENOMEM) { // the address space is limited
+		options.InitialMmapSize = 0
+		db, err = bbolt.Open(path, 0o600, options)
+	}
 	if err != nil {
 		return nil, err
 	}

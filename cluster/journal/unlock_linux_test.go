@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
 )
 
@@ -52,4 +53,23 @@ func TestALockedFileIsNotCalledDamaged(t *testing.T) {
 			t.Errorf("got %v, want advice about the other process", err)
 		}
 	})
+}
+
+func TestTheFileGrowsBesideALongRead(t *testing.T) {
+	t.Parallel()
+	db, err := openFile(filepath.Join(t.TempDir(), "journal.db"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = db.View(func(*bbolt.Tx) error { // a writer that needs a larger map would wait for ever
+		return db.Update(func(tx *bbolt.Tx) error {
+			if err := prepare(tx); err != nil {
+				return err
+			}
+			return tx.Bucket([]byte(bucketRecords)).Put(indexKey(1), make([]byte, 8<<20))
+		})
+	})
+	if err != nil || db.Close() != nil {
+		t.Fatal(err)
+	}
 }
