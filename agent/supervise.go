@@ -44,8 +44,10 @@ const (
 // underway is the guests under the lease that are being started: from before the
 // rules are asked until the supervisor knows what became of them.
 type underway struct {
-	mu   sync.Mutex // guards the map
-	byID map[string]uint64
+	mu    sync.Mutex // guards below
+	byID  map[string]uint64
+	ends  uint64            // counts the starts that have ended
+	ended map[string]uint64 // that count after the last start of each guest
 }
 
 func (u *underway) begin(id string, gen uint64) {
@@ -61,6 +63,23 @@ func (u *underway) end(id string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	delete(u.byID, id)
+	if u.ended == nil {
+		u.ended = map[string]uint64{}
+	}
+	u.ends++
+	u.ended[id] = u.ends
+}
+
+// watch returns a function that reports whether a start of a guest has ended since this call.
+func (u *underway) watch() func(id string) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	before := u.ends
+	return func(id string) bool {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		return u.ended[id] > before
+	}
 }
 
 func (u *underway) has(id string) bool {
@@ -142,6 +161,7 @@ func (a *Agent) presence(id string, gen uint64) (lease.Presence, error) {
 // settleGuards tells the supervisor what became of guards that an earlier agent
 // left, and of guests that have ended.
 func (a *Agent) settleGuards(ctx context.Context) {
+	startedSince := a.underway.watch()
 	status, ok := a.config.Supervisor.Status()
 	if !ok || !a.unsettled(status) {
 		return
@@ -156,6 +176,9 @@ func (a *Agent) settleGuards(ctx context.Context) {
 		p, err := a.presence(g.VM, g.Gen)
 		if err != nil {
 			return
+		}
+		if startedSince(g.VM) {
+			continue // the listing may lack it, and a release would kill it
 		}
 		switch g.Settle(p) {
 		case lease.Started:
