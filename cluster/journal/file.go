@@ -76,7 +76,7 @@ func (j *Journal) distrustIfCorrupt(err *error) {
 // A file is too large if more than freeBytesMax, and more than one in freeShareMax of its bytes, are free.
 const (
 	freeBytesMax = 64 << 20
-	freeShareMax = 64
+	freeShareMax = 16
 )
 
 func hasLongFreelist(totalBytes, usedBytes int64) bool {

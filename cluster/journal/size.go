@@ -34,34 +34,46 @@ func (j *Journal) Size(since time.Time) (size Size, err error) {
 	if err != nil {
 		return size, err
 	}
-	err = j.view(func(tx *bbolt.Tx, cursor *recordCursor) error {
+	var share float64
+	var plain int64
+	err = j.view(func(tx *bbolt.Tx, cursor *recordCursor) (err error) {
 		size.UsedBytes = usedBytes(tx)
-		share, err := objectsShare(cursor)
-		if err != nil {
-			return err
+		for key, value := cursor.plain.Seek(indexKey(after + 1)); key != nil; key, value = cursor.plain.Next() {
+			plain += int64(len(value))
 		}
-		stored, content := bytesAfter(cursor, after)
-		size.RecentBytes = min(size.UsedBytes, stored+int64(share*float64(content)))
-		return nil
+		share, err = objectsShare(cursor)
+		return err
 	})
+	if err != nil {
+		return size, err
+	}
+	stored, content, err := j.blocksAfter(after)
+	size.RecentBytes = min(size.UsedBytes, plain+stored+int64(share*float64(plain+content)))
 	return size, err
 }
 
-// bytesAfter adds up the records after an index, as they are stored and uncompressed.
-func bytesAfter(cursor *recordCursor, index uint64) (stored, content int64) {
-	first := indexKey(index + 1)
-	for key, value := cursor.plain.Seek(first); key != nil; key, value = cursor.plain.Next() {
-		content += int64(len(value))
+// blocksAfter adds up the blocks after an index, as they are stored and uncompressed. Its transactions are short, because no page
+// can be reused during one, and unused pages lead to a compaction.
+func (j *Journal) blocksAfter(index uint64) (stored, content int64, err error) {
+	const blocksMax = 64
+	for more := true; more && err == nil; {
+		more = false
+		err = j.view(func(_ *bbolt.Tx, cursor *recordCursor) error {
+			if cursor.blocks == nil {
+				return nil
+			}
+			key, block := cursor.blocks.Seek(indexKey(index + 1))
+			for n := 0; key != nil && n < blocksMax; n++ {
+				stored += int64(len(block))
+				content += contentBytes(block)
+				index = binary.BigEndian.Uint64(key)
+				key, block = cursor.blocks.Next()
+			}
+			more = key != nil
+			return nil
+		})
 	}
-	stored = content
-	if cursor.blocks == nil {
-		return stored, content
-	}
-	for key, block := cursor.blocks.Seek(first); key != nil; key, block = cursor.blocks.Next() {
-		stored += int64(len(block))
-		content += contentBytes(block)
-	}
-	return stored, content
+	return stored, content, err
 }
 
 // objectsShare is the ratio of the newest records' space in bucketObjects to their own size.

@@ -16,6 +16,7 @@ const (
 	day            = 24 * time.Hour
 	measureEvery   = 30 * time.Second
 	compactEvery   = 10 * time.Second
+	compactShare   = 100 // the pause after a compaction is this many times as long, up to compactRetry
 	compactRetry   = time.Hour
 	firstScrub     = 10 * time.Minute // after the start
 	pruningLateMax = 2 * day          // a node with an archive prunes once a day
@@ -51,12 +52,13 @@ func (s *space) scrub(ctx context.Context) time.Duration {
 
 func (s *space) compact(ctx context.Context) time.Duration {
 	available, _ := s.availableBytes() // with 0, the file is only compressed in place
+	began := time.Now()
 	err := s.node.Cluster.Journal().Compact(ctx, available)
 	if err != nil && ctx.Err() == nil {
 		s.node.Logger.Named("audit").Warn("cannot compact the audit log", "error", err)
 		return compactRetry
 	}
-	return compactEvery
+	return min(max(compactEvery, compactShare*time.Since(began)), compactRetry)
 }
 
 func (s *space) refresh(context.Context) time.Duration {
