@@ -88,6 +88,7 @@ func writeCacheFile(dir string, bytes int64, fill func(io.Writer) error) (string
 }
 
 func cacheFailed(err error) error {
-	return api.Errorf(api.CodeUnavailable, "cannot use the local index cache of the backup store: %v", err).
+	host, _ := os.Hostname() // the store may be on another one
+	return api.Errorf(api.CodeUnavailable, "cannot use the local index cache on host %s: %v", host, err).
 		Do("check the free space and the permissions of the cache directory; on a node, backup_cache_dir moves it")
 }
