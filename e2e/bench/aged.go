@@ -112,19 +112,22 @@ func (h *hosts) growAuditLog(size int64) {
 	for n := range auditWriters {
 		h.apply(fmt.Sprintf("vm \"old%d\" {\ncpus = 1\nmemory = \"64MiB\"\npower = \"off\"\n}\n", n))
 	}
-	for h.err == nil && h.auditBytes("node1") < size {
+	h.await("the audit log", 0, func() bool {
 		var writers errgroup.Group
 		for n := range auditWriters {
 			writers.Go(func() error {
 				noise := make([]byte, 45_000)
 				_, _ = rand.Read(noise) // it never fails
-				body := fmt.Appendf(nil, `{"cloud_init": {"user_data": "#!/bin/sh\n# %s"}}`, base64.StdEncoding.EncodeToString(noise))
-				_, err := l.call(h.ctx, http.MethodPatch, fmt.Sprint("/v1/vms/old", n), body)
-				return err
+				body := fmt.Sprintf(`{"cloud_init": {"user_data": "#!/bin/sh\n# %s"}}`, base64.StdEncoding.EncodeToString(noise))
+				return l.decode(h.ctx, http.MethodPatch, fmt.Sprint("/v1/vms/old", n), body, &struct{}{})
 			})
 		}
-		h.check(writers.Wait())
-	}
+		if err := writers.Wait(); err != nil { // a node refuses changes while its audit log is behind
+			h.progress(err.Error())
+			settle(h.ctx, time.Second)
+		}
+		return h.auditBytes("node1") >= size
+	})
 }
 
 // evict drops a node's audit log, Raft log and snapshots from the page cache.

@@ -170,7 +170,8 @@ func (h *hosts) furnish(vms int) {
 }
 
 func (h *hosts) running() []api.Instance {
-	return slices.DeleteFunc(listOf[api.Instance](h, api.KindInstance, ""), func(i api.Instance) bool { return i.State != api.InstanceRunning })
+	all := listOf[api.Instance](h, api.KindInstance, "")
+	return slices.DeleteFunc(all, func(i api.Instance) bool { return i.State != api.InstanceRunning })
 }
 
 func (h *hosts) scheduleBackups(at time.Time) {
