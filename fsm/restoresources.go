@@ -17,8 +17,8 @@ type DiskSource struct {
 
 // PlanDiskRecovery plans a restore that replaces only the named disks of a VM, and keeps its definition. pool may be empty.
 func PlanDiskRecovery(r Reader, have *api.VM, sources map[string]DiskSource, pool string) (BackupRestore, []string, *api.Error) {
-plan, notes, err := PreviewDiskRecovery(r, have, sources, pool)
-return plan, noteLines(notes), err
+	plan, notes, err := PreviewDiskRecovery(r, have, sources, pool)
+	return plan, noteLines(notes), err
 }
 
 // PreviewDiskRecovery is PlanDiskRecovery with its notes as data.
