@@ -119,7 +119,7 @@ func copyContent(ctx context.Context, path string, from plugins.Stored, moment s
 		return adoptContent(path, held, file)
 	}
 	if from.Source.Format != api.FormatQCOW2 {
-		return content{}, nil
+		return adoptContent(path, content{}, from.Source.Path)
 	}
 	decoded, err := imageContent(ctx, path, from.Source.Path)
 	if errors.Is(err, errors.ErrUnsupported) {

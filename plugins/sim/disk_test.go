@@ -1,6 +1,9 @@
 package sim_test
 
 import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
 	"path/filepath"
 	"testing"
 	"time"
@@ -50,4 +53,30 @@ func TestDisksKeepTheirContract(t *testing.T) {
 			return later
 		},
 	})
+}
+
+func TestACopyOfARawImageKeepsItsBytes(t *testing.T) {
+	t.Parallel()
+	s, err := sim.OpenStorage(sim.Config{Dir: t.TempDir(), ClusterID: "c"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := bytes.Repeat([]byte("disk"), int(api.MiB/4))
+	local := plugins.PoolSpec{Name: "local", Path: t.TempDir()}
+	spec := plugins.ImageSpec{ID: uuid.NewString(), Format: api.FormatRaw, SizeBytes: api.MiB, SHA256: fmt.Sprintf("%x", sha256.Sum256(want))}
+	image, err := s.ImportImage(t.Context(), local, spec, bytes.NewReader(want))
+	if err != nil {
+		t.Fatal(err)
+	}
+	san := plugins.PoolSpec{Name: "san", Path: t.TempDir()}
+	volume, err := s.CopyVolume(t.Context(), san, plugins.VolumeSpec{ID: uuid.NewString(), Format: api.FormatQCOW2}, image, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.DeleteImage(t.Context(), local, image.ID); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := sim.ReadBytes(volume.Source.Path); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("got %.16q, %v", got, err)
+	}
 }
