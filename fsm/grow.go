@@ -8,6 +8,10 @@ func growVolume(tx *Tx, before, after *api.Volume) *api.Error {
 	if err := volumeComplete(tx, before); err != nil {
 		return err
 	}
+	if exemptFromQuota(before) && tx.ClusterVersion() >= Version5 {
+		return api.Errorf(api.CodeConflict, "is a set-aside copy of a disk, and cannot grow").At("size_bytes").
+			Do("attach it to a VM first, or clone it")
+	}
 	have := volumeBytes(tx, before)
 	if after.SizeBytes < have {
 		return api.Invalid("size_bytes", "is %d (%s), less than the volume has: shrinking cuts off what lies behind",

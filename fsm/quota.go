@@ -19,7 +19,7 @@ func usageOf(counted anyRow) (tenant string, u api.Usage, ok bool) {
 			return r.value.Tenant, *r.value.Reserves, true
 		}
 	case *row[api.Volume]:
-		if aside := r.value.SetAside; aside != nil && aside.Origin == api.SetAsideRecovery { // a full quota must not block a recovery
+		if exemptFromQuota(&r.value) {
 			return r.value.Tenant, u, true
 		}
 		return r.value.Tenant, api.Usage{Volumes: 1, DiskBytes: r.value.SizeBytes}, true
@@ -37,6 +37,11 @@ func usageOf(counted anyRow) (tenant string, u api.Usage, ok bool) {
 		}
 	}
 	return "", u, false
+}
+
+// exemptFromQuota is true for a volume that a recovery has set aside, because a full quota must not block a recovery.
+func exemptFromQuota(v *api.Volume) bool {
+	return v.SetAside != nil && v.SetAside.Origin == api.SetAsideRecovery
 }
 
 func usageOfVM(vm *api.VM) api.Usage {

@@ -119,6 +119,7 @@ func TestADeadDiskIsRecoveredAloneAndKeptForItsReturn(t *testing.T) {
 	u.eventually("the return is reported", func() bool { return u.adviceFor(api.EventWritesLeftBehind) != "" })
 	aside := idsOfCopies(u.copies("--unowned"))
 	u.says("volume delete --purge --plan "+strings.TrimPrefix(aside, "volume/"), "warning: vm db loses")
+	u.exits(4, "volume grow --size 1GiB "+strings.TrimPrefix(aside, "volume/"))
 	u.exits(4, "vm recover db --all-disks --from "+aside) // it runs
 	u.must("vm stop db")
 	u.must("vm recover db --all-disks --from " + aside)
