@@ -69,3 +69,11 @@ func TestTheSnapshotOfARehearsalIsRemovedOrNamed(t *testing.T) {
 	}
 	s.compare(db, "db-rehearsal")
 }
+
+func TestALongNameLeavesRoomForTheNamesOfVolumes(t *testing.T) {
+	s := smallSite(t)
+	s.add(fakevsphere.VM{Name: strings.Repeat("long", 20)})
+	s.expect("import long* --rehearse", 0, "rehearsed")
+	s.Must("vm", "delete", s.vms()[0].Name, "--purge", "--yes")
+	s.expect("import long*", 0, "imported")
+}

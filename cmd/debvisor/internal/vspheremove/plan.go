@@ -118,11 +118,15 @@ func (m *Mover) findEarlier(ctx context.Context, vms []*VM) error {
 
 func (m *Mover) nameOf(vm *VM) string {
 	const suffix = "-rehearsal"
-	name := cmp.Or(m.Names[vm.Source.Path], m.Names[path.Base(vm.Source.Path)], vmsource.Name(vm.Source.Name))
+	room := 0 // for the names of its volumes
+	for _, d := range vm.Source.Disks {
+		room = max(room, len("-"+d.Device))
+	}
+	name := cmp.Or(m.Names[vm.Source.Path], m.Names[path.Base(vm.Source.Path)], vmsource.Shorten(vmsource.Name(vm.Source.Name), room))
 	if !m.Rehearse || name == "" {
 		return name
 	}
-	return strings.TrimRight(name[:min(len(name), api.NameLengthMax-len(suffix))], "-") + suffix
+	return vmsource.Shorten(name, room+len(suffix)) + suffix
 }
 
 func (m *Mover) continueWith(vm *VM, stored *api.VM, volumes []api.Volume) {

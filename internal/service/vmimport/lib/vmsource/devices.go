@@ -67,6 +67,9 @@ func (s *Source) noteBoot(order []string) {
 // finish reports the settings that all formats share, and states them so that the defaults for Windows do not change them.
 func (s *Source) finish() {
 	vm := &s.VM
+	for _, d := range vm.Disks { // its volume is named VM-DISK
+		vm.Name = Shorten(vm.Name, len("-"+d.Name))
+	}
 	vm.Video = api.VideoVGA
 	lacksSMM := vm.SecureBoot == api.On && vm.Machine == api.MachineI440FX
 	if lacksSMM {

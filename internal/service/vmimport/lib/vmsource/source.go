@@ -222,8 +222,12 @@ func (s *Source) Note(outcome, item, format string, args ...any) {
 // Name turns text into the name of an object; it is empty if nothing is usable.
 func Name(text string) string {
 	words := strings.FieldsFunc(strings.ToLower(text), func(c rune) bool { return (c < 'a' || c > 'z') && (c < '0' || c > '9') })
-	name := strings.Join(words, "-")
-	return strings.TrimRight(name[:min(len(name), api.NameLengthMax)], "-")
+	return Shorten(strings.Join(words, "-"), 0)
+}
+
+// Shorten cuts a name so that a suffix of that length fits after it.
+func Shorten(name string, suffixLength int) string {
+	return strings.TrimRight(name[:min(len(name), max(0, api.NameLengthMax-suffixLength))], "-")
 }
 
 func (s *Source) describe(text string) {
