@@ -88,7 +88,7 @@ func keepAlerts(r *service.Report, node *api.Node) {
 	for a := range fsm.Alerts.Ordered(r.View, "firing") {
 		i := slices.Index(codes, a.Labels["event"])
 		if i >= 0 && a.Kind == api.KindNode && a.Object == node.Name {
-			r.Check(&node.Meta, codes[i]).Unknown("node %s has not reported on its hardware", node.Name)
+			r.Check(&node.Meta, codes[i]).Unknown("node %s has not reported on its hardware", node.Name).Because(api.KindNode, node.Name)
 			codes = slices.Delete(codes, i, i+1)
 		}
 	}

@@ -27,7 +27,7 @@ func judgeLinks(r *service.Report) {
 			case r.Down(n.Name):
 				c.Unreported(n.Name)
 			case report == nil || report.Network != network:
-				c.Unknown("node %s has not reported its %s link yet", n.Name, link)
+				c.Unknown("node %s has not reported its %s link yet", n.Name, link).Because(api.KindNode, n.Name)
 			case report.Problem != "" && link == linkwatch.Fallback:
 				c.Fail("node %s %s", n.Name, report.Problem).Manually("%s", report.Remedy)
 			case len(report.Peers) == 0 && link == linkwatch.Primary:

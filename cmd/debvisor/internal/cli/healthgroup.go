@@ -23,11 +23,12 @@ var outageCodes = []string{api.EventQuorumLost, api.EventFailoverDisabled, api.E
 // causes finds the condition behind each caused_by, which names only an object.
 type causes struct {
 	byObject   map[string][]*api.Condition // that are not ok, worst first
+	unreported map[string]*api.Condition   // the first unknown condition that a node causes for itself
 	quorumLost *api.Condition
 }
 
 func causesOf(conditions []api.Condition) causes {
-	known := causes{byObject: map[string][]*api.Condition{}}
+	known := causes{byObject: map[string][]*api.Condition{}, unreported: map[string]*api.Condition{}}
 	for i := range conditions {
 		c := &conditions[i]
 		if c.State == api.ConditionOK {
@@ -35,6 +36,9 @@ func causesOf(conditions []api.Condition) causes {
 		}
 		object := c.Kind + "/" + c.Key()
 		known.byObject[object] = append(known.byObject[object], c)
+		if c.Kind == api.KindNode && c.CausedBy == object && conditionState(*c) == api.ConditionUnknown && known.unreported[object] == nil {
+			known.unreported[object] = c
+		}
 		if c.Code == api.EventQuorumLost && c.State == api.ConditionFailing && known.quorumLost == nil {
 			known.quorumLost = c
 		}
@@ -66,6 +70,9 @@ func (k causes) direct(c *api.Condition) *api.Condition {
 		if at := slices.IndexFunc(candidates, func(cause *api.Condition) bool { return cause.Code == code }); at >= 0 {
 			return candidates[at]
 		}
+	}
+	if first := k.unreported[c.CausedBy]; first != nil && first != c && conditionState(*c) == api.ConditionUnknown {
+		return first // the node is only slow to report
 	}
 	if len(candidates) == 0 || kind == api.KindNode { // e.g. the expiring certificate of a node explains nothing
 		return nil
