@@ -339,6 +339,9 @@ func (a *Agent) putBack(ctx context.Context, o *operation, row *api.Snapshot, sp
 		return refusal
 	}
 	if o.executing() {
+		if err := checkSavedState(ctx, o, spec); err != nil {
+			return err
+		}
 		if err := checkStartAfterRevert(ctx, o, reverted); err != nil {
 			return err
 		}
@@ -404,7 +407,7 @@ func (a *Agent) continueGuest(ctx context.Context, o *operation, spec plugins.Sn
 	o.guest.clockAttempts = clockAttemptsMax
 	err = a.tryStart(ctx, o.sight, func(_ context.Context, domain plugins.DomainSpec) (err error) {
 		if a.apart(func() { err = a.config.Snapshots.StartSnapshot(ctx, domain, spec) }); err != nil {
-			return err
+			return memoryNotLoaded(err)
 		}
 		now, _ := a.records.find(o.id)
 		now.Loaded = true // before its guard lets it go on
@@ -414,6 +417,14 @@ func (a *Agent) continueGuest(ctx context.Context, o *operation, spec plugins.Sn
 		return err
 	}
 	return a.fresh(ctx)
+}
+
+// memoryNotLoaded ends the task, because further attempts would keep the VM down.
+func memoryNotLoaded(err error) error {
+	if isWaiting(err) {
+		return err
+	}
+	return api.Errorf(api.CodeConflict, "the disks were rolled back, but the VM boots without its saved memory: %s", printable(err.Error()))
 }
 
 // settleRevert refuses a start while the VM is being reverted, and makes whole

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -64,7 +65,38 @@ func checkNextStart(ctx context.Context, a *Agent, s sight) (guestSeed, *api.Err
 	return guestSeed{cloudInit: spec.Seed, ovfProperties: spec.OVFProperties, versions: s.secrets}, nil
 }
 
-// checkStartAfterRevert checks the definition that a rollback restores. The rollback itself checks the disks.
+// memoryChecker is a hypervisor that can keep the memory of a snapshot outside its disks.
+type memoryChecker interface {
+	CheckSavedMemory(spec plugins.SnapshotSpec) error
+}
+
+// checkSavedState checks that the disks and the memory of a snapshot exist, while the guest still runs.
+func checkSavedState(ctx context.Context, o *operation, spec plugins.SnapshotSpec) error {
+	if checker, ok := optional[memoryChecker](&o.a.config); ok {
+		if err := checker.CheckSavedMemory(spec); err != nil {
+			return err
+		}
+	}
+	lister, ok := optional[plugins.SnapshotLister](&o.a.config)
+	if !ok || o.guest.askedBy == o.task.Name {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, actTimeout)
+	defer cancel()
+	for _, disk := range spec.Disks {
+		stored, err := lister.ListSnapshots(ctx, disk)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(stored, func(s plugins.StoredSnapshot) bool { return s.ID == spec.ID }) {
+			return api.Errorf(api.CodeNotFound, "keeps running, because disk %s no longer has the snapshot", disk.Name).
+				Do("choose another snapshot, or restore a backup")
+		}
+	}
+	return nil
+}
+
+// checkStartAfterRevert checks the definition that a rollback restores, without its disks.
 func checkStartAfterRevert(ctx context.Context, o *operation, reverted *fsm.View) error {
 	vm := vmByID(reverted, o.id)
 	if vm == nil || !vm.On() || o.guest.askedBy == o.task.Name {

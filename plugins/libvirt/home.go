@@ -41,6 +41,7 @@ func broughtHome(machine string, domain plugins.DomainSpec, dir string) (string,
 	}
 	for _, disk := range disksOf(d) {
 		disk.drop("backingStore") // the file says what it lies on now
+		insertCurrentISO(disk, domain)
 		if source := disk.child("source"); source != nil {
 			turn(source.attr("file"))
 			if i := slices.IndexFunc(sources, func(s plugins.Source) bool { return s.Path == pathOf(disk) }); i >= 0 {
@@ -48,10 +49,29 @@ func broughtHome(machine string, domain plugins.DomainSpec, dir string) (string,
 			}
 		}
 	}
-	for _, name := range []string{"kernel", "initrd"} {
-		if e := d.child("os", name); e != nil {
-			turn(&e.Text)
-		}
+	if e := d.child("os", "kernel"); e != nil && domain.Boot != nil {
+		e.Text = domain.Boot.Kernel
+	}
+	if e := d.child("os", "initrd"); e != nil && domain.Boot != nil {
+		e.Text = domain.Boot.Initrd
 	}
 	return d.encode()
+}
+
+// insertCurrentISO gives a saved CD-ROM drive the file that it has now, or none. Its image may have been deleted or uploaded again.
+func insertCurrentISO(drive *element, domain plugins.DomainSpec) {
+	alias := drive.child("alias")
+	source := drive.child("source")
+	if alias == nil || source == nil || source.attr("file") == nil {
+		return
+	}
+	for _, c := range domain.CDROMs {
+		switch {
+		case cdromAlias(c.Name) != alias.value("name"):
+		case c.Source.Path == "":
+			drive.drop("source")
+		default:
+			source.setAttr("file", c.Source.Path)
+		}
+	}
 }

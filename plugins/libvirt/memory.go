@@ -49,9 +49,9 @@ func (h *Hypervisor) memorySize(id, snapshot string) (int64, error) {
 	return found.Size(), nil
 }
 
-// hasMemory refuses to go back to a snapshot with memory whose memory is not here,
+// CheckSavedMemory refuses to go back to a snapshot with memory whose memory is not here,
 // before anything is touched.
-func (h *Hypervisor) hasMemory(spec plugins.SnapshotSpec) error {
+func (h *Hypervisor) CheckSavedMemory(spec plugins.SnapshotSpec) error {
 	if _, stored := divide(spec.Disks); !spec.Memory || len(stored) == 0 {
 		return nil
 	}

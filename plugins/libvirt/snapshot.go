@@ -220,7 +220,7 @@ func (h *Hypervisor) RevertSnapshot(ctx context.Context, spec plugins.SnapshotSp
 				return err
 			}
 		}
-		if err := h.hasMemory(spec); err != nil {
+		if err := h.CheckSavedMemory(spec); err != nil {
 			return err
 		}
 		disks, err := h.revertible(ctx, spec)

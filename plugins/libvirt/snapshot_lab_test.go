@@ -3,7 +3,12 @@
 package libvirt_test
 
 import (
+	"bytes"
+	"os"
+	"path/filepath"
 	"testing"
+
+	"github.com/google/uuid"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
@@ -87,5 +92,48 @@ func TestAGuestThatWasLeftStandingGoesOn(t *testing.T) {
 	pause()
 	if got := state(); got != api.InstancePaused {
 		t.Errorf("a guest that was paused by others again is %s", got)
+	}
+}
+
+func TestSavedMemoryLoadsAfterItsISOWasReplacedOrDeleted(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	h := m.open(t).(*libvirt.Hypervisor)
+	defer func() { _ = h.Close() }()
+	ctx := t.Context()
+	spec := m.spec(t)
+	m.blankDisks(t, &spec, "root")
+	upload := func() plugins.Source {
+		path := filepath.Join(filepath.Dir(spec.Disks[0].Source.Path), uuid.NewString()+".raw")
+		noError(t, os.WriteFile(path, bytes.Repeat([]byte("disc"), 1<<18), 0o644))
+		return plugins.Source{Path: path, Format: api.FormatRaw}
+	}
+	insert := func(iso plugins.Source) {
+		spec.CDROMs = []plugins.CDROMSpec{{Name: "scsi", Bus: "scsi", Source: iso}, {Name: "sata", Source: iso}}
+	}
+	insert(upload())
+	noError(t, h.Start(ctx, spec))
+	awaitTick(t, h, spec.ID)
+	typed(t, h, spec.ID, "echo saved >/tmp/thought")
+	snapshot := plugins.SnapshotSpec{ID: uuid.NewString(), DomainID: spec.ID, Disks: spec.Disks, Memory: true}
+	taken, err := h.Snapshot(ctx, snapshot)
+	noError(t, err)
+	snapshot.Machine = taken.Machine
+	if listed, err := h.ListSnapshots(ctx, spec.Disks[0]); err != nil || len(listed) != 1 {
+		t.Fatalf("the disk of the running guest has the snapshots %v, %v", listed, err)
+	}
+	for _, next := range []struct {
+		iso  plugins.Source
+		want string
+	}{{upload(), "saved disc"}, {plugins.Source{}, "saved"}} {
+		_, err = h.Stop(ctx, spec.ID, 0)
+		noError(t, err)
+		noError(t, os.Remove(spec.CDROMs[0].Source.Path))
+		insert(next.iso)
+		noError(t, h.RevertSnapshot(ctx, snapshot))
+		noError(t, h.StartSnapshot(ctx, spec, snapshot))
+		if got := typed(t, h, spec.ID, "cat /tmp/thought; head -c 4 /dev/sr0 2>/dev/null"); got != next.want {
+			t.Errorf("the guest answers %q, want %q", got, next.want)
+		}
 	}
 }
