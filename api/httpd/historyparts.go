@@ -96,8 +96,8 @@ func (x *exchange) withParts(view *fsm.View, items []api.HistoryItem, q partQuer
 		at := slices.IndexFunc(items, func(item api.HistoryItem) bool { return item.Index == r.Index })
 		if at < 0 {
 			at = len(items)
-			items = append(items, api.HistoryItem{Index: r.Index, Time: r.Time, Op: r.Op, By: r.By, RequestID: r.RequestID,
-				Action: "update", Through: service.ThroughText(r.Record, &r.parts[0])})
+			items = append(items, api.HistoryItem{Index: r.Index, Time: r.Time, Op: r.Op, By: service.Requester(r.Record),
+				RequestID: r.RequestID, Action: "update", Through: service.ThroughText(r.Record, &r.parts[0])})
 		}
 		for _, c := range r.shown() {
 			res := x.s.resources[c.Kind]

@@ -72,7 +72,7 @@ func (s *story) add(r *api.Record, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if at := fmt.Sprintf("%d %s", r.Index, text); !s.seen[at] {
 		s.seen[at] = true
-		s.facts = append(s.facts, api.Fact{Time: r.Time, Index: r.Index, By: r.By, Text: text})
+		s.facts = append(s.facts, api.Fact{Time: r.Time, Index: r.Index, By: service.Requester(r), Text: text})
 	}
 }
 

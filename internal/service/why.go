@@ -51,11 +51,25 @@ func Sides[T any](c *api.Change) (before, after T) {
 	return before, after
 }
 
+// Requester is the principal that asked for a change. A node records a rollback, but on behalf of the user of its task.
+func Requester(r *api.Record) string {
+	if r.Op != fsm.RestoreSnapshot.Op() {
+		return r.By
+	}
+	for _, c := range r.Changes {
+		if _, task := Sides[api.Task](&c); c.Kind == api.KindTask && task.Verb == api.TaskSnapshotRevert {
+			return task.By
+		}
+	}
+	return r.By
+}
+
 // ByText names who did it in a sentence.
 func ByText(r *api.Record) string {
-	kind, name, found := strings.Cut(r.By, ":")
+	by := Requester(r)
+	kind, name, found := strings.Cut(by, ":")
 	switch {
-	case r.By == "" || r.By == "control":
+	case by == "" || by == "control":
 		return "by the cluster"
 	case kind == api.KindToken:
 		return "with a join token"
@@ -64,7 +78,7 @@ func ByText(r *api.Record) string {
 	case found:
 		return "by " + name
 	}
-	return "by " + r.By
+	return "by " + by
 }
 
 // AuthorText is ByText for one change of a record, with the job that made it.
