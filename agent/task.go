@@ -41,6 +41,9 @@ func (a *Agent) reconcileTask(ctx context.Context, name string) error {
 	if drilled(t) {
 		return nil
 	}
+	if fsm.UnassignedTemplateNode(view, t) != nil {
+		return a.operate(ctx, keyTask+name, &operation{a: a, view: view, task: t}, a.makeTemplate)
+	}
 	if row := fsm.Instances.Get(view, vm.ID); row == nil || row.Owner != a.config.Name {
 		return a.release(ctx, t, api.Errorf(api.CodeConflict, "is no longer on node %s", a.config.Name).On(api.KindVM, t.Object))
 	}

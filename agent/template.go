@@ -25,7 +25,7 @@ func ofMoment(t *api.Task) bool {
 }
 
 // makeTemplate carries out vm.template. Without a snapshot it runs in the VM's
-// job, so the guest is not started meanwhile.
+// job if the VM has a node, so the guest is not started meanwhile.
 func (a *Agent) makeTemplate(ctx context.Context, o *operation) error {
 	var args api.TemplateArgs
 	if err := o.args(&args); err != nil {
@@ -39,7 +39,7 @@ func (a *Agent) makeTemplate(ctx context.Context, o *operation) error {
 	case args.Snapshot != "":
 	case vm.On():
 		return api.Errorf(api.CodeConflict, "was started in the meantime").On(api.KindVM, o.task.Object).Do("stop the VM and retry")
-	case o.executing():
+	case o.sight != nil && o.executing():
 		return api.Errorf(api.CodeUnavailable, "is still shutting down").On(api.KindVM, o.task.Object)
 	}
 	disk, ok := vm.Disk(args.Disk)

@@ -91,6 +91,9 @@ func checkLinked(tx *Tx, v, source *api.Volume) *api.Error {
 // checkMoment refuses a snapshot that the volume cannot be copied at.
 func checkMoment(tx *Tx, source *api.Volume, name string) *api.Error {
 	s := Snapshots.Get(tx, api.Key(source.Tenant, name))
+	if named := (api.Snapshot{Meta: api.Meta{Name: name}}); s == nil && tx.planning && named.ForCopy() {
+		return nil // a client plans its copy before it takes the temporary snapshot
+	}
 	if s == nil {
 		return missing("snapshot", api.KindSnapshot, name)
 	}
@@ -133,14 +136,17 @@ func copiedFrom(tx *Tx, s *api.Snapshot) (by, volumeKey string) {
 
 // snapshotWithin is a snapshot that lies within the volume; nil: there is none.
 func snapshotWithin(r Reader, v *api.Volume) *api.Snapshot {
+	return first(slices.Values(SnapshotsIn(r, v)))
+}
+
+// SnapshotsIn lists the snapshots that are stored in a volume, by name.
+func SnapshotsIn(r Reader, v *api.Volume) (all []*api.Snapshot) {
 	for s := range Snapshots.Prefix(r, api.Key(v.Tenant, "")) {
-		for _, d := range s.Disks {
-			if d.VolumeID == v.ID {
-				return s
-			}
+		if slices.ContainsFunc(s.Disks, func(d api.SnapshotDisk) bool { return d.VolumeID == v.ID }) {
+			all = append(all, s)
 		}
 	}
-	return nil
+	return all
 }
 
 // VolumeUser is a VM whose guest may write to the volume now; nil: there is

@@ -32,7 +32,7 @@ func checkFirewall(tx *Tx, before, after *api.Firewall) *api.Error {
 }
 
 // wantFirewalls refuses a VM with a firewall that does not exist.
-func wantFirewalls(tx *Tx, vm *api.VM) *api.Error {
+func wantFirewalls(tx Reader, vm *api.VM) *api.Error {
 	for i := range vm.NICs {
 		for j, name := range vm.NICs[i].Firewalls {
 			if Firewalls.Get(tx, api.Key(vm.Tenant, name)) == nil {

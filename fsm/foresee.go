@@ -34,8 +34,11 @@ func foreseeRollback(tx *Tx, t *api.Task) *api.Error {
 	if err != nil {
 		return err
 	}
-	VMs.put(tx, rolledBack(tx, vm, s))
-	return nil
+	after := rolledBack(tx, vm, s)
+	return keepingAddedDisks(tx, &after, func() *api.Error {
+		VMs.put(tx, after)
+		return nil
+	})
 }
 
 func foreseeMove(tx *Tx, t *api.Task) *api.Error {
@@ -46,6 +49,9 @@ func foreseeMove(tx *Tx, t *api.Task) *api.Error {
 	have := Volumes.Get(tx, t.Object)
 	if have == nil {
 		return missing("object", api.KindVolume, t.Object)
+	}
+	for _, s := range SnapshotsIn(tx, have) { // the move waits for their deletion
+		Snapshots.delete(tx, keyOf(&s.Meta))
 	}
 	node := MoveNode(tx, have)
 	volume := *have

@@ -13,12 +13,16 @@ func checkHardware(tx *Tx, after *api.VM) *api.Error {
 			return err
 		}
 	}
-	for i, c := range after.CDROMs {
+	return checkISOs(tx, after)
+}
+
+func checkISOs(r Reader, vm *api.VM) *api.Error {
+	for i, c := range vm.CDROMs {
 		if c.Image == "" {
 			continue
 		}
 		field := fmt.Sprintf("cdroms[%d].image", i)
-		image := ImageFor(tx, after.Tenant, c.Image)
+		image := ImageFor(r, vm.Tenant, c.Image)
 		if image == nil {
 			return missing(field, api.KindImage, c.Image)
 		}

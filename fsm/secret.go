@@ -177,7 +177,7 @@ func secretsOf(v *api.VM) []string {
 }
 
 // wantSecrets refuses a VM that begins to refer to a secret that is not there.
-func wantSecrets(tx *Tx, vm *api.VM) *api.Error {
+func wantSecrets(tx Reader, vm *api.VM) *api.Error {
 	for _, r := range vm.SecretRefs() {
 		at, stored := api.AsStoredSecret(r.Secret)
 		if stored && SecretStores.Get(tx, at.Store) == nil {

@@ -9,8 +9,22 @@ import (
 // noRollback begins the last part of the reason of a snapshot whose disks the VM no longer has.
 const noRollback = "cannot be rolled back: "
 
-// RollbackObstacle says which change of its VM's disks prevents a rollback to a snapshot; nil: none does.
-func RollbackObstacle(r Reader, vm *api.VM, s *api.Snapshot) *api.Error { return sameDisks(r, vm, s) }
+// SnapshotReason is the reason of a ready snapshot with its present RollbackObstacle. The stored one follows only the disks.
+func SnapshotReason(r Reader, vm *api.VM, s *api.Snapshot) string {
+	obstacle := RollbackObstacle(r, vm, s)
+	if obstacle != nil {
+		obstacle = obstacle.Reworded()
+	}
+	return reasonWith(s, obstacle)
+}
+
+func reasonWith(s *api.Snapshot, obstacle *api.Error) string {
+	if obstacle == nil {
+		return ownReason(s)
+	}
+	own := api.CleanText(ownReason(s), api.TextLengthMax/2)
+	return strings.TrimPrefix(own+"; ", "; ") + noRollback + obstacle.Message
+}
 
 // ownReason is the reason of a snapshot without the part that followSnapshots maintains.
 func ownReason(s *api.Snapshot) string {
@@ -52,11 +66,7 @@ func noteRollbackObstacles(tx *Tx, vm *api.VM) {
 			continue
 		}
 		s := *row
-		s.Reason = ownReason(row)
-		if err := sameDisks(tx, vm, row); err != nil {
-			own := api.CleanText(s.Reason, api.TextLengthMax/2)
-			s.Reason = strings.TrimPrefix(own+"; ", "; ") + noRollback + err.Message
-		}
+		s.Reason = reasonWith(row, sameDisks(tx, vm, row))
 		if s.Reason != row.Reason {
 			Snapshots.put(tx, s)
 		}

@@ -50,7 +50,7 @@ func checkTemplate(tx *Tx, t *api.Task) *api.Error {
 	if vm.On() {
 		return api.Errorf(api.CodeConflict, "is on: a copy of a disk in use would not be sound").Do("name a snapshot of it, or stop it first: debvisor vm stop %s", vm.Name)
 	}
-	if i := Instances.Get(tx, vm.ID); i == nil || i.Owner == "" {
+	if i := Instances.Get(tx, vm.ID); (i == nil || i.Owner == "") && UnassignedTemplateNode(tx, t) == nil {
 		if tx.ClusterVersion() >= VersionImport && ownsData(tx, vm) {
 			return api.Errorf(api.CodeConflict, "is not assigned to a node that could copy its disks").
 				Do("start it once; if no node has room for it, see: debvisor why vm/%s", vm.Name)
@@ -58,6 +58,44 @@ func checkTemplate(tx *Tx, t *api.Task) *api.Error {
 		return api.Errorf(api.CodeConflict, "has never run: there is nothing to copy").Do("start it once")
 	}
 	return nil
+}
+
+// UnassignedTemplateNode is a live node that can run a vm.template task for a VM without a node; nil: there is none, or the VM
+// has a node. Such a copy needs no room for the guest.
+func UnassignedTemplateNode(r Reader, t *api.Task) *api.Node {
+	vm := VMs.Get(r, t.Object)
+	args, err := templateArgs(t)
+	if t.Verb != api.TaskTemplate || vm == nil || err != nil || r.ClusterVersion() < Version5 {
+		return nil
+	}
+	if i := Instances.Get(r, vm.ID); i != nil && (i.Owner != "" || i.Recovery != nil && i.Recovery.Unfenced) {
+		return nil
+	}
+	disk, _ := vm.Disk(args.Disk)
+	volume := Volumes.Get(r, api.Key(vm.Tenant, disk.Volume))
+	if volume == nil || madeReplica(r, volume) == nil {
+		return nil
+	}
+	holder := madeReplica(r, volume).Node
+	pool := Pools.Get(r, volume.Pool)
+	for n := range Nodes.All(r) {
+		sees := n.Name == holder || pool != nil && pool.SeenByAll() && pool.On(n.Name)
+		if sees && n.Lease == api.NodeLive && !n.Witness {
+			return n
+		}
+	}
+	return nil
+}
+
+// mayHaveRunSince reports whether the VM of a task has got a node, and may have been started. Only a VM's own node delays
+// the start until a copy ends.
+func mayHaveRunSince(r Reader, t *api.Task) bool {
+	vm := VMs.Get(r, t.Object)
+	if vm == nil || r.ClusterVersion() < Version5 {
+		return false
+	}
+	i := Instances.Get(r, vm.ID)
+	return i != nil && i.AssignedAt.After(t.CreatedAt) && vm.Modified > t.Created
 }
 
 // noChecksum stands for one that is not known yet.
@@ -98,6 +136,9 @@ var MakeImage = transition("image.make", Images, func(tx *Tx, in ImageMake) (*ap
 	args, err := templateArgs(t)
 	if err != nil {
 		return nil, err.On(api.KindTask, in.Task)
+	}
+	if args.Snapshot == "" && mayHaveRunSince(tx, t) {
+		return nil, api.Errorf(api.CodeConflict, "was started or changed during the copy").On(api.KindVM, t.Object).Do("stop the VM and retry")
 	}
 	image := api.Image{Meta: api.Meta{ID: in.ID, Name: args.Image, Tenant: t.Tenant, Labels: args.Labels}, Format: in.Format, SHA256: in.SHA256,
 		SizeBytes: in.FileBytes, Description: args.Description}

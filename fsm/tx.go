@@ -39,7 +39,7 @@ type Tx struct {
 	restoring bool // a command puts a VM back to what it was at a snapshot
 
 	planning      bool // the state is a throw-away copy
-	assumeStopped bool // the plan is for the time when the VMs have shut down
+	assumeStopped bool // the change is for the time when the VMs have shut down
 
 	purging     bool              // deletions bypass the trash
 	reviving    bool              // a command puts a former definition of a VM that exists or is in the trash

@@ -164,7 +164,7 @@ func settings(r Reader) api.Config {
 // Settings are the cluster's settings with every default filled in.
 func Settings(r Reader) api.Config { return settings(r) }
 
-func checkVMBoot(tx *Tx, vm *api.VM) *api.Error {
+func checkVMBoot(tx Reader, vm *api.VM) *api.Error {
 	if vm.Boot == nil {
 		return nil
 	}

@@ -176,49 +176,31 @@ func submitRevert(tx *Tx, t *api.Task) *api.Error {
 	if err := snapshotPlace(tx, vm); err != nil {
 		return err
 	}
-	if err := sameDisks(tx, vm, s); err != nil {
-		return err.On(api.KindSnapshot, api.Key(s.Tenant, s.Name))
+	obstacle := RollbackObstacle
+	if tx.ClusterVersion() < Version5 { // only the trial looks at the definition
+		obstacle = savedStateObstacle
 	}
-	if s.Memory && len(vm.Devices) > 0 {
-		return deviceConflict(vm, "which the snapshot's saved memory lacks")
-	}
-	if err := api.Unsupported(vm.HypervisorType(), api.CapMemorySnapshot); err != nil && s.Memory {
-		return err.Do("set the VM's hypervisor back to %s first", s.Definition.HypervisorType())
+	if err := obstacle(tx, vm, s); err != nil {
+		return err
 	}
 	after := rolledBack(tx, vm, s)
-	if err := tx.trial(func(tx *Tx) *api.Error {
-		if err := checkVM(tx, vm, &after); err != nil {
-			return err
-		}
-		VMs.put(tx, after)
-		return checkQuotas(tx)
-	}); err != nil {
-		err.Message = "what the VM was then cannot be had now: " + err.Message
-		return err
+	err = tx.trial(func(tx *Tx) *api.Error {
+		return keepingAddedDisks(tx, &after, func() *api.Error {
+			if err := checkVM(tx, vm, &after); err != nil {
+				return err
+			}
+			VMs.put(tx, after)
+			return checkQuotas(tx)
+		})
+	})
+	if err != nil {
+		return invalidDefinition(err)
 	}
 	t.Reserves = reserve(vm, &after)
 	if in.Safety == "" {
 		return nil
 	}
 	return makeSnapshot(tx, t, vm, in.Safety, api.Snapshot{Why: api.SnapshotBySafety})
-}
-
-// rolledBack is Restored, but from cluster version 3 a disk keeps its declared size if the snapshot's is below that of its volume.
-// A volume can grow without a change of the VM, so that size may have been outdated when the snapshot was taken.
-func rolledBack(tx *Tx, vm *api.VM, s *api.Snapshot) api.VM {
-	after := Restored(vm, s)
-	if tx.ClusterVersion() < 3 {
-		return after
-	}
-	after.Disks = slices.Clone(after.Disks)
-	for i, then := range after.Disks {
-		volume := Volumes.Get(tx, api.Key(vm.Tenant, then.Volume))
-		now := slices.IndexFunc(vm.Disks, func(d api.Disk) bool { return d.Volume == then.Volume })
-		if volume != nil && now >= 0 && then.SizeBytes > 0 && then.SizeBytes < volume.SizeBytes {
-			after.Disks[i].SizeBytes = vm.Disks[now].SizeBytes
-		}
-	}
-	return after
 }
 
 // Restored is the VM as it was at the snapshot. Whether it runs, and how often
@@ -267,14 +249,19 @@ func sameDisks(tx Reader, vm *api.VM, s *api.Snapshot) *api.Error {
 		}
 		delete(now, d.VolumeID)
 	}
+	after := rolledBack(tx, vm, s)
 	for _, d := range vm.Disks {
 		v := Volumes.Get(tx, api.Key(vm.Tenant, d.Volume))
-		if v == nil {
+		if v == nil || tx.ClusterVersion() >= Version5 && !hasVolume(&after, d.Volume) { // see keepingAddedDisks
 			continue
 		}
 		made := v.OwnerVM == vm.ID && !slices.ContainsFunc(s.Definition.Disks, func(then api.Disk) bool { return then.Volume == d.Volume })
 		if now[v.ID] == "" && !made {
 			continue
+		}
+		if tx.ClusterVersion() >= Version5 {
+			return api.Errorf(api.CodeConflict, "disk %s (volume %s) was read-only, so the snapshot does not include it", d.Name, d.Volume).
+				Do("set the disk to read-only again first")
 		}
 		err := api.Errorf(api.CodeConflict, "disk %s (volume %s) was added since", d.Name, d.Volume)
 		if made {
@@ -430,14 +417,19 @@ var RestoreSnapshot = transition("snapshot.restore", Snapshots, func(tx *Tx, in 
 	if vm == nil || vm.ID != s.VMID {
 		return nil, api.Errorf(api.CodeNotFound, "does not exist any more").On(api.KindVM, api.Key(s.Tenant, s.VM))
 	}
+	after := rolledBack(tx, vm, s)
 	tx.restoring = true
-	_, err = VMs.applyPut(tx, rolledBack(tx, vm, s))
+	err = keepingAddedDisks(tx, &after, func() *api.Error {
+		_, err := VMs.applyPut(tx, after)
+		return err
+	})
 	tx.restoring = false
 	if err != nil {
 		return nil, err
 	}
 	rewindHardware(tx, vm, s.Hardware, s.Definition)
-	if t := Tasks.Get(tx, in.Task); t != nil && t.Reserves != nil {
+	// From version 5, the audit record always has the task, which says who asked for the rollback.
+	if t := Tasks.Get(tx, in.Task); t != nil && (t.Reserves != nil || tx.ClusterVersion() >= Version5) {
 		done := *t
 		done.Reserves = nil
 		Tasks.put(tx, done)

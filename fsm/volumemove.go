@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"encoding/json"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -44,7 +45,7 @@ func submitMove(tx *Tx, t *api.Task) *api.Error {
 			Do("move or delete that volume first").
 			Naming(api.KindVolume, keyOf(&clone.Meta))
 	}
-	if s := snapshotWithin(tx, v); s != nil {
+	if s := snapshotWithin(tx, v); s != nil && tx.ClusterVersion() < Version5 {
 		return api.Errorf(api.CodeConflict, "holds snapshot %s, which does not move with it", s.Name).Do("delete its snapshots first").
 			Naming(api.KindSnapshot, keyOf(&s.Meta))
 	}
@@ -63,6 +64,9 @@ func submitMove(tx *Tx, t *api.Task) *api.Error {
 	if err := checkRoom(tx, pool.Name, node, made.UsedBytes); err != nil {
 		return err
 	}
+	if err := blockingSnapshots(tx, v); err != nil { // last, so that nobody deletes them for a move that is refused anyway
+		return err
+	}
 	args.From = v.Pool
 	raw, err := json.Marshal(args)
 	if err != nil {
@@ -70,6 +74,25 @@ func submitMove(tx *Tx, t *api.Task) *api.Error {
 	}
 	t.Args = raw
 	return nil
+}
+
+// blockingSnapshots refuses to move a volume with snapshots that are not being deleted.
+func blockingSnapshots(r Reader, v *api.Volume) *api.Error {
+	var names []string
+	for _, s := range SnapshotsIn(r, v) {
+		if s.State != api.SnapshotDeleting {
+			names = append(names, s.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	err := api.Errorf(api.CodeConflict, "has snapshots, which cannot move to another pool: %s", strings.Join(names, ", "))
+	for _, name := range names {
+		err = err.Naming(api.KindSnapshot, api.Key(v.Tenant, name))
+	}
+	return err.Do("to delete them, add --delete-snapshots %s", strings.Join(names, ",")).
+		Unless("delete_snapshots", "delete them with the move")
 }
 
 // movedBy is the task that moves the volume of that key; nil: there is none.

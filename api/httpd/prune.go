@@ -35,7 +35,6 @@ func (x *exchange) pruneSnapshots(in *vmInput) error {
 	if err != nil {
 		return err
 	}
-	key := api.Key(x.tenant, in.Name)
 	var all []*api.Snapshot
 	for s := range fsm.Snapshots.By(view, "vm_id", vm.ID) {
 		all = append(all, s)
@@ -44,12 +43,10 @@ func (x *exchange) pruneSnapshots(in *vmInput) error {
 	chosen := surplus[:min(len(surplus), PrunedMax)]
 	var entries []fsm.Entry
 	for _, s := range chosen {
-		args, err := json.Marshal(api.SnapshotDeleteArgs{Name: s.OwnName()})
+		entry, err := snapshotDeletion(x, s, s.OwnName())
 		if err != nil {
 			return err
 		}
-		entry := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: x.derivedName("task-" + s.OwnName()), Verb: api.TaskSnapshotDelete, Kind: api.KindVM, Object: key, Args: args})
-		entry.RequestID = x.requestID + "/" + HashSecret(s.OwnName())[:8]
 		entries = append(entries, entry)
 	}
 	if in.Plan {
@@ -70,6 +67,18 @@ func (x *exchange) pruneSnapshots(in *vmInput) error {
 		out.Tasks = append(out.Tasks, filterTask(x, fsm.Tasks.Get(x.s.cfg.Cluster.State().Read(), done.Key)))
 	}
 	return x.answer(http.StatusOK, out)
+}
+
+// snapshotDeletion is one of several entries of a request; part tells them apart.
+func snapshotDeletion(x *exchange, s *api.Snapshot, part string) (fsm.Entry, error) {
+	args, err := json.Marshal(api.SnapshotDeleteArgs{Name: s.OwnName()})
+	if err != nil {
+		return fsm.Entry{}, err
+	}
+	entry := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: x.derivedName("task-" + part), Verb: api.TaskSnapshotDelete, Kind: api.KindVM,
+		Object: api.Key(s.Tenant, s.VM), Args: args})
+	entry.RequestID = x.requestID + "/" + HashSecret(part)[:8]
+	return entry, nil
 }
 
 func (s *Server) registerReplicas() error {

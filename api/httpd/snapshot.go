@@ -77,8 +77,12 @@ func (x *exchange) snapshots(in *snapshotsInput) error {
 	return x.answer(http.StatusOK, out)
 }
 
-// withCurrentState shows a snapshot as failed while one of its volumes is gone or set aside. That is not stored: it may return.
+// withCurrentState adds what prevents a rollback, and shows a snapshot as failed while one of its volumes is gone or set aside.
+// That is not stored: it may return.
 func withCurrentState(view *fsm.View, s api.Snapshot) api.Snapshot {
+	if vm := fsm.VMs.Get(view, api.Key(s.Tenant, s.VM)); vm != nil && s.State == api.SnapshotReady && s.Definition != nil {
+		s.Reason = fsm.SnapshotReason(view, vm, &s)
+	}
 	for _, d := range s.Disks {
 		volumes := slices.Collect(fsm.Volumes.By(view, "id_of", d.VolumeID))
 		if s.State == api.SnapshotReady && (len(volumes) == 0 || volumes[0].SetAside != nil) {

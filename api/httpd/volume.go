@@ -3,6 +3,7 @@ package httpd
 import (
 	"encoding/json"
 	"net/http"
+	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -19,6 +20,8 @@ type volumeInput struct {
 // moveVolumeBody is the body of a volume's move.
 type moveVolumeBody struct {
 	Pool string `json:"pool" doc:"name of the target pool"`
+
+	DeleteSnapshots []string `json:"delete_snapshots,omitempty" doc:"snapshots in the volume to delete first, as VM.NAME"`
 }
 
 func (s *Server) registerVolumes() error {
@@ -43,7 +46,58 @@ func (x *exchange) moveVolume(in *volumeInput) error {
 	}
 	entry := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: x.derivedName("task"), Verb: api.TaskMoveVolume, Kind: api.KindVolume,
 		Object: api.Key(x.tenant, in.Name), Args: args})
+	deletions, err := deletionsForMove(x, in.Name, body.DeleteSnapshots)
+	if err != nil {
+		return err
+	}
+	if len(deletions) > 0 {
+		if err := x.mayReach(&entry); err != nil {
+			return err
+		}
+		plan, err := x.computePlan(&api.Plan{}, append(slices.Clone(deletions), entry)...) // a refused move deletes nothing
+		if err != nil {
+			return err
+		}
+		if in.Plan {
+			return x.answer(http.StatusOK, plan)
+		}
+	}
+	for _, deletion := range deletions {
+		if _, err := x.propose(deletion); err != nil {
+			return err
+		}
+	}
 	return x.change(in.Plan, entry, func(out fsm.Outcome) error {
 		return x.answer(http.StatusOK, filterTask(x, fsm.Tasks.Get(x.s.cfg.Cluster.State().Read(), out.Key)))
 	})
+}
+
+// deletionsForMove deletes those of the named snapshots that block the move of a volume. A retry finds fewer of them.
+func deletionsForMove(x *exchange, name string, snapshots []string) (entries []fsm.Entry, _ error) {
+	if len(snapshots) == 0 {
+		return nil, nil
+	}
+	view, err := x.barrier(ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	volume := fsm.Volumes.Get(view, api.Key(x.tenant, name))
+	if volume == nil {
+		return nil, nil // Apply says so
+	}
+	for _, s := range fsm.SnapshotsIn(view, volume) {
+		if s.State == api.SnapshotDeleting || !slices.Contains(snapshots, s.Name) {
+			continue
+		}
+		err := x.orPlan(authz.Snapshot, func(verb authz.Verb) error { return x.alsoMay(verb, api.KindVM, s.Tenant, s.VM) })
+		if err != nil {
+			return nil, err
+		}
+		entry, err := snapshotDeletion(x, s, s.ID)
+		if err != nil {
+			return nil, err
+		}
+		entries = append(entries, entry)
+	}
+	return entries, nil
 }

@@ -183,6 +183,9 @@ func (t *tasks) lost(view *fsm.View, task *api.Task) string {
 			return "the volume is no longer on node " + task.Node
 		}
 	case api.TaskAtOwner:
+		if fsm.UnassignedTemplateNode(view, task) != nil {
+			return ""
+		}
 		if i := instanceOf(view, task.Object); i != nil && i.Owner != task.Node && task.Drill == nil { // which the log ends
 			return "the VM left node " + task.Node
 		}
@@ -305,6 +308,9 @@ func routeToVolume(view *fsm.View, task *api.Task) route {
 	if v == nil {
 		return route{end: api.TaskFailed, err: gone(task)}
 	}
+	if slices.ContainsFunc(fsm.SnapshotsIn(view, v), func(s *api.Snapshot) bool { return s.State == api.SnapshotDeleting }) {
+		return route{wait: true}
+	}
 	n := fsm.Nodes.Get(view, fsm.MoveNode(view, v))
 	if n == nil || n.Lease != api.NodeLive {
 		return route{wait: true} // until it returns, or the deadline
@@ -325,6 +331,9 @@ func (t *tasks) routeToOwner(view *fsm.View, task *api.Task) route {
 	if i == nil || i.Owner == "" {
 		if task.Verb == api.TaskStop && !vm.On() || task.Verb == api.TaskShutdown {
 			return route{end: api.TaskDone} // it runs nowhere
+		}
+		if n := fsm.UnassignedTemplateNode(view, task); n != nil {
+			return route{node: n.Name, epoch: n.Epoch}
 		}
 		return route{wait: true}
 	}

@@ -24,6 +24,9 @@ var sharedKinds = []string{
 	api.KindComplianceRule, api.KindVulnConfig, fsm.VulnFeeds.Kind(), fsm.ClusterShutdowns.Kind(), fsm.VMRecords.Kind(),
 }
 
+// savedKinds may be named only by the saved definition of a snapshot, so their deletion can affect any VM.
+var savedKinds = []string{api.KindImage, api.KindSecret, api.KindSecretStore}
+
 // judgedAs maps the kinds that hold the state of other objects to the kinds of those objects.
 var judgedAs = map[string]string{
 	api.KindBackupStoreState:   api.KindBackupStore,
@@ -56,6 +59,7 @@ func scopeOf(plan *service.Plan, whole bool) scope {
 	for _, change := range plan.Changes {
 		s.changed[change.Kind] = true
 		s.whole = s.whole || slices.Contains(sharedKinds, change.Kind)
+		s.whole = s.whole || len(change.After) == 0 && slices.Contains(savedKinds, change.Kind)
 		s.addVMsOf(plan.Before, change.Kind, change.Key)
 		s.addVMsOf(plan.After, change.Kind, change.Key)
 	}

@@ -15,6 +15,7 @@ import (
 func planNotes(caller service.Caller, plan *service.Plan) error {
 	noteGuests(plan)
 	noteGenerations(plan)
+	noteRollbacks(plan)
 	hideKeptHardware(plan)
 	noteCPUs(plan)
 	hypervisorNotes(caller, plan)

@@ -2451,13 +2451,15 @@ func (x *DeleteVolumeResponse) GetPlan() *Plan {
 }
 
 type MoveVolumeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Pool          string                 `protobuf:"bytes,3,opt,name=pool,proto3" json:"pool,omitempty"`
-	Plan          bool                   `protobuf:"varint,4,opt,name=plan,proto3" json:"plan,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Pool   string                 `protobuf:"bytes,3,opt,name=pool,proto3" json:"pool,omitempty"`
+	Plan   bool                   `protobuf:"varint,4,opt,name=plan,proto3" json:"plan,omitempty"`
+	// Snapshots in the volume to delete first, as VM.NAME.
+	DeleteSnapshots []string `protobuf:"bytes,5,rep,name=delete_snapshots,json=deleteSnapshots,proto3" json:"delete_snapshots,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *MoveVolumeRequest) Reset() {
@@ -2516,6 +2518,13 @@ func (x *MoveVolumeRequest) GetPlan() bool {
 		return x.Plan
 	}
 	return false
+}
+
+func (x *MoveVolumeRequest) GetDeleteSnapshots() []string {
+	if x != nil {
+		return x.DeleteSnapshots
+	}
+	return nil
 }
 
 type MoveVolumeResponse struct {
@@ -3219,12 +3228,13 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x04plan\x18\x04 \x01(\bR\x04plan\x12\x14\n" +
 	"\x05purge\x18\x05 \x01(\bR\x05purge\"=\n" +
 	"\x14DeleteVolumeResponse\x12%\n" +
-	"\x04plan\x18\x01 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"g\n" +
+	"\x04plan\x18\x01 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"\x92\x01\n" +
 	"\x11MoveVolumeRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04pool\x18\x03 \x01(\tR\x04pool\x12\x12\n" +
-	"\x04plan\x18\x04 \x01(\bR\x04plan\"b\n" +
+	"\x04plan\x18\x04 \x01(\bR\x04plan\x12)\n" +
+	"\x10delete_snapshots\x18\x05 \x03(\tR\x0fdeleteSnapshots\"b\n" +
 	"\x12MoveVolumeResponse\x12%\n" +
 	"\x04task\x18\x01 \x01(\v2\x11.debvisor.v1.TaskR\x04task\x12%\n" +
 	"\x04plan\x18\x02 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"\xc2\x02\n" +

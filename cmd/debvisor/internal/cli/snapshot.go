@@ -258,7 +258,8 @@ func revertSnapshotCommand(a *app) *cobra.Command {
 		Long: `Rolls back a VM's disks and definition to a snapshot. A running VM is shut
 down first. If the snapshot includes RAM, the guest resumes from it;
 otherwise the VM boots if its power is set to on. Data written since the
-snapshot is lost, unless --safety saves it in another snapshot.`,
+snapshot is lost, unless --safety saves it in another snapshot. Disks that were
+added since are detached and kept.`,
 		Example: "  debvisor vm snapshot revert web before-upgrade --plan\n  debvisor vm snapshot revert web before-upgrade --safety",
 		Args:    exactly("VM", "NAME"), ValidArgsFunction: a.completeSnapshot,
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {

@@ -3,6 +3,8 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
+	"path"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -123,6 +125,7 @@ func moveVolumeCommand(a *app) *cobra.Command {
 	var ch change
 	var w waiting
 	var pool string
+	var snapshots []string
 	cmd := &cobra.Command{
 		Use: "move NAME", Short: "Move a volume to another pool while its VM is running", Example: "  debvisor volume move data --pool fast",
 		Long: "Moves a volume to another storage pool while its VM is running.\n\nThe command waits for the task to finish. Ctrl-C " +
@@ -130,10 +133,18 @@ func moveVolumeCommand(a *app) *cobra.Command {
 		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(volumes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			var task *api.Task
-			planned, err := ch.do(a, func(o ...client.Option) (err error) {
-				task, err = c.MoveVolume(ctx, a.tenantName(), args[0], pool, o...)
+			move := func(o ...client.Option) (err error) {
+				task, err = c.MoveVolumeDeleting(ctx, a.tenantName(), args[0], pool, snapshots, o...)
 				return err
-			})
+			}
+			if a.asking && !ch.plan {
+				agreed, err := a.offerSnapshotDeletion(move(client.AsPlan(&api.Plan{})))
+				if err != nil {
+					return err
+				}
+				snapshots = append(snapshots, agreed...)
+			}
+			planned, err := ch.do(a, move)
 			if err != nil || planned {
 				return err
 			}
@@ -153,9 +164,26 @@ func moveVolumeCommand(a *app) *cobra.Command {
 	ch.flags(cmd)
 	w.flagsFor(cmd, movesTimeout)
 	cmd.Flags().StringVar(&pool, "pool", "", "target storage pool")
+	cmd.Flags().StringSliceVar(&snapshots, "delete-snapshots", nil, "first delete these snapshots, which block the move, as VM.NAME")
 	_ = cmd.MarkFlagRequired("pool")
 	_ = cmd.RegisterFlagCompletionFunc("pool", a.completeNames(pools()))
 	return cmd
+}
+
+// offerSnapshotDeletion returns the snapshots that cause a refusal, if the user agrees to delete them.
+func (a *app) offerSnapshotDeletion(planned error) (names []string, _ error) {
+	refusal, ok := errors.AsType[*api.Error](planned)
+	if !ok || refusal.Override == nil || refusal.Override.Option != "delete_snapshots" || len(refusal.Objects) == 0 {
+		return nil, nil
+	}
+	for _, object := range refusal.Objects {
+		names = append(names, path.Base(object))
+	}
+	agreed, err := a.confirm("snapshots cannot move to another pool; permanently delete "+clean(strings.Join(names, ", "))+"?", false)
+	if !agreed {
+		return nil, err
+	}
+	return names, nil
 }
 
 // afterVolume waits until the volume is what its row says.
@@ -247,6 +275,12 @@ func (k *cloning) run(ctx context.Context, c *client.Client, args []string) erro
 	}
 	at := &moment{snapshot: k.snapshot, vm: source}
 	if needsMoment(source, k.snapshot) {
+		trial := api.CloneArgs{Name: args[1], Clone: k.how.mode(), Snapshot: copyName(), Start: k.start}
+		_, err := c.CloneVM(ctx, source.Tenant, source.Name, trial, client.AsPlan(&api.Plan{}))
+		// A server up to 1.1.0 misses the snapshot, and a role may lack the permission to plan.
+		if err != nil && !strings.HasSuffix(api.AsError(err).Field, "snapshot") && api.CodeOf(err) != api.CodeForbidden {
+			return err
+		}
 		switch {
 		case k.ch.plan:
 			return a.planMoment(ctx, c, &k.ch, source)

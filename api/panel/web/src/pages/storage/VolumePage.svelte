@@ -24,6 +24,7 @@
   const vms = follow('vm')
   const pools = follow('pool')
   const replicas = follow('replica')
+  const snapshots = follow('snapshot')
   const volume = $derived(volumes.get(`${tenant}/${name}`))
   const copies = $derived(new Copies(vms.items, replicas.items))
   const places = $derived(volume ? copies.of(volume) : [])
@@ -42,7 +43,7 @@
       <Button icon="plus" reason={vm ? v.inUse(vm) : takers.length ? refusal('update', 'vm', tenant) : v.attachNone} onclick={() => attachVolume(volume, takers)}>{v.attach}</Button>
       <Button icon="up" reason={may('update')} onclick={() => growVolume(volume, size ?? 0)}>{v.grow}</Button>
       <Button icon="copy" reason={places.length ? refusal('create', 'volume', tenant) : v.placeNone} onclick={() => cloneVolume(volume)}>{v.copy}</Button>
-      <Button icon="move" reason={elsewhere.length ? may('update') : v.moveNone} onclick={() => moveVolume(volume, elsewhere)}>{v.move}</Button>
+      <Button icon="move" reason={elsewhere.length ? may('update') : v.moveNone} onclick={() => moveVolume(volume, elsewhere, snapshots.items)}>{v.move}</Button>
       <Button icon="secret" reason={may('update')} onclick={() => toggleProtection('volume', volume)}>
         {volume.protected ? trashTexts.unprotect : trashTexts.protect}
       </Button>

@@ -1,4 +1,4 @@
-import { act } from '../../act/act.svelte'
+import { type Chosen, act } from '../../act/act.svelte'
 import { tenantFlag } from '../../act/flags'
 import { sizeOf } from '../../parts/form'
 import type { Objects } from '../../api/client'
@@ -135,14 +135,24 @@ export function cloneVolume(volume: Volume): void {
   })
 }
 
-export function moveVolume(volume: Volume, pools: string[]): void {
+/** moveVolume offers to delete those of the snapshots that block the move. */
+export function moveVolume(volume: Volume, pools: string[], snapshots: Objects['Snapshot'][]): void {
+  const blocking = snapshots.filter(({ disks }) => disks?.some((disk) => disk.volume_id === volume.id)).map(({ name }) => name)
+  const bodyOf = (chosen: Chosen) => ({ pool: chosen.pool, delete_snapshots: chosen.delete_snapshots ? blocking : undefined })
   act({
     title: v.moveTitle(volume.name),
     about: v.moveAbout,
     verb: v.move,
     done: v.moved,
-    choices: [{ name: 'pool', label: v.to, value: pools[0]!, options: pools.map((name) => ({ value: name, label: name })) }],
-    steps: [{ name: volume.name, change: (chosen) => ({ method: 'POST', path: `/v1/volumes/${volume.name}/move`, query: queryOf(volume), body: { pool: chosen.pool } }) }],
-    command: (_, chosen) => ['volume', 'move', volume.name, '--pool', String(chosen.pool), ...tenantFlag(volume.tenant)],
+    choices: [
+      { name: 'pool', label: v.to, value: pools[0]!, options: pools.map((name) => ({ value: name, label: name })) },
+      ...(blocking.length ? [{ name: 'delete_snapshots', label: v.deleteSnapshots, hint: blocking.join(', ') }] : []),
+    ],
+    steps: [{ name: volume.name, change: (chosen) => ({ method: 'POST', path: `/v1/volumes/${volume.name}/move`, query: queryOf(volume), body: bodyOf(chosen) }) }],
+    command: (_, chosen) => [
+      'volume', 'move', volume.name, '--pool', String(chosen.pool),
+      ...(chosen.delete_snapshots ? ['--delete-snapshots', blocking.join(',')] : []),
+      ...tenantFlag(volume.tenant),
+    ],
   })
 }

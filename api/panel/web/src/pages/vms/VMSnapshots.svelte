@@ -14,7 +14,7 @@
 
   const all = follow('snapshot')
   const stored = $derived(all.items.filter((snapshot) => snapshot.vm_id === vm.id))
-  // The VM's own list knows whether the volumes of a snapshot still exist.
+  // The VM's own list knows what prevents a rollback.
   const judged = polled<{ items: Objects['Snapshot'][] }>(() => `/v1/vms/${vm.name}/snapshots?tenant=${vm.tenant ?? 'default'}`, () => [vm.modified, stored])
   const current = (snapshot: Objects['Snapshot']) => judged.now?.items.find((one) => one.id === snapshot.id && one.modified === snapshot.modified) ?? snapshot
   const own = (snapshot: Objects['Snapshot']): string => snapshot.name.slice(snapshot.name.indexOf('.') + 1)
@@ -40,6 +40,7 @@
         {#if item.state !== 'ready'}<State tone={item.state === 'failed' ? 'bad' : 'busy'} text={words.states[item.state ?? ''] ?? item.state} title={item.reason} />{/if}
         {#if item.current}<span class="now">{words.now}</span>{/if}
         <span class="soft"><Time at={item.taken_at ?? item.created_at} />{#if item.memory}, {words.withMemory}{/if}</span>
+        {#if item.state === 'ready' && item.reason}<span class="soft">{item.reason}</span>{/if}
         <span class="space"></span>
         <Button look="quiet" icon="history" reason={item.state === 'ready' ? undefined : words.notReady} onclick={() => revertSnapshot(vm, own(item))}>{words.revert}</Button>
         <Button look="quiet" icon="delete" label="{words.delete} {own(item)}" onclick={() => deleteSnapshot(vm, own(item))} />

@@ -79,6 +79,7 @@ export default {
     linkedHint: 'Created instantly, in the same pool. The source cannot be deleted while the clone exists.',
     move: 'Move',
     moveTitle: (name: string) => `Move ${name} to another pool`,
+    deleteSnapshots: 'Delete its snapshots',
     moveAbout: 'A running VM keeps running. If you cancel the task, the volume stays in its original pool.',
     moved: 'Moved.',
     to: 'Target pool',

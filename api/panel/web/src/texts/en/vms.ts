@@ -194,7 +194,7 @@ export const snapshots = {
   revert: 'Roll back',
   notReady: 'The snapshot is not ready.',
   states: { creating: 'Creating', deleting: 'Deleting', failed: 'Failed' } as Record<string, string>,
-  revertAbout: 'Restores the VM’s disks and configuration from the snapshot.',
+  revertAbout: 'Restores the VM’s disks and configuration from the snapshot. Disks that were added since are detached and kept.',
   revertLost: 'Data written to the disks since the snapshot, unless another snapshot contains it.',
   reverted: 'Rollback started.',
   safety: 'First save the current state as snapshot',
