@@ -185,6 +185,8 @@ type BackupDefinition struct {
 	Excluded  []ExcludedDisk `json:"excluded,omitzero" since:"3"`  // disks without data in the backup; vm does not list them
 
 	Hardware *GuestHardware `json:"hardware,omitzero" since:"4"` // hardware of the VM's instance
+
+	RecordsForks bool `json:"records_forks,omitzero" since:"5"` // the cluster has recorded every rollback and restore since
 }
 
 // Validate implements Object.
@@ -314,6 +316,8 @@ type VolumeRestore struct {
 	Salvage bool `json:"salvage,omitzero" since:"3"` // damaged blocks do not fail the restore
 
 	Point *StandbyPoint `json:"point,omitzero" since:"3"` // instead of a backup: the volume holds it, and only its host state is restored
+
+	Remote *RegionPoint `json:"remote,omitzero" since:"5"` // instead of a backup
 }
 
 // Validate implements Object.

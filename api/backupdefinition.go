@@ -62,15 +62,23 @@ func (d *BackupDefinition) AllDisks() []Disk {
 
 // ForVersion returns the definition without the fields that a cluster of that version cannot store.
 func (d *BackupDefinition) ForVersion(version uint32) *BackupDefinition {
-	if d == nil || version >= 4 {
+	if d == nil || version >= 5 {
 		return d
 	}
-	if version == 3 {
+	if version == 4 {
 		old := *d
+		old.RecordsForks = false
+		old.Volumes = slices.Clone(d.Volumes)
+		for i := range old.Volumes {
+			old.Volumes[i].Forks = nil
+		}
+		return &old
+	}
+	if version == 3 {
+		old := *d.ForVersion(4)
 		old.Hardware = nil
 		old.VM.GenerationID = ""
 		old.VM.HardwareVersion = min(d.VM.HardwareVersion, HardwareVersionTuned)
-		old.Volumes = slices.Clone(d.Volumes)
 		for i := range old.Volumes {
 			old.Volumes[i].SetAside = nil
 		}

@@ -138,7 +138,7 @@ var conditionCodes = []ConditionCode{
 	{EventHANotReady, SeverityWarning, 5 * time.Minute, 3, "", "A VM with HA would not restart elsewhere if its node failed."},
 	{EventStandbyFailing, SeverityWarning, time.Minute, 3, "", "The standby of a VM is further behind than its RPO, or cannot be written."},
 	{EventStandbyBlocked, SeverityCritical, 0, 3, "", "A VM is down, and does not fail over to its standby without an operator."},
-	{EventWritesLeftBehind, SeverityWarning, 0, 3, "", "A failover to a standby has left writes behind, which are in no backup yet."},
+	{EventWritesLeftBehind, SeverityWarning, 0, 3, "", "A VM continues without writes that a former disk or a backup still has."},
 	{EventBMCFailed, SeverityWarning, time.Minute, 3, "", "The BMC of a node does not answer."},
 	{EventVolumeLost, SeverityCritical, 0, 3, "", "The data of a volume is lost."},
 	{EventImportIncomplete, SeverityWarning, 15 * time.Minute, 3, "", "The import of a VM or volume was interrupted."},

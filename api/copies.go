@@ -38,6 +38,9 @@ type DataCopy struct {
 	Time     time.Time `json:"time,omitzero"`     // the instant that it holds; omitted: unknown
 	Current  bool      `json:"current,omitzero"`  // it has all writes of the VM
 	Diverged bool      `json:"diverged,omitzero"` // the VM has continued without some of its writes, or may have
+	// ancestor: the VM has all of its writes; discarded: a user has rolled some back; left_behind: a failure has cost the VM some;
+	// or unknown. The VM's own disks have none.
+	Descent string `json:"descent,omitzero"`
 
 	Node     string `json:"node,omitzero"` // empty: it is on shared storage, in a bucket or in another region
 	Zone     string `json:"zone,omitzero"`
@@ -84,6 +87,9 @@ type RecoveredVM struct {
 	Copies  []string `json:"copies"`           // IDs of the copies that are used
 	Volumes []string `json:"volumes,omitzero"` // that are being restored
 	Task    *Task    `json:"task,omitzero"`    // that promotes the standby
-	Blank   []string `json:"blank,omitzero"`   // lost disks of which no copy was usable
+	Blank   []string `json:"blank,omitzero"`   // lost disks without a usable copy or image
 	Notes   []string `json:"notes,omitzero"`   // as in the plan
+
+	FromImage   []string `json:"from_image,omitzero"`   // lost disks without a usable copy that start again from their image
+	NoteDetails []Note   `json:"note_details,omitzero"` // the notes as data
 }

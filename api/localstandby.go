@@ -179,6 +179,14 @@ type StandbyPoint struct {
 	Content BackupContent `json:"content"`
 }
 
+// Instant is the last time at which the disks are known to have had the point's data.
+func (p *StandbyPoint) Instant() time.Time {
+	if p.Content.Time.After(p.Time) {
+		return p.Content.Time
+	}
+	return p.Time
+}
+
 // StandbyShutdown identifies the end of a node's epoch.
 type StandbyShutdown struct {
 	Node  string `json:"node"`

@@ -60,6 +60,8 @@ type Volume struct {
 	Continues string `json:"continues,omitzero" since:"3"`
 	// the disk that it held before an operation took it from its VM; set by the cluster
 	SetAside *VolumeSetAside `json:"set_aside,omitzero" since:"4"`
+	// the last copies from which its disk has continued, oldest first; set by the cluster
+	Forks []DiskFork `json:"forks,omitzero" since:"5"`
 }
 
 // VolumeImport is the state of an incomplete import.
@@ -78,6 +80,7 @@ func (v *Volume) KeepRestored(stored *Volume) {
 	v.Import = stored.Import
 	v.Continues = stored.Continues
 	v.SetAside = stored.SetAside
+	v.Forks = stored.Forks
 	v.StandbyOf = stored.StandbyOf
 	v.OriginSHA256 = stored.OriginSHA256
 	v.RestoredFrom = stored.RestoredFrom

@@ -247,9 +247,7 @@ var DropBackups = effect("backup.drop", func(tx *Tx, in BackupDrop) *api.Error {
 		if err := BackupHeld(tx, row, tx.Time); err != nil {
 			return err
 		}
-		if in.Retention && !slices.ContainsFunc(BackupsOf(tx, row.Tenant, row.VMID), func(other *api.Backup) bool {
-			return other.Good() && other.Store == row.Store && other.Name != row.Name
-		}) {
+		if in.Retention && retentionSpares(tx, row) {
 			return api.Errorf(api.CodeConflict, "is the last good backup of vm %s in store %s", row.VM, row.Store).On(api.KindBackup, key)
 		}
 		if b := *row; b.State == api.BackupFailed {
@@ -398,7 +396,7 @@ func putBackup(tx *Tx, b api.Backup, d *api.BackupDefinition) *api.Error {
 		vm := d.VM
 		vm.Meta, vm.Power = api.Meta{ID: vm.ID, Name: vm.Name, Tenant: vm.Tenant, Labels: vm.Labels}, ""
 		row := api.BackupDefinition{VM: vm, HardwareVersion: d.HardwareVersion, Volumes: d.Volumes, Firewalls: d.Firewalls,
-			Excluded: d.Excluded, Hardware: d.Hardware}
+			Excluded: d.Excluded, Hardware: d.Hardware, RecordsForks: d.RecordsForks}
 		if err := row.Validate(); err != nil {
 			return api.AsError(err)
 		}

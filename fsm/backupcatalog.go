@@ -13,6 +13,7 @@ type backupCatalog struct {
 	stores   map[string]*api.StoreBackupStatus // the numbers of ready and damaged backups, and their bytes
 	testedAt map[string]time.Time              // the last restore test of each tenant
 	vms      map[string][]string               // IDs, by the ID and the lineage of each volume that their backups hold
+	forked   map[string]string                 // tenants, by the IDs of VMs whose backups show that writes were left behind
 }
 
 // cachedCatalog belongs to one version of the table of backups, which its watch channel identifies.
@@ -46,7 +47,8 @@ func (c *cachedCatalog) of(view *View) *backupCatalog {
 }
 
 func readCatalog(r Reader) *backupCatalog {
-	c := &backupCatalog{stores: map[string]*api.StoreBackupStatus{}, testedAt: map[string]time.Time{}, vms: map[string][]string{}}
+	c := &backupCatalog{stores: map[string]*api.StoreBackupStatus{}, testedAt: map[string]time.Time{}, vms: map[string][]string{},
+		forked: map[string]string{}}
 	previous := &api.Backup{}
 	for b := range Backups.All(r) {
 		if b.Test != nil {
@@ -56,6 +58,9 @@ func readCatalog(r Reader) *backupCatalog {
 			continue
 		}
 		c.addToStore(b)
+		if b.Diverged {
+			c.forked[b.VMID] = b.Tenant
+		}
 		if b.VMID != previous.VMID || b.Definition != previous.Definition || !slices.Equal(b.Disks, previous.Disks) {
 			c.addVolumes(r, b)
 		}
@@ -89,6 +94,9 @@ func (c *backupCatalog) addVolumes(r Reader, b *api.Backup) {
 	if def := BackupDefinitions.Get(r, b.Definition); def != nil {
 		for i := range def.Volumes {
 			add(lineage(&def.Volumes[i]))
+			if leavesBehind(&def.Volumes[i]) {
+				c.forked[b.VMID] = b.Tenant
+			}
 		}
 	}
 }

@@ -117,7 +117,7 @@ func (p *Protection) Explain(vm *api.VM) (api.VMBackupStatus, []BackupVerdict) {
 	if tested := j.lastTested(""); tested != nil {
 		s.Test = tested.Test
 	}
-	if newest := j.newest(func(b *api.Backup) bool { return protects(b) && !p.accessTo(b.Store).lost }); newest != nil {
+	if newest := j.newest(func(b *api.Backup) bool { return j.descent.protects(b) && !p.accessTo(b.Store).lost }); newest != nil {
 		s.Newest = newest.Name
 		s.NewestAt = newest.Time
 		s.DailyChange = dailyChange(j.own, newest.Store)

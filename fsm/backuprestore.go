@@ -236,7 +236,11 @@ func restoreBackup(tx *Tx, in BackupRestore) *api.Error {
 		if _, err := Volumes.applyPut(tx, *in.Volume); err != nil {
 			return err
 		}
-		return fill(in.Volume.Name, in.Disk, false, false)
+		if err := fill(in.Volume.Name, in.Disk, false, false); err != nil {
+			return err
+		}
+		replacedDisk{}.restoreIn(tx, Volumes.Get(tx, keyOf(&in.Volume.Meta)), b, in.Disk)
+		return nil
 	}
 	if in.VM == nil || in.VM.Tenant != b.Tenant {
 		return api.Invalid("vm", "must belong to the backup's tenant")

@@ -36,6 +36,7 @@ type testQueue struct {
 // vmJudgment collects the verdicts about one VM.
 type vmJudgment struct {
 	*Protection
+	descent  *Descent // nil: it has no backups
 	vm       *api.VM
 	own      []*api.Backup       // newest first
 	allowed  []*api.BackupPolicy // that cover it, and may back it up
@@ -44,11 +45,11 @@ type vmJudgment struct {
 	verdicts []BackupVerdict
 }
 
-// protects is false for a backup that a restore of the VM would not choose.
-func protects(b *api.Backup) bool { return b.Good() && !b.Safety && !b.Diverged }
-
 func (p *Protection) judge(vm *api.VM) *vmJudgment {
 	j := &vmJudgment{Protection: p, vm: vm, own: p.backupsOf(vm)}
+	if len(j.own) > 0 {
+		j.descent = NewDescent(p.r, vm, j.own)
+	}
 	for _, policy := range p.policies.Covering(Selectable(p.r, vm)) {
 		j.judgePolicy(policy)
 	}
@@ -92,9 +93,8 @@ func (j *vmJudgment) judgeManualWork() {
 	}
 	if tested := j.lastTested(""); tested != nil && !tested.Test.Passed && !slices.Contains(j.reported, tested) {
 		v := BackupVerdict{Code: api.EventBackupFailed, Check: api.CheckRestoreTest, At: tested.Test.Time}
-		j.verdicts = append(j.verdicts,
-			v.failing("its last restore test failed: "+tested.Test.Detail, cmdline.TestBackup(cmp.Or(j.newest(protects), tested).Name)).
-				after(fixRestoreTest))
+		next := cmdline.TestBackup(cmp.Or(j.newest(j.descent.protects), tested).Name)
+		j.verdicts = append(j.verdicts, v.failing("its last restore test failed: "+tested.Test.Detail, next).after(fixRestoreTest))
 	}
 }
 
@@ -157,9 +157,9 @@ type backupDestination struct {
 
 func (j *vmJudgment) destination(policy *api.BackupPolicy, check, store string) backupDestination {
 	return backupDestination{vmJudgment: j, policy: policy, check: check, store: store,
-		good: j.newest(func(b *api.Backup) bool { return b.Store == store && protects(b) }),
+		good: j.newest(func(b *api.Backup) bool { return b.Store == store && j.descent.protects(b) }),
 		last: j.newest(func(b *api.Backup) bool {
-			return b.Store == store && (protects(b) || b.Policy == policy.Name && b.State != api.BackupDeleting && !b.Good())
+			return b.Store == store && (j.descent.protects(b) || b.Policy == policy.Name && b.State != api.BackupDeleting && !b.Good())
 		})}
 }
 
@@ -201,7 +201,7 @@ func (d *backupDestination) age() BackupVerdict {
 		return v.unknown("it has no good "+d.check+" in store "+d.store+" yet", d.retry())
 	}
 	v.At = d.good.Time
-	age := d.now.Sub(v.At)
+	age := d.descent.lacks(d.good, d.now)
 	if age > rpo {
 		return v.failing("its newest "+d.check+" in store "+d.store+" is from "+v.At.UTC().Format(time.RFC3339)+
 			", older than the RPO of policy "+d.policy.Name, d.retry()).after(unblockBackups)

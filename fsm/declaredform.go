@@ -15,6 +15,7 @@ const definitionBytesMax = 160 << 10
 // DefinitionOf describes a VM with its volumes and firewalls. Pass it through ForVersion before proposing it.
 func DefinitionOf(r Reader, vm *api.VM, hardwareVersion int) api.BackupDefinition {
 	def := api.BackupDefinition{VM: *vm, HardwareVersion: hardwareVersion, Hardware: hardwareOf(r, vm), Firewalls: FirewallsOf(r, vm, nil)}
+	def.RecordsForks = r.ClusterVersion() >= Version5
 	for i := range def.Firewalls {
 		def.Firewalls[i].Meta = declaredMeta(def.Firewalls[i].Meta)
 	}
@@ -27,6 +28,12 @@ func DefinitionOf(r Reader, vm *api.VM, hardwareVersion int) api.BackupDefinitio
 			recorded.SetAside = nil
 			def.Volumes = append(def.Volumes, recorded)
 		}
+	}
+	if len(encodeArgs(def)) <= definitionBytesMax {
+		return def
+	}
+	for i := range def.Volumes {
+		def.Volumes[i].Forks = lastForks(def.Volumes[i].Forks, 1) // earlier backups have the others
 	}
 	if len(encodeArgs(def)) > definitionBytesMax {
 		def.Firewalls = nil // a restore that misses one leaves the interface down

@@ -22,6 +22,7 @@ var (
 		indexed("pool", func(v *api.Volume) []string { return []string{v.Pool} }),
 		indexed("image", func(v *api.Volume) []string { return basisKey(v, v.Image) }),
 		indexed("source", func(v *api.Volume) []string { return basisKey(v, v.Source) }),
+		indexed("left_behind", func(v *api.Volume) []string { return valueIf(leavesBehind(v), v.Tenant) }),
 		indexed("restored_from", func(v *api.Volume) []string { return nameOrNone(v.RestoredFrom) }),
 		indexed("import", importOf),
 		indexed("owner_vm", func(v *api.Volume) []string { return []string{v.OwnerVM} }))

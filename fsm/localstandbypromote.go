@@ -90,6 +90,8 @@ func lossObstacle(r Reader, vm *api.VM, s *api.LocalStandby, accepted bool, now 
 		return nil
 	case StandbyPrecedesRestore(r, vm, s):
 		return vmConflict(vm, "its standby holds the disks from before a restore, which a promotion would undo").Do("%s", accept)
+	case StandbyDiscarded(r, vm, s):
+		return vmConflict(vm, "its standby holds data that a rollback has discarded").Do("for an earlier copy, %s", recoverAdvice(vm))
 	case len(uncopied) > 0:
 		return vmConflict(vm, "disk %s is not replicated yet, and would be blank", uncopied[0]).Do("%s", accept)
 	}
@@ -292,6 +294,9 @@ func swapCopies(tx *Tx, vm *api.VM, s *api.LocalStandby) *api.Error {
 			}
 		}
 		swapVolumes(tx, first(Volumes.By(tx, "id_of", own.ID)), first(Volumes.By(tx, "id_of", id)))
+		if former.Diverged {
+			recordPromotion(tx, s, id)
+		}
 		promoted[i] = id
 		former.Disks = append(former.Disks, api.StandbyDisk{Source: id, Volume: own.ID, Holds: vm.Disks[i].Name})
 	}
@@ -351,6 +356,7 @@ func swapVolumes(tx *Tx, own, standby *api.Volume) {
 	v.Protected = own.Protected
 	v.SizeBytes = cmp.Or(own.SizeBytes, v.SizeBytes)
 	v.StandbyOf = ""
+	v.Forks = forksOf(tx, own)
 	earlier := append([]string{own.ID}, strings.Fields(own.Continues)...)
 	v.Continues = strings.Join(earlier[:min(len(earlier), continuesMax)], " ")
 	if v.Restored() {

@@ -29,11 +29,27 @@ func lastWrite(r Reader, vmID string, now time.Time) time.Time {
 
 // StandbyLoss is the span of the writes that the held point may lack, rounded up to seconds. It is zero without a point.
 func StandbyLoss(r Reader, s *api.LocalStandby, now time.Time) time.Duration {
-	if s.Held == nil || s.Held.Final {
+	if s.Held == nil || s.Held.Final || StandbyHasLastRound(r, s) {
 		return 0
 	}
 	loss := max(0, lastWrite(r, s.Name, now).Sub(s.Held.Time))
 	return (loss + time.Second - 1).Truncate(time.Second)
+}
+
+// StandbyHasLastRound reports whether a standby got its last round in a cluster shutdown, and the VM has lost its disks without
+// having run since. A promotion still saves those disks if they return.
+func StandbyHasLastRound(r Reader, s *api.LocalStandby) bool {
+	if r.ClusterVersion() < Version5 || s.Held == nil || !s.Held.Content.Stopped || s.Unconfirmed {
+		return false
+	}
+	shutdown := LastClusterShutdown(r)
+	i := Instances.Get(r, s.Name)
+	vm := VMOfStandby(r, s)
+	if shutdown == nil || s.Held.Number < shutdown.Index || i == nil || i.ReportedAt.After(s.Held.Instant()) {
+		return false
+	}
+	copied := len(UncopiedDisks(r, vm, s)) == 0 && !StandbyPrecedesRestore(r, vm, s) && !StandbyDiscarded(r, vm, s)
+	return copied && UnreachableDisk(r, vm) != ""
 }
 
 // StandbyHold is the state of an automatic failover. It is zero unless a VM with a standby has lost its node.
@@ -158,7 +174,7 @@ func judgeStandby(r Reader, vm *api.VM, s *api.LocalStandby, loss *time.Duration
 		return api.StandbyFailing, "the VM could not start from its standby, because node " + s.Node + " " + unfitNode(r, s)
 	case loss == nil && s.Previous != nil:
 		return api.StandbyCopying, "the standby is moving; the copy on node " + s.Previous.Node + " stays until the new one is complete"
-	case loss == nil || StandbyPrecedesRestore(r, vm, s):
+	case loss == nil || StandbyPrecedesRestore(r, vm, s) || StandbyDiscarded(r, vm, s):
 		return api.StandbyCopying, cmp.Or(source, target, roundDelay(r, vm, s))
 	case *loss > vm.Standby.RPOLimit():
 		return api.StandbyLagging, cmp.Or(source, target, roundDelay(r, vm, s))

@@ -26,9 +26,9 @@ func thinPoints(tx *Tx, rep *api.Replication) {
 	pruneUnsent(rep)
 	Replications.put(tx, *rep)
 	for _, current := range newest {
-		backups := slices.DeleteFunc(BackupsOf(tx, rep.Tenant, current.VMID), func(b *api.Backup) bool {
-			return b.Plan != rep.Name || b.Diverged
-		})
+		backups := BackupsOf(tx, rep.Tenant, current.VMID)
+		descent := NewDescent(tx, nil, backups)
+		backups = slices.DeleteFunc(backups, func(b *api.Backup) bool { return b.Plan != rep.Name || descent.awaitsDecision(b) })
 		for _, row := range rules.Expired(backups) {
 			if BackupHeld(tx, row, tx.Time) == nil {
 				b := *row

@@ -25,6 +25,8 @@ type RestoredVolume struct {
 	KeepAs   string     `json:"keep_as,omitzero"`  // new name of that volume; empty: it is deleted
 
 	Source DiskSource `json:"source,omitzero" since:"4"` // in a restore that names no backup
+
+	FromImage bool `json:"from_image,omitzero" since:"5"` // it has no copy, and starts again from its image
 }
 
 // plannedDisk is a disk of the backup's VM, of the replaced VM, or of both.
@@ -139,11 +141,15 @@ func (p *restorePlanner) planVolume(vm *api.VM, d *plannedDisk) *api.Error {
 	if node := v.DeclaredNode; p.mayPin(vm, node) && Pools.Get(p.r, v.Pool) != nil && Pools.Get(p.r, v.Pool).On(node) {
 		v.Node = node
 	}
-	if d.held == "" {
+	fromImage := d.held == "" && d.current != nil && StartsFromImage(p.r, d.current)
+	if fromImage {
+		v.SizeBytes = max(v.SizeBytes, plannedBytes(p.r, d.current))
+		p.warn("vm %s: disk %s starts again from image %s, because the backup does not hold it", vm.Name, d.Name, v.Image)
+	} else if d.held == "" {
 		p.warn("vm %s: disk %s is blank, because the backup does not hold it", vm.Name, d.Name)
 	}
 	d.Volume = v.Name
-	planned := RestoredVolume{Volume: v, Own: v.OwnerVM != "", Disk: d.held}
+	planned := RestoredVolume{Volume: v, Own: v.OwnerVM != "", Disk: d.held, FromImage: fromImage}
 	if d.current != nil {
 		planned.Replaces = d.current.ID
 		planned.KeepAs = p.dispose(d)
@@ -293,11 +299,13 @@ func restoreDeclared(tx *Tx, b *api.Backup, in BackupRestore) *api.Error {
 	}
 	hostState := b.HostState
 	for _, planned := range in.Form.Volumes {
+		old := diskBefore(tx, &vm, planned)
 		v, err := replaceVolume(tx, &vm, planned)
 		if err != nil {
 			return err
 		}
 		if planned.Disk == "" {
+			old.restartIn(tx, v, planned)
 			continue
 		}
 		if held := b.Disk(planned.Disk); held == nil || v.SizeBytes < held.SizeBytes {
@@ -310,6 +318,7 @@ func restoreDeclared(tx *Tx, b *api.Backup, in BackupRestore) *api.Error {
 		VolumeRestores.put(tx, api.VolumeRestore{Meta: api.Meta{Name: v.ID}, Backup: in.Backup, Disk: planned.Disk, HostState: hostState,
 			Live: in.Live && !readOnly, Salvage: in.Salvage}) // QEMU may not write to a read-only disk, so that is filled first
 		hostState = false
+		old.restoreIn(tx, v, b, planned.Disk)
 	}
 	yieldAddresses(tx, &vm)
 	if err := putRestoredVM(tx, vm, have); err != nil {
@@ -371,6 +380,9 @@ func replaceVolume(tx *Tx, vm *api.VM, planned RestoredVolume) (*api.Volume, *ap
 		if err := retireVolume(tx, vm, old, planned); err != nil {
 			return nil, err.OnMissing(api.KindVolume, keyOf(&v.Meta))
 		}
+	}
+	if planned.FromImage {
+		return createFromImage(tx, v)
 	}
 	return createRestored(tx, v)
 }

@@ -119,7 +119,7 @@ func forgetSetAside(tx *Tx, vm *api.VM) {
 		if v != nil && v.SetAside != nil {
 			used := *v
 			used.SetAside = nil
-			Volumes.put(tx, used)
+			recordReturn(tx, vm, Volumes.put(tx, used), v.SetAside)
 		}
 	}
 }

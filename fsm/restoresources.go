@@ -7,12 +7,14 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// DiskSource says where a recovered disk gets its data. One of Backup, Standby and Volume is set, or none for a blank disk.
+// DiskSource says where a recovered disk gets its data. One of Backup, Standby, Volume and Remote is set, or none for a blank disk.
 type DiskSource struct {
 	Backup  string `json:"backup,omitzero"`  // key
 	Standby bool   `json:"standby,omitzero"` // the newest point in the store of the VM's standby
 	Volume  string `json:"volume,omitzero"`  // ID of a volume that no VM uses, also in the trash; it becomes the disk
 	Disk    string `json:"disk,omitzero"`    // name in the backup or the point
+
+	Remote *api.RegionPoint `json:"remote,omitzero" since:"5"`
 }
 
 // PlanDiskRecovery plans a restore that replaces only the named disks of a VM, and keeps its definition. pool may be empty.
@@ -63,6 +65,9 @@ func (p *restorePlanner) planSource(vm *api.VM, disk api.Disk, current *api.Volu
 
 // sourceContent is nil unless the source is in a store.
 func sourceContent(r Reader, vm *api.VM, source DiskSource) *api.BackupContent {
+	if source.Remote != nil {
+		return &source.Remote.Content
+	}
 	if b := Backups.Get(r, source.Backup); b != nil {
 		return &b.BackupContent
 	}
@@ -146,9 +151,17 @@ func recoverDisk(tx *Tx, vm *api.VM, planned RestoredVolume) *api.Error {
 		}
 		source.Backup = saved
 	}
+	old := diskBefore(tx, vm, planned)
 	v, err := replaceVolume(tx, vm, planned)
-	if err != nil || source.Backup == "" {
+	switch {
+	case err != nil:
 		return err
+	case source.Remote != nil:
+		old.continueIn(tx, v, api.DiskFork{From: source.Remote.Content.Time, Source: api.CopyRegion + "/" + source.Remote.Region})
+		return fillFromRegion(tx, vm, v, source)
+	case source.Backup == "":
+		old.restartIn(tx, v, planned)
+		return nil
 	}
 	b, err := readyBackup(tx, source.Backup)
 	if err != nil {
@@ -159,7 +172,47 @@ func recoverDisk(tx *Tx, vm *api.VM, planned RestoredVolume) *api.Error {
 	}
 	hostState := b.HostState && vm.Disks[0].Volume == v.Name // the firmware's state has to match the system disk
 	VolumeRestores.put(tx, api.VolumeRestore{Meta: api.Meta{Name: v.ID}, Backup: source.Backup, Disk: source.Disk, HostState: hostState})
+	old.restoreIn(tx, v, b, source.Disk)
 	return nil
+}
+
+// fillFromRegion has the VM's node read a disk from a target of its recovery plan.
+func fillFromRegion(tx *Tx, vm *api.VM, v *api.Volume, source DiskSource) *api.Error {
+	point := source.Remote
+	rep := ReplicationOf(tx, vm.ID)
+	if rep == nil || keyOf(&rep.Meta) != point.Plan || rep.Target(point.Region) == nil {
+		return vmConflict(vm, "is not replicated to region %.64q", point.Region)
+	}
+	if held := point.Content.Disk(source.Disk); held == nil || v.SizeBytes < held.SizeBytes || !api.IsUUID(point.Content.Manifest) {
+		return vmConflict(vm, "region %s has no disk %.64q that fits volume %s", point.Region, source.Disk, v.Name)
+	}
+	hostState := point.Content.HostState && vm.Disks[0].Volume == v.Name
+	VolumeRestores.put(tx, api.VolumeRestore{Meta: api.Meta{Name: v.ID}, Remote: point, Disk: source.Disk, HostState: hostState})
+	return nil
+}
+
+// StartsFromImage reports whether a lost volume without a copy is created from its image, which must fit it and have survived.
+func StartsFromImage(r Reader, v *api.Volume) bool {
+	image := ImageFor(r, v.Tenant, v.Image)
+	if r.ClusterVersion() < Version5 || image == nil || plannedBytes(r, v) < ImageDiskBytes(r, image) {
+		return false
+	}
+	for stored := range Replicas.By(r, "of_id", image.ID) {
+		if stored.State == api.ReplicaReady && nodeIsLive(r, stored.Node) && PoolProblem(r, stored) == "" {
+			return true
+		}
+	}
+	return image.URL != ""
+}
+
+// createFromImage is createRestored for a volume that gets the data of its image.
+func createFromImage(tx *Tx, v api.Volume) (*api.Volume, *api.Error) {
+	v.Meta = declaredMeta(v.Meta)
+	v.KeepRestored(&api.Volume{})
+	tx.making = true
+	_, err := Volumes.applyPut(tx, v)
+	tx.making = false
+	return Volumes.Get(tx, keyOf(&v.Meta)), err
 }
 
 // backupOfPoint records the newest point of a standby as a backup, so that single disks can be restored from it.
@@ -196,6 +249,7 @@ func backupOfPoint(tx *Tx, vm *api.VM) (string, *api.Error) {
 // reinstateVolume makes a volume that was set aside a disk again, under the name and in the form of the one that it replaces.
 func reinstateVolume(tx *Tx, vm *api.VM, planned RestoredVolume) *api.Error {
 	id := planned.Source.Volume
+	old := diskBefore(tx, vm, planned)
 	if item := TrashOf(tx, api.KindVolume, vm.Tenant, id); item != nil {
 		if err := restoreVolume(tx, item, freeVolumeName(tx, vm.Tenant, item.Of), ""); err != nil {
 			return err
@@ -224,7 +278,13 @@ func reinstateVolume(tx *Tx, vm *api.VM, planned RestoredVolume) *api.Error {
 		v.DeclaredPool = form.DeclaredPool
 		v.DeclaredNode = form.DeclaredNode
 	}
-	Volumes.put(tx, v)
+	if tx.ClusterVersion() < Version5 || v.SetAside == nil || v.SetAside.Time.IsZero() {
+		Volumes.put(tx, v)
+		return nil
+	}
+	fork := api.DiskFork{From: v.SetAside.Time, Source: api.CopyVolume + "/" + aside.Name}
+	v.SetAside = nil
+	old.continueIn(tx, &v, fork)
 	return nil
 }
 

@@ -26,6 +26,7 @@ func promoteStandby(tx *Tx, rep *api.Replication, b *api.Backup, note func(strin
 	cancelUpdate(tx, s)
 	setAsideFormerCopies(tx, s, b, note)
 	declareVolumes(tx, s, true)
+	recordFailover(tx, rep, s, b)
 	plan := inboundFor(tx, rep, b)
 	vm := arriving(tx, &plan, def.VM, s.Former, note)
 	if ownBackup(s, b) && VMs.Get(tx, s.VM) != nil {

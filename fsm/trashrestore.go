@@ -163,6 +163,9 @@ func makeWay(tx *Tx, have *api.VM, in VMRevert) *api.Error {
 		if same < 0 && slices.ContainsFunc(in.VM.Disks, func(then api.Disk) bool {
 			return then.Name == d.Name && in.VolumeIDs[then.Volume] != ""
 		}) {
+			if len(v.Forks) > 0 { // a later revert may return to it
+				markReplaced(tx, have, v)
+			}
 			continue
 		}
 		rest.Disks = append(rest.Disks, d)

@@ -428,6 +428,7 @@ var RestoreSnapshot = transition("snapshot.restore", Snapshots, func(tx *Tx, in 
 		return nil, err
 	}
 	rewindHardware(tx, vm, s.Hardware, s.Definition)
+	recordRollback(tx, s)
 	// From version 5, the audit record always has the task, which says who asked for the rollback.
 	if t := Tasks.Get(tx, in.Task); t != nil && (t.Reserves != nil || tx.ClusterVersion() >= Version5) {
 		done := *t

@@ -39,7 +39,7 @@ func (x *exchange) pruneSnapshots(in *vmInput) error {
 	for s := range fsm.Snapshots.By(view, "vm_id", vm.ID) {
 		all = append(all, s)
 	}
-	surplus := body.Surplus(all, x.now())
+	surplus := fsm.SpareLastAncestor(view, vm, body.Surplus(all, x.now()))
 	chosen := surplus[:min(len(surplus), PrunedMax)]
 	var entries []fsm.Entry
 	for _, s := range chosen {

@@ -88,24 +88,25 @@ func (s *snapshots) fire(ctx context.Context, view *fsm.View, vm *api.VM, now ti
 // prune asks for the end of what no rule keeps: of what the schedule took, and
 // of what it failed to take.
 func (s *snapshots) prune(ctx context.Context, view *fsm.View, vm *api.VM, now time.Time) {
-	names := map[int64]string{}
+	bySlot := map[int64]*api.Snapshot{}
 	var slots []time.Time
-	var surplus []string
+	var surplus []*api.Snapshot
 	for snap := range fsm.Snapshots.By(view, "vm_id", vm.ID) {
 		switch {
 		case snap.Why != api.SnapshotBySchedule:
 		case snap.State == api.SnapshotFailed:
-			surplus = append(surplus, snap.OwnName())
+			surplus = append(surplus, snap)
 		case snap.State == api.SnapshotReady:
 			slots = append(slots, snap.Slot)
-			names[snap.Slot.Unix()] = snap.OwnName()
+			bySlot[snap.Slot.Unix()] = snap
 		}
 	}
 	for _, slot := range vm.Snapshots.Surplus(slots) {
-		surplus = append(surplus, names[slot.Unix()])
+		surplus = append(surplus, bySlot[slot.Unix()])
 	}
-	for _, own := range surplus[:min(len(surplus), snapshotPrunesMax)] {
-		s.remove(ctx, vm, own, now)
+	surplus = fsm.SpareLastAncestor(view, vm, surplus)
+	for _, snap := range surplus[:min(len(surplus), snapshotPrunesMax)] {
+		s.remove(ctx, vm, snap.OwnName(), now)
 	}
 }
 

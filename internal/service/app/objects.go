@@ -62,7 +62,10 @@ func volumeOf(view *fsm.View, vm *api.VM, d api.Disk) *api.Volume {
 func recordedDisk(view *fsm.View, vm *api.VM, record api.AppObject, declared string) int {
 	return slices.IndexFunc(vm.Disks, func(d api.Disk) bool {
 		v := volumeOf(view, vm, d)
-		return v.ID != "" && lineage(v) == record.Disks[declared]
+		recreated := func(f api.DiskFork) bool {
+			return f.From.IsZero() && f.Lineage != "" && f.Lineage == record.Disks[declared]
+		}
+		return v.ID != "" && lineage(v) == record.Disks[declared] || slices.ContainsFunc(v.Forks, recreated)
 	})
 }
 

@@ -159,7 +159,9 @@ func (n notes) promotion(vm *api.VM, s *api.LocalStandby, acceptLoss bool) {
 		n.warn(vm, "gets disks of unknown age, because the cluster was restored; node %s saves its present disks as a backup", from)
 	case fsm.StandbyPrecedesRestore(n.After, vm, s):
 		n.warn(vm, "returns to its disks of %s; the restore is undone, and its incomplete volumes are deleted", service.TimeText(s.Held.Time))
-	case fsm.StandbyCurrent(n.After, vm, s) || replicates && !acceptLoss:
+	case fsm.StandbyDiscarded(n.After, vm, s) && !replicates:
+		n.warn(vm, "returns to its disks of %s, which a rollback had discarded", service.TimeText(s.Held.Time))
+	case fsm.StandbyCurrent(n.After, vm, s) || fsm.StandbyHasLastRound(n.After, s) || replicates && !acceptLoss:
 		n.say(vm, "loses no writes")
 	case replicates:
 		n.loss(vm, s, " if its last writes cannot be replicated")

@@ -396,7 +396,9 @@ type Volume struct {
 	// Space-separated IDs of the volumes that it replaced when a standby was promoted.
 	Continues string `protobuf:"bytes,26,opt,name=continues,proto3" json:"continues,omitempty"`
 	// The disk that it held before an operation took it from its VM.
-	SetAside      *VolumeSetAside `protobuf:"bytes,27,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	SetAside *VolumeSetAside `protobuf:"bytes,27,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	// The last copies from which its disk has continued, oldest first.
+	Forks         []*DiskFork `protobuf:"bytes,28,rep,name=forks,proto3" json:"forks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -620,6 +622,103 @@ func (x *Volume) GetSetAside() *VolumeSetAside {
 	return nil
 }
 
+func (x *Volume) GetForks() []*DiskFork {
+	if x != nil {
+		return x.Forks
+	}
+	return nil
+}
+
+// DiskFork records that a disk has continued from a copy.
+type DiskFork struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Time  *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
+	// The instant that the copy holds. Absent if there was no copy.
+	From *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
+	// rollback, restore, recovery, promotion, failover or storage.
+	Cause string `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The ID of the copy at that time, e.g. backup/monday.
+	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
+	// If the copy was of another disk: the ID of the first volume that held that one.
+	Lineage string `protobuf:"bytes,5,opt,name=lineage,proto3" json:"lineage,omitempty"`
+	// No user has chosen to give up the later writes.
+	LeftBehind    bool `protobuf:"varint,6,opt,name=left_behind,json=leftBehind,proto3" json:"left_behind,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskFork) Reset() {
+	*x = DiskFork{}
+	mi := &file_debvisor_v1_storage_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskFork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskFork) ProtoMessage() {}
+
+func (x *DiskFork) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_storage_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskFork.ProtoReflect.Descriptor instead.
+func (*DiskFork) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *DiskFork) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *DiskFork) GetFrom() *timestamppb.Timestamp {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *DiskFork) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *DiskFork) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *DiskFork) GetLineage() string {
+	if x != nil {
+		return x.Lineage
+	}
+	return ""
+}
+
+func (x *DiskFork) GetLeftBehind() bool {
+	if x != nil {
+		return x.LeftBehind
+	}
+	return false
+}
+
 // VolumeSetAside records which disk a volume held before an operation took it from its VM.
 type VolumeSetAside struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -637,7 +736,7 @@ type VolumeSetAside struct {
 
 func (x *VolumeSetAside) Reset() {
 	*x = VolumeSetAside{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[3]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +748,7 @@ func (x *VolumeSetAside) String() string {
 func (*VolumeSetAside) ProtoMessage() {}
 
 func (x *VolumeSetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[3]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +761,7 @@ func (x *VolumeSetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeSetAside.ProtoReflect.Descriptor instead.
 func (*VolumeSetAside) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{3}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *VolumeSetAside) GetVmId() string {
@@ -715,7 +814,7 @@ type VolumeImport struct {
 
 func (x *VolumeImport) Reset() {
 	*x = VolumeImport{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -727,7 +826,7 @@ func (x *VolumeImport) String() string {
 func (*VolumeImport) ProtoMessage() {}
 
 func (x *VolumeImport) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -740,7 +839,7 @@ func (x *VolumeImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImport.ProtoReflect.Descriptor instead.
 func (*VolumeImport) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{4}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *VolumeImport) GetFingerprint() string {
@@ -802,7 +901,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -814,7 +913,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -827,7 +926,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{5}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Replica) GetId() string {
@@ -1013,7 +1112,7 @@ type Salvage struct {
 
 func (x *Salvage) Reset() {
 	*x = Salvage{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1025,7 +1124,7 @@ func (x *Salvage) String() string {
 func (*Salvage) ProtoMessage() {}
 
 func (x *Salvage) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1038,7 +1137,7 @@ func (x *Salvage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Salvage.ProtoReflect.Descriptor instead.
 func (*Salvage) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{6}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Salvage) GetCopiedBytes() int64 {
@@ -1080,7 +1179,7 @@ type ByteRange struct {
 
 func (x *ByteRange) Reset() {
 	*x = ByteRange{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1092,7 +1191,7 @@ func (x *ByteRange) String() string {
 func (*ByteRange) ProtoMessage() {}
 
 func (x *ByteRange) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1105,7 +1204,7 @@ func (x *ByteRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ByteRange.ProtoReflect.Descriptor instead.
 func (*ByteRange) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{7}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ByteRange) GetOffsetBytes() int64 {
@@ -1137,7 +1236,7 @@ type SnapshotSpec struct {
 
 func (x *SnapshotSpec) Reset() {
 	*x = SnapshotSpec{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1248,7 @@ func (x *SnapshotSpec) String() string {
 func (*SnapshotSpec) ProtoMessage() {}
 
 func (x *SnapshotSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1261,7 @@ func (x *SnapshotSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpec.ProtoReflect.Descriptor instead.
 func (*SnapshotSpec) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{8}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SnapshotSpec) GetName() string {
@@ -1199,7 +1298,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1310,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1323,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{9}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListSnapshotsRequest) GetName() string {
@@ -1258,7 +1357,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1270,7 +1369,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1283,7 +1382,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{10}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListSnapshotsResponse) GetItems() []*Snapshot {
@@ -1313,7 +1412,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1325,7 +1424,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1338,7 +1437,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{11}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CreateSnapshotRequest) GetName() string {
@@ -1379,7 +1478,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1391,7 +1490,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1404,7 +1503,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{12}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CreateSnapshotResponse) GetTask() *Task {
@@ -1436,7 +1535,7 @@ type RevertSnapshotRequest struct {
 
 func (x *RevertSnapshotRequest) Reset() {
 	*x = RevertSnapshotRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +1547,7 @@ func (x *RevertSnapshotRequest) String() string {
 func (*RevertSnapshotRequest) ProtoMessage() {}
 
 func (x *RevertSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +1560,7 @@ func (x *RevertSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RevertSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{13}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RevertSnapshotRequest) GetName() string {
@@ -1509,7 +1608,7 @@ type RevertSnapshotResponse struct {
 
 func (x *RevertSnapshotResponse) Reset() {
 	*x = RevertSnapshotResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1620,7 @@ func (x *RevertSnapshotResponse) String() string {
 func (*RevertSnapshotResponse) ProtoMessage() {}
 
 func (x *RevertSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1633,7 @@ func (x *RevertSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RevertSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{14}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RevertSnapshotResponse) GetTask() *Task {
@@ -1565,7 +1664,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1577,7 +1676,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1590,7 +1689,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{15}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -1631,7 +1730,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +1742,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1656,7 +1755,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{16}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteSnapshotResponse) GetTask() *Task {
@@ -1691,7 +1790,7 @@ type PruneSnapshotsRequest struct {
 
 func (x *PruneSnapshotsRequest) Reset() {
 	*x = PruneSnapshotsRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1703,7 +1802,7 @@ func (x *PruneSnapshotsRequest) String() string {
 func (*PruneSnapshotsRequest) ProtoMessage() {}
 
 func (x *PruneSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1716,7 +1815,7 @@ func (x *PruneSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*PruneSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{17}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PruneSnapshotsRequest) GetName() string {
@@ -1774,7 +1873,7 @@ type PruneSnapshotsResponse struct {
 
 func (x *PruneSnapshotsResponse) Reset() {
 	*x = PruneSnapshotsResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1786,7 +1885,7 @@ func (x *PruneSnapshotsResponse) String() string {
 func (*PruneSnapshotsResponse) ProtoMessage() {}
 
 func (x *PruneSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1799,7 +1898,7 @@ func (x *PruneSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*PruneSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{18}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PruneSnapshotsResponse) GetTasks() []*Task {
@@ -1835,7 +1934,7 @@ type GetVolumeRequest struct {
 
 func (x *GetVolumeRequest) Reset() {
 	*x = GetVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1847,7 +1946,7 @@ func (x *GetVolumeRequest) String() string {
 func (*GetVolumeRequest) ProtoMessage() {}
 
 func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1860,7 +1959,7 @@ func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{19}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetVolumeRequest) GetName() string {
@@ -1900,7 +1999,7 @@ type GetVolumeResponse struct {
 
 func (x *GetVolumeResponse) Reset() {
 	*x = GetVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1912,7 +2011,7 @@ func (x *GetVolumeResponse) String() string {
 func (*GetVolumeResponse) ProtoMessage() {}
 
 func (x *GetVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1925,7 +2024,7 @@ func (x *GetVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeResponse.ProtoReflect.Descriptor instead.
 func (*GetVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{20}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetVolumeResponse) GetVolume() *Volume {
@@ -1950,7 +2049,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1962,7 +2061,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1975,7 +2074,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{21}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListVolumesRequest) GetTenant() string {
@@ -2033,7 +2132,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2144,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2157,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{22}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListVolumesResponse) GetItems() []*Volume {
@@ -2107,7 +2206,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2119,7 +2218,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2132,7 +2231,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{23}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CreateVolumeRequest) GetTenant() string {
@@ -2166,7 +2265,7 @@ type CreateVolumeResponse struct {
 
 func (x *CreateVolumeResponse) Reset() {
 	*x = CreateVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2178,7 +2277,7 @@ func (x *CreateVolumeResponse) String() string {
 func (*CreateVolumeResponse) ProtoMessage() {}
 
 func (x *CreateVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2191,7 +2290,7 @@ func (x *CreateVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeResponse.ProtoReflect.Descriptor instead.
 func (*CreateVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{24}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CreateVolumeResponse) GetVolume() *Volume {
@@ -2220,7 +2319,7 @@ type UpdateVolumeRequest struct {
 
 func (x *UpdateVolumeRequest) Reset() {
 	*x = UpdateVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2232,7 +2331,7 @@ func (x *UpdateVolumeRequest) String() string {
 func (*UpdateVolumeRequest) ProtoMessage() {}
 
 func (x *UpdateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2344,7 @@ func (x *UpdateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{25}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UpdateVolumeRequest) GetName() string {
@@ -2286,7 +2385,7 @@ type UpdateVolumeResponse struct {
 
 func (x *UpdateVolumeResponse) Reset() {
 	*x = UpdateVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2298,7 +2397,7 @@ func (x *UpdateVolumeResponse) String() string {
 func (*UpdateVolumeResponse) ProtoMessage() {}
 
 func (x *UpdateVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2311,7 +2410,7 @@ func (x *UpdateVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolumeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{26}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *UpdateVolumeResponse) GetVolume() *Volume {
@@ -2343,7 +2442,7 @@ type DeleteVolumeRequest struct {
 
 func (x *DeleteVolumeRequest) Reset() {
 	*x = DeleteVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2454,7 @@ func (x *DeleteVolumeRequest) String() string {
 func (*DeleteVolumeRequest) ProtoMessage() {}
 
 func (x *DeleteVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2467,7 @@ func (x *DeleteVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DeleteVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{27}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteVolumeRequest) GetName() string {
@@ -2415,7 +2514,7 @@ type DeleteVolumeResponse struct {
 
 func (x *DeleteVolumeResponse) Reset() {
 	*x = DeleteVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2427,7 +2526,7 @@ func (x *DeleteVolumeResponse) String() string {
 func (*DeleteVolumeResponse) ProtoMessage() {}
 
 func (x *DeleteVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2440,7 +2539,7 @@ func (x *DeleteVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteVolumeResponse.ProtoReflect.Descriptor instead.
 func (*DeleteVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{28}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeleteVolumeResponse) GetPlan() *Plan {
@@ -2464,7 +2563,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2476,7 +2575,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2489,7 +2588,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{29}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MoveVolumeRequest) GetName() string {
@@ -2537,7 +2636,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2549,7 +2648,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2562,7 +2661,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{30}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MoveVolumeResponse) GetTask() *Task {
@@ -2599,7 +2698,7 @@ type CreateTemplateRequest struct {
 
 func (x *CreateTemplateRequest) Reset() {
 	*x = CreateTemplateRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2611,7 +2710,7 @@ func (x *CreateTemplateRequest) String() string {
 func (*CreateTemplateRequest) ProtoMessage() {}
 
 func (x *CreateTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2624,7 +2723,7 @@ func (x *CreateTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTemplateRequest.ProtoReflect.Descriptor instead.
 func (*CreateTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{31}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CreateTemplateRequest) GetName() string {
@@ -2693,7 +2792,7 @@ type CreateTemplateResponse struct {
 
 func (x *CreateTemplateResponse) Reset() {
 	*x = CreateTemplateResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2705,7 +2804,7 @@ func (x *CreateTemplateResponse) String() string {
 func (*CreateTemplateResponse) ProtoMessage() {}
 
 func (x *CreateTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2718,7 +2817,7 @@ func (x *CreateTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTemplateResponse.ProtoReflect.Descriptor instead.
 func (*CreateTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{32}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CreateTemplateResponse) GetTask() *Task {
@@ -2754,7 +2853,7 @@ type CloneTemplateRequest struct {
 
 func (x *CloneTemplateRequest) Reset() {
 	*x = CloneTemplateRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2766,7 +2865,7 @@ func (x *CloneTemplateRequest) String() string {
 func (*CloneTemplateRequest) ProtoMessage() {}
 
 func (x *CloneTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2779,7 +2878,7 @@ func (x *CloneTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneTemplateRequest.ProtoReflect.Descriptor instead.
 func (*CloneTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{33}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CloneTemplateRequest) GetTenant() string {
@@ -2848,7 +2947,7 @@ type CloneTemplateResponse struct {
 
 func (x *CloneTemplateResponse) Reset() {
 	*x = CloneTemplateResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2860,7 +2959,7 @@ func (x *CloneTemplateResponse) String() string {
 func (*CloneTemplateResponse) ProtoMessage() {}
 
 func (x *CloneTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +2972,7 @@ func (x *CloneTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneTemplateResponse.ProtoReflect.Descriptor instead.
 func (*CloneTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{34}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CloneTemplateResponse) GetVolume() *Volume {
@@ -2902,7 +3001,7 @@ type ReplicationStatusRequest struct {
 
 func (x *ReplicationStatusRequest) Reset() {
 	*x = ReplicationStatusRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[35]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +3013,7 @@ func (x *ReplicationStatusRequest) String() string {
 func (*ReplicationStatusRequest) ProtoMessage() {}
 
 func (x *ReplicationStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[35]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +3026,7 @@ func (x *ReplicationStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationStatusRequest.ProtoReflect.Descriptor instead.
 func (*ReplicationStatusRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{35}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReplicationStatusRequest) GetName() string {
@@ -2961,7 +3060,7 @@ type ReplicationStatusResponse struct {
 
 func (x *ReplicationStatusResponse) Reset() {
 	*x = ReplicationStatusResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[36]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2973,7 +3072,7 @@ func (x *ReplicationStatusResponse) String() string {
 func (*ReplicationStatusResponse) ProtoMessage() {}
 
 func (x *ReplicationStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[36]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2986,7 +3085,7 @@ func (x *ReplicationStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationStatusResponse.ProtoReflect.Descriptor instead.
 func (*ReplicationStatusResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{36}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReplicationStatusResponse) GetItems() []*Replica {
@@ -3050,7 +3149,7 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x1b\n" +
 	"\tvolume_id\x18\x03 \x01(\tR\bvolumeId\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\xb2\a\n" +
+	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\xdf\a\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3083,10 +3182,19 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"standby_of\x18\x19 \x01(\tR\tstandbyOf\x12\x1c\n" +
 	"\tcontinues\x18\x1a \x01(\tR\tcontinues\x128\n" +
-	"\tset_aside\x18\x1b \x01(\v2\x1b.debvisor.v1.VolumeSetAsideR\bsetAside\x1a9\n" +
+	"\tset_aside\x18\x1b \x01(\v2\x1b.debvisor.v1.VolumeSetAsideR\bsetAside\x12+\n" +
+	"\x05forks\x18\x1c \x03(\v2\x15.debvisor.v1.DiskForkR\x05forks\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x91\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd3\x01\n" +
+	"\bDiskFork\x12.\n" +
+	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12.\n" +
+	"\x04from\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12\x14\n" +
+	"\x05cause\x18\x03 \x01(\tR\x05cause\x12\x16\n" +
+	"\x06source\x18\x04 \x01(\tR\x06source\x12\x18\n" +
+	"\alineage\x18\x05 \x01(\tR\alineage\x12\x1f\n" +
+	"\vleft_behind\x18\x06 \x01(\bR\n" +
+	"leftBehind\"\x91\x01\n" +
 	"\x0eVolumeSetAside\x12\x13\n" +
 	"\x05vm_id\x18\x01 \x01(\tR\x04vmId\x12\x0e\n" +
 	"\x02vm\x18\x02 \x01(\tR\x02vm\x12\x12\n" +
@@ -3319,136 +3427,140 @@ func file_debvisor_v1_storage_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_storage_proto_rawDescData
 }
 
-var file_debvisor_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_debvisor_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_debvisor_v1_storage_proto_goTypes = []any{
 	(*Snapshot)(nil),                  // 0: debvisor.v1.Snapshot
 	(*SnapshotDisk)(nil),              // 1: debvisor.v1.SnapshotDisk
 	(*Volume)(nil),                    // 2: debvisor.v1.Volume
-	(*VolumeSetAside)(nil),            // 3: debvisor.v1.VolumeSetAside
-	(*VolumeImport)(nil),              // 4: debvisor.v1.VolumeImport
-	(*Replica)(nil),                   // 5: debvisor.v1.Replica
-	(*Salvage)(nil),                   // 6: debvisor.v1.Salvage
-	(*ByteRange)(nil),                 // 7: debvisor.v1.ByteRange
-	(*SnapshotSpec)(nil),              // 8: debvisor.v1.SnapshotSpec
-	(*ListSnapshotsRequest)(nil),      // 9: debvisor.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),     // 10: debvisor.v1.ListSnapshotsResponse
-	(*CreateSnapshotRequest)(nil),     // 11: debvisor.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),    // 12: debvisor.v1.CreateSnapshotResponse
-	(*RevertSnapshotRequest)(nil),     // 13: debvisor.v1.RevertSnapshotRequest
-	(*RevertSnapshotResponse)(nil),    // 14: debvisor.v1.RevertSnapshotResponse
-	(*DeleteSnapshotRequest)(nil),     // 15: debvisor.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),    // 16: debvisor.v1.DeleteSnapshotResponse
-	(*PruneSnapshotsRequest)(nil),     // 17: debvisor.v1.PruneSnapshotsRequest
-	(*PruneSnapshotsResponse)(nil),    // 18: debvisor.v1.PruneSnapshotsResponse
-	(*GetVolumeRequest)(nil),          // 19: debvisor.v1.GetVolumeRequest
-	(*GetVolumeResponse)(nil),         // 20: debvisor.v1.GetVolumeResponse
-	(*ListVolumesRequest)(nil),        // 21: debvisor.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),       // 22: debvisor.v1.ListVolumesResponse
-	(*CreateVolumeRequest)(nil),       // 23: debvisor.v1.CreateVolumeRequest
-	(*CreateVolumeResponse)(nil),      // 24: debvisor.v1.CreateVolumeResponse
-	(*UpdateVolumeRequest)(nil),       // 25: debvisor.v1.UpdateVolumeRequest
-	(*UpdateVolumeResponse)(nil),      // 26: debvisor.v1.UpdateVolumeResponse
-	(*DeleteVolumeRequest)(nil),       // 27: debvisor.v1.DeleteVolumeRequest
-	(*DeleteVolumeResponse)(nil),      // 28: debvisor.v1.DeleteVolumeResponse
-	(*MoveVolumeRequest)(nil),         // 29: debvisor.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),        // 30: debvisor.v1.MoveVolumeResponse
-	(*CreateTemplateRequest)(nil),     // 31: debvisor.v1.CreateTemplateRequest
-	(*CreateTemplateResponse)(nil),    // 32: debvisor.v1.CreateTemplateResponse
-	(*CloneTemplateRequest)(nil),      // 33: debvisor.v1.CloneTemplateRequest
-	(*CloneTemplateResponse)(nil),     // 34: debvisor.v1.CloneTemplateResponse
-	(*ReplicationStatusRequest)(nil),  // 35: debvisor.v1.ReplicationStatusRequest
-	(*ReplicationStatusResponse)(nil), // 36: debvisor.v1.ReplicationStatusResponse
-	nil,                               // 37: debvisor.v1.Snapshot.LabelsEntry
-	nil,                               // 38: debvisor.v1.Volume.LabelsEntry
-	nil,                               // 39: debvisor.v1.Replica.LabelsEntry
-	nil,                               // 40: debvisor.v1.CreateTemplateRequest.LabelsEntry
-	nil,                               // 41: debvisor.v1.CloneTemplateRequest.LabelsEntry
-	(*timestamppb.Timestamp)(nil),     // 42: google.protobuf.Timestamp
-	(*structpb.Struct)(nil),           // 43: google.protobuf.Struct
-	(*Task)(nil),                      // 44: debvisor.v1.Task
-	(*Plan)(nil),                      // 45: debvisor.v1.Plan
+	(*DiskFork)(nil),                  // 3: debvisor.v1.DiskFork
+	(*VolumeSetAside)(nil),            // 4: debvisor.v1.VolumeSetAside
+	(*VolumeImport)(nil),              // 5: debvisor.v1.VolumeImport
+	(*Replica)(nil),                   // 6: debvisor.v1.Replica
+	(*Salvage)(nil),                   // 7: debvisor.v1.Salvage
+	(*ByteRange)(nil),                 // 8: debvisor.v1.ByteRange
+	(*SnapshotSpec)(nil),              // 9: debvisor.v1.SnapshotSpec
+	(*ListSnapshotsRequest)(nil),      // 10: debvisor.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),     // 11: debvisor.v1.ListSnapshotsResponse
+	(*CreateSnapshotRequest)(nil),     // 12: debvisor.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),    // 13: debvisor.v1.CreateSnapshotResponse
+	(*RevertSnapshotRequest)(nil),     // 14: debvisor.v1.RevertSnapshotRequest
+	(*RevertSnapshotResponse)(nil),    // 15: debvisor.v1.RevertSnapshotResponse
+	(*DeleteSnapshotRequest)(nil),     // 16: debvisor.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),    // 17: debvisor.v1.DeleteSnapshotResponse
+	(*PruneSnapshotsRequest)(nil),     // 18: debvisor.v1.PruneSnapshotsRequest
+	(*PruneSnapshotsResponse)(nil),    // 19: debvisor.v1.PruneSnapshotsResponse
+	(*GetVolumeRequest)(nil),          // 20: debvisor.v1.GetVolumeRequest
+	(*GetVolumeResponse)(nil),         // 21: debvisor.v1.GetVolumeResponse
+	(*ListVolumesRequest)(nil),        // 22: debvisor.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),       // 23: debvisor.v1.ListVolumesResponse
+	(*CreateVolumeRequest)(nil),       // 24: debvisor.v1.CreateVolumeRequest
+	(*CreateVolumeResponse)(nil),      // 25: debvisor.v1.CreateVolumeResponse
+	(*UpdateVolumeRequest)(nil),       // 26: debvisor.v1.UpdateVolumeRequest
+	(*UpdateVolumeResponse)(nil),      // 27: debvisor.v1.UpdateVolumeResponse
+	(*DeleteVolumeRequest)(nil),       // 28: debvisor.v1.DeleteVolumeRequest
+	(*DeleteVolumeResponse)(nil),      // 29: debvisor.v1.DeleteVolumeResponse
+	(*MoveVolumeRequest)(nil),         // 30: debvisor.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),        // 31: debvisor.v1.MoveVolumeResponse
+	(*CreateTemplateRequest)(nil),     // 32: debvisor.v1.CreateTemplateRequest
+	(*CreateTemplateResponse)(nil),    // 33: debvisor.v1.CreateTemplateResponse
+	(*CloneTemplateRequest)(nil),      // 34: debvisor.v1.CloneTemplateRequest
+	(*CloneTemplateResponse)(nil),     // 35: debvisor.v1.CloneTemplateResponse
+	(*ReplicationStatusRequest)(nil),  // 36: debvisor.v1.ReplicationStatusRequest
+	(*ReplicationStatusResponse)(nil), // 37: debvisor.v1.ReplicationStatusResponse
+	nil,                               // 38: debvisor.v1.Snapshot.LabelsEntry
+	nil,                               // 39: debvisor.v1.Volume.LabelsEntry
+	nil,                               // 40: debvisor.v1.Replica.LabelsEntry
+	nil,                               // 41: debvisor.v1.CreateTemplateRequest.LabelsEntry
+	nil,                               // 42: debvisor.v1.CloneTemplateRequest.LabelsEntry
+	(*timestamppb.Timestamp)(nil),     // 43: google.protobuf.Timestamp
+	(*structpb.Struct)(nil),           // 44: google.protobuf.Struct
+	(*Task)(nil),                      // 45: debvisor.v1.Task
+	(*Plan)(nil),                      // 46: debvisor.v1.Plan
 }
 var file_debvisor_v1_storage_proto_depIdxs = []int32{
-	37, // 0: debvisor.v1.Snapshot.labels:type_name -> debvisor.v1.Snapshot.LabelsEntry
-	42, // 1: debvisor.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	42, // 2: debvisor.v1.Snapshot.modified_at:type_name -> google.protobuf.Timestamp
-	42, // 3: debvisor.v1.Snapshot.slot:type_name -> google.protobuf.Timestamp
-	42, // 4: debvisor.v1.Snapshot.taken_at:type_name -> google.protobuf.Timestamp
+	38, // 0: debvisor.v1.Snapshot.labels:type_name -> debvisor.v1.Snapshot.LabelsEntry
+	43, // 1: debvisor.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	43, // 2: debvisor.v1.Snapshot.modified_at:type_name -> google.protobuf.Timestamp
+	43, // 3: debvisor.v1.Snapshot.slot:type_name -> google.protobuf.Timestamp
+	43, // 4: debvisor.v1.Snapshot.taken_at:type_name -> google.protobuf.Timestamp
 	1,  // 5: debvisor.v1.Snapshot.disks:type_name -> debvisor.v1.SnapshotDisk
-	43, // 6: debvisor.v1.Snapshot.definition:type_name -> google.protobuf.Struct
-	43, // 7: debvisor.v1.Snapshot.hardware:type_name -> google.protobuf.Struct
-	38, // 8: debvisor.v1.Volume.labels:type_name -> debvisor.v1.Volume.LabelsEntry
-	42, // 9: debvisor.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	42, // 10: debvisor.v1.Volume.modified_at:type_name -> google.protobuf.Timestamp
-	4,  // 11: debvisor.v1.Volume.import:type_name -> debvisor.v1.VolumeImport
-	3,  // 12: debvisor.v1.Volume.set_aside:type_name -> debvisor.v1.VolumeSetAside
-	42, // 13: debvisor.v1.VolumeSetAside.time:type_name -> google.protobuf.Timestamp
-	39, // 14: debvisor.v1.Replica.labels:type_name -> debvisor.v1.Replica.LabelsEntry
-	42, // 15: debvisor.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	42, // 16: debvisor.v1.Replica.modified_at:type_name -> google.protobuf.Timestamp
-	6,  // 17: debvisor.v1.Replica.salvage:type_name -> debvisor.v1.Salvage
-	7,  // 18: debvisor.v1.Salvage.zeroed:type_name -> debvisor.v1.ByteRange
-	0,  // 19: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
-	8,  // 20: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
-	44, // 21: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
-	45, // 22: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	44, // 23: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
-	45, // 24: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	44, // 25: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
-	45, // 26: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	44, // 27: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
-	45, // 28: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 29: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	2,  // 30: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
-	2,  // 31: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 32: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	45, // 33: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 34: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 35: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	45, // 36: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	45, // 37: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	44, // 38: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
-	45, // 39: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	40, // 40: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
-	44, // 41: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
-	45, // 42: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	41, // 43: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
-	2,  // 44: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
-	45, // 45: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	5,  // 46: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
-	9,  // 47: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
-	11, // 48: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
-	13, // 49: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
-	15, // 50: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
-	17, // 51: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
-	19, // 52: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
-	21, // 53: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
-	23, // 54: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
-	25, // 55: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
-	27, // 56: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
-	29, // 57: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
-	31, // 58: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
-	33, // 59: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
-	35, // 60: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
-	10, // 61: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
-	12, // 62: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
-	14, // 63: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
-	16, // 64: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
-	18, // 65: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
-	20, // 66: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
-	22, // 67: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
-	24, // 68: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
-	26, // 69: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
-	28, // 70: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
-	30, // 71: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
-	32, // 72: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
-	34, // 73: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
-	36, // 74: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
-	61, // [61:75] is the sub-list for method output_type
-	47, // [47:61] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	44, // 6: debvisor.v1.Snapshot.definition:type_name -> google.protobuf.Struct
+	44, // 7: debvisor.v1.Snapshot.hardware:type_name -> google.protobuf.Struct
+	39, // 8: debvisor.v1.Volume.labels:type_name -> debvisor.v1.Volume.LabelsEntry
+	43, // 9: debvisor.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	43, // 10: debvisor.v1.Volume.modified_at:type_name -> google.protobuf.Timestamp
+	5,  // 11: debvisor.v1.Volume.import:type_name -> debvisor.v1.VolumeImport
+	4,  // 12: debvisor.v1.Volume.set_aside:type_name -> debvisor.v1.VolumeSetAside
+	3,  // 13: debvisor.v1.Volume.forks:type_name -> debvisor.v1.DiskFork
+	43, // 14: debvisor.v1.DiskFork.time:type_name -> google.protobuf.Timestamp
+	43, // 15: debvisor.v1.DiskFork.from:type_name -> google.protobuf.Timestamp
+	43, // 16: debvisor.v1.VolumeSetAside.time:type_name -> google.protobuf.Timestamp
+	40, // 17: debvisor.v1.Replica.labels:type_name -> debvisor.v1.Replica.LabelsEntry
+	43, // 18: debvisor.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	43, // 19: debvisor.v1.Replica.modified_at:type_name -> google.protobuf.Timestamp
+	7,  // 20: debvisor.v1.Replica.salvage:type_name -> debvisor.v1.Salvage
+	8,  // 21: debvisor.v1.Salvage.zeroed:type_name -> debvisor.v1.ByteRange
+	0,  // 22: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
+	9,  // 23: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
+	45, // 24: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
+	46, // 25: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	45, // 26: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
+	46, // 27: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	45, // 28: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
+	46, // 29: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	45, // 30: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
+	46, // 31: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 32: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	2,  // 33: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
+	2,  // 34: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 35: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	46, // 36: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 37: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 38: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	46, // 39: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	46, // 40: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	45, // 41: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
+	46, // 42: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	41, // 43: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
+	45, // 44: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
+	46, // 45: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	42, // 46: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
+	2,  // 47: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
+	46, // 48: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	6,  // 49: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
+	10, // 50: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
+	12, // 51: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
+	14, // 52: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
+	16, // 53: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
+	18, // 54: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
+	20, // 55: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
+	22, // 56: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
+	24, // 57: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
+	26, // 58: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
+	28, // 59: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
+	30, // 60: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
+	32, // 61: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
+	34, // 62: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
+	36, // 63: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
+	11, // 64: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
+	13, // 65: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
+	15, // 66: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
+	17, // 67: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
+	19, // 68: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
+	21, // 69: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
+	23, // 70: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
+	25, // 71: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
+	27, // 72: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
+	29, // 73: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
+	31, // 74: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
+	33, // 75: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
+	35, // 76: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
+	37, // 77: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
+	64, // [64:78] is the sub-list for method output_type
+	50, // [50:64] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_storage_proto_init() }
@@ -3464,7 +3576,7 @@ func file_debvisor_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_storage_proto_rawDesc), len(file_debvisor_v1_storage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   42,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -197,7 +197,7 @@ func (l *look) roundDue(vm *api.VM, s *api.LocalStandby, requested uint64) bool 
 		return true
 	case s.Held.Final:
 		return false
-	case fsm.ShutdownAwaitsRound(l.view, s):
+	case fsm.ShutdownAwaitsRound(l.view, s) || fsm.StandbyDiscarded(l.view, vm, s):
 		return true
 	}
 	moved := s.Held.Gen != fsm.Instances.Get(l.view, vm.ID).Gen
