@@ -113,7 +113,7 @@ func (a *Agent) copyBackup(ctx context.Context, r *api.Replica, row *api.VolumeR
 	if filler := a.liveFiller(row); filler != nil {
 		return filler.MarkUnfilled(to)
 	}
-	if row.Since == row.Backup {
+	if row.Since == row.Backup && row.Remote == nil {
 		return nil
 	}
 	if err := attach(ctx, a, volume.Pool, volume.ID); err != nil {

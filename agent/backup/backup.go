@@ -35,6 +35,8 @@ type Config struct {
 	VMSecret func(ctx context.Context, vmID, name string) ([]byte, error)
 	// Peer reaches the store in which another region expects the next recovery point of a plan.
 	Peer func(ctx context.Context, region, plan string) (backupstore.Config, error)
+	// ReadPeer is Peer for reading the points of a plan at any time. It may be nil.
+	ReadPeer func(ctx context.Context, region, plan string) (backupstore.Config, error)
 	// Seal seals a value for the row of sealed secrets with that key.
 	Seal func(ctx context.Context, key string, value []byte) (fsm.Sealed, error)
 	// BackUpCluster writes a backup of the cluster's state. It works on voters.

@@ -18,7 +18,7 @@ import (
 
 // openedBackup is a backup whose manifest has been read.
 type openedBackup struct {
-	row      *api.Backup
+	row      *api.Backup // nil: another region has it
 	repo     *backupstore.Repo
 	manifest *backupstore.Manifest
 }
@@ -153,7 +153,7 @@ func (d *storedDisk) Regions(ctx context.Context) ([]plugins.Range, error) {
 
 // noteRead records damage at once, because a live restore keeps the disk open while it retries.
 func (d *storedDisk) noteRead(err error) error {
-	if isDamage(err) {
+	if isDamage(err) && d.row != nil {
 		d.config.recordDamage(d.ctx, d.repo, d.row)
 	}
 	return d.explain(err)
@@ -200,6 +200,10 @@ func (d *storedDisk) explain(err error) error {
 	if !isDamage(err) {
 		return err
 	}
+	if d.row == nil {
+		return api.Errorf(api.CodeInvalid, "the recovery point in region %s is damaged; run: debvisor vm recover VM --from COPY",
+			d.restore.Remote.Region)
+	}
 	return api.Errorf(api.CodeInvalid, "backup %s is damaged; %s", d.row.Name, damageAdvice(d.view, d.restore))
 }
 
@@ -245,6 +249,9 @@ func tenantOption(tenant string) string {
 
 // Close implements agent.RestoreSource. It records the damage that the restore has found.
 func (d *storedDisk) Close() (err error) {
+	if d.row == nil {
+		return d.repo.Close()
+	}
 	if d.complete && !d.repo.FoundLoss() {
 		d.config.recordDamage(d.ctx, d.repo, d.row)
 		d.config.recheck(d.ctx, d.repo, d.row)

@@ -181,6 +181,9 @@ func (c Config) fetchState(ctx context.Context, view *fsm.View, b *api.Backup) e
 
 // openSource is openDisk, but does without the store if this node has fetched all that the volume lacks.
 func (c Config) openSource(ctx context.Context, view *fsm.View, row *api.VolumeRestore) (agent.RestoreSource, error) {
+	if row.Remote != nil {
+		return c.openRemote(ctx, view, row)
+	}
 	if row.Point != nil {
 		return c.openPoint(ctx, view, row)
 	}

@@ -176,7 +176,7 @@ func (s *Service) Accept(ctx context.Context, peer *api.Region, in Point) (out A
 func (s *Service) readPoint(ctx context.Context, peer *api.Region, in Point) (fsm.PointReceipt, error) {
 	receipt := fsm.PointReceipt{PlanKey: fsm.PlanKey{Plan: in.Plan}, Region: peer.Name, Number: in.Number, Witness: in.Witness,
 		Unsent: in.Unsent}
-	config, err := s.storeFor(ctx, peer, in.Plan)
+	config, err := s.storeIf(ctx, peer, in.Plan, s.receiving)
 	if err != nil {
 		return receipt, err
 	}
@@ -230,12 +230,14 @@ func (s *Service) receiving(peer *api.Region, plan string) error {
 	return nil
 }
 
-func (s *Service) storeFor(ctx context.Context, peer *api.Region, plan string) (config backupstore.Config, err error) {
-	if s.receiving(peer, plan) != nil { // a new leader may not have applied it yet
+// storeIf opens the plan's part of a peer's store, unless check refuses the peer.
+func (s *Service) storeIf(ctx context.Context, peer *api.Region, plan string, check func(*api.Region, string) error) (
+	config backupstore.Config, err error) {
+	if check(peer, plan) != nil { // a new leader may not have applied it yet
 		if err := s.Barrier(ctx); err != nil {
 			return config, err
 		}
-		if err := s.receiving(peer, plan); err != nil {
+		if err := check(peer, plan); err != nil {
 			return config, err
 		}
 	}
@@ -261,7 +263,7 @@ type StoreKeys struct {
 
 // Keys gives the keys of a plan's tenant to its owner, during a round.
 func (s *Service) Keys(ctx context.Context, peer *api.Region, plan string) (StoreKeys, error) {
-	c, err := s.storeFor(ctx, peer, plan)
+	c, err := s.storeIf(ctx, peer, plan, s.receiving)
 	if err != nil {
 		return StoreKeys{}, err
 	}
@@ -273,7 +275,7 @@ func (s *Service) Keys(ctx context.Context, peer *api.Region, plan string) (Stor
 
 // Store serves the tenant's part of the store during a round. The peer can delete nothing.
 func (s *Service) Store(ctx context.Context, peer *api.Region, plan string) (func(context.Context, net.Conn), error) {
-	c, err := s.storeFor(ctx, peer, plan)
+	c, err := s.storeIf(ctx, peer, plan, s.receiving)
 	if err != nil {
 		return nil, err
 	}

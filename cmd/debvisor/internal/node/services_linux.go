@@ -84,7 +84,8 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	shares := sharedaemon.New(self, n.unitRunner())
 	backups := backupdaemon.New(self, backupdaemon.Config{
 		Guests: vms.Guests(), Secrets: secrets, PeerStore: recoverydaemon.PeerStore(regions), Shutdown: n.stopping,
-		Systemd: systemd, CheckShare: shares.CheckStore, CacheDir: config.BackupCacheDir})
+		ReadPeerStore: recoverydaemon.ReadPeerStore(regions),
+		Systemd:       systemd, CheckShare: shares.CheckStore, CacheDir: config.BackupCacheDir})
 	telemetry := telemetrydaemon.Config{Tracer: n.tracer, Log: n.levels, Exporters: n.exporters,
 		AuditStreams: slices.Sorted(maps.Keys(auditSinks)), SimulatedHost: config.HostRoot != ""}
 	auditLog := auditdaemon.New(self, auditdaemon.Config{Sinks: auditSinks, Keeper: n.auditor.Load})

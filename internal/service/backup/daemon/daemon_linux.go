@@ -40,6 +40,8 @@ type Config struct {
 	Shutdown  <-chan struct{} // closed when the node stops
 	Systemd   bool            // the node is a systemd service, with private temporary directories
 	CacheDir  string          // in which the indexes of stores get a directory; empty: the data directory
+	// ReadPeerStore is PeerStore for reading at any time.
+	ReadPeerStore func(ctx context.Context, target, plan string) (backupstore.Config, error)
 	// CheckShare refuses a store whose NFS or SMB share is not mounted on this node. wait allows for a first attempt.
 	CheckShare func(ctx context.Context, store *api.BackupStore, wait bool) error
 }
@@ -65,7 +67,7 @@ func (d *Daemon) Service() daemon.Service {
 		Leader: d.withProbes(scheduler.New(scheduler.Config{State: d.node.Cluster.State(), PingGuest: d.pingGuest,
 			Permissions: d.permissions})),
 		Agent: backup.New(backup.Config{CacheDir: filepath.Join(d.node.DataDir, cacheName), IndexDir: d.CacheDir(),
-			Grant: d.node.Cluster.BackupGrant, Connect: d.connectBackupStore,
+			Grant: d.node.Cluster.BackupGrant, Connect: d.connectBackupStore, ReadPeer: d.config.ReadPeerStore,
 			BackUpCluster: d.node.Cluster.Backup, Peer: d.config.PeerStore, VMSecret: d.vmSecret, Seal: d.seal, Marks: marks{d.node},
 			CheckDirectory: d.checkDirectory, Probe: d.askForProbe, ClusterContent: d.node.Cluster.BackupUnencrypted}),
 		Calls: []nodecall.Handler{storeCall.Handle(d.serveBackupStore), probeCall.Handle(d.serveProbe), openCall.Handle(d.serveOpen),
