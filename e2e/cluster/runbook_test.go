@@ -90,10 +90,9 @@ func TestALostVMIsNotRestoredOverItsNewerStandby(t *testing.T) {
 	east.syncTo(west)
 	east.lose(east.Node("node2"))
 	east.do("node confirm-off node2 --yes")
-	hasText(t, east.fails("backup restore --lost --replace --yes").Stderr, "failover execute shop --force", "restore older --replace")
-	west.do("failover execute shop --force --yes")
-	west.runs("fine", "stuck")
-	west.holds("fine-root", "newer")
+	hasText(t, east.fails("backup restore --lost --replace --yes").Stderr, "vm recover fine", "restore older --replace")
+	east.do("vm recover fine --yes")
+	east.holds("fine-root", "newer")
 }
 
 func TestRunbookOfALostCluster(t *testing.T) {

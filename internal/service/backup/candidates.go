@@ -18,6 +18,7 @@ type candidate struct {
 	backups    []*api.Backup // newest first
 	nameHolder *candidate    // the VM that has this name now, or had it later; nil: none
 	inventory  *inventory.Inventory
+	descent    *fsm.Descent // set by choose
 }
 
 func (c *candidate) definition(view *fsm.View) *api.VM {

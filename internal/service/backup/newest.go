@@ -59,6 +59,7 @@ func (c *candidate) namesakeNotes(view *fsm.View, s api.BackupSelection) []strin
 
 func (c *candidate) choose(view *fsm.View, s api.BackupSelection) api.NewestBackup {
 	out := api.NewestBackup{VM: c.name, Exists: c.vm != nil, VMIDs: c.ids()}
+	c.descent = fsm.NewDescent(view, c.vm, c.backups)
 	b, skipped := c.newestSuitable(view, s)
 	reasons := []string{skipped}
 	alternative, refuse := c.lostWarning(view, b)
@@ -77,7 +78,7 @@ func (c *candidate) newestSuitable(view *fsm.View, s api.BackupSelection) (_ *ap
 		if s.Store != "" && s.Store != b.Store {
 			continue
 		}
-		why := c.unsuitable(view, b, s)
+		why := c.unsuitable(b, s)
 		if why == "" {
 			return c.bestCopy(view, b, s), skipped
 		}
@@ -101,11 +102,13 @@ func (c *candidate) bestCopy(view *fsm.View, b *api.Backup, s api.BackupSelectio
 	return best
 }
 
-func (c *candidate) unsuitable(view *fsm.View, b *api.Backup, s api.BackupSelection) string {
-	switch {
-	case b.Safety && inventory.Diverged(view, c.vm, b):
+func (c *candidate) unsuitable(b *api.Backup, s api.BackupSelection) string {
+	switch descent := c.descent.OfBackup(b); {
+	case b.Safety && api.Abandoned(descent):
 		return "it is a safety backup, which is restored only by its name"
-	case b.Diverged:
+	case descent == api.DescentDiscarded:
+		return "a rollback or restore has discarded its data"
+	case descent == api.DescentLeftBehind:
 		return "it is a diverged backup, which is restored only by its name"
 	case !b.Good() && !s.Damaged:
 		return "it is damaged"

@@ -30,12 +30,7 @@ func (c *candidate) lostWarning(view *fsm.View, b *api.Backup) (warning string, 
 		better = inventory.NewerThan(better, api.CopyBackup+"/"+b.Name)
 	}
 	for _, other := range better {
-		switch {
-		case !other.Independent() || !other.MayExist() || other.Diverged || other.Kind == api.CopyBackup:
-		case other.Kind == api.CopyRegion:
-			return fmt.Sprintf("region %s has newer data, from %s; to use it, run there: debvisor failover execute %s --force%s%s", other.Name(),
-				timeText(other.Time), other.Object.Name, flag, instead), true
-		default:
+		if other.Independent() && other.MayExist() && !other.Diverged && other.Kind != api.CopyBackup {
 			return other.Dated() + " has newer data; " + recoverIt + instead, true
 		}
 	}
@@ -49,9 +44,10 @@ func (c *candidate) lostWarning(view *fsm.View, b *api.Backup) (warning string, 
 	return warning, false
 }
 
-// rollbackWarning is about a backup with data that a restore of an older backup may have discarded.
+// rollbackWarning is about a backup of unknown descent, whose data a restore of an older backup may have discarded.
 func (c *candidate) rollbackWarning(view *fsm.View, b *api.Backup) string {
-	if !slices.ContainsFunc(c.backups, func(other *api.Backup) bool { return other.Time.Before(b.Time) }) {
+	older := func(other *api.Backup) bool { return other.Time.Before(b.Time) }
+	if c.descent.OfBackup(b) != api.DescentUnknown || !slices.ContainsFunc(c.backups, older) {
 		return ""
 	}
 	for _, v := range c.volumes(view) {
@@ -71,7 +67,7 @@ func (c *candidate) storeWarning(view *fsm.View, b *api.Backup, s api.BackupSele
 		return ""
 	}
 	for _, other := range c.backups {
-		if c.unsuitable(view, other, s) == "" && inventory.StoreProblem(view, other.Store) == "" {
+		if c.unsuitable(other, s) == "" && inventory.StoreProblem(view, other.Store) == "" {
 			return fmt.Sprintf("%s; if the restore fails, repeat it with --store %s, which has a backup from %s", warning, other.Store,
 				timeText(other.Time))
 		}

@@ -28,14 +28,15 @@ type recovery struct {
 	sources  map[string]*inventory.Copy // by the name of the disk; nil: it has none
 	problems map[*inventory.Copy]string // of the copies that were tried; empty: it is usable
 	stores   map[string]string          // why a store could not be opened
+	unread   map[string]string          // why the point of a reachable region cannot be read from here, by its ID
 }
 
 // choose picks the newest usable copy of each disk that is to be replaced. It changes nothing.
 func choose(c service.Caller, view *fsm.View, vm *api.VM, args api.RecoverVMArgs) (*recovery, error) {
 	in := inventory.New(view, c.Now())
-	r := &recovery{caller: c, view: view, vm: vm, args: args, all: in.Of(vm), lost: in.LostDisks(vm),
+	r := &recovery{caller: c, view: view, vm: vm, args: args, lost: in.LostDisks(vm), unread: map[string]string{},
 		sources: map[string]*inventory.Copy{}, problems: map[*inventory.Copy]string{}, stores: map[string]string{}}
-	r.copies = slices.DeleteFunc(Visible(c, r.all), func(one *inventory.Copy) bool { return !one.Independent() })
+	r.list(in)
 	for _, d := range in.Disks(vm) {
 		if args.AllDisks || slices.Contains(diskNames(r.lost), d.Name()) {
 			r.replaced = append(r.replaced, d)
@@ -49,6 +50,7 @@ func choose(c service.Caller, view *fsm.View, vm *api.VM, args api.RecoverVMArgs
 	if err := r.checkStoresListed(); err != nil {
 		return nil, err
 	}
+	r.findPoints(in)
 	if err := r.useRequested(); err != nil {
 		return nil, err
 	}
@@ -62,6 +64,11 @@ func choose(c service.Caller, view *fsm.View, vm *api.VM, args api.RecoverVMArgs
 	}
 	r.keepHealthyWithoutSource()
 	return r, nil
+}
+
+func (r *recovery) list(in *inventory.Inventory) {
+	r.all = in.Of(r.vm)
+	r.copies = slices.DeleteFunc(Visible(r.caller, r.all), func(one *inventory.Copy) bool { return !one.Independent() })
 }
 
 func (r *recovery) refuse(format string, args ...any) *api.Error {
@@ -142,7 +149,7 @@ func (r *recovery) useRequested() error {
 	}
 	at := slices.IndexFunc(r.copies, func(c *inventory.Copy) bool { return c.ID == r.args.From || c.Name() == r.args.From })
 	if at < 0 {
-		return api.Invalid("from", "%q is not a standby, backup or set-aside volume of vm %s",
+		return api.Invalid("from", "%q is not a standby, backup, region or set-aside volume of vm %s",
 			api.CleanText(r.args.From, api.TextLengthMax), r.vm.Name).Do("see: %s", command("vm copies", r.vm, ""))
 	}
 	wanted := r.copies[at]
@@ -180,7 +187,8 @@ func (r *recovery) keepHealthyWithoutSource() {
 	})
 }
 
-// chooseFor picks the newest copy of a disk that needs no decision. If a newer one does, the user has to choose.
+// chooseFor picks the newest ancestor of a disk. The user has to choose if a newer copy needs a decision, or only discarded ones
+// are left.
 func (r *recovery) chooseFor(disk string) error {
 	if r.sources[disk] != nil {
 		return nil
@@ -191,13 +199,16 @@ func (r *recovery) chooseFor(disk string) error {
 		if c.Part(disk) == nil || best != nil && !c.Newer(best) || r.problem(c) != "" {
 			continue
 		}
-		if obstacle, _ := r.obstacle(c); obstacle != "" || c.Diverged || best != nil {
+		if obstacle, _ := r.obstacle(c); obstacle != "" || c.Part(disk).Diverged || best != nil {
 			open = append(open, c)
 		} else {
 			best = c
 		}
 	}
 	r.sources[disk] = best
+	if best != nil {
+		open = slices.DeleteFunc(open, func(c *inventory.Copy) bool { return c.Part(disk).Descent == api.DescentDiscarded })
+	}
 	if len(open) == 0 || r.args.From != "" {
 		return nil
 	}
@@ -248,9 +259,8 @@ func (r *recovery) promotable(standby *inventory.Copy) bool {
 func (r *recovery) obstacle(c *inventory.Copy) (obstacle, next string) {
 	elsewhere := func(d *inventory.Copy) bool { return d.Node != "" && c.Node != "" && d.Node != c.Node }
 	switch {
-	case c.Kind == api.CopyRegion:
-		return "using it moves all VMs of its recovery plan to that region",
-			"run in region " + c.Name() + ": debvisor failover execute " + c.Object.Name + " --force" + service.TenantFlag(c.Tenant)
+	case c.Kind == api.CopyRegion && c.Remote == nil:
+		return r.regionObstacle(c)
 	case c.Reserved:
 		return "node " + c.Node + " has yet to save it in its store", "wait for that, and run again: " + command("vm recover", r.vm, "")
 	case c.Stored == nil && slices.ContainsFunc(r.kept, elsewhere):
@@ -280,7 +290,9 @@ func (r *recovery) ask(disk string, choices []*inventory.Copy, older *inventory.
 			text = "it may be newer than the restored cluster knows"
 		case c.Unrecorded:
 			text = "it may be the newest copy, but there is no record of what it holds"
-		case c.Diverged:
+		case c.Part(disk).Descent == api.DescentDiscarded:
+			text = "a rollback or restore has discarded its data"
+		case c.Part(disk).Diverged:
 			text = "it has writes that the VM has continued without"
 		default:
 			text = "it is the newest copy that has not diverged"

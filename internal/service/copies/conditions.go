@@ -1,6 +1,7 @@
 package copies
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -98,6 +99,9 @@ func judgeLoss(r *service.Report, v *api.Volume, stored *api.Replica) {
 		for _, vm := range users {
 			Advise(r, c.Inspect(cmdline.New("vm copies %s", vm.Name).For(vm)), vm)
 		}
+		if len(users) == 0 {
+			adviseRestore(r, c, v)
+		}
 		return
 	}
 	for _, vm := range users {
@@ -122,6 +126,34 @@ func judgeLoss(r *service.Report, v *api.Volume, stored *api.Replica) {
 	}
 }
 
+// adviseRestore leads from a lost volume that no VM uses to a backup that holds it.
+func adviseRestore(r *service.Report, c *service.Condition, v *api.Volume) {
+	b, disk := fsm.NewestBackupOfVolume(r.View, v)
+	if b == nil {
+		return
+	}
+	c.Names = append(c.Names, service.Ref{Kind: api.KindBackup, Key: api.Key(b.Tenant, b.Name)})
+	c.Manually("Bring its storage back. If that is impossible, restore its data of %s to a new volume, and then delete the lost one.",
+		service.TimeText(b.Time))
+	c.Do("backup restore %s --disk %s", b.Name, disk)
+}
+
+// judgeBackups reports, for each VM, the newest backup with writes that were left behind.
+func judgeBackups(r *service.Report) {
+	for _, backups := range fsm.BackupsLeftBehind(r.View) {
+		b := backups[0]
+		others := ""
+		if len(backups) > 1 {
+			others = fmt.Sprintf(" (the newest of %d such backups)", len(backups))
+		}
+		r.Check(&b.Meta, api.EventWritesLeftBehind).
+			Fail("backup %s has writes that vm %s has continued without%s", api.Key(b.Tenant, b.Name), b.VM, others).
+			Manually("To copy what you need, run: debvisor backup restore %s --name NEW --no-network%s. Then keep the backup, or delete it.",
+				b.Name, service.TenantFlag(b.Tenant)).
+			Do("backup keep %s", b.Name)
+	}
+}
+
 // awaitsItsNode reports whether a VM's disks are on a node that is being updated, or that was shut down and has not been given up.
 func awaitsItsNode(r *service.Report, vm *api.VM) bool {
 	node := fsm.DiskNode(r.View, vm)
@@ -133,7 +165,7 @@ func awaitsItsNode(r *service.Report, vm *api.VM) bool {
 // judgeSetAside reports a lost disk that has come back after its VM was recovered from an older copy.
 func judgeSetAside(r *service.Report, v *api.Volume, stored *api.Replica) {
 	readable := stored.State == api.ReplicaReady && r.Reachable(stored.Node) && fsm.PoolProblem(r.View, stored) == ""
-	if v.SetAside.Origin != api.SetAsideRecovery || !readable {
+	if !readable || !leftBehind(r.View, v) {
 		return
 	}
 	r.Check(&v.Meta, api.EventWritesLeftBehind).
@@ -141,6 +173,17 @@ func judgeSetAside(r *service.Report, v *api.Volume, stored *api.Replica) {
 		Manually("Attach the volume to copy what you need, and only then delete it. To continue from it instead, stop the VM and run: "+
 			"debvisor vm recover VM --from volume/%s --all-disks", v.Name).
 		See("vm copies --unowned")
+}
+
+// leftBehind reports whether a set-aside volume is a lost disk, or a standby that a recovery had to pass over.
+func leftBehind(view *fsm.View, v *api.Volume) bool {
+	aside := v.SetAside
+	for vm := range fsm.VMs.By(view, fsm.IndexObjectID, aside.VMID) {
+		if aside.Origin == api.SetAsideStandby {
+			return fsm.NewDescent(view, vm, nil).At(v.RestoredFrom, aside.Disk, aside.Time) == api.DescentLeftBehind
+		}
+	}
+	return aside.Origin == api.SetAsideRecovery
 }
 
 // mayStillRun reports whether a node was lost, or has lost its vote in a cluster that was recovered without its majority.

@@ -32,6 +32,7 @@ func (r *recovery) notes() (notes []api.Note) {
 	for _, c := range r.used() {
 		notes = append(notes, r.lossNote(c))
 		notes = append(notes, r.skippedNotes(c)...)
+		notes = append(notes, r.discardedNotes(c)...)
 		for _, part := range c.Parts {
 			if part.Disk == "" && c.Kind == api.CopyBackup && r.wholeBackup() == nil {
 				notes = append(notes, plannote.Info("recovery",
@@ -79,7 +80,9 @@ func (r *recovery) lossNote(c *inventory.Copy) api.Note {
 // skippedNotes names the newest copy that is passed over for an older one. If that cannot be read, it adds the newest that can.
 func (r *recovery) skippedNotes(used *inventory.Copy) (notes []api.Note) {
 	for _, c := range r.all {
-		holds := slices.ContainsFunc(r.disksFrom(used), func(disk string) bool { return c.Part(disk) != nil })
+		holds := slices.ContainsFunc(r.disksFrom(used), func(disk string) bool {
+			return c.Part(disk) != nil && c.Part(disk).Descent != api.DescentDiscarded
+		})
 		if !holds || !c.Independent() || c.State == api.CopyLost && c.Kind != api.CopyStandby || !c.Newer(used) {
 			continue
 		}
@@ -96,6 +99,17 @@ func (r *recovery) skippedNotes(used *inventory.Copy) (notes []api.Note) {
 		}
 	}
 	return notes
+}
+
+// discardedNotes names the newest discarded copy that is passed over. It may also have writes from before the rollback's snapshot.
+func (r *recovery) discardedNotes(used *inventory.Copy) []api.Note {
+	for _, c := range r.copies {
+		part := c.Part(r.disksFrom(used)[0])
+		if part != nil && part.Descent == api.DescentDiscarded && c.MayExist() && c.Newer(used) {
+			return []api.Note{warning(codeNewerCopy, r.vm, "does not use %s, whose data a rollback or restore has discarded", c.Dated())}
+		}
+	}
+	return nil
 }
 
 // ageNotes warns of disks that hold different instants afterwards.

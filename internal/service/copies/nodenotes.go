@@ -37,12 +37,12 @@ func poweredOffNotes(c service.Caller, plan *service.Plan, after *inventory.Inve
 
 func strandedWarning(vm *api.VM, node string, copies []*inventory.Copy) api.Note {
 	for _, one := range copies {
-		if one.Independent() && one.Reachable() {
+		if one.Independent() && one.Reachable() && one.Descent != api.DescentDiscarded {
 			return warning("disks_stranded", vm, "cannot start without its disks on node %s; you can then recover it from a copy, e.g. %s",
 				node, one.Dated())
 		}
 	}
-	return warning("disks_stranded", vm, "cannot start without its disks on node %s, and no other copy is listed as available", node)
+	return warning("disks_stranded", vm, "cannot start without its disks on node %s, and no usable copy is listed as available", node)
 }
 
 // migrationWarnings names the VMs whose disks would move to the node that has all of their backups.

@@ -59,14 +59,23 @@ func (r *recovery) wholeVMCall() (call service.Call, ok bool) {
 
 func (r *recovery) promotes() bool {
 	used := r.used()
+	for _, d := range r.vm.Disks { // a promotion would leave such a disk blank
+		if r.sources[d.Name] == nil && r.startsFromImage(d) {
+			return false
+		}
+	}
 	return len(used) == 1 && used[0].Kind == api.CopyStandby && r.promotable(used[0])
+}
+
+func (r *recovery) startsFromImage(d api.Disk) bool {
+	return fsm.StartsFromImage(r.view, fsm.Volumes.Get(r.view, api.Key(r.vm.Tenant, d.Volume)))
 }
 
 // wholeBackup is the backup that also gives the VM its definition; nil: the VM keeps its own. The newer definition counts,
 // and after a cluster restore that can be the backup's. Earlier cluster versions can only restore both together.
 func (r *recovery) wholeBackup() *inventory.Copy {
 	used := r.used()
-	if len(used) != 1 || used[0].Kind != api.CopyBackup || len(r.kept) > 0 {
+	if len(used) != 1 || used[0].Kind != api.CopyBackup || used[0].Borrowed || len(r.kept) > 0 {
 		return nil
 	}
 	if r.view.ClusterVersion() < fsm.VersionDiskRecovery || fsm.LostWithHost(r.view, r.vm) && used[0].Time.After(r.vm.ModifiedAt) {
@@ -91,6 +100,7 @@ func (r *recovery) send(request service.Request, call service.Call, planOnly boo
 		return err
 	}
 	done.Notes = preview.Notes
+	done.NoteDetails = preview.NoteDetails
 	return r.answer(request, done)
 }
 
@@ -101,7 +111,15 @@ func (r *recovery) answer(request service.Request, done api.RecoveredVM) error {
 	for _, c := range r.used() {
 		done.Copies = append(done.Copies, c.ID)
 	}
-	done.Blank = r.disksFrom(nil)
+	for _, d := range r.vm.Disks {
+		switch {
+		case !slices.Contains(r.disksFrom(nil), d.Name):
+		case r.startsFromImage(d):
+			done.FromImage = append(done.FromImage, d.Name)
+		default:
+			done.Blank = append(done.Blank, d.Name)
+		}
+	}
 	return request.Answer(done)
 }
 
@@ -130,7 +148,7 @@ func (r *recovery) restoreDisks(request service.Request, options service.WriteOp
 	if options.Plan {
 		return request.Answer(plan)
 	}
-	done := api.RecoveredVM{VM: restore.VM, Notes: plan.Notes}
+	done := api.RecoveredVM{VM: restore.VM, Notes: plan.Notes, NoteDetails: plan.NoteDetails}
 	for _, planned := range restore.Form.Volumes {
 		if planned.Source.Volume == "" && planned.Source.Disk != "" {
 			done.Volumes = append(done.Volumes, planned.Volume.Name)
@@ -147,6 +165,8 @@ func (r *recovery) diskSources() map[string]fsm.DiskSource {
 			sources[disk] = fsm.DiskSource{}
 		case c.Kind == api.CopyBackup:
 			sources[disk] = fsm.DiskSource{Backup: api.Key(c.Tenant, c.Name()), Disk: c.Part(disk).Name}
+		case c.Kind == api.CopyRegion:
+			sources[disk] = fsm.DiskSource{Remote: c.Remote, Disk: c.Part(disk).Name}
 		case c.Kind == api.CopyStandby:
 			sources[disk] = fsm.DiskSource{Standby: true, Disk: c.Part(disk).Name}
 		default:

@@ -88,7 +88,7 @@ func (d destruction) copies(vm *api.VM) {
 		}
 	}
 	for _, one := range all {
-		if one.Kind == api.CopyBackup {
+		if one.Kind == api.CopyBackup && !one.Borrowed {
 			d.backup(one, all, named[one])
 		}
 	}
@@ -114,10 +114,19 @@ func (d destruction) backup(gone *inventory.Copy, all []*inventory.Copy, named b
 		return
 	}
 	for _, part := range gone.Parts {
-		if !slices.ContainsFunc(others, func(one *inventory.Copy) bool { return one.Same(part) != nil }) {
+		holds := func(one *inventory.Copy) bool { return one.Same(part) != nil }
+		replaces := func(one *inventory.Copy) bool { return holds(one) && !inferior(*one.Same(part), part) }
+		if !slices.ContainsFunc(others, holds) {
 			add("is the last backup of disk " + part.Name + " of vm " + row.VM)
+		} else if !slices.ContainsFunc(others, replaces) {
+			add("is the last backup of disk " + part.Name + " of vm " + row.VM + " whose data was not discarded")
 		}
 	}
+}
+
+// inferior reports whether a part cannot make up for another one, because a user has discarded its data.
+func inferior(part, other inventory.Part) bool {
+	return part.Descent == api.DescentDiscarded && other.Descent != api.DescentDiscarded
 }
 
 // snapshots adds the snapshots that do not return from the trash with a deleted VM.
@@ -157,12 +166,13 @@ func lossText(c service.Caller, gone *inventory.Copy, part inventory.Part, copie
 	if gone.Kind == api.CopyDisk {
 		subject = "its volume" + service.OnNode(gone.Node)
 	}
-	if gone.Diverged && gone.Kind != api.CopyStandby && (gone.Stored == nil || gone.Stored.Diverged) {
+	unique := gone.Stored == nil || gone.Stored.Diverged || part.Descent == api.DescentLeftBehind
+	if gone.Diverged && gone.Kind != api.CopyStandby && unique {
 		return fmt.Sprintf("loses %s, which may have writes that no other copy of %s has", subject, disk)
 	}
 	for _, other := range copies {
 		same := other.Same(part)
-		if same == nil || other == gone || gone.Reachable() && !other.Reachable() {
+		if same == nil || other == gone || gone.Reachable() && !other.Reachable() || inferior(*same, part) {
 			continue
 		}
 		stays := after.Holds(other, *same)

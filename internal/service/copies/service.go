@@ -12,7 +12,7 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		Conditions: map[string]service.Judge{api.KindVM: judgeVMs, api.KindVolume: judgeVolumes},
+		Conditions: map[string]service.Judge{api.KindVM: judgeVMs, api.KindVolume: judgeVolumes, api.KindBackup: judgeBackups},
 		Advise:     adviseNode,
 		PlanNotes:  planNotes,
 		Safeguards: safeguards,

@@ -248,7 +248,8 @@ func pruneBackupsCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "prune [VM]", Short: "Delete backups according to retention rules",
 		Long: `Applies retention rules to the backups of one VM, or of every VM of the tenant,
 in each store. It never deletes the newest good backup, the last backup of a
-disk, or a backup that is locked, kept or diverged.
+disk, the newest one that no rollback or restore has discarded, or a backup that
+is locked, kept, diverged or left behind.
 Policies prune their own backups. Garbage collection frees the space.`,
 		Example: "  debvisor backup prune web --keep-last 3 --keep-daily 7 --plan",
 		Args:    cobra.MaximumNArgs(1), ValidArgsFunction: a.completeArgs(vms())}

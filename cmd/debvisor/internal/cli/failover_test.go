@@ -45,6 +45,7 @@ func TestAPlanFailsOverAndBack(t *testing.T) {
 		t.Errorf("after a forced failover, %s and %s are %s and %s", devices, generation, got, id)
 	}
 	east.eventually("the former owner keeps its disks", func() bool { return strings.Contains(east.must("backup list").out, "diverged") })
+	east.eventually("it reports them", func() bool { return east.failing(api.EventWritesLeftBehind).Kind == api.KindBackup })
 	west.says("failover history web", "test", "graceful", "forced")
 }
 

@@ -16,8 +16,11 @@ func vmCopiesCommand(a *app) *cobra.Command {
 	var unowned, all bool
 	cmd := &cobra.Command{Use: "copies [NAME]", Short: "List every copy of a VM's data",
 		Long: `Lists a VM's disks, and then its standby, snapshots, backups, recovery points
-and set-aside volumes, newest first. A diverged copy has writes that the VM has
-continued without.
+and set-aside volumes, newest first. The VM lacks writes of these copies:
+
+  discarded    a rollback or restore has undone them on purpose
+  left behind  a failure has cost them; the copy is kept until you decide
+  diverged     there is no record of why, or whether, the VM lacks them
 
 This command changes nothing. To create a copy of a VM, use "debvisor vm clone",
 which is also called "debvisor vm copy".`,
@@ -85,8 +88,8 @@ func copiesTable(a *app, copies []api.DataCopy) table {
 	t := table{titles: []string{"COPY", "AGE", "DISKS", "NODE", "ZONE", "STATE", "VERIFIED"},
 		keep: []bool{true, true, false, false, false, true, true}}
 	if a.format == formatWide {
-		t.titles = append(t.titles, "TIME", "LOCATION", "ORIGIN")
-		t.keep = append(t.keep, true, false, false)
+		t.titles = append(t.titles, "TIME", "LOCATION", "ORIGIN", "DESCENT")
+		t.keep = append(t.keep, true, false, false, true)
 	}
 	for _, c := range copies {
 		instant := ""
@@ -94,7 +97,7 @@ func copiesTable(a *app, copies []api.DataCopy) table {
 			instant = slotText(c.Time)
 		}
 		row := []string{c.ID, copyAge(a, &c), strings.Join(c.Disks, ","), cmp.Or(c.Node, c.Location), c.Zone, copyState(&c),
-			age(a.now(), c.VerifiedAt), instant, c.Location, c.Origin}
+			age(a.now(), c.VerifiedAt), instant, c.Location, c.Origin, descentText(&c)}
 		t.rows = append(t.rows, copyCells(row[:len(t.titles)]))
 	}
 	return t
@@ -132,7 +135,12 @@ func copyAge(a *app, c *api.DataCopy) string {
 	return age(a.now(), c.Time)
 }
 
+func descentText(c *api.DataCopy) string { return strings.ReplaceAll(c.Descent, "_", " ") }
+
 func copyState(c *api.DataCopy) string {
+	if api.Abandoned(c.Descent) && c.State == api.CopyReachable {
+		return descentText(c)
+	}
 	if c.Diverged && c.State == api.CopyReachable {
 		return "diverged"
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -23,9 +24,10 @@ type vmRecovery struct {
 func recoverVMCommand(a *app) *cobra.Command {
 	var r vmRecovery
 	cmd := &cobra.Command{Use: "recover [NAME]", Short: "Recover a VM that has lost disks, from its newest usable copy",
-		Long: `Replaces each lost disk with its newest usable copy: the standby, a backup or a
-volume that was set aside. It first shows what would be lost. Healthy disks stay
-as they are, and the lost volumes are kept in case they return.
+		Long: `Replaces each lost disk with its newest usable copy: the standby, a backup, a
+recovery point in another region or a volume that was set aside. It skips data
+that a rollback or restore has discarded, and first shows what would be lost.
+Healthy disks stay as they are. The lost volumes are kept in case they return.
 
 If the VM's node is unreachable, it has to be fenced first. If copies have
 diverged, nothing is changed until you choose one with --from.
@@ -139,8 +141,20 @@ func (r *vmRecovery) start(ctx context.Context, a *app, c *client.Client, ch cha
 	if err != nil {
 		return nil, err
 	}
-	a.reportNotes(plannote.FromLines(plannote.Other, done.Notes))
+	a.reportNotes(unplannedNotes(&plan, done))
 	return done, nil
+}
+
+// unplannedNotes omits the kinds of notes that the plan has shown, because the loss in them grows with every second.
+func unplannedNotes(plan *api.Plan, done *api.RecoveredVM) []api.Note {
+	if len(done.NoteDetails) == 0 {
+		return plannote.FromLines(plannote.Other, done.Notes)
+	}
+	return slices.DeleteFunc(slices.Clone(done.NoteDetails), func(note api.Note) bool {
+		return slices.ContainsFunc(plan.NoteDetails, func(shown api.Note) bool {
+			return shown.Code == note.Code && shown.Severity == note.Severity
+		})
+	})
 }
 
 // finish waits for a recovery, and reports its result.
@@ -149,6 +163,9 @@ func (r *vmRecovery) finish(ctx context.Context, a *app, c *client.Client, done 
 	from := clean(strings.Join(done.Copies, " and "))
 	if len(done.Blank) > 0 {
 		from += " (disks without a copy are blank: " + clean(strings.Join(done.Blank, ", ")) + ")"
+	}
+	if len(done.FromImage) > 0 {
+		from += " (disks without a copy start from their image: " + clean(strings.Join(done.FromImage, ", ")) + ")"
 	}
 	if !r.wait {
 		return a.result(done, "vm %s is being recovered from %s", vm.Name, from)

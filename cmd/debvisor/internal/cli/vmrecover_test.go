@@ -145,13 +145,15 @@ func TestABackupIsOpenedBeforeItReplacesAnything(t *testing.T) {
 	u.says("vm recover --lost", "no VM")
 }
 
-func TestARecoveryAsksWhereCopiesHaveDiverged(t *testing.T) {
+func TestARecoveryAsksBeforeItUsesDiscardedData(t *testing.T) {
 	u := withTwoDisks(t)
 	u.must("vm stop db")
 	u.must("backup restore monday --replace --yes")
 	u.lose("root")
 	lost := u.volumeID("db-root")
+	u.move(u.dir+"/far", u.dir+"/unmounted")
 	u.fails("vm recover db --yes", "--from trash/db-root", "--from backup/tuesday")
+	u.move(u.dir+"/unmounted", u.dir+"/far")
 	for _, args := range []string{"", "db --lost", "db --from=", "--lost --from standby", "db -A"} {
 		u.exits(2, "vm recover "+args)
 	}
@@ -161,7 +163,7 @@ func TestARecoveryAsksWhereCopiesHaveDiverged(t *testing.T) {
 	if u.volumeID("db-root") != lost {
 		t.Fatal("a refused recovery has replaced the disk")
 	}
-	u.must("vm recover db --from monday")
+	u.must("vm recover db")
 	u.hold("monday", "monday")
 }
 

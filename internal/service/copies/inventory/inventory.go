@@ -32,6 +32,14 @@ type Copy struct {
 	Reserved bool
 	// Undated marks a standby that may be newer than its time, because the cluster was restored.
 	Undated bool
+	// Borrowed marks a backup of another VM.
+	Borrowed bool
+	// Remote is what another region has answered about its point; nil: it was not asked.
+	Remote *api.RegionPoint
+	// Forks are those of one of the VM's own disks.
+	Forks []api.DiskFork
+
+	snapshot *api.Snapshot
 }
 
 // Part is one disk in a copy.
@@ -39,6 +47,10 @@ type Part struct {
 	Disk   string // its name in the VM; empty: the VM no longer has it
 	Name   string // its name in the copy
 	Volume string // ID of the volume that holds it; empty: it is in a store
+
+	// As in api.DataCopy. They differ between the parts of a copy once a single disk was recovered.
+	Descent  string
+	Diverged bool
 
 	lineage string
 }
@@ -112,7 +124,8 @@ type Inventory struct {
 
 	relatives func(*api.VM) []string
 	tenants   map[string]*tenantIndex
-	unknown   []api.UnknownVolume // nil: not read yet
+	unknown   []api.UnknownVolume            // nil: not read yet
+	points    map[[2]string]*api.RegionPoint // by the ID of the VM and the region
 }
 
 // tenantIndex has the copies of one tenant that no index of the state leads to. Its keys are IDs of VMs.
@@ -122,7 +135,8 @@ type tenantIndex struct {
 
 // New returns the inventory of a state, at the cluster's time now.
 func New(view *fsm.View, now time.Time) *Inventory {
-	return &Inventory{view: view, now: now, relatives: fsm.BackupRelatives(view), tenants: map[string]*tenantIndex{}}
+	return &Inventory{view: view, now: now, relatives: fsm.BackupRelatives(view), tenants: map[string]*tenantIndex{},
+		points: map[[2]string]*api.RegionPoint{}}
 }
 
 func (in *Inventory) index(tenant string) *tenantIndex {
@@ -135,10 +149,14 @@ func (in *Inventory) index(tenant string) *tenantIndex {
 // Of lists every copy of a VM's data: its disks, and then the other copies from the newest to the oldest. A deleted VM is given
 // without disks.
 func (in *Inventory) Of(vm *api.VM) []*Copy {
-	others := slices.Concat(in.standby(vm), in.backups(vm), in.unusedVolumes(vm), in.unknownOf(vm), in.regions(vm), in.Snapshots(vm))
+	backups := in.backups(vm)
+	descent := in.descentOf(vm, backups)
+	others := slices.Concat(in.standby(vm), backups, in.borrowed(vm, backups), in.unusedVolumes(vm), in.unknownOf(vm), in.regions(vm),
+		in.Snapshots(vm))
 	lineages := in.lineages(vm)
 	for _, c := range others {
 		matchDisks(c, vm, lineages)
+		judge(c, descent)
 		in.complete(c, vm)
 	}
 	sortNewestFirst(others)

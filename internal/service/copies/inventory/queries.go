@@ -43,13 +43,14 @@ func (c *Copy) Newer(other *Copy) bool {
 }
 
 // NewerThan lists the copies, besides disks and snapshots, that have newer data of a disk than the one with that ID.
+// Discarded data does not count.
 func NewerThan(copies []*Copy, id string) (newer []*Copy) {
 	at := slices.IndexFunc(copies, func(c *Copy) bool { return c.ID == id })
 	if at < 0 {
 		return nil
 	}
 	for _, c := range copies {
-		overlaps := slices.ContainsFunc(c.Parts, func(p Part) bool { return copies[at].Same(p) != nil })
+		overlaps := slices.ContainsFunc(c.Parts, func(p Part) bool { return copies[at].Same(p) != nil && p.Descent != api.DescentDiscarded })
 		if c.Independent() && c.MayExist() && overlaps && c.Newer(copies[at]) {
 			newer = append(newer, c)
 		}
@@ -116,7 +117,9 @@ func (in *Inventory) each(visit func(*api.VM, *Copy)) {
 	for tenant := range fsm.Tenants.All(in.view) {
 		for _, vm := range in.Owners(tenant.Name) {
 			for _, c := range in.Of(vm) {
-				visit(vm, c)
+				if !c.Borrowed {
+					visit(vm, c)
+				}
 			}
 		}
 	}

@@ -41,29 +41,32 @@ func (in *Inventory) backups(vm *api.VM) (copies []*Copy) {
 		related = slices.AppendSeq(related, fsm.Backups.By(in.view, "vm_id", id))
 	}
 	for _, b := range in.indexBackups(vm.Tenant, slices.Values(related))[vm.ID] {
-		c := newCopy(api.CopyBackup, b.Name, api.KindBackup, &b.Meta)
-		c.Stored = b
-		c.Time = b.Time
-		c.VerifiedAt = b.VerifiedAt
-		c.Location = "store " + b.Store
-		c.Origin = backupOrigin(b)
-		c.Diverged = Diverged(in.view, vm, b)
-		if store := fsm.BackupStores.Get(in.view, b.Store); store != nil && store.Directory() {
-			c.Node = fsm.BackupStoreStates.Get(in.view, b.Store).Node
-		}
-		for _, d := range b.Disks {
-			c.Parts = append(c.Parts, Part{Name: d.Name, lineage: in.lineageIn(b, d)})
-			c.SizeBytes += d.SizeBytes
-		}
-		if b.Damage != "" {
-			c.setState(api.CopyDamaged, b.Damage)
-		}
-		if problem := StoreProblem(in.view, b.Store); problem != "" {
-			c.setState(api.CopyUnreachable, problem)
-		}
-		copies = append(copies, c)
+		copies = append(copies, in.backupCopy(b))
 	}
 	return copies
+}
+
+func (in *Inventory) backupCopy(b *api.Backup) *Copy {
+	c := newCopy(api.CopyBackup, b.Name, api.KindBackup, &b.Meta)
+	c.Stored = b
+	c.Time = b.Time
+	c.VerifiedAt = b.VerifiedAt
+	c.Location = "store " + b.Store
+	c.Origin = backupOrigin(b)
+	if store := fsm.BackupStores.Get(in.view, b.Store); store != nil && store.Directory() {
+		c.Node = fsm.BackupStoreStates.Get(in.view, b.Store).Node
+	}
+	for _, d := range b.Disks {
+		c.Parts = append(c.Parts, Part{Name: d.Name, lineage: in.lineageIn(b, d)})
+		c.SizeBytes += d.SizeBytes
+	}
+	if b.Damage != "" {
+		c.setState(api.CopyDamaged, b.Damage)
+	}
+	if problem := StoreProblem(in.view, b.Store); problem != "" {
+		c.setState(api.CopyUnreachable, problem)
+	}
+	return c
 }
 
 func backupOrigin(b *api.Backup) string {
@@ -89,24 +92,6 @@ func (in *Inventory) lineageIn(b *api.Backup, d api.BackupDisk) string {
 		}
 	}
 	return d.VolumeID
-}
-
-// Diverged reports whether a VM has continued without writes that a backup holds. That is not so for a safety backup whose
-// volumes have come back from the trash, which undid the restore. vm is nil if it was deleted.
-func Diverged(view *fsm.View, vm *api.VM, b *api.Backup) bool {
-	if !b.Safety || vm == nil {
-		return b.Diverged || b.Safety
-	}
-	var volumes []*api.Volume
-	for _, d := range vm.Disks {
-		volumes = append(volumes, fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Volume)))
-	}
-	for _, d := range b.Disks {
-		if !slices.ContainsFunc(volumes, func(v *api.Volume) bool { return v.ID == d.VolumeID }) {
-			return true
-		}
-	}
-	return !slices.ContainsFunc(volumes, func(v *api.Volume) bool { return v.ModifiedAt.After(b.Time) && v.Modified > b.Created })
 }
 
 // StoreProblem says why a store may be unreadable; empty: no reason is known. The directory of an unreachable node can still be
@@ -164,6 +149,11 @@ func (in *Inventory) regions(vm *api.VM) (copies []*Copy) {
 		}
 		if peer := fsm.Regions.Get(in.view, target.Region); peer == nil || peer.State == api.RegionUnreachable {
 			c.setState(api.CopyUnreachable, "region "+target.Region+" is unreachable")
+		}
+		c.Remote = in.points[[2]string{vm.ID, target.Region}]
+		if c.Remote != nil {
+			in.describePoint(c, vm)
+			continue
 		}
 		c.Time = target.Point.Time
 		for _, d := range vm.Disks {

@@ -105,6 +105,9 @@ func (in *Inventory) unusedVolumes(vm *api.VM) (copies []*Copy) {
 		c.Reserved = u.former != nil
 		continued := record.Origin == api.SetAsideStandby || record.Origin == api.SetAsideAdoption || c.Reserved && !u.former.Diverged
 		c.Diverged = !continued && len(vm.Disks) > 0
+		if record.Origin == api.SetAsideRecovery && c.Diverged {
+			c.Descent = api.DescentLeftBehind
+		}
 		copies = append(copies, c)
 	}
 	return copies

@@ -3,6 +3,7 @@ package inventory
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -16,6 +17,10 @@ func (in *Inventory) Disks(vm *api.VM) (copies []*Copy) {
 		c := newCopy(api.CopyDisk, d.Name, api.KindVM, &vm.Meta)
 		in.addVolume(c, v, d.Name)
 		c.Parts[0].Disk = d.Name
+		c.Forks = v.Forks
+		if n := len(v.Forks); n > 0 && !v.Forks[n-1].From.IsZero() {
+			c.Origin = "continues from its data of " + v.Forks[n-1].From.UTC().Format(time.RFC3339)
+		}
 		if in.unfilled(v) {
 			c.setState(api.CopyIncomplete, "it is being restored")
 		} else {
@@ -115,6 +120,7 @@ func (in *Inventory) Snapshots(vm *api.VM) (copies []*Copy) {
 		}
 		c := newCopy(api.CopySnapshot, s.OwnName(), api.KindSnapshot, &s.Meta)
 		c.Time = s.TakenAt
+		c.snapshot = s
 		if i >= own {
 			c.Origin = "left behind by a promotion"
 		}
@@ -175,14 +181,17 @@ func (in *Inventory) standby(vm *api.VM) []*Copy {
 		c.OnlyStored = true
 		c.Reason += "; store " + point.Store + " still has its last round"
 	}
-	c.Time = point.Time
-	c.Diverged = c.Diverged || point.Number == 0
-	c.Current = fsm.StandbyCurrent(in.view, vm, s) && c.MayExist()
+	c.Time = point.Instant()
+	if point.Number == 0 {
+		c.Descent = api.DescentLeftBehind
+	}
+	c.Current = (fsm.StandbyCurrent(in.view, vm, s) || fsm.StandbyHasLastRound(in.view, s)) && c.MayExist()
 	c.Stored = &api.Backup{Meta: api.Meta{Tenant: vm.Tenant}, Store: point.Store, BackupContent: point.Content}
 	return []*Copy{c}
 }
 
-// wasRestoredSince reports whether a completed restore has replaced the volume that a standby's volume was copied from.
+// wasRestoredSince reports whether a completed restore has replaced the volume that a standby's volume was copied from. A restore
+// by an earlier release has no fork.
 func (in *Inventory) wasRestoredSince(vm *api.VM, standby *api.Volume, sourceID string) bool {
 	return slices.ContainsFunc(vm.Disks, func(d api.Disk) bool {
 		v := in.volumeOf(vm, d)

@@ -13,7 +13,7 @@
   import t from '$/texts/en/copies'
   import { snapshots } from '$/texts/en/vms'
   import Timeline from './Timeline.svelte'
-  import { type Copy, adoptDisks, hrefOf, isSource, nameOf, placeOf, recover, stateOf, timeOf, titleOf } from './copies'
+  import { type Copy, adoptDisks, hintOf, hrefOf, isSource, nameOf, placeOf, recover, stateOf, timeOf, titleOf } from './copies'
   import { followCopies } from './follow.svelte'
 
   let { vm }: { vm: Objects['VM'] } = $props()
@@ -26,7 +26,8 @@
   const copies = $derived((list.now?.items ?? []).filter(({ kind }) => kind !== 'disk'))
   const lost = $derived(Boolean(list.now?.lost_disks?.length))
   // While the disks are well, a standby holds nothing to go back to.
-  const initial = $derived(copies.find(({ kind, state }) => state === 'reachable' && (lost || kind !== 'standby')))
+  const usable = $derived(copies.filter(({ kind, state }) => state === 'reachable' && (lost || kind !== 'standby')))
+  const initial = $derived(usable.find((copy) => !copy.diverged) ?? usable[0])
   const may = (verb: string): string | undefined => refusal(verb, 'vm', tenant, name)
 </script>
 
@@ -68,7 +69,7 @@
                 {#if href}<a {href}>{titleOf(copy)}</a>{:else}{titleOf(copy)}{/if}
                 <p class="soft">{[timeOf(copy), placeOf(copy), copy.reason].filter(Boolean).join(' · ')}</p>
               </div>
-              <State {...stateOf(copy)} title={copy.diverged ? t.divergedHint : undefined} />
+              <State {...stateOf(copy)} title={hintOf(copy)} />
               {@render action(copy)}
             </li>
           {/each}

@@ -7,7 +7,7 @@
   import Warnings from '$/parts/Warnings.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/copies'
-  import { adoptDisks, hrefOf, placeOf, reasonsOf, recover, stateOf, timeOf, titleOf } from './copies'
+  import { adoptDisks, hintOf, hrefOf, placeOf, reasonsOf, recover, stateOf, timeOf, titleOf } from './copies'
   import { followCopies } from './follow.svelte'
 
   let { tenant, name }: { tenant: string; name: string } = $props()
@@ -35,7 +35,7 @@
         >
       {/if}
     {/snippet}
-    <p class="soft">{t.about} {copies.some((copy) => copy.diverged) ? t.divergedHint : ''} {list.now.truncated ? t.truncated : ''}</p>
+    <p class="soft">{t.about} {[...new Set(copies.map(hintOf))].join(' ')} {list.now.truncated ? t.truncated : ''}</p>
     <Rows
       heads={[t.copy, t.state, t.time, t.disks, t.location, t.verified, t.origin]}
       empty={t.none}

@@ -8,7 +8,14 @@ import t from '../../texts/en/copies'
 export type Copy = Objects['DataCopy']
 export type Copies = Objects['DataCopies']
 
-const tones: Record<string, Tone> = { reachable: 'good', diverged: 'warn', unreachable: 'warn', incomplete: 'busy' }
+const tones: Record<string, Tone> = {
+  reachable: 'good',
+  diverged: 'warn',
+  discarded: 'warn',
+  left_behind: 'warn',
+  unreachable: 'warn',
+  incomplete: 'busy',
+}
 
 export const nameOf = (copy: Copy): string => copy.id.split('/')[1] ?? ''
 
@@ -21,8 +28,13 @@ export function hrefOf(copy: Copy): string | undefined {
   return copy.kind === 'trash' ? '/trash' : undefined
 }
 
+/** divergenceOf says why the VM lacks writes of a copy. */
+const divergenceOf = (copy: Copy): string => (copy.descent === 'discarded' || copy.descent === 'left_behind' ? copy.descent : 'diverged')
+
+export const hintOf = (copy: Copy): string | undefined => (copy.diverged ? t.hints[divergenceOf(copy)] : undefined)
+
 export function stateOf(copy: Copy): { text: string; tone: Tone } {
-  const state = copy.diverged && copy.state === 'reachable' ? 'diverged' : copy.state
+  const state = copy.diverged && copy.state === 'reachable' ? divergenceOf(copy) : copy.state
   return { text: t.states[state] ?? state, tone: tones[state] ?? 'bad' }
 }
 
@@ -42,7 +54,7 @@ export function reasonsOf(copies: Copy[]): string[] {
 }
 
 /** isSource tells whether a recovery can take disks from a copy. */
-export const isSource = (copy: Copy): boolean => ['standby', 'backup', 'volume', 'trash'].includes(copy.kind)
+export const isSource = (copy: Copy): boolean => ['standby', 'backup', 'region', 'volume', 'trash'].includes(copy.kind)
 
 export function recover(tenant: string, vm: string, copies: Copy[], from = '', allDisks = false): void {
   const sources = copies.filter(isSource)

@@ -83,5 +83,5 @@ export default {
   vuln_feed_failing: ['Vulnerability feed', 'Vulnerability feed out of date'],
   vulnerable: ['Vulnerabilities', 'Vulnerable packages'],
   writes_failing: ['Data directory', 'Node cannot write its state'],
-  writes_left_behind: ['Writes before a failover', 'Failover left writes behind'],
+  writes_left_behind: ['Writes before a failure', 'Writes were left behind'],
 } as Record<string, [topic: string, problem: string]>

@@ -34,8 +34,14 @@ export default {
     damaged: 'Damaged',
     incomplete: 'Incomplete',
     diverged: 'Diverged',
+    discarded: 'Discarded',
+    left_behind: 'Left behind',
   } as Record<string, string>,
-  divergedHint: 'A diverged copy has writes that the VM has continued without.',
+  hints: {
+    diverged: 'A diverged copy has writes that the VM has continued without.',
+    discarded: 'A discarded copy has writes that a rollback or restore has undone. A recovery uses it only if you choose it.',
+    left_behind: 'A copy that was left behind has writes that the VM lost in a failure. It is kept until you delete it.',
+  } as Record<string, string>,
 
   recover: 'Recover',
   recoverTitle: (vm: string) => `Recover ${vm}`,
