@@ -38,12 +38,16 @@ func (p *pool) run(ctx context.Context, limit time.Duration, path, program strin
 		}
 		path = found
 	}
+	out, err := plugins.RunProgram(ctx, limit, nil, path, append(p.accessArgs(), args...)...)
+	return out, p.explain(err)
+}
+
+func (p *pool) accessArgs() []string {
 	access := []string{"--conf", p.access.Config}
 	if p.access.User != "" {
 		access = append(access, "--id", p.access.User)
 	}
-	out, err := plugins.RunProgram(ctx, limit, nil, path, append(access, args...)...)
-	return out, p.explain(err)
+	return access
 }
 
 // explain turns the status of a program, which is a number of errno, into an

@@ -133,6 +133,22 @@ func read(t testing.TB, at plugins.Source) string {
 	return string(content)
 }
 
+func (c cluster) keepsRecords(t *testing.T) {
+	store, pool, id := open(t), c.pool(t), uuid.NewString()
+	for _, want := range [][]byte{nil, []byte("a long\x00\xff record\n"), []byte("short"), nil} {
+		if err := store.WriteRecord(t.Context(), pool, id, want); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := store.ReadRecords(t.Context(), pool, []string{id}); err != nil || string(got[id]) != string(want) {
+			t.Fatalf("got %q (%v), want %q", got[id], err, want)
+		}
+	}
+	pool.RBD.CephPool = "missing"
+	if _, err := store.ReadRecords(t.Context(), pool, []string{id}); err == nil {
+		t.Error("a missing pool counts as one without records")
+	}
+}
+
 func TestPoolsOfCephKeepTheContracts(t *testing.T) {
 	t.Parallel()
 	c := cluster{lab.StartCeph(t)}
@@ -146,7 +162,8 @@ func TestPoolsOfCephKeepTheContracts(t *testing.T) {
 		"Moments": func(t *testing.T) {
 			plugintest.Moments(t, c.kind(), func(t testing.TB) plugintest.MomentStore { return open(t) }, write, read)
 		},
-		"Diffs": func(t *testing.T) { plugintest.Diffs(t, c.kind(), open(t)) },
+		"Records": c.keepsRecords,
+		"Diffs":   func(t *testing.T) { plugintest.Diffs(t, c.kind(), open(t)) },
 		"ImagesAreMadeOfVolumes": func(t *testing.T) {
 			files, err := dir.Open(dir.Config{})
 			if err != nil {

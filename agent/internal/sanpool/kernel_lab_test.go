@@ -121,6 +121,7 @@ func TestSANPoolsKeepTheContracts(t *testing.T) {
 		return
 	}
 	t.Run("SnapshotsGetRoom", k.makesRoom)
+	t.Run("RecordsAreTags", k.keepsRecords)
 	t.Run("PathsFail", k.losesPaths)
 	t.Run("GroupsOfOthersAreRefused", k.refusesOthers)
 	kind := plugintest.PoolKind{New: k.newPool, Devices: true, Thick: true, Slow: true, Clones: 2,
@@ -158,6 +159,19 @@ func (k *target) hidesOldData(t *testing.T) {
 	check(t, err)
 	sh(t, "qemu-io -f raw -r %s -c 'read -P 0xaa 8M 1M'", fresh.Source.Path) // the extents are the same
 	k.io(t, fresh.Source, "read -P 0 512 63M")
+}
+
+func (k *target) keepsRecords(t *testing.T) {
+	pool := k.newPool(t)
+	id := k.create(t, pool).ID
+	for _, want := range []string{strings.Repeat("\xfb\xfflong", 2000), strings.Repeat("\xfb\xfflong", 200), ""} {
+		check(t, k.WriteRecord(t.Context(), pool, id, []byte(want)))
+		got, err := k.ReadRecords(t.Context(), pool, []string{id})
+		if err != nil || string(got[id]) != want {
+			t.Fatalf("got %d bytes (%v), want %d", len(got[id]), err, len(want))
+		}
+	}
+	wantError(t, k.WriteRecord(t.Context(), pool, id, make([]byte, 200*api.KiB)), api.CodeLimit, "metadata area")
 }
 
 func (k *target) makesRoom(t *testing.T) {

@@ -62,7 +62,7 @@ func (s *Storage) retag(ctx context.Context, v volume, lv volumegroup.Volume) er
 		return nil
 	}
 	wanted := tagsOf(view, v.id)
-	add := slices.DeleteFunc(slices.Clone(wanted), func(tag string) bool { return slices.Contains(lv.Tags, tag) })
+	add := without(wanted, lv.Tags)
 	remove := slices.DeleteFunc(slices.Clone(lv.Tags), func(tag string) bool {
 		return !strings.HasPrefix(tag, tagPrefix) || slices.Contains(wanted, tag)
 	})

@@ -18,7 +18,7 @@ const (
 	readTimeout = 2 * time.Minute
 	readTries   = 3 // a reader takes no lock, so it can meet another host's update
 
-	reportFields = `--configreport vg -o vg_uuid,vg_size,vg_free,vg_extent_size,vg_tags,vg_systemid,vg_lock_type,vg_missing_pv_count
+	reportFields = `--configreport vg -o vg_uuid,vg_size,vg_free,vg_extent_size,vg_tags,vg_systemid,vg_lock_type,vg_missing_pv_count,vg_mda_size
 		--configreport pv -o pv_uuid,pv_name,pe_start,pv_size,dev_size,pv_major,pv_minor
 		--configreport lv -o lv_uuid,lv_name,lv_size,lv_tags
 		--configreport seg -o lv_uuid,seg_start,segtype,devices
@@ -36,6 +36,7 @@ type report struct {
 		SystemID    string `json:"vg_systemid"`
 		LockType    string `json:"vg_lock_type"`
 		Missing     int    `json:"vg_missing_pv_count,string"`
+		AreaBytes   int64  `json:"vg_mda_size,string"`
 	} `json:"vg"`
 	Devices []physicalVolume `json:"pv"`
 	Volumes []struct {
@@ -109,7 +110,7 @@ func ParseReport(sys fs.FS, name string, out []byte) (group volumegroup.Group, e
 		return group, refuse("this node does not see %d of the devices of volume group %s", vg.Missing, name).
 			Do("connect the node to all LUNs of the group")
 	}
-	group = volumegroup.Group{TotalBytes: vg.Bytes, FreeBytes: vg.FreeBytes, Tags: splitTags(vg.Tags),
+	group = volumegroup.Group{TotalBytes: vg.Bytes, FreeBytes: vg.FreeBytes, Tags: splitTags(vg.Tags), MetadataBytes: vg.AreaBytes,
 		Identity: api.SANIdentity{UUID: vg.UUID, Devices: map[string]string{}}}
 	group.Volumes, err = r.volumes(name)
 	if err != nil {

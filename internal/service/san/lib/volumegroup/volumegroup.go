@@ -80,6 +80,8 @@ type Group struct {
 	FreeBytes  int64
 	Tags       []string
 	Volumes    map[Name]Volume
+
+	MetadataBytes int64 // size of its smallest metadata area
 }
 
 // Volume is a logical volume.
