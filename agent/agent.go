@@ -47,11 +47,13 @@ import (
 
 	"github.com/debvisor/debvisor/agent/internal/diskrecord"
 	"github.com/debvisor/debvisor/agent/internal/firmware"
+	"github.com/debvisor/debvisor/agent/internal/poolrecord"
 	"github.com/debvisor/debvisor/agent/internal/sanpool"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/ownership"
 	"github.com/debvisor/debvisor/ha/timing"
+	"github.com/debvisor/debvisor/internal/lib/hung"
 	"github.com/debvisor/debvisor/internal/service/san/lib/volumegroup"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -290,7 +292,9 @@ type Agent struct {
 	firmware *firmware.Keeper
 
 	diskRecords *diskrecord.Keeper // nil on a witness
-	san         *sanpool.Storage   // nil without Config.VolumeGroups
+	poolRecords *poolrecord.Keeper // likewise
+	poolMarks   hung.Guard[bool]
+	san         *sanpool.Storage // nil without Config.VolumeGroups
 
 	underway underway
 	opening  underway      // guests that their storage guards, from before they are started until they execute
@@ -368,6 +372,7 @@ func New(config Config) (*Agent, error) {
 		return nil, err
 	}
 	a.records = records
+	a.poolRecords = &poolrecord.Keeper{Node: recordedNode{Node{a}}}
 	a.diskRecords = diskrecord.Open(recordedNode{Node{a}})
 	a.networks.saved = loadProtection(filepath.Join(config.DataDir, protectionFile))
 	if a.asks, err = openAsks(records.root); err != nil {

@@ -18,7 +18,7 @@ const (
 	diskRecordsAll   = time.Minute            // at most, likewise
 )
 
-// recordedNode implements diskrecord.Node.
+// recordedNode implements diskrecord.Node and poolrecord.Node.
 type recordedNode struct{ Node }
 
 func (n recordedNode) UnlistedSnapshots(ctx context.Context, v *api.Volume) ([]plugins.StoredSnapshot, error) {
@@ -58,22 +58,30 @@ func keepDiskRecords(ctx context.Context, n Node) error {
 			}
 		}
 		synced = view
-		if !wait(ctx, min(diskRecordsAgain, max(diskRecordsPause, diskRecordsRest*time.Since(began)))) {
+		if !awaitRecordChange(ctx, view, began, fsm.Snapshots.Watch(view)) {
 			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-fsm.VMs.Watch(view):
-		case <-fsm.Volumes.Watch(view):
-		case <-fsm.Replicas.Watch(view):
-		case <-fsm.PoolScans.Watch(view):
-		case <-fsm.Snapshots.Watch(view):
-		case <-fsm.RestoreWaits.Watch(view):
-		case <-fsm.Nodes.Watch(view):
-		case <-time.After(diskRecordsAgain):
 		}
 	}
+}
+
+// awaitRecordChange rests after a pass over records, until another one may be needed. It returns false when ctx has ended.
+func awaitRecordChange(ctx context.Context, view *fsm.View, began time.Time, also <-chan struct{}) bool {
+	if !wait(ctx, min(diskRecordsAgain, max(diskRecordsPause, diskRecordsRest*time.Since(began)))) {
+		return false
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-fsm.VMs.Watch(view):
+	case <-fsm.Volumes.Watch(view):
+	case <-fsm.Replicas.Watch(view):
+	case <-fsm.PoolScans.Watch(view):
+	case <-also:
+	case <-fsm.RestoreWaits.Watch(view):
+	case <-fsm.Nodes.Watch(view):
+	case <-time.After(diskRecordsAgain):
+	}
+	return true
 }
 
 // scanPool reports the unknown volumes of a pool. The status of a pool that cannot be listed shows the error.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -24,7 +25,25 @@ func (a *Agent) newFirmwareKeeper() *firmware.Keeper {
 		return err == nil && here && d.Gen == i.Gen && d.State == api.InstanceRunning
 	}
 	return firmware.New(firmware.Config{Node: a.config.Name, Store: store, Keys: a.config.FirmwareKeys, View: a.view, Propose: a.propose,
-		Running: running, Interval: a.config.Timings.Firmware, Logger: a.log})
+		Running: running, Interval: a.config.Timings.Firmware, Logger: a.log, FromBackup: firmwareFromBackup(a)})
+}
+
+func firmwareFromBackup(a *Agent) func(context.Context, *api.Backup, plugins.DomainSpec) error {
+	return func(ctx context.Context, b *api.Backup, spec plugins.DomainSpec) error {
+		if a.restorer == nil || len(b.Disks) == 0 {
+			return api.Errorf(api.CodeUnavailable, "node %s cannot restore it", a.config.Name)
+		}
+		source, err := a.restorer(ctx, a.view(), &api.VolumeRestore{Backup: api.Key(b.Tenant, b.Name), Disk: b.Disks[0].Name})
+		if err != nil {
+			return err
+		}
+		defer func() { _ = source.Close() }() // it was only read
+		state, err := source.HostState(ctx)
+		if err != nil {
+			return err
+		}
+		return a.config.HostStates.ReceiveHostState(ctx, spec, bytes.NewReader(state))
+	}
 }
 
 func (a *Agent) saveFirmware(ctx context.Context) error {
@@ -47,10 +66,14 @@ func (a *Agent) loadFirmware(ctx context.Context, s *sight) (err error) {
 		defer cancel()
 		err = a.firmware.Load(within, s.vm, a.bareSpec(s.view, s.vm, s.row.Gen))
 	})
-	if err != nil {
-		return &waitingError{"waiting for its UEFI variables and TPM state: " + printable(err.Error())}
+	if err == nil {
+		return nil
 	}
-	return nil
+	waiting := waitingError{"waiting for its UEFI variables and TPM state: " + printable(err.Error())}
+	if fsm.FirmwareNeedsBackups(s.view, s.vm) {
+		return &polledError{waiting, diskRecordsAgain}
+	}
+	return &waiting
 }
 
 // bareSpec describes a domain that only holds the firmware state until the VM starts.

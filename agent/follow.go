@@ -95,7 +95,7 @@ func (a *Agent) addChanges(changes []api.Change) {
 		case fsm.VMRecords.Kind():
 			a.addInstance(c.Key)
 			a.addVolumeChecks(true)
-		case fsm.RestoreWaits.Kind():
+		case fsm.RestoreWaits.Kind(), fsm.KindRewind:
 			a.addAll()
 			a.addVolumeChecks(true)
 		case fsm.ClusterShutdowns.Kind():

@@ -293,7 +293,7 @@ func (a *Agent) dropCopy(ctx context.Context, s *sight, pool string) error {
 		var storage plugins.Storage
 		var spec plugins.PoolSpec
 		if storage, spec, err = a.pool(view, pool); err == nil {
-			err = storage.DeleteVolume(ctx, spec, move.ID)
+			err = deleteWithRecord(ctx, a, storage, spec, move.ID)
 		}
 	}
 	if err != nil && api.CodeOf(err) != api.CodeNotFound { // a pool that is gone holds nothing of ours
@@ -330,7 +330,7 @@ func (a *Agent) dropBeside(ctx context.Context, volume *api.Volume, pool, keep s
 	if err != nil {
 		return false, err
 	}
-	return false, storage.DeleteVolume(ctx, spec, volume.ID)
+	return false, deleteWithRecord(ctx, a, storage, spec, volume.ID)
 }
 
 // leftMove reports whether the record names a move that has to be ended before
@@ -367,7 +367,7 @@ func (a *Agent) endLeftMove(ctx context.Context, s *sight) error {
 // dropLeftover removes what a move left under a volume's ID in another pool than
 // its row names, once nobody moves the volume.
 func (a *Agent) dropLeftover(ctx context.Context, pool string, found plugins.Stored) (gone bool, err error) {
-	if found.Kind != api.KindVolume || a.diskRecords.KeepsVolume(found.ID, pool) {
+	if found.Kind != api.KindVolume || a.diskRecords.KeepsVolume(found.ID, pool) || fsm.PoolUnsearched(a.view(), pool) {
 		return false, nil
 	}
 	leftover := func() *api.Volume {

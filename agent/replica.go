@@ -242,7 +242,7 @@ func (a *Agent) deleteVolume(ctx context.Context, view *fsm.View, r *api.Replica
 		return nil
 	}
 	a.removeCheckpoint(r.OfID)
-	if err := storage.DeleteVolume(ctx, pool, r.OfID); err != nil {
+	if err := deleteWithRecord(ctx, a, storage, pool, r.OfID); err != nil {
 		return err
 	}
 	if err := a.diskRecords.Deleted(r.OfID); err != nil {

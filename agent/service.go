@@ -177,7 +177,7 @@ func (a *Agent) switchPower(ctx context.Context, o *operation) error {
 
 // serviceLoops are the loops of the services. None acts on a replica that may be older than the machine.
 func (a *Agent) serviceLoops() (loops []func(context.Context) error) {
-	for _, s := range append([]Service{{Run: keepDiskRecords}, {Run: keepSANs}}, a.config.Services...) {
+	for _, s := range append([]Service{{Run: keepDiskRecords}, {Run: keepPoolRecords}, {Run: keepSANs}}, a.config.Services...) {
 		if s.Run == nil {
 			continue
 		}

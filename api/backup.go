@@ -116,6 +116,8 @@ type BackupDisk struct {
 	SizeBytes int64  `json:"size_bytes"`
 	Pool      string `json:"pool"`
 	VolumeID  string `json:"volume_id"`
+
+	Stamped bool `json:"stamped,omitzero" since:"5"` // its shared pool has noted the time of this backup
 }
 
 // RestoreTest is the result of restoring and booting a backup.

@@ -23,7 +23,15 @@ type FirmwareCopy struct {
 	Error string                  `json:"error,omitzero"` // why the copy lacks the node's latest changes
 	// the cluster state went back in time, so any node may have newer files
 	Rewound bool `json:"rewound,omitzero"`
+	// set if those files may be lost, so that a backup may have the newest state: required or optional
+	Backups string `json:"backups,omitzero" since:"5"`
 }
+
+// Values of FirmwareCopy.Backups.
+const (
+	FirmwareBackupsRequired = "required" // the VM waits for all stores
+	FirmwareBackupsOptional = "optional" // it uses a backup only if that can be read
+)
 
 // FirmwarePart is one part of a FirmwareCopy.
 type FirmwarePart struct {

@@ -69,6 +69,30 @@ type VMRecord struct {
 	Settled    bool              `json:"settled,omitzero"` // it agrees with the state, or was adopted or declined; only its time is kept
 
 	Inferred bool `json:"inferred,omitzero"` // its node ran release 1.0.0, which noted only the IDs of the volumes
+
+	Foreign  bool `json:"foreign,omitzero" since:"5"`  // another cluster has left it in a shared pool, and may still run the VM
+	Redacted bool `json:"redacted,omitzero" since:"5"` // it lacks settings that may contain credentials
+}
+
+// Redact removes the settings that may contain credentials.
+func (r *VMRecord) Redact() {
+	vm := &r.Definition.VM
+	r.Redacted = vm.CloudInit != nil || vm.Boot != nil || len(vm.OVFProperties) > 0 || vm.SMBIOS != SMBIOS{}
+	copyPrivate(vm, &VM{})
+}
+
+// Unredacted is the VM with the removed settings as another definition has them.
+func (r *VMRecord) Unredacted(from *VM) VM {
+	vm := r.Definition.VM
+	copyPrivate(&vm, from)
+	return vm
+}
+
+func copyPrivate(to, from *VM) {
+	to.CloudInit = from.CloudInit
+	to.Boot = from.Boot
+	to.OVFProperties = from.OVFProperties
+	to.SMBIOS = from.SMBIOS
 }
 
 // Validate implements Object.
@@ -98,6 +122,9 @@ func (r *VMRecord) Validate() error {
 type Rewind struct {
 	Meta
 	Since time.Time `json:"since"` // last change of a VM, volume or snapshot that the state still has
+
+	SearchPools bool     `json:"search_pools,omitzero" since:"5"` // the hosts may be lost, so the records in shared pools must be read
+	Searched    []string `json:"searched,omitzero" since:"5"`     // IDs of the pools whose records were read
 }
 
 // Validate implements Object.
@@ -135,6 +162,8 @@ func (w *RestoreWait) Validate() error {
 type AdoptDisksArgs struct {
 	Name         string `json:"name,omitzero"`          // new name for a VM that is brought back; default: its former name
 	KeepRestored bool   `json:"keep_restored,omitzero"` // keep the VM as the restored state has it; its newer volumes stay unknown
+
+	FormerHostsOff bool `json:"former_hosts_off,omitzero"` // for a VM of another cluster: all hosts of that cluster are off permanently
 }
 
 // UnknownVolumeArgs is the body of a request to adopt or discard an unknown volume.

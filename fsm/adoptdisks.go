@@ -31,8 +31,8 @@ func PreviewDiskAdoption(r Reader, record *api.VMRecord, args api.AdoptDisksArgs
 	if args.KeepRestored || RecordedVM(r, record) != nil {
 		return in, nil
 	}
-	vm := record.Definition.VM
 	p := restorePlanner{r: r, def: &record.Definition, form: &RestoreForm{}}
+	vm := p.recordedVM(record)
 	taken := VMs.Get(r, keyOf(&vm.Meta)) != nil
 	if taken {
 		vm.Name = fmt.Sprintf("%.30s-%.8s", vm.Name, vm.ID)
@@ -41,7 +41,7 @@ func PreviewDiskAdoption(r Reader, record *api.VMRecord, args api.AdoptDisksArgs
 	if vm.Name != record.Definition.VM.Name {
 		vm.Labels = unmanaged(vm.Labels)
 	}
-	if taken || !Undone(r, record.Time) { // it may have been replaced, or deleted on purpose
+	if taken || record.Foreign || !Undone(r, record.Time) { // it may have been replaced, or deleted on purpose
 		vm.Power = api.PowerOff
 		p.note("vm %s is not started", vm.Name)
 	}
@@ -59,6 +59,34 @@ func PreviewDiskAdoption(r Reader, record *api.VMRecord, args api.AdoptDisksArgs
 	in.VM = &vm
 	in.Firewalls = p.form.Firewalls
 	return in, p.details
+}
+
+// recordedVM takes the settings that a record lacks from the VM's newest backup.
+func (p *restorePlanner) recordedVM(record *api.VMRecord) api.VM {
+	vm := record.Definition.VM
+	backups := BackupsOf(p.r, vm.Tenant, vm.ID)
+	withFirmware := func(b *api.Backup) bool { return b.Good() && b.HostState }
+	if firmwareMayBeLost(p.r, record) && FirmwareCopies.Get(p.r, FirmwareKey(&vm)) == nil && !slices.ContainsFunc(backups, withFirmware) {
+		p.warn("no known backup has the UEFI variables and TPM state of vm %s; without them, its guest may ask for a recovery key", vm.Name)
+	}
+	if !record.Redacted {
+		return vm
+	}
+	const settings = "cloud-init, kernel, SMBIOS and OVF settings"
+	for _, b := range backups {
+		if def := BackupDefinitions.Get(p.r, b.Definition); def != nil {
+			p.note("vm %s gets its %s from backup %s", vm.Name, settings, b.Name)
+			return record.Unredacted(&def.VM)
+		}
+	}
+	p.warn("vm %s is not started, because its pool does not record its %s; attach its backup store first, or set them again",
+		vm.Name, settings)
+	vm.Power = api.PowerOff
+	return vm
+}
+
+func firmwareMayBeLost(r Reader, record *api.VMRecord) bool {
+	return record.Definition.VM.HostState() != "" && Nodes.Get(r, record.Owner) == nil
 }
 
 // recordedNICs omits the interfaces whose networks the state lacks.
@@ -273,6 +301,9 @@ func bringBack(tx *Tx, vm api.VM, record *api.VMRecord, firewalls []api.Firewall
 	if item := TrashOf(tx, api.KindVM, vm.Tenant, vm.ID); item != nil {
 		dropVMItem(tx, item)
 		restoreSnapshots(tx, item, &vm, slices.Sorted(maps.Keys(record.Nodes)))
+	}
+	if firmwareMayBeLost(tx, record) {
+		consultBackups(tx, FirmwareKey(&vm), api.FirmwareBackupsRequired)
 	}
 	if Instances.Get(tx, vm.ID) != nil {
 		return nil

@@ -182,6 +182,10 @@ func (p *restorePlanner) pool(d *api.BackupDisk) string {
 		p.note("disk %s goes to pool %s, because no reachable node has pool %s", d.Name, DefaultPool, d.Pool)
 		return DefaultPool
 	}
+	if p.args.Pool == "" && d.Pool != DefaultPool && deadPoolReason(p.r, Pools.Get(p.r, d.Pool)) != "" {
+		p.warn("disk %s goes to pool %s, because no node can use pool %s; you can choose another pool", d.Name, DefaultPool, d.Pool)
+		return DefaultPool
+	}
 	return cmp.Or(p.args.Pool, d.Pool)
 }
 

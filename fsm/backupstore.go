@@ -414,7 +414,7 @@ func BackupAccess(r Reader, node, store, tenant string) (allowed bool, maintenan
 			}
 		}
 	}
-	for _, b := range StandbyReads(r, node) {
+	for _, b := range append(firmwareReads(r, node), StandbyReads(r, node)...) {
 		uses(b)
 	}
 	return allowed || standbyAccess(r, node, store, tenant), maintenance

@@ -69,7 +69,7 @@ type ClusterRehome struct {
 // RehomeCluster makes a restored state the state of a new cluster of one node:
 // every former node is removed, and what ran there waits for a place.
 var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api.Error {
-	noteRewind(tx, tx.Time)
+	noteRewind(tx, tx.Time, true)
 	beginRestoreWait(tx)
 	var names []string
 	for n := range Nodes.All(tx) {

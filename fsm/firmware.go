@@ -10,10 +10,11 @@ import (
 )
 
 // FirmwareCopies is the table of api.FirmwareCopy. The content is in SealedSecrets.
-var FirmwareCopies = table[api.FirmwareCopy]("firmware_copy", since[api.FirmwareCopy](VersionFirmware))
+var FirmwareCopies = table[api.FirmwareCopy]("firmware_copy", since[api.FirmwareCopy](VersionFirmware),
+	indexed("backups", func(c *api.FirmwareCopy) []string { return strings.Fields(c.Backups) }))
 
 func firmwareService() service {
-	return service{tables: []anyTable{FirmwareCopies}, transitions: []erasable{SaveFirmware}}
+	return service{tables: []anyTable{FirmwareCopies}, transitions: []erasable{SaveFirmware, WaiveFirmware}}
 }
 
 // FirmwareKey is the key of a VM in FirmwareCopies. It has the tenant, because another tenant can use the ID of a deleted VM.
@@ -72,6 +73,7 @@ func saveFirmware(tx *Tx, in FirmwareSave) *api.Error {
 	}
 	row.Error = api.CleanText(in.Error, api.TextLengthMax)
 	row.Rewound = false
+	row.Backups = ""
 	FirmwareCopies.put(tx, row)
 	return nil
 }

@@ -22,7 +22,7 @@ var RecoverCluster = effect("cluster.recover", func(tx *Tx, in ClusterRecover) *
 		n.Recovered = "the majority of the voters was lost"
 	}
 	Nodes.put(tx, n)
-	noteRewind(tx, tx.Time)
+	noteRewind(tx, tx.Time, false)
 	if tx.ClusterVersion() >= VersionDiskRecords {
 		prolongTrash(tx)
 	}

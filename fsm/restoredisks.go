@@ -130,7 +130,7 @@ func (p *restorePlanner) planVolume(vm *api.VM, d *plannedDisk) *api.Error {
 	if d.current == nil {
 		p.claimName(vm, d)
 	}
-	if d.held == "" && d.current != nil && !volumeUnreachable(p.r, d.current) {
+	if d.held == "" && d.current != nil && !volumeUnreadable(p.r, d.current) {
 		p.note("disk %s keeps its current data, because the backup does not hold it", d.Name)
 		return nil
 	}

@@ -8,14 +8,37 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// PoolProblem says why the node of a replica cannot use its local pool; empty: it can, or the pool is shared.
+// PoolProblem says why the node of a replica cannot use its local pool, or why no live node can use its shared one; empty: one can.
 func PoolProblem(r Reader, stored *api.Replica) string {
-	node := Nodes.Get(r, stored.Node)
 	pool := Pools.Get(r, stored.Pool)
-	if node == nil || pool == nil || pool.SeenByAll() {
+	if pool == nil || pool.SeenByAll() {
+		return deadPoolReason(r, pool)
+	}
+	return poolReason(cmp.Or(Nodes.Get(r, stored.Node), &api.Node{}), pool.Name)
+}
+
+// deadPoolReason is empty unless all live nodes of a shared pool report it as unavailable. pool may be nil.
+func deadPoolReason(r Reader, pool *api.Pool) string {
+	if pool == nil || !pool.SeenByAll() || r.ClusterVersion() < Version5 {
 		return ""
 	}
-	return poolReason(node, pool.Name)
+	_, reason := sharedPoolState(r, pool)
+	return reason
+}
+
+// sharedPoolState counts a live node that has yet to report as one that can use the pool.
+func sharedPoolState(r Reader, pool *api.Pool) (usable bool, reason string) {
+	for node := range Nodes.All(r) {
+		if node.Lease != api.NodeLive || node.Witness || !pool.On(node.Name) {
+			continue
+		}
+		problem := poolReason(node, pool.Name)
+		if problem == "" {
+			return true, ""
+		}
+		reason = cmp.Or(reason, problem)
+	}
+	return false, reason
 }
 
 func poolReason(node *api.Node, pool string) string {
@@ -27,14 +50,14 @@ func poolReason(node *api.Node, pool string) string {
 	return ""
 }
 
-// volumeUnreadable reports whether a volume is lost, or its node or local pool has failed.
+// volumeUnreadable reports whether a volume is lost, or its node or pool has failed.
 func volumeUnreadable(r Reader, v *api.Volume) bool {
 	stored := standbyReplica(r, v)
 	return volumeUnreachable(r, v) || stored != nil && PoolProblem(r, stored) != ""
 }
 
 // LostInLiveHost reports whether a disk of a VM has failed in a node that still works. A guest that keeps running outweighs
-// the report that its pool is unavailable.
+// the report that its pool is unavailable. In a shared pool, so does a paused one, which continues when the storage returns.
 func LostInLiveHost(r Reader, vm *api.VM) bool {
 	i := cmp.Or(Instances.Get(r, vm.ID), &api.Instance{})
 	if i.Migration != nil || i.Owner != "" && !nodeIsLive(r, i.Owner) {
@@ -47,7 +70,13 @@ func LostInLiveHost(r Reader, vm *api.VM) bool {
 		if volumeUnreachable(r, v) {
 			return i.Owner != ""
 		}
-		return i.State != api.InstanceRunning && volumeUnreadable(r, v)
+		if !volumeUnreadable(r, v) {
+			return false
+		}
+		if localVolume(r, v) {
+			return i.State != api.InstanceRunning
+		}
+		return PendingRestore(r) == nil && (i.Owner == "" || !guestMayRun(i) && !i.Executing())
 	})
 }
 

@@ -42,7 +42,7 @@ func markedRestore(r Reader) *api.RestoreWait {
 // resumeMarkedRestore is part of the activation of VersionDiskRecords.
 func resumeMarkedRestore(tx *Tx) {
 	if wait := markedRestore(tx); wait != nil {
-		noteRewind(tx, wait.CreatedAt)
+		noteRewind(tx, wait.CreatedAt, false)
 		awaitMembers(tx, *wait)
 	}
 }
@@ -131,11 +131,11 @@ func MissingHosts(r Reader, wait *api.RestoreWait) (names []string) {
 	return names
 }
 
-// AwaitsHosts refuses to use the disks of a VM while a former host may have newer ones; nil: none may.
+// AwaitsHosts refuses to use the disks of a VM while a former host or a shared pool may have newer ones; nil: none may.
 func AwaitsHosts(r Reader, vm *api.VM) *api.Error {
 	wait := PendingRestore(r)
 	if wait == nil {
-		return nil
+		return awaitsPoolSearch(r, vm)
 	}
 	restored := func(v *api.Volume) bool { return v != nil && v.Created < wait.Index }
 	if !slices.ContainsFunc(diskVolumes(r, vm), restored) && VMRecords.Get(r, vm.ID) == nil {
@@ -207,6 +207,7 @@ var ConfirmRestore = effect("restore.confirm", func(tx *Tx, in RestoreConfirm) *
 	var wait api.RestoreWait
 	if have := PendingRestore(tx); have != nil {
 		wait = *have
+		doubtFirmware(tx)
 	}
 	if !slices.Equal(in.Lost, MissingHosts(tx, &wait)) {
 		return api.Errorf(api.CodeConflict, "the list of missing hosts has changed").Do("run the command again")

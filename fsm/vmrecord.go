@@ -13,6 +13,9 @@ const (
 	vmRecordsMax = 100_000
 )
 
+// KindRewind is the kind of api.Rewind.
+const KindRewind = "rewind"
+
 // The tables in which the disks contradict a restored state.
 var (
 	// VMRecords has the newest record of each VM that a restore or a recovery of the cluster has undone.
@@ -31,24 +34,25 @@ var (
 			}
 			return ids
 		}))
-	rewinds = table[api.Rewind]("rewind", since[api.Rewind](VersionDiskRecords))
+	rewinds = table[api.Rewind](KindRewind, since[api.Rewind](VersionDiskRecords))
 )
 
 func diskRecordService() service {
 	return service{tables: []anyTable{VMRecords, PoolScans, rewinds, RestoreWaits},
 		transitions: []erasable{ReportVMRecord, ReportPoolScan, AdoptDisks, AdoptVolume, DiscardVolume, ReportRestore, ConfirmRestore,
-			ReturnSnapshot}}
+			ReturnSnapshot, ReportPoolSearch, ReportWentBack}}
 }
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
 // noteRewind stores the span that a restore or a recovery of the cluster at that time has undone.
-func noteRewind(tx *Tx, at time.Time) {
+func noteRewind(tx *Tx, at time.Time, restore bool) {
 	if tx.ClusterVersion() < VersionDiskRecords {
 		return
 	}
 	row := api.Rewind{Meta: api.Meta{Name: fmt.Sprintf("%020d", tx.Index), Created: tx.Index, CreatedAt: at}}
 	row.ID = tx.NewID(rewinds.Kind(), row.Name)
+	row.SearchPools = restore && tx.ClusterVersion() >= Version5
 	kept := func(changed time.Time) {
 		if changed.Before(at) {
 			row.Since = latest(row.Since, changed)
@@ -212,6 +216,9 @@ func OpenRecord(r Reader, vmID string) *api.VMRecord {
 		return nil
 	}
 	vm := RecordedVM(r, record)
+	if record.Foreign && (vm != nil || !isScanned(r, record)) { // another cluster says nothing about the VMs of this one
+		return nil
+	}
 	if vm == nil {
 		return record
 	}
@@ -219,6 +226,10 @@ func OpenRecord(r Reader, vmID string) *api.VMRecord {
 		return nil
 	}
 	return record
+}
+
+func isScanned(r Reader, record *api.VMRecord) bool {
+	return slices.ContainsFunc(record.Definition.Volumes, func(v api.Volume) bool { return first(PoolScans.By(r, "volume", v.ID)) != nil })
 }
 
 // OpenRecordWith is the newest open record that has the volume as a disk; nil: there is none.
@@ -269,6 +280,7 @@ var ReportVMRecord = effect("vm_record.report", func(tx *Tx, in VMRecordReport) 
 	}
 	if have == nil || record.Time.After(have.Time) {
 		VMRecords.put(tx, record)
+		learnForks(tx, &record)
 	}
 	return nil
 }).forAgents().from(VersionDiskRecords)

@@ -115,6 +115,11 @@ func report(ctx context.Context, t agent.Task, work fsm.BackupWork) error {
 	if work.Found != nil && t.View().ClusterVersion() < fsm.VersionDeclaredForm {
 		work.Found.Safety = false
 	}
+	if work.Found != nil && t.View().ClusterVersion() < fsm.Version5 {
+		for i := range work.Found.Disks {
+			work.Found.Disks[i].Stamped = false
+		}
+	}
 	_, err := t.Propose(ctx, fsm.ReportBackupWork.Entry(work))
 	return err
 }
@@ -176,6 +181,7 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 		if b.Policy != "" {
 			w.omitExcluded()
 		}
+		t.StampDisks(ctx, &b.BackupContent)
 		if err := w.writeDisks(ctx, vm); err != nil {
 			return err
 		}

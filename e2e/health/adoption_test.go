@@ -108,3 +108,18 @@ func TestOnlyAClusterAdminAdoptsOrDiscards(t *testing.T) {
 		}
 	}
 }
+
+func TestAClusterAdminSeesUnknownVolumesWithoutATenant(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.do(fsm.ReportPoolScan.Entry(fsm.PoolScanReport{Node: "node2", Epoch: w.epoch("node2"), Pool: fsm.DefaultPool,
+		Volumes: []api.UnknownVolume{{ID: uuid(900), SizeBytes: api.GiB}}}))
+	w.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "own", Hash: httpd.HashSecret(rootSecret), Role: api.RoleAdmin,
+		Tenants: []string{api.DefaultTenant}}))
+	for key, want := range map[string]bool{"root": true, "own": false} {
+		got := w.request(key, http.MethodGet, "/v1/unowned_data", "")
+		if got.Code != http.StatusOK || strings.Contains(got.Body.String(), uuid(900)) != want {
+			t.Errorf("key %s: got %d %s", key, got.Code, got.Body)
+		}
+	}
+}

@@ -7,14 +7,17 @@ import (
 
 func adoptionMakers() map[string]func(*Generator) fsm.Entry {
 	return map[string]func(*Generator) fsm.Entry{
-		fsm.ReportVMRecord.Op(): (*Generator).reportVMRecord,
-		fsm.ReportPoolScan.Op(): (*Generator).reportPoolScan,
-		fsm.ReportRestore.Op():  (*Generator).reportRestore,
-		fsm.ConfirmRestore.Op(): (*Generator).confirmRestore,
-		fsm.ReturnSnapshot.Op(): (*Generator).returnSnapshot,
-		fsm.AdoptDisks.Op():     (*Generator).adoptDisks,
-		fsm.AdoptVolume.Op():    func(g *Generator) fsm.Entry { return fsm.AdoptVolume.Entry(g.unknownChoice()) },
-		fsm.DiscardVolume.Op():  func(g *Generator) fsm.Entry { return fsm.DiscardVolume.Entry(g.unknownChoice()) },
+		fsm.ReportVMRecord.Op():   (*Generator).reportVMRecord,
+		fsm.ReportPoolScan.Op():   (*Generator).reportPoolScan,
+		fsm.ReportRestore.Op():    (*Generator).reportRestore,
+		fsm.ConfirmRestore.Op():   (*Generator).confirmRestore,
+		fsm.ReturnSnapshot.Op():   (*Generator).returnSnapshot,
+		fsm.ReportPoolSearch.Op(): (*Generator).reportPoolSearch,
+		fsm.ReportWentBack.Op():   (*Generator).reportWentBack,
+		fsm.WaiveFirmware.Op():    (*Generator).waiveFirmware,
+		fsm.AdoptDisks.Op():       (*Generator).adoptDisks,
+		fsm.AdoptVolume.Op():      func(g *Generator) fsm.Entry { return fsm.AdoptVolume.Entry(g.unknownChoice()) },
+		fsm.DiscardVolume.Op():    func(g *Generator) fsm.Entry { return fsm.DiscardVolume.Entry(g.unknownChoice()) },
 	}
 }
 
@@ -98,4 +101,31 @@ func (g *Generator) returnSnapshot() fsm.Entry {
 		in.Snapshot.TakenAt = g.now
 	}
 	return fsm.ReturnSnapshot.Entry(in)
+}
+
+func (g *Generator) reportPoolSearch() fsm.Entry {
+	var in fsm.PoolSearch
+	in.Node, in.Epoch = g.liveNode()
+	if pool := row(g, list(fsm.Pools, g.view)); pool != nil {
+		in.PoolID = pool.ID
+	}
+	return fsm.ReportPoolSearch.Entry(in)
+}
+
+func (g *Generator) reportWentBack() fsm.Entry {
+	var in fsm.VolumeStamp
+	in.Node, in.Epoch = g.liveNode()
+	if v := row(g, list(fsm.Volumes, g.view)); v != nil {
+		in.VolumeID = v.ID
+		in.Stamp = v.CreatedAt
+	}
+	return fsm.ReportWentBack.Entry(in)
+}
+
+func (g *Generator) waiveFirmware() fsm.Entry {
+	var in fsm.FirmwareWaiver
+	if vm := row(g, list(fsm.VMs, g.view)); vm != nil {
+		in.VM = vm.ID
+	}
+	return fsm.WaiveFirmware.Entry(in)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/debvisor/debvisor/agent/internal/poolrecord"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/plugins"
@@ -27,6 +28,7 @@ type Node interface {
 	State() *fsm.FSM
 	Propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error)
 	ListPool(ctx context.Context, pool string) ([]plugins.Stored, error)
+	PoolRecords(ctx context.Context, pool string, ids []string) ([]*poolrecord.Record, error)
 	// UnlistedSnapshots reads the snapshots in a volume that the state does not know.
 	UnlistedSnapshots(ctx context.Context, v *api.Volume) ([]plugins.StoredSnapshot, error)
 }
@@ -44,7 +46,8 @@ type volumeFile struct {
 
 // Keeper has the records of one node. Except for Hold, its methods need a state that was read through the leader once.
 type Keeper struct {
-	node Node
+	node  Node
+	scans plugins.Locks // by pool
 
 	mu         sync.Mutex // guards below; the state is read under it, so that no record is newer than the view
 	vms        folder[vmFile]
@@ -55,12 +58,13 @@ type Keeper struct {
 	unsearched folder[struct{}]           // by ID, the volumes that may hold snapshots without a record
 	marked     bool                       // unsearched is complete
 	listed     map[string]map[string]bool // by pool, the IDs that were unknown in its last listing
+	read       map[string][]string        // by shared pool, the IDs whose records were last read from it
 }
 
 // Open reads the records in the node's data directory.
 func Open(node Node) *Keeper {
 	dir := filepath.Join(node.DataDir(), "disk-records")
-	k := &Keeper{node: node, listed: map[string]map[string]bool{},
+	k := &Keeper{node: node, listed: map[string]map[string]bool{}, read: map[string][]string{},
 		vms:        openFolder(filepath.Join(dir, "vms"), node.Log(), func(f vmFile) error { return f.Record.Validate() }),
 		volumes:    openFolder(filepath.Join(dir, "volumes"), node.Log(), checkVolumeFile),
 		snapshots:  openFolder(filepath.Join(dir, "snapshots"), node.Log(), func(s api.Snapshot) error { return s.Validate() }),

@@ -2,6 +2,7 @@ package diskrecord
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -13,9 +14,17 @@ import (
 )
 
 // Scan lists a pool, and reports the volumes that the state does not account for. It changes no volume.
-func (k *Keeper) Scan(ctx context.Context, pool string) error {
+func (k *Keeper) Scan(ctx context.Context, pool string) error { return k.scan(ctx, pool, false) }
+
+// scan also reports the records in a shared pool: all, or those of its unknown volumes.
+func (k *Keeper) scan(ctx context.Context, pool string, all bool) error {
+	release, err := k.scans.Take(ctx, pool, "")
+	if err != nil {
+		return err
+	}
+	defer release()
 	before := k.node.State().Read()
-	if before.ClusterVersion() < fsm.VersionDiskRecords || k.node.Epoch() == 0 {
+	if before.ClusterVersion() < fsm.VersionDiskRecords || k.node.Epoch() == 0 && !all {
 		return nil
 	}
 	listed, err := k.node.ListPool(ctx, pool)
@@ -28,6 +37,7 @@ func (k *Keeper) Scan(ctx context.Context, pool string) error {
 			files[file.ID] = file
 		}
 	}
+	records, read, readErr := k.readPool(ctx, pool, files, all) // unknown volumes are reported without their names too
 	report := fsm.PoolScanReport{Node: k.node.Name(), Epoch: k.node.Epoch(), Pool: pool, Volumes: k.unknown(before, pool, files)}
 	for i, found := range report.Volumes {
 		if info, err := os.Stat(files[found.ID].Source.Path); err == nil && info.Mode().IsRegular() {
@@ -39,7 +49,15 @@ func (k *Keeper) Scan(ctx context.Context, pool string) error {
 			return err
 		}
 	}
-	return k.dropVanished(before, pool, files)
+	for _, r := range records {
+		if err := k.reportPoolRecord(ctx, pool, r); err != nil {
+			return err
+		}
+	}
+	k.mu.Lock()
+	k.read[pool] = read
+	k.mu.Unlock()
+	return errors.Join(readErr, k.dropVanished(before, pool, files))
 }
 
 // unknown selects the files that were unknown both before and after the listing. One without a record must be in two listings,
@@ -75,7 +93,9 @@ func reported(view *fsm.View, report fsm.PoolScanReport) bool {
 	if row == nil {
 		return len(report.Volumes) == 0
 	}
-	same := func(a, b api.UnknownVolume) bool { return a.ID == b.ID && a.Damaged == b.Damaged }
+	same := func(a, b api.UnknownVolume) bool {
+		return a.ID == b.ID && a.Damaged == b.Damaged && a.Record.Name == b.Record.Name
+	}
 	return slices.EqualFunc(row.Volumes, report.Volumes, same)
 }
 

@@ -26,6 +26,7 @@ type world struct {
 	dir     string
 	files   map[string]string                   // pool, by the ID of the volume
 	held    map[string][]plugins.StoredSnapshot // by the ID of the volume
+	records records
 }
 
 // node is the world as its Keeper sees it.

@@ -30,6 +30,8 @@ type Config struct {
 	Keys    Keys
 	View    func() *fsm.View
 	Propose func(ctx context.Context, e fsm.Entry) (fsm.Outcome, error)
+	// FromBackup replaces the files of a stopped guest with those in a backup.
+	FromBackup func(ctx context.Context, b *api.Backup, spec plugins.DomainSpec) error
 	// Running reports whether the instance's guest is running on this machine.
 	Running  func(i *api.Instance) bool
 	Interval time.Duration // between checks for changes
@@ -89,6 +91,13 @@ func (k *Keeper) Load(ctx context.Context, vm *api.VM, spec plugins.DomainSpec) 
 	state, err := k.Store.ReadFirmware(ctx, vm.ID, "")
 	if err != nil {
 		return err
+	}
+	loaded, err := k.loadBackup(ctx, vm, spec, state)
+	if err != nil {
+		return err
+	}
+	if loaded {
+		return k.save(ctx, g, vm, row, fsm.FirmwareSave{Gen: spec.Gen})
 	}
 	replaced, err := k.merge(ctx, vm, row, state)
 	if err != nil {

@@ -14,6 +14,10 @@ func judgeVMs(r *service.Report) {
 	for vm := range r.VMs() {
 		if refusal := fsm.DisksOutdated(r.View, vm); refusal != nil {
 			r.Check(&vm.Meta, api.EventVMDisksOutdated).Fail("vm %s %s", api.Key(vm.Tenant, vm.Name), refusal.Message)
+		} else if fsm.FirmwareAwaitsStore(r.View, vm) != "" {
+			c := r.Check(&vm.Meta, api.EventVMDisksOutdated)
+			c.Fail("vm %s waits, because a backup may have newer UEFI variables or TPM state than the restored cluster",
+				api.Key(vm.Tenant, vm.Name))
 		}
 	}
 }
@@ -22,6 +26,7 @@ func judgeVMs(r *service.Report) {
 func advise(view *fsm.View, c *service.Condition) {
 	adviseWait(view, c)
 	if vm := fsm.VMs.Get(view, c.Key()); c.Kind == api.KindVM && vm != nil {
+		adviseFirmware(view, c, vm)
 		c.Instead(service.Advice{Command: nextForVM(view, vm.ID)})
 	}
 	v := fsm.Volumes.Get(view, c.Key())
@@ -34,6 +39,19 @@ func advise(view *fsm.View, c *service.Condition) {
 	for vm := range fsm.VMs.By(view, "volume", c.Key()) {
 		c.Instead(service.Advice{Command: nextForVM(view, vm.ID)})
 	}
+}
+
+func adviseFirmware(view *fsm.View, c *service.Condition, vm *api.VM) {
+	if c.Code != api.EventVMDisksOutdated && c.Code != api.EventVMDown || fsm.FirmwareAwaitsStore(view, vm) == "" {
+		return
+	}
+	if fsm.AwaitsHosts(view, vm) != nil {
+		c.Instead(service.Advice{Manual: "Wait until the restored cluster has found the current disks of its VMs."})
+		return
+	}
+	c.Instead(service.Advice{Command: cmdline.New("vm adopt-disks %s --keep-restored", vm.Name).For(vm).LosingWrites(),
+		Manual: "Attach every backup store again (debvisor backup-store attach STORE --recovery-key FILE --take-over). " +
+			"Run the repair command only if the remaining stores are lost."})
 }
 
 func judgePools(r *service.Report) {
@@ -75,7 +93,8 @@ func describe(view *fsm.View, found api.UnknownVolume) string {
 func judgeMissingVMs(r *service.Report) {
 	listed := func(v api.Volume) bool { return len(fsm.UnknownWithID(r.View, v.ID)) > 0 }
 	for record := range fsm.VMRecords.All(r.View) {
-		if record.Settled || fsm.RecordedVM(r.View, record) != nil || slices.ContainsFunc(record.Definition.Volumes, listed) {
+		if record.Settled || record.Foreign || fsm.RecordedVM(r.View, record) != nil ||
+			slices.ContainsFunc(record.Definition.Volumes, listed) {
 			continue
 		}
 		vm := &record.Definition.VM
@@ -107,7 +126,14 @@ func nextForVM(view fsm.Reader, vmID string) cmdline.Command {
 }
 
 func adviceForVolume(view fsm.Reader, found api.UnknownVolume) service.Advice {
+	if fsm.PoolUnsearched(view, found.Pool) {
+		return service.Advice{Manual: "Wait until the restore is confirmed and the pool's records are read, which name its VM."}
+	}
 	advice := service.Advice{Command: nextForVolume(view, found)}
+	if record := fsm.OpenRecordWith(view, found.ID); record != nil && record.Foreign {
+		advice.Manual = "The volume belongs to a VM of another cluster. Adopt it only if all hosts of that cluster are off permanently, " +
+			"and confirm that with --former-hosts-off."
+	}
 	if fsm.OpenRecordWith(view, found.ID) == nil && fsm.Superseded(view, found) && fsm.Undone(view, found.Record.Time) {
 		advice.Manual = "The volume may have writes that the known one lacks. Continue only if nobody needs them."
 		advice.Command = advice.Command.LosingWrites()

@@ -6,6 +6,8 @@
 // (fsm/adoptdisks.go and fsm/unknownvolume.go). Package copies lists the unknown volumes.
 //
 // After a restore, all VMs with disks wait until the former hosts have reported, or an administrator confirms (fsm/restorewait.go).
+// Then the nodes read the records in shared pools, which outlive the hosts (agent/internal/poolrecord, fsm/poolrecord.go), and take
+// firmware state from backups (fsm/firmwarebackup.go).
 // Newer snapshots return automatically (fsm/snapshotrecord.go).
 package adoption
 

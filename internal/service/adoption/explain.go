@@ -30,6 +30,9 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		switch o.Op {
 		case fsm.ConfirmRestore.Op():
 			notes{Plan: plan}.confirmation()
+		case fsm.WaiveFirmware.Op():
+			notes{Plan: plan}.warn("the VM starts with the newest UEFI variables and TPM state that can be read now; " +
+				"if it had newer ones, its guest may ask for a recovery key")
 		case fsm.AdoptDisks.Op():
 			var in fsm.DiskAdoption
 			if err := json.Unmarshal(o.Body, &in); err != nil {

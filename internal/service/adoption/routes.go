@@ -72,9 +72,19 @@ func adoptDisks(r service.Request, in *vmInput) error {
 		return err
 	}
 	record := findRecord(view, r.Tenant(), in.Name)
+	vm := fsm.VMs.Get(view, api.Key(r.Tenant(), in.Name))
+	if record == nil && args.KeepRestored && vm != nil && fsm.FirmwareNeedsBackups(view, vm) {
+		return change(r, in.WriteOptions, fsm.WaiveFirmware.Entry(fsm.FirmwareWaiver{VM: vm.ID}))
+	}
 	if record == nil {
 		return api.Errorf(api.CodeNotFound, "no node reports newer disks for it").On(api.KindVM, api.Key(r.Tenant(), in.Name)).
 			Do("join the node that has them, or see: debvisor vm copies --unowned")
+	}
+	if record.Foreign && !args.KeepRestored && !args.FormerHostsOff {
+		return api.Errorf(api.CodeConflict, "belongs to another cluster, which may still run it").
+			On(api.KindVM, api.Key(r.Tenant(), in.Name)).
+			Do("if all hosts of that cluster are off permanently, run: %s",
+				cmdline.New("vm adopt-disks %s --former-hosts-off", in.Name).For(&record.Definition.VM))
 	}
 	adoption, _ := fsm.PlanDiskAdoption(view, record, args)
 	if args.Name != "" && adoption.VM == nil {

@@ -14,6 +14,8 @@ func judgeCluster(r *service.Report) {
 	if wait := fsm.PendingRestore(r.View); wait != nil {
 		reason, advice := explainWait(r.View, wait)
 		r.Check(r.Cluster(), api.EventRestoreUnconfirmed).Fail("the VMs of the restored cluster wait, because %s", reason).Instead(advice)
+	} else if refusal := fsm.PoolsToSearch(r.View); refusal != nil {
+		r.Check(r.Cluster(), api.EventRestoreUnconfirmed).Unknown("%s; %s", refusal.Message, refusal.Next)
 	}
 	judgeMissingVMs(r)
 }
@@ -78,8 +80,17 @@ func (n notes) confirmation() {
 	if wait.Unrecorded {
 		n.add("on a host without records, snapshots that were taken after the backup are listed as found-ID, without their memory")
 	}
+	for pool := range fsm.Pools.All(n.Before) {
+		if fsm.PoolUnsearched(n.Before, pool.Name) {
+			n.warn("VMs start from the shared pool %s once its records are read; every former host that has not joined must be "+
+				"powered off, or two guests write to one disk", pool.Name)
+		}
+	}
+	if fsm.FirmwareCopies.Len(n.Before) > 0 {
+		n.add("a VM loses the changes to its UEFI variables and TPM state that only a lost host had; keep its recovery keys at hand")
+	}
 	for _, found := range fsm.UnknownVolumes(n.Before) {
-		if found.Record.Name == "" && fsm.OpenRecordWith(n.Before, found.ID) == nil {
+		if found.Record.Name == "" && !fsm.PoolUnsearched(n.Before, found.Pool) && fsm.OpenRecordWith(n.Before, found.ID) == nil {
 			n.warn("the unknown volume %s on node %s may be a newer disk of a VM (%s); adopt and attach it first if so", found.ID,
 				found.Node, describe(n.Before, found))
 		}

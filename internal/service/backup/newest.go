@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
@@ -60,6 +61,10 @@ func (c *candidate) namesakeNotes(view *fsm.View, s api.BackupSelection) []strin
 func (c *candidate) choose(view *fsm.View, s api.BackupSelection) api.NewestBackup {
 	out := api.NewestBackup{VM: c.name, Exists: c.vm != nil, VMIDs: c.ids()}
 	c.descent = fsm.NewDescent(view, c.vm, c.backups)
+	out.Reason = c.newerDisks(view, s)
+	if out.Reason != "" {
+		return out
+	}
 	b, skipped := c.newestSuitable(view, s)
 	reasons := []string{skipped}
 	alternative, refuse := c.lostWarning(view, b)
@@ -70,6 +75,23 @@ func (c *candidate) choose(view *fsm.View, s api.BackupSelection) api.NewestBack
 	reasons = append(reasons, alternative)
 	out.Reason = strings.Join(slices.DeleteFunc(reasons, func(text string) bool { return text == "" }), "; ")
 	return out
+}
+
+// newerDisks says why a lost or missing VM is not restored, if its disks may have survived.
+func (c *candidate) newerDisks(view *fsm.View, s api.BackupSelection) string {
+	if !s.Lost && !s.Missing {
+		return ""
+	}
+	if err := fsm.PoolsToSearch(view); err != nil {
+		return err.Message + "; " + err.Next
+	}
+	for _, id := range c.ids() {
+		if record := fsm.OpenRecord(view, id); record != nil && c.vm == nil {
+			vm := &record.Definition.VM
+			return fmt.Sprintf("its disks may have survived with newer data; run: %s", cmdline.New("vm adopt-disks %s", vm.Name).For(vm))
+		}
+	}
+	return ""
 }
 
 // newestSuitable returns nil if no backup is suitable. skipped names the newest one that is not.

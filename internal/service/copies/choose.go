@@ -79,6 +79,9 @@ func (r *recovery) checkVM() error {
 	if err := fsm.DisksOutdated(r.view, r.vm); err != nil {
 		return err
 	}
+	if err := fsm.PoolsToSearch(r.view); err != nil && (r.args.From == "" || fsm.PendingRestore(r.view) != nil) {
+		return err
+	}
 	if node := unfencedNode(r.view, r.vm); node != "" {
 		return r.refuse("may still be running on node %s, which is unreachable", node).
 			Do("start that node, or make sure that it is powered off and run: %s", cmdline.New("node confirm-off %s", node))

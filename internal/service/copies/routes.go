@@ -106,7 +106,8 @@ func listUnowned(r service.Request, _ *listInput) error {
 		return err
 	}
 	all := inventory.New(view, r.Now()).Unowned()
-	all = slices.DeleteFunc(all, func(c *inventory.Copy) bool { return !inTenant(r, c.Tenant) })
+	homeless := func(c *inventory.Copy) bool { return fsm.Tenants.Get(view, c.Tenant) == nil && r.ClusterAdmin() }
+	all = slices.DeleteFunc(all, func(c *inventory.Copy) bool { return !inTenant(r, c.Tenant) && !homeless(c) })
 	return r.Answer(listOf(Visible(r, all)))
 }
 

@@ -57,7 +57,11 @@ func adoptDisksCommand(a *app) *cobra.Command {
 		Long: `After "cluster restore" or "recover", a VM that last had other disks waits.
 This command gives it those disks, and keeps the outdated ones as volumes. It
 also brings back a VM that was created, or taken from the trash, after the
-backup. It deletes no data. NAME may also be the VM's ID.`,
+backup. It deletes no data. NAME may also be the VM's ID.
+
+A VM whose disks are in a shared pool is found there, also if all hosts were
+lost. If a VM only waits for a backup with its UEFI variables and TPM state,
+--keep-restored starts it with the newest ones that can be read.`,
 		Example: "  debvisor vm adopt-disks db --plan\n  debvisor vm adopt-disks db\n  debvisor vm adopt-disks db --keep-restored --yes",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -71,6 +75,8 @@ backup. It deletes no data. NAME may also be the VM's ID.`,
 		})}
 	ch.addFlags(cmd)
 	cmd.Flags().StringVar(&in.Name, "as", "", "bring the VM back under this name (default: its former name)")
+	cmd.Flags().BoolVar(&in.FormerHostsOff, "former-hosts-off", false,
+		"confirm that all hosts of the VM's former cluster are off permanently")
 	cmd.Flags().BoolVar(&in.KeepRestored, "keep-restored", false, "keep the disks of the restored cluster, and decline the newer ones")
 	return cmd
 }
@@ -128,7 +134,8 @@ func confirmRestoreCommand(a *app) *cobra.Command {
 		Long: `After "cluster restore", VMs with disks wait until every former host has joined
 and reported its disks, because one may have newer disks than the backup names.
 Run this command if the missing hosts are lost, or if a host has no records of
-its disks. It deletes no data, and the hosts can still join later.`,
+its disks. Power the missing hosts off first, because VMs in shared pools start
+again. It deletes no data, and the hosts can still join later.`,
 		Example: "  debvisor cluster confirm-restore --plan\n  debvisor cluster confirm-restore --yes",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {

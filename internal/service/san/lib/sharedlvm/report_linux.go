@@ -18,7 +18,8 @@ const (
 	readTimeout = 2 * time.Minute
 	readTries   = 3 // a reader takes no lock, so it can meet another host's update
 
-	reportFields = `--configreport vg -o vg_uuid,vg_size,vg_free,vg_extent_size,vg_tags,vg_systemid,vg_lock_type,vg_missing_pv_count,vg_mda_size
+	reportFields = `
+		--configreport vg -o vg_uuid,vg_size,vg_free,vg_extent_size,vg_tags,vg_systemid,vg_lock_type,vg_missing_pv_count,vg_mda_size
 		--configreport pv -o pv_uuid,pv_name,pe_start,pv_size,dev_size,pv_major,pv_minor
 		--configreport lv -o lv_uuid,lv_name,lv_size,lv_tags
 		--configreport seg -o lv_uuid,seg_start,segtype,devices

@@ -1,0 +1,114 @@
+package diskrecord_test
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/debvisor/debvisor/agent/internal/poolrecord"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+// records is the poolrecord.Store of the pool nas.
+type records map[string][]byte
+
+func (r records) ReadRecords(context.Context, plugins.PoolSpec, []string) (map[string][]byte, error) {
+	return maps.Clone(r), nil
+}
+
+func (r records) WriteRecord(_ context.Context, _ plugins.PoolSpec, id string, record []byte) error {
+	r[id] = record
+	return nil
+}
+
+func (n node) ClusterTime() time.Time { return n.now }
+
+func (n node) RecordStore(string) (poolrecord.Store, plugins.PoolSpec, error) {
+	return n.records, plugins.PoolSpec{}, nil
+}
+
+func (n node) PoolRecords(ctx context.Context, pool string, ids []string) ([]*poolrecord.Record, error) {
+	return (&poolrecord.Keeper{Node: n}).Read(ctx, pool, ids)
+}
+
+// withNAS has the VM web in the shared pool nas.
+func withNAS(t *testing.T, version uint32) *world {
+	w := newWorld(t, version)
+	w.records = records{}
+	w.must(fsm.Pools.Put(&api.Pool{Meta: api.Meta{Name: "nas"}, Driver: api.PoolDir, Path: "/mnt/nas", Shared: true}))
+	w.create("web", "nas")
+	return w
+}
+
+func (w *world) workOnNAS() {
+	w.work()
+	w.check(w.SearchPool(w.Context(), fsm.Pools.Get(w.view(), "nas")))
+	follower := poolrecord.Follower{Keeper: &poolrecord.Keeper{Node: node{w}}, Pool: "nas"}
+	w.check(follower.Follow(w.Context()))
+}
+
+func TestThePoolsRecordsAreUsedOnceTheFormerHostsAreConfirmedOff(t *testing.T) {
+	w := withNAS(t, fsm.VersionMax)
+	w.create("unchanged", "nas")
+	backup := len(w.log)
+	web := *w.vm("web")
+	web.Disks = []api.Disk{{Name: "other", SizeBytes: api.GiB, Pool: "nas"}}
+	w.must(fsm.VMs.Put(&web))
+	w.create("late", "nas")
+	w.workOnNAS()
+	w.records[w.volume("unchanged-root").ID] = []byte("damaged")
+	late := w.vm("late").ID
+	want := append(w.disks("web"), w.disks("late")...)
+	written := maps.Clone(w.records)
+
+	w.dir = t.TempDir()
+	w.rewind(backup, false)
+	w.workOnNAS()
+	if fsm.VMRecords.Len(w.view()) > 0 || !maps.EqualFunc(w.records, written, slices.Equal) {
+		t.Fatal("the records were used before the confirmation")
+	}
+	w.do(fsm.ConfirmRestore.Entry(fsm.RestoreConfirm{}))
+	if w.Hold(web.ID) == "" || fsm.PoolsToSearch(w.view()) == nil {
+		t.Fatal("nothing waits for the records")
+	}
+	w.workOnNAS()
+	if w.Hold(web.ID) == "" || w.Hold(w.vm("unchanged").ID) != "" {
+		t.Fatal("want only the VM with other disks to wait")
+	}
+	w.do(w.adoption(web.ID, api.AdoptDisksArgs{}))
+	w.do(w.adoption(late, api.AdoptDisksArgs{}))
+	if got := append(w.disks("web"), w.disks("late")...); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	if !fsm.FirmwareNeedsBackups(w.view(), w.vm("late")) {
+		t.Error("the VM would start with an empty TPM without looking at its backups")
+	}
+}
+
+func TestADeadSharedPoolLosesOnlyTheVMsThatCannotRun(t *testing.T) {
+	for _, c := range []struct {
+		version       uint32
+		state, second string // of the guest, and the problem of the pool on node2
+		lost          bool
+	}{
+		{fsm.VersionMax, api.InstanceFailed, "timed out", true},
+		{fsm.VersionMax, api.InstanceFailed, "", false},
+		{fsm.VersionMax, api.InstanceRunning, "timed out", false},
+		{fsm.VersionMax, api.InstancePaused, "timed out", false},
+		{fsm.VersionDiskRecords, api.InstanceFailed, "timed out", false},
+	} {
+		w := withNAS(t, c.version)
+		w.report("web", c.state)
+		w.join("node2", 3)
+		for name, reason := range map[string]string{"node1": "timed out", "node2": c.second} {
+			w.do(fsm.ReportNode.Entry(fsm.NodeReport{Node: name, Epoch: 1, Pools: []api.PoolStatus{{Pool: "nas", Reason: reason}}}))
+		}
+		if got := fsm.AwaitsRestore(w.view(), w.vm("web")); got != c.lost {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}

@@ -1,0 +1,184 @@
+package poolrecord
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+const (
+	checkEvery = time.Hour // for storage that goes back in time without an outage or a restart of its guests
+	retryEvery = 15 * time.Second
+)
+
+// subject is what a record describes.
+type subject struct {
+	stored *api.Replica
+	volume *api.Volume
+	vm     *api.VM // may be nil
+}
+
+// subjectOf is nil for a volume that is not ready, or whose record may be ahead of the state.
+func subjectOf(view *fsm.View, pool, id string) *subject {
+	var s subject
+	for stored := range fsm.Replicas.By(view, "of_id", id) {
+		if stored.Kind == api.KindVolume && stored.Pool == pool && stored.State == api.ReplicaReady && !stored.Delete && stored.From == "" {
+			s.stored = stored
+		}
+	}
+	if s.stored == nil || fsm.PendingRestore(view) != nil || fsm.PoolUnsearched(view, pool) || fsm.OpenRecordWith(view, id) != nil {
+		return nil
+	}
+	s.volume = fsm.Volumes.Get(view, s.stored.Of)
+	if item := fsm.Trash.Get(view, s.stored.Of); item != nil && item.Volume != nil && item.Volume.SetAside != nil {
+		s.volume = item.Volume
+	}
+	if s.volume == nil || s.volume.ID != id {
+		return nil
+	}
+	users := fsm.VMs.By(view, "volume", s.stored.Of)
+	if s.volume.SetAside != nil { // its record says that the VM has left it, also if the new disk is lost with the hosts
+		users = fsm.VMs.By(view, "id_of", s.volume.SetAside.VMID)
+	}
+	for vm := range users {
+		if fsm.OpenRecord(view, vm.ID) != nil {
+			return nil
+		}
+		if !vm.Temporary() {
+			s.vm = vm
+		}
+	}
+	return &s
+}
+
+// record keeps the stamp of the stored record, and its VM while that has an incomplete disk.
+func (s *subject) record(view *fsm.View, stored *Record) Record {
+	r := Record{ID: s.volume.ID, Cluster: fsm.ClusterID(view), Stamp: stored.Stamp, Volume: stored.Volume}
+	if !s.stored.Trashed {
+		r.Volume = fsm.RecordOfVolume(view, s.volume, s.stored)
+	}
+	if s.vm == nil {
+		return r
+	}
+	if fsm.VMRecordRevision(view, s.vm) == 0 {
+		r.VM = stored.VM
+		return r
+	}
+	r.VM = new(fsm.RecordOfVM(view, s.vm))
+	r.VM.Owner = ""
+	r.VM.Pools = nil
+	if fsm.Pools.Get(view, s.stored.Pool).SAN != nil { // LVM takes its tags as arguments, which every user of a host can read
+		r.VM.Redact()
+	}
+	return r
+}
+
+// version changes when a record has to be written again, or checked because its guest has started.
+type version struct {
+	volume, replica, vm, gen uint64
+	executing                bool
+}
+
+type check struct {
+	version
+	due time.Time
+}
+
+// Follower keeps the records of one pool up to date. A new one checks all of them.
+type Follower struct {
+	Keeper *Keeper
+	Pool   string
+
+	checks map[string]check // by the ID of the volume
+}
+
+// Users names the live nodes that can use a pool.
+func Users(view *fsm.View, pool string) (names []string) {
+	usable := func(s api.PoolStatus) bool { return s.Pool == pool && s.Reason == "" }
+	for n := range fsm.Nodes.All(view) {
+		if n.Lease == api.NodeLive && slices.ContainsFunc(n.Pools, usable) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// writer is the one node that updates a record: that of the VM, or else that of the volume, or else the first that can.
+func (s *subject) writer(view *fsm.View, users []string) (node string, v version) {
+	v = version{volume: s.volume.Modified, replica: s.stored.Created}
+	node = s.stored.Node
+	if s.vm != nil {
+		i := cmp.Or(fsm.Instances.Get(view, s.vm.ID), &api.Instance{})
+		if s.volume.SetAside == nil && slices.Contains(users, i.Owner) {
+			node = i.Owner
+		}
+		v.vm = fsm.VMRecordRevision(view, s.vm)
+		v.gen = i.Gen
+		v.executing = i.Executing()
+	}
+	if len(users) > 0 && !slices.Contains(users, node) {
+		node = users[0]
+	}
+	return node, v
+}
+
+// candidates has the IDs of the volumes whose writer may be this node, so that a pass does not read the VMs of the whole cluster.
+func (f *Follower) candidates(view *fsm.View, users []string) map[string]bool {
+	self := f.Keeper.Node.Name()
+	ids := map[string]bool{}
+	for n := range fsm.Nodes.All(view) {
+		if n.Name != self && (slices.Index(users, self) != 0 || slices.Contains(users, n.Name)) {
+			continue
+		}
+		for stored := range fsm.Replicas.By(view, "node", n.Name) {
+			if stored.Pool == f.Pool {
+				ids[stored.OfID] = true
+			}
+		}
+	}
+	for i := range fsm.Instances.By(view, "owner", self) {
+		for vm := range fsm.VMs.By(view, "id_of", i.Name) {
+			for _, d := range vm.Disks {
+				if v := fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Volume)); v != nil && v.Pool == f.Pool {
+					ids[v.ID] = true
+				}
+			}
+		}
+	}
+	return ids
+}
+
+// Follow updates the records that this node writes, if they have changed or are due for a check.
+func (f *Follower) Follow(ctx context.Context) (failed error) {
+	view := f.Keeper.Node.State().Read()
+	users := Users(view, f.Pool)
+	began := time.Now()
+	checks := map[string]check{}
+	for id := range f.candidates(view, users) {
+		s := subjectOf(view, f.Pool, id)
+		if s == nil {
+			continue
+		}
+		node, now := s.writer(view, users)
+		if node != f.Keeper.Node.Name() {
+			continue
+		}
+		last := f.checks[id]
+		// A long pass leaves the rest to the next one, which chooses the writers again.
+		if (last.version != now || began.After(last.due)) && time.Since(began) < retryEvery && ctx.Err() == nil {
+			last = check{version: now, due: began.Add(checkEvery)}
+			err := f.Keeper.Update(ctx, f.Pool, id, time.Time{})
+			failed = cmp.Or(failed, err)
+			if err != nil && api.CodeOf(err) != api.CodeLimit {
+				last.due = time.Now().Add(retryEvery)
+			}
+		}
+		checks[id] = last
+	}
+	f.checks = checks
+	return failed
+}

@@ -1,0 +1,152 @@
+package fsm
+
+import (
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// lastRestore is the newest restore of the cluster after which shared pools are searched for records; nil: there was none.
+func lastRestore(r Reader) (last *api.Rewind) {
+	for row := range rewinds.All(r) {
+		if row.SearchPools {
+			last = row
+		}
+	}
+	return last
+}
+
+// PoolUnsearched reports whether a shared pool may have records that are ahead of a restored state. Nodes read them only when
+// PendingRestore has ended, because a former host could change them until then.
+func PoolUnsearched(r Reader, name string) bool {
+	restore := lastRestore(r)
+	if restore == nil {
+		return false
+	}
+	pool := Pools.Get(r, name)
+	return pool != nil && pool.SeenByAll() && !slices.Contains(restore.Searched, pool.ID)
+}
+
+// PoolsToSearch refuses to go back to a backup while a shared pool that works may have newer disks; nil: none may.
+func PoolsToSearch(r Reader) *api.Error {
+	for pool := range Pools.All(r) {
+		if !PoolUnsearched(r, pool.Name) {
+			continue
+		}
+		if PendingRestore(r) != nil {
+			return api.Errorf(api.CodeConflict, "the former hosts may still run VMs from pool %s", pool.Name).Do("see: debvisor health")
+		}
+		if usable, _ := sharedPoolState(r, pool); usable {
+			return api.Errorf(api.CodeConflict, "pool %s may have newer disks, and its records have not been read yet", pool.Name).
+				Do("try again in a minute; if that fails, see the agent's log")
+		}
+	}
+	return nil
+}
+
+// awaitsPoolSearch refuses to use a disk from before a restore of the cluster until the records of its pool are read.
+func awaitsPoolSearch(r Reader, vm *api.VM) *api.Error {
+	restore := lastRestore(r)
+	if restore == nil {
+		return nil
+	}
+	for _, v := range diskVolumes(r, vm) {
+		if v != nil && v.Created < restore.Created && PoolUnsearched(r, v.Pool) {
+			return vmConflict(vm, "waits, because pool %s may have newer disks than the restored cluster knows", v.Pool).
+				Do("see: debvisor health")
+		}
+	}
+	return nil
+}
+
+// PoolSearch is the body of pool.searched.
+type PoolSearch struct {
+	Node   string `json:"node"`
+	Epoch  uint64 `json:"epoch"`
+	PoolID string `json:"pool_id"`
+}
+
+// ReportPoolSearch says that a node has reported all records in a shared pool that are ahead of the state.
+var ReportPoolSearch = effect("pool.searched", func(tx *Tx, in PoolSearch) *api.Error {
+	if _, err := liveNode(tx, in.Node, in.Epoch); err != nil {
+		return err
+	}
+	have := lastRestore(tx)
+	if have == nil {
+		return nil
+	}
+	if PendingRestore(tx) != nil {
+		return api.Errorf(api.CodeConflict, "the restore of the cluster is not confirmed")
+	}
+	row := *have
+	row.Searched = nil
+	for pool := range Pools.All(tx) {
+		if pool.ID == in.PoolID || slices.Contains(have.Searched, pool.ID) {
+			row.Searched = append(row.Searched, pool.ID)
+		}
+	}
+	rewinds.put(tx, row)
+	return nil
+}).forAgents().from(Version5)
+
+// WentBack reports whether a volume, whose record in its pool has that stamp, lacks the writes in one of its backups, and the state
+// does not say so yet.
+func WentBack(r Reader, v *api.Volume, stamp time.Time) bool {
+	vm := first(VMs.By(r, "volume", keyOf(&v.Meta)))
+	if vm == nil {
+		return false
+	}
+	for _, fork := range v.Forks {
+		if fork.Cause == api.ForkStorage {
+			stamp = latest(stamp, fork.Time)
+		}
+	}
+	for b := range Backups.By(r, "vm_id", vm.ID) {
+		if disk := b.DiskOfVolume(v.ID); disk != nil && disk.Stamped && disk.Pool == v.Pool && b.Time.After(stamp) {
+			return true
+		}
+	}
+	return false
+}
+
+// VolumeStamp is the body of volume.went_back.
+type VolumeStamp struct {
+	Node     string    `json:"node"`
+	Epoch    uint64    `json:"epoch"`
+	VolumeID string    `json:"volume_id"`
+	Stamp    time.Time `json:"stamp"`            // in the volume's record
+	SeenAt   time.Time `json:"seen_at,omitzero"` // later backups hold the volume as it is now; zero: the time of the entry
+}
+
+// ReportWentBack records that a volume's storage has returned from a snapshot of its own, which leaves its later backups behind.
+var ReportWentBack = effect("volume.went_back", func(tx *Tx, in VolumeStamp) *api.Error {
+	if _, err := liveNode(tx, in.Node, in.Epoch); err != nil {
+		return err
+	}
+	if in.SeenAt.After(tx.Time) {
+		in.SeenAt = tx.Time
+	}
+	v := first(Volumes.By(tx, "id_of", in.VolumeID))
+	if v != nil && WentBack(tx, v, in.Stamp) {
+		recordFork(tx, v, api.DiskFork{Cause: api.ForkStorage, From: in.Stamp, Time: in.SeenAt, LeftBehind: true})
+	}
+	return nil
+}).forAgents().from(Version5)
+
+// learnForks repeats the rollbacks that a restore of the cluster has undone in the state, but not on the disks. A VM with other disks
+// gets their forks with the adoption.
+func learnForks(tx *Tx, record *api.VMRecord) {
+	vm := RecordedVM(tx, record)
+	if vm == nil || record.Foreign || DiskDifference(tx, vm, record) != "" {
+		return
+	}
+	for _, recorded := range record.Definition.Volumes {
+		for _, fork := range lastForks(recorded.Forks, api.DiskForksMax) {
+			v := first(Volumes.By(tx, "id_of", recorded.ID))
+			if len(v.Forks) == 0 || fork.Time.After(v.Forks[len(v.Forks)-1].Time) {
+				recordFork(tx, v, fork)
+			}
+		}
+	}
+}
