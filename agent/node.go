@@ -325,6 +325,7 @@ func (a *Agent) poolStatus(ctx context.Context, view *fsm.View, name string) api
 		status.Reason = printable(err.Error())
 		return status
 	}
+	markPool(a, fsm.Pools.Get(view, name), spec.Path)
 	a.watchFencing(within, view, spec, &status)
 	a.watchSpace(view, &status)
 	return status

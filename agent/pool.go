@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/debvisor/debvisor/agent/internal/poolmark"
+	"github.com/debvisor/debvisor/agent/internal/poolrecord"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/plugins"
@@ -40,7 +42,38 @@ func (a *Agent) openPool(p *api.Pool) (plugins.Storage, plugins.PoolSpec, error)
 	if spec.Path == "" {
 		spec.Path = filepath.Join(a.config.DataDir, "pools", name)
 	}
+	if err := onMark(a, p, spec.Path, "directory", poolmark.Pool.Check); err != nil {
+		return nil, plugins.PoolSpec{}, err
+	}
 	return storage, spec, nil
+}
+
+// onMark calls do for a local directory pool. Other pools know their storage by its name or its mount.
+func onMark(a *Agent, p *api.Pool, path, what string, do func(poolmark.Pool) (bool, error)) error {
+	if !p.Files() || p.SeenByAll() {
+		return nil
+	}
+	pool := poolmark.Pool{Meta: &p.Meta, Path: path, DataDir: a.config.DataDir, HasVolume: func() bool {
+		for r := range fsm.Replicas.By(a.view(), "node", a.config.Name) {
+			if r.Pool == p.Name && poolrecord.HasFile(path, r.OfID) {
+				return true
+			}
+		}
+		return false
+	}}
+	_, err := a.poolMarks.Do(context.Background(), what+" "+path, a.config.Timings.Answer, func() (bool, error) { return do(pool) })
+	if _, known := errors.AsType[*api.Error](err); err != nil && !known {
+		return api.Errorf(api.CodeUnavailable, "%v", err).On(api.KindPool, p.Name)
+	}
+	return err
+}
+
+// markPool follows a successful measurement. A pool that is too full for its mark stays usable.
+func markPool(a *Agent, p *api.Pool, path string) {
+	err := onMark(a, p, path, "the mark in", func(pool poolmark.Pool) (bool, error) { return false, pool.Mark() })
+	if err != nil && a.seen.first("mark/"+p.Name) {
+		a.log.Warn("cannot mark the storage of a pool; retrying", "pool", p.Name, "error", err)
+	}
 }
 
 // checkMount refuses a pool whose NFS export is not mounted. p may be nil.
