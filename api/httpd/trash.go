@@ -234,6 +234,7 @@ func (x *exchange) revertData(view *fsm.View, kind string, past json.RawMessage,
 		if err := json.Unmarshal(orEmpty(row), &then); err != nil {
 			return entry, false, err
 		}
+		then.ID = successorAtDeletion(view, x.restores, then.ID)
 		live := slices.Collect(fsm.Volumes.By(view, "id_of", then.ID))
 		trashed := fsm.TrashOf(view, api.KindVolume, vm.Tenant, then.ID)
 		if err := x.mayReadTrashed(view, trashed, own); err != nil {
@@ -252,6 +253,24 @@ func (x *exchange) revertData(view *fsm.View, kind string, past json.RawMessage,
 	}
 	x.notes = revertNotes(kind, key, lost)
 	return fsm.RevertVM.Entry(fsm.VMRevert{VM: vm, VolumeIDs: ids}), true, nil
+}
+
+// successorAtDeletion follows a volume that a deleted VM had left for its standby, so that a revert keeps the writes since then.
+// item may be nil. Apply does the same for a VM that exists.
+func successorAtDeletion(view *fsm.View, item *api.TrashItem, id string) string {
+	if item == nil {
+		return id
+	}
+	for _, last := range item.VolumeIDs {
+		found := slices.Collect(fsm.Volumes.By(view, fsm.IndexObjectID, last))
+		if trashed := fsm.TrashOf(view, api.KindVolume, item.Tenant, last); trashed != nil {
+			found = append(found, trashed.Volume)
+		}
+		if len(found) > 0 && slices.Contains(strings.Fields(found[0].Continues), id) {
+			return last
+		}
+	}
+	return id
 }
 
 // mayReadTrashed checks the permission to read an object as it was when it was deleted: it may have changed hands
