@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
@@ -19,8 +20,9 @@ func (w *world) backUp() {
 
 func (w *world) backUpGuest(g *guest) *backup {
 	g.remember()
-	b := &backup{name: w.newName("backup"), region: w.east, of: g, machine: g.machine, disks: maps.Clone(g.disks)}
+	b := &backup{name: w.newName("backup"), region: w.east, of: g, machine: g.machine, disks: maps.Clone(g.disks), tpm: g.tpm}
 	w.run(w.east, "backup create %s --store vault --name %s", g.name, b.name)
+	b.taken = time.Now()
 	w.backups = append(w.backups, b)
 	return b
 }
@@ -43,6 +45,8 @@ func (w *world) replace(b *backup) {
 	w.confirm(b.region, "backup restore %s --replace --start", b.name)
 	b.of.running = true
 	w.rewind(b.of, b.disks)
+	b.of.tpm = b.tpm
+	b.of.choseCopy(b.taken)
 }
 
 func (w *world) restoreCopy() {
@@ -88,7 +92,7 @@ func (w *world) keep() {
 
 // deleteStore deletes the store, and brings its backups back as the plan of the revert says.
 func (w *world) deleteStore() {
-	if slices.ContainsFunc(w.backups, func(b *backup) bool { return b.kept }) {
+	if slices.ContainsFunc(list[api.Backup](w.east, "backups"), func(b api.Backup) bool { return b.Kept }) { // also on advice
 		return
 	}
 	revision := get[api.Meta](w.east, "backup_stores/vault").Modified
@@ -97,9 +101,15 @@ func (w *world) deleteStore() {
 	w.run(w.east, "backup-store attach vault --recovery-key %s --take-over", w.keyFile)
 }
 
-func (w *world) prune() {
+func (w *world) prune() { w.pruneTo(1 + w.random.IntN(2)) }
+
+func (w *world) pruneTo(last int) {
+	before := map[*guest][]survivor{}
+	for _, g := range w.guests {
+		before[g] = w.backupCopies(g, g.vm().ID)
+	}
 	for _, r := range w.regions() {
-		w.confirm(r, "backup prune --keep-last %d", 1+w.random.IntN(2))
+		w.confirm(r, "backup prune --keep-last %d", last)
 	}
 	for _, b := range w.backups {
 		if (b.diverged || b.kept) && strings.Contains(w.plans, b.name+" is deleted") {
@@ -107,6 +117,9 @@ func (w *world) prune() {
 		}
 	}
 	w.run(w.east, "backup-store gc vault")
+	for _, g := range w.guests {
+		w.checkAncestorsKept(g, before[g])
+	}
 }
 
 func (w *world) rotateKey() {
@@ -140,10 +153,12 @@ func (w *world) damageBlock() {
 	}
 	if copied {
 		saved := maps.Clone(g.disks)
+		taken := time.Now()
 		w.writeTo(g, w.noise(mib/2))
 		w.setPower(g, false)
 		w.confirm(w.east, "backup restore %s --replace --salvage --no-safety-backup", name)
 		g.disks = saved
+		g.choseCopy(taken)
 		g.generation = ""
 	}
 	w.checkBackup(w.backUpGuest(g))

@@ -14,6 +14,9 @@ import (
 
 // check compares the product with the model.
 func (w *world) check() {
+	if slices.ContainsFunc(w.guests, func(g *guest) bool { return g.replicated && g.forked }) {
+		w.sync() // the product sends a point then, and the model has to know the newest one
+	}
 	eventually(w.checkIdle)
 	for _, g := range w.guests {
 		w.checkDisks(g)

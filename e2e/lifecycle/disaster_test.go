@@ -15,6 +15,10 @@ import (
 func (w *world) loseDisk() {
 	g := pick(w, w.guests)
 	w.spreadCopies(g)
+	w.loseDiskOf(g)
+}
+
+func (w *world) loseDiskOf(g *guest) {
 	file := w.locate(g)[pick(w, g.disks.names())]
 	prefix := file.path
 	if w.coin() {
@@ -128,11 +132,20 @@ func (w *world) loseCluster() {
 		w.writeTo(g, w.noise(4096))
 	}
 	w.run(r, "backup create %s --store %s", g.name, spared) // the cluster backup does not know this one
+	w.rebuildCluster(spared)
+	w.finishRebuild()
+}
+
+func (w *world) rebuildCluster(spared string) {
+	r := w.east
 	w.destroy(r, r.Nodes, spared)
 	work := w.path(w.newName("rescue"))
 	w.run(r, "backup extract cluster --url %s --recovery-key %s --out %s", w.path(spared), w.keyOf(spared), work)
 	w.restoreState(work+"/cluster.backup", work+"/cluster.passphrase")
-	w.recoverVictims(r)
+}
+
+func (w *world) finishRebuild() {
+	w.recoverVictims(w.east)
 	w.giveUpVictims()
 	w.repairStores()
 	w.settleStandbys()

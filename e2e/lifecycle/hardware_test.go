@@ -53,6 +53,8 @@ func (w *world) restart() {
 // wentBack notes that a guest has earlier disks. It follows the product in whether the earlier NICs return with them.
 func (g *guest) wentBack() {
 	g.generation = ""
+	g.tpm = ""
+	g.forked = true
 	g.networks = nil
 	for _, nic := range g.vm().NICs {
 		g.networks = append(g.networks, nic.Network)
@@ -72,6 +74,7 @@ func (w *world) checkInside(g *guest) {
 	}
 	g.checkDevices(found)
 	g.checkSerials(seen)
+	g.checkTPM(seen)
 	w.checkGeneration(g, seen.generation)
 }
 

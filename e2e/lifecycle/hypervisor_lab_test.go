@@ -27,7 +27,8 @@ const labSteps = "layout:1 restore-deleted:5095 " + // a live restore with a sep
 	"rollback-memory:1 export-import:1 backup:1 write:1 restore-replace:1 standby-add:1 standby-promote:1 power-cut:1 lose-host:1"
 
 var onLibvirt = platform{
-	start: startLibvirt, enlarge: mountSparse, target: "lifecycle-libvirt", omits: []string{"update", "full-pool", "san"}, stepsMax: 60,
+	start: startLibvirt, enlarge: mountSparse, target: "lifecycle-libvirt", stepsMax: 60,
+	omits: []string{"update", "full-pool", "san", "write-tpm", "lose-pool", "rewind-pool", "outlive-hosts"},
 }
 
 // mountSparse mounts a file system that is far larger than the machine's.

@@ -58,6 +58,7 @@ type view struct {
 	disks      map[string]device // by name
 	nics       map[string]device // by MAC address
 	generation string
+	tpm        string
 }
 
 func newView(generation string) view {
@@ -107,8 +108,9 @@ func (simulator) writeVolume(path string, offset int64, data []byte) {
 
 // simulatedDomain is a record of the simulator.
 type simulatedDomain struct {
-	Spec  plugins.DomainSpec
-	State string
+	Spec     plugins.DomainSpec
+	State    string
+	Firmware plugins.Firmware
 }
 
 func (d simulatedDomain) volumes() map[string]string {
@@ -129,6 +131,7 @@ func (d simulatedDomain) discard(disk string, r plugins.Range) {
 
 func (d simulatedDomain) look() view {
 	v := newView(d.Spec.GenerationID)
+	v.tpm = string(d.Firmware[api.FirmwareTPM].Content)
 	for _, disk := range d.Spec.Disks {
 		v.data[disk.Name] = simulator{}.readVolume(disk.Source.Path)
 		v.disks[disk.Name] = device{address: d.Spec.Layout.Addresses[api.LayoutDisk+disk.Name], serial: disk.Serial}

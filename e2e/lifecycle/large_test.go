@@ -122,7 +122,7 @@ func (w *world) discard() {
 // discardIn discards a range of the model together with the gaps between its windows, as fstrim would.
 func (w *world) discardIn(g *guest, disk string, offset, length int) {
 	g.remember()
-	defer g.remember()
+	defer g.rememberAfter(byGuest)
 	parts := g.sizeOf(disk).locate(offset, length)
 	last := parts[len(parts)-1]
 	r := plugins.Range{Offset: parts[0].Offset, Length: last.Offset + last.Length - parts[0].Offset}

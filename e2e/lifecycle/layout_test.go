@@ -138,6 +138,9 @@ func (r *region) others(nodes ...*harness.Node) []*harness.Node {
 }
 
 func (r *region) volumePath(stored api.Replica) string {
+	if stored.Pool == "nas" {
+		return filepath.Join(r.nasDir(), "volumes", stored.OfID+".qcow2")
+	}
 	if stored.Pool == "san" {
 		return filepath.Join(sanDir(r.Nodes[0]), "vms/volumes", stored.OfID+".qcow2")
 	}

@@ -35,6 +35,7 @@ func (p platform) script(t *testing.T, play func(*world)) {
 		w.setUp(layout{zones: []string{"cellar", "hall", "attic"}}) // a standby would leave a zone that its VM migrates into
 		w.confirm(w.east, "vm delete db --purge")
 		w.guests = w.guests[:1]
+		w.inventory = nil // its separate volume stays, but belongs to no guest
 		play(w)
 		w.checkBackups()
 	})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 )
 
 // model is what the administrator expects. It shares no code with the product.
@@ -51,7 +52,11 @@ type guest struct {
 	victim     *victim         // from a fault until its recovery
 	snapshots  []snapshot
 	history    []moment
-	stranded   disks // in the other region, because no point had them at a forced failover
+	descents   map[string]*descent // by disk
+	undone     []period
+	forked     bool   // its disks have gone back since the last recovery point
+	tpm        string // that it must find; empty: unknown
+	stranded   disks  // in the other region, because no point had them at a forced failover
 }
 
 // moveTo follows a failover. The guest gets back the disks that it had left there.
@@ -70,6 +75,7 @@ type snapshot struct {
 	name   string
 	region *region
 	disks  disks
+	taken  time.Time
 }
 
 type backup struct {
@@ -78,6 +84,8 @@ type backup struct {
 	region   *region
 	of       *guest
 	disks    disks
+	taken    time.Time
+	tpm      string
 	diverged bool
 	kept     bool
 }
@@ -85,6 +93,7 @@ type backup struct {
 // point is a recovery point, with the replicated guests as they were.
 type point struct {
 	number uint64
+	taken  time.Time
 	guests map[*guest]guest
 }
 

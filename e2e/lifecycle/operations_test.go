@@ -90,6 +90,12 @@ var operations = map[string]operation{
 	"lose-cluster":    {run: (*world).loseCluster, weight: 1, slow: true},
 	"restore-cluster": {run: (*world).restoreCluster, weight: 2, slow: true},
 
+	"ruin":          {run: (*world).ruin, weight: 3, slow: true},
+	"write-tpm":     {run: (*world).writeTPM, weight: 2, slow: true},
+	"lose-pool":     {run: (*world).losePool, weight: 1, slow: true},
+	"rewind-pool":   {run: (*world).rewindPool, weight: 1, slow: true},
+	"outlive-hosts": {run: (*world).outliveHosts, weight: 1, slow: true},
+
 	layoutStep: {run: func(*world) {}},
 }
 

@@ -54,7 +54,14 @@ type moment struct {
 	disks disks
 }
 
-func (g *guest) remember() { g.history = append(g.history, moment{time.Now(), maps.Clone(g.disks)}) }
+func (g *guest) remember() { g.rememberAfter(byFault) }
+
+func (g *guest) rememberAfter(why cause) {
+	g.history = append(g.history, moment{time.Now(), maps.Clone(g.disks)})
+	for name, data := range g.disks {
+		g.descentOf(name).follow(versionOf(data), why)
+	}
+}
 
 // around returns the last moment before a past time, and the first one after it.
 func (g *guest) around(t time.Time) []moment {

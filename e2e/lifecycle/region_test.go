@@ -3,6 +3,7 @@ package lifecycle_test
 import (
 	"maps"
 	"strings"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -32,8 +33,9 @@ func (w *world) sync() {
 		return
 	}
 	w.run(w.owner, "replication sync shop")
-	p := point{number: w.other(w.owner).replication().Points[0].Number, guests: map[*guest]guest{}}
+	p := point{number: w.other(w.owner).replication().Points[0].Number, taken: time.Now(), guests: map[*guest]guest{}}
 	for _, g := range filter(w.guests, replicated) {
+		g.forked = false
 		p.guests[g] = guest{disks: maps.Clone(g.disks), running: g.running, gold: g.gold}
 	}
 	w.points = append(w.points, p)
@@ -130,6 +132,7 @@ func (w *world) findDiverged(g *guest) {
 	for _, b := range list[api.Backup](g.region, "backups") {
 		if b.Diverged && b.VM == g.name && w.inventory[item{g.region.name, "backup", b.Name}] == "" {
 			found := &backup{name: b.Name, region: g.region, of: g, machine: g.machine, disks: maps.Clone(g.disks), diverged: true}
+			found.taken = b.Time
 			w.backups = append(w.backups, found)
 			return
 		}

@@ -3,7 +3,6 @@ package lifecycle_test
 import (
 	"fmt"
 	"path/filepath"
-	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
@@ -12,23 +11,11 @@ import (
 // sanDir is where the simulated hosts of a region keep their shared volume group.
 func sanDir(n *harness.Node) string { return filepath.Join(filepath.Dir(n.Dir), "san") }
 
-func (w *world) createSANGuest() *guest {
-	r := w.east
-	if !slices.ContainsFunc(list[api.Pool](r, "pools"), func(p api.Pool) bool { return p.SAN != nil }) {
-		w.run(r, "apply --yes -f %s", w.save("san.hcl", "pool \"san\" {\n  driver = \"san\"\n  san { volume_group = \"vms\" }\n}\n"))
-		r.awaitNodes()
-	}
-	g := &guest{name: w.newName("san"), region: r, running: true, disks: disks{"root": make([]byte, mib)}}
-	w.run(r, "vm create %s --memory 256MiB --disk 1MiB --network none --pool san", g.name)
-	w.addGuest(g)
-	return g
-}
-
 // liveOnSAN takes a new guest on a SAN pool through everyday events, in a random order. The other operations assume that a disk
 // belongs to one host, so the guest leaves the pool before they meet it.
 func (w *world) liveOnSAN() {
 	r := w.east
-	g := w.createSANGuest()
+	g := w.createSharedGuest("san", "")
 	events := w.sanEvents(g)
 	for _, i := range w.random.Perm(len(events)) {
 		w.writeTo(g, w.noise(4096))

@@ -57,11 +57,11 @@ func TestARestoredClusterKeepsOlderAndNewerVolumesOnASAN(t *testing.T) {
 	broken := catch(func() {
 		w.setUp(layouts[2])
 		r := w.east
-		older := w.createSANGuest()
+		older := w.createSharedGuest("san", "")
 		state := w.path("state")
 		passphrase := w.save("passphrase", "a sufficiently long phrase")
 		w.run(r, "cluster backup --out %s --passphrase-file %s", state, passphrase)
-		guests := []*guest{older, w.createSANGuest()}
+		guests := []*guest{older, w.createSharedGuest("san", "")}
 		w.run(r, "vm snapshot create %s later", older.name)
 		snapshots := list[api.Snapshot](r, "snapshots")
 		for _, g := range guests {
@@ -88,4 +88,19 @@ func TestARestoredClusterKeepsOlderAndNewerVolumesOnASAN(t *testing.T) {
 	if broken != nil {
 		t.Errorf("%s\n\n%s\n\n%s", broken.rule, strings.Join(w.commands, "\n"), broken.detail)
 	}
+}
+
+func TestTheRevertOfADeletionKeepsTheWritesSinceAMigrationOntoTheStandby(t *testing.T) {
+	t.Parallel()
+	simulated.script(t, func(w *world) {
+		g := w.guests[0]
+		w.setStandby(g, automatic)
+		revision := g.vm().Modified
+		w.run(w.east, "vm migrate %s --copy-storage --to %s", g.name, g.standbyStatus().Node)
+		w.checkStandby(g)
+		w.writeEverywhere(g)
+		w.confirm(w.east, "vm delete %s", g.name)
+		w.run(w.east, "revert vm/%s --to %d", g.name, revision)
+		w.check()
+	})
 }

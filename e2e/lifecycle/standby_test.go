@@ -116,5 +116,6 @@ func (w *world) failOverAfter(g *guest, event func()) {
 	}
 	w.confirm(g.region, "backup delete %s", diverged.name)
 	g.disks = sent
+	g.forked = true
 	g.generation = ""
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -25,6 +26,7 @@ type victim struct {
 type survivor struct {
 	name, disk, path string
 	data             []byte
+	taken            time.Time // zero for a standby, which has to follow a rollback
 	standby          bool
 }
 
@@ -49,10 +51,8 @@ func (w *world) spreadCopies(g *guest) {
 		case choice == 3 && g.replicated:
 			w.sync()
 		}
-		for _, disk := range g.disks.names() {
-			if g.running {
-				w.writeToDisk(g, disk, w.noise(4096))
-			}
+		if g.running {
+			w.writeEverywhere(g)
 		}
 	}
 }
@@ -73,8 +73,9 @@ func (w *world) markVictim(g *guest, lost []string) {
 	}
 	v.copies = slices.Concat(v.copies, w.setAsideCopies(g, vm.ID), w.backupCopies(g, vm.ID))
 	if g.replicated {
-		for disk, data := range w.points[len(w.points)-1].guests[g].disks {
-			v.copies = append(v.copies, survivor{name: "the other region", disk: disk, path: w.dir, data: data})
+		p := w.points[len(w.points)-1]
+		for disk, data := range p.guests[g].disks {
+			v.copies = append(v.copies, survivor{name: "the other region", disk: disk, path: w.dir, data: data, taken: p.taken})
 		}
 	}
 	g.victim = v
@@ -108,7 +109,8 @@ func (w *world) setAsideCopies(g *guest, id string) (copies []survivor) {
 		path := g.region.volumePath(stored)
 		var data []byte
 		if catch(func() { data = g.region.readVolume(path) }) == nil { // an earlier fault may have destroyed it
-			copies = append(copies, survivor{name: "volume " + volumes[at].Name, disk: volumes[at].SetAside.Disk, path: path, data: data})
+			aside := volumes[at].SetAside
+			copies = append(copies, survivor{name: "volume " + volumes[at].Name, disk: aside.Disk, path: path, data: data, taken: aside.Time})
 		}
 	}
 	return copies
@@ -126,7 +128,7 @@ func (w *world) backupCopies(g *guest, id string) (copies []survivor) {
 		}
 		for _, d := range b.Disks {
 			data := readRaw(filepath.Join(out, d.Name+".raw"))
-			copies = append(copies, survivor{name: "backup " + b.Name, disk: d.Name, path: w.path(b.Store), data: data})
+			copies = append(copies, survivor{name: "backup " + b.Name, disk: d.Name, path: w.path(b.Store), data: data, taken: b.Time})
 		}
 	}
 	return copies
@@ -183,10 +185,8 @@ func (w *world) checkNewest(g *guest) {
 		if last < 0 && len(withoutZeros(got)) > 0 && g.disks[name] != nil {
 			fail("a recovered disk has bytes that its guest never had", "%s\n%s", subject, w.plans)
 		}
-		for _, s := range copies {
-			if first, _ := g.heldDuring(name, s.data); s.disk == name && first > last && slices.Contains(v.lost, name) {
-				fail("a recovery passes over newer bytes", "%s has newer data in %s\n%s", subject, s.name, w.plans)
-			}
+		if slices.Contains(v.lost, name) {
+			w.checkDescent(g, name, got, copies)
 		}
 		g.disks[name] = got
 	}

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -31,7 +32,7 @@ func (w *world) writeTo(g *guest, data []byte) { w.writeToDisk(g, pick(w, g.disk
 
 func (w *world) writeToDisk(g *guest, name string, data []byte) {
 	g.remember()
-	defer g.remember()
+	defer g.rememberAfter(byGuest)
 	content := slices.Clone(g.disks[name])
 	offset := w.random.IntN(len(content) - len(data) + 1)
 	w.note("# vm %s writes %d bytes to disk %s at %d", g.name, len(data), name, offset)
@@ -168,13 +169,16 @@ func (w *world) grow(g *guest, name string) {
 }
 
 func (w *world) snapshot() {
-	g := pick(w, w.guests, running)
-	if g == nil {
-		return
+	if g := pick(w, w.guests, running); g != nil {
+		w.snapshotOf(g)
 	}
-	name := w.newName("snap")
-	w.run(g.region, "vm snapshot create %s %s", g.name, name)
-	g.snapshots = append(g.snapshots, snapshot{name, g.region, maps.Clone(g.disks)})
+}
+
+func (w *world) snapshotOf(g *guest) snapshot {
+	s := snapshot{name: w.newName("snap"), region: g.region, disks: maps.Clone(g.disks), taken: time.Now()}
+	w.run(g.region, "vm snapshot create %s %s", g.name, s.name)
+	g.snapshots = append(g.snapshots, s)
+	return s
 }
 
 // listed reports whether the product lists a snapshot as ready. A rollback to it must then work, or the list says why not.
@@ -193,11 +197,28 @@ func (w *world) rollBack() {
 		!w.allowed(g.region, "vm snapshot revert %s %s", g.name, s.name) {
 		return
 	}
+	w.rollBackTo(g, s)
+}
+
+// rollBackTo checks that the disks which the snapshot lacks keep their bytes.
+func (w *world) rollBackTo(g *guest, s snapshot) {
+	files := w.locate(g)
 	w.confirm(g.region, "vm snapshot revert %s %s", g.name, s.name)
+	for name, file := range files {
+		if s.disks[name] != nil {
+			continue
+		}
+		if !slices.ContainsFunc(list[api.Meta](g.region, "volumes"), func(v api.Meta) bool { return v.ID == file.id }) {
+			fail("a rollback deletes an added disk", "disk %s of vm %s", name, g.name)
+		}
+		compare("a rollback changes an added disk", "disk "+name+" of vm "+g.name, g.region.readVolume(file.path), g.disks[name])
+		delete(w.inventory, item{g.region.name, "volume", file.id})
+	}
 	if w.warnedOf("tier=gold") {
 		w.run(g.region, "vm label %s tier=gold", g.name)
 	}
 	w.rewind(g, s.disks)
+	g.choseCopy(s.taken)
 }
 
 // rollBackWithMemory takes a guest back in time without a boot.
@@ -208,10 +229,9 @@ func (w *world) rollBackWithMemory() {
 		return
 	}
 	w.run(g.region, "vm snapshot create %s %s --memory", g.name, name)
-	saved := maps.Clone(g.disks)
+	saved := snapshot{name: name, disks: maps.Clone(g.disks), taken: time.Now()}
 	w.writeTo(g, w.noise(mib/4))
-	w.confirm(g.region, "vm snapshot revert %s %s", g.name, name)
-	w.rewind(g, saved)
+	w.rollBackTo(g, saved)
 }
 
 // rewind returns a guest to earlier contents. A disk that has grown since may keep its size. One that was added since

@@ -9,7 +9,7 @@ import (
 
 func (w *world) createGuest() {
 	g := &guest{name: w.newName("new"), region: w.east, running: true, disks: disks{"root": make([]byte, mib)}}
-	w.run(w.east, "vm create %s --memory 256MiB --disk 1MiB --network none %s", g.name, pick(w, []string{"", "--firmware uefi --tpm"}))
+	w.run(w.east, "vm create %s --memory 256MiB --disk 1MiB --network none %s", g.name, pick(w, []string{"", withTPM}))
 	w.addGuest(g)
 }
 
