@@ -15,6 +15,12 @@ func doubtFirmware(tx *Tx) {
 			consultBackups(tx, row.Name, api.FirmwareBackupsRequired)
 		}
 	}
+	for _, vm := range slices.Collect(VMs.All(tx)) { // the cluster backup may be older than a VM's first copy
+		uncopied := vm.HostState() != "" && FirmwareCopies.Get(tx, FirmwareKey(vm)) == nil
+		if uncopied && len(vm.Disks) > 0 && !localVolume(tx, diskVolumes(tx, vm)[0]) {
+			consultBackups(tx, FirmwareKey(vm), api.FirmwareBackupsRequired)
+		}
+	}
 }
 
 func consultBackups(tx *Tx, key, how string) {

@@ -172,6 +172,16 @@ var lateChanges = map[string]lateChange{
 	"created": func(w *world, pool string) func() *guest {
 		return func() *guest { return w.createSharedGuest(pool, "") }
 	},
+	"first-tpm": func(w *world, pool string) func() *guest {
+		g := w.createSharedGuest(pool, "")
+		w.setPower(g, false)
+		w.run(w.east, "vm set %s %s", g.name, withTPM)
+		return func() *guest {
+			w.setPower(g, true)
+			w.writeTPMOf(g)
+			return g
+		}
+	},
 	"tpm": func(w *world, pool string) func() *guest {
 		g := w.createSharedGuest(pool, withTPM)
 		w.writeTPMOf(g)
