@@ -128,7 +128,7 @@ func (s *poolSite) fails(code, text string) {
 		r := s.c.Run("health", "-o", "json")
 		decode(s.T, r, &all)
 		return slices.ContainsFunc(all, func(c api.Condition) bool {
-			return c.Code == code && c.State == api.ConditionFailing && strings.Contains(c.Reason+c.Next, text)
+			return c.Code == code && c.State == api.ConditionFailing && strings.Contains(fmt.Sprint(c.Reason, c.Advice), text)
 		}), r.Stdout
 	})
 }
@@ -257,14 +257,12 @@ func TestBackupsOutliveAPoolThatGoesBackInTime(t *testing.T) {
 			s.check(os.RemoveAll(s.storage))
 			s.check(os.Rename(s.dir+"/snapshot", s.storage))
 		})
-		s.fails(api.EventWritesLeftBehind, "friday")
-		s.Log(s.c.Run("health"))
+		s.fails(api.EventWritesLeftBehind, "backup restore friday --replace --start")
 		s.runsWith("db", "monday")
 		s.backUp("db", "saturday")
 		s.run("backup prune db --keep-last 1 --yes")
 		s.run("vm stop db")
-		s.run("vm recover db --from backup/friday --all-disks --yes")
-		s.run("vm start db")
+		s.run("backup restore friday --replace --start --yes")
 		s.runsWith("db", "friday")
 	})
 }

@@ -25,6 +25,7 @@ func judgeVMs(r *service.Report) {
 // advise puts the adoption before any other repair of a VM or volume, which would use older data.
 func advise(view *fsm.View, c *service.Condition) {
 	adviseWait(view, c)
+	adviseWentBack(view, c)
 	if vm := fsm.VMs.Get(view, c.Key()); c.Kind == api.KindVM && vm != nil {
 		adviseFirmware(view, c, vm)
 		c.Instead(service.Advice{Command: nextForVM(view, vm.ID)})
@@ -38,6 +39,29 @@ func advise(view *fsm.View, c *service.Condition) {
 	}
 	for vm := range fsm.VMs.By(view, "volume", c.Key()) {
 		c.Instead(service.Advice{Command: nextForVM(view, vm.ID)})
+	}
+}
+
+// adviseWentBack names the cause if storage has left a backup behind, because nobody has chosen the older data then.
+func adviseWentBack(view *fsm.View, c *service.Condition) {
+	if c.Kind != api.KindBackup || c.Code != api.EventWritesLeftBehind {
+		return
+	}
+	b := fsm.Backups.Get(view, c.Key())
+	if b == nil {
+		return
+	}
+	skips := func(f api.DiskFork) bool {
+		return f.Cause == api.ForkStorage && b.Time.After(f.From) && !b.Time.After(f.Time)
+	}
+	for _, disk := range b.Disks {
+		for v := range fsm.Volumes.By(view, "id_of", disk.VolumeID) {
+			if slices.ContainsFunc(v.Forks, skips) {
+				c.Manually("The storage of disk %s has gone back in time, so the VM has older data than this backup. To continue from "+
+					"the backup, stop the VM and run: %s. Otherwise keep the backup, or delete it.", disk.Name,
+					cmdline.New("backup restore %s --replace --start", b.Name).For(&api.VM{Meta: b.Meta}))
+			}
+		}
 	}
 }
 
