@@ -38,8 +38,8 @@ func (w *world) followAdvice(r *region, checks func()) {
 		if time.Since(began) > limit {
 			fail("the advice does not recover a VM", "%s: %s\n%s\n%s", broken.rule, broken.detail, r.Run("health"), w.plans)
 		}
-		for _, c := range r.failing() {
-			line := strings.TrimPrefix(c.Advice.Command, "debvisor ")
+		for _, c := range r.conditions() {
+			line := strings.TrimPrefix(adviceOf(c), "debvisor ")
 			if line != "" && !slices.Contains(precautions, c.Code) && time.Since(followed[line]) > adviceAgain {
 				w.note("# health: %s", c.Reason)
 				w.obey(r, line, adviceDepth)
@@ -50,12 +50,23 @@ func (w *world) followAdvice(r *region, checks func()) {
 	}
 }
 
-// failing is empty while the cluster does not answer.
-func (r *region) failing() (conditions []api.Condition) {
+// adviceOf includes the next step for a guest that still runs on an unavailable pool. Only its administrator knows that the pool is dead.
+func adviceOf(c api.Condition) string {
+	switch {
+	case c.State == api.ConditionFailing:
+		return c.Advice.Command
+	case c.Code == api.EventVolumeLost && strings.HasPrefix(c.Next, "debvisor vm recover"):
+		return c.Next
+	}
+	return ""
+}
+
+// conditions is empty while the cluster does not answer.
+func (r *region) conditions() (conditions []api.Condition) {
 	if out := r.Run("health", "-o", "json").Stdout; strings.HasPrefix(out, "[") {
 		conditions = decode[[]api.Condition](out)
 	}
-	return filter(conditions, func(c api.Condition) bool { return c.State == api.ConditionFailing })
+	return conditions
 }
 
 // obey runs a command, and answers its question with yes. After a refusal, it runs the first command that the refusal names.

@@ -112,10 +112,10 @@ func (w *world) duringPowerCut(r *region, event func()) {
 
 func (w *world) awaitLeftBehind(g *guest) {
 	names := func(c api.Condition) bool {
-		return c.Code == api.EventWritesLeftBehind && strings.Contains(c.Reason, g.name)
+		return c.State == api.ConditionFailing && c.Code == api.EventWritesLeftBehind && strings.Contains(c.Reason, g.name)
 	}
 	eventually(func() {
-		if !slices.ContainsFunc(g.region.failing(), names) {
+		if !slices.ContainsFunc(g.region.conditions(), names) {
 			fail("writes are left behind unnoticed", "of vm %s: %v", g.name, g.region.Run("health"))
 		}
 	})
