@@ -87,7 +87,7 @@ func TestBackupsAreRestoredEqual(t *testing.T) {
 	u.says("backup restore first --disk root", "volume web-root-restored is restored")
 	u.fails("backup restore first --replace", "is not stopped")
 	u.must("vm stop web")
-	u.says("backup restore first --replace --start", "is restored and running")
+	u.says("backup restore unchanged --replace --start", "is restored and running")
 	u.says("trash list", "volume/web-root")
 	for _, change := range []string{"backup prune web --keep-last 2", "backup restore first --name other", "backup test first",
 		"backup verify first", "backup delete first", "backup-store gc vault", "backup-store scrub vault", "backup-store rotate-key vault",

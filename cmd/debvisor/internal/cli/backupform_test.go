@@ -258,8 +258,8 @@ func TestTheNewestBackupAfterARestoreAndItsRevert(t *testing.T) {
 	original := u.volumeID("ledger")
 	choice := func() string { return u.run(t, "backup", "restore", "--vm", "db", "--replace", "--plan").err }
 	u.must("backup restore good --replace")
-	if got := choice(); !strings.Contains(got, "using backup bad") || !strings.Contains(got, "since it was restored") {
-		t.Errorf("want a warning that the restore may be undone: %s", got)
+	if got := choice(); !strings.Contains(got, "using backup good") {
+		t.Errorf("want the backup from which the VM continues: %s", got)
 	}
 	restored := u.volumeID("ledger")
 	u.must(fmt.Sprint("revert vm/db --to ", before.Modified))
