@@ -38,8 +38,12 @@ func (w *world) followAdvice(r *region, checks func()) {
 		if time.Since(began) > limit {
 			fail("the advice does not recover a VM", "%s: %s\n%s\n%s", broken.rule, broken.detail, r.Run("health"), w.plans)
 		}
-		for _, c := range r.conditions() {
-			line := strings.TrimPrefix(adviceOf(c), "debvisor ")
+		lineOf := func(c api.Condition) string { return strings.TrimPrefix(adviceOf(c), "debvisor ") }
+		conditions := r.conditions()
+		// On a slow machine, advice that keeps failing would otherwise always be due again, and hide the rest.
+		slices.SortStableFunc(conditions, func(a, b api.Condition) int { return followed[lineOf(a)].Compare(followed[lineOf(b)]) })
+		for _, c := range conditions {
+			line := lineOf(c)
 			if line != "" && !slices.Contains(precautions, c.Code) && time.Since(followed[line]) > adviceAgain {
 				w.note("# health: %s", c.Reason)
 				w.obey(r, line, adviceDepth)

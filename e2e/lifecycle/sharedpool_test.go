@@ -212,11 +212,11 @@ func (w *world) outliveHostsAfter(prepare lateChange, pool string) {
 	w.confirm(r, "cluster confirm-restore")
 	w.run(r, "backup-store attach vault --url %s --recovery-key %s --take-over", w.path("vault"), w.keyFile)
 	w.followAdvice(r, func() {
-		vm := g.vm()
-		g.running = vm.On() // a VM that the state did not have may return stopped
+		if vm := g.vm(); !vm.On() { // the restored state may not know that it was started
+			w.run(r, "vm start %s --no-wait", g.name)
+		}
 		w.locateNow(g)
 	})
-	w.setPower(g, true)
 	w.checkDisks(g)
 	w.finishRebuild()
 	w.leaveSharedPool(g)
