@@ -71,7 +71,7 @@ func TestThePlanOfConfirmOffNamesEachVM(t *testing.T) {
 	withStoreBesideVM(w)
 	edit := fmt.Sprintf(`POST nodes/node2/confirm-off {"epoch":%d}`, w.epoch("node2"))
 	w.wantNote(edit, "vm default/web restarts on another node", true)
-	w.wantNote(edit, "vm db cannot start without its disks on node node2, and no other copy", true)
+	w.wantNote(edit, "vm db cannot start without its disks on node node2, and no usable copy", true)
 	w.must(fsm.BackupStores.Put(&api.BackupStore{Meta: named("vault"), URL: "/vault", Node: "node3"}))
 	w.settle()
 	w.backUpDB("vault")

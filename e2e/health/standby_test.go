@@ -145,6 +145,12 @@ func standbyPromises() []promise {
 	save := func(w *world) {
 		w.do(fsm.SaveFormerCopy.Entry(w.openFormerCopy()))
 		w.keepStandbyCurrent()
+		saved := promise{kind: api.KindBackup, name: slices.Collect(fsm.Backups.All(w.view()))[0].Name, code: api.EventWritesLeftBehind}
+		w.settle()
+		if c := saved.worstOf(get[[]api.Condition](w, "/v1/conditions")); c.State != api.ConditionFailing {
+			w.Errorf("the saved writes are not reported: %+v", c)
+		}
+		w.do(fsm.KeepBackup.Entry(fsm.BackupKeep{Backup: api.Key(api.DefaultTenant, saved.name), Keep: true}))
 	}
 	return []promise{
 		{kind: api.KindVM, name: "web", code: api.EventStandbyFailing, setUp: (*world).addStandby, ownStatus: ready, faults: []fault{
