@@ -212,7 +212,7 @@ func (d *Descent) lastAncestor(b *api.Backup, others []*api.Backup) bool {
 func (d *Descent) OfSnapshot(s *api.Snapshot) string {
 	descent := api.DescentAncestor
 	for _, disk := range s.Disks {
-		v := cmp.Or(first(Volumes.By(d.r, "id_of", disk.VolumeID)), &api.Volume{})
+		v := cmp.Or(first(Volumes.By(d.r, IndexObjectID, disk.VolumeID)), &api.Volume{})
 		descent = api.JointDescent(descent, d.At(lineage(v), disk.Name, s.TakenAt))
 	}
 	for other := range Snapshots.By(d.r, "vm_id", s.VMID) {

@@ -53,7 +53,7 @@ func keepForgotten(tx *Tx, vm *api.VM, v *api.Volume, all []api.DiskFork) {
 
 func recordRollback(tx *Tx, s *api.Snapshot) {
 	for _, disk := range s.Disks {
-		if v := first(Volumes.By(tx, "id_of", disk.VolumeID)); v != nil {
+		if v := first(Volumes.By(tx, IndexObjectID, disk.VolumeID)); v != nil {
 			recordFork(tx, v, api.DiskFork{Cause: api.ForkRollback, From: s.TakenAt, Source: api.CopySnapshot + "/" + s.OwnName()})
 		}
 	}
@@ -67,10 +67,10 @@ type replacedDisk struct {
 }
 
 func diskBefore(r Reader, vm *api.VM, planned RestoredVolume) replacedDisk {
-	old := first(Volumes.By(r, "id_of", planned.Replaces))
+	old := first(Volumes.By(r, IndexObjectID, planned.Replaces))
 	switch {
 	case old == nil: // a restored VM gets its former ID unless a user has put it in the trash
-		gone := first(VMs.By(r, "id_of", vm.ID)) == nil && first(Backups.By(r, "vm_id", vm.ID)) != nil
+		gone := first(VMs.By(r, IndexObjectID, vm.ID)) == nil && first(Backups.By(r, "vm_id", vm.ID)) != nil
 		return replacedDisk{vmID: vm.ID, lost: gone}
 	case !mayHoldWrites(r, old) && len(old.Forks) > 0: // the restore is repeated
 		return replacedDisk{vm.ID, forksOf(r, old), old.Forks[len(old.Forks)-1].LeftBehind}
@@ -155,5 +155,5 @@ func recordPromotion(tx *Tx, s *api.LocalStandby, volumeID string) {
 		fork.From = notFinal(s.Held, tx.Time).Instant()
 		fork.Source = api.CopyStandby
 	}
-	recordFork(tx, first(Volumes.By(tx, "id_of", volumeID)), fork)
+	recordFork(tx, first(Volumes.By(tx, IndexObjectID, volumeID)), fork)
 }

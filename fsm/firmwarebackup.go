@@ -93,7 +93,7 @@ func firmwareReads(r Reader, node string) (backups []*api.Backup) {
 	for _, how := range []string{api.FirmwareBackupsRequired, api.FirmwareBackupsOptional} {
 		for row := range FirmwareCopies.By(r, "backups", how) {
 			_, id, _ := strings.Cut(row.Name, "/")
-			vm := first(VMs.By(r, "id_of", id))
+			vm := first(VMs.By(r, IndexObjectID, id))
 			if i := Instances.Get(r, id); vm != nil && i != nil && i.Owner == node {
 				backups = append(backups, FirmwareBackup(r, vm))
 			}
@@ -109,7 +109,7 @@ type FirmwareWaiver struct {
 
 // WaiveFirmware lets a VM start with the newest firmware state that can be read now.
 var WaiveFirmware = effect("firmware.waive", func(tx *Tx, in FirmwareWaiver) *api.Error {
-	if vm := first(VMs.By(tx, "id_of", in.VM)); vm != nil && FirmwareNeedsBackups(tx, vm) {
+	if vm := first(VMs.By(tx, IndexObjectID, in.VM)); vm != nil && FirmwareNeedsBackups(tx, vm) {
 		consultBackups(tx, FirmwareKey(vm), api.FirmwareBackupsOptional)
 	}
 	return nil

@@ -127,7 +127,7 @@ var ReportWentBack = effect("volume.went_back", func(tx *Tx, in VolumeStamp) *ap
 	if in.SeenAt.After(tx.Time) {
 		in.SeenAt = tx.Time
 	}
-	v := first(Volumes.By(tx, "id_of", in.VolumeID))
+	v := first(Volumes.By(tx, IndexObjectID, in.VolumeID))
 	if v != nil && WentBack(tx, v, in.Stamp) {
 		recordFork(tx, v, api.DiskFork{Cause: api.ForkStorage, From: in.Stamp, Time: in.SeenAt, LeftBehind: true})
 	}
@@ -143,7 +143,7 @@ func learnForks(tx *Tx, record *api.VMRecord) {
 	}
 	for _, recorded := range record.Definition.Volumes {
 		for _, fork := range lastForks(recorded.Forks, api.DiskForksMax) {
-			v := first(Volumes.By(tx, "id_of", recorded.ID))
+			v := first(Volumes.By(tx, IndexObjectID, recorded.ID))
 			if len(v.Forks) == 0 || fork.Time.After(v.Forks[len(v.Forks)-1].Time) {
 				recordFork(tx, v, fork)
 			}

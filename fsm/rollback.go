@@ -75,7 +75,7 @@ func rolledBack(r Reader, vm *api.VM, s *api.Snapshot) api.VM {
 // followKeptVolumes names the volumes that an earlier rollback has renamed.
 func followKeptVolumes(r Reader, after *api.VM, s *api.Snapshot) {
 	for _, held := range s.Disks {
-		v := first(Volumes.By(r, "id_of", held.VolumeID))
+		v := first(Volumes.By(r, IndexObjectID, held.VolumeID))
 		i := slices.IndexFunc(after.Disks, func(d api.Disk) bool { return d.Name == held.Name })
 		if v != nil && i >= 0 && v.OwnerVM == "" {
 			describeAs(&after.Disks[i], api.Disk{Volume: v.Name})

@@ -42,7 +42,7 @@ func subjectOf(view *fsm.View, pool, id string) *subject {
 	}
 	users := fsm.VMs.By(view, "volume", s.stored.Of)
 	if s.volume.SetAside != nil { // its record says that the VM has left it, also if the new disk is lost with the hosts
-		users = fsm.VMs.By(view, "id_of", s.volume.SetAside.VMID)
+		users = fsm.VMs.By(view, fsm.IndexObjectID, s.volume.SetAside.VMID)
 	}
 	for vm := range users {
 		if fsm.OpenRecord(view, vm.ID) != nil {
@@ -141,7 +141,7 @@ func (f *Follower) candidates(view *fsm.View, users []string) map[string]bool {
 		}
 	}
 	for i := range fsm.Instances.By(view, "owner", self) {
-		for vm := range fsm.VMs.By(view, "id_of", i.Name) {
+		for vm := range fsm.VMs.By(view, fsm.IndexObjectID, i.Name) {
 			for _, d := range vm.Disks {
 				if v := fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Volume)); v != nil && v.Pool == f.Pool {
 					ids[v.ID] = true

@@ -55,7 +55,7 @@ func adviseWentBack(view *fsm.View, c *service.Condition) {
 		return f.Cause == api.ForkStorage && b.Time.After(f.From) && !b.Time.After(f.Time)
 	}
 	for _, disk := range b.Disks {
-		for v := range fsm.Volumes.By(view, "id_of", disk.VolumeID) {
+		for v := range fsm.Volumes.By(view, fsm.IndexObjectID, disk.VolumeID) {
 			if slices.ContainsFunc(v.Forks, skips) {
 				c.Manually("The storage of disk %s has gone back in time, so the VM has older data than this backup. To continue from "+
 					"the backup, stop the VM and run: %s. Otherwise keep the backup, or delete it.", disk.Name,
