@@ -186,7 +186,7 @@ func TestASharedPoolOutlivesAllHosts(t *testing.T) {
 		s.whileOff(func() {
 			s.check(os.RemoveAll(s.host.DataDir()))
 			s.run("backup extract cluster --url %[1]s/vault --recovery-key %[1]s/key --out %[1]s/work", s.dir)
-			s.run("cluster restore %[1]s/work/cluster.backup --passphrase-file %[1]s/work/cluster.passphrase %s", s.dir,
+			s.run("cluster restore %[1]s/cluster.backup --passphrase-file %[1]s/cluster.passphrase %s", filepath.Join(s.dir, "work"),
 				strings.Join(place(s.host), " "))
 		})
 		s.refuses("vm adopt-disks db")
