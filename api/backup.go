@@ -79,6 +79,9 @@ type Backup struct {
 	Safety        bool     `json:"safety,omitzero" since:"3"`                  // it holds what a restore was about to replace
 
 	StoredHold BackupHold `json:"stored_hold,omitzero" since:"3"` // kept, note and diverged as the store has recorded them
+
+	HeldAt  time.Time      `json:"held_at,omitzero" since:"5"` // it is kept only for an incident, with the VM's other copies
+	Anomaly *BackupAnomaly `json:"anomaly,omitzero" since:"5"` // the backup after it was unusual
 }
 
 // BackupHold is why retention must not delete a backup. The store records it, so that it outlasts the cluster.
@@ -86,11 +89,12 @@ type BackupHold struct {
 	Kept     bool   `json:"kept,omitzero"`
 	Note     string `json:"note,omitzero"`
 	Diverged bool   `json:"diverged,omitzero"`
+	Incident bool   `json:"incident,omitzero" since:"5"`
 }
 
 // Hold returns the backup's current hold; zero: it has none.
 func (b *Backup) Hold() BackupHold {
-	return BackupHold{Kept: b.Kept, Note: b.Note, Diverged: b.Diverged}
+	return BackupHold{Kept: b.Kept, Note: b.Note, Diverged: b.Diverged, Incident: !b.HeldAt.IsZero()}
 }
 
 // BackupContent describes what was written to the store.
@@ -418,4 +422,5 @@ type StoreBackupStatus struct {
 	UsedBytes   int64   `json:"used_bytes"`
 	DedupRatio  float64 `json:"dedup_ratio,omitzero"` // data_bytes to used_bytes, including compression
 	DailyGrowth int64   `json:"daily_growth_bytes,omitzero"`
+	Lock        string  `json:"lock,omitzero"` // for how long new backups are locked, and who enforces that
 }

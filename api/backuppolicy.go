@@ -52,6 +52,9 @@ type BackupPolicy struct {
 	RPO  time.Duration   `json:"rpo_ns,omitzero"` // maximum age of the newest backup; default: twice the interval
 	RTO  time.Duration   `json:"rto_ns,omitzero"` // maximum duration of a restore test
 	Test *BackupTestRule `json:"test,omitzero"`   // automatic restore tests
+
+	// if a backup looks as if files were encrypted, keep the one before it for this long and raise an alert; default: off
+	AnomalyHold time.Duration `json:"anomaly_hold_ns,omitzero" since:"5"`
 }
 
 // BackupTestRule says how often the newest backup of each VM is restored and booted.
@@ -234,6 +237,7 @@ func (b *BackupPolicy) Validate() error {
 	checkSpan(&p, "every_ns", b.Every, BackupEveryMin, BackupEveryMax)
 	checkSpan(&p, "rpo_ns", b.RPO, BackupEveryMin, 2*BackupEveryMax)
 	checkSpan(&p, "rto_ns", b.RTO, time.Second, BackupDeadline)
+	checkSpan(&p, "anomaly_hold_ns", b.AnomalyHold, AnomalyHoldMin, AnomalyHoldMax)
 	if b.Test != nil {
 		checkSpan(&p, "test.every_ns", cmp.Or(b.Test.Every, -1), BackupEveryMin, BackupEveryMax)
 	}

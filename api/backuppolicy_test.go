@@ -62,7 +62,7 @@ func TestBadBackupSettingsNameTheirFieldAndShowNoSecret(t *testing.T) {
 		{"", store(api.BackupStore{URL: "s3:https://host:9000/bucket/", Credential: "s3", Lock: time.Hour})},
 		{"url", store(api.BackupStore{URL: "backups"})},
 		{"url", store(api.BackupStore{URL: "/"})},
-		{"url", store(api.BackupStore{URL: "/srv", Lock: time.Hour})},
+		{"", store(api.BackupStore{URL: "/srv", Lock: time.Hour})},
 		{"url", store(api.BackupStore{URL: "s3://bucket", Credential: "s3"})},
 		{"url", store(api.BackupStore{URL: "s3://key:HUNTER@host/bucket", Credential: "s3"})},
 		{"credential", store(api.BackupStore{URL: "s3://host/bucket", Credential: "KEY:HUNTER"})},

@@ -54,7 +54,7 @@ type BackupStore struct {
 	Credential      string `json:"credential,omitzero" hcl:"secret"`       // secret of the default tenant: ACCESS_KEY:SECRET_KEY
 	PruneCredential string `json:"prune_credential,omitzero" hcl:"secret"` // used for maintenance, so that credential need not delete
 
-	Lock        time.Duration `json:"lock_ns,omitzero"`     // S3 object lock: backups cannot be deleted for this long
+	Lock        time.Duration `json:"lock_ns,omitzero"`     // no user can delete a new backup for this long; a bucket needs object lock
 	Compression int           `json:"compression,omitzero"` // zstd level, 1 to 19; default 3
 	Parallel    int           `json:"parallel,omitzero"`    // scheduled backups at a time; default 4
 
@@ -70,6 +70,17 @@ type BackupStore struct {
 
 // Directory reports whether the store is a directory and not a bucket.
 func (s *BackupStore) Directory() bool { return strings.HasPrefix(s.URL, "/") }
+
+// LockText is the duration of the lock and who enforces it; empty: the store has no lock.
+func (s *BackupStore) LockText() string {
+	switch {
+	case s.Lock == 0:
+		return ""
+	case s.Directory():
+		return TimeSpan(s.Lock) + ", enforced by debvisor"
+	}
+	return TimeSpan(s.Lock) + ", enforced by the bucket"
+}
 
 // Slots is how many scheduled backups write to the store at a time.
 func (s *BackupStore) Slots() int { return cmp.Or(s.Parallel, BackupParallelDefault) }
@@ -131,8 +142,11 @@ func (s *BackupStore) checkLocation(p *problems) {
 		if s.URL == "/" || s.URL != path.Clean(s.URL) {
 			_ = p.add("url", "is not a plain path below /").Allow(allowed)
 		}
-		if s.Lock != 0 || s.Region != "" || s.Credential != "" && s.SMB == "" || s.PruneCredential != "" {
+		forS3 := s.Region != "" || s.Credential != "" && s.SMB == "" || s.PruneCredential != ""
+		if p.bucketLocksOnly && (forS3 || s.Lock != 0) {
 			_ = p.add("url", "is a directory; lock, region and credentials are only for S3")
+		} else if forS3 {
+			_ = p.add("url", "is a directory; region and credentials are only for S3")
 		}
 		if s.Node != "" {
 			p.addErr(CheckName("node", s.Node))
@@ -189,6 +203,9 @@ type BackupStoreState struct {
 	ReturnedAt time.Time `json:"returned_at,omitzero" since:"3"` // end of the last outage
 
 	Unlisted bool `json:"unlisted,omitzero" since:"4"` // the cluster was restored, and has not listed its backups since
+
+	SavedLock     time.Duration `json:"saved_lock_ns,omitzero" since:"5"`  // the lock as the store itself has recorded it
+	UnlockingKeys bool          `json:"unlocking_keys,omitzero" since:"5"` // the next maintenance unlocks the files of retired recovery keys
 }
 
 // UsageSample is the size of a store at one time.

@@ -17,6 +17,8 @@ const (
 	EventBackupOverdue       = "backup_overdue"
 	EventBackupPolicyIdle    = "backup_policy_idle"
 	EventBackupsEnded        = "backups_ended"
+	EventBackupAnomaly       = "backup_anomaly"
+	EventCopiesHeld          = "copies_held"
 	EventBackupStoreUnsafe   = "backup_store_unsafe"
 	EventBudgetReached       = "budget_reached"
 	EventQuotaExceeded       = "quota_exceeded"
@@ -118,6 +120,8 @@ var conditionCodes = []ConditionCode{
 	{EventBackupOverdue, SeverityWarning, 0, 2, "", "The newest backup of a VM is older than its RPO."},
 	{EventBackupPolicyIdle, SeverityWarning, 15 * time.Minute, 3, "", "A backup policy is disabled, or covers no VM."},
 	{EventBackupsEnded, SeverityWarning, 15 * time.Minute, 4, "", "A policy used to back up a VM, and none covers it any more."},
+	{EventBackupAnomaly, SeverityWarning, 0, 5, "", "A backup looks as if the files of its VM were encrypted."},
+	{EventCopiesHeld, SeverityInfo, 24 * time.Hour, 5, "", "The backups and snapshots of a VM are held for an incident."},
 	{EventBackupStoreUnsafe, SeverityWarning, time.Minute, 3, "", "The location of a backup store may lose its backups."},
 	{EventBudgetReached, SeverityWarning, 0, 2, "", "A month's cost or its forecast has reached a threshold of a budget."},
 	{EventLicenseExpiring, SeverityWarning, 0, 2, "", "A license expires within 30 days, or has expired."},

@@ -201,6 +201,7 @@ func AsError(err error) *Error {
 type problems struct {
 	list               []*Error
 	clusterSecretsOnly bool // as before VersionExternalSecrets
+	bucketLocksOnly    bool // as before cluster version 5
 }
 
 const problemsMax = 20

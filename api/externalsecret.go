@@ -9,7 +9,7 @@ type secretUser interface{ validateWith(p problems) error }
 
 func validateSecretsAt(o Object, clusterVersion uint32) error {
 	if user, ok := o.(secretUser); ok {
-		return user.validateWith(problems{clusterSecretsOnly: clusterVersion < VersionExternalSecrets})
+		return user.validateWith(problems{clusterSecretsOnly: clusterVersion < VersionExternalSecrets, bucketLocksOnly: clusterVersion < 5})
 	}
 	return o.Validate()
 }

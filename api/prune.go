@@ -49,7 +49,7 @@ func (s *SnapshotPrune) Surplus(all []*Snapshot, now time.Time) []*Snapshot {
 	}
 	var selected []*Snapshot
 	for _, each := range all {
-		if slices.Contains(why, each.Why) && (each.State == SnapshotReady || each.State == SnapshotFailed) {
+		if slices.Contains(why, each.Why) && !each.Held && (each.State == SnapshotReady || each.State == SnapshotFailed) {
 			selected = append(selected, each)
 		}
 	}

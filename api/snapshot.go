@@ -52,6 +52,8 @@ type Snapshot struct {
 	Machine      string         `json:"machine,omitzero"`                     // with memory: the hypervisor's own description of the guest
 
 	Hardware *GuestHardware `json:"hardware,omitzero" since:"4"` // hardware of the VM's instance at that time
+
+	Held bool `json:"held,omitzero" since:"5"` // it cannot be deleted until the hold of its VM is released
 }
 
 // SnapshotDisk is one disk that a snapshot holds.

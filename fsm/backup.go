@@ -22,6 +22,7 @@ var (
 		indexed("definition", func(b *api.Backup) []string { return nameOrNone(b.Definition) }),
 		indexed("point", func(b *api.Backup) []string { return valueIf(b.Point != 0, pointKey(b.Tenant, b.Plan, b.Point)) }),
 		indexed("diverged", func(b *api.Backup) []string { return valueIf(b.Diverged, b.VMID) }),
+		indexed("incident", func(b *api.Backup) []string { return valueIf(!b.HeldAt.IsZero() || b.Anomaly != nil, b.VMID) }),
 		indexed("task", func(b *api.Backup) []string { return nameOrNone(b.Task) }),
 		indexed("unsaved_hold", func(b *api.Backup) []string { return valueIf(hasUnsavedHold(b), b.Store) }),
 		indexed("damaged", func(b *api.Backup) []string { return valueIf(b.Damage != "", b.Store) }),
@@ -128,6 +129,7 @@ func submitCopy(tx *Tx, t *api.Task) *api.Error {
 		b.Diverged = from.Diverged
 		b.Kept = from.Kept
 		b.Note = from.Note
+		b.HeldAt = from.HeldAt
 	}
 	b.AddedBytes, b.LockedUntil = 0, time.Time{}
 	return beginBackup(tx, t, b, args, from.Name, "-"+args.Store)
@@ -208,8 +210,12 @@ func BackupInUse(r Reader, b *api.Backup) *api.Error {
 // BackupHeld says why a backup cannot be deleted; nil: it can.
 func BackupHeld(r Reader, b *api.Backup, now time.Time) *api.Error {
 	if b.LockedUntil.After(now) {
-		return api.Errorf(api.CodeConflict, "is locked until %s", b.LockedUntil.UTC().Format(time.RFC3339)).
-			On(api.KindBackup, api.Key(b.Tenant, b.Name))
+		return backupLocked(r, b)
+	}
+	if b.Anomaly.Active(now) {
+		return api.Errorf(api.CodeConflict, "is kept until %s, because the backup after it was unusual",
+			b.Anomaly.Until.UTC().Format(time.RFC3339)).On(api.KindBackup, keyOf(&b.Meta)).
+			Do("if the guest is healthy, run: debvisor backup release %s", b.Name)
 	}
 	if err := WritableStore(r, b.Store); err != nil && b.State != api.BackupFailed {
 		return err
@@ -275,9 +281,12 @@ var KeepBackup = transition("backup.keep", Backups, func(tx *Tx, in BackupKeep) 
 	}
 	b := *row
 	b.Kept = in.Keep
+	b.HeldAt = time.Time{} // it no longer ends with the incident
 	b.Note = ""
 	if in.Keep {
 		b.Note = cmp.Or(in.Note, row.Note)
+	} else {
+		b.Anomaly = nil
 	}
 	if err := b.Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindBackup, in.Backup)
@@ -298,6 +307,7 @@ type BackupWork struct {
 	Secret     *SecretStore          `json:"secret,omitzero"`     // that a VM in an attached store used; it replaces none
 	Checked    []BackupCheck         `json:"checked,omitzero"`
 	Hold       *HoldReport           `json:"hold,omitzero" since:"3"`
+	Anomaly    *AnomalyReport        `json:"anomaly,omitzero" since:"5"` // of what a backup wrote
 	Store      *StoreUpdate          `json:"store,omitzero"`
 }
 
@@ -347,6 +357,9 @@ func completeBackup(tx *Tx, b api.Backup, in BackupWork) *api.Error {
 	if other := BackupOfManifest(tx, b.Store, in.Written.Manifest); other != nil && other.ID != b.ID {
 		return api.Errorf(api.CodeConflict, "is already in the store, as %s", other.Name).On(api.KindBackup, api.Key(b.Tenant, b.Name)).
 			Naming(api.KindBackup, keyOf(&other.Meta))
+	}
+	if in.Anomaly != nil {
+		noteAnomaly(tx, &b, in.Anomaly)
 	}
 	b.BackupContent, b.State, b.Task = *in.Written, api.BackupReady, ""
 	state := *BackupStoreStates.Get(tx, b.Store)

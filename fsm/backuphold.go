@@ -38,6 +38,9 @@ func noteHold(tx *Tx, store string, in HoldReport) {
 		b.StoredHold.Note = api.CleanText(in.Note, api.TextLengthMax)
 	}
 	if in.Found && (in.Kept || in.Diverged) {
+		if in.Incident && !b.Kept {
+			b.HeldAt = tx.Time
+		}
 		b.Kept = b.Kept || in.Kept
 		b.Diverged = b.Diverged || in.Diverged
 		b.Note = cmp.Or(b.Note, b.StoredHold.Note)

@@ -19,6 +19,7 @@ func storeSize(r Reader, state *api.BackupStoreState, now time.Time) api.StoreBa
 	s := *cmp.Or(catalogOf(r).stores[state.Name], &api.StoreBackupStatus{})
 	s.Store = state.Name
 	s.UsedBytes = state.UsedBytes
+	s.Lock = BackupStores.Get(r, state.Name).LockText()
 	if s.UsedBytes > 0 {
 		s.DedupRatio = float64(s.DataBytes) / float64(s.UsedBytes)
 	}

@@ -31,7 +31,7 @@ func backupService() service {
 	return service{tables: []anyTable{BackupStores, BackupStoreStates, BackupPolicies, Backups, BackupDefinitions, VolumeRestores,
 		deletedStores},
 		transitions: []erasable{AttachBackupStore, ReportBackupWork, DropBackups, RestoreBackup, KeepBackup,
-			ReportBackupDamage, ReportSalvage, ReportStoreProbe, sweepBackups},
+			ReportBackupDamage, ReportSalvage, ReportStoreProbe, sweepBackups, UnlockBackups, HoldCopies},
 		rules: map[string]any{api.KindBackupStore: rule[api.BackupStore](checkBackupStore),
 			api.KindBackupPolicy: rule[api.BackupPolicy](checkBackupPolicy)},
 		tasks: map[string]taskHooks{
@@ -297,6 +297,9 @@ type StoreUpdate struct {
 	// With a generation, these replace the former values.
 	Warning         string        `json:"warning,omitzero" since:"3"`
 	BucketRetention time.Duration `json:"bucket_retention_ns,omitzero" since:"3"`
+
+	SavedLock    *time.Duration `json:"saved_lock_ns,omitzero" since:"5"` // that the task has read in the store, or written there
+	KeysUnlocked bool           `json:"keys_unlocked,omitzero" since:"5"`
 }
 
 func updateStore(tx *Tx, t *api.Task, in *StoreUpdate) *api.Error {
@@ -327,6 +330,10 @@ func updateStore(tx *Tx, t *api.Task, in *StoreUpdate) *api.Error {
 		}
 	}
 	adoptRecoveryKeys(tx, t, in)
+	if in.SavedLock != nil {
+		noteSavedLock(tx, t, &state, *in.SavedLock)
+	}
+	state.UnlockingKeys = state.UnlockingKeys && !in.KeysUnlocked
 	if in.UsedBytes > 0 {
 		state.UsedBytes = in.UsedBytes
 		if n := len(state.Usage); n == 0 || tx.Time.Sub(state.Usage[n-1].Time) > 23*time.Hour {

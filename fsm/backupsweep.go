@@ -76,13 +76,12 @@ func (v visibleRows) Next() any {
 
 // forgetBackupsOf removes the backups of a store that is being deleted. A plan names them all.
 func forgetBackupsOf(tx *Tx, store string) *api.Error {
-	var all []*api.Backup
-	for b := range Backups.By(tx, "store", store) {
-		if len(all) == BackupSweepRows && tx.ClusterVersion() >= Version5 && !tx.planning {
-			return hideBackups(tx, store, all)
+	if tx.ClusterVersion() >= Version5 && !tx.planning {
+		if firstStep := storedBackups(tx, store, BackupSweepRows+1); len(firstStep) > BackupSweepRows {
+			return hideBackups(tx, store, firstStep[:BackupSweepRows])
 		}
-		all = append(all, b)
 	}
+	all := slices.Collect(Backups.By(tx, "store", store))
 	for _, b := range all {
 		if err := BackupInUse(tx, b); err != nil {
 			return err.Naming(api.KindBackup, keyOf(&b.Meta))
@@ -90,6 +89,15 @@ func forgetBackupsOf(tx *Tx, store string) *api.Error {
 		forgetBackup(tx, b)
 	}
 	return nil
+}
+
+// storedBackups includes the hidden backups of an earlier store with that name, because skipping them is work too.
+func storedBackups(tx *Tx, store string, limit int) (all []*api.Backup) {
+	stored := Backups.base.searchStored(tx, "store", store)
+	for raw := stored.Next(); raw != nil && len(all) < limit; raw = stored.Next() {
+		all = append(all, &raw.(*row[api.Backup]).value)
+	}
+	return all
 }
 
 func hideBackups(tx *Tx, store string, firstStep []*api.Backup) *api.Error {

@@ -90,6 +90,8 @@ var (
 	RemovedNodes = table[api.RemovedNode]("removed_node")
 	Leases       = table[api.NodeLease]("node_lease")
 	Snapshots    = table[api.Snapshot](api.KindSnapshot,
+		indexed("held", func(s *api.Snapshot) []string { return valueIf(s.Held, s.VMID) }),
+		indexed("held_volume", heldVolumes),
 		indexed("vm_id", func(s *api.Snapshot) []string { return []string{s.VMID} }))
 	Users = table[api.User](api.KindUser,
 		indexed("role", func(u *api.User) []string { return u.Roles }),

@@ -87,6 +87,8 @@ func everyCommand(c *cluster, rounds int, apply func(*cluster, fsm.Entry) (accep
 	must(other, fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node2", Epoch: fsm.Nodes.Get(c.f.Read(), "node2").Epoch}))
 	must(other, fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2", Force: true}))
 	must(other, fsm.BackupStores.Delete("", "large", fsm.BackupStores.Get(c.f.Read(), "large").Modified))
+	mustPut(other, fsm.BackupStores.Put, api.BackupStore{Meta: api.Meta{Name: "large"}, URL: "/again"})
+	must(other, fsm.BackupStores.Delete("", "large", fsm.BackupStores.Get(other.f.Read(), "large").Modified))
 	step, _ := fsm.NextBackupSweep(other.f.Read())
 	must(other, step)
 

@@ -11,6 +11,7 @@ import (
 var (
 	// LocalStandbys has a row for each VM that has a standby block.
 	LocalStandbys = table[api.LocalStandby]("local_standby", since[api.LocalStandby](VersionLocalStandby),
+		indexed("overwritten", func(s *api.LocalStandby) []string { return valueIf(s.Overwritten != 0, s.Name) }),
 		indexed("node", func(s *api.LocalStandby) []string { return nameOrNone(s.Node) }))
 	// FormerCopies is the table of api.FormerCopy.
 	FormerCopies = table[api.FormerCopy]("former_copy", since[api.FormerCopy](VersionLocalStandby),

@@ -229,7 +229,7 @@ func commitOntoStandby(tx *Tx, vm *api.VM, m *api.Migration) *api.Error {
 
 // migratingOntoStandby is the node to whose standby a volume is being migrated; empty: there is none.
 func migratingOntoStandby(r Reader, v *api.Volume) string {
-	for s := range LocalStandbys.All(r) {
+	for s := range LocalStandbys.Ordered(r, "overwritten") {
 		if StandbyReceiving(r, s) && s.Disk(v.ID) != nil {
 			return s.Node
 		}

@@ -209,6 +209,8 @@ func (p *restorePlanner) dispose(d *plannedDisk) (keepAs string) {
 	switch {
 	case old.Protected || old.OwnerVM != "" && p.replaced != nil && p.replaced.Protected:
 		why = "it is protected"
+	case heldSnapshotOn(p.r, old) != nil:
+		why = "its snapshots are held"
 	case dependent(p.r, old) != nil:
 		why = "a clone needs it"
 	case d.held == "":

@@ -16,6 +16,7 @@ func stages() []stage {
 
 		userCheck(checkQuotas),
 		{run: func(tx *Tx, cmd *anyCommand) *api.Error { return checkHeld(tx, cmd.users) }},
+		{run: checkHeldSnapshots},
 		userCheck(checkJobRelations),
 		userCheck(checkStandbyVolumes),
 		{usersOnly: true, run: func(tx *Tx, cmd *anyCommand) *api.Error { return checkNewUse(tx, cmd.op) }},

@@ -290,6 +290,9 @@ func chooseMAC(tx *Tx, id string, position int, had string, used map[string]bool
 // DrewMAC reports whether the kernel chooses that address for an interface of the VM
 // with that ID, at some position.
 func DrewMAC(id, mac string) bool {
+	if mac == "" {
+		return false
+	}
 	for position := range api.NICsMax {
 		for try := range macTries {
 			if deriveMAC(id, position, try) == mac {

@@ -71,17 +71,21 @@ func (c Config) open(ctx context.Context, view *fsm.View, name, tenant string, b
 	if err != nil {
 		return nil, final(name, err)
 	}
-	config := c.repoConfig(store, state, backend, tenant, grant.Keys)
+	config := c.repoConfig(view, store, state, backend, tenant, grant.Keys)
 	config.BandwidthBytes = bandwidth
 	repo, err := backupstore.Open(ctx, config)
 	return repo, final(name, err)
 }
 
-func (c Config) repoConfig(store *api.BackupStore, state *api.BackupStoreState, backend backupstore.Backend, tenant string,
-	keys api.BackupKeyring) backupstore.Config {
-	return backupstore.Config{Backend: backend, StoreID: state.StoreID, Tenant: tenant, Keys: keys, Epoch: state.Epoch,
+func (c Config) repoConfig(view *fsm.View, store *api.BackupStore, state *api.BackupStoreState, backend backupstore.Backend,
+	tenant string, keys api.BackupKeyring) backupstore.Config {
+	config := backupstore.Config{Backend: backend, StoreID: state.StoreID, Tenant: tenant, Keys: keys, Epoch: state.Epoch,
 		CacheDir: filepath.Join(c.indexDir(), state.StoreID), Level: store.Compression, Lock: store.Lock, StoreName: store.Name,
-		CacheTrees: store.ForStandbys()}
+		CacheTrees: store.ForStandbys(), NoObjectLock: store.Directory()}
+	if store.Directory() && store.Lock > 0 {
+		config.Now = clusterClock(view)
+	}
+	return config
 }
 
 // final makes an error of a store fail the task with its reason. A full or missing store is not worth ten more attempts.
@@ -202,7 +206,7 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 	t.Amend(func(task *api.Task) {
 		task.Step = fmt.Sprintf("read %s, added %s", api.FormatSize(b.ReadBytes), api.FormatSize(b.AddedBytes))
 	})
-	return report(ctx, t, fsm.BackupWork{Written: &b.BackupContent, Definition: w.meta.Definition})
+	return report(ctx, t, fsm.BackupWork{Written: &b.BackupContent, Definition: w.meta.Definition, Anomaly: findAnomaly(t.State().Read(), b)})
 }
 
 // omitExcluded takes the excluded disks out of the backup. They are still captured, so that their change tracking continues.

@@ -36,6 +36,7 @@ func (m *maintenance) readHolds(ctx context.Context, repo *backupstore.Repo) (pr
 	}
 	protected = map[string]bool{}
 	for id, hold := range holds {
+		hold.Incident = hold.Incident && view.ClusterVersion() >= fsm.Version5
 		b := fsm.BackupOfManifest(view, m.store.Name, id)
 		if b != nil && b.StoredHold.Kept == hold.Kept && b.StoredHold.Diverged == hold.Diverged {
 			continue

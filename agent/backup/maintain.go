@@ -36,8 +36,9 @@ type maintenance struct {
 	wasWritable bool     // if not, no task of this cluster is about to report a manifest
 	newTenants  []string // tenants that are younger than a backup that they got
 
-	secrets      map[string]bool // keys of those that were imported
-	standbyNotes []string        // what a scrub has found in the standbys of its node
+	addedLocks   map[string]time.Time // of recovery points, by their manifest
+	secrets      map[string]bool      // keys of those that were imported
+	standbyNotes []string             // what a scrub has found in the standbys of its node
 
 	found, damaged int
 	known          int    // backups in the store that the cluster listed already
@@ -120,6 +121,7 @@ func (m *maintenance) run(ctx context.Context) error {
 		{collect && m.store.ForStandbys(), "deleting replaced points", m.eachTenant(m.deletePoints)},
 		{a.Daily || a.Attach || a.GC || a.Scrub, "listing backups", m.scan},
 		{writer && len(fsm.UnsavedHolds(m.task.View(), m.store.Name)) > 0, "marking kept backups", m.eachTenant(m.saveHolds)},
+		{writer && !a.Attach && fsm.HasUnsavedLock(m.task.View(), m.store.Name), "recording the lock", m.saveLock},
 		{writer && m.clusterBackupDue(), "backing up the cluster", m.backUpCluster},
 		{writer && m.isCheck(), "checking backups", m.eachTenant(m.checkBackups)},
 		{done.Scrubbed, "reading packs", m.eachTenant(m.scrub)},
@@ -130,7 +132,7 @@ func (m *maintenance) run(ctx context.Context) error {
 		if !step.wanted {
 			continue
 		}
-		m.task.Step(ctx, 9*i, step.text)
+		m.task.Step(ctx, 8*i, step.text)
 		failed = cmp.Or(failed, step.run(ctx))
 	}
 	if failed != nil || a == (api.MaintainArgs{}) && m.state.UsedBytes > 0 {
@@ -171,6 +173,7 @@ func (m *maintenance) summary() string {
 	if m.gc.LockedBytes > 0 {
 		parts = append(parts, api.FormatSize(m.gc.LockedBytes)+" of garbage is still locked")
 	}
+	parts = append(parts, m.lockSummary()...)
 	if len(m.newTenants) > 0 {
 		parts = append(parts, api.PlanWarning+"these tenants can now read backups from before their creation: "+strings.Join(m.newTenants, " "))
 	}
@@ -189,7 +192,7 @@ func (m *maintenance) summary() string {
 type tenantStep func(ctx context.Context, tenant string, repo *backupstore.Repo) error
 
 func (m *maintenance) inTenant(ctx context.Context, tenant string, step tenantStep) error {
-	repo, err := backupstore.Open(ctx, m.repoConfig(m.store, &m.state, m.backend, tenant, m.grant.Keys.For(tenant)))
+	repo, err := backupstore.Open(ctx, m.repoConfig(m.task.State().Read(), m.store, &m.state, m.backend, tenant, m.grant.Keys.For(tenant)))
 	if err != nil {
 		return err
 	}

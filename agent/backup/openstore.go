@@ -37,6 +37,9 @@ func (m *maintenance) openStore(ctx context.Context) error {
 		return api.Errorf(api.CodeConflict, "its location holds a different store, or another cluster has taken it over").
 			Do("check its url; to take it back, run: debvisor backup-store attach %s --recovery-key FILE --take-over", m.store.Name)
 	}
+	if err := m.expireLocks(ctx); err != nil {
+		return err
+	}
 	if err := m.replaceRecoveryKeys(ctx); err != nil {
 		return err
 	}
@@ -45,7 +48,7 @@ func (m *maintenance) openStore(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := backupstore.SaveKeys(ctx, m.backend, m.grant.Keys, m.recipients, m.store.Lock); err != nil {
+	if err := backupstore.SaveKeys(ctx, m.backend, m.grant.Keys, m.recipients, m.objectLock()); err != nil {
 		return err
 	}
 	return m.opened(ctx, m.state.Epoch, m.recipients, info.Retired)
@@ -71,7 +74,7 @@ func (m *maintenance) create(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := backupstore.Init(ctx, m.backend, m.state.StoreID, m.grant.Keys, m.store.RecoveryKeys, m.store.Lock); err != nil {
+	if err := backupstore.Init(ctx, m.backend, m.state.StoreID, m.grant.Keys, m.store.RecoveryKeys, m.objectLock()); err != nil {
 		return err
 	}
 	return m.opened(ctx, 1, m.store.RecoveryKeys, nil)
@@ -85,7 +88,7 @@ func (m *maintenance) replaceRecoveryKeys(ctx context.Context) error {
 		return nil
 	}
 	both := append(api.KeysNotIn(m.recipients, wanted), wanted...)
-	if err := backupstore.SaveKeys(ctx, m.backend, m.grant.Keys, both, m.store.Lock); err != nil {
+	if err := backupstore.SaveKeys(ctx, m.backend, m.grant.Keys, both, m.objectLock()); err != nil {
 		return err
 	}
 	if err := m.report(ctx, fsm.BackupWork{Store: &fsm.StoreUpdate{KeySaved: true}}); err != nil {
@@ -122,6 +125,9 @@ func (m *maintenance) attach(ctx context.Context) error {
 		keys.Data = saved // a former recovery key opens only the generations of its time
 	}
 	if err := m.sealKeys(ctx, keys); err != nil {
+		return err
+	}
+	if err := m.adoptLock(ctx); err != nil {
 		return err
 	}
 	epoch := m.state.Epoch

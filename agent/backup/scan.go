@@ -44,7 +44,11 @@ type foundBackup struct {
 // scan makes the cluster's list of backups equal to the store's. The newest backup of each VM, in all tenants, comes first.
 // No backup is listed before it is checked: retention would count a damaged one as good, and delete the intact ones before it.
 // Damaged backups come last, because retention deletes one that is older than all the intact ones that it knows.
-func (m *maintenance) scan(ctx context.Context) error {
+func (m *maintenance) scan(ctx context.Context) (err error) {
+	m.addedLocks, err = backupstore.AddedLocks(ctx, m.backend)
+	if err != nil {
+		return err
+	}
 	damaged := map[string][]unknownBackup{}
 	postpone := func(b *api.Backup) {
 		damaged[b.Tenant] = append(damaged[b.Tenant], unknownBackup{id: b.Manifest, vmID: b.VMID, dataBytes: b.DataBytes})
@@ -142,7 +146,7 @@ func (m *maintenance) readUnknown(ctx context.Context, tenant string, repo *back
 		}
 		meta.Backup.Tenant = tenant
 		meta.Backup.Manifest = id
-		meta.Backup.LockedUntil = manifest.LockedUntil
+		meta.Backup.LockedUntil = cmp.Or(m.addedLocks[id], manifest.LockedUntil)
 		meta.Backup.Damage = ""
 		mu.Lock()
 		defer mu.Unlock()

@@ -75,6 +75,11 @@ func (c *Client) DeleteBackup(ctx context.Context, tenant, name string, options 
 	return err
 }
 
+// HoldCopies keeps the existing backups, snapshots and recovery points of a VM in one region, or releases them.
+func (c *Client) HoldCopies(ctx context.Context, tenant string, args api.HoldArgs, options ...Option) (*api.HeldCopies, error) {
+	return postIn[api.HeldCopies](ctx, c, tenant, "/v1/backup_hold", args, options)
+}
+
 // PruneBackups deletes the backups that the given retention does not keep.
 func (c *Client) PruneBackups(ctx context.Context, tenant string, args api.PruneBackupsArgs, options ...Option) (*api.PrunedBackups,
 	error) {

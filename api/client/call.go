@@ -107,6 +107,9 @@ func (c *Client) do(ctx context.Context, call *call, options ...Option) (Answer,
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout+call.wait)
 	defer cancel()
 	answer, err := c.try(ctx, call, body)
+	if err == nil && call.plan != nil && c.cfg.OnPlanned != nil {
+		c.cfg.OnPlanned(api.PlanRequest{Method: call.method, Path: call.path + "?" + call.query.Encode(), Body: body})
+	}
 	if err == nil && call.plan != nil && c.cfg.OnPlan != nil {
 		err = c.cfg.OnPlan(call.plan)
 	}

@@ -61,6 +61,8 @@ type Config struct {
 	OnTime func(time.Time)
 	// OnPlan, if set, receives each plan that the cluster returns. Its error fails that call. Calls may be concurrent.
 	OnPlan func(*api.Plan) error
+	// OnPlanned, if set, receives the request of each such plan, for PlanTogether.
+	OnPlanned func(api.PlanRequest)
 }
 
 // Client talks to one cluster. It is safe for concurrent use.

@@ -10,14 +10,14 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 )
 
-func TestASlowPlanIsAwaitedOnlyWhileItsNodeIsReady(t *testing.T) {
+func TestASlowPlanIsAwaitedOnlyWhileItsNodeIsAlive(t *testing.T) {
 	t.Parallel()
 	for status, want := range map[int]uint64{http.StatusOK: 1, http.StatusServiceUnavailable: 2} {
 		t.Run(http.StatusText(status), func(t *testing.T) {
 			t.Parallel()
 			ready := make(chan struct{})
 			slow := serve(t, func(w http.ResponseWriter, r *http.Request) {
-				if r.URL.Path == "/health/ready" {
+				if r.URL.Path == "/health/live" {
 					w.WriteHeader(status)
 					if status == http.StatusOK {
 						close(ready)

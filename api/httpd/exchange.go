@@ -60,7 +60,8 @@ type exchange struct {
 	asOf   *fsm.View // of a permission check without a request: barrier returns it
 	copies bool      // it stores an object of a peer, with the label that says so
 
-	inProcess bool // a service sent it for a caller who is already authenticated
+	joint     *jointPlan // receives its entries in place of a plan of its own; it may be nil
+	inProcess bool       // a service sent it for a caller who is already authenticated
 }
 
 type exchangeKey struct{}

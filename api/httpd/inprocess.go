@@ -55,14 +55,14 @@ func (c caller) Send(call service.Call, answer any) error {
 	if c.x.who.name == observerName && call.Method != http.MethodGet {
 		return api.Errorf(api.CodeForbidden, "a change needs the permissions of a user or an API key")
 	}
-	_, err := c.serve(call, url.Values{}, answer)
+	_, err := c.serve(call, url.Values{}, answer, nil)
 	return err
 }
 
 func (c caller) Preview(call service.Call) (*service.Preview, error) {
 	var preview service.Preview
 	call.RequestID = ""
-	x, err := c.serve(call, url.Values{"plan": {"true"}}, &preview.Plan)
+	x, err := c.serve(call, url.Values{"plan": {"true"}}, &preview.Plan, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (c caller) Preview(call service.Call) (*service.Preview, error) {
 }
 
 // serve passes a call to the router, as a request of the caller who is already authenticated.
-func (c caller) serve(call service.Call, query url.Values, answer any) (x *exchange, err error) {
+func (c caller) serve(call service.Call, query url.Values, answer any, joint *jointPlan) (x *exchange, err error) {
 	maps.Copy(query, call.Query)
 	if call.Tenant != "" {
 		query.Set("tenant", call.Tenant)
@@ -83,7 +83,7 @@ func (c caller) serve(call service.Call, query url.Values, answer any) (x *excha
 		}
 	}
 	response := &bufferedResponse{header: http.Header{}}
-	x = &exchange{s: c.x.s, w: &recorder{ResponseWriter: response}, began: time.Now(), inProcess: true,
+	x = &exchange{s: c.x.s, w: &recorder{ResponseWriter: response}, began: time.Now(), inProcess: true, joint: joint,
 		who: c.x.who, address: c.x.peer(), requestID: cmp.Or(call.RequestID, rand.Text())}
 	target := url.URL{Path: call.Path, RawQuery: query.Encode()}
 	x.r, err = http.NewRequestWithContext(context.WithValue(c.x.ctx(), exchangeKey{}, x), call.Method, target.String(), bytes.NewReader(body))

@@ -275,6 +275,9 @@ func (x *exchange) admit() error {
 			return err
 		}
 	}
+	if x.joint != nil && !x.route.change {
+		return cannotPlanTogether()
+	}
 	if x.inProcess {
 		return x.permit()
 	}

@@ -171,6 +171,10 @@ func (x *exchange) stamped(entries []fsm.Entry) []fsm.Entry {
 
 // planWith is plan, with placements and notes besides.
 func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
+	if x.joint != nil {
+		x.joint.add(more, entries)
+		return x.answer(http.StatusOK, more)
+	}
 	plan, err := x.computePlan(more, entries...)
 	if err != nil {
 		return err

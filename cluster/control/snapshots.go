@@ -93,7 +93,7 @@ func (s *snapshots) prune(ctx context.Context, view *fsm.View, vm *api.VM, now t
 	var surplus []*api.Snapshot
 	for snap := range fsm.Snapshots.By(view, "vm_id", vm.ID) {
 		switch {
-		case snap.Why != api.SnapshotBySchedule:
+		case snap.Why != api.SnapshotBySchedule || snap.Held:
 		case snap.State == api.SnapshotFailed:
 			surplus = append(surplus, snap)
 		case snap.State == api.SnapshotReady:

@@ -122,10 +122,7 @@ func (h *hosts) growAuditLog(size int64) {
 				return l.decode(h.ctx, http.MethodPatch, fmt.Sprint("/v1/vms/old", n), body, &struct{}{})
 			})
 		}
-		if err := writers.Wait(); err != nil { // a node refuses changes while its audit log is behind
-			h.progress(err.Error())
-			settle(h.ctx, time.Second)
-		}
+		h.check(writers.Wait())
 		return h.auditBytes("node1") >= size
 	})
 }

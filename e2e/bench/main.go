@@ -45,6 +45,7 @@ func sections() []section {
 		{"footprint", "one node with 100 VMs and every service", footprint},
 		{"reports", "each service at 1,000 VMs next to 100", reports},
 		{"tenfold", "a furnished cluster next to one with a tenth of its VMs", tenfold},
+		{"ransomware", "which events in a guest make its backup look encrypted", ransomware},
 		{"aged", "whether guests freeze in a furnished cluster with a large audit log", aged},
 		{"users", "a mix of users that ramps up and down", users},
 		{"hundred", "the renewals of 100 idle nodes", hundred},

@@ -124,3 +124,45 @@ func TestTerraformEditsChangeOnlyWhatTheyName(t *testing.T) {
 	w.edit("wait_for_address = true", `wait_for_address = "192.0.2.0/24"`)
 	w.apply("no address in 192.0.2.0/24")
 }
+
+const tofuNamedVMs = `
+locals { names = [for vm in debvisor_vm.all : vm.name] }
+resource "debvisor_vm" "all" {
+  for_each = toset(["a", "b"])
+  name     = each.key
+  cpus     = 1
+  memory   = "64MiB"
+}
+resource "debvisor_backup_policy" "named" {
+  name     = "named"
+  store    = "vault"
+  cron     = "@yearly"
+  vm_names = local.names
+}
+resource "debvisor_job" "action" {
+  name   = "action"
+  action = { verb = "vm.restart", vm_names = local.names }
+}
+resource "debvisor_job" "guest" {
+  name  = "guest"
+  guest = { command = ["/bin/true"], vm_names = [debvisor_vm.all["a"].name] }
+}
+`
+
+func TestTerraformBindsEveryReferenceToAVMInOneApply(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	c.Must("backup-store", "create", "vault", "--url", t.TempDir(), "--recovery-key-out", t.TempDir()+"/key")
+	w := newTofuDir(t, c, tofuNamedVMs)
+	w.apply()
+	w.wants(0, `apply -auto-approve -replace=debvisor_vm.all["a"]`)
+	w.plansNothing()
+	w.edit(`"b"]`, `"c"]`)
+	w.apply()
+	w.plansNothing()
+
+	w.edit("@yearly", "@monthly")
+	w.wants(0, "plan -out=saved")
+	c.Must("backup-policy", "set", "named", "--vm-names", "a")
+	w.wants(1, "apply saved", "plan again")
+}

@@ -16,6 +16,19 @@ func backupMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.DropBackups.Op(): func(g *Generator) fsm.Entry {
 			return fsm.DropBackups.Entry(fsm.BackupDrop{Backups: []string{g.backupKey()}, Retention: g.chance(3)})
 		},
+		fsm.UnlockBackups.Op(): func(g *Generator) fsm.Entry {
+			if g.chance(2) {
+				return g.backupWork() // which opens a store
+			}
+			return fsm.UnlockBackups.Entry(fsm.BackupUnlock{Store: g.name("store", 2), Backups: []string{g.backupKey()}, Keys: g.chance(2)})
+		},
+		fsm.HoldCopies.Op(): func(g *Generator) fsm.Entry {
+			hold := fsm.CopiesHold{Backups: slices.Repeat([]string{g.backupKey()}, pick(g, 1, 1, api.HoldBackupsMax+1)), Release: !g.chance(3)}
+			if s := row(g, list(fsm.Snapshots, g.view)); s != nil {
+				hold.Snapshots = []string{api.Key(s.Tenant, s.Name)}
+			}
+			return fsm.HoldCopies.Entry(hold)
+		},
 		fsm.KeepBackup.Op(): func(g *Generator) fsm.Entry {
 			return fsm.KeepBackup.Entry(fsm.BackupKeep{Backup: g.backupKey(), Keep: g.chance(2), Note: g.text()})
 		},

@@ -74,6 +74,9 @@ func (l List) PlanNotes(c Caller, plan *Plan) error {
 		if s.PlanNotes == nil {
 			continue
 		}
+		if c.Context().Err() != nil { // abandoned plans would pile up behind the retries of their clients
+			return api.Errorf(api.CodeUnavailable, "the request ended before its plan was complete").Do("retry")
+		}
 		if err := s.PlanNotes(c, plan); err != nil {
 			return err
 		}

@@ -73,6 +73,8 @@ type Request interface {
 	AdmitApply(apply api.Apply) (fsm.Operations, error)
 	// PlanOf returns the plan of an admitted entry, and sends no answer.
 	PlanOf(entry fsm.Entry) (*api.Plan, error)
+	// PlanTogether lets the route of each call admit it, and returns one plan for all. It sends no answer.
+	PlanTogether(calls []Call) (*api.Plan, error)
 	// Change admits an entry, and then answers with its plan, or commits it and calls done.
 	Change(options WriteOptions, entry fsm.Entry, done func(fsm.Outcome) error) error
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -60,6 +61,10 @@ func (r *Repo) Condemn(ctx context.Context, options CondemnOptions) (stats GCSta
 	_, manifests, err := r.beginGC(ctx)
 	if err != nil {
 		return stats, err
+	}
+	if options.Rewrite && r.frozen.generation > 0 {
+		return stats, api.Errorf(api.CodeConflict, "its data was not encrypted again, because locked backups must stay readable with a "+
+			"retired recovery key").Do("repeat the rewrite after %s", r.frozen.until.Format(time.RFC3339))
 	}
 	c, err := r.mark(ctx, manifests)
 	if err != nil {
@@ -123,6 +128,10 @@ func (r *Repo) wastefulPacks(ctx context.Context, c *census, stats *GCStats) (ma
 			return p.broken()
 		}
 		unused := p.storedBytes - use.liveBytes - tagBytes - footerBytes
+		if r.frozen.has(id) && use.liveBytes > 0 { // repacking would only add a copy
+			stats.UnusedBytes += unused
+			return false
+		}
 		if unused > 0 && use.liveBytes*100 < p.storedBytes*percent || r.index.damaged(id, p) {
 			return true
 		}
@@ -197,6 +206,10 @@ func (r *Repo) beginGC(ctx context.Context) (records map[string][]packID, manife
 		return nil, nil, err
 	}
 	if manifests, err = r.listManifests(ctx, ""); err != nil {
+		return nil, nil, err
+	}
+	r.frozen, err = r.findFrozenPacks(ctx)
+	if err != nil {
 		return nil, nil, err
 	}
 	records, err = r.loadRecords(ctx)
@@ -345,7 +358,7 @@ func (r *Repo) deletePacks(ctx context.Context, packs map[packID]packState, stat
 			return err
 		}
 		err := parallel(ctx, requestsMax, batch, func(ctx context.Context, id packID) error {
-			err := r.cfg.Backend.Delete(ctx, r.packName(id))
+			err := r.deletePack(ctx, id)
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
@@ -360,6 +373,13 @@ func (r *Repo) deletePacks(ctx context.Context, packs map[packID]packState, stat
 		}
 	}
 	return nil
+}
+
+func (r *Repo) deletePack(ctx context.Context, id packID) error {
+	if r.frozen.has(id) {
+		return &LockedError{Until: r.frozen.until}
+	}
+	return r.cfg.Backend.Delete(ctx, r.packName(id))
 }
 
 // deleteObsoleteRecords removes the records whose packs are all gone.

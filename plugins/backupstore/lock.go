@@ -52,6 +52,9 @@ func DefaultRetention(ctx context.Context, backend Backend) time.Duration {
 // Lock locks a stored backup and everything that it needs for Config.Lock, and returns the end of the lock. It is for backups
 // whose writer could set none. Without Config.Lock, it returns the zero time.
 func (r *Repo) Lock(ctx context.Context, id string) (until time.Time, err error) {
+	if r.directoryLock > 0 {
+		return r.lockInDirectory(ctx, id)
+	}
 	until = r.lockEnd()
 	if until.IsZero() {
 		return until, nil
@@ -80,6 +83,15 @@ func (r *Repo) Lock(ctx context.Context, id string) (until time.Time, err error)
 		}
 	}
 	return until, nil
+}
+
+// lockNew locks what a new backup needs, and returns the end of its lock.
+func (r *Repo) lockNew(ctx context.Context, packs []packID) (time.Time, error) {
+	if r.directoryLock > 0 {
+		return r.lockKeys(ctx)
+	}
+	until := r.lockEnd()
+	return until, r.retain(ctx, packs, until)
 }
 
 // packLockEnd rounds the end of a backup's lock up to a step. Providers bill every extension, and this way only the first

@@ -75,8 +75,8 @@ func (r *Repo) Commit(ctx context.Context, m *Manifest) error {
 		return err
 	}
 	stored := *m
-	stored.LockedUntil = r.lockEnd()
-	if err := r.retain(ctx, packs, stored.LockedUntil); err != nil {
+	stored.LockedUntil, err = r.lockNew(ctx, packs)
+	if err != nil {
 		return err
 	}
 	if err := r.checkEpoch(ctx); err != nil {
@@ -290,7 +290,7 @@ func (r *Repo) putManifest(ctx context.Context, m *Manifest) error {
 	nonce := make([]byte, nonceBytes)
 	_, _ = rand.Read(nonce) // it cannot fail
 	var until time.Time
-	if m.LockedUntil.After(r.cfg.Now()) {
+	if m.LockedUntil.After(r.cfg.Now()) && !r.cfg.NoObjectLock {
 		until = m.LockedUntil
 	}
 	return r.cfg.Backend.Put(ctx, r.manifestName(m.ID, r.generation()), aead.Seal(nonce, nonce, plain.Bytes(), nil), until)

@@ -45,6 +45,7 @@ type Config struct {
 	RecordDamage    bool              // try to write records of damage even without an Epoch
 	StoreName       string            // for the commands that errors advise
 	CacheTrees      bool              // keep the trees of disks in CacheDir, for frequent writers; implied by Lock
+	NoObjectLock    bool              // the backend is a directory: Lock is only recorded, and the caller must not Delete a locked backup
 }
 
 // Repo is one tenant's part of a store, opened for one task. Its methods may be called concurrently, except for
@@ -77,6 +78,9 @@ type Repo struct {
 	salvaging  atomic.Bool
 
 	settled map[packID]bool // see SpareNewerPacks; nil: all packs
+	frozen  frozenPacks     // during garbage collection
+
+	directoryLock time.Duration // replaces cfg.Lock with cfg.NoObjectLock
 
 	verifying sync.Mutex
 	verified  map[packID]bool // nil: writers trust the packs that they reuse
@@ -102,6 +106,10 @@ func Open(ctx context.Context, cfg Config) (*Repo, error) {
 	}
 	cfg.StoreName = cmp.Or(cfg.StoreName, "STORE")
 	r := &Repo{cfg: cfg, prefix: "data/" + cfg.Tenant + "/"}
+	if cfg.NoObjectLock {
+		r.directoryLock = cfg.Lock
+		r.cfg.Lock = 0
+	}
 	if err := r.checkStore(ctx); err != nil {
 		return nil, err
 	}

@@ -53,6 +53,8 @@ type keyFile struct {
 	Checks     []string `json:"checks"` // one for each generation
 	Keyring    []byte   `json:"keyring"`
 	Retired    []string `json:"retired,omitempty"`
+
+	number uint64
 }
 
 // NewKeyring returns random keys of generation 1.
@@ -217,6 +219,10 @@ func SaveKeys(ctx context.Context, b Backend, keys api.BackupKeyring, recipients
 	} else if err := putJSON(ctx, b, numbered(keysPrefix, highest(numbers)+1), file, lockEnd(time.Now(), lock)); err != nil {
 		return err
 	}
+	numbers, err = unlockedKeyFiles(ctx, b, numbers)
+	if err != nil {
+		return err
+	}
 	for _, n := range numbers {
 		if err := except(b.Delete(ctx, numbered(keysPrefix, n)), api.CodeForbidden); err != nil {
 			return err
@@ -291,7 +297,7 @@ func readKeyFiles(ctx context.Context, b Backend) (files []keyFile, numbers []ui
 		if except(err, api.CodeNotFound) != nil && !isDamage(err) {
 			return nil, nil, err
 		}
-		var file keyFile
+		file := keyFile{number: n}
 		if json.Unmarshal(raw, &file) == nil && len(file.Checks) > 0 {
 			files = append(files, file)
 		}

@@ -234,7 +234,8 @@ func (r *round) maintain(state *api.BackupStoreState) {
 		daily = false // it would only wait for the first copies
 	}
 	holds := len(fsm.UnsavedHolds(r.view, state.Name)) > 0
-	writes := state.Writable() && (deleting || holds || len(keys) > 0 && !slices.Equal(keys, state.Recipients))
+	locks := state.UnlockingKeys || fsm.HasUnsavedLock(r.view, state.Name)
+	writes := state.Writable() && (deleting || holds || locks || len(keys) > 0 && !slices.Equal(keys, state.Recipients))
 	if (daily || writes || state.Generation == 0) && (r.now.Sub(state.FailedAt) >= api.BackupRetry || r.scrubbedLast(state.Name)) {
 		r.submit(api.TaskMaintainStore, api.KindBackupStore, state.Name, api.MaintainArgs{Daily: daily})
 	}

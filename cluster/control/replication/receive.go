@@ -249,6 +249,10 @@ func (s *Service) storeIf(ctx context.Context, peer *api.Region, plan string, ch
 	config.Tenant, _ = api.SplitKey(plan)
 	config.StoreID, config.Epoch, config.Level = state.StoreID, state.Epoch, fsm.BackupStores.Get(view, state.Name).Compression
 	config.Lock = fsm.BackupStores.Get(view, state.Name).Lock
+	if fsm.BackupStores.Get(view, state.Name).Directory() {
+		config.NoObjectLock = true
+		config.Now = func() time.Time { return s.State.Read().Time() }
+	}
 	config.Backend, config.Keys, err = s.OpenStore(ctx, state.Name, config.Tenant)
 	return config, err
 }

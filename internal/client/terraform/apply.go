@@ -78,7 +78,7 @@ func (r *request) update(ctx context.Context, prior, planned values) (values, er
 		return nil, err
 	}
 	if changes {
-		if err := r.checkUnchanged(ctx, followVM(prior, wanted, f.object), f.object); err != nil {
+		if err := r.checkUnchanged(ctx, prior, wanted, f.object); err != nil {
 			return nil, err
 		}
 		if err := r.write(ctx, prior, wanted, f); err != nil {
@@ -91,9 +91,9 @@ func (r *request) update(ctx context.Context, prior, planned values) (values, er
 
 // checkUnchanged refuses to overwrite an edit that the plan did not show. It compares values and not revisions, which other
 // changes of the same run can raise.
-func (r *request) checkUnchanged(ctx context.Context, prior values, stored api.Object) error {
-	_, drifted, err := r.refreshed(ctx, prior, stored)
-	if drifted {
+func (r *request) checkUnchanged(ctx context.Context, prior, planned values, stored api.Object) error {
+	current, drifted, err := r.refreshed(ctx, prior, stored)
+	if drifted && !r.onlyFollowedVMs(prior, planned, current) {
 		return errStale
 	}
 	return err
@@ -156,7 +156,7 @@ func (r *request) delete(ctx context.Context, prior values) error {
 		case f.object == nil:
 			return nil
 		case r.holdsData():
-			if err := r.checkUnchanged(ctx, prior, f.object); err != nil {
+			if err := r.checkUnchanged(ctx, prior, nil, f.object); err != nil {
 				return err
 			}
 		}

@@ -75,30 +75,3 @@ func (r *request) checkNewDisks(ctx context.Context, config values) error {
 	}
 	return nil
 }
-
-// needsBinding reports whether a forward must be saved again, because this run replaces its VM or has replaced it.
-// A new VM does not inherit the forwards of its name.
-func (r *request) needsBinding(ctx context.Context, config values) (bool, error) {
-	if r.kind.Name != api.KindForward || config.text("vm") == "" || !config.named() || r.cluster == nil {
-		return false, nil
-	}
-	if r.cluster.planned.replaces(api.KindVM, api.Key(config.text("tenant"), config.text("vm"))) {
-		return true, nil
-	}
-	if !r.cluster.deleted.Load() {
-		return false, nil
-	}
-	f, err := r.cluster.get(ctx, api.KindForward, r.key(config))
-	forward, exists := f.object.(*api.Forward)
-	return exists && forward.VM == "", err
-}
-
-// followVM gives the prior state of a forward the VM name that a deletion or a rename has left, which is not an edit.
-func followVM(prior, planned values, stored api.Object) values {
-	if forward, ok := stored.(*api.Forward); ok && forward.VM == "" {
-		return prior.with("vm", null)
-	} else if ok && forward.VM == planned.text("vm") {
-		return prior.with("vm", planned.get("vm"))
-	}
-	return prior
-}

@@ -8,11 +8,12 @@ func backupHints() map[string]kindHints {
 				"nfs":                        {label: "NFS export"},
 				"smb":                        {label: "SMB share"},
 				"credential":                 {label: "S3 or SMB credential"},
-				"lock_ns":                    {label: "Object lock"},
+				"lock_ns":                    {label: "Lock"},
 				"recovery_keys retired_keys": {multiline: true},
 			}},
 		"backup_policy": {summary: "A backup policy backs up VMs on a schedule, and deletes old backups.",
-			common: "store vm_names vms all_vms cron every_ns time_zone keep_last keep_daily keep_weekly keep_monthly", fields: fieldHints{
+			common: "store vm_names vms all_vms cron every_ns time_zone keep_last keep_daily keep_weekly keep_monthly anomaly_hold_ns",
+			fields: fieldHints{
 				"all_vms":         {label: "All VMs", help: "every VM of the tenant, including future ones"},
 				"vms":             {label: "VM labels", required: true},
 				"vm_names":        {label: "VM names", help: namesHelp, required: true},

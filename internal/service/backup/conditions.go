@@ -73,6 +73,7 @@ func survey(r *service.Report) (all []judgedVM) {
 }
 
 func judgeVMs(r *service.Report) {
+	judgeIncidents(r)
 	if fsm.BackupStores.Len(r.View) == 0 {
 		return
 	}

@@ -71,6 +71,8 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		case c.Kind == api.KindBackup && b != nil && expiresOnRelease(plan, b, caller.Now()):
 			plan.Add(plannote.Warning("backup_retention", "backup_policy %s then permanently deletes backup %s", b.Policy, c.Key).
 				On(c.Kind, c.Key))
+		case c.Kind == api.KindBackupStore && c.Action() != "delete":
+			plan.Add(lockNotes(plan, c.Key)...)
 		case c.Kind == api.KindTask:
 			plan.Add(rollbackNotes(plan.After, fsm.Tasks.Get(plan.After, c.Key))...)
 		case c.Kind == api.KindVM:
@@ -78,6 +80,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		case c.Kind == api.KindBackupPolicy && p != nil && !p.Disabled:
 			plan.Add(plannote.Info(plannote.BackupCoverage, "backup_policy %s %s", c.Key, coverageText(caller, plan.After, p)).
 				On(c.Kind, c.Key))
+			plan.Add(anomalyNotes(p)...)
 			if deletes := retentionText(caller, plan.After, p); deletes != "" {
 				plan.Add(plannote.Warning("backup_retention", "backup_policy %s %s", c.Key, deletes).On(c.Kind, c.Key))
 			}
@@ -100,7 +103,8 @@ func warnOfLongEntry(plan *service.Plan) {
 func expiresOnRelease(plan *service.Plan, b *api.Backup, now time.Time) bool {
 	key := api.Key(b.Tenant, b.Name)
 	was, p := fsm.Backups.Get(plan.Before, key), fsm.BackupPolicies.Get(plan.After, api.Key(b.Tenant, b.Policy))
-	return was != nil && was.Kept && p != nil && !p.Disabled && slices.Contains(fsm.ExpiredOfVM(plan.After, p, b.VMID, now), key)
+	return was != nil && (was.Kept || was.Anomaly != nil) && p != nil && !p.Disabled &&
+		slices.Contains(fsm.ExpiredOfVM(plan.After, p, b.VMID, now), key)
 }
 
 // vmNotes reports new exclusions, and recovered disks that get their declared form back.

@@ -9,31 +9,31 @@ import (
 )
 
 func safeguards(s *service.Survey) {
-	policies := fsm.NewPolicyIndex(s.View)
-	permissions := map[*api.BackupPolicy]Permissions{}
+	coverage := newCoverage(s.Reader, s.View)
 	for _, vm := range s.VMs {
-		covered := false
-		for _, p := range policies.Covering(fsm.Selectable(s.View, vm)) {
-			if _, known := permissions[p]; !known {
-				permissions[p] = PermissionsOf(s.Reader, s.View, p)
-			}
-			if permissions[p].BackUp(vm) {
-				covered = true
-				addPolicy(s, vm, p)
-			}
-		}
-		if covered {
+		if policies := coverage.policies(vm); len(policies) > 0 {
+			addPolicies(s, vm, policies)
 			addDisks(s, vm)
 		}
 	}
+	if s.View == s.Plan.Before {
+		weakenings(s, coverage)
+	}
 }
 
-func addPolicy(s *service.Survey, vm *api.VM, p *api.BackupPolicy) {
-	s.Add(service.Safeguard{Type: api.RiskBackups, Kind: api.KindVM, Object: &vm.Meta, Provider: p.ID, Condition: api.EventBackupsEnded,
+// addPolicies adds one protection, which any policy can give. weakenings compares what they give.
+func addPolicies(s *service.Survey, vm *api.VM, policies []*api.BackupPolicy) {
+	s.Add(service.Safeguard{Type: api.RiskBackups, Kind: api.KindVM, Object: &vm.Meta, Condition: api.EventBackupsEnded,
 		Loss: func(after *fsm.View) string {
+			var names []string
+			for _, p := range policies {
+				if s.Reader.Sees(api.KindBackupPolicy, api.Key(p.Tenant, p.Name)) {
+					names = append(names, p.Name)
+				}
+			}
 			source := "one of its policies"
-			if s.Reader.Sees(api.KindBackupPolicy, api.Key(p.Tenant, p.Name)) {
-				source = "policy " + p.Name
+			if len(names) > 0 {
+				source = "policy " + service.FirstOf(names)
 			}
 			text := "vm " + service.ShortKey(&vm.Meta) + " is no longer backed up by " + source
 			if is := service.VMIn(after, vm); is != nil && !fsm.HasBackupPolicy(after, is) {
@@ -41,15 +41,10 @@ func addPolicy(s *service.Survey, vm *api.VM, p *api.BackupPolicy) {
 			}
 			return text
 		}})
-	if p.CopyTo == "" {
-		return
+	for _, p := range policies { // no risk of its own, but the policy may be left without VMs
+		s.Add(service.Safeguard{Type: api.RiskBackups, Kind: api.KindVM, Object: &vm.Meta, Part: "policy/" + p.ID,
+			Loss: func(*fsm.View) string { return "" }})
 	}
-	s.Add(service.Safeguard{Type: api.RiskBackups, Kind: api.KindVM, Object: &vm.Meta, Part: "copy", Loss: func(after *fsm.View) string {
-		if is := service.VMIn(after, vm); is == nil || !fsm.HasBackupPolicy(after, is) {
-			return "" // the end of its backups says so
-		}
-		return "vm " + service.ShortKey(&vm.Meta) + " no longer has its backups copied to a second store"
-	}})
 }
 
 func addDisks(s *service.Survey, vm *api.VM) {

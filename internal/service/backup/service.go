@@ -9,13 +9,14 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		Conditions: map[string]service.Judge{api.KindVM: judgeVMs, api.KindBackupStore: judgeStores,
+		Conditions: map[string]service.Judge{api.KindVM: judgeVMs, api.KindBackupStore: judgeStores, api.KindBackup: judgeHeldBackups,
 			api.KindBackupPolicy: judgePolicies, api.KindTenant: judgeTenants, authz.KindCluster: judgeCluster},
 		Actors: map[string]service.Actor{
 			api.KindBackupPolicy: {Targets: targets, Unattended: unattended},
 		},
-		Admit:      map[string]service.Admit{api.KindBackupPolicy: admit, api.KindVM: admitVM},
+		Admit:      map[string]service.Admit{api.KindBackupPolicy: admit, api.KindVM: admitVM, api.KindBackupStore: admitStore},
 		PlanNotes:  planNotes,
+		Routes:     routes(),
 		Safeguards: safeguards,
 		Why: map[string]service.Why{
 			api.KindBackup:           {Summary: presentBackup},

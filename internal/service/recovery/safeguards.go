@@ -5,10 +5,14 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/strength"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
 func safeguards(s *service.Survey) {
+	for was, is := range service.Edited(s, fsm.RecoveryPlans) {
+		s.Weaken(api.RiskReplication, api.KindRecoveryPlan, &is.Meta, pointHistory(was, was).Falls(pointHistory(is, was), "recovery points")...)
+	}
 	for plan := range fsm.RecoveryPlans.All(s.View) {
 		rep := fsm.Replications.Get(s.View, api.Key(plan.Tenant, plan.Name))
 		if rep == nil || rep.Role != api.RoleOwner {
@@ -25,6 +29,17 @@ func safeguards(s *service.Survey) {
 			}
 		}
 	}
+}
+
+// pointHistory ignores that a shorter RPO than the former one leaves the newest points closer together.
+func pointHistory(plan, former *api.RecoveryPlan) *strength.History {
+	rpo := plan.RPOLimit()
+	if plan.Retention().Hourly > 0 {
+		rpo = max(rpo, former.RPOLimit())
+	}
+	var h strength.History
+	h.Add(strength.Cadence{Longest: rpo, Mean: rpo}, plan.Retention(), 0)
+	return &h
 }
 
 func replicationLoss(reader service.Caller, after *fsm.View, vm *api.VM, plan *api.RecoveryPlan) string {

@@ -84,7 +84,10 @@ func lastingFailures(all []*service.Condition) []*service.Condition {
 			underWay[c.Kind+"/"+c.Key()] = true
 		}
 	}
-	return slices.DeleteFunc(all, func(c *service.Condition) bool { return c.State != api.ConditionFailing || underWay[c.CausedBy] })
+	return slices.DeleteFunc(all, func(c *service.Condition) bool {
+		reminder := c.Code == api.EventCopiesHeld
+		return c.State != api.ConditionFailing || underWay[c.CausedBy] || reminder
+	})
 }
 
 // visible also covers an object that the plan creates, whose labels are not stored yet.

@@ -8,7 +8,7 @@ import (
 )
 
 // Service returns the service's part of the API.
-func Service() service.Service { return service.Service{PlanNotes: planNotes} }
+func Service() service.Service { return service.Service{PlanNotes: planNotes, Routes: routes()} }
 
 // comparison collects the risks of one plan.
 type comparison struct {
@@ -32,7 +32,9 @@ func planNotes(reader service.Caller, plan *service.Plan) error {
 	var warnings []api.Note
 	for i, r := range plan.Risks {
 		code := r.Condition
-		if r.Protection != "" {
+		if r.Weaker {
+			code = r.Protection + "_weaker"
+		} else if r.Protection != "" {
 			code = r.Protection + "_lost"
 		}
 		note := plannote.Warning(code, "%s", r.Text).On(r.Kind, r.Key)

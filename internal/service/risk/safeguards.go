@@ -9,15 +9,10 @@ import (
 )
 
 // safeguardID follows the ID of the object, so a rename ends nothing.
-type safeguardID struct{ protection, object, part, provider string }
+type safeguardID struct{ protection, object, part string }
 
 func idOf(s service.Safeguard) safeguardID {
-	return safeguardID{s.Type, s.Object.ID, s.Part, s.Provider}
-}
-
-func (id safeguardID) anyProvider() safeguardID {
-	id.provider = ""
-	return id
+	return safeguardID{s.Type, s.Object.ID, s.Part}
 }
 
 func (c *comparison) survey(view *fsm.View) ([]service.Safeguard, map[safeguardID]bool) {
@@ -35,27 +30,18 @@ func (c *comparison) survey(view *fsm.View) ([]service.Safeguard, map[safeguardI
 }
 
 func (c *comparison) compareSafeguards() {
-	before, had := c.survey(c.plan.Before)
+	before, _ := c.survey(c.plan.Before)
 	_, has := c.survey(c.after)
-	replaced := map[safeguardID]bool{}
-	for id := range has {
-		if !had[id] {
-			replaced[id.anyProvider()] = true
-		}
-	}
 	items := map[api.Risk][]string{}
 	for _, s := range before {
-		id := idOf(s)
-		if has[id] {
+		if has[idOf(s)] {
 			continue
 		}
 		if s.Type != service.RiskCopy {
 			c.scope.whole = true // e.g. its policy may cover no VM any more
 		}
-		if replaced[id.anyProvider()] {
-			continue
-		}
-		r := api.Risk{Kind: s.Kind, Key: service.RefOf(s.Kind, s.Object).Key, Protection: s.Type, Text: s.Loss(c.after)}
+		r := api.Risk{Kind: s.Kind, Key: service.RefOf(s.Kind, s.Object).Key, Protection: s.Type, Weaker: s.Weaker,
+			Text: s.Loss(c.after)}
 		if r.Text == "" || s.Type != service.RiskCopy && !c.reader.Sees(r.Kind, r.Key) {
 			continue
 		}

@@ -3,10 +3,17 @@ package standby
 import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/strength"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
 func safeguards(s *service.Survey) {
+	for was, is := range s.RemainingVMs() {
+		if was.Standby != nil && is.Standby != nil && is.Standby.RPOLimit() > was.Standby.RPOLimit() {
+			s.Weaken(api.RiskStandby, api.KindVM, &was.Meta,
+				strength.Change("the RPO of its standby", was.Standby.RPOLimit(), is.Standby.RPOLimit()))
+		}
+	}
 	for _, vm := range s.VMs {
 		standby := fsm.LocalStandbys.Get(s.View, vm.ID)
 		if vm.Standby == nil || standby == nil {

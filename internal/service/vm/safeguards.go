@@ -7,6 +7,7 @@ import (
 )
 
 func safeguards(s *service.Survey) {
+	weakenings(s)
 	for _, vm := range s.VMs {
 		if vm.Snapshots != nil {
 			s.Add(service.Safeguard{Type: api.RiskSnapshots, Kind: api.KindVM, Object: &vm.Meta, Part: "schedule",

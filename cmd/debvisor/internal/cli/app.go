@@ -64,6 +64,9 @@ type app struct {
 
 	risks riskGuard
 
+	hasOnePlan bool       // see withOnePlan
+	rehearsal  *rehearsal // nil unless a command is being planned
+
 	command *cobra.Command // the one that ran, for its errors
 }
 
@@ -139,6 +142,7 @@ func (a *app) clientAt(addresses []string, key string, timeout time.Duration) (*
 		Timeout:   timeout,
 		OnTime:    a.clock.set,
 		OnPlan:    a.checkRisks,
+		OnPlanned: a.notePlanned,
 		Agent:     "debvisor/" + version,
 	})
 }

@@ -104,7 +104,8 @@ func restoreTestText(t *api.RestoreTest) string {
 func vmBackupCommand(a *app) *cobra.Command {
 	n := backups()
 	cmd := n.command(a, createBackupCommand(a), restoreBackupCommand(a), extractCommand(a), pruneBackupsCommand(a), backupStatusCommand(a),
-		deleteBackupsCommand(a), backupFilesCommand(a), keepBackupCommand(a), releaseBackupCommand(a), copyBackupsCommand(a),
+		deleteBackupsCommand(a), backupFilesCommand(a), keepBackupCommand(a), holdCopiesCommand(a),
+		releaseBackupCommand(a), copyBackupsCommand(a),
 		excludeCommand(a, true), excludeCommand(a, false),
 		backupTaskCommand(a, "verify", "Read and check all blocks of a backup", "is intact", (*client.Client).VerifyBackup),
 		backupTaskCommand(a, "test", "Restore a backup to a temporary VM without network, and boot it", "passed", (*client.Client).TestBackup))
@@ -343,6 +344,7 @@ func (a *app) printBackupStatus(status *api.BackupStatus, tenants bool) {
 	}
 	a.printf("%s", t.render(a.limit()))
 	t = table{titles: []string{"STORE", "STATE", "BACKUPS", "DATA", "USED", "DEDUP RATIO", "GROWTH/DAY"}, keep: []bool{false, true}}
+	locks := ""
 	for _, s := range status.Stores {
 		growth := sizeOr(max(s.DailyGrowth, -s.DailyGrowth))
 		if s.DailyGrowth < 0 {
@@ -350,6 +352,9 @@ func (a *app) printBackupStatus(status *api.BackupStatus, tenants bool) {
 		}
 		t.rows = append(t.rows, []string{s.Store, s.State, strconv.Itoa(s.Backups), api.FormatSize(s.DataBytes), api.FormatSize(s.UsedBytes),
 			fmt.Sprintf("%.1f", s.DedupRatio), growth})
+		if s.Lock != "" {
+			locks += "store " + s.Store + " locks new backups for " + clean(s.Lock) + "\n"
+		}
 		if s.Error != "" {
 			problems = append(problems, s.Error)
 		} else if s.Damaged > 0 {
@@ -357,7 +362,7 @@ func (a *app) printBackupStatus(status *api.BackupStatus, tenants bool) {
 		}
 	}
 	if len(t.rows) > 0 {
-		a.printf("\n%s", t.render(a.limit()))
+		a.printf("\n%s%s", t.render(a.limit()), locks)
 	}
 	problems = append(problems, status.Warnings...)
 	if len(problems) > 0 {

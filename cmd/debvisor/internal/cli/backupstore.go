@@ -112,6 +112,7 @@ func backupStores() *noun[storeRow] {
 		text("NODE", false, func(r *storeRow) string { return r.State.Node }),
 		text("STATE", false, func(r *storeRow) string { return r.State.TextFor(r.verdict().State) }),
 		text("USED", false, func(r *storeRow) string { return api.FormatSize(r.State.UsedBytes) }),
+		text("LOCK", true, (*storeRow).LockText),
 		text("ERROR", true, (*storeRow).problem),
 		text("WARNING", true, func(r *storeRow) string { return r.State.Warning }),
 		text("BUCKET RETENTION", true, (*storeRow).bucketRetention),
@@ -158,7 +159,7 @@ func storeFlags(cmd *cobra.Command, s *api.BackupStore) {
 	f := cmd.Flags()
 	f.IntVar(&s.Compression, "compression", 0, "zstd compression level, 1 to 19 (default 3)")
 	f.StringVar(&s.Credential, "credential", "", "secret that holds ACCESS_KEY:SECRET_KEY for S3, or USER:PASSWORD for SMB")
-	f.Func("lock", "protect backups with S3 object lock for this `duration`, e.g. 30d", func(text string) (err error) {
+	f.Func("lock", "let no user delete a new backup for this `duration`, e.g. 30d", func(text string) (err error) {
 		s.Lock, err = api.ParseTimeSpan(text)
 		return err
 	})

@@ -78,7 +78,7 @@ func deleteBackupsCommand(a *app) *cobra.Command {
 	})
 	ch.flags(cmd)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	return cmd
+	return a.withOnePlan(cmd, 1)
 }
 
 // warnOfDeletion shows the warnings in the plan of a deletion, and reports whether there are any.
@@ -95,21 +95,14 @@ func keepBackupCommand(a *app) *cobra.Command {
 			"skip it, and neither it nor its store can be deleted.",
 		Example: "  debvisor backup keep web-20270104-020000 --note \"before the upgrade\""}
 	cmd.Flags().StringVar(&in.Note, "note", "", "reason for keeping the backup")
-	return markCommand(a, cmd, "is kept until you release it",
+	return markCommand(a, cmd, &change{}, "is kept until you release it",
 		func(c *client.Client, ctx context.Context, tenant, name string, o ...client.Option) (*api.Backup, error) {
 			return c.KeepBackup(ctx, tenant, name, in, o...)
 		})
 }
 
-func releaseBackupCommand(a *app) *cobra.Command {
-	cmd := &cobra.Command{Use: "release NAME", Short: "Allow a kept backup to be deleted again",
-		Example: "  debvisor backup release web-20270104-020000"}
-	return markCommand(a, cmd, "is released; keep rules may now delete it", (*client.Client).ReleaseBackup)
-}
-
-func markCommand(a *app, cmd *cobra.Command, done string,
+func markCommand(a *app, cmd *cobra.Command, ch *change, done string,
 	mark func(*client.Client, context.Context, string, string, ...client.Option) (*api.Backup, error)) *cobra.Command {
-	var ch change
 	cmd.Args = exactly("NAME")
 	cmd.ValidArgsFunction = a.completeArgs(backups())
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {

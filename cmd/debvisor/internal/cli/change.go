@@ -98,6 +98,10 @@ func (a *app) showPlan(plan *api.Plan) error {
 		redact.Plan(plan)
 		return a.emit(plan)
 	}
+	if a.rehearsal != nil {
+		a.rehearsal.plans = append(a.rehearsal.plans, plan)
+		return nil
+	}
 	for i := range plan.Changes {
 		a.showChange(&plan.Changes[i])
 	}

@@ -83,7 +83,8 @@ func changing() map[string]string {
 func elsewhere() []string {
 	return []string{"user export", "secret-store test",
 		"agent", "mfa codes", "mfa confirm", "mfa disable", "mfa enable", "audit export", "certificate renew", "cluster backup",
-		"cluster restore", "dev", "image export", "image upload", "init", "join", "local key create", "local vm console", "local vm list",
+		"cluster restore", "dev", "image export", "image upload", "init", "join", "local backup unlock",
+		"local key create", "local vm console", "local vm list",
 		"local vm start", "local vm stop", "login", "logout", "password", "recover", "supervisor",
 		"cluster shutdown", "cluster resume", "selftest", "vsphere list", "vsphere import",
 		"cluster confirm-restore", "vm adopt-disks", "volume adopt", "volume discard", "vm recover",

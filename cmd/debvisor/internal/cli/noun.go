@@ -479,7 +479,7 @@ func (n *noun[R]) deleteCommand(a *app, what string) *cobra.Command {
 	}
 	change.flags(cmd)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	return cmd
+	return a.withOnePlan(cmd, 1)
 }
 
 // removed is what programs are told of an object that is gone.

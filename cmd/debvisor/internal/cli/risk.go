@@ -24,7 +24,7 @@ type riskGuard struct {
 }
 
 func addRiskFlag(cmd *cobra.Command) {
-	cmd.Flags().Bool(failOnRiskFlag, false, "fail if the change ends a protection or makes a condition fail")
+	cmd.Flags().Bool(failOnRiskFlag, false, "fail if the change ends or weakens a protection, or makes a condition fail")
 }
 
 func (g *riskGuard) readFlags(cmd *cobra.Command) {

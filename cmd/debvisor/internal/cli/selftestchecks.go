@@ -185,7 +185,7 @@ func (s *selftest) testBackups(ctx context.Context, vm *testVM, stores []api.Bac
 	}
 	for _, store := range stores {
 		if store.Lock > 0 {
-			s.add("backup to "+store.Name, checkSkipped, "its object lock would keep the test backup; use: debvisor backup test BACKUP")
+			s.add("backup to "+store.Name, checkSkipped, "its lock would keep the test backup; use: debvisor backup test BACKUP")
 			continue
 		}
 		s.testBackup(ctx, vm, store.Name)

@@ -218,6 +218,7 @@ keep_monthly keep one backup for each of the last N months
 keep_yearly keep one backup for each of the last N years
 rpo maximum age of the newest backup (default: twice the interval)
 rto maximum duration of a restore test
+anomaly_hold if a backup looks encrypted, keep the one before it for this long and raise an alert, e.g. 14d
 test.every interval between automatic restore tests, e.g. 7d`
 
 const softwareLicenseSettings = `

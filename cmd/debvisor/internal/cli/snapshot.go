@@ -328,7 +328,7 @@ func deleteSnapshotCommand(a *app) *cobra.Command {
 	cmd.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	ch.flags(cmd)
 	w.flags(cmd)
-	return cmd
+	return a.withOnePlan(cmd, 2)
 }
 
 // snapshotTimes tells when the schedule of a VM fired last and will fire next.

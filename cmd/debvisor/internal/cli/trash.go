@@ -156,7 +156,7 @@ func purgeTrashCommand(a *app) *cobra.Command {
 		Use: "purge [KIND/NAME...]", Short: "Delete VMs and volumes in the trash permanently",
 		Long: "Permanently deletes items from the trash. Purging a VM also purges its volumes.\nKIND/NAME selects every deleted " +
 			"item with that name.",
-		Example: "  debvisor trash purge vm/web\n  debvisor trash purge --all --yes",
+		Example: "  debvisor trash purge vm/web\n  debvisor trash purge --all --plan",
 		Args:    cobra.ArbitraryArgs, ValidArgsFunction: a.completeNames(trash()),
 	}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -189,7 +189,7 @@ func purgeTrashCommand(a *app) *cobra.Command {
 	ch.flags(cmd)
 	cmd.Flags().BoolVar(&all, "all", false, "purge the whole trash of the tenant")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	return cmd
+	return a.withOnePlan(cmd, 1)
 }
 
 // selectTrash lists the items that names stand for, or all without names. Volumes that go with a selected VM are omitted.

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"math"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -48,6 +49,11 @@ func selectable(a *app, cmd *cobra.Command) {
 		}
 		return a.forAll(cmd.Context(), names, func(name string) error { return run(cmd, append([]string{name}, args...)) })
 	}
+	singleArgs := math.MaxInt
+	if several {
+		singleArgs = 1
+	}
+	a.withOnePlan(cmd, singleArgs)
 }
 
 func (a *app) selectVMs(cmd *cobra.Command, pairs []string) (names []string, err error) {

@@ -25,6 +25,7 @@ const (
 	LocalPower    = "power"    // argument: LocalRequest
 	LocalShutdown = "shutdown" // LocalPower with Shutdown, which an older agent would ignore
 	LocalConsole  = "console"  // argument: LocalRequest
+	LocalUnlock   = "unlock"   // argument: a backup.UnlockRequest; the answer is the number of backups
 	LocalKey      = "key"      // argument: name of an admin key; the answer is an api.ShownSecret
 )
 
@@ -61,6 +62,10 @@ func (n *node) openLocal(ctx context.Context, _ net.Conn, in tunnel.Request) (fu
 	if in.Service == LocalList {
 		vms, err := n.agent.LocalVMs()
 		return nodecall.Reply(n.logger, vms), err
+	}
+	if in.Service == LocalUnlock {
+		count, err := unlockBackups(ctx, n.server, in.Argument)
+		return nodecall.Reply(n.logger, count), err
 	}
 	if in.Service == LocalKey {
 		var name string

@@ -17,13 +17,8 @@ const LocalKeyLife = 24 * time.Hour
 // makeAdminKey makes an admin key in the name of this node. Only a leader can: nobody
 // takes from another node what no user stands behind.
 func makeAdminKey(ctx context.Context, server *cluster.Server, name string) (*api.ShownSecret, error) {
-	if !server.IsLeader() {
-		leader, ok := server.Leader()
-		if !ok {
-			return nil, api.Errorf(api.CodeNoLeader, "the cluster has no leader").Do("restore quorum first")
-		}
-		return nil, api.Errorf(api.CodeConflict, "only the leader can create an admin key, and the leader is node %s", leader.Name).
-			Do("run the command as root on that node")
+	if err := onlyOnLeader(server, "create an admin key"); err != nil {
+		return nil, err
 	}
 	secret, hash := httpd.NewSecret()
 	entry := fsm.CreateKey.Entry(fsm.KeyCreate{Name: name, Hash: hash, Role: api.RoleAdmin,
@@ -33,4 +28,16 @@ func makeAdminKey(ctx context.Context, server *cluster.Server, name string) (*ap
 		return nil, err
 	}
 	return &api.ShownSecret{Name: name, Key: httpd.FormatKey(name, secret)}, nil
+}
+
+func onlyOnLeader(server *cluster.Server, action string) error {
+	if server.IsLeader() {
+		return nil
+	}
+	leader, ok := server.Leader()
+	if !ok {
+		return api.Errorf(api.CodeNoLeader, "the cluster has no leader").Do("restore quorum first")
+	}
+	return api.Errorf(api.CodeConflict, "only the leader can %s, and the leader is node %s", action, leader.Name).
+		Do("run the command as root on that node")
 }

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"crypto/sha256"
 	"strings"
 	"sync"
 	"time"
@@ -22,10 +23,14 @@ const (
 // probeCall asks the leader to probe the store with that name.
 var probeCall = nodecall.New[string, nodecall.None]("backup-store-probe", nodecall.AnyNode, probeBytesMax)
 
-// probedBucket is kept between probes, because each use of its credential is audited.
+// keysCall asks a voter whether it can open the keys of the store with that name.
+var keysCall = nodecall.New[string, nodecall.None]("backup-store-key-check", nodecall.AnyNode, probeBytesMax)
+
+// probedBucket is kept between probes, so that only the first use of a credential is audited.
 type probedBucket struct {
-	revisions [2]uint64 // of the store and its credential
-	backend   backupstore.Backend
+	revision   uint64            // of the store
+	credential [sha256.Size]byte // its digest
+	backend    backupstore.Backend
 }
 
 func (d *Daemon) withProbes(s control.Service) control.Service {
@@ -81,18 +86,23 @@ func (d *Daemon) readIdentity(ctx context.Context, view *fsm.View, name string) 
 	return backend, nil
 }
 
+// connectForProbe opens the keys and the credential anew, as every task does.
 func (d *Daemon) connectForProbe(ctx context.Context, view *fsm.View, state *api.BackupStoreState) (backupstore.Backend, error) {
 	store := fsm.BackupStores.Get(view, state.Name)
+	if _, err := d.node.Cluster.Secret(fsm.KeyringSecret(store.Name)); err != nil && !d.otherVoterHasKeys(ctx, view, store.Name) {
+		return nil, api.Errorf(api.CodeUnavailable, "its encryption keys cannot be read: %v", err)
+	}
 	if store.Directory() {
 		return d.connectBackupStore(ctx, store, state, "")
 	}
 	key := api.Key(api.DefaultTenant, store.Credential)
-	revisions := [2]uint64{store.Modified}
-	if secret := fsm.FindSecret(view, key); secret != nil {
-		revisions[1] = secret.ValueRevision()
+	current, err := d.node.Cluster.Secret(key)
+	if err != nil {
+		return nil, api.Errorf(api.CodeUnavailable, "its credential cannot be read: %v", err)
 	}
-	if kept, ok := d.buckets.Load(store.Name); ok && kept.(probedBucket).revisions == revisions {
-		return kept.(probedBucket).backend, nil
+	value, _ := d.buckets.Load(store.Name)
+	if kept, ok := value.(probedBucket); ok && kept.revision == store.Modified && kept.credential == sha256.Sum256(current.Value) {
+		return kept.backend, nil
 	}
 	credential, _, err := d.node.Cluster.LeaderSecret(key, "for "+api.KindBackupStore+"/"+store.Name)
 	if err != nil {
@@ -102,6 +112,30 @@ func (d *Daemon) connectForProbe(ctx context.Context, view *fsm.View, state *api
 	if err != nil {
 		return nil, err
 	}
-	d.buckets.Store(store.Name, probedBucket{revisions, backend})
+	d.buckets.Store(store.Name, probedBucket{store.Modified, sha256.Sum256(credential), backend})
 	return backend, nil
+}
+
+// otherVoterHasKeys is for a leader that cannot unseal. Tasks get their keys from any voter.
+func (d *Daemon) otherVoterHasKeys(ctx context.Context, view *fsm.View, store string) bool {
+	for n := range fsm.Nodes.All(view) {
+		if !n.Voter || n.Name == d.node.Name {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(ctx, probeWait)
+		_, err := keysCall.Ask(ctx, d.node.Calls, n.Name, store)
+		cancel()
+		if err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+func (d *Daemon) serveKeyCheck(_ context.Context, _ nodecall.Caller, store string) (nodecall.None, error) {
+	if err := api.CheckName("store", store); err != nil {
+		return nodecall.None{}, err
+	}
+	_, err := d.node.Cluster.Secret(fsm.KeyringSecret(store))
+	return nodecall.None{}, err
 }

@@ -80,8 +80,8 @@
     <SchemaForm
       kind="backup_policy"
       {tenant}
-      preset={{ name: 'daily', all_vms: true, keep_daily: 7, keep_weekly: 4 }}
-      only={['name', 'store', 'all_vms', 'cron', 'keep_daily', 'keep_weekly']}
+      preset={{ name: 'daily', all_vms: true, keep_daily: 7, keep_weekly: 4, anomaly_hold_ns: 30 * 86_400e9 }}
+      only={['name', 'store', 'all_vms', 'cron', 'keep_daily', 'keep_weekly', 'anomaly_hold_ns']}
       extra={byName ? {} : { store: saved.store }}
       verb={t.policy.create}
       done={({ name }) => (saved.policy = String(name))}

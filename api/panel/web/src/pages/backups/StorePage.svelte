@@ -64,7 +64,7 @@
           { name: t.location, value: store.url },
           { name: t.node, value: s?.node, hidden: !s?.node },
           { name: t.used, value: bytes(s?.used_bytes ?? 0) },
-          { name: t.lock, value: span(store.lock_ns), hidden: !store.lock_ns },
+          { name: t.lock, value: verdict?.lock ?? span(store.lock_ns), hidden: !store.lock_ns },
           { name: texts.bucketRetention, value: span(s?.bucket_retention_ns), hidden: !s?.bucket_retention_ns },
           { name: texts.recoveryKeys, value: s?.recipients?.join(', '), hidden: !s?.recipients },
           { name: texts.retiredKeys, value: store.retired_keys?.join(', '), hidden: !store.retired_keys },

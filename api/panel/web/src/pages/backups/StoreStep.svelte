@@ -28,19 +28,20 @@
   const record = $derived(store && states.get(store.name))
   const disposable = $derived(record && !record.generation && store?.recovery_keys?.includes(publicKey))
   let type = $state('directory')
-  let preset = $state.raw<Body>({ name: 'backups' })
+  const lock = 7 * 86_400e9
+  let preset = $state.raw<Body>({ name: 'backups', lock_ns: lock })
   const fields: Record<string, string[]> = {
-    directory: ['name', 'url', 'node'],
-    nfs: ['name', 'nfs'],
-    smb: ['name', 'smb', 'credential'],
+    directory: ['name', 'url', 'node', 'lock_ns'],
+    nfs: ['name', 'nfs', 'lock_ns'],
+    smb: ['name', 'smb', 'credential', 'lock_ns'],
     s3: ['name', 'url', 'credential', 'region', 'lock_ns'],
   }
   const about: Record<string, string> = { directory: t.aboutDirectory, nfs: t.aboutNFS, smb: t.aboutSMB, s3: t.aboutS3 }
   const only = $derived(fields[type])
   const foreign: Record<string, string[]> = {
-    directory: ['nfs', 'smb', 'mount_options', 'credential', 'prune_credential', 'region', 'lock_ns'],
-    nfs: ['smb', 'credential', 'prune_credential', 'region', 'lock_ns'],
-    smb: ['nfs', 'prune_credential', 'region', 'lock_ns'],
+    directory: ['nfs', 'smb', 'mount_options', 'credential', 'prune_credential', 'region'],
+    nfs: ['smb', 'credential', 'prune_credential', 'region'],
+    smb: ['nfs', 'prune_credential', 'region'],
     s3: ['nfs', 'smb', 'mount_options'],
   }
   const required = { required: true }
@@ -53,7 +54,8 @@
 
   function setType(next: string): void {
     type = next
-    preset = { name: preset.name } // the settings of a store that failed do not fit another type
+    // The settings of a store that failed do not fit another type, and not every bucket has object lock.
+    preset = { name: preset.name, lock_ns: next === 's3' ? undefined : lock }
   }
 
   /** A store of this flow that never opened holds nothing, so it is deleted and created again. */

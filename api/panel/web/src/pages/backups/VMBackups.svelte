@@ -11,7 +11,7 @@
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/backups'
   import { backUpVMs } from '../vms/actions'
-  import { keyOf, look, restore, restoreNewest, stateOf, takesBackups, typeOf } from './backup'
+  import { holdCopies, keyOf, look, restore, restoreNewest, stateOf, takesBackups, typeOf } from './backup'
   import { followBackups } from './ofvm.svelte'
   import { restoreInPlace } from './restore'
   import { followStatus } from './status.svelte'
@@ -23,6 +23,8 @@
   const names = $derived(stores.items.filter(takesBackups).map((store) => store.name))
   const reason = $derived(refusal('backup', 'vm', vm.tenant, vm.name) ?? (names.length || stores.problem || !stores.loaded ? undefined : t.noStores))
   const mayNotRestore = $derived(refusal('restore', 'backup', vm.tenant))
+  const mayNotHold = $derived(refusal('delete', 'backup', vm.tenant))
+  const held = $derived(backups.items.some((b) => b.held_at || b.anomaly))
 
   const verdicts = followStatus(() => vm.tenant ?? '')
   const verdict = $derived(verdicts.status?.vms?.find((s) => s.vm === vm.name))
@@ -42,6 +44,8 @@
     <div class="buttons">
       <Button icon="history" href={restoreInPlace(vm)} reason={mayNotRestore}>{areas.backups.restore}</Button>
       <Button icon="history" reason={mayNotRestore} onclick={() => restoreNewest(vm, backups.items)}>{t.restoreNewest}</Button>
+      <Button reason={mayNotHold} onclick={() => holdCopies(vm, false)}>{t.hold.verb}</Button>
+      {#if held || !backups.items.length}<Button reason={mayNotHold} onclick={() => holdCopies(vm, true)}>{t.endHold.verb}</Button>{/if}
       <Button icon="plus" {reason} onclick={() => backUpVMs([vm])}>{t.backUp}</Button>
     </div>
   {/snippet}

@@ -147,6 +147,19 @@ export async function restoreMany(tenant: string, label: string, lost: boolean):
   })
 }
 
+export function holdCopies({ name, tenant = 'default' }: Objects['VM'], release: boolean): void {
+  const { verb, done, about } = release ? t.endHold : t.hold
+  act({
+    title: `${verb}: ${name}`,
+    about,
+    verb,
+    done: `${name}: ${done}`,
+    danger: release,
+    steps: [{ name, change: () => ({ method: 'POST', path: '/v1/backup_hold', query: { tenant }, body: { vm: name, release } }) }],
+    command: () => ['backup', ...(release ? ['release', '--vm'] : ['hold']), name, ...tenantFlag(tenant)],
+  })
+}
+
 export function keep({ name, tenant = 'default' }: Backup): void {
   act({
     title: `${t.keep}: ${name}`,

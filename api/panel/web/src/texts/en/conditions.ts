@@ -11,6 +11,8 @@ export default {
   backup_policy_idle: ['Backup policy', 'Policy backs up nothing'],
   backup_store_filling: ['Backup store space', 'Backup store nearly full'],
   backup_store_unsafe: ['Backup store location', 'Backup store is not safe'],
+  backup_anomaly: ['Backup contents', 'Files may have been encrypted'],
+  copies_held: ['Incident hold', 'Copies held for an incident'],
   backups_ended: ['Backup coverage', 'No longer backed up'],
   backups_not_set_up: ['Backups', 'Backups are not set up'],
   balancing_blocked: ['Balancing', 'Balancing is blocked'],

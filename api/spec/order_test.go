@@ -1,0 +1,27 @@
+package spec_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/lib/reference"
+)
+
+func takesSecret(f spec.Field) bool { return f.Secret || slices.ContainsFunc(f.Fields, takesSecret) }
+
+func TestAKindIsAppliedAfterThoseThatItRefersTo(t *testing.T) {
+	kinds := slices.DeleteFunc(api.Kinds(), func(k api.Kind) bool { return !k.UserEdits })
+	for i, kind := range kinds {
+		needs := slices.Clone(reference.Fields(kind.Name))
+		if slices.ContainsFunc(spec.Fields(kind.Name), takesSecret) {
+			needs = append(needs, reference.Field{Path: "secret()", Kind: api.KindSecretStore})
+		}
+		for _, f := range needs {
+			if !f.Free && slices.ContainsFunc(kinds[i+1:], func(later api.Kind) bool { return later.Name == f.Kind }) {
+				t.Errorf("%s comes before %s, which its %s refers to", kind.Name, f.Kind, f.Path)
+			}
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/strength"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// coverage finds the policies that back up a VM in one state.
+type coverage struct {
+	reader      service.Caller
+	view        *fsm.View
+	covering    func(*api.VM) []*api.BackupPolicy
+	permissions map[*api.BackupPolicy]Permissions
+	cadences    map[*api.BackupPolicy]strength.Cadence
+}
+
+func newCoverage(reader service.Caller, view *fsm.View) *coverage {
+	return &coverage{reader: reader, view: view, covering: fsm.NewPolicyIndex(view).Covering,
+		permissions: map[*api.BackupPolicy]Permissions{}, cadences: map[*api.BackupPolicy]strength.Cadence{}}
+}
+
+func (c *coverage) policies(vm *api.VM) (policies []*api.BackupPolicy) {
+	for _, p := range c.covering(fsm.Selectable(c.view, vm)) {
+		if _, known := c.permissions[p]; !known {
+			c.permissions[p] = PermissionsOf(c.reader, c.view, p)
+		}
+		if c.permissions[p].BackUp(vm) {
+			policies = append(policies, p)
+		}
+	}
+	return policies
+}
+
+func (c *coverage) cadence(p *api.BackupPolicy) strength.Cadence {
+	if known, ok := c.cadences[p]; ok {
+		return known
+	}
+	cadence := strength.CadenceOf(p.Schedule())
+	inUTC := api.BackupPolicy{Window: p.Window}
+	var closed time.Duration
+	for at := time.Duration(0); at < day && p.Window != ""; at += time.Minute {
+		if !inUTC.InWindow(time.Unix(0, 0).Add(at)) {
+			closed += time.Minute
+		}
+	}
+	cadence.Longest = max(cadence.Longest, closed)
+	c.cadences[p] = cadence
+	return cadence
+}
+
+// promise is what all policies of a VM give it together.
+type promise struct {
+	history     strength.History
+	stores      []*api.BackupStore // longest lock first
+	offHost     int                // stores that outlast the VM's host
+	external    int                // stores that outlast all hosts
+	bucket      time.Duration      // the longest lock that root cannot lift
+	testEvery   time.Duration      // 0: no restore tests
+	anomalyHold time.Duration
+}
+
+func (c *coverage) promise(policies []*api.BackupPolicy, host string) *promise {
+	sum := &promise{}
+	for _, p := range policies {
+		for _, name := range []string{p.Store, p.CopyTo} {
+			if store := fsm.BackupStores.Get(c.view, name); store != nil {
+				sum.history.Add(c.cadence(p), p.Retention(), store.Lock)
+				sum.addStore(store, host != "" && fsm.BackupStoreStates.Get(c.view, name).Node == host)
+			}
+		}
+		sum.anomalyHold = max(sum.anomalyHold, p.AnomalyHold)
+		if p.Test != nil {
+			sum.testEvery = min(cmp.Or(sum.testEvery, p.Test.Every), p.Test.Every)
+		}
+	}
+	slices.SortFunc(sum.stores, func(a, b *api.BackupStore) int { return cmp.Compare(b.Lock, a.Lock) })
+	return sum
+}
+
+func (p *promise) addStore(store *api.BackupStore, onHost bool) {
+	if slices.Contains(p.stores, store) {
+		return
+	}
+	p.stores = append(p.stores, store)
+	external := !store.Directory() || store.NFS != "" || store.SMB != ""
+	if external {
+		p.external++
+	}
+	if external || !onHost {
+		p.offHost++
+	}
+	if !store.Directory() {
+		p.bucket = max(p.bucket, store.Lock)
+	}
+}
+
+func (p *promise) falls(to *promise) []string {
+	texts := append(p.history.Falls(&to.history, "backups"), p.fewerPlaces(to), p.shorterLock(to))
+	if p.testEvery > 0 && to.testEvery == 0 {
+		texts = append(texts, "its restore tests fall from every "+api.TimeSpan(p.testEvery)+" to none")
+	} else if p.testEvery > 0 && to.testEvery > p.testEvery {
+		texts = append(texts, strength.Change("the interval between its restore tests", p.testEvery, to.testEvery))
+	}
+	if to.anomalyHold < p.anomalyHold {
+		texts = append(texts, strength.Change("its hold after an unusual backup", p.anomalyHold, to.anomalyHold))
+	}
+	return slices.DeleteFunc(texts, func(text string) bool { return text == "" })
+}
+
+func (p *promise) fewerPlaces(to *promise) string {
+	const format = "the number of its backup stores%s falls from %d to %d"
+	switch {
+	case len(to.stores) < len(p.stores):
+		return fmt.Sprintf(format, "", len(p.stores), len(to.stores))
+	case to.offHost < p.offHost:
+		return fmt.Sprintf(format, " outside its own host", p.offHost, to.offHost)
+	case to.external < p.external:
+		return fmt.Sprintf(format, " on shares or in buckets", p.external, to.external)
+	}
+	return ""
+}
+
+func (p *promise) shorterLock(to *promise) string {
+	what := "the lock of its new backups"
+	for i := range min(len(p.stores), len(to.stores)) {
+		if to.stores[i].Lock < p.stores[i].Lock {
+			return strength.Change(what, p.stores[i].Lock, to.stores[i].Lock)
+		}
+		what = "the lock of its new backups in one of its stores"
+	}
+	if to.bucket < p.bucket {
+		return strength.Change("the lock that a bucket enforces on its new backups", p.bucket, to.bucket)
+	}
+	return ""
+}
+
+// weakenings reports backups that continue, but protect less.
+func weakenings(s *service.Survey, before *coverage) {
+	for was, is := range service.Edited(s, fsm.BackupStores) {
+		if is.Lock < was.Lock {
+			s.Weaken(api.RiskBackups, api.KindBackupStore, &is.Meta, strength.Change("the lock of its new backups", was.Lock, is.Lock))
+		}
+	}
+	after := newCoverage(s.Reader, s.Plan.After)
+	for was, is := range s.RemainingVMs() {
+		had := before.policies(was)
+		has := after.policies(is)
+		if len(had) == 0 || len(has) == 0 || slices.Equal(had, has) && !s.Changed[api.KindBackupStore] {
+			continue
+		}
+		host := cmp.Or(fsm.Instances.Get(s.View, was.ID), &api.Instance{}).Owner
+		s.Weaken(api.RiskBackups, api.KindVM, &was.Meta, before.promise(had, host).falls(after.promise(has, host))...)
+	}
+}

@@ -1,0 +1,30 @@
+package vm
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/strength"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+func weakenings(s *service.Survey) {
+	for was, is := range s.RemainingVMs() {
+		if was.TPM && !is.TPM {
+			s.Add(service.Safeguard{Type: api.RiskTPM, Kind: api.KindVM, Object: &was.Meta, Loss: func(*fsm.View) string {
+				return "vm " + service.ShortKey(&was.Meta) + " loses its TPM; disks whose keys it holds, e.g. with BitLocker, " +
+					"then open only with their recovery keys"
+			}})
+		}
+		if was.Snapshots != nil && is.Snapshots != nil && *was.Snapshots != *is.Snapshots {
+			s.Weaken(api.RiskSnapshots, api.KindVM, &was.Meta, snapshotHistory(was).Falls(snapshotHistory(is), "snapshots")...)
+		}
+	}
+}
+
+func snapshotHistory(vm *api.VM) *strength.History {
+	s := vm.Snapshots
+	keep := api.Retention{Last: s.KeepLast, Hourly: s.KeepHourly, Daily: s.KeepDaily, Weekly: s.KeepWeekly, Monthly: s.KeepMonthly}
+	var h strength.History
+	h.Add(strength.CadenceOf(s), keep, 0)
+	return &h
+}
