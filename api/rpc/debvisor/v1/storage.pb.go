@@ -59,7 +59,9 @@ type Snapshot struct {
 	Definition *structpb.Struct `protobuf:"bytes,25,opt,name=definition,proto3" json:"definition,omitempty"`
 	Machine    string           `protobuf:"bytes,26,opt,name=machine,proto3" json:"machine,omitempty"`
 	// The hardware of the guest at that time, as in the HTTP API.
-	Hardware      *structpb.Struct `protobuf:"bytes,27,opt,name=hardware,proto3" json:"hardware,omitempty"`
+	Hardware *structpb.Struct `protobuf:"bytes,27,opt,name=hardware,proto3" json:"hardware,omitempty"`
+	// It cannot be deleted until the hold of its VM is released.
+	Held          bool `protobuf:"varint,28,opt,name=held,proto3" json:"held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -281,6 +283,13 @@ func (x *Snapshot) GetHardware() *structpb.Struct {
 		return x.Hardware
 	}
 	return nil
+}
+
+func (x *Snapshot) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
 }
 
 type SnapshotDisk struct {
@@ -3106,7 +3115,7 @@ var File_debvisor_v1_storage_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\n" +
-	"\x19debvisor/v1/storage.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbd\a\n" +
+	"\x19debvisor/v1/storage.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd1\a\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3140,7 +3149,8 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"definition\x18\x19 \x01(\v2\x17.google.protobuf.StructR\n" +
 	"definition\x12\x18\n" +
 	"\amachine\x18\x1a \x01(\tR\amachine\x123\n" +
-	"\bhardware\x18\x1b \x01(\v2\x17.google.protobuf.StructR\bhardware\x1a9\n" +
+	"\bhardware\x18\x1b \x01(\v2\x17.google.protobuf.StructR\bhardware\x12\x12\n" +
+	"\x04held\x18\x1c \x01(\bR\x04held\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"v\n" +

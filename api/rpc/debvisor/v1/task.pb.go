@@ -989,12 +989,14 @@ type Risk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Key   string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	// backups, replication, standby, ha, snapshots, forward, alert_route, connection, fallback_link or copy.
+	// backups, replication, standby, ha, snapshots, forward, alert_route, connection, fallback_link, trash, tpm or copy.
 	Protection string `protobuf:"bytes,3,opt,name=protection,proto3" json:"protection,omitempty"`
 	// Its code.
 	Condition string `protobuf:"bytes,4,opt,name=condition,proto3" json:"condition,omitempty"`
 	// Also a warning among the plan's notes.
-	Text          string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
+	Text string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
+	// The protection continues, but gives less.
+	Weaker        bool `protobuf:"varint,6,opt,name=weaker,proto3" json:"weaker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1062,6 +1064,13 @@ func (x *Risk) GetText() string {
 		return x.Text
 	}
 	return ""
+}
+
+func (x *Risk) GetWeaker() bool {
+	if x != nil {
+		return x.Weaker
+	}
+	return false
 }
 
 // PlannedCost is how a plan changes the cost of a month of 720 hours. Amounts are decimal numbers.
@@ -1920,7 +1929,7 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\aobjects\x18\x03 \x03(\tR\aobjects\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x122\n" +
 	"\acommand\x18\x05 \x01(\v2\x18.debvisor.v1.AdvicePartsR\acommand\x12\x12\n" +
-	"\x04hint\x18\x06 \x01(\tR\x04hint\"~\n" +
+	"\x04hint\x18\x06 \x01(\tR\x04hint\"\x96\x01\n" +
 	"\x04Risk\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1e\n" +
@@ -1928,7 +1937,8 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"protection\x18\x03 \x01(\tR\n" +
 	"protection\x12\x1c\n" +
 	"\tcondition\x18\x04 \x01(\tR\tcondition\x12\x12\n" +
-	"\x04text\x18\x05 \x01(\tR\x04text\"\xa8\x01\n" +
+	"\x04text\x18\x05 \x01(\tR\x04text\x12\x16\n" +
+	"\x06weaker\x18\x06 \x01(\bR\x06weaker\"\xa8\x01\n" +
 	"\vPlannedCost\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1a\n" +
 	"\bcurrency\x18\x02 \x01(\tR\bcurrency\x12\x16\n" +

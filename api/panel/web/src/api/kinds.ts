@@ -15,9 +15,9 @@ export interface Kinds {
   role: Objects['Role']
   user: Objects['User']
   destination: Objects['Destination']
+  secret_store: Objects['SecretStore']
   oidc_provider: Objects['OIDCProvider']
   ldap_provider: Objects['LDAPProvider']
-  secret_store: Objects['SecretStore']
   region: Objects['Region']
   node: Objects['Node']
   board: Objects['Board']
@@ -96,9 +96,9 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean; 
   role: { plural: 'roles', tenantScope: false, hasOwner: false, writable: true },
   user: { plural: 'users', tenantScope: false, hasOwner: false, writable: true },
   destination: { plural: 'destinations', tenantScope: false, hasOwner: false, writable: true },
+  secret_store: { plural: 'secret_stores', tenantScope: false, hasOwner: false, writable: true },
   oidc_provider: { plural: 'oidc_providers', tenantScope: false, hasOwner: false, writable: true },
   ldap_provider: { plural: 'ldap_providers', tenantScope: false, hasOwner: false, writable: true },
-  secret_store: { plural: 'secret_stores', tenantScope: false, hasOwner: false, writable: true },
   region: { plural: 'regions', tenantScope: false, hasOwner: false, writable: false },
   node: { plural: 'nodes', tenantScope: false, hasOwner: false, writable: false },
   board: { plural: 'boards', tenantScope: false, hasOwner: false, writable: true },
