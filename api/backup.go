@@ -82,19 +82,23 @@ type Backup struct {
 
 	HeldAt  time.Time      `json:"held_at,omitzero" since:"5"` // it is kept only for an incident, with the VM's other copies
 	Anomaly *BackupAnomaly `json:"anomaly,omitzero" since:"5"` // the backup after it was unusual
+
+	LaterForks *BackupForks `json:"later_forks,omitzero" since:"5"` // rollbacks and restores that have changed its descent
 }
 
-// BackupHold is why retention must not delete a backup. The store records it, so that it outlasts the cluster.
+// BackupHold is why retention must not delete a backup, or a recovery not choose it. The store records it, so that it outlasts the cluster.
 type BackupHold struct {
 	Kept     bool   `json:"kept,omitzero"`
 	Note     string `json:"note,omitzero"`
 	Diverged bool   `json:"diverged,omitzero"`
 	Incident bool   `json:"incident,omitzero" since:"5"`
+
+	LaterForks *BackupForks `json:"later_forks,omitzero" since:"5"`
 }
 
 // Hold returns the backup's current hold; zero: it has none.
 func (b *Backup) Hold() BackupHold {
-	return BackupHold{Kept: b.Kept, Note: b.Note, Diverged: b.Diverged, Incident: !b.HeldAt.IsZero()}
+	return BackupHold{Kept: b.Kept, Note: b.Note, Diverged: b.Diverged, Incident: !b.HeldAt.IsZero(), LaterForks: b.LaterForks}
 }
 
 // BackupContent describes what was written to the store.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -35,6 +36,32 @@ type DiskFork struct {
 	// if the copy was of another disk: ID of the first volume that held that one
 	Lineage    string `json:"lineage,omitzero"`
 	LeftBehind bool   `json:"left_behind,omitzero"` // no user has chosen to give up the later writes
+}
+
+// Equal reports whether both describe the same fork.
+func (f DiskFork) Equal(other DiskFork) bool {
+	return f.Time.Equal(other.Time) && f.From.Equal(other.From)
+}
+
+// BackupForks are forks that happened after a backup. A nil pointer has none.
+type BackupForks struct {
+	Disks map[string][]DiskFork `json:"disks"` // by the name of the disk in the backup, oldest first
+}
+
+// Of lists the forks of one disk.
+func (f *BackupForks) Of(disk string) []DiskFork {
+	if f == nil {
+		return nil
+	}
+	return f.Disks[disk]
+}
+
+// Equal reports whether both have the same forks.
+func (f *BackupForks) Equal(other *BackupForks) bool {
+	if f == nil || other == nil {
+		return f == other
+	}
+	return maps.EqualFunc(f.Disks, other.Disks, func(a, b []DiskFork) bool { return slices.EqualFunc(a, b, DiskFork.Equal) })
 }
 
 // DescentAt judges a copy of a disk by the instant that it holds. forks are those of the disk, oldest first.

@@ -390,10 +390,12 @@ func importBackup(tx *Tx, store string, found api.Backup, definition *api.Backup
 			return err
 		}
 	}
-	return putBackup(tx, api.Backup{Meta: api.Meta{Tenant: found.Tenant, Name: freeBackupName(tx, found.Tenant, found.Name, ""),
+	b := api.Backup{Meta: api.Meta{Tenant: found.Tenant, Name: freeBackupName(tx, found.Tenant, found.Name, ""),
 		Labels: found.Labels}, VM: found.VM, VMID: found.VMID, Store: store, Policy: found.Policy, State: api.BackupReady,
 		Plan: found.Plan, Safety: found.Safety, BackupContent: found.BackupContent,
-		Damage: api.CleanText(found.Damage, api.TextLengthMax)}, definition)
+		Damage: api.CleanText(found.Damage, api.TextLengthMax)}
+	addStoredForks(tx, &b, found.LaterForks)
+	return putBackup(tx, b, definition)
 }
 
 // putBackup stores a ready backup, and its definition unless it has one.

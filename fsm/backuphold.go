@@ -15,7 +15,9 @@ type HoldReport struct {
 }
 
 func hasUnsavedHold(b *api.Backup) bool {
-	return b.State == api.BackupReady && b.Hold() != b.StoredHold
+	hold := b.Hold()
+	hold.LaterForks = b.StoredHold.LaterForks // compared by content below
+	return b.State == api.BackupReady && (hold != b.StoredHold || !b.LaterForks.Equal(hold.LaterForks))
 }
 
 // UnsavedHolds lists the backups whose hold has changed since their store recorded it.
@@ -37,6 +39,7 @@ func noteHold(tx *Tx, store string, in HoldReport) {
 	if in.Note != b.Note {
 		b.StoredHold.Note = api.CleanText(in.Note, api.TextLengthMax)
 	}
+	addStoredForks(tx, &b, in.LaterForks)
 	if in.Found && (in.Kept || in.Diverged) {
 		if in.Incident && !b.Kept {
 			b.HeldAt = tx.Time

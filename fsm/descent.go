@@ -39,6 +39,14 @@ func NewDescent(r Reader, vm *api.VM, backups []*api.Backup) *Descent {
 			d.learn(lineage(&volumes[i]), forksUntil(volumes[i].Forks, b.CreatedAt))
 		}
 	}
+	for _, b := range backups {
+		for _, disk := range b.Disks {
+			if later := b.LaterForks.Of(disk.Name); later != nil {
+				id, _ := d.Held(b, disk)
+				d.learn(id, later)
+			}
+		}
+	}
 	return d
 }
 
@@ -62,17 +70,21 @@ func forksUntil(forks []api.DiskFork, known time.Time) (past []api.DiskFork) {
 }
 
 func (d *Descent) learn(disk string, forks []api.DiskFork) {
-	if len(forks) == 0 {
-		return
+	if len(forks) > 0 {
+		d.forks[disk] = mergeForks(d.forks[disk], forks)
 	}
-	all := d.forks[disk]
-	for _, f := range lastForks(forks, api.DiskForksMax) {
-		if !slices.ContainsFunc(all, func(known api.DiskFork) bool { return known.Time.Equal(f.Time) && known.From.Equal(f.From) }) {
+}
+
+// mergeForks returns a new list with the forks of both, oldest first.
+func mergeForks(known, more []api.DiskFork) []api.DiskFork {
+	all := slices.Clone(known)
+	for _, f := range lastForks(more, api.DiskForksMax) {
+		if !slices.ContainsFunc(all, f.Equal) {
 			all = append(all, f)
 		}
 	}
 	slices.SortStableFunc(all, func(a, b api.DiskFork) int { return a.Time.Compare(b.Time) })
-	d.forks[disk] = lastForks(all, mergedForksMax)
+	return lastForks(all, mergedForksMax)
 }
 
 func lastForks(forks []api.DiskFork, n int) []api.DiskFork { return forks[max(0, len(forks)-n):] }

@@ -24,14 +24,24 @@ func continueHistory(tx *Tx, v *api.Volume, earlier []api.DiskFork, fork api.Dis
 	forked := *v
 	forked.Forks = lastForks(forks, api.DiskForksMax)
 	Volumes.put(tx, forked)
+	replicateFork(tx, &forked)
 	vm := first(VMs.By(tx, "volume", keyOf(&v.Meta)))
-	if vm == nil {
-		return
-	}
-	if len(forks) > api.DiskForksMax {
+	if vm != nil && len(forks) > api.DiskForksMax {
 		keepForgotten(tx, vm, &forked, forks)
 	}
-	if rep := ReplicationOf(tx, vm.ID); rep != nil && rep.Role == api.RoleOwner && fork.Cause == api.ForkRollback {
+}
+
+// replicateFork starts a round to the other regions once a user has discarded data, which their newest point may hold. v may be nil.
+func replicateFork(tx *Tx, v *api.Volume) {
+	if v == nil || len(v.Forks) == 0 || !mayHoldWrites(tx, v) {
+		return
+	}
+	cause := v.Forks[len(v.Forks)-1].Cause
+	vm := first(VMs.By(tx, "volume", keyOf(&v.Meta)))
+	if vm == nil || cause != api.ForkRollback && cause != api.ForkRestore {
+		return
+	}
+	if rep := ReplicationOf(tx, vm.ID); rep != nil && rep.Role == api.RoleOwner {
 		wanted := *rep
 		wanted.Wanted = tx.Index
 		Replications.put(tx, wanted)
@@ -90,7 +100,7 @@ func (old replacedDisk) continueIn(tx *Tx, v *api.Volume, fork api.DiskFork) {
 // restartIn records that a new volume gets no copy.
 func (old replacedDisk) restartIn(tx *Tx, v *api.Volume, planned RestoredVolume) {
 	var fork api.DiskFork
-	if planned.FromImage { // a volume that depends on an image begins a lineage
+	if planned.FromImage { // a volume that depends on an image or a source begins a lineage
 		fork.Lineage = planned.Volume.RestoredFrom
 	}
 	old.continueIn(tx, v, fork)

@@ -66,7 +66,11 @@ var ReportReplica = transition("replica.report", Replicas, func(tx *Tx, in Repli
 		return nil, importIncomplete(v)
 	}
 	if r.State == api.ReplicaReady && r.From == "" && (in.Filled || !RestoresLive(tx, r.OfID)) {
+		restored := VolumeRestores.Get(tx, r.OfID)
 		VolumeRestores.delete(tx, r.OfID)
+		if restored != nil && !restored.Update {
+			replicateFork(tx, first(Volumes.By(tx, IndexObjectID, r.OfID)))
+		}
 	}
 	return Replicas.put(tx, r), nil
 }).forAgents()

@@ -32,6 +32,7 @@ func stages() []stage {
 		follower(followVMs),
 		follower(followLocalStandbys),
 		follower(followSnapshots),
+		follower(followDescent),
 		follower(followFirmware),
 		follower(followGuestHardware),
 		follower(followImportedSecrets),

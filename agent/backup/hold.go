@@ -2,13 +2,22 @@ package backup
 
 import (
 	"context"
+	"slices"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
-// saveHolds records in the store which backups are kept or diverged.
+// saveHolds records in the store which backups are kept or diverged, and their later forks. It reads the store's holds first, so that
+// it overwrites none that the cluster does not know.
 func (m *maintenance) saveHolds(ctx context.Context, tenant string, repo *backupstore.Repo) error {
+	if !slices.ContainsFunc(fsm.UnsavedHolds(m.task.State().Read(), m.store.Name), func(b *api.Backup) bool { return b.Tenant == tenant }) {
+		return nil
+	}
+	if _, err := m.readHolds(ctx, repo); err != nil {
+		return err
+	}
 	for _, b := range fsm.UnsavedHolds(m.task.State().Read(), m.store.Name) {
 		if b.Tenant != tenant {
 			continue
@@ -36,9 +45,15 @@ func (m *maintenance) readHolds(ctx context.Context, repo *backupstore.Repo) (pr
 	}
 	protected = map[string]bool{}
 	for id, hold := range holds {
-		hold.Incident = hold.Incident && view.ClusterVersion() >= fsm.Version5
+		if view.ClusterVersion() < fsm.Version5 {
+			hold.Incident = false
+			hold.LaterForks = nil
+		}
 		b := fsm.BackupOfManifest(view, m.store.Name, id)
-		if b != nil && b.StoredHold.Kept == hold.Kept && b.StoredHold.Diverged == hold.Diverged {
+		if b == nil {
+			continue
+		}
+		if b.StoredHold.Kept == hold.Kept && b.StoredHold.Diverged == hold.Diverged && b.StoredHold.LaterForks.Equal(hold.LaterForks) {
 			continue
 		}
 		if err := m.report(ctx, fsm.BackupWork{Hold: &fsm.HoldReport{Manifest: id, BackupHold: hold, Found: true}}); err != nil {

@@ -36,9 +36,10 @@ type maintenance struct {
 	wasWritable bool     // if not, no task of this cluster is about to report a manifest
 	newTenants  []string // tenants that are younger than a backup that they got
 
-	addedLocks   map[string]time.Time // of recovery points, by their manifest
-	secrets      map[string]bool      // keys of those that were imported
-	standbyNotes []string             // what a scrub has found in the standbys of its node
+	addedLocks   map[string]time.Time      // of recovery points, by their manifest
+	holds        map[string]api.BackupHold // of one tenant, so that a discarded backup is never listed as the one to restore
+	secrets      map[string]bool           // keys of those that were imported
+	standbyNotes []string                  // what a scrub has found in the standbys of its node
 
 	found, damaged int
 	known          int    // backups in the store that the cluster listed already

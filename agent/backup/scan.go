@@ -59,6 +59,12 @@ func (m *maintenance) scan(ctx context.Context) (err error) {
 		if err != nil || tenant == api.BackupScopeCluster {
 			return err
 		}
+		if len(unknown) > 0 && m.task.View().ClusterVersion() >= fsm.Version5 {
+			m.holds, err = repo.Holds(ctx)
+			if agent.MayPass(err) { // readHolds reports other errors, which must not hide the backups
+				return err
+			}
+		}
 		newest, rest := splitNewest(unknown)
 		if err := m.importBackups(ctx, tenant, repo, newest, postpone); err != nil {
 			return err
@@ -148,6 +154,7 @@ func (m *maintenance) readUnknown(ctx context.Context, tenant string, repo *back
 		meta.Backup.Manifest = id
 		meta.Backup.LockedUntil = cmp.Or(m.addedLocks[id], manifest.LockedUntil)
 		meta.Backup.Damage = ""
+		meta.Backup.LaterForks = m.holds[id].LaterForks
 		mu.Lock()
 		defer mu.Unlock()
 		visit(&foundBackup{manifest: manifest, meta: meta})
