@@ -87,9 +87,9 @@ type RecoveredVM struct {
 	Copies  []string `json:"copies"`           // IDs of the copies that are used
 	Volumes []string `json:"volumes,omitzero"` // that are being restored
 	Task    *Task    `json:"task,omitzero"`    // that promotes the standby
-	Blank   []string `json:"blank,omitzero"`   // lost disks without a usable copy or image
+	Blank   []string `json:"blank,omitzero"`   // lost disks without a usable copy, image or source
 	Notes   []string `json:"notes,omitzero"`   // as in the plan
 
-	FromImage   []string `json:"from_image,omitzero"`   // lost disks without a usable copy that start again from their image
+	FromImage   []string `json:"from_image,omitzero"`   // lost disks without a copy that start again from their image or source
 	NoteDetails []Note   `json:"note_details,omitzero"` // the notes as data
 }

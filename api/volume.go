@@ -86,7 +86,7 @@ func (v *Volume) KeepRestored(stored *Volume) {
 	v.RestoredFrom = stored.RestoredFrom
 	v.DeclaredPool = stored.DeclaredPool
 	v.DeclaredNode = stored.DeclaredNode
-	if !stored.Restored() {
+	if !stored.Restored() && stored.DeclaredPool == "" && stored.DeclaredNode == "" {
 		return
 	}
 	if v.Pool == stored.DeclaredPool {

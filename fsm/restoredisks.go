@@ -26,7 +26,7 @@ type RestoredVolume struct {
 
 	Source DiskSource `json:"source,omitzero" since:"4"` // in a restore that names no backup
 
-	FromImage bool `json:"from_image,omitzero" since:"5"` // it has no copy, and starts again from its image
+	FromImage bool `json:"from_image,omitzero" since:"5"` // it has no copy, and starts again from its image or source
 }
 
 // plannedDisk is a disk of the backup's VM, of the replaced VM, or of both.
@@ -35,6 +35,7 @@ type plannedDisk struct {
 	held    string      // its name in the backup; empty: that has no data of it
 	volume  api.Volume  // to create
 	current *api.Volume // of the replaced VM; nil: none
+	clone   bool        // as in DiskSource
 }
 
 // declaredDisks plans the volumes of a VM in their declared form.
@@ -141,10 +142,14 @@ func (p *restorePlanner) planVolume(vm *api.VM, d *plannedDisk) *api.Error {
 	if node := v.DeclaredNode; p.mayPin(vm, node) && Pools.Get(p.r, v.Pool) != nil && Pools.Get(p.r, v.Pool).On(node) {
 		v.Node = node
 	}
-	fromImage := d.held == "" && d.current != nil && StartsFromImage(p.r, d.current)
+	fromImage := d.held == "" && d.current != nil && (d.clone || StartsFromImage(p.r, d.current))
 	if fromImage {
 		v.SizeBytes = max(v.SizeBytes, plannedBytes(p.r, d.current))
-		p.warn("vm %s: disk %s starts again from image %s, because the backup does not hold it", vm.Name, d.Name, v.Image)
+		origin := "image " + v.Image
+		if d.clone {
+			origin = "its source " + cmp.Or(v.Snapshot, v.Source)
+		}
+		p.warn("vm %s: disk %s starts again from %s, because the backup does not hold it", vm.Name, d.Name, origin)
 	} else if d.held == "" {
 		p.warn("vm %s: disk %s is blank, because the backup does not hold it", vm.Name, d.Name)
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// DiskSource says where a recovered disk gets its data. One of Backup, Standby, Volume and Remote is set, or none for a blank disk.
+// DiskSource says where a recovered disk gets its data. One of Backup, Standby, Volume, Remote and Clone is set, or none.
 type DiskSource struct {
 	Backup  string `json:"backup,omitzero"`  // key
 	Standby bool   `json:"standby,omitzero"` // the newest point in the store of the VM's standby
@@ -15,6 +15,7 @@ type DiskSource struct {
 	Disk    string `json:"disk,omitzero"`    // name in the backup or the point
 
 	Remote *api.RegionPoint `json:"remote,omitzero" since:"5"`
+	Clone  bool             `json:"clone,omitzero" since:"5"` // it has no copy, and is cloned from its source again
 }
 
 // PlanDiskRecovery plans a restore that replaces only the named disks of a VM, and keeps its definition. pool may be empty.
@@ -47,7 +48,7 @@ func PreviewDiskRecovery(r Reader, have *api.VM, sources map[string]DiskSource, 
 }
 
 func (p *restorePlanner) planSource(vm *api.VM, disk api.Disk, current *api.Volume, source DiskSource) *api.Error {
-	d := plannedDisk{Disk: disk, held: source.Disk}
+	d := plannedDisk{Disk: disk, held: source.Disk, clone: source.Clone}
 	d.volume.SizeBytes = volumeBytes(p.r, current)
 	if content := sourceContent(p.r, vm, source); content != nil && content.Disk(source.Disk) != nil {
 		d.volume.SizeBytes = max(d.volume.SizeBytes, content.Disk(source.Disk).SizeBytes)
@@ -133,7 +134,19 @@ func recoverDisks(tx *Tx, in BackupRestore) *api.Error {
 			return err
 		}
 	}
+	if slices.ContainsFunc(in.Form.Volumes, func(v RestoredVolume) bool { return v.Source.Clone }) && !disksTogether(tx, &vm) {
+		return vmConflict(&vm, "is on another node than the source")
+	}
 	return putRestoredVM(tx, vm, have)
+}
+
+// disksTogether reports whether one node can have a VM and all its local volumes. A clone is created on the node of its source.
+func disksTogether(r Reader, vm *api.VM) bool {
+	nodes := []string{vm.Placement.Node, cmp.Or(Instances.Get(r, vm.ID), &api.Instance{}).Owner}
+	for _, v := range LocalVolumes(r, vm) {
+		nodes = append(nodes, cmp.Or(standbyReplica(r, v), &api.Replica{Node: v.Node}).Node)
+	}
+	return len(withoutNames(sortedUnion(nodes), "")) <= 1
 }
 
 func recoverDisk(tx *Tx, vm *api.VM, planned RestoredVolume) *api.Error {
@@ -157,8 +170,11 @@ func recoverDisk(tx *Tx, vm *api.VM, planned RestoredVolume) *api.Error {
 	case err != nil:
 		return err
 	case source.Remote != nil:
+		if err := fillFromRegion(tx, vm, v, source); err != nil {
+			return err
+		}
 		old.continueIn(tx, v, api.DiskFork{From: source.Remote.Content.Time, Source: api.CopyRegion + "/" + source.Remote.Region})
-		return fillFromRegion(tx, vm, v, source)
+		return nil
 	case source.Backup == "":
 		old.restartIn(tx, v, planned)
 		return nil
@@ -205,14 +221,31 @@ func StartsFromImage(r Reader, v *api.Volume) bool {
 	return image.URL != ""
 }
 
-// createFromImage is createRestored for a volume that gets the data of its image.
+// SourceSurvives reports whether the volume or snapshot from which v was cloned can be read. A later one of that name does not count.
+func SourceSurvives(r Reader, v *api.Volume) bool {
+	source := Volumes.Get(r, api.Key(v.Tenant, v.Source))
+	if source == nil || source.Created > v.Created || volumeUnreadable(r, source) {
+		return false
+	}
+	s := Snapshots.Get(r, api.Key(v.Tenant, v.Snapshot))
+	return v.Snapshot == "" || s != nil && s.Created < v.Created
+}
+
+// createFromImage is createRestored for a volume that gets the data of its image or source.
 func createFromImage(tx *Tx, v api.Volume) (*api.Volume, *api.Error) {
 	v.Meta = declaredMeta(v.Meta)
+	planned := v
 	v.KeepRestored(&api.Volume{})
 	tx.making = true
 	_, err := Volumes.applyPut(tx, v)
 	tx.making = false
-	return Volumes.Get(tx, keyOf(&v.Meta)), err
+	if err != nil {
+		return nil, err
+	}
+	created := *Volumes.Get(tx, keyOf(&v.Meta))
+	created.DeclaredPool = planned.DeclaredPool
+	created.DeclaredNode = planned.DeclaredNode
+	return Volumes.put(tx, created), nil
 }
 
 // backupOfPoint records the newest point of a standby as a backup, so that single disks can be restored from it.

@@ -77,3 +77,20 @@ func TestThePlanOfConfirmOffNamesEachVM(t *testing.T) {
 	w.backUpDB("vault")
 	w.wantNote(edit, "recover it from a copy, e.g. backup vault", true)
 }
+
+func TestARecoveryAsksAfterARestoreThatNoForkRecords(t *testing.T) {
+	t.Parallel()
+	w := newWorldAt(t, fsm.VersionDiskRecovery)
+	withStoreBesideVM(w)
+	w.must(fsm.BackupStores.Put(&api.BackupStore{Meta: named("vault"), URL: "/vault", Node: "node3"}))
+	w.settle()
+	w.backUpDB("vault")
+	w.call("root", http.MethodPost, "/v1/vms/db/backup", `{"store": "vault", "name": "replaced", "safety": true}`)
+	w.settle()
+	w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node2", Epoch: w.epoch("node2")}))
+	w.do(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2", Force: true}))
+	answer := w.request("root", http.MethodPost, "/v1/vms/db/recover", "{}")
+	if answer.Code != http.StatusConflict || !strings.Contains(answer.Body.String(), "--from backup/replaced") {
+		t.Errorf("got %d %s", answer.Code, answer.Body)
+	}
+}

@@ -29,12 +29,13 @@ type recovery struct {
 	problems map[*inventory.Copy]string // of the copies that were tried; empty: it is usable
 	stores   map[string]string          // why a store could not be opened
 	unread   map[string]string          // why the point of a reachable region cannot be read from here, by its ID
+	cloned   map[string]bool            // disks without a copy that are cloned from their source again
 }
 
 // choose picks the newest usable copy of each disk that is to be replaced. It changes nothing.
 func choose(c service.Caller, view *fsm.View, vm *api.VM, args api.RecoverVMArgs) (*recovery, error) {
 	in := inventory.New(view, c.Now())
-	r := &recovery{caller: c, view: view, vm: vm, args: args, lost: in.LostDisks(vm), unread: map[string]string{},
+	r := &recovery{caller: c, view: view, vm: vm, args: args, lost: in.LostDisks(vm), unread: map[string]string{}, cloned: map[string]bool{},
 		sources: map[string]*inventory.Copy{}, problems: map[*inventory.Copy]string{}, stores: map[string]string{}}
 	r.list(in)
 	for _, d := range in.Disks(vm) {
@@ -210,7 +211,11 @@ func (r *recovery) chooseFor(disk string) error {
 	}
 	r.sources[disk] = best
 	if best != nil {
-		open = slices.DeleteFunc(open, func(c *inventory.Copy) bool { return c.Part(disk).Descent == api.DescentDiscarded })
+		open = slices.DeleteFunc(open, func(c *inventory.Copy) bool {
+			// A restore that no fork records may have discarded the best copy too.
+			unrecorded := c.Kind == api.CopyBackup && c.Stored.Safety && best.Part(disk).Descent == api.DescentUnknown
+			return c.Part(disk).Descent == api.DescentDiscarded && !unrecorded
+		})
 	}
 	if len(open) == 0 || r.args.From != "" {
 		return nil
@@ -276,13 +281,6 @@ func (r *recovery) obstacle(c *inventory.Copy) (obstacle, next string) {
 // ask refuses with one detail for each choice, the best first. older is a standby that its store has dated; it may be nil.
 func (r *recovery) ask(disk string, choices []*inventory.Copy, older *inventory.Copy) error {
 	refusal := r.refuse("is needed, because only you can choose between these copies of disk %s", disk).At("from")
-	options := ""
-	if r.args.AllDisks {
-		options = " --all-disks"
-	}
-	if r.args.Pool != "" {
-		options += " --pool " + r.args.Pool
-	}
 	for _, c := range choices {
 		text, next := r.obstacle(c)
 		switch {
@@ -304,10 +302,22 @@ func (r *recovery) ask(disk string, choices []*inventory.Copy, older *inventory.
 			text = c.Origin + "; " + text
 		}
 		choice := api.Errorf(api.CodeConflict, "%s: %s", c.Dated(), text)
-		choice.Next = cmp.Or(next, "run: "+command("vm recover", r.vm, " --from "+c.ID+options))
+		choice.Next = cmp.Or(next, "run: "+r.commandFor(c))
 		refusal.Details = append(refusal.Details, choice)
 	}
 	return refusal
+}
+
+// commandFor repeats the request with a chosen copy.
+func (r *recovery) commandFor(c *inventory.Copy) string {
+	options := " --from " + c.ID
+	if r.args.AllDisks {
+		options += " --all-disks"
+	}
+	if r.args.Pool != "" {
+		options += " --pool " + r.args.Pool
+	}
+	return command("vm recover", r.vm, options)
 }
 
 func (r *recovery) noCopy() error {

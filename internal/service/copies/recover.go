@@ -34,6 +34,9 @@ func recoverVM(request service.Request, in *recoverInput) error {
 	if err != nil {
 		return err
 	}
+	if err := r.recreateDeclared(request); err != nil {
+		return err
+	}
 	if call, ok := r.wholeVMCall(); ok {
 		call.RequestID = in.IdempotencyKey
 		return r.send(request, call, in.Plan)
@@ -60,22 +63,18 @@ func (r *recovery) wholeVMCall() (call service.Call, ok bool) {
 func (r *recovery) promotes() bool {
 	used := r.used()
 	for _, d := range r.vm.Disks { // a promotion would leave such a disk blank
-		if r.sources[d.Name] == nil && r.startsFromImage(d) {
+		if r.sources[d.Name] == nil && r.startsAsDeclared(d) {
 			return false
 		}
 	}
 	return len(used) == 1 && used[0].Kind == api.CopyStandby && r.promotable(used[0])
 }
 
-func (r *recovery) startsFromImage(d api.Disk) bool {
-	return fsm.StartsFromImage(r.view, fsm.Volumes.Get(r.view, api.Key(r.vm.Tenant, d.Volume)))
-}
-
 // wholeBackup is the backup that also gives the VM its definition; nil: the VM keeps its own. The newer definition counts,
 // and after a cluster restore that can be the backup's. Earlier cluster versions can only restore both together.
 func (r *recovery) wholeBackup() *inventory.Copy {
 	used := r.used()
-	if len(used) != 1 || used[0].Kind != api.CopyBackup || used[0].Borrowed || len(r.kept) > 0 {
+	if len(used) != 1 || used[0].Kind != api.CopyBackup || used[0].Borrowed || len(r.kept) > 0 || len(r.cloned) > 0 {
 		return nil
 	}
 	if r.view.ClusterVersion() < fsm.VersionDiskRecovery || fsm.LostWithHost(r.view, r.vm) && used[0].Time.After(r.vm.ModifiedAt) {
@@ -114,7 +113,7 @@ func (r *recovery) answer(request service.Request, done api.RecoveredVM) error {
 	for _, d := range r.vm.Disks {
 		switch {
 		case !slices.Contains(r.disksFrom(nil), d.Name):
-		case r.startsFromImage(d):
+		case r.startsAsDeclared(d):
 			done.FromImage = append(done.FromImage, d.Name)
 		default:
 			done.Blank = append(done.Blank, d.Name)
@@ -162,7 +161,7 @@ func (r *recovery) diskSources() map[string]fsm.DiskSource {
 	for disk, c := range r.sources {
 		switch {
 		case c == nil:
-			sources[disk] = fsm.DiskSource{}
+			sources[disk] = fsm.DiskSource{Clone: r.cloned[disk]}
 		case c.Kind == api.CopyBackup:
 			sources[disk] = fsm.DiskSource{Backup: api.Key(c.Tenant, c.Name()), Disk: c.Part(disk).Name}
 		case c.Kind == api.CopyRegion:
@@ -197,7 +196,7 @@ func (r *recovery) permissions(planOnly bool) (needs []api.RequiredPermission) {
 	}
 	for _, d := range r.vm.Disks {
 		_, replaced := r.sources[d.Name]
-		if replaced && fsm.Volumes.Get(r.view, api.Key(r.vm.Tenant, d.Volume)).OwnerVM == "" {
+		if replaced && r.volumeOf(d).OwnerVM == "" {
 			need(authz.Delete, api.KindVolume, d.Volume)
 		}
 	}

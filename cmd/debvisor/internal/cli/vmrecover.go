@@ -165,7 +165,7 @@ func (r *vmRecovery) finish(ctx context.Context, a *app, c *client.Client, done 
 		from += " (disks without a copy are blank: " + clean(strings.Join(done.Blank, ", ")) + ")"
 	}
 	if len(done.FromImage) > 0 {
-		from += " (disks without a copy start from their image: " + clean(strings.Join(done.FromImage, ", ")) + ")"
+		from += " (disks without a copy start from their image or source: " + clean(strings.Join(done.FromImage, ", ")) + ")"
 	}
 	if !r.wait {
 		return a.result(done, "vm %s is being recovered from %s", vm.Name, from)
