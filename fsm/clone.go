@@ -140,13 +140,15 @@ func snapshotWithin(r Reader, v *api.Volume) *api.Snapshot {
 }
 
 // SnapshotsIn lists the snapshots that are stored in a volume, by name.
-func SnapshotsIn(r Reader, v *api.Volume) (all []*api.Snapshot) {
-	for s := range Snapshots.Prefix(r, api.Key(v.Tenant, "")) {
-		if slices.ContainsFunc(s.Disks, func(d api.SnapshotDisk) bool { return d.VolumeID == v.ID }) {
-			all = append(all, s)
-		}
+func SnapshotsIn(r Reader, v *api.Volume) []*api.Snapshot {
+	return slices.Collect(Snapshots.By(r, "volume_id", api.Key(v.Tenant, v.ID)))
+}
+
+func snapshotVolumeIDs(s *api.Snapshot) (ids []string) {
+	for _, d := range s.Disks {
+		ids = append(ids, api.Key(s.Tenant, d.VolumeID))
 	}
-	return all
+	return ids
 }
 
 // VolumeUser is a VM whose guest may write to the volume now; nil: there is

@@ -92,6 +92,7 @@ var (
 	Snapshots    = table[api.Snapshot](api.KindSnapshot,
 		indexed("held", func(s *api.Snapshot) []string { return valueIf(s.Held, s.VMID) }),
 		indexed("held_volume", heldVolumes),
+		indexed("volume_id", snapshotVolumeIDs),
 		indexed("vm_id", func(s *api.Snapshot) []string { return []string{s.VMID} }))
 	Users = table[api.User](api.KindUser,
 		indexed("role", func(u *api.User) []string { return u.Roles }),

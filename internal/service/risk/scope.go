@@ -24,7 +24,7 @@ var sharedKinds = []string{
 	api.KindComplianceRule, api.KindVulnConfig, fsm.VulnFeeds.Kind(), fsm.ClusterShutdowns.Kind(), fsm.VMRecords.Kind(),
 }
 
-// savedKinds may be named only by the saved definition of a snapshot, so their deletion can affect any VM.
+// savedKinds may be named only by the saved definition of a snapshot.
 var savedKinds = []string{api.KindImage, api.KindSecret, api.KindSecretStore}
 
 // judgedAs maps the kinds that hold the state of other objects to the kinds of those objects.
@@ -56,18 +56,35 @@ type scope struct {
 
 func scopeOf(plan *service.Plan, whole bool) scope {
 	s := scope{whole: whole, changed: map[string]bool{}, vms: map[string]bool{}}
+	deletesSaved := false
 	for _, change := range plan.Changes {
 		s.changed[change.Kind] = true
 		s.whole = s.whole || slices.Contains(sharedKinds, change.Kind)
-		s.whole = s.whole || len(change.After) == 0 && slices.Contains(savedKinds, change.Kind)
+		deletesSaved = deletesSaved || len(change.After) == 0 && slices.Contains(savedKinds, change.Kind)
 		s.addVMsOf(plan.Before, change.Kind, change.Key)
 		s.addVMsOf(plan.After, change.Kind, change.Key)
+	}
+	if deletesSaved && !s.whole {
+		s.addLostRollbacks(plan)
 	}
 	metered := fsm.Meters.Watch(plan.Before) != fsm.Meters.Watch(plan.After) // each version of a table has its own channel
 	s.costs = metered || slices.ContainsFunc(pricingKinds, func(kind string) bool { return s.changed[kind] })
 	onlyOwners := len(s.changed) == 1 && s.changed[fsm.Owners.Kind()]
 	s.whole = s.whole || onlyOwners || len(s.vms) > singleVMsMax || s.affectsFailover(plan) || s.hasLostDisks(plan.After)
 	return s
+}
+
+// addLostRollbacks adds the VMs with a snapshot that the plan makes unusable.
+func (s scope) addLostRollbacks(plan *service.Plan) {
+	for snapshot := range fsm.Snapshots.All(plan.Before) {
+		vm := service.VMIn(plan.Before, &api.VM{Meta: api.Meta{ID: snapshot.VMID}})
+		if vm == nil || s.vms[vm.ID] || snapshot.State != api.SnapshotReady {
+			continue
+		}
+		if fsm.RollbackObstacle(plan.After, vm, snapshot) != nil && fsm.RollbackObstacle(plan.Before, vm, snapshot) == nil {
+			s.vms[vm.ID] = true
+		}
+	}
 }
 
 // hasLostDisks reports whether the conditions of volumes, or of a restored cluster, may speak for one of the VMs.

@@ -53,7 +53,7 @@ func (a admin) Evidence(_ context.Context, view *fsm.View) *service.Evidence {
 }
 
 func TestTheNarrowComparisonFindsWhatTheWholeOneFinds(t *testing.T) {
-	edits := &randomEdits{t: t, services: all.Services(), kinds: map[string]bool{}}
+	edits := &randomEdits{t: t, services: all.Services(), kinds: map[string]bool{}, narrowOps: map[string]bool{}}
 	for seed := range *seeds {
 		edits.run(seed)
 	}
@@ -61,6 +61,9 @@ func TestTheNarrowComparisonFindsWhatTheWholeOneFinds(t *testing.T) {
 		if kind.UserEdits && !edits.kinds[kind.Name] {
 			t.Errorf("no edit has changed a %s", kind.Name)
 		}
+	}
+	if !edits.narrowOps["image.delete"] && !edits.narrowOps["secret.delete"] {
+		t.Error("every deletion of an image or a secret has compared the whole cluster")
 	}
 	t.Logf("%d narrow comparisons, with %d risks", edits.narrow, edits.risks)
 	if edits.risks == 0 {
@@ -73,6 +76,7 @@ type randomEdits struct {
 	services      service.List
 	kinds         map[string]bool // that were edited
 	compared      map[string]int  // in this log, by operation and kinds
+	narrowOps     map[string]bool
 	narrow, risks int
 }
 
@@ -127,6 +131,7 @@ func (r *randomEdits) compare(seed uint64, state *fsm.FSM, edit fsm.Entry) {
 	r.compared[shape]++
 	want := risk.Compare(reader, plan, true)
 	r.narrow++
+	r.narrowOps[edit.Op] = true
 	r.risks += len(want)
 	if len(want) == 0 {
 		return
