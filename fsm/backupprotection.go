@@ -325,6 +325,8 @@ func (p *Protection) judgeStore(state *api.BackupStoreState, damaged int) Backup
 	v := BackupVerdict{Code: api.EventBackupFailed, At: p.now, Cause: access.downNode}
 	subject := "backup store " + state.Name
 	check := cmdline.CheckStore(state.Name)
+	ifDestroyed := " If its data is permanently lost, move its policies to another store instead, back up their VMs, and then see: " +
+		cmdline.New("backup-store delete %s --plan", state.Name).String()
 	used := slices.ContainsFunc(slices.Collect(BackupPolicies.All(p.r)), func(b *api.BackupPolicy) bool {
 		return !b.Disabled && (b.Store == state.Name || b.CopyTo == state.Name)
 	})
@@ -332,12 +334,12 @@ func (p *Protection) judgeStore(state *api.BackupStoreState, damaged int) Backup
 	case p.nodeRemoved(state):
 		return v.failing(subject+" is on node "+state.Node+", which was removed",
 			cmdline.New("backup-store set %s --node NODE", state.Name)).
-			after("Make the store's directory available on another node.")
+			after("Make the store's directory available on another node." + ifDestroyed)
 	case access.downNode != "":
 		return v.failing(subject+" is on node "+state.Node+", which is unreachable", cmdline.New("why node/%s", state.Node)).inspecting()
 	case state.Outage != "":
 		return v.failing(subject+" is unavailable: "+state.Outage, check).
-			after("Mount the store's directory again, or restore the access to its bucket.")
+			after("Mount the store's directory again, or restore the access to its bucket." + ifDestroyed)
 	case state.Error != "":
 		v.At = state.FailedAt
 		if state.Writable() {

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/debvisor/debvisor/api"
@@ -13,6 +14,7 @@ type Advice struct {
 	Manual   string
 	Command  cmdline.Command
 	Inspects bool // the command only shows more
+	Names    Ref  // an object besides the command's VM that a reader of the advice must be allowed to see
 }
 
 // Repair advises a command that repairs. It acts in the condition's tenant, if there is one.
@@ -67,8 +69,10 @@ func (c *Condition) withDefaultNext() *Condition {
 // HasDefaultNext reports whether no judge has chosen a command.
 func (c *Condition) HasDefaultNext() bool { return c.defaultNext }
 
-// AdvisedVM is the key of the VM that the command was marked with; see cmdline.Command.For.
-func (c *Condition) AdvisedVM() string { return c.advice.Command.VM }
+// Advised is the object that only the advice names, e.g. by cmdline.Command.For. Its key is empty if there is none.
+func (c *Condition) Advised() Ref {
+	return cmp.Or(c.advice.Names, Ref{api.KindVM, c.advice.Command.VM})
+}
 
 func (c *Condition) setAdvice(advice Advice) *Condition {
 	if c.Tenant != "" {

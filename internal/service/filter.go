@@ -63,13 +63,14 @@ func unnamed(kind string) string {
 	return "a " + noun + " that you may not read"
 }
 
-// ShownTo returns a condition that is visible to a reader, without any advice that names a hidden VM.
+// ShownTo returns a condition that is visible to a reader, without any advice that names a hidden object.
 func (c *Condition) ShownTo(reader Caller) *Condition {
-	if c.AdvisedVM() == "" || reader.Sees(api.KindVM, c.AdvisedVM()) {
+	advised := c.Advised()
+	if advised.Key == "" || reader.Sees(advised.Kind, advised.Key) {
 		return c
 	}
 	shown := *c
-	return shown.Instead(Advice{Manual: "Ask an administrator, because the next step concerns " + unnamed(api.KindVM) + "."})
+	return shown.Instead(Advice{Manual: "Ask an administrator, because the next step concerns " + unnamed(advised.Kind) + "."})
 }
 
 // Objects lists what the reason describes besides the condition's own object, as KIND/KEY. A key without a name stands for

@@ -105,7 +105,7 @@ func TestSavedMemoryLoadsAfterItsISOWasReplacedOrDeleted(t *testing.T) {
 	m.blankDisks(t, &spec, "root")
 	upload := func() plugins.Source {
 		path := filepath.Join(filepath.Dir(spec.Disks[0].Source.Path), uuid.NewString()+".raw")
-		noError(t, os.WriteFile(path, bytes.Repeat([]byte("disc"), 1<<18), 0o644))
+		noError(t, os.WriteFile(path, bytes.Repeat([]byte("data"), 1<<18), 0o644))
 		return plugins.Source{Path: path, Format: api.FormatRaw}
 	}
 	insert := func(iso plugins.Source) {
@@ -125,7 +125,7 @@ func TestSavedMemoryLoadsAfterItsISOWasReplacedOrDeleted(t *testing.T) {
 	for _, next := range []struct {
 		iso  plugins.Source
 		want string
-	}{{upload(), "saved disc"}, {plugins.Source{}, "saved"}} {
+	}{{upload(), "saved data"}, {plugins.Source{}, "saved"}} {
 		_, err = h.Stop(ctx, spec.ID, 0)
 		noError(t, err)
 		noError(t, os.Remove(spec.CDROMs[0].Source.Path))

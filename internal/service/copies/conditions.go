@@ -116,6 +116,10 @@ func judgeLoss(r *service.Report, v *api.Volume, stored *api.Replica) {
 			if d.Parts[0].Volume != v.ID {
 				continue
 			}
+			if d.State == api.CopyIncomplete {
+				judgeRestore(r, vm, v, d.Reason)
+				continue
+			}
 			c := r.Check(&v.Meta, api.EventVolumeLost).Fail("volume %s cannot be read: %s", stored.Of, d.Reason)
 			c.Manually("Bring its node or storage back.")
 			if r.Down(stored.Node) {
@@ -132,10 +136,23 @@ func adviseRestore(r *service.Report, c *service.Condition, v *api.Volume) {
 	if b == nil {
 		return
 	}
-	c.Names = append(c.Names, service.Ref{Kind: api.KindBackup, Key: api.Key(b.Tenant, b.Name)})
-	c.Manually("Bring its storage back. If that is impossible, restore its data of %s to a new volume, and then delete the lost one.",
-		service.TimeText(b.Time))
-	c.Do("backup restore %s --disk %s", b.Name, disk)
+	manual := "Bring its storage back. If that is impossible, restore its data of " + service.TimeText(b.Time) +
+		" to a new volume, and then delete the lost one."
+	restore := cmdline.New("backup restore %s --disk %s", b.Name, disk).In(b.Tenant)
+	c.Instead(service.Advice{Manual: manual, Command: restore, Names: service.RefOf(api.KindBackup, &b.Meta)})
+}
+
+// judgeRestore reports a volume that its node has failed to fill. The node keeps trying, so nothing is lost while the backup is good.
+func judgeRestore(r *service.Report, vm *api.VM, v *api.Volume, reason string) {
+	c := r.Check(&v.Meta, api.EventVolumeLost).Inspect(cmdline.New("vm recover %s --plan", vm.Name).For(vm))
+	row := fsm.VolumeRestores.Get(r.View, v.ID)
+	if b := fsm.Backups.Get(r.View, row.Backup); b != nil && b.Good() || row.Remote != nil {
+		c.Unknown("volume %s waits for its restore: %s", c.Key(), reason)
+		c.Manually("Fix that error, and the restore continues. If you cannot, recover the VM from another copy.")
+		return
+	}
+	c.Fail("volume %s cannot be restored: %s", c.Key(), reason).Manually("Recover the VM from another copy, or salvage the backup.")
+	Advise(r, c, vm)
 }
 
 // judgeBackups reports, for each VM, the newest backup with writes that were left behind.

@@ -103,8 +103,8 @@ func (d destruction) backup(gone *inventory.Copy, all []*inventory.Copy, named b
 		return
 	}
 	add := func(loss string) { d.add(api.KindBackup, gone.Object, "backup "+key+" "+loss) }
-	if row.Diverged && !named {
-		add("holds the writes that a forced failover left behind")
+	if gone.Descent == api.DescentLeftBehind && !named {
+		add("holds the writes that a recovery or a forced failover left behind")
 	}
 	others := slices.DeleteFunc(slices.Clone(all), func(one *inventory.Copy) bool {
 		return one.Kind != api.CopyBackup || !one.MayExist() || !d.after.Holds(one, inventory.Part{})
@@ -166,7 +166,7 @@ func lossText(c service.Caller, gone *inventory.Copy, part inventory.Part, copie
 	if gone.Kind == api.CopyDisk {
 		subject = "its volume" + service.OnNode(gone.Node)
 	}
-	unique := gone.Stored == nil || gone.Stored.Diverged || part.Descent == api.DescentLeftBehind
+	unique := gone.Stored == nil || part.Descent == api.DescentLeftBehind
 	if gone.Diverged && gone.Kind != api.CopyStandby && unique {
 		return fmt.Sprintf("loses %s, which may have writes that no other copy of %s has", subject, disk)
 	}

@@ -54,8 +54,8 @@ func (q *inquiry) conditionFact(s *subject, c *service.Condition) api.DiagnosisF
 	if c.Reveals != "" {
 		f.Sources = append(f.Sources, listOf(c.Reveals, c.OwningTenant()))
 	}
-	if c.AdvisedVM() != "" && c.Kind != api.KindVM {
-		f.Sources = append(f.Sources, q.lookup(api.KindVM, c.AdvisedVM()).source(""))
+	if advised := c.Advised(); advised.Key != "" && c.Kind != advised.Kind {
+		f.Sources = append(f.Sources, q.lookup(advised.Kind, advised.Key).source(""))
 	}
 	for _, named := range c.Names {
 		f.Sources = append(f.Sources, q.lookup(named.Kind, named.Key).source(""))

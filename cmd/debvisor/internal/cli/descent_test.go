@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/plugins/sim"
 )
 
 // descends checks the descent of copies of the VM db.
@@ -86,6 +87,7 @@ func TestASkippedBackupIsKeptAndReportedUntilAUserDecides(t *testing.T) {
 	if c := u.failing(api.EventWritesLeftBehind); c.Name != "tuesday" {
 		t.Fatalf("health reports %+v", c)
 	}
+	u.says("vm copies --unowned", "backup/tuesday")
 	u.must(u.adviceFor(api.EventWritesLeftBehind))
 	if c := u.failing(api.EventWritesLeftBehind); c.Name != "" {
 		t.Errorf("health still reports %+v", c)
@@ -125,6 +127,10 @@ func TestALostVolumeFindsTheBackupsOfOtherVMs(t *testing.T) {
 	u.move(u.file("archive"), u.dir+"/away")
 	u.must("backup restore monday --name twin --start")
 	u.eventually("the loss is noticed", func() bool { return u.adviceFor(api.EventVolumeLost) != "" })
+	shown := u.deniedProd(`"read"`, `"backup"`).failing(api.EventVolumeLost)
+	if shown.Name != "db-archive" || strings.Contains(fmt.Sprint(shown, shown.Advice.Parts), "archived") {
+		t.Errorf("a user who may not read the backup sees %+v", shown)
+	}
 	u.must(u.adviceFor(api.EventVolumeLost))
 	u.must("volume show db-archive-restored")
 
@@ -168,14 +174,22 @@ func TestOneDiskIsRestoredFromAnotherRegion(t *testing.T) {
 	u.write("ruined")
 	u.must("replication sync db")
 	u.must("vm snapshot revert db good --yes")
-	u.eventually("the rollback is replicated", func() bool {
+	replicated := func() bool {
 		return slices.ContainsFunc(u.copies("db").Items, func(c api.DataCopy) bool { return c.Kind == api.CopyRegion && !c.Diverged })
-	})
+	}
+	u.eventually("the rollback is replicated", replicated)
 	u.write("newest")
 	u.lose("logs")
 	u.must("vm recover db")
 	u.hold("newest", "today")
 	u.must("replication sync db")
+
+	u.must("vm stop db")
+	u.must("backup restore monday --replace --yes")
+	u.eventually("the restore is replicated", replicated)
+	u.lose("logs")
+	u.must("vm recover db --from region/west")
+	u.hold("monday", "monday")
 }
 
 func TestARecoveryShowsItsLossOnce(t *testing.T) {
@@ -185,4 +199,75 @@ func TestARecoveryShowsItsLossOnce(t *testing.T) {
 	if got := unplannedNotes(&plan, &done); len(got) != 1 || got[0].Code != "newer_copy" {
 		t.Errorf("got %+v", got)
 	}
+}
+
+// awaitForks waits until the store of a backup has that many later forks of its root disk.
+func (u *user) awaitForks(backup string, n int) {
+	u.t.Helper()
+	u.eventually("the store has the forks of "+backup, func() bool {
+		var b api.Backup
+		decodeJSON(u.t, u.must("backup show -o json "+backup), &b)
+		return len(b.StoredHold.LaterForks.Of("root")) == n
+	})
+}
+
+func TestAStoreLearnsOfARestoreWithoutAnotherBackup(t *testing.T) {
+	u := withTwoDisks(t)
+	u.write("ruined")
+	u.must("backup create db --store near --name friday")
+	u.must("vm delete db --yes") // so it returns with another ID
+	u.must("backup restore tuesday")
+	u.awaitForks("friday", 1)
+
+	other := userOfDev(t, t.TempDir())
+	other.must("backup-store attach near --url " + u.dir + "/near --recovery-key " + u.dir + "/near.key")
+	other.descends(api.DescentDiscarded, "backup/friday")
+	other.says("backup restore --vm db --plan", "using backup tuesday")
+
+	u.must("backup restore friday --replace --yes")
+	u.awaitForks("friday", 2)
+	other.must("backup-store attach near --recovery-key " + u.dir + "/near.key")
+	other.descends(api.DescentAncestor, "backup/friday")
+}
+
+func TestALostCloneWithoutACopyIsClonedAgainOrNeedsAChoice(t *testing.T) {
+	u := withTwoDisks(t)
+	u.must("volume create db-golden --size 4MiB --node node1 --label env=prod")
+	noError(t, sim.WriteVolume(u.file("golden"), "golden"))
+	file := writeIn(t, u.dir, "clone.hcl", "volume \"db-system\" {\npool = \"local\"\nsource = \"db-golden\"\n}")
+	u.must("apply -f " + file)
+	u.must("vm disk attach db system --volume db-system")
+	u.move(u.file("logs"), u.dir+"/away")
+	u.lose("system")
+	u.eventually("both are lost", func() bool { return len(u.copies("db").LostDisks) == 2 })
+
+	backupUser{user: u.deniedProd(`"read"`, `"volume"`)}.fails("vm recover db", "--from backup/tuesday")
+	u.must("vm create writer --memory 64MiB")
+	u.must("vm disk attach writer golden --volume db-golden")
+	u.fails("vm recover db", "writer", "--from backup/tuesday")
+	u.says("vm recover db --from backup/tuesday --plan", "blank")
+	u.must("vm stop writer")
+
+	u.must("pool create spare --path " + u.dir + "/spare")
+	u.must("vm recover db --pool spare")
+	got, err := sim.ReadVolume(filepath.Join(u.dir, "spare/volumes", u.volumeID("db-system")+".qcow2"))
+	if got != "golden" {
+		t.Errorf("the disk holds %q (%v)", got, err)
+	}
+	u.must("apply -f " + file)
+}
+
+func TestARestoreThatWaitsForItsStoreIsNoLoss(t *testing.T) {
+	u := withTwoDisks(t)
+	u.move(u.dir+"/near", u.dir+"/unmounted")
+	u.must("backup restore tuesday --name twin --wait=false")
+	u.eventually("health reports the wait, and what to do about a destroyed store", func() bool {
+		report := u.run(t, "health", "-o", "json").out
+		return strings.Contains(report, api.EventVolumeLost) && strings.Contains(report, "backup-store delete near --plan")
+	})
+	if c := u.failing(api.EventVolumeLost); c.Name != "" {
+		t.Errorf("health reports %+v", c)
+	}
+	u.must("vm delete twin --purge --yes")
+	u.must("backup-store delete near --plan")
 }

@@ -86,7 +86,7 @@ func (in *Inventory) Owners(tenant string) []*api.VM {
 }
 
 // Unowned lists the data of all tenants that belongs to no VM, newest first: volumes that are set aside, detached, deleted or unknown,
-// the backups of deleted VMs, and those with writes that a failover has left behind.
+// the backups of deleted VMs, and those with writes that were left behind.
 func (in *Inventory) Unowned() (unowned []*Copy) {
 	in.each(func(vm *api.VM, c *Copy) {
 		deleted := in.vmByID(vm.Tenant, vm.ID) == nil && fsm.Standbys.Get(in.view, vm.ID) == nil
@@ -94,7 +94,7 @@ func (in *Inventory) Unowned() (unowned []*Copy) {
 			c.Origin = "its VM was deleted"
 		}
 		volume := c.Kind == api.CopyVolume || c.Kind == api.CopyTrash || c.Kind == api.CopyUnknown
-		if volume || c.Kind == api.CopyBackup && (deleted || c.Stored.Diverged) {
+		if volume || c.Kind == api.CopyBackup && (deleted || c.Stored.Diverged || c.Descent == api.DescentLeftBehind) {
 			unowned = append(unowned, c)
 		}
 	})
