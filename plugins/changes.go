@@ -29,6 +29,9 @@ type CaptureSpec struct {
 	Mark     string // UUID of the mark to set at this instant
 	Since    string // UUID of the mark to compare with; empty: none
 
+	// Earlier lists marks of the series that the disks have had, newest first. If a disk has one, it stays until Close replaces it.
+	Earlier []string `json:",omitzero"`
+
 	// Fixed may be called as soon as the content is fixed, so that the supervisor of a guarded guest can resume it before
 	// CaptureDisks returns. It must not call the hypervisor, and may be nil.
 	Fixed func() `json:"-"`
@@ -42,6 +45,12 @@ type Capture interface {
 	HostState(ctx context.Context) ([]byte, error)
 	// Close releases the disks. With keep, the new mark replaces all others of its series; without, it is removed.
 	Close(ctx context.Context, keep bool) error
+}
+
+// MarkFinder is implemented by a Capture that can reveal a disk which has gone back in time.
+type MarkFinder interface {
+	// FoundMark returns the first position in CaptureSpec.Earlier whose mark disk i had, usable or not; -1: it had none.
+	FoundMark(i int) int
 }
 
 // DiskView is the fixed content of a disk. Its methods may be called concurrently.

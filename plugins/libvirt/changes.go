@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -34,7 +35,8 @@ const (
 type capture struct {
 	h           *Hypervisor
 	spec        plugins.CaptureSpec
-	mark, since string // as markID names them
+	mark, since string   // as markID names them
+	earlier     []string // likewise
 	disks       []*capturedDisk
 	state       []byte
 	stateErr    error
@@ -47,6 +49,7 @@ type capturedDisk struct {
 	diffs     plugins.SnapshotDiffs
 	drive     *drive
 	untracked string
+	marks     map[string]bool // that it had before the capture
 
 	mu     sync.Mutex // guards below; held while the view is opened
 	view   *diskView
@@ -63,6 +66,9 @@ func (h *Hypervisor) CaptureDisks(ctx context.Context, spec plugins.CaptureSpec)
 		return nil, api.Invalid("mark", "is the same as the mark to compare with")
 	}
 	c := &capture{h: h, spec: spec, mark: markID(spec.Series, spec.Mark), since: markID(spec.Series, spec.Since)}
+	for _, mark := range spec.Earlier {
+		c.earlier = append(c.earlier, markID(spec.Series, mark))
+	}
 	err = h.onDisks(ctx, spec.DomainID, spec.Disks, func(ctx context.Context, g *guestDisks) error {
 		err := c.begin(ctx, g)
 		if err != nil {
@@ -125,8 +131,12 @@ func (c *capture) prepare(ctx context.Context, g *guestDisks, d *capturedDisk) e
 		return diskuse.Check(d.Source.Path, diskuse.Read)
 	}
 	marks, err := g.dropMarks(ctx, d.DiskSpec, func(name string, usable bool) bool {
-		return sameSeries(name, c.mark) && (name != c.since || !usable)
+		if name == c.since {
+			return !usable
+		}
+		return sameSeries(name, c.mark) && !slices.Contains(c.earlier, name)
 	})
+	d.marks = marks
 	switch usable, found := marks[c.since]; {
 	case c.spec.Since == "":
 		d.untracked = untrackedFirst
@@ -141,6 +151,14 @@ func (c *capture) prepare(ctx context.Context, g *guestDisks, d *capturedDisk) e
 		d.untracked = untrackedMissing
 	}
 	return err
+}
+
+// FoundMark implements plugins.MarkFinder.
+func (c *capture) FoundMark(i int) int {
+	return slices.IndexFunc(c.earlier, func(name string) bool {
+		_, found := c.disks[i].marks[name]
+		return found
+	})
 }
 
 // tracks is false for a file on Xen: a guest that is started with virsh would bypass prepareXenDisks.

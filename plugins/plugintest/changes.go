@@ -63,6 +63,7 @@ func Changes(t *testing.T, rig ChangesRig) {
 		{"AStoppedGuestIsReadAndWritten", s.stopped},
 		{"ARunningGuestIsReadAtOneInstant", s.increments},
 		{"AFailedBackupKeepsTheEarlierMark", s.abandoned},
+		{"AnEarlierMarkIsFoundUntilABackupSucceeds", s.earlier},
 		{"SeriesAreIndependent", s.otherSeries},
 		{"MarksSurviveAShutdown", s.restarted},
 		{"AKilledGuestIsReadCorrectlyAndGrows", s.killed},
@@ -270,6 +271,24 @@ func (s *changesSuite) abandoned(t *testing.T) {
 		}
 	}
 	s.backUp(t, allTracked)
+}
+
+func (s *changesSuite) earlier(t *testing.T) {
+	series := uuid.NewString()
+	c, monday := s.capture(t, series, "")
+	mustAct(t, c.Close(t.Context(), true))
+	friday := uuid.NewString()
+	for attempt, want := range []int{1, 1, -1} {
+		c, err := s.h.CaptureDisks(t.Context(), plugins.CaptureSpec{DomainID: s.Spec.ID, Disks: s.Spec.Disks, Series: series,
+			Mark: uuid.NewString(), Since: friday, Earlier: []string{friday, monday}})
+		mustAct(t, err)
+		for i := range s.Disks {
+			if finder, ok := c.(plugins.MarkFinder); ok && finder.FoundMark(i) != want {
+				t.Errorf("attempt %d, disk %d: got %d, want %d", attempt, i, finder.FoundMark(i), want)
+			}
+		}
+		mustAct(t, c.Close(t.Context(), attempt == 1))
+	}
 }
 
 func (s *changesSuite) otherSeries(t *testing.T) {

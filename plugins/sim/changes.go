@@ -42,6 +42,7 @@ type capture struct {
 
 	spec  plugins.CaptureSpec
 	views []*diskView
+	found []int // for FoundMark
 	state hostState
 }
 
@@ -84,10 +85,18 @@ func (c *capture) add(path string, v *volumeRecord) error {
 	if err := view.open(path, v, c.spec.Series, c.spec.Since); err != nil {
 		return err
 	}
-	v.Marks = slices.DeleteFunc(v.Marks, func(m volumeMark) bool { return m.Series == c.spec.Series && m.Mark != c.spec.Since })
+	c.found = append(c.found, slices.IndexFunc(c.spec.Earlier, func(mark string) bool {
+		return slices.ContainsFunc(v.Marks, func(m volumeMark) bool { return m.Series == c.spec.Series && m.Mark == mark })
+	}))
+	v.Marks = slices.DeleteFunc(v.Marks, func(m volumeMark) bool {
+		return m.Series == c.spec.Series && m.Mark != c.spec.Since && !slices.Contains(c.spec.Earlier, m.Mark)
+	})
 	v.Marks = append(v.Marks, volumeMark{Series: c.spec.Series, Mark: c.spec.Mark, SizeBytes: v.SizeBytes, content: v.content})
 	return nil
 }
+
+// FoundMark implements plugins.MarkFinder.
+func (c *capture) FoundMark(i int) int { return c.found[i] }
 
 // open makes the view show a volume, and compare it with a mark. The caller closes the view, also after an error.
 func (v *diskView) open(path string, volume *volumeRecord, series, since string) (err error) {
