@@ -84,7 +84,8 @@ func adoptDisks(r service.Request, in *vmInput) error {
 		return api.Errorf(api.CodeConflict, "belongs to another cluster, which may still run it").
 			On(api.KindVM, api.Key(r.Tenant(), in.Name)).
 			Do("if all hosts of that cluster are off permanently, run: %s",
-				cmdline.New("vm adopt-disks %s --former-hosts-off", in.Name).For(&record.Definition.VM))
+				cmdline.New("vm adopt-disks %s --former-hosts-off", in.Name).For(&record.Definition.VM)).
+			Unless("former_hosts_off", "confirm that all hosts of that cluster are off permanently")
 	}
 	adoption, _ := fsm.PlanDiskAdoption(view, record, args)
 	if args.Name != "" && adoption.VM == nil {

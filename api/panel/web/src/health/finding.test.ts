@@ -50,6 +50,8 @@ it('keeps the tenant of advice, and opens no dialog that would drop a flag', () 
   expect(remedyOf({ words: ['vm', 'recover', 'db', '--from', 'standby'], tenant: 'shop' })?.href).toBe('/vms/shop/db/copies')
   expect(remedyOf({ words: ['budget', 'set', 'q1', '--month', 'AMOUNT'], tenant: 'shop' })?.href).toBe('/edit/budget/shop/q1')
   expect(remedyOf({ words: ['vm', 'recover', '--lost'] })).toBeUndefined()
+  expect(remedyOf({ words: ['vm', 'adopt-disks', 'db', '--keep-restored'] })?.run).toBeDefined()
+  expect(remedyOf({ words: ['vm', 'adopt-disks', 'db', '--as', 'NAME'] })).toBeUndefined()
   expect(remedyOf(undefined)).toBeUndefined()
 })
 

@@ -32,7 +32,11 @@ const remedies: Record<string, (target: Target) => Remedy | false | ''> = {
   'vm recover': (vm) =>
     exactly(vm, { label: t.recover, run: async () => (await copies()).recoverNewest(vm.tenant, vm.name) }) ||
     (vm.name && { label: t.copies, href: `/vms/${vm.tenant}/${vm.name}/copies` }),
-  'vm adopt-disks': (vm) => exactly(vm, { label: t.adopt, run: async () => (await copies()).adoptDisks(vm.tenant, vm.name) }),
+  'vm adopt-disks': ({ name, tenant, flags }) =>
+    exactly(
+      { name, tenant, flags: flags.filter((flag) => flag !== '--keep-restored') },
+      { label: t.adopt, run: async () => (await copies()).adoptDisks(tenant, name, flags.length > 0) },
+    ),
   'vm copies': ({ name, tenant }) => (name ? { label: t.copies, href: `/vms/${tenant}/${name}/copies` } : unowned()),
   'vm set': editVM,
   'vm label': editVM,

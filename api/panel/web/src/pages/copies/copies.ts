@@ -1,5 +1,5 @@
 import { type Chosen, act, toast } from '../../act/act.svelte'
-import { tenantFlag } from '../../act/flags'
+import { flags as flagsOf, tenantFlag } from '../../act/flags'
 import { type Objects, api, data, problemOf } from '../../api/client'
 import { moment } from '../../format'
 import type { Tone } from '../../parts/tone'
@@ -114,13 +114,19 @@ export function confirmRestore(): void {
   })
 }
 
-export function adoptDisks(tenant: string, vm: string): void {
+export function adoptDisks(tenant: string, vm: string, keepRestored = false): void {
+  const options = (chosen: Chosen) => flagsOf({ 'keep-restored': chosen.keep_restored, 'former-hosts-off': chosen.former_hosts_off })
   act({
     title: t.adoptDisksTitle(vm),
     verb: t.adopt,
-    done: t.adoptDone,
-    steps: [{ name: vm, change: { method: 'POST', path: `/v1/vms/${vm}/adopt-disks`, query: { tenant }, body: {} } }],
-    command: () => ['vm', 'adopt-disks', vm, ...tenantFlag(tenant)],
+    done: (chosen) => (chosen.keep_restored ? t.keepRestoredDone : t.adoptDone),
+    danger: keepRestored,
+    choices: [
+      { name: 'keep_restored', label: t.keepRestored, hint: t.keepRestoredHint, value: keepRestored },
+      { name: 'former_hosts_off', label: t.formerHostsOff, hint: t.formerHostsOffHint },
+    ],
+    steps: [{ name: vm, change: (body) => ({ method: 'POST', path: `/v1/vms/${vm}/adopt-disks`, query: { tenant }, body }) }],
+    command: (_, chosen) => ['vm', 'adopt-disks', vm, ...options(chosen), ...tenantFlag(tenant)],
   })
 }
 
