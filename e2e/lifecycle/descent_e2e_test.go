@@ -34,16 +34,18 @@ func TestDiscardedDataStaysDiscarded(t *testing.T) {
 
 func TestASharedPoolOutlivesAllHosts(t *testing.T) {
 	for name, change := range lateChanges {
-		for _, pool := range []string{"nas", "san"} {
+		for _, pool := range sharedPools {
 			playInParallel(t, pool+"-"+name, func(w *world) { w.outliveHostsAfter(change, pool) })
 		}
 	}
 }
 
 func TestASharedPoolFailsWhileTheHostsLive(t *testing.T) {
-	playInParallel(t, "dies-in-use", func(w *world) { w.losePoolDuring(duringWork) })
-	playInParallel(t, "dies-in-power-cut", func(w *world) { w.losePoolDuring(w.duringPowerCut) })
-	playInParallel(t, "goes-back", (*world).rewindPool)
+	for _, pool := range sharedPools {
+		playInParallel(t, pool+"-dies-in-use", func(w *world) { w.losePoolDuring(pool, duringWork) })
+		playInParallel(t, pool+"-dies-in-power-cut", func(w *world) { w.losePoolDuring(pool, w.duringPowerCut) })
+		playInParallel(t, pool+"-goes-back", func(w *world) { w.rewindStorage(pool) })
+	}
 }
 
 func playInParallel(t *testing.T, name string, events func(*world)) {

@@ -18,6 +18,16 @@ const withTPM = "--firmware uefi --tpm"
 
 func (r *region) nasDir() string { return filepath.Join(filepath.Dir(r.Nodes[0].Dir), "nas") }
 
+var sharedPools = []string{"nas", "san"}
+
+// storageOf is the directory with all data of a shared pool.
+func (r *region) storageOf(pool string) string {
+	if pool == "san" {
+		return filepath.Join(sanDir(r.Nodes[0]), "vms")
+	}
+	return r.nasDir()
+}
+
 // createSharedPool creates the pool "nas" or "san", unless it exists.
 func (w *world) createSharedPool(pool string) {
 	r := w.east
@@ -55,26 +65,26 @@ func (w *world) leaveSharedPool(g *guest) {
 }
 
 func (w *world) losePool() {
-	w.losePoolDuring(pick(w, []func(*region, func()){w.duringPowerCut, duringWork}))
+	w.losePoolDuring(pick(w, sharedPools), pick(w, []func(*region, func()){w.duringPowerCut, duringWork}))
 }
 
-// losePoolDuring lets the NAS die while the hosts live. Its guest must come back from a backup, and the newest writes with the NAS.
-func (w *world) losePoolDuring(during func(*region, func())) {
+// losePoolDuring lets the storage die while the hosts live. Its guest must come back from a backup, and the newest writes later.
+func (w *world) losePoolDuring(pool string, during func(*region, func())) {
 	r := w.east
-	g := w.createSharedGuest("nas", pick(w, []string{"", withTPM}))
+	g := w.createSharedGuest(pool, pick(w, []string{"", withTPM}))
 	w.writeTPMOf(g)
 	w.backUpGuest(g)
 	w.writeEverywhere(g)
 	newest := g.disks["root"]
 	tpm := g.tpm
 	former := w.locate(g)["root"]
-	w.markVictimsBelow(r.nasDir())
+	w.markVictimsBelow(r.storageOf(pool))
 
-	w.note("# the NAS dies")
-	away := r.nasDir() + "-away"
+	w.note("# the storage dies")
+	away := r.storageOf(pool) + "-away"
 	during(r, func() {
-		check(os.Rename(r.nasDir(), away))
-		putFileAt(r.nasDir())
+		check(os.Rename(r.storageOf(pool), away))
+		putFileAt(r.storageOf(pool))
 	})
 	w.recoverVictims(r)
 	g.tpm = tpm
@@ -82,10 +92,10 @@ func (w *world) losePoolDuring(during func(*region, func())) {
 	w.checkDisks(g)
 	w.purgeTrash()
 
-	w.note("# the NAS is repaired")
+	w.note("# the storage is repaired")
 	w.duringPowerCut(r, func() {
-		check(os.Remove(r.nasDir()))
-		check(os.Rename(away, r.nasDir()))
+		check(os.Remove(r.storageOf(pool)))
+		check(os.Rename(away, r.storageOf(pool)))
 	})
 	w.awaitLeftBehind(g)
 	compare("a dead pool loses its disks", "the former disk of vm "+g.name, r.readVolume(former.path), newest)
@@ -121,28 +131,30 @@ func (w *world) awaitLeftBehind(g *guest) {
 	})
 }
 
-// rewindPool lets the NAS return from its own older snapshot. The later backup must be reported, and survive pruning.
-func (w *world) rewindPool() {
+func (w *world) rewindPool() { w.rewindStorage(pick(w, sharedPools)) }
+
+// rewindStorage lets the storage return from its own older snapshot. The later backup must be reported, and survive pruning.
+func (w *world) rewindStorage(pool string) {
 	r := w.east
-	g := w.createSharedGuest("nas", "")
+	g := w.createSharedGuest(pool, "")
 	if w.coin() {
 		w.backUpGuest(g)
 		w.writeEverywhere(g)
 	}
-	w.note("# the NAS takes a snapshot")
+	w.note("# the storage takes a snapshot")
 	saved := maps.Clone(g.disks)
-	snapshot := r.nasDir() + "-snapshot"
+	snapshot := r.storageOf(pool) + "-snapshot"
 	eventually(func() { // an agent may rename a temporary file meanwhile
 		check(os.RemoveAll(snapshot))
-		check(exec.CommandContext(w.t.Context(), "cp", "-a", r.nasDir(), snapshot).Run())
+		check(exec.CommandContext(w.t.Context(), "cp", "-a", r.storageOf(pool), snapshot).Run())
 	})
 	w.writeEverywhere(g)
 	later := w.backUpGuest(g)
 
-	w.note("# the NAS returns from its snapshot")
+	w.note("# the storage returns from its snapshot")
 	w.duringPowerCut(r, func() {
-		check(os.RemoveAll(r.nasDir()))
-		check(os.Rename(snapshot, r.nasDir()))
+		check(os.RemoveAll(r.storageOf(pool)))
+		check(os.Rename(snapshot, r.storageOf(pool)))
 	})
 	g.disks = saved
 	w.awaitLeftBehind(g)
@@ -194,7 +206,7 @@ var lateChanges = map[string]lateChange{
 
 func (w *world) outliveHosts() {
 	if w.west == nil {
-		w.outliveHostsAfter(lateChanges[pick(w, slices.Sorted(maps.Keys(lateChanges)))], pick(w, []string{"nas", "san"}))
+		w.outliveHostsAfter(lateChanges[pick(w, slices.Sorted(maps.Keys(lateChanges)))], pick(w, sharedPools))
 	}
 }
 
