@@ -30,6 +30,7 @@ type Captured struct {
 	plugins.Capture
 	Definition api.BackupDefinition
 	Content    api.BackupContent // with its time and disks, but without sizes
+	Closed     bool              // ReadVM has released the disks without an error
 }
 
 // reader is a task that wants a capture, or has one.
@@ -83,7 +84,9 @@ func (n Node) ReadVM(ctx context.Context, vmID string, spec plugins.CaptureSpec,
 	}
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), actTimeout)
 	defer cancel()
-	if failed := closeCapture(within, a, vmID, r, err == nil); failed != nil { // at worst, the next backup reads everything
+	failed := closeCapture(within, a, vmID, r, err == nil)
+	r.captured.Closed = failed == nil
+	if failed != nil { // at worst, the next backup reads everything
 		a.log.Warn("cannot release disks after backup", "id", vmID, "error", failed)
 	}
 	return err

@@ -66,6 +66,7 @@ func keepPoolRecords(ctx context.Context, n Node) error {
 func followPool(ctx context.Context, n Node, pool *api.Pool) {
 	follower := poolrecord.Follower{Keeper: n.a.poolRecords, Pool: pool.Name}
 	var warned time.Time
+	var searchErr error
 	for pass := 0; ; pass++ {
 		view := n.a.view()
 		same := fsm.Pools.Get(view, pool.Name) == pool
@@ -77,7 +78,7 @@ func followPool(ctx context.Context, n Node, pool *api.Pool) {
 			n.a.queue.add(keyVolumes + pool.Name)
 		}
 		if n.a.leased() {
-			searchErr := n.a.diskRecords.SearchPool(ctx, pool)
+			searchErr = n.a.diskRecords.SearchPool(ctx, pool, searchErr != nil)
 			err := errors.Join(searchErr, follower.Follow(ctx))
 			if err != nil && time.Since(warned) > poolsEvery && ctx.Err() == nil {
 				warned = time.Now()

@@ -126,6 +126,7 @@ type BackupDisk struct {
 	VolumeID  string `json:"volume_id"`
 
 	Stamped bool `json:"stamped,omitzero" since:"5"` // its shared pool has noted the time of this backup
+	Marked  bool `json:"marked,omitzero" since:"5"`  // its volume has dropped the marks of earlier backups in this store
 }
 
 // RestoreTest is the result of restoring and booting a backup.

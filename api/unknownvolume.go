@@ -124,7 +124,9 @@ type Rewind struct {
 	Since time.Time `json:"since"` // last change of a VM, volume or snapshot that the state still has
 
 	SearchPools bool     `json:"search_pools,omitzero" since:"5"` // the hosts may be lost, so the records in shared pools must be read
-	Searched    []string `json:"searched,omitzero" since:"5"`     // IDs of the pools whose records were read
+	Searched    []string `json:"searched,omitzero" since:"5"`     // IDs of the pools whose records were read or given up
+
+	Unreadable map[string]string `json:"unreadable,omitzero" since:"5"` // why a search keeps failing, by the ID of the pool
 }
 
 // Validate implements Object.

@@ -131,6 +131,7 @@ var ActivateVersion = effect("cluster.activate", func(tx *Tx, in VersionActivate
 	if !recorded && in.Version >= VersionDiskRecords {
 		resumeMarkedRestore(tx)
 	}
+	searchAfterActivation(tx)
 	return nil
 }).forUsers()
 

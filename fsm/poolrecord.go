@@ -28,6 +28,33 @@ func PoolUnsearched(r Reader, name string) bool {
 	return pool != nil && pool.SeenByAll() && !slices.Contains(restore.Searched, pool.ID)
 }
 
+// PoolSearchError says why the records of an unsearched pool cannot be read; empty: no node has reported that.
+func PoolSearchError(r Reader, pool *api.Pool) string {
+	if !PoolUnsearched(r, pool.Name) {
+		return ""
+	}
+	return lastRestore(r).Unreadable[pool.ID]
+}
+
+// searchAfterActivation has the pools searched after a restore from an older version's backup. The lost cluster may have had records.
+func searchAfterActivation(tx *Tx) {
+	all := slices.Collect(rewinds.All(tx))
+	if tx.ClusterVersion() >= Version5 && PendingRestore(tx) != nil && len(all) > 0 {
+		row := *all[len(all)-1]
+		row.SearchPools = true
+		rewinds.put(tx, row)
+	}
+}
+
+// giveUpSearches ends the wait for the pools whose records cannot be read.
+func giveUpSearches(tx *Tx) {
+	for pool := range Pools.All(tx) {
+		if PoolSearchError(tx, pool) != "" {
+			noteSearch(tx, PoolSearch{PoolID: pool.ID})
+		}
+	}
+}
+
 // PoolsToSearch refuses to go back to a backup while a shared pool that works may have newer disks; nil: none may.
 func PoolsToSearch(r Reader) *api.Error {
 	for pool := range Pools.All(r) {
@@ -39,7 +66,7 @@ func PoolsToSearch(r Reader) *api.Error {
 		}
 		if usable, _ := sharedPoolState(r, pool); usable {
 			return api.Errorf(api.CodeConflict, "pool %s may have newer disks, and its records have not been read yet", pool.Name).
-				Do("try again in a minute; if that fails, see the agent's log")
+				Do("try again in a minute; if that fails, see: debvisor health")
 		}
 	}
 	return nil
@@ -47,12 +74,11 @@ func PoolsToSearch(r Reader) *api.Error {
 
 // awaitsPoolSearch refuses to use a disk from before a restore of the cluster until the records of its pool are read.
 func awaitsPoolSearch(r Reader, vm *api.VM) *api.Error {
-	restore := lastRestore(r)
-	if restore == nil {
+	if lastRestore(r) == nil {
 		return nil
 	}
 	for _, v := range diskVolumes(r, vm) {
-		if v != nil && v.Created < restore.Created && PoolUnsearched(r, v.Pool) {
+		if volumeUnsearched(r, v) {
 			return vmConflict(vm, "waits, because pool %s may have newer disks than the restored cluster knows", v.Pool).
 				Do("see: debvisor health")
 		}
@@ -60,11 +86,16 @@ func awaitsPoolSearch(r Reader, vm *api.VM) *api.Error {
 	return nil
 }
 
+func volumeUnsearched(r Reader, v *api.Volume) bool {
+	return v != nil && PoolUnsearched(r, v.Pool) && v.Created < lastRestore(r).Created
+}
+
 // PoolSearch is the body of pool.searched.
 type PoolSearch struct {
 	Node   string `json:"node"`
 	Epoch  uint64 `json:"epoch"`
 	PoolID string `json:"pool_id"`
+	Error  string `json:"error,omitzero"` // the search keeps failing
 }
 
 // ReportPoolSearch says that a node has reported all records in a shared pool that are ahead of the state.
@@ -72,27 +103,38 @@ var ReportPoolSearch = effect("pool.searched", func(tx *Tx, in PoolSearch) *api.
 	if _, err := liveNode(tx, in.Node, in.Epoch); err != nil {
 		return err
 	}
-	have := lastRestore(tx)
-	if have == nil {
+	if lastRestore(tx) == nil {
 		return nil
 	}
 	if PendingRestore(tx) != nil {
 		return api.Errorf(api.CodeConflict, "the restore of the cluster is not confirmed")
 	}
-	row := *have
-	row.Searched = nil
-	for pool := range Pools.All(tx) {
-		if pool.ID == in.PoolID || slices.Contains(have.Searched, pool.ID) {
-			row.Searched = append(row.Searched, pool.ID)
-		}
-	}
-	rewinds.put(tx, row)
+	noteSearch(tx, in)
 	return nil
 }).forAgents().from(Version5)
 
-// WentBack reports whether a volume, whose record in its pool has that stamp, lacks the writes in one of its backups, and the state
-// does not say so yet.
-func WentBack(r Reader, v *api.Volume, stamp time.Time) bool {
+// noteSearch also forgets deleted pools.
+func noteSearch(tx *Tx, in PoolSearch) {
+	have := lastRestore(tx)
+	row := *have
+	row.Searched = nil
+	row.Unreadable = map[string]string{}
+	for pool := range Pools.All(tx) {
+		switch {
+		case pool.ID == in.PoolID && in.Error == "" || slices.Contains(have.Searched, pool.ID):
+			row.Searched = append(row.Searched, pool.ID)
+		case pool.ID == in.PoolID:
+			row.Unreadable[pool.ID] = api.CleanText(in.Error, api.TextLengthMax)
+		case have.Unreadable[pool.ID] != "":
+			row.Unreadable[pool.ID] = have.Unreadable[pool.ID]
+		}
+	}
+	rewinds.put(tx, row)
+}
+
+// WentBack reports whether a volume lacks the writes in one of its backups, and the state does not say so yet. The volume has the
+// mark of a backup in that store, or else that stamp in its pool's record.
+func WentBack(r Reader, v *api.Volume, stamp time.Time, store string) bool {
 	vm := first(VMs.By(r, "volume", keyOf(&v.Meta)))
 	if vm == nil {
 		return false
@@ -103,7 +145,11 @@ func WentBack(r Reader, v *api.Volume, stamp time.Time) bool {
 		}
 	}
 	for b := range Backups.By(r, "vm_id", vm.ID) {
-		if disk := b.DiskOfVolume(v.ID); disk != nil && disk.Stamped && disk.Pool == v.Pool && b.Time.After(stamp) {
+		disk := b.DiskOfVolume(v.ID)
+		if disk == nil || !b.Time.After(stamp) {
+			continue
+		}
+		if store == "" && disk.Stamped && disk.Pool == v.Pool || b.Store == store && disk.Marked && b.CopyOf == "" {
 			return true
 		}
 	}
@@ -115,7 +161,8 @@ type VolumeStamp struct {
 	Node     string    `json:"node"`
 	Epoch    uint64    `json:"epoch"`
 	VolumeID string    `json:"volume_id"`
-	Stamp    time.Time `json:"stamp"`            // in the volume's record
+	Stamp    time.Time `json:"stamp"`            // in the volume's record, or the time of the backup whose mark it has
+	Store    string    `json:"store,omitzero"`   // of that backup
 	SeenAt   time.Time `json:"seen_at,omitzero"` // later backups hold the volume as it is now; zero: the time of the entry
 }
 
@@ -128,7 +175,7 @@ var ReportWentBack = effect("volume.went_back", func(tx *Tx, in VolumeStamp) *ap
 		in.SeenAt = tx.Time
 	}
 	v := first(Volumes.By(tx, IndexObjectID, in.VolumeID))
-	if v != nil && WentBack(tx, v, in.Stamp) {
+	if v != nil && WentBack(tx, v, in.Stamp, in.Store) {
 		recordFork(tx, v, api.DiskFork{Cause: api.ForkStorage, From: in.Stamp, Time: in.SeenAt, LeftBehind: true})
 	}
 	return nil
@@ -149,4 +196,33 @@ func learnForks(tx *Tx, record *api.VMRecord) {
 			}
 		}
 	}
+}
+
+// BackupOfUnknown finds a backup of the VM that has used a volume without a record; nil: there is none. It is not for Apply.
+func BackupOfUnknown(r Reader, found api.UnknownVolume) (newest *api.Backup) {
+	if !found.Record.Time.IsZero() {
+		return nil
+	}
+	for _, id := range catalogOf(r).vms[found.ID] {
+		for b := range Backups.By(r, "vm_id", id) {
+			if b.DiskOfVolume(found.ID) != nil && (newest == nil || b.Time.After(newest.Time)) {
+				newest = b
+			}
+		}
+	}
+	return newest
+}
+
+// UndoneBackup is the newest backup of a VM, if this cluster took it in the time that a restore has undone; otherwise nil.
+func UndoneBackup(r Reader, tenant, vmID string) *api.Backup {
+	if rewinds.Len(r) == 0 {
+		return nil
+	}
+	ready := slices.DeleteFunc(BackupsOf(r, tenant, vmID), func(b *api.Backup) bool {
+		return b.State != api.BackupReady || b.Plan != "" || BackupStoreStates.Get(r, b.Store).Epoch == 0
+	})
+	if len(ready) == 0 || !Undone(r, ready[0].Time) {
+		return nil
+	}
+	return ready[0]
 }

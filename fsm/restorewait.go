@@ -214,6 +214,7 @@ var ConfirmRestore = effect("restore.confirm", func(tx *Tx, in RestoreConfirm) *
 	}
 	wait.Awaited = withoutNames(wait.Awaited, in.Lost...)
 	wait.Confirmed = true
+	giveUpSearches(tx)
 	putRestoreWait(tx, wait)
 	return nil
 }).forUsers().from(VersionDiskRecords)

@@ -115,7 +115,7 @@ func samePlace(r Reader, a, b api.UnknownVolume) bool {
 
 // TrashInUse reports whether an item had left the trash before the cluster was restored, or may have. It must not expire.
 func TrashInUse(r Reader, item *api.TrashItem) bool {
-	if wait := PendingRestore(r); wait != nil && item.Created < wait.Index {
+	if wait := PendingRestore(r); wait != nil && item.Created < wait.Index || volumeUnsearched(r, item.Volume) {
 		return true
 	}
 	if item.Kind == api.KindVM {

@@ -181,4 +181,6 @@ type Stored struct {
 	UsedBytes int64
 	Damage    string // why the file cannot be used; empty: it can. The sizes are not known then
 	FileBytes int64  // of an image: the length of its file
+
+	TaggedVolume, TaggedVM string // the keys that this cluster has noted on the storage, if it has tags
 }

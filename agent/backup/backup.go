@@ -175,11 +175,20 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 		return err
 	}
 	w.meta.Backup, w.manifest = *row, backupstore.Manifest{ID: uuid.NewString(), Name: row.Name}
-	spec := plugins.CaptureSpec{Series: fsm.BackupStoreStates.Get(t.View(), row.Store).StoreID, Mark: w.manifest.ID,
-		Since: w.useParent(ctx, lastManifest(t.View(), row))}
+	spec := plugins.CaptureSpec{Series: fsm.BackupStoreStates.Get(t.View(), row.Store).StoreID, Mark: w.manifest.ID}
+	earlier := earlierBackups(t.View(), row)
+	for _, b := range earlier {
+		spec.Earlier = append(spec.Earlier, b.Manifest)
+	}
+	spec.Since = w.useParent(ctx, cmp.Or(spec.Earlier...))
+	var captured *agent.Captured
 	t.Step(ctx, 0, "capturing the disks")
 	b := &w.meta.Backup
 	err = t.ReadVM(ctx, row.VMID, spec, func(ctx context.Context, vm *agent.Captured) error {
+		captured = vm
+		if err := reportOldMarks(ctx, t, vm, earlier); err != nil {
+			return err
+		}
 		b.BackupContent, w.meta.Definition = vm.Content, &vm.Definition
 		b.Manifest, w.manifest.Time = w.manifest.ID, b.Time
 		if b.Policy != "" {
@@ -203,6 +212,9 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 	}
 	finishHealing()
 	b.LockedUntil = w.manifest.LockedUntil
+	for i, d := range w.meta.Definition.VM.Disks { // after a crash during the release, an earlier mark proves nothing
+		b.Disks[i].Marked = captured.Closed && !d.ReadOnly && t.View().ClusterVersion() >= fsm.Version5
+	}
 	t.Amend(func(task *api.Task) {
 		task.Step = fmt.Sprintf("read %s, added %s", api.FormatSize(b.ReadBytes), api.FormatSize(b.AddedBytes))
 	})
@@ -230,16 +242,6 @@ func (w *writer) omitExcluded() {
 		}
 		def.Excluded = append(def.Excluded, excluded)
 	}
-}
-
-// lastManifest is that of the VM's last backup in the store; empty: it has none.
-func lastManifest(view *fsm.View, row *api.Backup) string {
-	for _, b := range fsm.BackupsOf(view, row.Tenant, row.VMID) {
-		if b.Store == row.Store && b.State == api.BackupReady && b.CopyOf == "" {
-			return b.Manifest
-		}
-	}
-	return ""
 }
 
 // useParent compares the disks with a manifest, and returns its mark. Without a readable one, everything is read.

@@ -165,6 +165,17 @@ func (s *poolSite) hasTPM(vm, want string) {
 	}
 }
 
+// loseHost restores the cluster on an empty host.
+func (s *poolSite) loseHost(meanwhile func()) {
+	s.whileOff(func() {
+		meanwhile()
+		s.check(os.RemoveAll(s.host.DataDir()))
+		s.run("backup extract cluster --url %[1]s/vault --recovery-key %[1]s/key --out %[1]s/work", s.dir)
+		s.run("cluster restore %[1]s/cluster.backup --passphrase-file %[1]s/cluster.passphrase %s", filepath.Join(s.dir, "work"),
+			strings.Join(place(s.host), " "))
+	})
+}
+
 func TestASharedPoolOutlivesAllHosts(t *testing.T) {
 	onSharedPools(t, func(s *poolSite) {
 		s.create("win", "--tpm --firmware uefi")
@@ -183,12 +194,7 @@ func TestASharedPoolOutlivesAllHosts(t *testing.T) {
 		for _, vm := range []string{"win", "urgent", "db", "late"} {
 			s.write(vm, "newest")
 		}
-		s.whileOff(func() {
-			s.check(os.RemoveAll(s.host.DataDir()))
-			s.run("backup extract cluster --url %[1]s/vault --recovery-key %[1]s/key --out %[1]s/work", s.dir)
-			s.run("cluster restore %[1]s/cluster.backup --passphrase-file %[1]s/cluster.passphrase %s", filepath.Join(s.dir, "work"),
-				strings.Join(place(s.host), " "))
-		})
+		s.loseHost(func() {})
 		s.refuses("vm adopt-disks db")
 		s.run("cluster confirm-restore --yes")
 		s.fails(api.EventVMDisksOutdated, "adopt-disks urgent")
@@ -283,4 +289,59 @@ func TestALocalPoolWaitsForItsDiskOrAnAcceptedOne(t *testing.T) {
 	s.check(os.WriteFile(s.storage+"/.debvisor-accept", nil, 0o600))
 	s.retries("vm recover db --yes")
 	s.runsWith("db", "older")
+}
+
+func TestBackupsOutliveOneFileThatGoesBackInTime(t *testing.T) {
+	s := newPoolSite(t, "--shared --path DIR")
+	s.create("db", "")
+	file := s.file("db")
+	putBack := func(content []byte) {
+		s.run("vm stop db")
+		s.check(os.WriteFile(file, content, 0o600))
+		s.run("vm start db")
+	}
+	unmarked, err := os.ReadFile(file)
+	s.check(err)
+	s.backUp("db", "first")
+	s.backUp("db", "second")
+	putBack(unmarked)
+	s.backUp("db", "monday")
+	if r := s.c.Run("health", "-o", "json"); strings.Contains(r.Stdout, "gone back") {
+		t.Fatalf("a missing mark counts as evidence: %s", r)
+	}
+	monday, err := os.ReadFile(file)
+	s.check(err)
+	s.backUp("db", "friday")
+	putBack(monday)
+	s.backUp("db", "saturday")
+	s.fails(api.EventWritesLeftBehind, "backup restore friday --replace --start")
+	s.run("backup prune db --keep-last 1 --yes")
+	s.run("vm stop db")
+	s.run("backup restore friday --replace --start --yes")
+	s.runsWith("db", "friday")
+}
+
+func TestUnreadableRecordsCanBeGivenUp(t *testing.T) {
+	s := newPoolSite(t, "--shared --path DIR")
+	s.create("db", "")
+	s.backUp("db", "older")
+	s.run("backup-store backup-cluster vault")
+	s.write("db", "newest")
+	s.loseHost(func() {
+		s.check(os.RemoveAll(s.storage + "/records"))
+		s.check(os.WriteFile(s.storage+"/records", nil, 0o600))
+	})
+	s.run("cluster confirm-restore --yes")
+	s.fails(api.EventRestoreUnconfirmed, "pool vms")
+	s.Log(s.run("cluster confirm-restore --yes"))
+	s.runsWith("db", "newest")
+}
+
+func TestTheTagsOfASANNameTheVMOfAnUnknownVolume(t *testing.T) {
+	s := newPoolSite(t, "--driver san --volume-group vms")
+	s.run("backup-store backup-cluster vault")
+	s.create("late", "")
+	s.loseHost(func() {})
+	s.fails(api.EventVolumeUnknown, "default/late")
+	hasText(t, s.run("cluster confirm-restore --plan").String(), "vm default/late")
 }

@@ -2,12 +2,15 @@ package health_test
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 func (w *world) findUnknownVolume() {
@@ -121,5 +124,85 @@ func TestAClusterAdminSeesUnknownVolumesWithoutATenant(t *testing.T) {
 		if got.Code != http.StatusOK || strings.Contains(got.Body.String(), uuid(900)) != want {
 			t.Errorf("key %s: got %d %s", key, got.Code, got.Body)
 		}
+	}
+}
+
+func (w *world) findInNAS(found api.UnknownVolume) {
+	w.do(fsm.ReportPoolScan.Entry(fsm.PoolScanReport{Node: "node1", Epoch: w.epoch("node1"), Pool: "nas",
+		Volumes: []api.UnknownVolume{found}}))
+}
+
+func withNASAt(t *testing.T, version uint32) *world {
+	w := newWorldAt(t, version)
+	w.must(fsm.Pools.Put(&api.Pool{Meta: named("nas"), Driver: api.PoolDir, Path: "/mnt/nas", Shared: true}))
+	w.addDiskToWeb()
+	return w
+}
+
+// takeOverStoreWith attaches a store that has one backup of web.
+func (w *world) takeOverStoreWith(volume string, at time.Time, safety bool) {
+	w.do(fsm.AttachBackupStore.Entry(fsm.StoreAttach{Name: "vault", Task: "attach", TakeOver: true,
+		Store:       &api.BackupStore{Meta: named("vault"), URL: "/b/vault"},
+		RecoveryKey: fsm.Sealed{Ciphertext: []byte("c"), DataKey: []byte("d"), KeyID: "k"}}))
+	w.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: "attach", Node: "node1", Epoch: w.epoch("node1")}))
+	work := fsm.BackupWork{Task: "attach", Node: "node1", Epoch: w.epoch("node1"), Attempt: 1}
+	opened := work
+	opened.Store = &fsm.StoreUpdate{StoreID: uuid(901), Generation: 1, Epoch: 1}
+	w.do(fsm.ReportBackupWork.Entry(opened))
+	vm := fsm.VMs.Get(w.view(), web)
+	work.Definition = &api.BackupDefinition{VM: *vm}
+	work.Found = &api.Backup{Meta: owned("found"), VM: "web", VMID: vm.ID, Safety: safety, BackupContent: api.BackupContent{
+		Manifest: uuid(902), Time: at, Disks: []api.BackupDisk{{Name: "root", Pool: "nas", SizeBytes: api.GiB, VolumeID: volume}}}}
+	w.do(fsm.ReportBackupWork.Entry(work))
+}
+
+func TestAVolumeWithoutARecordIsNamedWithItsVM(t *testing.T) {
+	t.Parallel()
+	for _, evidence := range []string{"tags", "backup", "safety backup", "none"} {
+		w := withNASAt(t, fsm.VersionDiskRecords)
+		undone := w.now.Add(time.Minute)
+		w.now = w.now.Add(time.Hour)
+		restoringOnNode1("")(w)
+		found := api.UnknownVolume{ID: uuid(900), SizeBytes: api.GiB}
+		if evidence == "tags" {
+			found.Record = api.VolumeRecord{Tenant: api.DefaultTenant, Name: "web-root", VM: "web"}
+		}
+		held := uuid(903)
+		if evidence == "backup" {
+			held = found.ID
+		}
+		w.takeOverStoreWith(held, undone, evidence == "safety backup")
+		w.findInNAS(found)
+		const text = "newer disk of vm " + web
+		plan := string(w.call("root", http.MethodPost, "/v1/cluster/confirm-restore?plan=true", ""))
+		reported := slices.ContainsFunc(w.conditions(), func(c *service.Condition) bool {
+			return strings.Contains(c.Reason, text) && c.Advice.Manual != "" && c.Advice.Command == "debvisor volume adopt "+found.ID
+		})
+		want := evidence != "none"
+		if reported != want || strings.Contains(plan, text) != want || !strings.Contains(plan, "upgrade activate") {
+			t.Errorf("%s: health names the VM: %t; the plan is %s", evidence, reported, plan)
+		}
+	}
+}
+
+func TestTheVolumeOfAnotherClusterIsNotTakenUnasked(t *testing.T) {
+	t.Parallel()
+	w := withNASAt(t, fsm.VersionMax)
+	w.findInNAS(api.UnknownVolume{ID: uuid(900), SizeBytes: api.GiB,
+		Record: api.VolumeRecord{Tenant: api.DefaultTenant, Name: "theirs-root", Pool: "nas", Time: w.now}})
+	plan := w.call("root", http.MethodPost, "/v1/unknown-volumes/"+uuid(900)+"/discard?plan=true", "{}")
+	if !strings.Contains(string(plan), "other cluster") {
+		t.Errorf("no warning in %s", plan)
+	}
+	record := fsm.RecordOfVM(w.view(), fsm.VMs.Get(w.view(), web))
+	record.Name = uuid(901)
+	record.Foreign = true
+	record.Definition.VM.ID = record.Name
+	record.Definition.Volumes[0].ID = uuid(900)
+	record.Nodes = map[string]string{uuid(900): "node1"}
+	w.do(fsm.ReportVMRecord.Entry(fsm.VMRecordReport{Node: "node1", Epoch: w.epoch("node1"), Record: record}))
+	got := w.request("root", http.MethodPost, "/v1/vms/"+record.Name+"/adopt-disks", "{}")
+	if got.Code != http.StatusConflict || !strings.Contains(got.Body.String(), `"former_hosts_off"`) {
+		t.Errorf("got %d %s", got.Code, got.Body)
 	}
 }

@@ -108,6 +108,7 @@ func (g *Generator) reportPoolSearch() fsm.Entry {
 	in.Node, in.Epoch = g.liveNode()
 	if pool := row(g, list(fsm.Pools, g.view)); pool != nil {
 		in.PoolID = pool.ID
+		in.Error = pick(g, "", "input/output error")
 	}
 	return fsm.ReportPoolSearch.Entry(in)
 }

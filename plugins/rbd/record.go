@@ -27,7 +27,7 @@ func (s *Storage) ReadRecords(ctx context.Context, spec plugins.PoolSpec, ids []
 	}
 	records := map[string][]byte{}
 	var mu sync.Mutex // guards records
-	group, ctx := errgroup.WithContext(ctx)
+	var group errgroup.Group
 	group.SetLimit(parallelReadsMax)
 	for _, id := range ids {
 		group.Go(func() error {

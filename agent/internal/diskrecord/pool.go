@@ -2,6 +2,8 @@ package diskrecord
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -11,16 +13,22 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 )
 
-// SearchPool reports the records in a shared pool that are ahead of a restored state, and then lets the pool's VMs start.
-func (k *Keeper) SearchPool(ctx context.Context, pool *api.Pool) error {
+// SearchPool reports the records in a shared pool that are ahead of a restored state, and then lets the pool's VMs start. A
+// retry reports a failure too, so that an administrator can give the records up.
+func (k *Keeper) SearchPool(ctx context.Context, pool *api.Pool, retry bool) error {
 	view := k.node.State().Read()
 	if fsm.PendingRestore(view) != nil || !fsm.PoolUnsearched(view, pool.Name) {
 		return nil
 	}
-	if err := k.scan(ctx, pool.Name, true); err != nil {
-		return err
+	search := fsm.PoolSearch{Node: k.node.Name(), Epoch: k.node.Epoch(), PoolID: pool.ID}
+	err := k.scan(ctx, pool.Name, true)
+	if err != nil {
+		if !retry || fsm.PoolSearchError(view, pool) != "" {
+			return err
+		}
+		search.Error = fmt.Sprintf("node %s: %v", search.Node, err)
 	}
-	return k.report(ctx, fsm.ReportPoolSearch.Entry(fsm.PoolSearch{Node: k.node.Name(), Epoch: k.node.Epoch(), PoolID: pool.ID}))
+	return errors.Join(err, k.report(ctx, fsm.ReportPoolSearch.Entry(search)))
 }
 
 // readPool returns records of a shared pool: all, or else those of its unknown volumes, which it also lists. It reads these
@@ -44,14 +52,14 @@ func (k *Keeper) readPool(ctx context.Context, name string, files map[string]plu
 	}
 	records, err = k.node.PoolRecords(ctx, name, ids)
 	if err != nil {
-		return nil, nil, err
+		ids = nil // the readable records count, and the next scan tries again
 	}
 	for _, r := range records {
 		if err := k.learnVolume(name, r); err != nil {
 			return nil, nil, err
 		}
 	}
-	return records, ids, nil
+	return records, ids, err
 }
 
 // learnVolume makes a pool's record of a volume this node's own, unless the node knows better.

@@ -2,8 +2,10 @@ package diskrecord_test
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -17,6 +19,11 @@ import (
 type records map[string][]byte
 
 func (r records) ReadRecords(context.Context, plugins.PoolSpec, []string) (map[string][]byte, error) {
+	for _, record := range r {
+		if string(record) == "unreadable" {
+			return maps.Clone(r), syscall.EIO
+		}
+	}
 	return maps.Clone(r), nil
 }
 
@@ -46,7 +53,7 @@ func withNAS(t *testing.T, version uint32) *world {
 
 func (w *world) workOnNAS() {
 	w.work()
-	w.check(w.SearchPool(w.Context(), fsm.Pools.Get(w.view(), "nas")))
+	w.check(w.SearchPool(w.Context(), fsm.Pools.Get(w.view(), "nas"), false))
 	follower := poolrecord.Follower{Keeper: &poolrecord.Keeper{Node: node{w}}, Pool: "nas"}
 	w.check(follower.Follow(w.Context()))
 }
@@ -110,5 +117,84 @@ func TestADeadSharedPoolLosesOnlyTheVMsThatCannotRun(t *testing.T) {
 		if got := fsm.AwaitsRestore(w.view(), w.vm("web")); got != c.lost {
 			t.Errorf("%+v: got %t", c, got)
 		}
+	}
+}
+
+// loseHostsAfterANewDisk gives web another disk, and restores the state after that number of entries on a new host.
+func (w *world) loseHostsAfterANewDisk(backup int) {
+	web := *w.vm("web")
+	web.Disks = []api.Disk{{Name: "other", SizeBytes: api.GiB, Pool: "nas"}}
+	w.must(fsm.VMs.Put(&web))
+	w.workOnNAS()
+	w.dir = w.TempDir()
+	w.rewind(backup, false)
+	w.work()
+}
+
+func TestPoolsAreSearchedIfTheRestoredClusterIsActivatedFirst(t *testing.T) {
+	for _, version := range []uint32{3, 4} {
+		w := withNAS(t, version)
+		backup := len(w.log)
+		w.activate()
+		w.loseHostsAfterANewDisk(backup)
+		w.activate()
+		w.do(fsm.ConfirmRestore.Entry(fsm.RestoreConfirm{}))
+		if w.Hold(w.vm("web").ID) == "" {
+			t.Fatalf("version %d: the VM would start on its discarded disk", version)
+		}
+		w.workOnNAS()
+		w.do(w.adoption(w.vm("web").ID, api.AdoptDisksArgs{}))
+	}
+}
+
+func TestASecondConfirmationGivesUpOnlyUnreadableRecords(t *testing.T) {
+	w := withNAS(t, fsm.VersionMax)
+	w.create("unchanged", "nas")
+	w.loseHostsAfterANewDisk(len(w.log))
+	w.records[w.volume("unchanged-root").ID] = []byte("unreadable")
+	w.do(fsm.ConfirmRestore.Entry(fsm.RestoreConfirm{}))
+	for _, retry := range []bool{false, true} {
+		if err := w.SearchPool(w.Context(), fsm.Pools.Get(w.view(), "nas"), retry); !errors.Is(err, syscall.EIO) {
+			t.Fatalf("got %v", err)
+		}
+		w.do(fsm.ConfirmRestore.Entry(fsm.RestoreConfirm{}))
+		if hold := w.Hold(w.vm("unchanged").ID); (hold == "") != retry {
+			t.Fatalf("retry %t: the hold is %q", retry, hold)
+		}
+	}
+	if fsm.DisksOutdated(w.view(), w.vm("web")) == nil {
+		t.Error("a readable record was given up too")
+	}
+}
+
+func TestTheTrashOfASharedPoolWaitsForItsRecords(t *testing.T) {
+	w := withNAS(t, fsm.VersionMax)
+	id := w.volume("web-root").ID
+	web := *w.vm("web")
+	web.Disks = nil
+	w.must(fsm.VMs.Put(&web))
+	w.dir = t.TempDir()
+	w.rewind(len(w.log), false)
+	w.work()
+	w.do(fsm.ConfirmRestore.Entry(fsm.RestoreConfirm{}))
+	for _, want := range []bool{true, false} {
+		if got := fsm.TrashInUse(w.view(), fsm.TrashOf(w.view(), api.KindVolume, api.DefaultTenant, id)); got != want {
+			t.Errorf("got %t, want %t", got, want)
+		}
+		w.workOnNAS()
+	}
+}
+
+func TestRecordsInAPoolHaveNoCredentials(t *testing.T) {
+	w := withNAS(t, fsm.VersionMax)
+	web := *w.vm("web")
+	web.CloudInit = &api.CloudInit{UserData: "#cloud-config\npassword: secret\n"}
+	w.must(fsm.VMs.Put(&web))
+	w.workOnNAS()
+	id := w.volume("web-root").ID
+	r, err := poolrecord.Decode(id, w.records[id])
+	w.check(err)
+	if r.VM.Definition.VM.CloudInit != nil || !r.VM.Redacted {
+		t.Errorf("got %+v", r.VM)
 	}
 }

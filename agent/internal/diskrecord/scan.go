@@ -66,6 +66,7 @@ func (k *Keeper) unknown(before *fsm.View, pool string, files map[string]plugins
 	after := k.lock()
 	defer k.mu.Unlock()
 	seen := map[string]bool{}
+	restored := fsm.PendingRestore(after) != nil || fsm.PoolUnsearched(after, pool) // VMs would start before the second listing
 	for _, id := range slices.Sorted(maps.Keys(files)) {
 		file := files[id]
 		found := api.UnknownVolume{ID: id, Node: k.node.Name(), Pool: pool, Format: file.Source.Format, SizeBytes: file.SizeBytes,
@@ -73,12 +74,15 @@ func (k *Keeper) unknown(before *fsm.View, pool string, files map[string]plugins
 		if record := k.volumes.values[id].Record; record.Pool == pool {
 			found.Record = record
 			found.WrittenAt = record.Time
+		} else if file.TaggedVolume != "" {
+			found.Record.Tenant, found.Record.Name = api.SplitKey(api.CleanText(file.TaggedVolume, api.TextLengthMax))
+			_, found.Record.VM = api.SplitKey(api.CleanText(file.TaggedVM, api.TextLengthMax))
 		}
 		if !fsm.IsUnknown(before, found) || !fsm.IsUnknown(after, found) {
 			continue
 		}
 		seen[id] = true
-		certain := found.Record.Pool != "" || k.listed[pool][id] || len(fsm.UnknownWithID(after, id)) > 0
+		certain := found.Record.Name != "" || restored || k.listed[pool][id] || len(fsm.UnknownWithID(after, id)) > 0
 		if certain && len(all) < api.UnknownVolumesMax {
 			all = append(all, found)
 		}
@@ -94,7 +98,7 @@ func reported(view *fsm.View, report fsm.PoolScanReport) bool {
 		return len(report.Volumes) == 0
 	}
 	same := func(a, b api.UnknownVolume) bool {
-		return a.ID == b.ID && a.Damaged == b.Damaged && a.Record.Name == b.Record.Name
+		return a.ID == b.ID && a.Damaged == b.Damaged && a.Record.Name == b.Record.Name && a.Record.Pool == b.Record.Pool
 	}
 	return slices.EqualFunc(row.Volumes, report.Volumes, same)
 }

@@ -1,6 +1,7 @@
 package poolrecord
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -46,13 +47,12 @@ func (Files) ReadRecords(_ context.Context, pool plugins.PoolSpec, ids []string)
 	}
 	defer func() { _ = dir.Close() }() // it was only read
 	records := map[string][]byte{}
+	var failed error
 	for _, id := range ids {
 		records[id], err = readFile(dir, id)
-		if err != nil {
-			return nil, err
-		}
+		failed = cmp.Or(failed, err)
 	}
-	return records, nil
+	return records, failed
 }
 
 func readFile(dir *os.Root, name string) ([]byte, error) {

@@ -71,9 +71,7 @@ func (s *subject) record(view *fsm.View, stored *Record) Record {
 	r.VM = new(fsm.RecordOfVM(view, s.vm))
 	r.VM.Owner = ""
 	r.VM.Pools = nil
-	if fsm.Pools.Get(view, s.stored.Pool).SAN != nil { // LVM takes its tags as arguments, which every user of a host can read
-		r.VM.Redact()
-	}
+	r.VM.Redact() // records are not encrypted
 	return r
 }
 

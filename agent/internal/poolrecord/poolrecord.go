@@ -28,7 +28,7 @@ const (
 
 // Store is where a pool's driver keeps records.
 type Store interface {
-	// ReadRecords returns nothing for a volume without a record.
+	// ReadRecords returns nothing for a volume without a record. With an error, it returns those that it could read.
 	ReadRecords(ctx context.Context, pool plugins.PoolSpec, ids []string) (map[string][]byte, error)
 	// WriteRecord replaces a record in one durable step; nil deletes it.
 	WriteRecord(ctx context.Context, pool plugins.PoolSpec, id string, record []byte) error
@@ -99,8 +99,9 @@ type Keeper struct {
 	updates hung.Guard[struct{}]
 }
 
-// Read returns the records of volumes. It skips damaged ones, which must not keep all VMs from starting.
-func (k *Keeper) Read(ctx context.Context, pool string, ids []string) (records []*Record, _ error) {
+// Read returns the records of volumes. It skips damaged ones, which must not keep all VMs from starting. With an
+// error, it returns those that it could read.
+func (k *Keeper) Read(ctx context.Context, pool string, ids []string) (records []*Record, failed error) {
 	store, spec, err := k.Node.RecordStore(pool)
 	if err != nil {
 		return nil, err
@@ -110,7 +111,10 @@ func (k *Keeper) Read(ctx context.Context, pool string, ids []string) (records [
 			return store.ReadRecords(ctx, spec, batch)
 		})
 		if err != nil {
-			return nil, fmt.Errorf("read the records in pool %s: %w", pool, err)
+			failed = fmt.Errorf("read the records in pool %s: %w", pool, err)
+		}
+		if err != nil && packed == nil { // the whole pool fails or hangs
+			break
 		}
 		for _, id := range batch {
 			if r := k.decode(pool, id, packed[id]); r != nil {
@@ -118,11 +122,11 @@ func (k *Keeper) Read(ctx context.Context, pool string, ids []string) (records [
 			}
 		}
 	}
-	return records, nil
+	return records, failed
 }
 
 func (k *Keeper) decode(pool, id string, packed []byte) *Record {
-	if packed == nil {
+	if len(packed) == 0 {
 		return nil
 	}
 	r, err := Decode(id, packed)
@@ -167,7 +171,7 @@ func (k *Keeper) update(ctx context.Context, pool, id string, captured time.Time
 	have := k.decode(pool, id, stored[id])
 	if have == nil {
 		have = &Record{Stamp: k.Node.ClusterTime().UTC()}
-	} else if fsm.WentBack(view, s.volume, have.Stamp) {
+	} else if fsm.WentBack(view, s.volume, have.Stamp, "") {
 		if err := k.reportWentBack(ctx, have, captured); err != nil {
 			return err
 		}

@@ -190,6 +190,8 @@ func (s *Storage) List(ctx context.Context, spec plugins.PoolSpec) ([]plugins.St
 		} else if err != nil {
 			return nil, err
 		}
+		stored.TaggedVolume = ownTag(s.view(), lv, volumeTag)
+		stored.TaggedVM = ownTag(s.view(), lv, vmTag)
 		all = append(all, stored)
 	}
 	slices.SortFunc(all, func(a, b plugins.Stored) int { return strings.Compare(a.ID, b.ID) })

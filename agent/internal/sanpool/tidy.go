@@ -32,6 +32,16 @@ func tagsOf(view *fsm.View, id string) []string {
 	return tags
 }
 
+// ownTag is the value of a tag; empty for a volume of another cluster.
+func ownTag(view *fsm.View, lv volumegroup.Volume, prefix string) string {
+	for _, tag := range lv.Tags {
+		if value, ok := strings.CutPrefix(tag, prefix); ok && slices.Contains(lv.Tags, clusterTag+fsm.ClusterID(view)) {
+			return value
+		}
+	}
+	return ""
+}
+
 // Tidy removes what interrupted creations have left, and updates the tags of this node's volumes. Volumes that the cluster does
 // not know keep their data and their tags.
 func (s *Storage) Tidy(ctx context.Context, spec plugins.PoolSpec) error {

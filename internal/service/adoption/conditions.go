@@ -3,6 +3,7 @@ package adoption
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -79,9 +80,20 @@ func adviseFirmware(view *fsm.View, c *service.Condition, vm *api.VM) {
 }
 
 func judgePools(r *service.Report) {
+	usersOf := formerUsers(r.View)
 	for _, found := range fsm.UnknownVolumes(r.View) {
 		c := r.Check(&fsm.Pools.Get(r.View, found.Pool).Meta, api.EventVolumeUnknown).With("node", found.Node).With("volume", found.ID)
-		c.Fail("pool %s on %s has the unknown volume %s: %s", found.Pool, found.Node, found.ID, describe(r.View, found))
+		text := describe(r.View, found)
+		advice := adviceForVolume(r.View, found)
+		users := usersOf(found)
+		if len(users) > 0 {
+			text += "; it may be a newer disk of vm " + strings.Join(users, " or ")
+			advice.Manual = cmp.Or(advice.Manual, compareDisks)
+		}
+		c.Fail("pool %s on %s has the unknown volume %s: %s", found.Pool, found.Node, found.ID, text)
+		for _, key := range users {
+			c.Names = append(c.Names, service.Ref{Kind: api.KindVM, Key: key})
+		}
 		c.Reveals = api.KindVolume
 		if found.Record.Name != "" {
 			c.Names = append(c.Names, service.Ref{Kind: api.KindVolume, Key: api.Key(found.Record.Tenant, found.Record.Name)})
@@ -89,7 +101,7 @@ func judgePools(r *service.Report) {
 		if found.Record.VM != "" {
 			c.Names = append(c.Names, service.Ref{Kind: api.KindVM, Key: api.Key(found.Record.Tenant, found.Record.VM)})
 		}
-		c.Instead(adviceForVolume(r.View, found))
+		c.Instead(advice)
 	}
 }
 
@@ -151,7 +163,7 @@ func nextForVM(view fsm.Reader, vmID string) cmdline.Command {
 
 func adviceForVolume(view fsm.Reader, found api.UnknownVolume) service.Advice {
 	if fsm.PoolUnsearched(view, found.Pool) {
-		return service.Advice{Manual: "Wait until the restore is confirmed and the pool's records are read, which name its VM."}
+		return service.Advice{Manual: "Wait until the restore is confirmed and the nodes have matched the volume to its VM."}
 	}
 	advice := service.Advice{Command: nextForVolume(view, found)}
 	if record := fsm.OpenRecordWith(view, found.ID); record != nil && record.Foreign {

@@ -107,8 +107,10 @@ func (n notes) outdated(vm *api.VM, record *api.VMRecord) {
 
 func (n notes) volume(found api.UnknownVolume, discarded bool) {
 	n.add("volume %s is in pool %s on node %s: %s", found.ID, found.Pool, found.Node, describe(n.Before, found))
-	if found.Record.Name == "" {
+	if found.Record.Time.IsZero() {
 		n.warn("its node has no record of it; make sure that it is complete, and that no other cluster uses it")
+	} else if fsm.Pools.Get(n.Before, found.Pool).SeenByAll() { // its record may come from the pool
+		n.warn("it is in a shared pool; make sure that no other cluster uses it")
 	}
 	trashed := len(slices.Collect(fsm.Trash.By(n.After, "of_id", found.ID))) > 0
 	switch {

@@ -14,10 +14,24 @@ func judgeCluster(r *service.Report) {
 	if wait := fsm.PendingRestore(r.View); wait != nil {
 		reason, advice := explainWait(r.View, wait)
 		r.Check(r.Cluster(), api.EventRestoreUnconfirmed).Fail("the VMs of the restored cluster wait, because %s", reason).Instead(advice)
+	} else if problems := unreadablePools(r.View); problems != "" {
+		r.Check(r.Cluster(), api.EventRestoreUnconfirmed).Fail("VMs of the restored cluster wait for unreadable records: %s", problems).
+			Instead(service.Advice{Command: cmdline.New("cluster confirm-restore").LosingWrites(),
+				Manual: "Repair the storage; the nodes keep retrying. If that is impossible, attach every backup store, and confirm again."})
 	} else if refusal := fsm.PoolsToSearch(r.View); refusal != nil {
-		r.Check(r.Cluster(), api.EventRestoreUnconfirmed).Unknown("%s; %s", refusal.Message, refusal.Next)
+		r.Check(r.Cluster(), api.EventRestoreUnconfirmed).Unknown("%s", refusal.Message)
 	}
 	judgeMissingVMs(r)
+}
+
+func unreadablePools(view fsm.Reader) string {
+	var problems []string
+	for pool := range fsm.Pools.All(view) {
+		if problem := fsm.PoolSearchError(view, pool); problem != "" {
+			problems = append(problems, fmt.Sprintf("pool %s (%s)", pool.Name, problem))
+		}
+	}
+	return strings.Join(problems, ", ")
 }
 
 // explainWait says why a restored cluster waits, and how to end that.
@@ -69,6 +83,11 @@ func confirmRestore(r service.Request, in *struct{ service.WriteOptions }) error
 // confirmation names the risks that an administrator accepts.
 func (n notes) confirmation() {
 	wait := fsm.PendingRestore(n.Before)
+	if problems := unreadablePools(n.Before); problems != "" {
+		n.warn("the unreadable records are given up, so a VM that no backup corrects may start on outdated disks: %s", problems)
+		n.unrecorded()
+		return
+	}
 	if wait == nil {
 		n.add("the cluster is not waiting for any host, so nothing changes")
 		return
@@ -84,17 +103,15 @@ func (n notes) confirmation() {
 		if fsm.PoolUnsearched(n.Before, pool.Name) {
 			n.warn("VMs start from the shared pool %s once its records are read; every former host that has not joined must be "+
 				"powered off, or two guests write to one disk", pool.Name)
+		} else if pool.SeenByAll() && n.Before.ClusterVersion() < fsm.Version5 {
+			n.warn("VMs start from the shared pool %s, perhaps with outdated disks or TPM state; first power off the missing hosts, "+
+				"attach every backup store, and run: debvisor upgrade activate", pool.Name)
 		}
 	}
 	if fsm.FirmwareCopies.Len(n.Before) > 0 {
 		n.add("a VM loses the changes to its UEFI variables and TPM state that only a lost host had; keep its recovery keys at hand")
 	}
-	for _, found := range fsm.UnknownVolumes(n.Before) {
-		if found.Record.Name == "" && !fsm.PoolUnsearched(n.Before, found.Pool) && fsm.OpenRecordWith(n.Before, found.ID) == nil {
-			n.warn("the unknown volume %s on node %s may be a newer disk of a VM (%s); adopt and attach it first if so", found.ID,
-				found.Node, describe(n.Before, found))
-		}
-	}
+	n.unrecorded()
 	if rest := fsm.PendingRestore(n.After); rest != nil {
 		n.add("VMs start once these nodes have reported their disks: %s", strings.Join(rest.Awaited, ", "))
 	}

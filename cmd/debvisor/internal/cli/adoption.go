@@ -135,7 +135,10 @@ func confirmRestoreCommand(a *app) *cobra.Command {
 and reported its disks, because one may have newer disks than the backup names.
 Run this command if the missing hosts are lost, or if a host has no records of
 its disks. Power the missing hosts off first, because VMs in shared pools start
-again. It deletes no data, and the hosts can still join later.`,
+again. It deletes no data, and the hosts can still join later.
+
+If "health" then reports that the records in a shared pool cannot be read, run
+it again to start that pool's VMs without them.`,
 		Example: "  debvisor cluster confirm-restore --plan\n  debvisor cluster confirm-restore --yes",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
