@@ -1,6 +1,7 @@
 package copies
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -146,12 +147,16 @@ func adviseRestore(r *service.Report, c *service.Condition, v *api.Volume) {
 func judgeRestore(r *service.Report, vm *api.VM, v *api.Volume, reason string) {
 	c := r.Check(&v.Meta, api.EventVolumeLost).Inspect(cmdline.New("vm recover %s --plan", vm.Name).For(vm))
 	row := fsm.VolumeRestores.Get(r.View, v.ID)
-	if b := fsm.Backups.Get(r.View, row.Backup); b != nil && b.Good() || row.Remote != nil {
+	waits := cmp.Or(fsm.Backups.Get(r.View, row.Backup), &api.Backup{}).Good()
+	if row.Remote != nil { // the state does not know whether that point is damaged
+		waits = cmp.Or(fsm.Regions.Get(r.View, row.Remote.Region), &api.Region{}).State == api.RegionUnreachable
+	}
+	if waits {
 		c.Unknown("volume %s waits for its restore: %s", c.Key(), reason)
 		c.Manually("Fix that error, and the restore continues. If you cannot, recover the VM from another copy.")
 		return
 	}
-	c.Fail("volume %s cannot be restored: %s", c.Key(), reason).Manually("Recover the VM from another copy, or salvage the backup.")
+	c.Fail("volume %s cannot be restored: %s", c.Key(), reason).Manually("Repair the copy, or recover the VM from another one.")
 	Advise(r, c, vm)
 }
 
