@@ -232,3 +232,37 @@ func jwtFor(t *testing.T, v *realvault.Vault) string {
 	}
 	return text + "." + base64.RawURLEncoding.EncodeToString(append(r.FillBytes(make([]byte, 32)), s.FillBytes(make([]byte, 32))...))
 }
+
+func TestARealVaultDisclosesTheEndOfASecretID(t *testing.T) {
+	t.Parallel()
+	v := realvault.Start(t)
+	const lookup = `path "auth/approle/role/watched/secret-id/lookup" { capabilities = ["update"] }`
+	for name, noticed := range map[string]bool{"watched": true, "blind": false} {
+		role, lasting := v.AppRole(name, lookup)
+		path := "auth/approle/role/" + name + "/secret-id"
+		secret := v.Do("POST", path, map[string]any{"ttl": "20m", "num_uses": 2})["data"].(map[string]any)["secret_id"].(string)
+		var ahead time.Duration
+		auth := api.SecretStoreAuth{Method: api.StoreAuthAppRole, Role: role}
+		s := mustOpen(t, vault.Config{Store: &api.SecretStore{Meta: api.Meta{Name: "vault"}, Address: v.URL, Auth: auth},
+			Client: guardedReal(v), Now: func() time.Time { return time.Now().Add(ahead) },
+			Credential: func(context.Context) ([]byte, error) { return []byte(secret), nil }})
+		if _, err := s.Login(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		fails := func(when string, want bool) {
+			if _, err := s.Renew(t.Context()); (err != nil) != want {
+				t.Errorf("%s, %s: %v", name, when, err)
+			}
+		}
+		for range 3 {
+			fails("new", false)
+		}
+		ahead = 16 * time.Minute
+		fails("near its end", noticed)
+		v.Do("POST", path+"/destroy", map[string]any{"secret_id": secret})
+		ahead = 45 * time.Minute
+		fails("gone, after a renewal", noticed)
+		secret = lasting
+		fails("replaced", false)
+	}
+}

@@ -67,10 +67,13 @@ func (s *Store) Renew(ctx context.Context) (time.Duration, error) {
 	}
 	if !s.keep(ctx, "") {
 		s.session.renewable = false // do not repeat a renewal that was refused
-	} else if !s.session.renewAt.IsZero() {
-		return min(s.session.renewAt.Sub(s.now()), renewAgain), nil
+		return renewAgain, nil
 	}
-	return renewAgain, nil
+	wait := renewAgain
+	if !s.session.renewAt.IsZero() {
+		wait = min(s.session.renewAt.Sub(s.now()), wait)
+	}
+	return wait, s.checkCredential(ctx)
 }
 
 // renewConfigured renews the token that the administrator supplied. It reads the credential each time, because the token

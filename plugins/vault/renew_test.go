@@ -2,6 +2,8 @@ package vault_test
 
 import (
 	"context"
+	"encoding/base64"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -173,6 +175,25 @@ func TestRenewalKeepsTheTokenOfALoginAndNeverLogsIn(t *testing.T) {
 		}
 		if issued, _, _, _ := e.Counts(); issued != 1 {
 			t.Errorf("logged in %d times; want once", issued)
+		}
+	})
+}
+
+func TestRenewalReportsAnExpiredJWT(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T, _ *expiring, c vault.Config, file *atomic.Value) {
+		c.Store.Auth = api.SecretStoreAuth{Method: api.StoreAuthJWT, Role: "node", File: "jwt"}
+		file.Store(fakevault.SecretID)
+		s := mustOpen(t, c)
+		if _, err := s.Login(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		claims := fmt.Appendf(nil, `{"exp":%d}`, time.Now().Add(90*time.Minute).Unix())
+		file.Store("header." + base64.RawURLEncoding.EncodeToString(claims) + ".signature")
+		for hour := range 2 {
+			if reports := keepAliveFor(t, time.Hour+time.Second/2, s); len(reports) != hour {
+				t.Errorf("hour %d: %v", hour, reports)
+			}
 		}
 	})
 }

@@ -25,6 +25,7 @@ type session struct {
 	renewAt   time.Time // zero: never
 	until     time.Time // zero: for ever
 	since     time.Time
+	role      string // the name of its AppRole, if the secret ID can be looked up there
 
 	// These are known of a configured token.
 	periodic bool
@@ -189,7 +190,11 @@ func (s *Store) granted(answer *vaultapi.Secret) (session, error) {
 	if n := answer.Auth.LeaseDuration; n < 0 || n > leaseMax {
 		return session{}, s.nonsense("a token with an invalid TTL")
 	}
-	return s.lasting(session{token: token, renewable: answer.Auth.Renewable}, int64(answer.Auth.LeaseDuration)), nil
+	next := session{token: token, renewable: answer.Auth.Renewable}
+	if role := answer.Auth.Metadata["role_name"]; roleName.MatchString(role) {
+		next.role = role
+	}
+	return s.lasting(next, int64(answer.Auth.LeaseDuration)), nil
 }
 
 // lasting says until when a token is good, and renews it after two thirds of

@@ -38,19 +38,19 @@ func (d *Daemon) renewVaultTokens(ctx context.Context) error {
 }
 
 // renewStoreTokens renews the tokens of the secret stores until one of the stores changes or ctx ends. It does so whether
-// or not a VM on this node uses the store, because a VM can fail over to it at any time. Stores with AppRole or JWT
-// need no timer here: a node logs in when it needs them.
+// or not a VM on this node uses the store, because a VM can fail over to it at any time. With AppRole or JWT, a node
+// logs in only when it needs the store.
 func (d *Daemon) renewStoreTokens(ctx context.Context, view *fsm.View) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for row := range fsm.SecretStores.All(view) {
+		name := api.KindSecretStore + "/" + row.Name
 		if row.Auth.Method != api.StoreAuthToken {
-			d.node.Contacts.Forget(contactOf(row, telemetry.PartToken))
+			panics.Go(ctx, &running, func() { d.keepTokenAlive(ctx, name, sharedLogin{d, row}) })
 			continue
 		}
-		name := api.KindSecretStore + "/" + row.Name
 		store, err := d.openVault(row, d.cachedCredential(row, "the token renewal timer"))
 		if err != nil {
 			d.node.Logger.Warn("cannot renew the Vault token", "for", name, "error", err)
@@ -116,6 +116,28 @@ func (r leaderRenewer) Renew(ctx context.Context) (time.Duration, error) {
 		return leaderCheckInterval, nil
 	}
 	return r.watchedToken.Renew(ctx)
+}
+
+// sharedLogin renews the session that the readers on this node share, and reports a credential that would fail the next login.
+type sharedLogin struct {
+	d   *Daemon
+	row *api.SecretStore
+}
+
+// Renew implements vault.Renewer.
+func (l sharedLogin) Renew(ctx context.Context) (time.Duration, error) {
+	store, err := l.d.shared(ctx, l.row.Name)
+	if err != nil {
+		return tokenCheckInterval, err
+	}
+	contact := contactOf(l.row, telemetry.PartToken)
+	wait, err := store.Renew(ctx)
+	if api.CodeOf(err) == api.CodeInvalid {
+		l.d.node.Contacts.Note(ctx, contact, err)
+	} else if err == nil { // there may be no session, so this proves nothing
+		l.d.node.Contacts.Forget(contact)
+	}
+	return wait, err
 }
 
 // watchedToken records the results of renewals. It also probes the engine of a seal or pki block.
