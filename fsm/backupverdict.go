@@ -241,7 +241,7 @@ func (d *backupDestination) lastRun() BackupVerdict {
 		return v.failing("its last "+d.check+" to store "+d.store+" failed, and is being retried",
 			cmdline.New("task list")).inspecting().after(fixBackup)
 	case d.good == nil:
-		return v.unknown("policy "+d.policy.Name+" has not completed its first "+d.check, d.retry())
+		return v.unknown("policy "+d.policy.Name+" has no good "+d.check+" of it", d.retry())
 	}
 	v.At = d.good.Time
 	return v.ok("its last " + d.check + " to store " + d.store + " succeeded")

@@ -53,6 +53,7 @@ func (p pastReader) PartEdits(ctx context.Context, view *fsm.View, kind string, 
 
 func (p pastReader) Edits(ctx context.Context, since time.Time) (edits []diagnosis.Edit, err error) {
 	var before uint64
+	backups := 0
 	for range editRecordsMax / editRecordsPage {
 		records, err := p.x.s.cfg.Journal.Find(ctx, `"origin":{`, before, editRecordsPage) // only requests have an origin
 		for _, r := range records {
@@ -61,7 +62,13 @@ func (p pastReader) Edits(ctx context.Context, since time.Time) (edits []diagnos
 			}
 			before = r.Index
 			for _, c := range r.Changes {
-				if kind, _ := api.LookupKind(c.Kind); (kind.UserEdits || c.Kind == api.KindNode) && p.x.withoutFormer(&c) {
+				kind, _ := api.LookupKind(c.Kind)
+				wanted := kind.UserEdits || c.Kind == api.KindNode
+				if c.Kind == api.KindBackup {
+					backups++
+					wanted = backups <= editsMax/2 && editOf(&c).DeletesBackup() // a large prune must not hide the other edits
+				}
+				if wanted && p.x.withoutFormer(&c) {
 					edits = append(edits, editOf(&c))
 				}
 			}

@@ -5,15 +5,19 @@ package cluster_test
 import (
 	"crypto/rand"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
+	"github.com/debvisor/debvisor/e2e/fakevault"
 	"github.com/debvisor/debvisor/e2e/falseclock"
+	"github.com/debvisor/debvisor/e2e/reals3"
 )
 
 func TestAWrongClockNeitherEndsNorShiftsALock(t *testing.T) {
@@ -79,4 +83,54 @@ func TestRootGetsAFullLockedStoreToWorkAgain(t *testing.T) {
 	c.Must("backup-store", "gc", "vault")
 	c.Must("backup", "create", "new", "--name", "second")
 	c.Must("backup", "verify", "second")
+}
+
+func TestALockSurvivesARestoreOfAnOlderCluster(t *testing.T) {
+	s := newPoolSite(t, "--shared --path DIR")
+	s.create("db", "")
+	s.run("backup-store backup-cluster vault")
+	s.run("backup extract cluster --url %[1]s/vault --recovery-key %[1]s/key --out %[1]s/work", s.dir)
+	s.run("backup-store set vault --lock 7d")
+	s.backUp("db", "first")
+	s.run("backup-store gc vault")
+	s.whileOff(func() {
+		s.check(os.RemoveAll(s.host.DataDir()))
+		s.run("cluster restore %[1]s/work/cluster.backup --passphrase-file %[1]s/work/cluster.passphrase %s", s.dir,
+			strings.Join(place(s.host), " "))
+	})
+	s.run("backup-store attach vault --recovery-key %s/key --take-over", s.dir)
+	s.run("backup verify first")
+	s.refuses("backup delete first --yes")
+	var store api.BackupStore
+	decode(t, s.run("backup-store show vault -o json"), &store)
+	if store.Lock != 7*24*time.Hour {
+		t.Errorf("new backups are locked for %v", store.Lock)
+	}
+}
+
+func TestAStoreIsUnavailableWhileItsCredentialIsSealed(t *testing.T) {
+	s := newPoolSite(t, "--path DIR")
+	s3 := reals3.Start(t)
+	vault := fakevault.Start(t)
+	vault.Put("default/s3", map[string]any{"key": s3.Credential})
+	s.host.Configure(`outbound_allow = ["127.0.0.0/8"]`)
+	s.check(os.WriteFile(s.dir+"/id", []byte(fakevault.SecretID), 0o600))
+	s.run("secret put id --file %s/id", s.dir)
+	const store = `secret_store "bao" {
+		address = %q
+		ca      = %q
+		auth {
+			method = "approle"
+			role   = "node"
+			secret = secret("id")
+		}
+	}`
+	s.check(os.WriteFile(s.dir+"/bao.hcl", fmt.Appendf(nil, store, vault.URL, vault.CA()), 0o600))
+	s.run("apply -f %s/bao.hcl --yes", s.dir)
+	s.run("backup-store create far --url %s --credential bao/s3#key --recovery-key-out %s/far.key", s3.Bucket("vms", false), s.dir)
+	s.run("backup-store backup-cluster far")
+	vault.Set(func() { vault.Sealed = true })
+	s.fails(api.EventBackupFailed, "sealed")
+	vault.Set(func() { vault.Sealed = false })
+	s.retries("backup-store check far --timeout 20s")
 }

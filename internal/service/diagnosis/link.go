@@ -94,8 +94,9 @@ func (q *inquiry) findLinked(ctx context.Context, past Past) {
 	if err != nil {
 		q.miss("history")
 	}
+	q.addDeletedBackups(ctx, past, edits)
 	for _, e := range edits {
-		if q.concerns(e) {
+		if e.Kind != api.KindBackup && q.concerns(e) {
 			q.link(e.Kind, e.Key)
 		}
 	}

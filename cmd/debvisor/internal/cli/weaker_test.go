@@ -71,3 +71,9 @@ func TestOneCommandHasOnePlan(t *testing.T) {
 		}
 	}
 }
+
+func TestADiagnosisSaysWhoDeletedBackups(t *testing.T) {
+	u := withTwoDisks(t)
+	u.must("backup delete monday tuesday --yes")
+	u.says("diagnose vm/db", "tuesday was deleted by", "2 backups")
+}

@@ -36,6 +36,7 @@ const (
 	cryptography     = "A04:2025 Cryptographic Failures"
 	design           = "A06:2025 Insecure Design"
 	authentication   = "A07:2025 Authentication Failures"
+	integrity        = "A08:2025 Software or Data Integrity Failures"
 	logging          = "A09:2025 Security Logging and Alerting Failures"
 )
 
@@ -88,6 +89,7 @@ func checks() []check {
 		{"stale-keys", authentication, Medium, "API keys are in use and expire", (*scanner).staleKeys},
 		{"ssh-passwords", authentication, High, "SSH logins require a key", (*scanner).sshPasswords},
 		{"ssh-root", authentication, Medium, "SSH refuses root logins", (*scanner).sshRoot},
+		{"locked-backups", integrity, Medium, "VMs have locked backups", (*scanner).lockedBackups},
 		{"audit-retention", logging, Low, "The audit log is kept for 90 days", (*scanner).retention},
 	}
 }
@@ -112,7 +114,7 @@ func Run(ctx context.Context, c *client.Client, now time.Time) (*Report, error) 
 	}
 	s := &scanner{client: c, now: now, cache: map[any]fetched{}}
 	s.seesAll = s.readsEverything(ctx, who)
-	report := &Report{Time: now.UTC(), Addresses: c.Addresses(), NotCovered: []string{"A03", "A05", "A08", "A10"}}
+	report := &Report{Time: now.UTC(), Addresses: c.Addresses(), NotCovered: []string{"A03", "A05", "A10"}}
 	for _, check := range checks() {
 		r := Result{ID: check.id, Category: check.category, Severity: check.severity, Title: check.title, Status: Passed}
 		check.run(s, ctx, &r)

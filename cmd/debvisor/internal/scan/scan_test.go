@@ -37,7 +37,9 @@ func hardened() setup {
 		"/v1/roles":               `[{"name":"night","inherits":["operator"]}]`,
 		"/v1/factors":             `[{"name":"ada","confirmed":true}]`,
 		"/v1/api_keys":            `[{"name":"admin","role":"admin"}]`,
-		"/v1/vms":                 `[]`, "/v1/firewalls": `[]`,
+		"/v1/backup_stores":       `[{"name":"near"},{"name":"far","lock_ns":1}]`,
+		"/v1/backup_policies":     `[{"name":"all","all_vms":true,"store":"near","copy_to":"far"}]`,
+		"/v1/vms":                 `[{"name":"db","disks":[{"name":"root"}]}]`, "/v1/firewalls": `[]`,
 		"ssh permitrootlogin": "no", "ssh passwordauthentication": "no", "ssh kbdinteractiveauthentication": "yes",
 		"ssh authenticationmethods": "publickey,keyboard-interactive:pam", "ssh kexalgorithms": "curve25519-sha256",
 		"ssh ciphers": "aes256-gcm@openssh.com", "ssh macs": "hmac-sha2-256", "ssh hostkeyalgorithms": "ssh-ed25519",
@@ -149,6 +151,9 @@ func weaknesses() []weakness {
 		{"ssh-passwords", "ssh authenticationmethods", "any", "publickey", "kbdinteractiveauthentication yes"},
 		{"ssh-passwords", "ssh authenticationmethods", "publickey keyboard-interactive", "publickey", "yes"},
 		{"ssh-root", "ssh permitrootlogin", "without-password", "no", "without-password"},
+		{"locked-backups", "/v1/backup_stores", `[{"name":"near"}]`, `[{"name":"near","lock_ns":1}]`, "with a lock"},
+		{"locked-backups", "/v1/backup_policies", `[{"tenant":"other","all_vms":true,"store":"far"}]`,
+			`[{"vm_names":["db"],"store":"far"}]`, "no policy"},
 		{"audit-retention", config, `{"journal_retention_ns":86400000000000}`, `{}`, "1d"},
 	}
 }
@@ -175,7 +180,7 @@ func TestEveryCheckFailsAndPassesAfterItsRemedy(t *testing.T) {
 func TestMissingEvidenceNeverPasses(t *testing.T) {
 	t.Parallel()
 	const ssh = "ssh-algorithms ssh-passwords ssh-root"
-	const lists = ssh + " broad-roles open-firewalls unfiltered-vms overlay-encryption mfa stale-keys"
+	const lists = ssh + " broad-roles open-firewalls unfiltered-vms overlay-encryption mfa stale-keys locked-backups"
 	for _, c := range []struct {
 		changes setup
 		unknown string

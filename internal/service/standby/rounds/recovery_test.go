@@ -249,12 +249,12 @@ func TestSnapshotsSurviveALongFailover(t *testing.T) {
 	w.must(w.submit(api.TaskSnapshotRevert, `{"name":"good"}`))
 }
 
-func TestASnapshotSaysWhenItCannotBeRolledBack(t *testing.T) {
+func TestASnapshotStaysUsableWhenDisksAreAddedOrGrown(t *testing.T) {
 	w := newWorld(t, 2)
 	w.addSnapshot()
 	reason := func() string { return fsm.Snapshots.Get(w.view(), "default/db.good").Reason }
 	w.must(w.edit(addDisk))
-	w.expect(reason() != "", "a new disk prevents the rollback")
+	w.expect(reason() == "", "a new disk does not prevent the rollback")
 	w.must(w.edit(func(vm *api.VM) {
 		vm.Disks = vm.Disks[:1]
 		vm.Disks[0].SizeBytes = 2 * api.GiB
