@@ -57,6 +57,7 @@ func (s *Service) RecordTenants(ctx context.Context) {
 		s.countJournal(ctx, view, count)
 	}
 	t.index = view.Index()
+	t.countedAt = view.Time()
 	t.changed = []<-chan struct{}{fsm.VMs.Watch(view), fsm.Instances.Watch(view), fsm.Backups.Watch(view), fsm.Sessions.Watch(view)}
 	count("", clusterSignIns, 0)
 	for tenant, id := range home {
@@ -88,9 +89,25 @@ func closed(ch <-chan struct{}) bool {
 	}
 }
 
+// lastIndexBeforeStart skips the counted records, and searches the others, which can be the whole audit log after a start or a join.
+func (s *Service) lastIndexBeforeStart(ctx context.Context, view *fsm.View) uint64 {
+	low := s.totals.index
+	high := view.Index()
+	for low+1 < high && s.totals.countedAt.Before(s.started) {
+		middle := (low + high) / 2
+		next, err := s.config.Journal(ctx, middle, view.Index(), 1)
+		if err == nil && len(next) > 0 && next[0].Time.Before(s.started) {
+			low = middle
+		} else {
+			high = middle
+		}
+	}
+	return low
+}
+
 // countJournal counts the events since the last call. It skips those from before this process started, which another node may have counted.
 func (s *Service) countJournal(ctx context.Context, view *fsm.View, count func(tenant, metric string, n float64)) {
-	for after := s.totals.index; after < view.Index(); {
+	for after := s.lastIndexBeforeStart(ctx, view); after < view.Index(); {
 		records, err := s.config.Journal(ctx, after, view.Index(), recordsPerRead)
 		if err != nil || len(records) == 0 {
 			return

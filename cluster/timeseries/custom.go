@@ -39,6 +39,8 @@ type totals struct {
 	requests []string                     // of the latest pushes, oldest first
 	index    uint64                       // up to which the journal was counted
 	changed  []<-chan struct{}            // one closes when a kind that is counted changes after index
+
+	countedAt time.Time // of the entry at index
 }
 
 type total struct {

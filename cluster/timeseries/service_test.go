@@ -24,6 +24,8 @@ import (
 
 // world is four nodes that share one state.
 type world struct {
+	recordsRead int
+
 	*testing.T
 	m       *fsmtest.Machine
 	now     time.Time
@@ -64,8 +66,11 @@ func (w *world) start(node string) {
 				record(api.KindVM, id, "vm_cpu_percent", v)
 			}
 		},
-		Journal: func(_ context.Context, after, _ uint64, _ int) ([]api.Record, error) {
-			return slices.DeleteFunc(slices.Clone(w.journal), func(r api.Record) bool { return r.Index <= after }), nil
+		Journal: func(_ context.Context, after, _ uint64, limit int) ([]api.Record, error) {
+			later := slices.DeleteFunc(slices.Clone(w.journal), func(r api.Record) bool { return r.Index <= after })
+			later = later[:min(len(later), limit)]
+			w.recordsRead += len(later)
+			return later, nil
 		},
 		Dial: func(ctx context.Context, to string) (net.Conn, error) {
 			if w.dials.Add(1); w.down[to] {
@@ -261,6 +266,23 @@ func TestBusinessMetricsCountEachEventOnce(t *testing.T) {
 	for expr, want := range map[string]string{"tenant_vms_created_total": "[2]", "tenant_cpus": "[2]", "cluster_sign_ins_total": "[1]",
 		"tenant_failovers_total": "[1]", "tenant_backups_total": "[1]", "tenant_backups_failed_total": "[0]"} {
 		w.is(expr, want)
+	}
+}
+
+func TestAStartDoesNotReadTheOldAuditLog(t *testing.T) {
+	w := newWorld(t)
+	for n := range 300 {
+		w.vm("default", fmt.Sprint("old", n))
+	}
+	w.now = w.now.Add(time.Hour)
+	for node := range w.nodes {
+		w.start(node)
+	}
+	w.vm("default", "new")
+	w.pass(time.Minute)
+	w.is("tenant_vms_created_total", "[1]")
+	if w.recordsRead > 50 {
+		t.Errorf("it has read %d records", w.recordsRead)
 	}
 }
 
