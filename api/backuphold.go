@@ -22,8 +22,9 @@ type HeldCopies struct {
 	VMID      string   `json:"vm_id,omitzero"`
 	Backups   int      `json:"backups"` // including recovery points
 	Snapshots int      `json:"snapshots"`
-	More      bool     `json:"more,omitzero"`    // send the request again for the others
-	Regions   []string `json:"regions,omitzero"` // that have recovery points of the VM; send the request there too
+	More      bool     `json:"more,omitzero"`     // send the request again for the others
+	InTrash   bool     `json:"in_trash,omitzero"` // the disks and snapshots there are not held
+	Regions   []string `json:"regions,omitzero"`  // that have recovery points of the VM; send the request there too
 }
 
 // BackupAnomaly is a hint that a VM's data was ruined after a backup.

@@ -12,6 +12,7 @@ const (
 	RiskForward     = "forward"
 	RiskAlertRoute  = "alert_route"
 	RiskTrash       = "trash"
+	RiskDeletion    = "deletion"
 	RiskTPM         = "tpm"
 )
 
@@ -22,7 +23,7 @@ const RisksMax = 200
 type Risk struct {
 	Kind string `json:"kind"`
 	Key  string `json:"key"`
-	// backups, replication, standby, ha, snapshots, forward, alert_route, connection, fallback_link, trash, tpm or copy
+	// backups, replication, standby, ha, snapshots, forward, alert_route, connection, fallback_link, trash, deletion, tpm or copy
 	Protection string `json:"protection,omitzero"`
 	Condition  string `json:"condition,omitzero"` // its code
 	Text       string `json:"text"`               // also a warning among the plan's notes

@@ -189,6 +189,14 @@ func submitVerify(tx *Tx, t *api.Task) *api.Error {
 // backupsPerhapsInUse has to know each of these reasons.
 func BackupInUse(r Reader, b *api.Backup) *api.Error {
 	key, task := api.Key(b.Tenant, b.Name), b.Task
+	if b.Kept && b.State == api.BackupReady && !b.HeldAt.IsZero() {
+		name := b.VM
+		for vm := range VMs.By(r, IndexObjectID, b.VMID) {
+			name = vm.Name
+		}
+		return api.Errorf(api.CodeConflict, "is held for an incident").On(api.KindBackup, key).
+			Do("when it is over, run: debvisor backup release --vm %s --tenant %s", name, b.Tenant)
+	}
 	if b.Kept && b.State == api.BackupReady {
 		return api.Errorf(api.CodeConflict, "is marked to be kept").On(api.KindBackup, key).
 			Do("release it first: debvisor backup release %s", b.Name)

@@ -51,6 +51,7 @@ type maintenance struct {
 	damagedKeys    []string // of the damaged backups that the cluster lists
 	clusterDamaged int      // backups of the cluster itself
 	clusterLost    bool     // no recent one of them is intact
+	lacksKeys      bool     // it was attached with a retired recovery key
 	clusterWarning string   // about damage in the backups of the cluster itself
 }
 
@@ -175,6 +176,9 @@ func (m *maintenance) summary() string {
 		parts = append(parts, api.FormatSize(m.gc.LockedBytes)+" of garbage is still locked")
 	}
 	parts = append(parts, m.lockSummary()...)
+	if m.lacksKeys {
+		parts = append(parts, api.PlanWarning+retiredKeyText)
+	}
 	if len(m.newTenants) > 0 {
 		parts = append(parts, api.PlanWarning+"these tenants can now read backups from before their creation: "+strings.Join(m.newTenants, " "))
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -112,6 +113,8 @@ func (m *maintenance) withKeyAdvice(err error) error {
 	return &failure
 }
 
+const retiredKeyText = "this recovery key was retired, and opens only the backups of its time"
+
 func (m *maintenance) attach(ctx context.Context) error {
 	info, keys, err := backupstore.Recover(ctx, m.backend, m.grant.RecoveryKey)
 	if err != nil {
@@ -124,6 +127,12 @@ func (m *maintenance) attach(ctx context.Context) error {
 		slices.EqualFunc(saved[:len(keys.Data)], keys.Data, bytes.Equal) {
 		keys.Data = saved // a former recovery key opens only the generations of its time
 	}
+	m.lacksKeys = len(keys.Data) < info.Generation
+	if m.lacksKeys && m.args.TakeOver {
+		return api.Errorf(api.CodeConflict, "%s", retiredKeyText).
+			Do("use the key whose public key is %s; without it, attach the store read-only, and restore the older backups",
+				strings.Join(info.Recipients, " or "))
+	}
 	if err := m.sealKeys(ctx, keys); err != nil {
 		return err
 	}
@@ -135,7 +144,7 @@ func (m *maintenance) attach(ctx context.Context) error {
 		if epoch, err = backupstore.TakeOver(ctx, m.backend); err != nil {
 			return err
 		}
-	} else if epoch != info.Epoch {
+	} else if epoch != info.Epoch || m.lacksKeys {
 		epoch = 0
 	}
 	m.state.StoreID = info.ID

@@ -39,6 +39,7 @@ type Info struct {
 	Epoch      uint64   // only a writer with this epoch may commit or delete
 	Recipients []string // public halves of the recovery keys
 	Retired    []string // former recipients
+	Generation int      // of the newest data key
 }
 
 type storeConfig struct {
@@ -119,7 +120,7 @@ func Init(ctx context.Context, b Backend, id string, keys api.BackupKeyring, rec
 	}
 	if config.ID != id {
 		return api.Errorf(api.CodeConflict, "this location already holds another backup store (ID %s)", config.ID).
-			Do("choose an empty location, or run: debvisor backup-store attach NAME --recovery-key FILE")
+			Do("choose an empty location, or run: debvisor backup-store attach NAME --url URL --recovery-key FILE")
 	}
 	if lock > 0 {
 		if err := b.Retain(ctx, configName, until); err != nil {
@@ -150,6 +151,7 @@ func stat(ctx context.Context, b Backend) (Info, []keyFile, error) {
 	files, _, err := readKeyFiles(ctx, b)
 	if len(files) > 0 {
 		info.Recipients = files[0].Recipients
+		info.Generation = len(files[0].Checks)
 		info.Retired = retiredKeys(files, info.Recipients)
 	}
 	return info, files, err

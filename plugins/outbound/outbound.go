@@ -198,7 +198,7 @@ func (g *guard) checkURL(u *url.URL) error {
 	refuse := func(format string, args ...any) *api.Error { return api.Invalid("url", format, args...) }
 	switch {
 	case u.Scheme == "http" && !g.AllowHTTP:
-		return g.adviseHTTP(refuse("the connection is not encrypted").Allow("https"))
+		return g.adviseHTTP(refuse("uses a connection that is not encrypted").Allow("https"))
 	case u.Scheme != "https" && u.Scheme != "http":
 		return refuse("unsupported scheme %q", u.Scheme).Allow("https")
 	case u.User != nil:

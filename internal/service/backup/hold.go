@@ -40,9 +40,10 @@ func holdCopies(r service.Request, in *holdInput) error {
 	if vm == nil && len(backups) == 0 && args.VMID == "" {
 		return api.Errorf(api.CodeNotFound, "does not exist, and has no backups").On(api.KindVM, api.Key(r.Tenant(), args.VM))
 	}
+	inTrash := slices.ContainsFunc(backups, func(b *api.Backup) bool { return fsm.TrashOf(view, api.KindVM, b.Tenant, b.VMID) != nil })
 	hold := fsm.CopiesHold{Release: args.Release, Note: args.Note}
 	backups = slices.DeleteFunc(backups, func(b *api.Backup) bool { return !hold.ChangesBackup(b) })
-	answer := api.HeldCopies{Backups: min(len(backups), api.HoldBackupsMax), More: len(backups) > api.HoldBackupsMax}
+	answer := api.HeldCopies{Backups: min(len(backups), api.HoldBackupsMax), More: len(backups) > api.HoldBackupsMax, InTrash: inTrash}
 	var targets []service.Target
 	for _, b := range backups[:answer.Backups] {
 		hold.Backups = append(hold.Backups, api.Key(b.Tenant, b.Name))
@@ -74,15 +75,16 @@ func copiesToHold(r service.Request, view *fsm.View, args api.HoldArgs) (vm *api
 		return nil, nil
 	}
 	ids := []string{args.VMID}
-	switch {
-	case vm != nil:
-		ids = append(fsm.BackupRelatives(view)(vm), vm.ID)
-	case args.VMID == "":
-		ids = idsOnceNamed(r, view, args.VM)
+	if args.VMID == "" {
+		ids = idsOnceNamed(r, view, args.VM) // a new VM may have the name of a deleted one
 	}
-	for _, id := range ids {
+	if vm != nil {
+		ids = slices.Concat(ids, fsm.BackupRelatives(view)(vm), []string{vm.ID})
+	}
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
 		for _, b := range fsm.BackupsOf(view, r.Tenant(), id) {
-			if args.VMID != "" || fsm.VMOfBackup(view, b) == vm {
+			if of := fsm.VMOfBackup(view, b); args.VMID != "" || of == vm || of == nil {
 				backups = append(backups, b)
 			}
 		}

@@ -65,7 +65,7 @@ func (i *incident) reportHold(r *service.Report, object *api.Meta, vm string) {
 	c := r.Check(object, api.EventCopiesHeld)
 	c.Reveals = api.KindBackup
 	c.Inspect(cmdline.New("backup release --vm %s --plan", vm))
-	c.Fail("vm %s has copies on hold for an incident: %d backups, which have added %s to their stores, and %d snapshots; the oldest is %s old",
+	c.Fail("vm %s has copies on hold for an incident (backups: %d, adding %s to their stores; snapshots: %d); the oldest is %s old",
 		api.Key(object.Tenant, vm), i.backups, api.FormatSize(i.addedBytes), i.snapshots, ageText(r.Now.Sub(i.oldest)))
 	c.Manually("Release them once the guest is clean and has a new backup. Keep rules then delete the expired ones.")
 }
@@ -112,6 +112,6 @@ func anomalyNotes(p *api.BackupPolicy) []api.Note {
 		return nil
 	}
 	key := api.Key(p.Tenant, p.Name)
-	return []api.Note{plannote.Warning("backup_anomaly", "backup_policy %s keeps too few backups to notice an unusual one; that takes %d",
+	return []api.Note{plannote.Warning("backup_anomaly", "backup_policy %s keeps too few backups to notice an unusual one; keep at least %d",
 		key, unusual.HistoryMin).On(api.KindBackupPolicy, key)}
 }

@@ -135,9 +135,10 @@ func keyChangeNotes(view *fsm.View, store *api.BackupStore, wanted []string) (no
 			"backup store %s gets the recovery key %s; keep the private key outside the cluster", store.Name,
 			strings.Join(added, " and ")).On(api.KindBackupStore, store.Name))
 	}
-	if len(retired) > 0 && store.Lock > 0 {
+	if len(retired) > 0 && (store.Lock > 0 || hasLockedBackups(view, store.Name)) {
 		notes = append(notes, plannote.Warning("recovery_key",
-			"the old key file of backup store %s is locked, so a retired key can still decrypt the key generations that exist now",
+			"the old key file of backup store %s is locked, so a retired key can still decrypt the key generations that exist now; "+
+				"a rewrite cannot change that before the locks end",
 			store.Name).On(api.KindBackupStore, store.Name))
 	}
 	return notes

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -64,6 +65,9 @@ type promise struct {
 	bucket      time.Duration      // the longest lock that root cannot lift
 	testEvery   time.Duration      // 0: no restore tests
 	anomalyHold time.Duration
+	rpo, rto    time.Duration // the strictest; a missed one raises an alert
+	ownRPO      bool          // a policy states one, instead of following its schedule
+	bandwidth   int64         // the highest, in bytes per second
 }
 
 func (c *coverage) promise(policies []*api.BackupPolicy, host string) *promise {
@@ -76,13 +80,20 @@ func (c *coverage) promise(policies []*api.BackupPolicy, host string) *promise {
 			}
 		}
 		sum.anomalyHold = max(sum.anomalyHold, p.AnomalyHold)
+		sum.rpo = stricter(sum.rpo, cmp.Or(p.RPO, 2*c.cadence(p).Longest))
+		sum.ownRPO = sum.ownRPO || p.RPO > 0
+		sum.rto = stricter(sum.rto, p.RTO)
+		sum.bandwidth = max(sum.bandwidth, cmp.Or(p.Bandwidth, math.MaxInt64))
 		if p.Test != nil {
-			sum.testEvery = min(cmp.Or(sum.testEvery, p.Test.Every), p.Test.Every)
+			sum.testEvery = stricter(sum.testEvery, p.Test.Every)
 		}
 	}
 	slices.SortFunc(sum.stores, func(a, b *api.BackupStore) int { return cmp.Compare(b.Lock, a.Lock) })
 	return sum
 }
+
+// stricter compares two limits, where 0 is none.
+func stricter(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 func (p *promise) addStore(store *api.BackupStore, onHost bool) {
 	if slices.Contains(p.stores, store) {
@@ -101,8 +112,18 @@ func (p *promise) addStore(store *api.BackupStore, onHost bool) {
 	}
 }
 
-func (p *promise) falls(to *promise) []string {
+func (p *promise) falls(to *promise, diskBytes int64) []string {
 	texts := append(p.history.Falls(&to.history, "backups"), p.fewerPlaces(to), p.shorterLock(to))
+	if (p.ownRPO || to.ownRPO) && to.rpo > p.rpo {
+		texts = append(texts, strength.Change("the age at which its newest backup is overdue (RPO)", p.rpo, to.rpo))
+	}
+	if stricter(p.rto, to.rto) != to.rto {
+		texts = append(texts, strength.Change("the time limit of its restore tests (RTO)", p.rto, to.rto))
+	}
+	if to.bandwidth < p.bandwidth && float64(diskBytes/to.bandwidth) > to.rpo.Seconds() {
+		texts = append(texts, fmt.Sprintf("at %s/s, a full backup of its %s can take longer than its RPO of %s",
+			api.FormatSize(to.bandwidth), api.FormatSize(diskBytes), api.TimeSpan(to.rpo)))
+	}
 	if p.testEvery > 0 && to.testEvery == 0 {
 		texts = append(texts, "its restore tests fall from every "+api.TimeSpan(p.testEvery)+" to none")
 	} else if p.testEvery > 0 && to.testEvery > p.testEvery {
@@ -143,19 +164,33 @@ func (p *promise) shorterLock(to *promise) string {
 
 // weakenings reports backups that continue, but protect less.
 func weakenings(s *service.Survey, before *coverage) {
-	for was, is := range service.Edited(s, fsm.BackupStores) {
-		if is.Lock < was.Lock {
-			s.Weaken(api.RiskBackups, api.KindBackupStore, &is.Meta, strength.Change("the lock of its new backups", was.Lock, is.Lock))
-		}
-	}
+	storeWeakenings(s)
+	releases(s)
 	after := newCoverage(s.Reader, s.Plan.After)
 	for was, is := range s.RemainingVMs() {
 		had := before.policies(was)
 		has := after.policies(is)
-		if len(had) == 0 || len(has) == 0 || slices.Equal(had, has) && !s.Changed[api.KindBackupStore] {
+		if len(had) == 0 || len(has) == 0 {
+			continue
+		}
+		if was.Freezes() && !is.Freezes() {
+			s.Weaken(api.RiskBackups, api.KindVM, &was.Meta, "its backups fall from quiesced to crash-consistent")
+		}
+		if slices.Equal(had, has) && !s.Changed[api.KindBackupStore] {
 			continue
 		}
 		host := cmp.Or(fsm.Instances.Get(s.View, was.ID), &api.Instance{}).Owner
-		s.Weaken(api.RiskBackups, api.KindVM, &was.Meta, before.promise(had, host).falls(after.promise(has, host))...)
+		from := before.promise(had, host)
+		to := after.promise(has, host)
+		s.Weaken(api.RiskBackups, api.KindVM, &was.Meta, from.falls(to, diskBytes(s.View, was))...)
 	}
+}
+
+func diskBytes(view *fsm.View, vm *api.VM) (sum int64) {
+	for _, d := range vm.Disks {
+		if v := fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Volume)); v != nil && !d.ExcludeFromBackup {
+			sum += v.SizeBytes
+		}
+	}
+	return sum
 }

@@ -8,7 +8,20 @@ import (
 )
 
 func weakenings(s *service.Survey) {
+	unprotected := func(kind string, object *api.Meta) {
+		s.Add(service.Safeguard{Type: api.RiskDeletion, Kind: kind, Object: object, Loss: func(*fsm.View) string {
+			return kind + " " + service.ShortKey(object) + " is no longer protected from deletion"
+		}})
+	}
+	for was, is := range service.Edited(s, fsm.Volumes) {
+		if was.ID == is.ID && was.Protected && !is.Protected {
+			unprotected(api.KindVolume, &was.Meta)
+		}
+	}
 	for was, is := range s.RemainingVMs() {
+		if was.Protected && !is.Protected {
+			unprotected(api.KindVM, &was.Meta)
+		}
 		if was.TPM && !is.TPM {
 			s.Add(service.Safeguard{Type: api.RiskTPM, Kind: api.KindVM, Object: &was.Meta, Loss: func(*fsm.View) string {
 				return "vm " + service.ShortKey(&was.Meta) + " loses its TPM; disks whose keys it holds, e.g. with BitLocker, " +

@@ -33,7 +33,9 @@ func backups() *noun[api.Backup] {
 			if b.Safety {
 				state += ", safety"
 			}
-			if b.Kept {
+			if !b.HeldAt.IsZero() {
+				state += ", held"
+			} else if b.Kept {
 				state += ", kept"
 			}
 			return state

@@ -54,8 +54,16 @@ func releaseBackupCommand(a *app) *cobra.Command {
 
 func (a *app) holdCopies(ctx context.Context, c *client.Client, ch *change, in api.HoldArgs) error {
 	var sum api.HeldCopies
-	if err := a.holdInRegion(ctx, c, ch, in, &sum); err != nil || ch.plan {
+	if err := a.holdInRegion(ctx, c, ch, in, &sum); err != nil {
 		return err
+	}
+	if ch.plan {
+		a.notef("recovery points in other regions, if the VM has any, are affected too, but are not listed")
+		return nil
+	}
+	if sum.InTrash && !in.Release {
+		a.notef(api.PlanWarning+"the disks and snapshots of vm %s are in the trash, where they expire; to hold them too, first run: "+
+			"debvisor trash restore vm/%[1]s --tenant %s", clean(in.VM), a.tenantName())
 	}
 	done := "held"
 	command := "hold"
@@ -91,6 +99,7 @@ func (a *app) holdInRegion(ctx context.Context, c *client.Client, ch *change, in
 		sum.Snapshots += part.Snapshots
 		if in.VMID == "" {
 			sum.VMID = part.VMID
+			sum.InTrash = part.InTrash
 			sum.Regions = part.Regions
 		}
 		if !part.More {

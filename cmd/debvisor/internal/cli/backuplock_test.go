@@ -104,3 +104,18 @@ func TestNoSequenceOfCommandsTakesALockedBackupFromItsRecoveryKey(t *testing.T) 
 		})
 	}
 }
+
+func TestARetiredKeyRestoresItsBackupsAndWritesNone(t *testing.T) {
+	u := withLockedBackup(t)
+	u.must("backup-store rotate-key vault --recovery-key-out " + u.dir + "/stolen")
+	u.must("backup create web --name second")
+	next := backupUser{user: userOfDev(t, t.TempDir())}
+	attach := "backup-store attach vault --url " + u.dir + "/vault --recovery-key " + u.dir + "/key"
+	next.fails(attach+" --take-over", "was retired")
+	if got := next.must(attach); !strings.Contains(got.out+got.err, "was retired") {
+		t.Errorf("no warning in %+v", got)
+	}
+	next.must("backup restore first")
+	next.fails("backup create web")
+	u.must("backup create web --name third")
+}

@@ -86,3 +86,15 @@ func TestAPolicyKeepsTheBackupBeforeAnUnusualOne(t *testing.T) {
 	u.must("backup release --vm db")
 	u.must("backup delete clean --yes")
 }
+
+func TestAHoldFindsADeletedVMBehindANewOne(t *testing.T) {
+	u := withTwoDisks(t)
+	u.must("vm delete db --yes")
+	u.must("vm create db --memory 64MiB")
+	if got := u.must("backup hold db"); !strings.Contains(got.err, "trash restore vm/db") {
+		t.Errorf("no warning in %+v", got)
+	}
+	u.user.exits(statusConflict, "backup delete tuesday --yes", "held for an incident")
+	u.must("backup release --vm db")
+	u.must("backup delete tuesday --yes")
+}

@@ -12,7 +12,9 @@ import (
 
 func TestAWeakerProtectionIsARisk(t *testing.T) {
 	u := withTwoDisks(t)
-	u.must("vm create win --memory 64MiB --firmware uefi --tpm")
+	u.must("vm create win --memory 64MiB --firmware uefi --tpm --disk 12GiB --label env=prod")
+	u.must("vm protect win")
+	u.must("backup keep monday")
 	u.must("backup-store set far --lock 2d")
 	policy := " --store far --copy-to near --vms env=prod --cron @daily --keep-daily 15 --test-every 7d --anomaly-hold 9d"
 	u.must("backup-policy create nightly" + policy)
@@ -25,6 +27,12 @@ func TestAWeakerProtectionIsARisk(t *testing.T) {
 		"backup-policy set nightly --anomaly-hold 0s":       "from 9d to none",
 		"backup-store set far --lock 1h":                    "from 2d to 1h",
 		"cluster set --trash-retention 0s":                  "from 1d to none",
+		"backup-policy set nightly --rpo 90d":               "from 2d to 90d",
+		"backup-policy set nightly --bandwidth 64KiB":       "longer than its RPO",
+		"backup-store set far --url /srv/typo":              "location changes",
+		"backup release monday":                             "no longer kept",
+		"vm set db --freeze off":                            "crash-consistent",
+		"vm unprotect win":                                  "no longer protected",
 		"vm set win --tpm=false":                            "TPM",
 	} {
 		u.user.exits(statusConflict, command+" --fail-on-risk", want)

@@ -1,0 +1,53 @@
+package backup
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/strength"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// storeWeakenings reports a shorter lock, and a new location, which a plan cannot check.
+func storeWeakenings(s *service.Survey) {
+	for was, is := range service.Edited(s, fsm.BackupStores) {
+		var texts []string
+		if is.Lock < was.Lock {
+			texts = append(texts, strength.Change("the lock of its new backups", was.Lock, is.Lock))
+		}
+		state := fsm.BackupStoreStates.Get(s.View, was.Name)
+		moved := is.URL != was.URL || is.NFS != was.NFS || is.SMB != was.SMB
+		if moved && state.Generation > 0 && state.Outage == "" {
+			texts = append(texts, "its location changes, so it becomes unavailable unless its files are already there")
+		}
+		s.Weaken(api.RiskBackups, api.KindBackupStore, &is.Meta, texts...)
+	}
+}
+
+// releases reports the backups that can be deleted again, in one risk for each VM.
+func releases(s *service.Survey) {
+	firstOfVM := map[string]*api.Backup{}
+	for was, is := range service.Edited(s, fsm.Backups) {
+		if !was.Kept || is.Kept {
+			continue
+		}
+		if firstOfVM[was.VMID] == nil {
+			firstOfVM[was.VMID] = was
+		}
+		text := "these backups are no longer kept, and can be deleted: " + service.Items
+		if !was.HeldAt.IsZero() {
+			text = "these backups are no longer held for an incident, and can be deleted: " + service.Items
+		}
+		s.Add(service.Safeguard{Type: api.RiskDeletion, Kind: api.KindBackup, Object: &firstOfVM[was.VMID].Meta, Item: was.Name,
+			Loss: func(*fsm.View) string { return text }})
+	}
+}
+
+// hasLockedBackups is also true after the store's lock was removed.
+func hasLockedBackups(view *fsm.View, store string) bool {
+	for b := range fsm.Backups.By(view, "store", store) {
+		if b.LockedUntil.After(view.Time()) {
+			return true
+		}
+	}
+	return false
+}
