@@ -33,6 +33,7 @@ var judgedAs = map[string]string{
 	fsm.NodeUpdates.Kind():     api.KindNode,
 	api.KindJobRun:             api.KindJob,
 	api.KindJobState:           api.KindJob,
+	fsm.LicenseRecords.Kind():  api.KindLicense,
 	fsm.CatalogFailures.Kind(): api.KindCatalog,
 	fsm.CatalogContents.Kind(): api.KindCatalog,
 }
