@@ -82,6 +82,8 @@ func TestARecoveryAsksAfterARestoreThatNoForkRecords(t *testing.T) {
 	t.Parallel()
 	w := newWorldAt(t, fsm.VersionDiskRecovery)
 	withStoreBesideVM(w)
+	w.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: fsm.Volumes.Get(w.view(), "default/db-root").ID, Node: "node2",
+		Epoch: w.epoch("node2"), State: api.ReplicaReady, SizeBytes: api.MiB}))
 	w.must(fsm.BackupStores.Put(&api.BackupStore{Meta: named("vault"), URL: "/vault", Node: "node3"}))
 	w.settle()
 	w.backUpDB("vault")
