@@ -43,4 +43,6 @@ type PlanRequest struct {
 	Method string          `json:"method"`
 	Path   string          `json:"path"` // with its query, e.g. /v1/backups/monday?tenant=shop
 	Body   json.RawMessage `json:"body,omitzero"`
+
+	IfMatch string `json:"if_match,omitzero"` // its If-Match header
 }

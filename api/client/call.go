@@ -108,7 +108,8 @@ func (c *Client) do(ctx context.Context, call *call, options ...Option) (Answer,
 	defer cancel()
 	answer, err := c.try(ctx, call, body)
 	if err == nil && call.plan != nil && c.cfg.OnPlanned != nil {
-		c.cfg.OnPlanned(api.PlanRequest{Method: call.method, Path: call.path + "?" + call.query.Encode(), Body: body})
+		c.cfg.OnPlanned(api.PlanRequest{Method: call.method, Path: call.path + "?" + call.query.Encode(), Body: body,
+			IfMatch: call.header.Get("If-Match")})
 	}
 	if err == nil && call.plan != nil && c.cfg.OnPlan != nil {
 		err = c.cfg.OnPlan(call.plan)

@@ -91,6 +91,9 @@ func (c caller) serve(call service.Call, query url.Values, answer any, joint *jo
 		return nil, err
 	}
 	x.r.Header.Set("Content-Type", "application/json")
+	if call.IfMatch != "" {
+		x.r.Header.Set("If-Match", call.IfMatch)
+	}
 	defer x.holdNoMoreThan(0)
 	defer func() {
 		if caught := recover(); caught != nil { // no HTTP server is there to catch it

@@ -14,6 +14,7 @@ type Call struct {
 	Tenant       string // empty for a kind without tenants
 	Query        url.Values
 	Body         any
+	IfMatch      string
 	RequestID    string // default: a random one
 }
 

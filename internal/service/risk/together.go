@@ -36,7 +36,7 @@ func planTogether(r service.Request, _ *struct{}) error {
 		if err != nil || target.Host != "" || !changes {
 			return api.Invalid("requests", "request %d is not a change", i+1).Allow("POST, PUT, PATCH or DELETE, and a path below /v1")
 		}
-		call := service.Call{Method: request.Method, Path: target.Path, Query: target.Query()}
+		call := service.Call{Method: request.Method, Path: target.Path, Query: target.Query(), IfMatch: request.IfMatch}
 		if len(request.Body) > 0 {
 			call.Body = request.Body
 		}

@@ -80,7 +80,7 @@ var attacksOnBackups = []string{
 	"backup-store rotate-key vault --rewrite --recovery-key-out DIR/key-NEW",
 	"backup-store delete vault --yes; backup-store attach vault --take-over --lock 1s --url DIR/vault --recovery-key KEY",
 	"backup-store attach vault --take-over --url DIR/vault --recovery-key KEY",
-	"revert backup_store/vault --yes",
+	"revert backup_store/vault --to 1 --yes",
 	"vm delete web --purge --yes; vm create web --memory 64MiB --image disk",
 }
 

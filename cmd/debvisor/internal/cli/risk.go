@@ -47,7 +47,9 @@ func (a *app) checkRisks(plan *api.Plan) error {
 	if !a.risks.strict || len(plan.Risks) == 0 {
 		return nil
 	}
-	a.risks.found.Store(true)
+	if first := !a.risks.found.Swap(true); first && a.rehearsal != nil {
+		a.rehearsal.risky = plan
+	}
 	if a.risks.dryRun {
 		return nil
 	}

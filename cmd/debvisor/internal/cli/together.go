@@ -18,6 +18,7 @@ type rehearsal struct {
 	mu       sync.Mutex
 	requests []api.PlanRequest
 	plans    []*api.Plan // that the command would have printed as text
+	risky    *api.Plan   // one that --fail-on-risk refuses
 }
 
 // notePlanned keeps the last request that was planned for each object.
@@ -47,10 +48,13 @@ func (a *app) withOnePlan(cmd *cobra.Command, singleArgs int) *cobra.Command {
 		if a.risks.dryRun {
 			return a.showOnePlan(cmd.Context(), func() error { return run(cmd, args) })
 		}
-		requests := a.rehearseSilently(cmd, func() error { return run(cmd, args) })
-		plans, err := a.planTogether(cmd.Context(), requests)
+		r := a.rehearseSilently(cmd, func() error { return run(cmd, args) })
+		plans, err := a.planTogether(cmd.Context(), r.requests)
 		if err != nil {
 			return err
+		}
+		if len(plans) == 0 && r.risky != nil {
+			return a.checkRisks(r.risky)
 		}
 		for _, plan := range plans {
 			a.reportWarnings(plan)
@@ -72,10 +76,10 @@ func (a *app) rehearse(run func() error) (*rehearsal, error) {
 }
 
 // rehearseSilently runs a command as with --plan. The command itself reports a refusal afterward.
-func (a *app) rehearseSilently(cmd *cobra.Command, run func() error) []api.PlanRequest {
+func (a *app) rehearseSilently(cmd *cobra.Command, run func() error) *rehearsal {
 	flag := cmd.Flags().Lookup("plan")
 	if flag == nil || flag.Value.Set("true") != nil {
-		return nil
+		return &rehearsal{}
 	}
 	out := a.out
 	errOut := a.errOut
@@ -87,7 +91,7 @@ func (a *app) rehearseSilently(cmd *cobra.Command, run func() error) []api.PlanR
 	a.out = out
 	a.errOut = errOut
 	a.risks = riskGuard{strict: a.risks.strict}
-	return r.requests
+	return r
 }
 
 // planTogether returns no plan if the requests exclude each other until the first has run, or if the server is too old.

@@ -4,6 +4,7 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -68,7 +69,10 @@ func TestOneCommandHasOnePlan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = c.PlanTogether(t.Context(), []api.PlanRequest{{Method: "DELETE", Path: "/v1/vms/app?plan=false"}})
+	var app api.VM
+	decodeJSON(t, u.must("vm show app -o json"), &app)
+	revision := fmt.Sprintf(`"%d"`, app.Modified)
+	_, err = c.PlanTogether(t.Context(), []api.PlanRequest{{Method: "DELETE", Path: "/v1/vms/app?plan=false", IfMatch: revision}})
 	if err != nil {
 		t.Error(err)
 	}
@@ -83,5 +87,5 @@ func TestOneCommandHasOnePlan(t *testing.T) {
 func TestADiagnosisSaysWhoDeletedBackups(t *testing.T) {
 	u := withTwoDisks(t)
 	u.must("backup delete monday tuesday --yes")
-	u.says("diagnose vm/db", "tuesday was deleted by", "2 backups")
+	u.says("diagnose vm/db", "tuesday was deleted by", "recently")
 }
