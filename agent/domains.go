@@ -17,6 +17,7 @@ const (
 	listTimeout     = 15 * time.Second
 	listEvery       = 30 * time.Second       // without a hint
 	listPauseMax    = 500 * time.Millisecond // between listings: at most this, at least three times what one took
+	listPausePerVM  = 2 * time.Millisecond   // raises that limit on a host with hundreds of VMs, which would list without rest
 	reconnectMin    = 250 * time.Millisecond
 	reconnectMax    = 5 * time.Second
 	eventsMergeTime = 20 * time.Millisecond // hints that come together cause one listing
@@ -52,6 +53,12 @@ func (d *domains) find(id string) (found plugins.Domain, ok bool, err error) {
 	}
 	found, ok = d.list[id]
 	return found, ok, nil
+}
+
+func (d *domains) pauseMax() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return max(listPauseMax, listPausePerVM*time.Duration(len(d.list)))
 }
 
 // all is every domain as last listed.
@@ -250,7 +257,7 @@ func (a *Agent) listDomains(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if !wait(ctx, min(3*took, listPauseMax)) {
+		if !wait(ctx, min(3*took, a.domains.pauseMax())) {
 			return ctx.Err()
 		}
 		select {
