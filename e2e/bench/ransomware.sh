@@ -40,7 +40,7 @@ upgrade)
   echo "deb $mirror trixie main" >"$root/etc/apt/sources.list"
   cp /etc/hosts /etc/resolv.conf "$root/etc"
   install -D -m 644 {,"$root"}/etc/ssl/certs/ca-certificates.crt
-  DEBIAN_FRONTEND=noninteractive chroot "$root" sh -ec 'apt-get update --error-on=any; apt-get -y dist-upgrade'
+  TMPDIR=/tmp DEBIAN_FRONTEND=noninteractive chroot "$root" sh -ec 'apt-get update --error-on=any; apt-get -y dist-upgrade'
   ;;
 media) head -c 60M /dev/urandom >"$root/srv/video.mp4" ;;
 trim)

@@ -18,7 +18,7 @@ const (
 
 	changeFactorMin = 4    // of the usual change
 	changeShareMin  = 0.05 // of the VM's data
-	storedShareMin  = 0.75 // of the change, after compression
+	storedShareMin  = 0.4  // of the change, after compression; blocks mix encrypted files with intact ones
 	storedRiseMin   = 0.15 // above the usual share
 )
 
