@@ -271,6 +271,9 @@ func TestEveryRouteAsksTheRoles(t *testing.T) {
 	s.want(403, "GET", "/v1/vulnerabilities", "", "Authorization", "Bearer "+made.Key)
 	self = append(self, "GET /v1/app-status") // it lists only the apps that the key may read
 	s.want(403, "GET", "/v1/app-status?tenant=default", "", "Authorization", "Bearer "+made.Key)
+	self = append(self, "POST /v1/plan") // each request in it asks the roles
+	s.want(403, "POST", "/v1/plan", `{"requests":[{"method":"POST","path":"/v1/vms","body":{"name":"x"}}]}`,
+		"Authorization", "Bearer "+made.Key)
 	asked := 0
 	err := s.api.Walk(func(method, path string) {
 		right, _ := s.api.Right(method, path)

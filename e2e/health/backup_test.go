@@ -19,6 +19,7 @@ type backupTrouble struct {
 	fails, hangs string // verbs of tasks
 	warning      string // about the location of each store
 	readOnly     bool
+	anomaly      *fsm.AnomalyReport
 }
 
 // withBackups adds the VM db, and the policy gold that backs it up to vault, copies to offsite, and tests.
@@ -61,6 +62,7 @@ func (w *world) finishBackupTask(t *api.Task) {
 		end.Error = api.Errorf(api.CodeConflict, "input/output error")
 	case api.TaskBackup:
 		work.Written, work.Definition = w.capture(fsm.VMs.Get(w.view(), t.Object))
+		work.Anomaly = w.backups.anomaly
 		w.do(fsm.ReportBackupWork.Entry(work))
 	case api.TaskCopyBackup:
 		work.Written = &fsm.Backups.Get(w.view(), t.Object).BackupContent

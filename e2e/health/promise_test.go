@@ -61,6 +61,7 @@ func promises() []promise {
 		importPromises(),
 		imagePromises(),
 		copyPromises(),
+		incidentPromises(),
 	)
 }
 

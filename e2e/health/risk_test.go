@@ -303,11 +303,11 @@ func TestAMoveToALocalPoolEndsHA(t *testing.T) {
 	}
 }
 
-func TestMovingToAnotherPolicyEndsNoBackups(t *testing.T) {
+func TestMovingToAnEquallyStrongPolicyIsNoRisk(t *testing.T) {
 	t.Parallel()
 	w := protectedWorld(t, 0)
 	w.must(fsm.BackupPolicies.Put(&api.BackupPolicy{Meta: owned("silver"), VMs: map[string]string{"tier": "silver"}, Store: "vault",
-		CopyTo: "offsite", Every: day}))
+		CopyTo: "offsite", Every: 6 * time.Hour, RTO: time.Hour, Test: &api.BackupTestRule{Every: 6 * time.Hour}}))
 	if plan := w.planned("root", `PATCH vms/db {"labels":{"tier":"silver"}}`); len(plan.Risks) > 0 {
 		t.Errorf("got %+v", plan.Risks)
 	}

@@ -1,6 +1,7 @@
 package service_test
 
 import (
+	"context"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -48,3 +49,5 @@ func TestBookkeepingAndHiddenNotesLeaveAPlanLast(t *testing.T) {
 		t.Errorf("notes %q, details %v", plan.Notes, plan.NoteDetails)
 	}
 }
+
+func (seesNothing) Context() context.Context { return context.Background() }

@@ -15,8 +15,9 @@ func holdCopiesCommand(a *app) *cobra.Command {
 	var ch change
 	var in api.HoldArgs
 	cmd := &cobra.Command{Use: "hold VM", Short: "Keep all existing copies of a VM during an incident",
-		Long: `Keeps the backups, snapshots and recovery points that a VM has now, also in other
-regions, until "debvisor backup release --vm VM". Later copies expire as usual.`,
+		Long: `Keeps the backups, snapshots and recovery points that a VM has now, also in
+other regions, until "debvisor backup release --vm VM". Later copies expire as
+usual.`,
 		Example: "  debvisor backup hold web --note \"ransomware, ticket 4711\"",
 		Args:    exactly("VM"), ValidArgsFunction: a.completeArgs(vms())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
