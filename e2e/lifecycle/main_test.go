@@ -39,8 +39,7 @@ const (
 	gateSeed  = 1
 	gateSteps = 60
 
-	gateFaults     = "layout:1 standby-migrate:1 restore-cluster:2 lose-disk:1 lose-host:3"
-	largeDiskSteps = "layout:1 large-disk:1"
+	gateFaults = "layout:1 standby-migrate:1 restore-cluster:2 lose-disk:1 lose-host:3"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -52,8 +51,6 @@ func TestNoSequenceOfEventsLosesData(t *testing.T) {
 	steps := slices.DeleteFunc(scenarios.Example(gateSeed), func(s step) bool { return operations[s.name].slow })
 	simulated.examine(t, "gate", append(steps[:gateSteps], step{name: "lose-store"}))
 	simulated.examine(t, "gate-faults", parseSteps(t, gateFaults))
-	simulated.examine(t, "gate-san", parseSteps(t, "layout:2 san:1"))
-	simulated.examine(t, "gate-large", parseSteps(t, largeDiskSteps))
 }
 
 // playRequested plays the scenarios that the flags ask for, and reports whether there were any.

@@ -10,6 +10,18 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
+const largeDiskSteps = "layout:1 large-disk:1"
+
+func TestALargeDiskGoesThroughEveryOperation(t *testing.T) {
+	t.Parallel()
+	simulated.examine(t, "fixed", parseSteps(t, largeDiskSteps))
+}
+
+func TestAGuestOnASANGoesThroughEverydayEvents(t *testing.T) {
+	t.Parallel()
+	simulated.examine(t, "fixed", parseSteps(t, "layout:2 san:1"))
+}
+
 func TestDisksThatARecoveryPointLacksKeepTheirHardware(t *testing.T) {
 	t.Parallel()
 	const steps = "layout:0 replicate:1 add-nic:1 add-disk:1 sync:1 remove-nic:1 failover:1 add-nic:1 add-disk:1 forced-failover:1 " +
