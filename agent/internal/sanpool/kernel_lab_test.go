@@ -171,7 +171,10 @@ func (k *target) keepsRecords(t *testing.T) {
 			t.Fatalf("got %d bytes (%v), want %d", len(got[id]), err, len(want))
 		}
 	}
-	wantError(t, k.WriteRecord(t.Context(), pool, id, make([]byte, 200*api.KiB)), api.CodeLimit, "metadata area")
+	var area int // LVM aligns it with the optimal I/O size of the device
+	_, err := fmt.Sscan(sh(t, "lvm vgs --noheadings --nosuffix --units b -o vg_mda_size %s 2>/dev/null", pool.Name), &area)
+	check(t, err)
+	wantError(t, k.WriteRecord(t.Context(), pool, id, make([]byte, area/8)), api.CodeLimit, "metadata area")
 }
 
 func (k *target) makesRoom(t *testing.T) {
