@@ -1,8 +1,11 @@
 package poolrecord
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 
@@ -156,6 +159,7 @@ func (f *Follower) Follow(ctx context.Context) (failed error) {
 	users := Users(view, f.Pool)
 	began := time.Now()
 	checks := map[string]check{}
+	due := map[string]version{}
 	for id := range f.candidates(view, users) {
 		s := subjectOf(view, f.Pool, id)
 		if s == nil {
@@ -165,18 +169,41 @@ func (f *Follower) Follow(ctx context.Context) (failed error) {
 		if node != f.Keeper.Node.Name() {
 			continue
 		}
-		last := f.checks[id]
-		// A long pass leaves the rest to the next one, which chooses the writers again.
-		if (last.version != now || began.After(last.due)) && time.Since(began) < retryEvery && ctx.Err() == nil {
-			last = check{version: now, due: began.Add(checkEvery)}
+		checks[id] = f.checks[id]
+		if checks[id].version != now || began.After(checks[id].due) {
+			due[id] = now
+		}
+	}
+	f.checks = checks
+	for batch := range slices.Chunk(slices.Collect(maps.Keys(due)), batchMax) {
+		current := f.current(ctx, view, batch)
+		for _, id := range batch {
+			checks[id] = check{version: due[id], due: began.Add(checkEvery)}
+			if current[id] {
+				continue
+			}
 			err := f.Keeper.Update(ctx, f.Pool, id, time.Time{})
 			failed = cmp.Or(failed, err)
 			if err != nil && api.CodeOf(err) != api.CodeLimit {
-				last.due = time.Now().Add(retryEvery)
+				checks[id] = check{version: due[id], due: time.Now().Add(retryEvery)}
+			}
+			if time.Since(began) > retryEvery || ctx.Err() != nil { // the next pass chooses the writers again
+				return failed
 			}
 		}
-		checks[id] = last
 	}
-	f.checks = checks
 	return failed
+}
+
+// current finds the records that need no update. It reads them together, because each read of a SAN lists all of its volumes.
+func (f *Follower) current(ctx context.Context, view *fsm.View, ids []string) map[string]bool {
+	current := map[string]bool{}
+	records, _ := f.Keeper.Read(ctx, f.Pool, ids) // Update reports the error
+	for _, have := range records {
+		s := subjectOf(view, f.Pool, have.ID)
+		stored, _ := json.Marshal(have) // it was decoded from JSON
+		wanted, err := json.Marshal(s.record(view, have))
+		current[have.ID] = err == nil && bytes.Equal(stored, wanted) && !fsm.WentBack(view, s.volume, have.Stamp, "")
+	}
+	return current
 }
