@@ -345,3 +345,27 @@ func TestTheTagsOfASANNameTheVMOfAnUnknownVolume(t *testing.T) {
 	s.fails(api.EventVolumeUnknown, "default/late")
 	hasText(t, s.run("cluster confirm-restore --plan").String(), "vm default/late")
 }
+
+func TestBackupsStandInForTheRecordsThatAPoolLacks(t *testing.T) {
+	s := newPoolSite(t, "--shared --path DIR")
+	s.create("db", "")
+	s.backUp("db", "good")
+	s.write("db", "ruined")
+	s.run("backup-store backup-cluster vault")
+	s.run("vm stop db")
+	s.run("backup restore good --replace --start --yes")
+	s.create("late", "")
+	for _, vm := range []string{"db", "late"} {
+		s.backUp(vm, "last-of-"+vm)
+		s.write(vm, "newest")
+	}
+	s.loseHost(func() { s.check(os.RemoveAll(s.storage + "/records")) })
+	s.run("backup-store attach vault --url %[1]s/vault --recovery-key %[1]s/key --take-over", s.dir)
+	s.run("cluster confirm-restore --yes")
+	s.refuses("backup restore --missing --start")
+	for _, vm := range []string{"db", "late"} {
+		s.fails(api.EventVolumeUnknown, "adopt-disks "+vm)
+		s.retries("vm adopt-disks " + vm)
+		s.runsWith(vm, "newest")
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/agent/internal/poolrecord"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/adoption/lib/backuprecord"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -125,6 +126,9 @@ func (k *Keeper) contradiction(view *fsm.View, vm *api.VM) string {
 	if guest, ok := k.guests.values[vm.ID]; ok && fsm.Undone(view, guest.Time) {
 		return "this node is checking which disks it had before the cluster was restored"
 	}
+	if backuprecord.Of(view, vm.Tenant, vm.ID) != nil {
+		return "its newest backup names other disks than the restored cluster; see: debvisor health"
+	}
 	f, ok := k.vms.values[vm.ID]
 	if !ok || !f.ahead(view) || fsm.DiskDifference(view, vm, &f.Record) == "" {
 		return ""
@@ -228,7 +232,8 @@ func (k *Keeper) Sync(ctx context.Context) error {
 		reportErr = k.reportRestore(ctx, before)
 	}
 	clusterErr := k.followCluster()
-	return errors.Join(guestsErr, disksErr, snapshotsErr, searchErr, reportErr, clusterErr)
+	backupsErr := k.reportFromBackups(ctx)
+	return errors.Join(guestsErr, disksErr, snapshotsErr, searchErr, reportErr, clusterErr, backupsErr)
 }
 
 func (k *Keeper) report(ctx context.Context, e fsm.Entry) error {

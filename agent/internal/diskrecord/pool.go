@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/agent/internal/poolrecord"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/adoption/lib/backuprecord"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -29,6 +30,25 @@ func (k *Keeper) SearchPool(ctx context.Context, pool *api.Pool, retry bool) err
 		search.Error = fmt.Sprintf("node %s: %v", search.Node, err)
 	}
 	return errors.Join(err, k.report(ctx, fsm.ReportPoolSearch.Entry(search)))
+}
+
+// reportFromBackups reports the VMs whose newer disks only a backup names. The records of hosts and pools come first.
+func (k *Keeper) reportFromBackups(ctx context.Context) (failed error) {
+	view := k.node.State().Read()
+	if fsm.RestoredTo(view).IsZero() || fsm.PendingRestore(view) != nil {
+		return nil
+	}
+	for _, found := range fsm.UnknownVolumes(view) {
+		b := fsm.BackupOfUnknown(view, found)
+		if b == nil || fsm.PoolUnsearched(view, found.Pool) {
+			continue
+		}
+		if record := backuprecord.Of(k.node.State().Read(), b.Tenant, b.VMID); record != nil {
+			report := fsm.VMRecordReport{Node: k.node.Name(), Epoch: k.node.Epoch(), Record: *record}
+			failed = errors.Join(failed, k.report(ctx, fsm.ReportVMRecord.Entry(report)))
+		}
+	}
+	return failed
 }
 
 // readPool returns records of a shared pool: all, or else those of its unknown volumes, which it also lists. It reads these

@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/adoption/lib/backuprecord"
 	"github.com/debvisor/debvisor/internal/service/copies"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
@@ -85,8 +86,11 @@ func (c *candidate) newerDisks(view *fsm.View, s api.BackupSelection) string {
 	if err := fsm.PoolsToSearch(view); err != nil {
 		return err.Message + "; " + err.Next
 	}
+	if c.vm != nil {
+		return ""
+	}
 	for _, id := range c.ids() {
-		if record := fsm.OpenRecord(view, id); record != nil && c.vm == nil {
+		if record := cmp.Or(fsm.OpenRecord(view, id), backuprecord.Of(view, c.backups[0].Tenant, id)); record != nil {
 			vm := &record.Definition.VM
 			return fmt.Sprintf("its disks may have survived with newer data; run: %s", cmdline.New("vm adopt-disks %s", vm.Name).For(vm))
 		}
