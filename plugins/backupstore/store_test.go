@@ -36,7 +36,7 @@ func TestRecoveryKeyOpensTheNewestKeyring(t *testing.T) {
 	wantCode(t, backupstore.SaveKeys(t.Context(), store, older, []string{f.public}, 0), api.CodeInvalid)
 	info, keys, err := backupstore.Recover(t.Context(), store, "\ufeff"+strings.ReplaceAll(f.secret, "\n", " \r\n"))
 	check(t, err)
-	want := backupstore.Info{ID: f.StoreID, Version: 1, Epoch: 1, Recipients: []string{f.public}, Retired: retired}
+	want := backupstore.Info{ID: f.StoreID, Version: 1, Epoch: 1, Recipients: []string{f.public}, Retired: retired, Generation: 2}
 	if diff := cmp.Diff(f.keys, keys) + cmp.Diff(want, info); diff != "" || len(store.names("keys/")) != 1 {
 		t.Error(diff, store.names("keys/"))
 	}

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -18,6 +19,7 @@ type delivery struct {
 
 // safeguards has one protection for each delivery, whichever route provides it.
 func safeguards(s *service.Survey) {
+	longSilences(s)
 	if !s.Changed[api.KindAlertRoute] && !s.Changed[api.KindAlertRule] {
 		return
 	}
@@ -42,6 +44,22 @@ func safeguards(s *service.Survey) {
 				}
 				return d.to.Kind + " " + d.to.Key + " stops getting some or all alerts of " + rules
 			}})
+	}
+}
+
+// longSilences reports a new or extended silence that outlasts any maintenance.
+func longSilences(s *service.Survey) {
+	const usualMax = 31 * 24 * time.Hour
+	if s.View != s.Plan.Before || !s.Changed[api.KindSilence] {
+		return
+	}
+	for is := range fsm.Silences.All(s.Plan.After) {
+		was := fsm.Silences.Get(s.View, is.Name)
+		left := min(is.End.Sub(is.Start), is.End.Sub(s.Reader.Now()))
+		if left > usualMax && (was == nil || is.End.After(was.End)) {
+			s.Weaken(api.RiskAlertRoute, api.KindSilence, &is.Meta,
+				"nobody is notified of its alerts for "+api.TimeSpan(left.Round(24*time.Hour)))
+		}
 	}
 }
 

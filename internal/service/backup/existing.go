@@ -1,6 +1,8 @@
 package backup
 
 import (
+	"slices"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/strength"
@@ -20,6 +22,21 @@ func storeWeakenings(s *service.Survey) {
 			texts = append(texts, "its location changes, so it becomes unavailable unless its files are already there")
 		}
 		s.Weaken(api.RiskBackups, api.KindBackupStore, &is.Meta, texts...)
+	}
+}
+
+// removedStores reports the VMs whose last backups leave the cluster with their store.
+func removedStores(s *service.Survey) {
+	if !s.Changed[api.KindBackupStore] {
+		return
+	}
+	removed := func(b *api.Backup) bool { return b.Good() && fsm.BackupStores.Get(s.Plan.After, b.Store) == nil }
+	for _, vm := range s.VMs {
+		had := fsm.BackupsOf(s.View, vm.Tenant, vm.ID)
+		has := fsm.BackupsOf(s.Plan.After, vm.Tenant, vm.ID)
+		if slices.ContainsFunc(had, removed) && !slices.ContainsFunc(has, (*api.Backup).Good) {
+			s.Weaken(api.RiskBackups, api.KindVM, &vm.Meta, "it has no backup left until its store is attached again")
+		}
 	}
 }
 

@@ -165,6 +165,7 @@ func (p *promise) shorterLock(to *promise) string {
 // weakenings reports backups that continue, but protect less.
 func weakenings(s *service.Survey, before *coverage) {
 	storeWeakenings(s)
+	removedStores(s)
 	releases(s)
 	after := newCoverage(s.Reader, s.Plan.After)
 	for was, is := range s.RemainingVMs() {

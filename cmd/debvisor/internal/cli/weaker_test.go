@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -19,6 +20,7 @@ func TestAWeakerProtectionIsARisk(t *testing.T) {
 	u.must("backup-store set far --lock 2d")
 	policy := " --store far --copy-to near --vms env=prod --cron @daily --keep-daily 15 --test-every 7d --anomaly-hold 9d"
 	u.must("backup-policy create nightly" + policy)
+	silence := "alert silence create quiet --match vm=db --end " + time.Now().AddDate(0, 3, 0).Format(time.RFC3339)
 	for command, want := range map[string]string{
 		"backup-policy set nightly --cron @yearly":          "from 1d to 366d",
 		"backup-policy set nightly --keep-daily 4":          "from 14d to 3d",
@@ -33,6 +35,7 @@ func TestAWeakerProtectionIsARisk(t *testing.T) {
 		"backup-store set far --url /srv/typo":              "location changes",
 		"backup release monday":                             "no longer kept",
 		"vm set db --freeze off":                            "crash-consistent",
+		silence:                                             "nobody is notified",
 		"vm unprotect win":                                  "no longer protected",
 		"vm set win --tpm=false":                            "TPM",
 	} {
@@ -51,6 +54,7 @@ func TestOneCommandHasOnePlan(t *testing.T) {
 	for _, more := range []string{"", " --plan", " --plan -o json", " typo monday"} {
 		u.user.exits(statusConflict, "backup delete monday tuesday --fail-on-risk"+more, "last backup")
 	}
+	u.user.exits(statusConflict, "backup-store delete near far --fail-on-risk --yes", "no backup left")
 	var plans []api.Plan
 	decodeJSON(t, u.must("backup delete monday tuesday --plan -o json"), &plans)
 	if all := u.backups(); len(plans) != 2 || len(all) != 2 || !all[0].Good() || !all[1].Good() {

@@ -98,7 +98,7 @@ func (d *Daemon) connectForProbe(ctx context.Context, view *fsm.View, state *api
 	key := api.Key(api.DefaultTenant, store.Credential)
 	current, err := d.node.Cluster.Secret(key)
 	if err != nil {
-		return nil, api.Errorf(api.CodeUnavailable, "its credential cannot be read: %v", err)
+		return nil, api.Errorf(api.CodeForbidden, "its credential cannot be read: %v", err)
 	}
 	value, _ := d.buckets.Load(store.Name)
 	if kept, ok := value.(probedBucket); ok && kept.revision == store.Modified && kept.credential == sha256.Sum256(current.Value) {

@@ -31,7 +31,7 @@ type Leader interface {
 }
 
 // Read reads the identity of a store from its location, and returns its backend.
-// It returns api.CodeNotFound if the store is not there.
+// It returns api.CodeNotFound if the store is not there, and api.CodeForbidden without a working credential.
 type Read func(ctx context.Context, view *fsm.View, name string) (backupstore.Backend, error)
 
 // Prober probes every open store.
@@ -147,7 +147,8 @@ func (p *Prober) probe(ctx context.Context, l Leader, t *target, store *api.Back
 		if t.failingSince.IsZero() {
 			t.failingSince = began
 		}
-		if !strict && api.CodeOf(err) != api.CodeNotFound && time.Since(t.failingSince) < tolerance {
+		mayPass := api.CodeOf(err) != api.CodeNotFound && api.CodeOf(err) != api.CodeForbidden
+		if !strict && mayPass && time.Since(t.failingSince) < tolerance {
 			return outageInterval
 		}
 		report.Outage = api.CleanText(err.Error(), api.TextLengthMax)
