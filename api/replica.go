@@ -1,5 +1,7 @@
 package api
 
+import "time"
+
 // The states of a replica.
 const (
 	ReplicaPending  = "pending" // its node has to make it
@@ -35,6 +37,8 @@ type Replica struct {
 	NoSpace bool `json:"no_space,omitzero" since:"3"` // it failed because its pool has too little space
 
 	Salvage *Salvage `json:"salvage,omitzero" since:"3"` // it was restored from a damaged backup
+
+	RolledBackAt time.Time `json:"rolled_back_at,omitzero" since:"5"` // the last rollback that its shared pool has noted
 }
 
 // ReplicaName is the name of the replica of an object on a node.

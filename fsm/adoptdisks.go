@@ -45,6 +45,10 @@ func PreviewDiskAdoption(r Reader, record *api.VMRecord, args api.AdoptDisksArgs
 		vm.Power = api.PowerOff
 		p.note("vm %s is not started", vm.Name)
 	}
+	if taken {
+		p.warn("another VM has the name %s, and is not changed; check which of the two is current, then stop and rename the other",
+			record.Definition.VM.Name)
+	}
 	p.placement(&vm)
 	p.images(&vm)
 	for _, ref := range vm.SecretRefs() {

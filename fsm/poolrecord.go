@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"slices"
-	"time"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -131,55 +130,6 @@ func noteSearch(tx *Tx, in PoolSearch) {
 	}
 	rewinds.put(tx, row)
 }
-
-// WentBack reports whether a volume lacks the writes in one of its backups, and the state does not say so yet. The volume has the
-// mark of a backup in that store, or else that stamp in its pool's record.
-func WentBack(r Reader, v *api.Volume, stamp time.Time, store string) bool {
-	vm := first(VMs.By(r, "volume", keyOf(&v.Meta)))
-	if vm == nil {
-		return false
-	}
-	for _, fork := range v.Forks {
-		if fork.Cause == api.ForkStorage {
-			stamp = latest(stamp, fork.Time)
-		}
-	}
-	for b := range Backups.By(r, "vm_id", vm.ID) {
-		disk := b.DiskOfVolume(v.ID)
-		if disk == nil || !b.Time.After(stamp) {
-			continue
-		}
-		if store == "" && disk.Stamped && disk.Pool == v.Pool || b.Store == store && disk.Marked && b.CopyOf == "" {
-			return true
-		}
-	}
-	return false
-}
-
-// VolumeStamp is the body of volume.went_back.
-type VolumeStamp struct {
-	Node     string    `json:"node"`
-	Epoch    uint64    `json:"epoch"`
-	VolumeID string    `json:"volume_id"`
-	Stamp    time.Time `json:"stamp"`            // in the volume's record, or the time of the backup whose mark it has
-	Store    string    `json:"store,omitzero"`   // of that backup
-	SeenAt   time.Time `json:"seen_at,omitzero"` // later backups hold the volume as it is now; zero: the time of the entry
-}
-
-// ReportWentBack records that a volume's storage has returned from a snapshot of its own, which leaves its later backups behind.
-var ReportWentBack = effect("volume.went_back", func(tx *Tx, in VolumeStamp) *api.Error {
-	if _, err := liveNode(tx, in.Node, in.Epoch); err != nil {
-		return err
-	}
-	if in.SeenAt.After(tx.Time) {
-		in.SeenAt = tx.Time
-	}
-	v := first(Volumes.By(tx, IndexObjectID, in.VolumeID))
-	if v != nil && WentBack(tx, v, in.Stamp, in.Store) {
-		recordFork(tx, v, api.DiskFork{Cause: api.ForkStorage, From: in.Stamp, Time: in.SeenAt, LeftBehind: true})
-	}
-	return nil
-}).forAgents().from(Version5)
 
 // learnForks repeats the rollbacks that a restore of the cluster has undone in the state, but not on the disks. A VM with other disks
 // gets their forks with the adoption.

@@ -40,7 +40,7 @@ var (
 func diskRecordService() service {
 	return service{tables: []anyTable{VMRecords, PoolScans, rewinds, RestoreWaits},
 		transitions: []erasable{ReportVMRecord, ReportPoolScan, AdoptDisks, AdoptVolume, DiscardVolume, ReportRestore, ConfirmRestore,
-			ReturnSnapshot, ReportPoolSearch, ReportWentBack}}
+			ReturnSnapshot, ReportPoolSearch, ReportRollbackStamp, ReportWentBack}}
 }
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }

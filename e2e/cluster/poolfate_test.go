@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/sim"
@@ -256,13 +257,10 @@ func TestBackupsOutliveAPoolThatGoesBackInTime(t *testing.T) {
 	onSharedPools(t, func(s *poolSite) {
 		s.create("db", "")
 		s.backUp("db", "monday")
-		s.whileOff(func() { s.check(os.CopyFS(s.dir+"/snapshot", os.DirFS(s.storage))) })
+		putBack := s.copyStorage()
 		s.write("db", "friday")
 		s.retries("backup create db --name friday")
-		s.duringPowerCut(func() {
-			s.check(os.RemoveAll(s.storage))
-			s.check(os.Rename(s.dir+"/snapshot", s.storage))
-		})
+		putBack()
 		s.fails(api.EventWritesLeftBehind, "backup restore friday --replace --start")
 		s.runsWith("db", "monday")
 		s.backUp("db", "saturday")
@@ -368,4 +366,60 @@ func TestBackupsStandInForTheRecordsThatAPoolLacks(t *testing.T) {
 		s.retries("vm adopt-disks " + vm)
 		s.runsWith(vm, "newest")
 	}
+}
+
+func (s *poolSite) copyStorage() (putBack func()) {
+	s.whileOff(func() { s.check(os.CopyFS(s.dir+"/snapshot", os.DirFS(s.storage))) })
+	return func() {
+		s.duringPowerCut(func() {
+			s.check(os.RemoveAll(s.storage))
+			s.check(os.Rename(s.dir+"/snapshot", s.storage))
+		})
+	}
+}
+
+func TestTheCleanBackupOutlivesAPoolThatUndoesARollback(t *testing.T) {
+	s := newPoolSite(t, "--shared --path DIR")
+	s.create("db", "")
+	s.backUp("db", "good")
+	s.run("vm snapshot create db clean")
+	s.backUp("db", "ruined")
+	putBack := s.copyStorage()
+	s.retries("vm snapshot revert db clean --yes")
+	harness.Until(s, time.Minute, "the pool has noted the rollback", func() (bool, string) {
+		all, err := client.Resource[api.Replica](s.c.Client(10*time.Second), api.KindReplica).All(t.Context(), client.ListOptions{})
+		return err == nil && !all.Items[0].RolledBackAt.IsZero(), fmt.Sprint(all, err)
+	})
+	s.duringPowerCut(func() {})
+	s.runsWith("db", "good")
+	if r := s.c.Run("health", "-o", "json"); strings.Contains(r.Stdout, "gone back") {
+		t.Fatalf("the rollback itself counts: %s", r)
+	}
+	putBack()
+	s.fails(api.EventWritesLeftBehind, "backup restore good --replace --start")
+	s.runsWith("db", "ruined")
+	s.backUp("db", "still-ruined")
+	s.run("backup prune db --keep-last 1 --yes")
+	s.run("vm stop db")
+	s.run("backup restore good --replace --start --yes")
+	s.runsWith("db", "good")
+}
+
+func TestARecoveryAsksAboutADiskThatHasGoneBackInTime(t *testing.T) {
+	s := newPoolSite(t, "--shared --path DIR")
+	s.create("db", "")
+	s.backUp("db", "monday")
+	putBack := s.copyStorage()
+	s.retries("vm disk add db data --size 4MiB --pool vms")
+	s.write("db", "friday")
+	s.retries("backup create db --name friday")
+	putBack()
+	s.fails(api.EventWritesLeftBehind, "gone back")
+	s.fails(api.EventVolumeLost, "vm recover db")
+	const choice = "vm recover db --from backup/friday --all-disks"
+	if r := s.c.Run("vm", "recover", "db", "--yes"); r.Status == 0 || !strings.Contains(r.Stderr, choice) {
+		t.Fatal(r)
+	}
+	s.run(choice + " --yes")
+	s.runsWith("db", "friday")
 }

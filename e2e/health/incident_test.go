@@ -24,10 +24,10 @@ func incidentPromises() []promise {
 	released := byHand("Release them", release)
 	return []promise{
 		{kind: api.KindVM, name: "db", code: api.EventCopiesHeld, setUp: withBackups, lossOnly: true, faults: []fault{
-			{"held", holdFor(day), released},
+			{"held", holdFor(day + time.Hour), released},
 			{"held again", func(w *world) {
-				holdFor(day / 2)(w)
-				holdFor(day / 2)(w)
+				holdFor(13 * time.Hour)(w)
+				holdFor(13 * time.Hour)(w)
 			}, released},
 		}},
 		{kind: api.KindVM, name: "db", code: api.EventBackupAnomaly, setUp: withBackups, lossOnly: true, faults: []fault{

@@ -7,17 +7,18 @@ import (
 
 func adoptionMakers() map[string]func(*Generator) fsm.Entry {
 	return map[string]func(*Generator) fsm.Entry{
-		fsm.ReportVMRecord.Op():   (*Generator).reportVMRecord,
-		fsm.ReportPoolScan.Op():   (*Generator).reportPoolScan,
-		fsm.ReportRestore.Op():    (*Generator).reportRestore,
-		fsm.ConfirmRestore.Op():   (*Generator).confirmRestore,
-		fsm.ReturnSnapshot.Op():   (*Generator).returnSnapshot,
-		fsm.ReportPoolSearch.Op(): (*Generator).reportPoolSearch,
-		fsm.ReportWentBack.Op():   (*Generator).reportWentBack,
-		fsm.WaiveFirmware.Op():    (*Generator).waiveFirmware,
-		fsm.AdoptDisks.Op():       (*Generator).adoptDisks,
-		fsm.AdoptVolume.Op():      func(g *Generator) fsm.Entry { return fsm.AdoptVolume.Entry(g.unknownChoice()) },
-		fsm.DiscardVolume.Op():    func(g *Generator) fsm.Entry { return fsm.DiscardVolume.Entry(g.unknownChoice()) },
+		fsm.ReportVMRecord.Op():      (*Generator).reportVMRecord,
+		fsm.ReportPoolScan.Op():      (*Generator).reportPoolScan,
+		fsm.ReportRestore.Op():       (*Generator).reportRestore,
+		fsm.ConfirmRestore.Op():      (*Generator).confirmRestore,
+		fsm.ReturnSnapshot.Op():      (*Generator).returnSnapshot,
+		fsm.ReportPoolSearch.Op():    (*Generator).reportPoolSearch,
+		fsm.ReportRollbackStamp.Op(): (*Generator).reportRollbackStamp,
+		fsm.ReportWentBack.Op():      (*Generator).reportWentBack,
+		fsm.WaiveFirmware.Op():       (*Generator).waiveFirmware,
+		fsm.AdoptDisks.Op():          (*Generator).adoptDisks,
+		fsm.AdoptVolume.Op():         func(g *Generator) fsm.Entry { return fsm.AdoptVolume.Entry(g.unknownChoice()) },
+		fsm.DiscardVolume.Op():       func(g *Generator) fsm.Entry { return fsm.DiscardVolume.Entry(g.unknownChoice()) },
 	}
 }
 
@@ -121,6 +122,16 @@ func (g *Generator) reportWentBack() fsm.Entry {
 		in.Stamp = v.CreatedAt
 	}
 	return fsm.ReportWentBack.Entry(in)
+}
+
+func (g *Generator) reportRollbackStamp() fsm.Entry {
+	var in fsm.VolumeStamp
+	in.Node, in.Epoch = g.liveNode()
+	if v := row(g, list(fsm.Volumes, g.view)); v != nil {
+		in.VolumeID = v.ID
+		in.Stamp = fsm.RollbackStamp(g.view, v)
+	}
+	return fsm.ReportRollbackStamp.Entry(in)
 }
 
 func (g *Generator) waiveFirmware() fsm.Entry {

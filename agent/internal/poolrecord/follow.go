@@ -78,6 +78,14 @@ func (s *subject) record(view *fsm.View, stored *Record) Record {
 	return r
 }
 
+// unnotedRollback is the stamp of a rollback that the record may lack; zero: there is none.
+func (s *subject) unnotedRollback(view *fsm.View) time.Time {
+	if stamp := fsm.RollbackStamp(view, s.volume); stamp.After(s.stored.RolledBackAt) {
+		return stamp
+	}
+	return time.Time{}
+}
+
 // version changes when a record has to be written again, or checked because its guest has started.
 type version struct {
 	volume, replica, vm, gen uint64
@@ -203,7 +211,8 @@ func (f *Follower) current(ctx context.Context, view *fsm.View, ids []string) ma
 		s := subjectOf(view, f.Pool, have.ID)
 		stored, _ := json.Marshal(have) // it was decoded from JSON
 		wanted, err := json.Marshal(s.record(view, have))
-		current[have.ID] = err == nil && bytes.Equal(stored, wanted) && !fsm.WentBack(view, s.volume, have.Stamp, "")
+		complete := err == nil && bytes.Equal(stored, wanted) && s.unnotedRollback(view).IsZero()
+		current[have.ID] = complete && !fsm.WentBack(view, s.volume, have.Stamp, "")
 	}
 	return current
 }

@@ -177,21 +177,25 @@ func (k *Keeper) update(ctx context.Context, pool, id string, captured time.Time
 		}
 	}
 	next := s.record(view, have)
-	if captured.After(next.Stamp) {
-		next.Stamp = captured
-	}
+	rollback := s.unnotedRollback(view)
+	next.Stamp = slices.MaxFunc([]time.Time{next.Stamp, captured, rollback}, time.Time.Compare)
 	packed, err := next.encode()
-	if err != nil || bytes.Equal(packed, stored[id]) {
+	if err != nil || bytes.Equal(packed, stored[id]) && rollback.IsZero() {
 		return err
 	}
 	if err := ctx.Err(); err != nil { // the storage has hung, and another node may write the record by now
 		return err
 	}
-	return store.WriteRecord(ctx, spec, id, packed)
+	if err := store.WriteRecord(ctx, spec, id, packed); err != nil || rollback.IsZero() {
+		return err
+	}
+	noted := fsm.VolumeStamp{Node: k.Node.Name(), Epoch: k.Node.Epoch(), VolumeID: id, Stamp: rollback}
+	_, err = k.Node.Propose(ctx, fsm.ReportRollbackStamp.Entry(noted))
+	return err
 }
 
 func (k *Keeper) reportWentBack(ctx context.Context, r *Record, captured time.Time) error {
-	k.Node.Log().Error("a volume is older than its last backup", "volume", api.Key(r.Volume.Tenant, r.Volume.Name), "stamp", r.Stamp)
+	k.Node.Log().Error("a volume is older than its last backup or rollback", "volume", api.Key(r.Volume.Tenant, r.Volume.Name), "stamp", r.Stamp)
 	in := fsm.VolumeStamp{Node: k.Node.Name(), Epoch: k.Node.Epoch(), VolumeID: r.ID, Stamp: r.Stamp}
 	if !captured.IsZero() {
 		in.SeenAt = captured.Add(-time.Nanosecond)

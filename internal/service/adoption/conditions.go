@@ -59,7 +59,7 @@ func adviseWentBack(view *fsm.View, c *service.Condition) {
 	for _, disk := range b.Disks {
 		for v := range fsm.Volumes.By(view, fsm.IndexObjectID, disk.VolumeID) {
 			if slices.ContainsFunc(v.Forks, skips) {
-				c.Manually("The storage of disk %s has gone back in time, so the VM has older data than this backup. To continue from "+
+				c.Manually("The storage of disk %s has gone back in time, so the VM has older or discarded data. To continue from "+
 					"the backup, stop the VM and run: %s. Otherwise keep the backup, or delete it.", disk.Name,
 					cmdline.New("backup restore %s --replace --start", b.Name).For(&api.VM{Meta: b.Meta}))
 			}

@@ -64,7 +64,28 @@ func choose(c service.Caller, view *fsm.View, vm *api.VM, args api.RecoverVMArgs
 		return nil, r.noCopy()
 	}
 	r.keepHealthyWithoutSource()
+	if err := r.checkKeptDisks(); err != nil {
+		return nil, err
+	}
 	return r, nil
+}
+
+// checkKeptDisks asks the user if a readable disk lacks writes that the chosen copy has, e.g. after its storage went back in time.
+func (r *recovery) checkKeptDisks() error {
+	for _, c := range r.used() {
+		for _, disk := range diskNames(r.kept) {
+			if r.args.From != "" || c.Part(disk) == nil || c.Part(disk).Descent != api.DescentLeftBehind {
+				continue
+			}
+			refusal := r.refuse("is needed, because disk %s is readable, but lacks writes that %s has", disk, c).At("from")
+			refusal.Details = []*api.Error{
+				api.Errorf(api.CodeConflict, "take all disks from that copy").Do("run: %s --all-disks", r.commandFor(c)),
+				api.Errorf(api.CodeConflict, "keep disk %s as it is now", disk).Do("run: %s", r.commandFor(c)),
+			}
+			return refusal
+		}
+	}
+	return nil
 }
 
 func (r *recovery) list(in *inventory.Inventory) {

@@ -25,6 +25,9 @@ func safeguards(s *service.Survey) {
 		if tenant := destroysDataOf(s.Plan, change); tenant != "" {
 			tenants[tenant] = true
 		}
+		if change.Kind == api.KindVolume && len(change.After) == 0 {
+			d.trashedWrites(fsm.Volumes.Get(s.View, change.Key))
+		}
 		if change.Kind == api.KindVM && len(change.After) == 0 {
 			d.snapshots(fsm.VMs.Get(s.View, change.Key))
 		}
@@ -127,6 +130,17 @@ func (d destruction) backup(gone *inventory.Copy, all []*inventory.Copy, named b
 // inferior reports whether a part cannot make up for another one, because a user has discarded its data.
 func inferior(part, other inventory.Part) bool {
 	return part.Descent == api.DescentDiscarded && other.Descent != api.DescentDiscarded
+}
+
+// trashedWrites adds a volume that was kept for its writes, and that now expires in the trash.
+func (d destruction) trashedWrites(v *api.Volume) {
+	if v == nil || v.SetAside == nil || !leftBehind(d.View, v) {
+		return
+	}
+	key := api.Key(v.Tenant, v.Name)
+	if fsm.TrashOf(d.Plan.After, api.KindVolume, v.Tenant, v.ID) != nil && d.Reader.Sees(api.KindVolume, key) {
+		d.add(api.KindVolume, &v.Meta, "volume "+key+" may have writes that no other copy has; they are lost when it leaves the trash")
+	}
 }
 
 // snapshots adds the snapshots that do not return from the trash with a deleted VM.

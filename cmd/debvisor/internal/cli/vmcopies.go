@@ -132,6 +132,9 @@ func copyAge(a *app, c *api.DataCopy) string {
 	if c.Current {
 		return "current"
 	}
+	if c.Time.Unix() <= 0 { // e.g. a snapshot that was found on its disk
+		return "-"
+	}
 	return age(a.now(), c.Time)
 }
 
