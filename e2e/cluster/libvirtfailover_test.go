@@ -300,7 +300,7 @@ func (s *realHosts) makeSurvivor(guest lab.Guest) {
 	s.Must("apply", "-f", file)
 	var volume api.Volume
 	decode(s.t, s.Must("volume", "show", "count", "-o", "json"), &volume)
-	found := filesNamed(s.t, s.pool.Below(), volume.ID)
+	found := filesNamed(s.t, filepath.Join(s.pool.Below(), "volumes"), volume.ID)
 	if len(found) != 1 {
 		s.t.Fatalf("volume %s is at %v", volume.ID, found)
 	}
