@@ -148,12 +148,20 @@ func (d *Descent) OfDisk(b *api.Backup, disk api.BackupDisk) string {
 		return api.DescentLeftBehind
 	case api.Abandoned(descent):
 		return descent
-	case b.Safety && !d.undone(b): // its restore is incomplete, or was not recorded
+	case b.Safety && !d.undone(b) && !d.restoreRecorded(b): // its restore is incomplete, or was not recorded
 		return api.DescentDiscarded
 	case !d.definition(b).RecordsForks:
 		return api.DescentUnknown
 	}
 	return descent
+}
+
+// restoreRecorded reports whether forks say which disks of a safety backup were replaced. Its other disks are ancestors.
+func (d *Descent) restoreRecorded(b *api.Backup) bool {
+	return d.definition(b).RecordsForks && slices.ContainsFunc(b.Disks, func(disk api.BackupDisk) bool {
+		id, instant := d.Held(b, disk)
+		return api.Abandoned(api.DescentAt(d.Forks(id, disk.Name), instant))
+	})
 }
 
 // undone reports whether the volumes of a safety backup have come back from the trash, which undid the restore.

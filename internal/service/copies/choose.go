@@ -242,7 +242,7 @@ func (r *recovery) chooseFor(disk string) error {
 		return nil
 	}
 	if best == nil {
-		return r.ask(disk, open, nil)
+		return r.ask(disk, append(r.sparingOthers(disk, open[0]), open...), nil)
 	}
 	open = append(open, best)
 	at := slices.IndexFunc(open, func(c *inventory.Copy) bool { return c != best && r.endsBefore(c, best) })
@@ -252,6 +252,24 @@ func (r *recovery) chooseFor(disk string) error {
 	older := open[at]
 	open = slices.Delete(open, at, at+1)
 	return r.ask(disk, append(open, older), older)
+}
+
+// discardedIn names the disks that would get discarded data from a copy.
+func (r *recovery) discardedIn(c *inventory.Copy) []string {
+	return slices.DeleteFunc(diskNames(r.replaced), func(disk string) bool {
+		return c.Part(disk) == nil || c.Part(disk).Descent != api.DescentDiscarded
+	})
+}
+
+// sparingOthers offers the newest copy without a disk, if the choice for that disk would give the others discarded data too.
+func (r *recovery) sparingOthers(disk string, choice *inventory.Copy) []*inventory.Copy {
+	for _, c := range r.copies {
+		kept := func(other string) bool { return c.Part(other) != nil && !c.Part(other).Diverged }
+		if c.Part(disk) == nil && slices.ContainsFunc(r.discardedIn(choice), kept) && r.problem(c) == "" {
+			return []*inventory.Copy{c}
+		}
+	}
+	return nil
 }
 
 // problem says why a copy cannot be read; empty: it can. It opens what is in a store, because the state may be behind.
@@ -306,6 +324,8 @@ func (r *recovery) ask(disk string, choices []*inventory.Copy, older *inventory.
 		text, next := r.obstacle(c)
 		switch {
 		case text != "":
+		case c.Part(disk) == nil:
+			text = "it has the data that you kept on the other disks, but lacks this one"
 		case c == older:
 			text = "its store has only older rounds, so choose it only if the VM has run on it"
 		case c.Undated:
@@ -313,7 +333,7 @@ func (r *recovery) ask(disk string, choices []*inventory.Copy, older *inventory.
 		case c.Unrecorded:
 			text = "it may be the newest copy, but there is no record of what it holds"
 		case c.Part(disk).Descent == api.DescentDiscarded:
-			text = "a rollback or restore has discarded its data"
+			text = "a rollback or restore has discarded its data of " + disksText(r.discardedIn(c))
 		case c.Part(disk).Diverged:
 			text = "it has writes that the VM has continued without"
 		default:

@@ -903,7 +903,9 @@ type Replica struct {
 	// It failed because its pool has too little space.
 	NoSpace bool `protobuf:"varint,23,opt,name=no_space,json=noSpace,proto3" json:"no_space,omitempty"`
 	// It was restored from a damaged backup.
-	Salvage       *Salvage `protobuf:"bytes,24,opt,name=salvage,proto3" json:"salvage,omitempty"`
+	Salvage *Salvage `protobuf:"bytes,24,opt,name=salvage,proto3" json:"salvage,omitempty"`
+	// The last rollback that its shared pool has noted.
+	RolledBackAt  *timestamppb.Timestamp `protobuf:"bytes,25,opt,name=rolled_back_at,json=rolledBackAt,proto3" json:"rolled_back_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1102,6 +1104,13 @@ func (x *Replica) GetNoSpace() bool {
 func (x *Replica) GetSalvage() *Salvage {
 	if x != nil {
 		return x.Salvage
+	}
+	return nil
+}
+
+func (x *Replica) GetRolledBackAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RolledBackAt
 	}
 	return nil
 }
@@ -3214,7 +3223,7 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\fVolumeImport\x12 \n" +
 	"\vfingerprint\x18\x01 \x01(\tR\vfingerprint\x12\x10\n" +
 	"\x03via\x18\x02 \x01(\tR\x03via\x12\x18\n" +
-	"\aattempt\x18\x03 \x01(\x04R\aattempt\"\xff\x05\n" +
+	"\aattempt\x18\x03 \x01(\x04R\aattempt\"\xc1\x06\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3245,7 +3254,8 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\atrashed\x18\x15 \x01(\bR\atrashed\x12\x18\n" +
 	"\amissing\x18\x16 \x01(\bR\amissing\x12\x19\n" +
 	"\bno_space\x18\x17 \x01(\bR\anoSpace\x12.\n" +
-	"\asalvage\x18\x18 \x01(\v2\x14.debvisor.v1.SalvageR\asalvage\x1a9\n" +
+	"\asalvage\x18\x18 \x01(\v2\x14.debvisor.v1.SalvageR\asalvage\x12@\n" +
+	"\x0erolled_back_at\x18\x19 \x01(\v2\x1a.google.protobuf.TimestampR\frolledBackAt\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x93\x01\n" +
@@ -3509,68 +3519,69 @@ var file_debvisor_v1_storage_proto_depIdxs = []int32{
 	43, // 18: debvisor.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
 	43, // 19: debvisor.v1.Replica.modified_at:type_name -> google.protobuf.Timestamp
 	7,  // 20: debvisor.v1.Replica.salvage:type_name -> debvisor.v1.Salvage
-	8,  // 21: debvisor.v1.Salvage.zeroed:type_name -> debvisor.v1.ByteRange
-	0,  // 22: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
-	9,  // 23: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
-	45, // 24: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
-	46, // 25: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	45, // 26: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
-	46, // 27: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	45, // 28: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
-	46, // 29: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	45, // 30: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
-	46, // 31: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 32: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	2,  // 33: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
-	2,  // 34: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 35: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	46, // 36: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 37: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 38: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	46, // 39: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	46, // 40: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	45, // 41: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
-	46, // 42: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	41, // 43: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
-	45, // 44: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
-	46, // 45: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	42, // 46: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
-	2,  // 47: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
-	46, // 48: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	6,  // 49: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
-	10, // 50: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
-	12, // 51: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
-	14, // 52: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
-	16, // 53: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
-	18, // 54: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
-	20, // 55: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
-	22, // 56: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
-	24, // 57: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
-	26, // 58: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
-	28, // 59: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
-	30, // 60: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
-	32, // 61: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
-	34, // 62: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
-	36, // 63: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
-	11, // 64: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
-	13, // 65: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
-	15, // 66: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
-	17, // 67: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
-	19, // 68: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
-	21, // 69: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
-	23, // 70: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
-	25, // 71: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
-	27, // 72: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
-	29, // 73: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
-	31, // 74: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
-	33, // 75: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
-	35, // 76: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
-	37, // 77: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
-	64, // [64:78] is the sub-list for method output_type
-	50, // [50:64] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	43, // 21: debvisor.v1.Replica.rolled_back_at:type_name -> google.protobuf.Timestamp
+	8,  // 22: debvisor.v1.Salvage.zeroed:type_name -> debvisor.v1.ByteRange
+	0,  // 23: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
+	9,  // 24: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
+	45, // 25: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
+	46, // 26: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	45, // 27: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
+	46, // 28: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	45, // 29: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
+	46, // 30: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	45, // 31: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
+	46, // 32: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 33: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	2,  // 34: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
+	2,  // 35: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 36: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	46, // 37: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 38: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 39: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	46, // 40: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	46, // 41: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	45, // 42: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
+	46, // 43: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	41, // 44: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
+	45, // 45: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
+	46, // 46: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	42, // 47: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
+	2,  // 48: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
+	46, // 49: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	6,  // 50: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
+	10, // 51: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
+	12, // 52: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
+	14, // 53: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
+	16, // 54: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
+	18, // 55: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
+	20, // 56: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
+	22, // 57: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
+	24, // 58: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
+	26, // 59: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
+	28, // 60: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
+	30, // 61: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
+	32, // 62: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
+	34, // 63: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
+	36, // 64: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
+	11, // 65: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
+	13, // 66: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
+	15, // 67: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
+	17, // 68: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
+	19, // 69: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
+	21, // 70: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
+	23, // 71: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
+	25, // 72: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
+	27, // 73: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
+	29, // 74: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
+	31, // 75: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
+	33, // 76: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
+	35, // 77: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
+	37, // 78: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
+	65, // [65:79] is the sub-list for method output_type
+	51, // [51:65] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_storage_proto_init() }

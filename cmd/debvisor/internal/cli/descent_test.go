@@ -271,3 +271,32 @@ func TestARestoreThatWaitsForItsStoreIsNoLoss(t *testing.T) {
 	u.must("vm delete twin --purge --yes")
 	u.must("backup-store delete near --plan")
 }
+
+func TestADiskThatARestoreHasKeptIsRecoveredFromTheSafetyBackup(t *testing.T) {
+	u := withTwoDisks(t)
+	u.must("vm disk attach db extra --size 4MiB")
+	u.must("vm stop db")
+	u.must("backup restore monday --replace --yes")
+	u.lose("root")
+	u.lose("extra")
+	var done api.RecoveredVM
+	decodeJSON(t, u.must("vm recover db --yes -o json"), &done)
+	if len(done.Copies) != 2 || len(done.Blank) > 0 {
+		t.Errorf("copies %v, blank disks %v", done.Copies, done.Blank)
+	}
+	u.hold("monday", "monday")
+}
+
+func TestADiskWithOnlyDiscardedCopiesDoesNotRuinTheOthers(t *testing.T) {
+	u := withTwoDisks(t)
+	u.must("vm disk attach db extra --size 4MiB")
+	u.must("vm snapshot create db clean")
+	u.write("ruined")
+	u.must("backup create db --store near --name ruined")
+	u.must("vm snapshot revert db clean --yes")
+	u.lose("root")
+	u.lose("extra")
+	u.fails("vm recover db --yes", "--from backup/tuesday", "--from backup/ruined", "disks root, extra")
+	u.must("vm recover db --from backup/tuesday --yes")
+	u.hold("tuesday", "today")
+}
