@@ -41,7 +41,8 @@ func formerContent(f *api.FormerCopy) copyContent {
 // volumes, because they hold the same instant.
 func (c copyContent) release(tx *Tx, disks ...api.StandbyDisk) {
 	last := func(d api.StandbyDisk) bool { return OutlivesSource(tx, d) && !deletesIntactVolume(tx, d.Source) }
-	keep := c.unique || !c.backedUp && slices.ContainsFunc(disks, last)
+	held := slices.ContainsFunc(c.snapshots, func(s api.Snapshot) bool { return s.Held })
+	keep := held || c.unique || !c.backedUp && slices.ContainsFunc(disks, last)
 	for _, d := range disks {
 		have := StandbyVolumeOf(tx, d)
 		switch {

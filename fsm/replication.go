@@ -399,7 +399,8 @@ func acceptBackup(tx *Tx, rep *api.Replication, peer *api.Region, in ReceivedVM)
 	b := api.Backup{Meta: api.Meta{Tenant: rep.Tenant, Labels: vm.Labels}, VM: vm.Name, VMID: vm.ID, Store: peer.StoreName(),
 		State: api.BackupReady, BackupContent: in.Backup.BackupContent, Plan: rep.Name, Point: number, PowerOn: vm.On()}
 	if found := BackupOfManifest(tx, b.Store, b.Manifest); found != nil { // by the store's maintenance, before the point was complete
-		if found.Point != 0 || found.Tenant != b.Tenant || BackupInUse(tx, found) != nil {
+		doomed := found.State == api.BackupDeleting && tx.ClusterVersion() >= Version5 // a node may be removing its manifest
+		if doomed || found.Point != 0 || found.Tenant != b.Tenant || BackupInUse(tx, found) != nil {
 			return api.Errorf(api.CodeConflict, "the target already has that backup of vm %s", vm.Name)
 		}
 		forgetBackup(tx, found)

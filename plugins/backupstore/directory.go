@@ -80,6 +80,9 @@ func (d *directory) Get(ctx context.Context, name string, offset, length int64) 
 		if err != nil {
 			return nil, err
 		}
+		if info.IsDir() { // e.g. a store or a pool that was created inside this one
+			return nil, objectMissing(name)
+		}
 		if rest := max(0, info.Size()-offset); length < 0 || length > rest {
 			length = rest
 		}

@@ -119,3 +119,14 @@ func TestARetiredKeyRestoresItsBackupsAndWritesNone(t *testing.T) {
 	next.fails("backup create web")
 	u.must("backup create web --name third")
 }
+
+func TestADirectoryInsideAStoreHidesNoBackup(t *testing.T) {
+	u := withLockedBackup(t)
+	u.must("backup-store rotate-key vault")
+	nested := filepath.Join(u.dir, "vault/data/default/manifests", u.backups()[0].Manifest+".2")
+	if err := os.Mkdir(nested, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	u.must("backup verify first")
+	u.holdsDisk("first", "key")
+}

@@ -378,3 +378,15 @@ func TestARebuiltStandbyKeepsItsLastRoundUntilTheNextOne(t *testing.T) {
 		})
 	}
 }
+
+func TestFormerDisksWithAHeldSnapshotDoNotExpire(t *testing.T) {
+	w := newWorld(t, 2)
+	w.addSnapshot()
+	w.must(fsm.HoldCopies.Entry(fsm.CopiesHold{Snapshots: []string{"default/db.good"}}))
+	id := w.volume("db-root").ID
+	w.task(api.TaskStandbyPromote, "", api.TaskDone)
+	w.must(w.edit(func(vm *api.VM) { vm.Standby = nil }))
+	w.pass(time.Hour)
+	kept := slices.Collect(fsm.Volumes.By(w.view(), fsm.IndexObjectID, id))
+	w.expect(len(kept) == 1 && kept[0].SetAside != nil, "the former disk is kept")
+}
