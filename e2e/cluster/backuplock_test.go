@@ -89,13 +89,13 @@ func TestALockSurvivesARestoreOfAnOlderCluster(t *testing.T) {
 	s := newPoolSite(t, "--shared --path DIR")
 	s.create("db", "")
 	s.run("backup-store backup-cluster vault")
-	s.run("backup extract cluster --url %[1]s/vault --recovery-key %[1]s/key --out %[1]s/work", s.dir)
+	s.run("backup extract cluster --url %[1]s/vault --recovery-key %[1]s/key --out %[1]s/rescue", s.dir)
 	s.run("backup-store set vault --lock 7d")
 	s.backUp("db", "first")
 	s.run("backup-store gc vault")
 	s.whileOff(func() {
 		s.check(os.RemoveAll(s.host.DataDir()))
-		s.run("cluster restore %[1]s/work/cluster.backup --passphrase-file %[1]s/work/cluster.passphrase %s", s.dir,
+		s.run("cluster restore %[1]s/rescue/cluster.backup --passphrase-file %[1]s/rescue/cluster.passphrase %s", s.dir,
 			strings.Join(place(s.host), " "))
 	})
 	s.run("backup-store attach vault --recovery-key %s/key --take-over", s.dir)

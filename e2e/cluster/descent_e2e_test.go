@@ -19,7 +19,7 @@ func TestARestoredClusterLearnsOfALaterRollbackFromTheStore(t *testing.T) {
 	s.run("vm snapshot create db clean")
 	s.backUp("db", "ruined")
 	s.run("backup-store backup-cluster vault")
-	s.run("backup extract cluster --url %[1]s/vault --recovery-key %[1]s/key --out %[1]s/work", s.dir)
+	s.run("backup extract cluster --url %[1]s/vault --recovery-key %[1]s/key --out %[1]s/rescue", s.dir)
 	s.backUp("db", "worse")
 	s.run("vm snapshot revert db clean --yes")
 	harness.Until(t, time.Minute, "the store has the rollback", func() (bool, string) {
@@ -30,7 +30,7 @@ func TestARestoredClusterLearnsOfALaterRollbackFromTheStore(t *testing.T) {
 	})
 	s.whileOff(func() {
 		s.check(os.RemoveAll(s.host.DataDir()))
-		s.run("cluster restore %[1]s/work/cluster.backup --passphrase-file %[1]s/work/cluster.passphrase %s", s.dir,
+		s.run("cluster restore %[1]s/rescue/cluster.backup --passphrase-file %[1]s/rescue/cluster.passphrase %s", s.dir,
 			strings.Join(place(s.host), " "))
 	})
 	s.run("backup-store attach vault --url %[1]s/vault --recovery-key %[1]s/key --take-over", s.dir)

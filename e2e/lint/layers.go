@@ -38,7 +38,7 @@ const (
 	// These also import the contracts or formats in plugins.
 	libLibraries = "internal/lib/diskio internal/lib/ranges internal/lib/sparse internal/lib/thin " +
 		"internal/service/backup/lib/clusterbackup internal/service/san/lib/volumegroup internal/service/vm/lib/starttime " +
-		"internal/service/vmimport/lib/vmsource/..."
+		"internal/service/backup/lib/unusual internal/service/vmimport/lib/vmsource/..."
 	// These implement such a contract on a host.
 	libAdapters = "internal/service/forward/lib/floating internal/service/san/lib/*"
 )

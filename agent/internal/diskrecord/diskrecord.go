@@ -16,7 +16,6 @@ import (
 	"github.com/debvisor/debvisor/agent/internal/poolrecord"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/service/adoption/lib/backuprecord"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -126,7 +125,7 @@ func (k *Keeper) contradiction(view *fsm.View, vm *api.VM) string {
 	if guest, ok := k.guests.values[vm.ID]; ok && fsm.Undone(view, guest.Time) {
 		return "this node is checking which disks it had before the cluster was restored"
 	}
-	if backuprecord.Of(view, vm.Tenant, vm.ID) != nil {
+	if fsm.RecordFromBackup(view, vm.Tenant, vm.ID) != nil {
 		return "its newest backup names other disks than the restored cluster; see: debvisor health"
 	}
 	f, ok := k.vms.values[vm.ID]

@@ -10,7 +10,6 @@ import (
 	"github.com/debvisor/debvisor/agent/internal/poolrecord"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/service/adoption/lib/backuprecord"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -43,7 +42,7 @@ func (k *Keeper) reportFromBackups(ctx context.Context) (failed error) {
 		if b == nil || fsm.PoolUnsearched(view, found.Pool) {
 			continue
 		}
-		if record := backuprecord.Of(k.node.State().Read(), b.Tenant, b.VMID); record != nil {
+		if record := fsm.RecordFromBackup(k.node.State().Read(), b.Tenant, b.VMID); record != nil {
 			report := fsm.VMRecordReport{Node: k.node.Name(), Epoch: k.node.Epoch(), Record: *record}
 			failed = errors.Join(failed, k.report(ctx, fsm.ReportVMRecord.Entry(report)))
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
-	"github.com/debvisor/debvisor/internal/service/adoption/lib/backuprecord"
 )
 
 func judgeVMs(r *service.Report) {
@@ -164,7 +163,7 @@ func nextForVM(view fsm.Reader, vmID string) cmdline.Command {
 
 func adviceForVolume(view fsm.Reader, found api.UnknownVolume) service.Advice {
 	b := fsm.BackupOfUnknown(view, found)
-	if fsm.PoolUnsearched(view, found.Pool) || b != nil && backuprecord.Of(view, b.Tenant, b.VMID) != nil {
+	if fsm.PoolUnsearched(view, found.Pool) || b != nil && fsm.RecordFromBackup(view, b.Tenant, b.VMID) != nil {
 		return service.Advice{Manual: "Wait until the restore is confirmed and the nodes have matched the volume to its VM."}
 	}
 	advice := service.Advice{Command: nextForVolume(view, found)}

@@ -11,7 +11,6 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
-	"github.com/debvisor/debvisor/internal/service/adoption/lib/backuprecord"
 	"github.com/debvisor/debvisor/internal/service/copies"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
@@ -90,7 +89,7 @@ func (c *candidate) newerDisks(view *fsm.View, s api.BackupSelection) string {
 		return ""
 	}
 	for _, id := range c.ids() {
-		if record := cmp.Or(fsm.OpenRecord(view, id), backuprecord.Of(view, c.backups[0].Tenant, id)); record != nil {
+		if record := cmp.Or(fsm.OpenRecord(view, id), fsm.RecordFromBackup(view, c.backups[0].Tenant, id)); record != nil {
 			vm := &record.Definition.VM
 			return fmt.Sprintf("its disks may have survived with newer data; run: %s", cmdline.New("vm adopt-disks %s", vm.Name).For(vm))
 		}

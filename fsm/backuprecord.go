@@ -1,0 +1,52 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// RecordFromBackup stands in for the record that a shared pool lacks, e.g. before cluster version 5. It is nil unless the VM's
+// newest backup holds an unknown volume there, and no node has reported that yet.
+func RecordFromBackup(r Reader, tenant, vmID string) *api.VMRecord {
+	b := UndoneBackup(r, tenant, vmID)
+	if have := VMRecords.Get(r, vmID); b == nil || b.Safety || have != nil && !have.Time.Before(b.Time) {
+		return nil
+	}
+	record := &api.VMRecord{Meta: api.Meta{Name: vmID}, Time: b.Time, Definition: *BackupDefinitions.Get(r, b.Definition),
+		Nodes: map[string]string{}}
+	def := &record.Definition
+	def.VM.Disks = def.AllDisks()
+	def.Excluded = nil
+	if b.Stopped {
+		def.VM.Power = api.PowerOff
+	}
+	finder := unrecordedOn(r, def.Volumes)
+	for _, v := range def.Volumes {
+		record.Nodes[v.ID] = finder
+		for stored := range Replicas.By(r, "of_id", v.ID) {
+			if !stored.Delete && stored.From == "" {
+				record.Nodes[v.ID] = stored.Node
+			}
+		}
+	}
+	vm := RecordedVM(r, record)
+	recovered := func(d api.Disk) bool { return Volumes.Get(r, api.Key(vm.Tenant, d.Volume)).CreatedAt.After(b.Time) }
+	if finder == "" || record.Validate() != nil || vm != nil && slices.ContainsFunc(vm.Disks, recovered) {
+		return nil
+	}
+	return record
+}
+
+// unrecordedOn names a node that has found one of the volumes in its shared pool, without a record; empty: none has.
+func unrecordedOn(r Reader, volumes []api.Volume) string {
+	for _, v := range volumes {
+		for _, found := range UnknownWithID(r, v.ID) {
+			shared := found.Pool == v.Pool && Pools.Get(r, v.Pool).SeenByAll()
+			if shared && found.Record.Time.IsZero() && OpenRecordWith(r, v.ID) == nil {
+				return found.Node
+			}
+		}
+	}
+	return ""
+}
