@@ -225,3 +225,18 @@ func (s *Server) BeginOpening() (advance func(), ctx context.Context) {
 	o := s.beginOpening()
 	return o.advance, o.ctx
 }
+
+// WatchedSink begins a snapshot, and calls flushed after each flush before its end.
+func (s *Server) WatchedSink(flushed func()) (raft.SnapshotSink, error) {
+	sink, err := s.snaps.Create(raft.SnapshotVersionMax, s.state.Index(), 1, raft.Configuration{}, 0, nil)
+	if err != nil {
+		return nil, err
+	}
+	counted := sink.(*countedSink)
+	flush := counted.flush
+	counted.flush = func() error {
+		defer flushed()
+		return flush()
+	}
+	return sink, nil
+}

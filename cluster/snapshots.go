@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 )
 
 const (
@@ -20,6 +22,7 @@ const (
 	sameInstallsMax  = 3       // of one snapshot in a row, before the process ends
 	snapshotBytesMax = 8 << 20 // of entries between snapshots; a start replays about 4 MiB a second
 	snapshotMeta     = "meta.json"
+	snapshotState    = "state.bin"
 	unfinishedSuffix = ".tmp" // of the directory of a snapshot that is being written
 )
 
@@ -28,6 +31,7 @@ const (
 // snapshot, and a restart heals what the running process does not.
 type snapshots struct {
 	*raft.FileSnapshotStore
+	dir   string
 	fatal func(Fatal)
 
 	mu          sync.Mutex // guards what follows
@@ -40,8 +44,8 @@ func openSnapshots(d *dataDir, logger hclog.Logger, fatal func(Fatal)) (*snapsho
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
-	s := &snapshots{FileSnapshotStore: files, fatal: fatal}
-	if err := s.verify(d.file(dirSnapshots), logger); err != nil {
+	s := &snapshots{FileSnapshotStore: files, dir: d.file(dirSnapshots), fatal: fatal}
+	if err := s.verify(s.dir, logger); err != nil {
 		return nil, damaged(d, err)
 	}
 	return s, nil
@@ -114,7 +118,12 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, con
 	if err != nil {
 		return nil, err
 	}
-	return &countedSink{SnapshotSink: sink, done: func() { s.finished(index, term) }}, nil
+	state := filepath.Join(s.dir, sink.ID()+unfinishedSuffix, snapshotState)
+	return &countedSink{
+		SnapshotSink: sink,
+		done:         func() { s.finished(index, term) },
+		flush:        func() error { return writeback.SyncPath(state) },
+	}, nil
 }
 
 // finished counts the installs of one position in a row.
@@ -135,6 +144,18 @@ type countedSink struct {
 	raft.SnapshotSink
 	done func()
 	own  bool // this node takes it, and it is no install
+
+	pacer writeback.Pacer
+	flush func() error
+}
+
+// Write implements io.Writer. A large state has hundreds of megabytes, and the log would wait behind a single flush of them.
+func (c *countedSink) Write(p []byte) (int, error) {
+	n, err := c.SnapshotSink.Write(p)
+	if err != nil {
+		return n, err
+	}
+	return n, c.pacer.Wrote(n, c.flush)
 }
 
 // markOwn keeps a snapshot that this node takes from being counted. Raft takes the same one again and

@@ -61,6 +61,29 @@ func TestHalfASnapshotIsRemovedAtTheNextStart(t *testing.T) {
 	refusesToStart(t, n, "a damaged snapshot")
 }
 
+func TestALargeSnapshotIsFlushedInSteps(t *testing.T) {
+	t.Parallel()
+	const sizeMiB, unflushedMiBMax = 48, 32
+	unflushedMiB := 0
+	sink, err := start(t, 1, nil).nodes[0].WatchedSink(func() { unflushedMiB = 0 })
+	if err != nil {
+		t.Fatal(err)
+	}
+	piece := make([]byte, 1<<20)
+	for range sizeMiB {
+		unflushedMiB++
+		if _, err := sink.Write(piece); err != nil {
+			t.Fatal(err)
+		}
+		if unflushedMiB > unflushedMiBMax {
+			t.Fatalf("%d MiB wait for a flush", unflushedMiB)
+		}
+	}
+	if err := sink.Cancel(); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // lateSnapshot is one of the leader's that is on its way to a follower, which has got entries since.
 type lateSnapshot struct {
 	*testCluster

@@ -172,7 +172,7 @@ func Throttle(ctx context.Context, path string, writtenBytes func() int64, limit
 		case <-tick.C:
 		}
 		began := time.Now()
-		if err := syncPath(path); err != nil {
+		if err := SyncPath(path); err != nil {
 			return err
 		}
 		next := adjust(speed, time.Since(began))
@@ -185,8 +185,8 @@ func Throttle(ctx context.Context, path string, writtenBytes func() int64, limit
 	}
 }
 
-// syncPath keeps no descriptor, which would prevent the removal of a device.
-func syncPath(path string) error {
+// SyncPath flushes a file that another descriptor writes. It keeps none itself, which would prevent the removal of a device.
+func SyncPath(path string) error {
 	file, err := os.Open(path) // #nosec G304 -- the caller's own volume
 	if err != nil {
 		return err
