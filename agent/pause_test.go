@@ -56,6 +56,20 @@ func withAndWithoutLease(t *testing.T, test func(t *testing.T, h *host, id strin
 	}
 }
 
+func TestAForceStopDoesNotAskTheGuestBeforeItsTaskIsDispatched(t *testing.T) {
+	t.Parallel()
+	withAndWithoutLease(t, func(t *testing.T, h *host, id string) {
+		stop := fsm.TaskSubmit{Name: "stop", Verb: api.TaskStop, Kind: api.KindVM, Object: api.Key(api.DefaultTenant, "web")}
+		h.log.must(t, fsm.SubmitTask.Entry(stop))
+		h.untilState(id, api.InstanceStopped)
+		if reason := h.instance(id).Reason; reason != "force stopped" {
+			t.Errorf("the reason is %q", reason)
+		}
+		h.dispatch("stop")
+		h.untilTask("stop", api.TaskDone)
+	})
+}
+
 func TestAPauseOutlastsDiskWorkAndTheAgent(t *testing.T) {
 	t.Parallel()
 	withAndWithoutLease(t, func(t *testing.T, h *host, id string) {

@@ -37,7 +37,7 @@ func (a *Agent) newStopRequest(s *sight, by string, o api.ShutdownOptions) stopR
 // stopRequestOf is the request for a guest whose VM is off or was deleted.
 func (a *Agent) stopRequestOf(s *sight) stopRequest {
 	switch {
-	case s.vm != nil && len(a.tasksFor(s, api.TaskStop)) > 0:
+	case s.vm != nil && (len(a.tasksFor(s, api.TaskStop)) > 0 || hasPendingForceStop(s)):
 		return stopRequest{}
 	case s.ask != nil:
 		return a.newStopRequest(s, s.ask.At.String(), s.ask.ShutdownOptions)
@@ -47,6 +47,16 @@ func (a *Agent) stopRequestOf(s *sight) stopRequest {
 		return stopRequest{grace: a.config.Timings.DeleteGrace}
 	}
 	return a.newStopRequest(s, "", api.ShutdownOptions{})
+}
+
+// hasPendingForceStop finds a task that the leader has yet to dispatch. Its entry has already set the VM's power to off.
+func hasPendingForceStop(s *sight) bool {
+	for t := range fsm.Tasks.By(s.view, "object", api.KindVM+"/"+api.Key(s.vm.Tenant, s.vm.Name)) {
+		if t.Verb == api.TaskStop && t.State == api.TaskPending {
+			return true
+		}
+	}
+	return false
 }
 
 // askToStop stops the guest. The grace period counts from the first call for a request. The wait ends early, with errAgain, when
