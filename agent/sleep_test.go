@@ -24,6 +24,7 @@ func (h *host) runSleeper(mode string) string {
 func (h *host) suspend(id string) {
 	h.t.Helper()
 	h.untilState(id, api.InstanceRunning)
+	h.until("a resume is complete, and will not wake it", func(*fsm.View) bool { return !strings.Contains(h.recordOf(id), `"paused":true`) })
 	console, err := h.hv.Console(h.t.Context(), id, false)
 	if err != nil {
 		h.t.Fatal(err)
