@@ -271,6 +271,33 @@ func TestBackupsOutliveAPoolThatGoesBackInTime(t *testing.T) {
 	})
 }
 
+func TestBackupsOutliveAPoolThatGoesBackBeforeItsFirstRecord(t *testing.T) {
+	s := newPoolSite(t, "--shared --path DIR")
+	s.create("db", "")
+	s.write("db", "monday")
+	putBack := s.copyStorage()
+	s.check(os.RemoveAll(s.dir + "/snapshot/records"))
+	s.backUp("db", "friday")
+	putBack()
+	s.fails(api.EventWritesLeftBehind, "backup restore friday --replace --start")
+	s.backUp("db", "saturday")
+	s.run("backup prune db --keep-last 1 --yes")
+	s.run("vm stop db")
+	s.run("backup restore friday --replace --start --yes")
+	s.runsWith("db", "friday")
+}
+
+func TestAnEmptyReplacementOfAPoolLeavesNoBackupBehind(t *testing.T) {
+	s := newPoolSite(t, "--shared --path DIR")
+	putBack := s.copyStorage()
+	s.create("db", "")
+	s.backUp("db", "friday")
+	putBack()
+	s.fails(api.EventVolumeLost, "vm recover db")
+	s.run("vm recover db --yes")
+	s.runsWith("db", "friday")
+}
+
 func TestALocalPoolWaitsForItsDiskOrAnAcceptedOne(t *testing.T) {
 	s := newPoolSite(t, "--path DIR")
 	s.create("db", "")

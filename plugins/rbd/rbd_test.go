@@ -135,6 +135,12 @@ func read(t testing.TB, at plugins.Source) string {
 
 func (c cluster) keepsRecords(t *testing.T) {
 	store, pool, id := open(t), c.pool(t), uuid.NewString()
+	if err := store.WriteRecord(t.Context(), pool, id, []byte("early")); api.CodeOf(err) != api.CodeNotFound {
+		t.Errorf("a record without its volume: %v", err)
+	}
+	if _, err := store.CreateVolume(t.Context(), pool, plugins.VolumeSpec{ID: id, Format: api.FormatRaw, SizeBytes: api.MiB}); err != nil {
+		t.Fatal(err)
+	}
 	for _, want := range [][]byte{nil, []byte("a long\x00\xff record\n"), []byte("short"), nil} {
 		if err := store.WriteRecord(t.Context(), pool, id, want); err != nil {
 			t.Fatal(err)

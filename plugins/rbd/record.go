@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -52,6 +53,9 @@ func (s *Storage) WriteRecord(ctx context.Context, spec plugins.PoolSpec, id str
 	}
 	if record == nil {
 		_, err := p.rados(ctx, "rm", id)
+		return err
+	}
+	if _, err := p.find(ctx, api.KindVolume, id); err != nil {
 		return err
 	}
 	file := filepath.Join(s.config.Dir, recordPrefix+spec.Name+"."+id)

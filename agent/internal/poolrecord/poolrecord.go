@@ -30,7 +30,7 @@ const (
 type Store interface {
 	// ReadRecords returns nothing for a volume without a record. With an error, it returns those that it could read.
 	ReadRecords(ctx context.Context, pool plugins.PoolSpec, ids []string) (map[string][]byte, error)
-	// WriteRecord replaces a record in one durable step; nil deletes it.
+	// WriteRecord replaces a record in one durable step; nil deletes it. It refuses a record for a volume that the pool lacks.
 	WriteRecord(ctx context.Context, pool plugins.PoolSpec, id string, record []byte) error
 }
 
@@ -168,6 +168,18 @@ func (k *Keeper) update(ctx context.Context, pool, id string, captured time.Time
 	if err != nil {
 		return err
 	}
+	if len(stored[id]) == 0 && fsm.WentBack(view, s.volume, s.stored.CreatedAt, "") {
+		// The storage is older than the first record. The write fails if it lacks the volume too, which is then lost instead.
+		first := s.record(view, &Record{Stamp: s.stored.CreatedAt.UTC()})
+		packed, err := first.encode()
+		if err != nil {
+			return err
+		}
+		if err := store.WriteRecord(ctx, spec, id, packed); err != nil {
+			return err
+		}
+		stored = map[string][]byte{id: packed}
+	}
 	have := k.decode(pool, id, stored[id])
 	if have == nil {
 		have = &Record{Stamp: k.Node.ClusterTime().UTC()}
@@ -195,7 +207,8 @@ func (k *Keeper) update(ctx context.Context, pool, id string, captured time.Time
 }
 
 func (k *Keeper) reportWentBack(ctx context.Context, r *Record, captured time.Time) error {
-	k.Node.Log().Error("a volume is older than its last backup or rollback", "volume", api.Key(r.Volume.Tenant, r.Volume.Name), "stamp", r.Stamp)
+	volume := api.Key(r.Volume.Tenant, r.Volume.Name)
+	k.Node.Log().Error("a volume is older than its last backup or rollback", "volume", volume, "stamp", r.Stamp)
 	in := fsm.VolumeStamp{Node: k.Node.Name(), Epoch: k.Node.Epoch(), VolumeID: r.ID, Stamp: r.Stamp}
 	if !captured.IsZero() {
 		in.SeenAt = captured.Add(-time.Nanosecond)
