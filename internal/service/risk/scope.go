@@ -22,6 +22,7 @@ var sharedKinds = []string{
 	api.KindConfig, api.KindTenant, api.KindNode, api.KindHostNetwork, api.KindPool, api.KindNetwork, api.KindFirewall,
 	api.KindBackupStore, api.KindBackupPolicy, api.KindRecoveryPlan, api.KindRegion, api.KindRole, api.KindUser, api.KindAPIKey,
 	api.KindComplianceRule, api.KindVulnConfig, fsm.VulnFeeds.Kind(), fsm.ClusterShutdowns.Kind(), fsm.VMRecords.Kind(),
+	fsm.NodeUpdates.Kind(),
 }
 
 // savedKinds may be named only by the saved definition of a snapshot.
@@ -30,7 +31,6 @@ var savedKinds = []string{api.KindImage, api.KindSecret, api.KindSecretStore}
 // judgedAs maps the kinds that hold the state of other objects to the kinds of those objects.
 var judgedAs = map[string]string{
 	api.KindBackupStoreState:   api.KindBackupStore,
-	fsm.NodeUpdates.Kind():     api.KindNode,
 	api.KindJobRun:             api.KindJob,
 	api.KindJobState:           api.KindJob,
 	fsm.LicenseRecords.Kind():  api.KindLicense,
