@@ -70,11 +70,14 @@ func choose(c service.Caller, view *fsm.View, vm *api.VM, args api.RecoverVMArgs
 	return r, nil
 }
 
-// checkKeptDisks asks the user if a readable disk lacks writes that the chosen copy has, e.g. after its storage went back in time.
+// checkKeptDisks asks the user if the storage of a readable disk has gone back in time, behind the chosen copy. Writes that an
+// earlier recovery has left behind were named then.
 func (r *recovery) checkKeptDisks() error {
 	for _, c := range r.used() {
-		for _, disk := range diskNames(r.kept) {
-			if r.args.From != "" || c.Part(disk) == nil || c.Part(disk).Descent != api.DescentLeftBehind {
+		for _, kept := range r.kept {
+			disk := kept.Name()
+			wentBack := slices.ContainsFunc(kept.Forks, func(f api.DiskFork) bool { return f.Cause == api.ForkStorage })
+			if r.args.From != "" || !wentBack || c.Part(disk) == nil || c.Part(disk).Descent != api.DescentLeftBehind {
 				continue
 			}
 			refusal := r.refuse("is needed, because disk %s is readable, but lacks writes that %s has", disk, c).At("from")
