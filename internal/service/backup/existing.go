@@ -50,9 +50,9 @@ func releases(s *service.Survey) {
 		if firstOfVM[was.VMID] == nil {
 			firstOfVM[was.VMID] = was
 		}
-		text := "these backups are no longer kept, and can be deleted: " + service.Items
+		text := "these backups are no longer kept, and can be deleted unless they are locked: " + service.Items
 		if !was.HeldAt.IsZero() {
-			text = "these backups are no longer held for an incident, and can be deleted: " + service.Items
+			text = "these backups are no longer held for an incident, and can be deleted unless they are locked: " + service.Items
 		}
 		s.Add(service.Safeguard{Type: api.RiskDeletion, Kind: api.KindBackup, Object: &firstOfVM[was.VMID].Meta, Item: was.Name,
 			Loss: func(*fsm.View) string { return text }})

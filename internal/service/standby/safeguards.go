@@ -9,9 +9,8 @@ import (
 
 func safeguards(s *service.Survey) {
 	for was, is := range s.RemainingVMs() {
-		if was.Standby != nil && is.Standby != nil && is.Standby.RPOLimit() > was.Standby.RPOLimit() {
-			s.Weaken(api.RiskStandby, api.KindVM, &was.Meta,
-				strength.Change("the RPO of its standby", was.Standby.RPOLimit(), is.Standby.RPOLimit()))
+		if was.Standby != nil && is.Standby != nil {
+			s.Weaken(api.RiskStandby, api.KindVM, &was.Meta, weakenings(was.Standby, is.Standby)...)
 		}
 	}
 	for _, vm := range s.VMs {
@@ -33,4 +32,15 @@ func safeguards(s *service.Survey) {
 			s.Add(guard)
 		}
 	}
+}
+
+func weakenings(was, is *api.StandbyPolicy) (texts []string) {
+	if is.RPOLimit() > was.RPOLimit() {
+		texts = append(texts, strength.Change("the RPO of its standby", was.RPOLimit(), is.RPOLimit()))
+	}
+	followsRPO := was.MaxLoss == nil && is.MaxLoss == nil
+	if is.LossLimit() > was.LossLimit() && !followsRPO {
+		texts = append(texts, strength.Change("the loss that an automatic failover accepts", was.LossLimit(), is.LossLimit()))
+	}
+	return texts
 }

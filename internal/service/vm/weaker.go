@@ -29,7 +29,11 @@ func weakenings(s *service.Survey) {
 			}})
 		}
 		if was.Snapshots != nil && is.Snapshots != nil && *was.Snapshots != *is.Snapshots {
-			s.Weaken(api.RiskSnapshots, api.KindVM, &was.Meta, snapshotHistory(was).Falls(snapshotHistory(is), "snapshots")...)
+			falls := snapshotHistory(was).Falls(snapshotHistory(is), "snapshots")
+			if was.Snapshots.Quiesce && !is.Snapshots.Quiesce && !is.Snapshots.Memory {
+				falls = append(falls, "its snapshots fall from quiesced to crash-consistent")
+			}
+			s.Weaken(api.RiskSnapshots, api.KindVM, &was.Meta, falls...)
 		}
 	}
 }

@@ -48,6 +48,17 @@ func TestAWeakerProtectionIsARisk(t *testing.T) {
 	u.must("backup-policy show nightly")
 }
 
+func TestAPlanNamesAWeakerStandbyAndSnapshotSchedule(t *testing.T) {
+	t.Parallel()
+	u := userOfDev(t, t.TempDir())
+	u.must("vm create db --memory 64MiB --disk 4MiB --no-wait --standby-rpo 1m")
+	u.exits(statusConflict, "vm set db --standby-max-loss 5h --fail-on-risk", "from 5m to 5h")
+	u.must("vm set db --standby-max-loss 2m --plan --fail-on-risk")
+	u.must("vm create web --memory 64MiB --disk 4MiB")
+	u.must("vm set web --snapshot-every 1h --snapshot-keep-last 3 --snapshot-quiesce")
+	u.exits(statusConflict, "vm set web --snapshot-quiesce=false --fail-on-risk", "crash-consistent")
+}
+
 func TestOneCommandHasOnePlan(t *testing.T) {
 	u := withTwoDisks(t)
 	u.must("backup delete monday --plan --fail-on-risk")
