@@ -33,9 +33,13 @@ func judgeVMs(r *service.Report) {
 		if !slices.ContainsFunc(copies, isBackup) {
 			continue
 		}
+		host := onlyHost(r.Evidence, copies)
+		if host != "" && host != fsm.DiskNode(r.View, vm) { // its own disks are lost, or are still being restored
+			continue
+		}
 		c := r.Check(&vm.Meta, api.EventCopiesOnOneHost)
 		c.Reveals = api.KindBackup
-		switch host := onlyHost(r.Evidence, copies); {
+		switch {
 		case host != "" && vm.Standby != nil && r.Now.Sub(vm.ModifiedAt) < standbyGrace && !r.Alerting(c):
 			c.Unknown("vm %s has no copy outside node %s until its standby is created", keyOf(vm), host)
 			c.Waiting = true

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -92,6 +93,8 @@ func (in *Inventory) Unowned() (unowned []*Copy) {
 		deleted := in.vmByID(vm.Tenant, vm.ID) == nil && fsm.Standbys.Get(in.view, vm.ID) == nil
 		if c.Kind == api.CopyBackup && deleted && !c.Diverged {
 			c.Origin = "its VM was deleted"
+		} else if c.Kind == api.CopyBackup {
+			c.Origin = cmp.Or(c.Origin, strings.ReplaceAll(c.Descent, "_", " "))
 		}
 		volume := c.Kind == api.CopyVolume || c.Kind == api.CopyTrash || c.Kind == api.CopyUnknown
 		if volume || c.Kind == api.CopyBackup && (deleted || c.Stored.Diverged || c.Descent == api.DescentLeftBehind) {
