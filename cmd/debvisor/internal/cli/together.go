@@ -106,7 +106,8 @@ func (a *app) planTogether(ctx context.Context, requests []api.PlanRequest) (pla
 	for some := range slices.Chunk(requests, api.PlanRequestsMax) {
 		plan, err := c.PlanTogether(ctx, some)
 		refused := slices.Contains([]api.Code{api.CodeNotFound, api.CodeConflict, api.CodeInvalid}, api.CodeOf(err))
-		if err != nil && (refused || !a.risks.strict) {
+		optional := !a.risks.strict && !a.risks.dryRun
+		if err != nil && (refused || optional) {
 			return nil, nil
 		} else if err != nil {
 			return nil, err
