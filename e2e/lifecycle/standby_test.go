@@ -3,6 +3,7 @@ package lifecycle_test
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -97,6 +98,8 @@ func (w *world) failOverAfter(g *guest, event func()) {
 	sent := maps.Clone(g.disks)
 	w.writeTo(g, w.noise(mib/4))
 	host := w.hostOf(g)
+	startedAt := func() time.Time { return get[api.Instance](g.region, "instances/"+g.vm().ID).StartedAt }
+	started := startedAt()
 	event()
 	w.note("# %s in %s is cut, confirmed to be off, and returns after the failover", host.Name, g.region.name)
 	host.Kill()
@@ -108,6 +111,11 @@ func (w *world) failOverAfter(g *guest, event func()) {
 	})
 	boot(host)
 	g.region.awaitNodes()
+	w.awaitGuests(g.region)
+	if startedAt().Equal(started) {
+		w.note("# vm %s has migrated before the cut, so it must have every write", g.name)
+		return
+	}
 	eventually(func() { w.findDiverged(g) })
 	diverged := w.backups[len(w.backups)-1]
 	w.backups = w.backups[:len(w.backups)-1] // a later step may destroy its host
