@@ -215,6 +215,7 @@ type Server struct {
 	draining  atomic.Bool
 	founding  atomic.Bool  // the first entry of a new or restored cluster is not committed yet
 	proposals atomic.Int64 // in progress, for the drain
+	backlog   *backlog
 	ctx       context.Context
 	cancel    context.CancelFunc
 	wait      sync.WaitGroup // background loops
@@ -229,6 +230,7 @@ type Server struct {
 func Open(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg.withDefaults(), state: fsm.New(), notify: make(chan bool, 16), stopped: make(chan struct{})}
 	s.logger = s.cfg.Logger
+	s.backlog = newBacklog(s.stopped)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if err := s.open(); err != nil {
 		s.cancel()

@@ -85,7 +85,7 @@ func (s *Server) proposeUntilKnown(ctx context.Context, e fsm.Entry) (fsm.Outcom
 			e.RequestID = uuid.NewString()
 			raw, _ = e.Encode()
 		}
-		outcome, err := s.proposeOnce(ctx, raw, e.Shown, here)
+		outcome, err := s.proposeOnce(ctx, e.Op, raw, e.Shown, here)
 		if err == nil {
 			return outcome, nil
 		}
@@ -169,9 +169,9 @@ func (s *Server) pause(ctx context.Context) bool {
 
 // proposeOnce makes one attempt: here if this node leads, else at the leader.
 // here keeps the entry from being sent.
-func (s *Server) proposeOnce(ctx context.Context, raw []byte, shown fsm.Shown, here bool) (fsm.Outcome, error) {
+func (s *Server) proposeOnce(ctx context.Context, op string, raw []byte, shown fsm.Shown, here bool) (fsm.Outcome, error) {
 	if s.raft.State() == raft.Leader {
-		return s.commitTraced(ctx, trace.From(ctx), raw) // no bound: Raft answers as soon as it no longer leads
+		return s.commitTraced(ctx, trace.From(ctx), op, raw) // no bound: Raft answers as soon as it no longer leads
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTry)
 	defer cancel()
@@ -180,7 +180,7 @@ func (s *Server) proposeOnce(ctx context.Context, raw []byte, shown fsm.Shown, h
 		return fsm.Outcome{}, err
 	}
 	if leader.ID == s.identity.NodeID {
-		return s.commitTraced(ctx, trace.From(ctx), raw)
+		return s.commitTraced(ctx, trace.From(ctx), op, raw)
 	}
 	if here {
 		return fsm.Outcome{}, errNoLeader("this node is no longer the leader")
@@ -211,12 +211,15 @@ func (s *Server) proposeOnce(ctx context.Context, raw []byte, shown fsm.Shown, h
 
 // commit appends an entry to the log of this node, the leader, and waits until
 // it is applied here.
-func (s *Server) commit(ctx context.Context, raw []byte) (fsm.Outcome, error) {
+func (s *Server) commit(ctx context.Context, op string, raw []byte) (fsm.Outcome, error) {
 	if err := s.journal.Healthy(); err != nil {
 		return fsm.Outcome{}, err
 	}
-	future := s.raft.Apply(raw, enqueueTimeout)
-	if err := s.await(ctx, future); err != nil {
+	future, err := s.appendEntry(ctx, op, raw)
+	if err == nil {
+		err = s.await(ctx, future)
+	}
+	if err != nil {
 		if lostLeadership(err) {
 			return fsm.Outcome{}, errNoLeader("this node is not the leader: %v", err)
 		}
@@ -230,6 +233,31 @@ func (s *Server) commit(ctx context.Context, raw []byte) (fsm.Outcome, error) {
 	default:
 		return fsm.Outcome{}, fmt.Errorf("the log answered %T", answer) // a bug
 	}
+}
+
+// appendEntry hands an entry to Raft, once the backlog has room for it. The caller must call Error on the result exactly once.
+func (s *Server) appendEntry(ctx context.Context, op string, raw []byte) (raft.ApplyFuture, error) {
+	if skipsBacklog(op) {
+		return s.raft.Apply(raw, enqueueTimeout), nil
+	}
+	leave, err := s.backlog.enter(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return backlogFuture{s.raft.Apply(raw, enqueueTimeout), leave}, nil
+}
+
+// backlogFuture frees its place in the backlog when it ends.
+type backlogFuture struct {
+	raft.ApplyFuture
+	leave func(applied bool)
+}
+
+// Error implements raft.Future.
+func (f backlogFuture) Error() error {
+	err := f.ApplyFuture.Error()
+	f.leave(err == nil)
+	return err
 }
 
 // findLeader is whom Raft follows, or else whom a peer follows: a node whose

@@ -67,7 +67,7 @@ func (v service) Propose(ctx context.Context, in *rpc.Propose) (*rpc.Proposed, e
 	}
 	v.s.proposals.Add(1)
 	defer v.s.proposals.Add(-1)
-	outcome, err := v.s.commitTraced(ctx, parent, raw)
+	outcome, err := v.s.commitTraced(ctx, parent, e.Op, raw)
 	if err != nil {
 		return nil, err
 	}

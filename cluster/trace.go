@@ -36,9 +36,9 @@ func (s *Server) forwardedTrace(e *fsm.Entry, raw []byte) (c trace.Context, _ []
 }
 
 // commitTraced is commit with a span, which covers replication and Apply on this node.
-func (s *Server) commitTraced(ctx context.Context, parent trace.Context, raw []byte) (fsm.Outcome, error) {
+func (s *Server) commitTraced(ctx context.Context, parent trace.Context, op string, raw []byte) (fsm.Outcome, error) {
 	span := parent.Child("commit")
-	out, err := s.commit(ctx, raw)
+	out, err := s.commit(ctx, op, raw)
 	if span.Valid() {
 		s.cfg.Tracer.End(&span, failureOf(err, nil), "raft.index", strconv.FormatUint(out.Index, 10))
 	}
