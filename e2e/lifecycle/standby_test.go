@@ -3,7 +3,6 @@ package lifecycle_test
 import (
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -98,8 +97,8 @@ func (w *world) failOverAfter(g *guest, event func()) {
 	sent := maps.Clone(g.disks)
 	w.writeTo(g, w.noise(mib/4))
 	host := w.hostOf(g)
-	startedAt := func() time.Time { return get[api.Instance](g.region, "instances/"+g.vm().ID).StartedAt }
-	started := startedAt()
+	instance := func() api.Instance { return get[api.Instance](g.region, "instances/"+g.vm().ID) }
+	started := instance().StartedAt
 	event()
 	w.note("# %s in %s is cut, confirmed to be off, and returns after the failover", host.Name, g.region.name)
 	host.Kill()
@@ -111,8 +110,12 @@ func (w *world) failOverAfter(g *guest, event func()) {
 	})
 	boot(host)
 	g.region.awaitNodes()
-	w.awaitGuests(g.region)
-	if startedAt().Equal(started) {
+	eventually(func() {
+		if i := instance(); i.State != api.InstanceRunning || i.Owner == host.Name {
+			fail("a VM does not run after a failover", "%+v", i)
+		}
+	})
+	if instance().StartedAt.Equal(started) {
 		w.note("# vm %s has migrated before the cut, so it must have every write", g.name)
 		return
 	}
