@@ -55,7 +55,12 @@ func (w *world) restoreCopy() {
 		return
 	}
 	g := &guest{name: w.newName("copy"), region: b.region, machine: b.machine, disks: maps.Clone(b.disks), running: w.coin()}
-	w.run(b.region, "backup restore %s --name %s --start=%t", b.name, g.name, g.running)
+	pool := ""
+	wasShared := func(d api.BackupDisk) bool { return slices.Contains(sharedPools, d.Pool) }
+	if slices.ContainsFunc(get[api.Backup](b.region, "backups/"+b.name).Disks, wasShared) {
+		pool = "--pool local" // the other operations assume that a disk belongs to one host
+	}
+	w.run(b.region, "backup restore %s --name %s --start=%t %s", b.name, g.name, g.running, pool)
 	w.addGuest(g)
 }
 
