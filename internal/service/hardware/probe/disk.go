@@ -34,6 +34,7 @@ type reading struct {
 	disk   api.HardwareComponent
 	readAt time.Time // zero: it has failed
 	due    time.Time
+	wear   wear
 }
 
 // physicalDisks omits virtual disks, LUNs of a SAN and removable media, which have no health of their own.
@@ -73,7 +74,7 @@ func (h *Host) refresh(ctx context.Context, name string, last reading) reading {
 	if now.Before(last.due) {
 		return last
 	}
-	args := []string{"--json", "--all", "/dev/" + name}
+	args := []string{"--json", "--all", "--log=devstat", "/dev/" + name}
 	maySleep := now.Sub(last.readAt) < wakeInterval
 	if maySleep {
 		args = slices.Insert(args, 0, "--nocheck=standby,3")
@@ -87,14 +88,15 @@ func (h *Host) refresh(ctx context.Context, name string, last reading) reading {
 		last.due = now.Add(smartInterval)
 		return last
 	}
-	disk := smart.judge(name, err)
+	worn := smart.wearSince(last.wear)
+	disk := smart.judge(name, worn, err)
 	if state := h.text("sys/block", name, "device/state"); state == "offline" || state == "dead" {
 		disk = verdict(api.ComponentDisk, name, "", []string{"the kernel has taken it offline"})
 	}
 	disk.Model = api.CleanText(cmp.Or(smart.Model, h.text("sys/block", name, "device/model")), api.NameLengthMax)
 	disk.Serial = api.CleanText(cmp.Or(smart.Serial, last.disk.Serial), api.NameLengthMax)
-	if disk.State == api.ConditionUnknown {
-		return reading{disk: disk, due: now.Add(smartRetry)}
+	if disk.State == api.ConditionUnknown && worn.doubt == "" {
+		return reading{disk: disk, due: now.Add(smartRetry), wear: worn}
 	}
-	return reading{disk: disk, readAt: now, due: now.Add(smartInterval)}
+	return reading{disk: disk, readAt: now, due: now.Add(smartInterval), wear: worn}
 }

@@ -2,6 +2,7 @@ package probe_test
 
 import (
 	"context"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -75,6 +76,13 @@ func attribute(fields string) string {
 	return passed + `,"ata_smart_attributes":{"table":[{` + fields + `}]}}`
 }
 
+// ssd has one attribute, and the standard endurance figure unless that is negative.
+func ssd(id int, name string, value, raw, standard int) string {
+	return fmt.Sprintf(`%s,"ata_smart_attributes":{"table":[{"id":%d,"name":%q,"value":%d,"raw":{"string":"%d"}}]},
+		"ata_device_statistics":{"pages":[{"number":1,"table":[{"offset":8,"value":99,"flags":{"valid":true}}]},
+		{"number":7,"table":[{"offset":8,"value":%d,"flags":{"valid":%t}}]}]}}`, passed, id, name, value, raw, standard, standard >= 0)
+}
+
 func zpool(rows, errors string) string {
 	return "  pool: tank\nconfig:\n\n\tNAME STATE READ WRITE CKSUM\n\ttank ONLINE 0 0 0\n\t  " + rows + "\n\nerrors: " + errors + "\n"
 }
@@ -86,6 +94,22 @@ var findings = []struct{ tree, output, name, state, detail string }{
 	{disk, attribute(`"id":5,"name":"Reallocated_Sector_Ct","raw":{"value":131072,"string":"0 (0 2)"}`), "sda", ok, ""},
 	{disk, attribute(`"id":177,"name":"Wear_Leveling_Count","value":7`), "sda", failing, "93% worn"},
 	{disk, attribute(`"id":230,"name":"Media_Wearout_Indicator","value":1`), "sda", ok, ""},
+	{disk, ssd(197, "Pending_Sector_Count", 100, 12, 0), "sda", failing, "Count: 12"},
+	{disk, ssd(197, "Current_Pending_ECC_Cnt", 100, 1, 0), "sda", ok, ""},
+	{disk, ssd(5, "Reallocate_NAND_Blk_Cnt", 100, 50, 0), "sda", failing, "Cnt: 50"},
+	{disk, ssd(202, "Percent_Lifetime_Remain", 201, 155, 155), "sda", failing, "155% worn"},
+	{disk, ssd(202, "Percent_Lifetime_Remain", 201, 155, -1), "sda", failing, "155% worn"},
+	{disk, ssd(202, "Percent_Lifetime_Used", 0, 100, -1), "sda", failing, "100% worn"},
+	{disk, ssd(202, "Percent_Lifetime_Remain", 3, 97, 0), "sda", failing, "97% worn"},
+	{disk, ssd(202, "Percent_Lifetime_Remain", 97, 5020, 3), "sda", ok, " 3% worn"},
+	{disk, ssd(230, "Media_Wearout_Indicator", 100, 0, 154), "sda", failing, "154% worn"},
+	{disk, ssd(231, "SSD_Life_Left", 1, 99, 0), "sda", ok, " 1% worn"},
+	{disk, ssd(231, "SSD_Life_Left", 2, 100, 100), "sda", failing, "100% worn"},
+	{disk, ssd(231, "SSD_Life_Left", 1, 1, 19), "sda", failing, "99% worn"},
+	{disk, ssd(233, "Media_Wearout_Indicator", 95, 0, 255), "sda", unknown, "255"},
+	{disk, ssd(177, "Wear_Leveling_Count", 1, 7000, 255), "sda", failing, "99% worn"},
+	{disk, ssd(177, "Wear_Leveling_Count", 134, 71147, -1), "sda", unknown, "134"},
+	{disk, ssd(177, "Wear_Leveling_Count", 253, 0, -1), "sda", ok, ""},
 	{disk, passed + `,"nvme_smart_health_information_log":{"percentage_used":89}}`, "sda", ok, "89% worn"},
 	{disk, passed + `,"nvme_smart_health_information_log":{"percentage_used":90}}`, "sda", failing, "90% worn"},
 	{disk, passed + `,"scsi_error_counter_log":{"read":{"total_uncorrected_errors":2}}}`, "sda", failing, "errors: 2"},
@@ -176,6 +200,27 @@ func TestASleepingDiskIsWokenOnceADay(t *testing.T) {
 			t.Errorf("got %d wakes", wakes)
 		}
 	})
+}
+
+func TestWearNeverFalls(t *testing.T) {
+	for state, outputs := range map[string][]string{
+		failing: {ssd(177, "Wear_Leveling_Count", 1, 7000, -1), ssd(177, "Wear_Leveling_Count", 0, 7100, -1)},
+		ok:      {ssd(231, "SSD_Life_Left", 1, 99, 0), ssd(231, "SSD_Life_Left", 1, 99, -1)},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			host := newHost(t, disk, "")
+			for _, output := range outputs {
+				host.Run = func(_ context.Context, _ string, args ...string) ([]byte, error) {
+					if !slices.Contains(args, "--log=devstat") {
+						t.Errorf("%q omits the device statistics", args)
+					}
+					return []byte(output), nil
+				}
+				expect(t, host.Check(t.Context(), nil), "sda", state, "% worn")
+				<-time.After(time.Hour)
+			}
+		})
+	}
 }
 
 func TestUsesAreTracedThroughEveryLayer(t *testing.T) {

@@ -22,8 +22,9 @@ type smartData struct {
 	Serial string      `json:"serial_number"`
 	Status smartResult `json:"smart_status"`
 
-	ATA       struct{ Table []ataAttribute } `json:"ata_smart_attributes"`
-	SelfTests struct {
+	ATA        struct{ Table []ataAttribute }   `json:"ata_smart_attributes"`
+	Statistics struct{ Pages []statisticsPage } `json:"ata_device_statistics"`
+	SelfTests  struct {
 		Standard struct {
 			Errors   int `json:"error_count_total"`
 			Outdated int `json:"error_count_outdated"` // by a later extended test that passed
@@ -53,14 +54,25 @@ type ataAttribute struct {
 	Raw        struct{ String string }
 }
 
+// raw is the first number in the raw value, which can pack several counters.
+func (a ataAttribute) raw() (number float64) {
+	_, _ = fmt.Sscan(a.Raw.String, &number) // other text counts as 0
+	return number
+}
+
 // Vendors reuse IDs, so attributes are recognized by the names in smartctl's drive database.
 var (
 	// ataLimits has the raw value from which an attribute fails.
-	ataLimits = map[string]float64{"Current_Pending_Sector": 1, "Offline_Uncorrectable": 1, "Reported_Uncorrect": 1,
-		"Uncorrectable_Error_Cnt": 1, "Reallocated_Sector_Ct": remappedMax}
-	// ataLifeLeft lists the attributes whose normalized value falls from 100 as an SSD wears.
-	ataLifeLeft = map[string]int{"Wear_Leveling_Count": 177, "Percent_Lifetime_Remain": 202, "SSD_Life_Left": 231,
-		"Media_Wearout_Indicator": 233}
+	ataLimits = map[string]float64{
+		"Current_Pending_Sector": 1, "Pending_Sector_Count": 1,
+		"Current_Pending_ECC_Cnt": 2, // healthy disks alternate between 0 and 1
+
+		"Offline_Uncorrectable": 1, "Reported_Uncorrect": 1, "Reported_Uncorr_Errors": 1, "Uncor_Read_Error_Ct": 1,
+		"Uncorrectable_ECC_Ct": 1, "Uncorrectable_Error_Cnt": 1, "Uncorrectable_Sector_Ct": 1, "Uncorrectable_Sectors": 1,
+
+		"Reallocated_Sector_Ct": remappedMax, "Reallocated_Block_Count": remappedMax, "Reallocate_NAND_Blk_Cnt": remappedMax,
+		"Realloc_Flash_Blocks_Ct": remappedMax, "Retired_Block_Count": remappedMax,
+	}
 	// nvmeWarnings are the bits of Critical Warning in the NVMe health log.
 	nvmeWarnings = []string{"spare blocks are low", "its temperature is out of range", "its reliability is degraded",
 		"it is read-only", "its power loss protection has failed"}
@@ -76,13 +88,15 @@ func parseSMART(output []byte) *smartData {
 }
 
 // judge does not rely on the disk's own assessment alone, which often passes until the disk is dead.
-func (s *smartData) judge(name string, failure error) api.HardwareComponent {
-	problems := s.problems()
+func (s *smartData) judge(name string, worn wear, failure error) api.HardwareComponent {
+	problems := s.problems(worn)
 	switch {
+	case len(problems) == 0 && worn.doubt != "":
+		return unknown(api.ComponentDisk, name, "its wear is unknown: "+worn.doubt)
 	case len(problems) > 0 || s.Status.Passed != nil:
 		healthy := "SMART reports no problem"
-		if s.wear() > 0 {
-			healthy += fmt.Sprintf(", %d%% worn", s.wear())
+		if worn.percent > 0 {
+			healthy += fmt.Sprintf(", %d%% worn", worn.percent)
 		}
 		return verdict(api.ComponentDisk, name, healthy, problems)
 	case len(s.Program.Messages) > 0:
@@ -93,7 +107,7 @@ func (s *smartData) judge(name string, failure error) api.HardwareComponent {
 	return unknown(api.ComponentDisk, name, "it reports no SMART status; SMART may be disabled, or hidden by a RAID controller")
 }
 
-func (s *smartData) problems() (found []string) {
+func (s *smartData) problems(worn wear) (found []string) {
 	count := func(what string, value, limit float64) {
 		if value >= limit {
 			found = append(found, fmt.Sprintf("%s: %.0f", what, value))
@@ -107,16 +121,14 @@ func (s *smartData) problems() (found []string) {
 			found = append(found, text)
 		}
 	}
-	if s.wear() >= wearPercentMax {
-		found = append(found, fmt.Sprintf("%d%% worn", s.wear()))
+	if worn.percent >= wearPercentMax {
+		found = append(found, fmt.Sprintf("%d%% worn", worn.percent))
 	}
 	for _, a := range s.ATA.Table {
 		if a.WhenFailed == "now" {
 			found = append(found, a.Name+" has reached its threshold")
 		} else if limit := ataLimits[a.Name]; limit > 0 {
-			var raw float64
-			_, _ = fmt.Sscan(a.Raw.String, &raw) // the numeric raw value can pack several counters
-			count(a.Name, raw, limit)
+			count(a.Name, a.raw(), limit)
 		}
 	}
 	scsi := s.SCSIErrors
@@ -125,15 +137,4 @@ func (s *smartData) problems() (found []string) {
 	count("uncorrected errors", scsi.Read.Uncorrected+scsi.Write.Uncorrected+scsi.Verify.Uncorrected, 1)
 	count("grown defects", s.SCSIDefects, remappedMax)
 	return found
-}
-
-// wear is the used part of the rated endurance, in percent.
-func (s *smartData) wear() int {
-	wear := max(s.NVMe.Wear, s.SCSIWear)
-	for _, a := range s.ATA.Table {
-		if ataLifeLeft[a.Name] == a.ID && a.Value > 0 { // 0: the disk does not maintain the value
-			wear = max(wear, 100-a.Value)
-		}
-	}
-	return wear
 }
