@@ -36,6 +36,7 @@ suggests:
   - grub-xen-host
   - ifenslave
   - ipmitool
+  - keyutils
   - libvirt-daemon-driver-xen
   - linux-image-amd64 | linux-image-cloud-amd64 # not recommended: that would add a kernel to hosts that run another
   - nfs-common

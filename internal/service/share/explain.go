@@ -39,7 +39,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 
 func mountNotes(c service.Caller, view *fsm.View, spec mount.Spec) []api.Note {
 	notes := []api.Note{plannote.Info("share", "nodes that allow host commands, also later ones, install %s and mount %s at %s",
-		spec.Package(), spec.Source, spec.Point).On(spec.Kind, spec.Name)}
+		strings.Join(spec.Packages(), " and "), spec.Source, spec.Point).On(spec.Kind, spec.Name)}
 	var manual []string
 	for _, report := range inspect(c, view, spec) {
 		if report.State == api.MountManual {

@@ -49,7 +49,7 @@ func (m *Mounter) installed() (specs []Spec) {
 		text := m.read(file)
 		point := setting(text, "Where")
 		if m.ownUnit(point) != "" {
-			specs = append(specs, Spec{Source: setting(text, "What"), Point: point})
+			specs = append(specs, Spec{Source: sourceOf(text), Point: point})
 		}
 	}
 	return specs
@@ -68,7 +68,7 @@ func (m *Mounter) converge(ctx context.Context, goal Goal, a *attempt) error {
 		}
 	}
 	credentials, unread := m.newCredentials(ctx, goal, a)
-	moved := setting(have, "What") != goal.Source
+	moved := sourceOf(have) != goal.Source
 	if unread != nil && moved { // otherwise the installed credentials may still work
 		return unread
 	}
@@ -134,7 +134,7 @@ func (m *Mounter) change(ctx context.Context, verb string, s Spec, input string)
 	result, output, err := plugins.RunCommand(ctx, m.Runner, plugins.Command{
 		ID:      commandPrefix + rand.Text(),
 		Argv:    []string{"sh", "-c", script, "change.sh", verb, unitName(s.Point), s.Point, credentialsFile(s.Point)},
-		Env:     []string{"FILE_SYSTEM=" + s.fileSystem(), "PACKAGE=" + s.Package()},
+		Env:     []string{"FILE_SYSTEM=" + s.fileSystem(), "PACKAGES=" + strings.Join(s.Packages(), " ")},
 		Stdin:   []byte(input),
 		Timeout: commandTimeout,
 	})

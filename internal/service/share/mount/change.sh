@@ -21,9 +21,12 @@ control() {
   exit 1
 }
 
-install_package() {
-  command -v "mount.${FILE_SYSTEM:?}" >/dev/null && return
-  DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-remove --no-install-recommends "${PACKAGE:?}" >/dev/null
+# Most shares mount without keyutils, so only a missing mount helper is an error.
+install_packages() {
+  command -v "mount.${FILE_SYSTEM:?}" >/dev/null && command -v request-key >/dev/null && return
+  # shellcheck disable=SC2086 # it is a list of words
+  DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-remove --no-install-recommends ${PACKAGES:?} >/dev/null ||
+    command -v "mount.$FILE_SYSTEM" >/dev/null
 }
 
 case $verb in
@@ -35,7 +38,7 @@ install)
   systemctl daemon-reload
   ;;
 start)
-  install_package
+  install_packages
   if ! findmnt --nocanonicalize --mountpoint "$point" >/dev/null; then
     mkdir -p "$point"
     # Not even root can write below an immutable directory. The agent's own checks do not depend on this.

@@ -39,9 +39,7 @@ func (m *Mounter) verify(s Spec) error {
 	if entry.Point != s.Point {
 		return errNotMounted
 	}
-	have := strings.TrimSuffix(entry.Source, "/")
-	want := strings.TrimSuffix(s.Source, "/")
-	if have != want && (!s.smb() || !strings.EqualFold(have, want)) {
+	if !s.spelledAs(entry.Source) && !m.mountedByOwnUnit(s, entry) {
 		return fmt.Errorf("%s has %s mounted instead of %s", s.Point, entry.Source, s.Source)
 	}
 	for _, option := range entry.Options {
@@ -50,6 +48,18 @@ func (m *Mounter) verify(s Spec) error {
 		}
 	}
 	return nil
+}
+
+func (s Spec) spelledAs(source string) bool {
+	have := strings.TrimSuffix(source, "/")
+	want := strings.TrimSuffix(s.Source, "/")
+	return have == want || s.smb() && strings.EqualFold(have, want)
+}
+
+// mountedByOwnUnit recognizes a share that the kernel lists under the server name of an earlier mount, or under the target of a
+// symbolic link. A unit gets another source only after its former share was unmounted.
+func (m *Mounter) mountedByOwnUnit(s Spec, entry mounttable.Entry) bool {
+	return strings.HasPrefix(entry.Type, s.fileSystem()) && sourceOf(m.ownUnit(s.Point)) == s.Source
 }
 
 // status does not block.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"os/exec"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -62,7 +63,7 @@ func (h *host) Start(_ context.Context, c plugins.Command) error {
 	case "install":
 		h.files[unit] = &fstest.MapFile{Data: c.Stdin}
 	case "start":
-		h.mount(setting(string(h.files[unit].Data), "What"), "rw,hard")
+		h.mount(strings.ReplaceAll(sourceOf(string(h.files[unit].Data)), " ", `\040`), "rw,hard")
 	case "remove":
 		delete(h.files, unit)
 		fallthrough
@@ -184,4 +185,50 @@ func TestANewPasswordWaitsForTasksAndLocksNoAccount(t *testing.T) {
 		h.pass("", Goal{Spec: store.Spec, Revision: 3})
 		h.pass("start", Goal{Spec: store.Spec, Revision: 4})
 	})
+}
+
+func TestTheNodesOwnMountIsRecognizedUnderAnySpelling(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t)
+		h.pass("install start", pool)
+		h.mount("192.0.2.1:/volume1/vms", "rw,hard")
+		h.pass("", pool)
+		h.usable(pool, true)
+		moved := pool
+		moved.Source = "new:/vms"
+		h.usable(moved, false)
+		h.files[mountInfo].Data = []byte("9 1 8:1 / /mnt/nas rw - ext4 /dev/sda1 rw\n")
+		h.usable(pool, false)
+	})
+}
+
+func TestANameIsEscapedInTheUnit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t)
+		goal := pool
+		goal.Source = "nas:/Büro (R&D) 100%h"
+		h.pass("install start", goal)
+		h.pass("", goal)
+		h.usable(goal, true)
+		if got := setting(h.mounter.ownUnit(goal.Point), "What"); got != "nas:/Büro (R&D) 100%%h" {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+func TestManualStepsEscapeTheNameAndKeepItsSpelling(t *testing.T) {
+	spec := pool.Spec
+	spec.Source = "nas:/Tom's R&D `x` 5%s"
+	steps := spec.Steps()
+	line, err := exec.Command("sh", "-c", strings.TrimSuffix(steps[len(steps)-2], ">>/etc/fstab")).Output()
+	fields := strings.Fields(string(line))
+	if err != nil || len(fields) != 6 || fields[0] != strings.ReplaceAll(spec.Source, " ", `\040`) {
+		t.Fatalf("got %q, %v", line, err)
+	}
+	if !strings.Contains(fields[3], "nosharecache") {
+		t.Errorf("got the options %s", fields[3])
+	}
+	if install := store.Steps()[0]; !strings.Contains(install, "keyutils") {
+		t.Errorf("got %q", install)
+	}
 }

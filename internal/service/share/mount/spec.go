@@ -50,12 +50,12 @@ func (s Spec) sameMount(other Spec) bool {
 
 func (s Spec) smb() bool { return strings.HasPrefix(s.Source, "//") }
 
-// Package is the Debian package that mounts the share.
-func (s Spec) Package() string {
+// Packages are the Debian packages that mount the share.
+func (s Spec) Packages() []string {
 	if s.smb() {
-		return "cifs-utils"
+		return []string{"cifs-utils", "keyutils"} // the kernel needs the second to follow a DFS referral
 	}
-	return "nfs-common"
+	return []string{"nfs-common"}
 }
 
 func (s Spec) fileSystem() string {

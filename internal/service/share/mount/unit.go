@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -40,8 +42,12 @@ func (s Spec) unit(header string) string {
 	if !s.smb() {
 		options += ",retry=0" // report the server's answer instead of a timeout
 	}
-	return fmt.Sprintf(unitFormat, header, s.Kind, s.Name, s.Source, s.Point, s.fileSystem(), options)
+	what := strings.ReplaceAll(s.Source, "%", "%%") // systemd expands specifiers
+	return fmt.Sprintf(unitFormat, header, s.Kind, s.Name, what, s.Point, s.fileSystem(), options)
 }
+
+// sourceOf is the share that a unit mounts.
+func sourceOf(unit string) string { return strings.ReplaceAll(setting(unit, "What"), "%%", "%") }
 
 // setting reads a value from the text of a unit.
 func setting(unit, key string) string {
@@ -82,13 +88,14 @@ func credentialsText(secret []byte) (string, error) {
 
 // Steps are the commands for a root shell that mount the share by hand. Each may only run if the one before has succeeded.
 func (s Spec) Steps() []string {
-	steps := []string{"apt install " + s.Package(), "P=" + s.Point, "mkdir -p $P", "rmdir $P", "mkdir $P", "chattr +i $P"}
-	options := s.allOptions() + ",bg"
+	steps := []string{"apt install " + strings.Join(s.Packages(), " "), "P=" + s.Point,
+		"mkdir -p $P", "rmdir $P", "mkdir $P", "chattr +i $P"}
+	options := s.allOptions() + ",bg,nosharecache" // otherwise the kernel may list it under the server name of another mount
 	if s.smb() {
 		options = s.allOptions()
 		steps = append(steps, "read -rp 'User: ' U", "IFS= read -rsp 'Password: ' W",
 			`printf 'username=%s\npassword=%s\n' "$U" "$W" | install -D -m 0600 /dev/stdin `+credentialsFile(s.Point))
 	}
 	line := strings.Join([]string{strings.ReplaceAll(s.Source, " ", `\040`), s.Point, s.fileSystem(), options}, " ")
-	return append(steps, `printf '\n%s\n' '`+line+` 0 0' >>/etc/fstab`, "mount $P")
+	return append(steps, `printf '\n%s\n' `+cmdline.Quote(line+" 0 0")+" >>/etc/fstab", "mount $P")
 }
