@@ -236,6 +236,9 @@ func (f *fake) list(args []string) (string, error) {
 		return "", err
 	}
 	if len(a.rest) != 1 || a.rest[0] != group {
+		if !strings.Contains(a.values["--config"], "log/report_command_log=0") {
+			return "", errors.New("") // the reason is only in the report
+		}
 		return "", fmt.Errorf("Volume group %q not found", strings.Join(a.rest, " "))
 	}
 	rows := []map[string]string{{"lv_name": fakeThin, "lv_size": strconv.Itoa(fakeTotal), "lv_time": "1", "lv_active": "active", "pool_lv": "",

@@ -142,7 +142,9 @@ func (p *pool) look(ctx context.Context) (content, error) {
 }
 
 func (p *pool) list(ctx context.Context) (content, error) {
-	out, err := p.read(ctx, "lvs", "--reportformat", "json", "--units", "b", "--nosuffix", "--config", `report/time_format="%s" report/binary_values_as_numeric=0`,
+	// Since 2.03.26, LVM would otherwise put its errors into the JSON report.
+	const settings = `report/time_format="%s" report/binary_values_as_numeric=0 log/report_command_log=0`
+	out, err := p.read(ctx, "lvs", "--reportformat", "json", "--units", "b", "--nosuffix", "--config", settings,
 		"-o", "lv_name,lv_size,lv_time,lv_active,pool_lv,origin,lv_tags,data_percent,metadata_percent,zero", p.group)
 	if err != nil {
 		return content{}, err
