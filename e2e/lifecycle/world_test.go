@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -226,7 +227,16 @@ func get[T any](r *region, path string) (v T) {
 }
 
 func list[T any](r *region, plural string) []T {
-	return get[struct{ Items []T }](r, plural).Items
+	var page struct {
+		Items []T
+		Next  string
+	}
+	_, err := r.client.Call(context.Background(), http.MethodGet, "/v1/"+plural, url.Values{"limit": {"5000"}}, nil, &page)
+	check(err)
+	if page.Next != "" {
+		fail("a list has a second page", "%s", plural)
+	}
+	return page.Items
 }
 
 func (g *guest) vm() api.VM { return get[api.VM](g.region, "vms/"+g.name) }
