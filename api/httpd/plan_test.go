@@ -13,6 +13,7 @@ import (
 // unplanned are the requests that are no GET and have no plan, with the reason.
 func unplanned() map[string]string {
 	return map[string]string{
+		"POST /v1/plan":                          "it only plans",
 		"POST /v1/cluster/backup":                "reads the state",
 		"POST /v1/updates/plan":                  "is a plan",
 		"PUT /v1/images/{name}/content":          "sends the bytes of an image that is in the catalogue",

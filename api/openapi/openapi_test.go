@@ -92,7 +92,7 @@ func TestOperationsDeclarePlansAndErrors(t *testing.T) {
 	paths := annotated[document](t).Paths
 	for route, methods := range paths {
 		for method, op := range methods {
-			plans := slices.Contains(op.Parameters, struct{ Name string }{"plan"})
+			plans := slices.Contains(op.Parameters, struct{ Name string }{"plan"}) || route == "/v1/plan" // which always plans
 			if plans != strings.Contains(string(op.Responses["200"]), `/Plan"`) {
 				t.Errorf("%s %s: plan parameter %t, response %s", method, route, plans, op.Responses["200"])
 			}
