@@ -62,6 +62,7 @@ type host struct {
 	writing  map[string]int
 	commands map[*process]int
 	written  int64
+	scanned  []string // the LUNs of the last Read
 }
 
 // process implements volumegroup.Host for one run of an agent.
@@ -163,8 +164,9 @@ func (a *array) allocate(l layout, name volumegroup.Name, bytes int64) bool {
 	return l.bytes(name) >= bytes
 }
 
-func (p *process) Read(context.Context, string) (group volumegroup.Group, _ error) {
+func (p *process) Read(_ context.Context, _ string, luns []string) (group volumegroup.Group, _ error) {
 	p.locked(func() {
+		p.scanned = luns
 		group = volumegroup.Group{TotalBytes: arrayExtents * extentBytes, FreeBytes: arrayExtents * extentBytes, Tags: p.tags,
 			Identity: api.SANIdentity{UUID: "vg", Devices: map[string]string{"pv": p.wwid}},
 			Volumes:  map[volumegroup.Name]volumegroup.Volume{}}

@@ -10,6 +10,7 @@ package sanpool
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -124,7 +125,7 @@ func (s *Storage) read(ctx context.Context, p pool) (volumegroup.Group, error) {
 	if err := ctx.Err(); err != nil {
 		return volumegroup.Group{}, err
 	}
-	group, err := s.host.Read(ctx, p.group)
+	group, err := s.host.Read(ctx, p.group, s.knownLUNs(p))
 	if err != nil {
 		return group, err
 	}
@@ -148,6 +149,15 @@ func (s *Storage) read(ctx context.Context, p pool) (volumegroup.Group, error) {
 		}
 	}
 	return group, nil
+}
+
+// knownLUNs is empty until a node has seen the group.
+func (s *Storage) knownLUNs(p pool) []string {
+	row := fsm.SANGroups.Get(s.view(), p.name)
+	if row == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Values(row.Identity.Devices))
 }
 
 // Status implements plugins.Storage.

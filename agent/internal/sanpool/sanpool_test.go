@@ -77,6 +77,16 @@ func TestASnapshotReservesRoomForChangesUntilThePoolIsFull(t *testing.T) {
 	wantError(t, s.first.MakeRoom(s.work, s.pool, s.id, sanpool.Demand{}), api.CodeLimit, "not enough space")
 }
 
+func TestANodeScansOnlyTheLUNsThatTheClusterKnows(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	_, err := s.second.Status(t.Context(), s.pool)
+	check(t, err)
+	if got := s.hosts["node2"].scanned; len(got) != 1 || got[0] != "naa.1" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestAFailoverPassesOnTheWritesButNotTheSpace(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

@@ -64,9 +64,33 @@ func multipathWWID(sys fs.FS, device, shown string) (id string, _ error) {
 	return id, nil
 }
 
-func inMultipath(sys fs.FS, device string) bool {
-	holders, _ := fs.Glob(sys, device+"/holders/*") // the pattern is valid
-	return slices.ContainsFunc(holders, func(holder string) bool { return isMultipath(sys, "block/"+path.Base(holder)) })
+func inMultipath(sys fs.FS, device string) bool { return multipathOf(sys, device) != "" }
+
+// multipathOf is the kernel's name for the multipath device above a path; empty: there is none.
+func multipathOf(sys fs.FS, device string) string {
+	holders, _ := fs.ReadDir(sys, device+"/holders") // a device that has gone has none
+	for _, holder := range holders {
+		if isMultipath(sys, "block/"+holder.Name()) {
+			return holder.Name()
+		}
+	}
+	return ""
+}
+
+// deviceFlags keep LVM from scanning other LUNs, where a dead one would block it. They are empty if this host lacks one of the LUNs.
+func deviceFlags(sys fs.FS, luns []string) []string {
+	paths := pathsByWWID(sys)
+	var devices []string
+	for _, id := range luns {
+		if len(paths[id]) == 0 {
+			return nil
+		}
+		for _, disk := range paths[id] {
+			devices = append(devices, "/dev/"+cmp.Or(multipathOf(sys, disk), path.Base(disk)))
+		}
+	}
+	slices.Sort(devices)
+	return each("--devices", slices.Compact(devices))
 }
 
 // pathsByWWID omits the paths that NVMe combines by itself.

@@ -69,9 +69,9 @@ func (h *Host) Map(ctx context.Context, name volumegroup.Name) error {
 		return err
 	}
 	if _, ok := mapped[name]; ok {
-		return h.run(ctx, "lvm", "lvchange", "--config", reading, "--refresh", name.String())
+		return h.lvm(ctx, name.Group, "lvchange", "--config", reading, "--refresh", name.String())
 	}
-	return h.run(ctx, "lvm", "lvchange", "--config", reading, "--activate", "y", "--ignoreactivationskip", name.String())
+	return h.lvm(ctx, name.Group, "lvchange", "--config", reading, "--activate", "y", "--ignoreactivationskip", name.String())
 }
 
 // Unmap implements volumegroup.Mappings. Unlike lvchange, dmsetup works while the storage is unreachable.

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -68,12 +70,28 @@ func refuse(format string, args ...any) *api.Error {
 	return api.Errorf(api.CodeUnavailable, format, args...)
 }
 
-// Read implements volumegroup.Metadata. With --readonly, LVM writes nothing, and does not wait for a command that is stuck.
-func (h *Host) Read(ctx context.Context, group string) (volumegroup.Group, error) {
+// Read implements volumegroup.Metadata. It scans all devices only if the known LUNs hold just a part of the group, as after vgextend.
+func (h *Host) Read(ctx context.Context, name string, luns []string) (volumegroup.Group, error) {
+	devices := deviceFlags(h.sys, luns)
+	group, err := h.readFrom(ctx, name, devices)
+	if err != nil && len(devices) > 0 && group.Incomplete {
+		group, err = h.readFrom(ctx, name, nil)
+	}
+	if err != nil {
+		return group, err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.luns[name] = slices.AppendSeq(slices.Clone(luns), maps.Values(group.Identity.Devices))
+	return group, nil
+}
+
+// readFrom passes --readonly, with which LVM writes nothing, and does not wait for a command that is stuck.
+func (h *Host) readFrom(ctx context.Context, group string, devices []string) (volumegroup.Group, error) {
 	args := []string{"fullreport", "--config", reading, "--readonly", "--foreign", "--shared", "--reportformat", "json",
 		"--units", "b", "--nosuffix", group}
 	for try := 1; ; try++ {
-		out, err := plugins.RunProgram(ctx, readTimeout, nil, "lvm", append(args, strings.Fields(reportFields)...)...)
+		out, err := plugins.RunProgram(ctx, readTimeout, nil, "lvm", slices.Concat(args, devices, strings.Fields(reportFields))...)
 		switch {
 		case err == nil:
 			return ParseReport(h.sys, group, out)
@@ -108,6 +126,7 @@ func ParseReport(sys fs.FS, name string, out []byte) (group volumegroup.Group, e
 		return group, refuse("volume group %s belongs to the host with the system ID %q", name, vg.SystemID).
 			Do(`if that host does not use it, run there: vgchange --systemid "" %s`, name)
 	case vg.Missing > 0:
+		group.Incomplete = true
 		return group, refuse("this node does not see %d of the devices of volume group %s", vg.Missing, name).
 			Do("connect the node to all LUNs of the group")
 	}

@@ -22,9 +22,10 @@ import (
 const LockFile = "/run/debvisor-san.lock"
 
 // Settings that override lvm.conf. Hints would hide physical volumes that another host has added. global/metadata_read_only is
-// not among them, because LVM 2.03.16 ignores it. Since 2.03, only commands that change a group repair its metadata.
+// not among them, because LVM 2.03.16 ignores it. Since 2.03, only commands that change a group repair its metadata. Since
+// 2.03.26, a JSON report takes the errors away from standard error, unless the command log is off.
 const (
-	writing = `devices/hints="none" devices/scan_lvs=0 report/compact_output=0`
+	writing = `devices/hints="none" devices/scan_lvs=0 report/compact_output=0 log/report_command_log=0`
 	reading = writing + " backup/backup=0 backup/archive=0"
 )
 
@@ -36,8 +37,9 @@ type Host struct {
 	img      plugins.QemuImg
 	sys      fs.FS
 
-	mu   sync.Mutex // guards lock
+	mu   sync.Mutex // guards the fields below
 	lock *os.File
+	luns map[string][]string // WWIDs, by volume group, as of its last Read
 }
 
 var _ volumegroup.Host = (*Host)(nil)
@@ -48,7 +50,7 @@ func New(lockPath string) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Host{lockPath: lockPath, img: img, sys: os.DirFS("/sys")}, nil
+	return &Host{lockPath: lockPath, img: img, sys: os.DirFS("/sys"), luns: map[string][]string{}}, nil
 }
 
 // Settled implements volumegroup.Mappings. Every command inherits the lock of one file, so a new agent gets that lock only when
@@ -98,8 +100,16 @@ func failure(err error) error {
 	return api.Errorf(api.CodeUnavailable, "%s", api.CleanText(err.Error(), api.TextLengthMax))
 }
 
-func (h *Host) change(ctx context.Context, command string, args ...string) error {
-	return h.run(ctx, "lvm", append([]string{command, "--config", writing, "--yes"}, args...)...)
+// lvm runs a command on the devices of one group.
+func (h *Host) lvm(ctx context.Context, group string, args ...string) error {
+	h.mu.Lock()
+	luns := h.luns[group]
+	h.mu.Unlock()
+	return h.run(ctx, "lvm", slices.Concat(args, deviceFlags(h.sys, luns))...)
+}
+
+func (h *Host) change(ctx context.Context, group, command string, args ...string) error {
+	return h.lvm(ctx, group, append([]string{command, "--config", writing, "--yes"}, args...)...)
 }
 
 func each(flag string, values []string) (args []string) {
@@ -114,32 +124,33 @@ func size(bytes int64) string { return fmt.Sprintf("%ds", (bytes+sectorBytes-1)/
 
 // Claim implements volumegroup.Metadata.
 func (h *Host) Claim(ctx context.Context, group, tag string) error {
-	return h.change(ctx, "vgchange", "--addtag", tag, group)
+	return h.change(ctx, group, "vgchange", "--addtag", tag, group)
 }
 
 // Create implements volumegroup.Metadata. Neither a booting host nor "vgchange -ay" activates the volume.
 func (h *Host) Create(ctx context.Context, name volumegroup.Name, bytes int64, tags []string) error {
 	args := []string{"--type", "linear", "--activate", "n", "--zero", "n", "--wipesignatures", "n", "--setautoactivation", "n",
 		"--setactivationskip", "y", "--size", size(bytes), "--name", name.Base(), name.Group}
-	return h.change(ctx, "lvcreate", append(each("--addtag", tags), args...)...)
+	return h.change(ctx, name.Group, "lvcreate", append(each("--addtag", tags), args...)...)
 }
 
 // Complete implements volumegroup.Metadata.
 func (h *Host) Complete(ctx context.Context, name volumegroup.Name) error {
-	return h.change(ctx, "lvrename", name.Group, name.Base(), name.Final().Base())
+	return h.change(ctx, name.Group, "lvrename", name.Group, name.Base(), name.Final().Base())
 }
 
 // Extend implements volumegroup.Metadata.
 func (h *Host) Extend(ctx context.Context, name volumegroup.Name, bytes int64) error {
-	return h.change(ctx, "lvextend", "--size", size(bytes), name.String())
+	return h.change(ctx, name.Group, "lvextend", "--size", size(bytes), name.String())
 }
 
 // Retag implements volumegroup.Metadata.
 func (h *Host) Retag(ctx context.Context, name volumegroup.Name, remove, add []string) error {
-	return h.change(ctx, "lvchange", slices.Concat(each("--deltag", remove), each("--addtag", add), []string{name.String()})...)
+	args := slices.Concat(each("--deltag", remove), each("--addtag", add), []string{name.String()})
+	return h.change(ctx, name.Group, "lvchange", args...)
 }
 
 // Remove implements volumegroup.Metadata.
 func (h *Host) Remove(ctx context.Context, name volumegroup.Name) error {
-	return h.change(ctx, "lvremove", name.String())
+	return h.change(ctx, name.Group, "lvremove", name.String())
 }

@@ -3,6 +3,7 @@ package sharedlvm_test
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,8 +36,8 @@ func sysfs() fstest.MapFS {
 		"dev/block/254:0/dm/uuid": "mpath-1", "dev/block/254:0/slaves/sda": "", "dev/block/254:0/slaves/sdb": "",
 		"dev/block/253:0/dm/uuid": "mpath-2", "dev/block/253:0/slaves/sda": "", "dev/block/253:0/slaves/sdc": "",
 		"dev/block/8:0/device/wwid": "naa.1", "block/sda/device/wwid": "naa.1", "block/sdb/device/wwid": "naa.1",
-		"block/sdc/device/wwid": "naa.2",
-		"dev/block/259:0/wwid":  "eui.1", "block/nvme0n1/wwid": "eui.1", "block/nvme0c0n1/wwid": "eui.1", "block/nvme0c0n1/hidden": "1",
+		"block/sdc/device/wwid": "naa.2", "block/dm-0/dm/uuid": "mpath-1", "block/sda/holders/dm-0": "", "block/sdb/holders/dm-0": "",
+		"dev/block/259:0/wwid": "eui.1", "block/nvme0n1/wwid": "eui.1", "block/nvme0c0n1/wwid": "eui.1", "block/nvme0c0n1/hidden": "1",
 	} {
 		sys[name] = &fstest.MapFile{Data: []byte(text + "\n")}
 	}
@@ -69,6 +70,54 @@ func TestUnsafeGroupsAreRefusedWithTheReason(t *testing.T) {
 		if api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), reason) {
 			t.Errorf("want %q, got %v", reason, err)
 		}
+	}
+}
+
+// fakeLVM returns a host whose lvm is a script, and a function that takes the --devices of each call so far.
+func fakeLVM(t *testing.T, script string) (host *sharedlvm.Host, devices func() string) {
+	dir := t.TempDir()
+	log := filepath.Join(dir, "log")
+	const note = `#!/bin/sh
+for word; do [ "$last" = --devices ] && devices=$devices$word; last=$word; done
+echo "${devices:-all}" >>"${0%/*}/log"
+`
+	if err := os.WriteFile(filepath.Join(dir, "lvm"), []byte(note+script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir)
+	return sharedlvm.NewOn(sysfs(), filepath.Join(dir, "lock")), func() string {
+		text, _ := os.ReadFile(log) // no file: no call
+		_ = os.Remove(log)
+		return strings.Join(strings.Fields(string(text)), " ")
+	}
+}
+
+func TestCommandsTouchOnlyTheLUNsOfTheirGroup(t *testing.T) {
+	incomplete := strings.Replace(report, `count":"0`, `count":"1`, 1)
+	host, devices := fakeLVM(t, `if [ "$devices" = /dev/sdc ]; then echo '`+incomplete+`'; else echo '`+report+`'; fi`)
+	name := volumegroup.Name{Group: "vms", ID: volumeID}
+	for _, c := range []struct{ known, read, later string }{
+		{"", "all", "/dev/dm-0"},
+		{"naa.1", "/dev/dm-0", "/dev/dm-0"},
+		{"naa.2", "/dev/sdc all", "/dev/dm-0/dev/sdc"}, // the group was extended
+		{"naa.1 naa.absent", "all", "all"},
+	} {
+		_, err := host.Read(t.Context(), "vms", strings.Fields(c.known))
+		if got := devices(); err != nil || got != c.read {
+			t.Errorf("%+v: read %q, %v", c, got, err)
+		}
+		err = errors.Join(host.Extend(t.Context(), name, api.GiB), host.Map(t.Context(), name))
+		if got := devices(); err != nil || got != c.later+" "+c.later {
+			t.Errorf("%+v: changed %q, %v", c, got, err)
+		}
+	}
+}
+
+func TestAMissingGroupIsExplainedWhereLVMPutsErrorsIntoItsReport(t *testing.T) {
+	host, _ := fakeLVM(t, `case $* in *report_command_log=0*) echo 'Volume group "vms" not found' >&2; esac; exit 5`)
+	_, err := host.Read(t.Context(), "vms", nil)
+	if api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), "does not see volume group") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -79,7 +79,7 @@ func (h *Host) changeVolume(name volumegroup.Name, edit func(*volumegroup.Volume
 }
 
 // Read implements volumegroup.Metadata.
-func (h *Host) Read(_ context.Context, name string) (volumegroup.Group, error) {
+func (h *Host) Read(_ context.Context, name string, _ []string) (volumegroup.Group, error) {
 	m, err := h.load(name)
 	group := volumegroup.Group{TotalBytes: groupBytes, FreeBytes: groupBytes, Tags: m.Tags, MetadataBytes: 128 * api.MiB,
 		Volumes:  map[volumegroup.Name]volumegroup.Volume{},

@@ -20,8 +20,9 @@ type Host interface {
 // Metadata reads and changes a volume group. All methods but Read need the cluster's lock. They return only when they can write
 // nothing more, even if their context ends.
 type Metadata interface {
-	// Read returns CodeUnavailable, with the reason, for a group that this host cannot share safely.
-	Read(ctx context.Context, group string) (Group, error)
+	// Read returns CodeUnavailable, with the reason, for a group that this host cannot share safely. luns are the WWIDs that the
+	// group is known to have, if any. Read and the later commands on the group then touch no LUN outside it.
+	Read(ctx context.Context, group string, luns []string) (Group, error)
 	// Claim adds a tag to the group.
 	Claim(ctx context.Context, group, tag string) error
 	// Create allocates a logical volume, without mapping or erasing it.
@@ -82,6 +83,7 @@ type Group struct {
 	Volumes    map[Name]Volume
 
 	MetadataBytes int64 // size of its smallest metadata area
+	Incomplete    bool  // Read has failed because some of its devices are missing
 }
 
 // Volume is a logical volume.
