@@ -54,10 +54,6 @@ func TestASnapshotReservesRoomForChangesUntilThePoolIsFull(t *testing.T) {
 	s := newSite(t)
 	size := func() int64 { return s.volumes.bytes(diskName(s.id)) }
 	created := size()
-	check(t, s.first.MakeRoom(s.work, s.pool, s.id, sanpool.Demand{}))
-	if size() != created {
-		t.Errorf("a full disk without snapshots grew to %d", size())
-	}
 	reserved := s.pool
 	reserved.ReserveBytes = arrayExtents * extentBytes
 	wantError(t, s.first.MakeRoom(s.work, reserved, s.id, sanpool.Demand{Snapshot: true}), api.CodeLimit, "not enough space")
@@ -75,6 +71,24 @@ func TestASnapshotReservesRoomForChangesUntilThePoolIsFull(t *testing.T) {
 		t.Errorf("the guest got only %d bytes of the pool", size())
 	}
 	wantError(t, s.first.MakeRoom(s.work, s.pool, s.id, sanpool.Demand{}), api.CodeLimit, "not enough space")
+}
+
+func TestAnImageWithoutSnapshotsIsExtendedBeforeItReachesItsEnd(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	created := s.volumes.bytes(diskName(s.id))
+	for _, step := range []struct{ end, least, most int64 }{
+		{diskBytes / 2, created, created},
+		{diskBytes, diskBytes + diskBytes/16, diskBytes + diskBytes/8},
+		{diskBytes + api.MiB, diskBytes + diskBytes/16, diskBytes + diskBytes/8},
+	} {
+		s.images[0].EndBytes = step.end
+		s.hosts["node1"].written += extentBytes
+		check(t, s.first.GrowAhead(s.work, s.pool))
+		if size := s.volumes.bytes(diskName(s.id)); size < step.least || size > step.most {
+			t.Errorf("%+v: the volume has %d bytes", step, size)
+		}
+	}
 }
 
 func TestANodeScansOnlyTheLUNsThatTheClusterKnows(t *testing.T) {

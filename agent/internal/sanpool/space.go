@@ -14,17 +14,20 @@ const (
 	headroomMin = 32 * api.MiB
 	headroomMax = 4 * api.GiB
 	checkEvery  = 4 * api.MiB // written to a volume
+
+	unflushedMax = 8 * api.GiB // of new clusters that QEMU's refcount cache can hide from the device
 )
 
 func wholeSectors(bytes int64) int64 { return (bytes + sectorBytes - 1) / sectorBytes * sectorBytes }
 
-// reservedBytes holds a full disk, its tables (160 MiB for each TiB) and more than slackBytes.
+// reservedBytes holds a full disk, its tables (160 MiB for each TiB) and more than slackBytes. An image can outgrow it even without
+// snapshots, because QEMU skips the gaps of discarded clusters that are too small for a write.
 func reservedBytes(diskBytes int64) int64 { return diskBytes + diskBytes/4096 + 32*api.MiB }
 
 // slackBytes is what QEMU needs behind an image for the tables of a snapshot and for dirty bitmaps.
 func slackBytes(diskBytes int64) int64 { return diskBytes/32768 + 8*api.MiB }
 
-// headroomBytes is what a guest with snapshots can write while its volume is being extended.
+// headroomBytes is what a guest can write while its volume is being extended.
 func headroomBytes(diskBytes int64) int64 { return min(max(diskBytes/16, headroomMin), headroomMax) }
 
 func checkSpace(spec plugins.PoolSpec, group volumegroup.Group, need int64) error {
@@ -82,7 +85,7 @@ func (s *Storage) makeRoom(ctx context.Context, spec plugins.PoolSpec, v volume,
 		spec.ReserveBytes = 0
 	}
 	enough := usage.MappedBytes >= needed
-	if enough && (!usage.Snapshots || usage.MappedBytes >= end+headroom) {
+	if enough && usage.MappedBytes >= end+headroom {
 		return nil
 	}
 	err = s.extend(ctx, spec, v, needed, max(needed, end+2*headroom))
@@ -127,7 +130,7 @@ func (s *Storage) extend(ctx context.Context, spec plugins.PoolSpec, v volume, n
 	})
 }
 
-// GrowAhead makes room in the volumes with snapshots that have been written to since the last call.
+// GrowAhead makes room in the volumes that have been written to since the last call.
 func (s *Storage) GrowAhead(ctx context.Context, spec plugins.PoolSpec) error {
 	p, err := poolOf(spec)
 	if err != nil {
@@ -155,8 +158,11 @@ func (s *Storage) hasWritten(v volume, written int64) bool {
 // growAhead needs no pin: if the volume is released meanwhile, its device is gone and the lock is refused.
 func (s *Storage) growAhead(ctx context.Context, spec plugins.PoolSpec, v volume) error {
 	usage, err := s.host.Usage(v.final())
-	if err != nil || !usage.Snapshots {
+	if err != nil {
 		return err
+	}
+	if !usage.Snapshots && usage.MappedBytes-usage.EndBytes > unflushedMax+headroomBytes(usage.DiskBytes) {
+		return nil // QEMU need not be asked
 	}
 	return s.makeRoom(ctx, spec, v, Demand{})
 }
