@@ -202,6 +202,7 @@ type problems struct {
 	list               []*Error
 	clusterSecretsOnly bool // as before VersionExternalSecrets
 	bucketLocksOnly    bool // as before cluster version 5
+	plainSharesOnly    bool // likewise
 }
 
 const problemsMax = 20

@@ -4,12 +4,14 @@ package api
 // secret store.
 const VersionExternalSecrets = 4
 
-// secretUser is a kind that could refer only to the cluster's own secrets before VersionExternalSecrets.
+// secretUser is a kind that could refer only to the cluster's own secrets before VersionExternalSecrets, or that
+// cluster version 5 has relaxed.
 type secretUser interface{ validateWith(p problems) error }
 
 func validateSecretsAt(o Object, clusterVersion uint32) error {
 	if user, ok := o.(secretUser); ok {
-		return user.validateWith(problems{clusterSecretsOnly: clusterVersion < VersionExternalSecrets, bucketLocksOnly: clusterVersion < 5})
+		return user.validateWith(problems{clusterSecretsOnly: clusterVersion < VersionExternalSecrets,
+			bucketLocksOnly: clusterVersion < 5, plainSharesOnly: clusterVersion < 5})
 	}
 	return o.Validate()
 }

@@ -46,8 +46,9 @@ func (o *Pool) NeedsVersion() (uint32, string) {
 }
 
 // Validate implements Object.
-func (o *Pool) Validate() error {
-	var p problems
+func (o *Pool) Validate() error { return o.validateWith(problems{}) }
+
+func (o *Pool) validateWith(p problems) error {
 	o.check(&p, false)
 	o.checkDriver(&p)
 	o.checkShare(&p)

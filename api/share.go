@@ -29,16 +29,24 @@ const (
 	MountUnknown  = "unknown"
 )
 
-// These values go into unit files and fstab, so the patterns exclude quotes, backslashes, percent signs and commas.
+// These values go into unit files and fstab.
 const (
 	shareHost    = `([A-Za-z0-9][\w.-]*|\[[0-9A-Fa-f:]+\])`
-	shareSegment = `/\.?[\w@+-][\w.@+-]*( [\w.@+-]+)*\$?`
+	plainSegment = `/\.?[\w@+-][\w.@+-]*( [\w.@+-]+)*\$?` // before cluster version 5
+
+	// notInShare has the separators of mount helpers, the dollar sign, which only some versions of systemd expand, and controls. Unlike
+	// classes of Unicode, ranges mean the same to every release.
+	notInShare   = `\x00-\x20\x7f-\x9f/\\,:"$\x{200e}\x{200f}\x{2028}-\x{202e}\x{2066}-\x{2069}\x{fdd0}-\x{fdef}\x{feff}\x{fffd}-\x{ffff}`
+	shareSegment = `/\.?[^.` + notInShare + `]( *[^` + notInShare + `])*\$?`
+
 	commonOption = `noatime|nodiratime|relatime|nosuid|nodev|noexec|rw|hard|(rsize|wsize|port)=\d{1,7}`
 )
 
 var (
 	nfsSource  = lazyRegexp(`^` + shareHost + `:(/|(` + shareSegment + `)+)$`)
 	smbSource  = lazyRegexp(`^//[A-Za-z0-9][\w.-]*(` + shareSegment + `)+$`)
+	plainNFS   = lazyRegexp(`^` + shareHost + `:(/|(` + plainSegment + `)+)$`)
+	plainSMB   = lazyRegexp(`^//[A-Za-z0-9][\w.-]*(` + plainSegment + `)+$`)
 	mountPoint = lazyRegexp(`^/(mnt|srv|media)(/\w[\w.-]*)+$`)
 	optionName = lazyRegexp(`^[\w.-]{0,32}`)
 	nfsOption  = lazyRegexp(`^(` + commonOption + `|noresvport|nconnect=([1-9]|1[0-6])|` +
@@ -85,7 +93,7 @@ func (s *BackupStore) checkShare(p *problems) {
 		_ = p.add("smb", "cannot be combined with nfs")
 	case s.NFS != "":
 		checkNFS(p, s.NFS)
-	case len(s.SMB) > shareLengthMax || !smbSource().MatchString(s.SMB): // never shown: it may contain a password
+	case !isSMBShare(p, s.SMB): // never shown: it may contain a password
 		_ = p.add("smb", "is not the name of an SMB share").Allow("//HOST/SHARE[/DIRECTORY], without a user name")
 	case p.checkSecret("credential", s.Credential) != nil:
 		_ = p.add("credential", "must name a secret").Do("store USER:PASSWORD first: debvisor secret put NAME")
@@ -96,10 +104,23 @@ func (s *BackupStore) checkShare(p *problems) {
 	}
 }
 
+func isSMBShare(p *problems, source string) bool {
+	pattern := smbSource
+	if p.plainSharesOnly {
+		pattern = plainSMB
+	}
+	return len(source) <= shareLengthMax && pattern().MatchString(source)
+}
+
 func checkNFS(p *problems, source string) {
-	if len(source) > shareLengthMax || !nfsSource().MatchString(source) {
-		_ = p.add("nfs", "is not the name of an NFS export").
-			Allow("HOST:/PATH or [IPV6]:/PATH, with letters, digits, spaces and . _ - + @")
+	pattern := nfsSource
+	allowed := `without . or .. as a directory, and without \ , : " $ in the path`
+	if p.plainSharesOnly {
+		pattern = plainNFS
+		allowed = "with letters, digits, spaces and . _ - + @"
+	}
+	if len(source) > shareLengthMax || !pattern().MatchString(source) {
+		_ = p.add("nfs", "is not the name of an NFS export").Allow("HOST:/PATH or [IPV6]:/PATH, %s", allowed)
 	}
 }
 

@@ -24,7 +24,7 @@ type Cluster struct {
 // Check refuses values of a valid object that cannot work. A problem that the stored object already has is not
 // reported, so an old mistake never blocks an unrelated edit. The error is an *api.Error.
 func Check(o api.Object, c Cluster) error {
-	for _, needed := range []uint32{api.VersionExternalSecrets, 2} {
+	for _, needed := range []uint32{5, api.VersionExternalSecrets, 2} {
 		if c.Version >= needed {
 			break
 		}

@@ -3,6 +3,7 @@ package input
 import (
 	"cmp"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -59,11 +60,17 @@ func smbSource(text string) string {
 	return cmp.Or(strings.TrimRight(strings.ReplaceAll(source, `\`, "/"), "/"), text)
 }
 
+// idleOptions are usual in fstab. They are defaults, are always set, or have no effect in a mount unit.
+var idleOptions = []string{"_netdev", "async", "auto", "bg", "defaults", "fg", "intr", "iocharset=utf8", "nofail", "nointr", "nouser"}
+
 // mountOptions accepts the comma-separated lists of fstab.
 func mountOptions(given []string) (options []string) {
 	for option := range strings.SplitSeq(strings.Join(given, ","), ",") {
 		option = strings.Replace(strings.TrimSpace(option), "nfsvers=", "vers=", 1)
-		if option != "" {
+		if option == "tcp" {
+			option = "proto=tcp"
+		}
+		if option != "" && !slices.Contains(idleOptions, option) {
 			options = append(options, option)
 		}
 	}

@@ -26,6 +26,32 @@ func TestTheUsualSpellingsOfAShareAreAccepted(t *testing.T) {
 	}
 }
 
+func TestNamesOfAllScriptsNeedClusterVersion5(t *testing.T) {
+	for _, name := range []string{"Büro", "R&D", "VMs (old)", "Sauvegardes générales", "仮想/Tom's 100%"} {
+		for _, o := range []api.Object{&api.Pool{NFS: "nas:/" + name}, &api.BackupStore{SMB: "//nas/" + name, Credential: "login"}} {
+			o.Head().Name = "nas"
+			input.Normalize(o)
+			if err := api.ValidateAt(o, 5); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+			if err := api.ValidateAt(o, 4); api.CodeOf(err) != api.CodeInvalid {
+				t.Errorf("%s: Apply of version 4 gives %v", name, err)
+			}
+			if err := input.Check(o, input.Cluster{Version: 4}); api.CodeOf(err) != api.CodeUnavailable {
+				t.Errorf("%s: before the activation, got %v", name, err)
+			}
+		}
+	}
+}
+
+func TestOptionsOfFstabThatChangeNothingAreDropped(t *testing.T) {
+	pool := &api.Pool{Meta: api.Meta{Name: "nas"}, NFS: "nas:/vms", MountOptions: []string{"defaults,tcp,_netdev,nofail"}}
+	input.Normalize(pool)
+	if err := api.ValidateAt(pool, 4); err != nil || strings.Join(pool.MountOptions, ",") != "proto=tcp" {
+		t.Errorf("got %q, %v", pool.MountOptions, err)
+	}
+}
+
 func TestUnsafeSharesAreRefusedWithoutShowingPasswords(t *testing.T) {
 	objects := []api.Object{
 		&api.Pool{Driver: api.PoolDir, MountOptions: []string{"hard"}},
@@ -36,7 +62,8 @@ func TestUnsafeSharesAreRefusedWithoutShowingPasswords(t *testing.T) {
 		&api.BackupStore{SMB: "//nas/b", NFS: "nas:/b", Credential: "login"},
 		&api.BackupStore{NFS: "nas:/b", URL: "s3://host/bucket", Credential: "login"},
 	}
-	for _, source := range []string{" ", "nas", "-o:/x", "nas:/a\nWhere=/etc", "nas:/%h", `nas:/a\`, "nas:/a'b", "nas:/a/../b", "nas:/${X}"} {
+	for _, source := range []string{" ", "nas", "-o:/x", "nas:/a\nWhere=/etc", `nas:/a\`, "nas:/a/../b", "nas:/${X}", "nas:/a /b",
+		"nas:/a\u202eb", "nas:/\xff"} {
 		objects = append(objects, &api.Pool{NFS: source})
 	}
 	for _, path := range []string{"/etc/cron.d", "/mnt", "/mnt/../etc", "/mnt/a b", "mnt/a"} {
