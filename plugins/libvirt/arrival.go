@@ -300,7 +300,7 @@ func (h *Hypervisor) takeIn(ctx context.Context, own *conn, in plugins.Arrival, 
 	}
 	h.remember(in.ID)
 	var cookie []byte
-	err := h.openTuned(p.XML, slices.Collect(maps.Values(in.Files)), func(tuned string) error {
+	err := h.openTuned(ctx, own, p.XML, slices.Collect(maps.Values(in.Files)), func(tuned string) error {
 		all := append(slices.Clone(params), text(libvirt.MigrateParamDestXML, tuned))
 		return own.call(ctx, func(l *libvirt.Libvirt) (err error) {
 			cookie, _, err = l.DomainMigratePrepare3Params(all, p.Cookie, uint32(flags))

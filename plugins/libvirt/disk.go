@@ -49,6 +49,7 @@ type diskDriverXML struct {
 	Discard string `xml:"discard,attr,omitempty"`
 
 	DetectZeroes string `xml:"detect_zeroes,attr,omitempty"`
+	NoUnref      string `xml:"discard_no_unref,attr,omitempty"`
 
 	ErrorPolicy     string `xml:"error_policy,attr,omitempty"`
 	ReadErrorPolicy string `xml:"rerror_policy,attr,omitempty"` // empty: ErrorPolicy

@@ -197,3 +197,19 @@ func LayoutOf(t testing.TB, text string) api.DeviceLayout {
 	}
 	return d.layout()
 }
+
+// OpenTuned is the definition with which this node would open a guest's disks.
+func (h *Hypervisor) OpenTuned(t testing.TB, text string, sources ...plugins.Source) (opened string) {
+	c, err := h.connect(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = h.openTuned(t.Context(), c, text, sources, func(text string) error {
+		opened = text
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return opened
+}

@@ -135,7 +135,7 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 		if err := h.claimName(context.WithoutCancel(ctx), c, spec.Name, spec.ID, old); err != nil {
 			return err
 		}
-		return h.openTuned(text, sourcesOf(spec), func(text string) error { return h.define(ctx, c, spec, text) })
+		return h.openTuned(ctx, c, text, sourcesOf(spec), func(text string) error { return h.define(ctx, c, spec, text) })
 	})
 }
 

@@ -273,6 +273,7 @@ func (h *Hypervisor) DeleteSnapshot(ctx context.Context, spec plugins.SnapshotSp
 		if err != nil {
 			return err
 		}
+		h.skipSnapshotDiscards(ctx, m, f, spec, all)
 		var loose []plugins.DiskSpec
 		for _, d := range spec.Disks {
 			if all[d.Source.Path] == nil { // or not in QEMU's hands
@@ -342,9 +343,9 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, domain plugins.DomainSpe
 			if err != nil {
 				return err
 			}
-			return h.openTuned(text, sourcesOf(domain), func(text string) error { return h.resume(ctx, c, domain, spec, text) })
+			return h.openTuned(ctx, c, text, sourcesOf(domain), func(text string) error { return h.resume(ctx, c, domain, spec, text) })
 		}
-		return h.openTuned(text, sourcesOf(domain), func(text string) error { return h.restore(ctx, c, domain, spec.ID, text) })
+		return h.openTuned(ctx, c, text, sourcesOf(domain), func(text string) error { return h.restore(ctx, c, domain, spec.ID, text) })
 	})
 }
 

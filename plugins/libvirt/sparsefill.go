@@ -161,8 +161,12 @@ func (f *filling) readInGuest(ctx context.Context, g *guestDisks, d *drive) erro
 	return errors.Join(err, filter.Close())
 }
 
-// dropBacking repeats the options that libvirt gave a qcow2 node, because QEMU resets those that are omitted.
 func (m *monitor) dropBacking(ctx context.Context, node string, driver *diskDriverXML) error {
+	return m.ask(ctx, "blockdev-reopen", object{"options": []object{reopenOptions(node, driver)}}, nil)
+}
+
+// reopenOptions repeats the options that libvirt gave a qcow2 node, because QEMU resets those that are omitted. It has no backing file.
+func reopenOptions(node string, driver *diskDriverXML) object {
 	options := object{
 		"driver": api.FormatQCOW2, "node-name": node, "file": strings.TrimSuffix(node, "-format") + "-storage", "backing": nil,
 		"cache": object{"direct": driver.Cache == "none" || driver.Cache == "directsync", "no-flush": driver.Cache == "unsafe"},
@@ -176,5 +180,8 @@ func (m *monitor) dropBacking(ctx context.Context, node string, driver *diskDriv
 	if driver.MetadataCache != nil {
 		options["cache-size"] = driver.MetadataCache.MaxBytes
 	}
-	return m.ask(ctx, "blockdev-reopen", object{"options": []object{options}}, nil)
+	if driver.NoUnref == "on" {
+		options["discard-no-unref"] = true
+	}
+	return options
 }

@@ -135,7 +135,7 @@ func virtioNICDriver(spec plugins.DomainSpec, m machine) *interfaceDriverXML {
 func (f *found) tuned() bool { return f.mark.Tuned && !f.adopted() }
 
 // openTuned calls open with the definition of a domain, whose disks have the best modes for this host if it is tuned.
-func (h *Hypervisor) openTuned(text string, sources []plugins.Source, open func(text string) error) error {
+func (h *Hypervisor) openTuned(ctx context.Context, c *conn, text string, sources []plugins.Source, open func(text string) error) error {
 	guest, err := decodeDomain(text)
 	if err != nil {
 		return err
@@ -144,7 +144,14 @@ func (h *Hypervisor) openTuned(text string, sources []plugins.Source, open func(
 	if err != nil {
 		return err
 	}
-	changed := avoidDirectWrites(disksOf(d), sources, needsPageCache)
+	noUnref, err := noUnrefPaths(ctx, c, sources)
+	if err != nil {
+		return err
+	}
+	changed := setNoUnref(disksOf(d), noUnref)
+	if avoidDirectWrites(disksOf(d), sources, needsPageCache) {
+		changed = true
+	}
 	if m := guest.markOf(h.config.ClusterID); m != nil && m.Tuned {
 		return h.openDisks(guest, d, sources, open)
 	}

@@ -159,7 +159,11 @@ func (u *update) addDisks(ctx context.Context) error {
 		if u.f.tuned() && u.f.xml.IOThreads > 0 && x.Target.Bus == "virtio" {
 			driver.IOThread = u.f.xml.leastUsedIOThread()
 		}
-		done, err := u.attempt(ctx, field, "attaching", func(l *libvirt.Libvirt) error { return u.attachDisk(l, x) })
+		noUnref, err := noUnrefPaths(ctx, u.c, sourcesOf(u.spec))
+		if err != nil {
+			return err
+		}
+		done, err := u.attempt(ctx, field, "attaching", func(l *libvirt.Libvirt) error { return u.attachDisk(l, x, noUnref) })
 		if err != nil {
 			return err
 		}
@@ -171,7 +175,7 @@ func (u *update) addDisks(ctx context.Context) error {
 	return nil
 }
 
-func (u *update) attachDisk(l *libvirt.Libvirt, x diskXML) error {
+func (u *update) attachDisk(l *libvirt.Libvirt, x diskXML, noUnref []string) error {
 	attach := func(text string) error {
 		return l.DomainAttachDeviceFlags(u.f.handle, text, uint32(libvirt.DomainDeviceModifyLive))
 	}
@@ -179,6 +183,7 @@ func (u *update) attachDisk(l *libvirt.Libvirt, x diskXML) error {
 	if err != nil {
 		return err
 	}
+	setNoUnref([]*element{disk}, noUnref)
 	avoidDirectWrites([]*element{disk}, sourcesOf(u.spec), needsPageCache)
 	if u.f.tuned() {
 		return u.h.openDisks(u.f.xml, disk, sourcesOf(u.spec), attach)
