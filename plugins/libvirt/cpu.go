@@ -83,6 +83,40 @@ func optionalFeatures() []string {
 		"spec-ctrl", "ssbd", "stibp", "virt-ssbd"}
 }
 
+// intelFeatures tell a guest which flaws its CPU lacks, so that it omits their mitigations, and which fixes its microcode has. They
+// are added like optionalFeatures. KVM also emulates some on AMD, where newer QEMU hides them, and hosts without TSX may lack taa-no.
+func intelFeatures() []string {
+	return []string{"arch-capabilities", "bhi-no", "fb-clear", "fbsdp-no", "gds-no", "ibrs-all", "its-no", "mds-no", "pbrsb-no",
+		"pschange-mc-no", "psdp-no", "rdctl-no", "rfds-clear", "rfds-no", "sbdr-ssdp-no", "skip-l1dfl-vmentry", "ssb-no"}
+}
+
+// withoutIntelFeatures is the CPU whose change needs a restart. A guest that runs without those features is only slower.
+func withoutIntelFeatures(cpu plugins.CPUSpec) plugins.CPUSpec {
+	required := cpu.Require
+	cpu.Require = nil
+	for _, feature := range required {
+		if !slices.Contains(intelFeatures(), feature) {
+			cpu.Require = append(cpu.Require, feature)
+		}
+	}
+	return cpu
+}
+
+// noTSXModels are models that QEMU has only with TSX, which Debian's kernel turns off, by the names of their variants without it.
+var noTSXModels = map[string]string{"SapphireRapids-noTSX": "SapphireRapids", "GraniteRapids-noTSX": "GraniteRapids"}
+
+func tsxFeatures() []string { return []string{"hle", "rtm", "taa-no", "tsx-ldtrk"} }
+
+// namedCPU is a model of QEMU, or one of noTSXModels.
+func namedCPU(name string) *cpuXML {
+	c := &cpuXML{Mode: "custom", Match: "exact", Model: &cpuModelXML{Fallback: "forbid", Value: name}}
+	if base := noTSXModels[name]; base != "" {
+		c.Model.Value = base
+		c.disable(tsxFeatures())
+	}
+	return c
+}
+
 // levelCPU is a level of x86-64 as libvirt is told, or nil for another model.
 func levelCPU(name string) *cpuXML {
 	c := &cpuXML{Mode: "custom", Match: "exact", Model: &cpuModelXML{Fallback: "forbid", Value: levelBase}}
@@ -95,9 +129,13 @@ func levelCPU(name string) *cpuXML {
 	return nil
 }
 
-func (c *cpuXML) require(features []string) {
+func (c *cpuXML) require(features []string) { c.add("require", features) }
+
+func (c *cpuXML) disable(features []string) { c.add("disable", features) }
+
+func (c *cpuXML) add(policy string, features []string) {
 	for _, f := range features {
-		if feature := (cpuFeatureXML{Policy: "require", Name: f}); !slices.Contains(c.Features, feature) { // libvirt refuses one twice
+		if feature := (cpuFeatureXML{Policy: policy, Name: f}); !slices.Contains(c.Features, feature) { // libvirt refuses one twice
 			c.Features = append(c.Features, feature)
 		}
 	}
@@ -143,7 +181,7 @@ func buildCPU(spec plugins.DomainSpec, virtType string) *cpuXML {
 		c = &cpuXML{Mode: hostModel}
 	default:
 		if c = levelCPU(want.Model); c == nil {
-			c = &cpuXML{Mode: "custom", Match: "exact", Model: &cpuModelXML{Fallback: "forbid", Value: want.Model}}
+			c = namedCPU(want.Model)
 		}
 		c.Check = "partial" // more would refuse what the hypervisor itself adds
 		if want.Probed {    // libvirt would check its own definition of the model, which may have features that QEMU has dropped, e.g. mpx
@@ -153,9 +191,7 @@ func buildCPU(spec plugins.DomainSpec, virtType string) *cpuXML {
 		if want.Nested { // the other modes include the extensions wherever the host allows nesting
 			c.allowNesting()
 		}
-		for _, f := range want.Disable {
-			c.Features = append(c.Features, cpuFeatureXML{Policy: "disable", Name: f})
-		}
+		c.disable(want.Disable)
 	}
 	if want.AddressBits != 0 {
 		c.Address = &maxPhysAddrXML{Mode: "emulate", Bits: want.AddressBits}

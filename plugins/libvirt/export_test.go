@@ -213,3 +213,16 @@ func (h *Hypervisor) OpenTuned(t testing.TB, text string, sources ...plugins.Sou
 	}
 	return opened
 }
+
+// KVMOffers lists the CPU models and features that the daemon has with KVM.
+func (h *Hypervisor) KVMOffers(t testing.TB) plugins.Probe {
+	c, err := h.connect(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	a, err := domainCapabilities(t.Context(), c, AccelKVM)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return plugins.Probe{CPUModels: a.models, CPUFeatures: a.features}
+}

@@ -84,6 +84,7 @@ type fixed struct {
 
 func fixedOf(spec plugins.DomainSpec) []fixed {
 	var out []fixed
+	spec.CPU = withoutIntelFeatures(spec.CPU)
 	for _, l := range plugins.LastingOf(spec) {
 		out = append(out, fixed(l))
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/cpumodel"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -24,7 +25,7 @@ type acceleration struct {
 	pvOnly   bool     // Xen without hardware virtualization
 	tpm      bool     // libvirt can emulate one
 	models   []string // of CPUs that guests can be given
-	features []string // of optionalFeatures that guests can be given
+	features []string // of optionalFeatures and intelFeatures that guests can be given
 	cpu      string   // model that the machine's own CPU is to guests
 	vendor   string   // of that CPU; empty: it is emulated
 
@@ -131,6 +132,7 @@ func domainCapabilities(ctx context.Context, c *conn, virtType string) (*acceler
 				Usable string `xml:"usable,attr"`
 				Name   string `xml:",chardata"`
 			} `xml:"model"`
+			Blockers []blockersXML `xml:"blockers"`
 		} `xml:"cpu>mode"`
 	}
 	if err := xml.Unmarshal([]byte(text), &caps); err != nil {
@@ -155,6 +157,7 @@ func domainCapabilities(ctx context.Context, c *conn, virtType string) (*acceler
 				a.cpu = m.Name
 			}
 		}
+		a.addNoTSXModels(mode.Blockers)
 	}
 	a.addLevels(ctx, c)
 	a.addFeatures(ctx, c)
@@ -162,6 +165,27 @@ func domainCapabilities(ctx context.Context, c *conn, virtType string) (*acceler
 		return nil, lost(nil) // the lists may be incomplete
 	}
 	return a, nil
+}
+
+// blockersXML lists the features of a model that this machine lacks. Debian 12's libvirt does not report them.
+type blockersXML struct {
+	Model    string          `xml:"model,attr"`
+	Features []cpuFeatureXML `xml:"feature"`
+}
+
+func (b blockersXML) onlyTSX() bool {
+	other := func(f cpuFeatureXML) bool { return !slices.Contains(tsxFeatures(), f.Name) }
+	return len(b.Features) > 0 && !slices.ContainsFunc(b.Features, other)
+}
+
+// addNoTSXModels offers the variants of the models that are usable, or lack only TSX.
+func (a *acceleration) addNoTSXModels(blockers []blockersXML) {
+	for variant, base := range noTSXModels {
+		lacksOnlyTSX := slices.ContainsFunc(blockers, func(b blockersXML) bool { return b.Model == base && b.onlyTSX() })
+		if lacksOnlyTSX || slices.Contains(a.models, base) {
+			a.models = append(a.models, variant)
+		}
+	}
 }
 
 // addLevels asks libvirt which levels of x86-64 guests can be given here. One
@@ -179,7 +203,12 @@ func (a *acceleration) addLevels(ctx context.Context, c *conn) {
 
 // addFeatures asks libvirt which of the optional features guests can be given here.
 func (a *acceleration) addFeatures(ctx context.Context, c *conn) {
-	for _, feature := range optionalFeatures() {
+	features := optionalFeatures()
+	if a.vendor == cpumodel.Intel {
+		features = append(features, intelFeatures()...)
+	}
+	slices.Sort(features)
+	for _, feature := range features {
 		cpu := levelCPU(api.CPULevel1)
 		cpu.require([]string{feature})
 		if a.gives(ctx, c, cpu) {

@@ -23,8 +23,8 @@ type generation struct {
 // generations prefers the variant without TSX where there is one, because microcode updates remove that feature. It omits the
 // Opterons and Atoms, which have features that later CPUs lack.
 var generations = []generation{
-	{Intel, true, []string{"GraniteRapids", "SapphireRapids", "Icelake-Server-noTSX", "Cascadelake-Server-noTSX",
-		"Skylake-Server-noTSX-IBRS", "Skylake-Client-noTSX-IBRS",
+	{Intel, true, []string{"GraniteRapids-noTSX", "GraniteRapids", "SapphireRapids-noTSX", "SapphireRapids",
+		"Icelake-Server-noTSX", "Cascadelake-Server-noTSX", "Skylake-Server-noTSX-IBRS", "Skylake-Client-noTSX-IBRS",
 		"Broadwell-noTSX-IBRS", "Broadwell-noTSX", "Haswell-noTSX-IBRS", "Haswell-noTSX"}},
 	{Intel, false, []string{"IvyBridge-IBRS", "IvyBridge", "SandyBridge-IBRS", "SandyBridge", "Westmere-IBRS", "Westmere",
 		"Nehalem-IBRS", "Nehalem"}},

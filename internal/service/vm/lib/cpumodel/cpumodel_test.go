@@ -23,6 +23,7 @@ func TestChoose(t *testing.T) {
 	old := node("old", cpumodel.Intel, haswell, api.CPULevel3)
 	ancient := node("ancient", cpumodel.Intel)
 	amd := node("amd", cpumodel.AMD, "EPYC", haswell, api.CPULevel3)
+	noTSX := node("no-tsx", cpumodel.Intel, "SapphireRapids-noTSX", icelake)
 	emulated := node("emulated", "")
 	emulated.Hypervisor.Acceleration = "tcg"
 	for name, c := range map[string]struct {
@@ -40,6 +41,8 @@ func TestChoose(t *testing.T) {
 		"the older node has left":    {nodes: []*api.Node{recent}, kept: haswell, want: haswell},
 		"failover to an older node":  {nodes: []*api.Node{old, recent}, kept: icelake, want: haswell, temporary: true},
 		"restore in another cluster": {nodes: []*api.Node{amd}, kept: haswell, want: "EPYC"},
+		"a host without TSX":         {nodes: []*api.Node{noTSX}, want: "SapphireRapids-noTSX"},
+		"a better model has come":    {nodes: []*api.Node{noTSX}, kept: icelake, want: icelake},
 		"emulation":                  {nodes: []*api.Node{emulated, recent}, kept: icelake, temporary: true},
 	} {
 		vm := &api.VM{Placement: api.Placement{Node: c.pin}}
