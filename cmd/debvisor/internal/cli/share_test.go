@@ -9,6 +9,14 @@ import (
 	"testing"
 )
 
+func TestASharedVolumeBelongsToNoNode(t *testing.T) {
+	t.Parallel()
+	u := userOfDev(t, t.TempDir())
+	u.must("pool create san --driver san --volume-group vms")
+	u.must("vm create db --memory 64MiB --disk 2MiB --pool san")
+	u.saysWithout("volume list", "shared", "node1")
+}
+
 // showsManualMounts runs on simulated hosts, which mount nothing.
 func (u *user) showsManualMounts(t *testing.T) {
 	u.says("pool create by-hand --nfs nas.invalid:/vms", "Run as root on node1", "/etc/fstab")

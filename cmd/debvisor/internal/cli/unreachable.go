@@ -65,14 +65,13 @@ func setStates(ctx context.Context, c *client.Client, tenant string, o client.Re
 	return nil
 }
 
-// markUnreachable marks the ready volumes in the local pools of unreachable nodes.
-func markUnreachable(ctx context.Context, c *client.Client, tenant string, o client.ReadOptions, rows []volumeRow) error {
-	ready := func(r volumeRow) bool { return r.Replica != nil && r.Replica.State == api.ReplicaReady }
-	if !slices.ContainsFunc(rows, ready) {
+// locateVolumes marks the volumes in shared pools, and the ready ones in the local pools of unreachable nodes.
+func locateVolumes(ctx context.Context, c *client.Client, tenant string, o client.ReadOptions, rows []volumeRow) error {
+	if !slices.ContainsFunc(rows, func(r volumeRow) bool { return r.Replica != nil }) {
 		return nil
 	}
 	unreachable, err := unreachableNodes(ctx, c, tenant, o)
-	if err != nil || len(unreachable) == 0 {
+	if err != nil {
 		return err
 	}
 	shared, err := sharedPools(ctx, c)
@@ -80,7 +79,10 @@ func markUnreachable(ctx context.Context, c *client.Client, tenant string, o cli
 		return err
 	}
 	for i, r := range rows {
-		rows[i].Unreachable = ready(r) && unreachable[r.Replica.Node] && !shared[r.Pool]
+		if r.Replica != nil {
+			rows[i].shared = shared[r.Pool]
+			rows[i].Unreachable = r.Replica.State == api.ReplicaReady && unreachable[r.Replica.Node] && !shared[r.Pool]
+		}
 	}
 	return nil
 }

@@ -17,6 +17,18 @@ type volumeRow struct {
 	Replica *api.Replica `json:"replica,omitzero"`
 
 	Unreachable bool `json:"unreachable,omitzero"` // only an unreachable node has it, so the replica is that node's last report
+
+	shared bool // every node of its pool has it, and the replica's node has only created it
+}
+
+func (r *volumeRow) node() string {
+	switch {
+	case r.shared:
+		return "shared"
+	case r.Replica != nil:
+		return r.Replica.Node
+	}
+	return dash(r.Node)
 }
 
 // size is what the volume has, and what it is to have.
@@ -100,12 +112,7 @@ func volumes() *noun[volumeRow] {
 		}},
 		{title: "SOURCE", value: func(_ *app, r *volumeRow) string { return r.origin() }},
 		{title: "FORMAT", wide: true, value: func(_ *app, r *volumeRow) string { return dash(r.Format) }},
-		{title: "NODE", value: func(_ *app, r *volumeRow) string {
-			if r.Replica != nil {
-				return r.Replica.Node
-			}
-			return dash(r.Node)
-		}},
+		{title: "NODE", value: func(_ *app, r *volumeRow) string { return r.node() }},
 		{title: "PROTECTED", wide: true, value: func(_ *app, r *volumeRow) string { return yesNo(r.Protected) }},
 		{title: "VM-OWNED", value: func(_ *app, r *volumeRow) string { return yesNo(r.OwnerVM != "") }},
 		{title: "NOTE", value: func(_ *app, r *volumeRow) string { return r.note() }},
@@ -130,7 +137,7 @@ func listVolumes(ctx context.Context, c *client.Client, o client.ListOptions) (*
 	for _, v := range list.Items {
 		out.Items = append(out.Items, volumeRow{Volume: v, Replica: byID[v.ID]})
 	}
-	return out, markUnreachable(ctx, c, o.Tenant, o.ReadOptions, out.Items)
+	return out, locateVolumes(ctx, c, o.Tenant, o.ReadOptions, out.Items)
 }
 
 func showVolume(ctx context.Context, c *client.Client, tenant, name string, o client.ReadOptions) (*volumeRow, error) {
@@ -139,7 +146,7 @@ func showVolume(ctx context.Context, c *client.Client, tenant, name string, o cl
 		return nil, err
 	}
 	rows := []volumeRow{*row}
-	return &rows[0], markUnreachable(ctx, c, tenant, o, rows)
+	return &rows[0], locateVolumes(ctx, c, tenant, o, rows)
 }
 
 // replicasByVolume is the copy of each volume. Who may not see where things lie
