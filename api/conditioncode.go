@@ -33,6 +33,7 @@ const (
 	EventHostMemoryLow       = "host_memory_low"
 	EventDiskFailing         = "disk_failing"
 	EventStorageDegraded     = "storage_degraded"
+	EventCephUnhealthy       = "ceph_unhealthy"
 	EventLinkDegraded        = "link_degraded"
 	EventRootFilesystemFull  = "root_filesystem_full"
 	EventAuditLogFilling     = "audit_log_filling"
@@ -180,6 +181,7 @@ var conditionCodes = []ConditionCode{
 	{EventComplianceViolated, SeverityInfo, 15 * time.Minute, 4, "", "VMs violate a compliance rule."},
 	{EventDiskFailing, SeverityWarning, 0, 4, "", "A disk of a host reports errors, or is worn out."},
 	{EventStorageDegraded, SeverityCritical, time.Minute, 4, "", "A RAID array, ZFS pool or multipath device has lost redundancy."},
+	{EventCephUnhealthy, SeverityWarning, 5 * time.Minute, 5, "", "The Ceph cluster of a pool reports a warning or an error."},
 	{EventLinkDegraded, SeverityWarning, time.Minute, 4, "", "A network bond of a host has lost a port."},
 	{EventServicePanicked, SeverityWarning, 0, 4, "", "A service of a node has hit an internal error since its agent started."},
 	{EventAuditLogDamaged, SeverityWarning, 0, 4, "", "The audit log of a node is damaged, or lacks records."},

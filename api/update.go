@@ -65,7 +65,7 @@ type UpdateArgs struct {
 	Reboot    string        `json:"reboot,omitzero"`      // if-needed (default), always or never
 	Unmovable string        `json:"unmovable,omitzero"`   // for VMs that cannot migrate: fail (default) or shutdown
 	Check     string        `json:"check,omitzero"`       // shell command that must succeed on each updated host
-	MaxWait   time.Duration `json:"max_wait_ns,omitzero"` // replaces the limits of the waits for quorum, reboot, health, check and standbys
+	MaxWait   time.Duration `json:"max_wait_ns,omitzero"` // replaces the time limits for quorum, Ceph, reboot, health, check and standbys
 }
 
 // Validate checks the arguments on their own.

@@ -28,11 +28,30 @@ func breaking(broken api.HardwareComponent, says string) fault {
 	}, byHand(says, installHardware)}
 }
 
+func cephReports(node, status string) func(*world) {
+	return func(w *world) { w.hosts[node].Ceph = map[string]service.CephReport{"ceph": {Status: status}} }
+}
+
+// setUpCeph adds a healthy pool, whose Ceph does not answer node3.
+func setUpCeph(w *world) {
+	w.must(fsm.Pools.Put(&api.Pool{Meta: named("ceph"), Driver: api.PoolRBD,
+		RBD: &api.RBDPool{Monitors: []string{"192.0.2.1"}, CephPool: "vms"}}))
+	for node := range w.hosts {
+		w.reportNode(node, func(*fsm.NodeReport) {})
+		cephReports(node, service.CephHealthy)(w)
+	}
+	cephReports("node3", "")(w)
+}
+
 func hardwarePromises() []promise {
 	node2 := func(code string, faults ...fault) promise {
 		return promise{kind: api.KindNode, name: "node2", code: code, setUp: installHardware, faults: faults}
 	}
+	recovers := byHand("ceph health detail", cephReports("node2", service.CephHealthy))
 	return []promise{
+		{kind: api.KindPool, name: "ceph", code: api.EventCephUnhealthy, setUp: setUpCeph, faults: []fault{
+			{"an OSD is down", cephReports("node2", "HEALTH_WARN"), recovers},
+			{"an object is damaged", cephReports("node2", "HEALTH_ERR"), recovers}}},
 		node2(api.EventDiskFailing,
 			breaking(api.HardwareComponent{Type: api.ComponentDisk, System: true}, "First back up"),
 			breaking(api.HardwareComponent{Type: api.ComponentDisk, Stores: []string{"vault"}}, "copy those backups")),
@@ -71,6 +90,30 @@ func TestAFailingDiskNamesItsVMsAndAlertsOnce(t *testing.T) {
 	w.hosts["node2"].Hardware = nil // its agent restarts
 	w.settle()
 	alerts := slices.DeleteFunc(w.delivered["chat"], func(a *api.Alert) bool { return a.Labels["event"] != api.EventDiskFailing })
+	if len(alerts) != 1 || alerts[0].State != api.AlertFiring {
+		t.Errorf("got %+v, want one firing alert", alerts)
+	}
+}
+
+func TestAnUnhealthyCephNamesItsVMsAndSilenceIsNoRepair(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	setUpCeph(w)
+	w.startVMIn("ceph")
+	cephReports("node2", "HEALTH_WARN")(w)
+	w.settle()
+	db := promise{kind: api.KindVM, name: "db", code: api.EventCephUnhealthy}
+	if c := db.worstOf(get[[]api.Condition](w, "/v1/conditions")); c.CausedBy != "pool/ceph" {
+		t.Errorf("got %+v", c)
+	}
+	cephReports("node2", "")(w)
+	w.hosts["node1"].Ceph["ceph"] = service.CephReport{Status: service.CephHealthy, Age: time.Hour}
+	w.settle()
+	pool := promise{kind: api.KindPool, name: "ceph", code: api.EventCephUnhealthy}
+	if c := pool.worstOf(get[[]api.Condition](w, "/v1/conditions")); c.State != api.ConditionUnknown {
+		t.Errorf("got %+v, want unknown", c)
+	}
+	alerts := slices.DeleteFunc(w.delivered["chat"], func(a *api.Alert) bool { return a.Labels["event"] != api.EventCephUnhealthy })
 	if len(alerts) != 1 || alerts[0].State != api.AlertFiring {
 		t.Errorf("got %+v, want one firing alert", alerts)
 	}

@@ -51,6 +51,8 @@ type HostReport struct {
 
 	Hardware *HardwareReport `json:"hardware,omitzero"` // nil: not checked yet
 
+	Ceph map[string]CephReport `json:"ceph,omitempty"` // by the name of the pool
+
 	Panics panics.Report `json:"panics,omitzero"`
 
 	AwaitsSupervisor bool `json:"awaits_supervisor,omitzero"` // it cannot register until its supervisor responds

@@ -29,7 +29,29 @@ func (p *pool) ceph(ctx context.Context, args ...string) ([]byte, error) {
 	return p.run(ctx, askTimeout, p.s.config.Ceph, "ceph", args...)
 }
 
+// Commands returns a function that runs the program ceph as the user of an rbd pool, and keeps its configuration files in dir.
+// A command that the user may not run fails with api.CodeForbidden, and one that Ceph refuses as unsafe with api.CodeConflict.
+func Commands(dir string) func(ctx context.Context, of *api.Pool, args ...string) ([]byte, error) {
+	s := &Storage{config: Config{Dir: dir}}
+	return func(ctx context.Context, of *api.Pool, args ...string) ([]byte, error) {
+		p, err := s.open(ctx, plugins.PoolSpec{Name: of.Name, RBD: of.RBD})
+		if err != nil {
+			return nil, err
+		}
+		out, err := p.execute(ctx, askTimeout, "", "ceph", args...)
+		if text := plugins.Complaint(err); strings.HasPrefix(text, "Error EACCES") { // foreign text: ceph; a wrong key has the same status
+			return nil, api.Errorf(api.CodeForbidden, "%s", text).On(api.KindPool, p.Name)
+		}
+		return out, p.explain(err)
+	}
+}
+
 func (p *pool) run(ctx context.Context, limit time.Duration, path, program string, args ...string) ([]byte, error) {
+	out, err := p.execute(ctx, limit, path, program, args...)
+	return out, p.explain(err)
+}
+
+func (p *pool) execute(ctx context.Context, limit time.Duration, path, program string, args ...string) ([]byte, error) {
 	if path == "" {
 		found, err := exec.LookPath(program)
 		if err != nil {
@@ -38,8 +60,7 @@ func (p *pool) run(ctx context.Context, limit time.Duration, path, program strin
 		}
 		path = found
 	}
-	out, err := plugins.RunProgram(ctx, limit, nil, path, append(p.accessArgs(), args...)...)
-	return out, p.explain(err)
+	return plugins.RunProgram(ctx, limit, nil, path, append(p.accessArgs(), args...)...)
 }
 
 func (p *pool) accessArgs() []string {

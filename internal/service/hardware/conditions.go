@@ -96,6 +96,7 @@ func keepAlerts(r *service.Report, node *api.Node) {
 
 // judgeVMs repeats each failure for the VMs that depend on the component. Only the node's condition alerts.
 func judgeVMs(r *service.Report) {
+	judgeCephVMs(r)
 	for node := range fsm.Nodes.All(r.View) {
 		report := r.Hosts[node.Name].Hardware
 		if report == nil {

@@ -1,5 +1,8 @@
-// Package hardware reports failing disks, degraded arrays, lost multipath paths and lost bond ports.
+// Package hardware reports failing disks, degraded arrays, lost multipath paths, lost bond ports and an unhealthy Ceph.
 //
 // Each node checks its host in a loop of package daemon, with package probe. The result travels in the node's host report
 // and is never stored. This package adds the VMs that depend on each component, and derives the conditions.
+//
+// Package ceph reads the health of Ceph in the same way. On demand, it also asks whether the daemons of its host may stop.
+// Updates, watchdog tests and plans get that verdict by a node call, so it is never stored either.
 package hardware

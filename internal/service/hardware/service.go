@@ -17,7 +17,8 @@ const checkAgeMax = 5 * time.Minute
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		Conditions: map[string]service.Judge{api.KindNode: judgeNodes, api.KindVM: judgeVMs},
+		Conditions: map[string]service.Judge{api.KindNode: judgeNodes, api.KindPool: judgeCephPools, api.KindVM: judgeVMs},
+		PlanNotes:  planNotes,
 		Routes: []service.Route{service.Handle(service.Route{
 			Method: http.MethodGet, Path: "/v1/nodes/{name}/hardware", Answer: api.HardwareHealth{},
 			Right:   authz.Right{Verb: authz.Read, Kind: api.KindNode, Scope: authz.ScopeCluster},

@@ -122,6 +122,10 @@ func testFence(r service.Request, in *fenceTestInput) error {
 		if err := backend.CheckFenceTest(r.Context(), in.Name); err != nil {
 			return err
 		}
+		if obstacle := service.AskCeph(r, in.Name).Obstacle; obstacle != "" {
+			return api.Errorf(api.CodeConflict, "cannot be reset while Ceph may need it: %s", obstacle).On(api.KindNode, in.Name).
+				Do("retry when Ceph can spare the host; see: ceph status")
+		}
 	}
 	return r.Change(in.WriteOptions, entry, func(out fsm.Outcome) error {
 		return r.Answer(api.Action{Task: fsm.Tasks.Get(r.ReadAvailable(), out.Key)})

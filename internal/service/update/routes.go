@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"sync"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -105,7 +106,27 @@ func plan(r service.Request, _ *struct{}) error {
 	if _, err := r.PlanOf(fsm.SubmitTask.Entry(submission(args, ""))); err != nil {
 		return err
 	}
-	return r.Answer(predict(r, view, args))
+	predicted := predict(r, view, args)
+	predicted.Notes = append(predicted.Notes, cephNotes(r, view, args, predicted.Nodes)...)
+	return r.Answer(predicted)
+}
+
+// cephNotes says which nodes would wait for Ceph now. That prevents no update, because Ceph may recover before their turn.
+func cephNotes(c service.Caller, view *fsm.View, args *api.UpdateArgs, nodes []api.NodeUpdatePlan) (notes []string) {
+	obstacles := make([]string, len(nodes))
+	var calls sync.WaitGroup
+	for i, n := range nodes {
+		if fsm.NodeReachable(fsm.Nodes.Get(view, n.Node), nil) {
+			calls.Go(func() { obstacles[i] = service.AskCeph(c, n.Node).UpdateObstacle(args.Reboot != api.RebootNever) })
+		}
+	}
+	calls.Wait()
+	for i, obstacle := range obstacles {
+		if obstacle != "" {
+			notes = append(notes, nodes[i].Node+" would wait for Ceph: "+obstacle)
+		}
+	}
+	return notes
 }
 
 func start(r service.Request, in *startInput) error {

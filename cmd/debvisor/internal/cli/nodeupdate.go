@@ -50,7 +50,7 @@ need host_commands = true in agent.hcl.`,
 	f.BoolVar(&u.args.All, "all", false, "update every node, including witnesses")
 	f.StringVar(&u.args.Check, "check", "", "shell command that must succeed on each host before its VMs return")
 	f.DurationVar(&u.args.MaxWait, "max-wait", 0,
-		"limit of each wait (default: quorum 2m, reboot 30m, health 10m, check 5m, standbys 2h)")
+		"limit of each wait (default: quorum 2m, Ceph 2h, reboot 30m, health 10m, check 5m, standbys 2h)")
 	f.StringVar(&u.args.Reboot, "reboot", api.RebootIfNeeded, "when to reboot a host: if-needed, always or never")
 	f.StringVar(&u.args.Unmovable, "unmovable", api.UnmovableFail,
 		"action for VMs that cannot migrate: fail, or shutdown to stop and restart them")

@@ -3,6 +3,8 @@ package node
 import (
 	"cmp"
 	"maps"
+	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -25,6 +27,7 @@ import (
 	devicedaemon "github.com/debvisor/debvisor/internal/service/device/daemon"
 	dnsdaemon "github.com/debvisor/debvisor/internal/service/dns/daemon"
 	forwarddaemon "github.com/debvisor/debvisor/internal/service/forward/daemon"
+	"github.com/debvisor/debvisor/internal/service/hardware/ceph"
 	hardwaredaemon "github.com/debvisor/debvisor/internal/service/hardware/daemon"
 	healthdaemon "github.com/debvisor/debvisor/internal/service/health/daemon"
 	historydaemon "github.com/debvisor/debvisor/internal/service/history/daemon"
@@ -54,6 +57,7 @@ import (
 	vulnfeeddaemon "github.com/debvisor/debvisor/internal/service/vuln/feed/daemon"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/libvirt"
+	"github.com/debvisor/debvisor/plugins/rbd"
 	"github.com/debvisor/debvisor/plugins/runner"
 )
 
@@ -81,6 +85,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	balancer := balancedaemon.New(vms.Stats(), pictureOf)
 	systemd := n.process.Env("NOTIFY_SOCKET") != ""
 	hardware := hardwaredaemon.New(self, simulated && !systemd)
+	cephs := n.newCeph(self)
 	shares := sharedaemon.New(self, n.unitRunner())
 	backups := backupdaemon.New(self, backupdaemon.Config{
 		Guests: vms.Guests(), Secrets: secrets, PeerStore: recoverydaemon.PeerStore(regions), Shutdown: n.stopping,
@@ -104,7 +109,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		programs.Service(),
 		vms.Service(), balancer.Service(),
 		backups.Service(),
-		hardware.Service(),
+		hardware.Service(), cephs.Service(),
 		shares.Service(),
 		n.ldap.Service(), n.oidc.Service(), destinationdaemon.New(self, simulated),
 		alertdaemon.New(self, alertdaemon.Config{Metrics: metrics.Series, SendToPlugin: programs.SendAlert}),
@@ -112,7 +117,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		runbookdaemon.New(self, metrics.Series),
 		auditLog.Service,
 		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report, Overlay: networks.Report, DNS: dns.Report,
-			Secrets: secrets.Report, Links: links.Report, Balance: balancer.Report, Hardware: hardware.Report,
+			Secrets: secrets.Report, Links: links.Report, Balance: balancer.Report, Hardware: hardware.Report, Ceph: cephs.Report,
 			AuditLog: auditLog.Report, Members: n.seenMembers, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: simulated}),
 		jobdaemon.New(self, jobdaemon.Config{Runner: n.hostRunner(), Guests: n.guestCommands, Plugins: programs.Host}),
 		recoverydaemon.New(self, recoverydaemon.Config{Regions: regions, Placer: placer{}, Guests: vms.Guests(), Consoles: vms.Consoles(),
@@ -123,7 +128,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		telemetrydaemon.New(self, telemetry),
 		vulndaemon.New(self, vulndaemon.Config{OpenFeed: feeds.Open, Propose: replica{n.server}.Propose,
 			Guests: func() plugins.GuestAgent { return n.machine.guests }, Simulated: simulated}),
-	}, n.independentServices(self, simulated), n.hostServices(self, simulated))
+	}, n.independentServices(self, simulated), n.hostServices(self, simulated, cephs))
 }
 
 // independentServices neither use another service, nor are used by one.
@@ -149,14 +154,19 @@ func (n *node) newSecrets(self daemon.Node) *secretdaemon.Daemon {
 	return n.secrets.Load()
 }
 
+func (n *node) newCeph(self daemon.Node) *hardwaredaemon.Ceph {
+	host := ceph.Host{Run: rbd.Commands(filepath.Join(self.DataDir, dirCeph, "health")), Addresses: net.InterfaceAddrs, Root: os.DirFS("/")}
+	return hardwaredaemon.NewCeph(self, host, func() bool { return n.config.Hypervisor == HypervisorSim || n.machine.simulated() })
+}
+
 // hostServices are those that configure and update the host itself.
-func (n *node) hostServices(self daemon.Node, simulated bool) daemon.Services {
+func (n *node) hostServices(self daemon.Node, simulated bool, cephs *hardwaredaemon.Ceph) daemon.Services {
 	simulatedHost := func() bool { return simulated || n.config.HostRoot != "" || n.machine.simulated() }
 	return daemon.Services{
 		hostconfigdaemon.New(self, n.hostAccess()),
 		hostnetworkdaemon.New(self, n.hostAccess()),
 		updatedaemon.New(self, updatedaemon.Config{Placer: placer{}, Runner: n.hostRunner(), Propose: replica{n.server}.Propose,
-			Simulated: simulatedHost}),
+			Simulated: simulatedHost, AskCeph: cephs.AskCeph}),
 		powerdaemon.New(self, powerdaemon.Machine{Simulated: simulatedHost, SimulatedDir: filepath.Join(self.DataDir, "simulated-host"),
 			Systemd: n.process.Env("NOTIFY_SOCKET") != "" && runner.HasSystemd(), Runner: n.hostRunner(),
 			SimulatedWatchdog: n.config.simulatedWatchdog(), Supervisor: n.supervisorProcess}),

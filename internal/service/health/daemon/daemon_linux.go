@@ -34,17 +34,18 @@ var (
 
 // Config holds the settings and dependencies of the service.
 type Config struct {
-	Balance      func() *service.BalanceReport  // the leader's last round of balancing; may be nil
-	Links        func() *service.LinkReport     // this node's two cluster links; may be nil
-	AuditLog     func() *service.AuditLogReport // its last measurement
-	DNS          func() *service.DNSReport      // this node's name server; may be nil
-	Forwarding   func(*service.HostReport)      // adds forwards and the cluster address; may be nil
-	Hardware     func() *service.HardwareReport // its last check
-	Members      func() []api.Member            // as this node sees them
-	Integrations func() []telemetry.Integration // that this node has called
-	Overlay      func() *service.OverlayReport  // this node's last probes
-	Secrets      func() *service.SecretReport   // the leader's last check of secret stores; may be nil
-	Simulated    bool                           // the host's root file system is that of the data directory, and its clock is right
+	Balance      func() *service.BalanceReport        // the leader's last round of balancing; may be nil
+	Links        func() *service.LinkReport           // this node's two cluster links; may be nil
+	AuditLog     func() *service.AuditLogReport       // its last measurement
+	DNS          func() *service.DNSReport            // this node's name server; may be nil
+	Forwarding   func(*service.HostReport)            // adds forwards and the cluster address; may be nil
+	Hardware     func() *service.HardwareReport       // its last check
+	Ceph         func() map[string]service.CephReport // its last answers
+	Members      func() []api.Member                  // as this node sees them
+	Integrations func() []telemetry.Integration       // that this node has called
+	Overlay      func() *service.OverlayReport        // this node's last probes
+	Secrets      func() *service.SecretReport         // the leader's last check of secret stores; may be nil
+	Simulated    bool                                 // the host's root file system is that of the data directory, and its clock is right
 }
 
 type reporter struct {

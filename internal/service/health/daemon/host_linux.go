@@ -53,6 +53,7 @@ func (d *reporter) serveHost(ctx context.Context, _ nodecall.Caller, _ nodecall.
 	report.Stores = d.storeUsage(ctx)
 	report.LocalStores = d.localStores()
 	report.Hardware = d.config.Hardware()
+	report.Ceph = d.config.Ceph()
 	report.Overlay = d.config.Overlay()
 	report.ClusterAhead = d.node.Cluster.TimeAhead()
 	report.At = time.Now()

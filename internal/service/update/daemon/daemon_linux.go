@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
+	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/internal/service/update/host"
 	"github.com/debvisor/debvisor/internal/service/update/rolling"
@@ -34,6 +35,7 @@ type Config struct {
 	Placer    control.Placer
 	Runner    plugins.Runner // nil: host commands are off
 	Propose   func(context.Context, fsm.Entry) (fsm.Outcome, error)
+	AskCeph   func(ctx context.Context, node string) service.CephVerdict
 	Simulated func() bool // if so, the real host is never touched; known once the node has chosen its hypervisor
 }
 
@@ -46,7 +48,7 @@ type updates struct {
 func New(node daemon.Node, config Config) daemon.Service {
 	d := &updates{node: node}
 	d.leader = rolling.Config{Placer: config.Placer, Leader: d.leaderName, Silent: d.silent, NetworkProblems: d.networkProblems,
-		StartProblem: d.startProblem}
+		StartProblem: d.startProblem, AskCeph: config.AskCeph}
 	loop := func(ctx context.Context) error {
 		return host.Config{Node: node.Name, State: node.Cluster.State(), System: system(node, config), Log: node.Logger.Named("update"),
 			Propose: config.Propose, CatchUp: node.CatchUp, Unmanaged: d.unmanaged}.Run(ctx)

@@ -13,11 +13,12 @@ import (
 	"github.com/debvisor/debvisor/internal/service"
 )
 
-// Limits of the waits. UpdateArgs.MaxWait replaces the first three.
+// Limits of the waits. UpdateArgs.MaxWait replaces the first four.
 const (
 	quorumTimeout  = 2 * time.Minute
 	healthTimeout  = 10 * time.Minute
 	standbyTimeout = 2 * time.Hour
+	cephTimeout    = 2 * time.Hour
 
 	hostTimeout   = api.UpdateWaitMax + time.Hour // a reachable host ends its own commands before that
 	stopTimeout   = api.ShutdownTimeoutMax + 10*time.Minute
@@ -105,6 +106,33 @@ func (t *turn) ifSafe(ctx context.Context, step Step) Step {
 	return step
 }
 
+// waitForCeph reports whether Ceph still needs the node. Apply cannot ask, so the leader does that before each step that may
+// stop a daemon. ifSafe reports an unreachable node.
+func (t *turn) waitForCeph(ctx context.Context) (step Step, waits bool) {
+	if !fsm.NodeReachable(t.node, nil) {
+		return Step{}, false
+	}
+	verdict := t.AskCeph(ctx, t.node.Name)
+	obstacle := verdict.UpdateObstacle(t.args.Reboot != api.RebootNever)
+	if obstacle == "" {
+		return Step{}, false
+	}
+	limit := cephTimeout
+	if verdict.Permanent {
+		limit = quorumTimeout
+	}
+	t.notBefore(t.u.ModifiedAt)
+	return t.wait(t.limit(limit), "waiting for Ceph: "+obstacle), true
+}
+
+// ifStoppable is ifSafe for a step that may stop the host's Ceph daemons.
+func (t *turn) ifStoppable(ctx context.Context, step Step) Step {
+	if waiting, waits := t.waitForCeph(ctx); waits {
+		return waiting
+	}
+	return t.ifSafe(ctx, step)
+}
+
 func (t *turn) begin(ctx context.Context) Step {
 	known := slices.Sorted(maps.Keys(t.problems(ctx)))
 	for _, key := range failingStandbys(t.view, t.now) {
@@ -119,6 +147,9 @@ func (t *turn) download(ctx context.Context) Step {
 	}
 	if statusOf(t.view, t.node.Name).Pending == 0 && !needsReboot(t.view, t.args, t.node.Name) {
 		return t.enter(api.UpdateVerify)
+	}
+	if waiting, waits := t.waitForCeph(ctx); waits {
+		return waiting
 	}
 	g := t.survey(t.view, t.node.Name, t.now)
 	if g.unsettled != "" {
@@ -171,7 +202,7 @@ func (t *turn) shutdown(ctx context.Context) Step {
 		}
 		return t.wait(stopTimeout, "waiting for vm "+i.VM+" to shut down")
 	}
-	return t.ifSafe(ctx, t.enter(api.UpdateUpgrade))
+	return t.ifStoppable(ctx, t.enter(api.UpdateUpgrade))
 }
 
 func (t *turn) upgrade(ctx context.Context) Step {
@@ -179,7 +210,7 @@ func (t *turn) upgrade(ctx context.Context) Step {
 	case !t.u.HostDone:
 		return t.waitForHost("installing packages")
 	case needsReboot(t.view, t.args, t.node.Name):
-		return t.ifSafe(ctx, t.enter(api.UpdateReboot))
+		return t.ifStoppable(ctx, t.enter(api.UpdateReboot))
 	}
 	return t.enter(api.UpdateVerify)
 }
@@ -194,6 +225,7 @@ func (t *turn) reboot() Step {
 // problems describes what does not work on the node, by keys that outlast a reboot.
 func (t *turn) problems(ctx context.Context) map[string]string {
 	found := map[string]string{}
+	maps.Copy(found, t.AskCeph(ctx, t.node.Name).Problems)
 	if t.node.Witness {
 		return found
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 const (
@@ -28,6 +29,8 @@ type Config struct {
 	NetworkProblems func(ctx context.Context, view *fsm.View) map[string]string
 	// StartProblem asks a node why its running VM could not start again; empty: it could. It may be nil.
 	StartProblem func(ctx context.Context, node, vmID string) string
+	// AskCeph asks about the Ceph daemons of a node.
+	AskCeph func(ctx context.Context, node string) service.CephVerdict
 }
 
 // Step is what the leader does next. Without an entry, a failure or Done, it waits.

@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/fsm/fsmtest"
+	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/update/rolling"
 )
 
@@ -24,6 +25,7 @@ type world struct {
 	silent  []string
 	overlay map[string]string
 	reboots []string
+	ceph    map[string]service.CephVerdict // by node
 	// instead runs before the hosts act, and reports whether it replaces them.
 	instead func(u *api.NodeUpdate) bool
 }
@@ -83,7 +85,8 @@ func (*world) Begin(*fsm.View) control.Round { return anywhere{} }
 func (w *world) leader() rolling.Config {
 	return rolling.Config{Placer: w, Leader: func() string { return "node1" },
 		Silent:          func(context.Context, *fsm.View, string) []string { return w.silent },
-		NetworkProblems: func(context.Context, *fsm.View) map[string]string { return w.overlay }}
+		NetworkProblems: func(context.Context, *fsm.View) map[string]string { return w.overlay },
+		AskCeph:         func(_ context.Context, node string) service.CephVerdict { return w.ceph[node] }}
 }
 
 func (w *world) finish(task, state string, err *api.Error) {
@@ -160,6 +163,10 @@ func TestHostsRebootOnlyWhenAskedAndTheLeaderLast(t *testing.T) {
 	w.succeeds(api.RebootIfNeeded, "node2", "node3", "node1")
 }
 
+func cephSays(verdict service.CephVerdict) func(*world, *api.NodeUpdate) {
+	return func(w *world, u *api.NodeUpdate) { w.ceph = map[string]service.CephVerdict{u.Name: verdict} }
+}
+
 func TestEachFailureStopsTheUpdateUntilItIsRepeated(t *testing.T) {
 	for name, c := range map[string]struct {
 		during, stopsIn string
@@ -168,10 +175,14 @@ func TestEachFailureStopsTheUpdateUntilItIsRepeated(t *testing.T) {
 	}{
 		"the drain fails": {api.UpdateDrain, api.UpdateDrain, true,
 			func(w *world, u *api.NodeUpdate) { w.finish(fsm.UpdateDrainTask(u), api.TaskFailed, nil) }},
-		"the witness dies": {api.UpdateUpgrade, api.UpdateUpgrade, false, func(w *world, _ *api.NodeUpdate) { w.silent = []string{"node3"} }},
-		"apt never ends":   {api.UpdateUpgrade, api.UpdateUpgrade, true, func(*world, *api.NodeUpdate) {}},
-		"no new boot ID":   {api.UpdateReboot, api.UpdateReboot, true, func(*world, *api.NodeUpdate) {}},
-		"a pool is gone":   {api.UpdateReboot, api.UpdateVerify, false, func(w *world, u *api.NodeUpdate) { w.reportPool(u.Name, "unmounted") }},
+		"the witness dies":               {api.UpdateUpgrade, api.UpdateUpgrade, false, func(w *world, _ *api.NodeUpdate) { w.silent = []string{"node3"} }},
+		"apt never ends":                 {api.UpdateUpgrade, api.UpdateUpgrade, true, func(*world, *api.NodeUpdate) {}},
+		"no new boot ID":                 {api.UpdateReboot, api.UpdateReboot, true, func(*world, *api.NodeUpdate) {}},
+		"a pool is gone":                 {api.UpdateReboot, api.UpdateVerify, false, func(w *world, u *api.NodeUpdate) { w.reportPool(u.Name, "unmounted") }},
+		"Ceph degrades during the drain": {api.UpdateDrain, api.UpdateShutdown, false, cephSays(service.CephVerdict{Obstacle: "unsafe"})},
+		"Ceph degrades during apt":       {api.UpdateUpgrade, api.UpdateUpgrade, false, cephSays(service.CephVerdict{Obstacle: "unsafe"})},
+		"an OSD does not return": {api.UpdateReboot, api.UpdateVerify, false,
+			cephSays(service.CephVerdict{Problems: map[string]string{"ceph osd.1": "down"}})},
 		"the overlay breaks": {api.UpdateReboot, api.UpdateVerify, false,
 			func(w *world, _ *api.NodeUpdate) { w.overlay = map[string]string{"lan": "no answer"} }},
 	} {
@@ -191,6 +202,7 @@ func TestEachFailureStopsTheUpdateUntilItIsRepeated(t *testing.T) {
 				t.Fatal("a repetition has ignored the fault")
 			}
 			w.instead, w.silent, w.overlay = nil, nil, nil
+			w.ceph = nil
 			w.reportPool("node2", "")
 			w.succeeds(api.RebootAlways, "node2", "node3", "node1")
 		})
@@ -200,7 +212,32 @@ func TestEachFailureStopsTheUpdateUntilItIsRepeated(t *testing.T) {
 func TestAnEarlierProblemDoesNotStopTheUpdate(t *testing.T) {
 	w := newWorld(t)
 	w.reportPool("node2", "unmounted")
+	w.ceph = map[string]service.CephVerdict{"node2": {Problems: map[string]string{"ceph osd.1": "down"}}}
 	w.succeeds(api.RebootIfNeeded, "node2", "node3", "node1")
+}
+
+func TestANodeIsNotDrainedUntilCephHasRecovered(t *testing.T) {
+	w := newWorld(t)
+	recovered := w.now.Add(time.Hour)
+	w.ceph = map[string]service.CephVerdict{"node3": {Obstacle: "unsafe"}}
+	w.instead = func(u *api.NodeUpdate) bool {
+		if w.now.After(recovered) {
+			w.ceph = nil
+		} else if u.Name == "node3" && u.Cordoned {
+			t.Error("node3 was cordoned while Ceph needed it")
+		}
+		return false
+	}
+	w.succeeds(api.RebootIfNeeded, "node2", "node3", "node1")
+}
+
+func TestAHostThatCephAlwaysNeedsIsUpdatedOnlyWithoutAReboot(t *testing.T) {
+	w := newWorld(t)
+	w.ceph = map[string]service.CephVerdict{"node2": {Obstacle: "unsafe", Permanent: true}}
+	if failure := w.update(api.RebootIfNeeded); !strings.Contains(failure, "--reboot never") {
+		t.Errorf("got %q", failure)
+	}
+	w.succeeds(api.RebootNever)
 }
 
 func TestFewerThanThreeVotersAreNotRebooted(t *testing.T) {

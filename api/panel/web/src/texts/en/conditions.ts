@@ -20,6 +20,7 @@ export default {
   bridge_missing: ['Uplink', 'Network has no uplink'],
   budget_reached: ['Budget', 'Budget threshold reached'],
   catalog_failing: ['Catalog', 'Catalog is out of date'],
+  ceph_unhealthy: ['Ceph health', 'Ceph is unhealthy'],
   certificate_expiring: ['Certificate expiry', 'Certificate not renewed'],
   certificate_failed: ['Certificate renewal', 'Certificate renewal failed'],
   clock_wrong: ['Clock', 'Clock is wrong'],
