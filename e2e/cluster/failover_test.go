@@ -337,7 +337,8 @@ func (s *supervised) back(i int, epoch uint64) {
 	s.t.Helper()
 	harness.Until(s.t, 3*time.Minute, "the host is back", func() (bool, string) {
 		n := s.node(i)
-		return n.Epoch > epoch && n.Lease == api.NodeLive && n.Class() == api.HostClassB, fmt.Sprintf("epoch %d, %s, class %s", n.Epoch, n.Lease, n.Class())
+		return n.Epoch > epoch && n.Lease == api.NodeLive && n.Guard(api.HALease) != "",
+			fmt.Sprintf("epoch %d, %s, class %s", n.Epoch, n.Lease, n.Class())
 	})
 }
 

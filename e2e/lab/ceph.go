@@ -44,12 +44,7 @@ type Ceph struct {
 // fails it, as Require does.
 func StartCeph(t testing.TB, nodes ...*Node) *Ceph {
 	t.Helper()
-	if err := cephUnavailable(); err != nil {
-		if os.Getenv(RequireEnv) == "1" {
-			t.Fatal(err)
-		}
-		t.Skipf("requires a Ceph cluster: %v", err)
-	}
+	requireCeph(t)
 	dir, err := os.MkdirTemp("", "dvceph") // short, because of the sockets in it
 	if err != nil {
 		t.Fatal(err)
@@ -76,6 +71,16 @@ func StartCeph(t testing.TB, nodes ...*Node) *Ceph {
 		t.Fatalf("start Ceph: %v: %s", err, log[max(0, len(log)-4096):])
 	}
 	return c
+}
+
+func requireCeph(t testing.TB) {
+	t.Helper()
+	if err := cephUnavailable(); err != nil {
+		if os.Getenv(RequireEnv) == "1" {
+			t.Fatal(err)
+		}
+		t.Skipf("requires a Ceph cluster: %v", err)
+	}
 }
 
 func cephUnavailable() error {
