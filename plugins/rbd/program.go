@@ -100,6 +100,8 @@ func (p *pool) explain(err error) error {
 		return on(api.CodeConflict, "%s", text)
 	case number == syscall.ENOSPC || number == syscall.EDQUOT || strings.Contains(said.Text, "No space left"):
 		return on(api.CodeLimit, "Ceph is full: %s", text).Do("free space, add disks to Ceph, or use another pool")
+	case strings.Contains(said.Text, "RADOS timed out"): // foreign text: ceph; its status is 1, which is also EPERM
+		return silent("")
 	case number == syscall.EACCES || number == syscall.EPERM || strings.Contains(said.Text, "RADOS permission"):
 		return on(api.CodeUnavailable, "Ceph denied client.%s access to the cluster or to pool %s: %s", p.access.User, p.in, text).
 			Do("check its capabilities: ceph auth get client.%s; it needs profile rbd on the monitors and on the pool", p.access.User)

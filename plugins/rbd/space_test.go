@@ -57,3 +57,12 @@ func TestStatusesOfProgramsBecomeErrorsForPeople(t *testing.T) {
 		}
 	}
 }
+
+func TestMonitorsWithoutAQuorumAreNotMistakenForADenial(t *testing.T) {
+	p := &pool{PoolSpec: plugins.PoolSpec{Name: "ceph"}, access: plugins.CephAccess{Monitors: "10.0.0.1:3300", User: "u"}}
+	const text = "monclient(hunting): authenticate timed out after 8\n[errno 110] RADOS timed out (error connecting to the cluster)"
+	err := p.explain(&plugins.ProgramError{Program: "ceph", Exit: 1, Text: text})
+	if !strings.Contains(api.AsError(err).Next, "ceph -s") {
+		t.Errorf("got %v", err)
+	}
+}
