@@ -14,7 +14,7 @@ import (
 )
 
 type complianceReportInput struct {
-	Standard string `query:"standard" maxLength:"63" example:"soc2" doc:"gdpr, soc2 or hipaa"`
+	Standard string `query:"standard" maxLength:"63" example:"soc2" doc:"gdpr, soc2 or hipaa; required unless saved is given"`
 	Saved    string `query:"saved" maxLength:"63" doc:"name of a saved report, instead of standard"`
 	Format   string `query:"format" enum:"json,html,csv" default:"json" doc:"file format"`
 }

@@ -71,6 +71,8 @@ func (s *Server) registerPrometheus() error {
 				"Errors have Prometheus's format, unless Accept names application/problem+json."}
 		if method == http.MethodPost {
 			r.body, r.form, r.bytes = PrometheusParameters{}, true, prometheusBytesMax
+		} else {
+			r.required = map[string][]string{"query": {"query"}, "query_range": {"query", "start", "end", "step"}, "series": {"match[]"}}[path]
 		}
 		return r
 	}

@@ -43,6 +43,7 @@ type route struct {
 	makes   bool   // it makes what the path names where that is not there, which takes another right: see mayPut
 	drafts  bool   // it makes what the body says, and asks for the right again once that is read
 
+	required   []string // query parameters whose absence the handler reports itself
 	deprecated Deprecation
 	mount      func(huma.API) // adds it to a router or a document
 }
@@ -220,6 +221,9 @@ func describe(document *huma.OpenAPI, r *route) {
 		http.MethodGet: item.Get, http.MethodPut: item.Put, http.MethodPost: item.Post, http.MethodDelete: item.Delete,
 		http.MethodPatch: item.Patch,
 	}[r.method]
+	for _, parameter := range doc.Parameters {
+		parameter.Required = parameter.Required || slices.Contains(r.required, parameter.Name)
+	}
 	schemas := document.Components.Schemas
 	schema := func(v any) *huma.Schema {
 		if p, ok := v.(pageOf); ok {

@@ -131,11 +131,24 @@ func (s *source) typeOf(kind api.Kind) (string, error) {
 	return "", fmt.Errorf("no struct in api is named after kind %s", kind.Name)
 }
 
+// fields replaces each embedded struct but Meta with its own fields.
+func (s *source) fields(name string) (all []*ast.Field) {
+	for _, field := range s.types[name].Fields.List {
+		embedded, isName := field.Type.(*ast.Ident)
+		if len(field.Names) > 0 {
+			all = append(all, field)
+		} else if isName && embedded.Name != "Meta" && s.types[embedded.Name] != nil {
+			all = append(all, s.fields(embedded.Name)...)
+		}
+	}
+	return all
+}
+
 // table lists the fields of a struct; those of Meta are described once.
 func (s *source) table(b *bytes.Buffer, name string) {
 	b.WriteString("| Field | Type | Description |\n|---|---|---|\n")
-	for _, field := range s.types[name].Fields.List {
-		if len(field.Names) == 0 || field.Tag == nil {
+	for _, field := range s.fields(name) {
+		if field.Tag == nil {
 			continue
 		}
 		tag, _ := strconv.Unquote(field.Tag.Value)
@@ -151,10 +164,7 @@ func (s *source) table(b *bytes.Buffer, name string) {
 // parts are the structs that a struct holds, directly or in others, in order.
 func (s *source) parts(name string) []string {
 	var parts []string
-	for _, field := range s.types[name].Fields.List {
-		if len(field.Names) == 0 {
-			continue // Meta
-		}
+	for _, field := range s.fields(name) {
 		ast.Inspect(field.Type, func(n ast.Node) bool {
 			id, ok := n.(*ast.Ident)
 			if ok && s.types[id.Name] != nil && id.Name != name && !slices.Contains(parts, id.Name) {

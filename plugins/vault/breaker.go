@@ -61,7 +61,7 @@ func (b *breaker) end(now time.Time, probe bool, err error, gone bool) {
 		b.rejected = login != nil
 		b.last = api.AsError(err).Message
 		pause := min(PauseMax, PauseMin<<min(10, max(0, b.failures-FailuresMax)))
-		b.until = now.Add(pause + rand.N(pause/4)) // #nosec G404 -- spreads those who wait, guards nothing
+		b.until = now.Add(pause - rand.N(pause/5)) // #nosec G404 -- spreads those who wait, guards nothing
 	default:
 		b.failures, b.until = 0, time.Time{}
 	}
