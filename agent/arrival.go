@@ -361,6 +361,7 @@ func (a *Agent) prepareArrival(ctx context.Context, s MigrationStream, o *offer)
 			return in, err
 		}
 		in.Seed = seed.cloudInit
+		in.Windows = vm.OS == api.OSWindows
 		in.OVFProperties = seed.ovfProperties
 		secrets = seed.versions
 	}

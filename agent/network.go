@@ -300,7 +300,8 @@ func (a *Agent) plugIn(ctx context.Context, view *fsm.View, vm *api.VM) ([]plugi
 			return nil, err
 		}
 		spec := plugins.NICSpec{Bridge: network.Device(), MAC: nic.MAC, Device: nic.Device(), Model: nic.Model, MTU: nic.MTU,
-			BootOrder: nic.BootOrder, LinkDown: nic.Link == api.LinkDown, PCISlot: nic.PCISlot}
+			BootOrder: nic.BootOrder, LinkDown: nic.Link == api.LinkDown, PCISlot: nic.PCISlot, PhysicalSlot: nic.PhysicalSlot,
+			BytesPerSecondMax: nic.BytesPerSecondMax}
 		if spec.MTU == 0 {
 			spec.MTU = network.MTU
 		}

@@ -42,7 +42,7 @@ func (a *Agent) seedOf(ctx context.Context, vm *api.VM) (seed guestSeed, err err
 		seed.ovfProperties, err = vm.ResolvedOVFProperties(read)
 	} else {
 		var resolved api.CloudInit
-		resolved, err = vm.CloudInit.Resolved(read)
+		resolved, err = vm.ResolvedCloudInit(read)
 		resolved.Hostname = orElse(resolved.Hostname, vm.Name)
 		seed.cloudInit = &resolved
 	}

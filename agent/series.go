@@ -191,7 +191,7 @@ func devices(now, before plugins.DomainCounters, seconds float64) (disks []api.D
 		b := named(before.NICs, n, func(k plugins.NICCounters) string { return k.Name })
 		nics = append(nics, api.NICUsage{Name: n.Name, ReceiveRate: perSecond(n.ReceivedBytes, b.ReceivedBytes, seconds), SendRate: perSecond(n.SentBytes, b.SentBytes, seconds),
 			ReceivePacketsRate: perSecond(n.ReceivedPackets, b.ReceivedPackets, seconds), SendPacketsRate: perSecond(n.SentPackets, b.SentPackets, seconds),
-			DropsRate: perSecond(n.ReceivedDropped+n.SentDropped, b.ReceivedDropped+b.SentDropped, seconds)})
+			DropsRate: perSecond(n.ReceivedDropped+n.SentDropped, b.ReceivedDropped+b.SentDropped, seconds), SentPackets: n.SentPackets})
 	}
 	return disks, nics
 }

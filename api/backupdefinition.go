@@ -65,6 +65,7 @@ func (d *BackupDefinition) ForVersion(version uint32) *BackupDefinition {
 	if d == nil || version >= 5 {
 		return d
 	}
+	d = d.withoutSettingsOfVersion5()
 	if version == 4 {
 		old := *d
 		old.RecordsForks = false
@@ -112,4 +113,27 @@ func (d *BackupDefinition) ForVersion(version uint32) *BackupDefinition {
 		old.VM.Disks[i].WWN = ""
 	}
 	return old
+}
+
+func (d *BackupDefinition) withoutSettingsOfVersion5() *BackupDefinition {
+	old := *d
+	old.VM.CPUWeight = 0
+	old.VM.CPULimitPercent = 0
+	old.VM.NICs = slices.Clone(d.VM.NICs)
+	for i := range old.VM.NICs {
+		old.VM.NICs[i].PhysicalSlot = 0
+		old.VM.NICs[i].BytesPerSecondMax = 0
+	}
+	if d.VM.CloudInit == nil {
+		return &old
+	}
+	seed := *d.VM.CloudInit
+	seed.UnattendSecret = ""
+	seed.Users = slices.Clone(seed.Users)
+	for i := range seed.Users {
+		seed.Users[i].PasswordSecret = ""
+		seed.Users[i].Groups = nil
+	}
+	old.VM.CloudInit = &seed
+	return &old
 }

@@ -6,7 +6,11 @@ import (
 	"strings"
 )
 
-const cloudInitListMax = 256
+const (
+	cloudInitListMax   = 256
+	guestGroupsMax     = 32
+	guestGroupBytesMax = 256
+)
 
 // CloudInit is the cloud-init configuration of a VM, delivered as a NoCloud seed.
 type CloudInit struct {
@@ -20,16 +24,25 @@ type CloudInit struct {
 
 	UserData       string `json:"user_data,omitzero" since:"2" private:"credential"` // cloud-config, script, multipart file or Jinja template
 	UserDataSecret string `json:"user_data_secret,omitzero" since:"2"`               // name of the secret that holds it, instead of user_data
+
+	// name of the secret that holds an answer file for Windows Setup, which the CD-ROM has as Autounattend.xml
+	UnattendSecret string `json:"unattend_secret,omitzero" since:"5"`
+	Unattend       string `json:"-"` // its value, set only by ResolvedCloudInit
 }
 
 // CloudInitUser is an account that cloud-init creates.
 type CloudInitUser struct {
 	Name         string   `json:"name"`
 	SSHKeys      []string `json:"ssh_keys,omitzero"`
-	Sudo         bool     `json:"sudo,omitzero"`                               // allow sudo without a password
+	Sudo         bool     `json:"sudo,omitzero"`                               // allow sudo without a password; on Windows, join Administrators
 	PasswordHash string   `json:"password_hash,omitzero" private:"credential"` // crypt(5); never a password
 
 	PasswordHashSecret string `json:"password_hash_secret,omitzero"` // name of the secret that holds the hash, instead of password_hash
+
+	// name of the secret that holds the password itself, which Windows needs; Linux gets its hash
+	PasswordSecret string   `json:"password_secret,omitzero" since:"5"`
+	Password       string   `json:"-"`                         // its value, set only by ResolvedCloudInit
+	Groups         []string `json:"groups,omitzero" since:"5"` // groups that the account joins
 }
 
 // CloudInitFile is a file that cloud-init writes.
@@ -50,6 +63,7 @@ func (v *VM) checkCloudInit(p *problems) {
 		checkHostname(p, "cloud_init.hostname", c.Hostname)
 	}
 	checkSecretRef(p, "cloud_init.user_data", c.UserDataSecret, c.UserData)
+	checkSecretRef(p, "cloud_init.unattend", c.UnattendSecret, "")
 	total := len(c.Network) + len(c.UserData)
 	if c.tooManyParts() {
 		p.add("cloud_init", "has too many parts").Allow("at most %d users, %d files, %d packages, %d commands",
@@ -57,17 +71,7 @@ func (v *VM) checkCloudInit(p *problems) {
 		return
 	}
 	for i, u := range c.Users {
-		at := fmt.Sprintf("cloud_init.users[%d].", i)
-		checkGuestUser(p, at+"name", u.Name)
-		checkText(p, at+"password_hash", u.PasswordHash, 255)
-		if u.PasswordHash != "" && !strings.HasPrefix(u.PasswordHash, "$") {
-			p.add(at+"password_hash", "is not a hash").Allow("crypt(5) form, as mkpasswd prints; never a password")
-		}
-		checkSecretRef(p, at+"password_hash", u.PasswordHashSecret, u.PasswordHash)
-		for j, k := range u.SSHKeys {
-			checkText(p, fmt.Sprintf("%sssh_keys[%d]", at, j), k, 8192)
-			total += len(k)
-		}
+		total += u.check(p, fmt.Sprintf("cloud_init.users[%d].", i))
 	}
 	for i, name := range c.Packages {
 		checkPackage(p, i, name, packageChars+letters+"_=~/@") // versions, releases, and the names of other distributions
@@ -95,6 +99,34 @@ func (v *VM) checkCloudInit(p *problems) {
 	if total > CloudInitMax {
 		p.add("cloud_init", "has %d bytes", total).Allow("at most %d in all", CloudInitMax)
 	}
+}
+
+// check returns the bytes that count toward CloudInitMax.
+func (u *CloudInitUser) check(p *problems, at string) (total int) {
+	checkGuestUser(p, at+"name", u.Name)
+	checkText(p, at+"password_hash", u.PasswordHash, 255)
+	if u.PasswordHash != "" && !strings.HasPrefix(u.PasswordHash, "$") {
+		_ = p.add(at+"password_hash", "is not a hash").Allow("crypt(5) form, as mkpasswd prints; never a password")
+	}
+	checkSecretRef(p, at+"password_hash", u.PasswordHashSecret, u.PasswordHash)
+	checkSecretRef(p, at+"password", u.PasswordSecret, "")
+	for j, k := range u.SSHKeys {
+		checkText(p, fmt.Sprintf("%sssh_keys[%d]", at, j), k, 8192)
+		total += len(k)
+	}
+	if len(u.Groups) > guestGroupsMax {
+		_ = p.add(at+"groups", "has %d groups", len(u.Groups)).Allow("at most %d", guestGroupsMax)
+		return total
+	}
+	for j, group := range u.Groups {
+		field := fmt.Sprintf("%sgroups[%d]", at, j)
+		checkText(p, field, group, guestGroupBytesMax)
+		if group == "" {
+			_ = p.add(field, "is empty")
+		}
+		total += len(group)
+	}
+	return total
 }
 
 func (c *CloudInit) tooManyParts() bool {

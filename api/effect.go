@@ -22,6 +22,8 @@ func (v *VM) EffectOn(after *VM, emulated bool) (online, nextStart []string) {
 		}
 	}
 	add("cpus", v.CPUs != after.CPUs, after.CPUs <= v.MostCPUs() && (after.CPUs > v.CPUs || !emulated) && v.Supports(CapHotplug))
+	add("cpu_weight", v.CPUWeight != after.CPUWeight, true)
+	add("cpu_limit_percent", v.CPULimitPercent != after.CPULimitPercent, true)
 	add("xen_mode", cmp.Or(v.XenMode, XenHVM) != cmp.Or(after.XenMode, XenHVM), false)
 	add("cpus_max", v.MostCPUs() != after.MostCPUs(), false)
 	add("cpu_model", v.CPUModel != after.CPUModel, false)
@@ -123,12 +125,14 @@ func (v *VM) effectOnNICs(after *VM, add func(field string, changed, now bool)) 
 		was := find(v.NICs, n.MAC)
 		if was == nil {
 			hasFixedSlots := slices.ContainsFunc(v.NICs, func(other NIC) bool { return other.PCISlot != 0 })
-			add("nics."+n.MAC, true, v.Supports(CapHotplug) && (n.PCISlot == 0 || hasFixedSlots))
+			add("nics."+n.MAC, true, v.Supports(CapHotplug) && (n.PCISlot == 0 || hasFixedSlots) && n.PhysicalSlot == 0)
 			continue
 		}
 		add("nics."+n.MAC+".boot_order", was.BootOrder != n.BootOrder, false)
 		add("nics."+n.MAC+".pci_slot", was.PCISlot != n.PCISlot, false)
+		add("nics."+n.MAC+".physical_slot", was.PhysicalSlot != n.PhysicalSlot, false)
 		now := n
+		now.PhysicalSlot = was.PhysicalSlot
 		now.PCISlot = was.PCISlot
 		now.BootOrder = was.BootOrder
 		sameDevice := was.Model == n.Model && was.MTU == n.MTU

@@ -20,6 +20,9 @@ const (
 	PCISlotsPerBus = 32
 )
 
+// PhysicalSlotMax is the highest NIC.PhysicalSlot. VMware's higher numbers also encode the function of a bridge.
+const PhysicalSlotMax = 1023
+
 // SMBIOSTextMax limits each SMBIOS string, in bytes.
 const SMBIOSTextMax = 255
 
@@ -87,5 +90,22 @@ func (v *VM) checkGuestIdentity(p *problems) {
 		case slices.ContainsFunc(v.NICs[:i], func(other NIC) bool { return other.PCISlot == n.PCISlot }):
 			_ = p.add(fmt.Sprintf("nics[%d].pci_slot", i), "%d is used twice", n.PCISlot)
 		}
+		v.checkPhysicalSlot(p, i)
+	}
+}
+
+func (v *VM) checkPhysicalSlot(p *problems, i int) {
+	slot := v.NICs[i].PhysicalSlot
+	field := fmt.Sprintf("nics[%d].physical_slot", i)
+	switch {
+	case slot == 0:
+	case slot < 0 || slot > PhysicalSlotMax:
+		_ = p.add(field, "is %d", slot).Allow("1 to %d", PhysicalSlotMax)
+	case v.Machine == MachineI440FX:
+		_ = p.add(field, "requires machine q35")
+	case slices.ContainsFunc(v.NICs, func(other NIC) bool { return other.PCISlot != 0 }):
+		_ = p.add(field, "cannot be combined with pci_slot in one VM").Do("remove one of them")
+	case slices.ContainsFunc(v.NICs[:i], func(other NIC) bool { return other.PhysicalSlot == slot }):
+		_ = p.add(field, "%d is used twice", slot)
 	}
 }

@@ -52,6 +52,7 @@ const (
 	CapCPUModel         Capability = "cpu_model"
 	CapIOLimits         Capability = "io_limits"
 	CapDeviceIdentity   Capability = "device_identity"
+	CapRateLimits       Capability = "rate_limits"
 )
 
 // HypervisorFeature says whether a hypervisor has a capability.
@@ -90,6 +91,7 @@ var capabilities = []HypervisorFeature{
 	{Name: CapIOLimits, Description: "disk I/O limits and write-through caching"},
 	{Name: CapDeviceIdentity, Description: "chosen serial numbers, SMBIOS data, PCI slots, SCSI controllers and machine versions",
 		Settings: []string{"smbios", "machine_version", "scsi_controller", "generation_id"}},
+	{Name: CapRateLimits, Description: "CPU weights, CPU limits and NIC rate limits", Settings: []string{"cpu_weight", "cpu_limit_percent"}},
 }
 
 // lacks is the one declaration of what each hypervisor cannot do, with the reason. It has all other capabilities.
@@ -119,6 +121,7 @@ var lacks = map[string]map[Capability]string{
 		CapCPUModel:         "Xen guests see the host's CPU",
 		CapIOLimits:         "Xen's disk backends have no such settings",
 		CapDeviceIdentity:   "Xen presents its own devices",
+		CapRateLimits:       "Xen's scheduler and network backend use other settings",
 	},
 }
 
@@ -262,7 +265,11 @@ func (v *VM) eachNeed(need func(field string, c Capability, needed bool)) {
 	}
 	for i, n := range v.NICs[:min(len(v.NICs), NICsMax)] {
 		need(fmt.Sprintf("nics[%d].pci_slot", i), CapDeviceIdentity, n.PCISlot != 0)
+		need(fmt.Sprintf("nics[%d].physical_slot", i), CapDeviceIdentity, n.PhysicalSlot != 0)
+		need(fmt.Sprintf("nics[%d].bytes_per_second_max", i), CapRateLimits, n.BytesPerSecondMax != 0)
 	}
+	need("cpu_weight", CapRateLimits, v.CPUWeight != 0)
+	need("cpu_limit_percent", CapRateLimits, v.CPULimitPercent != 0)
 }
 
 // checkParavirtual refuses the settings that need firmware or emulated devices.

@@ -44,6 +44,11 @@ type NIC struct {
 	PCISlot int `json:"pci_slot,omitzero" since:"3"`
 	// VLANs that the guest sends and receives tagged, e.g. 10 and 20-29; the network must allow them
 	VLANs []string `json:"vlans,omitzero" since:"3"`
+
+	// number of the PCI Express slot on q35, as in VMware's pciSlotNumber: 192 gives the interface name ens192; 0: none
+	PhysicalSlot int `json:"physical_slot,omitzero" since:"5"`
+	// rate limit for each direction; 0: none
+	BytesPerSecondMax int64 `json:"bytes_per_second_max,omitzero" since:"5"`
 }
 
 // Device is the name of the interface's tap device on its node. It is that of

@@ -28,6 +28,9 @@ func (v *VM) SecretRefs() []SecretRef {
 		if name := v.CloudInit.Users[i].PasswordHashSecret; name != "" {
 			out = append(out, SecretRef{fmt.Sprintf("cloud_init.users[%d].password_hash_secret", i), name})
 		}
+		if name := v.CloudInit.Users[i].PasswordSecret; name != "" {
+			out = append(out, SecretRef{fmt.Sprintf("cloud_init.users[%d].password_secret", i), name})
+		}
 	}
 	for i := range v.CloudInit.Files {
 		if name := v.CloudInit.Files[i].ContentSecret; name != "" {
@@ -36,6 +39,9 @@ func (v *VM) SecretRefs() []SecretRef {
 	}
 	if name := v.CloudInit.UserDataSecret; name != "" {
 		out = append(out, SecretRef{"cloud_init.user_data_secret", name})
+	}
+	if name := v.CloudInit.UnattendSecret; name != "" {
+		out = append(out, SecretRef{"cloud_init.unattend_secret", name})
 	}
 	return out
 }

@@ -82,6 +82,7 @@ type NICUsage struct {
 	ReceivePacketsRate float64 `json:"receive_packets_per_second"`
 	SendPacketsRate    float64 `json:"send_packets_per_second"`
 	DropsRate          float64 `json:"drops_per_second"`
+	SentPackets        int64   `json:"sent_packets,omitzero"` // since the guest started on this node
 }
 
 // VMStats is what the node of a VM says of its guest.

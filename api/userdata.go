@@ -8,15 +8,21 @@ const (
 	UserDataScript      = "script"
 	UserDataJinja       = "jinja"
 	UserDataMIME        = "mime"
-	UserDataOther       = "other" // an include file, archive, JSON patch, boothook or part handler
+	UserDataOther       = "other"   // an include file, archive, JSON patch, boothook or part handler
+	UserDataWindows     = "windows" // a PowerShell or cmd script, which only Cloudbase-Init runs
 )
 
 // mimeSniffBytes is how far into user-data cloud-init looks for the header MIME-Version.
 const mimeSniffBytes = 4096
 
-// UserDataFormat returns the format that cloud-init detects from the start of user-data; "" if cloud-init would
+var windowsScript = lazyRegexp(`^(#ps1(_sysnative|_x86)?\s|rem\s+cmd\s|\s*<(powershell|script)>)`)
+
+// UserDataFormat returns the format that cloud-init or Cloudbase-Init detects from the start of user-data; "" if both would
 // ignore it.
 func UserDataFormat(text string) string {
+	if windowsScript().MatchString(text) {
+		return UserDataWindows
+	}
 	start := strings.TrimLeft(text, " \t\r\n")
 	for _, f := range []struct{ prefix, format string }{
 		{"#cloud-config-archive", UserDataOther}, {"#cloud-config-jsonp", UserDataOther}, {"#cloud-config", UserDataCloudConfig},
@@ -53,7 +59,8 @@ func CleanUserData(text string) string {
 // UnknownUserData is the error for user-data in which UserDataFormat finds no format.
 func UnknownUserData(field string) *Error {
 	return Invalid(field, "does not start with a header that cloud-init knows, so the guest would ignore it").
-		Allow(`"#cloud-config", "#!", "## template: jinja" or MIME headers in the first line; the content, not a path or base64`)
+		Allow(`"#cloud-config", "#!", "## template: jinja" or MIME headers in the first line, or "#ps1_sysnative" or "rem cmd" for Windows; ` +
+			"the content, not a path or base64")
 }
 
 // resolveUserData replaces the reference to a secret by its value.

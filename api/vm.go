@@ -110,6 +110,11 @@ type VM struct {
 
 	// VM generation ID, by which the guest detects a rollback: on or off; default: on from hardware version 4, or if the VM has one
 	GenerationID string `json:"generation_id,omitzero" since:"4"`
+
+	// share of the node's CPUs while they are all busy, relative to other VMs: 2 to 10000; default: 100
+	CPUWeight int `json:"cpu_weight,omitzero" since:"5"`
+	// percentage of a host CPU that each vCPU may use, 1 to 100; 0: no limit
+	CPULimitPercent int `json:"cpu_limit_percent,omitzero" since:"5"`
 }
 
 // DirectBoot starts a kernel without a boot loader.
@@ -179,6 +184,7 @@ func (v *VM) Validate() error {
 	v.checkPlacement(&p)
 	v.checkBackup(&p)
 	v.checkHugePages(&p)
+	v.checkRateLimits(&p)
 	v.checkGuestIdentity(&p)
 	v.checkOVFProperties(&p)
 	v.checkHypervisor(&p)

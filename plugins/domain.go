@@ -54,6 +54,9 @@ type DomainSpec struct {
 	Layout             api.DeviceLayout `json:",omitzero"`
 	KeptMachineVersion string           `json:",omitzero"` // applies without a MachineVersion; a change is not reported as pending
 	GenerationID       string           `json:",omitzero"` // a UUID; empty: the guest has none
+
+	CPUWeight       int `json:",omitzero"` // as in api.VM
+	CPULimitPercent int `json:",omitzero"`
 }
 
 // LayoutHostDevice, followed by HostDevice.Address, is the key of a passthrough device in a layout.
@@ -118,6 +121,9 @@ type NICSpec struct {
 	BootOrder int
 	LinkDown  bool
 	PCISlot   int // as in api.NIC
+
+	PhysicalSlot      int   `json:",omitzero"` // as in api.NIC
+	BytesPerSecondMax int64 `json:",omitzero"`
 }
 
 // Ordered reports whether a device of the guest has a place in the boot order:

@@ -75,6 +75,9 @@ func lastingDisk(d DiskSpec) Lasting {
 // Waits says that l, which the spec asks for, waits because the guest was
 // started with was.
 func (l Lasting) Waits(was Lasting) string {
+	if l.Field == "cloud_init" && l.Sum == sumOf(nil) {
+		return l.Field + ": removed; its drive stays until the next start"
+	}
 	if l.Field == "cloud_init" {
 		return l.Field + `: changed; cloud-init runs only at the first boot, so run "cloud-init clean" in the guest, then restart the VM`
 	}

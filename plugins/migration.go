@@ -126,6 +126,8 @@ type Arrival struct {
 	Copy   []string // paths at the other end of the volumes that are filled by the migration
 	Seed   *api.CloudInit
 	SeedID string
+	// Windows is as in DomainSpec, and selects the dialect of the seed.
+	Windows bool
 	// OVFProperties is as in DomainSpec.
 	OVFProperties []api.OVFProperty
 	// Guarded says that a supervisor guards it here, who finds it by Guarding.Reach from

@@ -85,6 +85,7 @@ func findProblems(o api.Object, c Cluster) findings {
 		f.add(o.CheckCPUCount(nil), "cpus", fmt.Sprint(o.MostCPUs()))
 		if o.CloudInit != nil {
 			f.cloudInit(o.CloudInit)
+			f.add(checkWindowsScript(o, c.Version), "windows-script", o.OS, o.CloudInit.UserData)
 		}
 		if o.Snapshots != nil {
 			f.zone("snapshots.time_zone", o.Snapshots.TimeZone)

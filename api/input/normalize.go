@@ -157,6 +157,7 @@ func normalizeVM(vm *api.VM) {
 	}
 	if lower(&vm.OS, &vm.SecureBoot); vm.OS == api.OSWindows {
 		windowsDefaults(vm)
+		windowsPaths(vm.CloudInit)
 	}
 }
 
@@ -215,6 +216,18 @@ func normalizeCloudInit(c *api.CloudInit) {
 		f := &c.Files[i]
 		if mode := strings.TrimPrefix(f.Mode, "0o"); len(mode) == 3 && strings.Trim(mode, "01234567") == "" {
 			f.Mode = "0" + mode
+		}
+	}
+}
+
+// windowsPaths writes C:\dir\file as /dir/file, which Windows finds on its system drive.
+func windowsPaths(c *api.CloudInit) {
+	if c == nil {
+		return
+	}
+	for i, f := range c.Files {
+		if drive, rest, _ := strings.Cut(f.Path, ":"); strings.EqualFold(drive, "c") {
+			c.Files[i].Path = strings.ReplaceAll(rest, `\`, "/")
 		}
 	}
 }

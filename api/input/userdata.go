@@ -42,6 +42,18 @@ func checkUserData(c *api.CloudInit) *api.Error {
 	return checkPart(c, c.UserData, api.UserDataFormat(c.UserData))
 }
 
+func checkWindowsScript(vm *api.VM, clusterVersion uint32) *api.Error {
+	switch {
+	case api.UserDataFormat(vm.CloudInit.UserData) != api.UserDataWindows:
+		return nil
+	case vm.OS != api.OSWindows:
+		return api.Invalid(userDataField, "is a script for Windows, so a Linux guest would ignore it").Do("set os to windows")
+	case clusterVersion != 0 && clusterVersion < 5:
+		return api.Invalid(userDataField, "is a script for Windows, which needs cluster version 5").Do("finish the upgrade")
+	}
+	return nil
+}
+
 func checkMIME(c *api.CloudInit, header textproto.MIMEHeader, body io.Reader, depth int) *api.Error {
 	media, params, _ := mime.ParseMediaType(header.Get("Content-Type")) // without one, a part is plain text
 	if !strings.HasPrefix(media, "multipart/") {

@@ -241,6 +241,8 @@ func vmBlock() *block {
 		attribute{name: "cpus", shape: integer},
 		attribute{name: "cpus_max", shape: integer},
 		attribute{name: "cpu_model"},
+		attribute{name: "cpu_weight", shape: integer},
+		attribute{name: "cpu_limit_percent", shape: integer},
 		attribute{name: "memory", field: "memory_bytes", shape: size},
 		attribute{name: "memory_max", field: "memory_max_bytes", shape: size},
 		attribute{name: "memory_growth", shape: text},
@@ -282,17 +284,11 @@ func vmBlock() *block {
 		{name: "nic", field: "nics", many: true, attrs: []attribute{{name: "network"}, {name: "mac"},
 			{name: "addresses", shape: texts}, {name: "firewalls", shape: texts}, {name: "anti_spoof"},
 			{name: "model"}, {name: "mtu", shape: integer}, {name: "link"}, {name: "boot_order", shape: integer},
-			{name: "pci_slot", shape: integer}, {name: "vlans", shape: texts}}},
+			{name: "pci_slot", shape: integer}, {name: "physical_slot", shape: integer}, {name: "vlans", shape: texts},
+			{name: "bytes_per_second_max", shape: size}}},
 		{name: "cpu_topology", field: "cpu_topology", attrs: []attribute{
 			{name: "sockets", shape: integer}, {name: "cores", shape: integer}, {name: "threads", shape: integer}}},
-		{name: "cloud_init", field: "cloud_init",
-			attrs: []attribute{{name: "hostname"}, {name: "packages", shape: texts}, {name: "commands", shape: argvs}, {name: "network"},
-				{name: "user_data", reference: "user_data_secret"}},
-			blocks: []block{
-				{name: "user", field: "users", label: "name", many: true, attrs: []attribute{
-					{name: "ssh_keys", shape: texts}, {name: "sudo", shape: boolean}, {name: "password_hash", reference: "password_hash_secret"}}},
-				{name: "file", field: "files", label: "path", many: true, attrs: []attribute{{name: "content", reference: "content_secret"}, {name: "mode"}}},
-			}},
+		cloudInitBlock(),
 		{name: "ovf_property", field: "ovf_properties", label: "key", many: true, attrs: []attribute{{name: "value", reference: "value_secret"}}},
 		{name: "smbios", field: "smbios", attrs: []attribute{
 			{name: "uuid"}, {name: "serial"}, {name: "manufacturer"}, {name: "product"}, {name: "version"}, {name: "sku"}, {name: "family"}}},
@@ -303,6 +299,20 @@ func vmBlock() *block {
 		standbyBlock(),
 	}
 	return b
+}
+
+func cloudInitBlock() block {
+	return block{name: "cloud_init", field: "cloud_init",
+		attrs: []attribute{{name: "hostname"}, {name: "packages", shape: texts}, {name: "commands", shape: argvs}, {name: "network"},
+			{name: "user_data", reference: "user_data_secret"}, {name: "unattend", field: "unattend_secret", reference: "unattend_secret"}},
+		blocks: []block{
+			{name: "user", field: "users", label: "name", many: true, attrs: []attribute{
+				{name: "ssh_keys", shape: texts}, {name: "sudo", shape: boolean}, {name: "groups", shape: texts},
+				{name: "password_hash", reference: "password_hash_secret"},
+				{name: "password_secret", reference: "password_secret"}}},
+			{name: "file", field: "files", label: "path", many: true, attrs: []attribute{
+				{name: "content", reference: "content_secret"}, {name: "mode"}}},
+		}}
 }
 
 // NewObject makes an empty object of a kind that a file may declare; nil for

@@ -44,7 +44,8 @@ func (d *decoder) secret(a *hclsyntax.Attribute, as *attribute, v cty.Value, pat
 	if as.reference == "" {
 		d.failed = true
 		_ = d.problems.addf(a.Expr.Range(), "%s cannot come from a secret", a.Name).
-			Allow("secret() for user_data, password_hash of a user and content of a file, in cloud_init, " +
+			Allow("secret() for user_data, unattend, password_secret and password_hash of a user, " +
+				"and content of a file, in cloud_init, " +
 				"secret of auth in secret_store, secret of board, sign_with of secret_hook, client_secret of oidc_provider, " +
 				"bind_secret of ldap_provider, and the values of env in a job")
 		return

@@ -252,3 +252,32 @@ func (s *sanSite) isRescued() {
 		}
 	}
 }
+
+// TestLimitsFollowAGuestBetweenHostsThatShareASAN uses these hosts for Debian's kernel, which has cgroup v2 and all queueing disciplines.
+func TestLimitsFollowAGuestBetweenHostsThatShareASAN(t *testing.T) {
+	lab.Require(t)
+	if err := lab.FetchLVMHost(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	harness.Isolated(t, func(t *testing.T) {
+		s := startSANSite(t)
+		has := func(h *sanHost, want ...string) {
+			t.Helper()
+			hasText(t, h.run(`cd /sys/fs/cgroup/machine/*qemu*; echo weight $(cat cpu.weight) max $(cat vcpu0/cpu.max) $(cat emulator/cpu.max)
+tc=$(find /usr/sbin /sbin -name tc -type f | head -n 1)
+echo class $($tc class show dev dv525400000001) policer $($tc filter show dev dv525400000001 ingress | grep -o 'rate [^ ]*') end`), want...)
+		}
+		s.do("network create lan --driver isolated --anti-spoof off")
+		s.do("vm create db --memory 64MiB --network none --node node1 --cpu-weight 50 --cpu-limit 20 --off")
+		s.do("vm nic attach db lan --mac 52:54:00:00:00:01 --rate-limit 1000000")
+		s.do("vm start db --timeout 10m")
+		has(s.hosts[0], "weight 50 max 20000 100000 max", "rate 8Mbit ceil 8Mbit", "policer rate 8Mbit")
+		s.do("vm set db --node= --cpu-weight 300 --cpu-limit 10")
+		s.do("vm nic set db lan --rate-limit 2000000")
+		s.do("vm migrate db --to node2 --timeout 10m")
+		has(s.hosts[1], "weight 300 max 10000 100000 max", "rate 16Mbit ceil 16Mbit", "policer rate 16Mbit")
+		s.do("vm set db --cpu-weight 0 --cpu-limit 0")
+		s.do("vm nic set db lan --rate-limit 0")
+		has(s.hosts[1], "weight 100 max max", "class policer end")
+	})
+}

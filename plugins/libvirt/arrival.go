@@ -250,11 +250,8 @@ func (h *Hypervisor) accept(ctx context.Context, c *conn, in plugins.Arrival, o 
 		return nil, err
 	}
 	if strings.Contains(o.Live, filepath.Join(turn.theirDir, seedFile)) {
-		seed := in.Seed
-		if seed == nil {
-			seed = &api.CloudInit{} // it has the drive, and nothing wants it filled any more
-		}
-		raw, err := buildSettingsISO(in.OVFProperties, seed, in.SeedID, in.Name)
+		raw, err := buildSettingsISO(plugins.DomainSpec{Name: in.Name, Windows: in.Windows, Seed: in.Seed, SeedID: in.SeedID,
+			OVFProperties: in.OVFProperties})
 		if err != nil {
 			return nil, err
 		}
@@ -365,7 +362,7 @@ func (h *Hypervisor) checkPrepared(in plugins.Arrival, text string) error {
 		monitor = h.Reach(in.ID, in.Gen).Monitor
 	}
 	if typed.UUID != in.ID || ours == nil || ours.Gen != in.Gen || ours.Guarded != in.Guarded || len(immovable(d)) > 0 ||
-		!typed.Arguments.equal(ownArguments(monitor, d.smbiosUUID())) || !h.hasOurFirmware(d, in.ID) {
+		!typed.Arguments.equal(ownArguments(monitor, d.smbiosUUID(), typed.Override)) || !h.hasOurFirmware(d, in.ID) {
 		return api.Errorf(api.CodeConflict, "the source sent a different VM").On(api.KindVM, in.Name)
 	}
 	known := map[string]bool{}

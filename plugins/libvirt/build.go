@@ -117,6 +117,8 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 			spec.Layout = api.DeviceLayout{}
 			return buildDomain(spec, m)
 		}
+		d.addPhysicalSlots(spec)
+		d.Arguments = ownArguments(m.monitor, spec.SMBIOS.UUID, d.Override)
 	}
 	w := d.essentials()
 	d.Metadata = &metadataXML{Mark: &mark{XMLName: markName(), markBody: markBody{
@@ -140,13 +142,12 @@ func (d *domainXML) addQEMU(spec plugins.DomainSpec, m machine) {
 		}
 	}
 	for _, add := range []func(plugins.DomainSpec, machine){
-		d.addHotplug, d.addBus, d.addDisks, d.addOVFEnvironment, d.addCDROMs, d.addSeed, d.addNICs, d.addFixedSlots,
+		d.addHotplug, d.addBus, d.addDisks, d.addEmulatedSeed, d.addCDROMs, d.addSeed, d.addNICs, d.addFixedSlots,
 		d.addSerial, d.addAgent, d.addBalloon, d.addTPM, d.addRNG, d.addScreen,
-		d.addWindows, d.addHostDevices, d.addDedicated, d.addIOThreads, d.addSMBIOS,
+		d.addWindows, d.addHostDevices, d.addDedicated, d.addCPULimits, d.addIOThreads, d.addSMBIOS,
 	} {
 		add(spec, m)
 	}
-	d.Arguments = ownArguments(m.monitor, spec.SMBIOS.UUID)
 }
 
 // inKiB is an amount of guest memory, rounded up to whole MiB as libvirt rounds the memory of a machine.

@@ -36,6 +36,9 @@ type allocationXML struct {
 }
 
 type cpuTuneXML struct {
+	Shares    uint64   `xml:"shares,omitempty"`
+	Period    int64    `xml:"period,omitempty"`
+	Quota     int64    `xml:"quota,omitempty"`
 	VCPUs     []pinXML `xml:"vcpupin"`
 	Emulator  *pinXML  `xml:"emulatorpin"`
 	IOThreads []pinXML `xml:"iothreadpin"`
@@ -191,11 +194,16 @@ func (h *Hypervisor) Confine(ctx context.Context, id string, shared []int) error
 		if err != nil || f == nil || !f.executing() {
 			return err
 		}
-		if len(shared) == 0 && (f.adopted() || f.xml.CPUTune == nil && f.xml.VCPU.CPUSet == "") {
+		if len(shared) == 0 && (f.adopted() || !f.xml.hasPins()) {
 			return nil // the pins of an adopted guest may be its administrator's
 		}
 		return c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error { return confine(l, f, shared) })
 	})
+}
+
+func (d *domainXML) hasPins() bool {
+	tune := cmp.Or(d.CPUTune, &cpuTuneXML{})
+	return d.VCPU.CPUSet != "" || tune.Emulator != nil || len(tune.VCPUs)+len(tune.IOThreads) > 0
 }
 
 // confine pins the threads that are not on the shared CPUs yet.

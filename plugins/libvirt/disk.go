@@ -263,7 +263,7 @@ func (d *domainXML) addCDROMs(spec plugins.DomainSpec, _ machine) {
 // addSeed puts the cloud-init seed in a drive. On SCSI: the kernels that
 // clouds use have virtio-scsi and often no AHCI.
 func (d *domainXML) addSeed(spec plugins.DomainSpec, m machine) {
-	if spec.Seed == nil {
+	if spec.Seed == nil || spec.Windows {
 		return
 	}
 	d.Devices.Disks = append(d.Devices.Disks, diskXML{

@@ -35,6 +35,7 @@ type domainXML struct {
 	PM            *pmXML        `xml:"pm"`
 	Devices       devicesXML    `xml:"devices"`
 	Arguments     *argumentsXML `xml:"http://libvirt.org/schemas/domain/qemu/1.0 commandline"`
+	Override      *overrideXML  `xml:"http://libvirt.org/schemas/domain/qemu/1.0 override"`
 
 	IOThreads     int               `xml:"iothreads,omitempty"`
 	MemoryBacking *memoryBackingXML `xml:"memoryBacking"`

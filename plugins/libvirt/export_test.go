@@ -55,6 +55,11 @@ func Seed(c *api.CloudInit, instanceID, vm string) ([]byte, error) {
 	return buildSeed(c, instanceID, vm)
 }
 
+// WindowsSeed builds the seed's image for Cloudbase-Init.
+func WindowsSeed(c *api.CloudInit) ([]byte, error) {
+	return buildSettingsISO(plugins.DomainSpec{Name: "default.win", SeedID: "id", Windows: true, Seed: c})
+}
+
 // TrimLog cuts a console log.
 func TrimLog(path string) error { return trimLog(path) }
 

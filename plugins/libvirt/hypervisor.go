@@ -170,14 +170,7 @@ func (h *Hypervisor) prepare(ctx context.Context, c *conn, spec plugins.DomainSp
 	if err := errors.Join(trimLog(filepath.Join(m.dir, consoleFile)), h.forgetStill(spec.ID)); err != nil {
 		return "", err
 	}
-	if spec.Seed == nil && len(spec.OVFProperties) == 0 {
-		return text, nil
-	}
-	seed, err := buildSettingsISO(spec.OVFProperties, spec.Seed, spec.SeedID, spec.Name)
-	if err != nil {
-		return "", err
-	}
-	return text, writeFile(filepath.Join(m.dir, seedFile), seed)
+	return text, writeSeed(spec, m)
 }
 
 // machine is what the guest of a spec finds here.

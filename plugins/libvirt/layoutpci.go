@@ -191,5 +191,6 @@ func (d *domainXML) pciChoices(x device) [][]*addressXML {
 	case x.conventional, x.kind() == api.LayoutDisk && d.hasFixedBuses():
 		return [][]*addressXML{d.conventionalSlots()}
 	}
-	return [][]*addressXML{d.expressSlots(), d.conventionalSlots()}
+	numbered := func(a *addressXML) bool { return d.physicalSlot(&interfaceXML{Address: a}) != 0 }
+	return [][]*addressXML{slices.DeleteFunc(d.expressSlots(), numbered), d.conventionalSlots()}
 }

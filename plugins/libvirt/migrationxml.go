@@ -352,20 +352,29 @@ func (h here) finish(d *element, m *mark) (string, error) {
 	return d.encode()
 }
 
-// setMonitor makes the monitor for a supervisor QEMU's only argument besides the SMBIOS UUID; an empty path: it has none.
+// setMonitor gives QEMU the monitor for a supervisor; an empty path: it has none. Of the other settings that bypass libvirt, only
+// the SMBIOS UUID and the physical slots stay.
 func (e *element) setMonitor(path string) error {
-	own := ownArguments(path, e.smbiosUUID())
-	e.drop("commandline")
-	if own == nil {
-		return nil
-	}
-	raw, err := xml.Marshal(own)
+	text, err := e.encode()
 	if err != nil {
-		return fmt.Errorf("encode arguments: %w", err)
+		return err
 	}
-	arguments, err := parseElement(string(raw))
-	e.Children = append(e.Children, arguments)
-	return err
+	typed, err := decodeDomain(text)
+	if err != nil {
+		return err
+	}
+	slots := overrideOf(typed.Override.ports())
+	own, err := elementOf("domain", domainXML{Arguments: ownArguments(path, e.smbiosUUID(), slots), Override: slots})
+	if err != nil {
+		return err
+	}
+	for _, name := range []string{"commandline", "override"} {
+		e.drop(name)
+		if fresh := own.child(name); fresh != nil {
+			e.Children = append(e.Children, fresh)
+		}
+	}
+	return nil
 }
 
 // withMonitor is setMonitor for the text of a definition.

@@ -23,7 +23,8 @@ type interfaceXML struct {
 	Boot   *bootOrderXML       `xml:"boot"`
 	Script *scriptXML          `xml:"script"`
 
-	Address *addressXML `xml:"address"`
+	Bandwidth *bandwidthXML `xml:"bandwidth"`
+	Address   *addressXML   `xml:"address"`
 }
 
 // interfaceDriverXML is written without a name: libvirt then uses vhost on every host that has it, and QEMU elsewhere.
@@ -102,6 +103,7 @@ func nicXML(n plugins.NICSpec) interfaceXML {
 		Type: "bridge", MAC: &macXML{Address: n.MAC},
 		Source: &interfaceSourceXML{Bridge: n.Bridge}, Model: &modelTypeXML{Type: cmp.Or(n.Model, api.NICVirtio)},
 	}
+	x.Bandwidth = bandwidthOf(n.BytesPerSecondMax)
 	if n.Device != "" {
 		x.Target = &interfaceTargetXML{Dev: n.Device}
 	}

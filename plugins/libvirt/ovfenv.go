@@ -1,8 +1,12 @@
 package libvirt
 
 import (
+	"cmp"
 	"encoding/xml"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -32,10 +36,31 @@ type ovfPropertyXML struct {
 	Value string `xml:"oe:value,attr"`
 }
 
-// buildSettingsISO renders the content of seedFile: the OVF environment if there are properties, or else the cloud-init seed.
-func buildSettingsISO(properties []api.OVFProperty, seed *api.CloudInit, instanceID, vm string) ([]byte, error) {
-	if len(properties) == 0 {
-		return buildSeed(seed, instanceID, vm)
+// writeSeed empties a former seed, which may hold passwords. It does not delete it, because a snapshot's guest may have the drive.
+func writeSeed(spec plugins.DomainSpec, m machine) error {
+	file := filepath.Join(m.dir, seedFile)
+	_, err := os.Stat(file)
+	if errors.Is(err, fs.ErrNotExist) && spec.Seed == nil && len(spec.OVFProperties) == 0 {
+		return nil
+	}
+	seed, err := buildSettingsISO(spec)
+	if err != nil {
+		return err
+	}
+	return writeFile(file, seed)
+}
+
+// buildSettingsISO renders the content of seedFile: the OVF environment if there are properties, or else the cloud-init seed,
+// which is empty if the spec has none.
+func buildSettingsISO(spec plugins.DomainSpec) ([]byte, error) {
+	properties := spec.OVFProperties
+	seed := cmp.Or(spec.Seed, &api.CloudInit{})
+	switch {
+	case len(properties) > 0:
+	case spec.Windows:
+		return buildWindowsSeed(seed, spec.SeedID, spec.Name)
+	default:
+		return buildSeed(seed, spec.SeedID, spec.Name)
 	}
 	environment := ovfEnvironmentXML{Namespace: ovfNamespace, Prefix: ovfNamespace, Platform: "debvisor"}
 	for _, p := range properties {
@@ -49,9 +74,9 @@ func buildSettingsISO(properties []api.OVFProperty, seed *api.CloudInit, instanc
 	return buildISO(ovfVolume, []seedDocument{{ovfDocument, []byte(text)}})
 }
 
-// addOVFEnvironment adds the first CD-ROM drive. Appliances for other hypervisors may have no virtio drivers.
-func (d *domainXML) addOVFEnvironment(spec plugins.DomainSpec, m machine) {
-	if len(spec.OVFProperties) == 0 {
+// addEmulatedSeed adds the first CD-ROM drive. Windows, and appliances for other hypervisors, may have no virtio drivers.
+func (d *domainXML) addEmulatedSeed(spec plugins.DomainSpec, m machine) {
+	if len(spec.OVFProperties) == 0 && (spec.Seed == nil || !spec.Windows) {
 		return
 	}
 	x := diskXML{Type: "file", Device: "cdrom", Driver: &diskDriverXML{Name: "qemu", Type: api.FormatRaw},

@@ -2,12 +2,14 @@ package libvirt
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/kdomanski/iso9660"
 	"go.yaml.in/yaml/v3"
+	"golang.org/x/crypto/bcrypt"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -34,6 +36,7 @@ type seedUser struct {
 	Sudo       string   `yaml:"sudo,omitempty"`
 	LockPasswd bool     `yaml:"lock_passwd"`
 	Passwd     string   `yaml:"hashed_passwd,omitempty"` // cloud-init ignores "passwd" for an existing account
+	Groups     []string `yaml:"groups,omitempty"`
 }
 
 type seedWrite struct {
@@ -47,7 +50,19 @@ type seedWrite struct {
 // again when it changes; vm names the guest where no host name is set. Every
 // generated value goes through a YAML encoder, so none can add a key.
 func buildSeed(seed *api.CloudInit, instanceID, vm string) ([]byte, error) {
-	files, err := seedFiles(seed, instanceID, vm)
+	hashed := *seed
+	hashed.Users = slices.Clone(seed.Users)
+	for i, u := range seed.Users {
+		if u.Password == "" {
+			continue
+		}
+		hash, err := bcrypt.GenerateFromPassword([]byte(u.Password), bcrypt.DefaultCost)
+		if err != nil {
+			return nil, fmt.Errorf("hash the password of %s: %w", u.Name, err)
+		}
+		hashed.Users[i].PasswordHash = "$2y$" + strings.TrimPrefix(string(hash), "$2a$") // crypt(5) reads 8-bit characters by this name
+	}
+	files, err := seedFiles(&hashed, instanceID, vm)
 	if err != nil {
 		return nil, err
 	}
@@ -78,28 +93,14 @@ type seedDocument struct {
 }
 
 func seedFiles(seed *api.CloudInit, instanceID, vm string) ([]seedDocument, error) {
-	hostname := seed.Hostname
-	if hostname == "" {
-		_, hostname, _ = strings.Cut(vm, ".") // TENANT.NAME
-		if hostname == "" {
-			hostname = vm
-		}
-	}
-	user := userData{Hostname: hostname, Packages: seed.Packages}
+	user := userData{Hostname: seedHostname(seed, vm), Packages: seed.Packages, WriteFiles: seedWrites(seed)}
 	user.RunCmd = slices.Concat(shellCommands(seed.Users), doasCommands(seed.Users), seed.Commands)
 	for _, u := range seed.Users {
-		item := seedUser{Name: u.Name, SSHKeys: u.SSHKeys, LockPasswd: u.PasswordHash == "", Passwd: u.PasswordHash}
+		item := seedUser{Name: u.Name, SSHKeys: u.SSHKeys, LockPasswd: u.PasswordHash == "", Passwd: u.PasswordHash, Groups: u.Groups}
 		if u.Sudo {
 			item.Sudo = "ALL=(ALL) NOPASSWD:ALL"
 		}
 		user.Users = append(user.Users, item)
-	}
-	for _, f := range seed.Files {
-		mode := f.Mode
-		if mode == "" {
-			mode = "0644"
-		}
-		user.WriteFiles = append(user.WriteFiles, seedWrite{Path: f.Path, Content: f.Content, Permissions: mode})
 	}
 	userText, err := cloudConfig(user)
 	if seed.UserData != "" {
@@ -108,23 +109,34 @@ func seedFiles(seed *api.CloudInit, instanceID, vm string) ([]seedDocument, erro
 	if err != nil {
 		return nil, err
 	}
-	metaText, err := yaml.Marshal(metaData{InstanceID: instanceID, LocalHostname: hostname})
+	files, err := commonSeedFiles(seed, instanceID, vm)
+	return append(files, seedDocument{"user-data", userText}, seedDocument{"vendor-data", vendorData(seed)}), err
+}
+
+func seedHostname(seed *api.CloudInit, vm string) string {
+	_, name, _ := strings.Cut(vm, ".") // TENANT.NAME
+	return cmp.Or(seed.Hostname, name, vm)
+}
+
+func seedWrites(seed *api.CloudInit) (writes []seedWrite) {
+	for _, f := range seed.Files {
+		writes = append(writes, seedWrite{Path: f.Path, Content: f.Content, Permissions: cmp.Or(f.Mode, "0644")})
+	}
+	return writes
+}
+
+// commonSeedFiles are the same for cloud-init and Cloudbase-Init.
+func commonSeedFiles(seed *api.CloudInit, instanceID, vm string) ([]seedDocument, error) {
+	metaText, err := yaml.Marshal(metaData{InstanceID: instanceID, LocalHostname: seedHostname(seed, vm)})
 	if err != nil {
 		return nil, fmt.Errorf("encode meta-data: %w", err)
 	}
-	out := []seedDocument{
-		{"user-data", userText},
-		{"meta-data", metaText},
-		{"vendor-data", vendorData(seed)},
+	out := []seedDocument{{"meta-data", metaText}}
+	if seed.Network == "" {
+		return out, nil
 	}
-	if seed.Network != "" {
-		network, err := networkConfig(seed.Network)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, seedDocument{"network-config", network})
-	}
-	return out, nil
+	network, err := networkConfig(seed.Network)
+	return append(out, seedDocument{"network-config", network}), err
 }
 
 // preferBash is a script that changes the login shell of the accounts in its arguments from /bin/sh,

@@ -42,9 +42,9 @@ func (d *domainXML) addSMBIOS(spec plugins.DomainSpec, _ machine) {
 	}
 }
 
-// ownArguments returns all arguments that QEMU gets past libvirt, or nil: a supervisor's monitor and an SMBIOS UUID.
-// Either may be empty.
-func ownArguments(monitor, smbiosUUID string) *argumentsXML {
+// ownArguments returns all arguments that QEMU gets past libvirt, or nil: a supervisor's monitor, an SMBIOS UUID, and the
+// kind of hot-plug that physical slots need. Each may be empty.
+func ownArguments(monitor, smbiosUUID string, slots *overrideXML) *argumentsXML {
 	var values []string
 	if monitor != "" {
 		values = monitorArguments(monitor)
@@ -52,10 +52,13 @@ func ownArguments(monitor, smbiosUUID string) *argumentsXML {
 	if plugins.CheckID(smbiosUUID) == nil {
 		values = append(values, "-smbios", smbiosUUIDPrefix+smbiosUUID)
 	}
+	if len(slots.ports()) > 0 {
+		values = append(values, "-global", nativeHotplug)
+	}
 	if len(values) == 0 {
 		return nil
 	}
-	out := &argumentsXML{XMLName: xml.Name{Space: "http://libvirt.org/schemas/domain/qemu/1.0", Local: "commandline"}}
+	out := &argumentsXML{XMLName: xml.Name{Space: qemuNamespace, Local: "commandline"}}
 	for _, value := range values {
 		out.All = append(out.All, argumentXML{Value: value})
 	}

@@ -72,7 +72,7 @@ func (h *Hypervisor) Update(ctx context.Context, spec plugins.DomainSpec) error 
 			m.monitor = h.Reach(spec.ID, spec.Gen).Monitor
 		}
 		u := &update{h: h, c: c, f: f, spec: spec, machine: m, renamed: newNames, changed: map[string]bool{}}
-		u.want = u.build(api.DeviceLayout{}) // so only a NIC with a pci_slot has an address
+		u.want = u.build(api.DeviceLayout{}) // so only a NIC with a pci_slot or a physical_slot has an address
 		u.noteGeneration()
 		for _, text := range renamed {
 			u.wait(pendingEdit{Text: text})

@@ -60,6 +60,9 @@ func (u *update) changeNICs(ctx context.Context) error {
 		have := u.f.xml.byMAC(want.mac())
 		change, what := (*libvirt.Libvirt).DomainAttachDeviceFlags, "attaching"
 		want.Boot = nil // an order is for the start
+		if !u.settlePhysicalSlot(have, &want) {
+			continue
+		}
 		if have == nil && want.Address != nil && !u.f.xml.hasFixedBuses() {
 			u.waitStart("nics."+want.mac(), "the guest was started without fixed PCI slots")
 			continue
@@ -73,7 +76,7 @@ func (u *update) changeNICs(ctx context.Context) error {
 			if want.Address != nil && have.Address != nil && *want.Address != *have.Address {
 				u.waitStart("nics."+want.mac()+".pci_slot", "changed")
 			}
-			if sameNIC(have, &want) {
+			if sameNIC(have, &want) && have.Bandwidth.rate() == want.Bandwidth.rate() {
 				continue
 			}
 			want.Boot, what = have.Boot, "updating"
@@ -91,6 +94,23 @@ func (u *update) changeNICs(ctx context.Context) error {
 		}
 	}
 	return u.awaitNICs(ctx)
+}
+
+// settlePhysicalSlot defers a new physical slot, because ports are numbered at the start. It reports whether the NIC is or can be
+// plugged in, and leaves it no address that stands only for its slot.
+func (u *update) settlePhysicalSlot(have, want *interfaceXML) bool {
+	slot := u.want.physicalSlot(want)
+	if slot != 0 {
+		want.Address = nil
+	}
+	switch {
+	case have == nil && slot != 0:
+		u.waitStart("nics."+want.mac(), "an interface with a physical_slot cannot be hot-plugged")
+		return false
+	case have != nil && u.f.xml.physicalSlot(have) != slot:
+		u.waitStart("nics."+want.mac()+".physical_slot", "changed")
+	}
+	return true
 }
 
 // sameNIC compares what can be changed of an interface while its guest runs.

@@ -16,7 +16,8 @@ func (u *update) steps() []func(context.Context) error {
 	if u.h.isXen() {
 		return []func(context.Context) error{u.deferXenHardware, u.changeXenDiscs, u.changeXenNICs, u.changeMemory}
 	}
-	return []func(context.Context) error{u.removeDisks, u.addDisks, u.limitDisks, u.changeDiscs, u.changeNICs, u.changeCPUs, u.changeMemory}
+	return []func(context.Context) error{u.removeDisks, u.addDisks, u.limitDisks, u.changeDiscs, u.ejectWindowsSeed, u.changeNICs,
+		u.changeCPUs, u.limitCPUs, u.changeMemory}
 }
 
 // impact says which definitions a change to a running guest affects. libvirt's flags for devices and memory have the same values.

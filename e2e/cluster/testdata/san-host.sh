@@ -13,7 +13,7 @@ mount -t ext4 /dev/vda /var/lib/debvisor
 echo 'libvirt-qemu:x:64055:64055::/:/bin/false' >>/etc/passwd
 echo 'libvirt-qemu:x:64055:' >>/etc/group
 printf 'auth_unix_rw = "none"\nkeepalive_interval = -1\n' >/etc/libvirt/libvirtd.conf
-printf 'stdio_handler = "file"\ncgroup_controllers = [ ]\n' >/etc/libvirt/qemu.conf
+printf 'stdio_handler = "file"\ncgroup_controllers = [ "cpu" ]\n' >/etc/libvirt/qemu.conf
 cat >/etc/debvisor/agent.hcl <<CONFIG
 advertise  = "10.9.0.$1:7443"
 hypervisor = "libvirt"

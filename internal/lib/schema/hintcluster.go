@@ -152,7 +152,8 @@ func vmHints() map[string]kindHints {
 		common: "cpus memory_bytes os description disks nics",
 		sections: []section{
 			{"Hypervisor", "hypervisor xen_mode"},
-			{"CPU and memory", "cpu_model cpus_max memory_max_bytes memory_growth huge_pages dedicated_cpus nested_virtualization cpu_topology"},
+			{"CPU and memory", "cpu_model cpus_max memory_max_bytes memory_growth huge_pages dedicated_cpus nested_virtualization cpu_topology " +
+				"cpu_weight cpu_limit_percent"},
 			{"Hardware", "firmware secure_boot machine machine_version hardware_version scsi_controller graphics video rng devices tpm smbios " +
 				"generation_id"},
 			{"Boot and CD-ROM", "power shutdown_timeout_ns cdroms boot"},
@@ -171,6 +172,8 @@ func vmHints() map[string]kindHints {
 			"disks.source":               {label: "Source volume"},
 			"disks.clone disks.snapshot": {when: "source=*"},
 			"nics":                       {common: "network firewalls"},
+			"nics.bytes_per_second_max":  {label: "Rate limit per second"},
+			"cloud_init.unattend_secret": {label: "Windows answer file"},
 			"restart":                    {label: "Restart policy"},
 			"snapshots":                  {label: "Snapshot schedule"},
 			"standby":                    {label: "Standby on another node"},

@@ -21,6 +21,12 @@ func noteCloudInit(plan *service.Plan, was, vm *api.VM) {
 		return
 	}
 	advice := `run "cloud-init clean" in the guest and restart the VM, or replace the VM; `
+	if vm.OS == api.OSWindows && vm.CloudInit == nil { // that is how its CD-ROM is ejected
+		return
+	}
+	if vm.OS == api.OSWindows {
+		advice = "change it in the guest, or replace the VM; "
+	}
 	if vm.CloudInit == nil {
 		advice = ""
 	}

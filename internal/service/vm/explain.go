@@ -18,6 +18,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 	noteRollbacks(plan)
 	hideKeptHardware(plan)
 	noteCPUs(plan)
+	noteSystems(plan)
 	hypervisorNotes(caller, plan)
 	if !slices.ContainsFunc(plan.Operations, func(o fsm.Operation) bool { return o.Op == api.KindVM+".put" }) {
 		return nil
@@ -72,6 +73,6 @@ func hasLogin(seed *api.CloudInit) bool {
 	}
 	return seed.UserData != "" || seed.UserDataSecret != "" || len(seed.Commands)+len(seed.Files) > 0 ||
 		slices.ContainsFunc(seed.Users, func(u api.CloudInitUser) bool {
-			return len(u.SSHKeys) > 0 || u.PasswordHash != "" || u.PasswordHashSecret != ""
+			return len(u.SSHKeys) > 0 || u.PasswordHash != "" || u.PasswordHashSecret != "" || u.PasswordSecret != ""
 		})
 }

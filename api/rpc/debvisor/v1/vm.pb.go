@@ -82,6 +82,8 @@ type VM struct {
 	DefaultHypervisor    string                 `protobuf:"bytes,52,opt,name=default_hypervisor,json=defaultHypervisor,proto3" json:"default_hypervisor,omitempty"`
 	Standby              *StandbyPolicy         `protobuf:"bytes,53,opt,name=standby,proto3" json:"standby,omitempty"`
 	GenerationId         string                 `protobuf:"bytes,54,opt,name=generation_id,json=generationId,proto3" json:"generation_id,omitempty"`
+	CpuWeight            int32                  `protobuf:"varint,55,opt,name=cpu_weight,json=cpuWeight,proto3" json:"cpu_weight,omitempty"`
+	CpuLimitPercent      int32                  `protobuf:"varint,56,opt,name=cpu_limit_percent,json=cpuLimitPercent,proto3" json:"cpu_limit_percent,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -492,6 +494,20 @@ func (x *VM) GetGenerationId() string {
 		return x.GenerationId
 	}
 	return ""
+}
+
+func (x *VM) GetCpuWeight() int32 {
+	if x != nil {
+		return x.CpuWeight
+	}
+	return 0
+}
+
+func (x *VM) GetCpuLimitPercent() int32 {
+	if x != nil {
+		return x.CpuLimitPercent
+	}
+	return 0
 }
 
 // A copy of a VM's local disks on another node.
@@ -956,20 +972,22 @@ func (x *CDROM) GetBootOrder() int32 {
 }
 
 type NIC struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Network       string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
-	Mac           string                 `protobuf:"bytes,2,opt,name=mac,proto3" json:"mac,omitempty"`
-	Addresses     []string               `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`
-	Firewalls     []string               `protobuf:"bytes,4,rep,name=firewalls,proto3" json:"firewalls,omitempty"`
-	AntiSpoof     string                 `protobuf:"bytes,5,opt,name=anti_spoof,json=antiSpoof,proto3" json:"anti_spoof,omitempty"`
-	Model         string                 `protobuf:"bytes,6,opt,name=model,proto3" json:"model,omitempty"`
-	Mtu           int32                  `protobuf:"varint,7,opt,name=mtu,proto3" json:"mtu,omitempty"`
-	Link          string                 `protobuf:"bytes,8,opt,name=link,proto3" json:"link,omitempty"`
-	BootOrder     int32                  `protobuf:"varint,9,opt,name=boot_order,json=bootOrder,proto3" json:"boot_order,omitempty"`
-	PciSlot       int32                  `protobuf:"varint,10,opt,name=pci_slot,json=pciSlot,proto3" json:"pci_slot,omitempty"`
-	Vlans         []string               `protobuf:"bytes,11,rep,name=vlans,proto3" json:"vlans,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Network           string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
+	Mac               string                 `protobuf:"bytes,2,opt,name=mac,proto3" json:"mac,omitempty"`
+	Addresses         []string               `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	Firewalls         []string               `protobuf:"bytes,4,rep,name=firewalls,proto3" json:"firewalls,omitempty"`
+	AntiSpoof         string                 `protobuf:"bytes,5,opt,name=anti_spoof,json=antiSpoof,proto3" json:"anti_spoof,omitempty"`
+	Model             string                 `protobuf:"bytes,6,opt,name=model,proto3" json:"model,omitempty"`
+	Mtu               int32                  `protobuf:"varint,7,opt,name=mtu,proto3" json:"mtu,omitempty"`
+	Link              string                 `protobuf:"bytes,8,opt,name=link,proto3" json:"link,omitempty"`
+	BootOrder         int32                  `protobuf:"varint,9,opt,name=boot_order,json=bootOrder,proto3" json:"boot_order,omitempty"`
+	PciSlot           int32                  `protobuf:"varint,10,opt,name=pci_slot,json=pciSlot,proto3" json:"pci_slot,omitempty"`
+	Vlans             []string               `protobuf:"bytes,11,rep,name=vlans,proto3" json:"vlans,omitempty"`
+	PhysicalSlot      int32                  `protobuf:"varint,12,opt,name=physical_slot,json=physicalSlot,proto3" json:"physical_slot,omitempty"`
+	BytesPerSecondMax int64                  `protobuf:"varint,13,opt,name=bytes_per_second_max,json=bytesPerSecondMax,proto3" json:"bytes_per_second_max,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *NIC) Reset() {
@@ -1079,6 +1097,20 @@ func (x *NIC) GetVlans() []string {
 	return nil
 }
 
+func (x *NIC) GetPhysicalSlot() int32 {
+	if x != nil {
+		return x.PhysicalSlot
+	}
+	return 0
+}
+
+func (x *NIC) GetBytesPerSecondMax() int64 {
+	if x != nil {
+		return x.BytesPerSecondMax
+	}
+	return 0
+}
+
 type CloudInit struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Hostname       string                 `protobuf:"bytes,1,opt,name=hostname,proto3" json:"hostname,omitempty"`
@@ -1089,6 +1121,7 @@ type CloudInit struct {
 	Network        string                 `protobuf:"bytes,6,opt,name=network,proto3" json:"network,omitempty"`
 	UserData       string                 `protobuf:"bytes,7,opt,name=user_data,json=userData,proto3" json:"user_data,omitempty"`
 	UserDataSecret string                 `protobuf:"bytes,8,opt,name=user_data_secret,json=userDataSecret,proto3" json:"user_data_secret,omitempty"`
+	UnattendSecret string                 `protobuf:"bytes,9,opt,name=unattend_secret,json=unattendSecret,proto3" json:"unattend_secret,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1175,6 +1208,13 @@ func (x *CloudInit) GetUserData() string {
 func (x *CloudInit) GetUserDataSecret() string {
 	if x != nil {
 		return x.UserDataSecret
+	}
+	return ""
+}
+
+func (x *CloudInit) GetUnattendSecret() string {
+	if x != nil {
+		return x.UnattendSecret
 	}
 	return ""
 }
@@ -1446,6 +1486,8 @@ type CloudInitUser struct {
 	Sudo               bool                   `protobuf:"varint,3,opt,name=sudo,proto3" json:"sudo,omitempty"`
 	PasswordHash       string                 `protobuf:"bytes,4,opt,name=password_hash,json=passwordHash,proto3" json:"password_hash,omitempty"`
 	PasswordHashSecret string                 `protobuf:"bytes,5,opt,name=password_hash_secret,json=passwordHashSecret,proto3" json:"password_hash_secret,omitempty"`
+	PasswordSecret     string                 `protobuf:"bytes,6,opt,name=password_secret,json=passwordSecret,proto3" json:"password_secret,omitempty"`
+	Groups             []string               `protobuf:"bytes,7,rep,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1513,6 +1555,20 @@ func (x *CloudInitUser) GetPasswordHashSecret() string {
 		return x.PasswordHashSecret
 	}
 	return ""
+}
+
+func (x *CloudInitUser) GetPasswordSecret() string {
+	if x != nil {
+		return x.PasswordSecret
+	}
+	return ""
+}
+
+func (x *CloudInitUser) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
 }
 
 type CloudInitFile struct {
@@ -2603,7 +2659,7 @@ var File_debvisor_v1_vm_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\n" +
-	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xed\x0f\n" +
+	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb8\x10\n" +
 	"\x02VM\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2666,7 +2722,10 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\bxen_mode\x183 \x01(\tR\axenMode\x12-\n" +
 	"\x12default_hypervisor\x184 \x01(\tR\x11defaultHypervisor\x124\n" +
 	"\astandby\x185 \x01(\v2\x1a.debvisor.v1.StandbyPolicyR\astandby\x12#\n" +
-	"\rgeneration_id\x186 \x01(\tR\fgenerationId\x1a9\n" +
+	"\rgeneration_id\x186 \x01(\tR\fgenerationId\x12\x1d\n" +
+	"\n" +
+	"cpu_weight\x187 \x01(\x05R\tcpuWeight\x12*\n" +
+	"\x11cpu_limit_percent\x188 \x01(\x05R\x0fcpuLimitPercent\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xad\x01\n" +
@@ -2717,7 +2776,7 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\x05image\x18\x02 \x01(\tR\x05image\x12\x10\n" +
 	"\x03bus\x18\x03 \x01(\tR\x03bus\x12\x1d\n" +
 	"\n" +
-	"boot_order\x18\x04 \x01(\x05R\tbootOrder\"\x98\x02\n" +
+	"boot_order\x18\x04 \x01(\x05R\tbootOrder\"\xee\x02\n" +
 	"\x03NIC\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x10\n" +
 	"\x03mac\x18\x02 \x01(\tR\x03mac\x12\x1c\n" +
@@ -2732,7 +2791,9 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"boot_order\x18\t \x01(\x05R\tbootOrder\x12\x19\n" +
 	"\bpci_slot\x18\n" +
 	" \x01(\x05R\apciSlot\x12\x14\n" +
-	"\x05vlans\x18\v \x03(\tR\x05vlans\"\xc0\x02\n" +
+	"\x05vlans\x18\v \x03(\tR\x05vlans\x12#\n" +
+	"\rphysical_slot\x18\f \x01(\x05R\fphysicalSlot\x12/\n" +
+	"\x14bytes_per_second_max\x18\r \x01(\x03R\x11bytesPerSecondMax\"\xe9\x02\n" +
 	"\tCloudInit\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x120\n" +
 	"\x05users\x18\x02 \x03(\v2\x1a.debvisor.v1.CloudInitUserR\x05users\x12\x1a\n" +
@@ -2741,7 +2802,8 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\bcommands\x18\x05 \x03(\v2\x1a.google.protobuf.ListValueR\bcommands\x12\x18\n" +
 	"\anetwork\x18\x06 \x01(\tR\anetwork\x12\x1b\n" +
 	"\tuser_data\x18\a \x01(\tR\buserData\x12(\n" +
-	"\x10user_data_secret\x18\b \x01(\tR\x0euserDataSecret\"\xbd\x03\n" +
+	"\x10user_data_secret\x18\b \x01(\tR\x0euserDataSecret\x12'\n" +
+	"\x0funattend_secret\x18\t \x01(\tR\x0eunattendSecret\"\xbd\x03\n" +
 	"\tPlacement\x12\x1a\n" +
 	"\bstrategy\x18\x01 \x01(\tR\bstrategy\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x127\n" +
@@ -2777,13 +2839,15 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"keepWeekly\x12!\n" +
 	"\fkeep_monthly\x18\t \x01(\x05R\vkeepMonthly\x12\x1b\n" +
 	"\ttime_zone\x18\n" +
-	" \x01(\tR\btimeZone\"\xa9\x01\n" +
+	" \x01(\tR\btimeZone\"\xea\x01\n" +
 	"\rCloudInitUser\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\bssh_keys\x18\x02 \x03(\tR\asshKeys\x12\x12\n" +
 	"\x04sudo\x18\x03 \x01(\bR\x04sudo\x12#\n" +
 	"\rpassword_hash\x18\x04 \x01(\tR\fpasswordHash\x120\n" +
-	"\x14password_hash_secret\x18\x05 \x01(\tR\x12passwordHashSecret\"x\n" +
+	"\x14password_hash_secret\x18\x05 \x01(\tR\x12passwordHashSecret\x12'\n" +
+	"\x0fpassword_secret\x18\x06 \x01(\tR\x0epasswordSecret\x12\x16\n" +
+	"\x06groups\x18\a \x03(\tR\x06groups\"x\n" +
 	"\rCloudInitFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x18\n" +
 	"\acontent\x18\x02 \x01(\tR\acontent\x12\x12\n" +

@@ -29,12 +29,18 @@ type seedFlags struct {
 	keys, packages                     []string
 	ask                                bool
 	defaultUser                        string // of the catalog image; empty: seedUser
+
+	unattend string
+	groups   []string
+	windows  bool        // the guest takes its password from a secret
+	secrets  []newSecret // to store before the VM is created
 }
 
 func (f *seedFlags) flags(cmd *cobra.Command) {
 	s := cmd.Flags()
 	s.StringVar(&f.user, "user", "",
-		"user account that cloud-init creates, with sudo access (default: a catalog image's own, or "+seedUser+")")
+		"user account that cloud-init creates, with sudo access (default: a catalog image's own, or "+seedUser+
+			"; "+windowsUser+" for a Windows password)")
 	s.StringArrayVar(&f.keys, "ssh-key", nil, "SSH public key for the account, or a file of keys; may be repeated")
 	s.BoolVar(&f.ask, "ask-password", false, "prompt for the account's password")
 	s.StringVar(&f.passwordFile, "password-file", "", "file with the account's password, or - for standard input")
@@ -42,8 +48,10 @@ func (f *seedFlags) flags(cmd *cobra.Command) {
 	s.StringSliceVar(&f.packages, "package", nil, "Debian package that cloud-init installs; may be repeated")
 	s.StringVar(&f.file, "cloud-init", "", "HCL file with a cloud_init block; the other flags add to it")
 	s.StringVar(&f.userData, "user-data", "",
-		"file with cloud-init user data (cloud-config, script, multipart or Jinja template), or - for standard input")
+		"file with cloud-init user data (cloud-config, shell or PowerShell script, multipart or Jinja template), or - for standard input")
 	s.StringVar(&f.network, "network-config", "", "file with a cloud-init network configuration (version 1 or 2)")
+	s.StringArrayVar(&f.groups, "user-group", nil, "group in the guest that the account joins; may be repeated")
+	s.StringVar(&f.unattend, "unattend", "", "answer file for Windows Setup; it is stored as a secret")
 	cmd.MarkFlagsMutuallyExclusive("ask-password", "password-file")
 	_ = cmd.MarkFlagFilename("cloud-init", "hcl")
 	_ = cmd.MarkFlagFilename("ssh-key", "pub")
@@ -51,8 +59,8 @@ func (f *seedFlags) flags(cmd *cobra.Command) {
 
 // build is the seed that the flags describe; nil where none was given.
 func (f *seedFlags) build(a *app) (*api.CloudInit, error) {
-	account := f.user != "" || len(f.keys) > 0 || f.ask || f.passwordFile != ""
-	if cmp.Or(f.file, f.hostname, f.userData, f.network) == "" && len(f.packages) == 0 && !account {
+	account := f.user != "" || len(f.keys) > 0 || f.ask || f.passwordFile != "" || len(f.groups) > 0
+	if cmp.Or(f.file, f.hostname, f.userData, f.network, f.unattend) == "" && len(f.packages) == 0 && !account {
 		return nil, nil
 	}
 	seed := &api.CloudInit{}
@@ -69,6 +77,9 @@ func (f *seedFlags) build(a *app) (*api.CloudInit, error) {
 		}
 	}
 	if err := f.documents(a, seed); err != nil {
+		return nil, err
+	}
+	if err := f.readUnattend(); err != nil {
 		return nil, err
 	}
 	seed.Hostname = cmp.Or(f.hostname, seed.Hostname)
@@ -101,6 +112,10 @@ func (f *seedFlags) documents(a *app, seed *api.CloudInit) (err error) {
 // account adds to the account of the seed, or makes it.
 func (f *seedFlags) account(a *app, seed *api.CloudInit) error {
 	name := cmp.Or(f.user, f.defaultUser, seedUser)
+	hasPassword := f.ask || f.passwordFile != ""
+	if f.windows && hasPassword {
+		name = cmp.Or(f.user, windowsUser)
+	}
 	i := slices.IndexFunc(seed.Users, func(u api.CloudInitUser) bool { return u.Name == name })
 	if i < 0 {
 		i, seed.Users = len(seed.Users), append(seed.Users, api.CloudInitUser{Name: name, Sudo: true})
@@ -113,17 +128,21 @@ func (f *seedFlags) account(a *app, seed *api.CloudInit) error {
 		}
 		u.SSHKeys = append(u.SSHKeys, keys...)
 	}
-	if f.ask || f.passwordFile != "" {
+	u.Groups = append(u.Groups, f.groups...)
+	if hasPassword {
 		password, err := a.guestPassword(f.passwordFile)
 		if err != nil {
 			return err
+		}
+		if f.windows {
+			return f.keepWindowsPassword(i, password)
 		}
 		if u.PasswordHash, err = hashForGuest(password); err != nil {
 			return err
 		}
 		u.PasswordHashSecret = ""
 	}
-	if len(u.SSHKeys) == 0 && u.PasswordHash == "" && u.PasswordHashSecret == "" {
+	if len(u.SSHKeys) == 0 && u.PasswordHash == "" && u.PasswordHashSecret == "" && u.PasswordSecret == "" {
 		return &usageError{err: fmt.Errorf("account %s has no credentials; use --ssh-key, --ask-password or --password-file", name)}
 	}
 	return nil

@@ -49,10 +49,14 @@ func createVMCommand(a *app) *cobra.Command {
 			if err := f.fillDefaults(ctx, cmd, c, a.tenantName()); err != nil {
 				return nil, err
 			}
+			if err := f.seed.chooseDialect(ctx, c, f.vm.OS); err != nil {
+				return nil, err
+			}
 			vm, err := f.build(a)
 			if err != nil {
 				return nil, err
 			}
+			f.seed.announceSecrets(a, cmd)
 			return vm, f.connect(ctx, c, a.tenantName(), vm)
 		},
 		before: func(ctx context.Context, c *client.Client, vm *api.VM) error { return f.prepare(ctx, a, c, vm) },

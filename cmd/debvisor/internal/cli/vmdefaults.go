@@ -200,8 +200,14 @@ func (f *vmFlags) prepare(ctx context.Context, a *app, c *client.Client, vm *api
 	if failure, ok := errors.AsType[*scanImportError](err); ok {
 		return failure
 	}
+	if err != nil && len(f.seed.secrets) > 0 {
+		return err // the VM must not be created without them
+	}
 	if err != nil {
 		return nil //nolint:nilerr // the request itself reports what is wrong
+	}
+	if err := f.seed.storeSecrets(ctx, a, c, vm); err != nil {
+		return err
 	}
 	for _, note := range plannote.Of(&plan) {
 		if note.Code == plannote.NoNetwork && f.offline {
@@ -224,6 +230,9 @@ func (f *vmFlags) advise(a *app, vm *api.VM) {
 	name := vm.Name
 	if vm.Tenant != api.DefaultTenant {
 		name += " --tenant " + vm.Tenant
+	}
+	if len(f.seed.secrets) > 0 && !a.structured() {
+		a.notef("the guest's users can read passwords on its CD-ROM; once it is set up, run: debvisor vm set %s --remove-cloud-init", name)
 	}
 	switch {
 	case a.structured():

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -27,6 +28,8 @@ func (f *nicFlags) flags(a *app, cmd *cobra.Command) {
 	s := cmd.Flags()
 	s.StringVar(&f.nic.Link, "link", "", "link state: up (default) or down")
 	s.IntVar(&f.nic.PCISlot, "pci-slot", 0, "fixed PCI slot, 16 to 29 or 33 to 63; 18 gives ens18 or enp6s18 (default: automatic)")
+	s.IntVar(&f.nic.PhysicalSlot, "physical-slot", 0, "PCI Express slot number, as in VMware; 192 gives ens192 (default: none)")
+	s.Var((*byteRate)(&f.nic.BytesPerSecondMax), "rate-limit", "bytes per second in each direction, e.g. 10MiB; 0 removes the limit")
 	s.IntVar(&f.nic.MTU, "mtu", 0, "MTU advertised to the guest, in bytes (default: the network's)")
 	s.StringVar(&f.nic.Model, "model", "", "device model: virtio (default), e1000e (default for Windows), e1000 or rtl8139")
 	s.StringSliceVar(&f.nic.Addresses, "address", nil,
@@ -44,19 +47,33 @@ func (f *nicFlags) flags(a *app, cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("firewall", a.completeNames(firewalls()))
 }
 
+// byteRate is a flag that takes a size.
+type byteRate int64
+
+func (r *byteRate) Type() string   { return "size" }
+func (r *byteRate) String() string { return strconv.FormatInt(int64(*r), 10) }
+
+func (r *byteRate) Set(text string) error {
+	bytes, err := sizeFlag("rate-limit", text)
+	*r = byteRate(bytes)
+	return err
+}
+
 // set changes what was given. It reports whether anything was.
 func (f *nicFlags) set(cmd *cobra.Command, to *api.NIC) bool {
 	changed := false
 	for flag, change := range map[string]func(){
-		"link":       func() { to.Link = f.nic.Link },
-		"pci-slot":   func() { to.PCISlot = f.nic.PCISlot },
-		"mtu":        func() { to.MTU = f.nic.MTU },
-		"model":      func() { to.Model = f.nic.Model },
-		"address":    func() { to.Addresses = f.nic.Addresses },
-		"firewall":   func() { to.Firewalls = f.nic.Firewalls },
-		"anti-spoof": func() { to.AntiSpoof = f.nic.AntiSpoof },
-		"vlans":      func() { to.VLANs = f.nic.VLANs },
-		"boot-order": func() { to.BootOrder = f.nic.BootOrder },
+		"link":          func() { to.Link = f.nic.Link },
+		"pci-slot":      func() { to.PCISlot = f.nic.PCISlot },
+		"physical-slot": func() { to.PhysicalSlot = f.nic.PhysicalSlot },
+		"rate-limit":    func() { to.BytesPerSecondMax = f.nic.BytesPerSecondMax },
+		"mtu":           func() { to.MTU = f.nic.MTU },
+		"model":         func() { to.Model = f.nic.Model },
+		"address":       func() { to.Addresses = f.nic.Addresses },
+		"firewall":      func() { to.Firewalls = f.nic.Firewalls },
+		"anti-spoof":    func() { to.AntiSpoof = f.nic.AntiSpoof },
+		"vlans":         func() { to.VLANs = f.nic.VLANs },
+		"boot-order":    func() { to.BootOrder = f.nic.BootOrder },
 	} {
 		if cmd.Flags().Changed(flag) {
 			change()

@@ -149,6 +149,7 @@ func setVMCommand(a *app) *cobra.Command {
 	var schedule scheduleFlags
 	var ha haFlags
 	var standby standbyFlags
+	var removeSeed bool
 	e := vmEdit{
 		use: "set NAME", short: "Change a VM's CPUs, memory, HA and other settings",
 		example: "  debvisor vm set web --cpus 4 --memory 2GiB\n  debvisor vm set web --cpus-max 8 --memory-max 8GiB --plan\n" +
@@ -177,6 +178,7 @@ func setVMCommand(a *app) *cobra.Command {
 			s.StringVar(&set.Description, "description", "", "description of the VM")
 			s.IntVar(&set.Priority, "priority", 0, "priority from -1000 to 1000; higher goes first when capacity is short")
 			s.StringVar(&set.Placement.Node, "node", "", "node that future placements and migrations must choose; '' removes the pin")
+			s.BoolVar(&removeSeed, "remove-cloud-init", false, "remove the cloud-init settings and their CD-ROM, which may hold passwords")
 			tuningFlags(cmd, &set)
 			schedule.flags(cmd)
 			ha.flags(cmd)
@@ -189,6 +191,9 @@ func setVMCommand(a *app) *cobra.Command {
 		var errs [6]error
 		errs[3] = schedule.edit(cmd, vm)
 		ha.edit(cmd, vm)
+		if removeSeed {
+			vm.CloudInit = nil
+		}
 		if given("memory") {
 			vm.MemoryBytes, errs[0] = sizeFlag("memory", memory)
 		}
@@ -238,6 +243,8 @@ func copySettings(given func(flag string) bool, set, vm *api.VM) error {
 		{"hardware-version", func() { vm.HardwareVersion = set.HardwareVersion }},
 		{"huge-pages", func() { vm.HugePages = set.HugePages }},
 		{"dedicated-cpus", func() { vm.DedicatedCPUs = set.DedicatedCPUs }},
+		{"cpu-weight", func() { vm.CPUWeight = set.CPUWeight }},
+		{"cpu-limit", func() { vm.CPULimitPercent = set.CPULimitPercent }},
 		{"nested-virtualization", func() { vm.NestedVirtualization = set.NestedVirtualization }},
 		{"machine-version", func() { vm.MachineVersion = set.MachineVersion }},
 		{"generation-id", func() { vm.GenerationID = set.GenerationID }},

@@ -18,6 +18,8 @@ func tuningFlags(cmd *cobra.Command, vm *api.VM) {
 		fmt.Sprintf("version of the virtual hardware, 1 to %d (default: the newest at the VM's first start)", api.HardwareVersionStable))
 	s.StringVar(&vm.HugePages, "huge-pages", "", "back the memory with the node's reserved huge pages: 2MiB, 1GiB or off (default)")
 	s.BoolVar(&vm.DedicatedCPUs, "dedicated-cpus", false, "pin each vCPU to a host CPU that no other VM uses, on one NUMA node")
+	s.IntVar(&vm.CPUWeight, "cpu-weight", 0, "share of a busy node's CPUs relative to other VMs, 2 to 10000 (default: 100)")
+	s.IntVar(&vm.CPULimitPercent, "cpu-limit", 0, "percentage of a host CPU that each vCPU may use, 1 to 100 (default: no limit)")
 	s.BoolVar(&vm.NestedVirtualization, "nested-virtualization", false, "let the guest run its own VMs")
 	s.StringVar(&vm.MachineVersion, "machine-version", "", "QEMU machine version, e.g. 7.2 (default: the node's newest)")
 	s.StringVar(&vm.GenerationID, "generation-id", "",
@@ -50,6 +52,12 @@ func hardwareText(r *vmRow) string {
 	}
 	if kept.GenerationID != "" {
 		parts = append(parts, "generation ID "+kept.GenerationID)
+	}
+	if r.CPUWeight != 0 {
+		parts = append(parts, fmt.Sprint("CPU weight ", r.CPUWeight))
+	}
+	if r.CPULimitPercent != 0 {
+		parts = append(parts, fmt.Sprintf("each vCPU limited to %d%%", r.CPULimitPercent))
 	}
 	if r.NestedVirtualization {
 		parts = append(parts, "nested virtualization")

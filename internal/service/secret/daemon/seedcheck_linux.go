@@ -38,7 +38,7 @@ func (d *Daemon) serveSeedCheck(_ context.Context, _ nodecall.Caller, _ nodecall
 	}
 	_, err := vm.ResolvedOVFProperties(read)
 	if err == nil && vm.CloudInit != nil {
-		_, err = vm.CloudInit.Resolved(read)
+		_, err = vm.ResolvedCloudInit(read)
 	}
 	if errors.Is(err, errUnread) {
 		return ""

@@ -36,11 +36,12 @@
     side?: Snippet // below the plan
     warnings?: string[] // beside those of the plan
     fixes?: Fixes
+    prepare?: (change: Change) => Promise<Change> // runs on submit, e.g. to store a secret that the change then refers to
   }
   // A form that is a page: what would happen stands beside it while one types.
   let {
     title, above, cancel, change, ready, validate, busy = $bindable(false), waits, fields, verb, command, done, children, side,
-    warnings: own = [], fixes,
+    warnings: own = [], fixes, prepare,
   }: Props = $props()
 
   const pause = 250 // ms without a change, after which it is planned
@@ -127,7 +128,7 @@
         busy = false
         return await showError()
       }
-      const { index, answer } = await send(wanted, { key: tried.key })
+      const { index, answer } = await send((await prepare?.(wanted)) ?? wanted, { key: tried.key })
       done(index, answer)
     } catch (cause) {
       failure = { text: tried.text, problem: problemOf(cause) }

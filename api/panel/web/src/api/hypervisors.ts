@@ -27,5 +27,6 @@ export const lacks: Record<string, { name: string; description: string; reason: 
     { name: "cpu_model", description: "a chosen CPU model or topology", reason: "Xen guests see the host's CPU", settings: ["cpu_model", "cpu_topology"] },
     { name: "io_limits", description: "disk I/O limits and write-through caching", reason: "Xen's disk backends have no such settings", settings: [] },
     { name: "device_identity", description: "chosen serial numbers, SMBIOS data, PCI slots, SCSI controllers and machine versions", reason: "Xen presents its own devices", settings: ["smbios", "machine_version", "scsi_controller", "generation_id"] },
+    { name: "rate_limits", description: "CPU weights, CPU limits and NIC rate limits", reason: "Xen's scheduler and network backend use other settings", settings: ["cpu_weight", "cpu_limit_percent"] },
   ],
 }

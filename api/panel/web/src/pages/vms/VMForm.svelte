@@ -4,10 +4,12 @@
   import type { Fix } from '$/act/Sentence.svelte'
   import { toast } from '$/act/act.svelte'
   import { undo } from '$/act/undo'
+  import { type Change, send } from '$/api/client'
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
   import { type Medium, preselected } from '$/pages/images/media'
   import { offersOf } from '$/pages/images/offers.svelte'
+  import { encode, random } from '$/pages/secrets/value'
   import Amount from '$/parts/Amount.svelte'
   import Card from '$/parts/Card.svelte'
   import Field from '$/parts/Field.svelte'
@@ -20,7 +22,7 @@
   import t, { form as f } from '$/texts/en/vms'
   import VMFile from './VMFile.svelte'
   import VMSections from './VMSections.svelte'
-  import { type Defaults, type Setup, baseOf, defaultsPath, errorsOf, rebased, setupOf, warningsOf, withSetup } from './draft'
+  import { type Defaults, type Setup, baseOf, defaultsPath, errorsOf, rebased, setupOf, warningsOf, withPassword, withSetup } from './draft'
   import { fixInForm } from './fixes'
   import { edited, general, sectionsOf, startOf, userData, withoutHidden } from './settings'
 
@@ -49,13 +51,13 @@
   let picked = $state<Partial<Setup>>({})
   $effect.pre(() => {
     void tenant
-    for (const field of ['image', 'iso', 'drivers', 'network', 'firewall'] as const) untrack(() => delete picked[field])
+    for (const field of ['image', 'iso', 'drivers', 'network', 'firewall', 'address'] as const) untrack(() => delete picked[field])
   })
   const source = $derived(picked.source ?? (draft.os === 'windows' ? 'iso' : 'image'))
   const image = $derived(picked.image ?? preselected(offers.all, 'disk'))
   const path = $derived(offers.loaded ? defaultsPath(tenant, String(draft.os), source, image, String(draft.hypervisor)) : undefined)
   const answer = polled<Defaults>(() => path, () => [pools.items, networks.items])
-  const setup = $derived<Setup>({ ...setupOf(source, image, defaults), ...picked })
+  const setup = $derived<Setup>({ ...setupOf(source, image, defaults), ...(draft.os === 'windows' && picked.password && { user: 'Administrator' }), ...picked })
 
   function useDefaults(next: Defaults): void {
     const nextStart = draftFor(draft.os, next)
@@ -71,16 +73,36 @@
 
   const made = $derived(edited(inputs, draft, baseOf(start.os, defaults), start))
   const vm = $derived(withSetup({ ...withoutHidden(made.object, draft), name, power: on ? undefined : 'off' }, setup, defaults.user))
-  const errors = $derived(errorsOf(setup))
+  const errors = $derived(errorsOf(setup, draft.os))
   const loaded = $derived(offers.loaded && networks.loaded && pools.loaded && !!(answer.now ?? answer.problem))
   const waits = $derived(loaded ? Object.values({ ...errors, ...made.errors })[0] : parts.loading)
   const ready = $derived(loaded && !!name && !waits)
 
-  const warnings = $derived(loaded ? warningsOf(vm).filter((text) => !ready || text !== f.noNetwork) : []) // the plan has that one too
+  const warnings = $derived(loaded ? warningsOf(vm, setup.password).filter((text) => !ready || text !== f.noNetwork) : []) // the plan has that one too
 
   function fixes(words: string[]): Fix | undefined {
     if (words[1] !== 'nic') return fixInForm(name, draft, words)
     return { label: plans.fixes.network, run: () => document.querySelector<HTMLElement>('select[name=network]')?.focus() }
+  }
+
+  function choose(field: 'pool' | 'network' | 'firewall', value: string): void {
+    picked[field] = value
+    if (field === 'network') delete picked.address
+  }
+
+  let stored = { of: '', secret: '' } // a second attempt uses the same secret
+
+  async function storePassword(change: Change): Promise<Change> {
+    if (setup.source !== 'image' || !setup.password) return change
+    const of = JSON.stringify([tenant, name, setup.password])
+    if (stored.of !== of) {
+      await send(change, { plan: true }) // a VM that is refused leaves no secret
+      const secret = `${name.slice(0, 47)}-password-${random().slice(0, 6).toLowerCase()}`
+      const body = { description: f.passwordOf(name), value: encode(setup.password) }
+      await send({ method: 'PUT', path: `/v1/secrets/${secret}/value`, query: { tenant }, ifNoneMatch: '*', body })
+      stored = { of, secret }
+    }
+    return { ...change, body: withPassword(vm, stored.secret) }
   }
 
   function done(index: number): void {
@@ -93,7 +115,7 @@
 {#snippet choice(field: 'pool' | 'network' | 'firewall', names: string[])}
   <Field label={f[field]}>
     {#snippet children(attributes)}
-      <select {...attributes} name={field} value={setup[field]} onchange={(event) => (picked[field] = event.currentTarget.value)}>
+      <select {...attributes} name={field} value={setup[field]} onchange={(event) => choose(field, event.currentTarget.value)}>
         {#if field !== 'pool'}<option value="">{f.none}</option>{/if}
         {#each names as one (one)}<option>{one}</option>{/each}
       </select>
@@ -123,9 +145,10 @@
   change={{ method: 'POST', path: '/v1/vms', query: { tenant }, body: vm }}
   {ready}
   {waits}
-  fields={['name', ...inputs.map(({ field }) => field)]}
+  fields={['name', 'nics[0].addresses', ...inputs.map(({ field }) => field)]}
   {warnings}
   {fixes}
+  prepare={storePassword}
   verb={f.create}
   {done}
 >
@@ -168,7 +191,14 @@
         </Field>
         {#if pools.items.length && vm.disks}{@render choice('pool', [...new Set([...pools.items.map((pool) => pool.name), setup.pool])])}{/if}
         {@render choice('network', namesOf(networks.items))}
-        {#if setup.network}{@render choice('firewall', namesOf(firewalls.items))}{/if}
+        {#if setup.network}
+          <Field label={f.address} hint={f.addressHint} field="nics[0].addresses" {problem}>
+            {#snippet children(attributes)}
+              <input {...attributes} autocomplete="off" spellcheck="false" bind:value={() => setup.address ?? '', (value) => (picked.address = value)} />
+            {/snippet}
+          </Field>
+          {@render choice('firewall', namesOf(firewalls.items))}
+        {/if}
       </div>
     </Card>
     {#if setup.source === 'image'}
@@ -177,6 +207,11 @@
           <Field label={f.user} hint={f.userHint} error={errors.user}>
             {#snippet children(attributes)}
               <input {...attributes} autocomplete="off" autocapitalize="none" spellcheck="false" bind:value={() => setup.user, (value) => (picked.user = value)} />
+            {/snippet}
+          </Field>
+          <Field label={f.password} hint={f.passwordHint} error={errors.password}>
+            {#snippet children(attributes)}
+              <input {...attributes} type="password" autocomplete="new-password" bind:value={() => setup.password ?? '', (value) => (picked.password = value)} />
             {/snippet}
           </Field>
           <Field label={f.keys}>

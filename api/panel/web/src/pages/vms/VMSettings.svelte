@@ -46,10 +46,11 @@
   const users = $state(settings.itemsOf(settings.user, before.cloud_init?.users))
   const files = $state(settings.itemsOf(settings.file, before.cloud_init?.files))
 
+  let removesSeed = $state(false)
   const made = $derived(settings.edited(inputs, draft, before))
   const vm = $derived.by(() => {
     const listed = settings.withItems(settings.withoutHidden(made.object, draft, before), $state.snapshot(users), $state.snapshot(files))
-    return settings.pinned(settings.withBootOrder(listed, order))
+    return settings.pinned(settings.withBootOrder(removesSeed ? { ...listed, cloud_init: undefined } : listed, order))
   })
   let busy = $state(false)
   const outdated = $derived(!busy && isNewer(current, base))
@@ -128,6 +129,7 @@
     {/if}
     <Advanced title={s.sections.cloudInit} wrong={Object.keys({ ...problem?.fields, ...made.errors }).some((field) => field.startsWith('cloud_init'))}>
       <p class="soft">{s.cloudInitHint}</p>
+      {#if before.cloud_init}<p><label><input type="checkbox" bind:checked={removesSeed} /> {s.removeCloudInit}</label></p>{/if}
       {@render list('users', users, settings.user, problem)}
       <div class="fields"><Inputs inputs={settings.cloudInit} bind:draft errors={made.errors} {problem} /></div>
       {@render list('files', files, settings.file, problem)}

@@ -23,6 +23,8 @@ export interface Setup {
   firewall: string
   user: string
   keys: string
+  password?: string
+  address?: string
 }
 
 /** defaultsPath asks the server for the defaults of a new VM, which `debvisor vm create` also uses. */
@@ -51,16 +53,18 @@ export function rebased(draft: Draft, from: Draft, to: Draft): Draft {
 }
 
 /** errorsOf returns what keeps a setup from being planned. */
-export function errorsOf({ source, image, iso, diskSize, user, keys }: Setup): Partial<Record<keyof Setup, string>> {
+export function errorsOf({ source, image, iso, diskSize, user, keys, password = '' }: Setup, os?: unknown): Partial<Record<keyof Setup, string>> {
+  const passwordMax = os === 'windows' ? 20 : 72 // checked here too, because a plan does not contain the password
   return {
+    ...(source === 'image' && [...password].length > passwordMax && { password: t.passwordTooLong(passwordMax) }),
     ...(source === 'image' && !image && { image: t.imageMissing }),
     ...(source === 'iso' && !iso && { iso: t.isoMissing }),
     ...((diskSize || source === 'iso') && parseBytes(diskSize) === undefined && { diskSize: t.notASize }),
-    ...(source === 'image' && !user.trim() && keysOf(keys).length > 0 && { user: t.userMissing }),
+    ...(source === 'image' && !user.trim() && (keysOf(keys).length > 0 || !!password) && { user: t.userMissing }),
   }
 }
 
-/** withSetup adds the devices and the account of a setup to a new VM. The default user gets an account only with an SSH key. */
+/** withSetup adds the devices and the account of a setup to a new VM. The default user gets an account only with an SSH key or a password. */
 export function withSetup(base: VM, setup: Setup, defaultUser = ''): VM {
   const vm = { ...base }
   const { source, network, firewall } = setup
@@ -72,17 +76,23 @@ export function withSetup(base: VM, setup: Setup, defaultUser = ''): VM {
     if (vm.os === 'windows' && setup.drivers) vm.cdroms.push({ name: 'cd2', image: setup.drivers })
   } else if (source === 'image') vm.disks = [{ ...root, image: setup.image }]
   else if (root.size_bytes) vm.disks = [root]
-  if (network) vm.nics = [{ network, firewalls: firewall ? [firewall] : undefined }]
+  const address = setup.address?.trim()
+  if (network) vm.nics = [{ network, firewalls: firewall ? [firewall] : undefined, ...(address && { addresses: [address] }) }]
   const account = { name: setup.user.trim(), ssh_keys: keysOf(setup.keys), sudo: true }
-  const hasAccount = account.name && (account.ssh_keys.length > 0 || account.name !== defaultUser)
+  const hasAccount = account.name && (account.ssh_keys.length > 0 || !!setup.password || account.name !== defaultUser)
   if (source !== 'image') delete vm.cloud_init
   else if (hasAccount) vm.cloud_init = { ...vm.cloud_init, users: [account] }
   return vm
 }
 
 /** warningsOf says why nobody could reach a new VM. */
-export function warningsOf(vm: VM): string[] {
+export function warningsOf(vm: VM, password = ''): string[] {
   const { users, user_data } = vm.cloud_init ?? {}
-  const locked = vm.disks?.[0]?.image && !user_data && !users?.some((user) => user.ssh_keys?.length)
+  const locked = vm.disks?.[0]?.image && !user_data && !password && !users?.some((user) => user.ssh_keys?.length)
   return [...(vm.nics?.length ? [] : [t.noNetwork]), ...(locked ? [t.noLogin] : [])]
+}
+
+/** withPassword lets the account of a setup take its password from a secret. */
+export function withPassword(vm: VM, secret: string): VM {
+  return { ...vm, cloud_init: { ...vm.cloud_init, users: vm.cloud_init?.users?.map((user) => ({ ...user, password_secret: secret })) } }
 }

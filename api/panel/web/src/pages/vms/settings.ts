@@ -67,11 +67,19 @@ export const cloudInit = [
   input('cloud_init.packages', 'list'),
   userData,
   input('cloud_init.user_data_secret'),
+  input('cloud_init.unattend_secret'),
   long('cloud_init.commands', commands),
   long('cloud_init.network', verbatim),
 ]
 
-export const user = [input('name', 'text', { required: true }), input('password_hash_secret'), long('ssh_keys', keys), input('sudo', 'check')]
+export const user = [
+  input('name', 'text', { required: true }),
+  input('password_secret'),
+  input('password_hash_secret'),
+  long('ssh_keys', keys),
+  input('groups', 'list'),
+  input('sudo', 'check'),
+]
 export const file = [input('path', 'text', { required: true }), input('mode'), long('content', verbatim), input('content_secret')]
 
 export const disk = [
@@ -97,6 +105,8 @@ export const nic = (networks: readonly string[], firewalls: readonly string[]): 
   input('addresses', 'list'),
   input('mac'),
   input('mtu', 'number'),
+  input('bytes_per_second_max', 'size', { units: ['MiB', 'GiB'] }),
+  input('physical_slot', 'number'),
   choice('anti_spoof', ['', 'on', 'off']),
 ]
 
@@ -136,6 +146,8 @@ export function sectionsOf(nodes: readonly string[]): Section[] {
     cpu: [
       input('cpu_model', 'text', { suggest: ['host', 'x86-64-v2', 'x86-64-v3', 'x86-64-v4'] }),
       input('cpus_max', 'number'),
+      input('cpu_weight', 'number'),
+      input('cpu_limit_percent', 'number'),
       ...(['cpu_topology.sockets', 'cpu_topology.cores', 'cpu_topology.threads'] as const).map((field) => input(field, 'number')),
       input('memory_max_bytes', 'size'),
       choice('memory_growth', ['balloon', 'hotplug']),
