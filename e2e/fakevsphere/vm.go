@@ -100,6 +100,7 @@ func (s *Server) devices(vm *VM, directory, mac string) ([]types.BaseVirtualDevi
 	nic := &types.VirtualVmxnet3{}
 	nic.Key = devices.NewKey()
 	nic.MacAddress = mac
+	nic.SlotInfo = &types.VirtualDevicePciBusSlotInfo{PciSlotNumber: 192}
 	nic.Connectable = &types.VirtualDeviceConnectInfo{StartConnected: true}
 	nic.Backing = s.portGroup(cmp.Or(vm.Network, "VM Network"))
 	return append(devices, nic).ConfigSpec(types.VirtualDeviceConfigSpecOperationAdd)

@@ -122,6 +122,8 @@ type report struct {
 	Items []struct {
 		Name, State string
 		Problems    []api.Error
+		Warnings    []string
+		NetworkUse  string `json:"network_use"`
 	}
 	Fits     bool
 	Estimate float64 `json:"estimate_seconds"`

@@ -60,7 +60,7 @@ func (s *session) prepare() (err error) {
 	if _, have := s.stored(view); have != nil {
 		err = s.planResume(view, have)
 	} else {
-		err = s.planBegin()
+		err = s.planBegin(view)
 	}
 	if err != nil {
 		return s.withRemedy(err)
@@ -160,9 +160,10 @@ func (s *session) planResume(view *fsm.View, have *api.Meta) error {
 	return err
 }
 
-func (s *session) planBegin() error {
+func (s *session) planBegin(view *fsm.View) error {
 	put, err := fsm.Volumes.Put(s.plan.Volume)
 	if s.kind == api.KindVM {
+		s.keepAddresses(view)
 		put, err = fsm.VMs.Put(s.plan.VM)
 	}
 	if err != nil {

@@ -171,6 +171,9 @@ func (s *session) fitHardware(view *fsm.View) {
 	case cmp.Or(vm.Hypervisor, vm.DefaultHypervisor, fsm.DefaultHypervisor(view)) == api.HypervisorXen:
 		s.source.DropHardware("is not supported on Xen")
 	default:
+		if view.ClusterVersion() >= fsm.Version5 {
+			s.source.KeepVMwareDevices()
+		}
 		for _, n := range vm.NICs {
 			s.sourceMACs = append(s.sourceMACs, n.MAC)
 		}

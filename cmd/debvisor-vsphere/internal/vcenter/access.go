@@ -3,6 +3,7 @@ package vcenter
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/vmware/govmomi/object"
 	"github.com/vmware/govmomi/property"
 	"github.com/vmware/govmomi/vim25/mo"
+	"github.com/vmware/govmomi/vim25/types"
 
 	"github.com/debvisor/debvisor/internal/client/vsphere"
 )
@@ -29,6 +31,9 @@ type hostCheck struct {
 // checkAccess finds the obstacles that depend on the user and on this machine.
 func (s *server) checkAccess(ctx context.Context, d *description) error {
 	s.checkNotNeeded(d)
+	for _, iso := range d.isos {
+		s.checkISO(ctx, d, iso)
+	}
 	if !s.client.IsVC() {
 		return nil
 	}
@@ -39,6 +44,30 @@ func (s *server) checkAccess(ctx context.Context, d *description) error {
 		}
 	}
 	return s.checkPrivileges(ctx, d)
+}
+
+// checkISO looks for the file in a CD-ROM drive, because an export fails without it.
+func (s *server) checkISO(ctx context.Context, d *description, iso *types.VirtualCdromIsoBackingInfo) {
+	const eject = "set the CD/DVD drive to Client Device in vSphere"
+	var file object.DatastorePath
+	if !file.FromString(iso.FileName) || file.Datastore == "" { // e.g. VMware Tools, which are on the host
+		return
+	}
+	if iso.Datastore == nil {
+		d.block(vsphere.StepShutdown, "the datastore of its ISO "+iso.FileName+" is unknown, so an export may fail", eject)
+		return
+	}
+	store := object.NewDatastore(s.client, *iso.Datastore)
+	store.InventoryPath = file.Datastore // gives it its name
+	_, err := store.Stat(ctx, file.Path)
+	switch {
+	case err == nil:
+	case errors.As(err, &object.DatastoreNoSuchFileError{}), errors.As(err, &object.DatastoreNoSuchDirectoryError{}):
+		d.block(vsphere.StepExport, "its ISO "+iso.FileName+" does not exist", eject)
+	default:
+		d.block(vsphere.StepShutdown, fmt.Sprintf("its ISO %s cannot be checked, and an export fails without it: %.200v", iso.FileName, err),
+			eject+", or grant the vSphere user the privilege Datastore.Browse")
+	}
 }
 
 // checkNotNeeded keeps a move from shutting down the machines that carry it out.

@@ -25,6 +25,7 @@ type description struct {
 	names      map[int32]string // of disks and NICs in the .vmx file, by their keys
 	lines      []string
 	contentIDs []string
+	isos       []*types.VirtualCdromIsoBackingInfo
 }
 
 func describe(state *mo.VirtualMachine, entities map[reference]entity) *description {
@@ -48,7 +49,7 @@ func describe(state *mo.VirtualMachine, entities map[reference]entity) *descript
 	d.readBootOptions(state.Config.BootOptions)
 	d.checkState()
 	slices.Sort(d.lines)
-	d.VMX = strings.Join(d.lines, "")
+	d.VMX = strings.Join(slices.Compact(d.lines), "")
 	sum := sha256.Sum256([]byte(strings.Join(d.contentIDs, "\n")))
 	d.Mark.Content = fmt.Sprintf("%x", sum[:12])
 	return d

@@ -60,6 +60,9 @@ func (d *description) addDrive(drive *types.VirtualDevice) (name, exportKey stri
 	}
 	address := fmt.Sprintf("%d:%d", controller.(types.BaseVirtualController).GetVirtualController().BusNumber, *drive.UnitNumber)
 	d.names[drive.Key] = bus + address
+	if c, ok := controller.(*types.ParaVirtualSCSIController); ok {
+		d.set(fmt.Sprintf("scsi%d.virtualDev", c.BusNumber), "pvscsi")
+	}
 	d.set(bus+address+".present", true)
 	return bus + address, d.devices.TypeName(controller) + address
 }
@@ -71,6 +74,7 @@ func (d *description) readCDROM(drive *types.VirtualCdrom) {
 	}
 	d.set(name+".deviceType", "cdrom-image")
 	if iso, ok := drive.Backing.(*types.VirtualCdromIsoBackingInfo); ok {
+		d.isos = append(d.isos, iso)
 		d.Warnings = append(d.Warnings, "its ISO "+iso.FileName+" is not imported; if it is needed, upload it with debvisor image create")
 	}
 }
@@ -148,6 +152,9 @@ func (d *description) readNIC(device types.BaseVirtualEthernetCard) {
 	d.set(name+".present", true)
 	d.set(name+".virtualDev", strings.TrimPrefix(d.devices.TypeName(device.(types.BaseVirtualDevice)), "Virtual"))
 	d.set(name+".address", nic.MAC)
+	if slot, ok := card.SlotInfo.(types.BaseVirtualDevicePciBusSlotInfo); ok {
+		d.set(name+".pciSlotNumber", slot.GetVirtualDevicePciBusSlotInfo().PciSlotNumber)
+	}
 	d.set(name+".networkName", nic.Network)
 	d.set(name+".startConnected", card.Connectable == nil || card.Connectable.StartConnected)
 }

@@ -11,7 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vmware/govmomi/fault"
 	"github.com/vmware/govmomi/nfc"
+	"github.com/vmware/govmomi/vim25/types"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/client/vsphere"
@@ -22,7 +24,7 @@ const (
 	chunksAhead = 2
 	chunkWait   = time.Second      // until Next answers without data
 	renewalMax  = 20 * time.Second // between two renewals of a lease
-	stallMax    = 2 * time.Hour    // for one chunk; a host sends next to nothing while it reads zeros
+	stallMax    = 2 * time.Hour    // without any byte; a host sends only progress markers while it reads zeros
 )
 
 // download is the export of one disk. A VM has one at a time.
@@ -104,7 +106,12 @@ func (s *server) takeLease(e vsphere.Export) (*nfc.Lease, error) {
 	if !taken {
 		return nil, errors.New("the VM has no snapshot")
 	}
-	return s.vm(e.VM).ExportSnapshot(ctx, &snapshot)
+	lease, err := s.vm(e.VM).ExportSnapshot(ctx, &snapshot)
+	if fault.Is(err, &types.NotSupported{}) {
+		return nil, api.Errorf(api.CodeConflict, "this host cannot export a snapshot").
+			Do("rehearse through vCenter, or shut the VM down for the rehearsal")
+	}
+	return lease, err
 }
 
 func (s *server) readLease(ctx context.Context, lease *nfc.Lease, key string, chunks chan<- []byte) error {
@@ -125,7 +132,7 @@ func (s *server) readLease(ctx context.Context, lease *nfc.Lease, key string, ch
 	}
 	defer func() { _ = body.Close() }() // it was only read
 	for {
-		chunk, err := readChunk(body)
+		chunk, err := readChunk(body, func() { stall.Reset(stallMax) })
 		if err != nil || len(chunk) == 0 {
 			return err
 		}
@@ -139,11 +146,14 @@ func (s *server) readLease(ctx context.Context, lease *nfc.Lease, key string, ch
 }
 
 // readChunk differs from io.ReadFull in that it distinguishes the end of a body from a broken connection.
-func readChunk(body io.Reader) ([]byte, error) {
+func readChunk(body io.Reader, progress func()) ([]byte, error) {
 	chunk := make([]byte, chunkBytes)
 	for filled := 0; filled < len(chunk); {
 		n, err := body.Read(chunk[filled:])
 		filled += n
+		if n > 0 {
+			progress()
+		}
 		if errors.Is(err, io.EOF) {
 			return chunk[:filled], nil
 		} else if err != nil {

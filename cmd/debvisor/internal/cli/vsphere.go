@@ -85,6 +85,7 @@ source on in vSphere.` + vsphereHelp,
 	f.BoolVar(&r.Shutdown, "shutdown", false, "shut each running VM down in vSphere, once its checks have passed and its turn has come")
 	f.DurationVar(&r.ShutdownTimeout, "shutdown-timeout", 10*time.Minute, "time that a guest gets to shut down; its power is never cut")
 	f.BoolVar(&r.Rehearse, "rehearse", false, "leave the VMs running, boot copies on an isolated network, and estimate the real move")
+	f.DurationVar(&r.NetworkTimeout, "network-timeout", 2*time.Minute, "time that rehearsed copies get to use their NICs")
 	f.BoolVar(&r.Start, "start", false, "start each VM as soon as it is imported, except templates")
 	f.IntVar(&r.Parallel, "parallel", vsphereParallel, "number of VMs to copy at a time, at most 6")
 	f.BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
@@ -199,6 +200,7 @@ func (r *vsphereRun) connect(ctx context.Context) (err error) {
 		return api.Errorf(api.CodeConflict, "importing from vSphere needs cluster version %d", vsphereVersion).
 			Do("finish the upgrade first: debvisor upgrade activate")
 	}
+	r.KeepsDevices = server.ClusterVersion >= guestSettingsVersion
 	r.login.Password = r.a.env("VSPHERE_PASSWORD")
 	if r.passwordFile != "" || r.login.Password == "" {
 		r.login.Password, err = r.a.secret("vSphere password", r.passwordFile, false)

@@ -185,12 +185,16 @@ func copyTime(seconds float64) string {
 
 func (r *vsphereRun) showResult(report *vspheremove.Report) error {
 	t := table{titles: []string{"SOURCE", "SOURCE POWER", "RESULT", "VM", "COPY TIME"}, keep: []bool{false, true, true, true}}
+	if r.Rehearse {
+		t.titles = append(t.titles, "NETWORK")
+	}
 	for _, vm := range report.VMs {
 		result := vm.State
 		if vm.Started && vm.State != vspheremove.Blocked {
 			result += ", started"
 		}
-		t.rows = append(t.rows, []string{clean(vm.Source.Path), vspherePower(vm), result, cmp.Or(vm.Name, "-"), copyTime(vm.CopySeconds)})
+		row := []string{clean(vm.Source.Path), vspherePower(vm), result, cmp.Or(vm.Name, "-"), copyTime(vm.CopySeconds), dash(vm.NetworkUse)}
+		t.rows = append(t.rows, row[:len(t.titles)])
 	}
 	if err := r.a.printTable(report, t); err != nil || r.a.structured() {
 		return err
@@ -211,6 +215,9 @@ func (r *vsphereRun) adviseAfterRehearsal(report *vspheremove.Report) {
 	}
 	r.a.printf("Moving the rehearsed VMs will take about %s, with %d at a time.\n", copyTime(report.EstimateSeconds), r.Parallel)
 	r.a.printf("Each VM will be down for its copy time, plus its shutdown and its boot.\n")
+	if slices.ContainsFunc(report.VMs, func(vm *vspheremove.VM) bool { return vm.NetworkUse == vspheremove.NetworkSilent }) {
+		r.a.printf("%sa silent copy has a NIC that sent nothing; its guest may not have booted, or not know the NIC\n", api.PlanWarning)
+	}
 	r.a.printf("Check each guest in the panel's console, or with: debvisor vm screenshot VM --out VM.png%s\n", r.TenantFlag())
 	r.a.printf("Then delete the copies: %s\n", r.DeleteCopies(report.VMs))
 }

@@ -49,6 +49,7 @@ type Options struct {
 	Rehearse        bool
 	Start           bool
 	Parallel        int
+	NetworkTimeout  time.Duration // for a rehearsed copy to use its NICs
 }
 
 // Mover moves the VMs of one command. It calls its functions concurrently.
@@ -57,6 +58,8 @@ type Mover struct {
 	Source  *vsphere.Session
 	Cluster *client.Client
 	Tenant  string
+	// KeepsDevices says that the cluster can keep a guest's addresses, NIC slots and pvscsi controller.
+	KeepsDevices bool
 
 	Say      func(vm *VM, text string)
 	Progress func(vm *VM, doneBytes int64)
@@ -86,6 +89,7 @@ type VM struct {
 	ShutDown    bool               `json:"shut_down,omitzero"` // this command has asked the source to
 	Started     bool               `json:"started,omitzero"`
 	CopySeconds float64            `json:"copy_seconds,omitzero"`
+	NetworkUse  string             `json:"network_use,omitzero"` // of a rehearsed copy with NICs: used, silent or unknown
 
 	request remote.Request
 	stored  *api.VM // from an earlier command

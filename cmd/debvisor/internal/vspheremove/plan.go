@@ -252,6 +252,7 @@ func (m *Mover) requestFor(vm *VM) remote.Request {
 	r := remote.Request{Name: vm.Name, Files: filesOf(&vm.Source), ExactNetworks: true, Labels: map[string]string{labelSource: vm.Source.ID}}
 	r.Main = settingsFile
 	r.Networks = map[string]string{}
+	r.Addresses = map[string][]string{}
 	if m.Rehearse {
 		r.Labels[labelRehearsal] = "true"
 	}
@@ -262,6 +263,9 @@ func (m *Mover) requestFor(vm *VM) remote.Request {
 		}
 		if network != "" {
 			r.Networks[n.Network] = network
+		}
+		if m.KeepsDevices {
+			r.Addresses[strings.ToLower(n.MAC)] = n.Addresses
 		}
 	}
 	for i, d := range vm.Source.Disks {
@@ -289,6 +293,9 @@ func (m *Mover) askPlan(ctx context.Context, vm *VM, withoutNICs bool) (*remote.
 	source, err := vmsource.Open(ctx, contents, settingsFile, vmsource.Options{}) // the guest will have its NICs
 	if err != nil {
 		return nil, err
+	}
+	if m.KeepsDevices && plan.VM.HypervisorType() != api.HypervisorXen {
+		source.KeepVMwareDevices()
 	}
 	plan.Findings = source.Findings
 	return plan, nil

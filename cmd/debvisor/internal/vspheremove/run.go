@@ -41,11 +41,15 @@ func (m *Mover) Run(ctx context.Context, report *Report) error {
 	})
 	if m.Rehearse {
 		report.EstimateSeconds = Estimate(report.VMs, m.Parallel)
+		m.watchNetworks(ctx, report.VMs)
 	}
 	return nil
 }
 
 func (m *Mover) importVM(ctx context.Context, vm *VM) error {
+	if vm.State == Imported && !vm.Started && m.Starts(vm) {
+		return m.startIfNew(ctx, vm)
+	}
 	if !vm.Pending() {
 		return nil
 	}
@@ -182,4 +186,19 @@ func (m *Mover) start(vm *VM) error {
 	}
 	vm.Started = true
 	return nil
+}
+
+// startIfNew starts a VM that an earlier command has imported, unless it has run since: then somebody has stopped it on purpose.
+func (m *Mover) startIfNew(ctx context.Context, vm *VM) error {
+	instance, _, err := client.Resource[api.Instance](m.Cluster, api.KindInstance).Get(ctx, "", vm.stored.ID, client.ReadOptions{})
+	if err != nil && api.CodeOf(err) != api.CodeNotFound {
+		return err
+	}
+	if err == nil && (!instance.StartedAt.IsZero() || instance.KeptHardware().Layout.Machine != "") {
+		return nil
+	}
+	if err := m.checkUnchanged(ctx, vm); err != nil {
+		return err
+	}
+	return m.start(vm)
 }

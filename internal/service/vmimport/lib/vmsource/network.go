@@ -57,7 +57,7 @@ func matchingNetwork(have []api.Network, from Network) (name string) {
 		if n.Bridge != "" && n.Bridge == from.Name && n.VLAN == from.VLAN {
 			return n.Name
 		}
-		if n.Name == Name(from.String()) {
+		if n.Name == asciiName(from.String()) || name == "" && n.Name == Name(from.String()) {
 			name = n.Name
 		}
 	}

@@ -179,6 +179,14 @@ func (o *ovf) readNIC(it ovfItem) {
 		network = name
 	}
 	o.names[it.id] = fmt.Sprint("net", index)
+	slot := o.config(fmt.Sprintf("ethernet%d.pciSlotNumber", index))
+	for _, c := range it.find("Config") {
+		if c.attr("key") == "slotInfo.pciSlotNumber" {
+			c.used = true
+			slot = c.attr("value")
+		}
+	}
+	o.noteVMwareSlot(o.names[it.id], slot)
 	unplugged := isFalse(adapter.attr("cable"))
 	o.addForeignNIC(n, Network{NIC: o.names[it.id], Name: api.CleanText(network, 255)}, isFalse(it.text("AutomaticAllocation")) || unplugged)
 }

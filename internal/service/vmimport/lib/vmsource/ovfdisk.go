@@ -35,6 +35,7 @@ func (o *ovf) readDisk(it ovfItem) error {
 	}
 	d.SizeBytes = size
 	o.names[it.id] = d.Name
+	o.noteVMwareController(d.Name, was)
 	return o.addDisk(d, was, f)
 }
 

@@ -146,7 +146,7 @@ func (p *proxmox) readNames() {
 			p.Note(Dropped, "further tags", "all after the first %d", subOptionsMax)
 			return
 		}
-		key := Name(tag)
+		key := asciiName(tag)
 		if key == "" || key == api.ManagedLabel || slices.Contains(api.ReservedLabels(), key) || len(vm.Labels) == api.LabelsMax {
 			p.Note(Dropped, "tag "+tag, "cannot become a label")
 			continue
@@ -277,6 +277,7 @@ var qmAdvice = map[string]string{
 	"onboot":  "not needed: after a reboot, a node starts the VMs that were running",
 	"startup": "use priority and group", "template": "becomes an ordinary VM",
 	"balloon": "the guest keeps all its memory", "hugepages": "use huge_pages", "affinity": "use dedicated_cpus",
+	"cpuunits": "use cpu_weight", "cpulimit": "use cpu_limit_percent",
 	"hotplug": "disks and NICs can be hot-plugged; use cpus_max and memory_max for more", "parent": "snapshots are not imported",
 	"lock": "a task on Proxmox VE has locked the VM, so its disks may be changing", "efidisk": "is not used with BIOS",
 	"ciuser": cloudInitAdvice, "cipassword": cloudInitAdvice, "citype": cloudInitAdvice, "cicustom": cloudInitAdvice,

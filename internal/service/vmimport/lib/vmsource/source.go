@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"path"
 	"strings"
+	"unicode"
+
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/disk"
@@ -74,6 +77,7 @@ type Source struct {
 	choices  *Choices
 	folder   *folder
 	backup   *backup
+	vmware   vmwareDevices
 	archived map[string]*File // the disks of a Proxmox VE backup by device, e.g. scsi0 or tpmstate0; otherwise nil
 	listed   []*File          // in the manifest
 }
@@ -84,7 +88,8 @@ func newSource(ctx context.Context, files FS) (*Source, error) {
 		return nil, err
 	}
 	vm := api.VM{Power: api.PowerOff, Firmware: "bios", CPUs: 1}
-	return &Source{VM: vm, Passwords: map[string]string{}, Files: map[string]*File{}, ctx: ctx, folder: d, choices: &Choices{}}, nil
+	return &Source{VM: vm, Passwords: map[string]string{}, Files: map[string]*File{}, ctx: ctx, folder: d, choices: &Choices{},
+		vmware: vmwareDevices{slots: map[string]int{}, pvscsi: map[string]string{}}}, nil
 }
 
 // Open reads the VM in the named file, whose content decides the format. Without a name, it looks for the only such file.
@@ -221,6 +226,17 @@ func (s *Source) Note(outcome, item, format string, args ...any) {
 
 // Name turns text into the name of an object; it is empty if nothing is usable.
 func Name(text string) string {
+	withoutAccents := strings.Map(func(c rune) rune {
+		if unicode.Is(unicode.Mn, c) {
+			return -1
+		}
+		return c
+	}, norm.NFD.String(strings.ToLower(text)))
+	return asciiName(strings.NewReplacer("ß", "ss", "æ", "ae", "œ", "oe", "ø", "o", "ł", "l", "đ", "d").Replace(withoutAccents))
+}
+
+// asciiName treats all other letters as separators.
+func asciiName(text string) string {
 	words := strings.FieldsFunc(strings.ToLower(text), func(c rune) bool { return (c < 'a' || c > 'z') && (c < '0' || c > '9') })
 	return Shorten(strings.Join(words, "-"), 0)
 }
@@ -262,8 +278,13 @@ func (s *Source) addDisk(d api.Disk, was string, f *File) error {
 	}
 	s.Note(Kept, "disk "+d.Name, "%s, %s", api.FormatSize(d.SizeBytes), content)
 	if was != "" {
-		s.Note(Changed, "disk "+d.Name, "controller %s becomes %s", was, d.Bus)
+		change := controllerChange(d, was)
+		s.Note(change.Outcome, change.Item, "%s", change.Detail)
 	}
 	s.VM.Disks = append(s.VM.Disks, d)
 	return nil
+}
+
+func controllerChange(d api.Disk, was string) Finding {
+	return Finding{Outcome: Changed, Item: "disk " + d.Name, Detail: "controller " + was + " becomes " + d.Bus}
 }

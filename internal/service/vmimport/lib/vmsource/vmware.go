@@ -14,7 +14,10 @@ import (
 // ItemGuestTools is the item of the finding about the other hypervisor's guest software.
 const ItemGuestTools = "guest tools"
 
-const itemNICNames = "guest NIC names"
+const (
+	itemNICNames     = "guest NIC names"
+	itemGuestDrivers = "guest drivers"
+)
 
 var (
 	windowsName  = lazy.Regexp(`(?i)^win|windows|^longhorn`)
@@ -60,7 +63,7 @@ func (s *Source) noteGuestChanges(tools string) {
 	}
 	if len(s.VM.Disks) > 0 {
 		s.Note(Changed, "guest disk names", "%s", disks)
-		s.Note(Changed, "guest drivers", "%s", drivers)
+		s.Note(Changed, itemGuestDrivers, "%s", drivers)
 	}
 	if s.VM.SMBIOS.UUID == "" {
 		s.Note(Changed, "BIOS UUID", "the VM gets a new one; if a license depends on the old one, set smbios.uuid")

@@ -183,3 +183,52 @@ func FuzzProperties(f *testing.F) {
 		}
 	})
 }
+
+func TestALinuxGuestKeepsItsVMwareDevices(t *testing.T) {
+	const slots = "ethernet0.pciSlotNumber = \"192\"\nethernet2.pciSlotNumber = \"%d\"\nconfig.version"
+	for name, c := range map[string]struct {
+		edits        []string
+		second       int
+		slots        [2]int
+		bus, advises string
+	}{
+		"BIOS":          {[]string{`"efi"`, `"bios"`}, 33, [2]int{192, 33}, "scsi", ""},
+		"UEFI":          {nil, 33, [2]int{192, 33}, "sata", "guest drivers"},
+		"bridge number": {[]string{`"efi"`, `"bios"`}, 1184, [2]int{192, 0}, "scsi", "guest NIC names"},
+		"same slot":     {[]string{`"efi"`, `"bios"`}, 192, [2]int{192, 0}, "scsi", "guest NIC names"},
+		"Windows":       {[]string{`"efi"`, `"bios"`, `"debian`, `"windows`}, 33, [2]int{}, "sata", "guest NIC names,guest drivers"},
+	} {
+		s, err := directory(t, "web.vmx", append(c.edits, "config.version", fmt.Sprintf(slots, c.second)))
+		must(t, err)
+		s.KeepVMwareDevices()
+		var advice []string
+		for _, f := range s.Findings {
+			if f.Item == "guest NIC names" || f.Item == "guest drivers" {
+				advice = append(advice, f.Item)
+			}
+		}
+		got := [2]int{s.VM.NICs[0].PhysicalSlot, s.VM.NICs[1].PhysicalSlot}
+		if got != c.slots || s.VM.Disks[0].Bus != c.bus || strings.Join(advice, ",") != c.advises {
+			t.Errorf("%s: slots %v, bus %s, advice %q", name, got, s.VM.Disks[0].Bus, advice)
+		}
+	}
+}
+
+func TestAnOVFHasTheSlotOfItsNIC(t *testing.T) {
+	const slot = `<vmw:Config vmw:key="slotInfo.pciSlotNumber" vmw:value="160"/><rasd:Connection>`
+	s, err := directory(t, "vmware.ovf", []string{"<rasd:Connection>", slot})
+	must(t, err)
+	s.VM.OS = api.OSLinux
+	s.KeepVMwareDevices()
+	if got := s.VM.NICs[0].PhysicalSlot; got != 160 {
+		t.Errorf("the slot is %d", got)
+	}
+}
+
+func TestANameKeepsLettersWithAccents(t *testing.T) {
+	for text, want := range map[string]string{"Büro (alt)": "buro-alt", "Straße Øst": "strasse-ost", "测试 1": "1"} {
+		if got := vmsource.Name(text); got != want {
+			t.Errorf("%s becomes %s, want %s", text, got, want)
+		}
+	}
+}

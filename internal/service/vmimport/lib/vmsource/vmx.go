@@ -249,6 +249,7 @@ func (v *vmx) readDisk(drive vmxDrive, reference string) error {
 	if strings.Contains(v.settings[drive.key+".mode"], "nonpersistent") {
 		v.Note(Changed, "disk "+d.Name, "was %s, and now keeps its changes", v.take(drive.key+".mode"))
 	}
+	v.noteVMwareController(d.Name, was)
 	if err := v.addDisk(d, was, f); err != nil {
 		return err
 	}
@@ -302,6 +303,7 @@ func (v *vmx) readNIC(index int) {
 		connection = take("pvnid")
 	}
 	network := cmp.Or(take("dvs.portgroupid"), take("opaquenetwork.id"), take("networkname"), connection, "bridged")
+	v.noteVMwareSlot(fmt.Sprint("net", index), take("pcislotnumber"))
 	v.addForeignNIC(n, Network{NIC: fmt.Sprint("net", index), Name: api.CleanText(network, 255)}, isFalse(take("startconnected")))
 }
 

@@ -31,6 +31,9 @@ type Request struct {
 	Labels        map[string]string `json:"labels,omitempty"`        // of a new VM, besides those of the source
 	Restart       bool              `json:"restart,omitzero"`        // discard the data of earlier attempts
 	ExactNetworks bool              `json:"exact_networks,omitzero"` // see vmsource.Source
+
+	// Addresses are those that the guest is known to have, by MAC address. They need cluster version 5.
+	Addresses map[string][]string `json:"addresses,omitempty"`
 }
 
 // Options decide what is imported. An import resumes only with the same ones.
