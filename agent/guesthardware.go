@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/machinetype"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -22,6 +23,9 @@ func setKeptHardware(spec *plugins.DomainSpec, s *sight) {
 	spec.Layout = renameHostDevices(kept.Layout, byPool)
 	if spec.Windows {
 		spec.KeptMachineVersion = kept.MachineVersion
+	}
+	if len(s.vm.Devices) == 0 { // otherwise it cannot migrate
+		spec.SharedMachineVersion = machinetype.Shared(s.vm, fsm.Nodes.Get(s.view, s.row.Owner), slices.Collect(fsm.Nodes.All(s.view)))
 	}
 	for i, d := range spec.Disks {
 		spec.Disks[i].Serial = cmp.Or(d.Serial, kept.Serial(d.Name))

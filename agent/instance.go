@@ -489,6 +489,10 @@ func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 	if s.view.ClusterVersion() >= fsm.VersionGuestSettings {
 		r.AddressBits = d.AddressBits
 	}
+	if s.view.ClusterVersion() >= fsm.Version5 {
+		r.MachineType = api.CleanText(d.MachineType, api.NameLengthMax)
+		r.CPUFeatures = d.CPUFeatures
+	}
 	r.Hardware = changedHardware(s)
 	for _, address := range d.Addresses {
 		r.Addresses = append(r.Addresses, printable(address))
@@ -531,6 +535,8 @@ func (a *Agent) reportUnreachable(ctx context.Context, row *api.Instance, lost e
 	r.StartedAt, r.Addresses, r.Acceleration, r.SpecRevision, r.Drift = row.StartedAt, row.Addresses, row.Acceleration, row.SpecRevision, row.Drift
 	r.Pending, r.CPUModel, r.AsAdopted = row.Pending, row.CPUModel, row.AsAdopted
 	r.AddressBits = row.AddressBits
+	r.MachineType = row.MachineType
+	r.CPUFeatures = row.CPUFeatures
 	r.Sleeping = row.Sleeping
 	return a.report(ctx, row, r)
 }
@@ -577,7 +583,7 @@ func (a *Agent) owns(row *api.Instance) bool {
 
 func sameReport(row *api.Instance, r fsm.InstanceReport) bool {
 	return row.State == r.State && row.Reason == r.Reason && row.StartedAt.Equal(r.StartedAt) && row.AddressBits == r.AddressBits &&
-		row.Sleeping == r.Sleeping && !r.KeepCPUModel &&
+		row.Sleeping == r.Sleeping && !r.KeepCPUModel && row.MachineType == r.MachineType && slices.Equal(row.CPUFeatures, r.CPUFeatures) &&
 		slices.Equal(row.Addresses, r.Addresses) && row.Acceleration == r.Acceleration && row.CPUModel == r.CPUModel && row.Simulated == r.Simulated &&
 		row.SpecRevision == r.SpecRevision && slices.Equal(row.Drift, r.Drift) && slices.Equal(row.Pending, r.Pending) && row.Restarts >= r.Restarts && row.RestartedTask == r.RestartedTask &&
 		maps.Equal(row.StoredSecrets, r.StoredSecrets) && row.AsAdopted == r.AsAdopted && !(row.Adopting && r.Adopted) && gaveUp(row) == r.GaveUp

@@ -262,6 +262,12 @@ func (a *Agent) nodeReport(ctx context.Context, row *api.Node, epoch uint64) (re
 			}
 		}
 	}
+	report.MachineTypes = row.MachineTypes
+	report.MigrationBlocker = row.MigrationBlocker
+	if probe.Info.Driver != "" && a.view().ClusterVersion() >= fsm.Version5 {
+		report.MachineTypes = probe.MachineTypes
+		report.MigrationBlocker = printable(probe.MigrationBlocker)
+	}
 	limitToVersion(&report, a.view())
 	report.Hypervisor.MachineUUID = a.config.MachineUUID
 	if a.isLeaving() {
@@ -356,6 +362,9 @@ func (a *Agent) measurePool(ctx context.Context, storage plugins.Storage, spec p
 // by as much as counts (the size of a pool that others write to moves with it), and whether anything else is new.
 func nodeChanges(row *api.Node, report fsm.NodeReport) (free, other bool) {
 	if !slices.Equal(row.CPUFeatures, report.CPUFeatures) || row.Hardware != report.Hardware || !row.Resources.Equal(&report.Resources) {
+		return false, true
+	}
+	if !slices.Equal(row.MachineTypes, report.MachineTypes) || row.MigrationBlocker != report.MigrationBlocker {
 		return false, true
 	}
 	if row.Hypervisor != report.Hypervisor || row.Capacity != report.Capacity || !slices.Equal(row.CPUModels, report.CPUModels) || len(row.Pools) != len(report.Pools) || !row.Network.Equal(&report.Network) {

@@ -76,6 +76,7 @@ const (
 	EventWritesLeftBehind    = "writes_left_behind"
 	EventAppFailing          = "app_failing"
 	EventVMsFailedOver       = "vms_failed_over"
+	EventVMNotMigratable     = "vm_not_migratable"
 	EventComplianceViolated  = "compliance_violated"
 	EventImageMissing        = "image_missing"
 	EventServicePanicked     = "service_panicked"
@@ -141,6 +142,7 @@ var conditionCodes = []ConditionCode{
 		"The clock of a host differs from the other clocks, or from the cluster's time."},
 	{EventFailoverDisabled, SeverityWarning, 15 * time.Minute, 3, "", "HA failover is disabled."},
 	{EventHANotReady, SeverityWarning, 5 * time.Minute, 3, "", "A VM with HA would not restart elsewhere if its node failed."},
+	{EventVMNotMigratable, SeverityWarning, 15 * time.Minute, 5, "", "No other node supports the machine type or CPU of a running VM."},
 	{EventStandbyFailing, SeverityWarning, time.Minute, 3, "", "The standby of a VM is further behind than its RPO, or cannot be written."},
 	{EventStandbyBlocked, SeverityCritical, 0, 3, "", "A VM is down, and does not fail over to its standby without an operator."},
 	{EventWritesLeftBehind, SeverityWarning, 0, 3, "", "A VM continues without writes that a former disk or a backup still has."},

@@ -65,6 +65,9 @@ type Instance struct {
 	AddressBits int              `json:"address_bits,omitzero" since:"3"` // physical address width of the running guest; 0: the default
 	Shutdown    *ShutdownOptions `json:"shutdown,omitzero" since:"3"`     // for the guest of a deleted VM whose volumes are kept or restored
 
+	MachineType string   `json:"machine_type,omitzero" since:"5"` // QEMU machine type of the running guest, e.g. pc-q35-7.2
+	CPUFeatures []string `json:"cpu_features,omitzero" since:"5"` // optional features that the running guest has besides its CPU model
+
 	Pause    *Pause `json:"pause,omitzero" since:"2"`    // set while a user has paused the VM
 	Resuming bool   `json:"resuming,omitzero" since:"2"` // a user has resumed the VM, and its node still reports it as paused
 	Sleeping bool   `json:"sleeping,omitzero" since:"4"` // the VM is paused because its guest has suspended itself to RAM

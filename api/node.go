@@ -15,6 +15,9 @@ const (
 // NodesMax is how many nodes one cluster holds.
 const NodesMax = 1024
 
+// MachineTypesMax is how many machine types a node lists.
+const MachineTypesMax = 256
+
 // Node is a member of the cluster. ID is the random identity in its data directory, and also its Raft ID.
 type Node struct {
 	Meta
@@ -51,6 +54,9 @@ type Node struct {
 	Resources NodeResources `json:"resources,omitzero" since:"3"`
 
 	FallbackAddress string `json:"fallback_address,omitzero" since:"4"` // IP:port in the cluster's fallback network
+
+	MachineTypes     []string `json:"machine_types,omitzero" since:"5"`     // machine types that its QEMU supports; empty: unknown
+	MigrationBlocker string   `json:"migration_blocker,omitzero" since:"5"` // why no running VM can migrate to it; empty: nothing
 }
 
 // HypervisorInfo describes a node's hypervisor and hardware.

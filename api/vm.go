@@ -92,7 +92,7 @@ type VM struct {
 	// the guest can run its own VMs; cpu_model then defaults to host
 	NestedVirtualization bool `json:"nested_virtualization,omitzero" since:"3"`
 
-	// QEMU machine version, e.g. 7.2; a node that lacks it uses the closest one; default: the node's newest, which Windows VMs keep
+	// QEMU machine version, e.g. 7.2; a node that lacks it uses the closest one; default: the newest shared one, which Windows VMs keep
 	MachineVersion string `json:"machine_version,omitzero" since:"3"`
 	// controller of the disks on bus scsi: virtio (default), lsi, megasas or pvscsi; only virtio supports hot-plug and UEFI boot
 	SCSIController string `json:"scsi_controller,omitzero" since:"3"`

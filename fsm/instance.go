@@ -157,6 +157,9 @@ type InstanceReport struct {
 
 	AddressBits int `json:"address_bits,omitzero" since:"3"`
 
+	MachineType string   `json:"machine_type,omitzero" since:"5"`
+	CPUFeatures []string `json:"cpu_features,omitzero" since:"5"`
+
 	// the layout and machine version of the running guest, and a generation ID that the hypervisor has chosen; nil: no change
 	Hardware *api.GuestHardware `json:"hardware,omitzero" since:"4"`
 }
@@ -185,6 +188,8 @@ var ReportInstance = transition("instance.report", Instances, func(tx *Tx, in In
 	i.Acceleration, i.Simulated, i.SpecRevision = api.CleanText(in.Acceleration, api.NameLengthMax), in.Simulated, in.SpecRevision
 	i.CPUModel = api.CleanText(in.CPUModel, api.NameLengthMax)
 	i.AddressBits = in.AddressBits
+	i.MachineType = api.CleanText(in.MachineType, api.NameLengthMax)
+	i.CPUFeatures = cleanNames(in.CPUFeatures, api.CPUFeaturesMax)
 	if in.RestartedTask != "" {
 		if err := api.CheckName("restarted_task", in.RestartedTask); err != nil {
 			return nil, err.On(api.KindInstance, in.VM)
@@ -240,6 +245,11 @@ func cleanTexts(texts []string, lengthMax int) []string {
 		return out
 	}
 	return texts
+}
+
+// cleanNames bounds a list of names from a machine.
+func cleanNames(names []string, countMax int) []string {
+	return cleanTexts(names[:min(len(names), countMax)], api.NameLengthMax)
 }
 
 func ownedInstance(tx *Tx, vm string, gen uint64, node string, epoch uint64) (*api.Instance, *api.Error) {

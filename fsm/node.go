@@ -156,6 +156,9 @@ type NodeReport struct {
 	Hardware api.NodeHardware `json:"hardware,omitzero" since:"2"`
 
 	Resources api.NodeResources `json:"resources,omitzero" since:"3"`
+
+	MachineTypes     []string `json:"machine_types,omitzero" since:"5"`
+	MigrationBlocker string   `json:"migration_blocker,omitzero" since:"5"`
 }
 
 // PoolsPerNodeMax bounds what a node reports of its pools.
@@ -200,6 +203,8 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 	n.Capacity.ReservedBytes = min(max(in.Capacity.ReservedBytes, 0), in.Capacity.MemoryBytes)
 	n.CPUFeatures = in.CPUFeatures
 	n.Resources = in.Resources
+	n.MachineTypes = cleanNames(in.MachineTypes, api.MachineTypesMax)
+	n.MigrationBlocker = api.CleanText(in.MigrationBlocker, api.TextLengthMax)
 	n.Hardware = api.NodeHardware{Sockets: min(max(in.Hardware.Sockets, 0), NodeCPUsMax), Cores: min(max(in.Hardware.Cores, 0), NodeCPUsMax),
 		Fingerprint: api.CleanText(in.Hardware.Fingerprint, api.NameLengthMax)}
 	for i := range n.Pools {

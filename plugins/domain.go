@@ -57,6 +57,9 @@ type DomainSpec struct {
 
 	CPUWeight       int `json:",omitzero"` // as in api.VM
 	CPULimitPercent int `json:",omitzero"`
+
+	// SharedMachineVersion is the newest of an older QEMU to which the guest may migrate. It applies after KeptMachineVersion, and like it.
+	SharedMachineVersion string `json:",omitzero"`
 }
 
 // LayoutHostDevice, followed by HostDevice.Address, is the key of a passthrough device in a layout.

@@ -74,6 +74,9 @@ type Probe struct {
 	CPUModels []string
 	// CPUFeatures are those that can be added to a level of x86-64, in order. At most api.CPUFeaturesMax.
 	CPUFeatures []string
+
+	MachineTypes     []string // as in api.Node, in order; at most api.MachineTypesMax
+	MigrationBlocker string   // why Migrator.Admit refuses every guest; empty: it does not
 }
 
 // Domain is one guest as the hypervisor sees it now.
@@ -99,6 +102,9 @@ type Domain struct {
 
 	Hardware              api.GuestHardware // layout, machine version and generation ID of the executing guest
 	RequestedGenerationID string            // of the spec that it was started with; StartSnapshot may choose another new one
+
+	MachineType string   // of the executing guest, as in Probe.MachineTypes
+	CPUFeatures []string // that it has besides its model, of those that Probe.CPUFeatures can list; in order
 }
 
 // Event says that a domain may have changed.

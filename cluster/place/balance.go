@@ -98,7 +98,7 @@ func (c *Cluster) bestMove(moved map[*guest]bool, imbalance float64) (*guest, *h
 // elsewhere is the emptiest node other than its own on which g may run.
 func (c *Cluster) elsewhere(g *guest) *host {
 	home := g.host
-	move := c.liveMove(g)
+	move := c.liveMove(g.vm, g.host)
 	c.detach(g)
 	r := c.newRequest(g.vm)
 	var best *host

@@ -5,6 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/service/vm/lib/cpumodel"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/machinetype"
 )
 
 // keptCPU is the model that a VM has kept, if that rules some node out; otherwise it is empty.
@@ -14,10 +15,10 @@ func (c *Cluster) keptCPU(vm *api.VM) string {
 		return ""
 	}
 	model := i.KeptHardware().CPUModel
-	lacking, known := c.lackedCPUs[model]
+	lacking, known := c.lacked[model]
 	if !known {
 		lacking = slices.ContainsFunc(c.nodes, func(h *host) bool { return len(h.row.CPUModels) > 0 && !cpumodel.Offers(h.row, model) })
-		c.lackedCPUs[model] = lacking
+		c.lacked[model] = lacking
 	}
 	if !lacking {
 		return ""
@@ -27,22 +28,30 @@ func (c *Cluster) keptCPU(vm *api.VM) string {
 
 func (r *request) keepsCPU(h *host) bool { return r.keptCPU == "" || cpumodel.Offers(h.row, r.keptCPU) }
 
-// cpuScore ranks the nodes on which the guest finds its usual CPU above all others. It is no filter, so that it blocks no recovery.
-func (r *request) cpuScore(h *host) float64 {
+// hardwareScore ranks nodes first by whether the guest finds its usual CPU, and then its machine type. These are no filters, so that
+// they block no recovery.
+func (r *request) hardwareScore(h *host) float64 {
 	score := r.strategyScore(h)
-	switch {
-	case r.keptCPU == "":
-		return score
-	case r.keepsCPU(h):
+	if r.machine != "" {
+		score = prefer(!machinetype.Lacks(h.row, r.machine), score)
+	}
+	if r.keptCPU != "" {
+		score = prefer(r.keepsCPU(h), score)
+	}
+	return score
+}
+
+func prefer(preferred bool, score float64) float64 {
+	if preferred {
 		return (2 + score) / 3
 	}
 	return score / 3
 }
 
 // liveMove is the migration of a running guest to a node that placement chooses.
-func (c *Cluster) liveMove(g *guest) Move {
-	m := Move{From: g.host.row.Name}
-	if i := c.instances[g.vm.ID]; i != nil {
+func (c *Cluster) liveMove(vm *api.VM, from *host) Move {
+	m := Move{From: from.row.Name}
+	if i := c.instances[vm.ID]; i != nil {
 		m.CPUModel = i.CPUModel
 		m.AddressBits = i.AddressBits
 	}

@@ -125,7 +125,7 @@ func (r *request) licenseRank(h *host) int {
 // score orders the nodes that fit, 0 to 1: by licenses first, and then by the strategy.
 func (r *request) score(h *host) float64 {
 	if len(r.licenses) == 0 {
-		return r.cpuScore(h)
+		return r.hardwareScore(h)
 	}
-	return (float64(r.licenseRank(h)) + r.cpuScore(h)) / (alreadyLicensed + 1)
+	return (float64(r.licenseRank(h)) + r.hardwareScore(h)) / (alreadyLicensed + 1)
 }

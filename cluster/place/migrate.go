@@ -3,10 +3,12 @@ package place
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/service/vm/lib/cpumodel"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/machinetype"
 )
 
 // Move is a live migration that is asked for.
@@ -69,6 +71,9 @@ func (c *Cluster) DecideMove(vm *api.VM, m Move, now time.Time) api.Decision {
 		d.Summary = fmt.Sprintf("cannot migrate from %s to %s", m.From, m.To)
 	default:
 		d.Summary = fmt.Sprintf("no eligible target node to migrate to from %s", m.From)
+		if target := c.Compatibility(vm, m.From); len(target.Reasons) > 0 { // the plan of a drain shows only the summary
+			d.Summary += fmt.Sprintf(" (%s: %s)", target.Node, target.Reasons[0])
+		}
 	}
 	return d
 }
@@ -105,7 +110,19 @@ func (r *request) moveReasons(from, h *host, m Move) []string {
 	if from == nil {
 		return []string{fmt.Sprintf("the VM's node %s is not a cluster member", m.From)}
 	}
-	var out []string
+	out := append(r.hostReasons(from, h, m), r.guestReasons(from, h, m)...)
+	if !m.CopyStorage && !hasVolumes(r, h) {
+		advice := "add --copy-storage to copy them"
+		if r.vm.On() && !r.vm.Supports(api.CapLiveDiskCopy) {
+			advice = "stop it, and " + advice
+		}
+		out = append(out, "the VM has local disks; "+advice)
+	}
+	return out
+}
+
+// hostReasons lists the differences between two nodes that prevent a migration, and that no restart of the VM removes.
+func (r *request) hostReasons(from, h *host, m Move) (out []string) {
 	a, b := from.row.Hypervisor, h.row.Hypervisor
 	differs := func(what, here, there string) {
 		if here != there {
@@ -117,37 +134,92 @@ func (r *request) moveReasons(from, h *host, m Move) []string {
 		differs("acceleration", a.Acceleration, b.Acceleration)
 	}
 	differs("architecture", a.Architecture, b.Architecture)
-	switch {
-	case !r.vm.On(): // its next start takes the CPU that it finds
-	case m.CPUModel == api.CPUHost || m.CPUModel == "" && r.cpu == "":
-		seesHostCPU := slices.Contains(api.Hypervisors(), a.Acceleration)
-		if seesHostCPU && a.CPUModel != "" && b.CPUModel != "" { // nodes of older versions do not report it
-			differs("CPU model", a.CPUModel, b.CPUModel)
-		}
-	case m.CPUModel == r.keptCPU && !r.keepsCPU(h):
-		out = append(out, fmt.Sprintf("CPU model: the VM runs with %s, which this node's CPU does not support; stop the VM to move it",
-			m.CPUModel))
-	case m.CPUModel != "" && m.CPUModel != r.cpu && len(h.row.CPUModels) > 0 && !slices.Contains(h.row.CPUModels, m.CPUModel): // r.cpu is a filter's
-		out = append(out, fmt.Sprintf("CPU model: the VM runs with %s until its next start, which this node's CPU does not support", m.CPUModel))
+	if !r.vm.On() { // its next start takes the CPU that it finds
+		return out
 	}
-	if r.vm.On() && m.To == "" && cpumodel.CrossesVendors(from.row, h.row) {
+	seesHostCPU := r.runsWithHostCPU(m) && slices.Contains(api.Hypervisors(), a.Acceleration)
+	if seesHostCPU && a.CPUModel != "" && b.CPUModel != "" { // nodes of older versions do not report it
+		differs("CPU model", a.CPUModel, b.CPUModel)
+	}
+	if m.To == "" && cpumodel.CrossesVendors(from.row, h.row) {
 		out = append(out, fmt.Sprintf("CPU vendor: %s on %s, %s here, which can crash a running guest; stop the VM to move it",
 			a.CPUVendor, m.From, b.CPUVendor))
 	}
-	if bits := h.row.Resources.AddressBits; r.vm.On() && bits != 0 && bits < m.AddressBits {
-		out = append(out, fmt.Sprintf("address bits: the VM runs with %d until its next start, this node's CPU has %d", m.AddressBits, bits))
-	}
-	if r.vm.On() && r.vm.NestedVirtualization && h.row.Resources.Nested != "" {
+	if r.vm.NestedVirtualization && h.row.Resources.Nested != "" {
 		differs("nested virtualization", from.row.Resources.Nested, h.row.Resources.Nested)
 	}
-	if !m.CopyStorage && !hasVolumes(r, h) {
-		advice := "add --copy-storage to copy them"
-		if r.vm.On() && !r.vm.Supports(api.CapLiveDiskCopy) {
-			advice = "stop it, and " + advice
-		}
-		out = append(out, "the VM has local disks; "+advice)
+	if h.row.MigrationBlocker != "" {
+		out = append(out, h.row.MigrationBlocker)
 	}
 	return out
+}
+
+func (r *request) runsWithHostCPU(m Move) bool {
+	return m.CPUModel == api.CPUHost || m.CPUModel == "" && r.cpu == ""
+}
+
+// guestReasons lists the hardware that a guest got at its start, and that h cannot provide.
+func (r *request) guestReasons(from, h *host, m Move) (out []string) {
+	if !r.vm.On() {
+		return nil
+	}
+	hasReportedCPU := len(h.row.CPUModels) > 0
+	switch {
+	case r.runsWithHostCPU(m):
+	case m.CPUModel == r.keptCPU && !r.keepsCPU(h):
+		out = append(out, fmt.Sprintf("CPU model: the VM runs with %s, which this node's CPU does not support; stop the VM to move it",
+			m.CPUModel))
+	case m.CPUModel != "" && m.CPUModel != r.cpu && hasReportedCPU && !slices.Contains(h.row.CPUModels, m.CPUModel): // r.cpu is a filter's
+		out = append(out, fmt.Sprintf("CPU model: the VM runs with %s until its next start, which this node's CPU does not support", m.CPUModel))
+	}
+	if bits := h.row.Resources.AddressBits; bits != 0 && bits < m.AddressBits {
+		out = append(out, fmt.Sprintf("address bits: the VM runs with %d until its next start, this node's CPU has %d", m.AddressBits, bits))
+	}
+	i := r.c.instances[r.vm.ID]
+	if i == nil {
+		return out
+	}
+	var missing []string
+	for _, f := range i.CPUFeatures {
+		// Nodes probe only the features of their vendor, so one that the source does not list proves nothing.
+		if hasReportedCPU && !slices.Contains(h.row.CPUFeatures, f) && slices.Contains(from.row.CPUFeatures, f) {
+			missing = append(missing, f)
+		}
+	}
+	if len(missing) > 0 {
+		out = append(out, fmt.Sprintf("CPU features: the VM runs with %s until its next start, which this node does not support",
+			strings.Join(missing, ", ")))
+	}
+	if machinetype.Lacks(h.row, i.MachineType) {
+		out = append(out, fmt.Sprintf("machine type: the VM runs with %s, which this node's QEMU does not support", i.MachineType))
+	}
+	return out
+}
+
+// Compatibility tells whether the hardware of a running guest lets it leave its node. It looks only at the nodes to which the VM's
+// settings allow a migration, whatever their present state and load. It returns the first that supports the guest, or else the first
+// of them with its reasons, or else no node. It needs only the Config, Nodes and Instances of the Input.
+func (c *Cluster) Compatibility(vm *api.VM, node string) (first api.Candidate) {
+	from := c.byName[node]
+	if from == nil || len(vm.Devices) > 0 {
+		return first
+	}
+	m := c.liveMove(vm, from)
+	r := &request{c: c, vm: vm, cpu: vm.GuestCPU(c.baseline), keptCPU: c.keptCPU(vm)}
+	for _, h := range c.nodes {
+		allowed := h != from && cpumodel.MayHost(h.row, vm) && hasHypervisor(r, h) && givesCPU(r, h) && givesCapabilities(r, h)
+		if !allowed || len(r.hostReasons(from, h, m)) > 0 {
+			continue
+		}
+		reasons := r.guestReasons(from, h, m)
+		if len(reasons) == 0 {
+			return api.Candidate{Node: h.row.Name, Fits: true}
+		}
+		if first.Node == "" {
+			first = api.Candidate{Node: h.row.Name, Reasons: reasons}
+		}
+	}
+	return first
 }
 
 func orNone(s string) string {

@@ -57,7 +57,7 @@ type Input struct {
 	Dedicated map[string]map[string]*api.DedicatedClaim // by node and ID of the VM, which may be deleted or migrating there
 
 	Standbys  map[string]*api.StandbyStatus // by ID of the VM
-	Instances map[string]*api.Instance      // by ID of the VM; only their CPUs are read
+	Instances map[string]*api.Instance      // by ID of the VM; only their CPUs and machine types are read
 }
 
 // Cluster is the picture that decisions are made on. It is not safe for use by
@@ -90,7 +90,7 @@ type Cluster struct {
 	witnessed  map[string]bool
 	standbys   map[string]*api.StandbyStatus
 	instances  map[string]*api.Instance
-	lackedCPUs map[string]bool // by model, whether some node lacks it; filled on demand
+	lacked     map[string]bool // by CPU model or machine type, whether some node lacks it; filled on demand
 }
 
 // host is one node with what it has left.
@@ -154,7 +154,7 @@ func New(in Input) *Cluster {
 	c.dedicated = in.Dedicated
 	c.standbys = in.Standbys
 	c.instances = in.Instances
-	c.lackedCPUs = map[string]bool{}
+	c.lacked = map[string]bool{}
 	c.addLicenses(in.Licenses)
 	for _, p := range in.VMs {
 		c.Place(p.VM, p.Node)
@@ -237,7 +237,7 @@ func (c *Cluster) decide(vm *api.VM, now time.Time) api.Decision {
 		return d
 	}
 	d.Node = best.top[0].host.row.Name
-	d.Summary = r.whyBest(best.top[0].host, best.total)
+	d.Summary = r.whyBest(best.top[0].host, best.total) + r.machineChange(best.top[0].host)
 	return d
 }
 

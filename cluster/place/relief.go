@@ -9,7 +9,7 @@ func (c *Cluster) OptionalTargets(vm *api.VM) (nodes []string) {
 	if g == nil || anchorsAffinity(g) {
 		return nil
 	}
-	move := c.liveMove(g)
+	move := c.liveMove(g.vm, g.host)
 	c.detach(g)
 	defer c.attach(g)
 	r := c.newRequest(vm)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/machinetype"
 )
 
 // request is a VM seen as a list of needs.
@@ -18,6 +19,7 @@ type request struct {
 	memory   int64
 	cpu      string // model; empty: any
 	keptCPU  string // model that it prefers; empty: any
+	machine  string // machine type that it prefers; empty: any
 	broken   string // why no node at all can run it
 	pins     []pin
 	pools    []poolNeed
@@ -45,7 +47,7 @@ func (c *Cluster) newRequest(vm *api.VM) *request {
 		return c.failoverRequest(vm, s)
 	}
 	r := &request{c: c, vm: vm, strategy: vm.Placement.Strategy, cpus: int64(vm.CPUs), memory: vm.OrdinaryMemory(),
-		cpu: vm.GuestCPU(c.baseline), keptCPU: c.keptCPU(vm)}
+		cpu: vm.GuestCPU(c.baseline), keptCPU: c.keptCPU(vm), machine: c.wantedMachine(vm)}
 	if r.strategy == "" {
 		r.strategy = c.config.PlacementStrategy
 	}
@@ -171,6 +173,8 @@ func (r *request) whyBest(h *host, fitting int) string {
 		return fmt.Sprintf("%s is already licensed for the VM's software; %d nodes are eligible", name, fitting)
 	case r.keptCPU != "" && r.keepsCPU(h):
 		return fmt.Sprintf("%s is the best node with the VM's CPU model %s; %d nodes are eligible", name, r.keptCPU, fitting)
+	case r.machine != "" && !machinetype.Lacks(h.row, r.machine):
+		return fmt.Sprintf("%s is the best node with the VM's machine type %s; %d nodes are eligible", name, r.machine, fitting)
 	case r.vm.Standby != nil && !r.keepsStandby(h) && slices.ContainsFunc(r.c.nodes, r.keepsStandby):
 		return fmt.Sprintf("%s is the best of %d eligible nodes, apart from that of the standby", name, fitting)
 	case r.strategy == api.StrategyPack:

@@ -119,6 +119,7 @@ log_format = "text"              # or json
 #   boot_time = "1s"
 #   copy_time = "1s"  # time to move a running VM's disk
 #   transfer_time = "1s" # time to migrate, back up, replicate or restore each disk
+#   machine_version = "7.2" # newest machine version of the simulated QEMU
 #   watchdog  = "3s"  # enables HA failover, together with debvisor supervisor
 #   beats     = "/srv/beats" # running HA VMs write heartbeats here
 # }

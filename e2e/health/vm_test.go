@@ -99,6 +99,7 @@ func vmPromises() []promise {
 				return get[api.Instance](w, "/v1/instances/"+fsm.VMs.Get(w.view(), web).ID).State == api.InstanceRunning
 			}},
 		haPromise(),
+		migratablePromise(),
 		{kind: authz.KindCluster, name: "here", code: api.EventFailoverDisabled, faults: []fault{disarmed("a new switch")}},
 		{kind: api.KindVM, name: "web", code: api.EventSnapshotOverdue,
 			setUp: func(w *world) {

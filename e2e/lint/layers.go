@@ -103,7 +103,7 @@ var layers = []layer{
 	{"Contract", "internal/service", basics + "fsm", anyLibrary, "the contract knows none of its services"},
 	{"ServiceList", "internal/service/all", basics + "fsm Contract Service", "", "the HTTP API imports the list, so it has no wiring"},
 	{"Service", "internal/service/* internal/service/vuln/feed internal/service/runbook/builtin",
-		stateful + "Contract Service Controller Loop", anyLibrary,
+		stateful + "Contract Service Controller Loop cluster/place", anyLibrary,
 		"the rules of a service need no HTTP server, Raft or daemon"},
 	{"Loop", "internal/service/*/...", stateful + "Contract Controller Agent Loop", anyLibrary, "loops are given their adapters"},
 

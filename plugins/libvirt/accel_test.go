@@ -22,6 +22,7 @@ func kvmDaemon(t *testing.T) *fakeDaemon {
 	d := newFakeDaemon(t)
 	domain := append(xdrString(nil, "probe"), xdrInts(0, 0, 0, 0, 1)...)
 	d.replies[procDomainCapabilities] = xdrString(nil, capabilities)
+	d.replies[procHostCapabilities] = xdrString(nil, hostCapabilities)
 	d.replies[procCompareCPU] = xdrInts(0)
 	d.replies[procVersion] = xdrInts(0, 7_002_000)
 	d.replies[procLibVersion] = xdrInts(0, 9_000_000)

@@ -16,6 +16,7 @@ import (
 const (
 	procVersion            = 4
 	procNodeInfo           = 6
+	procHostCapabilities   = 7
 	procLibVersion         = 157
 	procDomainCapabilities = 342
 	procCompareCPU         = 393
@@ -26,12 +27,16 @@ const capabilities = `<domainCapabilities><path>/usr/bin/qemu-system-x86_64</pat
 <cpu><mode name='host-passthrough' supported='no'/><mode name='host-model' supported='yes'><model fallback='forbid'>EPYC-Rome</model><vendor>AMD</vendor></mode>
 <mode name='custom' supported='yes'><model usable='yes'>EPYC</model><model usable='no'>Skylake-Client</model></mode></cpu></domainCapabilities>`
 
+const hostCapabilities = `<capabilities><guest><arch name='aarch64'><machine>virt</machine></arch></guest>
+<guest><arch name='x86_64'><machine canonical='pc-q35-7.2'>q35</machine><machine>pc-q35-7.2</machine></arch></guest></capabilities>`
+
 // TestAMachineAdmitsGuestsWhoseMachineItKnows: QEMU of an older version would refuse the guest
 // only when its disks are being copied.
 func TestAMachineAdmitsGuestsWhoseMachineItKnows(t *testing.T) {
 	t.Parallel()
 	d := newFakeDaemon(t)
 	d.replies[procDomainCapabilities] = xdrString(nil, capabilities)
+	d.replies[procHostCapabilities] = xdrString(nil, hostCapabilities)
 	d.replies[procCompareCPU] = xdrInts(0)
 	h, err := libvirt.Open(libvirt.Config{Socket: d.socket, ClusterID: uuid.NewString(), StateDir: t.TempDir(), Accel: libvirt.AccelTCG})
 	if err != nil {
@@ -42,6 +47,9 @@ func TestAMachineAdmitsGuestsWhoseMachineItKnows(t *testing.T) {
 	d.replies[procNodeInfo] = append(make([]byte, 32*4), xdrInts(0, 1<<20, 4, 2000, 1, 1, 4, 1)...)
 	if probe, err := h.Probe(t.Context()); err != nil || probe.Info.CPUModel != "EPYC-Rome" || !slices.Contains(probe.CPUModels, "EPYC") {
 		t.Errorf("its CPU is %q, and guests can have %q, %v", probe.Info.CPUModel, probe.CPUModels, err)
+	}
+	if probe, err := h.Probe(t.Context()); err != nil || !slices.Equal(probe.MachineTypes, []string{"pc-q35-7.2", "q35"}) {
+		t.Errorf("its machine types are %q, %v", probe.MachineTypes, err)
 	}
 	use := plugins.GuestUse{Machine: "pc-q35-10.0"}
 	if err := h.Admit(t.Context(), use); err != nil {

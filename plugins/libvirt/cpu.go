@@ -31,6 +31,21 @@ func (c *cpuXML) addressBits() int {
 	return c.Address.Bits
 }
 
+// addedFeatures lists the optionalFeatures and intelFeatures that a running guest needs on every node. The CPU may be nil.
+func (c *cpuXML) addedFeatures() (added []string) {
+	if c == nil {
+		return nil
+	}
+	known := append(optionalFeatures(), intelFeatures()...)
+	for _, f := range c.Features {
+		if f.Policy == "require" && slices.Contains(known, f.Name) {
+			added = append(added, f.Name)
+		}
+	}
+	slices.Sort(added)
+	return added
+}
+
 type cpuModelXML struct {
 	Fallback string `xml:"fallback,attr,omitempty"`
 	Value    string `xml:",chardata"`

@@ -98,6 +98,10 @@ func (h *Hypervisor) describe(ctx context.Context, search addressing, c *conn, h
 	d.Hardware = f.xml.hardware(f.mark.Renamed)
 	d.RequestedGenerationID = f.mark.GenerationID
 	d.AddressBits = f.xml.CPU.addressBits()
+	d.CPUFeatures = f.xml.CPU.addedFeatures()
+	if !h.isXen() {
+		d.MachineType = f.xml.OS.Type.Machine
+	}
 	if i := slices.IndexFunc(f.mark.Fixed, func(p fixed) bool { return p.Field == "cpu_model" }); i >= 0 {
 		d.CPUModel = f.mark.Fixed[i].Value
 	}

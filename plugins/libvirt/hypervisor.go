@@ -190,16 +190,14 @@ func (h *Hypervisor) machine(ctx context.Context, c *conn, spec plugins.DomainSp
 		return h.xenMachine(spec, m)
 	}
 	// Under emulation, QEMU 10.0 can lose the interrupt of an I/O thread when the guest is paused. The disk then hangs.
-	if spec.Tuned && m.virtType == "kvm" {
+	if spec.Tuned && m.virtType == "kvm" && peersTakeIOThreads(spec) {
 		if m.ioThreads, err = safeIOThreads(ctx, c); err != nil {
 			return machine{}, err
 		}
 	}
-	if spec.MachineVersion != "" || spec.KeptMachineVersion != "" {
-		m.versioned, err = versionedMachine(ctx, c, spec)
-		if err != nil {
-			return machine{}, err
-		}
+	m.versioned, err = versionedMachine(ctx, c, m.arch, spec)
+	if err != nil {
+		return machine{}, err
 	}
 	if spec.TPM && !accel.tpm {
 		return machine{}, api.Errorf(api.CodeUnavailable, "this node cannot provide a TPM: swtpm is not installed").

@@ -11,50 +11,68 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/machinetype"
 	"github.com/debvisor/debvisor/plugins"
 )
 
-// versionedMachine returns QEMU's machine type for a spec with a MachineVersion.
-func versionedMachine(ctx context.Context, c *conn, spec plugins.DomainSpec) (string, error) {
+// machineTypes lists the machine types of an architecture, in order. libvirt notices an upgrade of QEMU without a restart.
+func machineTypes(ctx context.Context, c *conn, arch string) ([]string, error) {
 	var text string
 	err := c.call(ctx, func(l *libvirt.Libvirt) (err error) {
 		text, err = l.ConnectGetCapabilities()
 		return err
 	})
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	var capabilities struct {
-		Machines []string `xml:"guest>arch>machine"`
+		Architectures []struct {
+			Name     string   `xml:"name,attr"`
+			Machines []string `xml:"machine"`
+		} `xml:"guest>arch"`
 	}
 	if err := xml.Unmarshal([]byte(text), &capabilities); err != nil {
-		return "", fmt.Errorf("read libvirt's capabilities: %w", err)
+		return nil, fmt.Errorf("read libvirt's capabilities: %w", err)
 	}
-	family := "pc-q35-"
-	if spec.Machine == api.MachineI440FX {
-		family = "pc-i440fx-"
+	var types []string
+	for _, a := range capabilities.Architectures {
+		if a.Name == arch {
+			types = append(types, a.Machines...)
+		}
 	}
-	return closestMachine(capabilities.Machines, family, cmp.Or(spec.MachineVersion, spec.KeptMachineVersion)), nil
+	slices.Sort(types)
+	return types[:min(len(types), api.MachineTypesMax)], nil
 }
 
-// closestMachine returns the newest type of a family that is not newer than the version, or else the oldest; "" if there is none.
-func closestMachine(types []string, family, version string) string {
-	number := func(name string) int {
-		var major, minor int
-		if _, err := fmt.Sscanf(name, family+"%d.%d\n", &major, &minor); err != nil {
-			return 0
-		}
-		return major*100 + minor
+// versionedMachine returns QEMU's machine type for a spec that asks for a version, and else "".
+func versionedMachine(ctx context.Context, c *conn, arch string, spec plugins.DomainSpec) (string, error) {
+	wanted := cmp.Or(spec.MachineVersion, spec.KeptMachineVersion, spec.SharedMachineVersion)
+	if wanted == "" {
+		return "", nil
 	}
-	types = slices.DeleteFunc(slices.Clone(types), func(name string) bool { return number(name) == 0 })
-	slices.SortFunc(types, func(a, b string) int { return number(a) - number(b) })
-	closest := ""
-	for _, name := range types {
-		if closest == "" || number(name) <= number(family+version) {
-			closest = name
-		}
+	types, err := machineTypes(ctx, c, arch)
+	if err != nil {
+		return "", err
 	}
-	return closest
+	if version := machinetype.Closest(types, spec.Machine, wanted); version != "" {
+		return machinetype.Name(spec.Machine, version), nil
+	}
+	return "", nil
+}
+
+// probeMigration adds what Admit would check, so that placement knows it beforehand.
+func (h *Hypervisor) probeMigration(ctx context.Context, c *conn, p plugins.Probe) (plugins.Probe, error) {
+	var err error
+	p.MachineTypes, err = machineTypes(ctx, c, p.Info.Architecture)
+	if err != nil {
+		return plugins.Probe{}, err
+	}
+	err = h.admitSockets(ctx, c)
+	if api.CodeOf(err) == api.CodeConflict {
+		p.MigrationBlocker = err.Error()
+		return p, nil
+	}
+	return p, err
 }
 
 func (d *domainXML) isQ35() bool { return strings.Contains(d.OS.Type.Machine, api.MachineQ35) }

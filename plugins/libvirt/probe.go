@@ -81,7 +81,7 @@ func (h *Hypervisor) Probe(ctx context.Context) (plugins.Probe, error) {
 	if h.isXen() {
 		return h.probeXen(ctx, c, p)
 	}
-	return p, nil
+	return h.probeMigration(ctx, c, p)
 }
 
 // version writes libvirt's number, 1000000*major + 1000*minor + release.

@@ -2,6 +2,7 @@ package libvirt
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/diskio"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/machinetype"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -46,6 +48,11 @@ func safeIOThreads(ctx context.Context, c *conn) (bool, error) {
 		return false, err
 	}
 	return qemu/1_000_000 >= ioThreadsSince, nil
+}
+
+// peersTakeIOThreads is safeIOThreads for the other nodes, because a guest keeps its threads when it migrates.
+func peersTakeIOThreads(spec plugins.DomainSpec) bool {
+	return spec.SharedMachineVersion == "" || machinetype.Compare(spec.SharedMachineVersion, fmt.Sprint(ioThreadsSince, ".0")) >= 0
 }
 
 // checkExport refuses a backup that would crash a guest which got its I/O threads from others, e.g. before its adoption.

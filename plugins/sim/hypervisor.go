@@ -99,6 +99,8 @@ func (h *Hypervisor) Probe(ctx context.Context) (plugins.Probe, error) {
 			TPM: true, UEFI: true, SecureBoot: true, CPUVendor: cpumodel.Intel},
 		Capacity:  api.Capacity{CPUs: h.config.CPUs, MemoryBytes: h.config.MemoryBytes},
 		CPUModels: append([]string{"Haswell-noTSX", "Skylake-Server-noTSX-IBRS"}, api.CPULevels()...),
+
+		MachineTypes: h.config.machineTypes(),
 	}), nil
 }
 
@@ -147,6 +149,7 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 	now := time.Now().UTC()
 	spec.Layout = layoutOf(spec)
 	r := &record{Spec: spec, State: api.InstanceRunning, Reason: "booted", StartedAt: now, Boot: spec.BootDisk()}
+	r.MachineType = h.machineType(spec)
 	if spec.Paused {
 		r.State, r.Reason = api.InstancePaused, "it was started paused"
 	}

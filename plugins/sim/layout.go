@@ -8,11 +8,9 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/machinetype"
 	"github.com/debvisor/debvisor/plugins"
 )
-
-// newestMachineVersion is that of the simulated QEMU.
-const newestMachineVersion = "10.0"
 
 // hardware is what a running guest has. Its Spec has the addresses that it was started or updated with.
 func (r *record) hardware() api.GuestHardware {
@@ -28,7 +26,7 @@ func (r *record) hardware() api.GuestHardware {
 		layout.Addresses[api.LayoutDisk+to] = former[api.LayoutDisk+from]
 	}
 	return api.GuestHardware{GenerationID: r.Spec.GenerationID, Layout: layout,
-		MachineVersion: cmp.Or(r.Spec.MachineVersion, r.Spec.KeptMachineVersion, newestMachineVersion)}
+		MachineVersion: cmp.Or(machinetype.Version(r.Spec.Machine, r.MachineType), r.Spec.MachineVersion, newestMachineVersion)}
 }
 
 // keepIdentity leaves an updated guest its addresses, machine version and generation ID. wanted has the new names of its disks.
@@ -38,6 +36,7 @@ func (r *record) keepIdentity(now *plugins.DomainSpec, have, wanted plugins.Doma
 	}
 	now.GenerationID = have.GenerationID
 	now.KeptMachineVersion = have.KeptMachineVersion
+	now.SharedMachineVersion = have.SharedMachineVersion
 	now.Layout = layoutOf(have)
 	r.Renamed = map[string]string{}
 	for _, d := range now.Disks {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -44,7 +45,7 @@ func (h *Hypervisor) Describe(ctx context.Context, id string) (plugins.GuestUse,
 	if r.State != api.InstanceRunning {
 		return plugins.GuestUse{}, api.Errorf(api.CodeConflict, "the VM is %s", r.State).On(api.KindVM, r.Spec.Name).Do("resume it first")
 	}
-	use := plugins.GuestUse{Gen: r.Spec.Gen, SpecRevision: r.Spec.SpecRevision, NICs: r.Spec.NICs}
+	use := plugins.GuestUse{Gen: r.Spec.Gen, SpecRevision: r.Spec.SpecRevision, NICs: r.Spec.NICs, Machine: r.MachineType}
 	for _, d := range r.Spec.Disks {
 		use.Files = append(use.Files, plugins.FileUse{Path: d.Source.Path, Drive: d.Name, Writable: !d.ReadOnly})
 	}
@@ -62,8 +63,14 @@ func (h *Hypervisor) Describe(ctx context.Context, id string) (plugins.GuestUse,
 	return use, nil
 }
 
-// Admit implements plugins.Migrator: simulated machines are all alike.
-func (h *Hypervisor) Admit(ctx context.Context, _ plugins.GuestUse) error { return h.usable(ctx) }
+// Admit implements plugins.Migrator.
+func (h *Hypervisor) Admit(ctx context.Context, use plugins.GuestUse) error {
+	if use.Machine != "" && !slices.Contains(h.config.machineTypes(), use.Machine) {
+		return api.Errorf(api.CodeConflict, "QEMU on the target node does not support the VM's machine type %s",
+			api.CleanText(use.Machine, api.NameLengthMax)).Do("upgrade QEMU on that node, or choose another one")
+	}
+	return h.usable(ctx)
+}
 
 func (h *Hypervisor) executingGuest(ctx context.Context, id string) (*record, error) {
 	if err := h.usable(ctx); err != nil {

@@ -41,6 +41,8 @@ type record struct {
 	Retry   bool               `json:",omitempty"` // the guest has yet to let go of Held
 
 	Renamed map[string]string `json:",omitempty"` // new names of disks, by the names that the guest has them under
+
+	MachineType string `json:",omitempty"` // that the guest was started with; empty: unknown
 }
 
 func (r *record) executing() bool {
@@ -80,6 +82,7 @@ func (r *record) domain(bootTime time.Duration) plugins.Domain {
 	if r.executing() {
 		d.CPUModel = plugins.CPUText(r.Spec.CPU)
 		d.Hardware = r.hardware()
+		d.MachineType = r.MachineType
 		d.RequestedGenerationID = r.Spec.GenerationID
 	}
 	if r.booted(bootTime) {

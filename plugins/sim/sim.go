@@ -22,6 +22,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/machinetype"
 )
 
 // What a simulated machine has when its Config does not say.
@@ -48,6 +49,8 @@ type Config struct {
 	Hypervisor string // api.HypervisorXen plays a Xen node, with its capabilities; empty: KVM
 
 	TransferTime time.Duration // that each disk takes in a migration, backup, replication round or restore; 0 means no time
+
+	MachineVersion string // the newest that the simulated QEMU has; empty: 10.0
 }
 
 func (c Config) withDefaults() (Config, error) {
@@ -59,6 +62,12 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.MemoryBytes == 0 {
 		c.MemoryBytes = defaultMemoryBytes
+	}
+	if c.MachineVersion == "" {
+		c.MachineVersion = newestMachineVersion
+	}
+	if machinetype.Compare(c.MachineVersion, "4.0") < 0 {
+		return c, api.Invalid("sim.machine_version", "invalid value %q", c.MachineVersion).Allow("a QEMU version from 4.0, e.g. 7.2")
 	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()

@@ -240,6 +240,7 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, spec plugins.DomainSpec,
 			return err
 		}
 		now := &record{Spec: state.Spec, State: api.InstanceRunning, Reason: "from snapshot", StartedAt: time.Now().UTC(), Memory: state.Memory}
+		now.MachineType = h.machineType(state.Spec)
 		now.Spec.ID, now.Spec.Name, now.Spec.Gen, now.Spec.SpecRevision = spec.ID, spec.Name, spec.Gen, spec.SpecRevision
 		now.Spec.Disks, now.Spec.CDROMs, now.Spec.Boot = spec.Disks, spec.CDROMs, spec.Boot // it may have been taken on another machine
 		// Saved memory can neither gain nor lose a generation ID.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/cluster/place"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies"
@@ -20,6 +21,7 @@ const (
 
 func judgeVMs(r *service.Report) {
 	ha := sync.OnceValue(func() *failover { return simulateFailover(r) })
+	picture := sync.OnceValue(func() *place.Cluster { return hardwarePicture(r) })
 	for vm := range r.VMs() {
 		i := fsm.Instances.Get(r.View, vm.ID)
 		if i == nil {
@@ -30,6 +32,9 @@ func judgeVMs(r *service.Report) {
 		}
 		if vm.On() && i.Owner != "" && vm.HA != "" && vm.HA != api.HANone {
 			ha().judge(r, vm, i)
+		}
+		if vm.On() && i.Executing() && i.MachineType != "" {
+			judgeMigratable(r, picture(), vm, i)
 		}
 		if vm.Snapshots != nil && i.Owner != "" {
 			judgeSnapshots(r, vm, i)

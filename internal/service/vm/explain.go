@@ -19,6 +19,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 	hideKeptHardware(plan)
 	noteCPUs(plan)
 	noteSystems(plan)
+	noteMachineVersions(plan)
 	hypervisorNotes(caller, plan)
 	if !slices.ContainsFunc(plan.Operations, func(o fsm.Operation) bool { return o.Op == api.KindVM+".put" }) {
 		return nil

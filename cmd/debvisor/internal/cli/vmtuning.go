@@ -21,7 +21,7 @@ func tuningFlags(cmd *cobra.Command, vm *api.VM) {
 	s.IntVar(&vm.CPUWeight, "cpu-weight", 0, "share of a busy node's CPUs relative to other VMs, 2 to 10000 (default: 100)")
 	s.IntVar(&vm.CPULimitPercent, "cpu-limit", 0, "percentage of a host CPU that each vCPU may use, 1 to 100 (default: no limit)")
 	s.BoolVar(&vm.NestedVirtualization, "nested-virtualization", false, "let the guest run its own VMs")
-	s.StringVar(&vm.MachineVersion, "machine-version", "", "QEMU machine version, e.g. 7.2 (default: the node's newest)")
+	s.StringVar(&vm.MachineVersion, "machine-version", "", "QEMU machine version, e.g. 7.2 (default: the newest that its nodes share)")
 	s.StringVar(&vm.GenerationID, "generation-id", "",
 		"VM generation ID, by which the guest detects a rollback: on or off (default: on from hardware version 4)")
 	s.StringVar(&vm.SCSIController, "scsi-controller", "", "controller of the SCSI disks: virtio (default), lsi, megasas or pvscsi")
@@ -49,6 +49,9 @@ func hardwareText(r *vmRow) string {
 	kept := r.Instance.KeptHardware()
 	if r.MachineVersion == "" && r.OS == api.OSWindows && kept.MachineVersion != "" {
 		parts = append(parts, "machine version "+kept.MachineVersion)
+	}
+	if r.Instance != nil && r.Instance.MachineType != "" {
+		parts = append(parts, "running as "+r.Instance.MachineType)
 	}
 	if kept.GenerationID != "" {
 		parts = append(parts, "generation ID "+kept.GenerationID)

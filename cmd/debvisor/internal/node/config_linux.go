@@ -138,6 +138,8 @@ type simMachine struct {
 
 	TransferTime string `hcl:"transfer_time,optional"` // time to migrate, back up, replicate or restore each disk, e.g. "2s"
 	SANDir       string `hcl:"san_dir,optional"`       // directory of simulated SAN pools, the same for all nodes; default: not shared
+
+	MachineVersion string `hcl:"machine_version,optional"` // newest machine version of the simulated QEMU, e.g. "7.2"; default: 10.0
 }
 
 // DefaultConfig is the configuration of a node without a file and flags.
@@ -275,6 +277,8 @@ type simulated struct {
 
 	transferTime time.Duration
 	sanDir       string
+
+	machineVersion string
 }
 
 func (c *Config) machine() (simulated, error) {
@@ -287,6 +291,7 @@ func (c *Config) machine() (simulated, error) {
 	}
 	s := simulated{cpus: c.Sim.CPUs, memoryBytes: memory}
 	s.sanDir = c.Sim.SANDir
+	s.machineVersion = c.Sim.MachineVersion
 	for _, f := range []struct {
 		field, value string
 		to           *time.Duration

@@ -11794,6 +11794,7 @@ export interface components {
             /** Format: date-time */
             assigned_at?: string;
             balanced?: components["schemas"]["AutomaticMove"];
+            cpu_features?: string[] | null;
             cpu_model?: string;
             /** Format: int64 */
             created?: number;
@@ -11819,6 +11820,7 @@ export interface components {
                 [key: string]: string;
             };
             left_open?: components["schemas"]["LeftOpen"][] | null;
+            machine_type?: string;
             migration?: components["schemas"]["Migration"];
             migration_note?: string;
             /** Format: int64 */
@@ -12725,7 +12727,9 @@ export interface components {
             };
             lease?: string;
             lost?: boolean;
+            machine_types?: string[] | null;
             maintenance?: string;
+            migration_blocker?: string;
             /** Format: int64 */
             modified?: number;
             /** Format: date-time */

@@ -48,15 +48,15 @@ func Choose(vm *api.VM, kept string, self *api.Node, nodes []*api.Node) (model s
 	}
 	eligible := []*api.Node{self}
 	for _, n := range nodes {
-		if n.Hypervisor.Acceleration == self.Hypervisor.Acceleration && len(n.CPUModels) > 0 && mayHost(n, vm) {
+		if n.Hypervisor.Acceleration == self.Hypervisor.Acceleration && len(n.CPUModels) > 0 && MayHost(n, vm) {
 			eligible = append(eligible, n)
 		}
 	}
 	return newestShared(eligible), !slices.ContainsFunc(eligible, func(n *api.Node) bool { return Offers(n, kept) })
 }
 
-// mayHost ignores whatever is temporary, such as an outage, a cordon or a lack of memory.
-func mayHost(n *api.Node, vm *api.VM) bool {
+// MayHost reports whether a node is eligible for a VM. It ignores whatever is temporary, such as an outage, a cordon or a lack of memory.
+func MayHost(n *api.Node, vm *api.VM) bool {
 	rules := vm.Placement
 	return !n.Witness && (rules.Node == "" || rules.Node == n.Name) && (len(rules.Nodes) == 0 || api.MatchLabels(n.Labels, rules.Nodes))
 }

@@ -145,6 +145,7 @@
               { name: t.reserved, value: bytes(node.capacity?.reserved_bytes), hidden: !node.capacity?.reserved_bytes },
               { name: t.hypervisor, value: hypervisorOf(node) },
               { name: t.models, value: node.cpu_models?.join(', '), hidden: !node.cpu_models?.length },
+              { name: t.migrationBlocker, value: node.migration_blocker, hidden: !node.migration_blocker },
               { name: t.bridges, value: node.network?.bridges?.map((bridge) => (bridge.uplinks?.length ? `${bridge.name} (${bridge.uplinks.join(', ')})` : bridge.name)).join(', '), hidden: !node.network?.bridges?.length },
               { name: t.board, show: board, hidden: !node.board?.at },
               { name: t.registered, value: moment(node.registered_at) },

@@ -88,6 +88,7 @@ export default {
   hypervisor: 'Hypervisor',
   simulated: 'simulated (no real VMs run)',
   models: 'Guest CPU models',
+  migrationBlocker: 'Incoming migrations',
   bridges: 'Bridges',
   registered: 'Registered',
   board: 'BMC',
