@@ -39,14 +39,19 @@ type guests struct {
 // image of the tiny guest.
 func startGuests(t *testing.T) *guests {
 	t.Helper()
+	return startGuestsOn(t, 3)
+}
+
+func startGuestsOn(t *testing.T, nodes int) *guests {
+	t.Helper()
 	lab.Require(t)
 	guest := lab.TinyGuestFor(t)
-	l := lab.StartLibvirt(t, 3)
+	l := lab.StartLibvirt(t, nodes)
 	args := []string{"--log-level", "debug", "--image", "tiny=" + guest.Disk}
 	for _, s := range l.Sockets() {
 		args = append(args, "--libvirt-socket", s)
 	}
-	c := harness.Start(t, harness.Options{Hypervisor: "libvirt", Args: args, Dir: filepath.Join(l.Dir(), "cluster")})
+	c := harness.Start(t, harness.Options{Nodes: nodes, Hypervisor: "libvirt", Args: args, Dir: filepath.Join(l.Dir(), "cluster")})
 	return &guests{Cluster: c, t: t, lab: l, conn: c.Client(20 * time.Second)}
 }
 

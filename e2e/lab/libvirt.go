@@ -311,6 +311,24 @@ func (n *Node) Restart(ctx context.Context) error {
 	}
 }
 
+// RestartBehind restarts the daemon as the argument of a program, e.g. e2e/setup/debian13.sh, which gets the caller's cache directory.
+// Its guests continue, as in an upgrade of the host's packages.
+func (n *Node) RestartBehind(ctx context.Context, program string) error {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return err
+	}
+	if err := n.Kill(); err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(n.Dir, "wrapper"), []byte("env\nXDG_CACHE_HOME="+cache+"\n"+program+"\n"), 0o644); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*startTimeout) // it probes the other QEMU
+	defer cancel()
+	return n.Restart(ctx)
+}
+
 // stop ends the node and everything in it.
 func (n *Node) stop() error {
 	n.mu.Lock()

@@ -31,7 +31,9 @@ done
 serve() {
   while [ ! -e "$D/asked" ]; do
     rm -f /run/libvirt/libvirt-sock /run/libvirt/libvirt-sock-ro /run/libvirt/libvirtd.pid
-    libvirtd -f /etc/libvirt/libvirtd.conf --pid-file /run/libvirt/libvirtd.pid &
+    wrapper=()
+    if [ -e "$D/wrapper" ]; then mapfile -t wrapper <"$D/wrapper"; fi
+    "${wrapper[@]}" libvirtd -f /etc/libvirt/libvirtd.conf --pid-file /run/libvirt/libvirtd.pid &
     echo $! >"$D/daemon"
     status=0
     wait $! || status=$?

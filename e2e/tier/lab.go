@@ -28,7 +28,7 @@ var labSteps = []struct {
 	{part: "lab-libvirt", name: "adapter", packages: []string{"./plugins/libvirt"}, flags: labPairs},
 	{part: "lab-lifecycle", name: "scenarios", packages: []string{"./e2e/lifecycle"}},
 	{part: "lab-networks", name: "debian", tests: "NetworkBackend|ThatCuts|ProxmoxStyleHost|OtherBackends"},
-	{part: "lab-updates", name: "debian", tests: "AptWorks|UpdatesItself|BetweenReleases"},
+	{part: "lab-updates", name: "debian", tests: "AptWorks|UpdatesItself|BetweenReleases|BetweenDebian"},
 	{part: "lab-hosts", name: "debian", tests: "OnDebian"},
 	{part: "lab-kvm", name: "kvm", tests: "OnRealKVM"},
 	{part: "lab-xen", name: "xen", tests: "OnRealXen"},
