@@ -252,6 +252,7 @@ func (f *fake) list(args []string) (string, error) {
 		rows = append(rows, row)
 	}
 	for i, row := range rows {
+		row["lv_health_status"] = ""
 		asked := map[string]string{}
 		for _, column := range strings.Split(a.values["-o"], ",") {
 			value, known := row[column]

@@ -111,6 +111,7 @@ func (s *Storage) open(ctx context.Context, spec plugins.PoolSpec) (*pool, error
 type content struct {
 	total, free int64
 	zeroes      bool               // a chunk is wiped before a volume gets it
+	lacksDisk   bool               // the thin pool is inactive, and one of its disks is missing
 	volumes     map[string]logical // by name
 }
 
@@ -128,6 +129,10 @@ type logical struct {
 // process died.
 func (p *pool) look(ctx context.Context) (content, error) {
 	c, err := p.list(ctx)
+	if err == nil && c.lacksDisk && p.activate(ctx, p.thin, logical{}) != nil { // on LVM RAID, it can do without
+		return content{}, api.Errorf(api.CodeUnavailable, "a disk of thin pool %s is missing", p.at(p.thin)).On(api.KindPool, p.Name).
+			Do("attach or unlock it; see: pvs")
+	}
 	torn := c.torn()
 	if err != nil || len(torn) == 0 {
 		return c, err
@@ -145,7 +150,7 @@ func (p *pool) list(ctx context.Context) (content, error) {
 	// Since 2.03.26, LVM would otherwise put its errors into the JSON report.
 	const settings = `report/time_format="%s" report/binary_values_as_numeric=0 log/report_command_log=0`
 	out, err := p.read(ctx, "lvs", "--reportformat", "json", "--units", "b", "--nosuffix", "--config", settings,
-		"-o", "lv_name,lv_size,lv_time,lv_active,pool_lv,origin,lv_tags,data_percent,metadata_percent,zero", p.group)
+		"-o", "lv_name,lv_size,lv_time,lv_active,pool_lv,origin,lv_tags,data_percent,metadata_percent,zero,lv_health_status", p.group)
 	if err != nil {
 		return content{}, err
 	}
@@ -172,6 +177,7 @@ func readContent(raw []byte, thin string) (content, error) {
 				Data     string `json:"data_percent"`
 				Metadata string `json:"metadata_percent"`
 				Zero     string `json:"zero"`
+				Health   string `json:"lv_health_status"`
 			} `json:"lv"`
 		} `json:"report"`
 	}
@@ -192,6 +198,7 @@ func readContent(raw []byte, thin string) (content, error) {
 			switch {
 			case lv.Name == thin && lv.Pool == "":
 				found, c.zeroes = true, lv.Zero == "zero"
+				c.lacksDisk = lv.Health == "partial" && lv.Active != "active"
 				c.total, c.free = size, size/10000*(10000-hundredths(lv.Data))
 				// A pool whose metadata is full takes no more either: its last fifth
 				// counts as all of the space.

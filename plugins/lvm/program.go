@@ -73,7 +73,7 @@ func (p *pool) explain(err error) error {
 	switch {
 	case says("Volume group \"" + p.group + "\" not found"):
 		return on(api.CodeUnavailable, "this node has no volume group %s", p.group).
-			Do("create it: vgcreate %s DEVICE; or remove the node from the pool's nodes", p.group)
+			Do("attach or unlock its disks; if it is new, create it: vgcreate %s DEVICE; or remove the node from the pool's nodes", p.group)
 	case says("Failed to find logical volume", "not found in volume group"):
 		return on(api.CodeNotFound, "%s", text)
 	case says("already exists"):
