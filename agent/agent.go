@@ -142,6 +142,10 @@ type Config struct {
 	SecretRead func(a api.Access)
 	// CheckMount returns why the NFS export of a pool is not usable on this node. It must not block; nil: nothing is checked.
 	CheckMount func(*api.Pool) error
+	// CheckUnlocked refuses a pool whose mount point waits for an encrypted disk. It must not block; nil: nothing is checked.
+	CheckUnlocked func(*api.Pool) error
+	// ReportEncryption updates the states of encryption in a report, and marks its locked pools; nil: they are unknown.
+	ReportEncryption func(context.Context, *fsm.NodeReport)
 	// Services are the features beside the agent's own work.
 	Services []Service
 	// Board connects to the BMC of another node. It is ignored if one of Services handles api.TaskPower.

@@ -289,6 +289,7 @@ func (a *Agent) nodeReport(ctx context.Context, row *api.Node, epoch uint64) (re
 		report.Resources.IOMMUBits = 0
 	}
 	report.Pools = a.poolStatuses(ctx, view)
+	addEncryption(ctx, a, row, &report)
 	report.Network = a.nodeNetwork(ctx, view)
 	return report, true
 }
@@ -368,6 +369,9 @@ func nodeChanges(row *api.Node, report fsm.NodeReport) (free, other bool) {
 		return false, true
 	}
 	if row.Hypervisor != report.Hypervisor || row.Capacity != report.Capacity || !slices.Equal(row.CPUModels, report.CPUModels) || len(row.Pools) != len(report.Pools) || !row.Network.Equal(&report.Network) {
+		return false, true
+	}
+	if encryptionChanged(row, &report) {
 		return false, true
 	}
 	for i, now := range report.Pools {

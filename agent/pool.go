@@ -76,8 +76,11 @@ func markPool(a *Agent, p *api.Pool, path string) {
 	}
 }
 
-// checkMount refuses a pool whose NFS export is not mounted. p may be nil.
+// checkMount refuses a pool whose NFS export is not mounted, or whose disk is locked. p may be nil.
 func (a *Agent) checkMount(p *api.Pool) error {
+	if p != nil && p.NFS == "" && a.config.CheckUnlocked != nil {
+		return a.config.CheckUnlocked(p)
+	}
 	if p == nil || p.NFS == "" || a.config.CheckMount == nil {
 		return nil
 	}

@@ -57,6 +57,8 @@ type Node struct {
 
 	MachineTypes     []string `json:"machine_types,omitzero" since:"5"`     // machine types that its QEMU supports; empty: unknown
 	MigrationBlocker string   `json:"migration_blocker,omitzero" since:"5"` // why no running VM can migrate to it; empty: nothing
+
+	Encryption NodeEncryption `json:"encryption,omitzero" since:"5"`
 }
 
 // HypervisorInfo describes a node's hypervisor and hardware.
@@ -149,6 +151,10 @@ type PoolStatus struct {
 	Warning    string `json:"warning,omitzero"`       // set when usage exceeds one of the cluster's thresholds
 	Fences     bool   `json:"fences,omitzero"`        // the pool supports storage fencing
 	FencesText string `json:"fences_reason,omitzero"` // why fencing is unavailable, for a driver that normally supports it
+
+	// of a local pool: encrypted, plain or unknown; an unavailable pool keeps its last state
+	Encryption string `json:"encryption,omitzero" since:"5"`
+	Locked     bool   `json:"locked,omitzero" since:"5"` // it is unavailable until its encrypted storage is unlocked
 }
 
 // UsedPercent is how much of the pool is used, 0 to 100.

@@ -32,6 +32,9 @@ type Pool struct {
 	// NFS export that the nodes mount at the path, as HOST:/PATH; the path then defaults to /mnt/debvisor/pools/NAME
 	NFS          string   `json:"nfs,omitzero" since:"4"`
 	MountOptions []string `json:"mount_options,omitzero" since:"4"` // further options of the NFS mount, e.g. nconnect=4
+
+	// states that the NFS server, SAN or Ceph cluster encrypts its disks, which nodes cannot verify; it encrypts nothing
+	DeclaredEncrypted bool `json:"declared_encrypted,omitzero" since:"5"`
 }
 
 // NeedsVersion implements Versioned.
@@ -58,6 +61,9 @@ func (o *Pool) validateWith(p problems) error {
 	checkText(&p, "path", o.Path, 255)
 	if o.Shared && o.Driver == PoolDir && o.Path == "" {
 		p.add("path", "is missing").Allow("the mount point that all nodes share")
+	}
+	if o.DeclaredEncrypted && !o.SeenByAll() {
+		_ = p.add("declared_encrypted", "is set on a local pool, whose encryption the nodes detect").Allow("only on a shared pool")
 	}
 	if len(o.Nodes) > NodesMax {
 		p.add("nodes", "has %d names", len(o.Nodes)).Allow("at most %d", NodesMax)

@@ -14,6 +14,7 @@ const (
 	RiskTrash       = "trash"
 	RiskDeletion    = "deletion"
 	RiskTPM         = "tpm"
+	RiskEncryption  = "encryption"
 )
 
 // RisksMax is how many risks one plan lists. A note counts the others.
@@ -23,7 +24,7 @@ const RisksMax = 200
 type Risk struct {
 	Kind string `json:"kind"`
 	Key  string `json:"key"`
-	// backups, replication, standby, ha, snapshots, forward, alert_route, connection, fallback_link, trash, deletion, tpm or copy
+	// backups, replication, standby, ha, snapshots, forward, alert_route, connection, fallback_link, trash, deletion, tpm, encryption or copy
 	Protection string `json:"protection,omitzero"`
 	Condition  string `json:"condition,omitzero"` // its code
 	Text       string `json:"text"`               // also a warning among the plan's notes

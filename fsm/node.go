@@ -159,6 +159,8 @@ type NodeReport struct {
 
 	MachineTypes     []string `json:"machine_types,omitzero" since:"5"`
 	MigrationBlocker string   `json:"migration_blocker,omitzero" since:"5"`
+
+	Encryption api.NodeEncryption `json:"encryption,omitzero" since:"5"`
 }
 
 // PoolsPerNodeMax bounds what a node reports of its pools.
@@ -212,11 +214,22 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 		p.Warning, p.FencesText = api.CleanText(p.Warning, api.TextLengthMax), api.CleanText(p.FencesText, api.TextLengthMax)
 		p.Pool, p.Reason = api.CleanText(p.Pool, api.NameLengthMax), api.CleanText(p.Reason, api.TextLengthMax)
 		p.TotalBytes, p.FreeBytes = max(0, p.TotalBytes), max(0, p.FreeBytes)
+		p.Encryption = api.CleanText(p.Encryption, api.NameLengthMax)
 	}
+	n.Encryption = cleanEncryption(in.Encryption)
 	n.HostClass = api.ClassWithStorage(have.Class(), fences(n.Pools))
 	n.Network = cleanNetwork(in.Network)
 	return Nodes.put(tx, n), nil
 }).forAgents()
+
+func cleanEncryption(in api.NodeEncryption) api.NodeEncryption {
+	name := func(s string) string { return api.CleanText(s, api.NameLengthMax) }
+	out := api.NodeEncryption{DataDirectory: name(in.DataDirectory), Libvirt: name(in.Libvirt), Swap: name(in.Swap)}
+	for _, device := range in.Passphrase[:min(len(in.Passphrase), api.NodeDevicesMax)] {
+		out.Passphrase = append(out.Passphrase, name(device))
+	}
+	return out
+}
 
 // cleanNetwork bounds what a node found of its network. It shares no slice
 // with what it was made from.

@@ -22,3 +22,8 @@ func (c *Client) NodeLog(ctx context.Context, node string, tail int) (*api.NodeL
 func (c *Client) HardwareHealth(ctx context.Context, node string) (*api.HardwareHealth, error) {
 	return read[api.HardwareHealth](ctx, c, "/v1/nodes/"+url.PathEscape(node)+"/hardware", nil)
 }
+
+// VMEncryption says whether a VM's data is encrypted at rest.
+func (c *Client) VMEncryption(ctx context.Context, tenant, name string) (*api.VMEncryption, error) {
+	return read[api.VMEncryption](ctx, c, "/v1/vms/"+url.PathEscape(name)+"/encryption", tenantQuery(tenant))
+}

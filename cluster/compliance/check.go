@@ -23,6 +23,7 @@ const (
 	checkFirewalls    = "firewalls"
 	checkRedundancy   = "redundancy"
 	checkAlerts       = "alerting"
+	checkEncryption   = "encryption"
 	checkRules        = "rules"
 )
 
@@ -52,7 +53,7 @@ func (e *evidence) checks() []api.ComplianceCheck {
 	return []api.ComplianceCheck{e.mfa(), e.keys(), e.auditChain(),
 		fact(checkRetention, retention >= retentionDaysMin, "Raise it: debvisor cluster set --journal-retention 365d",
 			"The audit log is kept for %d days (minimum: %d).", retention, retentionDaysMin),
-		backups, restores, e.certificates(), e.hosts(), e.firewalls(), e.redundancy(), e.alerting(), e.rules()}
+		backups, restores, e.certificates(), e.hosts(), e.firewalls(), e.redundancy(), e.alerting(), e.rules(), e.encryption()}
 }
 
 // alerting passes only if critical alerts are known to arrive.

@@ -14,11 +14,10 @@ func manual(id, title, review string, checks ...string) control {
 }
 
 const (
-	reviewEncryption = "the encryption of guest disks, which debvisor leaves to the guest or the storage"
-	reviewAccess     = "who has which role (debvisor user list), and how access is approved and withdrawn"
-	reviewPremises   = "physical access to the hosts and backup stores"
-	reviewIncidents  = "your procedure for handling and reporting incidents"
-	reviewTraffic    = "the encryption of guest and storage traffic"
+	reviewAccess    = "who has which role (debvisor user list), and how access is approved and withdrawn"
+	reviewPremises  = "physical access to the hosts and backup stores"
+	reviewIncidents = "your procedure for handling and reporting incidents"
+	reviewTraffic   = "the encryption of guest and storage traffic"
 )
 
 // standard returns no controls for an unknown ID.
@@ -35,7 +34,7 @@ func standard(id string) (title string, controls []control) {
 			manual("25", "Protection by design and default", "whether your rules suit the data in the guests", checkRules),
 			manual("28", "Processors", "your contracts with hosting and storage providers"),
 			manual("30", "Records of processing", "your record of processing activities"),
-			manual("32.1.a", "Encryption", reviewEncryption, checkBackups, checkCertificates),
+			manual("32.1.a", "Encryption", reviewTraffic, checkEncryption, checkBackups, checkCertificates),
 			manual("32.1.b", "Secure and resilient systems", "the content of firewalls and host configurations",
 				checkHosts, checkFirewalls, checkRedundancy),
 			automatic("32.1.c", "Recovery after an incident", checkBackups, checkRestores),
@@ -53,6 +52,7 @@ func standard(id string) (title string, controls []control) {
 			manual("CC6.2", "User registration and removal", "how accounts are approved and removed"),
 			manual("CC6.3", "Roles and least privilege", reviewAccess),
 			manual("CC6.4", "Physical access", reviewPremises),
+			manual("CC6.5", "Disposal of storage", "how disks are wiped or destroyed before they leave your premises", checkEncryption),
 			manual("CC6.6", "System boundaries", "the firewall rules (debvisor security scan) and your network perimeter", checkFirewalls),
 			manual("CC6.7", "Data in transit", reviewTraffic, checkCertificates),
 			automatic("CC7.1", "Configuration monitoring", checkHosts),
@@ -75,7 +75,7 @@ func standard(id string) (title string, controls []control) {
 			manual("164.308.b.1", "Business associates", "your agreements with hosting and storage providers"),
 			manual("164.310.a.1", "Facility access", reviewPremises),
 			manual("164.312.a.1", "Access control", "emergency access, and that no account is shared", checkFirewalls),
-			manual("164.312.a.2.iv", "Encryption at rest", reviewEncryption, checkBackups),
+			automatic("164.312.a.2.iv", "Encryption at rest", checkEncryption, checkBackups),
 			automatic("164.312.b", "Audit controls", checkChain, checkRetention),
 			automatic("164.312.d", "Authentication", checkMFA, checkKeys),
 			manual("164.312.e.1", "Transmission security", reviewTraffic, checkCertificates),

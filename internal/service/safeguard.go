@@ -35,6 +35,7 @@ type Survey struct {
 	Reader     Caller // a Loss names no other object that the reader may not see
 	Plan       *Plan
 	View       *fsm.View
+	Outcome    *fsm.View       // the later state, once the plan's task has run
 	VMs        []*api.VM       // that the change may affect
 	Changed    map[string]bool // the kinds that it writes
 	Safeguards []Safeguard

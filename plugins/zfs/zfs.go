@@ -183,7 +183,7 @@ func missing(err error) bool { return err != nil && api.CodeOf(err) == api.CodeN
 // properties are those of the pool's dataset.
 type properties struct {
 	usedBytes, freeBytes int64
-	prepared             bool
+	prepared, locked     bool
 }
 
 // Zvols inherit these. Setting them on a zvol would replace its device while udev has it open. volmode=dev hides the
@@ -194,13 +194,17 @@ const (
 )
 
 func (p *pool) properties(ctx context.Context) (properties, error) {
-	out, err := p.read(ctx, "list", "-Hp", "-o", "used,available,type,volmode,snapdev", p.root)
+	out, err := p.read(ctx, "list", "-Hp", "-o", "used,available,type,volmode,snapdev,keystatus", p.root)
 	f := strings.Fields(string(out))
-	if missing(err) || err == nil && (len(f) != 5 || f[2] != "filesystem") {
+	if missing(err) || err == nil && (len(f) != 6 || f[2] != "filesystem") {
 		return properties{}, p.noDataset()
 	}
 	if err != nil {
 		return properties{}, err
+	}
+	if f[5] == "unavailable" {
+		return properties{locked: true}, api.Errorf(api.CodeUnavailable, "dataset %s is locked", p.root).On(api.KindPool, p.Name).
+			Do("unlock it on this node: zfs load-key -a")
 	}
 	n, err := parseSizes(f[:2])
 	if err != nil {
@@ -211,7 +215,7 @@ func (p *pool) properties(ctx context.Context) (properties, error) {
 
 func (p *pool) noDataset() error {
 	return api.Errorf(api.CodeUnavailable, "this node has no ZFS file system %s", p.root).On(api.KindPool, p.Name).
-		Do("import its zpool, or run: zfs create %s; or remove the node from the pool's nodes", p.root)
+		Do("unlock and import its zpool; if it is new, run: zfs create %s; or remove the node from the pool's nodes", p.root)
 }
 
 // prepare returns the properties, and sets those that zvols inherit unless that would change existing datasets.
@@ -259,6 +263,7 @@ func (s *Storage) Status(ctx context.Context, spec plugins.PoolSpec) (api.PoolSt
 	}
 	have, err := p.prepare(ctx)
 	if err != nil {
+		status.Locked = have.locked
 		return status, err
 	}
 	status.TotalBytes, status.FreeBytes = have.usedBytes+have.freeBytes, have.freeBytes
@@ -275,7 +280,11 @@ func (s *Storage) List(ctx context.Context, spec plugins.PoolSpec) ([]plugins.St
 	var listed []plugins.Stored
 	err = retry(ctx, listTimeout, func() (again bool, err error) { // udev may be behind, or a zvol was just destroyed
 		listed, err = p.listStored(ctx)
-		return slices.ContainsFunc(listed, func(s plugins.Stored) bool { return s.Damage != "" }), err
+		if !slices.ContainsFunc(listed, func(s plugins.Stored) bool { return s.Damage != "" }) {
+			return false, err
+		}
+		_, err = p.properties(ctx) // the zvols of a locked dataset have no devices, but are not lost
+		return err == nil, err
 	})
 	return listed, err
 }

@@ -1,6 +1,7 @@
 package zfs_test
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -36,5 +37,29 @@ func TestZvolsAreToldApartFromLogicalVolumes(t *testing.T) {
 		if got, err := kinds.Of(plugins.DiskSpec{Source: plugins.Source{Kind: plugins.SourceBlock, Path: path}}); err != nil || got != want {
 			t.Errorf("%s has the wrong storage: %v", path, err)
 		}
+	}
+}
+
+func TestALockedDatasetIsUnavailableAndHasNoDamagedVolumes(t *testing.T) {
+	const program = `#!/bin/sh
+case "$*" in
+*keystatus*) printf '1\t1\tfilesystem\tdev\tvisible\tunavailable\n' ;;
+*) printf 'tank/vms/volume-00000001-0000-4000-8000-000000000000\t1\t1\t1\t-\t-\n' ;;
+esac`
+	dir := t.TempDir()
+	path := filepath.Join(dir, "zfs")
+	if err := os.WriteFile(path, []byte(program), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	s, err := zfs.Open(zfs.Config{Dir: dir, ZFS: path, QemuImg: filepath.Join(dir, "qemu-img")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	pool := plugins.PoolSpec{Name: "tank", ZFS: &api.ZFSPool{Dataset: "tank/vms"}}
+	if status, err := s.Status(t.Context(), pool); api.CodeOf(err) != api.CodeUnavailable || !status.Locked {
+		t.Errorf("got %+v, %v", status, err)
+	}
+	if listed, err := s.List(t.Context(), pool); api.CodeOf(err) != api.CodeUnavailable {
+		t.Errorf("got %+v, %v", listed, err)
 	}
 }

@@ -20,7 +20,10 @@ type Entry struct {
 // Table lists mounts in the kernel's order.
 type Table []Entry
 
-var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
+var escapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+
+// Unescape decodes a path in the tables of mounts and swap areas.
+func Unescape(field string) string { return escapes.Replace(field) }
 
 // Read returns the mounts of this process. root is the host's root directory.
 func Read(root fs.FS) (Table, error) {
@@ -36,11 +39,11 @@ func Parse(text string) (table Table) {
 		if len(fields) < 5 {
 			continue
 		}
-		entry := Entry{ID: fields[0], Device: fields[2], Point: unescape(fields[4])}
+		entry := Entry{ID: fields[0], Device: fields[2], Point: Unescape(fields[4])}
 		fields = strings.Fields(system)
 		if len(fields) >= 3 {
 			entry.Type = fields[0]
-			entry.Source = unescape(fields[1])
+			entry.Source = Unescape(fields[1])
 			entry.Options = strings.Split(fields[2], ",")
 		}
 		table = append(table, entry)
@@ -53,7 +56,7 @@ func FstabPoints(text string) (points []string) {
 	for line := range strings.Lines(text) {
 		fields := strings.Fields(line)
 		if len(fields) >= 3 && !strings.HasPrefix(fields[0], "#") && fields[2] != "autofs" {
-			points = append(points, path.Clean(unescape(fields[1])))
+			points = append(points, path.Clean(Unescape(fields[1])))
 		}
 	}
 	return points

@@ -98,6 +98,8 @@ func storageHints() map[string]kindHints {
 			"reserve_bytes": {label: "Reserved space"},
 			"copies":        {label: "Concurrent copies"},
 			"overcommit":    {label: "Overcommit ratio"},
+
+			"declared_encrypted": {label: "Declared encrypted"},
 		}},
 		"volume": {summary: "A volume is a virtual disk that can be attached to a VM.", common: "pool size_bytes image", fields: fieldHints{
 			"pool image source clone snapshot format node": {immutable: true},

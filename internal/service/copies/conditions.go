@@ -109,6 +109,9 @@ func judgeLoss(r *service.Report, v *api.Volume, stored *api.Replica) {
 		}
 		return
 	}
+	if pool, node := inventory.LockedPool(r.View, v); pool != "" && r.Reachable(node) {
+		return // the condition of its pool says how to unlock it
+	}
 	for _, vm := range users {
 		if problem := fsm.PoolProblem(r.View, stored); problem != "" && r.Reachable(stored.Node) && !inventory.NeedsRecovery(r.View, vm) {
 			r.Check(&v.Meta, api.EventVolumeLost).Inspect(cmdline.New("vm recover %s --plan", vm.Name).For(vm)).

@@ -75,7 +75,7 @@ func listCopies(r service.Request, in *vmInput) error {
 	}
 	all := known.Of(vm)
 	list := listOf(Visible(r, all))
-	list.LostDisks = diskNames(known.LostDisks(vm))
+	list.LostDisks = disksToRecover(view, known, vm)
 	if len(list.LostDisks) > 0 {
 		list.Notes = append(list.Notes, warning("disks_lost", vm, "cannot read %s", disksText(list.LostDisks)).String())
 	} else if host := onlyHost(r.Evidence(r.Context(), view), all); host != "" {
@@ -83,6 +83,14 @@ func listCopies(r service.Request, in *vmInput) error {
 		list.Notes = append(list.Notes, note.String())
 	}
 	return r.Answer(list)
+}
+
+// disksToRecover is empty while a disk only waits to be unlocked. vm recover still works then, e.g. after the loss of the key.
+func disksToRecover(view *fsm.View, known *inventory.Inventory, vm *api.VM) []string {
+	if pool, _ := inventory.LockedDisk(view, vm); pool != "" {
+		return nil
+	}
+	return diskNames(known.LostDisks(vm))
 }
 
 func listCopiesOfDeleted(r service.Request, known *inventory.Inventory, name string) error {
@@ -123,7 +131,7 @@ func listLost(r service.Request, _ *listInput) error {
 	list := api.LostVMs{Items: []api.LostVM{}}
 	elsewhere := 0
 	for _, vm := range slices.SortedStableFunc(fsm.VMs.All(view), func(a, b *api.VM) int { return b.Priority - a.Priority }) {
-		lost := diskNames(known.LostDisks(vm))
+		lost := disksToRecover(view, known, vm)
 		switch {
 		case len(lost) == 0 || fsm.IsTestVM(view, vm) || !r.Decide(authz.Read, api.KindVM, &vm.Meta).Allowed:
 		case inTenant(r, vm.Tenant):

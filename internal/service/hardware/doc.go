@@ -5,4 +5,7 @@
 //
 // Package ceph reads the health of Ceph in the same way. On demand, it also asks whether the daemons of its host may stop.
 // Updates, watchdog tests and plans get that verdict by a node call, so it is never stored either.
+//
+// Package probe also finds out which storage is encrypted or locked. That result is stored in the node's row, because plans and
+// compliance reports need it while the node is down. Package inventory combines it for a VM.
 package hardware

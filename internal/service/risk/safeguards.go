@@ -16,7 +16,8 @@ func idOf(s service.Safeguard) safeguardID {
 }
 
 func (c *comparison) survey(view *fsm.View) ([]service.Safeguard, map[safeguardID]bool) {
-	survey := &service.Survey{Reader: c.reader, Plan: c.plan, View: view, VMs: c.scope.vmsIn(view), Changed: c.scope.changed}
+	survey := &service.Survey{Reader: c.reader, Plan: c.plan, View: view, Outcome: c.after, VMs: c.scope.vmsIn(view),
+		Changed: c.scope.changed}
 	for _, s := range c.reader.Services() {
 		if s.Safeguards != nil {
 			s.Safeguards(survey)

@@ -38,7 +38,7 @@ func reading() map[string]string {
 		"cost optimize": "", "cost power": "",
 		"node hardware": "node1", "pool mounts": "local",
 		"image catalog": "", "vm ip": "web", "security scan": "--fail-on none",
-		"vm copies": "web", "trash list": "", "trash show": "volume/gone",
+		"vm copies": "web", "vm encryption": "web", "trash list": "", "trash show": "volume/gone",
 	}
 }
 

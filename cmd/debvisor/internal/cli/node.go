@@ -40,6 +40,7 @@ func nodes() *noun[api.Node] {
 		{title: "BRIDGES", wide: true, value: func(_ *app, v *api.Node) string { return bridgesText(&v.Network) }},
 		{title: "NETWORK", wide: true, value: func(_ *app, v *api.Node) string { return networkText(&v.Network) }},
 		{title: "POOLS", wide: true, value: func(_ *app, v *api.Node) string { return poolText(v.Pools) }},
+		wideColumn("ENCRYPTION", nodeEncryptionText),
 		wideColumn("FALLBACK", func(v *api.Node) string { return dash(v.FallbackAddress) }),
 	}, metaColumns(n.head))
 	return n

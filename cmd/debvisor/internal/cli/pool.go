@@ -71,6 +71,7 @@ func pools() *noun[poolRow] {
 		{title: "LOCATION", wide: true, value: func(_ *app, p *poolRow) string { return cmp.Or(p.Place(), "(data directory)") }},
 		{title: "NFS", wide: true, value: func(_ *app, p *poolRow) string { return dash(p.NFS) }},
 		{title: "DEVICE", wide: true, value: func(_ *app, p *poolRow) string { return dash(p.Device) }},
+		wideColumn("ENCRYPTION", (*poolRow).encryption),
 		{title: "NODES", value: func(_ *app, p *poolRow) string {
 			if len(p.Nodes) == 0 {
 				return "all"
@@ -172,6 +173,8 @@ func createPoolCommand(a *app) *cobra.Command {
 			f.BoolVar(&p.Shared, "shared", false,
 				"the path is shared storage, e.g. NFS; it must be a mount point or contain a .debvisor-shared file")
 			f.StringVar(&p.Device, "device", "", "SCSI device behind a shared pool, used to fence failed hosts (untested on real hardware)")
+			f.BoolVar(&p.DeclaredEncrypted, "declared-encrypted", false,
+				"declare that the NFS server, SAN or Ceph cluster encrypts its disks; this encrypts nothing")
 			f.StringSliceVar(&p.Nodes, "node", nil, "limit the pool to this node; may be repeated")
 			f.IntVar(&p.Copies, "copies", 0, "number of volumes that a node copies into the pool concurrently (default 4)")
 			f.Float64Var(&p.Overcommit, "overcommit", 0, "maximum ratio of total volume size to pool size (default: limited only by free space)")

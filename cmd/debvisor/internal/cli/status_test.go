@@ -205,7 +205,7 @@ func unplanned() map[string]string {
 // looking are the commands that only show something.
 func looking() []string {
 	return []string{"list", "show", "simulate", "status", "wait", "verify", "why", "history", "diff", "events", "plan", "doctor", "version", "stats", "top", "log", "console",
-		"copies", "catalog", "ip", "ssh", "profile", "check-ssh", "inventory", "mounts", "hardware",
+		"copies", "catalog", "ip", "ssh", "profile", "check-ssh", "inventory", "mounts", "hardware", "encryption",
 		"features", "findings", "fingerprint", "report", "unused",
 		"health", "eval", "logs", "next", "graph", "versions", "drift", "files", "extract", "replay", "who", "analyze",
 		"report", "energy", "export", "pricing", "diagnose", "updates", "pprof", "support-bundle",

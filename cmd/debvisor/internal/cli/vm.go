@@ -209,7 +209,7 @@ func vmCommand(a *app) *cobra.Command {
 		exportVMCommand(a), importVMCommand(a), adoptVMCommand(a), adoptDisksCommand(a), replicateVMCommand(a),
 		migrateCommand(a), deleteVMCommand(a, n), renameVMCommand(a), protect[0], protect[1],
 		snapshotCommand(a), guestCommand(a), consoleCommand(a), logCommand(a), screenshotCommand(a), vmStatsCommand(a))
-	cmd.AddCommand(vmIPCommand(a), vmSSHCommand(a), vmCopiesCommand(a), recoverVMCommand(a))
+	cmd.AddCommand(vmIPCommand(a), vmSSHCommand(a), vmCopiesCommand(a), vmEncryptionCommand(a), recoverVMCommand(a))
 	cmd.AddCommand(append(powerCommands(a), labelVMCommand(a))...)
 	for _, path := range []string{"start", "stop", "restart", "pause", "resume", "delete", "set", "label", "migrate", "protect",
 		"unprotect", "snapshot create"} {

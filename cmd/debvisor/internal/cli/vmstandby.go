@@ -63,7 +63,7 @@ func (f *standbyFlags) edit(cmd *cobra.Command, vm *api.VM) error {
 
 // vmDetails is the end of "vm show": the devices, and the present state of the standby.
 func vmDetails(ctx context.Context, a *app, c *client.Client, row *vmRow, o client.ReadOptions) string {
-	text := vmDevices(ctx, a, c, row, o)
+	text := vmDevices(ctx, a, c, row, o) + vmEncryptionText(ctx, c, row, o)
 	if row.Standby == nil || o.At != 0 || o.Stale {
 		return text
 	}

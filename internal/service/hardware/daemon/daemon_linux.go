@@ -33,6 +33,8 @@ type Daemon struct {
 	checks    hung.Guard[*check]
 	programs  hung.Guard[[]byte]
 	paths     hung.Guard[string]
+
+	encryptions hung.Guard[encryption]
 }
 
 type check struct {
@@ -48,7 +50,7 @@ func (d *Daemon) Service() daemon.Service {
 	if d.simulated {
 		return daemon.Service{}
 	}
-	return daemon.Service{Loops: []daemon.Loop{d.run}}
+	return daemon.Service{Loops: []daemon.Loop{d.run}, ConfigureAgent: d.configureAgent}
 }
 
 // Report returns the last check without blocking; nil: there is none yet.

@@ -23,16 +23,7 @@ const resolveTimeout = time.Second
 func (d *Daemon) uses(ctx context.Context) []probe.Use {
 	view := d.node.Cluster.State().Read()
 	mounts, _ := mounttable.Read(os.DirFS("/")) // without it, components are still checked
-	directory := func(kind, name, path string) probe.Use {
-		target, _ := d.paths.Do(ctx, path, resolveTimeout, func() (string, error) { return filepath.EvalSymlinks(path) })
-		use := probe.Use{Kind: kind, Name: name, Mount: mounts.Of(cmp.Or(target, path))}
-		for _, option := range use.Mount.Options {
-			if server, ok := strings.CutPrefix(option, "addr="); ok { // NFS and SMB
-				use.Interfaces = interfacesTo(server)
-			}
-		}
-		return use
-	}
+	directory := func(kind, name, path string) probe.Use { return d.directory(ctx, mounts, kind, name, path) }
 	uses := []probe.Use{directory(api.KindNode, "", "/"), directory(api.KindNode, "", d.node.DataDir)}
 	if self := fsm.Nodes.Get(view, d.node.Name); self != nil {
 		uses = append(uses, probe.Use{Kind: api.KindNode, Interfaces: interfacesTo(self.Address, self.Network.OverlayAddress)})
@@ -41,7 +32,7 @@ func (d *Daemon) uses(ctx context.Context) []probe.Use {
 		switch {
 		case !p.On(d.node.Name), p.Shared && p.Files() && mounts.Of(p.Path).Point == "/": // not mounted
 		case p.Files():
-			uses = append(uses, directory(api.KindPool, p.Name, cmp.Or(p.Path, filepath.Join(d.node.DataDir, "pools", p.Name))))
+			uses = append(uses, directory(api.KindPool, p.Name, d.poolPath(p)))
 		case p.RBD != nil:
 			uses = append(uses, probe.Use{Kind: api.KindPool, Name: p.Name, Interfaces: interfacesTo(p.RBD.Monitors...)})
 		default:
@@ -54,6 +45,17 @@ func (d *Daemon) uses(ctx context.Context) []probe.Use {
 		}
 	}
 	return uses
+}
+
+func (d *Daemon) directory(ctx context.Context, mounts mounttable.Table, kind, name, path string) probe.Use {
+	target, _ := d.paths.Do(ctx, path, resolveTimeout, func() (string, error) { return filepath.EvalSymlinks(path) })
+	use := probe.Use{Kind: kind, Name: name, Mount: mounts.Of(cmp.Or(target, path))}
+	for _, option := range use.Mount.Options {
+		if server, ok := strings.CutPrefix(option, "addr="); ok { // NFS and SMB
+			use.Interfaces = interfacesTo(server)
+		}
+	}
+	return use
 }
 
 // interfacesTo asks the routing table about IP addresses, which may have ports. It sends nothing, and skips host names.

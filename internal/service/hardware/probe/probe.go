@@ -1,4 +1,4 @@
-// Package probe reads the health of a host's disks, arrays and bonds. It changes none of them.
+// Package probe reads the health of a host's disks, arrays and bonds, and the encryption of its storage. It changes none of them.
 package probe
 
 import (

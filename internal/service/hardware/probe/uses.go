@@ -25,13 +25,19 @@ type Use struct {
 	Interfaces []string // that carry its traffic
 }
 
-func (h *Host) addUses(all []api.HardwareComponent, uses []Use, zfsMembers map[string][]string) {
-	mapped := map[string]string{} // block devices by their names in the device mapper
+// mappedDevices has block devices by their names in the device mapper.
+func (h *Host) mappedDevices() map[string]string {
+	mapped := map[string]string{}
 	for _, device := range h.list("sys/block") {
 		if name := h.text("sys/block", device, "dm/name"); name != "" {
 			mapped[name] = device
 		}
 	}
+	return mapped
+}
+
+func (h *Host) addUses(all []api.HardwareComponent, uses []Use, zfsMembers map[string][]string) {
+	mapped := h.mappedDevices()
 	devices := make([][]string, len(uses))
 	for i, use := range uses {
 		devices[i] = reach(h.topDevices(use, mapped), func(name string) []string { return h.below(name, zfsMembers) })

@@ -217,7 +217,11 @@ func (t *turn) upgrade(ctx context.Context) Step {
 
 func (t *turn) reboot() Step {
 	if statusOf(t.view, t.node.Name).BootID == t.u.BootID {
-		return t.wait(t.limit(api.UpdateRebootTimeout), "waiting for the host to reboot")
+		step := "waiting for the host to reboot"
+		if devices := t.node.Encryption.Passphrase; len(devices) > 0 {
+			step += ", and for the passphrase of " + service.FirstOf(devices)
+		}
+		return t.wait(t.limit(api.UpdateRebootTimeout), step)
 	}
 	return t.enter(api.UpdateVerify)
 }

@@ -44,6 +44,10 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 			entry.Unmovable = append(entry.Unmovable, vm)
 		}
 		plan.Nodes = append(plan.Nodes, entry)
+		if devices := node.Encryption.Passphrase; len(devices) > 0 && args.Reboot != api.RebootNever {
+			plan.Notes = append(plan.Notes, "if "+node.Name+" reboots, the update cannot continue until you type the passphrase of "+
+				service.FirstOf(devices)+" on that host; to avoid that, use --reboot never")
+		}
 		for _, problem := range []string{status.Unsupported, unavailable(view, node, args), unmovableProblem(args, entry.Unmovable)} {
 			if problem != "" {
 				plan.Problems = append(plan.Problems, node.Name+": "+problem)

@@ -251,3 +251,14 @@ func TestFewerThanThreeVotersAreNotRebooted(t *testing.T) {
 		w.succeeds(api.RebootNever)
 	}
 }
+
+func TestThePlanNamesAHostWhoseRebootNeedsAPassphrase(t *testing.T) {
+	w := newWorld(t)
+	w.must(fsm.ReportNode.Entry(fsm.NodeReport{Node: "node2", Epoch: 1, Encryption: api.NodeEncryption{Passphrase: []string{"vault"}}}))
+	for reboot, want := range map[string]bool{api.RebootIfNeeded: true, api.RebootNever: false} {
+		plan := w.leader().Plan(w.view(), &api.UpdateArgs{All: true, Reboot: reboot}, w.now, func(string) bool { return true })
+		if strings.Contains(strings.Join(plan.Notes, "\n"), "passphrase of vault") != want {
+			t.Errorf("reboot %s: got %q", reboot, plan.Notes)
+		}
+	}
+}

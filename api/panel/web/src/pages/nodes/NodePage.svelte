@@ -25,6 +25,7 @@
   import ConfirmOff from './ConfirmOff.svelte'
   import Vulnerabilities from '../vulnerabilities/Report.svelte'
   import NodeDevices from './NodeDevices.svelte'
+  import NodeEncryption from './NodeEncryption.svelte'
   import NodeForeign from './NodeForeign.svelte'
   import NodeGraphs from './NodeGraphs.svelte'
   import NodeHardware from './NodeHardware.svelte'
@@ -103,6 +104,7 @@
       </Card>
     {:else if tab === 'devices'}
       <NodeHardware {name} />
+      <NodeEncryption {node} />
       <NodeHost {name} devices />
     {:else if tab === 'vulnerabilities'}
       <Vulnerabilities kind="node" {name} />

@@ -13,11 +13,13 @@
   import State from '$/parts/State.svelte'
   import { route } from '$/route.svelte'
   import { refusal } from '$/session/can.svelte'
+  import encryptionTexts from '$/texts/en/encryption'
   import t from '$/texts/en/storage'
   import trashTexts from '$/texts/en/trash'
   import Mounts from './Mounts.svelte'
   import PoolGraph from './PoolGraph.svelte'
   import VolumeTable from './VolumeTable.svelte'
+  import { encryptionText } from './encryption'
   import { spaceOf } from './space'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
@@ -31,6 +33,12 @@
   const replicas = follow('replica')
   const trashed = $derived(replicas.items.reduce((sum, one) => sum + (one.trashed && one.pool === name ? (one.used_bytes ?? 0) : 0), 0))
   const p = t.pool
+  const encryption = $derived.by(() => {
+    if (pool?.declared_encrypted) return encryptionText('declared')
+    const reports = space?.nodes ?? []
+    if (new Set(reports.map((one) => one.status.encryption)).size <= 1) return encryptionText(reports[0]?.status.encryption)
+    return reports.map((one) => `${one.node}: ${encryptionText(one.status.encryption)}`).join(', ')
+  })
 
   function remove(): void {
     if (!pool) return
@@ -96,6 +104,7 @@
               { name: p.dataset, value: pool.zfs?.dataset, hidden: !pool.zfs },
               { name: p.nodes, show: members },
               { name: p.shared, value: '✓', hidden: !pool.shared && !pool.san },
+              { name: encryptionTexts.title, value: encryption },
               { name: p.reserve, value: bytes(pool.reserve_bytes), hidden: !pool.reserve_bytes },
               { name: trashTexts.title, value: bytes(trashed), hidden: !trashed },
               { name: p.overcommit, value: pool.overcommit, hidden: !pool.overcommit },

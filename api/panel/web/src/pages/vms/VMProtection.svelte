@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { Problem } from '$/api/client'
+  import type { Objects, Problem } from '$/api/client'
   import { readable } from '$/health/finding'
   import { verdicts } from '$/live/conditions.svelte'
   import { polled } from '$/live/polled.svelte'
@@ -7,10 +7,12 @@
   import { look as backupLook } from '$/pages/backups/backup'
   import { followStatus } from '$/pages/backups/status.svelte'
   import { clock, keyOf, lagOf, look as planLook, newestOf, stateOf } from '$/pages/recovery/recovery.svelte'
+  import { encryptionText } from '$/pages/storage/encryption'
   import Card from '$/parts/Card.svelte'
   import Facts from '$/parts/Facts.svelte'
   import State from '$/parts/State.svelte'
   import Time from '$/parts/Time.svelte'
+  import encryptionTexts from '$/texts/en/encryption'
   import t from '$/texts/en/protection'
   import vmTexts, { one } from '$/texts/en/vms'
   import VMStandby from './VMStandby.svelte'
@@ -45,6 +47,8 @@
   const replication = $derived(replications.items.find((plan) => plan.vms?.includes(vm.id ?? '')))
   const conditionsOf = verdicts('recovery_plan', () => replication)
   const time = clock()
+
+  const encryption = polled<Objects['VMEncryption']>(() => `/v1/vms/${vm.name}/encryption?tenant=${tenant}`, () => [host, vm.modified])
 
   const unavailable = (problem: Problem): string => (problem.status === 403 ? t.forbidden : t.unknown)
 </script>
@@ -83,6 +87,19 @@
   {/if}
 {/snippet}
 
+{#snippet encryptionState()}
+  {#if encryption.now}
+    {@const { state, parts } = encryption.now}
+    {@const weakest = (parts ?? []).filter((part) => part.state === state)}
+    {encryptionText(state)}
+    {#if weakest.length < (parts?.length ?? 0)}
+      <p class="soft">{weakest.map((part) => encryptionTexts.part(part.name, part.pool, part.node)).join(', ')}</p>
+    {/if}
+  {:else if encryption.problem}
+    {unavailable(encryption.problem)}
+  {/if}
+{/snippet}
+
 <Card title={t.title}>
   <Facts
     facts={[
@@ -91,6 +108,7 @@
       { name: t.backup, show: backupState },
       { name: t.lastBackup, show: lastBackup, hidden: !backup },
       { name: t.replication, show: replicationState },
+      { name: encryptionTexts.title, show: encryptionState },
       { name: t.deletion, value: t.protected, hidden: !vm.protected },
     ]}
   />

@@ -1,0 +1,48 @@
+package agent_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+func TestEncryptionIsReportedFromVersion5AndALockedPoolIsNotWritten(t *testing.T) {
+	t.Parallel()
+	_, hosts := newLog(t, "node1")
+	h := hosts["node1"]
+	h.change = func(c *agent.Config) {
+		c.CheckUnlocked = func(p *api.Pool) error {
+			if p.Name == "vault" {
+				return api.Errorf(api.CodeUnavailable, "locked")
+			}
+			return nil
+		}
+		c.ReportEncryption = func(_ context.Context, r *fsm.NodeReport) {
+			r.Encryption.Swap = api.EncryptionPlain
+			for i := range r.Pools {
+				r.Pools[i].Locked = r.Pools[i].Reason != ""
+			}
+		}
+	}
+	h.start()
+	h.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.Version5 - 1}))
+	path := filepath.Join(t.TempDir(), "vault")
+	put(h, fsm.Pools.Put, api.Pool{Meta: api.Meta{Name: "vault"}, Driver: api.PoolDir, Path: path})
+	for _, active := range []bool{false, true} {
+		h.until("the node reports what the cluster version allows", func(view *fsm.View) bool {
+			n := fsm.Nodes.Get(view, "node1")
+			return len(n.Pools) == 2 && n.Pools[1].Reason != "" && n.Pools[1].Locked == active && (n.Encryption.Swap != "") == active
+		})
+		if !active {
+			h.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.Version5}))
+		}
+	}
+	if _, err := os.Stat(path); !os.IsNotExist(err) {
+		t.Errorf("the directory of the locked pool was created: %v", err)
+	}
+}
