@@ -222,15 +222,6 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 	return Nodes.put(tx, n), nil
 }).forAgents()
 
-func cleanEncryption(in api.NodeEncryption) api.NodeEncryption {
-	name := func(s string) string { return api.CleanText(s, api.NameLengthMax) }
-	out := api.NodeEncryption{DataDirectory: name(in.DataDirectory), Libvirt: name(in.Libvirt), Swap: name(in.Swap)}
-	for _, device := range in.Passphrase[:min(len(in.Passphrase), api.NodeDevicesMax)] {
-		out.Passphrase = append(out.Passphrase, name(device))
-	}
-	return out
-}
-
 // cleanNetwork bounds what a node found of its network. It shares no slice
 // with what it was made from.
 func cleanNetwork(in api.NodeNetwork) api.NodeNetwork {
