@@ -35,6 +35,8 @@ fi
 # The second disk is empty, for LVM. The watchdog is the chipset's iTCO; a reset ends QEMU.
 truncate --size=2G "$work/spare.raw"
 slow='systemd.default_timeout_start_sec=900 systemd.default_device_timeout_sec=900'
+# Without address randomization, QEMU translates each shared library once, not for each process.
+slow+=' norandmaps nokaslr init_on_alloc=0 cryptomgr.notests quiet'
 # This is Debian 13's QEMU: before 8.1, one CPU can run stale code while the other patches the kernel, which then panics.
 mount --rbind /dev "$roots/full/dev"
 mount --bind "$roots" "$roots/full/mnt"
