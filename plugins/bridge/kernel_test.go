@@ -39,7 +39,9 @@ func TestOnDebiansKernel(t *testing.T) {
 		Modules: []string{"bridge", "8021q", "veth", "dummy", "bonding", "tun", "nf_conntrack_bridge", "nft_meta_bridge", "nft_ct", "nft_masq",
 			"nft_chain_nat", "nft_reject_inet", "vxlan", "wireguard", "nft_fib_inet"},
 		Programs: []string{"nft", "dnsmasq", "wg"},
-		Timeout:  12 * time.Minute, // on a busy machine
+		// Before QEMU 8.1, one CPU can run stale code while another patches the kernel, as it does when a socket asks for timestamps.
+		QEMUArgs: []string{"-smp", "1"},
+		Timeout:  20 * time.Minute, // on a busy machine
 		Files:    map[string][]byte{"/etc/passwd": []byte("root:x:0:0:root:/root:/bin/sh\ndnsmasq:x:101:65534::/:/bin/false\nnobody:x:65534:65534::/:/bin/false\n")},
 	}
 	// The contract's test of VLANs is left out where the kernel has none.

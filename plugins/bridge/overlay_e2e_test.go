@@ -9,6 +9,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
 
@@ -125,7 +126,8 @@ func TestOverlayIsRepairedAfterChangesOnTheHost(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			_, a, _ := overlayPair(t, "192.0.2.%d/24")
+			_, hosts := overlayHosts(t, "192.0.2.%d/24", 3)
+			a := hosts[0]
 			_, err := a.guest.discover(t)
 			check(t, err)
 			link, err := a.handle(t).LinkByName(fault.device)
@@ -136,6 +138,33 @@ func TestOverlayIsRepairedAfterChangesOnTheHost(t *testing.T) {
 			a.guest.reaches("the other guest", "", "10.80.0.12:80")
 			_, err = a.guest.discover(t)
 			check(t, err)
+			floodsOnce(t, hosts)
 		})
+	}
+}
+
+// floodsOnce sends two broadcasts from each guest. In a loop, a copy of the first would arrive before the second.
+func floodsOnce(t *testing.T, hosts []*overlayHost) {
+	t.Helper()
+	sockets := make([]net.PacketConn, len(hosts))
+	for i, h := range hosts {
+		check(t, in(t, h.guest.path, func() (err error) {
+			sockets[i], err = net.ListenPacket("udp4", ":9")
+			return err
+		}))
+		t.Cleanup(func() { check(t, sockets[i].Close()) })
+	}
+	everybody := &net.UDPAddr{IP: net.ParseIP("10.80.0.255"), Port: 9}
+	for number := range byte(2 * len(hosts)) {
+		_, err := sockets[number/2].WriteTo([]byte{number}, everybody)
+		check(t, err)
+		for i, socket := range sockets {
+			got := make([]byte, 1)
+			check(t, socket.SetReadDeadline(time.Now().Add(passTime)))
+			_, _, err := socket.ReadFrom(got)
+			if err != nil || got[0] != number {
+				t.Fatalf("guest %d received broadcast %d (%v), want %d", i+1, got[0], err, number)
+			}
+		}
 	}
 }

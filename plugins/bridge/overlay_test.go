@@ -32,6 +32,12 @@ type overlayHost struct {
 // overlayPair is two nodes on one switch. underlay is the format of their addresses.
 func overlayPair(t *testing.T, underlay string) (lan *world, a, b *overlayHost) {
 	t.Helper()
+	lan, hosts := overlayHosts(t, underlay, 2)
+	return lan, hosts[0], hosts[1]
+}
+
+func overlayHosts(t *testing.T, underlay string, count int) (lan *world, hosts []*overlayHost) {
+	t.Helper()
 	needPrograms(t)
 	lan = newWorld(t)
 	check(t, ensure(lan.open(t), "lan"))
@@ -46,14 +52,22 @@ func overlayPair(t *testing.T, underlay string) (lan *world, a, b *overlayHost) 
 		h.guest.routeIPv6()
 		h.guest.port.AntiSpoof = true
 		h.guest.listen(80)
-		peers := []netip.Addr{address(3 - number).Addr()}
+		var peers []netip.Addr
+		for other := 1; other <= count; other++ {
+			if other != number {
+				peers = append(peers, address(other).Addr())
+			}
+		}
 		h.rules = plugins.Protection{Ports: []plugins.Port{h.guest.port}, Networks: []plugins.NetworkSpec{insideSpec()},
 			NATAllow: []netip.Prefix{address(0)}, Overlay: &plugins.Overlay{Local: address(number).Addr(), Nodes: peers,
 				Tunnels: []plugins.Tunnel{{Bridge: "inside", VNI: insideVNI, Peers: peers, Ports: []string{h.guest.port.Device}}}}}
 		h.apply(t)
 		return h
 	}
-	return lan, host(1), host(2)
+	for number := 1; number <= count; number++ {
+		hosts = append(hosts, host(number))
+	}
+	return lan, hosts
 }
 
 func insideSpec() plugins.NetworkSpec {
