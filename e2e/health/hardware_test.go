@@ -1,7 +1,10 @@
 package health_test
 
 import (
+	"context"
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -117,4 +120,34 @@ func TestAnUnhealthyCephNamesItsVMsAndSilenceIsNoRepair(t *testing.T) {
 	if len(alerts) != 1 || alerts[0].State != api.AlertFiring {
 		t.Errorf("got %+v, want one firing alert", alerts)
 	}
+}
+
+func (w *world) AskCeph(context.Context, string) service.CephVerdict { return w.ceph }
+
+func TestCephRefusesAWatchdogTestButNeverAPowerCut(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.classes = map[string]string{"node3": api.HostClassB}
+	w.register("node3")
+	for node := range w.hosts {
+		w.do(fsm.SetVoter.Entry(fsm.NodeVoter{Node: node, Voter: true}))
+	}
+	w.storeSecret("bmc")
+	w.must(fsm.Boards.Put(&api.Board{Meta: named("node3"), Driver: api.BoardRedfish, Address: "192.0.2.1", User: "ops", Secret: "bmc"}))
+	warns := func(action string) bool {
+		return strings.Contains(string(w.call("root", http.MethodPost, "/v1/nodes/node3/power/"+action+"?plan=true", "")), "ceph_needs_node")
+	}
+	w.call("root", http.MethodPost, "/v1/nodes/node3/fence-test?plan=true", "")
+	if warns(api.BoardOff) {
+		t.Error("the plan warns although Ceph agrees")
+	}
+	w.ceph.Obstacle = "unsafe"
+	if !warns(api.BoardOff) || !warns(api.BoardReset) || warns(api.BoardOn) {
+		t.Error("want a warning for off and reset only")
+	}
+	if answer := w.request("root", http.MethodPost, "/v1/nodes/node3/fence-test", ""); answer.Code != http.StatusConflict {
+		t.Errorf("got %d %s", answer.Code, answer.Body)
+	}
+	w.call("root", http.MethodPost, "/v1/nodes/node3/power/off", "")
+	w.call("root", http.MethodPost, "/v1/cluster/shutdown", "{}")
 }

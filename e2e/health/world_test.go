@@ -44,6 +44,7 @@ type world struct {
 	silent     map[string]bool
 	complaints map[string]string // of the leader about reachable nodes
 	hosts      map[string]*service.HostReport
+	ceph       service.CephVerdict
 	backups    backupTrouble
 	noFailover func(i *api.Instance) string // why a simulated failover fails; nil or empty: it succeeds
 	noRoom     func(*fsm.View) bool

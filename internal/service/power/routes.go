@@ -114,20 +114,29 @@ func testFence(r service.Request, in *fenceTestInput) error {
 	}
 	name := fmt.Sprintf("fence-test-%.6x", sha256.Sum256([]byte(cmp.Or(in.IdempotencyKey, rand.Text()))))
 	entry := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: name, Verb: api.TaskFenceTest, Kind: api.KindNode, Object: in.Name})
-	backend, hasDaemon := service.Backend[Backend](r)
-	if hasDaemon && fsm.Tasks.Get(view, name) == nil { // a retry gets the first outcome
+	if fsm.Tasks.Get(view, name) == nil { // a retry gets the first outcome
 		if _, err := r.PlanOf(entry); err != nil {
 			return err
 		}
-		if err := backend.CheckFenceTest(r.Context(), in.Name); err != nil {
+		if err := checkReset(r, in.Name); err != nil {
 			return err
-		}
-		if obstacle := service.AskCeph(r, in.Name).Obstacle; obstacle != "" {
-			return api.Errorf(api.CodeConflict, "cannot be reset while Ceph may need it: %s", obstacle).On(api.KindNode, in.Name).
-				Do("retry when Ceph can spare the host; see: ceph status")
 		}
 	}
 	return r.Change(in.WriteOptions, entry, func(out fsm.Outcome) error {
 		return r.Answer(api.Action{Task: fsm.Tasks.Get(r.ReadAvailable(), out.Key)})
 	})
+}
+
+// checkReset asks for the obstacles to a watchdog test that the state does not show.
+func checkReset(r service.Request, node string) error {
+	if backend, hasDaemon := service.Backend[Backend](r); hasDaemon {
+		if err := backend.CheckFenceTest(r.Context(), node); err != nil {
+			return err
+		}
+	}
+	if obstacle := service.AskCeph(r, node).Obstacle; obstacle != "" {
+		return api.Errorf(api.CodeConflict, "cannot be reset while Ceph may need it: %s", obstacle).On(api.KindNode, node).
+			Do("retry when Ceph can spare the host; see: ceph status")
+	}
+	return nil
 }
