@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// cephAskTimeout is how long a request waits for Ceph's verdict. Ceph's own client gives up after 8 seconds.
-const cephAskTimeout = 15 * time.Second
+// cephAskTimeout is how long a request waits for Ceph's verdict. Clients of the API give up after 10 seconds.
+const cephAskTimeout = 7 * time.Second
 
 // CephHealthy is the status of a Ceph cluster without warnings.
 const CephHealthy = "HEALTH_OK"
