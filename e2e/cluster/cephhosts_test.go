@@ -43,7 +43,6 @@ func TestThreeCephHostsLoseNoWrite(t *testing.T) {
 		s.guest.vm = waitRunning(t, s.guest.conn, "web", cephPatience)
 		s.guest.booted(t)
 		s.countOn()
-		s.grantAsAdvised()
 		s.loseHost()
 		s.countOn()
 		s.updateAll()
@@ -131,29 +130,6 @@ func (s *cephHosts) flushes() {
 	})
 }
 
-// grantAsAdvised runs the command that the plan of an update shows to a user who has only the profile rbd.
-func (s *cephHosts) grantAsAdvised() {
-	var advice string
-	harness.Until(s.t, cephPatience, "the plan explains the missing permission", func() (bool, string) {
-		notes := s.planNotes()
-		advice = regexp.MustCompile(`ceph auth caps .*`).FindString(notes)
-		return advice != "", notes
-	})
-	s.admin(advice)
-	harness.Until(s.t, cephPatience, "Ceph can spare each host", func() (bool, string) {
-		notes := s.planNotes()
-		return !strings.Contains(notes, "Ceph"), notes
-	})
-}
-
-func (s *cephHosts) planNotes() string {
-	plan, err := s.Client(time.Minute).PlanUpdate(s.t.Context(), api.UpdateArgs{All: true})
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return strings.Join(plan.Notes, "\n")
-}
-
 func (s *cephHosts) loseHost() {
 	g := s.guest
 	was := g.vm
@@ -206,12 +182,22 @@ func (s *cephHosts) awaitStep(text string) *harness.Node {
 	return s.Node(strings.Fields(step)[0])
 }
 
+// grantAsAdvised runs the command that the waiting update shows for a user who has only the profile rbd.
+func (s *cephHosts) grantAsAdvised() {
+	advice := regexp.MustCompile(`ceph auth caps .*`)
+	status := s.awaitUpdate("explaining the missing permission", func(status *api.UpdateStatus) bool {
+		return advice.MatchString(status.Step)
+	})
+	s.admin(advice.FindString(status.Step))
+}
+
 func (s *cephHosts) updateAll() {
 	hold := func(n *harness.Node) string { return filepath.Join(n.DataDir(), "simulated-host", "hold-reboot") }
 	for _, n := range s.Nodes {
 		s.admin(fmt.Sprintf("install -D /dev/null %q", hold(n)))
 	}
 	s.Must("node", "update", "--all", "--yes", "--no-wait")
+	s.grantAsAdvised()
 	for remaining := len(s.Nodes) - 1; remaining >= 0; remaining-- {
 		node := s.awaitStep("waiting for the host to reboot")
 		i := s.index(node)
