@@ -41,7 +41,7 @@ func sameFields(t *testing.T, d protoreflect.MessageDescriptor, object reflect.T
 			sameFields(t, d, field.Type)
 			continue
 		}
-		if name == "deleted_pool" { // the API hides it
+		if name == "deleted_pool" || name == "-" { // the API hides it
 			continue
 		}
 		if name == "host_networks" { // no gRPC method changes one

@@ -74,8 +74,13 @@ type Node struct {
 	Resources   *NodeResources `protobuf:"bytes,34,opt,name=resources,proto3" json:"resources,omitempty"`
 	// The IP:port in the cluster's fallback network.
 	FallbackAddress string `protobuf:"bytes,35,opt,name=fallback_address,json=fallbackAddress,proto3" json:"fallback_address,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The machine types that its QEMU supports; empty: unknown.
+	MachineTypes []string `protobuf:"bytes,36,rep,name=machine_types,json=machineTypes,proto3" json:"machine_types,omitempty"`
+	// Why no running VM can migrate to it; empty: nothing.
+	MigrationBlocker string          `protobuf:"bytes,37,opt,name=migration_blocker,json=migrationBlocker,proto3" json:"migration_blocker,omitempty"`
+	Encryption       *NodeEncryption `protobuf:"bytes,38,opt,name=encryption,proto3" json:"encryption,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
@@ -353,6 +358,98 @@ func (x *Node) GetFallbackAddress() string {
 	return ""
 }
 
+func (x *Node) GetMachineTypes() []string {
+	if x != nil {
+		return x.MachineTypes
+	}
+	return nil
+}
+
+func (x *Node) GetMigrationBlocker() string {
+	if x != nil {
+		return x.MigrationBlocker
+	}
+	return ""
+}
+
+func (x *Node) GetEncryption() *NodeEncryption {
+	if x != nil {
+		return x.Encryption
+	}
+	return nil
+}
+
+// NodeEncryption says whether a node's own storage is encrypted, plain or unknown.
+type NodeEncryption struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DataDirectory string                 `protobuf:"bytes,1,opt,name=data_directory,json=dataDirectory,proto3" json:"data_directory,omitempty"`
+	Libvirt       string                 `protobuf:"bytes,2,opt,name=libvirt,proto3" json:"libvirt,omitempty"`
+	// Also none.
+	Swap string `protobuf:"bytes,3,opt,name=swap,proto3" json:"swap,omitempty"`
+	// Devices and ZFS datasets that need a typed passphrase after a reboot.
+	Passphrase    []string `protobuf:"bytes,4,rep,name=passphrase,proto3" json:"passphrase,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeEncryption) Reset() {
+	*x = NodeEncryption{}
+	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeEncryption) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeEncryption) ProtoMessage() {}
+
+func (x *NodeEncryption) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeEncryption.ProtoReflect.Descriptor instead.
+func (*NodeEncryption) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *NodeEncryption) GetDataDirectory() string {
+	if x != nil {
+		return x.DataDirectory
+	}
+	return ""
+}
+
+func (x *NodeEncryption) GetLibvirt() string {
+	if x != nil {
+		return x.Libvirt
+	}
+	return ""
+}
+
+func (x *NodeEncryption) GetSwap() string {
+	if x != nil {
+		return x.Swap
+	}
+	return ""
+}
+
+func (x *NodeEncryption) GetPassphrase() []string {
+	if x != nil {
+		return x.Passphrase
+	}
+	return nil
+}
+
 // NodeResources describes the CPUs and memory that a node can dedicate to VMs.
 type NodeResources struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -367,7 +464,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	mi := &file_debvisor_v1_node_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -379,7 +476,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	mi := &file_debvisor_v1_node_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -392,7 +489,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *NodeResources) GetNumaNodes() []*NUMANode {
@@ -436,7 +533,7 @@ type NUMANode struct {
 
 func (x *NUMANode) Reset() {
 	*x = NUMANode{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	mi := &file_debvisor_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -448,7 +545,7 @@ func (x *NUMANode) String() string {
 func (*NUMANode) ProtoMessage() {}
 
 func (x *NUMANode) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	mi := &file_debvisor_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -461,7 +558,7 @@ func (x *NUMANode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NUMANode.ProtoReflect.Descriptor instead.
 func (*NUMANode) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *NUMANode) GetId() int32 {
@@ -508,7 +605,7 @@ type CPUCore struct {
 
 func (x *CPUCore) Reset() {
 	*x = CPUCore{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[3]
+	mi := &file_debvisor_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -520,7 +617,7 @@ func (x *CPUCore) String() string {
 func (*CPUCore) ProtoMessage() {}
 
 func (x *CPUCore) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[3]
+	mi := &file_debvisor_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -533,7 +630,7 @@ func (x *CPUCore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CPUCore.ProtoReflect.Descriptor instead.
 func (*CPUCore) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CPUCore) GetCpus() []int32 {
@@ -557,7 +654,7 @@ type NodeHardware struct {
 
 func (x *NodeHardware) Reset() {
 	*x = NodeHardware{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[4]
+	mi := &file_debvisor_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -569,7 +666,7 @@ func (x *NodeHardware) String() string {
 func (*NodeHardware) ProtoMessage() {}
 
 func (x *NodeHardware) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[4]
+	mi := &file_debvisor_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -582,7 +679,7 @@ func (x *NodeHardware) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHardware.ProtoReflect.Descriptor instead.
 func (*NodeHardware) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *NodeHardware) GetSockets() int32 {
@@ -628,7 +725,7 @@ type FailoverTimes struct {
 
 func (x *FailoverTimes) Reset() {
 	*x = FailoverTimes{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[5]
+	mi := &file_debvisor_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -640,7 +737,7 @@ func (x *FailoverTimes) String() string {
 func (*FailoverTimes) ProtoMessage() {}
 
 func (x *FailoverTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[5]
+	mi := &file_debvisor_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -653,7 +750,7 @@ func (x *FailoverTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverTimes.ProtoReflect.Descriptor instead.
 func (*FailoverTimes) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FailoverTimes) GetProfile() string {
@@ -723,7 +820,7 @@ type Hypervisor struct {
 
 func (x *Hypervisor) Reset() {
 	*x = Hypervisor{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[6]
+	mi := &file_debvisor_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -735,7 +832,7 @@ func (x *Hypervisor) String() string {
 func (*Hypervisor) ProtoMessage() {}
 
 func (x *Hypervisor) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[6]
+	mi := &file_debvisor_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -748,7 +845,7 @@ func (x *Hypervisor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hypervisor.ProtoReflect.Descriptor instead.
 func (*Hypervisor) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Hypervisor) GetDriver() string {
@@ -861,7 +958,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[7]
+	mi := &file_debvisor_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -873,7 +970,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[7]
+	mi := &file_debvisor_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -886,7 +983,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Capacity) GetCpus() int32 {
@@ -912,21 +1009,25 @@ func (x *Capacity) GetReservedBytes() int64 {
 
 // PoolStatus is a pool as one node sees it.
 type PoolStatus struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Pool          string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
-	TotalBytes    int64                  `protobuf:"varint,2,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
-	FreeBytes     int64                  `protobuf:"varint,3,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	Warning       string                 `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
-	Fences        bool                   `protobuf:"varint,6,opt,name=fences,proto3" json:"fences,omitempty"`
-	FencesReason  string                 `protobuf:"bytes,7,opt,name=fences_reason,json=fencesReason,proto3" json:"fences_reason,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Pool         string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
+	TotalBytes   int64                  `protobuf:"varint,2,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	FreeBytes    int64                  `protobuf:"varint,3,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	Reason       string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	Warning      string                 `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
+	Fences       bool                   `protobuf:"varint,6,opt,name=fences,proto3" json:"fences,omitempty"`
+	FencesReason string                 `protobuf:"bytes,7,opt,name=fences_reason,json=fencesReason,proto3" json:"fences_reason,omitempty"`
+	// encrypted, plain or unknown.
+	Encryption string `protobuf:"bytes,8,opt,name=encryption,proto3" json:"encryption,omitempty"`
+	// It is unavailable until its encrypted storage is unlocked.
+	Locked        bool `protobuf:"varint,9,opt,name=locked,proto3" json:"locked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PoolStatus) Reset() {
 	*x = PoolStatus{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[8]
+	mi := &file_debvisor_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1039,7 @@ func (x *PoolStatus) String() string {
 func (*PoolStatus) ProtoMessage() {}
 
 func (x *PoolStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[8]
+	mi := &file_debvisor_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1052,7 @@ func (x *PoolStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolStatus.ProtoReflect.Descriptor instead.
 func (*PoolStatus) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PoolStatus) GetPool() string {
@@ -1003,6 +1104,20 @@ func (x *PoolStatus) GetFencesReason() string {
 	return ""
 }
 
+func (x *PoolStatus) GetEncryption() string {
+	if x != nil {
+		return x.Encryption
+	}
+	return ""
+}
+
+func (x *PoolStatus) GetLocked() bool {
+	if x != nil {
+		return x.Locked
+	}
+	return false
+}
+
 // NodeNetwork describes the network devices of a node.
 type NodeNetwork struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -1020,7 +1135,7 @@ type NodeNetwork struct {
 
 func (x *NodeNetwork) Reset() {
 	*x = NodeNetwork{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[9]
+	mi := &file_debvisor_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1032,7 +1147,7 @@ func (x *NodeNetwork) String() string {
 func (*NodeNetwork) ProtoMessage() {}
 
 func (x *NodeNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[9]
+	mi := &file_debvisor_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1045,7 +1160,7 @@ func (x *NodeNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeNetwork.ProtoReflect.Descriptor instead.
 func (*NodeNetwork) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *NodeNetwork) GetBridges() []*Bridge {
@@ -1114,7 +1229,7 @@ type Bridge struct {
 
 func (x *Bridge) Reset() {
 	*x = Bridge{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[10]
+	mi := &file_debvisor_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1241,7 @@ func (x *Bridge) String() string {
 func (*Bridge) ProtoMessage() {}
 
 func (x *Bridge) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[10]
+	mi := &file_debvisor_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1254,7 @@ func (x *Bridge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bridge.ProtoReflect.Descriptor instead.
 func (*Bridge) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Bridge) GetName() string {
@@ -1166,7 +1281,7 @@ type NetworkProblem struct {
 
 func (x *NetworkProblem) Reset() {
 	*x = NetworkProblem{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[11]
+	mi := &file_debvisor_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1178,7 +1293,7 @@ func (x *NetworkProblem) String() string {
 func (*NetworkProblem) ProtoMessage() {}
 
 func (x *NetworkProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[11]
+	mi := &file_debvisor_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1191,7 +1306,7 @@ func (x *NetworkProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkProblem.ProtoReflect.Descriptor instead.
 func (*NetworkProblem) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NetworkProblem) GetNetwork() string {
@@ -1219,7 +1334,7 @@ type RegisterNodeRequest struct {
 
 func (x *RegisterNodeRequest) Reset() {
 	*x = RegisterNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[12]
+	mi := &file_debvisor_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1346,7 @@ func (x *RegisterNodeRequest) String() string {
 func (*RegisterNodeRequest) ProtoMessage() {}
 
 func (x *RegisterNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[12]
+	mi := &file_debvisor_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1359,7 @@ func (x *RegisterNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNodeRequest.ProtoReflect.Descriptor instead.
 func (*RegisterNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RegisterNodeRequest) GetWitness() bool {
@@ -1274,7 +1389,7 @@ type RegisterNodeResponse struct {
 
 func (x *RegisterNodeResponse) Reset() {
 	*x = RegisterNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[13]
+	mi := &file_debvisor_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1401,7 @@ func (x *RegisterNodeResponse) String() string {
 func (*RegisterNodeResponse) ProtoMessage() {}
 
 func (x *RegisterNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[13]
+	mi := &file_debvisor_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1414,7 @@ func (x *RegisterNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNodeResponse.ProtoReflect.Descriptor instead.
 func (*RegisterNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RegisterNodeResponse) GetName() string {
@@ -1332,7 +1447,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[14]
+	mi := &file_debvisor_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1459,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[14]
+	mi := &file_debvisor_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1472,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HeartbeatRequest) GetName() string {
@@ -1377,7 +1492,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[15]
+	mi := &file_debvisor_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1389,7 +1504,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[15]
+	mi := &file_debvisor_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1402,7 +1517,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HeartbeatResponse) GetNode() *Node {
@@ -1430,7 +1545,7 @@ type GetNodeRequest struct {
 
 func (x *GetNodeRequest) Reset() {
 	*x = GetNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[16]
+	mi := &file_debvisor_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1557,7 @@ func (x *GetNodeRequest) String() string {
 func (*GetNodeRequest) ProtoMessage() {}
 
 func (x *GetNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[16]
+	mi := &file_debvisor_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1570,7 @@ func (x *GetNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNodeRequest.ProtoReflect.Descriptor instead.
 func (*GetNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetNodeRequest) GetName() string {
@@ -1488,7 +1603,7 @@ type GetNodeResponse struct {
 
 func (x *GetNodeResponse) Reset() {
 	*x = GetNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[17]
+	mi := &file_debvisor_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1500,7 +1615,7 @@ func (x *GetNodeResponse) String() string {
 func (*GetNodeResponse) ProtoMessage() {}
 
 func (x *GetNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[17]
+	mi := &file_debvisor_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1513,7 +1628,7 @@ func (x *GetNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNodeResponse.ProtoReflect.Descriptor instead.
 func (*GetNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetNodeResponse) GetNode() *Node {
@@ -1536,7 +1651,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[18]
+	mi := &file_debvisor_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1548,7 +1663,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[18]
+	mi := &file_debvisor_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1561,7 +1676,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListNodesRequest) GetLabel() []string {
@@ -1612,7 +1727,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[19]
+	mi := &file_debvisor_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1624,7 +1739,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[19]
+	mi := &file_debvisor_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1637,7 +1752,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListNodesResponse) GetItems() []*Node {
@@ -1690,7 +1805,7 @@ type ScheduleNodeRequest struct {
 
 func (x *ScheduleNodeRequest) Reset() {
 	*x = ScheduleNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[20]
+	mi := &file_debvisor_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1702,7 +1817,7 @@ func (x *ScheduleNodeRequest) String() string {
 func (*ScheduleNodeRequest) ProtoMessage() {}
 
 func (x *ScheduleNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[20]
+	mi := &file_debvisor_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1715,7 +1830,7 @@ func (x *ScheduleNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleNodeRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ScheduleNodeRequest) GetName() string {
@@ -1763,7 +1878,7 @@ type ScheduleNodeResponse struct {
 
 func (x *ScheduleNodeResponse) Reset() {
 	*x = ScheduleNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[21]
+	mi := &file_debvisor_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1890,7 @@ func (x *ScheduleNodeResponse) String() string {
 func (*ScheduleNodeResponse) ProtoMessage() {}
 
 func (x *ScheduleNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[21]
+	mi := &file_debvisor_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1903,7 @@ func (x *ScheduleNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleNodeResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{21}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ScheduleNodeResponse) GetNode() *Node {
@@ -1819,7 +1934,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[22]
+	mi := &file_debvisor_v1_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1946,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[22]
+	mi := &file_debvisor_v1_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +1959,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{22}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DrainNodeRequest) GetName() string {
@@ -1885,7 +2000,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[23]
+	mi := &file_debvisor_v1_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1897,7 +2012,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[23]
+	mi := &file_debvisor_v1_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1910,7 +2025,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{23}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DrainNodeResponse) GetTask() *Task {
@@ -1931,8 +2046,7 @@ var File_debvisor_v1_node_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe4\n" +
-	"\n" +
+	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf3\v\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1975,10 +2089,22 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\fcpu_features\x18  \x03(\tR\vcpuFeatures\x125\n" +
 	"\bhardware\x18! \x01(\v2\x19.debvisor.v1.NodeHardwareR\bhardware\x128\n" +
 	"\tresources\x18\" \x01(\v2\x1a.debvisor.v1.NodeResourcesR\tresources\x12)\n" +
-	"\x10fallback_address\x18# \x01(\tR\x0ffallbackAddress\x1a9\n" +
+	"\x10fallback_address\x18# \x01(\tR\x0ffallbackAddress\x12#\n" +
+	"\rmachine_types\x18$ \x03(\tR\fmachineTypes\x12+\n" +
+	"\x11migration_blocker\x18% \x01(\tR\x10migrationBlocker\x12;\n" +
+	"\n" +
+	"encryption\x18& \x01(\v2\x1b.debvisor.v1.NodeEncryptionR\n" +
+	"encryption\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9f\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x85\x01\n" +
+	"\x0eNodeEncryption\x12%\n" +
+	"\x0edata_directory\x18\x01 \x01(\tR\rdataDirectory\x12\x18\n" +
+	"\alibvirt\x18\x02 \x01(\tR\alibvirt\x12\x12\n" +
+	"\x04swap\x18\x03 \x01(\tR\x04swap\x12\x1e\n" +
+	"\n" +
+	"passphrase\x18\x04 \x03(\tR\n" +
+	"passphrase\"\x9f\x01\n" +
 	"\rNodeResources\x124\n" +
 	"\n" +
 	"numa_nodes\x18\x01 \x03(\v2\x15.debvisor.v1.NUMANodeR\tnumaNodes\x12\x16\n" +
@@ -2030,7 +2156,7 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\bCapacity\x12\x12\n" +
 	"\x04cpus\x18\x01 \x01(\x05R\x04cpus\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\x12%\n" +
-	"\x0ereserved_bytes\x18\x03 \x01(\x03R\rreservedBytes\"\xcf\x01\n" +
+	"\x0ereserved_bytes\x18\x03 \x01(\x03R\rreservedBytes\"\x87\x02\n" +
 	"\n" +
 	"PoolStatus\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x1f\n" +
@@ -2041,7 +2167,11 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x18\n" +
 	"\awarning\x18\x05 \x01(\tR\awarning\x12\x16\n" +
 	"\x06fences\x18\x06 \x01(\bR\x06fences\x12#\n" +
-	"\rfences_reason\x18\a \x01(\tR\ffencesReason\"\xb4\x02\n" +
+	"\rfences_reason\x18\a \x01(\tR\ffencesReason\x12\x1e\n" +
+	"\n" +
+	"encryption\x18\b \x01(\tR\n" +
+	"encryption\x12\x16\n" +
+	"\x06locked\x18\t \x01(\bR\x06locked\"\xb4\x02\n" +
 	"\vNodeNetwork\x12-\n" +
 	"\abridges\x18\x01 \x03(\v2\x13.debvisor.v1.BridgeR\abridges\x12\x18\n" +
 	"\adevices\x18\x02 \x03(\tR\adevices\x12\x1a\n" +
@@ -2134,82 +2264,84 @@ func file_debvisor_v1_node_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_node_proto_rawDescData
 }
 
-var file_debvisor_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_debvisor_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_debvisor_v1_node_proto_goTypes = []any{
 	(*Node)(nil),                  // 0: debvisor.v1.Node
-	(*NodeResources)(nil),         // 1: debvisor.v1.NodeResources
-	(*NUMANode)(nil),              // 2: debvisor.v1.NUMANode
-	(*CPUCore)(nil),               // 3: debvisor.v1.CPUCore
-	(*NodeHardware)(nil),          // 4: debvisor.v1.NodeHardware
-	(*FailoverTimes)(nil),         // 5: debvisor.v1.FailoverTimes
-	(*Hypervisor)(nil),            // 6: debvisor.v1.Hypervisor
-	(*Capacity)(nil),              // 7: debvisor.v1.Capacity
-	(*PoolStatus)(nil),            // 8: debvisor.v1.PoolStatus
-	(*NodeNetwork)(nil),           // 9: debvisor.v1.NodeNetwork
-	(*Bridge)(nil),                // 10: debvisor.v1.Bridge
-	(*NetworkProblem)(nil),        // 11: debvisor.v1.NetworkProblem
-	(*RegisterNodeRequest)(nil),   // 12: debvisor.v1.RegisterNodeRequest
-	(*RegisterNodeResponse)(nil),  // 13: debvisor.v1.RegisterNodeResponse
-	(*HeartbeatRequest)(nil),      // 14: debvisor.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),     // 15: debvisor.v1.HeartbeatResponse
-	(*GetNodeRequest)(nil),        // 16: debvisor.v1.GetNodeRequest
-	(*GetNodeResponse)(nil),       // 17: debvisor.v1.GetNodeResponse
-	(*ListNodesRequest)(nil),      // 18: debvisor.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),     // 19: debvisor.v1.ListNodesResponse
-	(*ScheduleNodeRequest)(nil),   // 20: debvisor.v1.ScheduleNodeRequest
-	(*ScheduleNodeResponse)(nil),  // 21: debvisor.v1.ScheduleNodeResponse
-	(*DrainNodeRequest)(nil),      // 22: debvisor.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),     // 23: debvisor.v1.DrainNodeResponse
-	nil,                           // 24: debvisor.v1.Node.LabelsEntry
-	nil,                           // 25: debvisor.v1.ScheduleNodeRequest.LabelsEntry
-	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
-	(*BoardAnswer)(nil),           // 27: debvisor.v1.BoardAnswer
-	(*Plan)(nil),                  // 28: debvisor.v1.Plan
-	(*Task)(nil),                  // 29: debvisor.v1.Task
+	(*NodeEncryption)(nil),        // 1: debvisor.v1.NodeEncryption
+	(*NodeResources)(nil),         // 2: debvisor.v1.NodeResources
+	(*NUMANode)(nil),              // 3: debvisor.v1.NUMANode
+	(*CPUCore)(nil),               // 4: debvisor.v1.CPUCore
+	(*NodeHardware)(nil),          // 5: debvisor.v1.NodeHardware
+	(*FailoverTimes)(nil),         // 6: debvisor.v1.FailoverTimes
+	(*Hypervisor)(nil),            // 7: debvisor.v1.Hypervisor
+	(*Capacity)(nil),              // 8: debvisor.v1.Capacity
+	(*PoolStatus)(nil),            // 9: debvisor.v1.PoolStatus
+	(*NodeNetwork)(nil),           // 10: debvisor.v1.NodeNetwork
+	(*Bridge)(nil),                // 11: debvisor.v1.Bridge
+	(*NetworkProblem)(nil),        // 12: debvisor.v1.NetworkProblem
+	(*RegisterNodeRequest)(nil),   // 13: debvisor.v1.RegisterNodeRequest
+	(*RegisterNodeResponse)(nil),  // 14: debvisor.v1.RegisterNodeResponse
+	(*HeartbeatRequest)(nil),      // 15: debvisor.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),     // 16: debvisor.v1.HeartbeatResponse
+	(*GetNodeRequest)(nil),        // 17: debvisor.v1.GetNodeRequest
+	(*GetNodeResponse)(nil),       // 18: debvisor.v1.GetNodeResponse
+	(*ListNodesRequest)(nil),      // 19: debvisor.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),     // 20: debvisor.v1.ListNodesResponse
+	(*ScheduleNodeRequest)(nil),   // 21: debvisor.v1.ScheduleNodeRequest
+	(*ScheduleNodeResponse)(nil),  // 22: debvisor.v1.ScheduleNodeResponse
+	(*DrainNodeRequest)(nil),      // 23: debvisor.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),     // 24: debvisor.v1.DrainNodeResponse
+	nil,                           // 25: debvisor.v1.Node.LabelsEntry
+	nil,                           // 26: debvisor.v1.ScheduleNodeRequest.LabelsEntry
+	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
+	(*BoardAnswer)(nil),           // 28: debvisor.v1.BoardAnswer
+	(*Plan)(nil),                  // 29: debvisor.v1.Plan
+	(*Task)(nil),                  // 30: debvisor.v1.Task
 }
 var file_debvisor_v1_node_proto_depIdxs = []int32{
-	24, // 0: debvisor.v1.Node.labels:type_name -> debvisor.v1.Node.LabelsEntry
-	26, // 1: debvisor.v1.Node.created_at:type_name -> google.protobuf.Timestamp
-	26, // 2: debvisor.v1.Node.modified_at:type_name -> google.protobuf.Timestamp
-	6,  // 3: debvisor.v1.Node.hypervisor:type_name -> debvisor.v1.Hypervisor
-	7,  // 4: debvisor.v1.Node.capacity:type_name -> debvisor.v1.Capacity
-	8,  // 5: debvisor.v1.Node.pools:type_name -> debvisor.v1.PoolStatus
-	9,  // 6: debvisor.v1.Node.network:type_name -> debvisor.v1.NodeNetwork
-	26, // 7: debvisor.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
-	27, // 8: debvisor.v1.Node.board:type_name -> debvisor.v1.BoardAnswer
-	5,  // 9: debvisor.v1.Node.failover:type_name -> debvisor.v1.FailoverTimes
-	4,  // 10: debvisor.v1.Node.hardware:type_name -> debvisor.v1.NodeHardware
-	1,  // 11: debvisor.v1.Node.resources:type_name -> debvisor.v1.NodeResources
-	2,  // 12: debvisor.v1.NodeResources.numa_nodes:type_name -> debvisor.v1.NUMANode
-	3,  // 13: debvisor.v1.NUMANode.cores:type_name -> debvisor.v1.CPUCore
-	10, // 14: debvisor.v1.NodeNetwork.bridges:type_name -> debvisor.v1.Bridge
-	11, // 15: debvisor.v1.NodeNetwork.problems:type_name -> debvisor.v1.NetworkProblem
-	28, // 16: debvisor.v1.RegisterNodeResponse.plan:type_name -> debvisor.v1.Plan
-	0,  // 17: debvisor.v1.HeartbeatResponse.node:type_name -> debvisor.v1.Node
-	0,  // 18: debvisor.v1.GetNodeResponse.node:type_name -> debvisor.v1.Node
-	0,  // 19: debvisor.v1.ListNodesResponse.items:type_name -> debvisor.v1.Node
-	25, // 20: debvisor.v1.ScheduleNodeRequest.labels:type_name -> debvisor.v1.ScheduleNodeRequest.LabelsEntry
-	0,  // 21: debvisor.v1.ScheduleNodeResponse.node:type_name -> debvisor.v1.Node
-	28, // 22: debvisor.v1.ScheduleNodeResponse.plan:type_name -> debvisor.v1.Plan
-	29, // 23: debvisor.v1.DrainNodeResponse.task:type_name -> debvisor.v1.Task
-	28, // 24: debvisor.v1.DrainNodeResponse.plan:type_name -> debvisor.v1.Plan
-	12, // 25: debvisor.v1.NodeService.RegisterNode:input_type -> debvisor.v1.RegisterNodeRequest
-	14, // 26: debvisor.v1.NodeService.Heartbeat:input_type -> debvisor.v1.HeartbeatRequest
-	16, // 27: debvisor.v1.NodeService.GetNode:input_type -> debvisor.v1.GetNodeRequest
-	18, // 28: debvisor.v1.NodeService.ListNodes:input_type -> debvisor.v1.ListNodesRequest
-	20, // 29: debvisor.v1.NodeService.ScheduleNode:input_type -> debvisor.v1.ScheduleNodeRequest
-	22, // 30: debvisor.v1.NodeService.DrainNode:input_type -> debvisor.v1.DrainNodeRequest
-	13, // 31: debvisor.v1.NodeService.RegisterNode:output_type -> debvisor.v1.RegisterNodeResponse
-	15, // 32: debvisor.v1.NodeService.Heartbeat:output_type -> debvisor.v1.HeartbeatResponse
-	17, // 33: debvisor.v1.NodeService.GetNode:output_type -> debvisor.v1.GetNodeResponse
-	19, // 34: debvisor.v1.NodeService.ListNodes:output_type -> debvisor.v1.ListNodesResponse
-	21, // 35: debvisor.v1.NodeService.ScheduleNode:output_type -> debvisor.v1.ScheduleNodeResponse
-	23, // 36: debvisor.v1.NodeService.DrainNode:output_type -> debvisor.v1.DrainNodeResponse
-	31, // [31:37] is the sub-list for method output_type
-	25, // [25:31] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	25, // 0: debvisor.v1.Node.labels:type_name -> debvisor.v1.Node.LabelsEntry
+	27, // 1: debvisor.v1.Node.created_at:type_name -> google.protobuf.Timestamp
+	27, // 2: debvisor.v1.Node.modified_at:type_name -> google.protobuf.Timestamp
+	7,  // 3: debvisor.v1.Node.hypervisor:type_name -> debvisor.v1.Hypervisor
+	8,  // 4: debvisor.v1.Node.capacity:type_name -> debvisor.v1.Capacity
+	9,  // 5: debvisor.v1.Node.pools:type_name -> debvisor.v1.PoolStatus
+	10, // 6: debvisor.v1.Node.network:type_name -> debvisor.v1.NodeNetwork
+	27, // 7: debvisor.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
+	28, // 8: debvisor.v1.Node.board:type_name -> debvisor.v1.BoardAnswer
+	6,  // 9: debvisor.v1.Node.failover:type_name -> debvisor.v1.FailoverTimes
+	5,  // 10: debvisor.v1.Node.hardware:type_name -> debvisor.v1.NodeHardware
+	2,  // 11: debvisor.v1.Node.resources:type_name -> debvisor.v1.NodeResources
+	1,  // 12: debvisor.v1.Node.encryption:type_name -> debvisor.v1.NodeEncryption
+	3,  // 13: debvisor.v1.NodeResources.numa_nodes:type_name -> debvisor.v1.NUMANode
+	4,  // 14: debvisor.v1.NUMANode.cores:type_name -> debvisor.v1.CPUCore
+	11, // 15: debvisor.v1.NodeNetwork.bridges:type_name -> debvisor.v1.Bridge
+	12, // 16: debvisor.v1.NodeNetwork.problems:type_name -> debvisor.v1.NetworkProblem
+	29, // 17: debvisor.v1.RegisterNodeResponse.plan:type_name -> debvisor.v1.Plan
+	0,  // 18: debvisor.v1.HeartbeatResponse.node:type_name -> debvisor.v1.Node
+	0,  // 19: debvisor.v1.GetNodeResponse.node:type_name -> debvisor.v1.Node
+	0,  // 20: debvisor.v1.ListNodesResponse.items:type_name -> debvisor.v1.Node
+	26, // 21: debvisor.v1.ScheduleNodeRequest.labels:type_name -> debvisor.v1.ScheduleNodeRequest.LabelsEntry
+	0,  // 22: debvisor.v1.ScheduleNodeResponse.node:type_name -> debvisor.v1.Node
+	29, // 23: debvisor.v1.ScheduleNodeResponse.plan:type_name -> debvisor.v1.Plan
+	30, // 24: debvisor.v1.DrainNodeResponse.task:type_name -> debvisor.v1.Task
+	29, // 25: debvisor.v1.DrainNodeResponse.plan:type_name -> debvisor.v1.Plan
+	13, // 26: debvisor.v1.NodeService.RegisterNode:input_type -> debvisor.v1.RegisterNodeRequest
+	15, // 27: debvisor.v1.NodeService.Heartbeat:input_type -> debvisor.v1.HeartbeatRequest
+	17, // 28: debvisor.v1.NodeService.GetNode:input_type -> debvisor.v1.GetNodeRequest
+	19, // 29: debvisor.v1.NodeService.ListNodes:input_type -> debvisor.v1.ListNodesRequest
+	21, // 30: debvisor.v1.NodeService.ScheduleNode:input_type -> debvisor.v1.ScheduleNodeRequest
+	23, // 31: debvisor.v1.NodeService.DrainNode:input_type -> debvisor.v1.DrainNodeRequest
+	14, // 32: debvisor.v1.NodeService.RegisterNode:output_type -> debvisor.v1.RegisterNodeResponse
+	16, // 33: debvisor.v1.NodeService.Heartbeat:output_type -> debvisor.v1.HeartbeatResponse
+	18, // 34: debvisor.v1.NodeService.GetNode:output_type -> debvisor.v1.GetNodeResponse
+	20, // 35: debvisor.v1.NodeService.ListNodes:output_type -> debvisor.v1.ListNodesResponse
+	22, // 36: debvisor.v1.NodeService.ScheduleNode:output_type -> debvisor.v1.ScheduleNodeResponse
+	24, // 37: debvisor.v1.NodeService.DrainNode:output_type -> debvisor.v1.DrainNodeResponse
+	32, // [32:38] is the sub-list for method output_type
+	26, // [26:32] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_node_proto_init() }
@@ -2225,7 +2357,7 @@ func file_debvisor_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_node_proto_rawDesc), len(file_debvisor_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
