@@ -31,6 +31,21 @@ multipathd reconfigure
 iscsiadm --mode discovery --type sendtargets --portal 10.0.0.1
 iscsiadm --mode discovery --type sendtargets --portal 10.0.0.11
 iscsiadm --mode node --login`
+	// Under emulation, a guest's AppArmor profile compiles more slowly than a start may take. The container has the same parser.
+	serveParser = `tar -x
+systemd-run -q systemd-socket-activate --accept --inetd --listen 7000 \
+  /usr/sbin/apparmor_parser --stdout --skip-cache --skip-kernel-load -M /root/features`
+	useParser = `dpkg-divert --quiet --rename --add /usr/sbin/apparmor_parser
+install /dev/stdin /usr/sbin/apparmor_parser <<'END'
+#!/bin/sh
+for profile; do :; done
+case "$1 $profile" in
+'-a '*/libvirt-* | '-r '*/libvirt-*) "$0.distrib" -p "$profile" | busybox nc 10.0.0.1 7000 | "$0.distrib" --replace --binary ;;
+*) exec "$0.distrib" "$@" ;;
+esac
+END
+cp -r /sys/kernel/security/apparmor/features .
+tar -c features`
 	poolLUN  = "360000000000000000e00000000010001"
 	otherLUN = "360000000000000000e00000000020001"
 
@@ -53,7 +68,10 @@ func TestTheSANAndNASGuidesWorkOnDebian(t *testing.T) {
 	array.must(startArray)
 	h.until("true")
 	h.put(deb, filepath.Base(deb))
-	h.must("dpkg --install debvisor_*.deb; echo Optimize=no-expr-simplify >>/etc/apparmor/parser.conf")
+	h.must("dpkg --install debvisor_*.deb")
+	if out, err := array.run(serveParser, strings.NewReader(h.must(useParser))); err != nil {
+		t.Fatal(out, err)
+	}
 	h.must(strings.Replace(startSingleNode, `hypervisor = "sim"\n`, "", 1))
 	h.until("debvisor node list | grep live")
 	hasText(t, h.must("systemctl show -p ControlGroup debvisor"), "/debvisor.slice/")
@@ -92,7 +110,7 @@ func (h stockHost) createSANPool() {
 	h.must(connectLUNs)
 	h.until("test $(multipath -ll | grep -c 'active ready') = 4")
 	h.must("debvisor pool create san --driver san --volume-group vms || true")
-	h.until(`debvisor pool show san | grep 'not found'`)
+	h.until(`debvisor pool show san | grep 'does not see volume group vms'`)
 	h.must(strings.Replace(indented("sh"), "WWID", poolLUN, 1))
 	h.must("debvisor vm create db --memory 64MiB --disk 256MiB --pool san --network none --no-wait")
 	h.until("debvisor vm list | grep '^db *running'")
