@@ -12,6 +12,7 @@ ip address add 10.0.0.254/24 dev switch
 mount --rbind /dev "$roots/tree/dev"
 mount -t tmpfs none "$roots/tree/var/lib/tang"
 chroot "$roots/tree" /usr/libexec/tangd-keygen /var/lib/tang
+# shellcheck disable=SC2016 # the inner shell expands it
 chroot "$roots/tree" sh -c 'jose jwk thp -a S256 -i $(grep -l verify /var/lib/tang/*.jwk)' >"$work/thumbprint"
 on() {
   chroot "$roots/tree" socat TCP-LISTEN:80,reuseaddr,fork 'EXEC:/usr/libexec/tangd /var/lib/tang' 2>/dev/null </dev/null &

@@ -78,6 +78,7 @@ func TestEveryTextFieldIsAReferenceOrKnownNotToBeOne(t *testing.T) {
 			known = append(known, f.Path)
 		}
 		_, paths := filled(kind)
+		paths = slices.DeleteFunc(paths, func(path string) bool { return strings.HasSuffix(path, ".-") }) // not stored
 		if paths = slices.DeleteFunc(paths, func(path string) bool { return slices.Contains(known, path) }); len(paths) > 0 {
 			t.Errorf("tag these fields with refers, or list them in %s:\n%s: %s", file, kind.Name, strings.Join(paths, " "))
 		}

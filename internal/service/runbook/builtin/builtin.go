@@ -38,6 +38,8 @@ var builtins = []struct{ rule, command, advice string }{
 	{"host-memory-low", "balance", "Migrate VMs to other nodes, or lower the memory overcommit ratio."},
 	{"disk-failing", "node hardware NAME", "Back up the VMs and move their data off the disk. Replace the disk only after that."},
 	{"storage-degraded", "node hardware NAME", "Back up the VMs first. Then replace the failed disk, or repair the path."},
+	{"ceph-unhealthy", "health KIND/NAME", "Run ceph health detail, and repair what it names. Reboot no host until Ceph has recovered."},
+	{"vm-not-migratable", "health vm/NAME", "Update the other nodes, or restart the VM so that it gets a machine version that they share."},
 	{"link-degraded", "node hardware NAME", "Check the cable and the switch port of the failed link. Leave the working link connected."},
 	{"service-panicked", "health node/NAME", "Collect a support bundle for a bug report, then restart the node's agent."},
 	{"audit-log-damaged", "health node/NAME", "Check the node's disk, then run the repair that the condition names."},
