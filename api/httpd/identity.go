@@ -88,6 +88,9 @@ func (x *exchange) clone(in *vmInput) error {
 	if body.Start {
 		vm.Power = api.PowerOn
 	}
+	if vm.CPUWeight > api.CPUWeightDefault { // an administrator has granted that to one VM
+		vm.CPUWeight = 0
+	}
 	if err := vm.Validate(); err != nil {
 		return api.AsError(err).OnMissing(api.KindVM, api.Key(vm.Tenant, vm.Name))
 	}

@@ -34,6 +34,14 @@ func (r *record) keepIdentity(now *plugins.DomainSpec, have, wanted plugins.Doma
 	if now.GenerationID != have.GenerationID {
 		wait("generation_id: changed; applied at the next start")
 	}
+	now.NICs = slices.Clone(now.NICs)
+	for i, nic := range now.NICs {
+		at := slices.IndexFunc(have.NICs, func(n plugins.NICSpec) bool { return n.MAC == nic.MAC })
+		if at >= 0 && have.NICs[at].PhysicalSlot != nic.PhysicalSlot {
+			wait("nics.%s.physical_slot: changed; applied at the next start", nic.MAC)
+			now.NICs[i].PhysicalSlot = have.NICs[at].PhysicalSlot
+		}
+	}
 	now.GenerationID = have.GenerationID
 	now.KeptMachineVersion = have.KeptMachineVersion
 	now.SharedMachineVersion = have.SharedMachineVersion

@@ -3,6 +3,7 @@ package secret
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -28,6 +29,8 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	p.backend, _ = service.Backend[Backend](c)
 	p.noteRestarts(ctx)
 	p.noteClusterShutdown(ctx)
+	p.noteDeletions()
+	p.checkSeeds(ctx)
 	had := map[[2]string]bool{} // by the ID of an object: its references and its dependencies
 	for _, use := range fsm.ExternalSecretUses(plan.Before) {
 		had[[2]string{use.Object.ID, use.Key}] = true
@@ -47,6 +50,42 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 		}
 	}
 	return nil
+}
+
+// noteDeletions covers the references that do not prevent the deletion of a secret.
+func (p planner) noteDeletions() {
+	var used map[string]bool
+	for _, c := range p.Changes {
+		if c.Kind != api.KindSecret || fsm.Secrets.Get(p.After, c.Key) != nil {
+			continue
+		}
+		if used == nil {
+			used = usedSecrets(p.After)
+		}
+		if used[c.Key] {
+			_, name := api.SplitKey(c.Key)
+			p.Add(plannote.Warning("secret_needed", "a VM in the trash, a snapshot or a backup refers to secret %s, and cannot be "+
+				"restored with its settings until the secret exists again", api.WrittenSecret(name)).On(c.Kind, c.Key))
+		}
+	}
+}
+
+// checkSeeds finds a new password or answer file that would keep its VM from starting.
+func (p planner) checkSeeds(ctx context.Context) {
+	for _, c := range p.Changes {
+		vm := fsm.VMs.Get(p.After, c.Key)
+		if c.Kind != api.KindVM || vm == nil || vm.CloudInit == nil || p.backend == nil {
+			continue
+		}
+		hasPassword := slices.ContainsFunc(vm.CloudInit.Users, func(u api.CloudInitUser) bool { return u.PasswordSecret != "" })
+		was := fsm.VMs.Get(p.Before, c.Key)
+		if !hasPassword && vm.CloudInit.UnattendSecret == "" || was != nil && slices.Equal(was.SecretRefs(), vm.SecretRefs()) {
+			continue
+		}
+		if problem, err := p.backend.CheckValues(ctx, vm); err == nil && problem != "" { // otherwise its start reports it
+			p.Add(plannote.Warning("secret_unusable", "vm %s cannot start: %s", vm.Name, problem).On(c.Kind, c.Key))
+		}
+	}
 }
 
 // checkReference never contacts a store that is not saved yet, which would send a credential to an unapproved address.

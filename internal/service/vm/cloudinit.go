@@ -21,7 +21,9 @@ func noteCloudInit(plan *service.Plan, was, vm *api.VM) {
 		return
 	}
 	advice := `run "cloud-init clean" in the guest and restart the VM, or replace the VM; `
-	if vm.OS == api.OSWindows && vm.CloudInit == nil { // that is how its CD-ROM is ejected
+	if vm.OS == api.OSWindows && vm.CloudInit == nil && vm.HypervisorType() == api.HypervisorKVM {
+		plan.Add(plannote.Info("cloud_init", "the cloud-init CD-ROM of vm %s is ejected at once; only its empty drive stays", vm.Name).
+			On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 		return
 	}
 	if vm.OS == api.OSWindows {

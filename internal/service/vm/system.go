@@ -12,7 +12,7 @@ import (
 
 const netBIOSNameMax = 15
 
-// noteSystems warns of the cloud-init settings that cannot work for a VM's operating system, once, in the plan that brings them.
+// noteSystems warns of the settings that cannot work for a VM's firmware or operating system, once, in the plan that brings them.
 func noteSystems(plan *service.Plan) {
 	for _, c := range plan.Changes {
 		vm := fsm.VMs.Get(plan.After, c.Key)
@@ -29,14 +29,21 @@ func noteSystems(plan *service.Plan) {
 }
 
 func ineffectiveSettings(vm *api.VM) (found []string) {
-	if vm == nil || vm.CloudInit == nil {
+	if vm == nil {
 		return nil
 	}
-	seed := vm.CloudInit
 	add := func(applies bool, text string) {
 		if applies {
 			found = append(found, text)
 		}
+	}
+	boot := vm.BootDisk()
+	emulatedSCSI := vm.SCSIController != "" && vm.SCSIController != api.SCSIVirtio
+	add(vm.Firmware == "uefi" && emulatedSCSI && boot != nil && boot.Bus == "scsi",
+		"UEFI cannot boot from the SCSI controller "+vm.SCSIController+"; use BIOS, or another bus for the boot disk")
+	seed := vm.CloudInit
+	if seed == nil {
+		return found
 	}
 	if vm.OS != api.OSWindows {
 		add(seed.UnattendSecret != "", "only Windows reads an answer file")

@@ -29,7 +29,8 @@ func setsAttribute(cmd *cobra.Command, flag, path string) {
 // irregularFlags are the hand-written flags whose names do not follow from their attributes, as ATTRIBUTE:FLAG by noun.
 var irregularFlags = map[string]string{
 	"vm": `disk.size:disk size:disk cdrom.image:cdrom cloud_init.network:network-config cloud_init.user.name:user
-		disk.read_bytes_per_second_max:read-bytes-max disk.write_bytes_per_second_max:write-bytes-max cdrom.name:drive`,
+		disk.read_bytes_per_second_max:read-bytes-max disk.write_bytes_per_second_max:write-bytes-max cdrom.name:drive
+		cpu_limit_percent:cpu-limit nic.bytes_per_second_max:rate-limit`,
 	"user":        "addresses:from tenants:tenant-only",
 	"key":         "addresses:from tenants:tenant-only",
 	"alert":       "secret:credential matchers:match",

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -29,7 +30,7 @@ func (f *nicFlags) flags(a *app, cmd *cobra.Command) {
 	s.StringVar(&f.nic.Link, "link", "", "link state: up (default) or down")
 	s.IntVar(&f.nic.PCISlot, "pci-slot", 0, "fixed PCI slot, 16 to 29 or 33 to 63; 18 gives ens18 or enp6s18 (default: automatic)")
 	s.IntVar(&f.nic.PhysicalSlot, "physical-slot", 0, "PCI Express slot number, as in VMware; 192 gives ens192 (default: none)")
-	s.Var((*byteRate)(&f.nic.BytesPerSecondMax), "rate-limit", "bytes per second in each direction, e.g. 10MiB; 0 removes the limit")
+	s.Var((*byteRate)(&f.nic.BytesPerSecondMax), "rate-limit", "bytes per second in each direction, 128KiB to 3GiB; 0: no limit")
 	s.IntVar(&f.nic.MTU, "mtu", 0, "MTU advertised to the guest, in bytes (default: the network's)")
 	s.StringVar(&f.nic.Model, "model", "", "device model: virtio (default), e1000e (default for Windows), e1000 or rtl8139")
 	s.StringSliceVar(&f.nic.Addresses, "address", nil,
@@ -55,8 +56,11 @@ func (r *byteRate) String() string { return strconv.FormatInt(int64(*r), 10) }
 
 func (r *byteRate) Set(text string) error {
 	bytes, err := sizeFlag("rate-limit", text)
+	if err != nil {
+		return errors.New("it is not a size, e.g. 10MiB")
+	}
 	*r = byteRate(bytes)
-	return err
+	return nil
 }
 
 // set changes what was given. It reports whether anything was.
@@ -170,7 +174,24 @@ func (a *app) nicTable(vm *api.VM) string {
 			t.rows[i] = slices.Insert(t.rows[i], 2, dash(strings.Join(n.VLANs, ",")))
 		}
 	}
+	if slices.ContainsFunc(vm.NICs, func(n api.NIC) bool { return nicOptions(n) != "" }) {
+		t.titles = append(t.titles, "OPTIONS")
+		for i, n := range vm.NICs {
+			t.rows[i] = append(t.rows[i], dash(nicOptions(n)))
+		}
+	}
 	return t.render(a.limit())
+}
+
+func nicOptions(n api.NIC) string {
+	var options []string
+	if n.PhysicalSlot != 0 {
+		options = append(options, fmt.Sprint("slot ", n.PhysicalSlot))
+	}
+	if n.BytesPerSecondMax != 0 {
+		options = append(options, "limit "+api.FormatSize(n.BytesPerSecondMax)+"/s")
+	}
+	return strings.Join(options, ", ")
 }
 
 // nicAt finds an interface by its MAC or by its network.

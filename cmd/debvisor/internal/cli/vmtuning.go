@@ -19,7 +19,7 @@ func tuningFlags(cmd *cobra.Command, vm *api.VM) {
 	s.StringVar(&vm.HugePages, "huge-pages", "", "back the memory with the node's reserved huge pages: 2MiB, 1GiB or off (default)")
 	s.BoolVar(&vm.DedicatedCPUs, "dedicated-cpus", false, "pin each vCPU to a host CPU that no other VM uses, on one NUMA node")
 	s.IntVar(&vm.CPUWeight, "cpu-weight", 0, "share of a busy node's CPUs relative to other VMs, 2 to 10000 (default: 100)")
-	s.IntVar(&vm.CPULimitPercent, "cpu-limit", 0, "percentage of a host CPU that each vCPU may use, 1 to 100 (default: no limit)")
+	s.IntVar(&vm.CPULimitPercent, "cpu-limit", 0, "percentage of a host CPU that each vCPU may use, 1 to 100; 0: no limit")
 	s.BoolVar(&vm.NestedVirtualization, "nested-virtualization", false, "let the guest run its own VMs")
 	s.StringVar(&vm.MachineVersion, "machine-version", "", "QEMU machine version, e.g. 7.2 (default: the newest that its nodes share)")
 	s.StringVar(&vm.GenerationID, "generation-id", "",
@@ -55,6 +55,12 @@ func hardwareText(r *vmRow) string {
 	}
 	if kept.GenerationID != "" {
 		parts = append(parts, "generation ID "+kept.GenerationID)
+	}
+	if r.SCSIController != "" {
+		parts = append(parts, "SCSI controller "+r.SCSIController)
+	}
+	if r.OS == api.OSWindows && r.CloudInit != nil {
+		parts = append(parts, "cloud-init CD-ROM")
 	}
 	if r.CPUWeight != 0 {
 		parts = append(parts, fmt.Sprint("CPU weight ", r.CPUWeight))

@@ -73,6 +73,7 @@
 
   const made = $derived(edited(inputs, draft, baseOf(start.os, defaults), start))
   const vm = $derived(withSetup({ ...withoutHidden(made.object, draft), name, power: on ? undefined : 'off' }, setup, defaults.user))
+  const inFile = $derived(setup.source === 'image' && setup.password ? withPassword(vm, `${name.slice(0, 54)}-password`) : vm)
   const errors = $derived(errorsOf(setup, draft.os))
   const loaded = $derived(offers.loaded && networks.loaded && pools.loaded && !!(answer.now ?? answer.problem))
   const waits = $derived(loaded ? Object.values({ ...errors, ...made.errors })[0] : parts.loading)
@@ -209,7 +210,7 @@
               <input {...attributes} autocomplete="off" autocapitalize="none" spellcheck="false" bind:value={() => setup.user, (value) => (picked.user = value)} />
             {/snippet}
           </Field>
-          <Field label={f.password} hint={f.passwordHint} error={errors.password}>
+          <Field label={f.password} hint={draft.os === 'windows' ? f.windowsPasswordHint : f.passwordHint} error={errors.password}>
             {#snippet children(attributes)}
               <input {...attributes} type="password" autocomplete="new-password" bind:value={() => setup.password ?? '', (value) => (picked.password = value)} />
             {/snippet}
@@ -227,7 +228,7 @@
   {/snippet}
   {#snippet side()}
     {#if answer.problem}<ProblemView problem={answer.problem} />{/if}
-    <VMFile vm={ready ? vm : undefined} {tenant} />
+    <VMFile vm={ready ? inFile : undefined} {tenant} />
   {/snippet}
 </PlannedForm>
 
