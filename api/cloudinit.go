@@ -34,7 +34,7 @@ type CloudInit struct {
 type CloudInitUser struct {
 	Name         string   `json:"name"`
 	SSHKeys      []string `json:"ssh_keys,omitzero"`
-	Sudo         bool     `json:"sudo,omitzero"`                               // allow sudo without a password; on Windows, join Administrators
+	Sudo         bool     `json:"sudo,omitzero"`                               // allow sudo without a password; Windows: join Administrators
 	PasswordHash string   `json:"password_hash,omitzero" private:"credential"` // crypt(5); never a password
 
 	PasswordHashSecret string `json:"password_hash_secret,omitzero"` // name of the secret that holds the hash, instead of password_hash

@@ -16,7 +16,8 @@ func TestSANImagesKeepDiscardedClustersWhereTheNodeCan(t *testing.T) {
 	}
 	file := plugins.Source{Path: "/pool/file", Format: api.FormatQCOW2}
 	spec := bareSpec()
-	spec.Disks = []plugins.DiskSpec{{Name: "a", Source: onSAN("a")}, {Name: "b", Source: onSAN("b"), ReadOnly: true}, {Name: "c", Source: file}}
+	spec.Disks = []plugins.DiskSpec{{Name: "a", Source: onSAN("a")}, {Name: "b", Source: onSAN("b"), ReadOnly: true},
+		{Name: "c", Source: file}}
 	text, err := libvirt.Render(spec, "qemu")
 	if err != nil {
 		t.Fatal(err)

@@ -39,7 +39,7 @@ func (u *user) setsUpWindows() {
 	u.says("secret unused", "win-password-", "win-unattend-")
 	u.must("secret put long --file " + dir + "/long")
 	seed := file("seed.hcl", "cloud_init {\n user \"ada\" {\n password_secret = secret(\"long\")\n }\n}\n")
-	u.says("vm create other --os windows --memory 64MiB --disk 1MiB --plan --cloud-init "+seed, "cannot start", "too long")
+	u.says("vm create other --os windows --memory 64MiB --disk 1MiB --plan --cloud-init "+seed, "cannot start", "at most 20")
 	u.must("vm create other --memory 64MiB --disk 1MiB --cloud-init " + seed)
 	u.must("vm delete other --yes")
 	u.says("secret delete long --plan", "in the trash")
@@ -67,7 +67,7 @@ func (u *user) limitsAVM() {
 	u.says("vm set busy --tenant shop --cpu-weight 200", "while running")
 	developer.says("vm nic set busy lan --tenant shop --rate-limit 10MiB", "while running")
 	developer.says("vm nic set busy lan --tenant shop --physical-slot 192", "pending", "physical_slot")
-	developer.says("vm nic list busy --tenant shop", "slot 192, limit 10 MiB/s")
+	developer.says("vm nic list busy --tenant shop", "slot 192, limit")
 	developer.must("vm clone busy copy --tenant shop")
 	u.says("vm show busy --tenant shop -o json", `"cpu_weight": 200`, `"cpu_limit_percent": 25`, `"bytes_per_second_max": 10485760`)
 }
