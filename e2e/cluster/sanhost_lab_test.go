@@ -52,12 +52,13 @@ func (h *sanHost) name() string { return fmt.Sprint("node", h.number) }
 
 func (h *sanHost) powerOn() {
 	machine := lab.Host{LVM: true, MemoryMiB: 2048, Timeout: time.Hour,
-		Modules: []string{"sd_mod", "virtio_scsi", "virtio_net", "softdog", "bridge", "tun", "nf_tables",
+		Modules: []string{"sd_mod", "virtio_scsi", "virtio_net", "softdog", "bridge", "tun", "nf_tables", "nf_conntrack_bridge",
+			"nft_meta_bridge", "nft_ct", "nft_masq", "nft_chain_nat", "nft_reject_inet", "nft_fib_inet",
 			"sch_htb", "sch_sfq", "sch_ingress", "cls_fw", "cls_u32", "act_police"},
 		Programs: []string{"qemu-img", "qemu-nbd", "prlimit", "flock", "virsh", "libvirtd", "qemu-system-x86_64", "tc", "nft"},
 		Copies: []string{"/usr/lib/*/libvirt/connection-driver/libvirt_driver_qemu.so", "/usr/lib/*/qemu/accel-*.so",
 			"/usr/share/libvirt/cpu_map", "/usr/share/qemu/*.bin", "/usr/share/qemu/keymaps", "/usr/share/seabios/*.bin",
-			"/usr/share/qemu/efi-virtio.rom", "/usr/lib/ipxe/qemu/efi-virtio.rom",
+			"/usr/lib/ipxe/qemu/efi-virtio.rom",
 			"/usr/lib/*/qemu/hw-display-virtio-gpu.so", "/usr/lib/*/qemu/hw-display-virtio-gpu-pci.so",
 			"/usr/lib/*/qemu/hw-display-virtio-vga.so"},
 		Files: map[string][]byte{
