@@ -118,7 +118,8 @@ network "granted" {
 firewall "web" {}
 
 image "granted" {
-  for_each = { tiny = "raw", debian = "qcow2", vmlinuz = "raw", initrd = "raw", installer = "raw", win11 = "raw", virtio-win = "raw" }
+  for_each = { tiny = "raw", debian = "qcow2", vmlinuz = "raw", initrd = "raw", installer = "raw", win11 = "raw", virtio-win = "raw",
+    win2025 = "raw" }
   name     = each.key
   format   = each.value
   sha256   = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
@@ -139,7 +140,7 @@ func (u *user) plansExamples(t *testing.T) {
 	u.must("apply --tenant examples -f " + writeIn(t, dir, "granted.hcl", takenForGranted))
 	value := writeIn(t, dir, "value", "canary linden quarry")
 	for secret, tenant := range map[string]string{"ops/oidc": "examples", "hooks/key": "examples", "ops/vault": "ops", "boards/ops": "infra",
-		"db/dump": "examples", "dns/tsig": "infra", "llm/key": "default", "ldap": "default"} {
+		"db/dump": "examples", "dns/tsig": "infra", "llm/key": "default", "ldap": "default", "app1/password": "examples"} {
 		u.must("secret put " + secret + " --tenant " + tenant + " --file " + value)
 	}
 	planned := 0
