@@ -61,7 +61,7 @@ func (u *user) limitsAVM() {
 	u.must("tenant create shop")
 	u.must("network create lan --tenant shop --driver isolated")
 	developer := u.withNewKey("shop --role developer --tenant-only shop")
-	developer.must("vm create busy --tenant shop --memory 64MiB --network lan --cpu-weight 50 --cpu-limit 25")
+	developer.must("vm create busy --tenant shop --memory 64MiB --disk 1MiB --network lan --cpu-weight 50 --cpu-limit 25")
 	developer.failsWith(5, "vm set busy --tenant shop --cpu-weight 200", "update nodes")
 	u.failsWith(1, "vm set busy --tenant shop --cpu-limit 150", "1 to 100")
 	u.says("vm set busy --tenant shop --cpu-weight 200", "while running")
