@@ -4,8 +4,11 @@ package vsphere_test
 
 import (
 	"encoding/json"
+	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/vmware/govmomi/vim25/mo"
@@ -24,10 +27,10 @@ func TestAnUnpreparedGuestKeepsItsNetwork(t *testing.T) {
 		t.Fatal(r)
 	}
 	l := lab.StartLibvirt(t, 2)
+	t.Cleanup(func() { endDHCPServers(filepath.Join(l.Dir(), "cluster")) })
 	s := newSite(t, false, harness.Options{Nodes: 2, Hypervisor: "libvirt", Dir: filepath.Join(l.Dir(), "cluster"),
 		Args: []string{"--libvirt-socket", l.Sockets()[0], "--libvirt-socket", l.Sockets()[1]}})
 	s.Must("network", "create", "inside", "--driver", "nat", "--subnet", "10.80.0.0/24")
-	t.Cleanup(func() { s.removeGuests("web", "inside") })
 	web := s.add(fakevsphere.VM{Name: "web", Running: true, Disks: []string{raw}})
 	web.Edit(func(vm *mo.VirtualMachine) { vm.Guest.Net[0].IpAddress = []string{lab.UdevGuestAddress} })
 	answers := func(event string) {
@@ -65,8 +68,14 @@ func TestAnUnpreparedGuestKeepsItsNetwork(t *testing.T) {
 	answers("a restore")
 }
 
-// removeGuests lets the nodes end their DHCP servers, which outlive the agents.
-func (s *site) removeGuests(vm, network string) {
-	s.Run("vm", "delete", vm, "--purge", "--yes")
-	s.Run("network", "delete", network, "--yes")
+// endDHCPServers ends the processes whose configuration is below the cluster's directory. They outlive the agents.
+func endDHCPServers(dir string) {
+	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
+	for _, file := range files {
+		arguments, _ := os.ReadFile(file) // the process may have ended
+		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+		if err == nil && strings.Contains(string(arguments), "--conf-file="+dir+"/") {
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+		}
+	}
 }
