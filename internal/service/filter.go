@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
 )
 
 // Filter reports whether a reader may see an object; Caller.Sees is one. It judges a message by the objects that the message
@@ -63,14 +64,26 @@ func unnamed(kind string) string {
 	return "a " + noun + " that you may not read"
 }
 
-// ShownTo returns a condition that is visible to a reader, without any advice that names a hidden object.
+// ShownTo returns a condition that is visible to a reader, without any advice that names a hidden object. The user of a tenant is
+// not told to repair a node, a pool or the cluster.
 func (c *Condition) ShownTo(reader Caller) *Condition {
+	shown := *c
 	advised := c.Advised()
-	if advised.Key == "" || reader.Sees(advised.Kind, advised.Key) {
+	if advised.Key != "" && !reader.Sees(advised.Kind, advised.Key) {
+		return shown.Instead(Advice{Manual: "Ask an administrator, because the next step concerns " + unnamed(advised.Kind) + "."})
+	}
+	if c.State != api.ConditionFailing || c.Advice.Command != "" || !reader.TenantBound() {
 		return c
 	}
-	shown := *c
-	return shown.Instead(Advice{Manual: "Ask an administrator, because the next step concerns " + unnamed(advised.Kind) + "."})
+	kind, name, _ := strings.Cut(c.CausedBy, "/")
+	switch {
+	case kind == api.KindNode && c.Code == api.EventVMDown:
+		return shown.Manually("Ask an administrator to bring node %s back. Once they have confirmed that it stays off, the VM restarts "+
+			"elsewhere if its disks are shared. Otherwise you can then recover it, if it has a backup or a standby.", name)
+	case kind == api.KindNode || kind == api.KindPool || kind == authz.KindCluster:
+		return shown.Manually("Ask an administrator to repair %s %s, which is the cause.", kind, name)
+	}
+	return c
 }
 
 // Objects lists what the reason describes besides the condition's own object, as KIND/KEY. A key without a name stands for

@@ -272,7 +272,7 @@ func judgeTenants(r *service.Report) {
 		c := r.Check(&tenant.Meta, api.NotSetUpBackups)
 		c.Reveals = api.KindBackup
 		c.Do("backup-policy create NAME --store STORE --all-vms --every 24h --tenant %s", tenant.Name)
-		c.Missing("tenant %s has VMs with disks that no backup policy covers: %d", tenant.Name, uncovered[tenant.Name])
+		c.Missing("no backup policy covers %d of the VMs with disks in tenant %s", uncovered[tenant.Name], tenant.Name)
 		if !hasStore(r.View) {
 			c.Because(authz.KindCluster, r.Cluster().Name)
 		}

@@ -30,11 +30,11 @@ type recovery struct {
 	stores   map[string]string          // why a store could not be opened
 	unread   map[string]string          // why the point of a reachable region cannot be read from here, by its ID
 	cloned   map[string]bool            // disks without a copy that are cloned from their source again
+
+	stateOnly bool // the state alone says whether a copy is usable
 }
 
-// choose picks the newest usable copy of each disk that is to be replaced. It changes nothing.
-func choose(c service.Caller, view *fsm.View, vm *api.VM, args api.RecoverVMArgs) (*recovery, error) {
-	in := inventory.New(view, c.Now())
+func newRecovery(c service.Caller, view *fsm.View, in *inventory.Inventory, vm *api.VM, args api.RecoverVMArgs) *recovery {
 	r := &recovery{caller: c, view: view, vm: vm, args: args, lost: in.LostDisks(vm), unread: map[string]string{}, cloned: map[string]bool{},
 		sources: map[string]*inventory.Copy{}, problems: map[*inventory.Copy]string{}, stores: map[string]string{}}
 	r.list(in)
@@ -45,6 +45,13 @@ func choose(c service.Caller, view *fsm.View, vm *api.VM, args api.RecoverVMArgs
 			r.kept = append(r.kept, d)
 		}
 	}
+	return r
+}
+
+// choose picks the newest usable copy of each disk that is to be replaced. It changes nothing.
+func choose(c service.Caller, view *fsm.View, vm *api.VM, args api.RecoverVMArgs) (*recovery, error) {
+	in := inventory.New(view, c.Now())
+	r := newRecovery(c, view, in, vm, args)
 	if err := r.checkVM(); err != nil {
 		return nil, err
 	}
@@ -117,7 +124,7 @@ func (r *recovery) checkVM() error {
 				Do("try again in a minute")
 		}
 	}
-	if len(r.lost) > 0 && r.vm.On() && !inventory.NeedsRecovery(r.view, r.vm) {
+	if r.stillRunning() {
 		return r.refuse("is still running, so it may still be able to use disk %s (%s)", r.lost[0].Name(), r.lost[0].Reason).
 			Do("check that in the guest, and if it cannot, first run: %s", command("vm stop", r.vm, ""))
 	}
@@ -132,6 +139,11 @@ func (r *recovery) checkVM() error {
 	}
 	return r.refuse("has no lost disk").Do("to replace healthy disks, add --from COPY --all-disks; see: %s", command("vm copies", r.vm, "")).
 		Unless("all_disks", "to replace healthy disks, choose a copy and replace all disks")
+}
+
+// stillRunning reports whether a guest may be using a disk that counts as lost.
+func (r *recovery) stillRunning() bool {
+	return len(r.lost) > 0 && r.vm.On() && !inventory.NeedsRecovery(r.view, r.vm)
 }
 
 // beingSearched reports whether a disk is only lost because its node was removed, and a node of that name is about to look for it.
@@ -283,7 +295,9 @@ func (r *recovery) problem(c *inventory.Copy) string {
 	}
 	problem = c.Reason
 	inStore := c.Kind == api.CopyBackup && c.MayExist() || c.OnlyStored || c.Kind == api.CopyStandby && c.Reachable() && !r.promotable(c)
-	if inStore {
+	if inStore && r.stateOnly {
+		problem = inventory.StoreProblem(r.view, c.Stored.Store)
+	} else if inStore {
 		result := Opened{StoreProblem: r.stores[c.Stored.Store]}
 		if result.StoreProblem == "" {
 			result = open(r.caller, r.view, c.Stored)
@@ -309,7 +323,7 @@ func (r *recovery) promotable(standby *inventory.Copy) bool {
 func (r *recovery) obstacle(c *inventory.Copy) (obstacle, next string) {
 	elsewhere := func(d *inventory.Copy) bool { return d.Node != "" && c.Node != "" && d.Node != c.Node }
 	switch {
-	case c.Kind == api.CopyRegion && c.Remote == nil:
+	case c.Kind == api.CopyRegion && c.Remote == nil && !r.stateOnly:
 		return r.regionObstacle(c)
 	case c.Reserved:
 		return "node " + c.Node + " has yet to save it in its store", "wait for that, and run again: " + command("vm recover", r.vm, "")

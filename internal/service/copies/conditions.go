@@ -235,8 +235,8 @@ func adviseNode(view *fsm.View, c *service.Condition) {
 		return
 	}
 	for range fsm.Instances.By(view, "owner", node.Name) {
-		c.Manually("Power on node %s and start its agent, and do not run the repair command. "+
-			"Run it only if the node cannot return, and you have made sure that it is powered off.", node.Name)
+		c.Manually("Power on node %s and start its agent. "+
+			"Confirm that it is off only if it cannot return, and you have made sure that it is powered off.", node.Name)
 		c.Repair(cmdline.New("node confirm-off %s", node.Name).LosingWrites())
 		return
 	}

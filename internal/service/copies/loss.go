@@ -64,17 +64,24 @@ func (r *recovery) lossNote(c *inventory.Copy) api.Note {
 	if r.promotes() { // the plan of the promotion has the loss
 		return plannote.Info("recovery", "vm %s %s", r.vm.Name, subject).On(api.KindVM, keyOf(r.vm))
 	}
-	var loss time.Duration
+	loss := r.loss(c)
+	if loss == 0 {
+		return warning("writes_lost", r.vm, "%s, and loses all writes that are not in it", subject)
+	}
+	return warning("writes_lost", r.vm, "%s, and loses up to %s of writes", subject, api.TimeSpan(loss))
+}
+
+// loss is the longest period of writes that a chosen copy may lack, in whole seconds; 0: it lacks none, or that is unknown.
+func (r *recovery) loss(c *inventory.Copy) (loss time.Duration) {
+	if c.Current || c.Undated || c.Diverged {
+		return 0
+	}
 	for _, d := range r.replaced {
-		if slices.Contains(disks, d.Name()) {
+		if r.sources[d.Name()] == c {
 			loss = max(loss, d.Time.Sub(c.Time))
 		}
 	}
-	if loss == 0 || c.Undated || c.Diverged {
-		return warning("writes_lost", r.vm, "%s, and loses all writes that are not in it", subject)
-	}
-	return warning("writes_lost", r.vm, "%s, and loses up to %s of writes", subject,
-		api.TimeSpan((loss + time.Second - 1).Truncate(time.Second)))
+	return (loss + time.Second - 1).Truncate(time.Second)
 }
 
 // skippedNotes names the newest copy that is passed over for an older one. If that cannot be read, it adds the newest that can.

@@ -40,7 +40,7 @@ func open(c service.Caller, view *fsm.View, b *api.Backup) Opened {
 // the standby has no rounds there; from cluster version 4 its node reports that, and checkVM refuses.
 func (r *recovery) endsBefore(standby, other *inventory.Copy) bool {
 	opener, ok := service.Backend[Opener](r.caller)
-	if !ok || !standby.Undated || standby.Stored == nil || r.view.ClusterVersion() < fsm.VersionDiskRecords {
+	if !ok || r.stateOnly || !standby.Undated || standby.Stored == nil || r.view.ClusterVersion() < fsm.VersionDiskRecords {
 		return false
 	}
 	last, err := opener.LastRound(r.caller.Context(), standby.Stored)

@@ -42,6 +42,10 @@ func routes() []service.Route {
 		service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/lost_vms", Answer: api.LostVMs{},
 			Right:   right(authz.List, api.KindVM),
 			Summary: "List the VMs that have lost a disk"}, listLost),
+		service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/incidents", Answer: []Incident{},
+			Right:       right(authz.List, api.KindVM),
+			Summary:     "List failed nodes and pools, with their VMs and the next step",
+			Description: "No store is opened, so the plan of a recovery may choose another copy."}, listIncidents),
 		service.Handle(service.Route{Method: http.MethodPost, Path: "/v1/vms/{name}/recover", Change: true,
 			Body: api.RecoverVMArgs{}, Answer: api.RecoveredVM{},
 			Right:   right(authz.Revert, api.KindVM),
@@ -119,6 +123,10 @@ func listUnowned(r service.Request, _ *listInput) error {
 	return r.Answer(listOf(Visible(r, all)))
 }
 
+func byPriority(view *fsm.View) []*api.VM {
+	return slices.SortedStableFunc(fsm.VMs.All(view), func(a, b *api.VM) int { return b.Priority - a.Priority })
+}
+
 func listLost(r service.Request, _ *listInput) error {
 	view, err := r.Read()
 	if err != nil {
@@ -130,7 +138,7 @@ func listLost(r service.Request, _ *listInput) error {
 	known := inventory.New(view, r.Now())
 	list := api.LostVMs{Items: []api.LostVM{}}
 	elsewhere := 0
-	for _, vm := range slices.SortedStableFunc(fsm.VMs.All(view), func(a, b *api.VM) int { return b.Priority - a.Priority }) {
+	for _, vm := range byPriority(view) {
 		lost := disksToRecover(view, known, vm)
 		switch {
 		case len(lost) == 0 || fsm.IsTestVM(view, vm) || !r.Decide(authz.Read, api.KindVM, &vm.Meta).Allowed:

@@ -78,7 +78,7 @@ func adviseOn(r *service.Report, c *service.Condition, node string) {
 		c.See("node show %s", node)
 		return
 	}
-	c.Manually("Power on node %s and start its agent, and do not run the repair command. "+
-		"Run it only if the node cannot return, and you have made sure that it is powered off.", node)
+	c.Manually("Power on node %s and start its agent. "+
+		"Confirm that it is off only if it cannot return, and you have made sure that it is powered off.", node)
 	c.Repair(cmdline.New("node confirm-off %s", node).LosingWrites())
 }

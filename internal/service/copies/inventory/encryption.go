@@ -94,7 +94,7 @@ func (e *encryptionParts) addPool(name, poolName, node string) {
 
 // addVolume counts a volume that no node has created yet on the node that is expected to.
 func (e *encryptionParts) addVolume(name string, v *api.Volume, expected string) {
-	if stored := e.replica(v.ID); stored != nil {
+	if stored := e.Replica(v.ID); stored != nil {
 		e.addPool(name, stored.Pool, stored.Node)
 	} else {
 		e.addPool(name, v.Pool, cmp.Or(v.Node, expected))

@@ -143,6 +143,6 @@ func (in *Inventory) Holds(c *Copy, part Part) bool {
 		b := fsm.Backups.Get(in.view, api.Key(c.Tenant, c.Name()))
 		return b != nil && b.State == api.BackupReady
 	}
-	stored := in.replica(part.Volume)
+	stored := in.Replica(part.Volume)
 	return stored != nil && stored.State != api.ReplicaLost
 }

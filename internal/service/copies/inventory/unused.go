@@ -51,7 +51,7 @@ func (in *Inventory) indexVolumes(tenant string) map[string][]unusedVolume {
 	}
 	byVM := map[string][]unusedVolume{}
 	for _, u := range unused {
-		if in.replica(u.ID) != nil {
+		if in.Replica(u.ID) != nil {
 			id := cmp.Or(users[lineage(u.Volume)], in.record(u).VMID)
 			byVM[id] = append(byVM[id], u)
 		}

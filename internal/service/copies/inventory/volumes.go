@@ -56,8 +56,8 @@ func (c *Copy) setState(state, reason string) {
 	}
 }
 
-// replica is where a volume is stored; nil: no node has it.
-func (in *Inventory) replica(volumeID string) *api.Replica {
+// Replica is where a volume is stored; nil: no node has it.
+func (in *Inventory) Replica(volumeID string) *api.Replica {
 	for stored := range fsm.Replicas.By(in.view, "of_id", volumeID) {
 		if !stored.Delete && stored.From == "" {
 			return stored
@@ -70,7 +70,7 @@ func (in *Inventory) replica(volumeID string) *api.Replica {
 func (in *Inventory) addVolume(c *Copy, v *api.Volume, disk string) {
 	c.Parts = append(c.Parts, Part{Name: disk, Volume: v.ID, lineage: lineage(v)})
 	c.Location = "pool " + v.Pool
-	stored := in.replica(v.ID)
+	stored := in.Replica(v.ID)
 	if stored == nil {
 		c.setState(api.CopyIncomplete, "no node has created it yet")
 		return
