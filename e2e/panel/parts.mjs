@@ -2,6 +2,7 @@
 import { createHmac } from 'node:crypto'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { checkWording } from './wording.mjs'
 
 const { PANEL_URL, PANEL_KEY, PANEL_WEB, PANEL_SHOTS, PANEL_BROWSER, PANEL_PATIENCE } = process.env
 export const home = PANEL_URL
@@ -19,6 +20,7 @@ export const launch = () =>
 /** open is a page of somebody else's browser, with nothing in it. */
 export async function open(browser, more = {}) {
   const context = await browser.newContext({ baseURL: home, ignoreHTTPSErrors: true, reducedMotion: 'reduce', ...more })
+  await checkWording(context, web)
   const page = await context.newPage()
   page.setDefaultTimeout(patience)
   return page
@@ -27,10 +29,10 @@ export async function open(browser, more = {}) {
 /** button is the one with exactly this name. */
 export const button = (page, text) => page.getByRole('button', { name: text, exact: true })
 
-export async function signInWithKey(page) {
+export async function signInWithKey(page, key = PANEL_KEY) {
   await page.goto('/')
   await page.getByRole('button', { name: 'Use an API key instead' }).click()
-  await page.getByLabel('API key').fill(PANEL_KEY)
+  await page.getByLabel('API key').fill(key)
   await button(page, 'Sign in').click()
   await page.locator('#page h1').waitFor()
 }

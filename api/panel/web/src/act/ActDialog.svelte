@@ -1,4 +1,6 @@
 <script lang="ts">
+  import { untrack } from 'svelte'
+  import { SvelteMap } from 'svelte/reactivity'
   import { type Change, type Problem, problemOf, send } from '$/api/client'
   import { latestOf } from '$/live/tasks'
   import Amount from '$/parts/Amount.svelte'
@@ -8,24 +10,29 @@
   import Icon from '$/parts/Icon.svelte'
   import Inputs from '$/parts/Inputs.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
+  import { onlyUnfilled } from '$/parts/form'
+  import form from '$/texts/en/form'
   import t from '$/texts/en/parts'
   import texts from '$/texts/en/plans'
   import PlanView from './PlanView.svelte'
   import Same from './Same.svelte'
+  import StepRows from './StepRows.svelte'
   import { type Act, type Chosen, type Outcome, type Plan, type Step, acting, atOnce, inTurn, taskIn, toast } from './act.svelte'
   import { naming } from './naming'
   import { warningsIn } from './plan'
-  import { standOf } from './stand'
+  import { type Checked, rowOf, standOf } from './stand'
   import { undo } from './undo'
+  import { plainError } from './wording'
 
   let { act }: { act: Act } = $props()
 
-  const plannedMax = 20 // steps of which the plan is shown; the others do the same to other objects
+  const awaitedMax = 20 // plans that are shown in full, and for which the button waits; the other steps are planned meanwhile
   const pause = 300 // ms without a key, after which what was typed is planned
 
   let chosen = $state<Chosen>({})
-  let plans = $state.raw<Plan[] | undefined>()
-  let problem = $state.raw<Problem | undefined>()
+  const checked = new SvelteMap<Step, Checked>()
+  let choiceProblem = $state.raw<Problem>()
+  let touched = $state(false)
   let attempt = $state(0)
   let typed = $state('')
   let typing = $state(false)
@@ -57,19 +64,44 @@
   $effect(() => {
     if (typing || stage !== 'asking') return // the change itself makes other objects, which would be planned anew
     void attempt
-    const steps = act.steps.slice(0, plannedMax).map(changeOf)
-    let current = true
-    plans = undefined
-    problem = undefined
-    const made: Plan[] = []
-    inTurn(steps, atOnce, async (change) => {
+    const changes = new Map(act.steps.map((step) => [step, changeOf(step)]))
+    const planning = new AbortController()
+    untrack(() => checked.clear())
+    choiceProblem = undefined
+    void planAll(changes, planning.signal)
+    return () => planning.abort()
+  })
+
+  async function planAll(changes: Map<Step, Change>, signal: AbortSignal): Promise<void> {
+    try {
       await act.check?.($state.snapshot(chosen))
-      made.push((await send<Plan>(change, { plan: true })).answer)
-    }).then(
-      () => current && (plans = made),
-      (cause) => current && (problem = problemOf(cause)),
-    )
-    return () => (current = false)
+    } catch (cause) {
+      if (!signal.aborted) choiceProblem = problemOf(cause)
+      return
+    }
+    await inTurn([...changes], atOnce, async ([step, change]) => {
+      if (signal.aborted) return
+      const result = await send<Plan>(change, { plan: true }).then(
+        ({ answer }) => ({ plan: answer }),
+        (cause) => ({ problem: problemOf(cause) }),
+      )
+      if (!signal.aborted) checked.set(step, result)
+    })
+  }
+
+  const many = $derived(act.steps.length > 1)
+  const possible = $derived(act.steps.filter((step) => !checked.get(step)?.problem))
+  const skipped = $derived(act.steps.length - possible.length)
+  const plans = $derived.by(() => {
+    const made = possible.flatMap((step) => checked.get(step)?.plan ?? [])
+    return made.length && made.length >= Math.min(awaitedMax, possible.length) ? made : undefined
+  })
+  const problem = $derived(choiceProblem ?? (possible.length ? undefined : [...checked.values()][0]?.problem))
+  const atField = $derived(choices.some(({ name, value }) => problem?.fields[name] && typeof (value ?? false) !== 'boolean'))
+  const marked = $derived(touched && !typing ? problem : undefined)
+  const rows = $derived.by(() => {
+    const byStep = new Map(outcomes.map((outcome) => [outcome.step, { ...outcome, task: outcome.task && latestOf(outcome.task) }]))
+    return act.steps.map((step) => rowOf(step, checked.get(step), byStep.get(step)))
   })
 
   const warned = $derived(stage === 'asking' ? warningsIn(plans).length : 0)
@@ -86,9 +118,8 @@
     event.preventDefault()
     if (waits || !plans) return
     stage = 'working'
-    problem = undefined
     const made: Outcome[] = outcomes.filter((outcome) => !outcome.problem)
-    const left = act.steps.filter((step) => !made.some((outcome) => outcome.step === step))
+    const left = possible.filter((step) => !made.some((outcome) => outcome.step === step))
     await inTurn(left, atOnce, async (step) => {
       const key = keys.get(step) ?? crypto.randomUUID()
       keys.set(step, key)
@@ -107,16 +138,18 @@
 
   // It closes by itself once all went well.
   $effect(() => {
-    if (stand === 'done') finish()
+    if (stand === 'done' && !skipped) finish()
   })
 
   function finish(): void {
     const changes = outcomes.flatMap(({ step, index, task }) => (step.undo && index && !task ? [{ ...step.undo, index }] : []))
-    const { done, steps, then } = act
+    const { done, then } = act
+    const succeeded = rows.filter(({ state }) => state === 'done').map(({ step }) => step.name)
+    const answers = outcomes.filter(({ problem }) => !problem).map(({ answer }) => answer)
     acting.act = undefined
     const message = typeof done === 'string' ? done : done(chosen)
-    toast(naming(message, steps.map(({ name }) => name)), changes.length ? { undo: () => undo(changes) } : {})
-    then?.(outcomes.map(({ answer }) => answer), $state.snapshot(chosen))
+    toast(naming(message, succeeded), changes.length ? { undo: () => undo(changes) } : {})
+    then?.(answers, $state.snapshot(chosen))
   }
 
   /** override only selects a choice: the user still sees the new plan, and confirms it. */
@@ -127,7 +160,8 @@
   }
 
   function close(): void {
-    acting.act = undefined
+    if (many && rows.some(({ state }) => state === 'done')) finish()
+    else acting.act = undefined
   }
 </script>
 
@@ -137,17 +171,17 @@
   {/each}
 {/snippet}
 
-<Dialog title={act.title} {close} {busy}>
-  <form id="act" onsubmit={go}>
+<Dialog title={act.title} {close} {busy} wide={many}>
+  <form id="act" onsubmit={go} oninput={() => (touched = true)}>
     {#if act.about}<p class="soft">{act.about}</p>{/if}
 
     {#if stage === 'asking'}
       {#each choices as choice (choice.name)}
         {#if Array.isArray(choice.value)}
           {@const { name, label, hint, options } = choice}
-          <Inputs inputs={[{ field: name, type: 'some', label, hint, options }]} bind:draft={chosen} {problem} />
+          <Inputs inputs={[{ field: name, type: 'some', label, hint, options }]} bind:draft={chosen} problem={marked} />
         {:else if typeof choice.value === 'string'}
-          <Field label={choice.label} hint={choice.hint} field={choice.name} problem={typing ? undefined : problem}>
+          <Field label={choice.label} hint={choice.hint} field={choice.name} problem={marked}>
             {#snippet children(attributes)}
               {#if choice.options}
                 <select {...attributes} bind:value={chosen[choice.name]}>
@@ -169,10 +203,21 @@
         {/if}
       {/each}
 
-      {#if problem && !choices.some((choice) => problem?.fields[choice.name])}
-        <ProblemView {problem} retry={() => attempt++}>{@render overrides(problem)}</ProblemView>
-      {:else if !problem}
-        <PlanView {plans} effect={act.effect} lost={act.lost ?? []} more={Math.max(0, act.steps.length - plannedMax)} />
+      {#if problem && atField && touched}
+        <p class="soft">{form.marked}</p>
+      {:else if problem && atField && onlyUnfilled(problem, chosen)}
+        <p class="soft">{form.first}</p>
+      {:else if problem && (!many || choiceProblem)}
+        <ProblemView {problem} foreseen={!touched} retry={() => attempt++}>{@render overrides(problem)}</ProblemView>
+      {:else if many}
+        <StepRows {rows} {overrides} />
+        {#if skipped}<p>{problem ? t.act.nonePossible : ''} <Button icon="restart" onclick={() => attempt++}>{t.act.checkAgain}</Button></p>{/if}
+        {#if !problem}
+          {@const more = Math.max(0, possible.length - awaitedMax)}
+          <PlanView plans={plans?.slice(0, awaitedMax)} effect={act.effect} lost={act.lost ?? []} {more} warned />
+        {/if}
+      {:else}
+        <PlanView {plans} effect={act.effect} lost={act.lost ?? []} />
       {/if}
 
       {#if act.confirm !== undefined}
@@ -182,15 +227,14 @@
       {/if}
 
       {#if first}<Same command={act.command?.(first, chosen)} change={changeOf(first)} />{/if}
+    {:else if many}
+      <StepRows {rows} />
     {:else}
-      {#if failed.length > 1}<p>{t.act.failed(failed.length)}</p>{/if}
-      {#each failed.slice(0, 5) as outcome (outcome.step.name)}
-        <ProblemView problem={outcome.problem!}>{#if act.steps.length === 1}{@render overrides(outcome.problem!)}{/if}</ProblemView>
-      {/each}
+      {#if failed[0]?.problem}<ProblemView problem={failed[0].problem}>{@render overrides(failed[0].problem)}</ProblemView>{/if}
       {#each tasks as task (task.name)}
         <div class="task">
           <span>{task.object?.split('/').pop()}</span>
-          <span class="soft">{task.error?.message ?? (task.state === 'failed' || task.state === 'cancelled' ? task.state : (task.step ?? task.state))}</span>
+          <span class="soft">{task.error ? plainError(task.error.message) : task.state === 'cancelled' ? task.state : (task.step ?? task.state)}</span>
           <progress max="100" value={task.state === 'done' ? 100 : (task.percent ?? 0)} aria-label={task.object}></progress>
         </div>
       {/each}
@@ -201,9 +245,9 @@
   {#snippet footer()}
     {#if stage === 'asking' || failed.length}
       {#if warned}<span class="warned"><Icon name="warn" />{texts.warnings(warned)}</span>{/if}
-      <Button {busy} onclick={close}>{t.cancel}</Button>
+      <Button {busy} onclick={close}>{many && outcomes.length ? t.close : t.cancel}</Button>
       <Button type="submit" form="act" look={danger ? 'danger' : 'primary'} busy={busy || !plans} reason={waits ? t.act.type(act.confirm!) : undefined}>
-        {failed.length ? t.retry : act.verb}
+        {failed.length ? t.retry : skipped && possible.length ? t.act.some(act.verb, possible.length, act.steps.length) : act.verb}
       </Button>
     {:else}
       <Button {busy} onclick={close}>{stand === 'running' ? t.act.background : t.close}</Button>

@@ -4,11 +4,12 @@
   import { live } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
+  import Details from '$/parts/Details.svelte'
   import Icon from '$/parts/Icon.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import Warnings from '$/parts/Warnings.svelte'
-  import { ownerOf } from '$/parts/form'
+  import { onlyUnfilled, ownerOf } from '$/parts/form'
   import t from '$/texts/en/form'
   import parts from '$/texts/en/parts'
   import plans from '$/texts/en/plans'
@@ -47,13 +48,18 @@
   const pause = 250 // ms without a change, after which it is planned
   let plan = $state.raw<Plan | undefined>()
   let planProblem = $state.raw<Problem | undefined>()
+  let plannedBody = $state.raw<unknown>() // that planProblem is about
   let failure = $state.raw<{ text: string; problem: Problem }>() // of the last submit; shown until the form changes
 
   const text = $derived(JSON.stringify(change))
-  const problem = $derived(failure?.text === text ? failure.problem : planProblem)
+  let touched = $state(false)
+  let submitted = $state(false)
+  // In a new object, a field that the user has yet to reach is no error.
+  const unfilled = $derived(!submitted && !change.ifMatch && !!planProblem && onlyUnfilled(planProblem, plannedBody))
+  const problem = $derived(failure?.text === text ? failure.problem : unfilled ? undefined : planProblem)
   const back = $derived(cancel ?? above?.href)
   const named = $derived(Object.keys(problem?.fields ?? {}))
-  const elsewhere = $derived(!named.length || named.some((name) => !ownerOf(name, fields)))
+  const elsewhere = $derived(!touched || !named.length || named.some((name) => !ownerOf(name, fields)))
 
   const warnings = $derived([...warningsIn(plan && [plan]), ...own.map((text) => ({ text }))])
   let dismissed = $state.raw<string[]>([]) // a new warning unfolds them again
@@ -73,7 +79,12 @@
     const timer = setTimeout(() => {
       send<Plan>(wanted, { plan: true }).then(
         ({ answer }) => current && ([plan, planProblem] = [answer, undefined]),
-        (cause) => current && ([plan, planProblem] = [undefined, problemOf(cause)]),
+        (cause) => {
+          if (!current) return
+          plan = undefined
+          planProblem = problemOf(cause)
+          plannedBody = wanted.body
+        },
       )
     }, pause)
     return () => {
@@ -119,6 +130,8 @@
   async function submit(event: SubmitEvent): Promise<void> {
     event.preventDefault()
     if (busy) return
+    touched = true
+    submitted = true
     if (!(validate?.() ?? ready)) return showError()
     busy = true
     if (tried.text !== text) tried = { text, key: crypto.randomUUID() }
@@ -141,8 +154,8 @@
 
 {#snippet sides()}
   <div class="sides" bind:this={root}>
-    <form data-draft novalidate={!!validate} onsubmit={submit} style:--bar="{barHeight}px">
-      {@render children(problem)}
+    <form data-draft novalidate={!!validate} onsubmit={submit} oninput={() => (touched = true)} style:--bar="{barHeight}px">
+      {@render children(touched ? problem : undefined)}
       {#if deletion.text === text && deletion.volumes.length}
         <Card>
           <p role="alert">{t.deletes(deletion.volumes.join(', '))}</p>
@@ -170,16 +183,17 @@
 
     <aside aria-label={parts.act.plan}>
       {#if problem && elsewhere}
-        <ProblemView {problem} />
+        <ProblemView {problem} foreseen={!touched} />
       {:else if problem}
         <Card>
           <p class="soft">{t.marked}</p>
-          {#if problem.body.next}<p class="soft"><Sentence text={t.next(problem.body.next)} link={linkOf(problem.body)} /></p>{/if}
+          <p class="soft"><Sentence text={problem.body.next ? t.next(problem.body.next) : ''} link={linkOf(problem.body)} /></p>
+          <Details text={problem.original} requestID={problem.body.request_id} />
         </Card>
       {/if}
       {#if plan}
         <Card><div class="plan"><PlanView plans={[plan]} warned /></div></Card>
-      {:else if !ready}
+      {:else if !ready || unfilled}
         <Card><p class="soft">{waits ?? t.first}</p></Card>
       {/if}
       {@render side?.()}

@@ -9,22 +9,22 @@
 
 <script lang="ts">
   import type { Remedy } from '$/health/remedy'
+  import Details from '$/parts/Details.svelte'
   import Icon from '$/parts/Icon.svelte'
   import t from '$/texts/en/plans'
-  import { capitalized, partsOf } from './wording'
+  import { capitalized, plain, withoutCommands } from './wording'
 
   // A sentence of the server, followed by its action. A link opens a new tab, so that a form keeps its input.
-  let { text, fix, link }: { text: string; fix?: Fix; link?: Remedy } = $props()
+  let { text, original = text, fix, link }: { text: string; original?: string; fix?: Fix; link?: Remedy } = $props()
 </script>
 
-{#each partsOf(text) as part, i (i)}
-  {#if part.literal}<code>{part.text}</code>{:else}{i ? part.text : capitalized(part.text)}{/if}
-{/each}
+{capitalized(plain(text))}
 {#if fix}
   <button type="button" onclick={fix.run}>{fix.label}</button>
 {:else if link}
   <a href={link.href} target="_blank">{link.label}<Icon name="outside" size={12} /><span class="unseen">{t.newTab}</span></a>
 {/if}
+{#if !fix && withoutCommands(original) !== original}<Details text={original} />{/if}
 
 <style>
   a,

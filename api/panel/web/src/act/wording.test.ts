@@ -1,11 +1,17 @@
 import { expect, it } from 'vitest'
-import { partsOf, plain, plainError } from './wording'
+import { plain, plainError, verbatim, withoutCommands } from './wording'
 
-it('leaves the commands in a sentence as they are', () => {
-  const parts = partsOf('debvisor did not; move it (debvisor volume move), or run: debvisor vm set a --labels b=c,d=e; then wait')
-  const literal = parts.filter((part) => part.literal).map(({ text }) => text)
-  expect(literal).toEqual(['debvisor volume move', 'debvisor vm set a --labels b=c,d=e'])
-})
+it.each([
+  ['debvisor did not; move it (debvisor volume move), or run: debvisor vm set a --labels b=c; then wait', 'debvisor did not; move it; then wait'],
+  ['is full; see: debvisor pool list', 'is full'],
+  ['stop the VM first: debvisor vm stop db', 'stop the VM first'],
+  ['is protected; first run: debvisor vm unprotect db --tenant a', 'is protected; first unprotect the VM'],
+  ['exists; choose another name with --as', 'exists; choose another name'],
+  ['holds a volume; retry with --force', 'holds a volume'],
+  ['needs --all-disks', 'needs “all disks”'],
+  ['To copy it, run: debvisor backup restore b --name NEW. Then keep it.', 'Then keep it.'],
+  ['has the name "--a" or a--b', 'has the name "--a" or a--b'],
+])('shows %s without commands and flags', (text, want) => expect(withoutCommands(text)).toBe(want))
 
 it('puts kinds and known fields into words, but not the text of users', () => {
   const labels = { keep_last: 'Keep last' }
@@ -14,6 +20,7 @@ it('puts kinds and known fields into words, but not the text of users', () => {
   expect(plain(own, labels)).toBe(own)
 })
 
-it('names the object and the field of an error in words', () => {
-  expect(plainError('vm/shop/a: disks[0].size_bytes: is 1', ['disks[0].size_bytes'])).toEqual(['VM shop/a: disk 1: size: is 1'])
+it('keeps the identifiers of an error that are to be typed', () => {
+  expect(plainError(`needs full_within or ${verbatim('on_failure')}`)).toBe('needs full within or "on_failure"')
+  expect(plainError('set outbound_allow in agent.hcl')).toBe('set outbound_allow in agent.hcl')
 })

@@ -4,45 +4,53 @@ import { localTimes } from '../format'
 import { wordsOf } from '../parts/fields'
 import t from '../texts/en/plans'
 
-// This only decides the typeface, and keeps a command from being reworded. Links and buttons come from data: see links.ts.
-const command = /((?<=: )debvisor [a-z](?:[^;,()\n]|,(?! ))*|(?<=\()debvisor [a-z][^()]*(?=\)))/
-const kindPrefix = /(?<=^|: )([a-z_]+)\/(?=\S*: )/g
+// These patterns only decide the wording. Links and buttons come from data: see links.ts.
+const command = /(?:: |\b(?:run|with|see|use) )debvisor [a-z].*/
+const bracketed = / \((?:[^()]*: )?(?:debvisor |--)[a-z][^()]*\)/g
+const flag = /(?<![\w-])--([a-z][a-z\d-]*)/g
+const clauseStart = /(?=; )|(?<=\.)(?= [A-Z])/
+const agentSetting = /^(outbound_|host_commands|dns_listen|dns_notify_allow|overlay_address|kvm_)/
 const quoted = /("[^"]*")/
-const identifier = /(?<![\w/.=@-])[a-z][a-z\d]*(?:_[a-z\d]+)+(?![\w/=@-]|\.\w)/g
+const identifier = /(?<![\w/.=@-])[a-z][a-z\d]*(?:_[a-z\d]+)+(?![\w/=@-]|\.\w| = )/g
 
-/** Part is a piece of a sentence: prose, or a command to copy. */
-export interface Part {
-  text: string
-  literal?: boolean
+const outsideQuotes = (text: string, change: (prose: string) => string): string =>
+  text.split(quoted).map((piece, at) => (at % 2 ? piece : change(piece))).join('')
+
+/** proseOf keeps the part of a clause that makes sense without a terminal. A main clause names its flags in words. */
+function proseOf(clause: string, main: boolean): string {
+  const worded = t.commands.reduce((text, [pattern, words]) => text.replace(pattern, words), clause.replace(bracketed, ''))
+  const found = command.exec(worded)
+  const lead = found ? worded.slice(0, found.index + found[0].indexOf('debvisor')).replace(/:? $/, '') : worded
+  const rest = lead.replace(t.commandTail, '')
+  const flagless = outsideQuotes(rest, (prose) => prose.replace(flag, (_, name: string) => `“${wordsOf(name.replaceAll('-', '_'))}”`))
+  if ((found && t.commandLead.test(rest)) || (flagless !== rest && !main)) return ''
+  return clause.endsWith('.') && !flagless.endsWith('.') ? `${flagless}.` : flagless
 }
 
-function reword(prose: string, labels: Record<string, string>): string {
-  const explained = t.terms.reduce((text, [term, words]) => text.replace(term, words), localTimes(prose))
-  const nameOf = (name: string): string => labels[name] ?? t.settings[name] ?? (name in kinds ? wordsOf(name) : name)
-  return explained.replace(identifier, nameOf).replaceAll(' default/', ' ')
+/** withoutCommands removes the commands and flags from a text. Whoever shows the result offers the original as a detail. */
+export function withoutCommands(text: string): string {
+  if (!/debvisor |--/.test(text)) return text
+  return text.split(clauseStart).map((clause, at) => proseOf(clause, at === 0 && !clause.startsWith(';'))).join('').replace(/^;? /, '')
 }
 
-/** partsOf puts kinds, terms and the fields in `labels` into words. Commands, quoted text and other identifiers stay as they are. */
-export function partsOf(sentence: string, labels: Record<string, string> = {}): Part[] {
-  return sentence.split(command).map((text, i) => {
-    if (i % 2) return { text, literal: true }
-    return { text: text.split(quoted).map((piece, at) => (at % 2 ? piece : reword(piece, labels))).join('') }
+/** plain puts kinds, terms and the fields in `labels` into words. Other identifiers may be a user's, and go through `other`. */
+export function plain(sentence: string, labels: Record<string, string> = {}, other = (name: string) => name): string {
+  const nameOf = (name: string): string => labels[name] ?? t.settings[name] ?? (name in kinds ? wordsOf(name) : other(name))
+  return outsideQuotes(withoutCommands(sentence), (prose) => {
+    const explained = t.terms.reduce((text, [term, words]) => text.replace(term, words), localTimes(prose))
+    return explained.replace(identifier, nameOf).replaceAll(' default/', ' ')
   })
 }
+
+/** plainError is plain for a refusal. That quotes the user's input, so its identifiers are fields, or settings of the agent. */
+export function plainError(text: string, labels?: Record<string, string>): string {
+  return plain(text, labels, (name) => (agentSetting.test(name) ? name : wordsOf(name)))
+}
+
+/** verbatim quotes the identifiers among values that are to be typed, so that they are not put into words. */
+export const verbatim = (values: string): string => outsideQuotes(values, (prose) => prose.replace(identifier, '"$&"'))
 
 /** capitalized changes only common first words, because any other may be a name. */
 export function capitalized(sentence: string): string {
   return sentence.replace(t.firstWords, (word) => word.charAt(0).toUpperCase() + word.slice(1))
-}
-
-export function plain(sentence: string, labels?: Record<string, string>): string {
-  return partsOf(sentence, labels).map(({ text }) => text).join('')
-}
-
-/** plainError returns the lines of an error, with their leading "kind/key: field: " in words. */
-export function plainError(message: string, fields: readonly string[]): string[] {
-  return message.split('\n').map((line) => {
-    const named = line.trim().replace(kindPrefix, (all, kind: string) => (kind in kinds ? `${wordsOf(kind)} ` : all))
-    return named.split(': ').map((piece) => (fields.includes(piece) ? wordsOf(piece) : piece)).join(': ')
-  })
 }

@@ -7,7 +7,19 @@ it('shows the hint of an override, and not the flag', () => {
   const override = { option: 'force', hint: 'move it first' }
   const refusal = { code: 'conflict', kind: 'node', key: 'n1', message: 'holds a volume', next: 'retry with --force', override }
   const problem = new Problem({ ...refusal, detail: 'node/n1: holds a volume; retry with --force' })
-  expect(problem.message).toBe('node/n1: holds a volume; move it first')
+  expect(problem.message).toBe('node n1: holds a volume; move it first')
   expect(problem.body.next).toBe(override.hint)
   expect(new Problem({ message: '2 reasons', details: [refusal] }).options).toEqual(['force'])
+})
+
+it('names the object and the fields of an error in words, and keeps the original', () => {
+  const refusal = { kind: 'vm', key: 'shop/a', field: 'disks[0].size_bytes', message: 'needs url_secret', next: 'retry with --force' }
+  const problem = new Problem(refusal)
+  expect(problem.message).toBe('VM shop/a: disk 1: size: needs URL secret')
+  expect(problem.original).toContain('--force')
+})
+
+it('words a quota from its code and field', () => {
+  const problem = new Problem({ code: 'limit', kind: 'tenant', key: 'acme', field: 'quota.cpus', message: 'any words', allowed: '4' })
+  expect(problem.message).toBe('Tenant acme has too little quota for CPUs. It may use 4')
 })

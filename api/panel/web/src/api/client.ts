@@ -1,4 +1,6 @@
 import createClient, { type Middleware } from 'openapi-fetch'
+import { plainError, verbatim } from '../act/wording'
+import { wordsOf } from '../parts/fields'
 import t from '../texts/en/problems'
 import { inRegion, region } from './region'
 import type { components, paths } from './schema'
@@ -9,22 +11,32 @@ export type ProblemBody = Objects['Problem']
 
 type Refusal = Partial<ProblemBody> & { message: string }
 
-/** lineOf is the server's line for a refusal, with the hint of its override in place of the advice for the CLI. */
-function lineOf({ kind, key, field, message, allowed, next, override }: Refusal): string {
-  const text = [key ? `${kind}/${key}` : kind, field, allowed ? t.allowed(message, allowed) : message].filter(Boolean).join(': ')
-  return [text, override?.hint ?? next].filter(Boolean).join('; ')
+const withAllowed = (message = '', allowed = ''): string => (allowed ? t.allowed(message, verbatim(allowed)) : message)
+
+/** lineOf words a refusal from its code and fields, with the hint of its override in place of the advice for the CLI. */
+function lineOf({ code, kind, key, field, message, allowed, next, override }: Refusal): string {
+  const object = kind && [wordsOf(kind), key?.replace(/^default\//, '')].filter(Boolean).join(' ')
+  const resource = code === 'limit' && field?.startsWith('quota.') && field.slice('quota.'.length)
+  const reason = [object, field && wordsOf(field), plainError(withAllowed(message, allowed))].filter(Boolean).join(': ')
+  const text = resource && key && allowed ? t.quota(key, wordsOf(resource), allowed) : reason
+  return [text, stepOf({ next, override })].filter(Boolean).join(text.endsWith('.') ? ' ' : '; ')
 }
 
-/** Problem is an error that the API answered, or that kept it from answering. */
+const stepOf = ({ next, override }: Partial<Refusal>): string => plainError(`; ${override?.hint ?? next ?? ''}`).replace(/^; /, '')
+
+/** Problem is an error that the API answered, or that kept it from answering. Its message is worded for the panel. */
 export class Problem extends Error {
   readonly body: Refusal
   /** The options of the request that avoid the refusal. */
   readonly options: string[]
+  /** The server's own words, with their commands and field names. */
+  readonly original: string
   constructor(body: Refusal) {
     const all = [body, ...(body.details ?? [])]
     const options = all.flatMap((one) => one.override?.option ?? [])
-    super(options.length ? all.map(lineOf).join('\n') : body.detail || body.message)
-    this.body = { ...body, next: body.override?.hint ?? body.next }
+    super(all.map(lineOf).join('\n'))
+    this.original = body.detail || [body.message, body.next].filter(Boolean).join('; ')
+    this.body = { ...body, next: stepOf(body) }
     this.options = options
     this.name = 'Problem'
   }
@@ -38,7 +50,7 @@ export class Problem extends Error {
   get fields(): Record<string, string> {
     const found: Record<string, string> = {}
     for (const one of this.body.details?.length ? this.body.details : [this.body]) {
-      if (one?.field) found[one.field] = one.allowed ? t.allowed(one.message ?? '', one.allowed) : (one.message ?? '')
+      if (one?.field) found[one.field] = withAllowed(one.message, one.allowed)
     }
     return found
   }

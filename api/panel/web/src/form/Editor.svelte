@@ -29,7 +29,7 @@
   import { untrack } from 'svelte'
   import PlannedForm from '$/act/PlannedForm.svelte'
   import type { Act } from '$/act/act.svelte'
-  import { plain } from '$/act/wording'
+  import { plainError } from '$/act/wording'
   import type { Change } from '$/api/client'
   import { kinds } from '$/api/kinds'
   import { follow, keyOf, pathOf } from '$/live/store.svelte'
@@ -119,7 +119,7 @@
     for (const path of problem && submitted ? missing : []) placed[path] = t.required
     for (const [name, message] of Object.entries(problem?.fields ?? {})) {
       const path = unchosen[name] ?? ownerOf(name, paths)
-      if (path) placed[path] ??= unchosen[name] || missing.includes(path) ? t.required : capital(plain(message, labels))
+      if (path) placed[path] ??= unchosen[name] || missing.includes(path) ? t.required : capital(plainError(message, labels))
     }
     const newSecret: Place['newSecret'] = (tenant, picked) => (secret = { tenant, picked })
     return { kind, path: '', tenant: undefined, editing: !!base, reveal: !!preset && !only, errors: placed, newSecret }

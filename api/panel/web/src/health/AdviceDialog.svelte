@@ -7,8 +7,9 @@
   import Dialog from '$/parts/Dialog.svelte'
   import type { Condition } from '$/parts/condition'
   import { route } from '$/route.svelte'
+  import { session } from '$/session/session.svelte'
   import t from '$/texts/en/health'
-  import { fromCondition, nameOf, readable, subjectOf } from './finding'
+  import { fromCondition, nameOf, subjectOf } from './finding'
   import { type Remedy, remedyOf } from './remedy'
 
   let { condition, close }: { condition: Condition; close: () => void } = $props()
@@ -20,7 +21,7 @@
   const cause = $derived.by(() => {
     const [kind = '', ...key] = condition.caused_by?.split('/') ?? []
     const { name, tenant } = subjectOf(kind, key.join('/'))
-    return { name, href: hrefOf(kind, name, tenant) }
+    return { name, tenant, href: hrefOf(kind, name, tenant) }
   })
 
   function follow({ href, run }: Partial<Remedy>): void {
@@ -31,7 +32,7 @@
 </script>
 
 <Dialog title="{fromCondition(condition).title}: {nameOf(condition)}" {close}>
-  <p>{readable(condition.reason)}</p>
+  <p><Sentence text={condition.reason} /></p>
   {#if advice?.manual}
     <div class="step"><h3>{t.whatToDo}</h3><p><Sentence text={advice.manual} /></p></div>
   {/if}
@@ -48,7 +49,7 @@
     {/if}
     {#if remedy}
       <Button onclick={() => follow(remedy)}>{remedy.label}</Button>
-    {:else if cause.href && cause.href !== page}
+    {:else if cause.href && cause.href !== page && (cause.tenant || !session.tenants.length)}
       <Button onclick={() => follow(cause)}>{t.open(cause.name)}</Button>
     {:else if isWritable(kind)}
       <Button onclick={() => follow({ href: editHref(kind, name, tenant) })}>{t.remedies.edit}</Button>

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import Sentence from '$/act/Sentence.svelte'
   import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
   import Icon from '$/parts/Icon.svelte'
@@ -48,9 +49,9 @@
   </div>
   {#if open && only}
     {@const { advice, next, observed_at } = only.condition ?? {}}
-    <div class="details">
-      <p>{readable(only.reason)}</p>
-      {#if advice?.manual}<p>{readable(advice.manual)}</p>{/if}
+    <div class="details" data-details>
+      <p><Sentence text={only.reason} /></p>
+      {#if advice?.manual}<p><Sentence text={advice.manual} /></p>{/if}
       {#if next}<code class="soft">{next}</code>{/if}
       {#if observed_at}<small class="soft">{t.evidence} <Time at={observed_at} /></small>{/if}
     </div>

@@ -1,10 +1,11 @@
 <script lang="ts">
   import type { Snippet } from 'svelte'
+  import type { Tone } from './tone'
 
-  let { title, more, children }: { title?: string; more?: Snippet; children: Snippet } = $props()
+  let { title, tone, more, children }: { title?: string; tone?: Tone; more?: Snippet; children: Snippet } = $props()
 </script>
 
-<section>
+<section data-tone={tone} aria-label={tone && title}>
   {#if title}<header><h2>{title}</h2>{@render more?.()}</header>{/if}
   {@render children()}
 </section>
@@ -16,6 +17,10 @@
     border: 1px solid var(--line);
     border-radius: var(--radius-large);
     background: var(--surface);
+  }
+  section[data-tone] {
+    border-color: var(--tone);
+    border-top-width: 4px;
   }
   header {
     display: flex;

@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Snippet } from 'svelte'
+  import { plainError } from '$/act/wording'
   import type { Problem } from '$/api/client'
 
   interface Props {
@@ -13,7 +14,7 @@
   let { label, field, hint, problem, error, children }: Props = $props()
 
   const id = $props.id()
-  const wrong = $derived(error || (field ? problem?.fields[field] : undefined))
+  const wrong = $derived(error || plainError(problem?.fields[field ?? ''] ?? ''))
 </script>
 
 <div class="field" class:wrong>
@@ -35,6 +36,9 @@
   p {
     color: var(--text-soft);
     font-size: var(--type-small);
+  }
+  .wrong p::first-letter {
+    text-transform: uppercase;
   }
   .wrong p {
     color: var(--bad);

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { plain } from '$/act/wording'
+  import { plainError } from '$/act/wording'
   import type { Problem } from '$/api/client'
   import t from '$/texts/en/parts'
   import Amount from './Amount.svelte'
@@ -29,7 +29,7 @@
 
   function wrong(input: Input): string | undefined {
     const found = Object.entries(problem?.fields ?? {}).find(([name]) => ownerOf(name, [within + input.field]))
-    return errors[input.field] ?? (found && plain(found[1], labels))
+    return errors[input.field] ?? (found && plainError(found[1], labels))
   }
 
   function toggle(field: string, value: string): void {

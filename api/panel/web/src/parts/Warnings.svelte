@@ -22,10 +22,7 @@
     {#each some as one, i (i)}
       {@const note: Warning = typeof one === 'string' ? { text: one } : one}
       {@const fix = note.command && fixes?.(note.command.words ?? [])}
-      <!-- A command that changes something stays beside its link, because its flags say what to do. -->
-      {@const replaced = fix || !note.command || ['list', 'copies'].includes(note.command.words?.[1] ?? '')}
-      {@const text = (replaced && note.hint) || note.text}
-      <li><span><Icon name="warn" /></span><p><Sentence {text} {fix} link={linkOf(note)} /></p></li>
+      <li><span><Icon name="warn" /></span><p><Sentence text={note.hint || note.text} original={note.text} {fix} link={linkOf(note)} /></p></li>
     {/each}
   </ul>
 {/snippet}

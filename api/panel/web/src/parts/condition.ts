@@ -1,4 +1,5 @@
 import type { Act } from '../act/act.svelte'
+import { plain } from '../act/wording'
 import type { Change, Objects } from '../api/client'
 import t from '../texts/en/health'
 import type { Tone } from './tone'
@@ -26,7 +27,7 @@ export function repairOf({ advice, name }: Condition): Act | undefined {
   if (body) change.body = JSON.parse(body)
   return {
     title: `${label}: ${name}`,
-    about: advice.manual,
+    about: plain(advice.manual ?? ''),
     verb: label,
     done: t.requested,
     steps: [{ name, change }],

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { type Input, bodyOf, draftOf, parseSpan, spanOf } from './form'
+import { type Input, bodyOf, draftOf, parseSpan, spanOf, onlyUnfilled } from './form'
 
 const inputs: Input[] = [
   { field: 'name', label: 'Name' },
@@ -39,4 +39,11 @@ it('takes phrases apart at commas only, and puts them together again', () => {
   const inputs = [{ field: 'windows', label: 'Windows', type: 'phrases' as const }]
   const from = { windows: ['Mon-Fri 08:00-18:00', 'Sat 10:00-12:00'] }
   expect(bodyOf(inputs, draftOf(inputs, from)).body).toEqual(from)
+})
+
+it('tells a field that is still empty from one that is wrong', () => {
+  const problem = { code: 'invalid', fields: { 'disks[0].pool': 'any words' } }
+  expect(onlyUnfilled(problem, { disks: [{}] })).toBe(true)
+  expect(onlyUnfilled(problem, { disks: [{ pool: 'nas' }] })).toBe(false)
+  expect(onlyUnfilled({ ...problem, code: 'limit' }, {})).toBe(false)
 })

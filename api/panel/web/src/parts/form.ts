@@ -171,3 +171,10 @@ function put(body: Body, [name, ...rest]: string[], value: unknown): void {
   if (Object.keys(inner).length) body[name] = inner
   else delete body[name]
 }
+
+/** onlyUnfilled reports whether a refusal is only about fields that have no value in a body yet. */
+export function onlyUnfilled(problem: { code: string; fields: Record<string, string> }, body: unknown): boolean {
+  const valueOf = (field: string): unknown => field.split(/[.[\]]+/).filter(Boolean).reduce((at, key) => (at as Body | undefined)?.[key], body)
+  const fields = Object.keys(problem.fields)
+  return problem.code === 'invalid' && fields.length > 0 && fields.every((field) => (valueOf(field) ?? '') === '')
+}

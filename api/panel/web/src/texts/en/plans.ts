@@ -12,6 +12,18 @@ export default {
   manualMount: (nodes: string) => `You have to mount the share by hand on ${nodes}. The commands are shown after you save.`,
   invitation: 'A token is created, and shown once.',
   firstWords: /^(after|alert|an?|backups?|data|image|its?|job|network|no|nodes?|policy|pool|stopped|the|there|this|volume|without) /,
+  /** Commands that a refusal often asks for, in words. */
+  commands: [
+    [/\brun: debvisor vm stop .*/, 'shut down the VM'],
+    [/\brun: debvisor vm start .*/, 'start the VM'],
+    [/\brun: debvisor vm unprotect .*/, 'unprotect the VM'],
+    [/\brun: debvisor node confirm-off .*/, 'confirm that on the overview'],
+    [/\brun:? debvisor upgrade activate\b/, 'activate the upgrade'],
+  ] as [RegExp, string][],
+  /** The end of a clause that only introduces a command or a flag. */
+  commandTail: /,? (?:and|or)(?: then)? (?:run|see)(?: again| instead)?$|(?<=\b(?:choose|name) .*) with --[a-z-]+(?: [A-Z=]+)?$/,
+  /** A clause that says nothing without its command. */
+  commandLead: /\b(?:run|see|use|with|of|after|again|instead)$|^;? ?(?:to|if|for) [^,]*$/i,
   /** Settings that the server names in the plans and help of other objects. */
   settings: {
     floating_ranges: 'floating ranges',

@@ -6,5 +6,6 @@ export default {
   lostNext: 'It is safe to retry: the change is applied only once.',
   status: (status: number, text: string) => `The node returned ${status} ${text}.`,
   allowed: (message: string, allowed: string) => `${message} (allowed: ${allowed})`,
+  quota: (tenant: string, resource: string, allowed: string) => `Tenant ${tenant} has too little quota for ${resource}. It may use ${allowed}`,
   ended: 'The stream ended.',
 }

@@ -37,5 +37,5 @@ export default {
   hideIn: (seconds: number) => `Hiding in ${seconds} s.`,
   binary: 'The value is binary, shown in base64:',
   hide: 'Hide',
-  none: 'There are no secrets. Create one, then refer to it in a VM’s cloud_init instead of writing the value there.',
+  none: 'There are no secrets. Create one, then refer to it in a VM’s cloud-init settings instead of writing the value there.',
 }
