@@ -2,10 +2,10 @@
   import { type Snippet, onDestroy } from 'svelte'
   import type { Problem } from '$/api/client'
   import Button from '$/parts/Button.svelte'
-  import Icon from '$/parts/Icon.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import t from '$/texts/en/flow'
+  import Steps from './Steps.svelte'
 
   interface Props {
     title: string
@@ -37,15 +37,7 @@
   {#snippet actions()}
     {#if reset && position > 0}<Button icon="restart" onclick={reset}>{t.startOver}</Button>{/if}
   {/snippet}
-  <ol aria-label={t.steps}>
-    {#each Object.values(steps) as name, i (name)}
-      <li class:complete={i < position} aria-current={i === position ? 'step' : undefined}>
-        <span class="mark" aria-hidden="true">{#if i < position}<Icon name="check" size={14} />{:else}{i + 1}{/if}</span>
-        {name}
-        {#if i < position}<span class="unseen">{t.completed}</span>{/if}
-      </li>
-    {/each}
-  </ol>
+  <div class="steps"><Steps {steps} step={loaded ? step : ''} /></div>
   <div class="step">
     <h2 tabindex="-1" bind:this={heading}>{loaded ? (steps[step] ?? t.done) : t.loading}</h2>
     {#if problem}<ProblemView {problem} />{/if}
@@ -54,41 +46,9 @@
 </Page>
 
 <style>
-  ol {
-    display: flex;
-    flex-wrap: wrap;
-    gap: var(--space-2) var(--space-5);
+  .steps {
     padding-bottom: var(--space-4);
     border-bottom: 1px solid var(--line);
-  }
-  li {
-    display: flex;
-    align-items: center;
-    gap: var(--space-2);
-    color: var(--text-soft);
-  }
-  .mark {
-    display: grid;
-    place-content: center;
-    width: 24px;
-    height: 24px;
-    border: 1px solid var(--line-strong);
-    border-radius: 50%;
-    font-size: var(--type-small);
-  }
-  [aria-current] {
-    color: var(--text);
-    font-weight: 600;
-  }
-  [aria-current] .mark {
-    border-color: var(--accent);
-    background: var(--accent);
-    color: var(--on-accent);
-  }
-  .complete .mark {
-    border-color: var(--good);
-    background: var(--good-soft);
-    color: var(--good);
   }
   h2:focus {
     outline: none;

@@ -1,6 +1,7 @@
 <script lang="ts">
   import type { Snippet } from 'svelte'
   import type { Objects } from '$/api/client'
+  import { subjectOf } from '$/health/finding'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Page from '$/parts/Page.svelte'
@@ -24,7 +25,12 @@
   const tenant = $derived(query.get('tenant') || session.tenant)
   const key = $derived(`${tenant}/${query.get('vm') ?? ''}`)
   const vm = $derived(vms.get(key))
-  const candidates = $derived(vms.items.filter((one) => one.tenant === tenant))
+  const candidates = $derived(vms.items.map((one) => ({ name: one.tenant === tenant ? one.name : `${one.tenant}/${one.name}` })))
+
+  function choose(key: string): void {
+    const chosen = subjectOf('vm', key)
+    route.go(`${path}?${new URLSearchParams({ tenant: chosen.tenant ?? tenant, vm: chosen.name })}`)
+  }
 </script>
 
 {#if vm}
@@ -32,7 +38,7 @@
 {:else}
   <Page {title} above={{ title: areas.vms.title, href: '/vms' }}>
     {#if vms.problem}<ProblemView problem={vms.problem} />{/if}
-    <Existing label={t.vm} objects={candidates} choose={(name) => route.go(`${path}?${new URLSearchParams({ tenant, vm: name })}`)} />
+    <Existing label={t.vm} objects={candidates} {choose} />
     {#if vms.loaded && !vms.problem && !candidates.length}
       <p class="soft">{t.noVMs}</p>
       <p><Button icon="plus" href="/vms/new">{areas.vms.create}</Button></p>

@@ -50,6 +50,7 @@ const remedies: Record<string, (target: Target) => Remedy | false | ''> = {
   'audit repair': ({ name }) => name && { label: t.repairAudit, href: `/audit/verify?node=${name}` },
   'backup create': ({ name, tenant, flags }) =>
     flags.length === 2 && flags[1] === 'STORE' && { label: t.backUp, run: async () => (await vms()).backUpVMs([{ name, tenant }]) },
+  'backup hold': ({ name, tenant }) => name && { label: t.ransomware, href: `/ransomware?tenant=${tenant}&vm=${name}` },
   'backup-policy create': setUpBackups,
   'backup-store create': setUpBackups,
   'destination create': () => ({ label: t.allow, href: '/destinations' }),

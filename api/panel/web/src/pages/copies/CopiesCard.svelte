@@ -13,8 +13,8 @@
   import t from '$/texts/en/copies'
   import { snapshots } from '$/texts/en/vms'
   import Timeline from './Timeline.svelte'
-  import { type Copy, adoptDisks, hintOf, hrefOf, isSource, nameOf, placeOf, recover, stateOf, timeOf, titleOf } from './copies'
-  import { followCopies } from './follow.svelte'
+  import { type Copy, adoptDisks, descentOf, hrefOf, isSource, nameOf, placeOf, recover, stateOf, timeOf, titleOf } from './copies'
+  import { followCopies, followRetention } from './follow.svelte'
 
   let { vm }: { vm: Objects['VM'] } = $props()
 
@@ -23,6 +23,7 @@
 
   const { name, tenant = 'default' } = $derived(vm)
   const list = followCopies(() => `/v1/vms/${name}/copies?tenant=${tenant}`)
+  const retentionOf = followRetention(() => vm)
   const copies = $derived((list.now?.items ?? []).filter(({ kind }) => kind !== 'disk'))
   const lost = $derived(Boolean(list.now?.lost_disks?.length))
   // While the disks are well, a standby holds nothing to go back to.
@@ -59,7 +60,7 @@
     <p class="soft">{list.now ? t.timeline.none : t.timeline.loading}</p>
   {:else}
     {#if lost}<p class="soft">{t.bringBack}</p>{/if}
-    <Timeline {copies} {initial}>
+    <Timeline {copies} {initial} {retentionOf}>
       {#snippet children(selected)}
         <ul>
           {#each unfolded ? selected : selected.slice(0, listedMax) as copy (copy.id)}
@@ -68,8 +69,9 @@
               <div>
                 {#if href}<a {href}>{titleOf(copy)}</a>{:else}{titleOf(copy)}{/if}
                 <p class="soft">{[timeOf(copy), placeOf(copy), copy.reason].filter(Boolean).join(' · ')}</p>
+                <p><span class="soft">{descentOf(copy)}</span> <strong>{retentionOf(copy)}</strong></p>
               </div>
-              <State {...stateOf(copy)} title={hintOf(copy)} />
+              <State {...stateOf(copy)} />
               {@render action(copy)}
             </li>
           {/each}

@@ -1,12 +1,20 @@
 <script lang="ts">
   import { clusterNow } from '$/clock'
+  import Icon from '$/parts/Icon.svelte'
+  import State from '$/parts/State.svelte'
   import texts from '$/texts/en/copies'
   import type { Snippet } from 'svelte'
   import { type Copy, stateOf, timeOf, titleOf } from './copies'
   import { type Mark, timelineOf } from './timeline'
 
+  interface Props {
+    copies: Copy[]
+    initial?: Copy
+    retentionOf: (copy: Copy) => string
+    children: Snippet<[Copy[]]>
+  }
   // The children show the copies at the selected mark; at first, those at the initial copy.
-  let { copies, initial, children }: { copies: Copy[]; initial?: Copy; children: Snippet<[Copy[]]> } = $props()
+  let { copies, initial, retentionOf, children }: Props = $props()
 
   const t = texts.timeline
   const slotWidth = 26 // px
@@ -29,15 +37,18 @@
     <div class="lane">
       {#each marks as mark (mark.copies[0].id)}
         {@const [first, ...others] = mark.copies}
-        {@const label = t.mark(`${titleOf(first)}, ${timeOf(first)}, ${stateOf(first).text}`, others.length)}
+        {@const label = t.mark([titleOf(first), timeOf(first), stateOf(first).text, retentionOf(first)].filter(Boolean).join(', '), others.length)}
         <button
           style:left={leftOf(mark.slot)}
           data-tone={toneOf(mark)}
           aria-label={label}
           aria-pressed={mark === selected}
           title={label}
-          onclick={() => (picked = first.id)}><i class:many={others.length}>{others.length ? mark.copies.length : ''}</i></button
+          onclick={() => (picked = first.id)}
         >
+          <i class:many={others.length}>{others.length ? mark.copies.length : ''}</i>
+          {#if mark.copies.some(retentionOf)}<span class="lock"><Icon name="secret" size={11} /></span>{/if}
+        </button>
       {/each}
     </div>
   {/each}
@@ -46,6 +57,13 @@
     <small style:left={leftOf(0)}>{t.now}</small>
   </div>
 </div>
+{#if copies.some((copy) => copy.diverged || retentionOf(copy))}
+  <p class="legend soft">
+    <State tone="good" text={t.legend.ancestor} />
+    <State tone="warn" text={t.legend.other} />
+    <span><Icon name="secret" size={11} />{t.legend.retained}</span>
+  </p>
+{/if}
 {#if selected}{@render children(selected.copies)}{/if}
 
 <style>
@@ -96,6 +114,26 @@
   }
   [data-tone='good'] i {
     border-radius: 50%;
+  }
+  .lock {
+    position: absolute;
+    top: -5px;
+    right: -6px;
+    border-radius: 3px;
+    background: var(--surface);
+    color: var(--text);
+  }
+  .legend {
+    display: flex;
+    flex-wrap: wrap;
+    gap: 0 var(--space-4);
+    margin-bottom: var(--space-2);
+    font-size: var(--type-small);
+  }
+  .legend span {
+    display: inline-flex;
+    align-items: center;
+    gap: 5px;
   }
   .many {
     width: 18px;

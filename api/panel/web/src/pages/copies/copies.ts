@@ -1,9 +1,12 @@
-import { type Chosen, act, toast } from '../../act/act.svelte'
+import { type Choice, type Chosen, act, toast } from '../../act/act.svelte'
 import { flags as flagsOf, tenantFlag } from '../../act/flags'
+import { shortKey } from '../../act/plan'
+import { plain } from '../../act/wording'
 import { type Objects, api, data, problemOf } from '../../api/client'
 import { moment } from '../../format'
 import type { Tone } from '../../parts/tone'
 import t from '../../texts/en/copies'
+import incidents from '../../texts/en/incidents'
 
 export type Copy = Objects['DataCopy']
 export type Copies = Objects['DataCopies']
@@ -17,10 +20,11 @@ const tones: Record<string, Tone> = {
   incomplete: 'busy',
 }
 
-export const nameOf = (copy: Copy): string => copy.id.split('/')[1] ?? ''
+export const nameOf = (copy: Pick<Copy, 'id'>): string => copy.id.split('/')[1] ?? ''
 
-export function titleOf(copy: Copy): string {
-  return `${t.kinds[copy.kind] ?? copy.kind} ${nameOf(copy)}`.trim()
+export function titleOf(copy: Pick<Copy, 'id'>): string {
+  const [kind = ''] = copy.id.split('/')
+  return `${t.kinds[kind] ?? kind} ${nameOf(copy)}`.trim()
 }
 
 export function hrefOf(copy: Copy): string | undefined {
@@ -37,6 +41,9 @@ export function stateOf(copy: Copy): { text: string; tone: Tone } {
   const state = copy.diverged && copy.state === 'reachable' ? divergenceOf(copy) : copy.state
   return { text: t.states[state] ?? state, tone: tones[state] ?? 'bad' }
 }
+
+/** descentOf says how a copy relates to the VM's disks. */
+export const descentOf = (copy: Copy): string | undefined => hintOf(copy) ?? t.hints[copy.descent ?? '']
 
 export function timeOf(copy: Copy): string {
   return copy.current ? t.current : moment(copy.time)
@@ -56,13 +63,15 @@ export function reasonsOf(copies: Copy[]): string[] {
 /** isSource tells whether a recovery can take disks from a copy. */
 export const isSource = (copy: Copy): boolean => ['standby', 'backup', 'region', 'volume', 'trash'].includes(copy.kind)
 
-export function recover(tenant: string, vm: string, copies: Copy[], from = '', allDisks = false): void {
+function poolChoices(pools: string[]): Choice[] {
+  const options = [{ value: '', label: t.anyPool }, ...pools.map((value) => ({ value }))]
+  return pools.length ? [{ name: 'pool', label: t.pool, value: '', options }] : []
+}
+
+export function recover(tenant: string, vm: string, copies: Copy[], from = '', allDisks = false, pools: string[] = []): void {
   const sources = copies.filter(isSource)
   const options = sources.map((copy) => ({ value: copy.id, label: `${titleOf(copy)}, ${timeOf(copy)}, ${stateOf(copy).text}` }))
-  const flags = (chosen: Chosen): string[] => [
-    ...(chosen.from ? ['--from', String(chosen.from)] : []),
-    ...(chosen.all_disks ? ['--all-disks'] : []),
-  ]
+  const flags = ({ from, pool, all_disks }: Chosen): string[] => flagsOf({ from, pool, 'all-disks': all_disks })
   act({
     title: t.recoverTitle(vm),
     about: allDisks ? t.replaceAbout : `${t.bringBack} ${t.recoverAbout}`,
@@ -71,6 +80,7 @@ export function recover(tenant: string, vm: string, copies: Copy[], from = '', a
     danger: true,
     choices: [
       { name: 'from', label: t.copy, value: from, options: [{ value: '', label: t.newest }, ...options] },
+      ...poolChoices(pools),
       { name: 'all_disks', label: t.allDisks, hint: t.allDisksHint, value: allDisks },
     ],
     steps: [{ name: vm, change: (body) => ({ method: 'POST', path: `/v1/vms/${vm}/recover`, query: { tenant }, body }) }],
@@ -79,26 +89,45 @@ export function recover(tenant: string, vm: string, copies: Copy[], from = '', a
 }
 
 /** recoverNewest is for pages that have not read the VM's copies. */
-export async function recoverNewest(tenant: string, name: string): Promise<void> {
+export async function recoverNewest(tenant: string, name: string, pools: string[] = []): Promise<void> {
   try {
     const copies = await data(api.GET('/v1/vms/{name}/copies', { params: { path: { name }, query: { tenant } } }))
-    recover(tenant, name, copies.items ?? [])
+    recover(tenant, name, copies.items ?? [], '', false, pools)
   } catch (cause) {
     toast(problemOf(cause).message, { bad: true })
   }
 }
 
-export function recoverAll({ items, notes }: Objects['LostVMs']): void {
+type NamedVM = Pick<Objects['LostVM'], 'tenant' | 'vm'>
+
+/** recoverAll offers the given pools for the restored disks. */
+export function recoverAll({ items, notes }: { items: NamedVM[] | null; notes?: string[] | null }, pools: string[] = []): void {
   act({
-    title: t.recoverAll(items?.length ?? 0),
-    about: [t.bringBack, t.recoverAbout, ...(notes ?? [])].join(' '),
+    title: t.recoverMany,
+    about: [t.bringBack, t.recoverAbout, ...(notes ?? []).map((note) => plain(note))].join(' '),
     verb: t.recover,
     done: t.recoverDone,
     danger: true,
+    choices: poolChoices(pools),
     steps: (items ?? []).map(({ tenant, vm }) => ({
-      name: vm,
-      change: { method: 'POST', path: `/v1/vms/${vm}/recover`, query: { tenant }, body: {} },
+      name: shortKey(`${tenant}/${vm}`),
+      change: ({ pool }) => ({ method: 'POST', path: `/v1/vms/${vm}/recover`, query: { tenant }, body: { pool: pool || undefined } }),
     })),
+  })
+}
+
+export function forceStop(vms: NamedVM[], then?: () => void): void {
+  act({
+    title: incidents.stop(vms.length),
+    about: incidents.stopAbout,
+    verb: incidents.stopVerb,
+    done: incidents.stopped,
+    danger: true,
+    steps: vms.map(({ tenant, vm }) => ({
+      name: shortKey(`${tenant}/${vm}`),
+      change: { method: 'POST', path: `/v1/vms/${vm}/stop`, query: { tenant }, body: { force: true } },
+    })),
+    then,
   })
 }
 

@@ -79,7 +79,7 @@ export function close(node: Node): void {
   })
 }
 
-export function remove(node: Node): void {
+export function remove(node: Node, then = () => route.go('/nodes'), force = false): void {
   act({
     title: t.removeTitle(node.name),
     about: t.removeAbout,
@@ -87,7 +87,7 @@ export function remove(node: Node): void {
     done: t.removed,
     danger: true,
     confirm: node.name,
-    choices: [why, { name: 'force', label: t.force, hint: t.forceHint }],
+    choices: [why, { name: 'force', label: t.force, hint: t.forceHint, value: force }],
     steps: [
       {
         name: node.name,
@@ -99,7 +99,7 @@ export function remove(node: Node): void {
       },
     ],
     command: (_, chosen) => ['node', 'remove', node.name, ...reasonFlag('--reason', chosen.reason), ...(chosen.force ? ['--force'] : [])],
-    then: () => route.go('/nodes'),
+    then,
   })
 }
 

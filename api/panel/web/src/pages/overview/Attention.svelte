@@ -12,6 +12,9 @@
   import Checklist from './Checklist.svelte'
   import { failedTasks } from './summary'
 
+  // covered selects the findings that the card of an incident shows.
+  let { covered, hasVMs }: { covered: (finding: Finding) => boolean; hasVMs: boolean } = $props()
+
   const attention = useAttention()
   const tasks = follow('task', unresolved)
   const proposals = follow('proposal')
@@ -28,7 +31,7 @@
   }
 
   const findings = $derived([
-    ...attention.findings,
+    ...attention.findings.filter((finding) => !covered(finding)),
     ...proposals.items.filter((proposal) => proposal.state === 'pending').map(fromProposal),
     ...failedTasks(tasks.items).map(fromTask),
   ])
@@ -41,12 +44,15 @@
     <p class="calm soft">{t.checking}</p>
   {:else if findings.length}
     <Findings {findings} />
+  {:else if attention.findings.length}
+    <p class="soft">{t.onlyIncidents}</p>
   {:else if attention.missing.length}
     <p class="soft">{t.incomplete}</p>
   {:else}
     <p class="calm"><span><Icon name="check" size={28} /></span>{t.fine}</p>
   {/if}
   <Checklist missing={attention.missing} />
+  {#if hasVMs}<p class="attacked soft">{t.attacked} <a href="/ransomware">{t.remedies.ransomware}</a></p>{/if}
 </Card>
 
 <style>
@@ -56,6 +62,13 @@
     justify-items: center;
     gap: var(--space-3);
     min-height: 200px;
+  }
+  .attacked {
+    margin-top: var(--space-3);
+    font-size: var(--type-small);
+  }
+  a {
+    text-decoration: underline;
   }
   span {
     padding: var(--space-3);

@@ -3,7 +3,7 @@
   import { followStatus } from '$/pages/backups/status.svelte'
   import texts from '$/texts/en/overview'
   import Gauge from './Gauge.svelte'
-  import { type Capacity, type Load, coverageOf } from './summary'
+  import { type Capacity, type Load, coverageOf, serves } from './summary'
 
   // whole is undefined while it loads.
   let { whole, load }: { whole?: Capacity; load?: Load } = $props()
@@ -12,6 +12,8 @@
   const backupsEvery = 5_000 // ms at least between two reads
   const backups = followStatus(() => '*', backupsEvery)
   const coverage = $derived(backups.status && coverageOf(backups.status.vms ?? []))
+  const serving = $derived(whole?.nodes.filter(({ node }) => serves(node)).length ?? 0)
+  const partial = $derived(load && load.nodes.size < serving ? t.measured(load.nodes.size, serving) : undefined)
   const shareOf = (used?: number, all?: number): number | undefined => (used !== undefined && all ? used / all : undefined)
   const sizes = (used: number, all: number): string => texts.of(bytes(used), bytes(all))
 </script>
@@ -21,15 +23,15 @@
     label={t.cpu}
     href="/nodes"
     share={shareOf(load?.cpu, 100)}
-    text={whole ? t.cpus(whole.cpus) : t.loading}
-    note={whole && t.vcpus(whole.cpusUsed)}
+    text={whole ? t.cpus((load ?? whole).cpus) : t.loading}
+    note={partial ?? (whole && t.vcpus(whole.cpusUsed))}
   />
   <Gauge
     label={t.memory}
     href="/nodes"
-    share={shareOf(load?.memory, whole?.memory)}
-    text={whole && load ? sizes(load.memory, whole.memory) : t.loading}
-    note={whole && t.allocated(bytes(whole.memoryUsed))}
+    share={shareOf(load?.memory, load?.memoryTotal)}
+    text={load ? sizes(load.memory, load.memoryTotal) : t.loading}
+    note={partial ?? (whole && t.allocated(bytes(whole.memoryUsed)))}
   />
   <Gauge
     label={t.storage}

@@ -13,7 +13,7 @@
 
   const shownMax = 8
   const isWell = ({ node }: Share): number => Number(stateOf(node).tone === 'good')
-  const cpuOf = ({ node }: Share): number => load?.nodes.get(node.name)?.cpu_percent ?? 0
+  const cpuOf = ({ node }: Share): number => load?.nodes.get(node.name)?.now.cpu_percent ?? 0
   // If not all fit, those with a problem and the busiest are shown.
   const shown = $derived.by(() => {
     const first = new Set(shares?.toSorted((a, b) => isWell(a) - isWell(b) || cpuOf(b) - cpuOf(a)).slice(0, shownMax))
@@ -34,12 +34,12 @@
       <tbody>
         {#each shown as { node, vms } (node.name)}
           {@const state = stateOf(node)}
-          {@const now = load?.nodes.get(node.name)}
+          {@const measured = load?.nodes.get(node.name)}
           <tr oncontextmenu={(event) => openMenu(event, node.name, nodeMenu(node))}>
             <th scope="row"><a href="/nodes/{node.name}"><State tone={state.tone} text={node.name} title={state.text} /></a></th>
-            {#if now && state.tone !== 'bad'}
-              {@render bar(`${node.name} ${t.measures.cpu}`, now.cpu_percent, 100)}
-              {@render bar(`${node.name} ${t.measures.memory}`, now.memory_used_bytes, node.capacity?.memory_bytes ?? 0)}
+            {#if measured && state.tone !== 'bad'}
+              {@render bar(`${node.name} ${t.measures.cpu}`, measured.now.cpu_percent, 100)}
+              {@render bar(`${node.name} ${t.measures.memory}`, measured.now.memory_used_bytes, measured.memory_bytes)}
             {:else}
               <td colspan="2" class="soft">{state.text}</td>
             {/if}

@@ -22,6 +22,7 @@
   import Changes from './Changes.svelte'
   import Gauges from './Gauges.svelte'
   import Usage from './Usage.svelte'
+  import { followIncidents } from './incidents.svelte'
   import { capacity, loadOf } from './summary'
 
   const tasksMax = 8
@@ -31,6 +32,7 @@
   const tasks = follow('task', unresolved)
   const pools = follow('pool')
   const guests = followGuests()
+  const incidents = followIncidents()
 
   const seesCluster = $derived(!session.tenants.length)
   const stats = figures<{ items: Objects['NodeStats'][] }>(() => (seesCluster ? '/v1/stats/nodes' : undefined))
@@ -54,10 +56,13 @@
     <Button icon="plus" look="primary" href="/vms/new" reason={refusal('create', 'vm')}>{areas.vms.create}</Button>
   {/snippet}
 
+  {#if incidents.seen}
+    {#await import('./IncidentCards.svelte') then { default: IncidentCards }}<IncidentCards {incidents} />{/await}
+  {/if}
   {#if seesCluster}<Gauges {whole} {load} />{/if}
 
   <div class="grid">
-    <Attention />
+    <Attention covered={incidents.covers} hasVMs={vms.items.length > 0} />
     {#each session.tenants as tenant (tenant)}<TenantUsage name={tenant} title={tenant} />{/each}
     {#if seesCluster}
       <div class="column">

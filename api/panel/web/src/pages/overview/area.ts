@@ -8,6 +8,9 @@ export default {
   title: areas.overview.title,
   icon: 'overview',
   href: '/',
-  // Most come in here, so it is there with the first load, unlike all other pages.
-  pages: [{ path: '/', load: async () => ({ default: Overview }) }],
+  pages: [
+    // Most come in here, so it is there with the first load, unlike all other pages.
+    { path: '/', load: async () => ({ default: Overview }) },
+    { path: '/ransomware', load: () => import('../copies/RansomwarePage.svelte') },
+  ],
 } satisfies Area

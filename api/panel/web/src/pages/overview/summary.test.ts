@@ -22,8 +22,8 @@ it('counts storage that all nodes see once, and nothing of nodes that are lost',
 })
 
 it('weighs the load of each node by its processors', () => {
-  const of = (node: string, cpus: number, cpu_percent: number) => ({ node, cpus, now: { cpu_percent, memory_used_bytes: 5 } }) as Objects['NodeStats']
-  expect(loadOf([of('node1', 30, 10), of('node2', 10, 50)])).toMatchObject({ cpu: 20, memory: 10 })
+  const of = (node: string, cpus: number, cpu_percent: number) => ({ node, cpus, memory_bytes: 8, now: { cpu_percent, memory_used_bytes: 5 } }) as Objects['NodeStats']
+  expect(loadOf([of('node1', 30, 10), of('node2', 10, 50)])).toMatchObject({ cpu: 20, cpus: 40, memory: 10, memoryTotal: 16 })
   expect(loadOf([])).toBeUndefined()
 })
 

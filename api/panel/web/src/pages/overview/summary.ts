@@ -27,7 +27,7 @@ export interface Capacity {
 }
 
 /** serves tells whether VMs can run there now. */
-const serves = (node: Node): boolean => node.lease === 'live' && !node.witness
+export const serves = (node: Node): boolean => node.lease === 'live' && !node.witness
 
 /** capacity is what the nodes have that serve, and what their VMs were given of it. */
 export function capacity(nodes: readonly Node[], pools: readonly Pool[], vms: readonly VM[], instances: readonly Instance[]): Capacity {
@@ -64,7 +64,9 @@ export function capacity(nodes: readonly Node[], pools: readonly Pool[], vms: re
 export interface Load {
   cpu: number // percent of all processors that are busy
   memory: number // bytes that the nodes use, their guests included
-  nodes: Map<string, Objects['NodeStats']['now']>
+  cpus: number // of the nodes that were measured
+  memoryTotal: number // likewise
+  nodes: Map<string, Objects['NodeStats']>
 }
 
 /** loadOf is what the nodes do now; nothing until one has said it. */
@@ -74,7 +76,9 @@ export function loadOf(stats: readonly Objects['NodeStats'][]): Load | undefined
   return {
     cpu: cpus && stats.reduce((sum, { cpus, now }) => sum + cpus * now.cpu_percent, 0) / cpus,
     memory: stats.reduce((sum, { now }) => sum + now.memory_used_bytes, 0),
-    nodes: new Map(stats.map(({ node, now }) => [node, now])),
+    cpus,
+    memoryTotal: stats.reduce((sum, { memory_bytes }) => sum + memory_bytes, 0),
+    nodes: new Map(stats.map((one) => [one.node, one])),
   }
 }
 

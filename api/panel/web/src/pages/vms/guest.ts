@@ -42,6 +42,7 @@ export function stateOf({ vm, instance }: Guest, silent = unreachable.nodes): st
   if (instance?.migration) return 'migrating'
   if (instance?.reason === 'its import is incomplete') return 'incomplete'
   const state = instance?.state ?? 'pending'
+  if (state === 'pending' && vm.power !== 'off' && instance?.recovery) return 'down'
   return state === 'pending' && vm.power === 'off' && !instance?.recovery?.unfenced ? 'stopped' : state
 }
 
@@ -57,7 +58,7 @@ export function labelsOf(vm: VM): string[] {
 }
 
 export function toneOf(guest: Guest): Tone {
-  const tones: Record<string, Tone> = { running: 'good', starting: 'busy', assigned: 'busy', migrating: 'busy', pending: 'warn', paused: 'warn', failed: 'bad' }
+  const tones: Record<string, Tone> = { running: 'good', starting: 'busy', assigned: 'busy', migrating: 'busy', pending: 'warn', paused: 'warn', failed: 'bad', down: 'bad' }
   const state = stateOf(guest)
   return ['unknown', 'incomplete'].includes(state) ? 'warn' : (tones[state] ?? 'idle')
 }

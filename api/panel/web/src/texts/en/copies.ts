@@ -37,7 +37,12 @@ export default {
     discarded: 'Discarded',
     left_behind: 'Left behind',
   } as Record<string, string>,
+  locked: (until: string) => `Locked until ${until}`,
+  held: 'Held for an incident',
+  kept: 'Kept until released',
+  beforeAnomaly: (until: string) => `Kept until ${until}, because the next backup was unusual`,
   hints: {
+    ancestor: 'The current disks descend from this copy.',
     diverged: 'A diverged copy has writes that the VM has continued without.',
     discarded: 'A discarded copy has writes that a rollback or restore has undone. A recovery uses it only if you choose it.',
     left_behind: 'A copy that was left behind has writes that the VM lost in a failure. It is kept until you delete it.',
@@ -54,12 +59,16 @@ export default {
   allDisks: 'Also replace healthy disks',
   allDisksHint: 'All disks then hold the same instant.',
 
+  pool: 'Target pool',
+  anyPool: 'Automatic',
+  recoverMany: 'Recover VMs',
   recoverAll: (n: number) => (n === 1 ? 'Recover 1 VM' : `Recover ${n} VMs`),
 
   timeline: {
     none: 'This VM has no snapshot, backup or standby. If its disks fail, its data is lost.',
     loading: 'Loading...',
     now: 'now',
+    legend: { ancestor: 'Leads to the current disks', other: 'Discarded, left behind or unreachable', retained: 'Locked, held or kept' },
     ticks: { 60: '1 min', 3600: '1 hour', 86400: '1 day', 2592000: '30 days' } as Record<number, string>,
     mark: (title: string, others: number) => (others ? `${title} and ${others} more` : title),
     more: (n: number) => `${n} more from about this time`,

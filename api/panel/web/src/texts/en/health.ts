@@ -31,6 +31,7 @@ export default {
   open: (name: string) => `Open ${name}`,
   remedies: {
     recover: 'Recover',
+    ransomware: 'Recover from ransomware',
     copies: 'Choose a copy',
     adopt: 'Adopt current disks',
     unowned: 'Review unowned data',
@@ -46,6 +47,8 @@ export default {
     licenses: 'Install license',
     edit: 'Edit',
   },
+  onlyIncidents: 'Nothing else is failing.',
+  attacked: 'Is a guest encrypted or corrupted?',
   fine: 'Nothing is at risk.',
   incomplete: 'Nothing is failing, but some safeguards are not set up.',
   checklist: {

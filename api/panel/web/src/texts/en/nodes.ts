@@ -123,7 +123,7 @@ export default {
     title: (name: string) => `Is ${name} powered off?`,
     heard: 'The node is reachable, so it is powered on',
     about:
-      'Its VMs on shared storage then restart on other nodes. A VM on local disks needs its standby, or Recover on its page. ' +
+      'Its VMs on shared storage then restart on other nodes. A VM on local disks needs its standby, or a recovery. ' +
       'If the node is in fact running, two hosts run the same VM and corrupt its disks.',
     looked: 'I have checked the server itself: it is powered off and cannot power on automatically',
     cut: 'It is not merely disconnected from the network',
@@ -131,7 +131,7 @@ export default {
     first: 'Check the server, then select both boxes',
     confirmTitle: (name: string) => `Release the VMs of ${name}`,
     verb: 'Confirm powered off',
-    done: 'Confirmed. Check the VM list for VMs that need to be recovered.',
+    done: 'Confirmed. The overview lists the VMs that need to be recovered.',
   },
   add: {
     title: 'Add node',

@@ -12,6 +12,7 @@ export default {
     cpus: (n: number) => plural(n, 'logical CPU'),
     vcpus: (n: number) => `${plural(n, 'vCPU')} allocated`,
     allocated: (size: string) => `${size} allocated`,
+    measured: (n: number, all: number) => `${n} of ${all} nodes measured`,
     free: (size: string) => `${size} free`,
     uncovered: (n: number, state: string) => `${n} ${state}`,
     allCovered: 'All protected',

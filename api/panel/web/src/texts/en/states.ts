@@ -6,6 +6,7 @@ export default {
   running: 'Running',
   paused: 'Paused',
   stopped: 'Stopped',
+  down: 'Down',
   failed: 'Failed',
   incomplete: 'Import incomplete',
   migrating: 'Migrating',
