@@ -19,6 +19,7 @@ const referenceHead = `<!-- Written by make generate from the help texts; do not
 # Command line
 
 This page has the same text as ` + "`debvisor COMMAND --help`" + ` and the manual pages.
+The exit statuses and global flags under [debvisor](#debvisor) apply to every command.
 `
 
 // TestCLIReferenceIsFresh writes the page with -update.
@@ -51,8 +52,8 @@ func writeReference(b *strings.Builder, cmd *cobra.Command) {
 		level = "##"
 	}
 	fmt.Fprintf(b, "\n%s %s\n\n%s.\n\n```text\n", level, cmd.CommandPath(), cmd.Short)
-	if cmd.Long != "" {
-		fmt.Fprintf(b, "%s\n\n", strings.TrimSpace(cmd.Long))
+	if text := referenceDescription(cmd); text != "" {
+		fmt.Fprintf(b, "%s\n\n", text)
 	}
 	fmt.Fprintf(b, "Usage: %s\n", cmd.UseLine())
 	if len(cmd.Aliases) > 0 {
@@ -76,4 +77,16 @@ func writeReference(b *strings.Builder, cmd *cobra.Command) {
 			writeReference(b, sub)
 		}
 	}
+}
+
+// referenceDescription omits what the page has already said: the summary, and the exit statuses of all commands.
+func referenceDescription(cmd *cobra.Command) string {
+	text := cmd.Long
+	if cmd.HasParent() {
+		text = strings.Replace(text, "\n\n"+statusHelp, "", 1)
+	}
+	if text == cmd.Short+"." {
+		return ""
+	}
+	return strings.TrimSpace(text)
 }
