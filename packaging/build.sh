@@ -21,7 +21,7 @@ cat >"$share/doc/debvisor/changelog" <<CHANGELOG
 debvisor ($DEB_VERSION) stable; urgency=medium
 
   * New features and corrected behavior are listed in docs/changelog.md
-    and docs/guide/upgrade.md beside this file.
+    and docs/corrections.md beside this file.
 
  -- $(sed -n 's/^maintainer: //p' packaging/nfpm.yaml)  $(date --rfc-email --utc --date="@$SOURCE_DATE_EPOCH")
 CHANGELOG
