@@ -169,7 +169,7 @@ func (s encryptedSite) writeMarkers() {
 for pool in thin mixed; do debvisor volume create $pool --size 4MiB --node host2 --pool $pool; done
 debvisor backup-store create store --url /srv/plain/store --node host2 --recovery-key-out /run/recovery.key
 for vm in secret control; do debvisor vm snapshot create $vm one --memory; debvisor backup create $vm --store store; done
-debvisor vm set secret --standby-rpo 1h`)
+debvisor vm set secret --node= --standby-rpo 1h`)
 	s.second.until("sleep 4; grep -rq " + secretMarker + " /var/lib/debvisor/pools/local/volumes")
 	h.must("grep -rq " + strings.ToLower(secretMarker) + " /srv/vms /var/lib/debvisor /var/lib/libvirt")
 	s.await("debvisor vm encryption secret", "standby local host3 encrypted", "encryption at rest: encrypted")

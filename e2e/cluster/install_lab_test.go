@@ -19,9 +19,13 @@ import (
 
 const (
 	stockPatience = 10 * time.Minute // for one step on an emulated host
-	oldVersion    = "0.0.0~test1"
-	newVersion    = "0.0.0~test2"
-	qemuPID       = "pgrep -f '^/usr/bin/qemu-system.* guest='"
+
+	// Under emulation a guest's profile takes 15 seconds to compile. This makes that faster, and the rules stay the same.
+	quickAppArmor = "echo Optimize=no-expr-simplify >>/etc/apparmor/parser.conf"
+
+	oldVersion = "0.0.0~test1"
+	newVersion = "0.0.0~test2"
+	qemuPID    = "pgrep -f '^/usr/bin/qemu-system.* guest='"
 )
 
 // stockHost runs the commands of the guide on one host.
@@ -73,8 +77,7 @@ func (in *installation) createCluster(deb string) {
 		h.must(`echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/answer`)
 		h.must(in.block("On every host", "sh", 0))
 	}
-	// Under emulation a guest's profile takes 15 seconds to compile. This makes that faster, and the rules stay the same.
-	in.second.must("echo Optimize=no-expr-simplify >>/etc/apparmor/parser.conf")
+	in.second.must(quickAppArmor)
 	in.first.must("man debvisor-vm-create | grep -q -e --memory && test -d /var/log/debvisor")
 	join := regexp.MustCompile(`debvisor join (\S+)`).FindStringSubmatch(in.first.must(in.block("The first host", "sh", 0)))
 	if join == nil {

@@ -31,26 +31,13 @@ multipathd reconfigure
 iscsiadm --mode discovery --type sendtargets --portal 10.0.0.1
 iscsiadm --mode discovery --type sendtargets --portal 10.0.0.11
 iscsiadm --mode node --login`
-	// Under emulation, a guest's AppArmor profile compiles more slowly than a start may take. The container has the same parser.
-	serveParser = `tar -x
-systemd-run -q systemd-socket-activate --accept --inetd --listen 7000 \
-  /usr/sbin/apparmor_parser --stdout --skip-cache --skip-kernel-load -M /root/features`
-	useParser = `dpkg-divert --quiet --rename --add /usr/sbin/apparmor_parser
-install /dev/stdin /usr/sbin/apparmor_parser <<'END'
-#!/bin/sh
-for profile; do :; done
-case "$1 $profile" in
-'-a '*/libvirt-* | '-r '*/libvirt-*) "$0.distrib" -p "$profile" | busybox nc 10.0.0.1 7000 | "$0.distrib" --replace --binary ;;
-*) exec "$0.distrib" "$@" ;;
-esac
-END
-cp -r /sys/kernel/security/apparmor/features .
-tar -c features`
 	poolLUN  = "360000000000000000e00000000010001"
 	otherLUN = "360000000000000000e00000000020001"
 
-	exportShares = `mkdir -p '/export/Büro & VMs' /export/backups
-echo '/export 10.0.0.2(rw,sync,no_subtree_check,no_root_squash)' >/etc/exports
+	// The NFS server must wait neither for DNS, which the lab lacks, nor for the dead LUN, which it would probe without an fsid.
+	exportShares = `: >/etc/resolv.conf
+mkdir -p '/export/Büro & VMs' /export/backups
+echo '/export 10.0.0.2(rw,sync,no_subtree_check,no_root_squash,fsid=1)' >/etc/exports
 echo '10.0.0.2 nas' >>/etc/hosts
 printf '[nfsd]\ngrace-time=10\nlease-time=10\n' >/etc/nfs.conf
 systemctl restart nfs-server`
@@ -69,9 +56,7 @@ func TestTheSANAndNASGuidesWorkOnDebian(t *testing.T) {
 	h.until("true")
 	h.put(deb, filepath.Base(deb))
 	h.must("dpkg --install debvisor_*.deb")
-	if out, err := array.run(serveParser, strings.NewReader(h.must(useParser))); err != nil {
-		t.Fatal(out, err)
-	}
+	h.must(quickAppArmor)
 	h.must(strings.Replace(startSingleNode, `hypervisor = "sim"\n`, "", 1))
 	h.until("debvisor node list | grep live")
 	hasText(t, h.must("systemctl show -p ControlGroup debvisor"), "/debvisor.slice/")
@@ -109,6 +94,7 @@ func (h stockHost) createSANPool() {
 	h.write("/etc/multipath.conf", strings.NewReader(indented("text")))
 	h.must(connectLUNs)
 	h.until("test $(multipath -ll | grep -c 'active ready') = 4")
+	h.until("udevadm settle; test -b /dev/mapper/" + poolLUN)
 	h.must("debvisor pool create san --driver san --volume-group vms || true")
 	h.until(`debvisor pool show san | grep 'does not see volume group vms'`)
 	h.must(strings.Replace(indented("sh"), "WWID", poolLUN, 1))
@@ -139,7 +125,7 @@ func (h stockHost) loseOtherLUN(array stockHost) {
 	array.must("tgtadm --lld iscsi --mode target --op delete --tid 2 --force")
 	h.must("systemd-run --unit=reader dd if=/dev/mapper/" + otherLUN + " of=/dev/null count=1 iflag=direct")
 	h.until("test $(multipathd show map " + otherLUN + " topology | grep -c failed) = 2")
-	h.must("debvisor volume create second --pool san --size 16MiB")
+	h.must("debvisor volume create second --pool san --size 16MiB --node host2")
 	h.until("debvisor volume list | grep 'second .*ready'")
 	h.must("systemctl is-active reader; multipathd disablequeueing map " + otherLUN)
 }
@@ -151,7 +137,7 @@ tgtadm --lld iscsi --mode logicalunit --op delete --tid 1 --lun 1
 tgtadm --lld iscsi --mode logicalunit --op new --tid 1 --lun 1 --backing-store /srv/lun1`)
 	h.until("iscsiadm --mode node --targetname iqn.2026-01.invalid:lun1 --rescan; multipathd resize map " + poolLUN)
 	h.must(strings.Replace(codeBlock(h.t, "san.md", "Space", "sh", 0), "WWID", poolLUN, 1))
-	h.must("debvisor volume create large --pool san --size 2GiB")
+	h.must("debvisor volume create large --pool san --size 2GiB --node host2")
 	h.until("debvisor volume list | grep 'large .*ready'")
 	h.qemuIO("read -P 1 4M 4M")
 }
@@ -169,5 +155,5 @@ func (h stockHost) moveToNAS() {
 	h.qemuIO("read -P 3 0 1M")
 	h.qemuIO("read -P 2 1M 3M")
 	h.qemuIO("read -P 1 4M 4M")
-	h.must("debvisor health pool/nas backup_store/vault")
+	h.must("debvisor health pool/nas; debvisor health backup_store/vault")
 }
