@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
+	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -62,6 +63,8 @@ type exchange struct {
 
 	joint     *jointPlan // receives its entries in place of a plan of its own; it may be nil
 	inProcess bool       // a service sent it for a caller who is already authenticated
+
+	voter net.Conn // to the node that serves it instead of this one; it may be nil
 }
 
 type exchangeKey struct{}
@@ -168,6 +171,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := &exchange{s: s, w: &recorder{ResponseWriter: w}, began: time.Now()}
 	x.r = r.WithContext(context.WithValue(s.panics().Watch(r.Context()), exchangeKey{}, x))
 	x.requestID = rand.Text()
+	if from, ok := r.Context().Value(forwarding{}).(forwarding); ok {
+		x.through = from.node
+		x.address = from.client
+	}
 	defer x.finish(r.Context())
 	h := w.Header()
 	h["X-Debvisor-Version"], h["X-Content-Type-Options"], h["Strict-Transport-Security"] = s.fixed.version, s.fixed.sniff, s.fixed.strict

@@ -196,6 +196,9 @@ type patientResponse struct {
 // Write implements http.ResponseWriter.
 func (p *patientResponse) Write(b []byte) (int, error) { return p.to.Write(b) }
 
+// Unwrap lets http.ResponseController flush and hijack.
+func (p *patientResponse) Unwrap() http.ResponseWriter { return p.ResponseWriter }
+
 // remoteFile is a file that may lie on another node. Seeking costs nothing until
 // something is read.
 type remoteFile struct {

@@ -96,7 +96,7 @@ func (r serviceRequest) Audit(reason string) {
 // keep has the journal keep an access, with the node that asked in the caller's name.
 func (x *exchange) keep(a api.Access) {
 	if x.through != "" {
-		a.Reason = strings.TrimSpace(a.Reason + " (through node " + x.through + ", a non-voter)")
+		a.Reason = strings.TrimSpace(a.Reason + " (through node " + x.through + ", a non-voter or witness)")
 	}
 	x.s.cfg.Audit.Note(a)
 }

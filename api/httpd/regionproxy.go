@@ -77,6 +77,10 @@ func (x *exchange) forward(region, path string) {
 		x.fail(err)
 		return
 	}
+	if x.voter != nil {
+		x.fail(x.proxyToVoter())
+		return
+	}
 	x.whileAllowed(func() error {
 		view, err := x.barrier(ReadOptions{}) // the peer cannot tell whether the caller's key was revoked
 		if err != nil {
@@ -139,7 +143,7 @@ func (x *exchange) proxy(peer *api.Region, path string, user peerUser) (err erro
 	}
 	defer leave()
 	x.leaveSlot()
-	changes := x.r.Method != http.MethodGet && x.r.URL.Query().Get("plan") != "true"
+	changes := x.mayWrite()
 	if changes || upgrade(x.r) {
 		x.decision.Reason = "sent to region " + peer.Name + ": " + x.r.Method + " " + api.CleanText(path, api.TextLengthMax)
 		x.noteShown()
@@ -147,15 +151,11 @@ func (x *exchange) proxy(peer *api.Region, path string, user peerUser) (err erro
 	own := x.w.Header().Clone()
 	(&httputil.ReverseProxy{Transport: x.s.peers, ErrorLog: log.New(io.Discard, "", 0),
 		Rewrite: func(p *httputil.ProxyRequest) {
-			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.URL.Path, p.Out.Host = "http", peer.ClusterID, path, peer.ClusterID
-			p.Out.Header = pickHeaders(p.Out.Header, "Accept", "Content-Type", "Content-Range", "Range", "If-Range", "If-Match", "If-None-Match",
-				"Repr-Digest", "Idempotency-Key", "Last-Event-Id", "Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version")
+			x.rewriteFor(p.Out, peer.ClusterID)
+			p.Out.URL.Path = path
 			p.Out.Header.Set(peerUserHeader, string(named))
 			if changes {
 				p.Out.Header.Set("Idempotency-Key", x.requestID)
-			}
-			if upgrade(x.r) && x.r.Header.Get("Sec-Websocket-Protocol") != "" { // the caller's list can hold a key
-				p.Out.Header.Set("Sec-Websocket-Protocol", streamProtocol)
 			}
 		},
 		ModifyResponse: func(r *http.Response) error {
@@ -165,6 +165,22 @@ func (x *exchange) proxy(peer *api.Region, path string, user peerUser) (err erro
 		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, failed error) { err = x.peerFailure(peer, failed, changes) },
 	}).ServeHTTP(finalOnly{x.w}, x.r)
 	return err
+}
+
+func (x *exchange) mayWrite() bool {
+	return x.r.Method != http.MethodGet && x.r.URL.Query().Get("plan") != "true"
+}
+
+// rewriteFor addresses a proxied request to a host, and removes its credentials.
+func (x *exchange) rewriteFor(out *http.Request, host string) {
+	out.URL.Scheme = "http"
+	out.URL.Host = host
+	out.Host = host
+	out.Header = pickHeaders(out.Header, "Accept", "Content-Type", "Content-Range", "Range", "If-Range", "If-Match", "If-None-Match",
+		"Repr-Digest", "Idempotency-Key", "Last-Event-Id", "Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version")
+	if upgrade(x.r) && x.r.Header.Get("Sec-Websocket-Protocol") != "" { // the caller's list can hold a key
+		out.Header.Set("Sec-Websocket-Protocol", streamProtocol)
+	}
 }
 
 // finalOnly drops informational answers, whose headers filterPeerAnswer does not see.

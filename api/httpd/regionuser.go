@@ -22,18 +22,22 @@ type peerKey struct{}
 // ServePeer answers the requests that a peer sends for its users, until the connection or ctx ends. The caller has
 // authenticated the peer. Only the leader can commit their changes, so requests are refused once leads is false.
 func (s *Server) ServePeer(ctx context.Context, peer *api.Region, conn net.Conn, leads func() bool) {
-	ctx, cancel := context.WithCancel(context.WithValue(ctx, peerKey{}, peer.ID))
+	serveConn(context.WithValue(ctx, peerKey{}, peer.ID), conn, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if leads() && isAPI(r.URL.Path) {
+			s.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Connection", "close")
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}))
+}
+
+// serveConn serves HTTP on one connection, until it or ctx ends.
+func serveConn(ctx context.Context, conn net.Conn, handler http.Handler) {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	server := &http.Server{ReadHeaderTimeout: HeaderTimeout, IdleTimeout: 2 * peerIdleTimeout, MaxHeaderBytes: HeaderBytesMax,
-		BaseContext: func(net.Listener) context.Context { return ctx },
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if leads() && isAPI(r.URL.Path) {
-				s.ServeHTTP(w, r)
-				return
-			}
-			w.Header().Set("Connection", "close")
-			w.WriteHeader(http.StatusServiceUnavailable)
-		})}
+		BaseContext: func(net.Listener) context.Context { return ctx }, Handler: handler}
 	_ = server.Serve(&singleConn{Conn: conn, ctx: ctx, cancel: cancel})
 }
 

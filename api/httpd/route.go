@@ -88,6 +88,10 @@ func (s *Server) guarded(r *route) huma.Operation {
 			x.fail(err)
 			return
 		}
+		if x.voter != nil {
+			x.fail(x.proxyToVoter())
+			return
+		}
 		next(parameterContext{hc})
 	}}
 	return op
@@ -279,6 +283,9 @@ func (x *exchange) admit() error {
 			return err
 		}
 	}
+	if x.through != "" && !x.route.needsVoter() {
+		return api.Errorf(api.CodeForbidden, "this route is not available through another node")
+	}
 	if x.joint != nil && !x.route.change {
 		return cannotPlanTogether()
 	}
@@ -297,7 +304,8 @@ func (x *exchange) admit() error {
 	if err := x.permitFresh(); err != nil {
 		return err
 	}
-	if sensitive(x.route) {
+	x.voter = x.dialVoter()
+	if sensitive(x.route) && x.voter == nil {
 		x.noteShown()
 	}
 	return nil

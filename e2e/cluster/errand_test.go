@@ -22,27 +22,7 @@ import (
 // certificate, and opens no console with it. Users go on to reach their VMs through such a host.
 func TestHostsWithoutAVoteProveWhoAsks(t *testing.T) {
 	t.Parallel()
-	c := harness.Start(t, harness.Options{})
-	file := filepath.Join(t.TempDir(), "voters.hcl")
-	if err := os.WriteFile(file, []byte("config \"cluster\" {\n  voters = 1\n}\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c.Must("apply", "-f", file, "--yes")
-	var voter *harness.Node
-	harness.Until(t, 2*time.Minute, "one node votes", func() (bool, string) {
-		r, voters := c.Run("cluster", "status", "-o", "json"), 0
-		var status api.ClusterStatus
-		if err := json.Unmarshal([]byte(r.Stdout), &status); err != nil {
-			return false, r.String()
-		}
-		for _, m := range status.Members {
-			if m.Voter {
-				voter = c.Node(m.Name)
-				voters++
-			}
-		}
-		return voters == 1, r.Stdout
-	})
+	c, voter := startWithOneVoter(t)
 	hosts := c.Others(voter)
 	c.Must("vm", "create", "web", "--cpus", "1", "--memory", "128MiB", "--node", hosts[0].Name, "--wait")
 	for _, node := range []*harness.Node{hosts[1], voter} {
@@ -78,6 +58,31 @@ func TestHostsWithoutAVoteProveWhoAsks(t *testing.T) {
 		r := c.Run("audit", "list", "--actor", "node:"+hosts[1].Name, "--outcome", "refused", "-o", "json")
 		return strings.Contains(r.Stdout, "supplied no credentials for the caller") && strings.Contains(r.Stdout, "default/web"), r.String()
 	})
+}
+
+func startWithOneVoter(t *testing.T) (*harness.Cluster, *harness.Node) {
+	c := harness.Start(t, harness.Options{})
+	file := filepath.Join(t.TempDir(), "voters.hcl")
+	if err := os.WriteFile(file, []byte("config \"cluster\" {\n  voters = 1\n}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.Must("apply", "-f", file, "--yes")
+	var voter *harness.Node
+	harness.Until(t, 2*time.Minute, "one node votes", func() (bool, string) {
+		r, voters := c.Run("cluster", "status", "-o", "json"), 0
+		var status api.ClusterStatus
+		if err := json.Unmarshal([]byte(r.Stdout), &status); err != nil {
+			return false, r.String()
+		}
+		for _, m := range status.Members {
+			if m.Voter {
+				voter = c.Node(m.Name)
+				voters++
+			}
+		}
+		return voters == 1, r.Stdout
+	})
+	return c, voter
 }
 
 // bareTunnel asks a node for a service with another one's certificate, and returns its refusal.
