@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"cmp"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 )
@@ -48,8 +50,9 @@ func (a *Agent) Readings(record func(kind, id, metric string, value float64)) {
 			}
 		}
 		if vm := fsm.VMs.Get(view, row.VM); vm != nil && g.hasRates {
-			guest("cpus", float64(vm.CPUs))
-			g.now.rates(max(1, vm.CPUs), guest)
+			cpus := cmp.Or(g.counters.CPUs, vm.CPUs)
+			guest("cpus", float64(cpus))
+			g.now.rates(max(1, cpus), guest)
 		}
 	}
 }

@@ -277,7 +277,7 @@ func (a *Agent) vmStats(view *fsm.View, id string, g *series[plugins.DomainCount
 	tenant, name, _ := strings.Cut(row.VM, "/")
 	v := api.VMStats{ID: id, Tenant: tenant, Name: name, Node: a.config.Name, Now: g.now.vm(), Disks: slices.Clone(g.disks), NICs: slices.Clone(g.nics)}
 	if vm := fsm.VMs.Get(view, row.VM); vm != nil && vm.ID == id {
-		v.CPUs = vm.CPUs
+		v.CPUs = cmp.Or(g.counters.CPUs, vm.CPUs)
 		return v, true
 	}
 	return v, false

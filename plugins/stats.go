@@ -43,6 +43,7 @@ type DomainCounters struct {
 	NICs           []NICCounters
 
 	MemoryUsedBytes int64 // as the guest's balloon driver reports it; 0: unknown
+	CPUs            int   // that the running guest has; 0: unknown
 }
 
 // DiskCounters are those of a disk. Times are spent waiting for it; they

@@ -62,7 +62,6 @@ func (h *Hypervisor) Domains(ctx context.Context) ([]plugins.Domain, error) {
 		}
 	}
 	slices.SortFunc(out, func(a, b plugins.Domain) int { return cmp.Compare(a.ID, b.ID) })
-	h.rememberOnly(out)
 	return out, nil
 }
 
@@ -78,6 +77,7 @@ func (h *Hypervisor) describe(ctx context.Context, search addressing, c *conn, h
 	if f.mark == nil {
 		return nil, nil
 	}
+	h.rememberCPUs(f.xml.UUID, f.xml.essentials().CPUs)
 	state, reason := stateOf(f.state, f.reason)
 	d := &plugins.Domain{
 		ID: f.xml.UUID, Name: f.xml.Name, Gen: f.mark.Gen, SpecRevision: f.mark.Revision,
@@ -151,22 +151,17 @@ func (h *Hypervisor) definitionDrift(ctx context.Context, c *conn, f *found) []s
 }
 
 // remember notes an ID whose events are worth a hint.
-func (h *Hypervisor) remember(id string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.ours[id] = struct{}{}
-}
+func (h *Hypervisor) remember(id string) { h.rememberCPUs(id, 0) }
 
-func (h *Hypervisor) rememberOnly(domains []plugins.Domain) {
+// rememberCPUs also notes the vCPUs of the domain, which would cost Sample a call for each.
+func (h *Hypervisor) rememberCPUs(id string, cpus int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, d := range domains {
-		h.ours[d.ID] = struct{}{}
-	}
 	const forgetAbove = 1 << 16 // far above what a machine runs
 	if len(h.ours) > forgetAbove {
 		clear(h.ours)
 	}
+	h.ours[id] = cpus
 }
 
 // stateOf names the state and why the domain is in it, as libvirt does

@@ -88,7 +88,7 @@ type Hypervisor struct {
 	arriving map[string]arriving // guests that Receive waits for
 	accel    *acceleration
 	check    *accelCheck            // nil: none is running
-	ours     map[string]struct{}    // IDs of domains seen with our mark
+	ours     map[string]int         // vCPUs at the last listing, or 0, by the IDs of domains seen with our mark
 	mute     map[string]muted       // guests whose agent did not answer lately
 	lines    map[string]*serialLine // opened consoles
 
@@ -137,7 +137,7 @@ func Open(config Config) (*Hypervisor, error) {
 	maps.Copy(disks, config.Snapshots)
 	return &Hypervisor{
 		still: map[string]struct{}{}, disks: disks, config: config, locks: locks{held: map[string]*lock{}},
-		ours: map[string]struct{}{}, mute: map[string]muted{}, lines: map[string]*serialLine{}, linesEnded: map[string]time.Time{},
+		ours: map[string]int{}, mute: map[string]muted{}, lines: map[string]*serialLine{}, linesEnded: map[string]time.Time{},
 		agentLocks: locks{held: map[string]*lock{}},
 		agentConn:  sharedConn{timeout: agentCallTimeout},
 	}, nil

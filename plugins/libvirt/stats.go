@@ -53,8 +53,10 @@ func (h *Hypervisor) counters(records []libvirt.DomainStatsRecord) []plugins.Dom
 	out := make([]plugins.DomainCounters, 0, len(records))
 	for _, r := range records {
 		id := uuid.UUID(r.Dom.UUID).String()
-		if _, ours := h.ours[id]; ours {
-			out = append(out, domainCounters(id, r.Params))
+		if cpus, ours := h.ours[id]; ours {
+			d := domainCounters(id, r.Params)
+			d.CPUs = cpus
+			out = append(out, d)
 		}
 	}
 	slices.SortFunc(out, func(a, b plugins.DomainCounters) int { return cmp.Compare(a.ID, b.ID) })

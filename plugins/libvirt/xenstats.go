@@ -107,6 +107,7 @@ func (h *Hypervisor) xenCounters(ctx context.Context, c *conn, handle libvirt.Do
 		return d
 	}
 	d.ID = f.xml.UUID
+	d.CPUs = f.xml.essentials().CPUs
 	d.MemoryBytes = f.xml.essentials().MemoryKiB * api.KiB
 	d.NICs = xenNICCounters(f.xml)
 	d.Disks = h.xenDiskCounters(ctx, f)

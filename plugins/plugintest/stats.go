@@ -45,12 +45,18 @@ func Meter(t *testing.T, m Meters) {
 		}
 		specs = append(specs, spec)
 	}
+	if _, err := h.Domains(t.Context()); err != nil {
+		t.Fatalf("Domains: %v", err)
+	}
 	first := worked(t, meter, specs)
 	second := worked(t, meter, specs)
 	for _, spec := range specs {
 		a, b := counters(first, spec.ID), counters(second, spec.ID)
 		if b.CPUTime < a.CPUTime {
 			t.Errorf("the processor time of %s fell from %v to %v", spec.Name, a.CPUTime, b.CPUTime)
+		}
+		if b.CPUs != 0 && b.CPUs != spec.CPUs {
+			t.Errorf("%s has %d CPUs, want %d", spec.Name, b.CPUs, spec.CPUs)
 		}
 		if b.MemoryBytes <= 0 || b.MemoryBytes > 2*spec.MemoryBytes || b.MemoryRSSBytes <= 0 {
 			t.Errorf("the memory of %s is %d, of the machine's %d", spec.Name, b.MemoryBytes, b.MemoryRSSBytes)

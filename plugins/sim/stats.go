@@ -52,6 +52,7 @@ func (r *record) counters(now time.Time) plugins.DomainCounters {
 	spent := func(i int) float64 { return wave(age, share(i)) } // seconds, of work of kind i
 	d := plugins.DomainCounters{
 		ID:             r.Spec.ID,
+		CPUs:           r.Spec.CPUs,
 		CPUTime:        time.Duration((0.02 + 0.6*share(0)) * float64(r.Spec.CPUs) * spent(0) * float64(time.Second)),
 		MemoryBytes:    r.Spec.MemoryBytes,
 		MemoryRSSBytes: int64(float64(r.Spec.MemoryBytes) * (0.2 + 0.6*share(1))),
