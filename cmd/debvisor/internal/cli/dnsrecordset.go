@@ -109,11 +109,15 @@ func saveDNSRecordCommand(a *app, cmd *cobra.Command) *cobra.Command {
 	f.StringVar(&e.ttl, "ttl", "", "TTL in seconds, or e.g. 5m; an empty value restores the zone's TTL")
 	f.StringArrayVar(&e.values, "values", nil, "data of one record, e.g. 192.0.2.10; may be repeated")
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
-		find := e.byAddress
-		if len(args) == 1 {
-			find = e.byName
+		typed := e.values
+		find := func() (*api.DNSRecord, error) {
+			e.values = typed // byAddress appends the arguments
+			if len(args) == 1 {
+				return e.byName(ctx, c, args)
+			}
+			return e.byAddress(ctx, c, args)
 		}
-		r, err := find(ctx, c, args)
+		r, err := find()
 		if err != nil {
 			return err
 		}
@@ -121,7 +125,7 @@ func saveDNSRecordCommand(a *app, cmd *cobra.Command) *cobra.Command {
 			return api.Errorf(api.CodeConflict, "already exists").On(api.KindDNSRecord, api.Key(r.Tenant, r.Name)).
 				Do("to keep its values, use: debvisor dns record add ZONE HOST TYPE VALUE")
 		}
-		err = e.save(ctx, c, r)
+		err = e.saveMerging(ctx, c, r, find)
 		if err != nil && len(args) > 1 {
 			return fileError{err} // the fields were arguments, so the error must not name flags
 		}

@@ -29,6 +29,26 @@ func removeDNSValuesCommand(a *app) *cobra.Command {
 	})
 }
 
+// dnsMergesMax is how many concurrent changes of one record set a command outlasts.
+const dnsMergesMax = 50
+
+// saveMerging repeats add and remove on the current values if another change came first.
+func (e *dnsRecordEdit) saveMerging(ctx context.Context, c *client.Client, r *api.DNSRecord, find func() (*api.DNSRecord, error)) error {
+	merges := e.requestID == "" && (e.cmd.Name() == "add" || e.cmd.Name() == "remove")
+	for range dnsMergesMax {
+		refusal := e.save(ctx, c, r)
+		if !merges || api.CodeOf(refusal) != api.CodeConflict {
+			return refusal
+		}
+		current, err := find()
+		if err != nil || current.Modified == r.Modified {
+			return refusal
+		}
+		r = current
+	}
+	return e.save(ctx, c, r)
+}
+
 // combineValues turns the typed values in r into those to store. The revision of r protects a concurrent change.
 func (e *dnsRecordEdit) combineValues(ctx context.Context, c *client.Client, r *api.DNSRecord, stored []string) error {
 	verb := e.cmd.Name()
