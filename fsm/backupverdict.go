@@ -241,7 +241,7 @@ func (d *backupDestination) lastRun() BackupVerdict {
 		return v.failing("its last "+d.check+" to store "+d.store+" failed, and is being retried",
 			cmdline.New("task list")).inspecting().after(fixBackup)
 	case d.good == nil:
-		return v.unknown("policy "+d.policy.Name+" has no good "+d.check+" of it", d.retry())
+		return v.ok("no " + d.check + " to store " + d.store + " has failed") // age reports that it has none
 	}
 	v.At = d.good.Time
 	return v.ok("its last " + d.check + " to store " + d.store + " succeeded")

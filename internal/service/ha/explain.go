@@ -21,9 +21,12 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 			continue
 		}
 		var known []api.Note
+		if quotesFencing(plan, vm) {
+			known = append(known, noWatchdog())
+		}
 		for before := range fsm.VMs.By(plan.Before, "id_of", vm.ID) {
 			if mode(before) == mode(vm) {
-				known = obstacles(plan.Before, before)
+				known = append(known, obstacles(plan.Before, before)...)
 			} else if note, ok := delay(plan.After, vm); ok {
 				warnOfVM(plan, vm, note)
 			}
@@ -60,6 +63,19 @@ func warnOfVM(plan *service.Plan, vm *api.VM, note api.Note) {
 	if len(plan.Risks) < api.RisksMax && !slices.ContainsFunc(plan.Risks, listed) {
 		plan.Risks = append(plan.Risks, api.Risk{Kind: api.KindVM, Key: key, Condition: api.EventHANotReady, Text: note.Text})
 	}
+}
+
+// quotesFencing reports whether a risk of the VM already quotes what its node has reported about its fencing.
+func quotesFencing(plan *service.Plan, vm *api.VM) bool {
+	i := fsm.Instances.Get(plan.After, vm.ID)
+	if i == nil {
+		return false
+	}
+	node := fsm.Nodes.Get(plan.After, i.Owner)
+	if node == nil || node.HostClassText == "" {
+		return false
+	}
+	return slices.ContainsFunc(plan.Risks, func(r api.Risk) bool { return r.Key == i.VM && strings.Contains(r.Text, node.HostClassText) })
 }
 
 func mode(vm *api.VM) string { return cmp.Or(vm.HA, api.HANone) }
@@ -139,7 +155,11 @@ func nodeObstacles(view *fsm.View, vm *api.VM) []api.Note {
 	case slices.ContainsFunc(hosts, fenced):
 		return nil
 	case vm.HA == api.HALease:
-		return []api.Note{plannote.Advise(notReady(cannot+"its node has no watchdog fencing"), "; see: ", cmdline.New("node list -o wide"))}
+		return []api.Note{noWatchdog()}
 	}
 	return []api.Note{notReady(cannot + "ha = storage needs at least one disk, and all disks in pools that can fence its node")}
+}
+
+func noWatchdog() api.Note {
+	return plannote.Advise(notReady(cannot+"its node has no watchdog fencing"), "; see: ", cmdline.New("node list -o wide"))
 }

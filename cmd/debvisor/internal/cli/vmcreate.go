@@ -86,6 +86,10 @@ func (a *app) warnOfFate(ctx context.Context, c *client.Client, row *vmRow) {
 		a.notef("this VM cannot fail over until its standby is ready; see: debvisor standby list")
 		return
 	}
+	risk := api.Risk{Kind: api.KindVM, Key: api.Key(row.Tenant, row.Name), Condition: api.EventHANotReady}
+	if _, warned := a.risks.conditions.Load(risk); warned {
+		return
+	}
 	rows := []vmRow{*row}
 	if err := fatesOf(ctx, c, row.Tenant, rows); err != nil || rows[0].Fate == nil {
 		return
