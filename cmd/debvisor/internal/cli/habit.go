@@ -31,6 +31,7 @@ var topics = map[string]string{
 	"vm destroy": "vm delete, and vm stop --force", "vm kill": "vm stop --force", "vm poweroff": "vm stop --force",
 	"vm reset": "vm restart --force", "vm edit": "vm set", "vm update": "vm set", "vm move": "vm migrate", "vm exec": "vm ssh",
 	"vm move-disk": "volume move", "firewall add": "firewall set --add-ingress", "network edit": "network set",
+	"vm top": "top", "node top": "top", "pool top": "top",
 	"vm vnc": "vm console", "vm disk move": "volume move", "vm disk import": "image create --file, then vm disk attach --image",
 	"vm disk delete": "vm disk detach --delete", "vm disk remove": "vm disk detach", "vm nic remove": "vm nic detach",
 
@@ -66,8 +67,8 @@ const sanHint = "create a volume group on the LUN, then run: debvisor pool creat
 
 const mountHint = "mount the share at the same path on every host, then run: debvisor pool create NAME --path PATH --shared"
 
-// argumentHints are for commands that take as a flag what qm takes as one more argument.
-var argumentHints = map[string]string{"vm disk resize": "--size", "vm migrate": "--to"}
+// argumentFlags are the flags whose value may also be given as one more argument, as qm takes it.
+var argumentFlags = map[string]string{"vm disk resize": "size", "vm migrate": "to", "backup list": "vm"}
 
 func shortPath(cmd *cobra.Command) string { return strings.TrimPrefix(cmd.CommandPath(), "debvisor ") }
 

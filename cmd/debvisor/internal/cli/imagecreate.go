@@ -209,7 +209,11 @@ func (s *imageSource) template(cmd *cobra.Command, a *app, name string) error {
 		return err
 	}
 	if needsMoment(vm, s.moment) && ch.plan {
-		return a.planMoment(ctx, c, &ch, vm)
+		args.Snapshot = copyName()
+		return a.planMoment(ctx, c, vm, func(o ...client.Option) error {
+			_, err := c.TemplateVM(ctx, vm.Tenant, vm.Name, args, o...)
+			return err
+		})
 	}
 	if needsMoment(vm, s.moment) && !s.wait.wait {
 		return usage(cmd, "creating an image from a running VM without waiting requires --snapshot")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,7 +26,7 @@ func momentFlag(cmd *cobra.Command, name *string) {
 }
 
 // needsMoment reports whether a snapshot has to be taken to copy the VM's disks.
-func needsMoment(vm *api.VM, named string) bool { return named == "" && vm.On() }
+func needsMoment(vm *api.VM, named string) bool { return named == "" && vm.On() && len(vm.Disks) > 0 }
 
 // takeMoment takes a snapshot of a VM that runs, unless one was named. The
 // guest's agent, where it answers, brings the file systems to rest for it. None is
@@ -58,16 +59,30 @@ func guestAgentResponds(ctx context.Context, c *client.Client, vm *api.VM) bool 
 	return err == nil
 }
 
-// planMoment shows what taking that snapshot would change.
-func (a *app) planMoment(ctx context.Context, c *client.Client, ch *change, vm *api.VM) error {
-	_, err := ch.do(a, func(o ...client.Option) error {
-		_, err := c.TakeSnapshot(ctx, vm.Tenant, vm.Name, api.SnapshotArgs{Name: copyName()}, o...)
+// planMoment shows the plan of a copy from that snapshot. If the server cannot plan the copy yet, it shows the snapshot.
+func (a *app) planMoment(ctx context.Context, c *client.Client, vm *api.VM, copyDisks func(...client.Option) error) error {
+	var snapshot, plan api.Plan
+	if _, err := c.TakeSnapshot(ctx, vm.Tenant, vm.Name, api.SnapshotArgs{Name: copyName()}, client.AsPlan(&snapshot)); err != nil {
 		return err
-	})
-	if err == nil && !a.structured() {
-		a.printf("  the disks are copied from this snapshot, which is then deleted\n")
 	}
-	return err
+	err := copyDisks(client.AsPlan(&plan))
+	switch {
+	case missesSnapshot(err):
+		plan = snapshot
+	case err != nil:
+		return err
+	case a.structured():
+		plan.Changes = append(snapshot.Changes, plan.Changes...)
+	}
+	if !a.structured() {
+		a.printf("vm %s is running, so its disks are copied from a snapshot, which is then deleted\n", clean(vm.Name))
+	}
+	return a.showPlan(&plan)
+}
+
+// missesSnapshot recognizes a server up to 1.1.0, which refuses to plan a copy from a snapshot that is not taken yet.
+func missesSnapshot(err error) bool {
+	return err != nil && strings.HasSuffix(api.AsError(err).Field, "snapshot")
 }
 
 // copyName is a name that no snapshot has.

@@ -40,7 +40,7 @@ func TestACopyThatIsBrokenOffLeavesNoSnapshot(t *testing.T) {
 				return api.Action{Task: task("drop", api.TaskRunning)}
 			}
 			maps.Copy(answers, map[string]any{
-				"GET /v1/vms/web":        api.VM{Meta: meta("web", "default"), Power: api.PowerOn},
+				"GET /v1/vms/web":        api.VM{Meta: meta("web", "default"), Power: api.PowerOn, Disks: []api.Disk{{Name: "root"}}},
 				"POST /v1/vms/web/clone": api.Invalid("disks[0].snapshot", "does not exist"), // as 1.1.0 answers the plan
 				"POST /v1/vms/web/snapshots": func(body []byte) any {
 					var args api.SnapshotArgs

@@ -75,7 +75,7 @@ func failoverText(v *api.Node) string {
 	case v.Witness:
 		return "-"
 	case v.Class() == api.HostClassD:
-		return "none (class D): " + cmp.Or(v.HostClassText, "no reason reported")
+		return "none: " + cmp.Or(v.HostClassText, "no reason reported")
 	}
 	methods := map[string]string{api.HostClassA: "watchdog and storage", api.HostClassB: "watchdog", api.HostClassC: "storage"}[v.Class()]
 	if strings.Contains(v.HostClassText, watchdogSoft) {

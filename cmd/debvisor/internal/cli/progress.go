@@ -11,6 +11,7 @@ import (
 const (
 	progressEvery      = 100 * time.Millisecond // on a terminal
 	progressPlainEvery = 10 * time.Second       // elsewhere, while nothing new is to be said
+	quietWait          = 3 * time.Second        // a shorter wait prints no steps into a pipe
 )
 
 // progress shows how far long work is: one line that changes on a terminal,
@@ -21,10 +22,47 @@ type progress struct {
 	mu    sync.Mutex // guards what follows
 	last  string
 	shown time.Time
-	open  bool // a line on the terminal awaits its end
+	open  bool        // a line on the terminal awaits its end
+	quiet *time.Timer // runs while steps are held back
 }
 
 func (a *app) progress() *progress { return &progress{a: a} }
+
+// waitProgress is the progress of a wait whose command prints the result. Call succeeded if the steps no longer matter.
+func (a *app) waitProgress() *progress {
+	p := a.progress()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !a.terminal {
+		p.quiet = time.AfterFunc(quietWait, p.release)
+	}
+	return p
+}
+
+// release prints the step that is held back, and lets later ones through.
+func (p *progress) release() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.quiet == nil {
+		return
+	}
+	p.quiet.Stop()
+	p.quiet = nil
+	if p.last != "" {
+		p.write(p.last)
+	}
+}
+
+// succeeded erases the line on a terminal, and drops a step that is held back.
+func (p *progress) succeeded() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.last = ""
+	if p.open {
+		p.write("")
+		p.open = false
+	}
+}
 
 // step says what is being done. The same text again is not repeated.
 func (p *progress) step(format string, args ...any) {
@@ -60,6 +98,9 @@ func (p *progress) bytes(what string, done, total int64) {
 }
 
 func (p *progress) write(text string) {
+	if p.quiet != nil {
+		return
+	}
 	if !p.a.terminal {
 		p.a.notef("%s", text)
 		return
@@ -70,6 +111,7 @@ func (p *progress) write(text string) {
 
 // end finishes the line on a terminal.
 func (p *progress) end() {
+	p.release()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.open {

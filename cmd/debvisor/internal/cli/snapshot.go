@@ -357,7 +357,10 @@ func snapshotTimes(r *vmRow, now time.Time) (last, next string) {
 // between wants from least to most arguments, with those names.
 func between(least, most int, names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if len(args) > least && len(args) <= most {
+		if len(args) > most {
+			return usage(cmd, "unexpected argument %q", args[most])
+		}
+		if len(args) > least {
 			return nil
 		}
 		return exactly(names[:least]...)(cmd, args)

@@ -165,11 +165,12 @@ func usage(cmd *cobra.Command, format string, args ...any) error {
 // exactly wants n arguments that are called names.
 func exactly(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
+		flag := argumentFlags[shortPath(cmd)]
 		switch {
 		case len(args) < len(names):
 			return usage(cmd, "missing argument %s", names[len(args)])
-		case len(args) > len(names) && argumentHints[shortPath(cmd)] != "":
-			return usage(cmd, "unexpected argument %q; did you mean %s %s?", args[len(names)], argumentHints[shortPath(cmd)], args[len(names)])
+		case len(args) == len(names)+1 && flag != "" && args[len(names)] != "" && !cmd.Flags().Changed(flag):
+			return cmd.Flags().Set(flag, args[len(names)])
 		case len(args) > len(names):
 			return usage(cmd, "unexpected argument %q", args[len(names)])
 		}

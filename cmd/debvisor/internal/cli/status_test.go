@@ -94,7 +94,8 @@ func TestWrongCommandLinesSayWhatWasMeant(t *testing.T) {
 		{"events --kind vmm", `did you mean "vm"?`},
 		{"plan", `required flag(s) "file" not set`},
 		{"vm create web --iso x", "use --cdrom"},
-		{"vm disk resize web root +1G", "did you mean --size +1G?"},
+		{"vm disk resize web root +1G --size 2G", `unexpected argument "+1G"`},
+		{"health vm/a vm/b", `unexpected argument "vm/b"`},
 		{"vm snapshot web before", "vm snapshot create VM"},
 		{"node confirm-off", "missing argument NAME"},
 	}

@@ -118,7 +118,7 @@ func vms() *noun[vmRow] {
 		{title: "PROTECTED", wide: true, value: func(_ *app, r *vmRow) string { return yesNo(r.Protected) }},
 		{title: "LAST AUTO SNAPSHOT", wide: true, value: func(a *app, r *vmRow) string { last, _ := snapshotTimes(r, a.now()); return last }},
 		{title: "NEXT SNAPSHOT", wide: true, value: func(a *app, r *vmRow) string { _, next := snapshotTimes(r, a.now()); return next }},
-		{title: "PENDING", wide: true, value: of(func(i *api.Instance) string { return strings.Join(i.Pending, "; ") })},
+		{title: "PENDING", wide: true, value: func(_ *app, r *vmRow) string { return dash(strings.Join(r.pending(), "; ")) }},
 		{title: "DRIFT", wide: true, value: of(func(i *api.Instance) string { return strings.Join(i.Drift, "; ") })},
 	}, metaColumns(n.head))
 	return n
@@ -133,8 +133,8 @@ func (r *vmRow) note() string {
 		return "migrating to " + r.Instance.Migration.To + ": debvisor task show " + r.Instance.Migration.Task
 	case r.Instance != nil && len(r.Instance.Drift) > 0:
 		return "drift: " + r.Instance.Drift[0]
-	case r.Instance != nil && len(r.Instance.Pending) > 0:
-		return "pending: " + r.Instance.Pending[0]
+	case len(r.pending()) > 0:
+		return "pending: " + r.pending()[0]
 	case r.state() == api.InstanceRunning && r.Instance.Simulated:
 		return "simulated"
 	case r.state() == api.InstanceRunning:
@@ -225,4 +225,22 @@ func onNode(r *vmRow) string {
 		return ""
 	}
 	return " on " + r.node()
+}
+
+// pending returns the changes that the guest lacks, under their names in HCL. It omits a maximum that only follows its size.
+func (r *vmRow) pending() (changes []string) {
+	if r.Instance == nil {
+		return nil
+	}
+	waits := func(field string) bool {
+		return slices.ContainsFunc(r.Instance.Pending, func(change string) bool { return strings.HasPrefix(change, field+": ") })
+	}
+	implied := map[string]bool{"cpus_max": r.CPUsMax == 0 && waits("cpus"), "memory_max_bytes": r.MemoryMax == 0 && waits("memory_bytes")}
+	for _, change := range r.Instance.Pending {
+		field, _, _ := strings.Cut(change, ": ")
+		if !implied[field] {
+			changes = append(changes, strings.TrimSuffix(field, "_bytes")+change[len(field):])
+		}
+	}
+	return changes
 }

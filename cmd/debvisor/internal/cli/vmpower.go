@@ -138,6 +138,9 @@ func (a *app) afterAction(ctx context.Context, c *client.Client, w *waiting, nam
 	if state == api.InstanceStopped && how == "" {
 		how = row.reason()
 	}
+	if p.verb == "restart" && how != "" {
+		return a.result(row, "vm %s is %s%s again (for the restart, %s)", clean(name), row.state(), onNode(row), clean(how))
+	}
 	if how != "" {
 		how = ": " + clean(how)
 	}

@@ -110,7 +110,7 @@ func (a *app) afterEdit(ctx context.Context, c *client.Client, w *waiting, vm *a
 		return nil
 	}
 	a.printf("vm %s updated%s\n", clean(row.Name), map[bool]string{true: " while running"}[len(row.Instance.Pending) == 0])
-	for _, p := range row.Instance.Pending {
+	for _, p := range row.pending() {
 		a.printf("  pending: %s\n", clean(p))
 	}
 	return nil
@@ -118,7 +118,7 @@ func (a *app) afterEdit(ctx context.Context, c *client.Client, w *waiting, vm *a
 
 // waitEdit blocks until the guest of a VM, if it runs, has the revision.
 func (a *app) waitEdit(ctx context.Context, c *client.Client, vm *api.VM) (*vmRow, error) {
-	p := a.progress()
+	p := a.waitProgress()
 	defer p.end()
 	var o client.ReadOptions
 	for {
@@ -128,6 +128,7 @@ func (a *app) waitEdit(ctx context.Context, c *client.Client, vm *api.VM) (*vmRo
 		}
 		i := row.Instance
 		if i == nil || i.State != api.InstanceRunning || i.SpecRevision >= vm.Modified {
+			p.succeeded()
 			return row, nil
 		}
 		if ctx.Err() != nil {

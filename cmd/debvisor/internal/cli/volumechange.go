@@ -203,7 +203,7 @@ func (a *app) afterVolume(ctx context.Context, c *client.Client, w *waiting, v *
 // waitVolume blocks until the volume's copy is ready and as large as wanted. One
 // whose node gave a reason why not is an error after a while.
 func (a *app) waitVolume(ctx context.Context, c *client.Client, tenant, name string) (*volumeRow, error) {
-	p := a.progress()
+	p := a.waitProgress()
 	defer p.end()
 	replicas := client.Resource[api.Replica](c, api.KindReplica)
 	var o client.ReadOptions
@@ -221,6 +221,7 @@ func (a *app) waitVolume(ctx context.Context, c *client.Client, tenant, name str
 		}
 		ready := row.state() == api.ReplicaReady
 		if ready && row.Replica.SizeBytes >= row.SizeBytes {
+			p.succeeded()
 			return row, nil
 		}
 		p.step("volume %s: %s, %s%s", name, row.state(), row.size(), strings.TrimSuffix(": "+row.note(), ": -"))
@@ -276,15 +277,18 @@ func (k *cloning) run(ctx context.Context, c *client.Client, args []string) erro
 	at := &moment{snapshot: k.snapshot, vm: source}
 	if needsMoment(source, k.snapshot) {
 		trial := api.CloneArgs{Name: args[1], Clone: k.how.mode(), Snapshot: copyName(), Start: k.start}
-		_, err := c.CloneVM(ctx, source.Tenant, source.Name, trial, client.AsPlan(&api.Plan{}))
-		// A server up to 1.1.0 misses the snapshot, and a role may lack the permission to plan.
-		if err != nil && !strings.HasSuffix(api.AsError(err).Field, "snapshot") && api.CodeOf(err) != api.CodeForbidden {
+		try := func(o ...client.Option) error {
+			_, err := c.CloneVM(ctx, source.Tenant, source.Name, trial, o...)
 			return err
 		}
-		switch {
-		case k.ch.plan:
-			return a.planMoment(ctx, c, &k.ch, source)
-		case !k.w.wait:
+		if k.ch.plan {
+			return a.planMoment(ctx, c, source, try)
+		}
+		err := try(client.AsPlan(&api.Plan{}))
+		if err != nil && !missesSnapshot(err) && api.CodeOf(err) != api.CodeForbidden { // a role may lack the permission to plan
+			return err
+		}
+		if !k.w.wait {
 			return usage(k.cmd, "cloning a running VM without waiting requires --snapshot")
 		}
 		if at, err = a.takeMoment(ctx, c, source, ""); err != nil {

@@ -52,7 +52,7 @@ func (w *waiting) flagsFor(cmd *cobra.Command, timeout time.Duration) {
 // that finds no place, or that its node cannot start, is an error with the
 // reason after a while; so is the end of ctx.
 func (a *app) waitVM(ctx context.Context, c *client.Client, tenant, name, state string) (*vmRow, error) {
-	p := a.progress()
+	p := a.waitProgress()
 	defer p.end()
 	var o client.ReadOptions
 	var stuck time.Time // since when no progress can be expected
@@ -62,17 +62,23 @@ func (a *app) waitVM(ctx context.Context, c *client.Client, tenant, name, state 
 			return nil, err
 		}
 		if row.state() == api.InstancePaused && row.Instance.Pause != nil && state == api.InstanceRunning {
+			p.succeeded()
 			return row, nil // a user wants it so
 		}
 		migratesLive := row.state() == stateMigrating && row.Instance.State != api.InstanceStopped
 		if row.state() == state || state == api.InstanceRunning && migratesLive || state == api.InstanceStopped && row.node() == "" {
+			p.succeeded()
 			return row, nil
 		}
 		reason := row.reason()
 		if state == api.InstancePaused && row.Instance != nil && len(row.Instance.Pending) > 0 { // why the node cannot pause it yet
 			reason = strings.Join(row.Instance.Pending, "; ")
 		}
-		p.step("vm %s: %s", name, stateText(row, reason))
+		if row.state() == api.InstanceStopped { // its node has not seen the start yet, so the reason is outdated
+			p.step("vm %s: waiting for %s", name, row.node())
+		} else {
+			p.step("vm %s: %s", name, stateText(row, reason))
+		}
 		patience := patienceOf(row)
 		switch {
 		case patience == 0:
@@ -159,11 +165,15 @@ func (w *waiting) task(ctx context.Context, a *app, c *client.Client, task *api.
 // waitTask blocks until the task ends, and fails when the task did. At the end of ctx it
 // says how far the task was.
 func (a *app) waitTask(ctx context.Context, c *client.Client, name string) (*api.Task, error) {
-	p := a.progress()
+	p := a.waitProgress()
 	defer p.end()
 	var last *api.Task
 	task, err := c.WaitTask(ctx, name, func(t *api.Task) {
 		last = t
+		if t.State == api.TaskDone {
+			p.succeeded()
+			return
+		}
 		text := strings.TrimSpace(fmt.Sprintf("task %s: %s %d %% %s", t.Name, t.State, t.Percent, t.Step))
 		if retries(t) {
 			text = fmt.Sprintf("task %s: %s: %s", t.Name, taskState(t), taskNote(t))

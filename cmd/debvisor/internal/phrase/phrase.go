@@ -24,6 +24,9 @@ func Nearest(word string, known []string) string {
 		if len(word) > 2 && strings.HasPrefix(k, strings.ToLower(word)) {
 			d = 1
 		}
+		if len(word) <= 3 && word != "" && !strings.HasPrefix(k, strings.ToLower(word[:1])) {
+			continue // a short word with another beginning is another word: "top" is no typo of "stop"
+		}
 		if d < distance {
 			best, distance = k, d
 		}
