@@ -20,7 +20,8 @@ const (
 	unreachablePrefix = "the hypervisor cannot be reached: "
 	driftSelfOff      = "power: desired on, but the guest shut itself down; it stays off until you run: debvisor vm start NAME"
 	driftPaused       = "state: desired running, but paused outside debvisor; resume it with: debvisor vm resume NAME"
-	reasonShutdown    = "shutdown" // as every hypervisor names a guest's own end
+	reasonShutdown    = "shutdown"    // as every hypervisor names a guest's own end
+	reasonStartingUp  = "starting up" // libvirt lists a domain as paused until its start is complete
 	reasonUnknown     = "unknown"
 )
 
@@ -517,7 +518,7 @@ func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 			r.Reason += ": " + pausedForBackup
 		case waitsForSpace(s):
 			r.Reason += ": " + pausedForSpace
-		default:
+		case d.Reason != reasonStartingUp:
 			r.Drift = append(r.Drift, driftPaused)
 		}
 	}

@@ -60,3 +60,32 @@ func TestRecordsOfGuestsThatAreGoneGoWithTheFirstListing(t *testing.T) {
 		return errors.Is(err, fs.ErrNotExist)
 	})
 }
+
+// stillStarting lists paused domains as libvirt lists one whose start has outlasted the call.
+type stillStarting struct{ plugins.Hypervisor }
+
+func (s stillStarting) Domains(ctx context.Context) ([]plugins.Domain, error) {
+	all, err := s.Hypervisor.Domains(ctx)
+	for i := range all {
+		if all[i].State == api.InstancePaused {
+			all[i].Reason = "starting up"
+		}
+	}
+	return all, err
+}
+
+func TestASlowStartIsNoDrift(t *testing.T) {
+	t.Parallel()
+	h := one(t)
+	h.end()
+	h.change = func(c *agent.Config) { c.Hypervisor = stillStarting{c.Hypervisor} }
+	h.start()
+	id := h.run(vm("web"))
+	if err := h.hv.Pause(id); err != nil {
+		t.Fatal(err)
+	}
+	h.untilState(id, api.InstancePaused)
+	if i := h.instance(id); i.Reason != "starting up" || len(i.Drift) > 0 {
+		t.Errorf("the reason is %q, and the drift %q", i.Reason, i.Drift)
+	}
+}
