@@ -54,6 +54,8 @@ type Snapshot struct {
 	Hardware *GuestHardware `json:"hardware,omitzero" since:"4"` // hardware of the VM's instance at that time
 
 	Held bool `json:"held,omitzero" since:"5"` // it cannot be deleted until the hold of its VM is released
+
+	Description string `json:"description,omitzero" since:"5"` // why it was taken
 }
 
 // SnapshotDisk is one disk that a snapshot holds.
@@ -114,6 +116,15 @@ type SnapshotArgs struct {
 	Memory  bool      `json:"memory,omitzero"`  // of a running guest
 	Quiesce bool      `json:"quiesce,omitzero"` // let the guest's agent freeze its file systems meanwhile
 	Slot    time.Time `json:"slot,omitzero"`    // of a schedule, which takes less than Memory or Quiesce rather than nothing
+
+	Description string `json:"description,omitzero" since:"5"` // why it is taken
+}
+
+// CheckDescription refuses a description that is too long or has control characters.
+func (a *SnapshotArgs) CheckDescription() *Error {
+	var p problems
+	checkDescription(&p, a.Description)
+	return AsError(p.err())
 }
 
 // SnapshotRevertArgs are the arguments of TaskSnapshotRevert.

@@ -34,6 +34,9 @@ func submitSnapshot(tx *Tx, t *api.Task) *api.Error {
 	if err := argsOf(t, &in); err != nil {
 		return err
 	}
+	if err := in.CheckDescription(); err != nil {
+		return err
+	}
 	vm := VMs.Get(tx, t.Object)
 	why := api.SnapshotByUser
 	if !in.Slot.IsZero() {
@@ -61,7 +64,7 @@ func submitSnapshot(tx *Tx, t *api.Task) *api.Error {
 		}
 		in.Memory = false
 	}
-	s := api.Snapshot{Memory: in.Memory, Quiesced: in.Quiesce, Why: why, Slot: in.Slot}
+	s := api.Snapshot{Memory: in.Memory, Quiesced: in.Quiesce, Why: why, Slot: in.Slot, Description: in.Description}
 	return makeSnapshot(tx, t, vm, in.Name, s)
 }
 

@@ -23,9 +23,10 @@ func TestMessagesHaveEveryField(t *testing.T) {
 		&v1.Plan{}: api.Plan{}, &v1.Error{}: api.Error{}, &v1.PruneSnapshotsRequest{}: api.SnapshotPrune{}, &v1.PruneSnapshotsResponse{}: api.Pruned{},
 		&v1.MigrateVMRequest{}: api.MigrateArgs{}, &v1.PrepareMigrationRequest{}: api.MigrateArgs{}, &v1.DrainNodeRequest{}: api.DrainArgs{},
 		&v1.CreateTemplateRequest{}: api.TemplateArgs{}, &v1.SnapshotSpec{}: struct {
-			Name    string `json:"name"`
-			Memory  bool   `json:"memory"`
-			Quiesce bool   `json:"quiesce"`
+			Name        string `json:"name"`
+			Memory      bool   `json:"memory"`
+			Quiesce     bool   `json:"quiesce"`
+			Description string `json:"description"`
 		}{},
 	} {
 		sameFields(t, message.ProtoReflect().Descriptor(), reflect.TypeOf(object))

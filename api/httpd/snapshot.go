@@ -16,6 +16,8 @@ type snapshotBody struct {
 	Name    string `json:"name" doc:"snapshot name, unique within the VM"`
 	Memory  bool   `json:"memory,omitempty" doc:"include the guest's memory; the VM must be running"`
 	Quiesce bool   `json:"quiesce,omitempty" doc:"freeze the guest's file systems through the guest agent (fsfreeze)"`
+
+	Description string `json:"description,omitempty" doc:"why the snapshot is taken"`
 }
 
 // putBackBody asks for a revert.
@@ -98,7 +100,8 @@ func (x *exchange) takeSnapshot(in *vmInput) error {
 	if err := x.decode(&body); err != nil {
 		return err
 	}
-	return x.guestTask(in.Plan, in.Name, api.TaskSnapshot, api.SnapshotArgs{Name: body.Name, Memory: body.Memory, Quiesce: body.Quiesce})
+	args := api.SnapshotArgs{Name: body.Name, Memory: body.Memory, Quiesce: body.Quiesce, Description: api.UnixLines(body.Description)}
+	return x.guestTask(in.Plan, in.Name, api.TaskSnapshot, args)
 }
 
 func (x *exchange) revertSnapshot(in *snapshotInput) error {

@@ -61,7 +61,8 @@ type Snapshot struct {
 	// The hardware of the guest at that time, as in the HTTP API.
 	Hardware *structpb.Struct `protobuf:"bytes,27,opt,name=hardware,proto3" json:"hardware,omitempty"`
 	// It cannot be deleted until the hold of its VM is released.
-	Held          bool `protobuf:"varint,28,opt,name=held,proto3" json:"held,omitempty"`
+	Held          bool   `protobuf:"varint,28,opt,name=held,proto3" json:"held,omitempty"`
+	Description   string `protobuf:"bytes,29,opt,name=description,proto3" json:"description,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -290,6 +291,13 @@ func (x *Snapshot) GetHeld() bool {
 		return x.Held
 	}
 	return false
+}
+
+func (x *Snapshot) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
 }
 
 type SnapshotDisk struct {
@@ -1247,7 +1255,9 @@ type SnapshotSpec struct {
 	// Include the memory; the VM must be running.
 	Memory bool `protobuf:"varint,2,opt,name=memory,proto3" json:"memory,omitempty"`
 	// Freeze the guest's file systems through the guest agent (fsfreeze).
-	Quiesce       bool `protobuf:"varint,3,opt,name=quiesce,proto3" json:"quiesce,omitempty"`
+	Quiesce bool `protobuf:"varint,3,opt,name=quiesce,proto3" json:"quiesce,omitempty"`
+	// Why the snapshot is taken.
+	Description   string `protobuf:"bytes,4,opt,name=description,proto3" json:"description,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1301,6 +1311,13 @@ func (x *SnapshotSpec) GetQuiesce() bool {
 		return x.Quiesce
 	}
 	return false
+}
+
+func (x *SnapshotSpec) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
 }
 
 type ListSnapshotsRequest struct {
@@ -3124,7 +3141,7 @@ var File_debvisor_v1_storage_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\n" +
-	"\x19debvisor/v1/storage.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd1\a\n" +
+	"\x19debvisor/v1/storage.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf3\a\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3159,7 +3176,8 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"definition\x12\x18\n" +
 	"\amachine\x18\x1a \x01(\tR\amachine\x123\n" +
 	"\bhardware\x18\x1b \x01(\v2\x17.google.protobuf.StructR\bhardware\x12\x12\n" +
-	"\x04held\x18\x1c \x01(\bR\x04held\x1a9\n" +
+	"\x04held\x18\x1c \x01(\bR\x04held\x12 \n" +
+	"\vdescription\x18\x1d \x01(\tR\vdescription\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"v\n" +
@@ -3266,11 +3284,12 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x04note\x18\x04 \x01(\tR\x04note\"Q\n" +
 	"\tByteRange\x12!\n" +
 	"\foffset_bytes\x18\x01 \x01(\x03R\voffsetBytes\x12!\n" +
-	"\flength_bytes\x18\x02 \x01(\x03R\vlengthBytes\"T\n" +
+	"\flength_bytes\x18\x02 \x01(\x03R\vlengthBytes\"v\n" +
 	"\fSnapshotSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\bR\x06memory\x12\x18\n" +
-	"\aquiesce\x18\x03 \x01(\bR\aquiesce\"X\n" +
+	"\aquiesce\x18\x03 \x01(\bR\aquiesce\x12 \n" +
+	"\vdescription\x18\x04 \x01(\tR\vdescription\"X\n" +
 	"\x14ListSnapshotsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x14\n" +

@@ -53,7 +53,8 @@ func snapshotNoun(vm string) *noun[snapshotRow] {
 			}
 			return strings.Join(names, ",")
 		}},
-		{title: "NOTE", value: func(_ *app, r *snapshotRow) string { return dash(r.Reason) }},
+		{title: "NOTE", value: func(_ *app, r *snapshotRow) string { return dash(cmp.Or(r.Reason, r.Description)) }},
+		{title: "DESCRIPTION", wide: true, value: func(_ *app, r *snapshotRow) string { return dash(r.Description) }},
 	}, metaColumns(n.head))
 	return n
 }
@@ -183,6 +184,7 @@ guest. NAME defaults to a name based on the current time.`,
 			return a.settleSnapshot(ctx, c, &w, action, "snapshot %s of vm %s created", clean(args.Name), clean(given[0]))
 		}),
 	}
+	cmd.Flags().StringVar(&args.Description, "description", "", "why the snapshot is taken")
 	cmd.Flags().BoolVar(&args.Memory, "memory", false, "include the RAM; the VM must be running")
 	cmd.Flags().BoolVar(&args.Quiesce, "quiesce", false, "freeze the guest's file systems through the guest agent (fsfreeze)")
 	ch.flags(cmd)

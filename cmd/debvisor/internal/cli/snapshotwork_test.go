@@ -18,6 +18,7 @@ func TestSnapshotsDoNotBlockOrdinaryWork(t *testing.T) {
 	u.rollsBackPastANewDiskAndADeletedISO()
 	u.learnsOfADeletedNetwork()
 	u.movesAVolumeWithSnapshots()
+	u.describesASnapshot()
 	u.clonesAndExports()
 }
 
@@ -131,5 +132,14 @@ func (u *user) clonesAndExports() {
 	decodeJSON(u.t, u.must("vm show unplaced -o json"), &row)
 	if row.Instance != nil && row.Instance.Owner != "" {
 		u.t.Errorf("the exported VM is on %s", row.Instance.Owner)
+	}
+}
+
+func (u *user) describesASnapshot() {
+	u.must("vm create noted --memory 128MiB --disk 16MiB --wait")
+	u.failsWith(statusError, "vm snapshot create noted long --description "+strings.Repeat("x", api.TextLengthMax+1), "description")
+	u.must("vm snapshot create noted first --description KB5034441")
+	if all := u.snapshotsOf("noted"); len(all) != 1 || all[0].Description != "KB5034441" {
+		u.t.Errorf("snapshots: %+v", all)
 	}
 }
