@@ -13,6 +13,7 @@ import (
 
 // planNotes warns of VMs that a plan separates, and of NAT connections that its migrations break.
 func planNotes(c service.Caller, plan *service.Plan) error {
+	noteKeptAddresses(c, plan)
 	targets := plan.Targets()
 	for _, key := range affectedNetworks(plan, targets) {
 		n := fsm.Networks.Get(plan.After, key)
@@ -37,6 +38,26 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 			service.FirstOf(names)).On(api.KindVM, keys...))
 	}
 	return nil
+}
+
+// noteKeptAddresses warns of a NIC that takes its address along from a private network. Apply checks that only against subnets.
+func noteKeptAddresses(c service.Caller, plan *service.Plan) {
+	for _, change := range plan.Changes {
+		if change.Kind != api.KindVM {
+			continue
+		}
+		before, after := service.Sides[api.VM](&change)
+		for _, was := range before.NICs {
+			from := fsm.Networks.Get(plan.Before, api.Key(before.Tenant, was.Network))
+			kept := slices.ContainsFunc(after.NICs, func(nic api.NIC) bool {
+				return nic.Network != was.Network && nic.MAC == was.MAC && len(was.Addresses) > 0 && slices.Contains(nic.Addresses, was.Addresses[0])
+			})
+			if kept && from != nil && from.Local() && c.Sees(api.KindVM, change.Key) {
+				plan.Add(plannote.Warning("address_kept", "vm %s keeps address %s from network %s, which may not work on its new network",
+					after.Name, was.Addresses[0], was.Network).On(api.KindVM, change.Key))
+			}
+		}
+	}
 }
 
 func affectedNetworks(plan *service.Plan, targets map[string]string) (keys []string) {
