@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"cmp"
 	"net/url"
 
 	"github.com/debvisor/debvisor/api"
@@ -26,6 +27,7 @@ func cannotPlanTogether() error {
 
 func (r serviceRequest) PlanTogether(calls []service.Call) (*api.Plan, error) {
 	joint := &jointPlan{}
+	tenant := ""
 	for _, call := range calls {
 		call.Query.Del("plan")
 		before := len(joint.entries)
@@ -36,10 +38,11 @@ func (r serviceRequest) PlanTogether(calls []service.Call) (*api.Plan, error) {
 		if len(joint.entries) == before {
 			return nil, cannotPlanTogether()
 		}
-		if before > 0 && x.tenant != r.x.tenant {
+		if x.tenant != "" && tenant != "" && x.tenant != tenant { // an object of the cluster goes with any tenant
 			return nil, api.Invalid("requests", "belong to different tenants")
 		}
-		r.x.tenant = x.tenant
+		tenant = cmp.Or(x.tenant, tenant)
+		r.x.tenant = tenant
 		if x.barred != nil {
 			r.x.barred = x.barred
 		}
