@@ -15,6 +15,9 @@ type Tenant struct {
 	DNSDomains []string `json:"dns_domains,omitzero" since:"3"`
 	// list the packages of its running VMs daily through their guest agents, for vulnerability scores
 	ScanGuests bool `json:"scan_guests,omitzero" since:"3"`
+
+	// pool that the CLI and the panel choose for its new VMs; omitted: that of its parent, or of the cluster
+	DefaultPool string `json:"default_pool,omitzero" since:"5" refers:"pool"`
 }
 
 // Validate implements Object.
@@ -29,6 +32,9 @@ func (t *Tenant) Validate() error {
 		}
 	}
 	checkDomains(&p, "dns_domains", t.DNSDomains, DNSZonesTenantMax)
+	if t.DefaultPool != "" {
+		p.addErr(CheckName("default_pool", t.DefaultPool))
+	}
 	t.Quota.check(&p)
 	t.Price.check(&p)
 	if t.PriceBook != "" {

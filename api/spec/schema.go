@@ -187,7 +187,7 @@ func kindBlock(kind string, attrs ...attribute) *block {
 func tenantBlock() *block {
 	b := kindBlock(api.KindTenant, attribute{name: "description"}, attribute{name: "parent"}, attribute{name: "price_book"},
 		attribute{name: "license_required", shape: boolean}, attribute{name: "dns_domains", shape: texts},
-		attribute{name: "scan_guests", shape: boolean})
+		attribute{name: "scan_guests", shape: boolean}, attribute{name: "default_pool"})
 	b.blocks = []block{{name: "quota", field: "quota", attrs: []attribute{
 		{name: "vms", shape: integer}, {name: "cpus", shape: integer}, {name: "memory", field: "memory_bytes", shape: size},
 		{name: "disk", field: "disk_bytes", shape: size}, {name: "volumes", shape: integer}, {name: "snapshots", shape: integer}, {name: "keys", shape: integer},

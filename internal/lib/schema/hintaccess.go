@@ -5,7 +5,7 @@ const builtInRoles = "admin operator developer viewer auditor"
 func accessHints() map[string]kindHints {
 	return map[string]kindHints{
 		"tenant": {summary: "A tenant owns VMs, networks and volumes, and can have a quota.",
-			common: "parent description quota", fields: fieldHints{
+			common: "parent description default_pool quota", fields: fieldHints{
 				"quota":           {help: "limits of the tenant and its descendants; an empty field means no limit"},
 				"quota.cpus":      {label: "vCPUs"},
 				"quota.keys":      {label: "API keys"},

@@ -147,6 +147,8 @@ func judgePolicies(r *service.Report) {
 		switch {
 		case p.Disabled:
 			c.Repair(cmdline.EnableBackupPolicy(p.Name)).Fail("backup policy %s is disabled", c.Key())
+		case runs == nil && p.AllVMs && isUnused(r.View, p.Tenant):
+			c.OK("backup policy %s is enabled; its tenant has no VMs yet", c.Key())
 		case runs == nil && p.ByName():
 			c.Fail("backup policy %s covers no VM", c.Key())
 			c.Manually("Add VMs to the policy, or delete it if it is obsolete.")
@@ -277,4 +279,15 @@ func judgeTenants(r *service.Report) {
 			c.Because(authz.KindCluster, r.Cluster().Name)
 		}
 	}
+}
+
+// isUnused reports whether a tenant has neither VMs nor backups of former ones.
+func isUnused(view *fsm.View, tenant string) bool {
+	for range fsm.VMs.Prefix(view, tenant+"/") {
+		return false
+	}
+	for range fsm.Backups.Prefix(view, tenant+"/") {
+		return false
+	}
+	return true
 }

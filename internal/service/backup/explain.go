@@ -159,6 +159,9 @@ func coverageText(reader service.Caller, view *fsm.View, p *api.BackupPolicy) st
 			covered = append(covered, &vm.Meta)
 		}
 	}
+	if p.AllVMs && isUnused(view, p.Tenant) {
+		return "will cover each new VM"
+	}
 	if len(covered) == 0 {
 		return "covers no VM"
 	}

@@ -50,7 +50,8 @@ func noteKeptAddresses(c service.Caller, plan *service.Plan) {
 		for _, was := range before.NICs {
 			from := fsm.Networks.Get(plan.Before, api.Key(before.Tenant, was.Network))
 			kept := slices.ContainsFunc(after.NICs, func(nic api.NIC) bool {
-				return nic.Network != was.Network && nic.MAC == was.MAC && len(was.Addresses) > 0 && slices.Contains(nic.Addresses, was.Addresses[0])
+				return nic.Network != was.Network && nic.MAC == was.MAC && len(was.Addresses) > 0 &&
+					slices.Contains(nic.Addresses, was.Addresses[0])
 			})
 			if kept && from != nil && from.Local() && c.Sees(api.KindVM, change.Key) {
 				plan.Add(plannote.Warning("address_kept", "vm %s keeps address %s from network %s, which may not work on its new network",

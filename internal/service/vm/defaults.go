@@ -37,22 +37,31 @@ func serveDefaults(r service.Request, in *defaultsInput) error {
 	name := catalog.Canonical(in.Image)
 	entry, _ := catalog.Find(name)
 	image := fsm.ImageFor(view, r.Tenant(), name)
-	if image != nil && r.Sees(api.KindImage, api.Key(r.Tenant(), name)) {
+	seen := image != nil && r.Sees(api.KindImage, api.Key(r.Tenant(), name))
+	if seen {
 		entry, _ = catalog.Of(image)
 	}
 	defaults := vmdefaults.For(vmdefaults.Guest{OS: in.OS, Image: name, Catalog: entry, ISO: in.ISO,
 		Hypervisor: cmp.Or(in.Hypervisor, fsm.DefaultHypervisor(view))})
 	defaults.DefaultHypervisor = fsm.DefaultHypervisor(view)
-	for pool := range fsm.Pools.All(view) {
-		if vmdefaults.IsDefault(&pool.Meta) && r.Decide(authz.List, api.KindPool, &pool.Meta).Allowed {
-			defaults.Pool = pool.Name
-			break
-		}
+	if defaults.DiskBytes == 0 && image != nil && hasDiskQuota(view, r.Tenant()) && (image.Shared || seen) {
+		defaults.DiskBytes = (fsm.ImageDiskBytes(view, image) + api.GiB - 1) / api.GiB * api.GiB
 	}
+	defaults.Pool = service.DefaultPool(r, view, r.Tenant())
 	key := api.Key(r.Tenant(), vmdefaults.Network)
 	network := fsm.Networks.Get(view, key)
 	if network != nil && vmdefaults.IsDefault(&network.Meta) && r.Sees(api.KindNetwork, key) {
 		defaults.Network = network.Name
 	}
 	return r.Answer(defaults)
+}
+
+// hasDiskQuota reports whether the tenant's volumes must state their size.
+func hasDiskQuota(view *fsm.View, tenant string) bool {
+	for t := fsm.Tenants.Get(view, tenant); t != nil; t = fsm.Tenants.Get(view, t.Parent) {
+		if t.Quota != nil && t.Quota.DiskBytes != nil {
+			return true
+		}
+	}
+	return false
 }

@@ -18,6 +18,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 	noteRollbacks(plan)
 	hideKeptHardware(plan)
 	noteCPUs(plan)
+	noteMissingPools(plan)
 	noteSystems(plan)
 	noteMachineVersions(plan)
 	hypervisorNotes(caller, plan)

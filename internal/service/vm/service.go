@@ -12,6 +12,6 @@ func Service() service.Service {
 		Admit:      map[string]service.Admit{api.KindVM: admit, api.KindRole: admitRole},
 		PlanNotes:  planNotes,
 		Safeguards: safeguards,
-		Routes:     append(sshRoutes(), defaultsRoute()),
+		Routes:     append(sshRoutes(), defaultsRoute(), storageRoute(), setupRoute()),
 	}
 }

@@ -53,7 +53,7 @@ func (s *session) prepare() (err error) {
 		return err
 	}
 	s.transfer.Via = s.backend.NodeName()
-	s.plan.Pool = cmp.Or(s.files.Request.Pool, defaultPool(view))
+	s.plan.Pool = cmp.Or(s.files.Request.Pool, service.DefaultPool(s, view, s.tenant), fsm.DefaultPool)
 	if err := s.admit(view); err != nil {
 		return s.withRemedy(err)
 	}
@@ -74,15 +74,6 @@ func (s *session) prepare() (err error) {
 
 func (s *session) planWith(entry fsm.Entry) ([]api.Note, *fsm.View, error) {
 	return s.Plan(append(slices.Clone(s.secrets), entry)...)
-}
-
-func defaultPool(view *fsm.View) string {
-	for p := range fsm.Pools.All(view) {
-		if p.Labels["default"] == "true" {
-			return p.Name
-		}
-	}
-	return fsm.DefaultPool
 }
 
 func (s *session) admit(view *fsm.View) (err error) {

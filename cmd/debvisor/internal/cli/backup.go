@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/service/vm/vmdefaults"
 )
 
 func backups() *noun[api.Backup] {
@@ -172,7 +173,7 @@ func createBackupCommand(a *app) *cobra.Command {
 			if in.Bandwidth, err = sizeFlag("bandwidth", strings.TrimSuffix(bandwidth, "/s")); err != nil {
 				return err
 			}
-			if in.Store, err = onlyStore(ctx, c, in.Store); err != nil {
+			if in.Store, err = a.chooseStore(ctx, c, in.Store); err != nil {
 				return err
 			}
 			if f.plan || !f.wait {
@@ -191,30 +192,42 @@ func createBackupCommand(a *app) *cobra.Command {
 	cmd.Flags().StringVar(&bandwidth, "bandwidth", "", "write at most this much per second, e.g. 50MiB")
 	cmd.Flags().BoolVar(&in.Full, "full", false, "read all blocks, and verify those in the store")
 	cmd.Flags().StringVar(&in.Name, "name", "", "name of the backup (default: the VM's name and the time)")
-	cmd.Flags().StringVar(&in.Store, "store", "", "backup store to write to (default: the only one)")
+	cmd.Flags().StringVar(&in.Store, "store", "", "backup store to write to (default: that of the tenant's policies, or the only one)")
 	_ = cmd.RegisterFlagCompletionFunc("store", a.completeNames(backupStores()))
 	return cmd
 }
 
-// onlyStore is name, or the name of the cluster's only backup store.
-func onlyStore(ctx context.Context, c *client.Client, name string) (string, error) {
+// chooseStore resolves an omitted --store.
+func (a *app) chooseStore(ctx context.Context, c *client.Client, name string) (string, error) {
 	if name != "" {
 		return name, nil
 	}
+	choices, err := a.usableStorage(ctx, c, api.KindBackupStore)
+	if code := api.CodeOf(err); err != nil && code != api.CodeNotFound && code != api.CodeForbidden {
+		return "", err
+	}
+	for _, choice := range choices {
+		if choice.Default {
+			return choice.Name, nil
+		}
+	}
+	return onlyStore(ctx, c)
+}
+
+// onlyStore finds the default store of a node of an older release, or says why there is none.
+func onlyStore(ctx context.Context, c *client.Client) (string, error) {
 	all, err := client.Resource[api.BackupStore](c, api.KindBackupStore).All(ctx, client.ListOptions{})
 	if err == nil {
 		all.Items = slices.DeleteFunc(all.Items, func(s api.BackupStore) bool { return s.ForStandbys() })
 	}
 	if peers, failed := client.Resource[api.Region](c, api.KindRegion).All(ctx, client.ListOptions{}); err == nil && failed == nil {
-		for _, peer := range peers.Items { // a peer can read the store that was created for its recovery points
-			all.Items = slices.DeleteFunc(all.Items, func(s api.BackupStore) bool {
-				return peer.Store == "" && s.Name == peer.StoreName() || peer.ClusterID != "" && s.Labels[api.LabelFromRegion] == peer.ClusterID
-			})
+		for _, peer := range peers.Items {
+			all.Items = slices.DeleteFunc(all.Items, func(s api.BackupStore) bool { return vmdefaults.ForPeer(&s, &peer) })
 		}
 	}
 	switch {
 	case api.CodeOf(err) == api.CodeForbidden:
-		return "", &usageError{err: errors.New("--store is required; ask an admin for the name of a backup store")}
+		return "", &usageError{err: errors.New("--store is required; see: debvisor backup-store list")}
 	case err != nil:
 		return "", err
 	case len(all.Items) == 0:

@@ -18,6 +18,8 @@ type creation[T any, P object[T]] struct {
 	build   func(ctx context.Context, cmd *cobra.Command, c *client.Client) (*T, error) // from the flags; name, tenant and labels are set after
 	before  func(ctx context.Context, c *client.Client, v *T) error                     // runs first, unless it is a plan; may be nil
 	then    func(ctx context.Context, c *client.Client, made *T) (shown any, err error) // nil: nothing follows
+
+	put func(ctx context.Context, c *client.Client, v *T, o ...client.Option) (*T, error) // nil: the route of the kind
 }
 
 // createCommand makes "create NAME" of a kind.
@@ -64,6 +66,10 @@ func (cr *creation[T, P]) make(ctx context.Context, a *app, c *client.Client, ch
 	}
 	var made *T
 	planned, err := ch.do(a, func(o ...client.Option) (err error) {
+		if cr.put != nil {
+			made, err = cr.put(ctx, c, v, o...)
+			return err
+		}
 		made, err = client.Resource[T, P](c, cr.kind).Put(ctx, v, o...)
 		return err
 	})

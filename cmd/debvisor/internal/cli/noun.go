@@ -203,6 +203,9 @@ func (n *noun[R]) listCommand(a *app) *cobra.Command {
 				return n.watch(cmd.Context(), a, c, o)
 			}
 			list, err := n.list(cmd.Context(), c, o)
+			if api.CodeOf(err) == api.CodeForbidden {
+				return a.listUsable(cmd.Context(), c, n.kind.Name, o, err)
+			}
 			if err == nil {
 				err = n.complete(cmd.Context(), a, c, o, list.Items)
 			}

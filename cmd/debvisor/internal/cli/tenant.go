@@ -1,15 +1,21 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/service/vm/vmdefaults"
 )
 
 func tenants() *noun[api.Tenant] {
@@ -17,6 +23,7 @@ func tenants() *noun[api.Tenant] {
 	n.columns = slices.Concat([]column[api.Tenant]{nameColumn(n.head),
 		{title: "PARENT", value: func(_ *app, t *api.Tenant) string { return dash(t.Parent) }},
 		{title: "QUOTA", value: func(_ *app, t *api.Tenant) string { return quotaText(t.Quota) }},
+		{title: "DEFAULT POOL", wide: true, value: func(_ *app, t *api.Tenant) string { return dash(t.DefaultPool) }},
 		{title: "PRICE BOOK", wide: true, value: func(_ *app, t *api.Tenant) string { return dash(t.PriceBook) }},
 		{title: "DNS DOMAINS", wide: true, value: func(_ *app, t *api.Tenant) string { return dash(strings.Join(t.DNSDomains, ",")) }},
 		{title: "LICENSE REQUIRED", wide: true, value: func(_ *app, t *api.Tenant) string { return yesNo(t.LicenseRequired) }},
@@ -34,8 +41,12 @@ func tenantCommand(a *app) *cobra.Command {
 
 func createTenantCommand(a *app) *cobra.Command {
 	var t api.Tenant
+	var setup vmdefaults.TenantSetup
+	var quota map[string]string
 	return createCommand(a, &creation[api.Tenant, *api.Tenant]{
-		kind: api.KindTenant, example: "  debvisor tenant create shop --description 'the web shop'",
+		kind: api.KindTenant, example: "  debvisor tenant create shop --description 'the web shop'\n" +
+			"  debvisor tenant create acme --quota cpus=8,memory=16GiB --subnet auto \\\n" +
+			"    --default-pool fast --backup-store vault --user kim",
 		flags: func(cmd *cobra.Command) {
 			cmd.Flags().StringVar(&t.Description, "description", "", "description of the tenant")
 			cmd.Flags().StringSliceVar(&t.DNSDomains, "dns-domains", nil, "domains at or below which the tenant may create DNS zones")
@@ -43,9 +54,57 @@ func createTenantCommand(a *app) *cobra.Command {
 			cmd.Flags().BoolVar(&t.LicenseRequired, "license-required", false, "require a license to add VMs, volumes and features")
 			cmd.Flags().StringVar(&t.PriceBook, "price-book", "", "price book of the tenant (default: the parent's prices)")
 			cmd.Flags().BoolVar(&t.ScanGuests, "scan-guests", false, "scan the tenant's running VMs for vulnerabilities daily")
+			cmd.Flags().StringToStringVar(&quota, "quota", nil, "limits as `RESOURCE=N`, e.g. vms=5,cpus=8,memory=16GiB,disk=500GiB")
+			cmd.Flags().StringVar(&t.DefaultPool, "default-pool", "", "pool for its new VMs (default: the parent's or the cluster's)")
+			cmd.Flags().StringVar(&setup.Subnet, "subnet", "", "create a default network with this subnet, or with a free one for auto")
+			cmd.Flags().StringVar(&setup.Bridge, "bridge", "", "create a default network on this host bridge, instead of NAT")
+			cmd.Flags().IntVar(&setup.VLAN, "vlan", 0, "VLAN ID of the default network; requires --bridge")
+			cmd.Flags().StringVar(&setup.BackupStore, "backup-store", "", "back up all of the tenant's VMs to this store daily")
+			cmd.Flags().StringVar(&setup.User, "user", "", "create a user with this name who is limited to the tenant")
+			cmd.Flags().StringVar(&setup.Role, "role", "", "role of the user that --user creates (default: developer)")
 		},
-		build: func(context.Context, *cobra.Command, *client.Client) (*api.Tenant, error) { return &t, nil },
+		build: func(_ context.Context, cmd *cobra.Command, _ *client.Client) (_ *api.Tenant, err error) {
+			t.Quota, err = parseQuota(cmd, quota)
+			return &t, err
+		},
+		put: func(ctx context.Context, c *client.Client, t *api.Tenant, o ...client.Option) (created *api.Tenant, err error) {
+			if cmp.Or(setup.Subnet, setup.Bridge, setup.BackupStore, setup.User, setup.Role) == "" && setup.VLAN == 0 {
+				return client.Resource[api.Tenant](c, api.KindTenant).Put(ctx, t, o...) // older nodes have only this route
+			}
+			setup.Tenant = *t
+			_, err = c.Call(ctx, http.MethodPost, vmdefaults.SetupPath, nil, setup, &created, o...)
+			return created, err
+		},
+		then: func(_ context.Context, _ *client.Client, created *api.Tenant) (any, error) {
+			if setup.User != "" && !a.structured() {
+				a.notef("to let its user sign in, run: %s", cmdline.New("user password", setup.User))
+			}
+			return created, nil
+		},
 	})
+}
+
+// parseQuota reads the pairs that quotaText writes; nil for none.
+func parseQuota(cmd *cobra.Command, pairs map[string]string) (*api.Quota, error) {
+	if len(pairs) == 0 {
+		return nil, nil
+	}
+	var q api.Quota
+	bounds := map[string]**int64{"vms": &q.VMs, "cpus": &q.CPUs, "memory": &q.MemoryBytes, "disk": &q.DiskBytes, "volumes": &q.Volumes,
+		"snapshots": &q.Snapshots, "keys": &q.Keys, "addresses": &q.Addresses, "dns_records": &q.DNSRecords,
+		"job_runs_per_day": &q.JobRunsPerDay}
+	for name, text := range pairs {
+		n, err := strconv.ParseInt(text, 10, 64)
+		if name == "memory" || name == "disk" {
+			n, err = sizeFlag("quota", text)
+		}
+		if err != nil || text == "" || bounds[name] == nil {
+			return nil, usage(cmd, "invalid --quota %q: expected a number or a size for one of %s", name+"="+text,
+				strings.Join(slices.Sorted(maps.Keys(bounds)), ", "))
+		}
+		*bounds[name] = &n
+	}
+	return &q, nil
 }
 
 // quotaText is a quota in one line.

@@ -119,7 +119,7 @@ func (f *vmFlags) flags(a *app, cmd *cobra.Command) {
 	deviceFlag(a, cmd, &f.vm.Devices, "")
 	s.StringVar(&f.disk, "disk", "",
 		"size of the first disk (default: the image's size, or more for a catalog image; 32GiB with --cdrom, 64GiB for Windows)")
-	s.StringVar(&f.pool, "pool", "", "storage pool of the first disk (default: the pool labeled default=true, otherwise local)")
+	s.StringVar(&f.pool, "pool", "", "storage pool of the first disk (default: the tenant's, the pool labeled default=true, or local)")
 	s.StringSliceVar(&f.networks, "network", nil, "network to connect to, or none; may be repeated (default: the default network)")
 	s.StringSliceVar(&f.firewalls, "firewall", nil, "firewall to apply to the VM's interfaces; may be repeated")
 	s.StringVar(&f.vm.Firmware, "firmware", "", "firmware: bios (default) or uefi")

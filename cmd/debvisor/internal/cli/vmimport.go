@@ -103,7 +103,8 @@ To resume an interrupted import, run the command again.`,
 
 func (im *importing) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&im.request.Pool, "pool", "", "storage pool for the volumes (default: the pool labeled default=true, otherwise local)")
+	f.StringVar(&im.request.Pool, "pool", "",
+		"storage pool for the volumes (default: the tenant's, the pool labeled default=true, or local)")
 	f.StringVar(&im.request.Node, "node", "", "node to store the volumes on (default: chosen automatically)")
 	f.BoolVar(&im.plan, "plan", false, "dry run: verify the files and show the objects to create")
 	_ = cmd.RegisterFlagCompletionFunc("pool", im.a.completeNames(pools()))

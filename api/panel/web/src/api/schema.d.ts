@@ -7326,6 +7326,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/tenant-setup": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Create a tenant with its network, backup policy and first user
+         * @description All objects are created, or none. Each needs the permission of its own route.
+         */
+        post: operations["post-tenant-setup"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/tenants": {
         parameters: {
             query?: never;
@@ -7646,6 +7666,26 @@ export interface paths {
          * @description Lists the nodes in order, the VMs that cannot migrate, and the problems that prevent the update.
          */
         post: operations["post-updates-plan"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/usable-storage": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the pools and backup stores that a tenant may use
+         * @description The response has no locations, credentials or usage, so users who are limited to a tenant may read it.
+         */
+        get: operations["get-usable-storage"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -16013,6 +16053,7 @@ export interface components {
             created_at?: string;
             current?: boolean;
             definition?: components["schemas"]["VM"];
+            description?: string;
             disks?: components["schemas"]["SnapshotDisk"][] | null;
             hardware?: components["schemas"]["GuestHardware"];
             held?: boolean;
@@ -16045,6 +16086,8 @@ export interface components {
             why: string;
         };
         SnapshotBody: {
+            /** @description why the snapshot is taken */
+            description?: string;
             /** @description include the guest's memory; the VM must be running */
             memory?: boolean;
             /** @description snapshot name, unique within the VM */
@@ -16241,6 +16284,14 @@ export interface components {
             plan?: components["schemas"]["Plan"];
             step: string;
         };
+        StorageChoice: {
+            /** @description the CLI and the panel use it unless the user chooses another one */
+            default?: boolean;
+            /** @description name of the pool or store */
+            name: string;
+            /** @description for a pool: all of its nodes see the same volumes */
+            shared?: boolean;
+        };
         StorageHolder: {
             name: string;
             pool: string;
@@ -16387,6 +16438,7 @@ export interface components {
             created?: number;
             /** Format: date-time */
             created_at?: string;
+            default_pool?: string;
             description?: string;
             dns_domains?: string[] | null;
             id?: string;
@@ -16405,6 +16457,25 @@ export interface components {
             quota?: components["schemas"]["Quota"];
             scan_guests?: boolean;
             tenant?: string;
+        };
+        TenantSetup: {
+            /** @description store for daily backups of all its VMs; omitted: no backup policy */
+            backup_store?: string;
+            /** @description host bridge of that network; omitted: NAT */
+            bridge?: string;
+            /** @description role of that user in the tenant; default: developer */
+            role?: string;
+            /** @description subnet of its default network, or auto; omitted without a bridge: no network */
+            subnet?: string;
+            /** @description the tenant, with its quota and default pool */
+            tenant: components["schemas"]["Tenant"];
+            /** @description name of its first user, who still needs a password; omitted: no user */
+            user?: string;
+            /**
+             * Format: int64
+             * @description VLAN ID on that bridge
+             */
+            vlan?: number;
         };
         TenantUsage: {
             cost?: components["schemas"]["Cost"];
@@ -16591,6 +16662,12 @@ export interface components {
             offset_bytes: number;
             /** Format: int64 */
             size_bytes: number;
+        };
+        UsableStorage: {
+            /** @description stores for backups */
+            backup_stores: components["schemas"]["StorageChoice"][] | null;
+            /** @description pools for volumes */
+            pools: components["schemas"]["StorageChoice"][] | null;
         };
         Usage: {
             /** Format: int64 */
@@ -40351,6 +40428,46 @@ export interface operations {
             };
         };
     };
+    "post-tenant-setup": {
+        parameters: {
+            query?: {
+                /** @description dry run: return the planned changes without applying them */
+                plan?: boolean;
+            };
+            header?: {
+                /** @description request ID: a retry with the same ID returns the first response */
+                "Idempotency-Key"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        /** @description at most 16384 bytes */
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["TenantSetup"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Tenant"];
+                };
+            };
+            /** @description an error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "get-tenants": {
         parameters: {
             query?: {
@@ -41214,6 +41331,38 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["UpdatePlan"];
+                };
+            };
+            /** @description an error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "get-usable-storage": {
+        parameters: {
+            query?: {
+                /** @description name of the tenant; default: default */
+                tenant?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["UsableStorage"];
                 };
             };
             /** @description an error */

@@ -1,0 +1,37 @@
+package service
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// Offered reports whether the caller may learn the name of a pool or a backup store. Every tenant may use them, so only a deny
+// rule hides one.
+func Offered(c Caller, tenant, kind string, object *api.Meta) bool {
+	asked := *object
+	if c.TenantBound() { // its rules count only in a tenant
+		asked.Tenant = tenant
+	}
+	for _, verb := range []authz.Verb{authz.Read, authz.List} {
+		if decision := c.Decide(verb, kind, &asked); !decision.Allowed && decision.Rule != "" {
+			return false
+		}
+	}
+	return true
+}
+
+// DefaultPool is the pool for the new VMs of a tenant: its own, that of a parent, or the one labeled default=true. Empty means local.
+func DefaultPool(c Caller, view *fsm.View, tenant string) string {
+	for t := fsm.Tenants.Get(view, tenant); t != nil; t = fsm.Tenants.Get(view, t.Parent) {
+		if t.DefaultPool != "" {
+			return t.DefaultPool
+		}
+	}
+	for pool := range fsm.Pools.All(view) {
+		if pool.Labels["default"] == "true" && Offered(c, tenant, api.KindPool, &pool.Meta) {
+			return pool.Name
+		}
+	}
+	return ""
+}
