@@ -148,7 +148,7 @@ async function editSettings() {
   await field('Network default (PXE)').check()
   await button(page, 'Move up: Network default (PXE)').click()
   await section('Cloud-init')
-  await field('Allow sudo without a password').check()
+  await page.getByLabel('Allow sudo without a password').check()
   await section('Snapshot schedule')
   faults.deaf = true // the plan of a half-typed schedule is refused
   await field('Repeat').selectOption('interval')

@@ -18,6 +18,7 @@
   import Same from './Same.svelte'
   import StepRows from './StepRows.svelte'
   import { type Act, type Chosen, type Outcome, type Plan, type Step, acting, atOnce, inTurn, taskIn, toast } from './act.svelte'
+  import { followDefaults } from './defaults.svelte'
   import { naming } from './naming'
   import { warningsIn } from './plan'
   import { type Checked, rowOf, standOf } from './stand'
@@ -45,6 +46,7 @@
   $effect.pre(() => {
     chosen = Object.fromEntries((act.choices ?? []).map((choice) => [choice.name, choice.value ?? false]))
   })
+  followDefaults(() => choices, () => chosen)
 
   function type(): void {
     typing = true
@@ -64,7 +66,7 @@
   $effect(() => {
     if (typing || stage !== 'asking') return // the change itself makes other objects, which would be planned anew
     void attempt
-    const changes = new Map(act.steps.map((step) => [step, changeOf(step)]))
+    const changes = new Map(act.steps.map((step) => [step, step.planned?.($state.snapshot(chosen)) ?? changeOf(step)]))
     const planning = new AbortController()
     untrack(() => checked.clear())
     choiceProblem = undefined

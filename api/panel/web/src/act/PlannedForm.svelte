@@ -37,12 +37,13 @@
     side?: Snippet // below the plan
     warnings?: string[] // beside those of the plan
     fixes?: Fixes
+    planner?: (change: Change) => Promise<Plan> // for a change that depends on what prepare stores
     prepare?: (change: Change) => Promise<Change> // runs on submit, e.g. to store a secret that the change then refers to
   }
   // A form that is a page: what would happen stands beside it while one types.
   let {
     title, above, cancel, change, ready, validate, busy = $bindable(false), waits, fields, verb, command, done, children, side,
-    warnings: own = [], fixes, prepare,
+    warnings: own = [], fixes, planner, prepare,
   }: Props = $props()
 
   const pause = 250 // ms without a change, after which it is planned
@@ -77,8 +78,9 @@
     }
     let current = true
     const timer = setTimeout(() => {
-      send<Plan>(wanted, { plan: true }).then(
-        ({ answer }) => current && ([plan, planProblem] = [answer, undefined]),
+      const planned = planner?.(wanted) ?? send<Plan>(wanted, { plan: true }).then(({ answer }) => answer)
+      planned.then(
+        (answer) => current && ([plan, planProblem] = [answer, undefined]),
         (cause) => {
           if (!current) return
           plan = undefined

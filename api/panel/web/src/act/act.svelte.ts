@@ -9,6 +9,7 @@ export interface Choice {
   label: string
   hint?: string
   value?: Chosen[string] // at first; a text has '', and a list allows several of the options
+  follows?: (chosen: Chosen) => string // its default, given the other choices; it applies until the user enters something else
   size?: boolean // the text is a size, with a selector for its unit
   options?: readonly { value: string; label?: string }[]
 }
@@ -26,6 +27,7 @@ export interface Kept {
 export interface Step {
   name: string // of the object, for people
   change: Change | ((chosen: Chosen) => Change)
+  planned?: (chosen: Chosen) => Change | undefined // whose plan is shown instead, if the change only prepares the work
   /** The object whose change can be undone through the journal. */
   undo?: Kept
 }

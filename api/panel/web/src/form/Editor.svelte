@@ -33,6 +33,7 @@
   import type { Change } from '$/api/client'
   import { kinds } from '$/api/kinds'
   import { follow, keyOf, pathOf } from '$/live/store.svelte'
+  import { pastedURL } from '$/pages/alerts/pasted'
   import { createSecret, inputsOf } from '$/pages/secrets/secret'
   import Conflict from '$/parts/Conflict.svelte'
   import FormDialog from '$/parts/FormDialog.svelte'
@@ -93,7 +94,8 @@
 
   const values = $derived<Draft>({ ...draft, ...extra })
   const { body: entered, errors, missing, paths, unchosen } = $derived(resultOf(fields, values))
-  const body = $derived(requestOf(kind, adjust?.(entered) ?? entered))
+  const pasted = $derived(kind === 'receiver' ? pastedURL(entered, base) : undefined)
+  const body = $derived(pasted?.body ?? requestOf(kind, adjust?.(entered) ?? entered))
   const readable = $derived(!Object.keys(errors).length)
 
   const current = $derived<Stored | undefined>(base && list.get(keyOf(kind, base)))
@@ -141,6 +143,8 @@
   {ready}
   {validate}
   {cancel}
+  planner={pasted?.plan}
+  prepare={pasted?.prepare}
   bind:busy
   waits={blocked}
   fields={[...paths, ...Object.keys(unchosen)]}

@@ -6,6 +6,7 @@ export type Kind = keyof Kinds
 const guided: Partial<Record<Kind, string>> = {
   backup_store: '/setup/backups',
   image: '/images/fetch',
+  tenant: '/setup/tenant',
   vm: '/vms/new',
 }
 

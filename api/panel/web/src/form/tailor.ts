@@ -62,6 +62,8 @@ function overridesOf(kind: string, fields: readonly Field[], stored: Body | unde
       return { bridge: { input: 'bridge' } }
     case 'pool':
       return stored ? { nfs: { common: !!stored.nfs } } : newPool(fields, driver)
+    case 'receiver':
+      return { url: { when: fields.find(({ name }) => name === 'url_secret')?.when, help: t.pasted.help } }
     case 'user':
       return { name: { help: t.userName } }
     default:

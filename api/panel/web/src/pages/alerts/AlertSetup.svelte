@@ -19,8 +19,8 @@
   const t = texts.setup
   const commonFields: Record<string, string[]> = {
     mail: ['url', 'from', 'to', 'user', 'secret', 'plaintext'],
-    slack: ['url_secret'],
-    teams: ['url_secret'],
+    slack: ['url'],
+    teams: ['url'],
     pagerduty: ['secret'],
     plugin: ['plugin'],
   }
@@ -77,7 +77,8 @@
     <div class="flow-fields"><Select label={t.type} options={t.types} bind:value={saved.type} /></div>
     <p class="soft">{t.hints[saved.type]}</p>
     {#key saved.type}
-      <SchemaForm kind="receiver" only={fieldsOf(saved.type)} extra={{ type: saved.type }} verb={t.create} done={({ name }) => use(name)} />
+      {@const overrides = { url: { required: saved.type !== 'pagerduty', help: undefined } }}
+      <SchemaForm kind="receiver" only={fieldsOf(saved.type)} {overrides} extra={{ type: saved.type }} verb={t.create} done={({ name }) => use(name)} />
     {/key}
   {:else if editing}
     <SchemaForm kind="receiver" object={receiver} only={fieldsOf(receiver.type)} done={({ name }) => use(name)} />

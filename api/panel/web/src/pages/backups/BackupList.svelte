@@ -4,6 +4,7 @@
   import { rowActions } from '$/form/actions'
   import { bytes } from '$/format'
   import { follow } from '$/live/store.svelte'
+  import UsableList from '$/pages/storage/UsableList.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import Page from '$/parts/Page.svelte'
@@ -15,6 +16,7 @@
   import Warnings from '$/parts/Warnings.svelte'
   import type { Column } from '$/parts/table'
   import { refusal } from '$/session/can.svelte'
+  import { session } from '$/session/session.svelte'
   import { settings } from '$/settings.svelte'
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/backups'
@@ -33,7 +35,7 @@
   const rows = $derived(newestFirst(backups.items.filter(inTenant)))
 
   let label = $state('')
-  const target = $derived(settings.tenant || 'default')
+  const target = $derived(session.tenant)
   const verdicts = followStatus(() => settings.tenant || '*')
   const { status, problem } = $derived(verdicts)
 
@@ -100,19 +102,23 @@
   {:else if tab === 'settings'}
     <Card title={t.stores}>
       {#snippet more()}<Button icon="plus" href="/setup/backups" reason={refusal('create', 'backup_store')}>{t.newStore}</Button>{/snippet}
-      <Rows
-        heads={[t.name, t.state, t.title, t.used, t.dedup, t.growth, '']}
-        empty={t.noStores}
-        rows={(status?.stores ?? []).map((s) => [
-          { text: s.store, href: `/backup-stores/${s.store}` },
-          look(s.state),
-          { text: s.backups },
-          { text: bytes(s.used_bytes) },
-          { text: s.dedup_ratio?.toFixed(1) },
-          { text: `${(s.daily_growth_bytes ?? 0) < 0 ? '-' : ''}${bytes(Math.abs(s.daily_growth_bytes ?? 0))}` },
-          { acts: storeActions(s.store) },
-        ])}
-      />
+      {#if stores.problem?.status === 403}
+        <UsableList of="stores" />
+      {:else}
+        <Rows
+          heads={[t.name, t.state, t.title, t.used, t.dedup, t.growth, '']}
+          empty={t.noStores}
+          rows={(status?.stores ?? []).map((s) => [
+            { text: s.store, href: `/backup-stores/${s.store}` },
+            look(s.state),
+            { text: s.backups },
+            { text: bytes(s.used_bytes) },
+            { text: s.dedup_ratio?.toFixed(1) },
+            { text: `${(s.daily_growth_bytes ?? 0) < 0 ? '-' : ''}${bytes(Math.abs(s.daily_growth_bytes ?? 0))}` },
+            { acts: storeActions(s.store) },
+          ])}
+        />
+      {/if}
     </Card>
     <Card title={t.policies}>
       {#snippet more()}<CreateButton kind="backup_policy" look="plain" />{/snippet}

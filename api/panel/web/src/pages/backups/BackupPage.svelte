@@ -2,6 +2,7 @@
   import { untrack } from 'svelte'
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
+  import { defaultFirst, usableStorage } from '$/pages/storage/usable.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import Facts from '$/parts/Facts.svelte'
@@ -11,14 +12,14 @@
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/backups'
   import BackupFiles from './BackupFiles.svelte'
-  import { copy, keep, look, perform, restore, span, stateOf, takenNameOf, takesBackups, testOf, typeOf, verificationOf } from './backup'
+  import { copy, keep, look, perform, restore, span, stateOf, takenNameOf, testOf, typeOf, verificationOf } from './backup'
   import { restoreInPlace } from './restore'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
   const backups = follow('backup', untrack(() => `tenant=${tenant}&search=${name}`))
   const vms = follow('vm')
-  const stores = follow('backup_store')
+  const usable = usableStorage(() => tenant)
   const backup = $derived(backups.get(`${tenant}/${name}`))
   const reason = (verb: string): string | undefined => refusal(verb, 'backup', tenant, name) ?? (backup?.state === 'ready' ? undefined : t.notReady)
   const above = { title: t.title, href: '/backups/all' }
@@ -32,7 +33,7 @@
     {#if vm}<Button href={restoreInPlace({ tenant, name: vm }, name)} reason={reason('restore')}>{areas.backups.restore}</Button>{/if}
     <Button icon="play" reason={reason('restore')} onclick={() => perform('test', b)}>{t.verbs.test}</Button>
     <Button icon="check" reason={reason('verify')} onclick={() => perform('verify', b)}>{t.verbs.verify}</Button>
-    <Button reason={reason('restore')} onclick={() => copy(b, stores.items.filter(takesBackups).map((store) => store.name))}>{t.copy}</Button>
+    <Button reason={reason('restore')} onclick={() => copy(b, defaultFirst(usable.stores))}>{t.copy}</Button>
     <Button reason={reason('delete')} onclick={() => (b.kept ? perform('release', b) : keep(b))}>{b.kept ? t.verbs.release : t.keep}</Button>
     <Button icon="delete" reason={refusal('delete', 'backup', tenant, name)} onclick={() => perform('delete', b)}>{t.verbs.delete}</Button>
   {/snippet}

@@ -2,6 +2,7 @@
   import type { Objects } from '$/api/client'
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
+  import { usableStorage } from '$/pages/storage/usable.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
@@ -11,7 +12,7 @@
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/backups'
   import { backUpVMs } from '../vms/actions'
-  import { holdCopies, keyOf, look, restore, restoreNewest, stateOf, takesBackups, typeOf } from './backup'
+  import { holdCopies, keyOf, look, restore, restoreNewest, stateOf, typeOf } from './backup'
   import { followBackups } from './ofvm.svelte'
   import { restoreInPlace } from './restore'
   import { followStatus } from './status.svelte'
@@ -19,9 +20,8 @@
   let { vm }: { vm: Objects['VM'] } = $props()
 
   const backups = followBackups(() => vm)
-  const stores = follow('backup_store')
-  const names = $derived(stores.items.filter(takesBackups).map((store) => store.name))
-  const reason = $derived(refusal('backup', 'vm', vm.tenant, vm.name) ?? (names.length || stores.problem || !stores.loaded ? undefined : t.noStores))
+  const usable = usableStorage(() => vm.tenant)
+  const reason = $derived(refusal('backup', 'vm', vm.tenant, vm.name) ?? (usable.stores.length || !usable.loaded ? undefined : t.noStores))
   const mayNotRestore = $derived(refusal('restore', 'backup', vm.tenant))
   const mayNotHold = $derived(refusal('delete', 'backup', vm.tenant))
   const held = $derived(backups.items.some((b) => b.held_at || b.anomaly))

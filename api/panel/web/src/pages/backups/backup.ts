@@ -1,12 +1,14 @@
 import { type Chosen, act, toast } from '../../act/act.svelte'
 import { tenantFlag } from '../../act/flags'
-import { type Objects, Problem, api, data, problemOf } from '../../api/client'
+import { type Objects, Problem, api, data, problemOf, send } from '../../api/client'
+import { inRegion } from '../../api/region'
 import { cronText } from '../../form/schedule'
 import { duration, moment } from '../../format'
 import type { Tone } from '../../parts/tone'
 import { route } from '../../route.svelte'
 import t from '../../texts/en/backups'
 import inputs from '../../texts/en/inputs'
+import { finishHold } from './hold'
 
 export type Backup = Objects['Backup']
 export type Policy = Objects['BackupPolicy']
@@ -149,6 +151,13 @@ export async function restoreMany(tenant: string, label: string, lost: boolean):
 
 export function holdCopies({ name, tenant = 'default' }: Objects['VM'], release: boolean): void {
   const { verb, done, about } = release ? t.endHold : t.hold
+  const finish = async (first: Objects['HeldCopies']): Promise<void> => {
+    const failed = await finishHold(first, async (region) => {
+      const body = { vm: name, vm_id: region ? first.vm_id : undefined, release }
+      return (await send<typeof first>({ method: 'POST', path: inRegion('/v1/backup_hold', region), query: { tenant }, body })).answer
+    })
+    for (const region of failed) toast(t.holdIncomplete(name, done, region), { bad: true })
+  }
   act({
     title: `${verb}: ${name}`,
     about,
@@ -157,6 +166,7 @@ export function holdCopies({ name, tenant = 'default' }: Objects['VM'], release:
     danger: release,
     steps: [{ name, change: () => ({ method: 'POST', path: '/v1/backup_hold', query: { tenant }, body: { vm: name, release } }) }],
     command: () => ['backup', ...(release ? ['release', '--vm'] : ['hold']), name, ...tenantFlag(tenant)],
+    then: ([answer]) => void finish(answer as Objects['HeldCopies']),
   })
 }
 

@@ -13,8 +13,9 @@
   import { session } from '$/session/session.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/images'
-  import { addFromCatalog, deleteImages, fetchOf, makeOfVM, placesOf, stateOf } from './image'
+  import { addFromCatalog, deleteImages, fetchOf, placesOf, stateOf } from './image'
   import { type CatalogEntry, isFeed } from './media'
+  import { makeTemplate } from './template'
 
   const images = follow('image')
   const replicas = follow('replica')
@@ -58,7 +59,7 @@
 
 <Page title={t.title} fill>
   {#snippet actions()}
-    <Button icon="vm" reason={ofTenant.length ? refusal('create', 'image', tenant) : t.templateNone} onclick={() => makeOfVM(ofTenant, tenant)}>{t.template}</Button>
+    <Button icon="vm" reason={ofTenant.length ? refusal('create', 'image', tenant) : t.templateNone} onclick={() => makeTemplate(ofTenant)}>{t.template}</Button>
     <Button icon="plus" reason={addable.length ? refusal('create', 'image', tenant) : t.catalogNone} onclick={() => addFromCatalog(addable, tenant)}>{t.catalog}</Button>
     <Button icon="download" href="/images/fetch" reason={refusal('create', 'image', tenant)}>{t.fetch}</Button>
     <Button icon="upload" look="primary" href="/images/upload" reason={refusal('upload', 'image', tenant)}>{t.upload}</Button>

@@ -102,21 +102,3 @@ export function addFromCatalog(entries: readonly CatalogEntry[], tenant: string)
     then: (_, { name }) => route.go(`/images/${tenant}/${name}`),
   })
 }
-
-/** makeOfVM makes an image of the first disk of a VM. */
-export function makeOfVM(vms: Objects['VM'][], tenant: string): void {
-  const names = vms.map((vm) => vm.name)
-  act({
-    title: t.template,
-    about: t.templateAbout,
-    verb: t.template,
-    done: ({ image }) => `${image}: ${t.templated}`,
-    choices: [
-      { name: 'vm', label: t.vm, value: names[0] ?? '', options: names.map((name) => ({ value: name, label: name })) },
-      { name: 'image', label: t.image, value: `${names[0]}-image` },
-      { name: 'snapshot', label: t.snapshot, hint: t.snapshotHint, value: '' },
-    ],
-    steps: [{ name: '', change: (chosen) => ({ method: 'POST', path: `/v1/vms/${chosen.vm}/template`, query: { tenant }, body: { image: chosen.image, snapshot: chosen.snapshot || undefined } }) }],
-    command: (_, chosen) => ['image', 'create', String(chosen.image), '--from-vm', String(chosen.vm), ...flags({ snapshot: chosen.snapshot }), ...tenantFlag(tenant)],
-  })
-}

@@ -1,4 +1,5 @@
 import type { Objects } from '../../api/client'
+import t from '../../texts/en/images'
 
 /** CatalogEntry is a built-in cloud image. */
 export type CatalogEntry = NonNullable<Objects['Catalog']['items']>[number]
@@ -37,6 +38,17 @@ export function visible(offers: readonly Offer[]): Offer[] {
 export function preselected(offers: readonly Offer[], medium: Medium): string {
   const usable = offers.filter((offer) => offer.ready && !offer.imported && offer.medium === medium)
   return usable.sort((a, b) => Number(b.origin === 'own') - Number(a.origin === 'own') || b.created - a.created)[0]?.name ?? ''
+}
+
+const omittedMax = 3
+
+/** omittedISOs says which images an ISO picker omits and why, the newest first; undefined if it omits none. */
+export function omittedISOs(offers: readonly Offer[]): string | undefined {
+  const omitted = offers.filter(({ origin, medium }) => origin !== 'catalog' && medium !== 'iso').sort((a, b) => b.created - a.created)
+  const reasons: Record<string, string> = t.notISO
+  const named = omitted.slice(0, omittedMax).map(({ name, medium = 'unknown' }) => `${name} (${reasons[medium]})`)
+  if (omitted.length > omittedMax) named.push(t.omittedMore(omitted.length - omittedMax))
+  return named.length ? t.omitted(named.join(', ')) : undefined
 }
 
 /** isFeed reports whether an image only stores the vulnerability feed. */

@@ -1,6 +1,7 @@
 <script lang="ts">
   import Select from '$/flow/Select.svelte'
   import { follow } from '$/live/store.svelte'
+  import { usableStorage } from '$/pages/storage/usable.svelte'
   import Card from '$/parts/Card.svelte'
   import Field from '$/parts/Field.svelte'
   import flow from '$/texts/en/flow'
@@ -9,7 +10,7 @@
 
   let { source }: { source: Import } = $props()
 
-  const pools = follow('pool')
+  const usable = usableStorage(() => source.tenant)
   const nodes = follow('node')
   const networks = follow('network')
   const { options, choices } = $derived(source)
@@ -46,7 +47,7 @@
     <Select
       label={t.pool}
       empty={t.default}
-      options={namesOf(pools.items)}
+      options={namesOf(usable.pools)}
       bind:value={() => options.pool ?? '', (value) => (options.pool = value)}
     />
     <Select

@@ -2,6 +2,7 @@
   import CreateButton from '$/form/CreateButton.svelte'
   import { bytes } from '$/format'
   import { follow } from '$/live/store.svelte'
+  import Card from '$/parts/Card.svelte'
   import Meter from '$/parts/Meter.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
@@ -10,6 +11,7 @@
   import type { Column } from '$/parts/table'
   import inputs from '$/texts/en/inputs'
   import t from '$/texts/en/storage'
+  import UsableList from './UsableList.svelte'
   import { poolMenu } from './menu'
   import { storageTabs } from './tabs'
   import { type Space, spaceOf } from './space'
@@ -47,8 +49,12 @@
     <CreateButton kind="pool" look="plain" label={inputs.share.addPool} preset={{ driver: 'nfs' }} />
     <CreateButton kind="pool" />
   {/snippet}
-  {#if pools.problem}<ProblemView problem={pools.problem} retry={() => pools.read()} />{/if}
-  <Table name="pools" label={t.pools} {rows} {columns} menu={({ pool }) => poolMenu(pool.name)} loaded={pools.loaded} keyOf={({ pool }) => pool.name} href={({ pool }) => `/pools/${pool.name}`}>
-    {#snippet empty()}<p>{t.pool.none}</p><CreateButton kind="pool" look="plain" />{/snippet}
-  </Table>
+  {#if pools.problem?.status === 403}
+    <Card><UsableList of="pools" /></Card>
+  {:else}
+    {#if pools.problem}<ProblemView problem={pools.problem} retry={() => pools.read()} />{/if}
+    <Table name="pools" label={t.pools} {rows} {columns} menu={({ pool }) => poolMenu(pool.name)} loaded={pools.loaded} keyOf={({ pool }) => pool.name} href={({ pool }) => `/pools/${pool.name}`}>
+      {#snippet empty()}<p>{t.pool.none}</p><CreateButton kind="pool" look="plain" />{/snippet}
+    </Table>
+  {/if}
 </Page>

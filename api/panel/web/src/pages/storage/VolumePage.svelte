@@ -16,13 +16,14 @@
   import trashTexts from '$/texts/en/trash'
   import { toggleProtection } from '../trash/trash'
   import Salvage from './Salvage.svelte'
+  import { defaultFirst, usableStorage } from './usable.svelte'
   import { Copies, attachVolume, cloneVolume, deleteVolumes, growVolume, moveVolume } from './volume'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
   const volumes = follow('volume')
   const vms = follow('vm')
-  const pools = follow('pool')
+  const usable = usableStorage(() => tenant)
   const replicas = follow('replica')
   const snapshots = follow('snapshot')
   const volume = $derived(volumes.get(`${tenant}/${name}`))
@@ -31,8 +32,8 @@
   const size = $derived(volume && copies.sizeOf(volume))
   const vm = $derived(volume && copies.userOf(volume))
   const takers = $derived(vms.items.filter((one) => one.tenant === tenant))
-  const shared = $derived(pools.items.some((one) => one.name === volume?.pool && (one.shared || one.driver === 'rbd' || one.driver === 'san')))
-  const elsewhere = $derived(pools.items.map((pool) => pool.name).filter((pool) => pool !== volume?.pool))
+  const shared = $derived(usable.pools.some((one) => one.name === volume?.pool && one.shared))
+  const elsewhere = $derived(defaultFirst(usable.pools).filter((pool) => pool !== volume?.pool))
   const may = (verb: string): string | undefined => refusal(verb, 'volume', tenant, name)
   const v = t.volume
 </script>
@@ -77,7 +78,7 @@
         <ul>
           {#each places as place (place.name)}
             <li>
-              <Ref kind="node" key={place.node} />
+              {#if shared}{t.pool.shared}{:else if usable.loaded}<Ref kind="node" key={place.node} />{/if}
               {#if unreachable.nodes.has(place.node) && !shared}
                 <State tone="idle" text={v.nodeUnreachable} />
               {:else}

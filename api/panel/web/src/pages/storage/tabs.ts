@@ -3,7 +3,7 @@ import t from '../../texts/en/storage'
 
 export function storageTabs(pools: number, volumes: number): { id: string; title: string; count?: number }[] {
   return [
-    { id: '', title: t.pools, count: pools },
+    { id: '', title: t.pools, count: pools || undefined },
     { id: 'volumes', title: t.volumes, count: volumes },
     { id: 'unowned', title: copies.unowned },
   ]

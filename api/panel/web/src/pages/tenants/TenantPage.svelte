@@ -10,8 +10,9 @@
   import { can } from '$/session/can.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/tenants'
+  import TenantResources from './TenantResources.svelte'
   import TenantUsage from './TenantUsage.svelte'
-  import { deleteTenants } from './tenant'
+  import { deleteTenants, eraseTenant } from './tenant'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
 
@@ -33,10 +34,12 @@
     <Button icon="vm" onclick={focus}>{t.show}</Button>
     <EditButton kind="tenant" object={tenant} />
     <Button icon="delete" reason={remove.allowed ? undefined : remove.reason} onclick={() => act(deleteTenants([tenant], () => route.go('/tenants')))}>{t.delete}</Button>
+    <Button reason={remove.allowed ? undefined : remove.reason} onclick={() => act(eraseTenant(name, () => route.go('/tenants')))}>{t.erase}</Button>
   {/snippet}
   {#snippet children(tenant)}
     <div class="grid">
       <TenantUsage {name} below={below.length > 0} />
+      <TenantResources {name} />
       <Card title={t.price}>
         {#if tenant.price}
           <Facts facts={Object.entries(t.prices).map(([field, label]) => ({ name: label, value: (tenant.price as unknown as Record<string, string>)[field], hidden: !(tenant.price as unknown as Record<string, string>)[field] }))} />

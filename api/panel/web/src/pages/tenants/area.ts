@@ -13,8 +13,9 @@ export default {
   kind: 'tenant',
   pages: [
     { path: '/tenants', load: () => import('./TenantList.svelte') },
+    { path: '/setup/tenant', load: () => import('./TenantSetup.svelte') },
     { path: '/tenants/:name/:tab?', load: () => import('./TenantPage.svelte') },
   ],
-  commands: [{ title: t.create, icon: 'plus', run: () => route.go('/new/tenant') }],
+  commands: [{ title: t.create, icon: 'plus', run: () => route.go('/setup/tenant') }],
   objects: [{ kind: 'tenant', href: (name) => `/tenants/${name}` }],
 } satisfies Area

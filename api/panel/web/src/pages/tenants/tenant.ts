@@ -22,3 +22,17 @@ export function deleteTenants(tenants: Tenant[], then?: () => void): Act {
     then,
   }
 }
+
+export function eraseTenant(name: string, then: () => void): Act {
+  return {
+    title: t.deleteTitle(name),
+    about: t.eraseAbout,
+    verb: t.erase,
+    done: t.deleted(name),
+    danger: true,
+    confirm: name,
+    steps: [{ name, change: { method: 'POST', path: `/v1/tenants/${name}/erase` } }],
+    command: () => ['tenant', 'erase', name],
+    then,
+  }
+}

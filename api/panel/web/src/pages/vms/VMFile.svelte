@@ -7,6 +7,7 @@
   import Card from '$/parts/Card.svelte'
   import Facts from '$/parts/Facts.svelte'
   import { wordsOf } from '$/parts/fields'
+  import tenants from '$/texts/en/tenants'
   import { form as f } from '$/texts/en/vms'
 
   // Beside a VM form: the tenant's remaining quota, and the VM as HCL once the form is complete.
@@ -20,7 +21,7 @@
     return Object.entries(quota).flatMap(([field, whole]) => {
       if (typeof whole !== 'number' || field === 'job_runs_per_day') return []
       const show = field.endsWith('_bytes') ? (n: number) => bytes(n) : (n: number) => number(n)
-      return [{ name: wordsOf(field), value: f.left(show(Math.max(0, whole - (total[field] ?? 0))), show(whole)) }]
+      return [{ name: tenants.resources[field] ?? wordsOf(field), value: f.left(show(Math.max(0, whole - (total[field] ?? 0))), show(whole)) }]
     })
   })
 </script>

@@ -7,9 +7,10 @@
   import { type Change, send } from '$/api/client'
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
-  import { type Medium, preselected } from '$/pages/images/media'
+  import { type Medium, omittedISOs, preselected } from '$/pages/images/media'
   import { offersOf } from '$/pages/images/offers.svelte'
   import { encode, random } from '$/pages/secrets/value'
+  import { usableStorage } from '$/pages/storage/usable.svelte'
   import Amount from '$/parts/Amount.svelte'
   import Card from '$/parts/Card.svelte'
   import Field from '$/parts/Field.svelte'
@@ -24,19 +25,21 @@
   import VMSections from './VMSections.svelte'
   import { type Defaults, type Setup, baseOf, defaultsPath, errorsOf, rebased, setupOf, warningsOf, withPassword, withSetup } from './draft'
   import { fixInForm } from './fixes'
+  import { vmName } from './name'
   import { edited, general, sectionsOf, startOf, userData, withoutHidden } from './settings'
 
   const tenants = follow('tenant')
-  const pools = follow('pool')
   const networks = follow('network')
   const firewalls = follow('firewall')
   const nodes = follow('node')
 
-  let name = $state('')
+  let typedName = $state('')
+  const name = $derived(vmName(typedName))
   let on = $state(true)
   let tenant = $derived(session.tenant)
   const tenantNames = $derived(session.tenants.length ? session.tenants : tenants.items.map((one) => one.name))
   const offers = offersOf(() => tenant)
+  const usable = usableStorage(() => tenant)
   const namesOf = (items: { tenant?: string; name: string }[]): string[] => items.filter((one) => one.tenant === tenant).map((one) => one.name)
 
   const essential = general.slice(0, 3)
@@ -51,12 +54,12 @@
   let picked = $state<Partial<Setup>>({})
   $effect.pre(() => {
     void tenant
-    for (const field of ['image', 'iso', 'drivers', 'network', 'firewall', 'address'] as const) untrack(() => delete picked[field])
+    for (const field of ['image', 'iso', 'drivers', 'pool', 'network', 'firewall', 'address'] as const) untrack(() => delete picked[field])
   })
   const source = $derived(picked.source ?? (draft.os === 'windows' ? 'iso' : 'image'))
   const image = $derived(picked.image ?? preselected(offers.all, 'disk'))
   const path = $derived(offers.loaded ? defaultsPath(tenant, String(draft.os), source, image, String(draft.hypervisor)) : undefined)
-  const answer = polled<Defaults>(() => path, () => [pools.items, networks.items])
+  const answer = polled<Defaults>(() => path, () => [usable.pools, networks.items])
   const setup = $derived<Setup>({ ...setupOf(source, image, defaults), ...(draft.os === 'windows' && picked.password && { user: 'Administrator' }), ...picked })
 
   function useDefaults(next: Defaults): void {
@@ -75,7 +78,7 @@
   const vm = $derived(withSetup({ ...withoutHidden(made.object, draft), name, power: on ? undefined : 'off' }, setup, defaults.user))
   const inFile = $derived(setup.source === 'image' && setup.password ? withPassword(vm, `${name.slice(0, 54)}-password`) : vm)
   const errors = $derived(errorsOf(setup, draft.os))
-  const loaded = $derived(offers.loaded && networks.loaded && pools.loaded && !!(answer.now ?? answer.problem))
+  const loaded = $derived(offers.loaded && networks.loaded && usable.loaded && !!(answer.now ?? answer.problem))
   const waits = $derived(loaded ? Object.values({ ...errors, ...made.errors })[0] : parts.loading)
   const ready = $derived(loaded && !!name && !waits)
 
@@ -156,10 +159,10 @@
   {#snippet children(problem)}
     <Card title={f.machine}>
       <div class="fields">
-        <Field label={f.name} hint={f.nameHint} field="name" {problem}>
+        <Field label={f.name} hint={name === typedName ? f.nameHint : f.savedAs(name)} field="name" {problem}>
           {#snippet children(attributes)}
             <!-- svelte-ignore a11y_autofocus -->
-            <input {...attributes} required maxlength="63" autocomplete="off" autocapitalize="none" spellcheck="false" autofocus bind:value={name} />
+            <input {...attributes} required maxlength="63" autocomplete="off" autocapitalize="none" spellcheck="false" autofocus bind:value={typedName} />
           {/snippet}
         </Field>
         <Field label={t.tenant}>
@@ -182,7 +185,7 @@
       <div class="fields">
         {#if setup.source === 'image'}{@render media('image', 'disk', f.imageHint)}{/if}
         {#if setup.source === 'iso'}
-          {@render media('iso', 'iso', f.isoHint)}
+          {@render media('iso', 'iso', [f.isoHint, omittedISOs(offers.all)].filter(Boolean).join('. '))}
           {#if draft.os === 'windows'}{@render media('drivers', 'iso', f.driversHint)}{/if}
         {/if}
         <Field label={f.diskSize} hint={f.diskSizeHints[setup.source]} error={errors.diskSize}>
@@ -190,7 +193,7 @@
             <Amount label={f.diskSize} {attributes} bind:value={() => setup.diskSize, (value) => (picked.diskSize = value)} />
           {/snippet}
         </Field>
-        {#if pools.items.length && vm.disks}{@render choice('pool', [...new Set([...pools.items.map((pool) => pool.name), setup.pool])])}{/if}
+        {#if usable.pools.length && vm.disks}{@render choice('pool', [...new Set([...usable.pools.map((pool) => pool.name), setup.pool])])}{/if}
         {@render choice('network', namesOf(networks.items))}
         {#if setup.network}
           <Field label={f.address} hint={f.addressHint} field="nics[0].addresses" {problem}>

@@ -37,7 +37,7 @@
   }
 
   const type = $derived(vm.firmware === 'uefi' ? 'uefi' : 'bios')
-  const firmware = $derived(list(form.firmwares[type], vm.secure_boot === 'on' && one.secureBoot, vm.tpm && one.tpm))
+  const firmware = $derived(list(form.firmwares[type], vm.secure_boot === 'on' && one.secureBoot, vm.tpm && one.tpm, instance?.machine_type))
   const passed = $derived(instance?.devices?.map(({ pool, address }) => `${pool} (${address})`) ?? vm.devices ?? [])
   const parts = $derived<Part[]>([
     { icon: 'cpu', name: vms.cpus, text: vm.cpus_max ? t.upTo(String(vm.cpus), vm.cpus_max) : String(vm.cpus), tab: 'edit' },

@@ -45,12 +45,12 @@
 
   function cpuShare(guest: Guest): number | undefined {
     const used = usageOf(guest)
-    return used && Math.min(1, used.now.cpu_percent / 100 / (used.cpus || guest.vm.cpus))
+    return used?.cpus ? Math.min(1, used.now.cpu_percent / 100 / used.cpus) : undefined
   }
 
   function memoryShare(guest: Guest): number | undefined {
     const used = usageOf(guest)
-    return used && Math.min(1, used.now.memory_rss_bytes / (used.now.memory_bytes || guest.vm.memory_bytes))
+    return used?.now.memory_bytes ? Math.min(1, used.now.memory_rss_bytes / used.now.memory_bytes) : undefined
   }
 
   function filter(label: string): void {
@@ -94,9 +94,11 @@
 {/snippet}
 {#snippet cpuUsage(guest: Guest)}
   {@const share = cpuShare(guest)}
-  {@render gauge(t.cpuUsage, share, share === undefined ? t.cpuCount(guest.vm.cpus) : String(guest.vm.cpus))}
+  {@render gauge(t.cpuUsage, share, share === undefined ? t.cpuCount(guest.vm.cpus) : String(usageOf(guest)?.cpus))}
 {/snippet}
-{#snippet memoryUsage(guest: Guest)}{@render gauge(t.memoryUsage, memoryShare(guest), bytes(guest.vm.memory_bytes))}{/snippet}
+{#snippet memoryUsage(guest: Guest)}
+  {@render gauge(t.memoryUsage, memoryShare(guest), bytes(usageOf(guest)?.now.memory_bytes || guest.vm.memory_bytes))}
+{/snippet}
 {#snippet addresses(guest: Guest)}
   {@const text = addressesOf(guest)}
   <span class="small" title={text}>{text}</span>

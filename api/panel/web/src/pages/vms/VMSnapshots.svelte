@@ -39,11 +39,13 @@
         <strong>{own(item)}</strong>
         {#if item.state !== 'ready'}<State tone={item.state === 'failed' ? 'bad' : 'busy'} text={words.states[item.state ?? ''] ?? item.state} title={item.reason} />{/if}
         {#if item.current}<span class="now">{words.now}</span>{/if}
+        {#if item.held}<span class="now">{words.held}</span>{/if}
         <span class="soft"><Time at={item.taken_at ?? item.created_at} />{#if item.memory}, {words.withMemory}{/if}</span>
         {#if item.state === 'ready' && item.reason}<span class="soft">{item.reason}</span>{/if}
         <span class="space"></span>
         <Button look="quiet" icon="history" reason={item.state === 'ready' ? undefined : words.notReady} onclick={() => revertSnapshot(vm, own(item))}>{words.revert}</Button>
-        <Button look="quiet" icon="delete" label="{words.delete} {own(item)}" onclick={() => deleteSnapshot(vm, own(item))} />
+        <Button look="quiet" icon="delete" label="{words.delete} {own(item)}" reason={item.held ? words.heldReason : undefined} onclick={() => deleteSnapshot(vm, own(item))} />
+        {#if item.description}<p class="description">{item.description}</p>{/if}
       </li>
     {/each}
   </ul>
@@ -79,6 +81,11 @@
     border-radius: 4px;
     background: var(--chosen);
     font-size: var(--type-small);
+  }
+  .description {
+    flex-basis: 100%;
+    overflow-wrap: anywhere;
+    white-space: pre-line;
   }
   .space {
     flex: 1;

@@ -6,14 +6,17 @@ import type { IconName } from '../../parts/icons'
 import { route } from '../../route.svelte'
 import areas from '../../texts/en/areas'
 import backups from '../../texts/en/backups'
+import images from '../../texts/en/images'
 import summary from '../../texts/en/summary'
 import trash from '../../texts/en/trash'
 import t, { one, snapshots } from '../../texts/en/vms'
-import { takesBackups } from '../backups/backup'
+import { makeTemplate } from '../images/template'
+import { defaultFirst } from '../storage/usable.svelte'
 import { deleteQuery, purgeChoice, toggleProtection } from '../trash/trash'
 import { cloneVM } from './clone.svelte'
 import { type Guest, hrefOf, stateOf } from './guest'
 import { supports } from './hypervisor'
+import { vmName } from './name'
 import { shutdownChoices, shutdownFlags, shutdownOf } from './shutdown'
 import { takeSnapshot } from './snapshot'
 
@@ -131,10 +134,10 @@ export function labelVMs(vms: VM[], then?: () => void): void {
   })
 }
 
-/** backUpVMs leads to the setup if there is no store. The users of a tenant cannot list stores, and type the name of one. */
+/** backUpVMs leads to the setup if there is no store. If the stores cannot be read, the user types the name of one. */
 export async function backUpVMs(vms: Named[], then?: () => void): Promise<void> {
-  const stores = await data(api.GET('/v1/backup_stores')).catch(() => undefined)
-  const options = stores && (stores.items ?? []).filter(takesBackups).map(({ name }) => ({ value: name, label: name }))
+  const usable = await data(api.GET('/v1/usable-storage', { params: { query: { tenant: vms[0]?.tenant } } })).catch(() => undefined)
+  const options = usable && defaultFirst(usable.backup_stores ?? []).map((value) => ({ value }))
   if (options?.length === 0) return route.go('/setup/backups')
   open('backup', backups.backUp, vms, {
     title: t.many(summary.backUp, vms.map((vm) => vm.name)),
@@ -151,9 +154,9 @@ function renameVM(vm: VM, then: (name: string) => void): void {
   open('rename', one.rename, [vm], {
     done: one.renamed,
     choices: [{ name: 'to', label: one.newName, value: vm.name }],
-    steps: [{ name: vm.name, change: ({ to }) => post(vm, 'rename', { to }) }],
-    command: (_, { to }) => ['vm', 'rename', vm.name, String(to), ...tenantFlag(vm.tenant)],
-    then: (_, { to }) => then(String(to)),
+    steps: [{ name: vm.name, change: ({ to }) => post(vm, 'rename', { to: vmName(to) }) }],
+    command: (_, { to }) => ['vm', 'rename', vm.name, vmName(to), ...tenantFlag(vm.tenant)],
+    then: (_, { to }) => then(vmName(to)),
   })
 }
 
@@ -190,8 +193,10 @@ export function mainActions(guest: Guest): Action[] {
 /** moreActions are in a menu. On the VM's own page, a rename or a deletion also leaves the page. */
 export function moreActions({ vm }: Guest, onPage: boolean): Action[] {
   const leave = (to: string): void => void (onPage && route.go(to))
+  const noDisk = vm.disks?.length ? undefined : one.noDisks
   return [
     { title: one.clone, icon: 'copy', verb: 'read', run: () => cloneVMs([vm]) },
+    { title: images.makeTemplate, icon: 'disc', verb: 'submit', reason: noDisk, run: () => void makeTemplate([vm]) },
     { title: areas.imports.export, icon: 'download', verb: 'read', run: () => route.go(`/export?tenant=${vm.tenant}&vm=${vm.name}`) },
     { title: summary.label.title, icon: 'label', verb: 'update', run: () => labelVMs([vm]) },
     { title: one.rename, icon: 'edit', verb: 'update', run: () => renameVM(vm, (name) => leave(hrefOf({ ...vm, name }))) },

@@ -4,6 +4,7 @@ import { flags, tenantFlag } from '../../act/flags'
 import { type Change, type Objects, api, data, problemOf, send } from '../../api/client'
 import { type Kind, live } from '../../live/store.svelte'
 import { one, snapshots } from '../../texts/en/vms'
+import { vmName } from './name'
 import { temporaryName } from './snapshotname'
 
 type VM = Objects['VM']
@@ -64,7 +65,7 @@ export async function cloneVM(vm: VM): Promise<void> {
   const running = vm.power !== 'off' && !!vm.disks?.length
   const needsSnapshot = (chosen: Chosen): boolean => running && !chosen.snapshot
   const clone = ({ name, linked, start }: Chosen, snapshot: unknown): Change => {
-    const body = { name, clone: linked ? 'linked' : 'full', snapshot: snapshot || undefined, start }
+    const body = { name: vmName(name), clone: linked ? 'linked' : 'full', snapshot: snapshot || undefined, start }
     return { method: 'POST', path: `${path}/clone`, query, body }
   }
   const take = ({ quiesce }: Chosen): Change => ({ method: 'POST', path: `${path}/snapshots`, query, body: { name: temporary, quiesce } })
@@ -73,7 +74,7 @@ export async function cloneVM(vm: VM): Promise<void> {
     title: `${one.clone} ${vm.name}`,
     about: running ? one.cloneRunning : undefined,
     verb: one.clone,
-    done: ({ name }) => one.cloning(vm.name, String(name)),
+    done: ({ name }) => one.cloning(vm.name, vmName(name)),
     others: true,
     choices: [
       { name: 'name', label: one.cloneName, value: `${vm.name}-copy` },
@@ -84,11 +85,11 @@ export async function cloneVM(vm: VM): Promise<void> {
     ],
     // The clone itself cannot be planned before its snapshot exists, but its name can be checked.
     check: async (chosen) => {
-      const body = { name: chosen.name, labels: vm.labels, cpus: vm.cpus, memory_bytes: vm.memory_bytes, power: 'off' }
+      const body = { name: vmName(chosen.name), labels: vm.labels, cpus: vm.cpus, memory_bytes: vm.memory_bytes, power: 'off' }
       if (needsSnapshot(chosen)) await send({ method: 'POST', path: '/v1/vms', query, body }, { plan: true })
     },
     steps: [{ name: vm.name, change: (chosen) => (needsSnapshot(chosen) ? take(chosen) : clone(chosen, chosen.snapshot)) }],
-    command: (_, { name, snapshot, linked, start }) => ['vm', 'clone', vm.name, String(name), ...flags({ snapshot, linked, start }), ...tenantFlag(vm.tenant)],
+    command: (_, { name, snapshot, linked, start }) => ['vm', 'clone', vm.name, vmName(name), ...flags({ snapshot, linked, start }), ...tenantFlag(vm.tenant)],
     then: ([answer], chosen) => {
       const task = needsSnapshot(chosen) ? taskIn(answer) : undefined
       if (!task) return

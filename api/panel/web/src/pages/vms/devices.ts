@@ -35,7 +35,7 @@ function change(vm: VM, verb: string, next: (chosen: Chosen) => Partial<VM>, com
 
 const options = (names: string[]) => names.map((name) => ({ value: name, label: name }))
 
-/** addDisk gives a VM one more disk; free are the volumes that no VM has. */
+/** addDisk gives a VM one more disk. The first pool is the default; free are the volumes that no VM has. */
 export function addDisk(vm: VM, pools: string[], free: string[]): void {
   change(
     vm,
@@ -50,7 +50,7 @@ export function addDisk(vm: VM, pools: string[], free: string[]): void {
         { name: 'name', label: t.name, value: nextName(vm.disks ?? []) },
         ...(free.length ? [{ name: 'volume', label: t.volume, value: '', options: [{ value: '', label: t.newVolume }, ...options(free)] }] : []),
         { name: 'size', label: t.size, value: '10 GiB', size: true, hint: t.sizeHint },
-        { name: 'pool', label: t.pool, value: pools.includes('local') ? 'local' : (pools[0] ?? ''), options: options(pools) },
+        { name: 'pool', label: t.pool, value: pools[0] ?? 'local', options: options(pools) },
       ],
     },
   )
@@ -76,9 +76,10 @@ interface Editor {
   inputs: Input[]
   command?: string[] // after "vm", without flags
   flagOf?: Record<string, string> // by field; a change to any other field has no command
+  follows?: Record<string, Choice['follows']> // by field
 }
 
-function editDevice(vm: VM, device: Disk | Drive | NIC, { title, list, inputs, command, flagOf = {} }: Editor): void {
+function editDevice(vm: VM, device: Disk | Drive | NIC, { title, list, inputs, command, flagOf = {}, follows = {} }: Editor): void {
   const start = settings.startOf(inputs, device)
   const next = (chosen: Chosen): Partial<VM> => {
     const { object, errors } = settings.edited(inputs, chosen, device)
@@ -91,7 +92,7 @@ function editDevice(vm: VM, device: Disk | Drive | NIC, { title, list, inputs, c
     if (!command || !fields.length || fields.some((field) => !flagOf[field] || !String(chosen[field] || ''))) return undefined
     return [...command, ...fields.flatMap((field) => [`--${flagOf[field]}`, String(chosen[field]).replace(/,\s*/g, ',').replaceAll(' ', '')])]
   }
-  const choices = inputs.map(({ field, label, hint, options }): Choice => ({ name: field, label, hint, value: start[field], options }))
+  const choices = inputs.map(({ field, label, hint, options }): Choice => ({ name: field, label, hint, value: start[field], options, follows: follows[field] }))
   change(vm, t.save, next, commandOf, { title, choices })
 }
 
@@ -112,24 +113,24 @@ type Options = NonNullable<Choice['options']>
 
 const withISO = (vm: VM, drive: Drive, image?: string) => ({ cdroms: vm.cdroms?.map((one) => (one === drive ? { ...one, image } : one)) })
 
-export function addDrive(vm: VM, isos: Options): void {
+export function addDrive(vm: VM, isos: Options, hint?: string): void {
   const name = nextName(vm.cdroms ?? [], 'cd')
   change(
     vm,
     t.addDrive,
     ({ image }) => ({ cdroms: [...(vm.cdroms ?? []), { name, image: String(image) || undefined }] }),
     ({ image }) => (image ? ['cdrom', 'insert', vm.name, String(image), '--drive', name] : undefined),
-    { about: t.addDriveAbout, choices: [{ name: 'image', label: t.iso, value: '', options: [{ value: '', label: t.empty }, ...isos] }] },
+    { about: t.addDriveAbout, choices: [{ name: 'image', label: t.iso, hint, value: '', options: [{ value: '', label: t.empty }, ...isos] }] },
   )
 }
 
-export function insert(vm: VM, drive: Drive, isos: Options): void {
+export function insert(vm: VM, drive: Drive, isos: Options, hint?: string): void {
   change(
     vm,
     t.insert,
     ({ image }) => withISO(vm, drive, String(image)),
     ({ image }) => ['cdrom', 'insert', vm.name, String(image), '--drive', drive.name],
-    { choices: [{ name: 'image', label: t.iso, value: isos[0]?.value ?? '', options: isos }] },
+    { choices: [{ name: 'image', label: t.iso, hint, value: isos[0]?.value ?? '', options: isos }] },
   )
 }
 
@@ -164,7 +165,8 @@ export function setNIC(vm: VM, nic: NIC, networks: string[], firewalls: string[]
   const flagOf = { link: 'link', firewalls: 'firewall', model: 'model', addresses: 'address', mtu: 'mtu', anti_spoof: 'anti-spoof' }
   const command = ['nic', 'set', vm.name, nic.mac ?? nic.network]
   const inputs = settings.nic([...new Set([nic.network, ...networks])], [...new Set([...(nic.firewalls ?? []), ...firewalls])])
-  editDevice(vm, nic, { title: t.setTitle(nic.network, vm.name), list: 'nics', inputs, command, flagOf })
+  const addresses = ({ network }: Chosen): string => (network === nic.network ? (nic.addresses ?? []).join(', ') : '')
+  editDevice(vm, nic, { title: t.setTitle(nic.network, vm.name), list: 'nics', inputs, command, flagOf, follows: { addresses } })
 }
 
 /** unplug takes an interface from a VM. */

@@ -139,6 +139,8 @@ export function sectionsOf(nodes: readonly string[]): Section[] {
       choice('video', ['virtio', 'vga', 'none'], { shown: ({ graphics }) => graphics !== 'none' }),
       choice('rng', ['on', 'off']),
       input('hardware_version', 'number'),
+      input('machine_version'),
+      choice('scsi_controller', ['virtio', 'lsi', 'megasas', 'pvscsi']),
       choice('generation_id', ['', 'on', 'off']),
       input('devices', 'list'),
       input('tpm', 'check'),

@@ -1,5 +1,5 @@
-import { act } from '../../act/act.svelte'
-import { tenantFlag } from '../../act/flags'
+import { type Chosen, act } from '../../act/act.svelte'
+import { flags, tenantFlag } from '../../act/flags'
 import type { Objects } from '../../api/client'
 import { snapshots as words } from '../../texts/en/vms'
 import { supports } from './hypervisor'
@@ -18,17 +18,19 @@ function proposed(): string {
 
 export function takeSnapshot(vm: VM): void {
   const { path, query, inTenant } = addressOf(vm)
+  const optionsOf = ({ description, memory, quiesce }: Chosen) => ({ description: description || undefined, memory: !!memory, quiesce: !!quiesce })
   act({
     title: words.take,
     verb: words.take,
     done: words.taken,
     choices: [
       { name: 'name', label: words.name, value: proposed() },
+      { name: 'description', label: words.description, value: '' },
       ...(supports(vm, 'memory_snapshot') ? [{ name: 'memory', label: words.memory, hint: words.memoryHint }] : []),
       { name: 'quiesce', label: words.quiesce, hint: words.quiesceHint },
     ],
-    steps: [{ name: vm.name, change: (chosen) => ({ method: 'POST', path, query, body: { name: chosen.name, memory: !!chosen.memory, quiesce: !!chosen.quiesce } }) }],
-    command: (_, chosen) => ['vm', 'snapshot', 'create', vm.name, String(chosen.name), ...(chosen.memory ? ['--memory'] : []), ...(chosen.quiesce ? ['--quiesce'] : []), ...inTenant],
+    steps: [{ name: vm.name, change: (chosen) => ({ method: 'POST', path, query, body: { name: chosen.name, ...optionsOf(chosen) } }) }],
+    command: (_, chosen) => ['vm', 'snapshot', 'create', vm.name, String(chosen.name), ...flags(optionsOf(chosen)), ...inTenant],
   })
 }
 

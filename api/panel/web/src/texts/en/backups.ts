@@ -88,8 +88,10 @@ export default {
   nothingToRestore: 'No matching VM has a usable backup.',
   withoutBackup: (vms: string) => `These VMs have no usable backup: ${vms}.`,
   kept: 'Kept',
-  hold: { verb: 'Hold all copies', done: 'held', about: 'Keeps the backups and snapshots that this VM has now, until you release them. To include recovery points in other regions, or more than 500 backups, use the command below.' },
-  endHold: { verb: 'Release hold', done: 'released', about: 'Ends the hold in this region, and dismisses anomaly hints. Keep rules then delete the expired copies.' },
+  hold: { verb: 'Hold all copies', done: 'held', about: 'Keeps the backups and snapshots that this VM has now, until you release them. This includes its recovery points in other regions, which the plan does not list.' },
+  endHold: { verb: 'Release hold', done: 'released', about: 'Ends the hold in all regions, and dismisses anomaly hints. Keep rules then delete the expired copies.' },
+  holdIncomplete: (vm: string, done: string, region: string) =>
+    `Not all copies of ${vm} in ${region ? `region ${region}` : 'this region'} are ${done}. Try again, or ask an administrator of that region.`,
   keptAbout: 'Nothing deletes this backup until you release it.',
   note: 'Note',
   copy: 'Copy',

@@ -1,5 +1,10 @@
 /** Texts of the inputs for schedules, shares, VMs and tables. */
 export default {
+  pasted: {
+    help: 'Email: smtp://HOST:PORT or smtps://HOST:PORT. The URL of Slack, Teams or an HTTPS webhook is stored as a secret',
+    invalid: 'Enter the whole URL, beginning with https:// and without a user name',
+    secretOf: (receiver: string) => `URL of receiver ${receiver}`,
+  },
   schedule: {
     title: 'Schedule',
     repeat: 'Repeat',

@@ -17,6 +17,11 @@ export default {
     mounted: 'mounted',
     steps: (nodes: string) => `Run as root on ${nodes}:`,
   },
+  usable: {
+    use: 'Use',
+    defaults: { pools: 'Default for new VMs', stores: 'Default for backups' },
+    none: 'There are none yet. Ask an administrator of the cluster to add one.',
+  },
   pool: {
     none: 'There are no storage pools yet. A pool stores disks in a directory on each node, a SAN, Ceph, an LVM thin pool, or ZFS.',
     driver: 'Type',
