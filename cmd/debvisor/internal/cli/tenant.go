@@ -14,7 +14,6 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
-	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/vm/vmdefaults"
 )
 
@@ -77,7 +76,7 @@ func createTenantCommand(a *app) *cobra.Command {
 		},
 		then: func(_ context.Context, _ *client.Client, created *api.Tenant) (any, error) {
 			if setup.User != "" && !a.structured() {
-				a.notef("to let its user sign in, run: %s", cmdline.New("user password", setup.User))
+				a.notef("to let its user sign in, run: debvisor user password %s", clean(setup.User))
 			}
 			return created, nil
 		},
