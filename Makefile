@@ -296,6 +296,12 @@ generate: check-go $(WEB)/node_modules/.package-lock.json ## write the reference
 	build/openapi -hypervisors >$(WEB)/src/api/hypervisors.ts
 	build/openapi -terraform >docs/reference/terraform.md
 
+.PHONY: screenshots
+screenshots: setup-browser build-with-panel ## take the screenshots in docs/images again, on a simulated cluster
+	e2e/setup/install.sh e2e/setup/screenshot-packages.txt
+	DEBVISOR_BINARY=$(CURDIR)/bin/debvisor go test -vet=off -count=1 -tags=e2e -run=ManualScreenshots ./e2e/panel
+	for file in build/screenshots/manual/*.png; do pngquant --force --nofs --strip --output "docs/images/$${file##*/}" 128 "$$file"; done
+
 guest: bin/guest/tiny.qcow2 ## build the tiny guest of the demo and the tests in bin/guest
 
 bin/guest/tiny.qcow2: $(wildcard e2e/lab/*.go e2e/lab/*.sh e2e/lab/cmd/guest/*.go) | setup
