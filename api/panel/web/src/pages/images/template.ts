@@ -30,11 +30,7 @@ export async function makeTemplate(vms: VM[]): Promise<void> {
   const post = (chosen: Chosen, verb: string, body?: object): Change => ({ method: 'POST', path: `/v1/vms/${vmOf(chosen).name}/${verb}`, query, body })
   const copy = (chosen: Chosen, snapshot: unknown): Change => post(chosen, 'template', { image: chosen.image, snapshot: snapshot || undefined })
   const take = (chosen: Chosen): Change => post(chosen, 'snapshots', { name: temporary })
-  // The copy cannot be planned before its snapshot exists, so the plan is that of a new image with its name.
-  const planned = (chosen: Chosen): Change | undefined => {
-    const body = { name: chosen.image, format: 'raw', sha256: '0'.repeat(64), size_bytes: 1 << 20 }
-    return needsSnapshot(chosen) ? { method: 'POST', path: '/v1/images', query, body } : undefined
-  }
+  const planned = (chosen: Chosen): Change | undefined => (needsSnapshot(chosen) ? copy(chosen, temporary) : undefined)
   act({
     title: vms.length > 1 ? t.makeTemplate : t.templateOf(first.name),
     about: t.templateAbout,

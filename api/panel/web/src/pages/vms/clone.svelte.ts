@@ -83,12 +83,12 @@ export async function cloneVM(vm: VM): Promise<void> {
       ...(running ? [{ name: 'quiesce', label: snapshots.quiesce, hint: snapshots.quiesceHint }] : []),
       { name: 'start', label: one.cloneStart },
     ],
-    // The clone itself cannot be planned before its snapshot exists, but its name can be checked.
-    check: async (chosen) => {
-      const body = { name: vmName(chosen.name), labels: vm.labels, cpus: vm.cpus, memory_bytes: vm.memory_bytes, power: 'off' }
-      if (needsSnapshot(chosen)) await send({ method: 'POST', path: '/v1/vms', query, body }, { plan: true })
-    },
-    steps: [{ name: vm.name, change: (chosen) => (needsSnapshot(chosen) ? take(chosen) : clone(chosen, chosen.snapshot)) }],
+    check: async (chosen) => needsSnapshot(chosen) && send(take(chosen), { plan: true }),
+    steps: [{
+      name: vm.name,
+      change: (chosen) => (needsSnapshot(chosen) ? take(chosen) : clone(chosen, chosen.snapshot)),
+      planned: (chosen) => (needsSnapshot(chosen) ? clone(chosen, temporary) : undefined),
+    }],
     command: (_, { name, snapshot, linked, start }) => ['vm', 'clone', vm.name, vmName(name), ...flags({ snapshot, linked, start }), ...tenantFlag(vm.tenant)],
     then: ([answer], chosen) => {
       const task = needsSnapshot(chosen) ? taskIn(answer) : undefined
