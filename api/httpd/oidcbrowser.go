@@ -44,7 +44,7 @@ const (
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
 <title>Sign-in failed</title><style>` + signInStyle + `</style>
 <main><h1>Sign-in failed</h1><p role="alert">%s</p><p><a href="/">Back to the sign-in page</a></p>
-<p><small>Request ID: %s</small></p></main></html>
+<details><summary>Details</summary><code>%s<br>Request ID: %s</code></details></main></html>
 `
 )
 
@@ -72,5 +72,5 @@ func signInProblem(w http.ResponseWriter, r *http.Request, p *Problem) htmlPage 
 	style := base64.StdEncoding.EncodeToString(sum[:])
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'; style-src 'sha256-"+style+"'")
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	return fmt.Appendf(nil, signInPage, html.EscapeString(p.Detail), html.EscapeString(p.RequestID))
+	return fmt.Appendf(nil, signInPage, html.EscapeString(p.Message), html.EscapeString(p.Detail), html.EscapeString(p.RequestID))
 }

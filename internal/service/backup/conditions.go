@@ -274,7 +274,7 @@ func judgeTenants(r *service.Report) {
 		c := r.Check(&tenant.Meta, api.NotSetUpBackups)
 		c.Reveals = api.KindBackup
 		c.Do("backup-policy create NAME --store STORE --all-vms --every 24h --tenant %s", tenant.Name)
-		c.Missing("no backup policy covers %d of the VMs with disks in tenant %s", uncovered[tenant.Name], tenant.Name)
+		c.Missing("tenant %s has no backup policy for %d of its VMs with disks", tenant.Name, uncovered[tenant.Name])
 		if !hasStore(r.View) {
 			c.Because(authz.KindCluster, r.Cluster().Name)
 		}

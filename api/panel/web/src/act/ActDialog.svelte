@@ -205,6 +205,13 @@
         {/if}
       {/each}
 
+      <!-- Above the plan, which may be longer than the screen. -->
+      {#if act.confirm !== undefined}
+        <Field label={t.act.type(act.confirm)}>
+          {#snippet children(attributes)}<input {...attributes} bind:value={typed} autocomplete="off" spellcheck="false" />{/snippet}
+        </Field>
+      {/if}
+
       {#if problem && atField && touched}
         <p class="soft">{form.marked}</p>
       {:else if problem && atField && onlyUnfilled(problem, chosen)}
@@ -220,12 +227,6 @@
         {/if}
       {:else}
         <PlanView {plans} effect={act.effect} lost={act.lost ?? []} />
-      {/if}
-
-      {#if act.confirm !== undefined}
-        <Field label={t.act.type(act.confirm)}>
-          {#snippet children(attributes)}<input {...attributes} bind:value={typed} autocomplete="off" spellcheck="false" />{/snippet}
-        </Field>
       {/if}
 
       {#if first}<Same command={act.command?.(first, chosen)} change={changeOf(first)} />{/if}

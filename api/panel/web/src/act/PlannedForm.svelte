@@ -56,7 +56,8 @@
   let touched = $state(false)
   let submitted = $state(false)
   // In a new object, a field that the user has yet to reach is no error.
-  const unfilled = $derived(!submitted && !change.ifMatch && !!planProblem && onlyUnfilled(planProblem, plannedBody))
+  const placed = $derived(Object.keys(planProblem?.fields ?? {}).every((name) => ownerOf(name, fields)))
+  const unfilled = $derived(!submitted && !change.ifMatch && placed && !!planProblem && onlyUnfilled(planProblem, plannedBody))
   const problem = $derived(failure?.text === text ? failure.problem : unfilled ? undefined : planProblem)
   const back = $derived(cancel ?? above?.href)
   const named = $derived(Object.keys(problem?.fields ?? {}))

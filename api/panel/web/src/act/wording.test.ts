@@ -8,6 +8,7 @@ it.each([
   ['is protected; first run: debvisor vm unprotect db --tenant a', 'is protected; first unprotect the VM'],
   ['exists; choose another name with --as', 'exists; choose another name'],
   ['holds a volume; retry with --force', 'holds a volume'],
+  ['empty; set with --property KEY=VALUE: a, b', 'empty; set: a, b'],
   ['needs --all-disks', 'needs “all disks”'],
   ['To copy it, run: debvisor backup restore b --name NEW. Then keep it.', 'Then keep it.'],
   ['has the name "--a" or a--b', 'has the name "--a" or a--b'],

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import Sentence from '$/act/Sentence.svelte'
   import type { Objects } from '$/api/client'
   import t from '$/texts/en/connection'
   import State from './State.svelte'
@@ -13,7 +14,7 @@
   {#each steps as step, i (i)}
     <li>
       <State tone={tones[step.result] ?? 'idle'} text={t.step(step.name, step.result)} />
-      <div>{step.detail}{#if step.next}<p class="soft">{step.next}</p>{/if}</div>
+      <div>{step.detail}{#if step.next}<p class="soft"><Sentence text={step.next} /></p>{/if}</div>
     </li>
   {/each}
 </ol>

@@ -1,6 +1,6 @@
 <script lang="ts">
+  import { plainError } from '$/act/wording'
   import { type Objects, type Problem, api, data, problemOf } from '$/api/client'
-  import { localTimes } from '$/format'
   import { readable } from '$/health/finding'
   import { live } from '$/live/store.svelte'
   import t from '$/texts/en/parts'
@@ -53,7 +53,7 @@
     <summary>{t.why.events}</summary>
     <ol>
       {#each (story.facts ?? []).filter((fact) => fact.index) as fact, i (i)}
-        <li><span class="faint"><Time at={fact.time} /></span><span>{localTimes(fact.text)}</span></li>
+        <li><span class="faint"><Time at={fact.time} /></span><span>{plainError(fact.text)}</span></li>
       {/each}
     </ol>
   </details>

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { plain } from '$/act/wording'
   import type { Objects } from '$/api/client'
   import CreateButton from '$/form/CreateButton.svelte'
   import { rowActions } from '$/form/actions'
@@ -86,7 +87,7 @@
           heads={t.ruleHeads}
           rows={(status.now?.rules ?? []).map((rule) => [
             { text: rule.name, href: rule.id && hrefOf('alert_rule', rule.name) },
-            ...[rule.severity ?? 'warning', rule.id ? t.user : t.builtIn, conditionOf(rule), rule.description].map((text) => ({ text })),
+            ...[rule.severity ?? 'warning', rule.id ? t.user : t.builtIn, conditionOf(rule), plain(rule.description ?? '')].map((text) => ({ text })),
             { acts: ruleActions(rule) },
           ])}
           empty=""

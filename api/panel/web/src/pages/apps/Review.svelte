@@ -2,6 +2,7 @@
   import PlanView from '$/act/PlanView.svelte'
   import Same from '$/act/Same.svelte'
   import { toast } from '$/act/act.svelte'
+  import { plain } from '$/act/wording'
   import { type Change, type Objects, api, data, send } from '$/api/client'
   import { Work, awaitTask, complete, preview } from '$/flow/flow.svelte'
   import Button from '$/parts/Button.svelte'
@@ -45,7 +46,8 @@
   const planned = preview(() => (obstacle ? undefined : { change: call('preview'), round }), ({ change }) => ask(change))
   const shown = $derived(planned.answer)
   const images = $derived(shown?.images ?? [])
-  const reason = $derived(obstacle ?? (shown ? (shown.blocked ?? (shown.unchanged ? t.unchanged : undefined)) : t.noPlan))
+  const blocked = $derived(shown?.blocked && plain(shown.blocked))
+  const reason = $derived(obstacle ?? (shown ? (blocked ?? (shown.unchanged ? t.unchanged : undefined)) : t.noPlan))
   const page = $derived(`/apps/${tenant}/${name}`)
 
   const cellsOf = (image: Image): Cell[] => [
@@ -97,7 +99,7 @@
       <PlanView plans={shown && [{ ...shown.plan, changes: (shown.plan.changes ?? []).filter((one) => one.kind !== 'app' || !one.after) }]} />
     {/if}
     {#if images.length}<Rows label={t.images} heads={t.imageHeads} rows={images.map(cellsOf)} empty="" />{/if}
-    {#if shown?.blocked}<State tone="warn" text={shown.blocked} long />{/if}
+    {#if blocked}<State tone="warn" text={blocked} long />{/if}
     <Source title={t.diff} text={shown?.diff} />
     <Same command={commandOf(action, tenant, name, request)} change={call(action)} />
   {/if}

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { plain } from '$/act/wording'
   import type { Objects } from '$/api/client'
   import { inRegion } from '$/api/region'
   import { polled } from '$/live/polled.svelte'
@@ -29,7 +30,7 @@
   const failed = $derived(
     (report.now?.checks ?? [])
       .filter((check) => check.status === 'failed')
-      .map((check) => [check.id, check.objects?.slice(0, 5).join('; ') ?? check.evidence, check.remedy].map((text) => ({ text }))),
+      .map((check) => [check.id, check.objects?.slice(0, 5).join('; ') ?? check.evidence, plain(check.remedy ?? '')].map((text) => ({ text }))),
   )
   const history = $derived(
     reports.items

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import Sentence from '$/act/Sentence.svelte'
   import type { Objects } from '$/api/client'
   import { inRegion } from '$/api/region'
   import KindTable from '$/form/KindTable.svelte'
@@ -52,7 +53,7 @@
       />
     </Card>
     <Card title={t.savings}>
-      <p class="soft">{t.savingsAbout}</p>
+      <p class="soft"><Sentence text={t.savingsAbout} /></p>
       <Rows
         heads={t.findingHeads}
         rows={(findings.now ?? []).map((one) => cells(one.id, one.action, priced(one.saving, one.currency), one.evidence))}

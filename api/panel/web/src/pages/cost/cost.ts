@@ -1,6 +1,7 @@
 import type { Objects } from '../../api/client'
 import { money } from '../../format'
 import type { Cell } from '../../parts/Rows.svelte'
+import { wordsOf } from '../../parts/fields'
 import t from '../../texts/en/cost'
 
 export const cells = (...texts: (string | number | undefined)[]): Cell[] => texts.map((text) => ({ text }))
@@ -23,7 +24,8 @@ export function lineName(by: string, key: string): string {
 
 export function rateText(rate?: Objects['PriceRate']): string {
   const { from: _, pools, ...prices } = rate ?? {}
-  return [...Object.entries(prices), ...Object.entries(pools ?? {})].map((pair) => pair.join(' ')).join(', ')
+  const named = Object.entries(prices).map(([field, price]) => [wordsOf(field), price])
+  return [...named, ...Object.entries(pools ?? {})].map((pair) => pair.join(' ')).join(', ')
 }
 
 export const priced = (amount: string | undefined, currency?: string): string => (currency && amount ? money(amount, currency) : t.noPrice)

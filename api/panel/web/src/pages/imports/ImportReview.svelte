@@ -1,4 +1,5 @@
 <script lang="ts">
+  import Sentence from '$/act/Sentence.svelte'
   import { Problem, send } from '$/api/client'
   import { Work, preview } from '$/flow/flow.svelte'
   import { bytes } from '$/format'
@@ -76,7 +77,7 @@
       {#if findings.length}
         <h3><State {tone} text={t.outcomes[outcome]} /></h3>
         <ul aria-label={t.outcomes[outcome]}>
-          {#each findings as { item, detail }, i (i)}<li>{item}: <span class="soft">{detail}</span></li>{/each}
+          {#each findings as { item, detail }, i (i)}<li>{item}: <span class="soft"><Sentence text={detail} /></span></li>{/each}
         </ul>
       {/if}
     {/each}

@@ -1,6 +1,6 @@
 <script lang="ts">
+  import { plainError } from '$/act/wording'
   import type { Objects } from '$/api/client'
-  import { localTimes } from '$/format'
   import { polled } from '$/live/polled.svelte'
   import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
@@ -39,7 +39,7 @@
   {#if answer.problem}
     <ProblemView problem={answer.problem} />
   {:else if diagnosis}
-    {#if !diagnosis.facts?.some((fact) => fact.text === diagnosis.summary)}<p>{localTimes(diagnosis.summary)}</p>{/if}
+    {#if !diagnosis.facts?.some((fact) => fact.text === diagnosis.summary)}<p>{plainError(diagnosis.summary)}</p>{/if}
     {#if diagnosis.stale}<p><State tone="warn" text={t.stale} long /></p>{/if}
     {#if diagnosis.missing?.length}<p><State tone="warn" text={t.missing(diagnosis.missing)} long /></p>{/if}
     <FactList facts={diagnosis.facts ?? []} subject={diagnosis.key} />

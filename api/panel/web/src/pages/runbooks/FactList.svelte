@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { plainError } from '$/act/wording'
   import type { Objects } from '$/api/client'
   import { readable } from '$/health/finding'
   import { objectCell } from '$/pages/alerts/alert'
@@ -28,7 +29,7 @@
         <State tone={tones[fact.type] ?? 'idle'} text={t.types[fact.type] ?? fact.type} />
       </span>
       <div>
-        {readable(fact.text)}
+        {readable(plainError(fact.text))}
         <p class="soft">
           {#if cites.includes(fact.number)}<strong>{t.cited}</strong>{/if}
           {#if fact.time}<Time at={fact.time} />{/if}

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { plainError } from '$/act/wording'
   import type { Objects } from '$/api/client'
   import State from '$/parts/State.svelte'
   import Time from '$/parts/Time.svelte'
@@ -17,7 +18,7 @@
       <a href="/tasks/{task.name}">{t.verbs[task.verb] ?? task.verb}{#if object && task.object}<strong> {task.object.split('/').pop()}</strong>{/if}</a>
       <span class="soft" title={task.error?.message}>
         {#if retries(task)}{t.retrying}: {noteOf(task)}
-        {:else if ended(task)}{task.error?.message ?? t.states[task.state]}
+        {:else if ended(task)}{task.error ? plainError(task.error.message) : t.states[task.state]}
         {:else}{task.step || t.states[task.state]}{/if}
       </span>
       {#if ended(task)}

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { plain } from '$/act/wording'
   import { type Objects, readProblem } from '$/api/client'
   import { inRegion } from '$/api/region'
   import { Work, saveText } from '$/flow/flow.svelte'
@@ -82,7 +83,7 @@
     <Facts
       facts={[
         { name: t.score, show: score },
-        { name: t.reason, value: report.reason },
+        { name: t.reason, value: report.reason && plain(report.reason) },
         { name: t.worst, value: report.worst },
         { name: t.findings, value: counts && t.counts(counts.fixable, counts.unfixed, counts.exploited) },
         { name: t.os, value: report.os },

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { plain } from '$/act/wording'
   import type { Objects } from '$/api/client'
   import { polled } from '$/live/polled.svelte'
   import Button from '$/parts/Button.svelte'
@@ -29,7 +30,7 @@
   const scoreOf = (row: Status) => (cve ? worstOf((row.findings ?? []).map((one) => one.score)) : row.score)
 
   function detailsOf(row: Status): string | undefined {
-    if (!row.findings?.length) return row.reason ?? row.worst
+    if (!row.findings?.length) return row.reason ? plain(row.reason) : row.worst
     const packages = new Set(row.findings.map((one) => `${one.package} ${one.version} → ${fixOf(one)}`))
     const accepted = row.findings.every((one) => one.accepted) && row.findings[0]?.accepted
     return [...packages, ...(accepted ? [t.accepted(accepted.until, accepted.reason)] : [])].join('; ')

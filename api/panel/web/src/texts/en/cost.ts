@@ -28,7 +28,7 @@ export default {
   changeHeads: ['Object', 'Before', 'Forecast', 'Change', 'Reason'],
   noChanges: 'No cost has changed.',
   savings: 'Savings',
-  savingsAbout: 'Apply a finding with "debvisor cost optimize ID --apply".',
+  savingsAbout: 'Change the objects yourself, or apply a finding on the command line: debvisor cost optimize ID --apply',
   findingHeads: ['Finding', 'Action', 'Monthly saving', 'Evidence'],
   noFindings: 'There are no findings.',
   priceHeads: ['Tenant', 'Price book', 'Cost of 720 hours', 'Prices today'],

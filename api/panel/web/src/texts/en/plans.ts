@@ -11,9 +11,11 @@ export default {
   fixes: { standby: 'Add standby', ha: 'Turn on high availability', restart: 'Save and restart…', network: 'Choose a network' },
   manualMount: (nodes: string) => `You have to mount the share by hand on ${nodes}. The commands are shown after you save.`,
   invitation: 'A token is created, and shown once.',
-  firstWords: /^(after|alert|an?|backups?|data|image|its?|job|network|no|nodes?|policy|pool|stopped|the|there|this|volume|without) /,
+  firstWords: /^(after|alert|an?|backups?|data|image|its?|job|network|no|nodes?|policy|pool|stopped|tenant|the|there|this|volume|without) /,
   /** Commands that a refusal often asks for, in words. */
   commands: [
+    [/ with --[a-z-]+(?: [A-Z=]+)?(?=: )/, ''],
+    [/\bwith: debvisor destination create .*/, 'under Destinations'],
     [/\brun: debvisor vm stop .*/, 'shut down the VM'],
     [/\brun: debvisor vm start .*/, 'start the VM'],
     [/\brun: debvisor vm unprotect .*/, 'unprotect the VM'],
@@ -21,7 +23,7 @@ export default {
     [/\brun:? debvisor upgrade activate\b/, 'activate the upgrade'],
   ] as [RegExp, string][],
   /** The end of a clause that only introduces a command or a flag. */
-  commandTail: /,? (?:and|or)(?: then)? (?:run|see)(?: again| instead)?$|(?<=\b(?:choose|name) .*) with --[a-z-]+(?: [A-Z=]+)?$/,
+  commandTail: /,? (?:and then|and|or|then) (?:run|see)(?: again| instead)?$|(?<=\b(?:choose|name) .*) with --[a-z-]+(?: [A-Z=]+)?$/,
   /** A clause that says nothing without its command. */
   commandLead: /\b(?:run|see|use|with|of|after|again|instead)$|^;? ?(?:to|if|for) [^,]*$/i,
   /** Settings that the server names in the plans and help of other objects. */
@@ -31,6 +33,9 @@ export default {
     max_loss: 'the maximum loss',
     max_score: 'a maximum score',
     memory_max_bytes: 'its maximum memory',
+    pool_full_percent: 'the limit at which it counts as full',
+    pool_warn_percent: 'its warning limit',
+    scan_guests: 'guest scanning',
     shutdown_timeout: 'its shutdown timeout',
   } as Record<string, string>,
   /** The server's terms that need an explanation, as patterns and their replacements. */
