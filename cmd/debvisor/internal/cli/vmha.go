@@ -17,7 +17,7 @@ type haFlags struct {
 func (f *haFlags) flags(cmd *cobra.Command) {
 	s := cmd.Flags()
 	s.Var((*haMode)(&f.ha), "ha", "high availability (HA) mode: none or off (default), lease or on (watchdog fencing) "+
-		"or storage (storage fencing); lease takes effect at the next migration, and storage at the next start")
+		"or storage (storage fencing); takes effect at the next start or migration")
 	s.StringVar(&f.group, "group", "", "HA group; after a host failure, its VMs restart one at a time, highest priority first")
 	s.IntVar(&f.restart.Attempts, "restart-attempts", 0,
 		"maximum consecutive restarts after the guest stops unexpectedly; 0 for unlimited, -1 for none")
