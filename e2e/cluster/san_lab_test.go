@@ -62,8 +62,9 @@ func startSANSite(t *testing.T) *sanSite {
 	s.Cluster = harness.Own(t, dir, "DEBVISOR_ADDR="+sanWitness, "DEBVISOR_CACERT="+dir+"/witness/data/ca.pem",
 		"DEBVISOR_KEY_FILE="+dir+"/admin.key")
 	witness := s.Add("witness", sanWitness) // it comes first, so that a node at full speed leads
-	s.do("init --witness --name witness --advertise " + sanWitness + " --data-dir " + witness.DataDir() +
-		" --key-file " + dir + "/admin.key")
+	// do would log the join token.
+	s.Must("init", "--witness", "--name", "witness", "--advertise", sanWitness, "--data-dir", witness.DataDir(),
+		"--key-file", dir+"/admin.key")
 	s.ReadKey(dir + "/admin.key")
 	witness.Start()
 	for _, h := range s.hosts {
@@ -144,7 +145,7 @@ func (s *sanSite) awaitWrites(blocks int64) {
 
 // growsWithSnapshots lets the guest fill its logical volume during a maintenance, so that it pauses until that has ended.
 func (s *sanSite) growsWithSnapshots() {
-	s.do("pool set san --maintenance")
+	s.await("pool set san --maintenance", "updated") // it is refused while the node still tags or extends the moved volume
 	s.do("vm snapshot create db first")
 	s.await("vm list", "paused")
 	s.do("pool set san --maintenance=false")
@@ -232,6 +233,7 @@ func (s *sanSite) moves() {
 
 // isRescued follows the guide on a host without an agent, after the cluster has lost power.
 func (s *sanSite) isRescued() {
+	s.hosts[0].await("lvm lvs --readonly --noheadings @debvisor.vm=default/db | grep disk-") // tags follow a rename within a minute
 	acknowledged := slices.Max(s.numbers())
 	s.hosts[0].cutPower()
 	h := s.hosts[1]
