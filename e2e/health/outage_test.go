@@ -1,13 +1,16 @@
 package health_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies"
 )
 
@@ -85,4 +88,27 @@ func TestOnlyATenantIsSentToAnAdministratorForADeadNode(t *testing.T) {
 			t.Errorf("%s: got %+v", key, down)
 		}
 	}
+}
+
+func TestDeletingAVMWhoseOnlyDiskMayReturnIsARisk(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withOneOfTwoBackedUp(w)
+	want := func(vm string, risky bool) {
+		t.Helper()
+		var plan api.Plan
+		body := w.call("root", http.MethodDelete, "/v1/vms/"+vm+"?plan=true", "")
+		if err := json.Unmarshal(body, &plan); err != nil {
+			t.Fatal(err)
+		}
+		if slices.ContainsFunc(plan.Risks, func(r api.Risk) bool { return r.Protection == service.RiskCopy }) != risky {
+			t.Errorf("%s: got the risks %+v", vm, plan.Risks)
+		}
+	}
+	want("scratch", false)
+	w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node2", Epoch: w.epoch("node2")}))
+	want("scratch", true)
+	w.do(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2", Force: true}))
+	want("scratch", true)
+	want("db", false)
 }

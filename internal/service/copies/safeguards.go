@@ -30,6 +30,7 @@ func safeguards(s *service.Survey) {
 		}
 		if change.Kind == api.KindVM && len(change.After) == 0 {
 			d.snapshots(fsm.VMs.Get(s.View, change.Key))
+			d.missingDisks(fsm.VMs.Get(s.View, change.Key))
 		}
 	}
 	for _, tenant := range slices.Sorted(maps.Keys(tenants)) {
@@ -140,6 +141,25 @@ func (d destruction) trashedWrites(v *api.Volume) {
 	key := api.Key(v.Tenant, v.Name)
 	if fsm.TrashOf(d.Plan.After, api.KindVolume, v.Tenant, v.ID) != nil && d.Reader.Sees(api.KindVolume, key) {
 		d.add(api.KindVolume, &v.Meta, "volume "+key+" may have writes that no other copy has; they are lost when it leaves the trash")
+	}
+}
+
+// missingDisks adds the disks of a deleted VM that are out of reach and have no copy. The user may believe that they are gone
+// anyway, but they can return with their node or pool.
+func (d destruction) missingDisks(vm *api.VM) {
+	if vm == nil {
+		return
+	}
+	for _, disk := range Visible(d.Reader, d.before.LostDisks(vm)) {
+		part := disk.Parts[0]
+		copied := slices.ContainsFunc(d.before.Of(vm), func(one *inventory.Copy) bool {
+			return one.Independent() && one.MayExist() && one.Same(part) != nil
+		})
+		trashed := fsm.TrashOf(d.Plan.After, api.KindVolume, vm.Tenant, part.Volume) != nil
+		if trashed && !copied && disk.State != api.CopyIncomplete {
+			d.add(api.KindVM, &vm.Meta, "vm "+vm.Name+" has no other copy of disk "+disk.Name()+
+				", which may still return with its node or pool; it would then be deleted when the VM leaves the trash")
+		}
 	}
 }
 

@@ -4,7 +4,6 @@
   import { nameOf } from '$/health/finding'
   import { follow } from '$/live/store.svelte'
   import { recoverNewest, titleOf } from '$/pages/copies/copies'
-  import { deleteVMs } from '$/pages/vms/actions'
   import { stateText, toneOf } from '$/pages/vms/guest'
   import Button from '$/parts/Button.svelte'
   import State from '$/parts/State.svelte'
@@ -70,9 +69,7 @@
         <td data-head={t.heads.loss}>{lossOf(row)} {#if row.uncopied?.length}<strong>{t.uncopied(row.uncopied)}</strong>{/if}</td>
         <td class="outcome"><State {...outcomeOf(row, vm)} long /></td>
         <td class="action">
-          {#if !row.may_run && row.outcome === 'no_copy' && vm}
-            <Button reason={refusal('delete', 'vm', row.tenant, row.vm)} onclick={() => deleteVMs([vm])}>{t.delete}</Button>
-          {:else if !row.may_run && ['recoverable', 'needs_choice', 'copy_unreachable'].includes(row.outcome)}
+          {#if !row.may_run && ['recoverable', 'needs_choice', 'copy_unreachable'].includes(row.outcome)}
             <Button reason={refusal('revert', 'vm', row.tenant, row.vm)} onclick={() => recoverNewest(row.tenant, row.vm, targets)}>{t.choose}</Button>
           {/if}
         </td>

@@ -30,7 +30,8 @@ export default {
   replaceDisk: 'Mount the disk again. If you have replaced it, create the file .debvisor-accept in the directory of the pool on that node.',
   askToConfirm: (node: string) => `Ask an administrator to bring ${node} back, or to confirm that it is off. You can then recover your VMs here.`,
   leftToAdmin: 'The rest of the repair is up to an administrator.',
-  withoutCopy: (n: number) => `There is no copy of ${vms(n)}: that data is lost unless the original disks return.`,
+  withoutCopy: (n: number) =>
+    `There is no copy of ${vms(n)}. Keep the original disks, and do not delete ${n === 1 ? 'that VM' : 'those VMs'} while the disks may still return.`,
   stop: (n: number) => `Force stop ${vms(n)}`,
   stopVerb: 'Force stop',
   stopAbout: 'Writes that have not reached the disks are lost. If a guest hangs and does not stop, reboot its node.',
@@ -65,7 +66,6 @@ export default {
   sinceCopy: 'All writes since the copy',
   uncopied: (disks: string[]) => `All data on ${disks.join(', ')}`,
   choose: 'Choose a copy',
-  delete: 'Delete…',
 
   ransomware: {
     suspected: (n: number) => `The files of ${vms(n)} may have been encrypted`,
