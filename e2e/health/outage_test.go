@@ -112,3 +112,21 @@ func TestDeletingAVMWhoseOnlyDiskMayReturnIsARisk(t *testing.T) {
 	want("scratch", true)
 	want("db", false)
 }
+
+func TestAnIncidentNamesTheCopyOfTheLastRecovery(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withOneOfTwoBackedUp(w)
+	w.call("root", http.MethodPost, "/v1/vms/db/backup", `{"store": "vault", "name": "later"}`)
+	w.settle()
+	w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node2", Epoch: w.epoch("node2")}))
+	for _, from := range []string{"backup/later", "backup/vault"} {
+		w.call("root", http.MethodPost, "/v1/vms/db/stop", `{"force": true}`)
+		w.call("root", http.MethodPost, "/v1/vms/db/recover", `{"all_disks": true, "from": "`+from+`"}`)
+		w.settle()
+		rows := getAs[[]copies.Incident](w, "root", "/v1/incidents")[0].VMs
+		if !slices.ContainsFunc(rows, func(row copies.IncidentVM) bool { return row.VM == "db" && row.Copy == from }) {
+			t.Errorf("after the recovery from %s: %+v", from, rows)
+		}
+	}
+}

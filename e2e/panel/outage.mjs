@@ -143,7 +143,7 @@ async function nas() {
   await press('Delete 2 volumes…')
   await submit('Delete', '2')
   await press('Remove pool…')
-  await submit('Delete')
+  await submit('Delete', 'nas')
   await main.getByRole('heading', { name: 'Pool nas was removed' }).waitFor()
   await main.getByRole('link', { name: 'Add pool' }).click()
   await page.waitForURL('**/new/pool')

@@ -199,18 +199,20 @@ func (o *outages) progress(vm *api.VM, since time.Time, outcome string) Incident
 	row := IncidentVM{Outcome: outcome}
 	disks := o.known.Disks(vm)
 	for _, d := range disks {
-		at := slices.IndexFunc(d.Forks, func(f api.DiskFork) bool { return !f.Time.Before(since) })
-		if at < 0 {
+		var fork api.DiskFork // the last one, because the VM may have been recovered again
+		if len(d.Forks) > 0 {
+			fork = d.Forks[len(d.Forks)-1]
+		}
+		if fork.Time.IsZero() || fork.Time.Before(since) {
 			continue
 		}
 		row.Outcome = outcomeRecovered
-		fork := d.Forks[at]
 		if fork.From.IsZero() {
 			row.Uncopied = append(row.Uncopied, d.Name())
 		} else if row.CopyTime.IsZero() || fork.From.Before(row.CopyTime) {
 			row.Copy = fork.Source
 			row.CopyTime = fork.From
-			row.Loss = max(0, since.Sub(fork.From))
+			row.Loss = max(0, fork.Time.Sub(fork.From))
 		}
 	}
 	if row.Copy != "" && !slices.ContainsFunc(Visible(o.caller, o.known.Of(vm)), func(c *inventory.Copy) bool { return c.ID == row.Copy }) {

@@ -24,7 +24,7 @@
   let { plans, lost = [], more = 0, warned = false, effect }: Props = $props()
 
   const shownMax = 30
-  const hidden = new Set(['instance', 'replica', 'task', 'proposal'])
+  const hidden = new Set(['instance', 'replica', 'task', 'proposal', 'device_inventory'])
 
   const changes = $derived(
     (plans ?? []).flatMap((plan) => plan.changes ?? []).filter((change) => !hidden.has(change.kind)),
@@ -74,6 +74,7 @@
     <section>
       <h3>{unchanged ? t.act.nothing : t.act.plan}</h3>
       {#if moves.length}<Moves {moves} />{/if}
+      {#if moves.length && plans.length > 1}<p class="soft">{texts.plannedSeparately}</p>{/if}
       <ul class="changes">
         {#each notes as note (note)}<li><Sentence text={note} /></li>{/each}
         {#each kept.slice(0, shownMax) as change, i (i)}

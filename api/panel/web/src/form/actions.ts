@@ -9,7 +9,7 @@ import { type Kind, editHref } from './href'
 import type { Stored } from './schema'
 
 /** Kinds that hold data or keys. Deleting one needs its name typed. */
-const precious: Kind[] = ['backup_store', 'image', 'tenant', 'vm', 'volume']
+const precious: Kind[] = ['backup_store', 'image', 'pool', 'tenant', 'vm', 'volume']
 
 /** deleteObjects shows the plan, and deletes the objects unless someone has changed them since. */
 export function deleteObjects(kind: Kind, objects: readonly Stored[], then?: () => void): void {

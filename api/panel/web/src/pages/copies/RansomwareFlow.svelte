@@ -5,7 +5,7 @@
   import Flow from '$/flow/Flow.svelte'
   import Select from '$/flow/Select.svelte'
   import { remember } from '$/flow/flow.svelte'
-  import { moment } from '$/format'
+  import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
   import RestoreReview from '$/pages/backups/RestoreReview.svelte'
   import { holdCopies } from '$/pages/backups/backup'
@@ -41,7 +41,8 @@
 
   const guestOf = (vm: Objects['VM']) => ({ vm, instance: instances.get(vm.id ?? '') })
   const usable = $derived(backups.items.filter((one) => one.state === 'ready'))
-  const labelOf = (one: Objects['Backup']): string => [moment(one.time), one.name, one.anomaly && t.beforeAnomaly].filter(Boolean).join(' · ')
+  const labelOf = (one: Objects['Backup']): string =>
+    [moment(one.time), one.name, t.added(bytes(one.added_bytes ?? 0)), one.anomaly && t.beforeAnomaly].filter(Boolean).join(' · ')
   // The newest backup is never the default: it is the likeliest to be ruined.
   const backup = $derived(usable.find((one) => one.name === saved.backup) ?? usable.findLast((one) => one.anomaly))
   const testVM = $derived(vms.items.find((one) => one.id === saved.testVM))
@@ -132,6 +133,7 @@
     <p>{t.protected(name)}</p>
     <div class="flow-buttons"><Button look="primary" onclick={() => toggleProtection('vm', vm)}>{trash.unprotect}</Button></div>
   {:else if step === 'restore' && backup}
+    <p>{t.newerExpected}</p>
     <RestoreReview guest={guestOf(vm)} {backup} started={({ index }) => (saved.restoredAt = index)} />
   {:else}
     <p>{held ? t.finish : t.done(name)}</p>

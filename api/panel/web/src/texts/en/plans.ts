@@ -5,6 +5,7 @@ export default {
   warnings: (n: number) => plural(n, 'warning'),
   trashed: 'This moves to the trash',
   trashedHint: 'You can restore it from there until it expires, or until its pool runs full.',
+  plannedSeparately: 'Each VM is planned on its own, so the nodes may differ when all of them are placed.',
   moves: { title: 'VM placement', heads: ['VM', 'Target node', 'Notes'], none: 'None' },
   open: (what: string) => `Open ${what}`,
   newTab: '(in a new tab)',
