@@ -80,6 +80,7 @@ async function giveWay(page, other) {
   await page.context().exposeBinding('leak', ({ page }, text) => leaks.push(`${page.url()}: ${text}`))
   for (const one of [page, other]) {
     await one.getByRole('link', { name: 'VMs', exact: true }).click()
+    await one.getByRole('heading', { name: 'VMs', level: 1, exact: true }).waitFor() // the overview links to the VM too
     await one.locator('main a[href="/vms/default/web"]:text-is("web")').waitFor()
   }
   await button(other, 'Account').click()

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { act } from '$/act/act.svelte'
+  import { plain } from '$/act/wording'
   import type { Objects } from '$/api/client'
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
@@ -25,7 +26,7 @@
     return [
       { text: `${tenant}/${vm}`, href: `/vms/${tenant}/${vm}` },
       { text: finding.rule },
-      { text: [finding.missing?.join(', '), finding.reasons?.join('; ')].filter(Boolean).join(': ') },
+      { text: [plain(finding.missing?.join(', ') ?? '', t.requirements), finding.reasons?.join('; ')].filter(Boolean).join(': ') },
       { text: [...pairs(remedy?.labels), ...(remedy?.protected ? [t.requirements.protected] : [])].join(', ') },
       { acts: remedy ? [{ icon: 'edit', label: t.fix, reason, run: () => fix(finding) }] : [] },
     ]

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { untrack } from 'svelte'
   import { act } from '$/act/act.svelte'
+  import { plain } from '$/act/wording'
   import { type Objects, type Problem, api, data, problemOf } from '$/api/client'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -29,6 +30,7 @@
   const args: Args = $derived({ ...selection, reboot, unmovable, check: check.trim() || undefined })
   const plan = $derived(planned?.args === args ? planned.plan : undefined)
   const order = $derived(plan?.nodes ?? [])
+  const problems = $derived((plan?.problems ?? []).map((text) => plain(text)))
   const staying = $derived(order.flatMap((one) => (one.unmovable ?? []).map((vm) => ({ ...vm, node: one.node }))))
   const cells = (...texts: (string | number | undefined)[]) => texts.map((text) => ({ text }))
   const rowOf = (one: Objects['NodeUpdatePlan'], i: number) =>
@@ -89,9 +91,9 @@
 {#if problem}<ProblemView {problem} />{/if}
 {#if plan}
   <Card title={t.planTitle}>
-    {#snippet more()}<Button look="primary" reason={plan.problems?.[0]} onclick={start}>{t.start}</Button>{/snippet}
+    {#snippet more()}<Button look="primary" reason={problems[0]} onclick={start}>{t.start}</Button>{/snippet}
     <div class="parts">
-      {#each plan.problems ?? [] as text (text)}<p role="alert"><strong>{t.blocked(text)}</strong></p>{/each}
+      {#each problems as text (text)}<p role="alert"><strong>{t.blocked(text)}</strong></p>{/each}
       <Rows heads={t.planHeads} rows={order.map(rowOf)} empty={t.none} />
       <Rows heads={t.unmovableHeads} rows={staying.map((one) => cells(one.vm, one.node, one.reason))} empty={t.allMove} />
       {#each plan.notes ?? [] as note (note)}<p class="soft">{note}</p>{/each}

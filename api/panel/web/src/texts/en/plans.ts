@@ -15,6 +15,7 @@ export default {
   firstWords: /^(after|alert|an?|backups?|data|image|its?|job|network|no|nodes?|policy|pool|stopped|tenant|the|there|this|volume|without) /,
   /** Commands that a refusal often asks for, in words. */
   commands: [
+    [/\buse --unmovable shutdown\b/, 'choose “Shut down and restart”'],
     [/ with --[a-z-]+(?: [A-Z=]+)?(?=: )/, ''],
     [/\bwith: debvisor destination create .*/, 'under Destinations'],
     [/\brun: debvisor vm stop .*/, 'shut down the VM'],
@@ -37,6 +38,7 @@ export default {
     pool_full_percent: 'the limit at which it counts as full',
     pool_warn_percent: 'its warning limit',
     scan_guests: 'guest scanning',
+    signed_image: 'a signed image',
     shutdown_timeout: 'its shutdown timeout',
   } as Record<string, string>,
   /** The server's terms that need an explanation, as patterns and their replacements. */
