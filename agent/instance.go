@@ -518,7 +518,7 @@ func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 			r.Reason += ": " + pausedForBackup
 		case waitsForSpace(s):
 			r.Reason += ": " + pausedForSpace
-		case d.Reason != reasonStartingUp:
+		case d.Reason != reasonStartingUp: // foreign text: libvirt
 			r.Drift = append(r.Drift, driftPaused)
 		}
 	}

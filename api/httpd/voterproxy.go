@@ -79,7 +79,7 @@ func (x *exchange) dialVoter() net.Conn {
 
 // proxyToVoter sends the request over x.voter. The voter audits it, and ends it when the permission ends.
 func (x *exchange) proxyToVoter() (err error) {
-	defer x.voter.Close()
+	defer func() { _ = x.voter.Close() }()
 	if err := x.checkOrigin(); err != nil && upgrade(x.r) {
 		return err
 	}

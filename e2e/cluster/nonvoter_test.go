@@ -72,7 +72,7 @@ func getter(t *testing.T, c *harness.Cluster) func(*harness.Node, string) (statu
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer response.Body.Close()
+		defer func() { _ = response.Body.Close() }()
 		if !strings.Contains(response.Header.Get("Content-Type"), "json") {
 			return response.StatusCode, ""
 		}

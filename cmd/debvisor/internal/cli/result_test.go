@@ -32,7 +32,7 @@ func TestAWaitLeavesItsStepsOnlyIfItWasLongOrFailed(t *testing.T) {
 			a.width = 80
 			p := a.waitProgress()
 			p.step("one")
-			time.Sleep(c.lasts) // in virtual time
+			<-time.After(c.lasts) // in virtual time
 			p.step("two")
 			if !c.fails {
 				p.succeeded()
