@@ -97,7 +97,7 @@ async function node() {
   await dialog.getByText(/^debvisor join /).waitFor()
   await closeDialog()
   await main.getByText(/do not delete that VM/).waitFor()
-  await ask(page, 'DELETE', '/v1/vms/scratch')
+  await ask(page, 'DELETE', '/v1/vms/scratch', undefined, { 'If-Match': `"${(await read('/v1/vms/scratch')).modified}"` })
   await press('Dismiss')
   await main.getByRole('heading', { name: /^Node node3/ }).waitFor({ state: 'hidden' })
 }

@@ -39,7 +39,10 @@ async function save() {
 async function writeRunbooks() {
   await go(page, '/new/runbook')
   const steps = [{ name: 'shrink', set: { memory: '4GiB' } }]
+  faults.deaf = true // a half-filled form may be planned
   await fillForm(page, 'runbook', { name: 'less-memory', match: { rule: 'vm-stuck' }, advice: 'Tell the shop team.', steps })
+  await faults.settled()
+  faults.deaf = false
   await inspect('form')
   await save()
   await reaches('With approval')
