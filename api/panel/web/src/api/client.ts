@@ -17,7 +17,8 @@ const withAllowed = (message = '', allowed = ''): string => (allowed ? t.allowed
 function lineOf({ code, kind, key, field, message, allowed, next, override }: Refusal): string {
   const object = kind && [wordsOf(kind), key?.replace(/^default\//, '')].filter(Boolean).join(' ')
   const resource = code === 'limit' && field?.startsWith('quota.') && field.slice('quota.'.length)
-  const reason = [object, field && wordsOf(field), plainError(withAllowed(message, allowed))].filter(Boolean).join(': ')
+  const label = field && (t.fields[`${kind}.${field}`] ?? wordsOf(field))
+  const reason = [object, label, plainError(withAllowed(message, allowed))].filter(Boolean).join(': ')
   const text = resource && key && allowed ? t.quota(key, wordsOf(resource), allowed) : reason
   return [text, stepOf({ next, override })].filter(Boolean).join(text.endsWith('.') ? ' ' : '; ')
 }

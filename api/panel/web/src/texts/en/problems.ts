@@ -7,5 +7,7 @@ export default {
   status: (status: number, text: string) => `The node returned ${status} ${text}.`,
   allowed: (message: string, allowed: string) => `${message} (allowed: ${allowed})`,
   quota: (tenant: string, resource: string, allowed: string) => `Tenant ${tenant} has too little quota for ${resource}. It may use ${allowed}`,
+  /** Fields whose names say nothing on their own, by kind. */
+  fields: { 'vm.from': 'the copy to recover from' } as Record<string, string>,
   ended: 'The stream ended.',
 }
