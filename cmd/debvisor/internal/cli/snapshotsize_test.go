@@ -26,3 +26,12 @@ func TestARollbackWorksAfterTheFileCaughtUpWithAResize(t *testing.T) {
 	u.must("vm snapshot revert web grown --yes")
 	u.says("plan -f "+file("2MiB"), "1 unchanged")
 }
+
+func TestAResizeDoesNotWaitForAVolumeThatNoNodeHasCreated(t *testing.T) {
+	t.Parallel()
+	u := userOfDev(t, t.TempDir())
+	u.must("vm create later --memory 64MiB --disk 1MiB --off")
+	u.says("vm disk resize later root --size 2MiB --timeout 5s", "will be created with 2 MiB")
+	u.must("vm start later")
+	u.says("volume show later-root", "ready", "2 MiB")
+}

@@ -56,6 +56,10 @@ func growCommand(a *app, cmd *cobra.Command, find func(context.Context, *client.
 		if err != nil || planned {
 			return err
 		}
+		if w.wait && v.Replica == nil {
+			v.Volume = *grown
+			return a.result(v, "volume %s will be created with %s", clean(v.Name), v.size())
+		}
 		return a.afterVolume(ctx, c, &w, grown)
 	})
 	ch.flags(cmd)
