@@ -27,7 +27,7 @@ func (r *recovery) notes() (notes []api.Note) {
 			On(api.KindVM, keyOf(r.vm)))
 	}
 	if len(r.lost) > 0 && r.lost[0].State != api.CopyIncomplete {
-		notes[len(notes)-1].Text += "; bringing it back instead would lose nothing"
+		notes[len(notes)-1].Text += "; if it is intact, bringing it back instead would lose nothing"
 	}
 	for _, c := range r.used() {
 		notes = append(notes, r.lossNote(c))
