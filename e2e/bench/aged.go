@@ -26,53 +26,100 @@ const (
 	freezeWait   = 10 * time.Second // after an event: two leases
 )
 
-// aged takes a furnished cluster with a large audit log through the events that could keep it from renewing leases.
-func aged(ctx context.Context, b *bench) error {
-	h := b.startHosts(ctx, "aged")
-	defer h.stop()
+// agedCluster is a furnished cluster with a large audit log.
+type agedCluster struct {
+	*hosts
+	b         *bench
+	furnished time.Time
+}
+
+func (b *bench) startAged(ctx context.Context, name, binary string) agedCluster {
+	h := b.startHosts(ctx, name, binary)
 	h.growAuditLog(b.auditMB * 1e6)
 	h.addOldNodes("node2", "node3")
 	h.furnish(b.vms)
-	furnished := time.Now()
-	event := func(name string, run func()) {
-		h.progress(name)
-		before := h.freezes()
-		began := time.Now()
-		run()
-		took := time.Since(began).Round(time.Second)
-		if h.err == nil {
-			settle(ctx, freezeWait)
-			frozen := h.freezes() - before
-			b.add(name, fmt.Sprintf("%d frozen, %v", frozen, took), "none frozen", frozen == 0)
-		}
+	return agedCluster{hosts: h, b: b, furnished: time.Now()}
+}
+
+// event reports how many guests froze during run, or soon after it.
+func (c agedCluster) event(name string, run func()) {
+	c.progress(name)
+	before := c.freezes()
+	began := time.Now()
+	run()
+	took := time.Since(began).Round(time.Second)
+	if c.err == nil {
+		settle(c.ctx, freezeWait)
+		frozen := c.freezes() - before
+		c.b.add(name, fmt.Sprintf("%d frozen, %v", frozen, took), "none frozen", frozen == 0)
 	}
-	for _, name := range h.names {
-		event(fmt.Sprintf("kill and start %s, audit log of %d MB", name, h.auditBytes(name)/1e6), func() {
-			h.evict(name) // flushes while the agent still runs
-			h.endAgent(name, syscall.SIGKILL)
-			h.evict(name)
-			h.startAgent(name)
+}
+
+// restartAgents ends one agent at a time, and starts it with a cold page cache.
+func (c agedCluster) restartAgents(verb string, signal syscall.Signal) {
+	for _, name := range c.names {
+		c.event(fmt.Sprintf("%s %s, audit log of %d MB", verb, name, c.auditBytes(name)/1e6), func() {
+			c.evict(name) // flushes while the agent still runs
+			c.endAgent(name, signal)
+			c.evict(name)
+			c.startAgent(name)
 		})
 	}
-	event("join of a node", func() { h.boot(h.join()) })
-	event("a night's backups", func() { h.night(b.vms) })
-	event("deletion of the store", func() {
-		for tenant := range furnishedTenants {
-			h.cli("backup-policy", "delete", "nightly", "--tenant", fmt.Sprint("t", tenant), "--yes")
+}
+
+func (c agedCluster) reportGuests() {
+	undisturbed, restarted := 0, 0
+	for _, i := range c.running() {
+		if i.Restarts > 0 {
+			restarted++
 		}
-		h.cli("backup-store", "delete", "vault", "--yes")
-	})
-	undisturbed := 0
-	for _, i := range h.running() {
-		if i.Guard == api.HALease && i.Restarts == 0 && i.StartedAt.Before(furnished) {
+		if i.Guard == api.HALease && i.StartedAt.Before(c.furnished) {
 			undisturbed++
 		}
 	}
-	leased := min(b.vms/10, leasedGuestsMax)
-	b.add("guests with a lease that ran throughout", fmt.Sprint(undisturbed), fmt.Sprint(leased), undisturbed == leased)
-	b.add("freezes, including the setup", fmt.Sprint(h.freezes()), "", false)
-	b.add("audit log that the new node has fetched", fmt.Sprintf("%d MB", h.auditBytes("node4")/1e6), "", false)
-	return h.err
+	leased := min(c.b.vms/10, leasedGuestsMax)
+	c.b.add("guests with a lease that ran throughout", fmt.Sprint(undisturbed), fmt.Sprint(leased), undisturbed == leased)
+	c.b.add("guests that restarted, including the setup", fmt.Sprint(restarted), "0", restarted == 0)
+	c.b.add("freezes, including the setup", fmt.Sprint(c.freezes()), "", false)
+}
+
+// aged takes such a cluster through the events that could keep it from renewing leases.
+func aged(ctx context.Context, b *bench) error {
+	c := b.startAged(ctx, "aged", b.binary)
+	defer c.stop()
+	c.restartAgents("kill and start", syscall.SIGKILL)
+	c.event("join of a node", func() { c.boot(c.join()) })
+	c.event("a night's backups", func() { c.night(b.vms) })
+	c.event("deletion of the store", func() {
+		for tenant := range furnishedTenants {
+			c.cli("backup-policy", "delete", "nightly", "--tenant", fmt.Sprint("t", tenant), "--yes")
+		}
+		c.cli("backup-store", "delete", "vault", "--yes")
+	})
+	c.reportGuests()
+	b.add("audit log that the new node has fetched", fmt.Sprintf("%d MB", c.auditBytes("node4")/1e6), "", false)
+	return c.err
+}
+
+// upgraded has the last release build such a cluster, and follows the upgrade guide. As on real hosts, the old supervisors keep running.
+func upgraded(ctx context.Context, b *bench) error {
+	if b.baseline == "" {
+		fmt.Println("  skipped: it requires -baseline")
+		return nil
+	}
+	c := b.startAged(ctx, "upgrade", b.baseline)
+	defer c.stop()
+	c.cli("backup", "create", "vm0", "--tenant", "t0", "--store", "vault", "--name", "before-upgrade")
+	c.useBinary(b.binary)
+	c.restartAgents("upgrade of", syscall.SIGTERM)
+	c.event("activation", func() { c.cli("upgrade", "activate", "--yes") })
+	c.event("a night's backups", func() { c.night(b.vms) })
+	c.event("restore of an earlier backup", func() { c.cli("backup", "restore", "before-upgrade", "--tenant", "t0", "--name", "restored") })
+	c.event("round of a standby", func() { c.cli("standby", "sync", "vm1", "--tenant", "t0") })
+	c.event("verification of the audit log", func() { c.cli("audit", "verify") })
+	c.restartAgents("kill and start", syscall.SIGKILL)
+	c.reportGuests()
+	return c.err
 }
 
 // addOldNodes gives new nodes a copy of the audit log, which is quicker than letting them fetch it.

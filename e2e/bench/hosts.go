@@ -46,11 +46,11 @@ type hosts struct {
 }
 
 // startHosts starts the first host.
-func (b *bench) startHosts(ctx context.Context, name string) *hosts {
+func (b *bench) startHosts(ctx context.Context, name, binary string) *hosts {
 	h := &hosts{ctx: ctx, subnet: fmt.Sprintf("127.%d.%d", 20+rand.IntN(200), rand.IntN(250)), agents: map[string]*exec.Cmd{}}
 	h.dir = filepath.Join(b.dir, name)
 	h.ca = h.path("node1", "data", "ca.pem")
-	h.binary, h.err = filepath.Abs(b.binary)
+	h.useBinary(binary)
 	var err error
 	h.runDir, err = os.MkdirTemp("/dev/shm", "debvisor-bench-")
 	h.check(err)
@@ -63,6 +63,13 @@ func (b *bench) startHosts(ctx context.Context, name string) *hosts {
 		h.check(h.overcommit(ctx))
 	}
 	return h
+}
+
+// useBinary selects the program for later commands and starts.
+func (h *hosts) useBinary(path string) {
+	var err error
+	h.binary, err = filepath.Abs(path)
+	h.check(err)
 }
 
 func (h *hosts) check(err error) {

@@ -47,6 +47,7 @@ func sections() []section {
 		{"tenfold", "a furnished cluster next to one with a tenth of its VMs", tenfold},
 		{"ransomware", "which events in a guest make its backup look encrypted", ransomware},
 		{"aged", "whether guests freeze in a furnished cluster with a large audit log", aged},
+		{"upgrade", "whether guests freeze while such a cluster is upgraded from -baseline", upgraded},
 		{"users", "a mix of users that ramps up and down", users},
 		{"hundred", "the renewals of 100 idle nodes", hundred},
 		{"image", "a 1 GiB image next to cp and sha256sum, and a clone of it", imported},
@@ -97,7 +98,7 @@ type bench struct {
 	window   time.Duration // of one turn of a load
 	kills    int
 	vms      int   // of a furnished cluster
-	auditMB  int64 // size of its audit log in the section aged
+	auditMB  int64 // size of its audit log
 	moves    int   // of a guest, by debvisor and by virsh each
 	rows     []row
 }
@@ -111,11 +112,11 @@ func main() {
 	b := &bench{}
 	var only, out, step string
 	flag.StringVar(&b.binary, "binary", "bin/debvisor", "the program to measure")
-	flag.StringVar(&b.baseline, "baseline", "", "an earlier debvisor, which the section plan compares with")
+	flag.StringVar(&b.baseline, "baseline", "", "an earlier debvisor, for the sections plan and upgrade")
 	flag.IntVar(&b.turns, "turns", 3, "turns of each load; the median counts")
 	flag.DurationVar(&b.window, "window", 3*time.Second, "length of a turn")
-	flag.IntVar(&b.vms, "vms", 500, "VMs in the sections tenfold and aged")
-	flag.Int64Var(&b.auditMB, "audit-mb", 4000, "size of the audit log in the section aged, in MB")
+	flag.IntVar(&b.vms, "vms", 500, "VMs in the sections tenfold, aged and upgrade")
+	flag.Int64Var(&b.auditMB, "audit-mb", 4000, "size of the audit log in the sections aged and upgrade, in MB")
 	flag.IntVar(&b.kills, "kills", 30, "leader kills")
 	flag.IntVar(&b.moves, "moves", 20, "migrations by debvisor, and as many by virsh")
 	flag.StringVar(&b.nab, "nab", "", "folder of the Numenta Anomaly Benchmark, with data/ and labels/")

@@ -72,7 +72,7 @@ func tenfold(ctx context.Context, b *bench) error {
 }
 
 func (b *bench) furnishedCosts(ctx context.Context, vms int) ([]furnishedCost, error) {
-	h := b.startHosts(ctx, fmt.Sprint("furnished-", vms))
+	h := b.startHosts(ctx, fmt.Sprint("furnished-", vms), b.binary)
 	defer h.stop()
 	h.boot(h.join())
 	h.boot(h.join())
