@@ -423,6 +423,9 @@ func (h *host) describe(started time.Time) string {
 		if err != nil || d.IsDir() {
 			return nil //nolint:nilerr // it goes away meanwhile
 		}
+		if strings.HasPrefix(d.Name(), ".debvisor-pool-") { // the rest of its name is random
+			path = filepath.Join(filepath.Dir(path), "mark")
+		}
 		lines = append(lines, "file "+strings.TrimPrefix(path, h.dir))
 		if filepath.Base(filepath.Dir(path)) == "volumes" {
 			text, err1 := sim.ReadVolume(path)
