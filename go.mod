@@ -1,6 +1,6 @@
 module github.com/debvisor/debvisor
 
-go 1.26.7
+go 1.26.8
 
 ignore ./api/panel/web/node_modules
 
