@@ -44,7 +44,7 @@ type Config struct {
 	CopiesPerNode     int           `json:"copies_per_node,omitzero"`      // concurrent volume copies per node; 0 means 8
 	PoolWarnPercent   int           `json:"pool_warn_percent,omitzero"`    // pool usage that raises a warning; 0 means 80
 	PoolFullPercent   int           `json:"pool_full_percent,omitzero"`    // pool usage that is reported as nearly full; 0 means 90
-	// CPU model of VMs that set none; empty: the highest x86-64 level that all KVM nodes support
+	// CPU model of VMs that set none; empty: the newest model that their KVM nodes share
 	CPUBaseline string `json:"cpu_baseline,omitzero"`
 	// number of voters, which must be odd; 0 means as many as possible, at most 7
 	Voters int `json:"voters,omitzero"`

@@ -29,8 +29,8 @@ func restoreBackupCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "restore [NAME]", Short: "Restore VMs or one disk from backups",
 		Long: `Restores a backup to a new VM, which stays stopped unless you give --start.
 If the original still exists, the copy gets new MAC and IP addresses. If it was
-deleted, its separate volumes are restored too, and the current ones go to the
-trash; --name restores a copy and leaves them alone.
+deleted, its separate volumes are restored too, and the current ones are kept
+as NAME-before-restore; --name restores a copy and leaves them alone.
 
 Instead of a backup, you can select VMs with --vm, --vms, --lost or --missing.
 Each is restored from its newest good backup, and those that fail are listed.

@@ -97,7 +97,7 @@ cpu_overcommit vCPUs per host CPU (default 4)
 memory_overcommit ratio of VM memory to host memory (default 1)
 memory_reserve memory reserved for each host's own system, e.g. 2GiB
 placement_strategy spread (default) or pack
-cpu_baseline CPU model of VMs that set none (default: the highest x86-64 level of all nodes)
+cpu_baseline CPU model of VMs that set none (default: the newest model that their nodes share)
 task_retention how long finished tasks are kept (default 7d)
 journal_retention how long the audit log and history are kept (default 365d)
 trash_retention how long deleted VMs and volumes are kept; 0s disables the trash (default 24h)

@@ -27,6 +27,6 @@ func (s *scanner) overlayEncryption(ctx context.Context, r *Result) {
 	for _, n := range networks {
 		r.fail(api.KindNetwork+"/"+api.Key(n.Tenant, n.Name),
 			"the VXLAN overlay is not encrypted on "+strings.Join(exposed, ", "),
-			"Set overlay_address in each agent.hcl to the address of a WireGuard interface; see docs/guide/networks.md")
+			"Set overlay_address in each agent.hcl to the address of a WireGuard interface; see docs/reference/networks.md")
 	}
 }
