@@ -32,7 +32,8 @@ func checkImageFits(tx *Tx, v *api.Volume) *api.Error {
 		Allow("at least %s", api.FormatSize(needed)).Do("increase the size, or omit it")
 }
 
-// ImagesOnlyOn lists the images that are in use, cannot be downloaded, and have no complete copy on another node.
+// ImagesOnlyOn lists the images that cannot be downloaded, and have no complete copy on another node. Before cluster version 5,
+// it omits those that no VM or volume uses.
 func ImagesOnlyOn(r Reader, node string) (images []*api.Image) {
 	elsewhere := func(other *api.Replica) bool { return other.Node != node && other.State == api.ReplicaReady }
 	for stored := range Replicas.By(r, "node", node) {
@@ -40,7 +41,10 @@ func ImagesOnlyOn(r Reader, node string) (images []*api.Image) {
 		if image == nil || image.URL != "" || stored.State != api.ReplicaReady {
 			continue
 		}
-		if !slices.ContainsFunc(slices.Collect(Replicas.By(r, "of_id", image.ID)), elsewhere) && imageInUse(r, image) {
+		if slices.ContainsFunc(slices.Collect(Replicas.By(r, "of_id", image.ID)), elsewhere) {
+			continue
+		}
+		if r.ClusterVersion() >= Version5 || imageInUse(r, image) {
 			images = append(images, image)
 		}
 	}
@@ -56,7 +60,7 @@ func imageInUse(r Reader, image *api.Image) bool {
 	return usesImage(r, image.Tenant, image.Name)
 }
 
-// CheckImagesRemain refuses the removal of a node that has the only copy of an image which a VM or volume needs.
+// CheckImagesRemain refuses the removal of a node that has the only copy of an image.
 func CheckImagesRemain(r Reader, node string) *api.Error {
 	images := ImagesOnlyOn(r, node)
 	if len(images) == 0 {
@@ -71,20 +75,28 @@ func CheckImagesRemain(r Reader, node string) *api.Error {
 			next = "wait until node " + other.Node + " has copied it"
 		}
 	}
-	return api.Errorf(api.CodeConflict, "has the only copy of image %s, which a VM or volume needs", keyOf(&images[0].Meta)).
+	role := ", which a VM or volume needs"
+	if !imageInUse(r, images[0]) {
+		role = ", which is unused and can also be deleted"
+	}
+	return api.Errorf(api.CodeConflict, "has the only copy of image %s%s", keyOf(&images[0].Meta), role).
 		On(api.KindNode, node).Do("%s; if it is lost anyway, repeat with --force", next).Naming(api.KindImage, keyOf(&images[0].Meta)).
 		Unless("force", next)
 }
 
-// copyImagesAway asks other nodes to copy the images that would be lost with a node.
+// copyImagesAway asks other nodes to copy the images that would be lost with a node. An unused image stays if the host is only
+// being updated, or if it would take more than half of the other node's free space.
 func copyImagesAway(tx *Tx, node string) {
 	if tx.ClusterVersion() < VersionImageCopies {
 		return
 	}
 	promised := map[string]int64{} // bytes by node
 	for _, image := range ImagesOnlyOn(tx, node) {
-		to := imageKeeper(tx, image, node, promised)
+		to, freeBytes := imageKeeper(tx, image, node, promised)
 		if to == "" {
+			continue
+		}
+		if !imageInUse(tx, image) && (ActiveUpdate(tx, node) != nil || image.SizeBytes > freeBytes/2) {
 			continue
 		}
 		promised[to] += image.SizeBytes
@@ -94,15 +106,14 @@ func copyImagesAway(tx *Tx, node string) {
 }
 
 // imageKeeper chooses the node with the most free space that has not failed to copy the image. It returns "" if a copy is under way.
-func imageKeeper(r Reader, image *api.Image, from string, promised map[string]int64) (keeper string) {
-	var most int64
+func imageKeeper(r Reader, image *api.Image, from string, promised map[string]int64) (keeper string, most int64) {
 	for n := range Nodes.All(r) {
 		if n.Name == from || n.Witness || n.Unschedulable || n.Lease != api.NodeLive {
 			continue
 		}
 		have := Replicas.Get(r, api.ReplicaName(image.ID, n.Name))
 		if have != nil && have.State == api.ReplicaPending {
-			return ""
+			return "", 0
 		}
 		free := -promised[n.Name]
 		for _, status := range n.Pools {
@@ -115,5 +126,5 @@ func imageKeeper(r Reader, image *api.Image, from string, promised map[string]in
 			most = free
 		}
 	}
-	return keeper
+	return keeper, most
 }

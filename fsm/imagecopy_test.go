@@ -39,6 +39,35 @@ func TestTheOnlyCopyOfAUsedImageLeavesBeforeItsNode(t *testing.T) {
 	h.do(remove())
 }
 
+// withUnusedImage is withUploadedImage at cluster version 5, with this much free space on node1.
+func withUnusedImage(t *testing.T, freeBytes int64) (h *hosts, stored func(node string)) {
+	h, _, stored = withUploadedImage(t)
+	h.do(fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.Version5}))
+	h.do(fsm.ReportNode.Entry(fsm.NodeReport{Node: "node1", Epoch: fsm.Nodes.Get(h.f.Read(), "node1").Epoch,
+		Pools: []api.PoolStatus{{Pool: fsm.DefaultPool, TotalBytes: api.GiB, FreeBytes: freeBytes}}}))
+	return h, stored
+}
+
+func TestTheOnlyCopyOfAnUnusedImageLeavesBeforeItsNode(t *testing.T) {
+	h, stored := withUnusedImage(t, api.GiB)
+	remove := func() fsm.Entry { return fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2"}) }
+	h.wantRefusal(h.propose(remove()), "node drain node2")
+	h.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "drain", Verb: api.TaskDrain, Kind: api.KindNode, Object: "node2"}))
+	h.wantRefusal(h.propose(remove()), "node1 has copied it")
+	stored("node1")
+	h.do(remove())
+}
+
+func TestAnUnusedImageDoesNotFillThePoolOfAnotherNode(t *testing.T) {
+	h, _ := withUnusedImage(t, api.MiB)
+	h.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "drain", Verb: api.TaskDrain, Kind: api.KindNode, Object: "node2"}))
+	if copies := fsm.Replicas.Len(h.f.Read()); copies != 1 {
+		t.Errorf("the image has %d copies", copies)
+	}
+	h.wantRefusal(h.propose(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2"})), "only copy of image")
+	h.do(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2", Force: true}))
+}
+
 func TestADiskIsNotSmallerThanItsImage(t *testing.T) {
 	h, image, _ := withUploadedImage(t)
 	web := vm("web")

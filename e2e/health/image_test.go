@@ -2,37 +2,65 @@ package health_test
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
+	"net/http"
+	"slices"
+	"testing"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 )
 
+func declareGolden(w *world) {
+	content := make([]byte, api.MiB)
+	w.writeFile("golden.raw", content)
+	sum := fmt.Sprintf("%x", sha256.Sum256(content))
+	w.must(fsm.Images.Put(&api.Image{Meta: owned("golden"), Format: api.FormatRaw, SHA256: sum, SizeBytes: api.MiB}))
+}
+
+func uploadGolden(w *world, node string) {
+	w.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindImage, OfID: fsm.Images.Get(w.view(), "default/golden").ID, Node: node,
+		Epoch: w.epoch(node), Pool: fsm.DefaultPool, State: api.ReplicaReady}))
+}
+
 func imagePromises() []promise {
-	declare := func(w *world) {
-		content := make([]byte, api.MiB)
-		w.writeFile("golden.raw", content)
-		sum := fmt.Sprintf("%x", sha256.Sum256(content))
-		w.must(fsm.Images.Put(&api.Image{Meta: owned("golden"), Format: api.FormatRaw, SHA256: sum, SizeBytes: api.MiB}))
-	}
-	uploadTo := func(w *world, node string) {
-		w.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindImage, OfID: fsm.Images.Get(w.view(), "default/golden").ID, Node: node,
-			Epoch: w.epoch(node), Pool: fsm.DefaultPool, State: api.ReplicaReady}))
-	}
 	upload := run("image upload golden --file golden.raw")
 	return []promise{{kind: api.KindImage, name: "golden", code: api.EventImageMissing, lossOnly: true, faults: []fault{
 		{"it is never uploaded", func(w *world) {
-			declare(w)
+			declareGolden(w)
 			w.pass(day, time.Hour)
 		}, upload},
 		{"its only node is removed", func(w *world) {
 			w.addNode(4)
-			declare(w)
-			uploadTo(w, "node4")
+			declareGolden(w)
+			uploadGolden(w, "node4")
 			w.pass(day, time.Hour)
 			w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node4", Epoch: w.epoch("node4")}))
 			w.do(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node4", Force: true}))
 		}, upload},
 	}}}
+}
+
+func TestARemovalNamesTheImagesThatAreLostWithItsNode(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.addNode(4)
+	declareGolden(w)
+	warns := func() bool {
+		var plan api.Plan
+		if err := json.Unmarshal(w.call("root", http.MethodDelete, "/v1/nodes/node4?force=true&plan=true", ""), &plan); err != nil {
+			t.Fatal(err)
+		}
+		return slices.ContainsFunc(plan.NoteDetails, func(n api.Note) bool { return n.Code == "image_lost" })
+	}
+	uploadGolden(w, "node4")
+	if !warns() {
+		t.Error("the only copy is lost without a warning")
+	}
+	uploadGolden(w, "node1")
+	if warns() {
+		t.Error("an image with another copy is called lost")
+	}
 }

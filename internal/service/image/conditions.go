@@ -12,11 +12,16 @@ import (
 // uploadGrace is how long the first upload of an image may take.
 const uploadGrace = 6 * time.Hour
 
-// judgeImages reports the images whose file only a user can provide. A node that is down still counts, because it may return.
-func judgeImages(r *service.Report) {
+// obtainable reports whether a node can get the file of an image. A node that is down still counts, because it may return.
+func obtainable(view *fsm.View, image *api.Image) bool {
 	ready := func(stored *api.Replica) bool { return stored.State == api.ReplicaReady && !stored.Delete }
+	return image.URL != "" || slices.ContainsFunc(slices.Collect(fsm.Replicas.By(view, "of_id", image.ID)), ready)
+}
+
+// judgeImages reports the images whose file only a user can provide.
+func judgeImages(r *service.Report) {
 	for image := range fsm.Images.All(r.View) {
-		if image.URL != "" || slices.ContainsFunc(slices.Collect(fsm.Replicas.By(r.View, "of_id", image.ID)), ready) {
+		if obtainable(r.View, image) {
 			continue
 		}
 		key := api.Key(image.Tenant, image.Name)

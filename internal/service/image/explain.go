@@ -4,6 +4,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -23,7 +24,25 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 	}
 	noteUnbootable(plan)
 	noteOversized(plan)
+	noteLost(plan)
 	return nil
+}
+
+// noteLost warns of the images whose last copy leaves the cluster, as with a node that is removed by force.
+func noteLost(plan *service.Plan) {
+	for _, c := range plan.Changes {
+		stored := fsm.Replicas.Get(plan.Before, c.Key)
+		if c.Kind != api.KindReplica || stored == nil || stored.Kind != api.KindImage {
+			continue
+		}
+		image := fsm.Images.Get(plan.After, stored.Of)
+		if image == nil || !obtainable(plan.Before, image) || obtainable(plan.After, image) {
+			continue
+		}
+		plan.Add(plannote.Warning("image_lost",
+			"image %s loses its only copy, which is on node %s; if that node still works, save the image first with: %s",
+			stored.Of, stored.Node, cmdline.New("image export %s --out FILE", image.Name).In(image.Tenant)).On(api.KindImage, stored.Of))
+	}
 }
 
 // noteOversized warns of new volumes that get a size from their image which their pool cannot hold. Apply refuses a stated size.
