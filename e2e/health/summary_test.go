@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -85,6 +86,23 @@ func TestAFailoverIsReportedOnceIfItsNodeReturnsAtOnce(t *testing.T) {
 	w.settle()
 	if got := w.summariesOf(api.EventVMsFailedOver); len(got) != 1 {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestANewNodeDoesNotInheritTheFailoverOfItsNamesake(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.failOver(web)
+	w.do(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2", Force: true}))
+	w.pass(time.Minute, time.Minute)
+	hash := httpd.HashSecret("replacement")
+	w.do(fsm.CreateToken.Entry(fsm.TokenCreate{Name: "replacement", Hash: hash, Expires: w.now.Add(time.Minute)}))
+	w.do(fsm.JoinNode.Entry(fsm.NodeJoin{ID: uuid(20), Name: "node2", Address: "127.0.0.1:20", TokenHash: hash}))
+	w.register("node2")
+	for _, c := range w.conditions() {
+		if c.Code == api.EventVMsFailedOver {
+			t.Errorf("got %+v", c)
+		}
 	}
 }
 

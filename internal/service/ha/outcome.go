@@ -66,6 +66,9 @@ func lastFailover(r *service.Report, node *api.Node, displaced []*api.Instance) 
 	moved := false
 	for _, i := range displaced {
 		loss := lossOf(i)
+		if loss.Since.Before(node.CreatedAt) { // the lost node only had the same name
+			continue
+		}
 		justEnded := node.Lease == api.NodeLive && loss.FromEpoch+1 == node.Epoch && r.Now.Sub(loss.Since) < reportMax
 		if loss.FromEpoch != node.Epoch && !justEnded || !f.add(r, i) {
 			continue
