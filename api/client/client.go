@@ -129,6 +129,9 @@ func (c *Client) Close() {
 // Addresses are the base URLs that calls try.
 func (c *Client) Addresses() []string { return append([]string(nil), c.addresses...) }
 
+// LastAddress is the address that answered last, as it was configured. Before any call, it is the first one.
+func (c *Client) LastAddress() string { return c.cfg.Addresses[int(c.last.Load())%len(c.addresses)] }
+
 // newHTTP speaks one of the protocols. Who trusts the cluster's CA says so.
 func newHTTP(config *tls.Config, trusts bool, protocols ...string) *http.Client {
 	http2 := slices.Contains(protocols, "h2")

@@ -4,6 +4,7 @@ package cli
 
 import (
 	"bytes"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -17,6 +18,23 @@ func (u *user) saysWithout(args, want, unwanted string) {
 	got := u.must(args)
 	if text := got.out + got.err; !strings.Contains(text, want) || strings.Contains(text, unwanted) {
 		u.t.Errorf("%s: want %q without %q in:\n%s", args, want, unwanted, text)
+	}
+}
+
+func TestAJoinCommandNamesTheNodeThatAnswered(t *testing.T) {
+	t.Parallel()
+	u := userOfDev(t, t.TempDir())
+	gone, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := gone.Close(); err != nil {
+		t.Fatal(err)
+	}
+	live := u.env["DEBVISOR_ADDR"]
+	got := u.must("node token --addr " + gone.Addr().String() + "," + live)
+	if _, host, _ := strings.Cut(strings.TrimSpace(got.out), "@"); host != live {
+		t.Errorf("the command joins %s, want %s", host, live)
 	}
 }
 

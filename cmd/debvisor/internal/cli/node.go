@@ -170,7 +170,7 @@ func tokenCommand(a *app) *cobra.Command {
 				flag = " --witness"
 			}
 			a.notef("on the new host, within %v:", api.JoinTokenLife)
-			a.printf("debvisor join%s %s@%s\n", flag, secret.Token, a.addresses()[0])
+			a.printf("debvisor join%s %s@%s\n", flag, secret.Token, c.LastAddress())
 			return nil
 		}),
 	}
