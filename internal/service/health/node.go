@@ -26,7 +26,8 @@ func judgeCluster(r *service.Report) {
 	if r.Status.Leader == "" {
 		c.Fail("the cluster has no leader, so changes, failover, backups and jobs have stopped")
 		c.Manually("Start a majority of the voters, and repair the network between them. " +
-			"Until then, debvisor local vm starts and stops the VMs of the node that it runs on.")
+			"Until then, debvisor local vm starts and stops the VMs of the node that it runs on. " +
+			"Only if those voters are destroyed, read debvisor recover --help.")
 	} else {
 		c.OK("the leader of the cluster is %s", r.Status.Leader)
 	}

@@ -81,7 +81,11 @@ func (a *app) showStatus(ctx context.Context, c *client.Client, s *api.ClusterSt
 		return emit(s)
 	}
 	a.printf("%s\n", clean(s.Summary))
-	a.say(2, "quorum: "+api.QuorumText(s.Survival))
+	quorum := api.QuorumText(s.Survival)
+	if s.Leader == "" {
+		quorum = "no leader"
+	}
+	a.say(2, "quorum: "+quorum)
 	if s.Protection != nil {
 		a.say(2, "HA protection: "+s.Protection.Text())
 		a.say(2, "spare capacity: "+api.CapacityText(s.Survival))
