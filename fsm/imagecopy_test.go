@@ -68,6 +68,18 @@ func TestAnUnusedImageDoesNotFillThePoolOfAnotherNode(t *testing.T) {
 	h.do(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2", Force: true}))
 }
 
+func TestAHostUpdateCopiesNoUnusedImage(t *testing.T) {
+	h, _ := withUnusedImage(t, api.GiB)
+	h.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "update", Verb: api.TaskUpdate, Args: []byte(`{"nodes":["node2"]}`)}))
+	for _, phase := range []string{api.UpdateDownload, api.UpdateDrain} {
+		step := fsm.NodeUpdates.Get(h.f.Read(), "node2").Step
+		h.do(fsm.AdvanceUpdate.Entry(fsm.UpdateAdvance{Node: "node2", Step: step, Phase: phase}))
+	}
+	if copies := fsm.Replicas.Len(h.f.Read()); copies != 1 {
+		t.Errorf("the image has %d copies", copies)
+	}
+}
+
 func TestADiskIsNotSmallerThanItsImage(t *testing.T) {
 	h, image, _ := withUploadedImage(t)
 	web := vm("web")
