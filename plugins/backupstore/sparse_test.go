@@ -165,3 +165,21 @@ func TestABackupReportsItsDataAndEndsOnlyWhenItStalls(t *testing.T) {
 		})
 	}
 }
+
+func TestABackupNamesItsDiskUntilTheLastPackIsStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, _ := inMemory(t)
+		f.BandwidthBytes = block
+		d := newDisk(4*block, 1, 2, 3, 4)
+		d.noise = block
+		named := false
+		ctx, stop := progress.Watch(t.Context(), time.Minute, func(r progress.Report) {
+			named = named || r.Phase == "storing disk root"
+		})
+		_, _, err := f.open().WriteDisk(ctx, "root", d, backupstore.WriteOptions{})
+		check(t, stop(err))
+		if !named {
+			t.Error("no report named the disk during its upload")
+		}
+	})
+}

@@ -83,8 +83,12 @@ func (r *Repo) WriteDisk(ctx context.Context, name string, view plugins.DiskView
 	}
 	w := &diskWriter{r: r, packer: r.newPacker(), view: view, options: options, touched: map[int]bool{}}
 	leaves, err := w.writeLeaves(ctx, disk)
+	lastPacks := progress.Begin(ctx, storingPhase(disk), 0) // they can take minutes on a slow link
+	defer lastPacks.End()
 	return w.finish(ctx, disk, leaves, err)
 }
+
+func storingPhase(disk Disk) string { return "storing disk " + disk.Name }
 
 // WriteStream stores everything that source delivers.
 func (r *Repo) WriteStream(ctx context.Context, name string, source io.Reader) (Disk, Stats, error) {
@@ -173,7 +177,7 @@ func (w *diskWriter) writeLeaves(ctx context.Context, disk Disk) (leaves []block
 	for _, bytes := range unread {
 		totalBytes += bytes
 	}
-	w.phase = progress.Begin(ctx, "storing disk "+disk.Name, totalBytes)
+	w.phase = progress.Begin(ctx, storingPhase(disk), totalBytes)
 	defer w.phase.End()
 	leaves = make([]blockName, divideUp(disk.SizeBytes, leafBytes))
 	for i := range leaves {
