@@ -166,8 +166,8 @@ func TestASharedPoolKeepsItsNewestDisksWithoutTheirHost(t *testing.T) {
 			t.Errorf("vm %s has volume %s, want %s", name, got, id)
 		}
 		harness.Until(t, time.Minute, "the snapshot has returned", func() (bool, string) {
-			r := run("vm snapshot list %s", name)
-			return strings.Contains(r.Stdout, "late"), r.Stdout
+			r := c.Run("vm", "snapshot", "show", name, "late")
+			return r.Status == 0, r.Stderr
 		})
 		run("vm snapshot revert %s late --yes", name)
 	}

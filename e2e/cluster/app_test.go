@@ -238,8 +238,8 @@ func TestAnAppFollowsRestoresAndChangedDevices(t *testing.T) {
 	p.write("wiki@1.0.1.hcl", with(`nic { network = "a" };disk "x" { size = "1MiB" }`))
 	p.write("wiki@1.0.2.hcl", with(`nic { network = "b" };nic { network = "a" }`))
 	p.release("1.1")
-	if plan := p.do("app upgrade wiki"); !strings.Contains(plan, "wiki.early") {
-		t.Errorf("the plan does not name the snapshot: %s", plan)
+	if r := p.Must("app", "upgrade", "wiki"); !strings.Contains(r.Stderr, "wiki.early") {
+		t.Errorf("no warning names the snapshot: %v", r)
 	}
 	p.do("vm stop wiki")
 	p.do("backup restore before --replace --start --yes")
