@@ -18,6 +18,7 @@ const (
 	keyTask     = "task/"     // + name of the task
 	keyNetworks = "networks"
 	keyPools    = "pools"
+	keyImages   = "images" // those that need a second copy
 )
 
 const (
@@ -333,6 +334,8 @@ func (a *Agent) handle(ctx context.Context, j job) verdict {
 		scanPool(ctx, a, name)
 	case keySpare:
 		v.err = a.keepSpare(ctx, name)
+	case keyImages + "/":
+		v.err = a.keepSecondCopies(ctx)
 	case keyTask:
 		v.err = a.reconcileTask(ctx, name)
 	case keyNetworks + "/":

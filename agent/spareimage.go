@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
@@ -21,6 +22,7 @@ func (a *Agent) addSpares(view *fsm.View, vm *api.VM) {
 }
 
 func (a *Agent) addAllSpares(view *fsm.View) {
+	a.queue.add(keyImages)
 	for vm := range fsm.VMs.By(view, "image_prefix", "") {
 		a.addSpares(view, vm)
 	}
@@ -52,5 +54,33 @@ func (a *Agent) keepSpare(ctx context.Context, key string) error {
 		return nil
 	}
 	_, err := a.ensureImage(ctx, image, fsm.DefaultPool)
+	return err
+}
+
+// keepSecondCopies copies the images of which this node is the second holder. It takes one at a time, so that each copy is
+// compared with the space that the earlier ones have left.
+func (a *Agent) keepSecondCopies(ctx context.Context) error {
+	var failures []error
+	for image := range fsm.Images.All(a.view()) {
+		if spareimage.SecondHolder(a.view(), image) == a.config.Name {
+			failures = append(failures, a.copyIfRoom(ctx, image))
+		}
+	}
+	return errors.Join(failures...)
+}
+
+func (a *Agent) copyIfRoom(ctx context.Context, image *api.Image) error {
+	storage, spec, err := a.pool(a.view(), fsm.DefaultPool)
+	if err != nil {
+		return err
+	}
+	status, err := a.measurePool(ctx, storage, spec)
+	if err != nil {
+		return err
+	}
+	if !spareimage.HasRoom(a.view(), status, image) {
+		return nil
+	}
+	_, err = a.ensureImage(ctx, image, fsm.DefaultPool)
 	return err
 }

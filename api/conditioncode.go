@@ -79,6 +79,7 @@ const (
 	EventVMNotMigratable     = "vm_not_migratable"
 	EventComplianceViolated  = "compliance_violated"
 	EventImageMissing        = "image_missing"
+	EventImageOnOneNode      = "image_on_one_node"
 	EventServicePanicked     = "service_panicked"
 	EventAuditLogDamaged     = "audit_log_damaged"
 	EventBackupStoreFilling  = "backup_store_filling"
@@ -175,6 +176,7 @@ var conditionCodes = []ConditionCode{
 	{EventAppWithdrawn, SeverityWarning, 0, 3, "", "The installed version of an app was withdrawn."},
 	{EventAppFailing, SeverityWarning, time.Minute, 3, "", "The upgrade of an app was aborted, or one of its VMs or volumes is missing."},
 	{EventImageMissing, SeverityWarning, 15 * time.Minute, 4, "", "No node has the file of an image that cannot be downloaded."},
+	{EventImageOnOneNode, SeverityWarning, 15 * time.Minute, 5, "", "An image that cannot be downloaded would be lost with one node."},
 	{EventBridgeMissing, SeverityWarning, 15 * time.Minute, 4, "", "A node lacks the bridge of a network, so VMs have no uplink there."},
 	{EventClusterLinkDown, SeverityWarning, time.Minute, 4, "", "The primary or the fallback link of a node does not work."},
 	{EventBalancingBlocked, SeverityInfo, 15 * time.Minute, 4, "", "Automatic balancing lacks metrics, or cannot relieve a node."},

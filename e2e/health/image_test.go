@@ -11,6 +11,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/vm/lib/spareimage"
 )
 
 func declareGolden(w *world) {
@@ -26,7 +27,8 @@ func uploadGolden(w *world, node string) {
 }
 
 func imagePromises() []promise {
-	upload := run("image upload golden --file golden.raw")
+	copied := func(w *world) { uploadGolden(w, "node2") }
+	upload := run("image upload golden --file golden.raw").then(copied)
 	return []promise{{kind: api.KindImage, name: "golden", code: api.EventImageMissing, lossOnly: true, faults: []fault{
 		{"it is never uploaded", func(w *world) {
 			declareGolden(w)
@@ -40,7 +42,49 @@ func imagePromises() []promise {
 			w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node4", Epoch: w.epoch("node4")}))
 			w.do(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node4", Force: true}))
 		}, upload},
+	}}, {kind: api.KindImage, name: "golden", code: api.EventImageOnOneNode, lossOnly: true, faults: []fault{
+		{"the other nodes have no room", func(w *world) {
+			reportLocal(w, "node2", api.PoolStatus{FreeBytes: api.MiB})
+			reportLocal(w, "node3", api.PoolStatus{FreeBytes: api.MiB})
+			declareGolden(w)
+			uploadGolden(w, "node1")
+		}, byHand("2 MiB free in the pool local", copied)},
+		{"its copy does not finish", func(w *world) {
+			declareGolden(w)
+			uploadGolden(w, "node1")
+			w.pass(day, time.Hour)
+		}, byHand("read the agent's log", copied)},
 	}}}
+}
+
+func reportLocal(w *world, node string, status api.PoolStatus) {
+	status.Pool = fsm.DefaultPool
+	w.reportNode(node, func(r *fsm.NodeReport) { r.Pools = []api.PoolStatus{status} })
+}
+
+func TestWhichNodeMakesTheSecondCopyOfAnImage(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	declareGolden(w)
+	want := func(when, node string) {
+		t.Helper()
+		if got := spareimage.SecondHolder(w.view(), fsm.Images.Get(w.view(), "default/golden")); got != node {
+			t.Errorf("%s: the second holder is %q, want %q", when, got, node)
+		}
+	}
+	roomy := api.PoolStatus{FreeBytes: 50 * api.GiB}
+	encrypted := api.PoolStatus{FreeBytes: 50 * api.GiB, Encryption: api.EncryptionVerified}
+	want("before the upload", "")
+	uploadGolden(w, "node1")
+	reportLocal(w, "node2", api.PoolStatus{FreeBytes: api.MiB})
+	want("node2 has no room", "node3")
+	reportLocal(w, "node2", roomy)
+	reportLocal(w, "node1", encrypted)
+	want("only the source is encrypted", "")
+	reportLocal(w, "node2", encrypted)
+	want("node2 is encrypted too", "node2")
+	uploadGolden(w, "node3")
+	want("two nodes have it", "")
 }
 
 func TestARemovalNamesTheImagesThatAreLostWithItsNode(t *testing.T) {

@@ -1,4 +1,4 @@
-// Package spareimage says which nodes keep the ISOs and kernels of VMs with HA, so that a failover does not need the lost node.
+// Package spareimage says which nodes keep spare copies of images, so that neither an image nor a failover depends on one node.
 package spareimage
 
 import (

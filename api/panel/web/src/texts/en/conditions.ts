@@ -44,6 +44,7 @@ export default {
   host_config_failed: ['Host configuration', 'Host configuration failed'],
   host_memory_low: ['Host memory', 'Host is low on memory'],
   image_missing: ['Image file', 'Image file missing'],
+  image_on_one_node: ['Image copies', 'Image on one node only'],
   import_incomplete: ['Import', 'Import incomplete'],
   integration_failed: ['External service', 'External service failed'],
   job_failed: ['Last run', 'Job failed'],
