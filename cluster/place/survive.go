@@ -76,7 +76,7 @@ func (c *Cluster) survivalWork(carriers []*host, lost int) int {
 
 func (c *Cluster) eachLoss(carriers []*host, lost int, judge func([]*host)) {
 	for i, first := range carriers {
-		if lost == 1 {
+		if lost == 1 || len(carriers) == 1 {
 			judge([]*host{first})
 			continue
 		}

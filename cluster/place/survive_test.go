@@ -204,3 +204,13 @@ func TestSpareCapacityCountsVMsOnLocalDisks(t *testing.T) {
 		}
 	}
 }
+
+func TestTwoFailuresAreNoBetterThanOneIfOnlyOneHostIsLeft(t *testing.T) {
+	t.Parallel()
+	witness := func(n *api.Node) { n.Witness = true }
+	in := input(node("n1", voter), node("n2", voter, witness), node("n3", voter, witness))
+	in.VMs = []place.Placed{{VM: vm("web"), Node: "n1"}}
+	if s := place.New(in).Survives(); s[0].NoRoom != 1 || s[1].NoRoom != 1 {
+		t.Errorf("got %+v", s)
+	}
+}
