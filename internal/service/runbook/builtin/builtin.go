@@ -61,6 +61,7 @@ var builtins = []struct{ rule, command, advice string }{
 	{"vm-disks-outdated", "vm adopt-disks --plan NAME", "Give the VM its newer disks, unless the restore was meant to undo that change."},
 	{"restore-unconfirmed", "cluster confirm-restore --plan", "Join the former hosts. Confirm only if the missing ones are lost."},
 	{"image-missing", "image show NAME", "Upload the file of the image again, or delete the image."},
+	{"image-on-one-node", "health image/NAME", "Free space on another node, and export the image until that node has a copy."},
 	{"copies-on-one-host", "vm copies NAME", "Back the VM up to a store on another host, or give it a standby."},
 	{"quota-exceeded", "tenant usage NAME", "Raise the quota, or reduce the tenant's usage."},
 	{"dns-target-missing", "diagnose KIND/NAME", "Correct or delete the record, or create its target."},
