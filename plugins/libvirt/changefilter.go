@@ -30,6 +30,7 @@ const (
 	filterPrefix  = "dv-cbw-"
 	viewPrefix    = "dv-view-"
 	scratchPrefix = "dv-tmp-"
+	layerPrefix   = "dv-map-" // of the exports that only tell where the disk and the scratch file have data
 
 	changesBitmap = "changes" // on the view: a frozen copy of the bitmap of the earlier mark
 )
@@ -286,21 +287,32 @@ func (c *capture) exportDisk(ctx context.Context, m *monitor, d *capturedDisk, s
 		view.bitmap, export["bitmaps"] = changesBitmap, []string{changesBitmap}
 	}
 	ask("block-export-add", export)
+	for _, layer := range []string{d.drive.node, scratchPrefix + d.drive.node} {
+		ask("block-export-add", object{"type": "nbd", "id": layerPrefix + layer, "node-name": layer})
+	}
 	if err != nil {
 		return err
 	}
-	view.Client, err = dialExport(ctx, socket, node, nbd.Allocation)
+	major, err := m.majorVersion(ctx)
 	if err != nil {
 		return err
 	}
-	view.close, d.view = view.Client.Close, view
-	if view.bitmap == "" {
-		return nil
+	view.byCluster = major < soundViewsSince
+	dial := func(export, metadata string) (client *nbd.Client) {
+		if err == nil {
+			client, err = dialExport(ctx, socket, export, metadata)
+		}
+		return client
 	}
-	view.bitmapClient, err = dialExport(ctx, socket, node, nbd.BitmapContext(view.bitmap))
+	view.Client = dial(node, nbd.Allocation)
+	view.present = dial(d.drive.node, nbd.Allocation)
+	view.scratch = dial(scratchPrefix+d.drive.node, nbd.Allocation)
+	if view.bitmap != "" {
+		view.bitmapClient = dial(node, nbd.BitmapContext(view.bitmap))
+	}
 	if err != nil {
-		return err
+		return errors.Join(err, view.disconnect())
 	}
-	view.close = func() error { return errors.Join(view.bitmapClient.Close(), view.Client.Close()) }
+	view.close, d.view = view.disconnect, view
 	return nil
 }

@@ -26,6 +26,9 @@ type diskView struct {
 	// image's tables for the allocation; nil: Client has both.
 	bitmapClient *nbd.Client
 
+	present, scratch *nbd.Client // of a live view: the disk as the guest has it now, and the blocks that it has overwritten
+	byCluster        bool        // see readClusters
+
 	byReading bool            // the storage lists ranges by reading them
 	written   []plugins.Range // then: the changed ranges that are not holes
 
@@ -81,7 +84,11 @@ func (v *diskView) Untracked() string { return v.untracked }
 
 // ReadAt implements plugins.DiskView.
 func (v *diskView) ReadAt(p []byte, off int64) (int, error) {
-	n, err := v.Client.ReadAt(p, off)
+	read := v.Client.ReadAt
+	if v.byCluster {
+		read = v.readClusters
+	}
+	n, err := read(p, off)
 	return n, v.explain(err)
 }
 
@@ -103,7 +110,11 @@ func (v *diskView) Allocated(ctx context.Context, within plugins.Range) ([]plugi
 		ranges, err := v.allocated(ctx)
 		return v.clip(ranges, within), err
 	}
-	ranges, err := v.Client.Allocated(ctx, within)
+	list := v.Client.Allocated
+	if v.live {
+		list = v.allocatedInLayers
+	}
+	ranges, err := list(ctx, within)
 	return ranges, v.explain(err)
 }
 

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -342,4 +343,42 @@ func TestALargeDiskKeepsItsData(t *testing.T) {
 	r.shell(fmt.Sprintf("until grep -q %d /sys/block/vda/size; do usleep 100000; done;", r.volume.SizeBytes/512))
 	r.protect()
 	r.migrateWriting(r.blank())
+}
+
+// An overlay is the disk of a linked clone, or of a VM from a template.
+func TestALargeDiskIsCapturedWithTheDataThatItsGuestThenDiscards(t *testing.T) {
+	r := newLargeRig(t, api.FormatQCOW2)
+	r.discardDuringCapture("a plain disk", 500000*api.MiB)
+
+	base := r.disk()
+	r.stop(r.from)
+	r.spec.Disks[0].Source = r.blank()
+	succeed(t, exec.Command("qemu-img", "rebase", "-u", "-b", base.Path, "-F", api.FormatQCOW2, r.disk().Path).Run())
+	r.boot()
+	r.write()
+	r.protect()
+	r.discardDuringCapture("an overlay", 500002*api.MiB)
+	r.refresh(r.backup)
+}
+
+// discardDuringCapture discards the first 2 MiB of the random data, which begins at the offset.
+func (r *largeRig) discardDuringCapture(what string, offset int64) {
+	ctx := r.Context()
+	spec := plugins.CaptureSpec{DomainID: r.spec.ID, Disks: r.spec.Disks, Series: uuid.NewString(), Mark: uuid.NewString()}
+	c, err := r.from.CaptureDisks(ctx, spec)
+	succeed(r, err)
+	view, err := c.Disk(ctx, 0)
+	succeed(r, err)
+	random := plugins.Range{Offset: offset, Length: 500008*api.MiB - offset}
+	before := r.read(view, random)
+	r.shell(fmt.Sprintf("blkdiscard -o %d -l %d /dev/vda;", offset, 2*api.MiB))
+	allocated, err := view.Allocated(ctx, plugins.Range{Offset: offset - api.GiB, Length: 2 * api.GiB})
+	succeed(r, err)
+	if !slices.Equal(allocated, []plugins.Range{random}) {
+		r.Errorf("%s: the capture has data in %+v, want %+v", what, allocated, random)
+	}
+	if !bytes.Equal(r.read(view, random), before) {
+		r.Errorf("%s: the discard has changed the capture", what)
+	}
+	succeed(r, c.Close(ctx, false))
 }

@@ -60,19 +60,26 @@ func checkExport(ctx context.Context, g *guestDisks) error {
 	if g.f.xml.IOThreads == 0 {
 		return nil
 	}
+	major, err := g.m.majorVersion(ctx)
+	if err != nil {
+		return err
+	}
+	if major < ioThreadsSince {
+		return api.Errorf(api.CodeConflict, "the VM has I/O threads, with which a backup can crash QEMU %d", major).
+			On(api.KindVM, g.f.xml.Name).Do("stop and start the VM")
+	}
+	return nil
+}
+
+// majorVersion is that of the running QEMU, which may be older than the installed one.
+func (m *monitor) majorVersion(ctx context.Context) (int, error) {
 	var running struct {
 		QEMU struct {
 			Major int `json:"major"`
 		} `json:"qemu"`
 	}
-	if err := g.m.ask(ctx, "query-version", nil, &running); err != nil {
-		return err
-	}
-	if running.QEMU.Major < ioThreadsSince {
-		return api.Errorf(api.CodeConflict, "the VM has I/O threads, with which a backup can crash QEMU %d", running.QEMU.Major).
-			On(api.KindVM, g.f.xml.Name).Do("stop and start the VM")
-	}
-	return nil
+	err := m.ask(ctx, "query-version", nil, &running)
+	return running.QEMU.Major, err
 }
 
 // addIOThreads gives each virtio disk and the SCSI controller a thread, as long as there are fewer threads than vCPUs.
