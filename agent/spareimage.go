@@ -60,17 +60,23 @@ func (a *Agent) keepSpare(ctx context.Context, key string) error {
 // keepSecondCopies copies the images of which this node is the second holder. It takes one at a time, so that each copy is
 // compared with the space that the earlier ones have left.
 func (a *Agent) keepSecondCopies(ctx context.Context) error {
+	if a.view().ClusterVersion() < fsm.Version5 {
+		return nil
+	}
 	var failures []error
 	for image := range fsm.Images.All(a.view()) {
-		if spareimage.SecondHolder(a.view(), image) == a.config.Name {
-			failures = append(failures, a.copyIfRoom(ctx, image))
+		view := a.view()
+		replicas := slices.Collect(fsm.Replicas.By(view, "of_id", image.ID))
+		local := fsm.Pools.Get(view, fsm.DefaultPool)
+		if spareimage.SecondHolder(image, replicas, fsm.Nodes.All(view), local) == a.config.Name {
+			failures = append(failures, a.copyIfRoom(ctx, image, local))
 		}
 	}
 	return errors.Join(failures...)
 }
 
-func (a *Agent) copyIfRoom(ctx context.Context, image *api.Image) error {
-	storage, spec, err := a.pool(a.view(), fsm.DefaultPool)
+func (a *Agent) copyIfRoom(ctx context.Context, image *api.Image, pool *api.Pool) error {
+	storage, spec, err := a.pool(a.view(), pool.Name)
 	if err != nil {
 		return err
 	}
@@ -78,9 +84,9 @@ func (a *Agent) copyIfRoom(ctx context.Context, image *api.Image) error {
 	if err != nil {
 		return err
 	}
-	if !spareimage.HasRoom(a.view(), status, image) {
+	if !spareimage.HasRoom(pool, status, image) {
 		return nil
 	}
-	_, err = a.ensureImage(ctx, image, fsm.DefaultPool)
+	_, err = a.ensureImage(ctx, image, pool.Name)
 	return err
 }

@@ -68,7 +68,10 @@ func TestWhichNodeMakesTheSecondCopyOfAnImage(t *testing.T) {
 	declareGolden(w)
 	want := func(when, node string) {
 		t.Helper()
-		if got := spareimage.SecondHolder(w.view(), fsm.Images.Get(w.view(), "default/golden")); got != node {
+		view := w.view()
+		image := fsm.Images.Get(view, "default/golden")
+		replicas := slices.Collect(fsm.Replicas.By(view, "of_id", image.ID))
+		if got := spareimage.SecondHolder(image, replicas, fsm.Nodes.All(view), fsm.Pools.Get(view, fsm.DefaultPool)); got != node {
 			t.Errorf("%s: the second holder is %q, want %q", when, got, node)
 		}
 	}

@@ -1,6 +1,7 @@
 package image
 
 import (
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -12,9 +13,13 @@ import (
 // uploadGrace is how long the first upload of an image may take, and then its second copy.
 const uploadGrace = 6 * time.Hour
 
+func replicasOf(view *fsm.View, image *api.Image) []*api.Replica {
+	return slices.Collect(fsm.Replicas.By(view, "of_id", image.ID))
+}
+
 // obtainable reports whether a node can get the file of an image. A node that is down still counts, because it may return.
 func obtainable(view *fsm.View, image *api.Image) bool {
-	return image.URL != "" || len(spareimage.Complete(view, image)) > 0
+	return image.URL != "" || len(spareimage.Complete(replicasOf(view, image))) > 0
 }
 
 // judgeImages reports the images whose file only a user can provide.
@@ -29,7 +34,7 @@ func judgeImages(r *service.Report) {
 		if image.URL != "" {
 			continue
 		}
-		switch copies := spareimage.Complete(r.View, image); {
+		switch copies := spareimage.Complete(replicasOf(r.View, image)); {
 		case len(copies) == 0:
 			judgeMissing(r, image)
 		case len(copies) == 1 && hosts > 1 && r.View.ClusterVersion() >= fsm.Version5:
@@ -52,7 +57,8 @@ func judgeOnlyCopy(r *service.Report, image *api.Image, only *api.Replica) {
 	const text = "image %s would be lost with node %s, because %s"
 	key := api.Key(image.Tenant, image.Name)
 	c := r.Check(&image.Meta, api.EventImageOnOneNode)
-	switch next := spareimage.SecondHolder(r.View, image); {
+	next := spareimage.SecondHolder(image, replicasOf(r.View, image), fsm.Nodes.All(r.View), fsm.Pools.Get(r.View, fsm.DefaultPool))
+	switch {
 	case r.Down(only.Node):
 		c.Fail("the only copy of image %s is on node %s, which is down", key, only.Node).Because(api.KindNode, only.Node)
 	case next == "":

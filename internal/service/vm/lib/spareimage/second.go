@@ -1,15 +1,15 @@
 package spareimage
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/fsm"
 )
 
-// Complete lists the finished copies of an image, including those on nodes that are down.
-func Complete(r fsm.Reader, image *api.Image) (copies []*api.Replica) {
-	for stored := range fsm.Replicas.By(r, "of_id", image.ID) {
+// Complete lists the finished copies among the replicas of an image, including those on nodes that are down.
+func Complete(replicas []*api.Replica) (copies []*api.Replica) {
+	for _, stored := range replicas {
 		if stored.State == api.ReplicaReady && !stored.Delete {
 			copies = append(copies, stored)
 		}
@@ -17,27 +17,33 @@ func Complete(r fsm.Reader, image *api.Image) (copies []*api.Replica) {
 	return copies
 }
 
-// SecondHolder names the node that should copy an image that cannot be downloaded, and that only one live node has. It is empty
-// if no copy is needed, or if no node is suitable. An image on encrypted storage is only copied to encrypted storage.
-func SecondHolder(r fsm.Reader, image *api.Image) string {
-	if image.URL != "" || r.ClusterVersion() < fsm.Version5 {
+// SecondHolder names the node that should copy an image into its local pool, if the image cannot be downloaded and only one live
+// node has it. It is empty if no copy is needed, or no node is suitable. An image on encrypted storage goes only to encrypted storage.
+func SecondHolder(image *api.Image, replicas []*api.Replica, nodes iter.Seq[*api.Node], local *api.Pool) string {
+	if image.URL != "" || local == nil {
 		return ""
 	}
-	live := slices.DeleteFunc(Complete(r, image), func(stored *api.Replica) bool {
-		n := fsm.Nodes.Get(r, stored.Node)
-		return n == nil || n.Lease != api.NodeLive
-	})
-	if len(live) != 1 {
-		return ""
+	others := map[string]*api.Node{}
+	for n := range nodes {
+		others[n.Name] = n
 	}
-	encrypted := poolOf(fsm.Nodes.Get(r, live[0].Node), live[0].Pool).Encryption == api.EncryptionVerified
-	var suitable []*api.Node
-	for n := range fsm.Nodes.All(r) {
-		if n.Unschedulable || fsm.Replicas.Get(r, api.ReplicaName(image.ID, n.Name)) != nil {
-			continue
+	var sources []api.PoolStatus
+	for _, stored := range Complete(replicas) {
+		if n := others[stored.Node]; n != nil && n.Lease == api.NodeLive {
+			sources = append(sources, poolOf(n, stored.Pool))
 		}
-		pool := poolOf(n, fsm.DefaultPool)
-		if HasRoom(r, pool, image) && (!encrypted || pool.Encryption == api.EncryptionVerified) {
+	}
+	if len(sources) != 1 {
+		return ""
+	}
+	for _, stored := range replicas {
+		delete(others, stored.Node)
+	}
+	encrypted := sources[0].Encryption == api.EncryptionVerified
+	var suitable []*api.Node
+	for _, n := range others {
+		status := poolOf(n, local.Name)
+		if !n.Unschedulable && HasRoom(local, status, image) && (!encrypted || status.Encryption == api.EncryptionVerified) {
 			suitable = append(suitable, n)
 		}
 	}
@@ -47,20 +53,15 @@ func SecondHolder(r fsm.Reader, image *api.Image) string {
 	return ""
 }
 
-// HasRoom reports whether a node's default pool can take a copy that no VM waits for. Guests keep at least half of its free space.
-func HasRoom(r fsm.Reader, status api.PoolStatus, image *api.Image) bool {
-	free := status.FreeBytes
-	if pool := fsm.Pools.Get(r, fsm.DefaultPool); pool != nil {
-		free -= pool.ReserveBytes
-	}
+// HasRoom reports whether a pool can take a copy that no VM waits for. Guests keep at least half of its free space.
+func HasRoom(pool *api.Pool, status api.PoolStatus, image *api.Image) bool {
+	free := status.FreeBytes - pool.ReserveBytes
 	return status.Reason == "" && status.Warning == "" && free > 0 && image.SizeBytes <= free/2
 }
 
 func poolOf(n *api.Node, name string) api.PoolStatus {
-	for _, status := range n.Pools {
-		if status.Pool == name {
-			return status
-		}
+	if i := slices.IndexFunc(n.Pools, func(s api.PoolStatus) bool { return s.Pool == name }); i >= 0 {
+		return n.Pools[i]
 	}
 	return api.PoolStatus{}
 }
