@@ -27,9 +27,14 @@ func (b backend) Import(ctx context.Context, image *api.Image, _ int64, r io.Rea
 	if err != nil {
 		return err
 	}
-	_, err = b.w.Propose(ctx, fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindImage, OfID: image.ID, Node: "node1",
-		Epoch: b.w.epoch("node1"), Pool: fsm.DefaultPool, State: api.ReplicaReady, SizeBytes: size}))
-	return err
+	for _, node := range []string{"node1", "node2"} { // the second agent copies it
+		_, err = b.w.Propose(ctx, fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindImage, OfID: image.ID, Node: node,
+			Epoch: b.w.epoch(node), Pool: fsm.DefaultPool, State: api.ReplicaReady, SizeBytes: size}))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (b backend) Seal(context.Context, string, string, []byte) (fsm.SecretStore, error) {

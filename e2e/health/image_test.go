@@ -28,7 +28,7 @@ func uploadGolden(w *world, node string) {
 
 func imagePromises() []promise {
 	copied := func(w *world) { uploadGolden(w, "node2") }
-	upload := run("image upload golden --file golden.raw").then(copied)
+	upload := run("image upload golden --file golden.raw")
 	return []promise{{kind: api.KindImage, name: "golden", code: api.EventImageMissing, lossOnly: true, faults: []fault{
 		{"it is never uploaded", func(w *world) {
 			declareGolden(w)

@@ -60,10 +60,7 @@ func (w *world) enableScores() {
 	image := vuln.NewImage(strings.Repeat("5", 64), api.MiB)
 	image.ID = uuid(55)
 	w.must(fsm.Images.Put(image))
-	for _, node := range []string{"node1", "node2", "node3"} { // the agents copy a feed to three nodes
-		w.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindImage, OfID: image.ID, Node: node, Epoch: w.epoch(node),
-			Pool: fsm.DefaultPool, State: api.ReplicaReady, SizeBytes: api.MiB}))
-	}
+	w.copyFeed(image)
 	w.do(fsm.SetVulnFeed.Entry(fsm.VulnFeedChange{Image: image.Name, SHA256: image.SHA256, Sources: []api.VulnFeedSource{
 		{Name: "debian", Advisories: 1, FetchedAt: w.now, NewestAt: w.now},
 		{Name: api.VulnSourceKEV, Advisories: 1, FetchedAt: w.now, NewestAt: w.now}}}))

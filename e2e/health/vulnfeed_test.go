@@ -15,9 +15,16 @@ func (w *world) uploadFeedImage() *api.Image {
 	image := vuln.NewImage(strings.Repeat("f", 64), api.KiB)
 	image.ID = uuid(55_000_000 + int(w.view().Index()))
 	w.must(fsm.Images.Put(image))
-	w.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindImage, OfID: image.ID, Node: "node1", Epoch: w.epoch("node1"),
-		Pool: fsm.DefaultPool, State: api.ReplicaReady, SizeBytes: api.KiB}))
+	w.copyFeed(image)
 	return image
+}
+
+// copyFeed reports the three copies that the agents make of a feed.
+func (w *world) copyFeed(image *api.Image) {
+	for _, node := range []string{"node1", "node2", "node3"} {
+		w.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindImage, OfID: image.ID, Node: node, Epoch: w.epoch(node),
+			Pool: fsm.DefaultPool, State: api.ReplicaReady, SizeBytes: image.SizeBytes}))
+	}
 }
 
 func (w *world) storeFeedSources(newest time.Time, names ...string) {
