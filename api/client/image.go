@@ -92,14 +92,16 @@ func sumsOf(ctx context.Context, file io.ReadSeeker) (filesum.Sums, error) {
 func (c *Client) furthest(ctx context.Context, tenant, name string) (at int, offset int64) {
 	first := int(c.last.Load())
 	at = first % len(c.addresses)
+	answered := false
 	for n := range c.addresses {
 		i := (first + n) % len(c.addresses)
 		var have api.Upload
 		within, cancel := context.WithTimeout(ctx, attemptFirst)
 		_, err := c.send(within, c.addresses[i], &call{method: http.MethodGet, path: imagePath(name, "upload"), query: tenantQuery(tenant), header: http.Header{}, out: &have}, nil)
 		cancel()
-		if err == nil && (have.OffsetBytes > offset || n == 0) {
+		if err == nil && (have.OffsetBytes > offset || !answered) {
 			at, offset = i, have.OffsetBytes
+			answered = true
 		}
 	}
 	return at, offset

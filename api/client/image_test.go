@@ -80,6 +80,21 @@ func TestAnUploadGoesOnAfterItBroke(t *testing.T) {
 	}
 }
 
+func TestAnUploadSkipsANodeThatIsDown(t *testing.T) {
+	t.Parallel()
+	content := []byte("debvisor")
+	n := &imageNode{}
+	down := serve(t, n.ServeHTTP)
+	down.Close()
+	c := dial(t, time.Minute, down, serve(t, n.ServeHTTP))
+	if _, err := c.UploadImage(t.Context(), "", "tiny", int64(len(content)), bytes.NewReader(content), nil); err != nil {
+		t.Fatal(err)
+	}
+	if !bytes.Equal(n.got, content) {
+		t.Errorf("%q has arrived", n.got)
+	}
+}
+
 func TestADownloadIsVerifiedAndGoesOn(t *testing.T) {
 	t.Parallel()
 	content := bytes.Repeat([]byte("debvisor"), 1<<17)
