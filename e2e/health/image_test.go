@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -49,6 +50,15 @@ func imagePromises() []promise {
 			declareGolden(w)
 			uploadGolden(w, "node1")
 		}, byHand("2 MiB free in the pool local", copied)},
+		{"its second node is off, and the others have no room", func(w *world) {
+			w.addNode(4)
+			reportLocal(w, "node2", api.PoolStatus{FreeBytes: api.MiB})
+			reportLocal(w, "node3", api.PoolStatus{FreeBytes: api.MiB})
+			declareGolden(w)
+			uploadGolden(w, "node1")
+			uploadGolden(w, "node4")
+			w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node4", Epoch: w.epoch("node4")}))
+		}, byHand("another node is up", func(w *world) { w.register("node4") })},
 		{"its copy does not finish", func(w *world) {
 			declareGolden(w)
 			uploadGolden(w, "node1")
@@ -109,5 +119,17 @@ func TestARemovalNamesTheImagesThatAreLostWithItsNode(t *testing.T) {
 	uploadGolden(w, "node1")
 	if warns() {
 		t.Error("an image with another copy is called lost")
+	}
+}
+
+func TestADrainDoesNotWarnOfAnImageThatItCopies(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	reportLocal(w, "node2", api.PoolStatus{FreeBytes: api.MiB})
+	declareGolden(w)
+	uploadGolden(w, "node3")
+	plan := string(w.call("root", http.MethodPost, "/v1/nodes/node3/drain?plan=true", "{}"))
+	if !strings.Contains(plan, `"kind":"replica"`) || strings.Contains(plan, api.EventImageOnOneNode) {
+		t.Errorf("the plan is %s", plan)
 	}
 }

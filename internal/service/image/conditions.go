@@ -37,8 +37,8 @@ func judgeImages(r *service.Report) {
 		switch copies := spareimage.Complete(replicasOf(r.View, image)); {
 		case len(copies) == 0:
 			judgeMissing(r, image)
-		case len(copies) == 1 && hosts > 1 && r.View.ClusterVersion() >= fsm.Version5:
-			judgeOnlyCopy(r, image, copies[0])
+		case hosts > 1 && r.View.ClusterVersion() >= fsm.Version5:
+			judgeCopies(r, image, copies)
 		}
 	}
 }
@@ -47,27 +47,54 @@ func judgeMissing(r *service.Report, image *api.Image) {
 	key := api.Key(image.Tenant, image.Name)
 	c := r.Check(&image.Meta, api.EventImageMissing).Do("image upload %s --file FILE", image.Name)
 	if r.Now.Sub(image.CreatedAt) < uploadGrace {
-		c.Unknown("no node has the file of image %s; its upload may still be running", key)
+		c.Unknown("no node has the file of image %s; unless an upload is still running, upload it", key)
 	} else {
 		c.Fail("no node has the file of image %s; upload it, or delete the image", key)
 	}
 }
 
-func judgeOnlyCopy(r *service.Report, image *api.Image, only *api.Replica) {
+func onLiveNode(view *fsm.View, stored *api.Replica) bool {
+	n := fsm.Nodes.Get(view, stored.Node)
+	return n != nil && n.Lease == api.NodeLive
+}
+
+// nextHolder names the node that will make the second copy. A drain may already have chosen one.
+func nextHolder(view *fsm.View, image *api.Image) string {
+	replicas := replicasOf(view, image)
+	for _, stored := range replicas {
+		if stored.State == api.ReplicaPending && onLiveNode(view, stored) {
+			return stored.Node
+		}
+	}
+	return spareimage.SecondHolder(image, replicas, fsm.Nodes.All(view), fsm.Pools.Get(view, fsm.DefaultPool))
+}
+
+// judgeCopies counts only the copies on live nodes, as the agents do.
+func judgeCopies(r *service.Report, image *api.Image, copies []*api.Replica) {
 	const text = "image %s would be lost with node %s, because %s"
+	live := slices.DeleteFunc(slices.Clone(copies), func(stored *api.Replica) bool { return !onLiveNode(r.View, stored) })
+	if len(live) > 1 {
+		return
+	}
+	only := copies[0]
+	if len(live) == 1 {
+		only = live[0]
+	}
 	key := api.Key(image.Tenant, image.Name)
 	c := r.Check(&image.Meta, api.EventImageOnOneNode)
-	next := spareimage.SecondHolder(image, replicasOf(r.View, image), fsm.Nodes.All(r.View), fsm.Pools.Get(r.View, fsm.DefaultPool))
-	switch {
-	case r.Down(only.Node):
-		c.Fail("the only copy of image %s is on node %s, which is down", key, only.Node).Because(api.KindNode, only.Node)
+	switch next := nextHolder(r.View, image); {
+	case len(live) == 0 || r.Down(only.Node):
+		c.Fail("no running node has image %s; node %s has a copy, but is down", key, only.Node).Because(api.KindNode, only.Node)
 	case next == "":
-		c.Fail(text, key, only.Node, "no other node can take a copy")
+		c.Fail(text, key, only.Node, "no other running node has a copy or can take one")
 		c.Manually("Make sure that another node is up and not cordoned, and has %s free in the pool local. That pool must be "+
 			"encrypted if the image's pool is. Until then, keep a copy of your own.", api.FormatSize(2*image.SizeBytes))
 		c.See("image export %s --out FILE", image.Name)
+		if i := slices.IndexFunc(copies, func(stored *api.Replica) bool { return stored != only }); i >= 0 {
+			c.Because(api.KindNode, copies[i].Node)
+		}
 	case r.Now.Sub(only.CreatedAt) < uploadGrace:
-		c.Unknown("node %s is making the second copy of image %s", next, key)
+		c.Unknown("image %s is waiting for its second copy on node %s", key, next)
 	default:
 		c.Fail(text, key, only.Node, "node "+next+" has not finished its copy")
 		c.Manually("If that takes long, read the agent's log on node %s. Until then, keep a copy of your own.", next)
