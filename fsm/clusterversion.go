@@ -7,8 +7,7 @@ const (
 	VersionMax uint32 = Version5 // the highest that this binary understands
 )
 
-// Version5 is the cluster version of everything that is new since release 1.1.0. New features use it, and get no
-// constant of their own.
+// Version5 is the cluster version of release 1.2.0. Its features have no constants of their own.
 const Version5 = 5
 
 // Version 4, of release 1.1.0. Outside this package, it also enables api.VersionExternalSecrets, SSH tunnels, imports from

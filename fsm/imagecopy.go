@@ -75,6 +75,9 @@ func CheckImagesRemain(r Reader, node string) *api.Error {
 			next = "wait until node " + other.Node + " has copied it"
 		}
 	}
+	if n := Nodes.Get(r, node); r.ClusterVersion() >= Version5 && n != nil && n.Lease != api.NodeLive {
+		next = "start " + node + ", so that another node can copy it"
+	}
 	role := ", which a VM or volume needs"
 	if !imageInUse(r, images[0]) {
 		role = ", which is unused and can also be deleted"

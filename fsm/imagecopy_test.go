@@ -58,6 +58,12 @@ func TestTheOnlyCopyOfAnUnusedImageLeavesBeforeItsNode(t *testing.T) {
 	h.do(remove())
 }
 
+func TestANodeThatIsOffMustStartBeforeItsImageCanLeave(t *testing.T) {
+	h, _ := withUnusedImage(t, api.GiB)
+	h.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node2", Epoch: fsm.Nodes.Get(h.f.Read(), "node2").Epoch}))
+	h.wantRefusal(h.propose(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2"})), "start node2")
+}
+
 func TestAnUnusedImageDoesNotFillThePoolOfAnotherNode(t *testing.T) {
 	h, _ := withUnusedImage(t, api.MiB)
 	h.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "drain", Verb: api.TaskDrain, Kind: api.KindNode, Object: "node2"}))
