@@ -55,12 +55,19 @@ func (w *world) createSharedGuest(pool, flags string) *guest {
 
 func (w *world) leaveSharedPool(g *guest) {
 	w.check()
-	volume := g.vm().Disks[0].Volume
 	if len(w.guests) > guestsMax {
 		w.confirm(g.region, "vm delete %s", g.name)
 		w.guests = filter(w.guests, func(other *guest) bool { return other != g })
-	} else if g.region.replicaOf(volume).Pool != "local" {
-		w.run(g.region, "volume move %s --pool local", volume)
+	} else {
+		w.moveOffSharedPools(g)
+	}
+}
+
+func (w *world) moveOffSharedPools(g *guest) {
+	for _, disk := range g.vm().Disks {
+		if slices.Contains(sharedPools, get[api.Volume](g.region, "volumes/"+disk.Volume).Pool) {
+			w.run(g.region, "volume move %s --pool local", disk.Volume)
+		}
 	}
 }
 

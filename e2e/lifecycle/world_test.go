@@ -104,6 +104,9 @@ func (w *world) perform(s step) bool {
 		return false
 	}
 	w.check()
+	for _, g := range w.guests { // a recovery can take a disk from the trash of a shared pool
+		w.moveOffSharedPools(g)
+	}
 	return true
 }
 
