@@ -169,6 +169,9 @@ func (r release) checkObjects(t *testing.T, v *fsm.View) {
 	if r >= version4 {
 		checkObjectsOfVersion4(t, v)
 	}
+	if r >= version5 {
+		checkObjectsOfVersion5(t, v)
+	}
 }
 
 func checkObjectsOfVersion4(t *testing.T, v *fsm.View) {
@@ -187,6 +190,25 @@ func checkObjectsOfVersion4(t *testing.T, v *fsm.View) {
 	}
 	if fsm.VMs.Get(v, "default/recovered") == nil {
 		t.Error("the recovered VM is missing")
+	}
+}
+
+func checkObjectsOfVersion5(t *testing.T, v *fsm.View) {
+	t.Helper()
+	if tenant := fsm.Tenants.Get(v, "office"); tenant == nil || tenant.DefaultPool != "nas" {
+		t.Errorf("tenant office is %+v", tenant)
+	}
+	if vm := fsm.VMs.Get(v, "default/ledger"); vm == nil || vm.CPULimitPercent != 75 || vm.NICs[0].PhysicalSlot != 192 {
+		t.Errorf("vm ledger is %+v", vm)
+	}
+	if disk := fsm.Volumes.Get(v, "default/ledger-root"); disk == nil || len(disk.Forks) != 1 || disk.Forks[0].Cause != api.ForkRollback {
+		t.Errorf("volume ledger-root is %+v", disk)
+	}
+	if backup := fsm.Backups.Get(v, "default/ruined"); backup == nil || backup.HeldAt.IsZero() {
+		t.Errorf("backup ruined is %+v", backup)
+	}
+	if policy := fsm.BackupPolicies.Get(v, "default/watchful"); policy == nil || policy.AnomalyHold != thirtyDays {
+		t.Errorf("backup policy watchful is %+v", policy)
 	}
 }
 

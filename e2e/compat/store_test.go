@@ -8,10 +8,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
+	"github.com/debvisor/debvisor/plugins/backupstore"
 )
+
+const thirtyDays = 30 * 24 * time.Hour
 
 // Each store holds the backup of a VM, and a cluster backup in layout 2.
 func TestAFrozenStoreIsExtractedWithItsRecoveryKey(t *testing.T) {
@@ -44,5 +49,39 @@ func (r release) checkStoreIsExtracted(t *testing.T) {
 	got := fmt.Sprintf("index %d\nstate %s\ndisk %x\n", info.Index, info.StateHash, sha256.Sum256(read("root.raw")))
 	if want := r.expected(t, "store.txt", func() string { return got }); got != want {
 		t.Errorf("today's code extracts\n%sbut the release extracted\n%s", got, want)
+	}
+}
+
+// A cluster that attaches a store knows only from these records which backups it must keep.
+func TestTheFrozenStoreOfVersion5KeepsItsLockAndHold(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	version5.unpack(t, "store.tar.gz", dir)
+	backend, err := backupstore.Connect(backupstore.Location{URL: filepath.Join(dir, "backups")})
+	check(t, err)
+	lock, err := backupstore.SavedLock(t.Context(), backend)
+	check(t, err)
+	if lock != thirtyDays {
+		t.Errorf("the lock is %v", lock)
+	}
+
+	key, err := os.ReadFile(filepath.Join(dir, "vault.key"))
+	check(t, err)
+	info, keys, err := backupstore.Recover(t.Context(), backend, string(key))
+	check(t, err)
+	config := backupstore.Config{Backend: backend, StoreID: info.ID, Tenant: api.DefaultTenant, Keys: keys.For(api.DefaultTenant)}
+	repo, err := backupstore.Open(t.Context(), config)
+	check(t, err)
+	defer func() { check(t, repo.Close()) }()
+	holds, err := repo.Holds(t.Context())
+	check(t, err)
+	if len(holds) != 1 {
+		t.Fatalf("the holds are %+v, want one", holds)
+	}
+	for _, hold := range holds {
+		forks := hold.LaterForks.Of("root")
+		if !hold.Incident || hold.Note != "ransomware" || len(forks) != 1 || forks[0].Cause != api.ForkRollback {
+			t.Errorf("the hold is %+v, with the forks %+v", hold, forks)
+		}
 	}
 }

@@ -21,10 +21,16 @@ func (n stoppedNode) DataDir() string   { return n.dir }
 func (n stoppedNode) Log() hclog.Logger { return n.log }
 
 // Open skips a record that it cannot read, so a node that starts does not prove that its records survived an upgrade.
-func TestTheRecordsOfVersion4OpenWhole(t *testing.T) {
+func TestFrozenRecordsOpenWhole(t *testing.T) {
 	t.Parallel()
+	for _, version := range []string{"v4", "v5"} {
+		t.Run(version, func(t *testing.T) { checkArchive(t, "../../../e2e/compat/testdata/"+version+"/data.tar.gz") })
+	}
+}
+
+func checkArchive(t *testing.T, archive string) {
 	dir := t.TempDir()
-	unpack := exec.Command("tar", "--no-same-owner", "-xzf", "../../../e2e/compat/testdata/v4/data.tar.gz", "-C", dir, "./disk-records")
+	unpack := exec.Command("tar", "--no-same-owner", "-xzf", archive, "-C", dir, "./disk-records")
 	if out, err := unpack.CombinedOutput(); err != nil {
 		t.Fatalf("unpack the frozen records: %v\n%s", err, out)
 	}
