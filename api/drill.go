@@ -8,6 +8,10 @@ type DrillArgs struct {
 	To     string        `json:"to,omitzero"`
 	After  time.Duration `json:"after_ns,omitzero"`  // from the loss until it runs
 	Notice time.Duration `json:"notice_ns,omitzero"` // of that, until the loss is known
+
+	// of the estimate, the wait for the failed host's locks, which a drill does not have
+	LockWait        time.Duration `json:"lock_wait_ns,omitzero" since:"6"`
+	LockWaitUnknown bool          `json:"lock_wait_unknown,omitzero" since:"6"` // the estimate omits that wait
 }
 
 // Drill is a failover drill: the VM was force-stopped and placed on another node, as if its host had failed.

@@ -14,6 +14,11 @@ type Fate struct {
 	Notice   time.Duration `json:"notice_ns,omitzero"` // of that, until the loss is known
 
 	Loss *time.Duration `json:"loss_ns,omitzero"` // span of the writes that a start from its standby could lose
+
+	// of the estimate, the wait until the storage releases the failed host's locks on the disks
+	LockWait time.Duration `json:"lock_wait_ns,omitzero"`
+	// the storage keeps those locks for an unknown time, which the estimate omits
+	LockWaitUnknown bool `json:"lock_wait_unknown,omitzero"`
 }
 
 // Text is the fate in a few words, for a table.

@@ -59,6 +59,10 @@ type Node struct {
 	MigrationBlocker string   `json:"migration_blocker,omitzero" since:"5"` // why no running VM can migrate to it; empty: nothing
 
 	Encryption NodeEncryption `json:"encryption,omitzero" since:"5"`
+
+	ConfirmedOff bool `json:"confirmed_off,omitzero" since:"6"` // an operator or its BMC has confirmed that it is powered off
+	// attempts to revoke its NFS locks after its last failure
+	Revocations []LockRevocation `json:"revocations,omitzero" since:"6"`
 }
 
 // HypervisorInfo describes a node's hypervisor and hardware.
@@ -155,6 +159,8 @@ type PoolStatus struct {
 	// of a local pool: encrypted, plain or unknown; an unavailable pool keeps its last state
 	Encryption string `json:"encryption,omitzero" since:"5"`
 	Locked     bool   `json:"locked,omitzero" since:"5"` // it is unavailable until its encrypted storage is unlocked
+
+	Mount PoolMount `json:"mount,omitzero" since:"6"` // only of a shared directory on a network or cluster file system
 }
 
 // UsedPercent is how much of the pool is used, 0 to 100.

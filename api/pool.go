@@ -35,6 +35,10 @@ type Pool struct {
 
 	// states that the NFS server, SAN or Ceph cluster encrypts its disks, which nodes cannot verify; it encrypts nothing
 	DeclaredEncrypted bool `json:"declared_encrypted,omitzero" since:"5"`
+
+	// a failover from NFS revokes the locks of a failed node that has stopped reaching the server, instead of waiting for them to expire;
+	// if that node was only cut off, all its VMs on that server must be restarted
+	RevokeLocks bool `json:"revoke_locks,omitzero" since:"6"`
 }
 
 // NeedsVersion implements Versioned.
@@ -64,6 +68,9 @@ func (o *Pool) validateWith(p problems) error {
 	}
 	if o.DeclaredEncrypted && !o.SeenByAll() {
 		_ = p.add("declared_encrypted", "is set on a local pool, whose encryption the nodes detect").Allow("only on a shared pool")
+	}
+	if o.RevokeLocks && (o.Driver != PoolDir || !o.Shared) {
+		_ = p.add("revoke_locks", "is set on a pool that is not a shared directory").Allow("only on a pool on NFS")
 	}
 	if len(o.Nodes) > NodesMax {
 		p.add("nodes", "has %d names", len(o.Nodes)).Allow("at most %d", NodesMax)

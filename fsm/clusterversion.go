@@ -4,8 +4,11 @@ package fsm
 // refuses what the replicated cluster version does not allow yet.
 const (
 	VersionMin uint32 = 1
-	VersionMax uint32 = Version5 // the highest that this binary understands
+	VersionMax uint32 = Version6 // the highest that this binary understands
 )
+
+// Version6 is the cluster version of the release after 1.2.0. Its features have no constants of their own.
+const Version6 = 6
 
 // Version5 is the cluster version of release 1.2.0. Its features have no constants of their own.
 const Version5 = 5

@@ -104,6 +104,9 @@ var RegisterNode = transition("node.register", Nodes, func(tx *Tx, in NodeRegist
 		return nil, api.Invalid("witness", "is true, and the node has been one that runs guests").On(api.KindNode, have.Name).
 			Do("%s", witnessAdvice(tx))
 	}
+	if err := checkNoRevocation(tx, have); err != nil {
+		return nil, err
+	}
 	class, err := hostClass(in)
 	if err != nil {
 		return nil, err.On(api.KindNode, have.Name)
@@ -121,6 +124,8 @@ var RegisterNode = transition("node.register", Nodes, func(tx *Tx, in NodeRegist
 	}
 	n.HostClass, n.HostClassText = class, api.CleanText(in.HostClassText, api.TextLengthMax)
 	n.Epoch, n.Lease, n.RegisteredAt, n.Lost = have.Epoch+1, api.NodeLive, tx.Time, false
+	n.ConfirmedOff = false
+	n.Pools = uncheckedMounts(n.Pools)
 	n.Address, n.Version, n.ClusterVersion = in.Address, api.CleanText(in.Version, api.NameLengthMax), in.ClusterVersion
 	if err := n.Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindNode, n.Name)
@@ -215,6 +220,7 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 		p.Pool, p.Reason = api.CleanText(p.Pool, api.NameLengthMax), api.CleanText(p.Reason, api.TextLengthMax)
 		p.TotalBytes, p.FreeBytes = max(0, p.TotalBytes), max(0, p.FreeBytes)
 		p.Encryption = api.CleanText(p.Encryption, api.NameLengthMax)
+		p.Mount = cleanMount(p.Mount)
 	}
 	n.Encryption = cleanEncryption(in.Encryption)
 	n.HostClass = api.ClassWithStorage(have.Class(), fences(n.Pools))
@@ -358,6 +364,7 @@ var ConfirmOffNode = transition("node.confirm_off", Nodes, func(tx *Tx, in NodeC
 	}
 	n := *have
 	n.Lease, n.Lost = api.NodeFenced, false
+	n.ConfirmedOff = tx.ClusterVersion() >= Version6
 	endArrivals(tx, n.Name)
 	disown(tx, &n, reason, true)
 	shutOut(tx, n.Name)

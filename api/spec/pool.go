@@ -10,6 +10,7 @@ func poolBlock() *block {
 		attribute{name: "device"},
 		attribute{name: "nfs"},
 		attribute{name: "mount_options", shape: texts},
+		attribute{name: "revoke_locks", shape: boolean},
 		attribute{name: "declared_encrypted", shape: boolean},
 		attribute{name: "nodes", shape: texts},
 		attribute{name: "reserve", field: "reserve_bytes", shape: size},

@@ -29,7 +29,7 @@ type layer struct {
 const anyLibrary = "*"
 
 // applyRules are the helpers that Apply runs.
-const applyRules = "internal/lib/cmdline internal/service/vm/lib/dedicated internal/service/standby/lib/standbystate"
+const applyRules = "internal/lib/cmdline internal/lib/nfsrevoke internal/service/vm/lib/dedicated internal/service/standby/lib/standbystate"
 
 // A package below lib needs no cluster state. It is a Helper, and imports only api and other helpers, unless it is listed here.
 const (

@@ -101,6 +101,8 @@ func nodeMakers() map[string]func(*Generator) fsm.Entry {
 
 		fsm.ReportFallback.Op():  (*Generator).reportFallback,
 		fsm.BalanceInstance.Op(): (*Generator).balanceInstance,
+		fsm.BeginRevocation.Op(): (*Generator).beginRevocation,
+		fsm.EndRevocation.Op():   (*Generator).endRevocation,
 
 		fsm.ConfirmOffNode.Op(): func(g *Generator) fsm.Entry {
 			name, epoch := g.liveNode()
@@ -180,8 +182,9 @@ func (g *Generator) reportNode() fsm.Entry {
 		Resources:  g.resources(),
 		CPUModels:  pick(g, nil, []string{api.CPULevel1, api.CPULevel2}, []string{"no model"}),
 		Capacity:   api.Capacity{CPUs: g.source.IntN(64), MemoryBytes: int64(g.source.IntN(64)) * api.GiB},
-		Pools:      []api.PoolStatus{{Pool: fsm.DefaultPool, FreeBytes: int64(g.source.IntN(1000)), Fences: g.chance(2), FencesText: g.text()}},
-		Network:    g.nodeNetwork()})
+		Pools: []api.PoolStatus{{Pool: fsm.DefaultPool, FreeBytes: int64(g.source.IntN(1000)), Fences: g.chance(2), FencesText: g.text(),
+			Mount: g.poolMount()}},
+		Network: g.nodeNetwork()})
 }
 
 func (g *Generator) renew() fsm.Entry {

@@ -79,8 +79,11 @@ type Node struct {
 	// Why no running VM can migrate to it; empty: nothing.
 	MigrationBlocker string          `protobuf:"bytes,37,opt,name=migration_blocker,json=migrationBlocker,proto3" json:"migration_blocker,omitempty"`
 	Encryption       *NodeEncryption `protobuf:"bytes,38,opt,name=encryption,proto3" json:"encryption,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// An operator or its BMC has confirmed that it is powered off.
+	ConfirmedOff  bool              `protobuf:"varint,39,opt,name=confirmed_off,json=confirmedOff,proto3" json:"confirmed_off,omitempty"`
+	Revocations   []*LockRevocation `protobuf:"bytes,40,rep,name=revocations,proto3" json:"revocations,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
@@ -379,6 +382,107 @@ func (x *Node) GetEncryption() *NodeEncryption {
 	return nil
 }
 
+func (x *Node) GetConfirmedOff() bool {
+	if x != nil {
+		return x.ConfirmedOff
+	}
+	return false
+}
+
+func (x *Node) GetRevocations() []*LockRevocation {
+	if x != nil {
+		return x.Revocations
+	}
+	return nil
+}
+
+// LockRevocation is one node's attempt to end the state of a failed node on the NFS server of a pool.
+type LockRevocation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Pool  string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
+	// The last epoch of the failed node.
+	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The node that makes the attempt.
+	By            string                 `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
+	At            *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`
+	EndedAt       *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	Error         string                 `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LockRevocation) Reset() {
+	*x = LockRevocation{}
+	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LockRevocation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LockRevocation) ProtoMessage() {}
+
+func (x *LockRevocation) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LockRevocation.ProtoReflect.Descriptor instead.
+func (*LockRevocation) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *LockRevocation) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
+}
+
+func (x *LockRevocation) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *LockRevocation) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+func (x *LockRevocation) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *LockRevocation) GetEndedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedAt
+	}
+	return nil
+}
+
+func (x *LockRevocation) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // NodeEncryption says whether a node's own storage is encrypted, plain or unknown.
 type NodeEncryption struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -394,7 +498,7 @@ type NodeEncryption struct {
 
 func (x *NodeEncryption) Reset() {
 	*x = NodeEncryption{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	mi := &file_debvisor_v1_node_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -406,7 +510,7 @@ func (x *NodeEncryption) String() string {
 func (*NodeEncryption) ProtoMessage() {}
 
 func (x *NodeEncryption) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	mi := &file_debvisor_v1_node_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -419,7 +523,7 @@ func (x *NodeEncryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeEncryption.ProtoReflect.Descriptor instead.
 func (*NodeEncryption) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *NodeEncryption) GetDataDirectory() string {
@@ -464,7 +568,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	mi := &file_debvisor_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -476,7 +580,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	mi := &file_debvisor_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -489,7 +593,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *NodeResources) GetNumaNodes() []*NUMANode {
@@ -533,7 +637,7 @@ type NUMANode struct {
 
 func (x *NUMANode) Reset() {
 	*x = NUMANode{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[3]
+	mi := &file_debvisor_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -545,7 +649,7 @@ func (x *NUMANode) String() string {
 func (*NUMANode) ProtoMessage() {}
 
 func (x *NUMANode) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[3]
+	mi := &file_debvisor_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -558,7 +662,7 @@ func (x *NUMANode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NUMANode.ProtoReflect.Descriptor instead.
 func (*NUMANode) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NUMANode) GetId() int32 {
@@ -605,7 +709,7 @@ type CPUCore struct {
 
 func (x *CPUCore) Reset() {
 	*x = CPUCore{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[4]
+	mi := &file_debvisor_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -617,7 +721,7 @@ func (x *CPUCore) String() string {
 func (*CPUCore) ProtoMessage() {}
 
 func (x *CPUCore) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[4]
+	mi := &file_debvisor_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -630,7 +734,7 @@ func (x *CPUCore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CPUCore.ProtoReflect.Descriptor instead.
 func (*CPUCore) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CPUCore) GetCpus() []int32 {
@@ -654,7 +758,7 @@ type NodeHardware struct {
 
 func (x *NodeHardware) Reset() {
 	*x = NodeHardware{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[5]
+	mi := &file_debvisor_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -666,7 +770,7 @@ func (x *NodeHardware) String() string {
 func (*NodeHardware) ProtoMessage() {}
 
 func (x *NodeHardware) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[5]
+	mi := &file_debvisor_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -679,7 +783,7 @@ func (x *NodeHardware) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHardware.ProtoReflect.Descriptor instead.
 func (*NodeHardware) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NodeHardware) GetSockets() int32 {
@@ -725,7 +829,7 @@ type FailoverTimes struct {
 
 func (x *FailoverTimes) Reset() {
 	*x = FailoverTimes{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[6]
+	mi := &file_debvisor_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -737,7 +841,7 @@ func (x *FailoverTimes) String() string {
 func (*FailoverTimes) ProtoMessage() {}
 
 func (x *FailoverTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[6]
+	mi := &file_debvisor_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -750,7 +854,7 @@ func (x *FailoverTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverTimes.ProtoReflect.Descriptor instead.
 func (*FailoverTimes) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FailoverTimes) GetProfile() string {
@@ -820,7 +924,7 @@ type Hypervisor struct {
 
 func (x *Hypervisor) Reset() {
 	*x = Hypervisor{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[7]
+	mi := &file_debvisor_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +936,7 @@ func (x *Hypervisor) String() string {
 func (*Hypervisor) ProtoMessage() {}
 
 func (x *Hypervisor) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[7]
+	mi := &file_debvisor_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +949,7 @@ func (x *Hypervisor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hypervisor.ProtoReflect.Descriptor instead.
 func (*Hypervisor) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Hypervisor) GetDriver() string {
@@ -958,7 +1062,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[8]
+	mi := &file_debvisor_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -970,7 +1074,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[8]
+	mi := &file_debvisor_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -983,7 +1087,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Capacity) GetCpus() int32 {
@@ -1020,14 +1124,15 @@ type PoolStatus struct {
 	// encrypted, plain or unknown.
 	Encryption string `protobuf:"bytes,8,opt,name=encryption,proto3" json:"encryption,omitempty"`
 	// It is unavailable until its encrypted storage is unlocked.
-	Locked        bool `protobuf:"varint,9,opt,name=locked,proto3" json:"locked,omitempty"`
+	Locked        bool       `protobuf:"varint,9,opt,name=locked,proto3" json:"locked,omitempty"`
+	Mount         *PoolMount `protobuf:"bytes,10,opt,name=mount,proto3" json:"mount,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PoolStatus) Reset() {
 	*x = PoolStatus{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[9]
+	mi := &file_debvisor_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1039,7 +1144,7 @@ func (x *PoolStatus) String() string {
 func (*PoolStatus) ProtoMessage() {}
 
 func (x *PoolStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[9]
+	mi := &file_debvisor_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1052,7 +1157,7 @@ func (x *PoolStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolStatus.ProtoReflect.Descriptor instead.
 func (*PoolStatus) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PoolStatus) GetPool() string {
@@ -1118,6 +1223,101 @@ func (x *PoolStatus) GetLocked() bool {
 	return false
 }
 
+func (x *PoolStatus) GetMount() *PoolMount {
+	if x != nil {
+		return x.Mount
+	}
+	return nil
+}
+
+// PoolMount describes how one node has mounted the network or cluster file system of a shared directory pool.
+type PoolMount struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	FileSystem string                 `protobuf:"bytes,1,opt,name=file_system,json=fileSystem,proto3" json:"file_system,omitempty"`
+	// How long the storage keeps the file locks of a failed host; 0: unknown.
+	LockTimeoutNs int64 `protobuf:"varint,2,opt,name=lock_timeout_ns,json=lockTimeoutNs,proto3" json:"lock_timeout_ns,omitempty"`
+	// Why the mount can corrupt disks or block a failover.
+	Unsafe    string `protobuf:"bytes,3,opt,name=unsafe,proto3" json:"unsafe,omitempty"`
+	NfsClient string `protobuf:"bytes,4,opt,name=nfs_client,json=nfsClient,proto3" json:"nfs_client,omitempty"`
+	// Why other nodes cannot revoke this node's locks; empty: they can.
+	RevokeObstacle string `protobuf:"bytes,5,opt,name=revoke_obstacle,json=revokeObstacle,proto3" json:"revoke_obstacle,omitempty"`
+	Heartbeat      bool   `protobuf:"varint,6,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *PoolMount) Reset() {
+	*x = PoolMount{}
+	mi := &file_debvisor_v1_node_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PoolMount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PoolMount) ProtoMessage() {}
+
+func (x *PoolMount) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_node_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PoolMount.ProtoReflect.Descriptor instead.
+func (*PoolMount) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *PoolMount) GetFileSystem() string {
+	if x != nil {
+		return x.FileSystem
+	}
+	return ""
+}
+
+func (x *PoolMount) GetLockTimeoutNs() int64 {
+	if x != nil {
+		return x.LockTimeoutNs
+	}
+	return 0
+}
+
+func (x *PoolMount) GetUnsafe() string {
+	if x != nil {
+		return x.Unsafe
+	}
+	return ""
+}
+
+func (x *PoolMount) GetNfsClient() string {
+	if x != nil {
+		return x.NfsClient
+	}
+	return ""
+}
+
+func (x *PoolMount) GetRevokeObstacle() string {
+	if x != nil {
+		return x.RevokeObstacle
+	}
+	return ""
+}
+
+func (x *PoolMount) GetHeartbeat() bool {
+	if x != nil {
+		return x.Heartbeat
+	}
+	return false
+}
+
 // NodeNetwork describes the network devices of a node.
 type NodeNetwork struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -1135,7 +1335,7 @@ type NodeNetwork struct {
 
 func (x *NodeNetwork) Reset() {
 	*x = NodeNetwork{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[10]
+	mi := &file_debvisor_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1147,7 +1347,7 @@ func (x *NodeNetwork) String() string {
 func (*NodeNetwork) ProtoMessage() {}
 
 func (x *NodeNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[10]
+	mi := &file_debvisor_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1160,7 +1360,7 @@ func (x *NodeNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeNetwork.ProtoReflect.Descriptor instead.
 func (*NodeNetwork) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NodeNetwork) GetBridges() []*Bridge {
@@ -1229,7 +1429,7 @@ type Bridge struct {
 
 func (x *Bridge) Reset() {
 	*x = Bridge{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[11]
+	mi := &file_debvisor_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1441,7 @@ func (x *Bridge) String() string {
 func (*Bridge) ProtoMessage() {}
 
 func (x *Bridge) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[11]
+	mi := &file_debvisor_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1454,7 @@ func (x *Bridge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bridge.ProtoReflect.Descriptor instead.
 func (*Bridge) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Bridge) GetName() string {
@@ -1281,7 +1481,7 @@ type NetworkProblem struct {
 
 func (x *NetworkProblem) Reset() {
 	*x = NetworkProblem{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[12]
+	mi := &file_debvisor_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1493,7 @@ func (x *NetworkProblem) String() string {
 func (*NetworkProblem) ProtoMessage() {}
 
 func (x *NetworkProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[12]
+	mi := &file_debvisor_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1506,7 @@ func (x *NetworkProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkProblem.ProtoReflect.Descriptor instead.
 func (*NetworkProblem) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *NetworkProblem) GetNetwork() string {
@@ -1334,7 +1534,7 @@ type RegisterNodeRequest struct {
 
 func (x *RegisterNodeRequest) Reset() {
 	*x = RegisterNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[13]
+	mi := &file_debvisor_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1346,7 +1546,7 @@ func (x *RegisterNodeRequest) String() string {
 func (*RegisterNodeRequest) ProtoMessage() {}
 
 func (x *RegisterNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[13]
+	mi := &file_debvisor_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1359,7 +1559,7 @@ func (x *RegisterNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNodeRequest.ProtoReflect.Descriptor instead.
 func (*RegisterNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RegisterNodeRequest) GetWitness() bool {
@@ -1389,7 +1589,7 @@ type RegisterNodeResponse struct {
 
 func (x *RegisterNodeResponse) Reset() {
 	*x = RegisterNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[14]
+	mi := &file_debvisor_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1401,7 +1601,7 @@ func (x *RegisterNodeResponse) String() string {
 func (*RegisterNodeResponse) ProtoMessage() {}
 
 func (x *RegisterNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[14]
+	mi := &file_debvisor_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1414,7 +1614,7 @@ func (x *RegisterNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNodeResponse.ProtoReflect.Descriptor instead.
 func (*RegisterNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RegisterNodeResponse) GetName() string {
@@ -1447,7 +1647,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[15]
+	mi := &file_debvisor_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1659,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[15]
+	mi := &file_debvisor_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1672,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *HeartbeatRequest) GetName() string {
@@ -1492,7 +1692,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[16]
+	mi := &file_debvisor_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1504,7 +1704,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[16]
+	mi := &file_debvisor_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1517,7 +1717,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HeartbeatResponse) GetNode() *Node {
@@ -1545,7 +1745,7 @@ type GetNodeRequest struct {
 
 func (x *GetNodeRequest) Reset() {
 	*x = GetNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[17]
+	mi := &file_debvisor_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1757,7 @@ func (x *GetNodeRequest) String() string {
 func (*GetNodeRequest) ProtoMessage() {}
 
 func (x *GetNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[17]
+	mi := &file_debvisor_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1770,7 @@ func (x *GetNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNodeRequest.ProtoReflect.Descriptor instead.
 func (*GetNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetNodeRequest) GetName() string {
@@ -1603,7 +1803,7 @@ type GetNodeResponse struct {
 
 func (x *GetNodeResponse) Reset() {
 	*x = GetNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[18]
+	mi := &file_debvisor_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1615,7 +1815,7 @@ func (x *GetNodeResponse) String() string {
 func (*GetNodeResponse) ProtoMessage() {}
 
 func (x *GetNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[18]
+	mi := &file_debvisor_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1628,7 +1828,7 @@ func (x *GetNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNodeResponse.ProtoReflect.Descriptor instead.
 func (*GetNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetNodeResponse) GetNode() *Node {
@@ -1651,7 +1851,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[19]
+	mi := &file_debvisor_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1863,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[19]
+	mi := &file_debvisor_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1876,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListNodesRequest) GetLabel() []string {
@@ -1727,7 +1927,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[20]
+	mi := &file_debvisor_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1939,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[20]
+	mi := &file_debvisor_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1952,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListNodesResponse) GetItems() []*Node {
@@ -1805,7 +2005,7 @@ type ScheduleNodeRequest struct {
 
 func (x *ScheduleNodeRequest) Reset() {
 	*x = ScheduleNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[21]
+	mi := &file_debvisor_v1_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1817,7 +2017,7 @@ func (x *ScheduleNodeRequest) String() string {
 func (*ScheduleNodeRequest) ProtoMessage() {}
 
 func (x *ScheduleNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[21]
+	mi := &file_debvisor_v1_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1830,7 +2030,7 @@ func (x *ScheduleNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleNodeRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{21}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ScheduleNodeRequest) GetName() string {
@@ -1878,7 +2078,7 @@ type ScheduleNodeResponse struct {
 
 func (x *ScheduleNodeResponse) Reset() {
 	*x = ScheduleNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[22]
+	mi := &file_debvisor_v1_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1890,7 +2090,7 @@ func (x *ScheduleNodeResponse) String() string {
 func (*ScheduleNodeResponse) ProtoMessage() {}
 
 func (x *ScheduleNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[22]
+	mi := &file_debvisor_v1_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1903,7 +2103,7 @@ func (x *ScheduleNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleNodeResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{22}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ScheduleNodeResponse) GetNode() *Node {
@@ -1934,7 +2134,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[23]
+	mi := &file_debvisor_v1_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1946,7 +2146,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[23]
+	mi := &file_debvisor_v1_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1959,7 +2159,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{23}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DrainNodeRequest) GetName() string {
@@ -2000,7 +2200,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[24]
+	mi := &file_debvisor_v1_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2012,7 +2212,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[24]
+	mi := &file_debvisor_v1_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2025,7 +2225,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{24}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DrainNodeResponse) GetTask() *Task {
@@ -2046,7 +2246,7 @@ var File_debvisor_v1_node_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf3\v\n" +
+	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd7\f\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2094,10 +2294,19 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\x11migration_blocker\x18% \x01(\tR\x10migrationBlocker\x12;\n" +
 	"\n" +
 	"encryption\x18& \x01(\v2\x1b.debvisor.v1.NodeEncryptionR\n" +
-	"encryption\x1a9\n" +
+	"encryption\x12#\n" +
+	"\rconfirmed_off\x18' \x01(\bR\fconfirmedOff\x12=\n" +
+	"\vrevocations\x18( \x03(\v2\x1b.debvisor.v1.LockRevocationR\vrevocations\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x85\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc3\x01\n" +
+	"\x0eLockRevocation\x12\x12\n" +
+	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x0e\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\x12*\n" +
+	"\x02at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x125\n" +
+	"\bended_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\x85\x01\n" +
 	"\x0eNodeEncryption\x12%\n" +
 	"\x0edata_directory\x18\x01 \x01(\tR\rdataDirectory\x12\x18\n" +
 	"\alibvirt\x18\x02 \x01(\tR\alibvirt\x12\x12\n" +
@@ -2156,7 +2365,7 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\bCapacity\x12\x12\n" +
 	"\x04cpus\x18\x01 \x01(\x05R\x04cpus\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\x12%\n" +
-	"\x0ereserved_bytes\x18\x03 \x01(\x03R\rreservedBytes\"\x87\x02\n" +
+	"\x0ereserved_bytes\x18\x03 \x01(\x03R\rreservedBytes\"\xb5\x02\n" +
 	"\n" +
 	"PoolStatus\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x1f\n" +
@@ -2171,7 +2380,18 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"encryption\x18\b \x01(\tR\n" +
 	"encryption\x12\x16\n" +
-	"\x06locked\x18\t \x01(\bR\x06locked\"\xb4\x02\n" +
+	"\x06locked\x18\t \x01(\bR\x06locked\x12,\n" +
+	"\x05mount\x18\n" +
+	" \x01(\v2\x16.debvisor.v1.PoolMountR\x05mount\"\xd2\x01\n" +
+	"\tPoolMount\x12\x1f\n" +
+	"\vfile_system\x18\x01 \x01(\tR\n" +
+	"fileSystem\x12&\n" +
+	"\x0flock_timeout_ns\x18\x02 \x01(\x03R\rlockTimeoutNs\x12\x16\n" +
+	"\x06unsafe\x18\x03 \x01(\tR\x06unsafe\x12\x1d\n" +
+	"\n" +
+	"nfs_client\x18\x04 \x01(\tR\tnfsClient\x12'\n" +
+	"\x0frevoke_obstacle\x18\x05 \x01(\tR\x0erevokeObstacle\x12\x1c\n" +
+	"\theartbeat\x18\x06 \x01(\bR\theartbeat\"\xb4\x02\n" +
 	"\vNodeNetwork\x12-\n" +
 	"\abridges\x18\x01 \x03(\v2\x13.debvisor.v1.BridgeR\abridges\x12\x18\n" +
 	"\adevices\x18\x02 \x03(\tR\adevices\x12\x1a\n" +
@@ -2264,84 +2484,90 @@ func file_debvisor_v1_node_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_node_proto_rawDescData
 }
 
-var file_debvisor_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_debvisor_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_debvisor_v1_node_proto_goTypes = []any{
 	(*Node)(nil),                  // 0: debvisor.v1.Node
-	(*NodeEncryption)(nil),        // 1: debvisor.v1.NodeEncryption
-	(*NodeResources)(nil),         // 2: debvisor.v1.NodeResources
-	(*NUMANode)(nil),              // 3: debvisor.v1.NUMANode
-	(*CPUCore)(nil),               // 4: debvisor.v1.CPUCore
-	(*NodeHardware)(nil),          // 5: debvisor.v1.NodeHardware
-	(*FailoverTimes)(nil),         // 6: debvisor.v1.FailoverTimes
-	(*Hypervisor)(nil),            // 7: debvisor.v1.Hypervisor
-	(*Capacity)(nil),              // 8: debvisor.v1.Capacity
-	(*PoolStatus)(nil),            // 9: debvisor.v1.PoolStatus
-	(*NodeNetwork)(nil),           // 10: debvisor.v1.NodeNetwork
-	(*Bridge)(nil),                // 11: debvisor.v1.Bridge
-	(*NetworkProblem)(nil),        // 12: debvisor.v1.NetworkProblem
-	(*RegisterNodeRequest)(nil),   // 13: debvisor.v1.RegisterNodeRequest
-	(*RegisterNodeResponse)(nil),  // 14: debvisor.v1.RegisterNodeResponse
-	(*HeartbeatRequest)(nil),      // 15: debvisor.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),     // 16: debvisor.v1.HeartbeatResponse
-	(*GetNodeRequest)(nil),        // 17: debvisor.v1.GetNodeRequest
-	(*GetNodeResponse)(nil),       // 18: debvisor.v1.GetNodeResponse
-	(*ListNodesRequest)(nil),      // 19: debvisor.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),     // 20: debvisor.v1.ListNodesResponse
-	(*ScheduleNodeRequest)(nil),   // 21: debvisor.v1.ScheduleNodeRequest
-	(*ScheduleNodeResponse)(nil),  // 22: debvisor.v1.ScheduleNodeResponse
-	(*DrainNodeRequest)(nil),      // 23: debvisor.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),     // 24: debvisor.v1.DrainNodeResponse
-	nil,                           // 25: debvisor.v1.Node.LabelsEntry
-	nil,                           // 26: debvisor.v1.ScheduleNodeRequest.LabelsEntry
-	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
-	(*BoardAnswer)(nil),           // 28: debvisor.v1.BoardAnswer
-	(*Plan)(nil),                  // 29: debvisor.v1.Plan
-	(*Task)(nil),                  // 30: debvisor.v1.Task
+	(*LockRevocation)(nil),        // 1: debvisor.v1.LockRevocation
+	(*NodeEncryption)(nil),        // 2: debvisor.v1.NodeEncryption
+	(*NodeResources)(nil),         // 3: debvisor.v1.NodeResources
+	(*NUMANode)(nil),              // 4: debvisor.v1.NUMANode
+	(*CPUCore)(nil),               // 5: debvisor.v1.CPUCore
+	(*NodeHardware)(nil),          // 6: debvisor.v1.NodeHardware
+	(*FailoverTimes)(nil),         // 7: debvisor.v1.FailoverTimes
+	(*Hypervisor)(nil),            // 8: debvisor.v1.Hypervisor
+	(*Capacity)(nil),              // 9: debvisor.v1.Capacity
+	(*PoolStatus)(nil),            // 10: debvisor.v1.PoolStatus
+	(*PoolMount)(nil),             // 11: debvisor.v1.PoolMount
+	(*NodeNetwork)(nil),           // 12: debvisor.v1.NodeNetwork
+	(*Bridge)(nil),                // 13: debvisor.v1.Bridge
+	(*NetworkProblem)(nil),        // 14: debvisor.v1.NetworkProblem
+	(*RegisterNodeRequest)(nil),   // 15: debvisor.v1.RegisterNodeRequest
+	(*RegisterNodeResponse)(nil),  // 16: debvisor.v1.RegisterNodeResponse
+	(*HeartbeatRequest)(nil),      // 17: debvisor.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),     // 18: debvisor.v1.HeartbeatResponse
+	(*GetNodeRequest)(nil),        // 19: debvisor.v1.GetNodeRequest
+	(*GetNodeResponse)(nil),       // 20: debvisor.v1.GetNodeResponse
+	(*ListNodesRequest)(nil),      // 21: debvisor.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),     // 22: debvisor.v1.ListNodesResponse
+	(*ScheduleNodeRequest)(nil),   // 23: debvisor.v1.ScheduleNodeRequest
+	(*ScheduleNodeResponse)(nil),  // 24: debvisor.v1.ScheduleNodeResponse
+	(*DrainNodeRequest)(nil),      // 25: debvisor.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),     // 26: debvisor.v1.DrainNodeResponse
+	nil,                           // 27: debvisor.v1.Node.LabelsEntry
+	nil,                           // 28: debvisor.v1.ScheduleNodeRequest.LabelsEntry
+	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
+	(*BoardAnswer)(nil),           // 30: debvisor.v1.BoardAnswer
+	(*Plan)(nil),                  // 31: debvisor.v1.Plan
+	(*Task)(nil),                  // 32: debvisor.v1.Task
 }
 var file_debvisor_v1_node_proto_depIdxs = []int32{
-	25, // 0: debvisor.v1.Node.labels:type_name -> debvisor.v1.Node.LabelsEntry
-	27, // 1: debvisor.v1.Node.created_at:type_name -> google.protobuf.Timestamp
-	27, // 2: debvisor.v1.Node.modified_at:type_name -> google.protobuf.Timestamp
-	7,  // 3: debvisor.v1.Node.hypervisor:type_name -> debvisor.v1.Hypervisor
-	8,  // 4: debvisor.v1.Node.capacity:type_name -> debvisor.v1.Capacity
-	9,  // 5: debvisor.v1.Node.pools:type_name -> debvisor.v1.PoolStatus
-	10, // 6: debvisor.v1.Node.network:type_name -> debvisor.v1.NodeNetwork
-	27, // 7: debvisor.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
-	28, // 8: debvisor.v1.Node.board:type_name -> debvisor.v1.BoardAnswer
-	6,  // 9: debvisor.v1.Node.failover:type_name -> debvisor.v1.FailoverTimes
-	5,  // 10: debvisor.v1.Node.hardware:type_name -> debvisor.v1.NodeHardware
-	2,  // 11: debvisor.v1.Node.resources:type_name -> debvisor.v1.NodeResources
-	1,  // 12: debvisor.v1.Node.encryption:type_name -> debvisor.v1.NodeEncryption
-	3,  // 13: debvisor.v1.NodeResources.numa_nodes:type_name -> debvisor.v1.NUMANode
-	4,  // 14: debvisor.v1.NUMANode.cores:type_name -> debvisor.v1.CPUCore
-	11, // 15: debvisor.v1.NodeNetwork.bridges:type_name -> debvisor.v1.Bridge
-	12, // 16: debvisor.v1.NodeNetwork.problems:type_name -> debvisor.v1.NetworkProblem
-	29, // 17: debvisor.v1.RegisterNodeResponse.plan:type_name -> debvisor.v1.Plan
-	0,  // 18: debvisor.v1.HeartbeatResponse.node:type_name -> debvisor.v1.Node
-	0,  // 19: debvisor.v1.GetNodeResponse.node:type_name -> debvisor.v1.Node
-	0,  // 20: debvisor.v1.ListNodesResponse.items:type_name -> debvisor.v1.Node
-	26, // 21: debvisor.v1.ScheduleNodeRequest.labels:type_name -> debvisor.v1.ScheduleNodeRequest.LabelsEntry
-	0,  // 22: debvisor.v1.ScheduleNodeResponse.node:type_name -> debvisor.v1.Node
-	29, // 23: debvisor.v1.ScheduleNodeResponse.plan:type_name -> debvisor.v1.Plan
-	30, // 24: debvisor.v1.DrainNodeResponse.task:type_name -> debvisor.v1.Task
-	29, // 25: debvisor.v1.DrainNodeResponse.plan:type_name -> debvisor.v1.Plan
-	13, // 26: debvisor.v1.NodeService.RegisterNode:input_type -> debvisor.v1.RegisterNodeRequest
-	15, // 27: debvisor.v1.NodeService.Heartbeat:input_type -> debvisor.v1.HeartbeatRequest
-	17, // 28: debvisor.v1.NodeService.GetNode:input_type -> debvisor.v1.GetNodeRequest
-	19, // 29: debvisor.v1.NodeService.ListNodes:input_type -> debvisor.v1.ListNodesRequest
-	21, // 30: debvisor.v1.NodeService.ScheduleNode:input_type -> debvisor.v1.ScheduleNodeRequest
-	23, // 31: debvisor.v1.NodeService.DrainNode:input_type -> debvisor.v1.DrainNodeRequest
-	14, // 32: debvisor.v1.NodeService.RegisterNode:output_type -> debvisor.v1.RegisterNodeResponse
-	16, // 33: debvisor.v1.NodeService.Heartbeat:output_type -> debvisor.v1.HeartbeatResponse
-	18, // 34: debvisor.v1.NodeService.GetNode:output_type -> debvisor.v1.GetNodeResponse
-	20, // 35: debvisor.v1.NodeService.ListNodes:output_type -> debvisor.v1.ListNodesResponse
-	22, // 36: debvisor.v1.NodeService.ScheduleNode:output_type -> debvisor.v1.ScheduleNodeResponse
-	24, // 37: debvisor.v1.NodeService.DrainNode:output_type -> debvisor.v1.DrainNodeResponse
-	32, // [32:38] is the sub-list for method output_type
-	26, // [26:32] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	27, // 0: debvisor.v1.Node.labels:type_name -> debvisor.v1.Node.LabelsEntry
+	29, // 1: debvisor.v1.Node.created_at:type_name -> google.protobuf.Timestamp
+	29, // 2: debvisor.v1.Node.modified_at:type_name -> google.protobuf.Timestamp
+	8,  // 3: debvisor.v1.Node.hypervisor:type_name -> debvisor.v1.Hypervisor
+	9,  // 4: debvisor.v1.Node.capacity:type_name -> debvisor.v1.Capacity
+	10, // 5: debvisor.v1.Node.pools:type_name -> debvisor.v1.PoolStatus
+	12, // 6: debvisor.v1.Node.network:type_name -> debvisor.v1.NodeNetwork
+	29, // 7: debvisor.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
+	30, // 8: debvisor.v1.Node.board:type_name -> debvisor.v1.BoardAnswer
+	7,  // 9: debvisor.v1.Node.failover:type_name -> debvisor.v1.FailoverTimes
+	6,  // 10: debvisor.v1.Node.hardware:type_name -> debvisor.v1.NodeHardware
+	3,  // 11: debvisor.v1.Node.resources:type_name -> debvisor.v1.NodeResources
+	2,  // 12: debvisor.v1.Node.encryption:type_name -> debvisor.v1.NodeEncryption
+	1,  // 13: debvisor.v1.Node.revocations:type_name -> debvisor.v1.LockRevocation
+	29, // 14: debvisor.v1.LockRevocation.at:type_name -> google.protobuf.Timestamp
+	29, // 15: debvisor.v1.LockRevocation.ended_at:type_name -> google.protobuf.Timestamp
+	4,  // 16: debvisor.v1.NodeResources.numa_nodes:type_name -> debvisor.v1.NUMANode
+	5,  // 17: debvisor.v1.NUMANode.cores:type_name -> debvisor.v1.CPUCore
+	11, // 18: debvisor.v1.PoolStatus.mount:type_name -> debvisor.v1.PoolMount
+	13, // 19: debvisor.v1.NodeNetwork.bridges:type_name -> debvisor.v1.Bridge
+	14, // 20: debvisor.v1.NodeNetwork.problems:type_name -> debvisor.v1.NetworkProblem
+	31, // 21: debvisor.v1.RegisterNodeResponse.plan:type_name -> debvisor.v1.Plan
+	0,  // 22: debvisor.v1.HeartbeatResponse.node:type_name -> debvisor.v1.Node
+	0,  // 23: debvisor.v1.GetNodeResponse.node:type_name -> debvisor.v1.Node
+	0,  // 24: debvisor.v1.ListNodesResponse.items:type_name -> debvisor.v1.Node
+	28, // 25: debvisor.v1.ScheduleNodeRequest.labels:type_name -> debvisor.v1.ScheduleNodeRequest.LabelsEntry
+	0,  // 26: debvisor.v1.ScheduleNodeResponse.node:type_name -> debvisor.v1.Node
+	31, // 27: debvisor.v1.ScheduleNodeResponse.plan:type_name -> debvisor.v1.Plan
+	32, // 28: debvisor.v1.DrainNodeResponse.task:type_name -> debvisor.v1.Task
+	31, // 29: debvisor.v1.DrainNodeResponse.plan:type_name -> debvisor.v1.Plan
+	15, // 30: debvisor.v1.NodeService.RegisterNode:input_type -> debvisor.v1.RegisterNodeRequest
+	17, // 31: debvisor.v1.NodeService.Heartbeat:input_type -> debvisor.v1.HeartbeatRequest
+	19, // 32: debvisor.v1.NodeService.GetNode:input_type -> debvisor.v1.GetNodeRequest
+	21, // 33: debvisor.v1.NodeService.ListNodes:input_type -> debvisor.v1.ListNodesRequest
+	23, // 34: debvisor.v1.NodeService.ScheduleNode:input_type -> debvisor.v1.ScheduleNodeRequest
+	25, // 35: debvisor.v1.NodeService.DrainNode:input_type -> debvisor.v1.DrainNodeRequest
+	16, // 36: debvisor.v1.NodeService.RegisterNode:output_type -> debvisor.v1.RegisterNodeResponse
+	18, // 37: debvisor.v1.NodeService.Heartbeat:output_type -> debvisor.v1.HeartbeatResponse
+	20, // 38: debvisor.v1.NodeService.GetNode:output_type -> debvisor.v1.GetNodeResponse
+	22, // 39: debvisor.v1.NodeService.ListNodes:output_type -> debvisor.v1.ListNodesResponse
+	24, // 40: debvisor.v1.NodeService.ScheduleNode:output_type -> debvisor.v1.ScheduleNodeResponse
+	26, // 41: debvisor.v1.NodeService.DrainNode:output_type -> debvisor.v1.DrainNodeResponse
+	36, // [36:42] is the sub-list for method output_type
+	30, // [30:36] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_node_proto_init() }
@@ -2357,7 +2583,7 @@ func file_debvisor_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_node_proto_rawDesc), len(file_debvisor_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -175,6 +175,8 @@ func createPoolCommand(a *app) *cobra.Command {
 			f.StringVar(&p.Device, "device", "", "SCSI device behind a shared pool, used to fence failed hosts (untested on real hardware)")
 			f.BoolVar(&p.DeclaredEncrypted, "declared-encrypted", false,
 				"declare that the NFS server, SAN or Ceph cluster encrypts its disks; this encrypts nothing")
+			f.BoolVar(&p.RevokeLocks, "revoke-locks", false,
+				"fail over from NFS in seconds, by revoking the locks of a node that has stopped reaching the server")
 			f.StringSliceVar(&p.Nodes, "node", nil, "limit the pool to this node; may be repeated")
 			f.IntVar(&p.Copies, "copies", 0, "number of volumes that a node copies into the pool concurrently (default 4)")
 			f.Float64Var(&p.Overcommit, "overcommit", 0, "maximum ratio of total volume size to pool size (default: limited only by free space)")
