@@ -176,6 +176,7 @@ func addCommands(a *app, root *cobra.Command, only string) {
 		}
 	}
 	root.AddCommand(guardCommand(), simGuestCommand(), simWatchdogCommand(), hostHelperCommand(), manualCommand())
+	root.AddCommand(writeBarrierCommand())
 }
 
 func finishRoot(a *app, root *cobra.Command) {

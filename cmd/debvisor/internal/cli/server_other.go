@@ -37,6 +37,12 @@ func simWatchdogCommand() *cobra.Command {
 	return cmd
 }
 
+func writeBarrierCommand() *cobra.Command {
+	cmd := linuxOnly("write-barrier FILES", "Wait for outstanding writes to files on shared storage")
+	cmd.Hidden = true
+	return cmd
+}
+
 func supervisorCommand(*app) *cobra.Command {
 	return linuxOnly("supervisor", "Run the HA supervisor and watchdog on this host")
 }

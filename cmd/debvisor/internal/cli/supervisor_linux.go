@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/ha/guardian"
 	"github.com/debvisor/debvisor/ha/supervise"
 	"github.com/debvisor/debvisor/ha/watchdog"
+	"github.com/debvisor/debvisor/internal/lib/writebarrier"
 	"github.com/debvisor/debvisor/plugins/sim"
 )
 
@@ -93,6 +94,16 @@ func (a *app) runSupervisor(ctx context.Context, config node.Config) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	return guardian.Run(ctx, s, a.errOut)
+}
+
+// writeBarrierCommand is a child process of the agent and the supervisor.
+func writeBarrierCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: writebarrier.Word + " FILES", Hidden: true, Short: "Wait for outstanding writes to files on shared storage",
+		Example: "  debvisor " + writebarrier.Word + ` "$(cat /run/debvisor/writes/ID.json)"`,
+		Args:    exactly("FILES"),
+		RunE:    func(_ *cobra.Command, args []string) error { return writebarrier.Main(args[0]) },
+	}
 }
 
 // simGuestCommand is a guarded guest of the simulator. It is for the agent alone.
