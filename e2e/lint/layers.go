@@ -67,7 +67,7 @@ var layers = []layer{
 	{"Helper", applyRules, "api", "", "Apply shares these rules"},
 	{"Failover", "ha/ownership", "api", "", "Apply and the simulation share these rules"},
 	{"Failover", "ha/lease ha/recovery ha/supervisor ha/timing ha/watch", "", "", "failover is decided by functions of events and times"},
-	{"Fencing", "ha/... cmd/supervisor", "Fencing ha/supervisor ha/timing", "golang.org/x/sys",
+	{"Fencing", "ha/... cmd/supervisor", "Fencing ha/supervisor ha/timing internal/lib/writebarrier", "golang.org/x/sys",
 		"fencing must not wait for a disk, a cluster or a hypervisor"},
 	{"Standalone", "plugins/sdk/... api/rpc/debvisor/... api/panel", "", anyLibrary, "it needs nothing else of this module"},
 

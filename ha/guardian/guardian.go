@@ -20,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/ha/supervise"
 	"github.com/debvisor/debvisor/ha/timing"
 	"github.com/debvisor/debvisor/ha/watchdog"
+	"github.com/debvisor/debvisor/internal/lib/writebarrier"
 )
 
 // WatchdogWord is the first word of the command line by which this program is the
@@ -54,6 +55,9 @@ func Main(ctx context.Context, args []string, out io.WriteCloser, errOut io.Writ
 		}
 		return Watch(context.WithoutCancel(ctx), out, args[1], args[2], timeout)
 	}
+	if len(args) == 2 && args[0] == writebarrier.Word {
+		return writebarrier.Main(args[1])
+	}
 	var s Settings
 	if len(args) != 1 || json.Unmarshal([]byte(args[0]), &s) != nil {
 		return errors.New("do not run this program directly; run: debvisor supervisor")
@@ -69,7 +73,8 @@ func Run(ctx context.Context, s Settings, log io.Writer) error {
 	if err := supervise.Harden(); err != nil {
 		logger.Warn("cannot harden the supervisor against stalls; a long stall makes the watchdog reset the host", "error", err)
 	}
-	supervisor, err := supervise.New(supervise.Config{Dir: s.Dir, Times: s.Times, Cells: cells{}, Log: logger, Watchdog: s.open})
+	supervisor, err := supervise.New(supervise.Config{Dir: s.Dir, Times: s.Times, Cells: cells{}, Log: logger, Watchdog: s.open,
+		Barrier: writebarrier.Program()})
 	if err != nil {
 		return fmt.Errorf("start the supervisor: %w", err)
 	}

@@ -61,6 +61,8 @@ type Config struct {
 	Watchdog func() (Watchdog, error)
 	Cells    Cells
 	Log      *slog.Logger
+	// Barrier is the command line of the write barrier. Without one, a guest is gone with its last process.
+	Barrier []string
 }
 
 const (
@@ -369,6 +371,9 @@ func (p *Process) prune() {
 
 // step asks what is to be done, remembers what is guarded, and does it.
 func (p *Process) step(ctx context.Context, e supervisor.Event) error {
+	if err := p.noteFiles(ctx, e); err != nil {
+		return err
+	}
 	now := Boottime()
 	effects := p.core.Step(now, e)
 	changed, err := p.keep()
@@ -465,6 +470,8 @@ func (p *Process) carryOut(ctx context.Context, decided time.Duration, effect su
 		p.monitor(ctx, key{e.VM, e.Gen}).do(order{})
 	case supervisor.Kill:
 		p.kill(ctx, key{e.VM, e.Gen})
+	case supervisor.Drain:
+		go p.drain(ctx, key{e.VM, e.Gen})
 	}
 	return nil
 }
@@ -549,6 +556,7 @@ func (p *Process) untilEmpty(ctx context.Context, k key, cell string) {
 func (p *Process) status() supervisor.Status {
 	s := supervisor.Status{Epoch: p.core.Epoch(), Length: p.core.Length(), Guests: p.core.Guests(), Watchdog: supervisor.Watchdog{Problem: p.problem}, Ending: p.ending}
 	s.Limits, s.Pauses = true, true
+	s.Drains = p.config.Barrier != nil
 	if w := p.watchdog; w != nil && p.problem == "" {
 		s.Watchdog = supervisor.Watchdog{Name: w.Name(), Timeout: w.Timeout()}
 	}

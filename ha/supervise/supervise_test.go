@@ -172,7 +172,8 @@ func newRig(t testing.TB) *rig {
 }
 
 func (r *rig) config() supervise.Config {
-	return supervise.Config{Dir: r.dir, Times: r.times, Watchdog: r.open, Cells: r, Log: slog.New(slog.DiscardHandler)}
+	return supervise.Config{Dir: r.dir, Times: r.times, Watchdog: r.open, Cells: r, Log: slog.New(slog.DiscardHandler),
+		Barrier: r.barrier()}
 }
 
 // start starts a supervisor and a client of it.

@@ -118,6 +118,22 @@ type Gone struct {
 	Existed bool // there were some before
 }
 
+// Remote says that a guest can write to files on a network file system, where a write can outlive its process.
+type Remote struct {
+	VM  string
+	Gen uint64
+}
+
+func (Remote) event() {}
+
+// Drained answers a Drain: no write of the guest can still arrive.
+type Drained struct {
+	VM  string
+	Gen uint64
+}
+
+func (Drained) event() {}
+
 func (Tick) event()    {}
 func (Lease) event()   {}
 func (Fenced) event()  {}
@@ -176,6 +192,14 @@ type Kill struct {
 	VM  string
 	Gen uint64
 }
+
+// Drain asks to wait for the outstanding writes of a guest that has no process left. It is asked once.
+type Drain struct {
+	VM  string
+	Gen uint64
+}
+
+func (Drain) effect() {}
 
 // Pet keeps the watchdog from resetting the host.
 type Pet struct{}

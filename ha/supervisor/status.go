@@ -11,6 +11,7 @@ type Status struct {
 	Ending   bool          `json:"ending,omitzero"` // in order: it guards nothing more, and waits for what it guards to end
 	Limits   bool          `json:"limits,omitzero"` // it knows Limit and Unlimit; an older one ends the connection on them
 	Pauses   bool          `json:"pauses,omitzero"` // the same for UserPause
+	Drains   bool          `json:"drains,omitzero"` // a guest counts as gone only when none of its writes can still arrive
 }
 
 // Watchdog is what resets the host unless it is petted.

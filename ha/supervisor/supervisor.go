@@ -5,7 +5,8 @@
 //
 // A guest counts as safe when it is confirmed frozen, or gone. Whatever else is
 // there when the lease ends is killed, and until it is gone the watchdog is not
-// petted: the host resets before anybody else may run the guest.
+// petted: the host resets before anybody else may run the guest. A guest is gone
+// when it has no process left, and none of its writes can still arrive.
 //
 // A guest that moves to another host is never let go on from here, nor frozen: its
 // hypervisor could let it go on by itself, and the other host may have it already. It
@@ -43,6 +44,7 @@ const (
 	frozen
 	leaving // may be another host's at any moment
 	killing
+	draining // has no process left, but a write may still arrive
 )
 
 // Leftover is a guest that a former supervisor guarded.
@@ -54,6 +56,8 @@ type Leftover struct {
 	Leaving bool `json:"leaving,omitzero"`
 	Limited bool `json:"limited,omitzero"` // it has a second deadline
 	Paused  bool `json:"paused,omitzero"`  // by a user
+	// Draining says that it has no process left, but a write may still arrive.
+	Draining bool `json:"draining,omitzero"`
 }
 
 type guarded struct {
@@ -67,6 +71,8 @@ type guarded struct {
 	safe   bool          // while killing: it was confirmed frozen before
 	killed time.Duration // when that began
 	again  time.Duration // when it was last attempted
+	asked  bool          // while draining: Drain was asked for
+	remote bool          // see Remote
 
 	paused bool // by a user
 	// frozen for a user while the lease was valid. Someone may have resumed it since, e.g. with virsh, so it is frozen again
@@ -95,7 +101,11 @@ type Supervisor struct {
 func New(config Config, leftovers ...Leftover) *Supervisor {
 	s := &Supervisor{config: config}
 	for _, l := range leftovers {
-		s.add(&guarded{Guest: l.Guest, unborn: l.Unborn, state: killing, again: -config.KillAgain})
+		g := &guarded{Guest: l.Guest, unborn: l.Unborn, state: killing, again: -config.KillAgain}
+		if l.Draining {
+			g.state = draining
+		}
+		s.add(g)
 	}
 	return s
 }
@@ -124,7 +134,8 @@ func (s *Supervisor) End() time.Duration { return s.end }
 func (s *Supervisor) Guests() []Leftover {
 	out := slices.Grow([]Leftover(nil), len(s.guests))
 	for _, g := range s.guests {
-		out = append(out, Leftover{Guest: g.Guest, Unborn: g.unborn, Leaving: g.state == leaving && g.done, Limited: g.limited, Paused: g.paused})
+		out = append(out, Leftover{Guest: g.Guest, Unborn: g.unborn, Leaving: g.state == leaving && g.done, Limited: g.limited,
+			Paused: g.paused, Draining: g.state == draining})
 	}
 	return out
 }
@@ -201,12 +212,8 @@ func (s *Supervisor) take(now time.Duration, e Event) []Effect {
 		if g := s.find(e.VM, e.Gen); g != nil {
 			g.limited, g.limit = false, 0
 		}
-	case Release:
-		if g := s.find(e.VM, e.Gen); g != nil && g.unborn {
-			s.drop(g) // the agent knows that nothing will come of it
-		} else if g != nil && g.state != killing {
-			s.kill(now, g)
-		}
+	case Remote, Release, Gone, Drained:
+		s.finish(now, e)
 	case Leave, Settled, Stay:
 		return s.move(now, e)
 	case Job:
@@ -221,13 +228,42 @@ func (s *Supervisor) take(now time.Duration, e Event) []Effect {
 		if g := s.find(e.VM, e.Gen); g != nil && g.state == freezing && g.try == e.Try {
 			g.state = frozen
 		}
+	}
+	return nil
+}
+
+// finish takes in what is said of the end of a guest.
+func (s *Supervisor) finish(now time.Duration, e Event) {
+	switch e := e.(type) {
+	case Remote:
+		if g := s.find(e.VM, e.Gen); g != nil {
+			g.remote = true
+		}
+	case Release:
+		if g := s.find(e.VM, e.Gen); g != nil && g.unborn {
+			s.exited(g) // the agent knows that nothing will come of it
+		} else if g != nil {
+			s.kill(now, g)
+		}
 	case Gone:
 		// An empty cgroup says nothing of a guest that has yet to come into being.
 		if g := s.find(e.VM, e.Gen); g != nil && (!g.unborn || e.Existed) {
+			s.exited(g)
+		}
+	case Drained:
+		if g := s.find(e.VM, e.Gen); g != nil && g.state == draining {
 			s.drop(g)
 		}
 	}
-	return nil
+}
+
+// exited forgets a guest without processes, unless it may have left a write behind. A freeze has flushed them all.
+func (s *Supervisor) exited(g *guarded) {
+	if g.state == draining || g.remote && !g.safe {
+		g.state = draining
+		return
+	}
+	s.drop(g)
 }
 
 // extend takes in a lease. One that would last longer than any can is a fault
@@ -275,7 +311,7 @@ func (s *Supervisor) started(e Started) []Effect {
 	switch g.state {
 	case starting:
 		g.state = frozen // it has not executed yet; look lets it go on
-	case killing:
+	case killing, draining:
 		return []Effect{Kill(e)}
 	}
 	return nil
@@ -310,6 +346,12 @@ func (s *Supervisor) move(now time.Duration, e Event) []Effect {
 func (s *Supervisor) look(now time.Duration, g *guarded) []Effect {
 	over := s.fenced || now >= s.endOf(g)
 	switch {
+	case g.state == draining:
+		if g.asked {
+			return nil
+		}
+		g.asked = true
+		return []Effect{Drain{g.VM, g.Gen}}
 	case g.state == killing:
 		if now < g.again+s.config.KillAgain {
 			return nil
@@ -347,7 +389,7 @@ func (g *guarded) mayLeave() bool {
 func (g *guarded) quiet() bool { return g.state == frozen && !g.job && !g.unsure }
 
 func (s *Supervisor) kill(now time.Duration, g *guarded) {
-	if g.state == killing {
+	if g.state == killing || g.state == draining {
 		return
 	}
 	g.safe = g.quiet()

@@ -38,6 +38,8 @@ func text(effects []supervisor.Effect) string {
 			out = append(out, "resume "+e.VM)
 		case supervisor.Kill:
 			out = append(out, "kill "+e.VM)
+		case supervisor.Drain:
+			out = append(out, "drain "+e.VM)
 		case supervisor.Pet:
 			out = append(out, "pet")
 		}
