@@ -171,6 +171,8 @@ type Config struct {
 	// is over.
 	Cell string
 	Lock *os.File
+	// Writes keeps a disk on this node while a write to it can still arrive; zero: a write ends with its process.
+	Writes WriteBarrier
 	// Times are those of failover that this node registers with, and Profile whose they
 	// are, for people; zero: timing.Default. They count for the epochs that begin with them.
 	Times   timing.Times
@@ -300,6 +302,8 @@ type Agent struct {
 	poolMarks   hung.Guard[bool]
 	san         *sanpool.Storage // nil without Config.VolumeGroups
 
+	writes writes
+
 	underway underway
 	opening  underway      // guests that their storage guards, from before they are started until they execute
 	leaving  chan struct{} // closed once Leave has begun
@@ -376,6 +380,9 @@ func New(config Config) (*Agent, error) {
 		return nil, err
 	}
 	a.records = records
+	if err := trackWrites(a); err != nil {
+		return nil, err
+	}
 	a.poolRecords = &poolrecord.Keeper{Node: recordedNode{Node{a}}}
 	a.diskRecords = diskrecord.Open(recordedNode{Node{a}})
 	a.networks.saved = loadProtection(filepath.Join(config.DataDir, protectionFile))
@@ -393,6 +400,8 @@ func (a *Agent) Run(ctx context.Context) error {
 		return errors.New("agent: already running")
 	}
 	group, ctx := errgroup.WithContext(ctx)
+	ctx, stopWrites := resumeWrites(ctx, a)
+	defer stopWrites()
 	a.life = ctx
 	loops := []func(context.Context) error{a.keepLease}
 	if !a.config.Witness {

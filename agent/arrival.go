@@ -395,6 +395,9 @@ func (a *Agent) prepareArrival(ctx context.Context, s MigrationStream, o *offer)
 	if err := a.records.put(s.VM, next); err != nil {
 		return in, err
 	}
+	if err := openFiles(a, s.VM); err != nil {
+		return in, err
+	}
 	if err := a.protect(ctx); err != nil {
 		return in, err
 	}

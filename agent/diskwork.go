@@ -68,7 +68,8 @@ func (a *Agent) onDisks(ctx context.Context, work func(ctx context.Context) erro
 		if err := a.guardWork(ctx, name, epoch); err != nil {
 			return err
 		}
-		// That nothing will come of the guard any more is true once the work has returned.
+		// That nothing will come of the guard any more is true once the work has returned. The supervisor keeps it while a
+		// write of a failed program can still arrive.
 		defer a.config.Supervisor.Tell(supervisor.Release{VM: name, Gen: 1})
 	}
 	lease, end := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -77,7 +78,8 @@ func (a *Agent) onDisks(ctx context.Context, work func(ctx context.Context) erro
 	ctx, stop := context.WithCancel(plugins.UnderLease(ctx, lease, a.config.Lock))
 	defer stop()
 	defer context.AfterFunc(lease, stop)()
-	err := whileHeld(ctx, work)
+	err := whileHeld(watchPrograms(ctx, a, name), work)
+	awaitPrograms(ctx, a, name)
 	if err != nil && errors.Is(context.Cause(lease), errLeaseEnds) {
 		return errLeaseEnds
 	}

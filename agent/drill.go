@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -24,12 +23,8 @@ func (a *Agent) drill(ctx context.Context, o *operation) error {
 		}
 		return a.settle(ctx)
 	}
-	// What was listed before may have missed the end of a start whose answer was lost.
-	if err := a.fresh(ctx); err != nil {
+	if err := a.ended(ctx, o.id); err != nil {
 		return err
-	}
-	if now, err := a.look(o.id); err != nil || now.executing() {
-		return errors.Join(err, errAgain)
 	}
 	var err error
 	a.apart(func() { err = a.firmware.Flush(ctx, o.vm, o.row) })

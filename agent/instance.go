@@ -66,6 +66,7 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 	waiting, _ := a.readers.Load(id)
 	s, lost := a.look(id)
 	a.checkReader(ctx, s)
+	followWrites(ctx, a, s, lost)
 	if v, done := a.settleMigration(ctx, s, lost); done {
 		return v
 	}
@@ -275,6 +276,9 @@ func (a *Agent) endGuest(ctx context.Context, j job, s *sight) error {
 	}
 	if s.here && !a.keptForTrash(s) {
 		return a.removeDomain(ctx, s)
+	}
+	if err := drainGuest(ctx, a, s.id); err != nil {
+		return err
 	}
 	a.pruneVolumes(ctx, s)
 	if err := a.dropRecord(s.id); err != nil {

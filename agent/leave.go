@@ -90,7 +90,7 @@ func (a *Agent) endEpoch(ctx context.Context, epoch uint64) error {
 }
 
 // openedGone lists this node's VMs that their storage guards. gone is false as long as a guest
-// of one is left, or may still come into being.
+// of one is left, or may still come into being, or a write of any guarded VM can still arrive.
 func (a *Agent) openedGone(ctx context.Context) (ids []string, gone bool) {
 	starting := a.opening.count() // before the listing
 	within, cancel := context.WithTimeout(ctx, goneTimeout)
@@ -99,6 +99,9 @@ func (a *Agent) openedGone(ctx context.Context) (ids []string, gone bool) {
 		return nil, false
 	}
 	for i := range fsm.Instances.By(a.view(), "owner", a.config.Name) {
+		if i.Guard != "" && mayWrite(a, i.Name) {
+			return nil, false
+		}
 		if i.Guard != api.HAStorage {
 			continue
 		}

@@ -324,6 +324,9 @@ func (m *moving) begin(ctx context.Context) (from, to plugins.Source, err error)
 	if err == nil {
 		err = attach(ctx, a, m.args.Pool, id)
 	}
+	if err == nil {
+		err = openFiles(a, m.o.id)
+	}
 	if err != nil {
 		return from, to, err
 	}

@@ -119,6 +119,9 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	if err := a.clearToStart(ctx, s); err != nil {
 		return err
 	}
+	if err := reopenFiles(ctx, a, s.id); err != nil {
+		return err
+	}
 	a.log.Info("starting VM", "vm", s.row.VM, "id", s.id, "gen", s.row.Gen)
 	within, cancel := context.WithTimeout(ctx, s.startTimeout()+starttime.Limit(spec))
 	defer cancel()

@@ -41,8 +41,8 @@ func (a *Agent) yield(ctx context.Context, s *sight) error {
 	return err
 }
 
-// ended makes sure that a guest does not execute: what was listed before may have missed the
-// end of a start whose answer was lost.
+// ended makes sure that a guest does not execute, and that none of its writes can still arrive. What was listed before may have
+// missed the end of a start whose answer was lost.
 func (a *Agent) ended(ctx context.Context, id string) error {
 	if err := a.fresh(ctx); err != nil {
 		return err
@@ -50,7 +50,7 @@ func (a *Agent) ended(ctx context.Context, id string) error {
 	if now, err := a.look(id); err != nil || now.executing() {
 		return errors.Join(err, errAgain)
 	}
-	return nil
+	return drainGuest(ctx, a, id)
 }
 
 // atRest is ended for a task, which is tried again: a guest that is being stopped has its turn then.

@@ -88,6 +88,9 @@ func (a *Agent) tryUpdate(ctx context.Context, s *sight) error {
 	if err := noteDisks(a, s); err != nil {
 		return err
 	}
+	if err := openFiles(a, s.id); err != nil {
+		return err
+	}
 	a.log.Info("updating VM", "vm", s.row.VM, "id", s.id, "revision", s.vm.Modified)
 	within, cancel := context.WithTimeout(ctx, actTimeout)
 	defer cancel()
@@ -142,7 +145,7 @@ func (a *Agent) disksOf(ctx context.Context, id string) uint64 {
 
 func (a *Agent) letsGoOf(id string) uint64 {
 	s, err := a.look(id)
-	if err != nil || s.row == nil || s.vm == nil || s.row.Migration != nil ||
+	if err != nil || s.row == nil || s.vm == nil || s.row.Migration != nil || writesLeftOpen(a, s.row) ||
 		s.executing() && (s.domain.SpecRevision != s.vm.Modified || s.domain.Holding || len(a.strayVolumes(s)) > 0) ||
 		!slices.ContainsFunc(s.row.LeftOpen, func(l api.LeftOpen) bool { return l.Since <= s.vm.Modified }) {
 		return 0

@@ -18,6 +18,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/progress"
+	"github.com/debvisor/debvisor/internal/lib/writebarrier"
 )
 
 // Bounds of one run of a program.
@@ -122,7 +123,11 @@ func (p program) run(ctx context.Context, path string, args ...string) ([]byte, 
 	if p.output != nil {
 		cmd.Stdout = p.output
 	}
-	err := p.execute(cmd)
+	exited, err := writebarrier.BeforeProgram(ctx, args)
+	if err == nil {
+		err = p.execute(cmd)
+		exited(err != nil)
+	}
 	if err == nil {
 		return out.Bytes(), nil
 	}

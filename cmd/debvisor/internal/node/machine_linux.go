@@ -117,6 +117,7 @@ func (n *node) openMachine() error {
 			config.Supervisor, config.Guarding = m.supervisor, m.guarding
 			config.Cell, config.Lock = m.supervisor.claim.Cell, m.supervisor.claim.Lock
 		}
+		config.Writes = n.writeBarrier(m.supervisor != nil)
 		config.Storage, config.Volumes, config.Disks = map[string]plugins.Storage{}, map[string]plugins.Volumes{}, m.disks
 		config.Fencing, config.Transfers = map[string]plugins.Fencing{}, map[string]plugins.Transfers{}
 		for driver, s := range m.stores {

@@ -8,8 +8,10 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/ha/supervise"
+	"github.com/debvisor/debvisor/internal/lib/writebarrier"
 	"github.com/debvisor/debvisor/plugins/libvirt"
 	"github.com/debvisor/debvisor/plugins/sim"
 )
@@ -60,6 +62,19 @@ func (c *Config) hasWatchdog() bool {
 
 // ownProgram starts this program with a word.
 func ownProgram(word string) []string { return []string{"/proc/self/exe", word} }
+
+// writeBarrier keeps the lists of open disks where the supervisor reads them. Nodes without one may share a run directory.
+func (n *node) writeBarrier(supervised bool) agent.WriteBarrier {
+	barrier := agent.WriteBarrier{Dir: n.config.RunDir, Program: writebarrier.Program(), Root: os.DirFS("/")}
+	if supervised {
+		return barrier
+	}
+	if os.Geteuid() != 0 {
+		return agent.WriteBarrier{} // it cannot write to /run
+	}
+	barrier.Dir = filepath.Join(n.config.RunDir, "node-"+n.server.Self().ID)
+	return barrier
+}
 
 // supervision is what an agent has of its supervisor.
 type supervision struct {

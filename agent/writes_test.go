@@ -1,0 +1,158 @@
+package agent_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/writebarrier"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+// nas is a host with a pool on NFS, whose write barriers block until respond is called.
+type nas struct {
+	*host
+	path   string
+	runDir string
+}
+
+func newNAS(t *testing.T, change ...func(*agent.Config)) *nas {
+	t.Helper()
+	n := &nas{path: t.TempDir(), runDir: t.TempDir()}
+	mounts := fstest.MapFS{"proc/self/mountinfo": {Data: []byte("30 1 0:52 / " + n.path + " rw - nfs4 nas:/ rw\n")}}
+	barrier := []string{"sh", "-c", `until test -e "$0/responds"; do sleep 0.02; done`, n.runDir}
+	n.host = one(t, func(h *host) {
+		h.change = func(c *agent.Config) {
+			c.Writes = agent.WriteBarrier{Dir: n.runDir, Program: barrier, Root: mounts}
+			for _, f := range change {
+				f(c)
+			}
+		}
+	})
+	put(n.host, fsm.Pools.Put, api.Pool{Meta: api.Meta{Name: "nfs"}, Driver: api.PoolDir, Path: n.path, Shared: true})
+	put(n.host, fsm.Volumes.Put, api.Volume{Meta: api.Meta{Name: "data", Tenant: api.DefaultTenant}, Pool: "nfs", SizeBytes: api.GiB,
+		Node: n.name})
+	n.untilSize("data", api.GiB)
+	return n
+}
+
+func (n *nas) respond() {
+	n.t.Helper()
+	if err := os.WriteFile(filepath.Join(n.runDir, "responds"), nil, 0o600); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// listed reports whether a supervisor would find the volume's file, for any writer.
+func (n *nas) listed() bool {
+	lists, _ := writebarrier.In(n.runDir).ReadAll()
+	for _, files := range lists {
+		if slices.ContainsFunc(files, func(f writebarrier.File) bool {
+			_, err := os.Stat(f.Path)
+			return err == nil
+		}) {
+			return true
+		}
+	}
+	return false
+}
+
+// stopped runs a VM on the volume, and stops it.
+func (n *nas) stopped() (id string) {
+	n.t.Helper()
+	v := vm("web")
+	v.Disks = []api.Disk{{Name: "data", Volume: "data"}}
+	id = n.run(v)
+	if !n.listed() {
+		n.t.Fatal("the disk of a running guest is not listed")
+	}
+	n.power("web", api.PowerOff)
+	n.untilState(id, api.InstanceStopped)
+	return id
+}
+
+// onlyAfterResponse checks that something happens once the server responds, and not before, also across a restart of the agent.
+func (n *nas) onlyAfterResponse(what string, happened func(*fsm.View) bool) {
+	n.t.Helper()
+	n.end()
+	n.start()
+	<-time.After(time.Second)
+	if happened(n.log.f.Read()) {
+		n.t.Fatalf("%s although a write is outstanding", what)
+	}
+	n.respond()
+	n.until(what, happened)
+}
+
+func TestAStoppedVMStaysOnItsNodeWhileAWriteIsOutstanding(t *testing.T) {
+	t.Parallel()
+	n := newNAS(t)
+	id := n.stopped()
+	n.log.must(t, fsm.ScheduleNode.Entry(fsm.NodeSchedule{Node: n.name, Unschedulable: true}))
+	n.onlyAfterResponse("it leaves the node", func(v *fsm.View) bool { return fsm.Instances.Get(v, id).Owner == "" })
+	if n.listed() {
+		t.Error("its disk is still listed")
+	}
+}
+
+func TestADetachedDiskStaysReservedWhileAWriteIsOutstanding(t *testing.T) {
+	t.Parallel()
+	n := newNAS(t)
+	id := n.stopped()
+	edited := *n.vm("web")
+	edited.Disks = nil
+	put(n.host, fsm.VMs.Put, edited)
+	n.onlyAfterResponse("the disk is free", func(v *fsm.View) bool { return len(fsm.Instances.Get(v, id).LeftOpen) == 0 })
+}
+
+func TestADeletedVMKeepsItsDiskWhileAWriteIsOutstanding(t *testing.T) {
+	t.Parallel()
+	n := newNAS(t)
+	id := n.stopped()
+	n.drop("web")
+	n.onlyAfterResponse("the VM is forgotten", func(v *fsm.View) bool { return fsm.Instances.Get(v, id) == nil })
+}
+
+func TestAVMDoesNotWaitForADiskThatTheClusterHasGivenUp(t *testing.T) {
+	t.Parallel()
+	n := newNAS(t)
+	v := vm("web")
+	v.Disks[0].Pool = "nfs"
+	id := n.run(v)
+	n.drop("web")
+	n.until("the VM is forgotten", func(v *fsm.View) bool { return fsm.Instances.Get(v, id) == nil })
+}
+
+// killedResize grows a volume after a program was killed that had it open.
+type killedResize struct {
+	plugins.Volumes
+}
+
+func (k killedResize) GrowVolume(ctx context.Context, pool plugins.PoolSpec, id string, sizeBytes int64) (plugins.Stored, error) {
+	options := plugins.Source{Path: filepath.Join(pool.Path, "volumes", id+".qcow2"), Format: api.FormatQCOW2}.ImageOptions()
+	_, _ = plugins.RunProgram(ctx, time.Minute, nil, "sh", "-c", "kill -9 $$", options)
+	return k.Volumes.GrowVolume(ctx, pool, id, sizeBytes)
+}
+
+func TestAVMWaitsForTheWritesOfAKilledProgram(t *testing.T) {
+	t.Parallel()
+	n := newNAS(t, func(c *agent.Config) { c.Volumes[api.PoolDir] = killedResize{c.Volumes[api.PoolDir]} })
+	grown := *n.volume("data")
+	grown.SizeBytes = 2 * api.GiB
+	put(n.host, fsm.Volumes.Put, grown)
+	n.untilSize("data", 2*api.GiB)
+	if !n.listed() {
+		t.Fatal("the volume is not listed")
+	}
+	v := vm("web")
+	v.Disks = []api.Disk{{Name: "data", Volume: "data"}}
+	id := n.create(v)
+	n.onlyAfterResponse("the VM runs", func(v *fsm.View) bool { return fsm.Instances.Get(v, id).State == api.InstanceRunning })
+}
