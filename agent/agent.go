@@ -142,6 +142,8 @@ type Config struct {
 	SecretRead func(a api.Access)
 	// CheckMount returns why the NFS export of a pool is not usable on this node. It must not block; nil: nothing is checked.
 	CheckMount func(*api.Pool) error
+	// SharedLocks describes the mounts of shared pools, and finds their locks; nil: only the hypervisor notices a lock.
+	SharedLocks SharedLocks
 	// CheckUnlocked refuses a pool whose mount point waits for an encrypted disk. It must not block; nil: nothing is checked.
 	CheckUnlocked func(*api.Pool) error
 	// ReportEncryption updates the states of encryption in a report, and marks its locked pools; nil: they are unknown.

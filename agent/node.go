@@ -313,6 +313,7 @@ func (a *Agent) poolStatuses(ctx context.Context, view *fsm.View) []api.PoolStat
 			began := a.config.Clock()
 			out[i] = a.poolStatus(ctx, view, name)
 			a.spaces.take(began, fsm.Pools.Get(view, name), out[i])
+			out[i].Mount = describeMount(ctx, a, view, out[i])
 		})
 	}
 	all.Wait()
@@ -377,6 +378,9 @@ func nodeChanges(row *api.Node, report fsm.NodeReport) (free, other bool) {
 	for i, now := range report.Pools {
 		before := row.Pools[i]
 		if before.Pool != now.Pool || abs(before.TotalBytes-now.TotalBytes) > now.TotalBytes/freeChangeMin || before.Reason != now.Reason || before.Warning != now.Warning || before.Fences != now.Fences || before.FencesText != now.FencesText {
+			return false, true
+		}
+		if before.Mount != now.Mount {
 			return false, true
 		}
 		if abs(before.FreeBytes-now.FreeBytes) > now.TotalBytes/freeChangeMin {

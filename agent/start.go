@@ -86,6 +86,9 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	if err := a.mayStart(ctx, s); err != nil {
 		return err
 	}
+	if err := awaitLocks(ctx, a, s); err != nil {
+		return err
+	}
 	if err := awaitTurn(ctx, a, s); err != nil {
 		return err
 	}
@@ -135,6 +138,9 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	}
 	if errors.Is(err, errAgain) || isWaiting(err) {
 		return err
+	}
+	if errors.Is(err, plugins.ErrDiskLocked) {
+		return refusedLockWait(s)
 	}
 	if err != nil {
 		return fmt.Errorf("start VM: %w", err)

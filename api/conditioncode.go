@@ -90,6 +90,8 @@ const (
 	EventDSUnchecked         = "dnssec_ds_unchecked"
 	EventCopiesOnOneHost     = "copies_on_one_host"
 	EventPoolLocked          = "pool_locked"
+	EventPoolMountUnsafe     = "pool_mount_unsafe"
+	EventLocksNotRevocable   = "locks_not_revocable"
 )
 
 // Codes of safeguards that were never configured. They never fail, so they have no alert rule.
@@ -199,6 +201,8 @@ var conditionCodes = []ConditionCode{
 	{EventDSUnchecked, SeverityWarning, 0, 4, "", "The cluster was restored, so the DS record of a zone may belong to a lost key."},
 	{EventCopiesOnOneHost, SeverityWarning, 15 * time.Minute, 4, "", "The disks of a VM and all of its backups are on one host."},
 	{EventPoolLocked, SeverityCritical, time.Minute, 4, "", "A SAN pool cannot create, extend or release volumes."},
+	{EventPoolMountUnsafe, SeverityWarning, time.Minute, 6, "", "A node has mounted a shared pool in a way that can corrupt disks."},
+	{EventLocksNotRevocable, SeverityWarning, 5 * time.Minute, 6, "", "A pool has revoke_locks, but a failover would wait for its locks."},
 }
 
 // LookupConditionCode returns the zero value for an unknown code.

@@ -36,3 +36,11 @@ func (n *Node) PoolMount(pool string) PoolMount {
 	}
 	return PoolMount{}
 }
+
+// LockTest is the result of testing, on one node, how a failover would get past the file locks in a pool. It is not stored.
+type LockTest struct {
+	Node  string    `json:"node"`
+	Mount PoolMount `json:"mount,omitzero"` // as the node last reported it
+	// why the node's locks could not be revoked in a failover; empty: a throw-away client has proven that they can
+	Problem string `json:"problem,omitzero"`
+}

@@ -99,7 +99,12 @@ func (x *exchange) drill(in *vmInput) error {
 	if !fate.Survives {
 		return api.Errorf(api.CodeConflict, "would not be restarted if its node failed: %s", fate.Reason).On(api.KindVM, key)
 	}
-	return x.vmTask(in, api.TaskDrill, api.DrillArgs{To: fate.To, After: fate.After, Notice: fate.Notice})
+	args := api.DrillArgs{To: fate.To, After: fate.After, Notice: fate.Notice}
+	if view.ClusterVersion() >= fsm.Version6 {
+		args.LockWait = fate.LockWait
+		args.LockWaitUnknown = fate.LockWaitUnknown
+	}
+	return x.vmTask(in, api.TaskDrill, args)
 }
 
 // power sets what the user wants of the VM's power. A forced stop is a task,

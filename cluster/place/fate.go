@@ -13,6 +13,8 @@ type Pace struct {
 	Notice  time.Duration // from the loss of a host until its VMs may be placed, where the host has told no time of its own
 	Start   time.Duration // of one guest
 	PerNode int           // starts on one node at a time
+
+	MountsUnknown bool // nodes do not report yet how long shared directories keep their locks
 }
 
 // Fates tells what becomes of each VM that is to run on the nodes when they are
@@ -69,12 +71,13 @@ func (c *Cluster) Fates(lost []string, confirmed bool, pace Pace) []api.Fate {
 		if kept := api.Reword(g.vm.HostState()); kept != "" && !c.firmware[g.vm.ID] && standby == nil {
 			f.Reason += "; it starts there without " + kept + " (stored on " + f.From + ")"
 		}
-		notice := pace.notice(c.byName[f.From])
-		begin := notice
+		f.Notice = pace.notice(c.byName[f.From])
+		c.addLockWait(&f, g.vm, confirmed, pace)
+		begin := f.Notice + f.LockWait
 		if standby != nil {
-			begin += standby.Wait
+			begin = max(begin, f.Notice+standby.Wait)
 		}
-		f.To, f.Survives, f.Order, f.After, f.Notice = to.row.Name, true, len(out)+1, starts.add(g.vm, to, begin), notice
+		f.To, f.Survives, f.Order, f.After = to.row.Name, true, len(out)+1, starts.add(g.vm, to, begin)
 		out = append(out, f)
 	}, func() {})
 	return append(out, down...)

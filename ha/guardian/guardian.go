@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"runtime/debug"
 	"strings"
 	"time"
@@ -57,6 +58,9 @@ func Main(ctx context.Context, args []string, out io.WriteCloser, errOut io.Writ
 	}
 	if len(args) == 2 && args[0] == writebarrier.Word {
 		return writebarrier.Main(args[1])
+	}
+	if len(args) == 3 && args[0] == HeartbeatWord {
+		return beat(ctx, os.Stdin, args[1], args[2])
 	}
 	var s Settings
 	if len(args) != 1 || json.Unmarshal([]byte(args[0]), &s) != nil {

@@ -85,6 +85,9 @@ func OpenHypervisor(config Config) (*Hypervisor, error) {
 		}
 		h.watching.Go(h.watchCells)
 	}
+	if config.LockTime > 0 {
+		h.watching.Go(h.keepLocks)
+	}
 	config.Logger.Info("simulated hypervisor opened", "dir", config.Dir, "guests", len(ids))
 	return h, nil
 }
@@ -142,6 +145,9 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 		}
 		return api.Errorf(api.CodeConflict, "the domain is running with generation %d, not %d", old.Spec.Gen, spec.Gen).
 			On(api.KindVM, spec.Name).Do("stop it first")
+	}
+	if err := h.checkLocks(spec); err != nil {
+		return err
 	}
 	if err := h.takeName(spec.Name, spec.ID); err != nil {
 		return err

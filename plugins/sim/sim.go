@@ -51,6 +51,8 @@ type Config struct {
 	TransferTime time.Duration // that each disk takes in a migration, backup, replication round or restore; 0 means no time
 
 	MachineVersion string // the newest that the simulated QEMU has; empty: 10.0
+
+	LockTime time.Duration // for which the disks of a dead host's guests stay locked; 0: guests take no locks
 }
 
 func (c Config) withDefaults() (Config, error) {

@@ -99,6 +99,9 @@ func storageHints() map[string]kindHints {
 			"copies":        {label: "Concurrent copies"},
 			"overcommit":    {label: "Overcommit ratio"},
 
+			"revoke_locks": {label: "Fast failover: revoke NFS locks", when: "shared=*",
+				help: "HA VMs restart within seconds, instead of after the NFS server's lease of about 90 seconds. " +
+					"If the failed node was only cut off, its other VMs on that server must be restarted."},
 			"declared_encrypted": {label: "Declared encrypted"},
 		}},
 		"volume": {summary: "A volume is a virtual disk that can be attached to a VM.", common: "pool size_bytes image", fields: fieldHints{

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/share"
 )
 
 // planNotes warns of the obstacles to a failover that a plan introduces, unless one of its risks says the same.
@@ -113,6 +114,9 @@ func obstacles(view *fsm.View, vm *api.VM) (notes []api.Note) {
 			note.Hint += ", or add a standby"
 			notes = append(notes, note)
 		}
+	}
+	if unsafe, _ := share.UnsafeDisk(view, vm); unsafe != "" {
+		notes = append(notes, notReady("would not fail over safely: "+unsafe))
 	}
 	if vm.Placement.Node != "" {
 		notes = append(notes, notReady(cannot+"placement.node ties it to "+vm.Placement.Node))

@@ -15,6 +15,9 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 		if change.Kind != api.KindPool && change.Kind != api.KindBackupStore {
 			continue
 		}
+		if change.Kind == api.KindPool {
+			plan.Add(lockNotes(c, plan.After, fsm.Pools.Get(plan.Before, change.Key), fsm.Pools.Get(plan.After, change.Key))...)
+		}
 		add := func(note api.Note) { plan.Add(note.On(change.Kind, change.Key)) }
 		was := mount.SpecOf(fsm.ObjectOf(plan.Before, change.Kind, change.Key))
 		spec := mount.SpecOf(fsm.ObjectOf(plan.After, change.Kind, change.Key))

@@ -20,10 +20,12 @@ type Inspector interface {
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		Admit:     map[string]service.Admit{api.KindPool: admit, api.KindBackupStore: admit},
-		PlanNotes: planNotes,
-		Advise:    advise,
+		Admit:      map[string]service.Admit{api.KindPool: admit, api.KindBackupStore: admit},
+		PlanNotes:  planNotes,
+		Advise:     advise,
+		Conditions: map[string]service.Judge{api.KindPool: judgeMounts},
 		Routes: []service.Route{
+			lockTestRoute(),
 			statusRoute(api.KindPool, "/v1/pools/{name}/mounts", "Show which nodes have mounted the NFS export of a pool"),
 			statusRoute(api.KindBackupStore, "/v1/backup_stores/{name}/mounts", "Show which nodes have mounted the share of a store"),
 		},

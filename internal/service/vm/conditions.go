@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies"
+	"github.com/debvisor/debvisor/internal/service/share"
 	"github.com/debvisor/debvisor/internal/service/vm/lib/spareimage"
 )
 
@@ -127,6 +128,7 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 	c := r.Check(&vm.Meta, api.EventHANotReady)
 	unsaved := fsm.FirmwareUnsaved(r.View, vm)
 	image := imageOnlyOn(r, vm, i.Owner)
+	unsafe, mountedBy := share.UnsafeDisk(r.View, vm)
 	switch fate, simulated := f.fates[i.VM]; {
 	case !r.Reachable(i.Owner):
 		c.Unreported(i.Owner)
@@ -143,6 +145,8 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 			c.Because(api.KindNode, f.absent)
 		}
 		c.Manually("Start the voters that are down. With fewer than three voters, join another node or a witness.")
+	case unsafe != "":
+		c.Fail("vm %s would not fail over safely: %s", i.VM, unsafe).Manually(share.RemountAdvice, mountedBy)
 	case image != "" && starting(vm, i, r.Now) && !r.Alerting(c):
 		c.Unknown("vm %s cannot fail over until another node has copied its image %s", i.VM, image)
 	case image != "":

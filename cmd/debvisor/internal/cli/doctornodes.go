@@ -32,6 +32,9 @@ func (a *app) checkReports(ctx context.Context) (checks []check) {
 				if p.Reason != "" {
 					warn("pool "+p.Pool, n.Name+": "+p.Reason, next)
 				}
+				if p.Mount.Unsafe != "" {
+					warn("pool "+p.Pool, n.Name+": "+p.Mount.Unsafe, "for the repair, run: debvisor health")
+				}
 			}
 		}
 	}

@@ -28,7 +28,8 @@ lists past drills.
 A VM with a standby is shut down and promoted instead, and loses no writes.
 
 DURATION is the measured restart time. DOWNTIME adds the time that the cluster
-would need to detect a real failure. ESTIMATE is the simulated downtime.`,
+would need to detect a real failure, and that the storage would keep the failed
+host's locks. ESTIMATE is the simulated downtime.`,
 		Example: "  debvisor drill web db\n  debvisor drill",
 		Args:    cobra.ArbitraryArgs, ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, names []string) error {
@@ -132,12 +133,13 @@ func drillRow(now time.Time, t *api.Task) []string {
 	}
 	from, to, took, lost, foretold := "", "", "", "", ""
 	if args.After > 0 {
-		foretold = args.After.Round(100 * time.Millisecond).String()
+		foretold = downtimeText(args.After.Round(100*time.Millisecond), args.LockWaitUnknown)
 	}
 	if d := t.Drill; d != nil {
 		from, to = d.From, d.To
 		if d.Took > 0 {
-			took, lost = d.Took.Round(100*time.Millisecond).String(), (d.Took + args.Notice).Round(100*time.Millisecond).String()
+			took = d.Took.Round(100 * time.Millisecond).String()
+			lost = downtimeText((d.Took + args.Notice + args.LockWait).Round(100*time.Millisecond), args.LockWaitUnknown)
 		}
 	}
 	if t.Verb == api.TaskStandbyPromote { // it does not show the detection and the wait of a real failure

@@ -44,6 +44,14 @@ func missingParts() (missing []string) {
 // same number. The program lies in memory, so that no disk can hold it up. It returns only
 // when that is not possible.
 func becomeSupervisor(s guardian.Settings, env []string) error {
+	settings, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	return execEmbedded([]string{supervisorProgram, string(settings)}, env)
+}
+
+func execEmbedded(argv, env []string) error {
 	packed, err := embedded.ReadFile(embeddedSupervisor)
 	if errors.Is(err, fs.ErrNotExist) {
 		return errNotEmbedded
@@ -67,9 +75,5 @@ func becomeSupervisor(s guardian.Settings, env []string) error {
 	if _, err := io.Copy(f, io.LimitReader(program, embeddedMax)); err != nil {
 		return fmt.Errorf("unpack the supervisor: %w", err)
 	}
-	settings, err := json.Marshal(s)
-	if err != nil {
-		return err
-	}
-	return fmt.Errorf("start the supervisor: %w", unix.Exec(fmt.Sprintf("/proc/self/fd/%d", fd), []string{supervisorProgram, string(settings)}, env))
+	return fmt.Errorf("start the supervisor: %w", unix.Exec(fmt.Sprintf("/proc/self/fd/%d", fd), argv, env))
 }

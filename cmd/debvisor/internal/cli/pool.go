@@ -50,7 +50,7 @@ func (r *poolRow) note() string {
 		out = append(out, "in maintenance")
 	}
 	for _, m := range r.Measured {
-		if text := cmp.Or(m.Reason, m.Warning); text != "" {
+		if text := cmp.Or(m.Reason, m.Mount.Unsafe, m.Warning); text != "" {
 			out = append(out, m.Node+": "+text)
 		}
 	}
@@ -70,6 +70,7 @@ func pools() *noun[poolRow] {
 		{title: "SHARED", value: func(_ *app, p *poolRow) string { return yesNo(p.SeenByAll()) }},
 		{title: "LOCATION", wide: true, value: func(_ *app, p *poolRow) string { return cmp.Or(p.Place(), "(data directory)") }},
 		{title: "NFS", wide: true, value: func(_ *app, p *poolRow) string { return dash(p.NFS) }},
+		wideColumn("REVOKE LOCKS", func(p *poolRow) string { return yesNo(p.RevokeLocks) }),
 		{title: "DEVICE", wide: true, value: func(_ *app, p *poolRow) string { return dash(p.Device) }},
 		wideColumn("ENCRYPTION", (*poolRow).encryption),
 		{title: "NODES", value: func(_ *app, p *poolRow) string {

@@ -176,7 +176,7 @@ func addCommands(a *app, root *cobra.Command, only string) {
 		}
 	}
 	root.AddCommand(guardCommand(), simGuestCommand(), simWatchdogCommand(), hostHelperCommand(), manualCommand())
-	root.AddCommand(writeBarrierCommand())
+	root.AddCommand(writeBarrierCommand(), heartbeatCommand())
 }
 
 func finishRoot(a *app, root *cobra.Command) {

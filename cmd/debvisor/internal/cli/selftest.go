@@ -43,10 +43,10 @@ func selftestCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "selftest", Short: "Test KVM, pools, migration, backups and fencing",
 		Long: `Tests this cluster's hardware with temporary guests, and downloads nothing. It
-checks KVM, each pool on each node, the overlay and its MTU, live migration
-through every node, and a backup with its restore. The guests write data, and
-compare it after each step. It touches no other VM, and cleans up, also after
-Ctrl-C. It exits with status 1 if a check fails.
+checks KVM, each pool and its locks on each node, the overlay and its MTU, live
+migration through every node, and a backup with its restore. The guests write
+data, and compare it after each step. It touches no other VM, and cleans up,
+also after Ctrl-C. It exits with status 1 if a check fails.
 
 --fence runs another test instead: it lets the watchdog RESET a host, and times
 that. It needs a cluster administrator, and refuses a node that has any VM or
@@ -116,6 +116,7 @@ func (s *selftest) testCluster(ctx context.Context) error {
 	var first *testVM
 	for _, pool := range pools {
 		vm := s.testPool(ctx, &pool, nodes)
+		s.testLocks(ctx, &pool, nodes)
 		if vm == nil {
 			continue
 		}

@@ -31,6 +31,12 @@ func simGuestCommand() *cobra.Command {
 	return cmd
 }
 
+func heartbeatCommand() *cobra.Command {
+	cmd := linuxOnly("heartbeat DIR STALLED", "Keep a heartbeat in a shared pool")
+	cmd.Hidden = true
+	return cmd
+}
+
 func simWatchdogCommand() *cobra.Command {
 	cmd := linuxOnly("sim-watchdog DIR TIMEOUT", "Run the watchdog of a simulated host")
 	cmd.Hidden = true

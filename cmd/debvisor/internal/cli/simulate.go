@@ -48,11 +48,13 @@ func (a *app) showFates(fates []api.Fate) error {
 	}
 	t := table{titles: []string{"VM", "FROM", "TO", "DOWNTIME", "REASON"}, keep: []bool{false, true, true, true}, wrap: true}
 	runs, last := 0, time.Duration(0)
+	unknown := false
 	for _, f := range fates {
 		after := dash("")
 		if f.Survives {
 			runs, last = runs+1, max(last, f.After)
-			after = f.After.Round(time.Second).String()
+			after = downtimeText(f.After.Round(time.Second), f.LockWaitUnknown)
+			unknown = unknown || f.LockWaitUnknown
 		}
 		if f.Survives && f.Loss != nil {
 			f.Reason += "; loses up to " + api.TimeSpan(*f.Loss) + " of writes"
@@ -66,10 +68,18 @@ func (a *app) showFates(fates []api.Fate) error {
 	a.printf("%s", t.render(a.limit()))
 	text := fmt.Sprintf("%d of %d VMs would restart on other nodes", runs, len(fates))
 	if runs > 0 {
-		text += ", the last one after " + last.Round(time.Second).String()
+		text += ", the last one after " + downtimeText(last.Round(time.Second), unknown)
 	}
 	a.say(0, text)
 	return nil
+}
+
+// downtimeText marks a time that omits an unknown wait for the storage.
+func downtimeText(d time.Duration, lockWaitUnknown bool) string {
+	if lockWaitUnknown {
+		return "at least " + d.String()
+	}
+	return d.String()
 }
 
 func disarmCommand(a *app) *cobra.Command {

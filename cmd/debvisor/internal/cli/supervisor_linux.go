@@ -106,6 +106,20 @@ func writeBarrierCommand() *cobra.Command {
 	}
 }
 
+// heartbeatCommand shows an NFS server that this host is alive. It is for the agent alone.
+func heartbeatCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: guardian.HeartbeatWord + " DIR STALLED", Hidden: true, Short: "Keep a heartbeat in a shared pool",
+		Example: "  debvisor " + guardian.HeartbeatWord + " /srv/vms/heartbeats/ID /srv/vms/heartbeats/ID/stalled",
+		Args:    exactly("DIR", "STALLED"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			args = []string{guardian.HeartbeatWord, args[0], args[1]}
+			_ = execEmbedded(append([]string{"debvisor-heartbeat"}, args...), nil) // if it returns, the whole program does the work
+			return guardian.Main(cmd.Context(), args, os.Stdout, os.Stderr)
+		},
+	}
+}
+
 // simGuestCommand is a guarded guest of the simulator. It is for the agent alone.
 func simGuestCommand() *cobra.Command {
 	cmd := &cobra.Command{

@@ -140,6 +140,8 @@ type simMachine struct {
 	SANDir       string `hcl:"san_dir,optional"`       // directory of simulated SAN pools, the same for all nodes; default: not shared
 
 	MachineVersion string `hcl:"machine_version,optional"` // newest machine version of the simulated QEMU, e.g. "7.2"; default: 10.0
+
+	LockTime string `hcl:"lock_time,optional"` // time for which the disks of a dead node stay locked, as on NFS, e.g. "90s"
 }
 
 // DefaultConfig is the configuration of a node without a file and flags.
@@ -276,6 +278,7 @@ type simulated struct {
 	watchdog    time.Duration // 0: none
 
 	transferTime time.Duration
+	lockTime     time.Duration
 	sanDir       string
 
 	machineVersion string
@@ -299,6 +302,7 @@ func (c *Config) machine() (simulated, error) {
 		{"sim.boot_time", c.Sim.BootTime, &s.bootTime},
 		{"sim.copy_time", c.Sim.CopyTime, &s.copyTime},
 		{"sim.transfer_time", c.Sim.TransferTime, &s.transferTime},
+		{"sim.lock_time", c.Sim.LockTime, &s.lockTime},
 	} {
 		if *f.to, err = time.ParseDuration(cmp.Or(f.value, "0s")); err != nil || *f.to < 0 {
 			return simulated{}, api.Invalid(f.field, "invalid value %q", f.value).Allow(`a duration, e.g. "2s"`)

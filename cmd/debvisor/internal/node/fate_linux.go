@@ -21,16 +21,29 @@ const startGuess = 5 * time.Second
 func paceOf(view *fsm.View) place.Pace {
 	var took []time.Duration
 	for i := range fsm.Instances.All(view) {
+		if mayHaveWaitedForLocks(view, i) {
+			continue
+		}
 		if d := i.StartedAt.Sub(i.AssignedAt); i.State == api.InstanceRunning && i.Restarts == 0 && d > 0 && d < time.Minute {
 			took = append(took, d)
 		}
 	}
 	pace := place.Pace{Notice: timing.Default.Expiry, Start: startGuess, PerNode: recovery.StartsPerNodeMax}
+	pace.MountsUnknown = view.ClusterVersion() < fsm.Version6
 	if len(took) > 0 {
 		slices.Sort(took)
 		pace.Start = took[len(took)/2]
 	}
 	return pace
+}
+
+// mayHaveWaitedForLocks reports whether the last start of a VM may include a wait that the simulation counts separately.
+func mayHaveWaitedForLocks(view *fsm.View, i *api.Instance) bool {
+	if i.Recovered == nil {
+		return false
+	}
+	owner := fsm.Nodes.Get(view, i.Owner)
+	return owner != nil && slices.ContainsFunc(owner.Pools, func(p api.PoolStatus) bool { return p.Mount.FileSystem != "" })
 }
 
 // fates remembers what the loss of its host would do to each VM.

@@ -214,7 +214,7 @@ func (n *node) openSimulator() (*machine, error) {
 	config := sim.Config{
 		Dir: filepath.Join(n.config.DataDir, dirSimulator), ClusterID: n.server.ClusterID(),
 		CPUs: s.cpus, MemoryBytes: s.memoryBytes, BootTime: s.bootTime, CopyTime: s.copyTime, Logger: n.logger.Named("sim"),
-		TransferTime: s.transferTime, MachineVersion: s.machineVersion,
+		TransferTime: s.transferTime, MachineVersion: s.machineVersion, LockTime: s.lockTime,
 	}
 	if n.config.Accel == api.HypervisorXen {
 		config.Hypervisor = api.HypervisorXen

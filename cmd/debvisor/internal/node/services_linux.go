@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/audit"
 	"github.com/debvisor/debvisor/cluster/region"
+	"github.com/debvisor/debvisor/ha/guardian"
 	alertdaemon "github.com/debvisor/debvisor/internal/service/alert/daemon"
 	appdaemon "github.com/debvisor/debvisor/internal/service/app/daemon"
 	assistantdaemon "github.com/debvisor/debvisor/internal/service/assistant/daemon"
@@ -86,7 +87,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	systemd := n.process.Env("NOTIFY_SOCKET") != ""
 	hardware := hardwaredaemon.New(self, simulated && !systemd)
 	cephs := n.newCeph(self)
-	shares := sharedaemon.New(self, n.unitRunner())
+	shares := n.newShares(self)
 	backups := backupdaemon.New(self, backupdaemon.Config{
 		Guests: vms.Guests(), Secrets: secrets, PeerStore: recoverydaemon.PeerStore(regions), Shutdown: n.stopping,
 		ReadPeerStore: recoverydaemon.ReadPeerStore(regions),
@@ -152,6 +153,12 @@ func (n *node) newSecrets(self daemon.Node) *secretdaemon.Daemon {
 	config := secretdaemon.Config{Credentials: n.config.Credentials, Vaults: n.vaults, Audit: n.noteSecret}
 	n.secrets.Store(secretdaemon.New(self, config))
 	return n.secrets.Load()
+}
+
+func (n *node) newShares(self daemon.Node) *sharedaemon.Daemon {
+	machine, _ := n.config.machine() // Validate has checked it
+	return sharedaemon.New(self, sharedaemon.Config{Runner: n.unitRunner(), RunDir: n.config.RunDir,
+		HeartbeatProgram: ownProgram(guardian.HeartbeatWord), SimulatedLockTime: machine.lockTime})
 }
 
 func (n *node) newCeph(self daemon.Node) *hardwaredaemon.Ceph {

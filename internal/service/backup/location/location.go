@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/internal/lib/mounttable"
+	"github.com/debvisor/debvisor/internal/service/share/lib/netmount"
 )
 
 // Host is the machine that has the directory.
@@ -46,6 +47,9 @@ func (h Host) Check(path string) (problem string, unsafe bool) {
 		if pool := h.Pools[name]; within(target, pool) || within(pool, target) || within(path, pool) {
 			return fmt.Sprintf("%s overlaps with pool %s, so one failure can destroy both the VMs and their backups", path, name), false
 		}
+	}
+	if problem := (netmount.Mount{Entry: mount}).UnsafeForStores(); problem != "" {
+		return problem + "; mount it again without that option", false
 	}
 	if mount.Point == "/" && (within(target, "/mnt") || within(target, "/media")) {
 		return path + " is on the node's root file system; check whether a disk or share should be mounted there", false

@@ -4,6 +4,7 @@ package daemon
 import (
 	"context"
 	"os"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -13,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/internal/service/daemon"
+	"github.com/debvisor/debvisor/internal/service/share/locks"
 	"github.com/debvisor/debvisor/internal/service/share/mount"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -26,34 +28,57 @@ const (
 
 var inspectCall = nodecall.New[mount.Spec, mount.Report]("share-inspect", nodecall.AnyNode, reportBytesMax)
 
-// Daemon is the service on one node.
-type Daemon struct {
-	node    daemon.Node
-	mounter *mount.Mounter
-	synced  chan struct{} // closed once the replica is current
-	agent   agent.Node    // valid from then on
+// Config has the settings of the node.
+type Config struct {
+	Runner           plugins.Runner // nil: the node only checks the mounts that an administrator has set up
+	RunDir           string
+	HeartbeatProgram []string
+
+	SimulatedLockTime time.Duration // 0: the locks are those of the real file systems
 }
 
-// New returns a Daemon. Without a runner, it only checks the mounts that an administrator has set up.
-func New(node daemon.Node, runner plugins.Runner) *Daemon {
-	return &Daemon{node: node, synced: make(chan struct{}), mounter: &mount.Mounter{Node: node.Name, DataDir: node.DataDir,
-		Root: os.DirFS("/"), Runner: runner, Logger: node.Logger.Named("share"), Credential: node.Cluster.ShareCredential}}
+// Daemon is the service on one node.
+type Daemon struct {
+	node       daemon.Node
+	config     Config
+	locks      *locks.Engine
+	supervisor lastSupervisor
+	mounter    *mount.Mounter
+	synced     chan struct{} // closed once the replica is current
+	agent      agent.Node    // valid from then on
+}
+
+// New returns a Daemon.
+func New(node daemon.Node, config Config) *Daemon {
+	d := &Daemon{node: node, config: config, synced: make(chan struct{}), mounter: &mount.Mounter{Node: node.Name, DataDir: node.DataDir,
+		Root: os.DirFS("/"), Runner: config.Runner, Logger: node.Logger.Named("share"), Credential: node.Cluster.ShareCredential}}
+	d.locks = d.newLocks()
+	return d
 }
 
 // Service returns the parts that the node runs.
 func (d *Daemon) Service() daemon.Service {
-	s := daemon.Service{Backend: d, Calls: []nodecall.Handler{inspectCall.Handle(d.serveInspect)}}
+	s := daemon.Service{Backend: d, Calls: []nodecall.Handler{inspectCall.Handle(d.serveInspect), mountCall.Handle(d.serveMount),
+		lockTestCall.Handle(d.serveLockTest)}}
 	s.ConfigureAgent = func(c *agent.Config) {
 		c.CheckMount = func(p *api.Pool) error { return d.mounter.Check(mount.SpecOf(p)) }
+		d.supervisor.Supervisor = c.Supervisor
+		c.SharedLocks = d.locks
+		if d.config.SimulatedLockTime > 0 {
+			c.SharedLocks = simulatedLocks(d.config.SimulatedLockTime)
+		}
 	}
 	if d.mounter.Runner != nil {
 		s.Loops = []daemon.Loop{d.run}
-		s.Agent.Run = func(ctx context.Context, n agent.Node) error {
+	}
+	var once sync.Once // the loop starts again after a panic
+	s.Agent.Run = func(ctx context.Context, n agent.Node) error {
+		once.Do(func() {
 			d.agent = n
 			close(d.synced)
-			<-ctx.Done()
-			return nil
-		}
+		})
+		d.locks.Run(ctx, n)
+		return nil
 	}
 	return s
 }
@@ -111,22 +136,28 @@ func (d *Daemon) serveInspect(ctx context.Context, _ nodecall.Caller, spec mount
 
 // InspectShare implements share.Inspector.
 func (d *Daemon) InspectShare(ctx context.Context, spec mount.Spec, nodes []string) []mount.Report {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	return askAll(ctx, askTimeout, nodes, func(ctx context.Context, node string) mount.Report {
+		report, err := inspectCall.Ask(ctx, d.node.Calls, node, spec)
+		if err != nil {
+			report.MountStatus = api.MountStatus{State: api.MountUnknown, Problem: "the node does not answer"}
+		}
+		report.Node = node
+		return report
+	})
+}
+
+func askAll[T any](ctx context.Context, timeout time.Duration, nodes []string, ask func(ctx context.Context, node string) T) []T {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	reports := make([]mount.Report, len(nodes))
+	answers := make([]T, len(nodes))
 	var calls errgroup.Group
 	calls.SetLimit(askParallel)
 	for i, node := range nodes {
 		calls.Go(func() error {
-			report, err := inspectCall.Ask(ctx, d.node.Calls, node, spec)
-			if err != nil {
-				report.MountStatus = api.MountStatus{State: api.MountUnknown, Problem: "the node does not answer"}
-			}
-			report.Node = node
-			reports[i] = report
+			answers[i] = ask(ctx, node)
 			return nil
 		})
 	}
-	_ = calls.Wait() // a failure is in its report
-	return reports
+	_ = calls.Wait() // a failure is in its answer
+	return answers
 }

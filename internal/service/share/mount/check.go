@@ -6,22 +6,17 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/mounttable"
+	"github.com/debvisor/debvisor/internal/service/share/lib/netmount"
 )
 
 const lookTimeout = time.Second
 
-var (
-	errNotMounted = errors.New("it is not mounted")
-
-	// unsafeForPools are the options, as the kernel shows them, that fstab or nfsmount.conf may have set.
-	unsafeForPools = []string{"soft", "softerr", "nolock", "nocto", "local_lock=all", "local_lock=posix", "local_lock=flock"}
-)
+var errNotMounted = errors.New("it is not mounted")
 
 // Report is a node's answer about a share.
 type Report struct {
@@ -42,10 +37,9 @@ func (m *Mounter) verify(s Spec) error {
 	if !s.spelledAs(entry.Source) && !m.mountedByOwnUnit(s, entry) {
 		return fmt.Errorf("%s has %s mounted instead of %s", s.Point, entry.Source, s.Source)
 	}
-	for _, option := range entry.Options {
-		if s.Kind == api.KindPool && slices.Contains(unsafeForPools, option) {
-			return fmt.Errorf("%s is mounted with the unsafe option %s, from /etc/fstab or /etc/nfsmount.conf", s.Point, option)
-		}
+	option, _ := netmount.Mount{Entry: entry}.UnsafeOption()
+	if option != "" && s.Kind == api.KindPool {
+		return fmt.Errorf("%s is mounted with the unsafe option %s, from /etc/fstab or /etc/nfsmount.conf", s.Point, option)
 	}
 	return nil
 }

@@ -45,6 +45,7 @@ function newPool(fields: readonly Field[], chosen: unknown): Overrides {
     driver: { enum: [...new Set(['dir', 'nfs', ...(driver?.enum ?? [])])], titles: { ...driver?.titles, nfs: t.share.pool } },
     nfs: { when: { field: 'driver', values: ['nfs'] }, required: true },
     path: chosen === 'nfs' ? { ...t.share.mountPoint, when: undefined, common: false } : {},
+    revoke_locks: chosen === 'nfs' ? { when: undefined, common: true } : {},
   }
 }
 

@@ -46,7 +46,7 @@
 
 <Page title={t.title} fill base="/storage" tabs={storageTabs(pools.items.length, volumes.items.length)}>
   {#snippet actions()}
-    <CreateButton kind="pool" look="plain" label={inputs.share.addPool} preset={{ driver: 'nfs' }} />
+    <CreateButton kind="pool" look="plain" label={inputs.share.addPool} preset={{ driver: 'nfs', revoke_locks: true }} />
     <CreateButton kind="pool" />
   {/snippet}
   {#if pools.problem?.status === 403}

@@ -1,7 +1,7 @@
 <script lang="ts">
   import { act } from '$/act/act.svelte'
   import EditButton from '$/form/EditButton.svelte'
-  import { bytes } from '$/format'
+  import { bytes, duration } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Ref from '$/pages/Ref.svelte'
   import Button from '$/parts/Button.svelte'
@@ -20,7 +20,7 @@
   import PoolGraph from './PoolGraph.svelte'
   import VolumeTable from './VolumeTable.svelte'
   import { encryptionText } from './encryption'
-  import { spaceOf } from './space'
+  import { spaceOf, worryOf } from './space'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
 
@@ -33,6 +33,7 @@
   const replicas = follow('replica')
   const trashed = $derived(replicas.items.reduce((sum, one) => sum + (one.trashed && one.pool === name ? (one.used_bytes ?? 0) : 0), 0))
   const p = t.pool
+  const mount = $derived(space?.nodes.find((one) => one.status.mount)?.status.mount)
   const encryption = $derived.by(() => {
     if (pool?.declared_encrypted) return encryptionText('declared')
     const reports = space?.nodes ?? []
@@ -85,7 +86,7 @@
               {@const used = total - (one.status.free_bytes ?? 0)}
               <div>
                 <Meter label={one.node} {used} whole={total} text={p.of(bytes(used), bytes(total))} />
-                {#if one.status.reason || one.status.warning}<p class="worry"><State tone={one.status.reason ? 'bad' : 'warn'} text={one.status.reason || one.status.warning || ''} long /></p>{/if}
+                {#if worryOf(one.status)}<p class="worry"><State tone={one.status.reason ? 'bad' : 'warn'} text={worryOf(one.status)} long /></p>{/if}
               </div>
             {:else}
               <p class="soft">{p.waits}</p>
@@ -104,6 +105,8 @@
               { name: p.dataset, value: pool.zfs?.dataset, hidden: !pool.zfs },
               { name: p.nodes, show: members },
               { name: p.shared, value: '✓', hidden: !pool.shared && !pool.san },
+              { name: p.lockTimeout, value: mount?.lock_timeout_ns ? duration(mount.lock_timeout_ns / 1e9) : p.unknown, hidden: !mount },
+              { name: p.revokeLocks, value: '✓', hidden: !pool.revoke_locks },
               { name: encryptionTexts.title, value: encryption },
               { name: p.reserve, value: bytes(pool.reserve_bytes), hidden: !pool.reserve_bytes },
               { name: trashTexts.title, value: bytes(trashed), hidden: !trashed },

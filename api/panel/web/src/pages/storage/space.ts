@@ -13,6 +13,11 @@ export interface Space {
   worry: string // what is wrong with it, or about to be
 }
 
+/** worryOf is the most serious problem that a node reports of a pool; empty: none. */
+export function worryOf(status: Objects['PoolStatus']): string {
+  return status.reason || status.mount?.unsafe || status.warning || ''
+}
+
 /** spaceOf is how full a pool is. One that is shared is the same on every node, and counts once. */
 export function spaceOf(pool: Pool, nodes: readonly Node[]): Space {
   const space: Space = { total: 0, free: 0, nodes: [], tone: 'good', worry: '' }
@@ -29,14 +34,14 @@ export function spaceOf(pool: Pool, nodes: readonly Node[]): Space {
       space.total += total
       space.free += free
     }
-    const worry = status.reason || status.warning
+    const worry = worryOf(status)
     if (worry && space.tone !== 'bad') {
       space.tone = status.reason ? 'bad' : 'warn'
       space.worry = `${node.name}: ${worry}`
     }
   }
   // What all nodes say alike needs no name of one.
-  const [first, ...others] = space.nodes.map(({ status }) => status.reason || status.warning)
+  const [first, ...others] = space.nodes.map(({ status }) => worryOf(status))
   if (first && others.every((other) => other === first)) space.worry = first
   if (!space.nodes.length) space.tone = 'idle'
   space.nodes.sort((a, b) => a.node.localeCompare(b.node, 'en', { numeric: true }))

@@ -12,7 +12,8 @@ export async function fates(query: { tenant: string; vm: string } | { tenant: '*
 }
 
 /** fateOf says it in a few words. */
-export function fateOf({ survives, to = '', after_ns = 0, loss_ns }: Fate): { tone: Tone; text: string } {
+export function fateOf({ survives, to = '', after_ns = 0, loss_ns, lock_wait_unknown }: Fate): { tone: Tone; text: string } {
   const loss = loss_ns ? standbyTexts.losing(duration(loss_ns / 1e9)) : ''
-  return survives ? { tone: 'good', text: one.starts(to, duration(after_ns / 1e9)) + loss } : { tone: 'warn', text: one.staysDown }
+  const locks = lock_wait_unknown ? one.afterLocks : ''
+  return survives ? { tone: 'good', text: one.starts(to, duration(after_ns / 1e9)) + locks + loss } : { tone: 'warn', text: one.staysDown }
 }

@@ -60,6 +60,8 @@ export default {
   pool_filling: ['Pool space', 'Pool is filling up'],
   pool_full: ['Pool limit', 'Pool full'],
   pool_locked: ['SAN lock', 'SAN pool locked or in maintenance'],
+  pool_mount_unsafe: ['Pool mount', 'Pool is mounted unsafely'],
+  locks_not_revocable: ['Fast failover', 'Failover would wait for NFS locks'],
   pool_unavailable: ['Pool access', 'Pool unavailable'],
   quorum_lost: ['Quorum', 'Quorum lost'],
   quota_exceeded: ['Quota', 'Quota exceeded'],

@@ -98,6 +98,7 @@ export const one = {
   wanted: 'High availability',
   ifLost: (node: string) => `If ${node} fails`,
   starts: (node: string, after: string) => `Restarts on ${node} after about ${after}`,
+  afterLocks: ', plus an unknown wait for the storage',
   staysDown: 'Not restarted',
   os: 'Operating system',
   secureBoot: 'Secure Boot',
