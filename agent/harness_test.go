@@ -133,6 +133,7 @@ type host struct {
 
 	hv       *sim.Hypervisor
 	copyTime time.Duration
+	lockTime time.Duration
 	storage  *sim.Storage
 	network  *sim.Network
 	fetched  atomic.Int64
@@ -191,6 +192,7 @@ func one(t testing.TB, change ...func(*host)) *host {
 func (h *host) open() {
 	h.t.Helper()
 	config := sim.Config{Dir: filepath.Join(h.dir, "sim"), ClusterID: clusterID, CPUs: 64, MemoryBytes: 256 * api.GiB, BootTime: h.boot, CopyTime: h.copyTime}
+	config.LockTime = h.lockTime
 	var errs [3]error
 	h.hv, errs[0] = sim.OpenHypervisor(config)
 	h.storage, errs[1] = sim.OpenStorage(config)

@@ -43,6 +43,7 @@ func promises() []promise {
 		networkPromises(),
 		linkPromises(),
 		sanPromises(),
+		mountPromises(),
 		balancePromises(),
 		nodeSupportPromises(),
 		hardwarePromises(),

@@ -4,6 +4,7 @@ package mounttable
 import (
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -15,6 +16,15 @@ type Entry struct {
 	Type    string
 	Source  string
 	Options []string // of the file system
+}
+
+// sharedTypes are the network and cluster file systems.
+var sharedTypes = []string{"nfs", "nfs4", "cifs", "smb3", "ceph", "lustre", "gfs2", "ocfs2", "9p", "virtiofs", "fuse"}
+
+// Shared reports whether other hosts can use the file system too, so that its data and locks outlast this one.
+func (e Entry) Shared() bool {
+	family, _, _ := strings.Cut(e.Type, ".")
+	return slices.Contains(sharedTypes, family)
 }
 
 // Table lists mounts in the kernel's order.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/nfsrevoke"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -57,8 +56,7 @@ func judgeRevocation(r *service.Report, pool *api.Pool, node *api.Node) {
 		c.Unknown("pool %s is unsafe on %s", pool.Name, node.Name)
 	default:
 		c.Fail("a failover from %s would wait for its locks in pool %s: %s", node.Name, pool.Name, obstacle)
-		c.Manually("Remove that obstacle, or accept the wait and turn the option off.")
-		c.Repair(cmdline.New("pool set %s --revoke-locks=false", pool.Name))
+		c.Manually("Remove that obstacle. To accept the wait instead, turn off revoke_locks for the pool.")
 	}
 }
 

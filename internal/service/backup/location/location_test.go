@@ -16,6 +16,7 @@ const mountInfo = `1 1 0:1 / / rw - ext4 none rw
 4 1 0:4 / /var/tmp/disk rw - xfs none rw
 5 1 0:5 / /mnt/nas rw - nfs4 none rw
 6 1 0:6 / /srv/auto rw - autofs none rw
+7 1 0:7 / /mnt/soft rw - nfs4 none rw,soft
 `
 
 func TestDirectoriesThatLoseBackupsAreFound(t *testing.T) {
@@ -34,7 +35,7 @@ func TestDirectoriesThatLoseBackupsAreFound(t *testing.T) {
 		"/srv/backups": "ok ok", "/mnt/nas/b": "ok ok", "/var/tmp/disk/b": "ok ok", "/tmp/node/b": "ok ok", "/srv/unit2": "ok ok",
 		"/tmp/b": "unsafe ok", "/var/tmp": "unsafe ok", "/dev/b": "unsafe warning", link + "/new/b": "unsafe warning",
 		"/srv/usb disk/b": "unsafe unsafe", "/srv/unit": "unsafe unsafe", "/srv/auto/b": "unsafe unsafe",
-		"/mnt/other/b": "warning warning", "/srv/vms/b": "warning warning",
+		"/mnt/other/b": "warning warning", "/srv/vms/b": "warning warning", "/mnt/soft/b": "warning warning",
 	} {
 		var got []string
 		for _, host.Service = range []bool{true, false} {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,9 +19,6 @@ const (
 	slowServer = "a slow server causes I/O errors"
 	twoWriters = "two nodes could write to one file"
 )
-
-// sharedTypes are the file systems whose data and locks outlast the host that has them mounted.
-var sharedTypes = []string{"nfs", "nfs4", "cifs", "smb3", "ceph", "lustre", "gfs2", "ocfs2", "9p", "virtiofs", "fuse"}
 
 // unsafeOptions are spelled as the kernel shows them.
 var unsafeOptions = map[string]string{
@@ -47,12 +43,6 @@ type Mount struct {
 func Of(root fs.FS, path string) (Mount, error) {
 	table, err := mounttable.Read(root)
 	return Mount{Entry: table.Of(path), Root: root}, err
-}
-
-// Shared reports whether it is a network or cluster file system.
-func (m Mount) Shared() bool {
-	family, _, _ := strings.Cut(m.Type, ".")
-	return slices.Contains(sharedTypes, family)
 }
 
 // NFS reports whether it is any version of NFS.

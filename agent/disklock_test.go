@@ -1,0 +1,83 @@
+package agent_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// nfsLocks describes every shared pool as NFS, and counts the tries of a start.
+type nfsLocks struct {
+	locked atomic.Bool
+	tries  atomic.Int64
+}
+
+func (*nfsLocks) Describe(context.Context, *api.Pool) (api.PoolMount, error) {
+	return api.PoolMount{FileSystem: "nfs4", NFSClient: "client", LockTimeout: 90 * time.Second}, nil
+}
+
+func (l *nfsLocks) Locked(context.Context, *api.Pool, string, *api.Recovery) bool {
+	l.tries.Add(1)
+	return l.locked.Load()
+}
+
+func TestAFailoverWaitsForALockedDiskWithoutUsingRestartAttempts(t *testing.T) {
+	t.Parallel()
+	for _, foundBy := range []string{"the probe", "the hypervisor"} {
+		t.Run(foundBy, func(t *testing.T) {
+			t.Parallel()
+			_, hosts := newLog(t, "node1", "node2")
+			lost, survivor := hosts["node1"], hosts["node2"]
+			locks := &nfsLocks{}
+			for _, h := range hosts {
+				h.change = func(c *agent.Config) { c.SharedLocks = locks }
+				if foundBy == "the hypervisor" {
+					h.lockTime = time.Hour
+				}
+				h.start()
+			}
+			lost.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
+			path := t.TempDir()
+			put(lost, fsm.Pools.Put, api.Pool{Meta: api.Meta{Name: "nfs"}, Driver: api.PoolDir, Path: path, Shared: true})
+			v := vm("db")
+			v.Disks[0].Pool = "nfs"
+			v.Restart = &api.Restart{Attempts: 1}
+			id := lost.run(v)
+			held := func() []string {
+				files, _ := filepath.Glob(filepath.Join(path, "volumes", "*.lock-*"))
+				return files
+			}
+			lost.until("the disk is held", func(v *fsm.View) bool {
+				return fsm.Nodes.Get(v, lost.name).PoolMount("nfs").LockTimeout > 0 && (lost.lockTime == 0 || len(held()) > 0)
+			})
+			lost.end()
+			lost.log.off(t, lost.name)
+			locks.locked.Store(foundBy == "the probe")
+			before := locks.tries.Load()
+			survivor.assign(id)
+			survivor.until("it has tried three times", func(*fsm.View) bool { return locks.tries.Load() >= before+3 })
+			i := survivor.instance(id)
+			if i.State != api.InstanceStarting || !strings.Contains(i.Reason, "node1") || !strings.Contains(i.Reason, "90 s") {
+				t.Errorf("it is %s: %s", i.State, i.Reason)
+			}
+			locks.locked.Store(false)
+			for _, file := range held() {
+				if err := os.Chtimes(file, time.Time{}, time.Now().Add(-2*time.Hour)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			survivor.untilState(id, api.InstanceRunning)
+			if restarts := survivor.instance(id).Restarts; restarts != 0 {
+				t.Errorf("got %d restarts", restarts)
+			}
+		})
+	}
+}

@@ -1,0 +1,68 @@
+package health_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// mountOn has a node report the pool nas on NFS. edit may be nil.
+func mountOn(node string, edit func(*api.PoolMount)) func(*world) {
+	return func(w *world) {
+		mount := api.PoolMount{FileSystem: "nfs4", LockTimeout: 90 * time.Second, NFSClient: node, Heartbeat: true}
+		if edit != nil {
+			edit(&mount)
+		}
+		w.reportNode(node, func(r *fsm.NodeReport) {
+			for i := range r.Pools {
+				if r.Pools[i].Pool == "nas" {
+					r.Pools[i].Mount = mount
+				}
+			}
+		})
+	}
+}
+
+func setUpNFS(w *world) {
+	protectWeb(w)
+	w.must(fsm.Pools.Put(&api.Pool{Meta: named("nas"), Driver: api.PoolDir, Path: "/srv/nas", Shared: true, RevokeLocks: true}))
+	for node := range fsm.Nodes.All(w.view()) {
+		mountOn(node.Name, nil)(w)
+	}
+}
+
+func mountedUnsafely(node, problem string) fault {
+	return fault{problem, mountOn(node, func(m *api.PoolMount) { m.Unsafe = problem }), byHand("Drain node "+node, mountOn(node, nil))}
+}
+
+func mountPromises() []promise {
+	withDisk := func(w *world) {
+		setUpNFS(w)
+		w.noFailover = nil
+		w.must(fsm.Volumes.Put(&api.Volume{Meta: owned("data"), Pool: "nas", SizeBytes: api.GiB}))
+		w.editWeb(func(vm *api.VM) { vm.Disks = []api.Disk{{Name: "root", Volume: "data"}} })
+	}
+	repair := byHand("Remove that obstacle", mountOn("node2", nil))
+	return []promise{
+		{kind: api.KindPool, name: "nas", code: api.EventPoolMountUnsafe, setUp: setUpNFS, faults: []fault{
+			mountedUnsafely("node2", "NFS 3"), mountedUnsafely("node3", "soft")}},
+		{kind: api.KindVM, name: "web", code: api.EventHANotReady, setUp: withDisk, faults: []fault{mountedUnsafely("node3", "nolock")}},
+		{kind: api.KindPool, name: "nas", code: api.EventLocksNotRevocable, setUp: setUpNFS, faults: []fault{
+			{"two hosts with one name", mountOn("node2", func(m *api.PoolMount) { m.NFSClient = "node3" }), repair},
+			{"no heartbeat", mountOn("node2", func(m *api.PoolMount) { m.Heartbeat = false }), repair},
+		}},
+	}
+}
+
+func TestThePlanOfRevokeLocksStatesItsPrice(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must(fsm.Pools.Put(&api.Pool{Meta: named("nas"), Driver: api.PoolDir, Path: "/srv/nas", Shared: true}))
+	const price = "also those without HA"
+	w.wantNote(`PATCH pools/nas {"revoke_locks":true}`, price, true)
+	w.applyEdit(`PATCH pools/nas {"revoke_locks":true}`)
+	w.wantNote(`PATCH pools/nas {"copies":2}`, price, false)
+	w.expectStatus(400, "root", "PATCH", "/v1/pools/local", `{"revoke_locks":true}`)
+}
