@@ -102,3 +102,17 @@ func TestAHostRegistersOnlyAfterEveryRevocationHasEnded(t *testing.T) {
 		g.do(back)
 	}
 }
+
+func TestAnUnconfirmedRestoreRevokesNoLocks(t *testing.T) {
+	t.Parallel()
+	g := newOnNFS(t, nil)
+	g.restoreAsNode1()
+	g.addMember(12, "node2")
+	mount := api.PoolMount{FileSystem: "nfs4", NFSClient: "node2"}
+	g.do(fsm.ReportNode.Entry(fsm.NodeReport{Node: "node2", Epoch: 1, Pools: []api.PoolStatus{{Pool: fsm.DefaultPool, Mount: mount}}}))
+	g.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node2", Epoch: 1}))
+	begin := fsm.BeginRevocation.Entry(fsm.NodeRevocation{Node: "node2", Epoch: 1, Pool: fsm.DefaultPool, By: "node1", ByEpoch: 1})
+	if fsm.PendingRestore(g.f.Read()) == nil || g.propose(begin).Err == nil {
+		t.Error("the restore is confirmed, or the attempt was permitted")
+	}
+}
