@@ -377,21 +377,26 @@ func New(config Config) (*Agent, error) {
 	if config.Witness {
 		return a, nil
 	}
-	records, err := openRecords(filepath.Join(config.DataDir, "guests"))
-	if err != nil {
-		return nil, err
-	}
-	a.records = records
-	if err := trackWrites(a); err != nil {
+	if err := openGuestState(a); err != nil {
 		return nil, err
 	}
 	a.poolRecords = &poolrecord.Keeper{Node: recordedNode{Node{a}}}
 	a.diskRecords = diskrecord.Open(recordedNode{Node{a}})
 	a.networks.saved = loadProtection(filepath.Join(config.DataDir, protectionFile))
-	if a.asks, err = openAsks(records.root); err != nil {
-		return nil, err
-	}
 	return a, nil
+}
+
+// openGuestState reads what an earlier agent noted about its guests.
+func openGuestState(a *Agent) (err error) {
+	a.records, err = openRecords(filepath.Join(a.config.DataDir, "guests"))
+	if err != nil {
+		return err
+	}
+	a.asks, err = openAsks(a.records.root)
+	if err != nil {
+		return err
+	}
+	return trackWrites(a)
 }
 
 // Run works until ctx ends, and waits for everything that it started; guests
