@@ -46,6 +46,11 @@ func Aim(mutant string, try uint64) (Plan, bool) {
 		for _, kind := range []string{FaultIsolate, FaultSilent, FaultUnkillable} {
 			add(within(time.Second), kind, host, 20*time.Second)
 		}
+	case mutantNoBarrier:
+		p.Delay = 10 * time.Millisecond
+		for _, kind := range []string{FaultIsolate, FaultSilent, faultLateWrites} {
+			add(0, kind, host, 20*time.Second)
+		}
 	case "an empty cgroup is proof":
 		p.Delay, p.Slow = 10*time.Millisecond, 900
 		add(0, FaultKillSup, host, time.Second)

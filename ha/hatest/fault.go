@@ -344,6 +344,8 @@ func (w *world) strike(f Fault) {
 	case FaultUnkillable:
 		h.killable = false
 		w.at(f.For, &h.qemu, func() { h.killable = true })
+	case faultLateWrites:
+		w.stallWrites(h, f.For)
 	case FaultSilent:
 		h.answers = false
 		w.at(f.For, &h.qemu, func() { h.answers = true })

@@ -56,6 +56,8 @@ type host struct {
 	answers  bool          // false: guests do not answer
 	covered  time.Duration // until when its lease lasts, on its clock, as the log has it
 	troubled time.Duration // until when something kept it from ending its guests
+	stalled  bool          // writes outlive their processes
+	late     []*guest      // that were killed, and whose writes have yet to arrive
 }
 
 // guest is one run of a VM on a host.
@@ -139,6 +141,7 @@ func (w *world) crash(h *host, why string) {
 		w.result.VMs[g.vm].end(w.now, g)
 		w.closed(g)
 	}
+	w.landWrites(h)
 	h.on, h.still, h.guests, h.starting = false, false, nil, nil
 	w.die(&h.process)
 	w.die(&h.guardsA)
@@ -256,6 +259,8 @@ func (w *world) supervise(h *host, e supervisor.Event) {
 			})
 		case supervisor.Resume:
 			w.monitor(h, effect.VM, effect.Gen, func(g *guest) { w.resume(g) })
+		case supervisor.Drain:
+			w.drain(h, effect)
 		case supervisor.Kill:
 			w.count("kill")
 			w.at(w.between(time.Millisecond, 50*time.Millisecond), nil, func() { w.kill(h, vmOf(effect.VM), effect.Gen) })
@@ -350,6 +355,7 @@ func (w *world) kill(h *host, vm int, gen uint64) {
 	}
 	if g != nil {
 		w.end(g, "killed")
+		w.leaveWrite(h, g)
 	}
 	w.at(w.between(0, 5*time.Millisecond), &h.guardsA, func() {
 		w.supervise(h, supervisor.Gone{VM: vmID(vm), Gen: gen, Existed: g != nil})

@@ -60,6 +60,7 @@ func Mutants() []string {
 		"a late word that a host is off counts",
 		"a late assignment counts",
 		"an assignment to an epoch that has ended counts",
+		mutantNoBarrier,
 	}
 }
 
