@@ -68,6 +68,7 @@ type supervisedHost struct {
 	beats   string
 	dog     dog
 	cells   supervise.Cells
+	barrier []string
 	halt    func()                                // ends the supervisor in order
 	volumes func(plugins.Volumes) plugins.Volumes // replaces those of pools that are directories; nil: nothing does
 	ended   chan struct{}
@@ -138,7 +139,7 @@ func (s *supervisedHost) supervise() {
 	deadline := time.Now().Add(patience)
 	for { // the lock of the one before goes with its last descriptor
 		process, err = supervise.New(supervise.Config{Dir: s.memory, Times: timing.Default, Cells: s.cells, Log: slog.New(slog.DiscardHandler),
-			Watchdog: func() (supervise.Watchdog, error) { return &s.dog, nil }})
+			Watchdog: func() (supervise.Watchdog, error) { return &s.dog, nil }, Barrier: s.barrier})
 		if err == nil || time.Now().After(deadline) {
 			break
 		}

@@ -12,6 +12,8 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/ha/supervise"
+	"github.com/debvisor/debvisor/ha/supervisor"
 	"github.com/debvisor/debvisor/internal/lib/writebarrier"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -26,21 +28,37 @@ type nas struct {
 func newNAS(t *testing.T, change ...func(*agent.Config)) *nas {
 	t.Helper()
 	n := &nas{path: t.TempDir(), runDir: t.TempDir()}
-	mounts := fstest.MapFS{"proc/self/mountinfo": {Data: []byte("30 1 0:52 / " + n.path + " rw - nfs4 nas:/ rw\n")}}
-	barrier := []string{"sh", "-c", `until test -e "$0/responds"; do sleep 0.02; done`, n.runDir}
 	n.host = one(t, func(h *host) {
-		h.change = func(c *agent.Config) {
-			c.Writes = agent.WriteBarrier{Dir: n.runDir, Program: barrier, Root: mounts}
-			for _, f := range change {
-				f(c)
-			}
-		}
+		n.host = h
+		n.mount(change...)
 	})
+	n.createPool()
+	return n
+}
+
+func (n *nas) barrier() []string {
+	return []string{"sh", "-c", `until test -e "$0/responds"; do sleep 0.02; done`, n.runDir}
+}
+
+// mount shows the pool's directory to the next agents as an NFS mount.
+func (n *nas) mount(change ...func(*agent.Config)) {
+	mounts := fstest.MapFS{"proc/self/mountinfo": {Data: []byte("30 1 0:52 / " + n.path + " rw - nfs4 nas:/ rw\n")}}
+	if n.change != nil {
+		change = append(change, n.change)
+	}
+	n.change = func(c *agent.Config) {
+		c.Writes = agent.WriteBarrier{Dir: n.runDir, Program: n.barrier(), Root: mounts}
+		for _, f := range change {
+			f(c)
+		}
+	}
+}
+
+func (n *nas) createPool() {
 	put(n.host, fsm.Pools.Put, api.Pool{Meta: api.Meta{Name: "nfs"}, Driver: api.PoolDir, Path: n.path, Shared: true})
 	put(n.host, fsm.Volumes.Put, api.Volume{Meta: api.Meta{Name: "data", Tenant: api.DefaultTenant}, Pool: "nfs", SizeBytes: api.GiB,
 		Node: n.name})
 	n.untilSize("data", api.GiB)
-	return n
 }
 
 func (n *nas) respond() {
@@ -65,9 +83,8 @@ func (n *nas) listed() bool {
 }
 
 // stopped runs a VM on the volume, and stops it.
-func (n *nas) stopped() (id string) {
+func (n *nas) stopped(v api.VM) (id string) {
 	n.t.Helper()
-	v := vm("web")
 	v.Disks = []api.Disk{{Name: "data", Volume: "data"}}
 	id = n.run(v)
 	if !n.listed() {
@@ -82,7 +99,7 @@ func (n *nas) stopped() (id string) {
 func (n *nas) onlyAfterResponse(what string, happened func(*fsm.View) bool) {
 	n.t.Helper()
 	n.end()
-	n.start()
+	n.launch()
 	<-time.After(time.Second)
 	if happened(n.log.f.Read()) {
 		n.t.Fatalf("%s although a write is outstanding", what)
@@ -94,7 +111,7 @@ func (n *nas) onlyAfterResponse(what string, happened func(*fsm.View) bool) {
 func TestAStoppedVMStaysOnItsNodeWhileAWriteIsOutstanding(t *testing.T) {
 	t.Parallel()
 	n := newNAS(t)
-	id := n.stopped()
+	id := n.stopped(vm("web"))
 	n.log.must(t, fsm.ScheduleNode.Entry(fsm.NodeSchedule{Node: n.name, Unschedulable: true}))
 	n.onlyAfterResponse("it leaves the node", func(v *fsm.View) bool { return fsm.Instances.Get(v, id).Owner == "" })
 	if n.listed() {
@@ -105,7 +122,7 @@ func TestAStoppedVMStaysOnItsNodeWhileAWriteIsOutstanding(t *testing.T) {
 func TestADetachedDiskStaysReservedWhileAWriteIsOutstanding(t *testing.T) {
 	t.Parallel()
 	n := newNAS(t)
-	id := n.stopped()
+	id := n.stopped(vm("web"))
 	edited := *n.vm("web")
 	edited.Disks = nil
 	put(n.host, fsm.VMs.Put, edited)
@@ -115,7 +132,7 @@ func TestADetachedDiskStaysReservedWhileAWriteIsOutstanding(t *testing.T) {
 func TestADeletedVMKeepsItsDiskWhileAWriteIsOutstanding(t *testing.T) {
 	t.Parallel()
 	n := newNAS(t)
-	id := n.stopped()
+	id := n.stopped(vm("web"))
 	n.drop("web")
 	n.onlyAfterResponse("the VM is forgotten", func(v *fsm.View) bool { return fsm.Instances.Get(v, id) == nil })
 }
@@ -155,4 +172,29 @@ func TestAVMWaitsForTheWritesOfAKilledProgram(t *testing.T) {
 	v.Disks = []api.Disk{{Name: "data", Volume: "data"}}
 	id := n.create(v)
 	n.onlyAfterResponse("the VM runs", func(v *fsm.View) bool { return fsm.Instances.Get(v, id).State == api.InstanceRunning })
+}
+
+func TestTheSupervisorGuardsAStoppedVMWhileAWriteIsOutstanding(t *testing.T) {
+	t.Parallel()
+	_, hosts := newLog(t, "node1", "node2")
+	n := &nas{host: hosts["node1"], path: t.TempDir()}
+	s := supervised(t, n.host, t.TempDir())
+	n.runDir = s.memory
+	s.halt()
+	s.barrier = n.barrier()
+	s.supervise()
+	n.mount()
+	n.start()
+	n.createPool()
+	id := n.stopped(leased("web"))
+	guards := func() []supervisor.Leftover {
+		guests, _, _ := supervise.Guarded(s.memory)
+		return guests
+	}
+	n.until("the supervisor waits", func(*fsm.View) bool { g := guards(); return len(g) == 1 && g[0].Draining })
+	n.power("web", api.PowerOn)
+	n.onlyAfterResponse("it runs again", func(v *fsm.View) bool { return fsm.Instances.Get(v, id).State == api.InstanceRunning })
+	if g := guards(); len(g) != 1 || g[0].Draining || !n.listed() {
+		t.Errorf("the new guest is not guarded and listed: %+v", g)
+	}
 }
