@@ -46,11 +46,6 @@ func Aim(mutant string, try uint64) (Plan, bool) {
 		for _, kind := range []string{FaultIsolate, FaultSilent, FaultUnkillable} {
 			add(within(time.Second), kind, host, 20*time.Second)
 		}
-	case mutantNoBarrier:
-		p.Delay = 10 * time.Millisecond
-		for _, kind := range []string{FaultIsolate, FaultSilent, faultLateWrites} {
-			add(0, kind, host, 20*time.Second)
-		}
 	case "an empty cgroup is proof":
 		p.Delay, p.Slow = 10*time.Millisecond, 900
 		add(0, FaultKillSup, host, time.Second)
@@ -120,6 +115,11 @@ func aimAtFreezes(p *Plan, host int, within func(time.Duration) time.Duration, a
 // aimAtLeaves stops a node in order, has an operator say that it is off, or switches failover off. It is false when the mutant is not about that.
 func aimAtLeaves(p *Plan, host int, within func(time.Duration) time.Duration, add func(after time.Duration, kind string, host int, length time.Duration)) bool {
 	switch p.Mutant {
+	case mutantNoBarrier:
+		p.Delay = 10 * time.Millisecond
+		for _, kind := range []string{FaultIsolate, FaultSilent, faultLateWrites} {
+			add(0, kind, host, 20*time.Second)
+		}
 	case "an epoch is released before its guests are gone":
 		add(0, FaultUnkillable, host, 4*time.Second)
 		add(time.Second, FaultStop, host, 20*time.Second)

@@ -344,8 +344,6 @@ func (w *world) strike(f Fault) {
 	case FaultUnkillable:
 		h.killable = false
 		w.at(f.For, &h.qemu, func() { h.killable = true })
-	case faultLateWrites:
-		w.stallWrites(h, f.For)
 	case FaultSilent:
 		h.answers = false
 		w.at(f.For, &h.qemu, func() { h.answers = true })
@@ -363,6 +361,8 @@ func (w *world) operate(h *host, f Fault) {
 	switch f.Kind {
 	case FaultJob:
 		w.jobs(h, f.For)
+	case faultLateWrites:
+		w.stallWrites(h, f.For)
 	case FaultOff:
 		w.switchOff(h, "somebody switches it off", f.For)
 	case FaultStop, FaultHalt:
