@@ -361,6 +361,8 @@ func (w *world) operate(h *host, f Fault) {
 	switch f.Kind {
 	case FaultJob:
 		w.jobs(h, f.For)
+	case faultLateWrites:
+		w.stallWrites(h, f.For)
 	case FaultOff:
 		w.switchOff(h, "somebody switches it off", f.For)
 	case FaultStop, FaultHalt:
