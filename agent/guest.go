@@ -29,6 +29,7 @@ type guest struct {
 	revision  uint64    // of the VM and …
 	gen       uint64    // … gen that notBefore is about: a change of either ends the wait
 	failure   string    // of the last start
+	unstarted bool      // the last start has failed or waits, so a listing from its time may show a guest that never ran
 	startedAt time.Time // of the guest that runs
 	seenAt    time.Time // when that was noticed
 	reason    string    // that goes with it

@@ -20,8 +20,7 @@ const (
 	unreachablePrefix = "the hypervisor cannot be reached: "
 	driftSelfOff      = "power: desired on, but the guest shut itself down; it stays off until you run: debvisor vm start NAME"
 	driftPaused       = "state: desired running, but paused outside debvisor; resume it with: debvisor vm resume NAME"
-	reasonShutdown    = "shutdown"    // as every hypervisor names a guest's own end
-	reasonStartingUp  = "starting up" // libvirt lists a domain as paused until its start is complete
+	reasonShutdown    = "shutdown" // as every hypervisor names a guest's own end
 	reasonUnknown     = "unknown"
 )
 
@@ -85,6 +84,8 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 	}
 	s.guest = a.guests.of(id)
 	switch {
+	case s.guest.unstarted && s.executing():
+		return verdict{err: relistAfterStart(ctx, a, s)}
 	case s.vm == nil:
 		return verdict{err: a.endGuest(ctx, j, s)}
 	case s.row.Adopting:
@@ -383,6 +384,9 @@ func (a *Agent) runGuest(ctx context.Context, j job, s *sight) verdict {
 			return verdict{err: err}
 		}
 	}
+	if s.startingUp() {
+		return awaitStartUp(ctx, a, s)
+	}
 	for _, t := range a.tasksFor(s, api.TaskRestart) {
 		if busy, err := a.restart(ctx, j, s, t); busy || err != nil {
 			return verdict{err: err}
@@ -426,7 +430,9 @@ func (a *Agent) runGuest(ctx context.Context, j job, s *sight) verdict {
 	if left := s.guest.waitLeft(s.row, s.vm, now); left > 0 {
 		return verdict{after: left}
 	}
-	return a.startGuest(ctx, s)
+	v := a.startGuest(ctx, s)
+	s.guest.unstarted = !errors.Is(v.err, errAgain)
+	return v
 }
 
 // shutItselfDown reports whether the guest ended from the inside and nobody
@@ -522,7 +528,7 @@ func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 			r.Reason += ": " + pausedForBackup
 		case waitsForSpace(s):
 			r.Reason += ": " + pausedForSpace
-		case d.Reason != reasonStartingUp: // foreign text: libvirt
+		default:
 			r.Drift = append(r.Drift, driftPaused)
 		}
 	}

@@ -84,7 +84,7 @@ func TestASlowStartIsNoDrift(t *testing.T) {
 	if err := h.hv.Pause(id); err != nil {
 		t.Fatal(err)
 	}
-	h.untilState(id, api.InstancePaused)
+	h.untilState(id, api.InstanceStarting)
 	if i := h.instance(id); i.Reason != "starting up" || len(i.Drift) > 0 {
 		t.Errorf("the reason is %q, and the drift %q", i.Reason, i.Drift)
 	}

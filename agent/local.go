@@ -211,7 +211,7 @@ func (a *Agent) heed(s *sight) error {
 	if !s.guest.heeded.Equal(s.ask.At) {
 		s.guest.heeded, s.guest.notBefore, s.guest.ends = s.ask.At, time.Time{}, 0
 	}
-	if s.ask.Started || !s.vm.On() || !s.executing() || s.domain.StartedAt.Equal(s.ask.From) {
+	if s.ask.Started || !s.vm.On() || !s.executing() || s.startingUp() || s.domain.StartedAt.Equal(s.ask.From) {
 		return nil
 	}
 	s.ask.Started = true

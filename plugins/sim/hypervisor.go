@@ -29,6 +29,8 @@ type Hypervisor struct {
 	records *drawer
 	kept    *drawer // guests that were left here, as they were before they came back
 
+	earlyExit atomic.Pointer[earlyExit] // see FailStarts
+
 	mu       sync.Mutex // guards all below
 	domains  map[string]*domain
 	names    map[string]string // name to ID of who took it last
@@ -158,6 +160,9 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 	r.MachineType = h.machineType(spec)
 	if spec.Paused {
 		r.State, r.Reason = api.InstancePaused, "it was started paused"
+	}
+	if err := h.exitEarly(ctx, d, r); err != nil {
+		return err
 	}
 	if spec.Guarded {
 		if err := h.spawn(ctx, spec); err != nil {
