@@ -92,6 +92,7 @@ const (
 	EventPoolLocked          = "pool_locked"
 	EventPoolMountUnsafe     = "pool_mount_unsafe"
 	EventLocksNotRevocable   = "locks_not_revocable"
+	EventVMLocksLost         = "vm_locks_lost"
 )
 
 // Codes of safeguards that were never configured. They never fail, so they have no alert rule.
@@ -203,6 +204,7 @@ var conditionCodes = []ConditionCode{
 	{EventPoolLocked, SeverityCritical, time.Minute, 4, "", "A SAN pool cannot create, extend or release volumes."},
 	{EventPoolMountUnsafe, SeverityWarning, time.Minute, 6, "", "A node has mounted a shared pool in a way that can corrupt disks."},
 	{EventLocksNotRevocable, SeverityWarning, 5 * time.Minute, 6, "", "A pool has revoke_locks, but a failover would wait for its locks."},
+	{EventVMLocksLost, SeverityCritical, 0, 6, "", "An NFS server has dropped the locks of a VM, which cannot use its disks any more."},
 }
 
 // LookupConditionCode returns the zero value for an unknown code.

@@ -68,6 +68,9 @@ type Instance struct {
 	MachineType string   `json:"machine_type,omitzero" since:"5"` // QEMU machine type of the running guest, e.g. pc-q35-7.2
 	CPUFeatures []string `json:"cpu_features,omitzero" since:"5"` // optional features that the running guest has besides its CPU model
 
+	// an NFS server has dropped the guest's locks, so its disks fail until the VM is restarted
+	LocksLost bool `json:"locks_lost,omitzero" since:"6"`
+
 	Pause    *Pause `json:"pause,omitzero" since:"2"`    // set while a user has paused the VM
 	Resuming bool   `json:"resuming,omitzero" since:"2"` // a user has resumed the VM, and its node still reports it as paused
 	Sleeping bool   `json:"sleeping,omitzero" since:"4"` // the VM is paused because its guest has suspended itself to RAM

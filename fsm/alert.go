@@ -119,14 +119,28 @@ func AllAlertRules(r Reader) []*api.AlertRule {
 type AlertChanges struct {
 	Fire    []api.Alert `json:"fire,omitzero"`    // without name, state, times and deliveries
 	Resolve []string    `json:"resolve,omitzero"` // names
+
+	Update []AlertUpdate `json:"update,omitzero" since:"6"`
 }
 
-// ChangeAlerts fires and resolves alerts. A subject that already fires is not fired again.
+// AlertUpdate replaces the text of a firing alert. It causes no message.
+type AlertUpdate struct {
+	Name    string   `json:"name"`
+	Summary string   `json:"summary"`
+	Objects []string `json:"objects,omitzero"` // that the summary names
+}
+
+// ChangeAlerts fires, updates and resolves alerts. A subject that already fires is not fired again.
 var ChangeAlerts = effect("alert.change", func(tx *Tx, in AlertChanges) *api.Error {
 	before := len(tx.changes)
 	for _, name := range in.Resolve {
 		if a := Alerts.Get(tx, name); a != nil && a.State == api.AlertFiring {
 			resolveAlert(tx, *a)
+		}
+	}
+	for _, update := range in.Update {
+		if err := updateAlert(tx, update); err != nil {
+			return err
 		}
 	}
 	firing, perRule := map[[2]string]bool{}, map[string]int{}
@@ -158,6 +172,21 @@ var ChangeAlerts = effect("alert.change", func(tx *Tx, in AlertChanges) *api.Err
 	trimAlerts(tx)
 	return nil
 }).from(2)
+
+func updateAlert(tx *Tx, in AlertUpdate) *api.Error {
+	have := Alerts.Get(tx, in.Name)
+	if have == nil || have.State != api.AlertFiring {
+		return nil
+	}
+	a := *have
+	a.Summary = in.Summary
+	a.Objects = in.Objects
+	if err := a.Validate(); err != nil {
+		return api.AsError(err)
+	}
+	Alerts.put(tx, a)
+	return nil
+}
 
 func resolveAlert(tx *Tx, a api.Alert) *api.Alert {
 	a.Muted = mutedWhenResolved(tx, &a)

@@ -26,7 +26,11 @@ func alertMakers() map[string]func(*Generator) fsm.Entry {
 			node := g.node()
 			a := api.Alert{Meta: api.Meta{Labels: pick(g, g.labels(), map[string]string{"event": api.EventNodeDown, "node": node})},
 				Rule: g.name("rule", 2), Subject: g.name("s", 3), Kind: api.KindNode, Object: node, Severity: pick(g, "info", "critical", "loud")}
-			return fsm.ChangeAlerts.Entry(fsm.AlertChanges{Fire: []api.Alert{a}, Resolve: pick(g, nil, []string{nameOf(g, fsm.Alerts)})})
+			changes := fsm.AlertChanges{Fire: []api.Alert{a}, Resolve: pick(g, nil, []string{nameOf(g, fsm.Alerts)})}
+			if g.view.ClusterVersion() >= fsm.Version6 && g.chance(2) {
+				changes.Update = []fsm.AlertUpdate{{Name: nameOf(g, fsm.Alerts), Summary: g.text()}}
+			}
+			return fsm.ChangeAlerts.Entry(changes)
 		},
 		fsm.RecordDelivery.Op(): func(g *Generator) fsm.Entry {
 			return fsm.RecordDelivery.Entry(fsm.Delivery{Receiver: nameOf(g, fsm.Receivers), Error: pick(g, "", "", "down"), Route: "route",

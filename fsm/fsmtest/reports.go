@@ -319,7 +319,7 @@ func (g *Generator) reportInstance() fsm.Entry {
 	return fsm.ReportInstance.Entry(fsm.InstanceReport{VM: i.Name, Gen: g.revision(i.Gen), Node: i.Owner, Epoch: epoch,
 		State: pick(g, api.InstanceRunning, api.InstanceStopped, api.InstanceStarting, "dancing"), Reason: g.text(), Addresses: []string{"10.0.0.1"},
 		StartedAt: g.now, Restarts: uint64(g.source.IntN(3)), Drift: pick(g, nil, []string{g.text()}), AsAdopted: g.chance(10), GaveUp: g.gaveUp(i.Name), DisksOf: g.disksOf(i.Name),
-		Turn: pick(g, 0, i.Told.Turn+1, i.Told.Turn+1, i.Told.Turn/2)})
+		Turn: pick(g, 0, i.Told.Turn+1, i.Told.Turn+1, i.Told.Turn/2), LocksLost: g.view.ClusterVersion() >= fsm.Version6 && g.chance(10)})
 }
 
 // disksOf is at times the revision of the VM, as a node says whose guest has no disk besides.
