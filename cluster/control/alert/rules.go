@@ -167,6 +167,9 @@ func (p *pass) apply(rule *api.AlertRule, result analysis.Evaluation) {
 			p.resolve(a)
 			delete(firing, subject)
 		}
+		if a := firing[subject]; a != nil && o.State == analysis.Active {
+			p.update(rule, a, o)
+		}
 		if states[subject] = o.State; o.State != analysis.Active || firing[subject] != nil || !p.held(rule, subject, wait) {
 			continue
 		}
@@ -204,6 +207,22 @@ func (p *pass) fire(rule *api.AlertRule, subject string, o analysis.Observation)
 		c := p.batch(len(encoded))
 		c.Fire = append(c.Fire, a)
 	}
+}
+
+// update keeps the report on a failover current. Other alerts keep their first text, whose times and figures would change in
+// every pass.
+func (p *pass) update(rule *api.AlertRule, a *api.Alert, o analysis.Observation) {
+	if rule.Event != api.EventVMsFailedOver || p.view.ClusterVersion() < fsm.Version6 {
+		return
+	}
+	current := p.alertOf(rule, a.Subject, o)
+	if current.Summary == a.Summary {
+		return
+	}
+	update := fsm.AlertUpdate{Name: a.Name, Summary: current.Summary, Objects: current.Objects}
+	encoded, _ := json.Marshal(update) // only text
+	c := p.batch(len(encoded))
+	c.Update = append(c.Update, update)
 }
 
 // held notes that a condition holds now, and reports whether it has done so for wait.

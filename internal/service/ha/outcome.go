@@ -14,21 +14,22 @@ import (
 
 // Limits of the report on a failover.
 const (
-	settleMax       = 2 * time.Minute  // for which it waits for VMs that are still starting
-	reportMax       = 10 * time.Minute // for which it waits for its alert if the node is back
+	settleMax       = 2 * time.Minute  // for which it waits for VMs that are still starting, once the lost node's locks have expired
+	reportMax       = 10 * time.Minute // likewise, for which it waits for its alert if the node is back
 	outcomeBytesMax = api.TextLengthMax - 200
 )
 
 // outcome is what became of one VM of a lost node.
 type outcome struct {
-	vm      string // key
-	text    string
-	down    bool
-	pending bool // it may still start
+	vm   string // key
+	text string
+	down bool
+	wait time.Duration // from the loss of the node, for which it may still start
 }
 
 // failover is the last loss of one node.
 type failover struct {
+	node     *api.Node
 	since    time.Time
 	outcomes []outcome
 }
@@ -43,11 +44,15 @@ func judgeFailovers(r *service.Report) {
 	}
 	for node := range fsm.Nodes.All(r.View) {
 		f := lastFailover(r, node, displaced[node.Name])
-		if f == nil || node.Lease == api.NodeLive && reported(r.View, node, f.since) {
+		if f == nil {
+			continue
+		}
+		alerted := reported(r.View, node, f.since)
+		if alerted && node.Lease == api.NodeLive {
 			continue
 		}
 		c := r.Check(&node.Meta, api.EventVMsFailedOver).Because(api.KindNode, node.Name)
-		if r.Now.Sub(f.since) < settleMax && slices.ContainsFunc(f.outcomes, func(o outcome) bool { return o.pending }) {
+		if !alerted && slices.ContainsFunc(f.outcomes, func(o outcome) bool { return o.wait > 0 && r.Now.Sub(f.since) < o.wait }) {
 			c.Unknown("the VMs of node %s are failing over", node.Name)
 			continue
 		}
@@ -62,14 +67,15 @@ func lossOf(i *api.Instance) *api.Recovery { return cmp.Or(i.Recovery, i.Recover
 
 // lastFailover returns nil unless a VM has moved to another node, in the present outage or in one that has just ended.
 func lastFailover(r *service.Report, node *api.Node, displaced []*api.Instance) *failover {
-	f := &failover{}
+	f := &failover{node: node}
 	moved := false
 	for _, i := range displaced {
 		loss := lossOf(i)
 		if loss.Since.Before(node.CreatedAt) { // the lost node only had the same name
 			continue
 		}
-		justEnded := node.Lease == api.NodeLive && loss.FromEpoch+1 == node.Epoch && r.Now.Sub(loss.Since) < reportMax
+		recent := r.Now.Sub(loss.Since) < reportMax+longestLockTimeout(node)
+		justEnded := node.Lease == api.NodeLive && loss.FromEpoch+1 == node.Epoch && recent
 		if loss.FromEpoch != node.Epoch && !justEnded || !f.add(r, i) {
 			continue
 		}
@@ -99,19 +105,46 @@ func (f *failover) add(r *service.Report, i *api.Instance) bool {
 	switch {
 	case i.Owner == "":
 		o.text = "down, waiting for a node"
-		o.pending = true
+		o.wait = settleMax
 	case r.Down(i.Owner):
 		o.text = "not restarted, still assigned to " + i.Owner
-		o.pending = i.Guard != ""
+		if i.Guard != "" {
+			o.wait = settleMax
+		}
 	case i.State == api.InstanceRunning:
 		o.text = "running on " + i.Owner + cmp.Or(standbyText(r.View, i), recoveryText(r.View, vm, i))
 		o.down = false
+	case i.GivenUp.On(vm, i.Owner):
+		o.text = "given up on " + i.Owner
+		if vm.Restart != nil && vm.Restart.Then == api.ThenMove {
+			o.wait = settleMax
+		}
+	case i.State == api.InstanceFailed:
+		o.text = "failed on " + i.Owner + ", which keeps trying"
+		o.wait = settleMax
 	default:
 		o.text = i.State + " on " + i.Owner
-		o.pending = i.State != api.InstanceFailed
+		o.wait = lockTimeout(r.View, f.node, vm) + settleMax
 	}
 	f.outcomes = append(f.outcomes, o)
 	return true
+}
+
+// lockTimeout is how long the storage of a VM keeps the locks of a lost node.
+func lockTimeout(view *fsm.View, lost *api.Node, vm *api.VM) (timeout time.Duration) {
+	for _, disk := range vm.Disks {
+		if v := fsm.Volumes.Get(view, api.Key(vm.Tenant, disk.Volume)); v != nil {
+			timeout = max(timeout, lost.PoolMount(v.Pool).LockTimeout)
+		}
+	}
+	return timeout
+}
+
+func longestLockTimeout(node *api.Node) (timeout time.Duration) {
+	for _, pool := range node.Pools {
+		timeout = max(timeout, pool.Mount.LockTimeout)
+	}
+	return timeout
 }
 
 func standbyText(view *fsm.View, i *api.Instance) string {
