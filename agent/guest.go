@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/hung"
 )
 
 // restartDelays lists what a guest waits before it is started again after it
@@ -50,6 +51,9 @@ type guest struct {
 
 	resumedAt time.Time // when it was last resumed after a failed write
 
+	locksLost      bool      // in this run, for good
+	locksCheckedAt time.Time // see checkLostLocks
+
 	clockAttempts int // left to set its clock, which is behind
 
 	sharedCPUs []int // host CPUs that it may have been confined to; nil: all
@@ -63,6 +67,8 @@ type guests struct {
 	waits map[string]map[string]bool // ID of a volume or image to the VMs that wait for it
 
 	obstacles map[string]string // see startObstacle
+
+	lockChecks hung.Guard[bool] // see checkLostLocks
 }
 
 func (g *guests) of(id string) *guest {
@@ -122,6 +128,7 @@ func (g *guest) runs(vm *api.VM, startedAt, now time.Time) {
 	if !g.startedAt.Equal(startedAt) || g.seenAt.IsZero() {
 		g.startedAt, g.seenAt = startedAt, now
 		g.reason = ""
+		g.locksLost = false
 		if g.noticed {
 			g.reason = "restarted: " + g.why
 		}

@@ -396,6 +396,7 @@ func (a *Agent) runGuest(ctx context.Context, j job, s *sight) verdict {
 	if s.executing() {
 		s.guest.runs(s.vm, s.domain.StartedAt, now)
 		a.tellLocks(s)
+		checkLostLocks(ctx, a, s)
 		again, err := a.settlePause(ctx, s)
 		if err != nil {
 			return verdict{err: err}
@@ -406,7 +407,7 @@ func (a *Agent) runGuest(ctx context.Context, j job, s *sight) verdict {
 		if err := a.report(ctx, s.row, a.runningReport(s)); err != nil || again > 0 {
 			return verdict{err: err, after: again}
 		}
-		if !waitsForSpace(s) || s.pauseWanted() {
+		if !waitsForSpace(s) || s.pauseWanted() || s.guest.locksLost {
 			reopenAfter := a.reopen(ctx, s)
 			clockAfter := a.syncClock(ctx, s)
 			return verdict{after: cmp.Or(clockAfter, reopenAfter)}
@@ -455,43 +456,13 @@ func (a *Agent) restarting(s *sight) bool {
 	return one.Left || s.ask != nil && !s.ask.Started || one.Restart != "" && one.Restart != s.row.RestartedTask
 }
 
-// endOf tells how a guest ended that nobody asked to.
-func endOf(s *sight) (why, drift string, ended bool) {
-	unheard := s.ask != nil && s.ask.Started // the row cannot say that it ran
-	if s.row.State != api.InstanceRunning && s.row.State != api.InstancePaused && !unheard {
-		return "", "", false
-	}
-	switch {
-	case !s.here:
-		if s.row.SpecRevision != s.vm.Modified {
-			return "", "", false
-		}
-		return "its domain was removed outside debvisor", "domain: removed outside debvisor; recreating and restarting it", true
-	case s.domain.Gen != s.row.Gen || s.domain.SpecRevision != s.vm.Modified:
-		return "", "", false
-	case s.domain.State == api.InstanceFailed:
-		return "it crashed", "state: desired running, but crashed; restarting it", true
-	}
-	return "it was stopped outside debvisor (" + s.domain.Reason + ")",
-		"state: " + s.domain.Reason + " outside debvisor, desired running; restarting it", true
-}
-
-func (a *Agent) reportEnd(ctx context.Context, s *sight) error {
-	state := api.InstanceStopped
-	if s.here && s.domain.State == api.InstanceFailed {
-		state = api.InstanceFailed
-	}
-	r := reportOf(s.row, state, s.guest.why)
-	r.Drift = []string{printable(s.guest.drift)}
-	return a.report(ctx, s.row, r)
-}
-
 // runningReport is what an executing guest shows.
 func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 	d := s.domain
 	r := reportOf(s.row, d.State, s.guest.reason)
 	r.GaveUp = 0
-	if s.guest.reason == "" && s.row.StartedAt.Equal(d.StartedAt) && s.row.State == d.State && !strings.HasPrefix(s.row.Reason, unreachablePrefix) {
+	unchanged := s.row.StartedAt.Equal(d.StartedAt) && s.row.State == d.State && !s.row.LocksLost
+	if s.guest.reason == "" && unchanged && !strings.HasPrefix(s.row.Reason, unreachablePrefix) {
 		r.Reason = s.row.Reason // of this start, from before this agent's own
 	}
 	probe, _ := a.domains.machine()
@@ -514,7 +485,10 @@ func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 	r.Pending, r.StoredSecrets = a.pendingOf(s), a.storedVersions(s)
 	r.Sleeping = s.sleeping() && s.view.ClusterVersion() >= fsm.VersionSleep
 	r.KeepCPUModel = hasCPUToKeep(s)
+	r.LocksLost = s.guest.locksLost && s.view.ClusterVersion() >= fsm.Version6
 	switch reason := a.pauseReason(s); {
+	case s.guest.locksLost:
+		r.Reason = reasonLocksLost
 	case reason != "":
 		r.Reason = reason
 	case s.frozen() && a.leased() && a.whyFrozen(s) == reasonFrozen: // every such guest starts paused
@@ -549,6 +523,7 @@ func (a *Agent) reportUnreachable(ctx context.Context, row *api.Instance, lost e
 	r.MachineType = row.MachineType
 	r.CPUFeatures = row.CPUFeatures
 	r.Sleeping = row.Sleeping
+	r.LocksLost = row.LocksLost
 	return a.report(ctx, row, r)
 }
 
@@ -594,6 +569,7 @@ func (a *Agent) owns(row *api.Instance) bool {
 
 func sameReport(row *api.Instance, r fsm.InstanceReport) bool {
 	return row.State == r.State && row.Reason == r.Reason && row.StartedAt.Equal(r.StartedAt) && row.AddressBits == r.AddressBits &&
+		row.LocksLost == r.LocksLost &&
 		row.Sleeping == r.Sleeping && !r.KeepCPUModel && row.MachineType == r.MachineType && slices.Equal(row.CPUFeatures, r.CPUFeatures) &&
 		slices.Equal(row.Addresses, r.Addresses) && row.Acceleration == r.Acceleration && row.CPUModel == r.CPUModel && row.Simulated == r.Simulated &&
 		row.SpecRevision == r.SpecRevision && slices.Equal(row.Drift, r.Drift) && slices.Equal(row.Pending, r.Pending) && row.Restarts >= r.Restarts && row.RestartedTask == r.RestartedTask &&

@@ -9,6 +9,37 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 )
 
+// endOf tells how a guest ended that nobody asked to.
+func endOf(s *sight) (why, drift string, ended bool) {
+	unheard := s.ask != nil && s.ask.Started // the row cannot say that it ran
+	if s.row.State != api.InstanceRunning && s.row.State != api.InstancePaused && !unheard {
+		return "", "", false
+	}
+	switch {
+	case !s.here:
+		if s.row.SpecRevision != s.vm.Modified {
+			return "", "", false
+		}
+		return "its domain was removed outside debvisor", "domain: removed outside debvisor; recreating and restarting it", true
+	case s.domain.Gen != s.row.Gen || s.domain.SpecRevision != s.vm.Modified:
+		return "", "", false
+	case s.domain.State == api.InstanceFailed:
+		return "it crashed", "state: desired running, but crashed; restarting it", true
+	}
+	return "it was stopped outside debvisor (" + s.domain.Reason + ")",
+		"state: " + s.domain.Reason + " outside debvisor, desired running; restarting it", true
+}
+
+func (a *Agent) reportEnd(ctx context.Context, s *sight) error {
+	state := api.InstanceStopped
+	if s.here && s.domain.State == api.InstanceFailed {
+		state = api.InstanceFailed
+	}
+	r := reportOf(s.row, state, s.guest.why)
+	r.Drift = []string{printable(s.guest.drift)}
+	return a.report(ctx, s.row, r)
+}
+
 // gaveUp is the revision of the VM that its owner gave up, by the row.
 func gaveUp(row *api.Instance) uint64 {
 	if row.GivenUp != nil && slices.Contains(row.GivenUp.Nodes, row.Owner) {

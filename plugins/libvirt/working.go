@@ -64,15 +64,16 @@ func qemuProcess(id string) int {
 	entries, _ := os.ReadDir("/proc") // the next search may succeed
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
-		if err != nil {
-			continue
-		}
-		arguments, _ := os.ReadFile("/proc/" + e.Name() + "/cmdline") // it may have ended
-		if bytes.Contains(arguments, []byte("\x00-uuid\x00"+id+"\x00")) {
+		if err == nil && isQEMU(pid, id) {
 			return pid
 		}
 	}
 	return 0
+}
+
+func isQEMU(pid int, id string) bool {
+	arguments, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cmdline") // it may have ended
+	return bytes.Contains(arguments, []byte("\x00-uuid\x00"+id+"\x00"))
 }
 
 func (m *monitor) saving(guest string) silentWork {

@@ -253,6 +253,9 @@ func (h *Hypervisor) Unpause(ctx context.Context, id string) error {
 	if r.State != api.InstancePaused || r.Reason != reasonIOError {
 		return nil
 	}
+	if r.LocksLost {
+		return h.save(d, r.with(api.InstancePaused, reasonIOError), "paused") // the repeated write fails too
+	}
 	return h.save(d, r.with(api.InstanceRunning, "unpaused"), "resumed")
 }
 

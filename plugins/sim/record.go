@@ -43,6 +43,8 @@ type record struct {
 	Renamed map[string]string `json:",omitempty"` // new names of disks, by the names that the guest has them under
 
 	MachineType string `json:",omitempty"` // that the guest was started with; empty: unknown
+
+	LocksLost bool `json:",omitempty"` // see LoseLocks
 }
 
 func (r *record) executing() bool {
@@ -62,6 +64,7 @@ func (r *record) with(state, reason string) *record {
 // next start is from a new definition.
 func (r *record) ended(state, reason string) *record {
 	out := r.with(state, reason)
+	out.LocksLost = false
 	out.Memory, out.FrozenUntil, out.AsAdopted, out.Still = "", time.Time{}, false, false
 	out.StartedAt, out.Drift, out.Copies, out.Pending, out.Held, out.Retry = time.Time{}, nil, nil, nil, nil, false
 	return out

@@ -7,11 +7,14 @@ import (
 	"github.com/debvisor/debvisor/internal/service"
 )
 
-// adviseStart never advises a restart of a paused guest, which would lose its pending writes.
+// adviseStart advises a restart of a paused guest only if its pending writes can never succeed.
 func adviseStart(c *service.Condition, vm *api.VM, i *api.Instance) {
 	switch {
 	case i.Owner == "":
 		c.Manually("Provide a node that can run the VM: bring its node back, free capacity, or relax its placement rules.")
+	case hasLostLocks(i):
+		adviseNewLocks(c, vm)
+		c.Superseded = true
 	case i.Sleeping:
 		c.Repair(cmdline.ResumeVM(vm.Name))
 	case i.State == api.InstancePaused:

@@ -30,6 +30,7 @@ func judgeVMs(r *service.Report) {
 		}
 		if vm.On() {
 			judgeRunning(r, vm, i)
+			judgeLocks(r, vm, i)
 		}
 		if vm.On() && i.Owner != "" && vm.HA != "" && vm.HA != api.HANone {
 			ha().judge(r, vm, i)

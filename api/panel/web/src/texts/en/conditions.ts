@@ -76,6 +76,7 @@ export default {
   secret_hook_failed: ['Secret hook', 'Secret hook failed'],
   secret_unavailable: ['Secrets', 'Secret unavailable'],
   service_panicked: ['Services', 'Internal error in a service'],
+  vm_locks_lost: ['Disk locks', 'Disk locks lost'],
   vm_not_migratable: ['Live migration', 'Cannot migrate live'],
   snapshot_overdue: ['Scheduled snapshots', 'Snapshot overdue'],
   standby_blocked: ['Failover to the standby', 'Failover needs your decision'],
