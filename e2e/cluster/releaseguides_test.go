@@ -23,6 +23,7 @@ var guideExceptions = map[string][]guideException{
 	"d94af1b2": nil,
 	release3:   nil,
 	release4:   nil,
+	release5:   nil,
 }
 
 func TestTheGuidesOfEachReleaseStillWork(t *testing.T) {

@@ -30,6 +30,7 @@ const (
 	frequentSnapshots = "raft {\n  snapshot_threshold = 32\n  snapshot_interval = \"200ms\"\n  trailing_logs = 32\n}\n"
 	release3          = "9f101183" // 1.0.0, the first with a number and a compressed audit log
 	release4          = "efa79e1e" // 1.1.0
+	release5          = "18b6d09a" // 1.2.0
 	writesPerSnapshot = 200
 	backupPassphrase  = "canary upgrade passphrase"
 )
@@ -62,6 +63,11 @@ func TestRollingUpgradeFromVersion3(t *testing.T) {
 func TestRollingUpgradeFromVersion4(t *testing.T) {
 	t.Parallel()
 	checkRollingUpgrade(t, release4, 4)
+}
+
+func TestRollingUpgradeFromVersion5(t *testing.T) {
+	t.Parallel()
+	checkRollingUpgrade(t, release5, 5)
 }
 
 func checkRollingUpgrade(t *testing.T, release string, version uint32) {
@@ -115,7 +121,12 @@ func checkRollingUpgrade(t *testing.T, release string, version uint32) {
 	u.activationIsRefused(second, third)
 	u.start(third, false)
 	uncompressed := journalBytes(t, first)
+	revoking := []string{"pool", "create", "nas", "--path", t.TempDir(), "--shared", "--revoke-locks"}
+	if version == 5 {
+		contains(t, u.Wants(1, revoking...), "cluster version 6")
+	}
 	u.activate(third)
+	u.Must(append(revoking, "--addr", third.Address)...)
 	u.load.Grow(50, time.Minute)
 	third.Kill()
 	u.oldBinaryExits(third)
