@@ -12,6 +12,12 @@ import (
 // lockAgain is the pause between two tries of a disk that is locked.
 const lockAgain = time.Second
 
+// lockedError is a waitingError for a disk that another host or program holds.
+type lockedError struct{ waitingError }
+
+// Unwrap makes it one of those that wait.
+func (l *lockedError) Unwrap() error { return &l.waitingError }
+
 // SharedLocks knows the mounts of shared directory pools, and the locks that other hosts hold there.
 type SharedLocks interface {
 	// Describe blocks for a few seconds at most. After an error, the last description stays.
@@ -89,7 +95,7 @@ func lockWait(s *sight, pool *api.Pool) error {
 			reason = failoverLockReason(node, pool)
 		}
 	}
-	return &polledError{waitingError{reason}, lockAgain}
+	return &lockedError{waitingError{reason}}
 }
 
 func failoverLockReason(node *api.Node, pool *api.Pool) string {

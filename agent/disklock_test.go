@@ -65,7 +65,7 @@ func TestAFailoverWaitsForALockedDiskWithoutUsingRestartAttempts(t *testing.T) {
 			survivor.assign(id)
 			survivor.until("it has tried three times", func(*fsm.View) bool { return locks.tries.Load() >= before+3 })
 			i := survivor.instance(id)
-			if i.State != api.InstanceStarting || !strings.Contains(i.Reason, "node1") || !strings.Contains(i.Reason, "90 s") {
+			if i.State != api.InstanceStarting || !i.DiskLocked || !strings.Contains(i.Reason, "node1") || !strings.Contains(i.Reason, "90 s") {
 				t.Errorf("it is %s: %s", i.State, i.Reason)
 			}
 			locks.locked.Store(false)

@@ -569,7 +569,7 @@ func (a *Agent) owns(row *api.Instance) bool {
 
 func sameReport(row *api.Instance, r fsm.InstanceReport) bool {
 	return row.State == r.State && row.Reason == r.Reason && row.StartedAt.Equal(r.StartedAt) && row.AddressBits == r.AddressBits &&
-		row.LocksLost == r.LocksLost &&
+		row.LocksLost == r.LocksLost && row.DiskLocked == r.DiskLocked &&
 		row.Sleeping == r.Sleeping && !r.KeepCPUModel && row.MachineType == r.MachineType && slices.Equal(row.CPUFeatures, r.CPUFeatures) &&
 		slices.Equal(row.Addresses, r.Addresses) && row.Acceleration == r.Acceleration && row.CPUModel == r.CPUModel && row.Simulated == r.Simulated &&
 		row.SpecRevision == r.SpecRevision && slices.Equal(row.Drift, r.Drift) && slices.Equal(row.Pending, r.Pending) && row.Restarts >= r.Restarts && row.RestartedTask == r.RestartedTask &&

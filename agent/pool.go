@@ -140,6 +140,9 @@ func (s *storedVolumes) dropPool(pool string) {
 
 // volumeSource finds a volume that is ready, and lets this node open it.
 func (a *Agent) volumeSource(ctx context.Context, view *fsm.View, volume *api.Volume) (plugins.Source, error) {
+	if err := checkOthersWrites(view, a.config.Name, volume); err != nil {
+		return plugins.Source{}, err
+	}
 	source, err := locateVolume(ctx, a, view, volume)
 	if err != nil {
 		return source, err

@@ -65,6 +65,10 @@ func (a *Agent) startGuest(ctx context.Context, s *sight) verdict {
 		if polled, ok := errors.AsType[*polledError](err); ok {
 			after = polled.again
 		}
+		if _, locked := errors.AsType[*lockedError](err); locked {
+			after = lockAgain
+			r.DiskLocked = s.view.ClusterVersion() >= fsm.Version6
+		}
 		return verdict{err: a.report(ctx, s.row, r), after: after}
 	}
 	now := a.config.Clock()
@@ -84,9 +88,6 @@ func (a *Agent) startGuest(ctx context.Context, s *sight) verdict {
 // touch, makes sure that the rows still say so, and starts it.
 func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Context, plugins.DomainSpec) error) error {
 	if err := a.mayStart(ctx, s); err != nil {
-		return err
-	}
-	if err := awaitLocks(ctx, a, s); err != nil {
 		return err
 	}
 	if err := awaitTurn(ctx, a, s); err != nil {
@@ -125,13 +126,33 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	if err := reopenFiles(ctx, a, s.id); err != nil {
 		return err
 	}
+	if err := startDomain(ctx, a, s, spec, next.Opening, start); err != nil {
+		return err
+	}
+	// Volumes of an earlier start are free once the new guest runs without them.
+	opened := next.Opening
+	next.Volumes, next.Opening, next.Opened, next.Loaded = volumes, false, opened, s.loads != ""
+	if opened || len(one.Volumes) > 0 && !slices.Equal(one.Volumes, volumes) {
+		if err := a.records.put(s.id, next); err != nil {
+			return err
+		}
+		for _, v := range one.Volumes {
+			a.queue.add(keyReplica + api.ReplicaName(v, a.config.Name))
+		}
+	}
+	return nil
+}
+
+// startDomain starts the guest under the guard that it needs. opening: that is its storage.
+func startDomain(ctx context.Context, a *Agent, s *sight, spec plugins.DomainSpec, opening bool,
+	start func(context.Context, plugins.DomainSpec) error) (err error) {
 	a.log.Info("starting VM", "vm", s.row.VM, "id", s.id, "gen", s.row.Gen)
 	within, cancel := context.WithTimeout(ctx, s.startTimeout()+starttime.Limit(spec))
 	defer cancel()
 	switch {
 	case guardedRow(s.row):
 		err = a.startGuarded(within, s, spec, start)
-	case next.Opening:
+	case opening:
 		err = a.startOpened(within, s, spec, start)
 	default:
 		err = start(within, spec)
@@ -144,17 +165,6 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	}
 	if err != nil {
 		return fmt.Errorf("start VM: %w", err)
-	}
-	// Volumes of an earlier start are free once the new guest runs without them.
-	opened := next.Opening
-	next.Volumes, next.Opening, next.Opened, next.Loaded = volumes, false, opened, s.loads != ""
-	if opened || len(one.Volumes) > 0 && !slices.Equal(one.Volumes, volumes) {
-		if err := a.records.put(s.id, next); err != nil {
-			return err
-		}
-		for _, v := range one.Volumes {
-			a.queue.add(keyReplica + api.ReplicaName(v, a.config.Name))
-		}
 	}
 	return nil
 }

@@ -62,10 +62,14 @@ func (c coldStart) covers(s *sight) bool {
 	return lost.Since.Sub(c.at) < fsm.RegisterWait || boot != nil && !boot.At.Before(lost.Since)
 }
 
-// awaitTurn holds a VM back during a cluster shutdown, and after a cold start until its storage and more important VMs are up.
+// awaitTurn holds a VM back during a cluster shutdown and while its disks are locked, and after a cold start until its storage and
+// more important VMs are up.
 func awaitTurn(ctx context.Context, a *Agent, s *sight) error {
 	if clusterShutdownOf(a, s) != nil {
 		return &waitingError{api.ReasonClusterShutdown}
+	}
+	if err := awaitLocks(ctx, a, s); err != nil {
+		return err
 	}
 	cold := lastColdStart(a, s.view)
 	if !cold.covers(s) {

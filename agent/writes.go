@@ -42,7 +42,12 @@ func trackWrites(a *Agent) (err error) {
 		config.Lists = writebarrier.In(c.Dir)
 	}
 	config.Obsolete = func(v openfiles.Volume) bool { return obsoleteFile(a, v) }
+	config.Abandoned = func(v openfiles.Volume) bool { return abandonedFile(a, v) }
+	config.Heir = unguardedWriter
 	config.Drained = func(writer string) {
+		if node := fsm.Nodes.Get(a.view(), a.config.Name); node != nil && !slices.Equal(node.UnconfirmedWrites, unconfirmedWrites(a)) {
+			a.remeasure()
+		}
 		if !isProgram(writer) {
 			a.queue.add(keyInstance + writer)
 		}
@@ -53,14 +58,62 @@ func trackWrites(a *Agent) (err error) {
 
 func isProgram(writer string) bool { return strings.HasPrefix(writer, diskGuardPrefix) }
 
-// obsoleteFile reports whether the cluster no longer uses that copy of a volume. A VM that was recovered from a dead server
-// must not wait for it.
+// obsoleteFile reports whether that copy of a volume can never be used again.
 func obsoleteFile(a *Agent, v openfiles.Volume) bool {
 	if !a.isSynced() {
 		return false
 	}
+	view := a.view()
+	if row := volumeByID(view, v.ID); row != nil {
+		return row.Pool != v.Pool && !a.records.moves(v.ID)
+	}
+	for r := range fsm.Replicas.By(view, "of_id", v.ID) {
+		if r.Trashed && !r.Delete {
+			return false
+		}
+	}
+	return true
+}
+
+// abandonedFile reports whether a volume is in the trash or set aside. A VM that was recovered from a dead server must not wait
+// for it.
+func abandonedFile(a *Agent, v openfiles.Volume) bool {
 	row := volumeByID(a.view(), v.ID)
-	return row == nil || row.SetAside != nil || row.Pool != v.Pool && !a.records.moves(v.ID)
+	return a.isSynced() && (row == nil || row.SetAside != nil)
+}
+
+// unconfirmedWrites lists the volumes with a slow barrier that no VM of this node reserves, so that other nodes keep off them.
+// The disks of its VMs are omitted, because they must fail over once the node is fenced.
+func unconfirmedWrites(a *Agent) (ids []string) {
+	view := a.view()
+	slow := a.writes.Select(func(use openfiles.Use) bool {
+		return use.Draining && (use.Writer == unguardedWriter || time.Since(use.Since) >= drainWait)
+	})
+	if len(slow) == 0 || view.ClusterVersion() < fsm.Version6 {
+		return nil
+	}
+	for _, use := range slow {
+		ids = union(ids, []string{use.ID})
+	}
+	for i := range fsm.Instances.By(view, "owner", a.config.Name) {
+		if vm := vmByID(view, i.Name); vm != nil {
+			reserved := volumeIDs(view, vm)
+			ids = slices.DeleteFunc(ids, func(id string) bool { return slices.Contains(reserved, id) })
+		}
+	}
+	slices.Sort(ids)
+	return ids[:min(len(ids), api.UnconfirmedWritesMax)]
+}
+
+// checkOthersWrites refuses a volume to which another node's write can still arrive.
+func checkOthersWrites(view *fsm.View, self string, volume *api.Volume) error {
+	for node := range fsm.Nodes.All(view) {
+		if node.Name != self && !node.ConfirmedOff && slices.Contains(node.UnconfirmedWrites, volume.ID) {
+			return &waitingError{"waiting for pool " + volume.Pool + " to confirm the last writes of node " + node.Name +
+				" to volume " + volume.Name + "; reconnect that node, or confirm that it is powered off"}
+		}
+	}
+	return nil
 }
 
 // resumeWrites takes over the lists of an earlier agent, whose programs have died with it.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -135,6 +136,36 @@ func TestADeletedVMKeepsItsDiskWhileAWriteIsOutstanding(t *testing.T) {
 	id := n.stopped(vm("web"))
 	n.drop("web")
 	n.onlyAfterResponse("the VM is forgotten", func(v *fsm.View) bool { return fsm.Instances.Get(v, id) == nil })
+}
+
+func TestOtherNodesKeepOffATrashedVolumeWhileAWriteIsOutstanding(t *testing.T) {
+	t.Parallel()
+	_, hosts := newLog(t, "node1", "node2")
+	n := &nas{host: hosts["node1"], path: t.TempDir(), runDir: t.TempDir()}
+	other := hosts["node2"]
+	n.mount()
+	n.start()
+	other.start()
+	n.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
+	n.createPool()
+	v := vm("web")
+	v.Disks[0].Pool = "nfs"
+	id := n.run(v)
+	n.drop("web")
+	n.until("the VM is forgotten, and its volume is reported", func(v *fsm.View) bool {
+		return fsm.Instances.Get(v, id) == nil && len(fsm.Nodes.Get(v, n.name).UnconfirmedWrites) == 1
+	})
+	for item := range fsm.Trash.All(n.log.f.Read()) {
+		n.log.must(t, fsm.RestoreTrash.Entry(fsm.TrashRestore{Tenant: item.Tenant, Item: item.Name}))
+	}
+	other.power("web", api.PowerOn)
+	other.assign(id)
+	other.until("it waits for node1", func(v *fsm.View) bool { return strings.Contains(fsm.Instances.Get(v, id).Reason, n.name) })
+	n.respond()
+	n.until("nothing is reported", func(v *fsm.View) bool { return len(fsm.Nodes.Get(v, n.name).UnconfirmedWrites) == 0 })
+	other.power("web", api.PowerOff)
+	other.power("web", api.PowerOn)
+	other.untilState(id, api.InstanceRunning)
 }
 
 func TestAVMDoesNotWaitForADiskThatTheClusterHasGivenUp(t *testing.T) {

@@ -69,7 +69,8 @@ type Instance struct {
 	CPUFeatures []string `json:"cpu_features,omitzero" since:"5"` // optional features that the running guest has besides its CPU model
 
 	// an NFS server has dropped the guest's locks, so its disks fail until the VM is restarted
-	LocksLost bool `json:"locks_lost,omitzero" since:"6"`
+	LocksLost  bool `json:"locks_lost,omitzero" since:"6"`
+	DiskLocked bool `json:"disk_locked,omitzero" since:"6"` // its start waits, because another host or program holds one of its disks
 
 	Pause    *Pause `json:"pause,omitzero" since:"2"`    // set while a user has paused the VM
 	Resuming bool   `json:"resuming,omitzero" since:"2"` // a user has resumed the VM, and its node still reports it as paused

@@ -63,7 +63,12 @@ type Node struct {
 	ConfirmedOff bool `json:"confirmed_off,omitzero" since:"6"` // an operator or its BMC has confirmed that it is powered off
 	// attempts to revoke its NFS locks after its last failure
 	Revocations []LockRevocation `json:"revocations,omitzero" since:"6"`
+	// IDs of volumes that none of its VMs has, but to which a write of this node can still arrive; other nodes do not open them
+	UnconfirmedWrites []string `json:"unconfirmed_writes,omitzero" since:"6"`
 }
+
+// UnconfirmedWritesMax is how many such volumes a node lists.
+const UnconfirmedWritesMax = 1024
 
 // HypervisorInfo describes a node's hypervisor and hardware.
 type HypervisorInfo struct {

@@ -160,7 +160,8 @@ type InstanceReport struct {
 	MachineType string   `json:"machine_type,omitzero" since:"5"`
 	CPUFeatures []string `json:"cpu_features,omitzero" since:"5"`
 
-	LocksLost bool `json:"locks_lost,omitzero" since:"6"`
+	LocksLost  bool `json:"locks_lost,omitzero" since:"6"`
+	DiskLocked bool `json:"disk_locked,omitzero" since:"6"`
 
 	// the layout and machine version of the running guest, and a generation ID that the hypervisor has chosen; nil: no change
 	Hardware *api.GuestHardware `json:"hardware,omitzero" since:"4"`
@@ -193,6 +194,7 @@ var ReportInstance = transition("instance.report", Instances, func(tx *Tx, in In
 	i.MachineType = api.CleanText(in.MachineType, api.NameLengthMax)
 	i.CPUFeatures = cleanNames(in.CPUFeatures, api.CPUFeaturesMax)
 	i.LocksLost = in.LocksLost
+	i.DiskLocked = in.DiskLocked
 	if in.RestartedTask != "" {
 		if err := api.CheckName("restarted_task", in.RestartedTask); err != nil {
 			return nil, err.On(api.KindInstance, in.VM)

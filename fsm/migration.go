@@ -538,6 +538,8 @@ func ownerless(i api.Instance, reason string) api.Instance {
 	i.Pause, i.Resuming, i.Devices = nil, false, nil
 	i.Dedicated = nil
 	i.Sleeping = false
+	i.DiskLocked = false
+	i.LocksLost = false
 	return i
 }
 

@@ -78,7 +78,13 @@ func downFaults() []fault {
 			w.reportVM(web, api.InstanceRunning, "")
 		}
 	}
+	locked := func(w *world) {
+		i := w.webInstance()
+		w.do(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: i.Name, Gen: i.Gen, Node: i.Owner, Epoch: i.OwnerEpoch,
+			State: api.InstanceStarting, DiskLocked: true}))
+	}
 	return []fault{
+		{"its disk is locked", locked, byHand("once its disk is free", agent)},
 		{"failed", inState(api.InstanceFailed), byHand("Fix the cause on node node2", agent)},
 		{"given up", giveUp, agreeing("stopping the guest").run("vm start web").then(agent)},
 		{"paused", inState(api.InstancePaused), agreeing("storage").run("vm resume web").then(agent)}}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -25,6 +26,9 @@ type Config struct {
 	Log     hclog.Logger
 	// Obsolete reports whether a late write to a volume no longer matters. Such a volume needs no barrier.
 	Obsolete func(Volume) bool
+	// Abandoned reports whether the writer of a volume no longer needs it. The barrier then continues in the name of Heir.
+	Abandoned func(Volume) bool
+	Heir      string
 	// Drained is called when a writer has one volume less.
 	Drained func(writer string)
 }
@@ -41,7 +45,8 @@ type Volume struct {
 type Use struct {
 	Volume
 	Writer   string
-	Draining bool // the writer has ended, and the barrier has not passed yet
+	Draining bool      // the writer has ended, and the barrier has not passed yet
+	Since    time.Time // it has been draining
 
 	files []writebarrier.File
 	done  chan struct{}
@@ -177,6 +182,7 @@ func (t *Tracker) Drain(match func(Use) bool) {
 	for _, use := range t.uses {
 		if !use.Draining && match(*use) && t.life.Err() == nil {
 			use.Draining = true
+			use.Since = time.Now()
 			t.running.Go(func() { t.drain(use) })
 		}
 	}
@@ -186,6 +192,9 @@ func (t *Tracker) drain(use *Use) {
 	list := func() ([]writebarrier.File, error) {
 		if t.config.Obsolete(use.Volume) {
 			return nil, nil
+		}
+		if use.Writer != t.config.Heir && t.config.Abandoned(use.Volume) {
+			t.bequeath(use)
 		}
 		return use.files, nil
 	}
@@ -198,6 +207,22 @@ func (t *Tracker) drain(use *Use) {
 	t.remove(use.Writer, func(other *Use) bool { return other == use })
 	close(use.done)
 	t.config.Drained(use.Writer)
+}
+
+// bequeath lists a use for the heir before it is removed from the list of its writer.
+func (t *Tracker) bequeath(use *Use) {
+	t.mu.Lock()
+	writer := use.Writer
+	use.Writer = t.config.Heir
+	err := t.save(use.Writer, t.uses)
+	if err == nil {
+		err = t.save(writer, t.uses)
+	}
+	t.mu.Unlock()
+	if err != nil {
+		t.config.Log.Warn("cannot shorten a list of open disks", "error", err)
+	}
+	t.config.Drained(writer)
 }
 
 // Forget drops the uses of a program that has flushed and closed its files.

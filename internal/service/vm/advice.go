@@ -15,6 +15,9 @@ func adviseStart(c *service.Condition, vm *api.VM, i *api.Instance) {
 	case hasLostLocks(i):
 		adviseNewLocks(c, vm)
 		c.Superseded = true
+	case i.DiskLocked:
+		c.Manually("Wait: the VM starts by itself once its disk is free. If that takes longer than the storage needs to drop a failed " +
+			"host, end the program that has the disk open, e.g. qemu-img or a QEMU that was started by hand.")
 	case i.Sleeping:
 		c.Repair(cmdline.ResumeVM(vm.Name))
 	case i.State == api.InstancePaused:

@@ -80,10 +80,12 @@ type Node struct {
 	MigrationBlocker string          `protobuf:"bytes,37,opt,name=migration_blocker,json=migrationBlocker,proto3" json:"migration_blocker,omitempty"`
 	Encryption       *NodeEncryption `protobuf:"bytes,38,opt,name=encryption,proto3" json:"encryption,omitempty"`
 	// An operator or its BMC has confirmed that it is powered off.
-	ConfirmedOff  bool              `protobuf:"varint,39,opt,name=confirmed_off,json=confirmedOff,proto3" json:"confirmed_off,omitempty"`
-	Revocations   []*LockRevocation `protobuf:"bytes,40,rep,name=revocations,proto3" json:"revocations,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ConfirmedOff bool              `protobuf:"varint,39,opt,name=confirmed_off,json=confirmedOff,proto3" json:"confirmed_off,omitempty"`
+	Revocations  []*LockRevocation `protobuf:"bytes,40,rep,name=revocations,proto3" json:"revocations,omitempty"`
+	// The IDs of volumes that none of its VMs has, but to which a write of this node can still arrive.
+	UnconfirmedWrites []string `protobuf:"bytes,41,rep,name=unconfirmed_writes,json=unconfirmedWrites,proto3" json:"unconfirmed_writes,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
@@ -392,6 +394,13 @@ func (x *Node) GetConfirmedOff() bool {
 func (x *Node) GetRevocations() []*LockRevocation {
 	if x != nil {
 		return x.Revocations
+	}
+	return nil
+}
+
+func (x *Node) GetUnconfirmedWrites() []string {
+	if x != nil {
+		return x.UnconfirmedWrites
 	}
 	return nil
 }
@@ -2246,7 +2255,7 @@ var File_debvisor_v1_node_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd7\f\n" +
+	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x86\r\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2296,7 +2305,8 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"encryption\x18& \x01(\v2\x1b.debvisor.v1.NodeEncryptionR\n" +
 	"encryption\x12#\n" +
 	"\rconfirmed_off\x18' \x01(\bR\fconfirmedOff\x12=\n" +
-	"\vrevocations\x18( \x03(\v2\x1b.debvisor.v1.LockRevocationR\vrevocations\x1a9\n" +
+	"\vrevocations\x18( \x03(\v2\x1b.debvisor.v1.LockRevocationR\vrevocations\x12-\n" +
+	"\x12unconfirmed_writes\x18) \x03(\tR\x11unconfirmedWrites\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc3\x01\n" +
