@@ -47,6 +47,7 @@ func TestApplyDecidesWhoseLocksMayBeRevoked(t *testing.T) {
 	off := fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node1", Epoch: 2})
 	release := fsm.ReleaseNode.Entry(fsm.NodeRelease{Node: "node1", Epoch: 2})
 	back := fsm.RegisterNode.Entry(fsm.NodeRegister{ID: nodeID(1), PrevEpoch: 2, Address: "a:1", ClusterVersion: fsm.VersionMax})
+	expireAgain := fsm.ExpireNode.Entry(fsm.NodeExpire{Node: "node1", Epoch: 3})
 	survivorLost := fsm.ExpireNode.Entry(fsm.NodeExpire{Node: "node2", Epoch: 2})
 	for name, c := range map[string]struct {
 		events          []fsm.Entry
@@ -62,7 +63,7 @@ func TestApplyDecidesWhoseLocksMayBeRevoked(t *testing.T) {
 		"without the option":              {events: []fsm.Entry{expire}, optOut: true},
 		"only its agent has stopped":      {events: []fsm.Entry{release}, beating: true},
 		"back":                            {events: []fsm.Entry{off, back}},
-		"lost again before it reported":   {events: []fsm.Entry{off, back, fsm.ExpireNode.Entry(fsm.NodeExpire{Node: "node1", Epoch: 3})}, epoch: 3},
+		"lost again before it reported":   {events: []fsm.Entry{off, back, expireAgain}, epoch: 3},
 		"the survivor is fenced":          {events: []fsm.Entry{expire, survivorLost}},
 		"without a heartbeat":             {events: []fsm.Entry{expire}, mount: func(m *api.PoolMount) { m.Heartbeat = false }},
 		"an old supervisor":               {events: []fsm.Entry{off}, mount: func(m *api.PoolMount) { m.RevokeObstacle = "old" }},

@@ -149,7 +149,8 @@ func virtioNICDriver(spec plugins.DomainSpec, m machine) *interfaceDriverXML {
 func (f *found) tuned() bool { return f.mark.Tuned && !f.adopted() }
 
 // openTuned calls open with the definition of a domain, whose disks have the best modes for this host if it is tuned.
-func (h *Hypervisor) openTuned(ctx context.Context, c *conn, text string, sources []plugins.Source, open func(text string) error) (err error) {
+func (h *Hypervisor) openTuned(ctx context.Context, c *conn, text string, sources []plugins.Source,
+	open func(text string) error) (err error) {
 	defer func() { err = markLocked(err) }()
 	guest, err := decodeDomain(text)
 	if err != nil {
