@@ -123,7 +123,7 @@ func checkRollingUpgrade(t *testing.T, release string, version uint32) {
 	uncompressed := journalBytes(t, first)
 	revoking := []string{"pool", "create", "nas", "--path", t.TempDir(), "--shared", "--revoke-locks"}
 	if version == 5 {
-		contains(t, u.Wants(1, revoking...), "cluster version 6")
+		contains(t, u.Wants(6, revoking...), "cluster version 6") // after the CLI has retried for a minute
 	}
 	u.activate(third)
 	u.Must(append(revoking, "--addr", third.Address)...)
