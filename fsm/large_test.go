@@ -146,7 +146,7 @@ func TestNoCommandWritesEveryVMOrReadsTheWholeHistory(t *testing.T) {
 			return c.propose(e).Err == nil
 		}
 		scanned, written := fsm.CountRows(c.f, e)
-		if written > rowsMax {
+		if written > rowsMax && e.Op != fsm.AddToStatement.Op() { // the leader limits a batch, but a random one can span every meter
 			t.Errorf("%s writes %d rows", e.Op, written)
 		}
 		for kind, rows := range scanned {
