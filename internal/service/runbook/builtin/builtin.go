@@ -53,6 +53,8 @@ var builtins = []struct{ rule, command, advice string }{
 	{"writes-left-behind", "why KIND/NAME", "Bring the former node back with its disks. Keep a returned volume until you have checked it."},
 	{"backup-anomaly", "backup hold NAME", "Check whether the guest's files are encrypted. If they may be, hold its copies."},
 	{"copies-held", "health KIND/NAME", "Release the copies once the guest is clean and has a new backup."},
+	{"pool-mount-unsafe", "health pool/NAME", "Drain the node, and mount the pool again without the setting that the condition names."},
+	{"locks-not-revocable", "health pool/NAME", "Remove the obstacle that the condition names, or turn revoke_locks off."},
 	{"vm-locks-lost", "health vm/NAME", "Force a restart of the VM. Resuming it does not help, and its guest cannot shut down."},
 	{"vms-failed-over", "health node/NAME", "Check the restarted guests, and recover the VMs that are down. Repair or remove the node."},
 	{"compliance-violated", "compliance findings", "Change the VMs that violate the rule, or exempt them."},
