@@ -59,4 +59,6 @@ func TestAFileThatTheAgentGivesUpIsNoLongerAwaited(t *testing.T) {
 		r.lease(1, 5*time.Second)
 		return r.guard("web", 1) == nil
 	})
+	r.client.Tell(supervisor.Release{VM: "web", Gen: 1}) // or the supervisor would wait for that guest before it stops
+	r.until("nothing is guarded", func() bool { return r.count() == 0 })
 }

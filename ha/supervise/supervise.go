@@ -219,7 +219,7 @@ func (p *Process) leftovers() ([]supervisor.Leftover, error) {
 // guarded there before another one has begun. An error leaves guests as they are: the
 // next supervisor ends them, or the watchdog bites.
 func (p *Process) Run(until context.Context) error {
-	defer func() { _ = errors.Join(p.locked.Close(), p.root.Close()) }()
+	defer p.close()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(until))
 	defer cancel()
 	listener, err := p.listen(ctx)
@@ -268,6 +268,13 @@ func (p *Process) Run(until context.Context) error {
 			due.Reset(at - now)
 		}
 	}
+}
+
+// close unlocks explicitly, because a barrier that is just being started still shares the file.
+func (p *Process) close() {
+	_ = unix.Flock(int(p.locked.Fd()), unix.LOCK_UN)
+	_ = p.locked.Close()
+	_ = p.root.Close()
 }
 
 // endGuests has all guests killed that have come into being. Of the others the agent
