@@ -38,6 +38,7 @@ func unplanned() map[string]string {
 		"POST /v1/recovery_plans/{name}/preview": "asks",
 		"POST /v1/ldap_providers/{name}/test":    "asks",
 		"POST /v1/oidc_providers/{name}/test":    "asks",
+		"POST /v1/pools/{name}/test-locks":       "asks",
 		"POST /v1/apps/{name}/preview":           "asks",
 		"POST /v1/apps/{name}/images":            "imports the images that the preview lists",
 		"POST /v1/runbooks/{name}/preview":       "asks",
