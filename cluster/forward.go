@@ -91,14 +91,18 @@ func authorizeAgent(e *fsm.Entry, row *api.Node) error {
 	}
 	var about struct {
 		ID   string `json:"id"`   // node.register
+		By   string `json:"by"`   // a revocation, whose "node" is the one that has failed
 		Node string `json:"node"` // the others
 	}
 	if err := json.Unmarshal(e.Body, &about); err != nil {
 		return forbiddenEntry(e, "does not specify a node")
 	}
 	own := about.Node == row.Name
-	if e.Op == fsm.RegisterNode.Op() {
+	switch e.Op {
+	case fsm.RegisterNode.Op():
 		own = about.ID == row.ID
+	case fsm.BeginRevocation.Op(), fsm.EndRevocation.Op():
+		own = about.By == row.Name
 	}
 	if !own {
 		return forbiddenEntry(e, "concerns a node other than "+row.Name)

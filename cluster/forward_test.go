@@ -152,6 +152,25 @@ func TestAForwardedEntryIsTheCallersOwn(t *testing.T) {
 	}
 }
 
+// A revocation is about a failed node, and is the entry of the node that makes the attempt.
+func TestAFollowerForwardsOnlyItsOwnRevocations(t *testing.T) {
+	t.Parallel()
+	c := start(t, 2, nil)
+	leader := c.waitLeader()
+	follower := c.follower()
+	client := hostile(t, follower, leader)
+	for _, entry := range []func(fsm.NodeRevocation) fsm.Entry{fsm.BeginRevocation.Entry, fsm.EndRevocation.Entry} {
+		own := by(entry(fsm.NodeRevocation{Node: "failed", By: follower.name}), "node:"+follower.name, nil)
+		if err := send(t, client, own); api.CodeOf(err) == api.CodeForbidden {
+			t.Errorf("its own %s: %v", own.Op, err)
+		}
+		foreign := by(entry(fsm.NodeRevocation{Node: follower.name, By: leader.name}), "node:"+follower.name, nil)
+		if err := send(t, client, foreign); api.CodeOf(err) != api.CodeForbidden {
+			t.Errorf("another node's %s: got %v, want it forbidden", foreign.Op, err)
+		}
+	}
+}
+
 // leaderIndexes are the leader's term and the index of its state.
 func (c *testCluster) leaderIndexes() (term, index uint64) {
 	l := c.waitLeader()
