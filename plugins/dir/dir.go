@@ -59,10 +59,11 @@ type Config struct {
 // Storage keeps volumes and images in directories. It is safe for use from
 // several goroutines and, on shared directories, from several machines.
 type Storage struct {
-	img    plugins.QemuImg
-	logger hclog.Logger
-	makes  plugins.Locks
-	asked  singleflight.Group // whether a file system answers, by the path of its pool
+	img      plugins.QemuImg
+	logger   hclog.Logger
+	makes    plugins.Locks
+	asked    singleflight.Group // whether a file system answers, by the path of its pool
+	cleanups singleflight.Group // of leftovers, by the path of a shared pool
 
 	temporary []string
 }
@@ -94,9 +95,7 @@ func (s *Storage) Status(ctx context.Context, pool plugins.PoolSpec) (api.PoolSt
 	if err := unix.Access(pool.Path, unix.W_OK); errors.Is(err, unix.EROFS) {
 		return status, readOnly(pool)
 	}
-	for _, dir := range []string{imagesDir, volumesDir} {
-		p.removeLeftovers(dir, s.logger)
-	}
+	s.cleanUp(p)
 	status.TotalBytes, status.FreeBytes, err = p.measure()
 	return status, err
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/lab"
@@ -130,6 +131,34 @@ func TestRawVolumeOfAnImageIsACopy(t *testing.T) {
 	}
 	if err := s.DeleteImage(t.Context(), pool, image.ID); err != nil {
 		t.Errorf("a copy keeps its image: %v", err)
+	}
+}
+
+// A file lease blocks other opens, as the NFS delegation of a failed host does.
+func TestASharedPoolIsMeasuredWhileAFileInItBlocks(t *testing.T) {
+	t.Parallel()
+	s := open(t)
+	pool := plugins.PoolSpec{Name: "nas", Path: t.TempDir(), Shared: true}
+	if err := os.WriteFile(filepath.Join(pool.Path, dir.SharedMark), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Status(t.Context(), pool); err != nil {
+		t.Fatal(err)
+	}
+	held, err := os.Create(filepath.Join(pool.Path, "volumes", ".new-a.lock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = held.Close() }()
+	if _, err := unix.FcntlInt(held.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
+		t.Skipf("requires file leases: %v", err)
+	}
+	status, err := s.Status(t.Context(), pool)
+	if err != nil || status.TotalBytes == 0 {
+		t.Fatalf("the pool is not measured: %+v, %v", status, err)
+	}
+	if _, err := os.Stat(held.Name()); err != nil {
+		t.Errorf("the measurement has waited until the kernel broke the lease: %v", err)
 	}
 }
 

@@ -18,8 +18,9 @@ import (
 
 const (
 	tempPrefix  = ".new-"
-	tempLock    = ".lock"        // ends the name of what lies beside a temporary file while it is made
-	leftoverAge = 24 * time.Hour // an older temporary file belongs to nobody
+	tempLock    = ".lock"         // ends the name of what lies beside a temporary file while it is made
+	leftoverAge = 24 * time.Hour  // an older temporary file belongs to nobody
+	cleanupWait = 2 * time.Second // after which the cleanup of a shared pool continues in the background
 )
 
 // temporary lets do write a file in the folder of kind, whose name below the pool it is
@@ -50,6 +51,33 @@ func (p *pool) temporary(kind, format string, do func(temp string) error) error 
 		return err
 	}
 	return nil
+}
+
+// cleanUp removes the leftovers of a pool. On NFS, even listing a directory blocks while a failed host has a write delegation for a
+// file in it. The pool must not count as hung then, or no VM of that host could fail over to this node.
+func (s *Storage) cleanUp(p *pool) {
+	remove := func(p *pool) {
+		p.removeLeftovers(imagesDir, s.logger)
+		p.removeLeftovers(volumesDir, s.logger)
+	}
+	if !p.Shared {
+		remove(p)
+		return
+	}
+	done := s.cleanups.DoChan(p.Path, func() (any, error) {
+		root, err := os.OpenRoot(p.Path) // it may outlive the caller's
+		if err != nil {
+			return nil, err
+		}
+		own := &pool{PoolSpec: p.PoolSpec, root: root, open: root.Open}
+		defer own.close()
+		remove(own)
+		return nil, nil
+	})
+	select {
+	case <-done:
+	case <-time.After(cleanupWait):
+	}
 }
 
 // removeLeftovers deletes what an interrupted process left: at once where its lock tells that
