@@ -2,6 +2,7 @@ package harness
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -49,7 +50,7 @@ func Isolated(t *testing.T, run func(*testing.T)) {
 
 func startIsolated(t *testing.T) (*Process, error) {
 	p := &Process{logName: filepath.Join(t.TempDir(), "output"), ended: make(chan struct{})}
-	args := []string{"-test.run=^" + t.Name() + "$", "-test.v", "-test.count=1"}
+	args := []string{"-test.run=" + runPattern(t), "-test.v", "-test.count=1"}
 	if deadline, ok := t.Deadline(); ok {
 		args = append(args, "-test.timeout="+time.Until(deadline).String())
 	}
@@ -59,6 +60,14 @@ func startIsolated(t *testing.T) (*Process, error) {
 		Setpgid: true, Pdeathsig: syscall.SIGKILL,
 		Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWNET | syscall.CLONE_NEWPID,
 	})
+}
+
+// runPattern selects the test, and those of its subtests that this process was asked to run.
+func runPattern(t *testing.T) string {
+	depth := strings.Count(t.Name(), "/") + 1
+	levels := strings.Split(flag.Lookup("test.run").Value.String(), "/")
+	subtests := levels[min(depth, len(levels)):]
+	return strings.Join(append([]string{"^" + t.Name() + "$"}, subtests...), "/")
 }
 
 func prepareNamespaces(t *testing.T) {
