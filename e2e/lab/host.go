@@ -41,6 +41,7 @@ type Host struct {
 	DiskBytes []int64           // empty disks of these sizes: /dev/vda, /dev/vdb, …
 	ZFS       bool              // it has the modules and programs of ZFS, and systemd-udevd, which the program has to start
 	LVM       bool              // it has LVM and the device mapper; the program has to run StartUdev
+	Debian13  bool              // it runs Debian 13's standard kernel, whichever release this machine has
 	IOMMU     bool              // it has an emulated Intel IOMMU
 	QEMUArgs  []string          // more arguments, e.g. for devices
 	MemoryMiB int               // 0: 512
@@ -70,7 +71,7 @@ func (h Host) Run(ctx context.Context, progress io.Writer, program string, args 
 	if len(h.DiskBytes) > hostDisksMax {
 		return HostResult{}, fmt.Errorf("a host with %d disks: at most %d", len(h.DiskBytes), hostDisksMax)
 	}
-	base, err := debianBase(ctx)
+	base, err := h.base(ctx)
 	if err != nil {
 		return HostResult{}, err
 	}
