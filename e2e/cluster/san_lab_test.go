@@ -6,29 +6,21 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 	"github.com/debvisor/debvisor/e2e/lab"
 )
 
-// ringBlocks is how many numbered blocks the guest of testdata/numbered-blocks.s keeps. It checks each before it overwrites it.
+// ringBlocks is how many numbered blocks the guest on the SAN keeps.
 const ringBlocks = 512
 
-const sanWitness = "10.9.0.3:7443"
-
-// sanSite is two hosts and a witness, with the VM db.
-type sanSite struct {
-	*harness.Cluster
-	t     *testing.T
-	hosts [2]*sanHost
-}
+// sanSite is two hosts that share a SCSI disk, with the VM db.
+type sanSite struct{ *emulatedSite }
 
 func TestTwoHostsShareASAN(t *testing.T) {
 	lab.Require(t)
@@ -41,7 +33,7 @@ func TestTwoHostsShareASAN(t *testing.T) {
 		s.do("image create numbers --addr 10.9.0.1:7443 --format raw --file " + filepath.Join(s.Dir, "numbers"))
 		s.do("vm create db --image numbers --memory 64MiB --disk 64MiB --pool san --network none --ha lease --node node1")
 		s.do("vm set db --node= --shutdown-timeout 1s")
-		s.awaitNumber(ringBlocks)
+		s.awaitNumber("db", ringBlocks)
 		s.moves()
 		s.growsWithSnapshots()
 		s.backsUpChanges()
@@ -54,93 +46,21 @@ func TestTwoHostsShareASAN(t *testing.T) {
 }
 
 func startSANSite(t *testing.T) *sanSite {
-	dir := t.TempDir()
-	sanShell(t, dir, "ip link add san up type bridge; ip link set san address 52:54:00:00:09:03; ip address add 10.9.0.3/24 dev san; "+
-		"truncate -s 4G lun; as -o numbers.o "+harness.Root(t)+"/e2e/cluster/testdata/numbered-blocks.s; "+
-		"ld -Ttext=0x7c00 -e 0x7c00 --oformat=binary -o numbers numbers.o")
-	s := &sanSite{t: t, hosts: [2]*sanHost{newSANHost(t, dir, 1), newSANHost(t, dir, 2)}}
-	s.Cluster = harness.Own(t, dir, "DEBVISOR_ADDR="+sanWitness, "DEBVISOR_CACERT="+dir+"/witness/data/ca.pem",
-		"DEBVISOR_KEY_FILE="+dir+"/admin.key")
-	witness := s.Add("witness", sanWitness) // it comes first, so that a node at full speed leads
-	// do would log the join token.
-	s.Must("init", "--witness", "--name", "witness", "--advertise", sanWitness, "--data-dir", witness.DataDir(),
-		"--key-file", dir+"/admin.key")
-	s.ReadKey(dir + "/admin.key")
-	witness.Start()
+	s := &sanSite{newEmulatedSite(t, "fast", "cluster")}
+	s.assembleGuest(ringBlocks, 1)
+	shellIn(t, s.Dir, "truncate -s 4G lun")
+	s.bootHosts(lab.Host{
+		LVM:     true,
+		Modules: []string{"sd_mod", "virtio_scsi", "softdog", "sch_htb", "sch_sfq", "sch_ingress", "cls_fw", "cls_u32", "act_police"},
+		QEMUArgs: strings.Fields("-drive file=" + s.Dir + "/lun,format=raw,if=none,id=lun,cache=unsafe,file.locking=off " +
+			"-device virtio-scsi-pci -device scsi-hd,drive=lun,wwn=0x5001405000000001"),
+	}, "san-host.sh")
 	for _, h := range s.hosts {
 		h.await("test -b /dev/sda")
 	}
 	s.hosts[0].run("lvm vgcreate --setautoactivation n --metadatasize 128m vms /dev/sda")
-	for _, h := range s.hosts {
-		h.run(fmt.Sprintf("debvisor join %s --name %s --advertise 10.9.0.%d:7443", s.token(), h.name(), h.number))
-		h.start("supervisor", "agent")
-	}
-	for _, h := range s.hosts {
-		s.await("node show "+h.name()+" -o json", `"healthy": ?true`)
-	}
+	s.joinHosts()
 	return s
-}
-
-func (s *sanSite) token() string {
-	var answer struct{ Token string }
-	if err := json.Unmarshal([]byte(s.await("node token -o json", "token")), &answer); err != nil {
-		s.t.Fatal(err)
-	}
-	return answer.Token + "@" + sanWitness
-}
-
-// do runs a command without the harness's time limit.
-func (s *sanSite) do(line string) string {
-	s.t.Helper()
-	output := filepath.Join(s.t.TempDir(), "output")
-	env := append(slices.Clone(s.Env), "DEBVISOR_TIMEOUT=5m", "HOME="+s.Dir)
-	status := harness.StartProcess(s.t, output, env, harness.Binary(s.t), strings.Fields(line)...).Exit(s.t, 2*sanPatience)
-	text := readFile(s.t, output)
-	s.t.Logf("%s\n%s", line, text)
-	if status != 0 {
-		s.t.Fatalf("exit status %d", status)
-	}
-	return text
-}
-
-func (s *sanSite) await(line, pattern string) (out string) {
-	s.t.Helper()
-	harness.Until(s.t, sanPatience, line+": "+pattern, func() (bool, string) {
-		harness.Pause(2 * time.Second)
-		result := s.Run(strings.Fields(line)...)
-		out = result.Stdout
-		return regexp.MustCompile(pattern).MatchString(out), result.String()
-	})
-	return out
-}
-
-// numbers returns what the guest has printed on its current host.
-func (s *sanSite) numbers() (all []int64) {
-	s.t.Helper()
-	log := s.await("vm log db --tail 1000", `[0-9a-f]{8}\s|!`)
-	if strings.Contains(log, "!") {
-		s.t.Fatalf("the guest has lost a block: %s", log[max(0, len(log)-100):])
-	}
-	for _, word := range strings.Fields(log) {
-		if n, err := strconv.ParseInt(word, 16, 64); err == nil && len(word) == 8 {
-			all = append(all, n)
-		}
-	}
-	return all
-}
-
-func (s *sanSite) awaitNumber(n int64) {
-	s.t.Helper()
-	harness.Until(s.t, sanPatience, fmt.Sprint("block ", n), func() (bool, string) {
-		harness.Pause(3 * time.Second)
-		last := slices.Max(s.numbers())
-		return last >= n, fmt.Sprint(last)
-	})
-}
-
-func (s *sanSite) awaitWrites(blocks int64) {
-	s.t.Helper()
-	s.awaitNumber(slices.Max(s.numbers()) + blocks)
 }
 
 // growsWithSnapshots lets the guest fill its logical volume during a maintenance, so that it pauses until that has ended.
@@ -171,7 +91,7 @@ func (s *sanSite) migrates() {
 	s.hosts[1].run("[ ! -e /dev/vms ]")
 	s.do("vm migrate db --to node2 --timeout 10m")
 	s.hosts[0].await("[ ! -e /dev/vms ]")
-	s.awaitWrites(16)
+	s.awaitWrites("db", 16)
 }
 
 // waitsForAPausedCommand stops an lvcreate of node1, and kills its agent. The lock must outlast the lease and a new agent.
@@ -200,13 +120,13 @@ func (s *sanSite) waitsForAPausedCommand() {
 }
 
 func (s *sanSite) failsOver() {
-	acknowledged := slices.Max(s.numbers())
+	acknowledged := slices.Max(s.numbers("db"))
 	s.hosts[1].cutPower()
 	s.await("vm list", `running.*node1|node1.*running`)
-	if first := s.numbers()[0]; first <= acknowledged {
+	if first := s.numbers("db")[0]; first <= acknowledged {
 		s.t.Fatalf("the guest continues at block %d, but had written %d", first, acknowledged)
 	}
-	s.awaitWrites(ringBlocks) // now it has checked every block from before
+	s.awaitWrites("db", ringBlocks) // now it has checked every block from before
 }
 
 // replacesTheVM restores a backup. The former disk stays allocated while node2 may have it mapped.
@@ -222,7 +142,7 @@ func (s *sanSite) replacesTheVM() {
 	s.do("vm rename copy db")
 	s.do("vm start db")
 	s.do("vm snapshot create db memory --memory")
-	s.awaitWrites(16)
+	s.awaitWrites("db", 16)
 }
 
 // moves copies the full disk onto the disk of the Raft log, and back.
@@ -234,7 +154,7 @@ func (s *sanSite) moves() {
 // isRescued follows the guide on a host without an agent, after the cluster has lost power.
 func (s *sanSite) isRescued() {
 	s.hosts[0].await("lvm lvs --readonly --noheadings @debvisor.vm=default/db | grep disk-") // tags follow a rename within a minute
-	acknowledged := slices.Max(s.numbers())
+	acknowledged := slices.Max(s.numbers("db"))
 	s.hosts[0].cutPower()
 	h := s.hosts[1]
 	h.powerOn()
@@ -263,7 +183,7 @@ func TestLimitsFollowAGuestBetweenHostsThatShareASAN(t *testing.T) {
 	}
 	harness.Isolated(t, func(t *testing.T) {
 		s := startSANSite(t)
-		has := func(h *sanHost, want ...string) {
+		has := func(h *emulatedMachine, want ...string) {
 			t.Helper()
 			hasText(t, h.run(`cd /sys/fs/cgroup/machine/*qemu*; echo weight $(cat cpu.weight) max $(cat vcpu0/cpu.max) $(cat emulator/cpu.max)
 tc=$(find /usr/sbin /sbin -name tc -type f | head -n 1)

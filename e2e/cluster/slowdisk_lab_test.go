@@ -29,7 +29,7 @@ func TestLeasesOutlastCopiesOntoTheDiskOfTheLog(t *testing.T) {
 	lab.Require(t)
 	harness.Isolated(t, func(t *testing.T) {
 		s := startSlowHost(t, mountSlowDisk(t, 50_000_000))
-		sanShell(t, s.Dir, "mkdir fast; head -c 1G /dev/urandom >random")
+		shellIn(t, s.Dir, "mkdir fast; head -c 1G /dev/urandom >random")
 		s.do("pool create fast --path " + s.Dir + "/fast")
 		s.do("vm create leased --memory 32MiB --disk 16MiB --pool fast --network none --ha lease")
 		s.copies("upload", "image create random --format raw --file "+s.Dir+"/random")
@@ -55,7 +55,7 @@ func TestLeasesOutlastCopiesOntoTheDiskOfTheLog(t *testing.T) {
 // mountSlowDisk mounts an ext4 whose device has one queue. The limit is below the page cache, which fills as on a real disk.
 func mountSlowDisk(t *testing.T, writeBytesPerSecond int) string {
 	dir := t.TempDir()
-	sanShell(t, dir, "mkdir mount; touch device; truncate -s 16G disk; mkfs.ext4 -q -E lazy_itable_init=0,lazy_journal_init=0 disk")
+	shellIn(t, dir, "mkdir mount; touch device; truncate -s 16G disk; mkfs.ext4 -q -E lazy_itable_init=0,lazy_journal_init=0 disk")
 	server := harness.StartProcess(t, dir+"/log", nil, "qemu-storage-daemon",
 		"--object", "throttle-group,id=limit,limits.bps-write="+strconv.Itoa(writeBytesPerSecond),
 		"--blockdev", "file,node-name=disk,cache.no-flush=on,filename="+dir+"/disk",
@@ -65,22 +65,22 @@ func mountSlowDisk(t *testing.T, writeBytesPerSecond int) string {
 		info, err := os.Stat(dir + "/device")
 		return err == nil && info.Size() > 0, server.Log()
 	})
-	sanShell(t, dir, "mount -o loop device mount")
-	t.Cleanup(func() { sanShell(t, dir, "umount --lazy mount; umount --lazy device") })
+	shellIn(t, dir, "mount -o loop device mount")
+	t.Cleanup(func() { shellIn(t, dir, "umount --lazy mount; umount --lazy device") })
 	return dir + "/mount"
 }
 
 func startSlowHost(t *testing.T, disk string) *slowHost {
 	s := &realHosts{supervised: &supervised{supervisors: make([]*harness.Process, 1)}}
 	s.groups = []string{filepath.Join(makeGroup(t), "node1")}
-	sanShell(t, disk, "mkdir "+s.groups[0])
+	shellIn(t, disk, "mkdir "+s.groups[0])
 	hub, key := makeHub(t, 1)
 	s.site = hub
 	hub.wrap = s.within
 	hub.plug(0)
 	hub.make(0, key, nodeAddress(0))
 	n := s.Nodes[0]
-	sanShell(t, disk, fmt.Sprintf("mv %s data; ln -s $PWD/data %[1]s", n.DataDir()))
+	shellIn(t, disk, fmt.Sprintf("mv %s data; ln -s $PWD/data %[1]s", n.DataDir()))
 	text := fmt.Sprintf("data_dir = %q\nlisten = %q\nadvertise = %[2]q\nhypervisor = \"libvirt\"\nlibvirt_socket = %q\nrun_dir = %q\n"+
 		"watchdog {\n  simulated = \"3s\"\n  ends = %q\n}\n", disk+"/data", n.Address, s.startLibvirt(0), s.runDir(0), s.groups[0])
 	if err := os.WriteFile(n.ConfigFile(), []byte(text), 0o600); err != nil {

@@ -1,8 +1,10 @@
-# A boot sector that writes consecutive numbers to a ring of 512 blocks, 128 KiB apart. It is light enough for nested emulation.
+# A boot sector that writes consecutive numbers to a ring of blocks, 128 KiB apart. It is light enough for nested emulation.
+# --defsym sets ring, the number of blocks (a power of two), and ticks, the pause before each write in 1/18 s.
+# The BIOS does not negotiate a write cache, so QEMU flushes each write before it completes.
 # It continues after the highest number on the disk, and prints each number in hexadecimal once it is written.
+# It ends that line when it has read the next block, so after a complete line its next request is a write.
 # If a block lacks the number of the previous lap, or the disk fails, it prints "!" and halts.
 	.code16
-	.set ring, 512
 	.set buffer, 0x8000
 
 	xor %ax, %ax
@@ -29,6 +31,11 @@ next:	inc %edi
 	xor %eax, %eax
 check:	cmp buffer, %eax
 	jne lost
+	mov $10, %al
+	call print
+	mov $ticks, %cx
+pause:	hlt			# until the next timer tick
+	loop pause
 	mov %edi, buffer
 	mov $0x43, %ah
 	call disk
@@ -39,9 +46,6 @@ digit:	rol $4, %edi
 	mov digits(%bx), %al
 	call print
 	loop digit
-	mov $10, %al
-	call print
-	hlt			# until the next timer tick
 	jmp next
 
 lost:	mov $33, %al
