@@ -189,8 +189,8 @@ lab-debian13: setup-lab build guest build/tier ## run the tests of large disks w
 build-race: setup-race
 	CGO_ENABLED=1 $(BUILD) -race -o bin/debvisor-race ./cmd/debvisor
 
-LAB_PARTS := lab-libvirt lab-storage lab-guests lab-lifecycle lab-failover lab-san lab-hosts lab-updates lab-networks lab-kernel \
-  lab-kvm lab-xen lab-xen-adapter lab-apps lab-encryption
+LAB_PARTS := lab-libvirt lab-storage lab-guests lab-lifecycle lab-failover lab-san lab-nfs lab-hosts lab-updates lab-networks \
+  lab-kernel lab-kvm lab-xen lab-xen-adapter lab-apps lab-encryption
 .PHONY: $(LAB_PARTS)
 lab: setup-race setup-zfs setup-browser ## run all parts of the lab
 lab-libvirt: setup-race ## test the libvirt adapter on real libvirt and QEMU
@@ -199,6 +199,7 @@ lab-guests: setup-browser ## test clusters with real guests
 lab-lifecycle: ## test fixed scenarios of an administrator with real guests
 lab-failover: ## test the failover and the standbys of real guests
 lab-san: ## test two emulated hosts that share a SCSI disk
+lab-nfs: ## test the failover between two emulated hosts on a real NFS server
 lab-encryption: ## test two emulated hosts with encrypted disks
 lab-hosts: ## test the package and power control on stock Debian hosts
 lab-updates: ## test host updates, and migrations between releases

@@ -9,7 +9,7 @@ on:
       target:
         description: Make target
         type: choice
-        options: [test, check, race, e2e, lab-libvirt, lab-storage, lab-guests, lab-lifecycle, lab-failover, lab-san, lab-encryption, lab-hosts, lab-updates, lab-networks, lab-kernel,
+        options: [test, check, race, e2e, lab-libvirt, lab-storage, lab-guests, lab-lifecycle, lab-failover, lab-san, lab-nfs, lab-encryption, lab-hosts, lab-updates, lab-networks, lab-kernel,
           lab-kvm, lab-xen, lab-xen-adapter, lab-apps, coverage, bench-compare, mutation, prove, soak, fuzz]
 permissions: { contents: read }
 jobs:
@@ -20,7 +20,7 @@ jobs:
         target: >-
           ${{ fromJSON(inputs.target && format('["{0}"]', inputs.target)
           || github.event_name == 'schedule'
-          && '["race", "e2e", "lab-libvirt", "lab-storage", "lab-guests", "lab-lifecycle", "lab-failover", "lab-san", "lab-encryption", "lab-hosts", "lab-updates", "lab-networks", "lab-kernel",
+          && '["race", "e2e", "lab-libvirt", "lab-storage", "lab-guests", "lab-lifecycle", "lab-failover", "lab-san", "lab-nfs", "lab-encryption", "lab-hosts", "lab-updates", "lab-networks", "lab-kernel",
           "lab-kvm", "lab-xen", "lab-xen-adapter", "lab-apps", "coverage", "bench-compare"]' || '["test", "check"]') }}
     runs-on: ubuntu-24.04
     # The tests need Debian, and root for namespaces and guests.

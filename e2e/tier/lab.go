@@ -36,6 +36,7 @@ var labSteps = []struct {
 	{part: "lab-xen-adapter", name: "dom0", tests: "OfTheXenAdapter", flags: labPairs},
 	{part: "lab-apps", name: "debian", tests: "RealApps|RealImageAndItsVM|TutorialWorks"},
 	{part: "lab-san", name: "hosts", tests: "ShareASAN"},
+	{part: "lab-nfs", name: "hosts", tests: "ShareAnNFSServer"},
 	{part: "lab-failover", name: "clusters", tests: "Fails?Over|Standby|Lease|RecoversItsLostDisks|Selftest"},
 	{part: "lab-guests", name: "clusters"},
 }
