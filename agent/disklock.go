@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
 )
 
 // lockAgain is the pause between two tries of a disk that is locked.
@@ -74,6 +75,26 @@ func sharedVolume(s *sight, d api.Disk) (*api.Volume, *api.Pool) {
 		return volume, pool
 	}
 	return nil, nil
+}
+
+// lockTester is a hypervisor that can tell, without a start, whether a disk of a guest is locked.
+type lockTester interface {
+	DiskLocked(spec plugins.DomainSpec) bool
+}
+
+// stillLocked spares a VM further starts after one was refused. Each would need a guard, and the watchdog resets a host whose agent
+// dies during a guarded start.
+func stillLocked(a *Agent, s *sight, spec plugins.DomainSpec) (locked bool) {
+	if s.guest.lockedAt.IsZero() {
+		return false
+	}
+	if a.config.Clock().Sub(s.guest.lockedAt) < lockAgain {
+		return true
+	}
+	if tester, ok := optional[lockTester](&a.config); ok {
+		a.apart(func() { locked = tester.DiskLocked(spec) })
+	}
+	return locked
 }
 
 // refusedLockWait is lockWait after the hypervisor has found a lock, which does not say on which disk.

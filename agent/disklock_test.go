@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
 )
 
 // nfsLocks describes every shared pool as NFS, and counts the tries of a start.
@@ -29,6 +30,16 @@ func (l *nfsLocks) Locked(context.Context, *api.Pool, string, *api.Recovery) boo
 	return l.locked.Load()
 }
 
+type countedStarts struct {
+	plugins.Hypervisor
+	starts *atomic.Int64
+}
+
+func (c countedStarts) Start(ctx context.Context, spec plugins.DomainSpec) error {
+	c.starts.Add(1)
+	return c.Hypervisor.Start(ctx, spec)
+}
+
 func TestAFailoverWaitsForALockedDiskWithoutUsingRestartAttempts(t *testing.T) {
 	t.Parallel()
 	for _, foundBy := range []string{"the probe", "the hypervisor"} {
@@ -37,8 +48,14 @@ func TestAFailoverWaitsForALockedDiskWithoutUsingRestartAttempts(t *testing.T) {
 			_, hosts := newLog(t, "node1", "node2")
 			lost, survivor := hosts["node1"], hosts["node2"]
 			locks := &nfsLocks{}
+			var starts atomic.Int64
 			for _, h := range hosts {
-				h.change = func(c *agent.Config) { c.SharedLocks = locks }
+				h.change = func(c *agent.Config) {
+					c.SharedLocks = locks
+					if h == survivor {
+						c.Hypervisor = countedStarts{c.Hypervisor, &starts}
+					}
+				}
 				if foundBy == "the hypervisor" {
 					h.lockTime = time.Hour
 				}
@@ -63,7 +80,10 @@ func TestAFailoverWaitsForALockedDiskWithoutUsingRestartAttempts(t *testing.T) {
 			locks.locked.Store(foundBy == "the probe")
 			before := locks.tries.Load()
 			survivor.assign(id)
-			survivor.until("it has tried three times", func(*fsm.View) bool { return locks.tries.Load() >= before+3 })
+			survivor.until("it has tried several times", func(*fsm.View) bool { return locks.tries.Load() >= before+4 })
+			if got := starts.Load(); got > 1 {
+				t.Errorf("the hypervisor was asked for %d starts while the disk was locked", got)
+			}
 			i := survivor.instance(id)
 			if i.State != api.InstanceStarting || !i.DiskLocked || !strings.Contains(i.Reason, "node1") || !strings.Contains(i.Reason, "90 s") {
 				t.Errorf("it is %s: %s", i.State, i.Reason)

@@ -49,6 +49,8 @@ type guest struct {
 
 	pauseError string // why the last pause or resume failed
 
+	lockedAt time.Time // when the hypervisor last refused a start for a locked disk; zero: it did not refuse the last one
+
 	resumedAt time.Time // when it was last resumed after a failed write
 
 	locksLost      bool      // in this run, for good

@@ -123,6 +123,9 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	if err := a.clearToStart(ctx, s); err != nil {
 		return err
 	}
+	if stillLocked(a, s, spec) {
+		return refusedLockWait(s)
+	}
 	if err := reopenFiles(ctx, a, s.id); err != nil {
 		return err
 	}
@@ -160,7 +163,9 @@ func startDomain(ctx context.Context, a *Agent, s *sight, spec plugins.DomainSpe
 	if errors.Is(err, errAgain) || isWaiting(err) {
 		return err
 	}
+	s.guest.lockedAt = time.Time{}
 	if errors.Is(err, plugins.ErrDiskLocked) {
+		s.guest.lockedAt = a.config.Clock()
 		return refusedLockWait(s)
 	}
 	if err != nil {

@@ -277,7 +277,10 @@ func (a *Agent) startGuarded(ctx context.Context, s *sight, spec plugins.DomainS
 	}
 	spec.Guarded = true
 	if err := start(ctx, spec); err != nil {
-		// Whether it came into being is found out by settleGuards.
+		if errors.Is(err, plugins.ErrDiskLocked) { // it has exited
+			a.config.Supervisor.Tell(supervisor.Release{VM: s.id, Gen: s.row.Gen})
+		}
+		// Otherwise, whether it came into being is found out by settleGuards.
 		return err
 	}
 	if !a.still(s) || a.mayRun(s.row, s.row.Gen) != nil {

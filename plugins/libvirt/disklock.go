@@ -2,7 +2,11 @@ package libvirt
 
 import (
 	"fmt"
+	"os"
 	"regexp"
+	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -16,4 +20,22 @@ func markLocked(err error) error {
 		return fmt.Errorf("%w: %w", plugins.ErrDiskLocked, err)
 	}
 	return err
+}
+
+// DiskLocked reports whether another process holds a disk that the guest would write to. It blocks while the disk's server does.
+func (h *Hypervisor) DiskLocked(spec plugins.DomainSpec) bool {
+	return slices.ContainsFunc(spec.Disks, func(d plugins.DiskSpec) bool { return d.Source.Image() && !d.ReadOnly && held(d.Source.Path) })
+}
+
+// held tests the bytes that QEMU locks when it writes to a file, and when it forbids others to.
+func held(path string) bool {
+	file, err := os.Open(path)
+	if err != nil {
+		return false // the start says why
+	}
+	defer func() { _ = file.Close() }()
+	return slices.ContainsFunc([]int64{101, 201}, func(offset int64) bool {
+		lock := unix.Flock_t{Type: unix.F_WRLCK, Start: offset, Len: 1}
+		return unix.FcntlFlock(file.Fd(), unix.F_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK
+	})
 }

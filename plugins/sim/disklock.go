@@ -32,6 +32,9 @@ func writtenFiles(spec plugins.DomainSpec) (paths []string) {
 	return paths
 }
 
+// DiskLocked reports whether a start would fail with plugins.ErrDiskLocked.
+func (h *Hypervisor) DiskLocked(spec plugins.DomainSpec) bool { return h.checkLocks(spec) != nil }
+
 // checkLocks refuses a guest whose disk another host holds, and removes the locks that have expired.
 func (h *Hypervisor) checkLocks(spec plugins.DomainSpec) error {
 	if h.config.LockTime == 0 {
