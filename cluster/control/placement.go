@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -267,21 +266,6 @@ func behind(view *fsm.View, vm *api.VM, lost *api.Recovery, now time.Time) strin
 	return recovery.Behind(vm.Priority, now.Sub(lost.Since), group)
 }
 
-// newPace counts what is starting on each node, as far as that is not too long
-// ago to be still under way.
-func (p *placement) newPace(view *fsm.View, queue []*api.VM) *recovery.Pace {
-	if !slices.ContainsFunc(queue, func(vm *api.VM) bool { return lostHost(view, vm) != nil }) {
-		return recovery.NewPace(nil, 0)
-	}
-	starting, now := map[string]int{}, p.c.now(view)
-	for i := range fsm.Instances.All(view) {
-		if i.Owner != "" && (i.State == api.InstanceAssigned || i.State == api.InstanceStarting) && now.Sub(i.AssignedAt) < startMax {
-			starting[i.Owner]++
-		}
-	}
-	return recovery.NewPace(starting, 0)
-}
-
 // answer is what became of one proposal of a round.
 type answer struct {
 	vm      *api.VM
@@ -330,7 +314,7 @@ func (p *placement) place(ctx context.Context, view *fsm.View, queue []*api.VM) 
 
 // entry is what should follow for one VM; nil: nothing. The bool says whether
 // it gives the VM a place.
-func (p *placement) entry(view *fsm.View, round Round, pace *recovery.Pace, vm *api.VM) (*fsm.Entry, bool) {
+func (p *placement) entry(view *fsm.View, round Round, pace startPace, vm *api.VM) (*fsm.Entry, bool) {
 	now := p.c.now(view)
 	decision := round.Decide(vm, now)
 	var have api.Instance
@@ -355,7 +339,7 @@ func (p *placement) entry(view *fsm.View, round Round, pace *recovery.Pace, vm *
 		decision.Node = ""
 		p.shifted = true
 	}
-	if decision.Node != "" && have.Recovery != nil && !pace.Admit(decision.Node) {
+	if decision.Node != "" && have.Recovery != nil && !pace.admit(view, vm, decision.Node) {
 		decision.Summary = fmt.Sprintf("%s is eligible; queued, because it is already starting %d VMs", decision.Node, recovery.StartsPerNodeMax)
 		decision.Node = ""
 		p.shifted = true

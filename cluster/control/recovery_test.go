@@ -91,6 +91,23 @@ func TestAStartThatHangsHoldsUpTheOthersForAMinute(t *testing.T) {
 	})
 }
 
+func TestVMsThatWaitForLocksDoNotHoldUpThoseOnOtherStorage(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, l := lostHost(t)
+		defer l.stop()
+		c.do(fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
+		for i := range fsm.Instances.By(c.f.Read(), "owner", "node2") {
+			c.do(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: i.Name, Gen: i.Gen, Node: "node2", Epoch: 1, State: api.InstanceStarting,
+				DiskLocked: true}))
+		}
+		l.pass(8*time.Second, 1)
+		if c.owner("vm2") != "node2" || c.owner("vm1") != "" {
+			t.Errorf("the eighth VM is on %q, and the ninth on %q", c.owner("vm2"), c.owner("vm1"))
+		}
+	})
+}
+
 // TestAGroupComesBackOneAfterTheOther: what the others need runs before they
 // start, and one that never runs keeps them down for a while only.
 func TestAGroupComesBackOneAfterTheOther(t *testing.T) {

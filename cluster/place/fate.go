@@ -77,7 +77,7 @@ func (c *Cluster) Fates(lost []string, confirmed bool, pace Pace) []api.Fate {
 		if standby != nil {
 			begin = max(begin, f.Notice+standby.Wait)
 		}
-		f.To, f.Survives, f.Order, f.After = to.row.Name, true, len(out)+1, starts.add(g.vm, to, begin)
+		f.To, f.Survives, f.Order, f.After = to.row.Name, true, len(out)+1, starts.add(g.vm, lane{to, f.LockWait > revocationTime}, begin)
 		out = append(out, f)
 	}, func() {})
 	return append(out, down...)
@@ -119,8 +119,14 @@ func (c *Cluster) unfencedDisk(vm *api.VM, from *host) string {
 // of a group one after the other.
 type starts struct {
 	pace   Pace
-	slots  map[*host][]time.Duration // when each is free
+	slots  map[lane][]time.Duration // when each is free
 	groups map[string][]groupStart
+}
+
+// lane is a host's slots. VMs that wait for locks do not take those of the others.
+type lane struct {
+	host   *host
+	locked bool
 }
 
 type groupStart struct {
@@ -129,12 +135,12 @@ type groupStart struct {
 }
 
 func newStarts(pace Pace) *starts {
-	return &starts{pace: pace, slots: map[*host][]time.Duration{}, groups: map[string][]groupStart{}}
+	return &starts{pace: pace, slots: map[lane][]time.Duration{}, groups: map[string][]groupStart{}}
 }
 
 // add is when the guest of the VM runs on h, after the loss, of which nobody knows before
 // notice.
-func (s *starts) add(vm *api.VM, h *host, notice time.Duration) time.Duration {
+func (s *starts) add(vm *api.VM, h lane, notice time.Duration) time.Duration {
 	free := s.slots[h]
 	if free == nil {
 		free = make([]time.Duration, max(1, s.pace.PerNode))
