@@ -1,10 +1,13 @@
 package locks
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"sync"
 	"time"
 
@@ -127,7 +130,8 @@ func testLock(path string) (unix.Flock_t, error) {
 }
 
 // nudged runs call, and keeps interrupting it with a signal that Go ignores. While a server says "try later", Linux pauses for up to
-// 15 seconds between its tries. A signal restarts the system call, so that it ends as soon as the server is ready.
+// 15 seconds between its tries. A signal restarts the system call, so that it ends as soon as the server is ready. Other
+// threads in that pause get it too, because the call or the VM's start may queue behind them.
 func nudged(call func()) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -142,9 +146,23 @@ func nudged(call func()) {
 			case <-done:
 				return
 			case <-time.After(probeNudge):
-				_ = unix.Tgkill(unix.Getpid(), thread, unix.SIGURG) // without it, the call only takes longer
+				for _, id := range append(pausedByNFS(), thread) {
+					_ = unix.Tgkill(unix.Getpid(), id, unix.SIGURG) // without it, the call only takes longer
+				}
 			}
 		}
 	})
 	call()
+}
+
+// pausedByNFS lists the threads of this process that sleep in the kernel's NFS 4 client.
+func pausedByNFS() (threads []int) {
+	tasks, _ := os.ReadDir("/proc/self/task")
+	for _, task := range tasks {
+		function, _ := os.ReadFile(filepath.Join("/proc/self/task", task.Name(), "wchan")) // the thread may have ended
+		if id, err := strconv.Atoi(task.Name()); err == nil && bytes.HasPrefix(function, []byte("nfs4_")) {
+			threads = append(threads, id)
+		}
+	}
+	return threads
 }
