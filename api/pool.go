@@ -70,7 +70,7 @@ func (o *Pool) validateWith(p problems) error {
 		_ = p.add("declared_encrypted", "is set on a local pool, whose encryption the nodes detect").Allow("only on a shared pool")
 	}
 	if o.RevokeLocks && (o.Driver != PoolDir || !o.Shared) {
-		_ = p.add("revoke_locks", "is set on a pool that is not a shared directory").Allow("only on a pool on NFS")
+		_ = p.add("revoke_locks", "works only for a shared directory pool on NFS")
 	}
 	if len(o.Nodes) > NodesMax {
 		p.add("nodes", "has %d names", len(o.Nodes)).Allow("at most %d", NodesMax)

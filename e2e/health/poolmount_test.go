@@ -44,7 +44,7 @@ func mountPromises() []promise {
 		w.must(fsm.Volumes.Put(&api.Volume{Meta: owned("data"), Pool: "nas", SizeBytes: api.GiB}))
 		w.editWeb(func(vm *api.VM) { vm.Disks = []api.Disk{{Name: "root", Volume: "data"}} })
 	}
-	repair := byHand("Remove that obstacle", mountOn("node2", nil))
+	repair := byHand("Correct that", mountOn("node2", nil))
 	return []promise{
 		{kind: api.KindPool, name: "nas", code: api.EventPoolMountUnsafe, setUp: setUpNFS, faults: []fault{
 			mountedUnsafely("node2", "NFS 3"), mountedUnsafely("node3", "soft")}},
@@ -59,7 +59,11 @@ func mountPromises() []promise {
 func TestThePlanOfRevokeLocksStatesItsPrice(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.must(fsm.Pools.Put(&api.Pool{Meta: named("nas"), Driver: api.PoolDir, Path: "/srv/nas", Shared: true}))
+	setUpNFS(w)
+	w.applyEdit(`PATCH pools/nas {"revoke_locks":false}`)
+	mountOn("node2", func(m *api.PoolMount) { m.Heartbeat = false })(w)
+	w.settle()
+	w.wantNote(`PATCH pools/nas {"revoke_locks":true}`, "would wait", false)
 	const price = "also those without HA"
 	w.wantNote(`PATCH pools/nas {"revoke_locks":true}`, price, true)
 	w.applyEdit(`PATCH pools/nas {"revoke_locks":true}`)

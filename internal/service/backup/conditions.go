@@ -207,7 +207,8 @@ func judgeStores(r *service.Report) {
 		c := r.Check(&state.Meta, api.EventBackupStoreUnsafe).At(state.MaintainedAt)
 		if state.Warning != "" {
 			c.Repair(cmdline.CheckStore(state.Name)).Fail("backup store %s: %s", state.Name, state.Warning)
-			c.Manually("Move the store's files to permanent storage outside all pools, and mount that at the same path.")
+			c.Manually("Correct its mount options if they are the cause. Otherwise move the store's files to permanent storage " +
+				"outside all pools, and mount that at the same path.")
 		} else {
 			c.OK("backup store %s is in a permanent location", state.Name)
 		}

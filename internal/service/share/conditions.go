@@ -2,6 +2,7 @@ package share
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -12,6 +13,9 @@ import (
 // RemountAdvice repairs an unsafe mount on the node that it names.
 const RemountAdvice = "Drain node %s, correct its /etc/fstab or /etc/nfsmount.conf, and mount the pool again. " +
 	"NFS needs version 4, the option hard, and locks."
+
+// heartbeatGrace is the time that nodes have to start their heartbeats after a change of the pool.
+const heartbeatGrace = time.Minute
 
 func judgeMounts(r *service.Report) {
 	for pool := range fsm.Pools.All(r.View) {
@@ -52,11 +56,11 @@ func judgeRevocation(r *service.Report, pool *api.Pool, node *api.Node) {
 		c.OK("a failover from %s would revoke its locks in pool %s", node.Name, pool.Name)
 	case !leased(node):
 		c.OK("node %s has no watchdog, so no VM fails over from it before it is confirmed off", node.Name)
-	case node.PoolMount(pool.Name).Unsafe != "":
-		c.Unknown("pool %s is unsafe on %s", pool.Name, node.Name)
+	case r.Now.Sub(pool.ModifiedAt) < heartbeatGrace && nfsrevoke.Obstacle(node, pool, true, fsm.Nodes.All(r.View)) == "":
+		c.Unknown("node %s is starting its heartbeat in pool %s", node.Name, pool.Name)
 	default:
 		c.Fail("a failover from %s would wait for its locks in pool %s: %s", node.Name, pool.Name, obstacle)
-		c.Manually("Remove that obstacle. To accept the wait instead, turn off revoke_locks for the pool.")
+		c.Manually("Correct that on the node or the NFS server. To accept the wait instead, turn off revoke_locks for the pool.")
 	}
 }
 

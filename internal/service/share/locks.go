@@ -37,7 +37,7 @@ func lockNotes(c service.Caller, view *fsm.View, was, pool *api.Pool) (notes []a
 		return nil
 	}
 	if pool.RevokeLocks && (was == nil || !was.RevokeLocks) {
-		notes = append(notes, plannote.Info("revoke_locks", "when a node has failed and stopped reaching the NFS server, a failover "+
+		notes = append(notes, plannote.Warning("revoke_locks", "when a node has failed and stopped reaching the NFS server, a failover "+
 			"revokes all its locks there; if the node was only cut off, its other VMs on that server, also those without HA, "+
 			"cannot use their disks until they are restarted").On(api.KindPool, pool.Name))
 	}

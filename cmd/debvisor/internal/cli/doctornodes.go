@@ -43,7 +43,8 @@ func (a *app) checkReports(ctx context.Context) (checks []check) {
 	} else {
 		for _, s := range stores.Items {
 			if s.State.Warning != "" {
-				warn("backup store "+s.Name, s.State.Warning, "copy its backups to a store on a permanent disk or share of its own")
+				warn("backup store "+s.Name, s.State.Warning,
+					"correct its mount, or copy its backups to a store on a permanent disk or share of its own")
 			}
 		}
 	}

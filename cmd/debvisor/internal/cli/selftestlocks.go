@@ -40,7 +40,7 @@ func judgeLockTest(pool *api.Pool, test api.LockTest) (state, detail string) {
 	case pool.RevokeLocks:
 		return checkOK, "the NFS server revoked a throw-away client, so a failover does not wait for the node's locks"
 	case test.Problem == "":
-		return checkOK, wait + "; the server supports: debvisor pool set " + pool.Name + " --revoke-locks"
+		return checkOK, wait + "; to avoid that, run: debvisor pool set " + pool.Name + " --revoke-locks"
 	case test.Mount.LockTimeout > 0:
 		return checkOK, wait + "; they cannot be revoked: " + test.Problem
 	}
