@@ -149,8 +149,8 @@ func (c *cluster) join(n int, zone string, witness bool) {
 func (c *cluster) register(n, gib int) uint64 {
 	c.tb.Helper()
 	prev := c.node(n).Epoch
-	c.do(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: nodeID(n), PrevEpoch: prev, Nonce: fmt.Sprint(prev), Address: fmt.Sprintf("127.0.0.%d:7443", n),
-		ClusterVersion: fsm.VersionMax}))
+	c.do(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: nodeID(n), PrevEpoch: prev, Nonce: fmt.Sprint(prev),
+		Address: fmt.Sprintf("127.0.0.%d:7443", n), ClusterVersion: fsm.VersionMax}))
 	c.do(fsm.ReportNode.Entry(fsm.NodeReport{Node: nodeName(n), Epoch: prev + 1,
 		Hypervisor: api.HypervisorInfo{Driver: "sim", Healthy: true}, Capacity: api.Capacity{CPUs: 1024, MemoryBytes: int64(gib) * api.GiB}}))
 	return prev + 1
