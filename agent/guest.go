@@ -53,7 +53,7 @@ type guest struct {
 
 	resumedAt time.Time // when it was last resumed after a failed write
 
-	locksLost      bool      // in this run, for good
+	locksLost      bool      // permanently, for this run of the guest
 	locksCheckedAt time.Time // see checkLostLocks
 
 	clockAttempts int // left to set its clock, which is behind
