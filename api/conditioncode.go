@@ -92,6 +92,8 @@ const (
 	EventPoolLocked          = "pool_locked"
 	EventPoolMountUnsafe     = "pool_mount_unsafe"
 	EventLocksNotRevocable   = "locks_not_revocable"
+	EventNodeUnmanaged       = "node_unmanaged"
+	EventPeerLeaseDegraded   = "peer_lease_degraded"
 	EventVMLocksLost         = "vm_locks_lost"
 )
 
@@ -204,6 +206,8 @@ var conditionCodes = []ConditionCode{
 	{EventPoolLocked, SeverityCritical, time.Minute, 4, "", "A SAN pool cannot create, extend or release volumes."},
 	{EventPoolMountUnsafe, SeverityWarning, time.Minute, 6, "", "A node has mounted a shared pool in a way that can corrupt disks."},
 	{EventLocksNotRevocable, SeverityWarning, 5 * time.Minute, 6, "", "A pool has revoke_locks, but a failover would wait for its locks."},
+	{EventNodeUnmanaged, SeverityCritical, 0, 6, "", "A node's agent is away. Its VMs keep running, but cannot be managed."},
+	{EventPeerLeaseDegraded, SeverityWarning, 5 * time.Minute, 6, "", "Peer leases are on, but a node does not take full part in them."},
 	{EventVMLocksLost, SeverityCritical, 0, 6, "", "An NFS server has dropped the locks of a VM, which cannot use its disks any more."},
 }
 

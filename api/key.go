@@ -214,6 +214,8 @@ type RemovedNode struct {
 	Reason string `json:"reason,omitzero"`
 	By     string `json:"by,omitzero"`
 	Votes  bool   `json:"votes,omitzero"` // the leader has yet to take it out of consensus, where it counts until then
+
+	ConfirmedOff bool `json:"confirmed_off,omitzero" since:"6"` // it was confirmed to be powered off when it was removed
 }
 
 // Validate implements Object.

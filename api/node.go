@@ -65,6 +65,9 @@ type Node struct {
 	Revocations []LockRevocation `json:"revocations,omitzero" since:"6"`
 	// IDs of volumes that none of its VMs has, but to which a write of this node can still arrive; other nodes do not open them
 	UnconfirmedWrites []string `json:"unconfirmed_writes,omitzero" since:"6"`
+
+	PeerLease PeerLease `json:"peer_lease,omitzero" since:"6"`
+	Absence   *Absence  `json:"absence,omitzero" since:"6"` // set while its agent is away and its lease cannot expire
 }
 
 // UnconfirmedWritesMax is how many such volumes a node lists.

@@ -123,6 +123,9 @@ var RegisterNode = transition("node.register", Nodes, func(tx *Tx, in NodeRegist
 	n.HostClass, n.HostClassText = class, api.CleanText(in.HostClassText, api.TextLengthMax)
 	n.Epoch, n.Lease, n.RegisteredAt, n.Lost = have.Epoch+1, api.NodeLive, tx.Time, false
 	n.ConfirmedOff = false
+	n.PeerLease.Guarantors = nil
+	n.PeerLease.Unreachable = nil
+	n.Absence = nil
 	n.Pools = uncheckedMounts(n.Pools)
 	n.Address, n.Version, n.ClusterVersion = in.Address, api.CleanText(in.Version, api.NameLengthMax), in.ClusterVersion
 	if err := n.Validate(); err != nil {
@@ -189,6 +192,9 @@ type NodeExpire struct {
 	Node  string `json:"node"`
 	Epoch uint64 `json:"epoch"`
 	Seq   uint64 `json:"seq"`
+
+	// Consents are those of the node's guarantors, if it has any. The pointer keeps this type comparable.
+	Consents *[]Consent `json:"consents,omitzero" since:"6"`
 }
 
 // ExpireNode fences a node of which nothing was heard since that renewal. What
@@ -204,8 +210,16 @@ var ExpireNode = transition("node.expire", Nodes, func(tx *Tx, in NodeExpire) (*
 	if why := FailoverOff(tx); why != "" {
 		return nil, api.Errorf(api.CodeConflict, "is not given up: failover is off: %s", why).On(api.KindNode, in.Node)
 	}
+	var consents []Consent
+	if in.Consents != nil {
+		consents = *in.Consents
+	}
+	if !Consented(tx, have, in.Seq, consents) {
+		return nil, api.Errorf(api.CodeConflict, "may still have a peer lease: too few of its guarantors consent").On(api.KindNode, in.Node)
+	}
 	n := *have
 	n.Lease, n.Lost = api.NodeFenced, true
+	n.Absence = nil
 	if offSinceShutdown(tx, n.Name) {
 		noteShutdown(tx, &n)
 	}
@@ -250,6 +264,7 @@ var ConfirmOffNode = transition("node.confirm_off", Nodes, func(tx *Tx, in NodeC
 	n := *have
 	n.Lease, n.Lost = api.NodeFenced, false
 	n.ConfirmedOff = tx.ClusterVersion() >= Version6
+	n.Absence = nil
 	endArrivals(tx, n.Name)
 	disown(tx, &n, reason, true)
 	shutOut(tx, n.Name)
@@ -467,6 +482,7 @@ func removeNode(tx *Tx, name, reason string, keepBoard bool) *api.Error {
 		return api.Errorf(api.CodeLimit, "%d removed nodes are remembered", RemovedNodesMax)
 	}
 	removed := api.RemovedNode{Meta: api.Meta{Name: n.ID}, Node: name, Reason: reason, By: tx.By, Votes: n.Voter}
+	removed.ConfirmedOff = n.ConfirmedOff
 	if err := removed.Validate(); err != nil {
 		return api.AsError(err)
 	}

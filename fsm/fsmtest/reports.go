@@ -103,6 +103,9 @@ func nodeMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.BalanceInstance.Op(): (*Generator).balanceInstance,
 		fsm.BeginRevocation.Op(): (*Generator).beginRevocation,
 		fsm.EndRevocation.Op():   (*Generator).endRevocation,
+		fsm.ReportPeerLease.Op(): (*Generator).reportPeerLease,
+		fsm.NoteAbsence.Op():     (*Generator).noteAbsence,
+		fsm.FailOverNode.Op():    (*Generator).failOverNode,
 
 		fsm.ConfirmOffNode.Op(): func(g *Generator) fsm.Entry {
 			name, epoch := g.liveNode()
@@ -202,6 +205,7 @@ func (g *Generator) expire() fsm.Entry {
 	if l := row(g, list(fsm.Leases, g.view)); l != nil {
 		in = fsm.NodeExpire{Node: l.Name, Epoch: g.revision(l.Epoch), Seq: g.revision(l.Seq)}
 	}
+	in.Consents = g.consents(in)
 	return fsm.ExpireNode.Entry(in)
 }
 

@@ -83,9 +83,12 @@ type Node struct {
 	ConfirmedOff bool              `protobuf:"varint,39,opt,name=confirmed_off,json=confirmedOff,proto3" json:"confirmed_off,omitempty"`
 	Revocations  []*LockRevocation `protobuf:"bytes,40,rep,name=revocations,proto3" json:"revocations,omitempty"`
 	// The IDs of volumes that none of its VMs has, but to which a write of this node can still arrive.
-	UnconfirmedWrites []string `protobuf:"bytes,41,rep,name=unconfirmed_writes,json=unconfirmedWrites,proto3" json:"unconfirmed_writes,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	UnconfirmedWrites []string   `protobuf:"bytes,41,rep,name=unconfirmed_writes,json=unconfirmedWrites,proto3" json:"unconfirmed_writes,omitempty"`
+	PeerLease         *PeerLease `protobuf:"bytes,42,opt,name=peer_lease,json=peerLease,proto3" json:"peer_lease,omitempty"`
+	// Set while its agent is away and its lease cannot expire.
+	Absence       *Absence `protobuf:"bytes,43,opt,name=absence,proto3" json:"absence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
@@ -405,6 +408,181 @@ func (x *Node) GetUnconfirmedWrites() []string {
 	return nil
 }
 
+func (x *Node) GetPeerLease() *PeerLease {
+	if x != nil {
+		return x.PeerLease
+	}
+	return nil
+}
+
+func (x *Node) GetAbsence() *Absence {
+	if x != nil {
+		return x.Absence
+	}
+	return nil
+}
+
+// PeerLease is a node's part in peer leases, with which supervisors renew leases among themselves.
+type PeerLease struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The UDP port of its supervisor.
+	Port int32 `protobuf:"varint,1,opt,name=port,proto3" json:"port,omitempty"`
+	// The IDs of the nodes of which a majority can renew its lease.
+	Guarantors []string `protobuf:"bytes,2,rep,name=guarantors,proto3" json:"guarantors,omitempty"`
+	// The names of guarantors that are up, but do not renew its lease.
+	Unreachable []string `protobuf:"bytes,3,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
+	// Why it takes no part: no_supervisor, old_supervisor or port_failed.
+	Problem       string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
+	Detail        string `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PeerLease) Reset() {
+	*x = PeerLease{}
+	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PeerLease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PeerLease) ProtoMessage() {}
+
+func (x *PeerLease) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PeerLease.ProtoReflect.Descriptor instead.
+func (*PeerLease) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *PeerLease) GetPort() int32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
+func (x *PeerLease) GetGuarantors() []string {
+	if x != nil {
+		return x.Guarantors
+	}
+	return nil
+}
+
+func (x *PeerLease) GetUnreachable() []string {
+	if x != nil {
+		return x.Unreachable
+	}
+	return nil
+}
+
+func (x *PeerLease) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *PeerLease) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+// Absence describes a node whose agent has stopped renewing its lease, but whose guarantors do not let the lease expire.
+type Absence struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Since *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
+	Seq   uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
+	// Its supervisor still renews the lease, so its VMs keep running.
+	Unmanaged bool `protobuf:"varint,3,opt,name=unmanaged,proto3" json:"unmanaged,omitempty"`
+	// Why its guarantors were told to stop renewing: requested, limit or needs_agent.
+	Failover string `protobuf:"bytes,4,opt,name=failover,proto3" json:"failover,omitempty"`
+	// The names of the guarantors that do not answer, if the lease cannot expire without them.
+	Awaiting      []string `protobuf:"bytes,5,rep,name=awaiting,proto3" json:"awaiting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Absence) Reset() {
+	*x = Absence{}
+	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Absence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Absence) ProtoMessage() {}
+
+func (x *Absence) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Absence.ProtoReflect.Descriptor instead.
+func (*Absence) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Absence) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Absence) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *Absence) GetUnmanaged() bool {
+	if x != nil {
+		return x.Unmanaged
+	}
+	return false
+}
+
+func (x *Absence) GetFailover() string {
+	if x != nil {
+		return x.Failover
+	}
+	return ""
+}
+
+func (x *Absence) GetAwaiting() []string {
+	if x != nil {
+		return x.Awaiting
+	}
+	return nil
+}
+
 // LockRevocation is one node's attempt to end the state of a failed node on the NFS server of a pool.
 type LockRevocation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -422,7 +600,7 @@ type LockRevocation struct {
 
 func (x *LockRevocation) Reset() {
 	*x = LockRevocation{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	mi := &file_debvisor_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -434,7 +612,7 @@ func (x *LockRevocation) String() string {
 func (*LockRevocation) ProtoMessage() {}
 
 func (x *LockRevocation) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	mi := &file_debvisor_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -447,7 +625,7 @@ func (x *LockRevocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevocation.ProtoReflect.Descriptor instead.
 func (*LockRevocation) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *LockRevocation) GetPool() string {
@@ -507,7 +685,7 @@ type NodeEncryption struct {
 
 func (x *NodeEncryption) Reset() {
 	*x = NodeEncryption{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	mi := &file_debvisor_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -519,7 +697,7 @@ func (x *NodeEncryption) String() string {
 func (*NodeEncryption) ProtoMessage() {}
 
 func (x *NodeEncryption) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	mi := &file_debvisor_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -532,7 +710,7 @@ func (x *NodeEncryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeEncryption.ProtoReflect.Descriptor instead.
 func (*NodeEncryption) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NodeEncryption) GetDataDirectory() string {
@@ -577,7 +755,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[3]
+	mi := &file_debvisor_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -589,7 +767,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[3]
+	mi := &file_debvisor_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -602,7 +780,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *NodeResources) GetNumaNodes() []*NUMANode {
@@ -646,7 +824,7 @@ type NUMANode struct {
 
 func (x *NUMANode) Reset() {
 	*x = NUMANode{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[4]
+	mi := &file_debvisor_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -658,7 +836,7 @@ func (x *NUMANode) String() string {
 func (*NUMANode) ProtoMessage() {}
 
 func (x *NUMANode) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[4]
+	mi := &file_debvisor_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -671,7 +849,7 @@ func (x *NUMANode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NUMANode.ProtoReflect.Descriptor instead.
 func (*NUMANode) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NUMANode) GetId() int32 {
@@ -718,7 +896,7 @@ type CPUCore struct {
 
 func (x *CPUCore) Reset() {
 	*x = CPUCore{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[5]
+	mi := &file_debvisor_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -730,7 +908,7 @@ func (x *CPUCore) String() string {
 func (*CPUCore) ProtoMessage() {}
 
 func (x *CPUCore) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[5]
+	mi := &file_debvisor_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -743,7 +921,7 @@ func (x *CPUCore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CPUCore.ProtoReflect.Descriptor instead.
 func (*CPUCore) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CPUCore) GetCpus() []int32 {
@@ -767,7 +945,7 @@ type NodeHardware struct {
 
 func (x *NodeHardware) Reset() {
 	*x = NodeHardware{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[6]
+	mi := &file_debvisor_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +957,7 @@ func (x *NodeHardware) String() string {
 func (*NodeHardware) ProtoMessage() {}
 
 func (x *NodeHardware) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[6]
+	mi := &file_debvisor_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +970,7 @@ func (x *NodeHardware) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHardware.ProtoReflect.Descriptor instead.
 func (*NodeHardware) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *NodeHardware) GetSockets() int32 {
@@ -838,7 +1016,7 @@ type FailoverTimes struct {
 
 func (x *FailoverTimes) Reset() {
 	*x = FailoverTimes{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[7]
+	mi := &file_debvisor_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -850,7 +1028,7 @@ func (x *FailoverTimes) String() string {
 func (*FailoverTimes) ProtoMessage() {}
 
 func (x *FailoverTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[7]
+	mi := &file_debvisor_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -863,7 +1041,7 @@ func (x *FailoverTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverTimes.ProtoReflect.Descriptor instead.
 func (*FailoverTimes) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FailoverTimes) GetProfile() string {
@@ -933,7 +1111,7 @@ type Hypervisor struct {
 
 func (x *Hypervisor) Reset() {
 	*x = Hypervisor{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[8]
+	mi := &file_debvisor_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -945,7 +1123,7 @@ func (x *Hypervisor) String() string {
 func (*Hypervisor) ProtoMessage() {}
 
 func (x *Hypervisor) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[8]
+	mi := &file_debvisor_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -958,7 +1136,7 @@ func (x *Hypervisor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hypervisor.ProtoReflect.Descriptor instead.
 func (*Hypervisor) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Hypervisor) GetDriver() string {
@@ -1071,7 +1249,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[9]
+	mi := &file_debvisor_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1261,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[9]
+	mi := &file_debvisor_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1274,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Capacity) GetCpus() int32 {
@@ -1141,7 +1319,7 @@ type PoolStatus struct {
 
 func (x *PoolStatus) Reset() {
 	*x = PoolStatus{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[10]
+	mi := &file_debvisor_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1153,7 +1331,7 @@ func (x *PoolStatus) String() string {
 func (*PoolStatus) ProtoMessage() {}
 
 func (x *PoolStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[10]
+	mi := &file_debvisor_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1166,7 +1344,7 @@ func (x *PoolStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolStatus.ProtoReflect.Descriptor instead.
 func (*PoolStatus) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PoolStatus) GetPool() string {
@@ -1257,7 +1435,7 @@ type PoolMount struct {
 
 func (x *PoolMount) Reset() {
 	*x = PoolMount{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[11]
+	mi := &file_debvisor_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1269,7 +1447,7 @@ func (x *PoolMount) String() string {
 func (*PoolMount) ProtoMessage() {}
 
 func (x *PoolMount) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[11]
+	mi := &file_debvisor_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1282,7 +1460,7 @@ func (x *PoolMount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolMount.ProtoReflect.Descriptor instead.
 func (*PoolMount) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PoolMount) GetFileSystem() string {
@@ -1344,7 +1522,7 @@ type NodeNetwork struct {
 
 func (x *NodeNetwork) Reset() {
 	*x = NodeNetwork{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[12]
+	mi := &file_debvisor_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1356,7 +1534,7 @@ func (x *NodeNetwork) String() string {
 func (*NodeNetwork) ProtoMessage() {}
 
 func (x *NodeNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[12]
+	mi := &file_debvisor_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1369,7 +1547,7 @@ func (x *NodeNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeNetwork.ProtoReflect.Descriptor instead.
 func (*NodeNetwork) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *NodeNetwork) GetBridges() []*Bridge {
@@ -1438,7 +1616,7 @@ type Bridge struct {
 
 func (x *Bridge) Reset() {
 	*x = Bridge{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[13]
+	mi := &file_debvisor_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1450,7 +1628,7 @@ func (x *Bridge) String() string {
 func (*Bridge) ProtoMessage() {}
 
 func (x *Bridge) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[13]
+	mi := &file_debvisor_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1463,7 +1641,7 @@ func (x *Bridge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bridge.ProtoReflect.Descriptor instead.
 func (*Bridge) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Bridge) GetName() string {
@@ -1490,7 +1668,7 @@ type NetworkProblem struct {
 
 func (x *NetworkProblem) Reset() {
 	*x = NetworkProblem{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[14]
+	mi := &file_debvisor_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1502,7 +1680,7 @@ func (x *NetworkProblem) String() string {
 func (*NetworkProblem) ProtoMessage() {}
 
 func (x *NetworkProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[14]
+	mi := &file_debvisor_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1515,7 +1693,7 @@ func (x *NetworkProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkProblem.ProtoReflect.Descriptor instead.
 func (*NetworkProblem) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NetworkProblem) GetNetwork() string {
@@ -1543,7 +1721,7 @@ type RegisterNodeRequest struct {
 
 func (x *RegisterNodeRequest) Reset() {
 	*x = RegisterNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[15]
+	mi := &file_debvisor_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1733,7 @@ func (x *RegisterNodeRequest) String() string {
 func (*RegisterNodeRequest) ProtoMessage() {}
 
 func (x *RegisterNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[15]
+	mi := &file_debvisor_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1746,7 @@ func (x *RegisterNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNodeRequest.ProtoReflect.Descriptor instead.
 func (*RegisterNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RegisterNodeRequest) GetWitness() bool {
@@ -1598,7 +1776,7 @@ type RegisterNodeResponse struct {
 
 func (x *RegisterNodeResponse) Reset() {
 	*x = RegisterNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[16]
+	mi := &file_debvisor_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1610,7 +1788,7 @@ func (x *RegisterNodeResponse) String() string {
 func (*RegisterNodeResponse) ProtoMessage() {}
 
 func (x *RegisterNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[16]
+	mi := &file_debvisor_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1623,7 +1801,7 @@ func (x *RegisterNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNodeResponse.ProtoReflect.Descriptor instead.
 func (*RegisterNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RegisterNodeResponse) GetName() string {
@@ -1656,7 +1834,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[17]
+	mi := &file_debvisor_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1668,7 +1846,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[17]
+	mi := &file_debvisor_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1681,7 +1859,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *HeartbeatRequest) GetName() string {
@@ -1701,7 +1879,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[18]
+	mi := &file_debvisor_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1713,7 +1891,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[18]
+	mi := &file_debvisor_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1726,7 +1904,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *HeartbeatResponse) GetNode() *Node {
@@ -1754,7 +1932,7 @@ type GetNodeRequest struct {
 
 func (x *GetNodeRequest) Reset() {
 	*x = GetNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[19]
+	mi := &file_debvisor_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1766,7 +1944,7 @@ func (x *GetNodeRequest) String() string {
 func (*GetNodeRequest) ProtoMessage() {}
 
 func (x *GetNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[19]
+	mi := &file_debvisor_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1779,7 +1957,7 @@ func (x *GetNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNodeRequest.ProtoReflect.Descriptor instead.
 func (*GetNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetNodeRequest) GetName() string {
@@ -1812,7 +1990,7 @@ type GetNodeResponse struct {
 
 func (x *GetNodeResponse) Reset() {
 	*x = GetNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[20]
+	mi := &file_debvisor_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1824,7 +2002,7 @@ func (x *GetNodeResponse) String() string {
 func (*GetNodeResponse) ProtoMessage() {}
 
 func (x *GetNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[20]
+	mi := &file_debvisor_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1837,7 +2015,7 @@ func (x *GetNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNodeResponse.ProtoReflect.Descriptor instead.
 func (*GetNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetNodeResponse) GetNode() *Node {
@@ -1860,7 +2038,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[21]
+	mi := &file_debvisor_v1_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1872,7 +2050,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[21]
+	mi := &file_debvisor_v1_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1885,7 +2063,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{21}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListNodesRequest) GetLabel() []string {
@@ -1936,7 +2114,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[22]
+	mi := &file_debvisor_v1_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2126,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[22]
+	mi := &file_debvisor_v1_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2139,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{22}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListNodesResponse) GetItems() []*Node {
@@ -2014,7 +2192,7 @@ type ScheduleNodeRequest struct {
 
 func (x *ScheduleNodeRequest) Reset() {
 	*x = ScheduleNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[23]
+	mi := &file_debvisor_v1_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2204,7 @@ func (x *ScheduleNodeRequest) String() string {
 func (*ScheduleNodeRequest) ProtoMessage() {}
 
 func (x *ScheduleNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[23]
+	mi := &file_debvisor_v1_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2217,7 @@ func (x *ScheduleNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleNodeRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{23}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ScheduleNodeRequest) GetName() string {
@@ -2087,7 +2265,7 @@ type ScheduleNodeResponse struct {
 
 func (x *ScheduleNodeResponse) Reset() {
 	*x = ScheduleNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[24]
+	mi := &file_debvisor_v1_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2099,7 +2277,7 @@ func (x *ScheduleNodeResponse) String() string {
 func (*ScheduleNodeResponse) ProtoMessage() {}
 
 func (x *ScheduleNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[24]
+	mi := &file_debvisor_v1_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2112,7 +2290,7 @@ func (x *ScheduleNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleNodeResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{24}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ScheduleNodeResponse) GetNode() *Node {
@@ -2143,7 +2321,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[25]
+	mi := &file_debvisor_v1_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2155,7 +2333,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[25]
+	mi := &file_debvisor_v1_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2168,7 +2346,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{25}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DrainNodeRequest) GetName() string {
@@ -2209,7 +2387,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[26]
+	mi := &file_debvisor_v1_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2399,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[26]
+	mi := &file_debvisor_v1_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2412,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{26}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DrainNodeResponse) GetTask() *Task {
@@ -2255,7 +2433,7 @@ var File_debvisor_v1_node_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x86\r\n" +
+	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xed\r\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2306,10 +2484,27 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"encryption\x12#\n" +
 	"\rconfirmed_off\x18' \x01(\bR\fconfirmedOff\x12=\n" +
 	"\vrevocations\x18( \x03(\v2\x1b.debvisor.v1.LockRevocationR\vrevocations\x12-\n" +
-	"\x12unconfirmed_writes\x18) \x03(\tR\x11unconfirmedWrites\x1a9\n" +
+	"\x12unconfirmed_writes\x18) \x03(\tR\x11unconfirmedWrites\x125\n" +
+	"\n" +
+	"peer_lease\x18* \x01(\v2\x16.debvisor.v1.PeerLeaseR\tpeerLease\x12.\n" +
+	"\aabsence\x18+ \x01(\v2\x14.debvisor.v1.AbsenceR\aabsence\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc3\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x93\x01\n" +
+	"\tPeerLease\x12\x12\n" +
+	"\x04port\x18\x01 \x01(\x05R\x04port\x12\x1e\n" +
+	"\n" +
+	"guarantors\x18\x02 \x03(\tR\n" +
+	"guarantors\x12 \n" +
+	"\vunreachable\x18\x03 \x03(\tR\vunreachable\x12\x18\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x16\n" +
+	"\x06detail\x18\x05 \x01(\tR\x06detail\"\xa3\x01\n" +
+	"\aAbsence\x120\n" +
+	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x10\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x1c\n" +
+	"\tunmanaged\x18\x03 \x01(\bR\tunmanaged\x12\x1a\n" +
+	"\bfailover\x18\x04 \x01(\tR\bfailover\x12\x1a\n" +
+	"\bawaiting\x18\x05 \x03(\tR\bawaiting\"\xc3\x01\n" +
 	"\x0eLockRevocation\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x0e\n" +
@@ -2494,90 +2689,95 @@ func file_debvisor_v1_node_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_node_proto_rawDescData
 }
 
-var file_debvisor_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_debvisor_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_debvisor_v1_node_proto_goTypes = []any{
 	(*Node)(nil),                  // 0: debvisor.v1.Node
-	(*LockRevocation)(nil),        // 1: debvisor.v1.LockRevocation
-	(*NodeEncryption)(nil),        // 2: debvisor.v1.NodeEncryption
-	(*NodeResources)(nil),         // 3: debvisor.v1.NodeResources
-	(*NUMANode)(nil),              // 4: debvisor.v1.NUMANode
-	(*CPUCore)(nil),               // 5: debvisor.v1.CPUCore
-	(*NodeHardware)(nil),          // 6: debvisor.v1.NodeHardware
-	(*FailoverTimes)(nil),         // 7: debvisor.v1.FailoverTimes
-	(*Hypervisor)(nil),            // 8: debvisor.v1.Hypervisor
-	(*Capacity)(nil),              // 9: debvisor.v1.Capacity
-	(*PoolStatus)(nil),            // 10: debvisor.v1.PoolStatus
-	(*PoolMount)(nil),             // 11: debvisor.v1.PoolMount
-	(*NodeNetwork)(nil),           // 12: debvisor.v1.NodeNetwork
-	(*Bridge)(nil),                // 13: debvisor.v1.Bridge
-	(*NetworkProblem)(nil),        // 14: debvisor.v1.NetworkProblem
-	(*RegisterNodeRequest)(nil),   // 15: debvisor.v1.RegisterNodeRequest
-	(*RegisterNodeResponse)(nil),  // 16: debvisor.v1.RegisterNodeResponse
-	(*HeartbeatRequest)(nil),      // 17: debvisor.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),     // 18: debvisor.v1.HeartbeatResponse
-	(*GetNodeRequest)(nil),        // 19: debvisor.v1.GetNodeRequest
-	(*GetNodeResponse)(nil),       // 20: debvisor.v1.GetNodeResponse
-	(*ListNodesRequest)(nil),      // 21: debvisor.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),     // 22: debvisor.v1.ListNodesResponse
-	(*ScheduleNodeRequest)(nil),   // 23: debvisor.v1.ScheduleNodeRequest
-	(*ScheduleNodeResponse)(nil),  // 24: debvisor.v1.ScheduleNodeResponse
-	(*DrainNodeRequest)(nil),      // 25: debvisor.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),     // 26: debvisor.v1.DrainNodeResponse
-	nil,                           // 27: debvisor.v1.Node.LabelsEntry
-	nil,                           // 28: debvisor.v1.ScheduleNodeRequest.LabelsEntry
-	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
-	(*BoardAnswer)(nil),           // 30: debvisor.v1.BoardAnswer
-	(*Plan)(nil),                  // 31: debvisor.v1.Plan
-	(*Task)(nil),                  // 32: debvisor.v1.Task
+	(*PeerLease)(nil),             // 1: debvisor.v1.PeerLease
+	(*Absence)(nil),               // 2: debvisor.v1.Absence
+	(*LockRevocation)(nil),        // 3: debvisor.v1.LockRevocation
+	(*NodeEncryption)(nil),        // 4: debvisor.v1.NodeEncryption
+	(*NodeResources)(nil),         // 5: debvisor.v1.NodeResources
+	(*NUMANode)(nil),              // 6: debvisor.v1.NUMANode
+	(*CPUCore)(nil),               // 7: debvisor.v1.CPUCore
+	(*NodeHardware)(nil),          // 8: debvisor.v1.NodeHardware
+	(*FailoverTimes)(nil),         // 9: debvisor.v1.FailoverTimes
+	(*Hypervisor)(nil),            // 10: debvisor.v1.Hypervisor
+	(*Capacity)(nil),              // 11: debvisor.v1.Capacity
+	(*PoolStatus)(nil),            // 12: debvisor.v1.PoolStatus
+	(*PoolMount)(nil),             // 13: debvisor.v1.PoolMount
+	(*NodeNetwork)(nil),           // 14: debvisor.v1.NodeNetwork
+	(*Bridge)(nil),                // 15: debvisor.v1.Bridge
+	(*NetworkProblem)(nil),        // 16: debvisor.v1.NetworkProblem
+	(*RegisterNodeRequest)(nil),   // 17: debvisor.v1.RegisterNodeRequest
+	(*RegisterNodeResponse)(nil),  // 18: debvisor.v1.RegisterNodeResponse
+	(*HeartbeatRequest)(nil),      // 19: debvisor.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),     // 20: debvisor.v1.HeartbeatResponse
+	(*GetNodeRequest)(nil),        // 21: debvisor.v1.GetNodeRequest
+	(*GetNodeResponse)(nil),       // 22: debvisor.v1.GetNodeResponse
+	(*ListNodesRequest)(nil),      // 23: debvisor.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),     // 24: debvisor.v1.ListNodesResponse
+	(*ScheduleNodeRequest)(nil),   // 25: debvisor.v1.ScheduleNodeRequest
+	(*ScheduleNodeResponse)(nil),  // 26: debvisor.v1.ScheduleNodeResponse
+	(*DrainNodeRequest)(nil),      // 27: debvisor.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),     // 28: debvisor.v1.DrainNodeResponse
+	nil,                           // 29: debvisor.v1.Node.LabelsEntry
+	nil,                           // 30: debvisor.v1.ScheduleNodeRequest.LabelsEntry
+	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
+	(*BoardAnswer)(nil),           // 32: debvisor.v1.BoardAnswer
+	(*Plan)(nil),                  // 33: debvisor.v1.Plan
+	(*Task)(nil),                  // 34: debvisor.v1.Task
 }
 var file_debvisor_v1_node_proto_depIdxs = []int32{
-	27, // 0: debvisor.v1.Node.labels:type_name -> debvisor.v1.Node.LabelsEntry
-	29, // 1: debvisor.v1.Node.created_at:type_name -> google.protobuf.Timestamp
-	29, // 2: debvisor.v1.Node.modified_at:type_name -> google.protobuf.Timestamp
-	8,  // 3: debvisor.v1.Node.hypervisor:type_name -> debvisor.v1.Hypervisor
-	9,  // 4: debvisor.v1.Node.capacity:type_name -> debvisor.v1.Capacity
-	10, // 5: debvisor.v1.Node.pools:type_name -> debvisor.v1.PoolStatus
-	12, // 6: debvisor.v1.Node.network:type_name -> debvisor.v1.NodeNetwork
-	29, // 7: debvisor.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
-	30, // 8: debvisor.v1.Node.board:type_name -> debvisor.v1.BoardAnswer
-	7,  // 9: debvisor.v1.Node.failover:type_name -> debvisor.v1.FailoverTimes
-	6,  // 10: debvisor.v1.Node.hardware:type_name -> debvisor.v1.NodeHardware
-	3,  // 11: debvisor.v1.Node.resources:type_name -> debvisor.v1.NodeResources
-	2,  // 12: debvisor.v1.Node.encryption:type_name -> debvisor.v1.NodeEncryption
-	1,  // 13: debvisor.v1.Node.revocations:type_name -> debvisor.v1.LockRevocation
-	29, // 14: debvisor.v1.LockRevocation.at:type_name -> google.protobuf.Timestamp
-	29, // 15: debvisor.v1.LockRevocation.ended_at:type_name -> google.protobuf.Timestamp
-	4,  // 16: debvisor.v1.NodeResources.numa_nodes:type_name -> debvisor.v1.NUMANode
-	5,  // 17: debvisor.v1.NUMANode.cores:type_name -> debvisor.v1.CPUCore
-	11, // 18: debvisor.v1.PoolStatus.mount:type_name -> debvisor.v1.PoolMount
-	13, // 19: debvisor.v1.NodeNetwork.bridges:type_name -> debvisor.v1.Bridge
-	14, // 20: debvisor.v1.NodeNetwork.problems:type_name -> debvisor.v1.NetworkProblem
-	31, // 21: debvisor.v1.RegisterNodeResponse.plan:type_name -> debvisor.v1.Plan
-	0,  // 22: debvisor.v1.HeartbeatResponse.node:type_name -> debvisor.v1.Node
-	0,  // 23: debvisor.v1.GetNodeResponse.node:type_name -> debvisor.v1.Node
-	0,  // 24: debvisor.v1.ListNodesResponse.items:type_name -> debvisor.v1.Node
-	28, // 25: debvisor.v1.ScheduleNodeRequest.labels:type_name -> debvisor.v1.ScheduleNodeRequest.LabelsEntry
-	0,  // 26: debvisor.v1.ScheduleNodeResponse.node:type_name -> debvisor.v1.Node
-	31, // 27: debvisor.v1.ScheduleNodeResponse.plan:type_name -> debvisor.v1.Plan
-	32, // 28: debvisor.v1.DrainNodeResponse.task:type_name -> debvisor.v1.Task
-	31, // 29: debvisor.v1.DrainNodeResponse.plan:type_name -> debvisor.v1.Plan
-	15, // 30: debvisor.v1.NodeService.RegisterNode:input_type -> debvisor.v1.RegisterNodeRequest
-	17, // 31: debvisor.v1.NodeService.Heartbeat:input_type -> debvisor.v1.HeartbeatRequest
-	19, // 32: debvisor.v1.NodeService.GetNode:input_type -> debvisor.v1.GetNodeRequest
-	21, // 33: debvisor.v1.NodeService.ListNodes:input_type -> debvisor.v1.ListNodesRequest
-	23, // 34: debvisor.v1.NodeService.ScheduleNode:input_type -> debvisor.v1.ScheduleNodeRequest
-	25, // 35: debvisor.v1.NodeService.DrainNode:input_type -> debvisor.v1.DrainNodeRequest
-	16, // 36: debvisor.v1.NodeService.RegisterNode:output_type -> debvisor.v1.RegisterNodeResponse
-	18, // 37: debvisor.v1.NodeService.Heartbeat:output_type -> debvisor.v1.HeartbeatResponse
-	20, // 38: debvisor.v1.NodeService.GetNode:output_type -> debvisor.v1.GetNodeResponse
-	22, // 39: debvisor.v1.NodeService.ListNodes:output_type -> debvisor.v1.ListNodesResponse
-	24, // 40: debvisor.v1.NodeService.ScheduleNode:output_type -> debvisor.v1.ScheduleNodeResponse
-	26, // 41: debvisor.v1.NodeService.DrainNode:output_type -> debvisor.v1.DrainNodeResponse
-	36, // [36:42] is the sub-list for method output_type
-	30, // [30:36] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	29, // 0: debvisor.v1.Node.labels:type_name -> debvisor.v1.Node.LabelsEntry
+	31, // 1: debvisor.v1.Node.created_at:type_name -> google.protobuf.Timestamp
+	31, // 2: debvisor.v1.Node.modified_at:type_name -> google.protobuf.Timestamp
+	10, // 3: debvisor.v1.Node.hypervisor:type_name -> debvisor.v1.Hypervisor
+	11, // 4: debvisor.v1.Node.capacity:type_name -> debvisor.v1.Capacity
+	12, // 5: debvisor.v1.Node.pools:type_name -> debvisor.v1.PoolStatus
+	14, // 6: debvisor.v1.Node.network:type_name -> debvisor.v1.NodeNetwork
+	31, // 7: debvisor.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
+	32, // 8: debvisor.v1.Node.board:type_name -> debvisor.v1.BoardAnswer
+	9,  // 9: debvisor.v1.Node.failover:type_name -> debvisor.v1.FailoverTimes
+	8,  // 10: debvisor.v1.Node.hardware:type_name -> debvisor.v1.NodeHardware
+	5,  // 11: debvisor.v1.Node.resources:type_name -> debvisor.v1.NodeResources
+	4,  // 12: debvisor.v1.Node.encryption:type_name -> debvisor.v1.NodeEncryption
+	3,  // 13: debvisor.v1.Node.revocations:type_name -> debvisor.v1.LockRevocation
+	1,  // 14: debvisor.v1.Node.peer_lease:type_name -> debvisor.v1.PeerLease
+	2,  // 15: debvisor.v1.Node.absence:type_name -> debvisor.v1.Absence
+	31, // 16: debvisor.v1.Absence.since:type_name -> google.protobuf.Timestamp
+	31, // 17: debvisor.v1.LockRevocation.at:type_name -> google.protobuf.Timestamp
+	31, // 18: debvisor.v1.LockRevocation.ended_at:type_name -> google.protobuf.Timestamp
+	6,  // 19: debvisor.v1.NodeResources.numa_nodes:type_name -> debvisor.v1.NUMANode
+	7,  // 20: debvisor.v1.NUMANode.cores:type_name -> debvisor.v1.CPUCore
+	13, // 21: debvisor.v1.PoolStatus.mount:type_name -> debvisor.v1.PoolMount
+	15, // 22: debvisor.v1.NodeNetwork.bridges:type_name -> debvisor.v1.Bridge
+	16, // 23: debvisor.v1.NodeNetwork.problems:type_name -> debvisor.v1.NetworkProblem
+	33, // 24: debvisor.v1.RegisterNodeResponse.plan:type_name -> debvisor.v1.Plan
+	0,  // 25: debvisor.v1.HeartbeatResponse.node:type_name -> debvisor.v1.Node
+	0,  // 26: debvisor.v1.GetNodeResponse.node:type_name -> debvisor.v1.Node
+	0,  // 27: debvisor.v1.ListNodesResponse.items:type_name -> debvisor.v1.Node
+	30, // 28: debvisor.v1.ScheduleNodeRequest.labels:type_name -> debvisor.v1.ScheduleNodeRequest.LabelsEntry
+	0,  // 29: debvisor.v1.ScheduleNodeResponse.node:type_name -> debvisor.v1.Node
+	33, // 30: debvisor.v1.ScheduleNodeResponse.plan:type_name -> debvisor.v1.Plan
+	34, // 31: debvisor.v1.DrainNodeResponse.task:type_name -> debvisor.v1.Task
+	33, // 32: debvisor.v1.DrainNodeResponse.plan:type_name -> debvisor.v1.Plan
+	17, // 33: debvisor.v1.NodeService.RegisterNode:input_type -> debvisor.v1.RegisterNodeRequest
+	19, // 34: debvisor.v1.NodeService.Heartbeat:input_type -> debvisor.v1.HeartbeatRequest
+	21, // 35: debvisor.v1.NodeService.GetNode:input_type -> debvisor.v1.GetNodeRequest
+	23, // 36: debvisor.v1.NodeService.ListNodes:input_type -> debvisor.v1.ListNodesRequest
+	25, // 37: debvisor.v1.NodeService.ScheduleNode:input_type -> debvisor.v1.ScheduleNodeRequest
+	27, // 38: debvisor.v1.NodeService.DrainNode:input_type -> debvisor.v1.DrainNodeRequest
+	18, // 39: debvisor.v1.NodeService.RegisterNode:output_type -> debvisor.v1.RegisterNodeResponse
+	20, // 40: debvisor.v1.NodeService.Heartbeat:output_type -> debvisor.v1.HeartbeatResponse
+	22, // 41: debvisor.v1.NodeService.GetNode:output_type -> debvisor.v1.GetNodeResponse
+	24, // 42: debvisor.v1.NodeService.ListNodes:output_type -> debvisor.v1.ListNodesResponse
+	26, // 43: debvisor.v1.NodeService.ScheduleNode:output_type -> debvisor.v1.ScheduleNodeResponse
+	28, // 44: debvisor.v1.NodeService.DrainNode:output_type -> debvisor.v1.DrainNodeResponse
+	39, // [39:45] is the sub-list for method output_type
+	33, // [33:39] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_node_proto_init() }
@@ -2593,7 +2793,7 @@ func file_debvisor_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_node_proto_rawDesc), len(file_debvisor_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
