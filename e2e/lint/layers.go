@@ -66,8 +66,10 @@ var layers = []layer{
 		"Apply is a function of the state and the entry"},
 	{"Helper", applyRules, "api", "", "Apply shares these rules"},
 	{"Failover", "ha/ownership", "api", "", "Apply and the simulation share these rules"},
-	{"Failover", "ha/lease ha/recovery ha/supervisor ha/timing ha/watch", "", "", "failover is decided by functions of events and times"},
-	{"Fencing", "ha/... cmd/supervisor", "Fencing ha/supervisor ha/timing internal/lib/writebarrier", "golang.org/x/sys",
+	{"Failover", "ha/lease ha/recovery ha/supervisor ha/timing ha/watch internal/lib/peerlease", "", "",
+		"failover is decided by functions of events and times"},
+	{"Fencing", "ha/... cmd/supervisor internal/lib/peerlease/peernet",
+		"Fencing ha/supervisor ha/timing internal/lib/writebarrier internal/lib/peerlease", "golang.org/x/sys",
 		"fencing must not wait for a disk, a cluster or a hypervisor"},
 	{"Standalone", "plugins/sdk/... api/rpc/debvisor/... api/panel", "", anyLibrary, "it needs nothing else of this module"},
 

@@ -31,6 +31,8 @@ type agent struct {
 	leaving *leaving // nil: it was not told to end
 
 	standing timing.Standing // with the watchdog that was there when it was looked at
+
+	peers peerAgent
 }
 
 // startProcess starts server and agent of a host.
@@ -171,6 +173,9 @@ func (w *world) outdated(h *host) bool {
 func (w *world) renewOn(h *host) {
 	w.agentStep(h, lease.Tick{})
 	w.adopt(h)
+	if w.plan.Peers {
+		w.followPeers(h)
+	}
 	w.later(h.after(h.agent.times.Renew), &h.process, (*renewalGoesOn)(h))
 }
 

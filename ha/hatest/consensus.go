@@ -263,8 +263,13 @@ func (w *world) applyEntry(e fsm.Entry) fsm.Outcome {
 	proposed := e
 	e = w.weaken(e)
 	out, last := w.give(e), w.log[len(w.log)-1]
+	w.judged = e.Op == fsm.ReportPeerLease.Op() // it may be a renewal
 	next := w.look(last)
 	w.log = append(w.log, next)
+	if w.judged {
+		w.cover(last, next)
+	}
+	w.judged = false
 	w.note(last, next)
 	w.trace("committed %s %s: %s", e.Op, e.Body, outcome(out))
 	w.count("committed " + e.Op)
@@ -273,6 +278,8 @@ func (w *world) applyEntry(e fsm.Entry) fsm.Outcome {
 		w.judgePromoted(last.rows, next.rows)
 	}
 	w.judgeAssigned(proposed, out, last)
+	w.noteExpiry(e, out)
+	w.restoreVotes(e)
 	if out.Err != nil {
 		w.count("refused " + e.Op)
 	} else if e.Op == fsm.RemoveNode.Op() {

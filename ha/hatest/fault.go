@@ -374,6 +374,8 @@ func (w *world) operate(h *host, f Fault) {
 	case FaultBoard:
 		h.board = w.hosts[(h.n+1)%len(w.hosts)]
 		w.at(f.For, nil, func() { h.board = h })
+	default:
+		w.disturbPeers(h, f)
 	}
 }
 

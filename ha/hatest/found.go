@@ -17,6 +17,7 @@ type shape struct {
 	boards bool
 
 	standbys bool
+	peers    bool
 }
 
 // founded holds a world by shape that has a cluster and nothing else. Thousands of runs begin with
@@ -25,7 +26,7 @@ var founded sync.Map
 
 // found gives the world a cluster that has no VM yet.
 func (w *world) found() {
-	of := shape{w.plan.Hosts, w.plan.Boards, w.plan.Standbys}
+	of := shape{w.plan.Hosts, w.plan.Boards, w.plan.Standbys, w.plan.Peers}
 	kept, ok := founded.Load(of)
 	if !ok {
 		kept, _ = founded.LoadOrStore(of, of.found())
@@ -50,6 +51,9 @@ func (of shape) found() *world {
 	version := fsm.VersionMin
 	if of.standbys {
 		version = fsm.VersionLocalStandby
+	}
+	if of.peers {
+		version = fsm.Version6
 	}
 	w.setup(fsm.InitCluster.Entry(fsm.ClusterInit{
 		ClusterID: "11111111-1111-4111-8111-111111111111", Region: "here", Version: version,

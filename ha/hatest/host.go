@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/ha/supervisor"
 	"github.com/debvisor/debvisor/ha/timing"
 	"github.com/debvisor/debvisor/ha/watch"
+	"github.com/debvisor/debvisor/internal/lib/peerlease"
 )
 
 const (
@@ -58,6 +59,11 @@ type host struct {
 	troubled time.Duration // until when something kept it from ending its guests
 	stalled  bool          // writes outlive their processes
 	late     []*guest      // that were killed, and whose writes have yet to arrive
+
+	peer    *peerlease.Peer // of its supervisor, once an agent has asked for it
+	old     bool            // its supervisor is from a release without peer leases
+	blocked time.Duration   // until when its supervisor exchanges no packets with others
+	expired uint64          // its last epoch that has expired
 }
 
 // guest is one run of a VM on a host.
@@ -215,6 +221,10 @@ func (w *world) startSupervisor(h *host) {
 		KillWait: 5 * time.Second, KillAgain: time.Second}, left...)
 	w.live(&h.guardsA)
 	w.superviseOn(h)
+	if w.plan.Peers {
+		h.peer = nil
+		w.askPeers(h)
+	}
 }
 
 func (w *world) superviseOn(h *host) {

@@ -29,6 +29,8 @@ type leaderShell struct {
 
 	suspects *watch.Leader         // whose boards are asked
 	boards   map[int]time.Duration // by host: when something about its board was proposed that is under way
+
+	inquiries *inquiries
 }
 
 type renewal struct {
@@ -40,7 +42,8 @@ type renewal struct {
 func (w *world) lead(h *host) *leaderShell {
 	return &leaderShell{w: w, h: h, watch: watch.Lead(watch.Config{ListenMin: 2 * time.Second, Standstill: time.Second}, h.local()),
 		pending: make([]renewal, len(w.hosts)), expired: map[int]time.Duration{}, placed: map[int]time.Duration{},
-		suspects: watch.Lead(watch.Config{ListenMin: boardListenMin, Standstill: time.Second}, h.local()), boards: map[int]time.Duration{}}
+		suspects: watch.Lead(watch.Config{ListenMin: boardListenMin, Standstill: time.Second}, h.local()), boards: map[int]time.Duration{},
+		inquiries: newInquiries(h.local())}
 }
 
 // take keeps a renewal until the next entry with renewals.
@@ -61,6 +64,9 @@ func (s *leaderShell) take(n int, r lease.Send, answer func(int)) {
 func (w *world) leadOn(h *host, l *leadership) {
 	s := l.watch
 	s.commitRenewals(l)
+	if w.plan.Peers {
+		w.inquire(h, s)
+	}
 	w.expire(h, s)
 	w.recover(h, s)
 	if w.plan.Standbys {
@@ -138,8 +144,12 @@ func (w *world) expire(h *host, s *leaderShell) {
 		if at, ok := s.expired[n]; ok && h.local()-at < commitWait {
 			continue
 		}
+		consents, enough := w.consents(s, n)
+		if !enough {
+			continue
+		}
 		s.expired[n] = h.local()
-		w.propose(h, fsm.ExpireNode.Entry(fsm.NodeExpire{Node: l.Node, Epoch: l.Epoch, Seq: l.Seq}), nil)
+		w.propose(h, fsm.ExpireNode.Entry(fsm.NodeExpire{Node: l.Node, Epoch: l.Epoch, Seq: l.Seq, Consents: consents}), nil)
 	}
 }
 

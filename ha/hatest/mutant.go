@@ -14,7 +14,7 @@ import (
 // The code under test is the same: what is dropped is made true, or kept from it,
 // on the way in or out.
 func Mutants() []string {
-	return []string{
+	return append([]string{
 		"register without compare-and-set",
 		"expire without the sequence number",
 		"expire takes what nobody guards",
@@ -61,7 +61,7 @@ func Mutants() []string {
 		"a late assignment counts",
 		"an assignment to an epoch that has ended counts",
 		mutantNoBarrier,
-	}
+	}, peerMutants()...)
 }
 
 func (w *world) is(mutant string) bool { return w.plan.Mutant == mutant }

@@ -50,7 +50,7 @@ func runs(t *testing.T) (first, n uint64) {
 
 // play runs n seeds on all cores, and gives out what became of them in their order, until
 // take says that it is enough.
-func play(first, n uint64, take func(seed uint64, r hatest.Result) bool) {
+func play(draw func(uint64, time.Duration) hatest.Plan, first, n uint64, take func(seed uint64, r hatest.Result) bool) {
 	cores := runtime.GOMAXPROCS(0)
 	ahead := make(chan chan hatest.Result, cores-1) // one more is waited for
 	enough := make(chan struct{})
@@ -66,7 +66,7 @@ func play(first, n uint64, take func(seed uint64, r hatest.Result) bool) {
 			case <-enough:
 				return
 			}
-			work.Go(func() { done <- hatest.Run(hatest.Draw(seed, runLength)) })
+			work.Go(func() { done <- hatest.Run(draw(seed, runLength)) })
 		}
 	})
 	for seed := first; seed < first+n; seed++ {
@@ -119,7 +119,7 @@ func TestNoVMRunsTwice(t *testing.T) {
 	t.Parallel()
 	first, n := runs(t)
 	counts, begun, before := map[string]int{}, time.Now(), processorTime()
-	play(first, n, func(seed uint64, r hatest.Result) bool {
+	play(hatest.Draw, first, n, func(seed uint64, r hatest.Result) bool {
 		for what, times := range r.Counts {
 			counts[what] += times
 		}

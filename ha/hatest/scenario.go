@@ -85,6 +85,9 @@ func (s *Scenario) parse(line int, words []string) (err error) {
 		p.Slow = number(1)
 	case "boards":
 		p.Boards = true
+	case "peers":
+		p.Peers = true
+		p.Unmanaged, err = time.ParseDuration(words[len(words)-1])
 	case "clock":
 		p.Clock, err = strconv.ParseFloat(words[len(words)-1], 64)
 	case "profile":
@@ -166,7 +169,7 @@ func (s *Scenario) parseFault(words []string) error {
 	default:
 		f.Host = hostOf(words[3])
 	}
-	for _, kind := range Kinds() {
+	for _, kind := range append(Kinds(), PeerKinds()...) {
 		if kind == f.Kind {
 			s.Plan.Faults = append(s.Plan.Faults, f)
 			return nil

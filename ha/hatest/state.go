@@ -37,6 +37,8 @@ type node struct {
 	times   timing.Times // that it has registered with
 	class   string
 	doubted bool // its board has said "off", and is believed no more once the node is heard
+
+	guarantors []string
 }
 
 func (r nodeRow) standing() timing.Standing { return timing.Standing{Times: r.times, Class: r.class} }
@@ -105,6 +107,7 @@ func (w *world) lookAtNodes(view *fsm.View, before, next *state) {
 		}
 		if node := fsm.Nodes.Get(view, nodeName(n)); node != nil {
 			row.id, row.epoch, row.live, row.times, row.class = node.ID, node.Epoch, node.Lease == api.NodeLive, fsm.TimesOf(node), node.Class()
+			row.guarantors = node.PeerLease.Guarantors
 		}
 	}
 	next.leases = next.watched()

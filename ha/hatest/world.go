@@ -38,6 +38,9 @@ type Plan struct {
 	Trace  bool          // keep the lines of the trace, and their hash
 
 	Standbys bool // the VMs have local disks and standbys
+
+	Peers     bool          // peer leases are on
+	Unmanaged time.Duration // with them, how long a host keeps its guests without its agent
 }
 
 // VM is one VM of a plan.
@@ -87,7 +90,8 @@ type world struct {
 	calming bool          // somebody sees to it
 	calmed  bool          // it is off, as the operator was told
 
-	standbys standbys
+	standbys  standbys
+	nonVoters [len(nodeNames) / 2]bool // by host: it is not wanted as a guarantor
 
 	result Result
 	digest uint64
@@ -235,6 +239,9 @@ func (p Plan) String() string {
 	fmt.Fprintf(&b, "seed %d, %d hosts, %d VMs, %s, loss %d/1000, delay %s", p.Seed, p.Hosts, len(p.VMs), p.Length, p.Loss, p.Delay)
 	if p.Boards {
 		b.WriteString(", with boards")
+	}
+	if p.Peers {
+		fmt.Fprintf(&b, ", with peer leases and a limit of %s", p.Unmanaged)
 	}
 	for n, t := range p.Mixed {
 		fmt.Fprintf(&b, "\n  %s is fenced after %s", nodeName(n), t.Expiry)

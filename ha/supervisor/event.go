@@ -15,6 +15,22 @@ type Lease struct {
 	Length time.Duration // of a lease of that epoch, from when its renewal was sent; 0: not said
 }
 
+// Promised says that a majority of the node's guarantors has extended the lease of an epoch. It never begins an epoch.
+type Promised struct {
+	Epoch uint64
+	End   time.Duration // on the host's clock
+}
+
+func (Promised) event() {}
+
+// Spare keeps a frozen guest that is FileLocked alive until End, because no other host needs its disks. The last one counts.
+type Spare struct {
+	VM  string
+	End time.Duration // on the host's clock
+}
+
+func (Spare) event() {}
+
 // Fenced says that the epoch has ended for good: its guests never go on.
 type Fenced struct{ Epoch uint64 }
 

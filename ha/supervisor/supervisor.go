@@ -81,6 +81,8 @@ type guarded struct {
 
 	limited bool
 	limit   time.Duration // the second deadline
+
+	spared time.Duration // see Spare
 }
 
 // Supervisor guards the guests of one host. It is used by one goroutine.
@@ -91,6 +93,7 @@ type Supervisor struct {
 	length time.Duration // of one of this epoch, as the agent said
 	fenced bool          // the epoch has ended for good
 	guests []*guarded    // by VM and gen
+	lost   bool          // a guest was killed for its lease, and the agent has not renewed since
 
 	watchdog time.Duration // how long after the last pet it bites; 0: there is none that can be relied on
 }
@@ -145,7 +148,7 @@ func (s *Supervisor) Guests() []Leftover {
 func (s *Supervisor) Next(now time.Duration) (time.Duration, bool) {
 	next, due := time.Duration(0), false
 	for _, g := range s.guests {
-		for _, at := range []time.Duration{s.endOf(g) - s.config.FreezeBefore, s.endOf(g), s.end + s.config.ExpiryAfter} {
+		for _, at := range []time.Duration{s.endOf(g) - s.config.FreezeBefore, s.endOf(g), s.unlockAt(g)} {
 			if at > now && (!due || at < next) {
 				next, due = at, true
 			}
@@ -160,6 +163,18 @@ func (s *Supervisor) endOf(g *guarded) time.Duration {
 		return min(s.end, g.limit)
 	}
 	return s.end
+}
+
+// unlockAt is when a frozen guest must give up its file locks, because it may have a new owner.
+func (s *Supervisor) unlockAt(g *guarded) time.Duration {
+	return max(s.end+s.config.ExpiryAfter, g.spared)
+}
+
+// NeedsAgent reports whether a guest is down, or soon will be, unless the agent acts. Peer leases must not delay its failover.
+func (s *Supervisor) NeedsAgent(now time.Duration) bool {
+	return s.lost || slices.ContainsFunc(s.guests, func(g *guarded) bool {
+		return g.limited || g.state == leaving || !s.mayRun(now, g)
+	})
 }
 
 // mayRun reports whether it is too early to freeze a guest.
@@ -185,6 +200,8 @@ func (s *Supervisor) take(now time.Duration, e Event) []Effect {
 	switch e := e.(type) {
 	case Lease:
 		s.extend(now, e)
+	case Promised, Spare:
+		s.takeFromPeers(now, e)
 	case Fenced:
 		if e.Epoch >= s.epoch {
 			s.epoch, s.fenced = e.Epoch, true
@@ -232,6 +249,21 @@ func (s *Supervisor) take(now time.Duration, e Event) []Effect {
 	return nil
 }
 
+func (s *Supervisor) takeFromPeers(now time.Duration, e Event) {
+	switch e := e.(type) {
+	case Promised:
+		if e.Epoch == s.Epoch() {
+			s.end = max(s.end, min(e.End, now+s.config.Lease))
+		}
+	case Spare:
+		for _, g := range s.guests {
+			if g.VM == e.VM {
+				g.spared = e.End
+			}
+		}
+	}
+}
+
 // finish takes in what is said of the end of a guest.
 func (s *Supervisor) finish(now time.Duration, e Event) {
 	switch e := e.(type) {
@@ -270,6 +302,7 @@ func (s *Supervisor) exited(g *guarded) {
 // of who sends it, and believed for as long as one can last.
 func (s *Supervisor) extend(now time.Duration, e Lease) {
 	end := min(e.End, now+s.config.Lease)
+	s.lost = false
 	switch {
 	case e.Epoch > s.epoch:
 		for _, g := range s.guests { // they ran under a lease that is over
@@ -358,7 +391,8 @@ func (s *Supervisor) look(now time.Duration, g *guarded) []Effect {
 		}
 		g.again = now
 		return []Effect{Kill{g.VM, g.Gen}}
-	case s.fenced, over && !g.quiet(), over && g.FileLocked && now >= s.end+s.config.ExpiryAfter:
+	case s.fenced, over && !g.quiet(), over && g.FileLocked && now >= s.unlockAt(g):
+		s.lost = true
 		s.kill(now, g)
 		g.again = now
 		return []Effect{Kill{g.VM, g.Gen}}

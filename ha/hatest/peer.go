@@ -1,0 +1,245 @@
+package hatest
+
+import (
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/ha/supervisor"
+	"github.com/debvisor/debvisor/internal/lib/peerlease"
+)
+
+const (
+	replayMax = 30 * time.Second // the age of a packet that someone sends again
+	spareFor  = 1500 * time.Millisecond
+)
+
+// peerAgent is an agent's part in peer leases.
+type peerAgent struct {
+	local   *peerlease.Peer // it has the lock, because no supervisor takes part
+	session *peerlease.Peer // of the supervisor that has answered
+	read    int             // index of the read through the leader that followed; -1: none yet
+	changed time.Duration   // when it last began to change its guarantors
+}
+
+func (w *world) newPeer(h *host) *peerlease.Peer {
+	now := h.local()
+	if w.is(mutantConsentsAtOnce) {
+		now -= time.Hour
+	}
+	p := peerlease.New(h.id, now, w.rng.Uint64())
+	p.Suspend(h.local())
+	if w.is(mutantPromisesAtOnce) {
+		p.See(peerlease.View{})
+	}
+	return p
+}
+
+// withPeer runs use where the host's Peer is: in its supervisor, or else in its agent. The agent continues with then.
+func (w *world) withPeer(h *host, use func(p *peerlease.Peer), then func()) {
+	a := &h.agent.peers
+	if !h.guardsA.alive || h.old {
+		if a.local == nil {
+			a.local = w.newPeer(h)
+		}
+		use(a.local)
+		then()
+		return
+	}
+	a.local = nil
+	agent := h.agent
+	w.at(time.Millisecond, &h.guardsA, func() {
+		if h.agent != agent {
+			return
+		}
+		if h.peer == nil {
+			h.peer = w.newPeer(h)
+		}
+		use(h.peer)
+		w.at(time.Millisecond, &h.process, then)
+	})
+}
+
+// followPeers is what an agent does at each renewal.
+func (w *world) followPeers(h *host) {
+	a := &h.agent.peers
+	view, ready := w.peerView(h)
+	session := a.session
+	var found *peerlease.Peer
+	w.withPeer(h, func(p *peerlease.Peer) {
+		found = p
+		if ready && p == session && p == h.peer {
+			p.See(view)
+		}
+	}, func() {
+		if found != a.session {
+			a.session = found
+			a.read = -1
+		}
+		if a.read < 0 {
+			w.readForPeers(h, found)
+		}
+	})
+	w.changeGuarantors(h)
+	w.spare(h)
+}
+
+func (w *world) readForPeers(h *host, session *peerlease.Peer) {
+	a := &h.agent.peers
+	if w.is(mutantStaleFirstView) {
+		a.read = 0
+		return
+	}
+	w.ask(h, fsm.Entry{}, func(_ fsm.Outcome, index int) {
+		if a.session == session && a.read < 0 {
+			a.read = index
+		}
+	})
+}
+
+// registered returns the host's row if it shows the epoch of its agent.
+func (w *world) registered(h *host) (*nodeRow, bool) {
+	row, member := w.own(h)
+	return row, member && row.live && row.epoch == h.agent.node.Epoch()
+}
+
+func (w *world) peerView(h *host) (v peerlease.View, ready bool) {
+	a := &h.agent.peers
+	own, ok := w.registered(h)
+	if !ok || a.read < 0 || h.server.applied < a.read {
+		return v, false
+	}
+	v = peerlease.View{Own: own.lease(), Length: own.times.Lease, Guarantors: own.guarantors}
+	if w.is(mutantUsesUnrecordedSet) {
+		v.Guarantors = w.wantedGuarantors(h)
+		v.Own.Seq = uint64(h.local()/time.Microsecond) + 1
+	}
+	for _, row := range w.view(h).nodes {
+		if row.live && (slices.Contains(row.guarantors, h.id) || w.is(mutantUsesUnrecordedSet)) {
+			v.Guaranteed = append(v.Guaranteed, row.lease())
+		}
+	}
+	return v, true
+}
+
+func (r nodeRow) lease() peerlease.Lease {
+	return peerlease.Lease{ID: r.id, Epoch: r.epoch, Seq: r.seq}
+}
+
+func (w *world) wantedGuarantors(h *host) (ids []string) {
+	if h.agent.peers.local != nil {
+		return nil
+	}
+	for n, row := range w.view(h).nodes {
+		if row.id != "" && !w.nonVoters[n] {
+			ids = append(ids, row.id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+func (w *world) changeGuarantors(h *host) {
+	a := &h.agent.peers
+	own, ok := w.registered(h)
+	wanted := w.wantedGuarantors(h)
+	fresh := h.agent.node.Left(h.local()) > own.times.Lease/2
+	if !ok || !fresh || slices.Equal(wanted, own.guarantors) || a.changed != 0 && h.local()-a.changed < time.Second {
+		return
+	}
+	a.changed = h.local()
+	in := fsm.PeerLeaseReport{Node: h.String(), Epoch: own.epoch, PeerLease: api.PeerLease{Guarantors: wanted}}
+	w.withPeer(h, func(p *peerlease.Peer) {
+		if w.is(mutantKeepsOldSet) {
+			in.Seq = uint64(h.local() / time.Microsecond)
+			return
+		}
+		in.Seq = p.Suspend(h.local())
+	}, func() { w.ask(h, fsm.ReportPeerLease.Entry(in), nil) })
+}
+
+// spare keeps frozen guests until the shared pool, which every host reaches, shows that the epoch has ended.
+func (w *world) spare(h *host) {
+	row := w.log[len(w.log)-1].nodes[h.n]
+	if h.old || h.agent.node.Left(h.local()) > 0 {
+		return
+	}
+	for _, g := range h.guests {
+		e := supervisor.Spare{VM: vmID(g.vm)}
+		if row.live && row.id == h.id {
+			e.End = h.local() + spareFor
+		}
+		w.tell(h, e)
+	}
+}
+
+// askPeers is what a supervisor does at each renewal.
+func (w *world) askPeers(h *host) {
+	if p := h.peer; p != nil && p.Epoch() == h.sup.Epoch() {
+		for _, m := range p.Requests(h.local(), h.sup.NeedsAgent(h.local())) {
+			w.sendPacket(h, m)
+		}
+	}
+	w.at(h.after(h.started.Renew), &h.guardsA, func() { w.askPeers(h) })
+}
+
+// machineOf also finds a host that was removed. nil: there is none.
+func (w *world) machineOf(id string) *host {
+	for _, hosts := range [][]*host{w.hosts, w.former} {
+		for _, h := range hosts {
+			if h.id == id {
+				return h
+			}
+		}
+	}
+	return nil
+}
+
+func (w *world) sendPacket(from *host, m peerlease.Message) {
+	to := w.machineOf(m.To)
+	if to == nil || from != to && (w.now < from.blocked || w.now < to.blocked) {
+		return
+	}
+	arrive := func() { w.takePacket(to, m) }
+	w.send(from, to, &to.guardsA, arrive)
+	if w.plan.Late > 0 && w.chance(w.plan.Late/10) {
+		w.count("packet replayed")
+		w.at(w.between(0, replayMax), nil, func() { w.at(0, &to.guardsA, arrive) })
+	}
+}
+
+func (w *world) takePacket(h *host, m peerlease.Message) {
+	if h.peer == nil {
+		return
+	}
+	if reply, ok := h.peer.Answer(h.local(), m); ok {
+		w.sendPacket(h, reply)
+		return
+	}
+	end := h.peer.Take(h.local(), m)
+	if m.Promise && w.is(mutantOnePromise) {
+		end = m.Sent + h.started.Lease
+	}
+	if end == 0 {
+		return
+	}
+	if w.is(mutantCountsFromPromise) {
+		end = h.local() + h.started.Lease
+	}
+	if m.Epoch == h.sup.Epoch() {
+		h.covered = max(h.covered, end)
+	}
+	if end > h.sup.End() && h.agent == nil {
+		w.count("peers renewed a lease without its agent")
+	}
+	w.supervise(h, supervisor.Promised{Epoch: m.Epoch, End: end})
+	w.judgeExpired(h)
+}
+
+// judgeExpired finds a host whose lease holds although it has expired, even if it has no guest that could then run twice.
+func (w *world) judgeExpired(h *host) {
+	if h.expired != 0 && h.guardsA.alive && h.sup.Epoch() == h.expired && h.sup.End() > h.local() {
+		w.broken("the lease of %s has expired, and holds for another %s", h, h.sup.End()-h.local())
+	}
+}
