@@ -440,9 +440,16 @@ func (a *Agent) isSynced() bool {
 	}
 }
 
-// propose proposes and never blocks longer than proposeTimeout. While there
-// seems to be no quorum it fails at once.
+// propose commits an entry after the outstanding writes that other nodes must know of. See announceWrites.
 func (a *Agent) propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error) {
+	if err := announceWrites(ctx, a); err != nil {
+		return fsm.Outcome{}, err
+	}
+	return commitEntry(ctx, a, e)
+}
+
+// commitEntry never blocks longer than proposeTimeout. While there seems to be no quorum it fails at once.
+func commitEntry(ctx context.Context, a *Agent, e fsm.Entry) (fsm.Outcome, error) {
 	state := a.config.Cluster.State()
 	if !a.brake.open(a.config.Clock(), state.Index()) {
 		return fsm.Outcome{}, api.Errorf(api.CodeNoLeader, "the cluster cannot commit changes at the moment")

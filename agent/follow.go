@@ -18,6 +18,7 @@ const (
 	keyTask     = "task/"     // + name of the task
 	keyNetworks = "networks"
 	keyPools    = "pools"
+	keyWrites   = "writes" // the unconfirmed ones of this node
 	keyImages   = "images" // those that need a second copy
 )
 
@@ -110,11 +111,13 @@ func (a *Agent) addChanges(changes []api.Change) {
 		case api.KindNode:
 			if c.Key == a.config.Name {
 				a.kickLease()
+				a.queue.add(keyWrites)
 				if n := fsm.Nodes.Get(a.view(), c.Key); n != nil && n.Unschedulable {
 					a.addOwned(a.view()) // those that are off leave it
 				}
 			}
 			a.addArriving(a.view())
+			wakeWaitingForWrites(a, c)
 		case api.KindNetwork, api.KindFirewall, api.KindConfig: // which says what guests reach through their node
 			a.queue.add(keyNetworks)
 		case api.KindDNSZone:
@@ -225,6 +228,7 @@ func (a *Agent) addAll() {
 		a.queue.add(keyTask + t.Name)
 	}
 	a.queue.add(keyNetworks)
+	a.queue.add(keyWrites)
 }
 
 // resync looks at everything from time to time, in case a hint was lost.
@@ -342,6 +346,8 @@ func (a *Agent) handle(ctx context.Context, j job) verdict {
 		v = a.keepNetworks(ctx)
 	case keyPools + "/":
 		v.err = a.reconcilePools(ctx)
+	case keyWrites + "/":
+		v.err = reconcileWrites(ctx, a)
 	}
 	if _, ok := errors.AsType[*proposeError](v.err); ok || errors.Is(v.err, errUnregistered) {
 		v.max, v.deaf = proposeAgain, undecided(v.err)

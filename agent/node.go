@@ -289,7 +289,6 @@ func (a *Agent) nodeReport(ctx context.Context, row *api.Node, epoch uint64) (re
 		report.Resources.IOMMUBits = 0
 	}
 	report.Pools = a.poolStatuses(ctx, view)
-	report.UnconfirmedWrites = unconfirmedWrites(a)
 	addEncryption(ctx, a, row, &report)
 	report.Network = a.nodeNetwork(ctx, view)
 	return report, true
@@ -373,7 +372,7 @@ func nodeChanges(row *api.Node, report fsm.NodeReport) (free, other bool) {
 	if row.Hypervisor != report.Hypervisor || row.Capacity != report.Capacity || !slices.Equal(row.CPUModels, report.CPUModels) || len(row.Pools) != len(report.Pools) || !row.Network.Equal(&report.Network) {
 		return false, true
 	}
-	if encryptionChanged(row, &report) || !slices.Equal(row.UnconfirmedWrites, report.UnconfirmedWrites) {
+	if encryptionChanged(row, &report) {
 		return false, true
 	}
 	for i, now := range report.Pools {

@@ -44,10 +44,8 @@ func trackWrites(a *Agent) (err error) {
 	config.Obsolete = func(v openfiles.Volume) bool { return obsoleteFile(a, v) }
 	config.Abandoned = func(v openfiles.Volume) bool { return abandonedFile(a, v) }
 	config.Heir = unguardedWriter
+	config.Changed = func() { a.queue.add(keyWrites) }
 	config.Drained = func(writer string) {
-		if node := fsm.Nodes.Get(a.view(), a.config.Name); node != nil && !slices.Equal(node.UnconfirmedWrites, unconfirmedWrites(a)) {
-			a.remeasure()
-		}
 		if !isProgram(writer) {
 			a.queue.add(keyInstance + writer)
 		}
@@ -80,40 +78,6 @@ func obsoleteFile(a *Agent, v openfiles.Volume) bool {
 func abandonedFile(a *Agent, v openfiles.Volume) bool {
 	row := volumeByID(a.view(), v.ID)
 	return a.isSynced() && (row == nil || row.SetAside != nil)
-}
-
-// unconfirmedWrites lists the volumes with a slow barrier that no VM of this node reserves, so that other nodes keep off them.
-// The disks of its VMs are omitted, because they must fail over once the node is fenced.
-func unconfirmedWrites(a *Agent) (ids []string) {
-	view := a.view()
-	slow := a.writes.Select(func(use openfiles.Use) bool {
-		return use.Draining && (use.Writer == unguardedWriter || time.Since(use.Since) >= drainWait)
-	})
-	if len(slow) == 0 || view.ClusterVersion() < fsm.Version6 {
-		return nil
-	}
-	for _, use := range slow {
-		ids = union(ids, []string{use.ID})
-	}
-	for i := range fsm.Instances.By(view, "owner", a.config.Name) {
-		if vm := vmByID(view, i.Name); vm != nil {
-			reserved := volumeIDs(view, vm)
-			ids = slices.DeleteFunc(ids, func(id string) bool { return slices.Contains(reserved, id) })
-		}
-	}
-	slices.Sort(ids)
-	return ids[:min(len(ids), api.UnconfirmedWritesMax)]
-}
-
-// checkOthersWrites refuses a volume to which another node's write can still arrive.
-func checkOthersWrites(view *fsm.View, self string, volume *api.Volume) error {
-	for node := range fsm.Nodes.All(view) {
-		if node.Name != self && !node.ConfirmedOff && slices.Contains(node.UnconfirmedWrites, volume.ID) {
-			return &waitingError{"waiting for pool " + volume.Pool + " to confirm the last writes of node " + node.Name +
-				" to volume " + volume.Name + "; reconnect that node, or confirm that it is powered off"}
-		}
-	}
-	return nil
 }
 
 // resumeWrites takes over the lists of an earlier agent, whose programs have died with it.
@@ -245,11 +209,16 @@ func writesLeftOpen(a *Agent, row *api.Instance) bool {
 var volumeFile = regexp.MustCompile(`/volumes/([0-9a-f-]{36})\.(?:qcow2|raw)(?:$|[,"])`)
 
 // watchPrograms lists the volumes that a program's arguments name while it runs, and drains them if it fails or is killed.
+// It refuses to start a program on a volume that another node may still write to.
 func watchPrograms(ctx context.Context, a *Agent, writer string) context.Context {
 	return writebarrier.WithHook(ctx, func(args []string) (func(bool), error) {
 		run := a.writes.runs.Add(1)
-		volumes := sharedFiles(a.view(), writtenBy(args))
+		view := a.view()
+		volumes := sharedFiles(view, writtenBy(args))
 		for i := range volumes {
+			if err := checkOthersWrites(view, a.config.Name, volumeByID(view, volumes[i].ID)); err != nil {
+				return nil, err
+			}
 			volumes[i].Run = run
 		}
 		exited := func(failed bool) {
@@ -276,7 +245,7 @@ func writtenBy(args []string) (ids []string) {
 	return ids
 }
 
-// awaitPrograms waits briefly for the barriers of failed programs, so that a retry on another node follows their last writes.
+// awaitPrograms waits briefly for the barriers of failed programs, so that a retry on this node follows their last writes.
 func awaitPrograms(ctx context.Context, a *Agent, writer string) {
 	ctx, cancel := context.WithTimeout(ctx, drainWait)
 	defer cancel()

@@ -194,7 +194,7 @@ func transitions() []erasable {
 		BeginMigration, CommitMigration, AbortMigration, PauseInstance, ResumeInstance, GuardInstance,
 		ReportReplica, CheckReplica, SizeReplica, MoveVolume, ForgetReplica,
 		MakeImage, ImportImage, AdoptVM,
-		ReportFallback, BalanceInstance, BeginRevocation, EndRevocation, ReportPeerLease, NoteAbsence, FailOverNode,
+		ReportFallback, BalanceInstance, BeginRevocation, EndRevocation, ReportWrites, ReportPeerLease, NoteAbsence, FailOverNode,
 		SubmitTask, DispatchTask, ReportTask, AdvanceTask, ReleaseTask, FinishTask, CancelTask, ExpireTask, TrimTasks,
 		ReportSnapshot, RestoreSnapshot, ForgetSnapshot, DueSnapshot, NoteGuestCall,
 		NoteAccess, RecordCheckpoint,

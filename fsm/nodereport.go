@@ -26,8 +26,6 @@ type NodeReport struct {
 	MigrationBlocker string   `json:"migration_blocker,omitzero" since:"5"`
 
 	Encryption api.NodeEncryption `json:"encryption,omitzero" since:"5"`
-
-	UnconfirmedWrites []string `json:"unconfirmed_writes,omitzero" since:"6"`
 }
 
 // PoolsPerNodeMax bounds what a node reports of its pools.
@@ -84,7 +82,6 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 		p.Encryption = api.CleanText(p.Encryption, api.NameLengthMax)
 		p.Mount = cleanMount(p.Mount)
 	}
-	n.UnconfirmedWrites = cleanNames(in.UnconfirmedWrites, api.UnconfirmedWritesMax)
 	n.Encryption = cleanEncryption(in.Encryption)
 	n.HostClass = api.ClassWithStorage(have.Class(), fences(n.Pools))
 	n.Network = cleanNetwork(in.Network)

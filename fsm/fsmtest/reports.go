@@ -106,6 +106,7 @@ func nodeMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.ReportPeerLease.Op(): (*Generator).reportPeerLease,
 		fsm.NoteAbsence.Op():     (*Generator).noteAbsence,
 		fsm.FailOverNode.Op():    (*Generator).failOverNode,
+		fsm.ReportWrites.Op():    (*Generator).reportWrites,
 
 		fsm.ConfirmOffNode.Op(): func(g *Generator) fsm.Entry {
 			name, epoch := g.liveNode()
@@ -188,6 +189,18 @@ func (g *Generator) reportNode() fsm.Entry {
 		Pools: []api.PoolStatus{{Pool: fsm.DefaultPool, FreeBytes: int64(g.source.IntN(1000)), Fences: g.chance(2), FencesText: g.text(),
 			Mount: g.poolMount()}},
 		Network: g.nodeNetwork()})
+}
+
+func (g *Generator) reportWrites() fsm.Entry {
+	in := fsm.NodeWrites{Node: g.node()}
+	if v := row(g, list(fsm.Volumes, g.view)); v != nil {
+		in.Unconfirmed = []string{v.ID}
+	}
+	if n := fsm.Nodes.Get(g.view, in.Node); n != nil && g.chance(2) {
+		in.Confirmed = n.UnconfirmedWrites
+		in.Revision = g.revision(n.Modified)
+	}
+	return fsm.ReportWrites.Entry(in)
 }
 
 func (g *Generator) renew() fsm.Entry {

@@ -31,6 +31,8 @@ type Config struct {
 	Heir      string
 	// Drained is called when a writer has one volume less.
 	Drained func(writer string)
+	// Changed is called when a use begins to drain or ends. It must not block or call the Tracker.
+	Changed func()
 }
 
 // Volume is a volume in a directory pool.
@@ -44,9 +46,10 @@ type Volume struct {
 // Use is one volume of one writer: a guest, by the ID of its VM, or a program.
 type Use struct {
 	Volume
-	Writer   string
-	Draining bool      // the writer has ended, and the barrier has not passed yet
-	Since    time.Time // it has been draining
+	Writer    string
+	Draining  bool      // the writer has ended, and the barrier has not passed yet
+	Since     time.Time // it has been draining
+	Announced bool      // the cluster knows that it is draining
 
 	files []writebarrier.File
 	done  chan struct{}
@@ -184,6 +187,7 @@ func (t *Tracker) Drain(match func(Use) bool) {
 			use.Draining = true
 			use.Since = time.Now()
 			t.running.Go(func() { t.drain(use) })
+			t.config.Changed()
 		}
 	}
 }
@@ -225,6 +229,17 @@ func (t *Tracker) bequeath(use *Use) {
 	t.config.Drained(writer)
 }
 
+// MarkAnnounced sets Announced in the uses that match.
+func (t *Tracker) MarkAnnounced(match func(Use) bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, use := range t.uses {
+		if match(*use) {
+			use.Announced = true
+		}
+	}
+}
+
 // Forget drops the uses of a program that has flushed and closed its files.
 func (t *Tracker) Forget(writer string, run uint64) {
 	t.remove(writer, func(use *Use) bool { return use.Run == run })
@@ -238,6 +253,7 @@ func (t *Tracker) remove(writer string, match func(*Use) bool) {
 	if len(t.uses) == before {
 		return
 	}
+	t.config.Changed()
 	if err := t.save(writer, t.uses); err != nil {
 		t.config.Log.Warn("cannot shorten a list of open disks", "error", err) // which only costs another barrier
 	}

@@ -1,0 +1,126 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/agent/internal/openfiles"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// Other nodes keep off a volume while a VM of this node reserves it, or this node lists it as an unconfirmed write. Almost any
+// entry can end a reservation or let work continue elsewhere, so this node proposes none while a draining volume has neither.
+
+// announceWrites returns once each draining volume that no VM of this node reserves has passed its barrier or is listed. It waits
+// at most drainWait for a barrier. The disks of its VMs are omitted, because they must fail over once the node is fenced.
+func announceWrites(ctx context.Context, a *Agent) error {
+	began := time.Now()
+	unannounced := func(use openfiles.Use) bool { return use.Draining && !use.Announced && !use.Since.After(began) }
+	view := a.view()
+	if view.ClusterVersion() < fsm.Version6 || len(a.writes.Select(unannounced)) == 0 {
+		return nil
+	}
+	reserved := reservedVolumes(view, a.config.Name)
+	unprotected := func(use openfiles.Use) bool { return unannounced(use) && !reserved[use.ID] }
+	for _, use := range a.writes.Select(unprotected) {
+		within, cancel := context.WithDeadline(ctx, use.Since.Add(drainWait))
+		a.writes.Await(within, func(other openfiles.Use) bool { return other.Same(use.Volume) })
+		cancel()
+	}
+	report := fsm.NodeWrites{Node: a.config.Name}
+	for _, use := range a.writes.Select(unprotected) {
+		report.Unconfirmed = union(report.Unconfirmed, []string{use.ID})
+	}
+	if len(report.Unconfirmed) == 0 {
+		return nil
+	}
+	if _, err := commitEntry(ctx, a, fsm.ReportWrites.Entry(report)); err != nil {
+		return err
+	}
+	a.writes.MarkAnnounced(unprotected)
+	return nil
+}
+
+// withdrawWrites removes the listed volumes to which no write can arrive any more, and those that a VM of this node has opened again.
+func withdrawWrites(ctx context.Context, a *Agent) error {
+	view := a.view() // before the uses: Apply refuses the removal if a volume was listed in between
+	node := fsm.Nodes.Get(view, a.config.Name)
+	if node == nil || len(node.UnconfirmedWrites) == 0 {
+		return nil
+	}
+	reserved := reservedVolumes(view, node.Name)
+	report := fsm.NodeWrites{Node: node.Name, Revision: node.Modified}
+	for _, id := range node.UnconfirmedWrites {
+		pending := func(use openfiles.Use) bool { return use.ID == id && (use.Draining || !reserved[id]) }
+		if len(a.writes.Select(pending)) == 0 {
+			report.Confirmed = append(report.Confirmed, id)
+		}
+	}
+	if len(report.Confirmed) == 0 {
+		return nil
+	}
+	_, err := commitEntry(ctx, a, fsm.ReportWrites.Entry(report))
+	if api.CodeOf(err) == api.CodeConflict {
+		return nil // the change of the node queues this job again
+	}
+	return err
+}
+
+// reconcileWrites keeps the list current while this node has nothing else to propose.
+func reconcileWrites(ctx context.Context, a *Agent) (err error) {
+	a.apart(func() {
+		if err = announceWrites(ctx, a); err == nil {
+			err = withdrawWrites(ctx, a)
+		}
+	})
+	return err
+}
+
+// reservedVolumes is the set of the IDs of the disks of a node's VMs.
+func reservedVolumes(view *fsm.View, node string) map[string]bool {
+	reserved := map[string]bool{}
+	for i := range fsm.Instances.By(view, "owner", node) {
+		if vm := vmByID(view, i.Name); vm != nil {
+			for _, id := range volumeIDs(view, vm) {
+				reserved[id] = true
+			}
+		}
+	}
+	return reserved
+}
+
+// checkOthersWrites refuses a volume to which another node's write can still arrive.
+func checkOthersWrites(view *fsm.View, self string, volume *api.Volume) error {
+	waitFor := func(node string) error {
+		return &waitingError{"waiting for pool " + volume.Pool + " to confirm the last writes of node " + node +
+			" to volume " + volume.Name + "; reconnect that node, or confirm that it is powered off"}
+	}
+	for node := range fsm.Nodes.All(view) {
+		if node.Name != self && !node.ConfirmedOff && slices.Contains(node.UnconfirmedWrites, volume.ID) {
+			return waitFor(node.Name)
+		}
+	}
+	for i := range fsm.Instances.By(view, "left_open", volume.ID) {
+		if i.Owner != self {
+			return waitFor(cmp.Or(i.Owner, cmp.Or(i.Recovery, &api.Recovery{}).From))
+		}
+	}
+	return nil
+}
+
+// wakeWaitingForWrites queues the VMs that wait for a volume which a changed node has listed.
+func wakeWaitingForWrites(a *Agent, c *api.Change) {
+	var before api.Node
+	if json.Unmarshal(c.Before, &before) != nil {
+		return
+	}
+	for _, volume := range before.UnconfirmedWrites {
+		for _, id := range a.guests.waiting(volume) {
+			a.queue.add(keyInstance + id)
+		}
+	}
+}

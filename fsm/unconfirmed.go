@@ -1,0 +1,36 @@
+package fsm
+
+import (
+	"github.com/debvisor/debvisor/api"
+)
+
+// NodeWrites is the body of node.writes. It has no epoch, because a write outlives the lease of its node.
+type NodeWrites struct {
+	Node        string   `json:"node"`
+	Unconfirmed []string `json:"unconfirmed,omitzero"` // IDs of volumes to list
+	Confirmed   []string `json:"confirmed,omitzero"`   // IDs of volumes to remove from the list
+	Revision    uint64   `json:"revision,omitzero"`    // of the node, from before Confirmed was determined
+}
+
+// ReportWrites changes the list of volumes to which a write of a node can still arrive. A removal is refused if the node has
+// changed since, because the volume may have been listed again.
+var ReportWrites = transition("node.writes", Nodes, func(tx *Tx, in NodeWrites) (*api.Node, *api.Error) {
+	have := Nodes.Get(tx, in.Node)
+	if have == nil {
+		return nil, api.Errorf(api.CodeNotFound, "is not a cluster member").On(api.KindNode, in.Node)
+	}
+	if len(in.Confirmed) > 0 && in.Revision != have.Modified {
+		return nil, Nodes.base.conflict(in.Node, have.Modified, in.Revision)
+	}
+	n := *have
+	n.UnconfirmedWrites = withoutNames(n.UnconfirmedWrites, in.Confirmed...)
+	return listWrites(tx, n, cleanNames(in.Unconfirmed, api.UnconfirmedWritesMax)), nil
+}).forAgents().from(Version6)
+
+// listWrites adds volumes to the unconfirmed writes of a node. It never drops a listed one to make room.
+func listWrites(tx *Tx, n api.Node, ids []string) *api.Node {
+	added := withoutNames(ids, n.UnconfirmedWrites...)
+	room := api.UnconfirmedWritesMax - len(n.UnconfirmedWrites)
+	n.UnconfirmedWrites = sortedUnion(n.UnconfirmedWrites, added[:min(len(added), room)]...)
+	return Nodes.put(tx, n)
+}
