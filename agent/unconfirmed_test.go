@@ -146,3 +146,48 @@ func TestAVolumeThatIsRestoredWhileItsGuestRunsStaysOnThatNode(t *testing.T) {
 	other.assign(other.vm("heir").ID)
 	other.untilState(other.vm("heir").ID, api.InstanceRunning)
 }
+
+// recoverOnto replaces a disk of the stopped VM with another volume, and takes the VM from its node.
+func (n *nas) recoverOnto(disk, volumeID string) {
+	n.t.Helper()
+	sources := map[string]fsm.DiskSource{disk: {Volume: volumeID, Disk: disk}}
+	plan, _, err := fsm.PlanDiskRecovery(n.log.f.Read(), n.vm("web"), sources, "")
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	plan.Form.Relocate = true
+	n.log.must(n.t, fsm.RestoreBackup.Entry(plan))
+}
+
+func TestARelocatedVMWaitsForTheWritesToADiskThatItKeeps(t *testing.T) {
+	t.Parallel()
+	n, other := newNASPair(t)
+	addVolume(n.host, "logs")
+	spare := addVolume(n.host, "spare")
+	v := vm("web")
+	v.Disks = []api.Disk{{Name: "data", Volume: "data"}, {Name: "logs", Volume: "logs"}}
+	id := n.run(v)
+	n.power("web", api.PowerOff)
+	n.untilState(id, api.InstanceStopped)
+	n.dropNodeReports()
+	n.recoverOnto("logs", spare)
+	other.power("web", api.PowerOn)
+	other.assign(id)
+	n.onlyAfterResponse("it runs on the other node", func(v *fsm.View) bool { return fsm.Instances.Get(v, id).State == api.InstanceRunning })
+}
+
+func TestARelocatedVMDoesNotWaitForADiskThatWasReplaced(t *testing.T) {
+	t.Parallel()
+	n, other := newNASPair(t)
+	spare := addVolume(n.host, "spare")
+	replaced := n.volume("data").ID
+	id := n.stopped(vm("web"))
+	n.dropNodeReports()
+	n.recoverOnto("data", spare)
+	other.power("web", api.PowerOn)
+	other.assign(id)
+	other.untilState(id, api.InstanceRunning)
+	if !n.announces(replaced) {
+		t.Error("the replaced volume is free although a write is outstanding")
+	}
+}

@@ -184,9 +184,12 @@ func leaveLostDisks(tx *Tx, vm *api.VM, form *RestoreForm) *api.Error {
 			return vmConflict(vm, "has to leave node %s, and may still be running there", have.Owner).
 				Do("stop it first: debvisor vm stop %s", vm.Name)
 		}
+		presumeGuestWrites(tx, vm, have)
 		Instances.put(tx, ownerless(*have, "its disks are being recovered on another node"))
 		return nil
 	}
+	replaced := slices.DeleteFunc(disksSeenByAll(tx, vm), func(id string) bool { return !form.replaces(id) })
+	presumeWrites(tx, have.Owner, replaced)
 	if LostInLiveHost(tx, vm) {
 		i := *have
 		i.Gen += 2 // its node shuts down a guest of an older generation first
@@ -199,8 +202,7 @@ func leaveLostDisks(tx *Tx, vm *api.VM, form *RestoreForm) *api.Error {
 		i.Sleeping = false
 		i.Shutdown = &api.ShutdownOptions{Grace: vm.OwnShutdownTimeout(have)}
 		Instances.put(tx, i)
-		shared := slices.DeleteFunc(disksSeenByAll(tx, vm), func(id string) bool { return !form.replaces(id) })
-		return leaveOpen(tx, vm.ID, shared, nil)
+		return leaveOpen(tx, vm.ID, replaced, nil)
 	}
 	return nil
 }

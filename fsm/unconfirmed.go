@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/debvisor/debvisor/api"
 )
 
@@ -33,4 +35,29 @@ func listWrites(tx *Tx, n api.Node, ids []string) *api.Node {
 	room := api.UnconfirmedWritesMax - len(n.UnconfirmedWrites)
 	n.UnconfirmedWrites = sortedUnion(n.UnconfirmedWrites, added[:min(len(added), room)]...)
 	return Nodes.put(tx, n)
+}
+
+// presumeWrites lists volumes that are taken from a node without asking it, if they are in shared directories. Its agent removes
+// each one once no write can arrive.
+func presumeWrites(tx *Tx, node string, ids []string) {
+	n := Nodes.Get(tx, node)
+	if n == nil || tx.ClusterVersion() < Version6 {
+		return
+	}
+	ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
+		stored := first(Replicas.By(tx, "of_id", id)) // unlike the volume, it remains while that is in the trash
+		if stored == nil {
+			return true
+		}
+		pool := Pools.Get(tx, stored.Pool)
+		return pool == nil || !pool.Files()
+	})
+	if len(ids) > 0 {
+		listWrites(tx, *n, ids)
+	}
+}
+
+// presumeGuestWrites is presumeWrites for every disk of a VM that is taken from its owner, including the detached ones.
+func presumeGuestWrites(tx *Tx, vm *api.VM, i *api.Instance) {
+	presumeWrites(tx, i.Owner, append(disksSeenByAll(tx, vm), leftOpen(i)...))
 }
