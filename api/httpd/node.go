@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 type scheduleBody struct {
@@ -137,12 +138,39 @@ func (s *Server) confirmOff(x *exchange, in *namedInput, off fsm.NodeConfirmOff)
 			return err
 		}
 	}
+	if err := x.checkUnheard(in); err != nil {
+		return err
+	}
 	err := x.change(in.Plan, fsm.ConfirmOffNode.Entry(off), stored)
 	for tries := 1; in.Plan && live && tries < planTriesMax && api.CodeOf(err) == api.CodeConflict; tries++ {
 		off.Seq, live = x.renewed(in.Name)
 		err = x.change(in.Plan, fsm.ConfirmOffNode.Entry(off), stored)
 	}
 	return err
+}
+
+// supervisorListener is the daemon of peer leases.
+type supervisorListener interface {
+	// HeardBy returns a node that still receives requests from the supervisor of the named one, or "". It takes a few seconds.
+	HeardBy(ctx context.Context, node string) string
+}
+
+// checkUnheard refuses to take a host for off while its supervisor is heard. Without its agent, the log shows nothing of it.
+func (x *exchange) checkUnheard(in *namedInput) error {
+	peers, ok := service.Backend[supervisorListener](caller{x})
+	if !ok || in.Plan {
+		return nil
+	}
+	by := peers.HeardBy(x.ctx(), in.Name)
+	if by == "" {
+		return x.ctx().Err()
+	}
+	refusal := api.Errorf(api.CodeConflict, "is powered on: node %s still hears its supervisor, so its VMs may be running", by).
+		On(api.KindNode, in.Name)
+	if n := fsm.Nodes.Get(x.s.cfg.Cluster.State().Read(), in.Name); n != nil && n.Unmanaged() {
+		return refusal.Do("start its agent, power the host off, or run: debvisor node failover %s", in.Name)
+	}
+	return refusal.Do("start its agent, or power the host off first")
 }
 
 // listen waits until a node has been silent for long enough since its renewal seq, or renews:

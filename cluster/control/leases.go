@@ -115,7 +115,11 @@ func (c *Control) expireSilent(ctx context.Context, leader *watch.Leader) {
 		}
 	}
 	for _, l := range c.stamps.silent(leader, live) {
-		out, err := c.propose(ctx, fsm.ExpireNode.Entry(fsm.NodeExpire{Node: l.Node, Epoch: l.Epoch, Seq: l.Seq}))
+		in, consented := c.expiryOf(view, l)
+		if !consented {
+			continue
+		}
+		out, err := c.propose(ctx, fsm.ExpireNode.Entry(in))
 		switch {
 		case err == nil:
 			c.log.Warn("node lease expired; VMs with lease-based HA fail over, and its other VMs stay assigned until it returns or is confirmed off",
@@ -125,6 +129,23 @@ func (c *Control) expireSilent(ctx context.Context, leader *watch.Leader) {
 			return
 		}
 	}
+}
+
+// expiryOf returns the request that ends a silent lease, and whether enough of the node's guarantors consent to it.
+func (c *Control) expiryOf(view *fsm.View, l watch.Lease) (in fsm.NodeExpire, consented bool) {
+	in = fsm.NodeExpire{Node: l.Node, Epoch: l.Epoch, Seq: l.Seq}
+	n := fsm.Nodes.Get(view, l.Node)
+	if len(n.PeerLease.Guarantors) == 0 {
+		return in, true
+	}
+	var consents []fsm.Consent
+	for _, s := range c.services {
+		if s.Consents != nil {
+			consents = append(consents, s.Consents(l.Node)...)
+		}
+	}
+	in.Consents = &consents
+	return in, fsm.Consented(view, n, l.Seq, consents)
 }
 
 // renewing reports whether a renewal of the lease waits to be committed.

@@ -24,6 +24,8 @@ type Service struct {
 	CheckTask func(view *fsm.View, task *api.Task) error
 	// WatchesBMCs marks the service that fences through BMCs. New logs a warning without one.
 	WatchesBMCs bool
+	// Consents returns those of the guarantors of a silent node so far. It must not block, and may be nil.
+	Consents func(node string) []fsm.Consent
 }
 
 func (c *Control) checkTask(view *fsm.View, task *api.Task) error {
@@ -62,6 +64,13 @@ func (l Leader) Wait(ctx context.Context, d time.Duration, woken <-chan struct{}
 
 // LeaseAge is the time since this node stored the last renewal of a lease.
 func (l Leader) LeaseAge(lease *api.NodeLease) time.Duration { return l.c.stamps.Age(lease) }
+
+// LeaseExpiry is the time without a renewal after which the guests of a node have stopped.
+func (l Leader) LeaseExpiry(n *api.Node, lease *api.NodeLease) time.Duration {
+	silent := watched(lease)
+	silent.Expiry = fsm.TimesOf(n).Expiry
+	return l.c.stamps.expiry(silent)
+}
 
 // Silence returns a function that selects the leases without a renewal for at least age. It selects none until
 // this leader has been able to receive renewals for the time listen. Call it several times a second.

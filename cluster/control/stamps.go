@@ -72,6 +72,13 @@ func (s *Stamps) Age(l *api.NodeLease) time.Duration {
 	return s.at.Age(now, watched(l))
 }
 
+func (s *Stamps) expiry(l watch.Lease) time.Duration {
+	now := s.clock.Elapsed()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.at.Expiry(now, l)
+}
+
 // silent is the live leases that a leader finds too old.
 func (s *Stamps) silent(leader *watch.Leader, live []watch.Lease) []watch.Lease {
 	now := s.clock.Elapsed()

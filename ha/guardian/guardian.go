@@ -45,6 +45,8 @@ type Settings struct {
 	Soft      bool          `json:"soft,omitzero"`      // one that the kernel imitates will do
 	Simulated time.Duration `json:"simulated,omitzero"` // no device, but a process that bites after so long; 0: a device
 	Ends      string        `json:"ends,omitzero"`      // control group that such a process ends, with all below it
+
+	PeersOnly bool `json:"peers_only,omitzero"` // the host has no watchdog, so no guest runs under this supervisor
 }
 
 // Main runs the program by its command line, without its name, and returns its error.
@@ -77,6 +79,9 @@ func Run(ctx context.Context, s Settings, log io.Writer) error {
 	if err := supervise.Harden(); err != nil {
 		logger.Warn("cannot harden the supervisor against stalls; a long stall makes the watchdog reset the host", "error", err)
 	}
+	if s.PeersOnly {
+		return s.runPeersOnly(ctx, logger)
+	}
 	supervisor, err := supervise.New(supervise.Config{Dir: s.Dir, Times: s.Times, Cells: cells{}, Log: logger, Watchdog: s.open,
 		Barrier: writebarrier.Program()})
 	if err != nil {
@@ -88,6 +93,7 @@ func Run(ctx context.Context, s Settings, log io.Writer) error {
 		}
 	}
 	logger.Info("supervising", "dir", s.Dir, "expiry", s.Times.Expiry)
+	defer s.startPeers(ctx, supervisor, logger)()
 	return supervisor.Run(ctx)
 }
 

@@ -165,13 +165,13 @@ func (w *world) spare(h *host) {
 	if h.old || h.agent.node.Left(h.local()) > 0 {
 		return
 	}
-	for _, g := range h.guests {
-		e := supervisor.Spare{VM: vmID(g.vm)}
-		if row.live && row.id == h.id {
-			e.End = h.local() + spareFor
+	e := supervisor.Spare{End: h.local() + spareFor}
+	if row.live && row.id == h.id {
+		for vm := range w.plan.VMs {
+			e.VMs = append(e.VMs, vmID(vm))
 		}
-		w.tell(h, e)
 	}
+	w.tell(h, e)
 }
 
 // askPeers is what a supervisor does at each renewal.

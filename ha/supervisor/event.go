@@ -23,10 +23,10 @@ type Promised struct {
 
 func (Promised) event() {}
 
-// Spare keeps a frozen guest that is FileLocked alive until End, because no other host needs its disks. The last one counts.
+// Spare keeps frozen guests that are FileLocked alive until End, because no other host needs their disks. Only the last one counts.
 type Spare struct {
-	VM  string
-	End time.Duration // on the host's clock
+	VMs []string      `json:"vms"` // sorted
+	End time.Duration `json:"end"` // on the host's clock
 }
 
 func (Spare) event() {}

@@ -257,7 +257,8 @@ func (s *Supervisor) takeFromPeers(now time.Duration, e Event) {
 		}
 	case Spare:
 		for _, g := range s.guests {
-			if g.VM == e.VM {
+			g.spared = 0
+			if _, found := slices.BinarySearch(e.VMs, g.VM); found {
 				g.spared = e.End
 			}
 		}

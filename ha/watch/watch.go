@@ -58,6 +58,11 @@ func (s *Stamps) Note(now time.Duration, leases []Lease) {
 // was not seen before was stored just now.
 func (s *Stamps) Age(now time.Duration, l Lease) time.Duration { return now - s.of(now, l).at }
 
+// Expiry is the Expiry of a lease on this server's clock. It is longer for a node whose clock is known to be slow.
+func (s *Stamps) Expiry(now time.Duration, l Lease) time.Duration {
+	return s.of(now, l).pace.patience(l.Expiry)
+}
+
 // of is the stamp of what a lease shows, made now if that was not seen before.
 func (s *Stamps) of(now time.Duration, l Lease) *stamp {
 	have := s.at[l.Node]

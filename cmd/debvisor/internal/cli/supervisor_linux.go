@@ -32,17 +32,15 @@ Start it before the agent; restarting the agent does not affect the VMs. It
 needs a directory on tmpfs, and root for real-time priority. The configuration
 file defaults to ` + configDefault + ` if it exists.
 
-The configuration must have a watchdog block. Watchdog fencing is untested on
-real hardware.`,
+With peer leases, supervisors also renew each other's leases over UDP. Without a
+watchdog block in the configuration, as on a witness, the supervisor does only
+that. Watchdog fencing is untested on real hardware.`,
 		Example: "  debvisor supervisor\n  debvisor supervisor --config /etc/debvisor/agent.hcl",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			config, err := agentConfig(cmd, file, &flags)
 			if err == nil && checkStop {
 				return checkSupervisorStop(config.RunDir, watchdog.CheckDisarm)
-			}
-			if err == nil {
-				err = config.CheckSupervised()
 			}
 			if err != nil {
 				return &usageError{err: err}

@@ -18,7 +18,11 @@ type failoverConfig struct {
 	Lease    string `hcl:"lease,optional"`    // duration of a lease
 	Watchdog string `hcl:"watchdog,optional"` // watchdog timeout
 	Expiry   string `hcl:"expiry,optional"`   // time without a renewal until the node is declared lost; default: the safe minimum
+
+	PeerPort uint16 `hcl:"peer_port,optional"` // UDP port of the supervisor for peer leases; default: the port of listen plus one
 }
+
+func (c *Config) peerPort() uint16 { return cmp.Or(c.Failover, &failoverConfig{}).PeerPort }
 
 // Times are those of failover that this node goes by, and the profile that they are of;
 // empty: they are its own.

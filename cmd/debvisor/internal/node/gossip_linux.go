@@ -27,6 +27,15 @@ type gossiper struct {
 	logger  hclog.Logger
 	version string
 	now     atomic.Pointer[gossip.Gossip]
+	keys    atomic.Pointer[[][]byte]
+}
+
+// lastKeys returns the keys of the last round without touching the disk; nil: there was none yet.
+func (g *gossiper) lastKeys() [][]byte {
+	if keys := g.keys.Load(); keys != nil {
+		return *keys
+	}
+	return nil
 }
 
 // run takes part until ctx ends. A node whose gossip does not start goes on
@@ -61,6 +70,7 @@ func (g *gossiper) round(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	g.keys.Store(&keys)
 	running := g.now.Load()
 	if running == nil {
 		if running, err = g.start(ctx, keys); err != nil {

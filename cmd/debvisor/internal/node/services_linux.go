@@ -41,6 +41,7 @@ import (
 	migrationdaemon "github.com/debvisor/debvisor/internal/service/migration/daemon"
 	networkdaemon "github.com/debvisor/debvisor/internal/service/network/daemon"
 	ownerdaemon "github.com/debvisor/debvisor/internal/service/owner/daemon"
+	peerleasedaemon "github.com/debvisor/debvisor/internal/service/peerlease/daemon"
 	plugindaemon "github.com/debvisor/debvisor/internal/service/plugin/daemon"
 	powerdaemon "github.com/debvisor/debvisor/internal/service/power/daemon"
 	recoverydaemon "github.com/debvisor/debvisor/internal/service/recovery/daemon"
@@ -145,6 +146,7 @@ func (n *node) independentServices(self daemon.Node, simulated bool) daemon.Serv
 		licensedaemon.New(self),
 		migrationdaemon.New(self),
 		ownerdaemon.New(self),
+		peerleasedaemon.New(self, peerleasedaemon.Config{RunDir: n.config.RunDir, Port: n.config.peerPort(), Secrets: n.gossip.lastKeys}),
 		trashdaemon.New(self),
 	}
 }

@@ -59,6 +59,10 @@ func (c *Config) SupervisorSettings() (s guardian.Settings, err error) {
 	if s.Times, _, err = c.Times(); err != nil {
 		return s, err
 	}
+	if c.CheckSupervised() != nil {
+		s.PeersOnly = true
+		return s, nil
+	}
 	w := c.Watchdog
 	if !c.simulatedWatchdog() {
 		s.Device, s.Soft = w.Device, w.Soft

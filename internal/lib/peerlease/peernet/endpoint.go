@@ -1,0 +1,238 @@
+// Package peernet carries out peer leases: it exchanges the messages of package peerlease over UDP, and takes an agent's requests
+// on a Unix socket. It runs inside the supervisor, so it uses no disk and resolves no names.
+package peernet
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/debvisor/debvisor/ha/supervise"
+	"github.com/debvisor/debvisor/ha/supervisor"
+	"github.com/debvisor/debvisor/internal/lib/peerlease"
+)
+
+const (
+	sendTimeout = 100 * time.Millisecond
+	// The supervisor has real-time priority, so a flood must not keep it busy. The limit is well above what 1,024 nodes send.
+	packetBurst = 32
+	burstPause  = time.Millisecond
+)
+
+// Request is what an agent asks of its node's Endpoint.
+type Request struct {
+	ID         string         `json:"id"`                  // of the node; empty: stop taking part
+	Listen     netip.AddrPort `json:"listen,omitzero"`     // zero: exchange no packets
+	Supervised bool           `json:"supervised,omitzero"` // the agent runs guests under the supervisor's lease
+
+	Update    *Update              `json:"update,omitzero"`
+	Questions []peerlease.Question `json:"questions,omitzero"`
+	Suspend   bool                 `json:"suspend,omitzero"` // see peerlease.Holder.Suspend
+	Spare     *supervisor.Spare    `json:"spare,omitzero"`
+}
+
+// Update is what the agent knows of the cluster.
+type Update struct {
+	// Session is that of a Response from before the agent's last read through the leader. With another, the update is ignored.
+	Session    uint64                      `json:"session"`
+	View       peerlease.View              `json:"view"`
+	Keys       [][]byte                    `json:"keys"`      // the first one signs requests
+	Addresses  map[string][]netip.AddrPort `json:"addresses"` // of the guarantors, on each link
+	NeedsAgent bool                        `json:"needs_agent,omitzero"`
+}
+
+// Response answers a Request.
+type Response struct {
+	Session   uint64              `json:"session"` // changes whenever the Endpoint has forgotten everything; 0: it takes no part
+	Port      int                 `json:"port,omitzero"`
+	Error     string              `json:"error,omitzero"`  // why it takes no part, or has no port
+	Locked    bool                `json:"locked,omitzero"` // another Endpoint has the node's lock
+	Verdicts  []peerlease.Verdict `json:"verdicts,omitzero"`
+	Seq       uint64              `json:"seq,omitzero"` // after Suspend
+	Promising []string            `json:"promising,omitzero"`
+}
+
+// Guests is the part of a supervisor that guards guests.
+type Guests interface {
+	// Summary returns the epoch of its lease, and whether a guest needs the agent. It does not block.
+	Summary() (epoch uint64, needsAgent bool)
+	// Tell hands an event over, or drops it if the supervisor is too busy.
+	Tell(supervisor.Event)
+}
+
+// Endpoint is a node's part in peer leases. A lock keeps a second one from taking part for the same node, so an agent without a
+// supervisor can use one to give its consent. The zero value is ready, and safe for concurrent use.
+type Endpoint struct {
+	guests Guests // nil: there are none
+
+	mu         sync.Mutex // guards below
+	id         string
+	lock       io.Closer
+	peer       *peerlease.Peer // nil without the lock
+	session    uint64
+	supervised bool
+	update     Update
+	listen     netip.AddrPort
+	conn       *net.UDPConn
+}
+
+// Close releases the lock and the port.
+func (e *Endpoint) Close() { e.Handle(Request{}) }
+
+// Handle does not block.
+func (e *Endpoint) Handle(r Request) (out Response) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	locked := e.become(r.ID)
+	bound := e.bind(r.Listen)
+	if err := errors.Join(locked, bound); err != nil {
+		out.Error = err.Error()
+	}
+	if e.peer == nil {
+		out.Locked = locked != nil
+		return out
+	}
+	e.supervised = r.Supervised
+	if r.Update != nil && r.Update.Session == e.session {
+		e.update = *r.Update
+		e.peer.See(r.Update.View)
+	}
+	now := supervise.Boottime()
+	for _, q := range r.Questions {
+		out.Verdicts = append(out.Verdicts, e.peer.Judge(now, q))
+	}
+	if r.Suspend {
+		out.Seq = e.peer.Suspend(now)
+	}
+	if r.Spare != nil && e.guests != nil {
+		e.guests.Tell(*r.Spare)
+	}
+	out.Session = e.session
+	out.Promising = e.peer.Promising(now)
+	if e.conn != nil {
+		out.Port = e.conn.LocalAddr().(*net.UDPAddr).Port
+	}
+	return out
+}
+
+// become takes the node's lock. That is a name in the kernel, which does not depend on a directory that could be moved or emptied.
+func (e *Endpoint) become(id string) error {
+	if id != e.id && e.peer != nil {
+		e.peer = nil
+		e.update = Update{}
+		_ = e.lock.Close()
+	}
+	e.id = id
+	if id == "" || e.peer != nil {
+		return nil
+	}
+	lock, err := net.ListenPacket("unixgram", "@debvisor-peer-"+id)
+	if err != nil {
+		return fmt.Errorf("another process takes part in peer leases for this node: %w", err)
+	}
+	e.lock = lock
+	e.session = rand.Uint64() | 1                                   // #nosec G404 -- it only has to differ
+	e.peer = peerlease.New(id, supervise.Boottime(), rand.Uint64()) // #nosec G404 -- the same
+	return nil
+}
+
+func (e *Endpoint) bind(listen netip.AddrPort) error {
+	if e.conn != nil && (listen != e.listen || e.peer == nil) {
+		_ = e.conn.Close()
+		e.conn = nil
+	}
+	if e.conn != nil || e.peer == nil || !listen.IsValid() {
+		return nil
+	}
+	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(listen))
+	if err != nil {
+		return err
+	}
+	e.listen = listen
+	e.conn = conn
+	go e.receive(conn)
+	return nil
+}
+
+// receive returns when the socket is closed.
+func (e *Endpoint) receive(conn *net.UDPConn) {
+	buffer := make([]byte, packetBytes+1) // so that a longer packet does not fit
+	for count := 1; ; count++ {
+		n, from, err := conn.ReadFromUDPAddrPort(buffer)
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if reply := e.takePacket(buffer[:max(0, n)]); reply != nil {
+			send(conn, reply, from)
+		}
+		if count%packetBurst == 0 {
+			time.Sleep(burstPause)
+		}
+	}
+}
+
+func send(conn *net.UDPConn, packet []byte, to netip.AddrPort) {
+	_ = conn.SetWriteDeadline(time.Now().Add(sendTimeout))
+	_, _ = conn.WriteToUDPAddrPort(packet, to) // the agent reports a guarantor that does not answer
+}
+
+func (e *Endpoint) takePacket(packet []byte) (reply []byte) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	m, key := open(packet, e.update.Keys)
+	if key == nil {
+		return nil
+	}
+	if answer, ok := e.peer.Answer(supervise.Boottime(), m); ok {
+		return seal(answer, key)
+	}
+	e.takeReply(m)
+	return nil
+}
+
+func (e *Endpoint) takeReply(m peerlease.Message) {
+	end := e.peer.Take(supervise.Boottime(), m)
+	if end != 0 && e.guests != nil {
+		e.guests.Tell(supervisor.Promised{Epoch: m.Epoch, End: end})
+	}
+}
+
+// ask sends one round of requests.
+func (e *Endpoint) ask() {
+	conn, packets := e.requests()
+	for to, packet := range packets {
+		send(conn, packet, to)
+	}
+}
+
+func (e *Endpoint) requests() (*net.UDPConn, map[netip.AddrPort][]byte) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.conn == nil || len(e.update.Keys) == 0 {
+		return nil, nil
+	}
+	needsAgent := e.update.NeedsAgent
+	if e.supervised && e.guests != nil {
+		epoch, needed := e.guests.Summary()
+		if epoch != e.peer.Epoch() { // its guests are gone, and promises would only delay their failover
+			return nil, nil
+		}
+		needsAgent = needsAgent || needed
+	}
+	packets := map[netip.AddrPort][]byte{}
+	for _, m := range e.peer.Requests(supervise.Boottime(), needsAgent) {
+		if own, ok := e.peer.Answer(supervise.Boottime(), m); ok {
+			e.takeReply(own)
+			continue
+		}
+		for _, to := range e.update.Addresses[m.To] {
+			packets[to] = seal(m, e.update.Keys[0])
+		}
+	}
+	return e.conn, packets
+}

@@ -1,0 +1,183 @@
+// Package daemon connects a node's agent to its supervisor's part in peer leases, and answers for it as a guarantor.
+package daemon
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/ha/supervise"
+	"github.com/debvisor/debvisor/ha/supervisor"
+	"github.com/debvisor/debvisor/internal/lib/peerlease"
+	"github.com/debvisor/debvisor/internal/lib/peerlease/peernet"
+	"github.com/debvisor/debvisor/internal/nodecall"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+	"github.com/debvisor/debvisor/internal/service/peerlease/claims"
+	"github.com/debvisor/debvisor/internal/service/peerlease/expiry"
+)
+
+const (
+	callBytesMax = 256 * api.NodesMax
+	callTimeout  = 2 * time.Second
+	spareFor     = 3 * time.Second // the supervisor kills frozen guests if the agent is silent for longer
+)
+
+// The argument of both calls is an ID. The first one names the guarantor, because another host may have taken its name.
+var (
+	judgeCall = nodecall.NewExchange[string, []peerlease.Question, []peerlease.Verdict]("peer-judge", nodecall.Voters,
+		callBytesMax, callBytesMax)
+	heardCall = nodecall.New[string, bool]("peer-heard", nodecall.AnyNode, callBytesMax)
+)
+
+// Config has the settings of the node.
+type Config struct {
+	RunDir string
+	Port   uint16 // 0: the default
+	// Secrets returns the cluster's current secrets, from which the keys are derived; nil: they are not known yet.
+	Secrets func() [][]byte
+}
+
+type peers struct {
+	node       daemon.Node
+	config     Config
+	supervisor agent.Supervisor // nil: the node has no watchdog
+	link       link
+}
+
+// New returns the service.
+func New(node daemon.Node, config Config) daemon.Service {
+	p := &peers{node: node, config: config}
+	p.link.socket = filepath.Join(config.RunDir, peernet.SocketName)
+	leader := &expiry.Engine{Ask: p.askGuarantor}
+	lead := func(ctx context.Context, l control.Leader) error {
+		leader.Run(ctx, l)
+		return nil
+	}
+	return daemon.Service{
+		Fencing:        true,
+		Backend:        p,
+		Loops:          []daemon.Loop{p.run},
+		Leader:         control.Service{Run: lead, Consents: leader.Consents},
+		Calls:          []nodecall.Handler{judgeCall.Handle(p.serveJudge), heardCall.Handle(p.serveHeard)},
+		ConfigureAgent: func(c *agent.Config) { p.supervisor = c.Supervisor },
+	}
+}
+
+func (p *peers) view() *fsm.View { return p.node.Cluster.State().Read() }
+
+// inUse is also true while nodes still give up their guarantors.
+func inUse(view *fsm.View) bool {
+	for n := range fsm.Nodes.All(view) {
+		if n.Lease == api.NodeLive && len(n.PeerLease.Guarantors) > 0 {
+			return true
+		}
+	}
+	return fsm.Settings(view).PeerLeases
+}
+
+// awaitUse reports false if ctx has ended.
+func (p *peers) awaitUse(ctx context.Context) bool {
+	for view := p.view(); ctx.Err() == nil; view = p.view() {
+		if self := fsm.Nodes.Get(view, p.node.Name); inUse(view) || self != nil && !self.PeerLease.Equal(&api.PeerLease{}) {
+			return true
+		}
+		select {
+		case <-ctx.Done():
+		case <-fsm.Configs.Watch(view):
+		case <-fsm.Nodes.Watch(view):
+		}
+	}
+	return false
+}
+
+func (p *peers) run(ctx context.Context) error {
+	if !p.awaitUse(ctx) {
+		return nil
+	}
+	defer p.link.close()
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	pools := &claims.Engine{Node: p.node.Name, State: p.view, LeaseLeft: p.node.Agent().LeaseLeft, Spare: p.spare}
+	loops.Go(func() { pools.Claim(ctx) })
+	if p.supervisor != nil {
+		loops.Go(func() { pools.Watch(ctx) })
+	}
+	for p.awaitUse(ctx) {
+		(&follower{peers: p}).run(ctx)
+	}
+	return nil
+}
+
+func (p *peers) spare(vms []string) {
+	request := peernet.Request{Spare: &supervisor.Spare{VMs: vms, End: supervise.Boottime() + spareFor}}
+	_, _ = p.link.call(request) // it is repeated
+}
+
+func (p *peers) judge(questions []peerlease.Question) []peerlease.Verdict {
+	out, _ := p.link.call(peernet.Request{Questions: questions}) // no verdict is no consent
+	return out.Verdicts
+}
+
+func (p *peers) serveJudge(_ context.Context, _ nodecall.Caller, id string, questions []peerlease.Question) []peerlease.Verdict {
+	if id != p.node.Cluster.Self().ID {
+		return nil
+	}
+	return p.judge(questions)
+}
+
+func (p *peers) askGuarantor(ctx context.Context, id string, questions []peerlease.Question) ([]peerlease.Verdict, error) {
+	for n := range fsm.Nodes.By(p.view(), "id_of", id) {
+		return judgeCall.Ask(ctx, p.node.Calls, n.Name, id, questions)
+	}
+	return nil, errors.New("the guarantor was removed")
+}
+
+func (p *peers) serveHeard(_ context.Context, _ nodecall.Caller, id string) (bool, error) {
+	verdicts := p.judge([]peerlease.Question{{Lease: peerlease.Lease{ID: id}}})
+	return len(verdicts) == 1 && verdicts[0].Heard, nil
+}
+
+// HeardBy returns a node that still receives requests from the supervisor of the named one, or "".
+func (p *peers) HeardBy(ctx context.Context, node string) string {
+	if p.findListener(ctx, node) == "" {
+		return ""
+	}
+	select { // it may have just been powered off
+	case <-ctx.Done():
+	case <-time.After(peerlease.HeardWithin):
+	}
+	return p.findListener(ctx, node)
+}
+
+func (p *peers) findListener(ctx context.Context, node string) string {
+	view := p.view()
+	target := fsm.Nodes.Get(view, node)
+	if target == nil {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	listeners := make(chan string, api.GuarantorsMax)
+	for _, id := range target.PeerLease.Guarantors {
+		for n := range fsm.Nodes.By(view, "id_of", id) {
+			if n.Name == node || n.Lease != api.NodeLive {
+				continue
+			}
+			calls.Go(func() {
+				if heard, _ := heardCall.Ask(ctx, p.node.Calls, n.Name, target.ID); heard {
+					listeners <- n.Name
+				}
+			})
+		}
+	}
+	calls.Wait()
+	close(listeners)
+	return <-listeners
+}

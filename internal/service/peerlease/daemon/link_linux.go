@@ -1,0 +1,102 @@
+package daemon
+
+import (
+	"errors"
+	"net/netip"
+	"sync"
+
+	"github.com/debvisor/debvisor/internal/lib/peerlease/peernet"
+)
+
+// link leads to the node's Endpoint: the one in its supervisor, or else one in the agent, which only gives its consent.
+type link struct {
+	socket string
+
+	mu     sync.Mutex      // guards below
+	self   peernet.Request // what each request says of the node; without an ID, it takes no part
+	client *peernet.Client // nil: no connection
+	local  peernet.Endpoint
+}
+
+// answer is a response, and where it came from.
+type answer struct {
+	peernet.Response
+	fromSupervisor bool
+}
+
+var errNotInUse = errors.New("peer leases are not in use")
+
+func (l *link) open(self peernet.Request) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.self = self
+}
+
+// call fails if a supervisor is there, but does not respond.
+func (l *link) call(r peernet.Request) (answer, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.self.ID == "" {
+		return answer{}, errNotInUse
+	}
+	r.ID = l.self.ID
+	r.Listen = l.self.Listen
+	r.Supervised = l.self.Supervised
+	if l.client == nil {
+		l.client, _ = peernet.Dial(l.socket) // nil: there is no supervisor
+	}
+	refusal := ""
+	if l.client != nil {
+		out, err := l.callSupervisor(r)
+		if err != nil || out.Session != 0 {
+			return answer{Response: out, fromSupervisor: true}, err
+		}
+		refusal = out.Error
+	}
+	r.Listen = netip.AddrPort{}
+	r.Update = nil
+	out := l.local.Handle(r)
+	if out.Error == "" {
+		out.Error = refusal
+	}
+	return answer{Response: out}, nil
+}
+
+// callSupervisor hands the node's lock over if the supervisor asks for it.
+func (l *link) callSupervisor(r peernet.Request) (peernet.Response, error) {
+	out, err := l.client.Call(r)
+	if err == nil && out.Locked {
+		l.local.Close()
+		out, err = l.client.Call(r)
+	}
+	if err != nil || out.Session == 0 {
+		l.disconnect()
+	}
+	return out, err
+}
+
+func (l *link) disconnect() {
+	if l.client != nil {
+		l.client.Close()
+		l.client = nil
+	}
+}
+
+// leave has the supervisor close its port.
+func (l *link) leave() {
+	l.mu.Lock()
+	if l.client != nil {
+		_, _ = l.client.Call(peernet.Request{}) // otherwise it keeps answering, which does no harm
+	}
+	l.mu.Unlock()
+	l.close()
+}
+
+// close lets the supervisor continue without the agent.
+func (l *link) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.self = peernet.Request{}
+	l.disconnect()
+	l.local.Close()
+}
