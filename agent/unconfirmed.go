@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"time"
 
@@ -14,6 +15,9 @@ import (
 
 // Other nodes keep off a volume while a VM of this node reserves it, or this node lists it as an unconfirmed write. Almost any
 // entry can end a reservation or let work continue elsewhere, so this node proposes none while a draining volume has neither.
+
+var errWritesFull = api.Errorf(api.CodeUnavailable,
+	"waiting for shared storage to confirm earlier writes; a node lists at most %d volumes as unconfirmed", api.UnconfirmedWritesMax)
 
 // announceWrites returns once each draining volume that no VM of this node reserves has passed its barrier or is listed. It waits
 // at most drainWait for a barrier. The disks of its VMs are omitted, because they must fail over once the node is fenced.
@@ -31,18 +35,43 @@ func announceWrites(ctx context.Context, a *Agent) error {
 		a.writes.Await(within, func(other openfiles.Use) bool { return other.Same(use.Volume) })
 		cancel()
 	}
+	return announceUses(ctx, a, unprotected)
+}
+
+// announceUses lists the volumes of the uses that match, and waits until the local state has that entry. It returns
+// CodeUnavailable if one does not fit. A volume that is listed already is sent again, because its removal may be under way.
+func announceUses(ctx context.Context, a *Agent, match func(openfiles.Use) bool) error {
 	report := fsm.NodeWrites{Node: a.config.Name}
-	for _, use := range a.writes.Select(unprotected) {
+	for _, use := range a.writes.Select(match) {
 		report.Unconfirmed = union(report.Unconfirmed, []string{use.ID})
 	}
 	if len(report.Unconfirmed) == 0 {
 		return nil
 	}
-	if _, err := commitEntry(ctx, a, fsm.ReportWrites.Entry(report)); err != nil {
+	listed := listedWrites(a)
+	unlisted := func(use openfiles.Use) bool { return match(use) && !slices.Contains(listed, use.ID) }
+	if len(listed) >= api.UnconfirmedWritesMax && len(a.writes.Select(unlisted)) > 0 {
+		return errWritesFull
+	}
+	out, err := commitEntry(ctx, a, fsm.ReportWrites.Entry(report))
+	if err != nil {
 		return err
 	}
-	a.writes.MarkAnnounced(unprotected)
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	if err := a.config.Cluster.State().Wait(ctx, out.Index); err != nil {
+		return api.Errorf(api.CodeUnavailable, "waiting for node %s to catch up with the leader", a.config.Name)
+	}
+	listed = listedWrites(a)
+	if len(a.writes.Select(unlisted)) > 0 {
+		return errWritesFull
+	}
+	a.writes.MarkAnnounced(match)
 	return nil
+}
+
+func listedWrites(a *Agent) []string {
+	return cmp.Or(fsm.Nodes.Get(a.view(), a.config.Name), &api.Node{}).UnconfirmedWrites
 }
 
 // withdrawWrites removes the listed volumes to which no write can arrive any more, and those that a VM of this node has opened again.
@@ -73,7 +102,8 @@ func withdrawWrites(ctx context.Context, a *Agent) error {
 // reconcileWrites keeps the list current while this node has nothing else to propose.
 func reconcileWrites(ctx context.Context, a *Agent) (err error) {
 	a.apart(func() {
-		if err = announceWrites(ctx, a); err == nil {
+		err = announceWrites(ctx, a)
+		if err == nil || errors.Is(err, errWritesFull) { // a removal makes room, and queues this job again
 			err = withdrawWrites(ctx, a)
 		}
 	})

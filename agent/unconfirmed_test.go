@@ -2,9 +2,11 @@ package agent_test
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -189,5 +191,53 @@ func TestARelocatedVMDoesNotWaitForADiskThatWasReplaced(t *testing.T) {
 	other.untilState(id, api.InstanceRunning)
 	if !n.announces(replaced) {
 		t.Error("the replaced volume is free although a write is outstanding")
+	}
+}
+
+// onWritesReport lets decide refuse or delay each change of a node's unconfirmed writes.
+func (n *nas) onWritesReport(decide func(fsm.Entry) error) {
+	twist := func(e fsm.Entry) (bool, error) {
+		if e.Op != fsm.ReportWrites.Op() {
+			return true, nil
+		}
+		return false, decide(e)
+	}
+	n.log.twist.Store(&twist)
+}
+
+// fillList fills the node's list, and keeps it full until the returned function is called.
+func (n *nas) fillList() (release func()) {
+	var released atomic.Bool
+	n.onWritesReport(func(e fsm.Entry) error {
+		if raw, _ := e.Encode(); strings.Contains(string(raw), `"confirmed"`) && !released.Load() {
+			return api.Errorf(api.CodeInvalid, "dropped")
+		}
+		return nil
+	})
+	report := fsm.NodeWrites{Node: n.name}
+	for i := range api.UnconfirmedWritesMax {
+		report.Unconfirmed = append(report.Unconfirmed, fmt.Sprintf("00000000-0000-4000-8000-%012d", i))
+	}
+	n.log.must(n.t, fsm.ReportWrites.Entry(report))
+	return func() { released.Store(true) }
+}
+
+func TestADeletedVMIsNotForgottenWhileItsWritesDoNotFitTheList(t *testing.T) {
+	t.Parallel()
+	n, _ := newNASPair(t)
+	v := vm("web")
+	v.Disks[0].Pool = "nfs"
+	id := n.run(v)
+	volume := n.volume(n.vm("web").Disks[0].Volume).ID
+	release := n.fillList()
+	n.drop("web")
+	<-time.After(4 * time.Second) // twice the wait for a barrier
+	if n.instance(id) == nil {
+		t.Fatal("the VM is forgotten although its volume is not listed")
+	}
+	release()
+	n.until("the VM is forgotten", func(v *fsm.View) bool { return fsm.Instances.Get(v, id) == nil })
+	if !n.announces(volume) {
+		t.Error("its volume is free although a write is outstanding")
 	}
 }
