@@ -84,6 +84,9 @@ func (n Node) ReadVM(ctx context.Context, vmID string, spec plugins.CaptureSpec,
 	}
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), actTimeout)
 	defer cancel()
+	if !r.at.executing() { // programs remove its old change marks
+		within = outsideVMJob(within, a)
+	}
 	failed := closeCapture(within, a, vmID, r, err == nil)
 	r.captured.Closed = failed == nil
 	if failed != nil { // at worst, the next backup reads everything

@@ -42,7 +42,7 @@ func (a *Agent) growReplica(ctx context.Context, view *fsm.View, r *api.Replica)
 		return err
 	}
 	defer release()
-	return a.growOffline(ctx, view, volume, r)
+	return a.growOffline(outsideVMJob(ctx, a), view, volume, r)
 }
 
 // growDisks makes the volumes of a VM as large as their rows ask for, and tells

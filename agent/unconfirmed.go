@@ -74,7 +74,60 @@ func listedWrites(a *Agent) []string {
 	return cmp.Or(fsm.Nodes.Get(a.view(), a.config.Name), &api.Node{}).UnconfirmedWrites
 }
 
-// withdrawWrites removes the listed volumes to which no write can arrive any more, and those that a VM of this node has opened again.
+// announceProgram lists the volumes of a program that is about to start, if a VM on another node could open them. A VM that gets
+// one after that entry waits for it, and one that got it earlier keeps the program from starting.
+func announceProgram(ctx context.Context, a *Agent, run uint64) error {
+	view := a.view()
+	if view.ClusterVersion() < fsm.Version6 {
+		return nil
+	}
+	for _, use := range a.writes.Select(func(use openfiles.Use) bool { return use.Run == run }) {
+		volume := volumeByID(view, use.ID)
+		if volume != nil && madeReplica(view, volume) == nil {
+			continue // no guest starts on a volume before it is ready
+		}
+		if volume != nil && reservedBy(view, volume) == a.config.Name && ctx.Value(outsideVMJobKey{}) == nil {
+			continue
+		}
+		if err := checkUnclaimed(a, use.ID); err != nil { // so that a retry costs no entries
+			return err
+		}
+		if err := announceUses(ctx, a, func(other openfiles.Use) bool { return other.Same(use.Volume) }); err != nil {
+			return err
+		}
+		if err := checkUnclaimed(a, use.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+type outsideVMJobKey struct{}
+
+// outsideVMJob has programs announce even the volumes that a VM of this node reserves, since that VM could leave while they run.
+func outsideVMJob(ctx context.Context, a *Agent) context.Context {
+	return watchPrograms(context.WithValue(ctx, outsideVMJobKey{}, true), a, unguardedWriter)
+}
+
+// checkUnclaimed refuses a volume that another node reserves or may write to.
+func checkUnclaimed(a *Agent, id string) error {
+	view := a.view()
+	volume := volumeByID(view, id)
+	if volume == nil {
+		return api.Errorf(api.CodeNotFound, "was deleted").On(api.KindVolume, id)
+	}
+	if node := reservedBy(view, volume); node != "" && node != a.config.Name {
+		return api.Errorf(api.CodeUnavailable, "volume %s is in use by a VM on node %s", volume.Name, node)
+	}
+	return checkOthersWrites(view, a.config.Name, volume)
+}
+
+// reservedBy returns the node whose VM has the volume as a disk, or "".
+func reservedBy(view *fsm.View, volume *api.Volume) string {
+	return cmp.Or(fsm.Instances.Get(view, guestOfVolume(view, volume)), &api.Instance{}).Owner
+}
+
+// withdrawWrites removes the listed volumes to which no write can arrive any more, and those that only a VM of this node has open.
 func withdrawWrites(ctx context.Context, a *Agent) error {
 	view := a.view() // before the uses: Apply refuses the removal if a volume was listed in between
 	node := fsm.Nodes.Get(view, a.config.Name)
@@ -84,7 +137,9 @@ func withdrawWrites(ctx context.Context, a *Agent) error {
 	reserved := reservedVolumes(view, node.Name)
 	report := fsm.NodeWrites{Node: node.Name, Revision: node.Modified}
 	for _, id := range node.UnconfirmedWrites {
-		pending := func(use openfiles.Use) bool { return use.ID == id && (use.Draining || !reserved[id]) }
+		pending := func(use openfiles.Use) bool {
+			return use.ID == id && (use.Draining || isProgram(use.Writer) || !reserved[id])
+		}
 		if len(a.writes.Select(pending)) == 0 {
 			report.Confirmed = append(report.Confirmed, id)
 		}

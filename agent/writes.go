@@ -208,18 +208,27 @@ func writesLeftOpen(a *Agent, row *api.Instance) bool {
 // volumeFile finds the ID in the path of a volume, also within the options of a QEMU program. Temporary files do not match.
 var volumeFile = regexp.MustCompile(`/volumes/([0-9a-f-]{36})\.(?:qcow2|raw)(?:$|[,"])`)
 
-// watchPrograms lists the volumes that a program's arguments name while it runs, and drains them if it fails or is killed.
-// It refuses to start a program on a volume that another node may still write to.
+// watchPrograms lists the volumes that a program writes to while it runs, and drains them if it fails or is killed.
+// It refuses to start a program on a volume that another node may still write to, or that cannot be announced.
 func watchPrograms(ctx context.Context, a *Agent, writer string) context.Context {
 	return writebarrier.WithHook(ctx, func(args []string) (func(bool), error) {
 		run := a.writes.runs.Add(1)
 		view := a.view()
-		volumes := sharedFiles(view, writtenBy(args))
-		for i := range volumes {
-			if err := checkOthersWrites(view, a.config.Name, volumeByID(view, volumes[i].ID)); err != nil {
+		for _, named := range sharedFiles(view, namedBy(args)) {
+			if err := checkOthersWrites(view, a.config.Name, volumeByID(view, named.ID)); err != nil {
 				return nil, err
 			}
+		}
+		volumes := sharedFiles(view, writtenBy(args))
+		for i := range volumes {
 			volumes[i].Run = run
+		}
+		if err := a.writes.Open(writer, volumes); err != nil {
+			return nil, err
+		}
+		if err := announceProgram(ctx, a, run); err != nil {
+			a.writes.Forget(writer, run)
+			return nil, err
 		}
 		exited := func(failed bool) {
 			if failed {
@@ -228,12 +237,23 @@ func watchPrograms(ctx context.Context, a *Agent, writer string) context.Context
 				a.writes.Forget(writer, run)
 			}
 		}
-		return exited, a.writes.Open(writer, volumes)
+		return exited, nil
 	})
 }
 
 // writtenBy returns the IDs of the volumes that a program may write to.
-func writtenBy(args []string) (ids []string) {
+func writtenBy(args []string) []string {
+	switch {
+	case slices.Contains(args, "measure"):
+		return nil
+	case slices.Contains(args, "convert"):
+		return namedBy(args[len(args)-1:]) // the target
+	}
+	return namedBy(args)
+}
+
+// namedBy returns the IDs of the volumes that a program may write to or copy.
+func namedBy(args []string) (ids []string) {
 	if slices.Contains(args, "info") || slices.Contains(args, "--read-only") {
 		return nil
 	}
