@@ -175,7 +175,9 @@ func releaseInstance(tx *Tx, vm *api.VM, heldSince uint64) *api.Error {
 	if !idle || i.Executing() || i.Migration != nil {
 		return vmConflict(vm, "is %s on node %s", i.State, i.Owner).Do("stop it first: debvisor vm stop %s", vm.Name)
 	}
-	presumeGuestWrites(tx, vm, i)
+	if err := presumeGuestWrites(tx, vm, i); err != nil {
+		return err
+	}
 	released := ownerless(*i, "its disks were adopted")
 	if !vm.On() {
 		released.State = api.InstanceStopped

@@ -78,7 +78,7 @@ type Consent struct {
 
 // OffMark identifies the period for which the node of that ID is known to be powered off; 0: it may be on.
 func OffMark(r Reader, id string) uint64 {
-	if n := first(Nodes.By(r, "id_of", id)); n != nil && n.ConfirmedOff {
+	if n := first(Nodes.By(r, IndexObjectID, id)); n != nil && n.ConfirmedOff {
 		return n.Epoch + 1
 	}
 	if removed := RemovedNodes.Get(r, id); removed != nil && removed.ConfirmedOff {

@@ -184,12 +184,16 @@ func leaveLostDisks(tx *Tx, vm *api.VM, form *RestoreForm) *api.Error {
 			return vmConflict(vm, "has to leave node %s, and may still be running there", have.Owner).
 				Do("stop it first: debvisor vm stop %s", vm.Name)
 		}
-		presumeGuestWrites(tx, vm, have)
+		if err := presumeGuestWrites(tx, vm, have); err != nil {
+			return err
+		}
 		Instances.put(tx, ownerless(*have, "its disks are being recovered on another node"))
 		return nil
 	}
 	replaced := slices.DeleteFunc(disksSeenByAll(tx, vm), func(id string) bool { return !form.replaces(id) })
-	presumeWrites(tx, have.Owner, replaced)
+	if err := presumeWrites(tx, have.Owner, replaced); err != nil {
+		return err
+	}
 	if LostInLiveHost(tx, vm) {
 		i := *have
 		i.Gen += 2 // its node shuts down a guest of an older generation first

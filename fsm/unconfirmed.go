@@ -39,10 +39,10 @@ func listWrites(tx *Tx, n api.Node, ids []string) *api.Node {
 
 // presumeWrites lists volumes that are taken from a node without asking it, if they are in shared directories. Its agent removes
 // each one once no write can arrive.
-func presumeWrites(tx *Tx, node string, ids []string) {
+func presumeWrites(tx *Tx, node string, ids []string) *api.Error {
 	n := Nodes.Get(tx, node)
 	if n == nil || tx.ClusterVersion() < Version6 {
-		return
+		return nil
 	}
 	ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
 		stored := first(Replicas.By(tx, "of_id", id)) // unlike the volume, it remains while that is in the trash
@@ -52,12 +52,17 @@ func presumeWrites(tx *Tx, node string, ids []string) {
 		pool := Pools.Get(tx, stored.Pool)
 		return pool == nil || !pool.Files()
 	})
+	if len(sortedUnion(n.UnconfirmedWrites, ids...)) > api.UnconfirmedWritesMax {
+		return api.Errorf(api.CodeLimit, "would have unconfirmed writes to more than %d volumes", api.UnconfirmedWritesMax).
+			On(api.KindNode, node).Do("retry when its shared storage has confirmed them")
+	}
 	if len(ids) > 0 {
 		listWrites(tx, *n, ids)
 	}
+	return nil
 }
 
 // presumeGuestWrites is presumeWrites for every disk of a VM that is taken from its owner, including the detached ones.
-func presumeGuestWrites(tx *Tx, vm *api.VM, i *api.Instance) {
-	presumeWrites(tx, i.Owner, append(disksSeenByAll(tx, vm), leftOpen(i)...))
+func presumeGuestWrites(tx *Tx, vm *api.VM, i *api.Instance) *api.Error {
+	return presumeWrites(tx, i.Owner, append(disksSeenByAll(tx, vm), leftOpen(i)...))
 }

@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -72,6 +73,23 @@ func TestARestoreListsTheVolumesThatItTakesFromANode(t *testing.T) {
 			}
 			c.mustAnnounce(want...)
 		})
+	}
+}
+
+func TestARestoreIsRefusedWhileItsVolumesDoNotFitTheList(t *testing.T) {
+	t.Parallel()
+	c, ids := stoppedOnNFS(t, fsm.Version6)
+	full := fsm.NodeWrites{Node: "node1"}
+	for i := range api.UnconfirmedWritesMax {
+		full.Unconfirmed = append(full.Unconfirmed, fmt.Sprintf("%08d-0000-4000-8000-000000000000", i))
+	}
+	c.do(fsm.ReportWrites.Entry(full))
+	plan, _, err := fsm.PlanDiskRecovery(c.f.Read(), c.db(), map[string]fsm.DiskSource{"data": {Volume: ids["spare"], Disk: "data"}}, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out := c.propose(fsm.RestoreBackup.Entry(plan)); out.Err == nil || out.Err.Code != api.CodeLimit {
+		t.Errorf("got %v, want a refusal at the limit", out.Err)
 	}
 }
 
