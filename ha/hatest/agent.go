@@ -41,7 +41,12 @@ func (w *world) startProcess(h *host) {
 	s := &h.server
 	s.lead, s.hint, s.votes = nil, -1, 0
 	s.heard, s.patient = h.local(), w.between(electionMin, electionMax)
-	if behind := w.rng.IntN(6); behind < s.applied && w.rng.IntN(2) == 0 {
+	behind := w.rng.IntN(6)
+	hasVMs := len(w.log[max(0, s.applied-10*behind)].instances) > 0
+	if w.plan.Peers && !w.plan.Boards && hasVMs { // only recent states have the rows that boards need
+		behind *= 10
+	}
+	if behind < s.applied && w.rng.IntN(2) == 0 {
 		s.applied -= behind // what a snapshot and its log hold
 	}
 	h.stamps.Note(h.local(), nil)

@@ -2,7 +2,6 @@ package hatest
 
 import (
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -79,11 +78,7 @@ func Aim(mutant string, try uint64) (Plan, bool) {
 	case "all hosts are waited for alike", "an agent goes by its new configuration", "a watchdog that bites later will do":
 		aimTimes(&p, host, within)
 	default:
-		if slices.Contains(peerMutants(), mutant) {
-			if !aimAtPeers(&p, within, add) {
-				return DrawPeers(try, 4*time.Minute), false
-			}
-		} else if !aimAtLeaves(&p, host, within, add) && !aimAtMoves(&p, within, add) {
+		if !aimAtPeers(&p, within, add) && !aimAtLeaves(&p, host, within, add) && !aimAtMoves(&p, within, add) {
 			return Draw(try, 4*time.Minute), false
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/watch"
 	"github.com/debvisor/debvisor/internal/lib/peerlease"
@@ -172,6 +173,8 @@ func (w *world) noteExpiry(e fsm.Entry, out fsm.Outcome) {
 		w.count("expiry with consent")
 	}
 	h := w.hosts[hostOf(in.Node)]
-	h.expired = in.Epoch
-	w.judgeExpired(h)
+	if row := w.log[len(w.log)-1].nodes[h.n]; row.class == api.HostClassA || row.class == api.HostClassB {
+		h.expired = row.node
+		w.judgeExpired(h)
+	}
 }

@@ -63,7 +63,7 @@ type host struct {
 	peer    *peerlease.Peer // of its supervisor, once an agent has asked for it
 	old     bool            // its supervisor is from a release without peer leases
 	blocked time.Duration   // until when its supervisor exchanges no packets with others
-	expired uint64          // its last epoch that has expired
+	expired *node           // its row when its lease last expired
 }
 
 // guest is one run of a VM on a host.

@@ -239,7 +239,10 @@ func (w *world) takePacket(h *host, m peerlease.Message) {
 
 // judgeExpired finds a host whose lease holds although it has expired, even if it has no guest that could then run twice.
 func (w *world) judgeExpired(h *host) {
-	if h.expired != 0 && h.guardsA.alive && h.sup.Epoch() == h.expired && h.sup.End() > h.local() {
-		w.broken("the lease of %s has expired, and holds for another %s", h, h.sup.End()-h.local())
+	if h.expired == nil || !h.guardsA.alive || h.sup.Epoch() != h.expired.epoch {
+		return
+	}
+	if left := h.sup.End() + h.expired.times.Watchdog - h.local(); left > 0 {
+		w.broken("the lease of %s has expired, and its guests may run for another %s", h, left)
 	}
 }

@@ -1,6 +1,7 @@
 package hatest
 
 import (
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -24,6 +25,12 @@ const (
 	mutantOffAtOnce            = "a guarantor that is off consents at once"
 )
 
+// What the aimed plans have in common.
+const (
+	holder = 2           // the host whose lease is in question
+	long   = time.Minute // a fault that outlasts the plan's moment
+)
+
 func peerMutants() []string {
 	return []string{mutantOnePromise, mutantCountsFromPromise, mutantNamesakeConsents, mutantNoConsent, mutantOldConsents,
 		mutantShortWait, mutantPromisesAfterConsent, mutantConsentsAtOnce, mutantPromisesAtOnce, mutantStaleFirstView,
@@ -32,7 +39,9 @@ func peerMutants() []string {
 
 // aimAtPeers lets h3 lose its agent or its links at a moment that matters to a mutant. It is false when the mutant is not about that.
 func aimAtPeers(p *Plan, within func(time.Duration) time.Duration, add func(time.Duration, string, int, time.Duration)) bool {
-	const holder, long = 2, time.Minute
+	if !slices.Contains(peerMutants(), p.Mutant) {
+		return false
+	}
 	expiry := p.Times.Expiry
 	p.Delay = 10 * time.Millisecond
 	p.Heal = 70 * time.Second
@@ -44,9 +53,10 @@ func aimAtPeers(p *Plan, within func(time.Duration) time.Duration, add func(time
 		add(0, FaultIsolate, holder, long)
 	case mutantCountsFromPromise: // the promises wait in the socket of a supervisor that stands still
 		p.Delay = 300 * time.Millisecond
-		add(within(time.Second), FaultPause, holder, long)
-		add(2*time.Second, FaultMute, holder, long)
-		p.Late = 900
+		add(0, faultAway, holder, long)
+		stall := 2*time.Second + within(time.Second)
+		add(stall, FaultPauseSup, holder, 2*time.Second)
+		add(stall, FaultIsolate, holder, long)
 	case mutantNamesakeConsents:
 		p.Hosts = 5
 		p.VMs = []VM{{Name: "vm1", HA: api.HALease}}
@@ -77,17 +87,23 @@ func aimAtPeers(p *Plan, within func(time.Duration) time.Duration, add func(time
 		add(expiry+2*time.Second, FaultKillSup, 1, time.Second)
 		add(expiry+8*time.Second, faultBlock, 0, long)
 	default:
-		return aimAtChanges(p, within, add)
+		aimAtGuarantors(p, within, add)
 	}
 	return true
 }
 
-func aimAtChanges(p *Plan, within func(time.Duration) time.Duration, add func(time.Duration, string, int, time.Duration)) bool {
-	const holder, long = 2, time.Minute
+func aimAtGuarantors(p *Plan, within func(time.Duration) time.Duration, add func(time.Duration, string, int, time.Duration)) {
 	expiry := p.Times.Expiry
+	threeOfFiveVote := func() {
+		p.Hosts = 5
+		add(-5*time.Second, faultVoter, 3, 0)
+		add(-5*time.Second, faultVoter, 4, 0)
+	}
 	switch p.Mutant {
-	case mutantKeepsOldSet: // h1 becomes the only guarantor, and the agent dies before it sees that
+	case mutantKeepsOldSet: // h1 becomes the only guarantor, and neither h2 nor h3 learns of that
+		threeOfFiveVote()
 		p.Unmanaged = 0
+		add(-2*time.Second, faultAway, 1, long)
 		add(0, faultVoter, 1, 0)
 		add(0, faultVoter, 2, 0)
 		add(within(time.Second), faultAway, holder, long)
@@ -101,10 +117,13 @@ func aimAtChanges(p *Plan, within func(time.Duration) time.Duration, add func(ti
 		add(0, faultBlock, 0, long)
 		add(0, faultBlock, 1, long)
 		add(expiry+within(time.Second), FaultLose, 3, long)
-	case mutantStaleFirstView:
-		return false
-	default:
-		return false
+	case mutantStaleFirstView: // h2 consents, and restarts with a replica from before the last renewal
+		threeOfFiveVote()
+		add(0, faultAway, holder, long)
+		add(0, faultBlock, 1, expiry+2*time.Second)
+		add(expiry+time.Second, FaultDeafen, 1, 4*time.Second)
+		add(expiry+time.Second, FaultKill, 1, time.Second)
+		add(expiry+2*time.Second, FaultKillSup, 1, time.Second)
+		add(expiry+10*time.Second, faultBlock, 0, long)
 	}
-	return true
 }

@@ -107,7 +107,7 @@ func (e *Engine) unclaimed() (vms []string) {
 }
 
 func poolsOf(view *fsm.View, i *api.Instance) (pools []*api.Pool) {
-	for vm := range fsm.VMs.By(view, "id_of", i.Name) {
+	for vm := range fsm.VMs.By(view, fsm.IndexObjectID, i.Name) {
 		for _, d := range vm.Disks {
 			volume := fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Volume))
 			if volume == nil || d.ReadOnly {

@@ -132,7 +132,7 @@ func (p *peers) serveJudge(_ context.Context, _ nodecall.Caller, id string, ques
 }
 
 func (p *peers) askGuarantor(ctx context.Context, id string, questions []peerlease.Question) ([]peerlease.Verdict, error) {
-	for n := range fsm.Nodes.By(p.view(), "id_of", id) {
+	for n := range fsm.Nodes.By(p.view(), fsm.IndexObjectID, id) {
 		return judgeCall.Ask(ctx, p.node.Calls, n.Name, id, questions)
 	}
 	return nil, errors.New("the guarantor was removed")
@@ -166,7 +166,7 @@ func (p *peers) findListener(ctx context.Context, node string) string {
 	var calls sync.WaitGroup
 	listeners := make(chan string, api.GuarantorsMax)
 	for _, id := range target.PeerLease.Guarantors {
-		for n := range fsm.Nodes.By(view, "id_of", id) {
+		for n := range fsm.Nodes.By(view, fsm.IndexObjectID, id) {
 			if n.Name == node || n.Lease != api.NodeLive {
 				continue
 			}

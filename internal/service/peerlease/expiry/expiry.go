@@ -238,7 +238,7 @@ func changedAbsence(view *fsm.View, n *api.Node, in *inquiry, reason string) *ap
 }
 
 func guarantorName(view *fsm.View, id string) string {
-	for n := range fsm.Nodes.By(view, "id_of", id) {
+	for n := range fsm.Nodes.By(view, fsm.IndexObjectID, id) {
 		return n.Name
 	}
 	if removed := fsm.RemovedNodes.Get(view, id); removed != nil {
