@@ -1,0 +1,206 @@
+package peernet
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/debvisor/debvisor/ha/supervisor"
+	"github.com/debvisor/debvisor/internal/lib/peerlease"
+)
+
+const hangTimeout = time.Minute
+
+var (
+	loopback = netip.MustParseAddrPort("127.0.0.1:0")
+	goodKey  = DeriveKey([]byte("good"))
+	otherKey = DeriveKey([]byte("other"))
+)
+
+type guests chan supervisor.Event
+
+func (guests) Summary() (uint64, bool) { return 1, false }
+
+func (g guests) Tell(e supervisor.Event) {
+	select {
+	case g <- e:
+	default:
+	}
+}
+
+// host is a running Serve, and its agent's connection.
+type host struct {
+	*testing.T
+	id, socket string
+	client     *Client
+	ended      chan error
+}
+
+func start(t *testing.T, g Guests) *host {
+	h := &host{T: t, id: uuid.NewString(), socket: filepath.Join(t.TempDir(), "s"), ended: make(chan error, 1)}
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		h.ended <- Serve(ctx, h.socket, 5*time.Millisecond, g)
+		close(h.ended)
+	}()
+	t.Cleanup(func() {
+		cancel()
+		<-h.ended
+	})
+	h.client = h.dial()
+	return h
+}
+
+func (h *host) dial() *Client {
+	for deadline := time.Now().Add(hangTimeout); ; time.Sleep(time.Millisecond) {
+		client, err := Dial(h.socket)
+		if err == nil {
+			h.Cleanup(client.Close)
+			return client
+		}
+		if time.Now().After(deadline) {
+			h.Fatal(err)
+		}
+	}
+}
+
+func (h *host) call(r Request) Response {
+	h.Helper()
+	r.ID = h.id
+	r.Listen = loopback
+	out, err := h.client.Call(r)
+	if err != nil {
+		h.Fatal(err)
+	}
+	return out
+}
+
+// guarantee makes the host a guarantor of a lease, and returns its address.
+func (h *host) guarantee(lease peerlease.Lease, keys ...[]byte) netip.AddrPort {
+	out := h.call(Request{})
+	for _, leases := range [][]peerlease.Lease{nil, {lease}} {
+		h.call(Request{Update: &Update{Session: out.Session, Keys: keys, View: peerlease.View{Guaranteed: leases}}})
+	}
+	return netip.AddrPortFrom(loopback.Addr(), uint16(out.Port))
+}
+
+func TestAHolderGetsPromisesWithoutEitherAgent(t *testing.T) {
+	t.Parallel()
+	events := make(guests)
+	holder, guarantor := start(t, events), start(t, nil)
+	lease := peerlease.Lease{ID: holder.id, Epoch: 1, Seq: 1 << 60}
+	address := guarantor.guarantee(lease, otherKey, goodKey) // as during a rotation
+	holder.call(Request{Supervised: true, Update: &Update{Session: holder.call(Request{}).Session, Keys: [][]byte{goodKey},
+		View:      peerlease.View{Own: lease, Length: time.Second, Guarantors: []string{guarantor.id}},
+		Addresses: map[string][]netip.AddrPort{guarantor.id: {address}}}})
+	holder.client.Close()
+	guarantor.client.Close()
+	var last time.Duration
+	for range 3 {
+		select {
+		case e := <-events:
+			promised := e.(supervisor.Promised)
+			if promised.Epoch != 1 || promised.End <= last {
+				t.Fatalf("got %+v after the end %s", promised, last)
+			}
+			last = promised.End
+		case <-time.After(hangTimeout):
+			t.Fatal("got no promise")
+		}
+	}
+}
+
+func TestBadPacketsGetNoReply(t *testing.T) {
+	t.Parallel()
+	h := start(t, nil)
+	lease := peerlease.Lease{ID: uuid.NewString(), Epoch: 1, Seq: 1}
+	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(h.guarantee(lease, goodKey)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	m := peerlease.Message{From: lease.ID, To: h.id, Epoch: 1, Sent: 1}
+	good := seal(m, goodKey)
+	changed := bytes.Clone(good)
+	changed[sentAt] ^= 1
+	m.Sent = 2
+	for _, packet := range [][]byte{{}, good[:packetBytes-1], append(bytes.Clone(good), 0), changed, seal(m, otherKey)} {
+		_, _ = conn.Write(packet)
+	}
+	m.Sent = 3
+	_, _ = conn.Write(seal(m, goodKey))
+	_ = conn.SetReadDeadline(time.Now().Add(hangTimeout))
+	buffer := make([]byte, 2*packetBytes)
+	n, err := conn.Read(buffer)
+	if reply, key := open(buffer[:n], [][]byte{goodKey}); err != nil || key == nil || reply.Sent != m.Sent {
+		t.Errorf("the first reply is %+v (%v), want the one to the good packet", reply, err)
+	}
+}
+
+func TestOnlyOneEndpointTakesPartForANode(t *testing.T) {
+	t.Parallel()
+	h := start(t, nil)
+	var agent Endpoint
+	defer agent.Close()
+	question := []peerlease.Question{{Lease: peerlease.Lease{ID: "holder", Epoch: 1}, Wait: time.Nanosecond}}
+	if out := agent.Handle(Request{ID: h.id, Questions: question}); len(out.Verdicts) != 1 {
+		t.Fatalf("an agent without a supervisor got %+v", out)
+	}
+	if out := h.call(Request{Questions: question}); !out.Locked || out.Port != 0 || out.Verdicts != nil {
+		t.Fatalf("the supervisor got %+v while the agent had the lock", out)
+	}
+	agent.Close()
+	for deadline := time.Now().Add(hangTimeout); h.call(Request{}).Locked; {
+		if time.Now().After(deadline) {
+			t.Fatal("the lock was not released")
+		}
+	}
+	if out := agent.Handle(Request{ID: h.id, Questions: question}); !out.Locked || out.Verdicts != nil {
+		t.Errorf("the agent got %+v while the supervisor had the lock", out)
+	}
+}
+
+func TestASupervisorServesOneAgent(t *testing.T) {
+	t.Parallel()
+	h := start(t, nil)
+	session := h.call(Request{}).Session
+	if out, err := h.dial().Call(Request{ID: uuid.NewString()}); err != nil || out.Session != 0 {
+		t.Fatalf("another node's agent got %+v (%v)", out, err)
+	}
+	former := h.client
+	h.client = h.dial()
+	if got := h.call(Request{}).Session; got != session {
+		t.Errorf("the next agent of the node found the session %d, want %d", got, session)
+	}
+	if _, err := former.Call(Request{ID: h.id}); err == nil {
+		t.Error("the former agent is still served")
+	}
+	if err := Serve(t.Context(), h.socket, time.Second, nil); err == nil {
+		t.Error("a second supervisor took the socket")
+	}
+	_, _ = h.client.Call(Request{ID: h.id, Supervised: true})
+	if err := <-h.ended; !errors.Is(err, errSupervised) {
+		t.Errorf("got %v from a supervisor whose agent has a watchdog now", err)
+	}
+}
+
+func FuzzPacket(f *testing.F) {
+	m := peerlease.Message{From: uuid.Nil.String(), To: uuid.Max.String(), Epoch: 1, Sent: 2, Stamp: 3, Reply: true, Promise: true}
+	valid := seal(m, goodKey)
+	f.Add(valid)
+	f.Add(seal(m, otherKey))
+	f.Add([]byte{packetVersion})
+	f.Fuzz(func(t *testing.T, packet []byte) {
+		got, key := open(packet, [][]byte{goodKey})
+		if bytes.Equal(packet, valid) != (key != nil) || key != nil && got != m {
+			t.Errorf("got %+v, accepted: %v", got, key != nil)
+		}
+	})
+}
