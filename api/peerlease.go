@@ -62,6 +62,9 @@ func (n *Node) Unmanaged() bool {
 	return n.Lease == NodeLive && n.Absence != nil && n.Absence.Unmanaged
 }
 
+// AcceptsWork reports whether the node holds its lease, and its agent is not known to be away.
+func (n *Node) AcceptsWork() bool { return n.Lease == NodeLive && n.Absence == nil }
+
 // UnmanagedFor is the effective value of unmanaged_limit.
 func (c Config) UnmanagedFor() time.Duration { return cmp.Or(c.UnmanagedLimit, unmanagedLimitDefault) }
 

@@ -204,7 +204,7 @@ func (p *restorePlanner) volume() (*api.Volume, *api.Error) {
 		Pool: p.pool(d), SizeBytes: max(d.SizeBytes, api.VolumeSizeMin), Node: p.args.Node}
 	pool, beside := Pools.Get(p.r, v.Pool), Instances.Get(p.r, p.b.VMID)
 	for n := range Nodes.All(p.r) { // beside the VM, so that the volume can be attached to it
-		if p.args.Node == "" && n.Lease == api.NodeLive && !n.Witness && (pool == nil || pool.On(n.Name)) &&
+		if p.args.Node == "" && n.AcceptsWork() && !n.Witness && (pool == nil || pool.On(n.Name)) &&
 			(v.Node == "" || beside != nil && beside.Owner == n.Name) {
 			v.Node = n.Name
 		}

@@ -371,7 +371,7 @@ func BackupNode(r Reader, t *api.Task) *api.Node {
 	for n := range Nodes.All(r) {
 		home := state != nil && n.Name == state.Node
 		switch {
-		case n.Lease != api.NodeLive || n.Witness:
+		case !n.AcceptsWork() || n.Witness:
 			if home && state.Generation == 0 {
 				return nil // no other node may create the directory
 			}

@@ -35,7 +35,7 @@ func (d Disturbance) Obstacle(r Reader) *api.Error {
 
 // NodeReachable reports whether a node is in contact with the leader, holds its lease, and is not among the silent ones.
 func NodeReachable(n *api.Node, silent []string) bool {
-	return !n.Unheard && (n.Witness || n.Lease == api.NodeLive) && !slices.Contains(silent, n.Name)
+	return !n.Unheard && (n.Witness || n.AcceptsWork()) && !slices.Contains(silent, n.Name)
 }
 
 // configuring reports whether a host configuration or network is changing a node.

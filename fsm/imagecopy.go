@@ -111,7 +111,7 @@ func copyImagesAway(tx *Tx, node string) {
 // imageKeeper chooses the node with the most free space that has not failed to copy the image. It returns "" if a copy is under way.
 func imageKeeper(r Reader, image *api.Image, from string, promised map[string]int64) (keeper string, most int64) {
 	for n := range Nodes.All(r) {
-		if n.Name == from || n.Witness || n.Unschedulable || n.Lease != api.NodeLive {
+		if n.Name == from || n.Witness || n.Unschedulable || !n.AcceptsWork() {
 			continue
 		}
 		have := Replicas.Get(r, api.ReplicaName(image.ID, n.Name))

@@ -85,7 +85,7 @@ func checkHostReachable(r Reader, vm *api.VM) *api.Error {
 
 func (p *restorePlanner) anyNode(fits func(*api.Node) bool) bool {
 	for n := range Nodes.All(p.r) {
-		if n.Lease == api.NodeLive && !n.Witness && fits(n) {
+		if n.AcceptsWork() && !n.Witness && fits(n) {
 			return true
 		}
 	}

@@ -80,7 +80,7 @@ func UnassignedTemplateNode(r Reader, t *api.Task) *api.Node {
 	pool := Pools.Get(r, volume.Pool)
 	for n := range Nodes.All(r) {
 		sees := n.Name == holder || pool != nil && pool.SeenByAll() && pool.On(n.Name)
-		if sees && n.Lease == api.NodeLive && !n.Witness {
+		if sees && n.AcceptsWork() && !n.Witness {
 			return n
 		}
 	}

@@ -63,7 +63,7 @@ func (x *exchange) dialVoter() net.Conn {
 		return nil
 	}
 	for n := range fsm.Nodes.All(view) {
-		if !capable(n) || n.Lease != api.NodeLive {
+		if !capable(n) || !n.AcceptsWork() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(x.ctx(), peerDialTimeout)

@@ -36,7 +36,7 @@ func unassignedOn(view *fsm.View, node string) (vms []*api.VM) {
 
 // takesData reports whether a node can get the data of a drained one.
 func takesData(n *api.Node) bool {
-	return n != nil && n.Lease == api.NodeLive && !n.Witness && !n.Unschedulable
+	return n != nil && n.AcceptsWork() && !n.Witness && !n.Unschedulable
 }
 
 // standbyMayLeave reports whether a standby has another node to try. Its controller knows whether the VM fits there.

@@ -119,7 +119,7 @@ func routeFence(s *survey, task *api.Task) route {
 	}
 	var able []*api.Node
 	for n := range fsm.Nodes.All(view) {
-		if n.Lease == api.NodeLive && !n.Witness && fencesGuest(n, i) {
+		if n.AcceptsWork() && !n.Witness && fencesGuest(n, i) {
 			able = append(able, n)
 		}
 	}

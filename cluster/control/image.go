@@ -30,7 +30,7 @@ func routeToAny(view *fsm.View, task *api.Task) route {
 	local := fsm.Pools.Get(view, fsm.DefaultPool)
 	var nodes []*api.Node
 	for n := range fsm.Nodes.All(view) {
-		if n.Lease == api.NodeLive && !n.Witness && n.Hypervisor.Healthy && (local == nil || local.On(n.Name)) {
+		if n.AcceptsWork() && !n.Witness && n.Hypervisor.Healthy && (local == nil || local.On(n.Name)) {
 			nodes = append(nodes, n)
 		}
 	}

@@ -18,7 +18,7 @@ func (t *tasks) routeToOther(s *survey, task *api.Task) route {
 	}
 	var able []*api.Node
 	for n := range fsm.Nodes.All(s.view) {
-		if n.Lease == api.NodeLive && !n.Witness && n.Name != task.Object && s.busy[n.Name] < s.limit {
+		if n.AcceptsWork() && !n.Witness && n.Name != task.Object && s.busy[n.Name] < s.limit {
 			able = append(able, n)
 		}
 	}

@@ -131,7 +131,7 @@ func (c *Cluster) imbalance() float64 {
 func (c *Cluster) extreme(precedes func(a, b float64) bool) *host {
 	var out *host
 	for _, h := range c.nodes {
-		if isLive(nil, h) && runsGuests(nil, h) && isSchedulable(nil, h) && isHealthy(nil, h) && (out == nil || precedes(fullness(h), fullness(out))) {
+		if isManaged(nil, h) && runsGuests(nil, h) && isSchedulable(nil, h) && isHealthy(nil, h) && (out == nil || precedes(fullness(h), fullness(out))) {
 			out = h
 		}
 	}

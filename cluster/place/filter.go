@@ -21,7 +21,7 @@ const filterCount = 26
 // filters come in the order in which a node's first reason is looked for: what
 // an operator must mend first, then what the VM asks, then room.
 var filters = [filterCount]filter{
-	{passes: isLive, why: whyNotLive, one: "is unreachable", many: "are unreachable"},
+	{passes: isManaged, why: whyNotLive, one: "is unreachable", many: "are unreachable"},
 	{passes: runsGuests, why: whyWitness, one: "is a witness", many: "are witnesses"},
 	{passes: isSchedulable, why: whyUnschedulable, one: "is cordoned", many: "are cordoned"},
 	{passes: isHealthy, why: whyUnhealthy, one: "has an unhealthy hypervisor", many: "have an unhealthy hypervisor"},
@@ -106,7 +106,13 @@ func whyEach[T any](things []T, why func(*T) string) string {
 
 func isLive(_ *request, h *host) bool { return h.row.Lease == api.NodeLive && !h.lost }
 
+// isManaged is false for a live node whose agent is away. Its VMs count as running, but nothing would start a new one.
+func isManaged(_ *request, h *host) bool { return h.row.AcceptsWork() && !h.lost }
+
 func whyNotLive(_ *request, h *host) string {
+	if h.row.Lease == api.NodeLive && h.row.Absence != nil {
+		return "unreachable: its agent is away"
+	}
 	if h.row.Lease == api.NodeFenced {
 		return "unreachable: its lease expired and it has not registered again"
 	}

@@ -85,6 +85,7 @@ func refusals() []refusal {
 	return []refusal{
 		{"fenced", func(n *api.Node) { n.Lease = api.NodeFenced }, nil, nil, "1 is unreachable", "its lease expired"},
 		{"unregistered", func(n *api.Node) { n.Lease = "" }, nil, nil, "1 is unreachable", "has not registered yet"},
+		{"unmanaged", func(n *api.Node) { n.Absence = &api.Absence{Unmanaged: true} }, nil, nil, "1 is unreachable", "its agent is away"},
 		{"witness", func(n *api.Node) { n.Witness = true }, nil, nil, "1 is a witness", "does not run VMs"},
 		{"unschedulable", func(n *api.Node) { n.Unschedulable = true }, nil, nil, "1 is cordoned", "cordoned: it does not accept new VMs"},
 		{"unhealthy", func(n *api.Node) { n.Hypervisor = api.HypervisorInfo{Reason: "libvirtd is down"} }, nil, nil, "an unhealthy hypervisor",

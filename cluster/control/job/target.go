@@ -65,7 +65,7 @@ func (p *pass) begin(run *api.JobRun, work *api.JobWork, t *api.JobTarget) fsm.T
 // choose picks the reachable node with the fewest commands. It picks one that runs no host commands only if
 // there is no other, and that node then reports the reason.
 func (p *pass) choose(host *api.JobHost) string {
-	nodes := slices.DeleteFunc(p.nodes(host), func(n *api.Node) bool { return n.Lease != api.NodeLive })
+	nodes := slices.DeleteFunc(p.nodes(host), func(n *api.Node) bool { return !n.AcceptsWork() })
 	if len(nodes) == 0 {
 		return ""
 	}

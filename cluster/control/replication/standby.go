@@ -139,7 +139,7 @@ func (l *look) chooseNode(plan *api.RecoveryPlan, b *api.Backup, fit api.Failove
 		if hasOwnHypervisor && !fsm.NodeRuns(l.view, n, vm) {
 			continue
 		}
-		if n.Lease == api.NodeLive && !n.Witness && !slices.ContainsFunc(b.Disks, func(d api.BackupDisk) bool {
+		if n.AcceptsWork() && !n.Witness && !slices.ContainsFunc(b.Disks, func(d api.BackupDisk) bool {
 			pool := fsm.Pools.Get(l.view, fsm.TargetPool(l.view, plan, d.Pool))
 			return pool != nil && !pool.On(n.Name)
 		}) {

@@ -110,7 +110,7 @@ func (s step) silentNodes(ctx context.Context, backups []*api.Backup) []string {
 	silent := make([]string, len(nodes))
 	var calls sync.WaitGroup
 	for i, n := range nodes {
-		if s.Ping != nil && n.Lease == api.NodeLive && !n.Witness && (anywhere || slices.Contains(homes, n.Name)) {
+		if s.Ping != nil && n.AcceptsWork() && !n.Witness && (anywhere || slices.Contains(homes, n.Name)) {
 			calls.Go(func() {
 				if s.Ping(ctx, n.Name) != nil {
 					silent[i] = n.Name

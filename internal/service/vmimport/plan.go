@@ -217,7 +217,7 @@ func (s *session) chooseTarget(view *fsm.View) error {
 	most := int64(-1)
 	imported := &api.VM{DefaultHypervisor: fsm.DefaultHypervisor(view)}
 	for n := range fsm.Nodes.All(view) {
-		if n.Name != wanted && (wanted != "" || n.Unschedulable) || n.Lease != api.NodeLive || n.Witness || !pool.On(n.Name) {
+		if n.Name != wanted && (wanted != "" || n.Unschedulable) || !n.AcceptsWork() || n.Witness || !pool.On(n.Name) {
 			continue
 		}
 		if wanted == "" && !fsm.NodeRuns(view, n, imported) {
