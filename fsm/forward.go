@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -191,6 +192,9 @@ func checkNodePorts(tx *Tx, f *api.Forward) *api.Error {
 	for n := range Nodes.All(tx) {
 		port := n.Address[strings.LastIndex(n.Address, ":")+1:]
 		hosts.Ports = append(hosts.Ports, "tcp/"+port, "udp/"+port)
+		if n.PeerLease.Port != 0 {
+			hosts.Ports = append(hosts.Ports, "udp/"+strconv.Itoa(n.PeerLease.Port))
+		}
 	}
 	for _, m := range hosts.Mappings() {
 		if slices.ContainsFunc(wanted, m.Overlaps) {
