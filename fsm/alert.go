@@ -49,7 +49,7 @@ var (
 	Alerts = table[api.Alert](api.KindAlert,
 		indexed("firing", func(a *api.Alert) []string { return valueIf(a.State == api.AlertFiring, a.Rule) }),
 		indexed("node_down", func(a *api.Alert) []string {
-			return valueIf(a.Labels["event"] == api.EventNodeDown, a.Object)
+			return valueIf(reportsOutage(a), a.Object)
 		}),
 		indexed("resolved", func(a *api.Alert) []string { return valueIf(a.State == api.AlertResolved, moment(a.ResolvedAt)[0]) }))
 )

@@ -38,8 +38,13 @@ func AlertOutage(r Reader, a *api.Alert, now time.Time) *api.Alert {
 	return outageOf(r, node, a, now)
 }
 
+// reportsOutage is true for the alerts that explain all others of their node.
+func reportsOutage(a *api.Alert) bool {
+	return a.Labels["event"] == api.EventNodeDown || a.Labels["event"] == api.EventNodeUnmanaged
+}
+
 func outageOf(r Reader, node *api.Node, a *api.Alert, now time.Time) *api.Alert {
-	if a.Labels["event"] == api.EventNodeDown || a.Labels["event"] == api.EventVMsFailedOver && r.ClusterVersion() >= versionRecovered {
+	if reportsOutage(a) || a.Labels["event"] == api.EventVMsFailedOver && r.ClusterVersion() >= versionRecovered {
 		return nil
 	}
 	for down := range Alerts.By(r, "node_down", node.Name) {

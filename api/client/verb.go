@@ -268,6 +268,12 @@ func (c *Client) ConfirmOffNode(ctx context.Context, name string, epoch uint64, 
 		in: map[string]any{"epoch": epoch, "reason": reason}, wait: offWait}, options)
 }
 
+// FailOverNode ends the peer lease of an unmanaged node, so that its VMs with HA are stopped and restart on other nodes.
+func (c *Client) FailOverNode(ctx context.Context, name string, options ...Option) (*api.Node, error) {
+	path := "/v1/nodes/" + url.PathEscape(name) + "/failover"
+	return result[api.Node](ctx, c, &call{method: http.MethodPost, path: path, query: url.Values{}}, options)
+}
+
 // RemoveNode ends a node's membership for good.
 func (c *Client) RemoveNode(ctx context.Context, name, reason string, force bool, options ...Option) error {
 	q := url.Values{"force": {strconv.FormatBool(force)}}

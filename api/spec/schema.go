@@ -110,6 +110,8 @@ var kindBlocks = withDerived(map[string]*block{
 		attribute{name: "migration_downtime_limit", field: "migration_downtime_limit_ns", shape: duration},
 		attribute{name: "migration_throttle"},
 		attribute{name: "fallback_network"},
+		attribute{name: "peer_leases", shape: boolean},
+		attribute{name: "unmanaged_limit", field: "unmanaged_limit_ns", shape: duration},
 		attribute{name: "balance"},
 		attribute{name: "balance_threshold_percent", shape: integer},
 		attribute{name: "balance_after", field: "balance_after_ns", shape: duration},

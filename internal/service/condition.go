@@ -183,6 +183,12 @@ func (r *Report) Jobs() iter.Seq[*api.Job] {
 // Down reports whether a node is known to be unreachable.
 func (r *Report) Down(node string) bool { return r.reachable[node] == api.ConditionFailing }
 
+// Unmanaged reports whether a node's agent is away while its VMs keep running. Only a leader keeps that evidence current.
+func (r *Report) Unmanaged(node string) bool {
+	n := fsm.Nodes.Get(r.View, node)
+	return n != nil && n.Unmanaged() && r.Status.Leader != ""
+}
+
 // Reachable reports whether a node is in contact. Agents report changes, so only then is its last report recent evidence.
 func (r *Report) Reachable(node string) bool { return r.reachable[node] == api.ConditionOK }
 

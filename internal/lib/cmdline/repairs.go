@@ -67,6 +67,11 @@ func EnableFailover() Command {
 	return New("cluster arm").request("Enable failover", "PATCH", "config/"+api.ConfigName, `{"failover_off":null}`)
 }
 
+// EnablePeerLeases turns peer leases on for the cluster.
+func EnablePeerLeases() Command {
+	return New("cluster set --peer-leases").request("Turn on peer leases", "PATCH", "config/"+api.ConfigName, `{"peer_leases":true}`)
+}
+
 // ResumeCluster ends a cluster shutdown.
 func ResumeCluster() Command {
 	return New("cluster resume").request("Resume cluster", "POST", "cluster/resume", "")

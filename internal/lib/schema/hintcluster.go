@@ -7,7 +7,7 @@ func clusterHints() map[string]kindHints {
 		"config": {summary: "Settings of the whole cluster. An empty field uses its default.",
 			common: "api_address placement_strategy cpu_overcommit memory_overcommit memory_reserve_bytes cpu_baseline",
 			sections: []section{
-				{"High availability", "voters failover_off fallback_network"},
+				{"High availability", "voters failover_off fallback_network peer_leases unmanaged_limit_ns"},
 				{"Automatic balancing", "balance balance_threshold_percent balance_after_ns"},
 				{"Migration", "migration_network migration_compression migration_connections moves_per_node " +
 					"migration_downtime_limit_ns migration_throttle"},

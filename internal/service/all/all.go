@@ -37,6 +37,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/network"
 	"github.com/debvisor/debvisor/internal/service/oidc"
 	"github.com/debvisor/debvisor/internal/service/owner"
+	"github.com/debvisor/debvisor/internal/service/peerlease"
 	"github.com/debvisor/debvisor/internal/service/plugin"
 	"github.com/debvisor/debvisor/internal/service/power"
 	"github.com/debvisor/debvisor/internal/service/recovery"
@@ -76,6 +77,7 @@ func Services() service.List {
 		vm.Service(),
 		vmimport.Service(),
 		ha.Service(),
+		peerlease.Service(),
 		standby.Service(),
 		migration.Service(),
 		network.Service(),

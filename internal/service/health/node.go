@@ -86,6 +86,8 @@ func judgeContact(r *service.Report, node *api.Node, member api.Member) {
 	switch {
 	case r.Reachable(node.Name):
 		c.OK("node %s is reachable", node.Name).At(lastContact(r, member))
+	case r.Unmanaged(node.Name):
+		c.Unknown("the agent of node %s is away, but its host is up", node.Name).Because(api.KindNode, node.Name)
 	case r.Down(node.Name) && r.Hosts[node.Name].AwaitsSupervisor:
 		failForSupervisor(c)
 	case r.Down(node.Name):
@@ -123,7 +125,7 @@ func outageText(r *service.Report, node *api.Node, member api.Member) string {
 func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 	c := r.Check(&node.Meta, api.EventNodeUnhealthy)
 	switch {
-	case !r.Reachable(node.Name):
+	case !r.Reachable(node.Name) || r.Unmanaged(node.Name):
 		c.Unknown("node %s is not reporting", node.Name).Because(api.KindNode, node.Name)
 	case r.Hosts[node.Name].AwaitsSupervisor:
 		failForSupervisor(c)

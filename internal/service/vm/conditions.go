@@ -47,6 +47,8 @@ func judgeVMs(r *service.Report) {
 func judgeRunning(r *service.Report, vm *api.VM, i *api.Instance) {
 	c := r.Check(&vm.Meta, api.EventVMDown)
 	switch {
+	case r.Unmanaged(i.Owner):
+		c.Unknown("vm %s was last reported as %s; its node %s is unmanaged", i.VM, i.State, i.Owner).Because(api.KindNode, i.Owner)
 	case r.Down(i.Owner):
 		c.Fail("vm %s should be running, but its node %s is unreachable", i.VM, i.Owner).Because(api.KindNode, i.Owner)
 	case i.Owner != "" && !r.Reachable(i.Owner):

@@ -17,8 +17,8 @@ const (
 )
 
 // outageCodes are the conditions of an object that explain those of others, the most probable cause first.
-var outageCodes = []string{api.EventQuorumLost, api.EventFailoverDisabled, api.EventNodeDown, api.EventWritesFailing,
-	api.EventNodeUnhealthy, api.EventVMDown}
+var outageCodes = []string{api.EventQuorumLost, api.EventFailoverDisabled, api.EventNodeUnmanaged, api.EventNodeDown,
+	api.EventWritesFailing, api.EventNodeUnhealthy, api.EventVMDown}
 
 // causes finds the condition behind each caused_by, which names only an object.
 type causes struct {

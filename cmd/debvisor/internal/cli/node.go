@@ -42,6 +42,7 @@ func nodes() *noun[api.Node] {
 		{title: "POOLS", wide: true, value: func(_ *app, v *api.Node) string { return poolText(v.Pools) }},
 		wideColumn("ENCRYPTION", nodeEncryptionText),
 		wideColumn("FALLBACK", func(v *api.Node) string { return dash(v.FallbackAddress) }),
+		wideColumn("PEER LEASE", peerLeaseText),
 	}, metaColumns(n.head))
 	return n
 }
@@ -50,6 +51,9 @@ func nodeState(v *api.Node) string {
 	parts := []string{v.Lease}
 	if v.Lease == api.NodeFenced && v.Lost {
 		parts[0] = "unreachable" // nothing has confirmed that its host is off
+	}
+	if v.Unmanaged() {
+		parts[0] = "unmanaged"
 	}
 	if v.Witness {
 		parts = append(parts, "witness")
@@ -64,6 +68,20 @@ func nodeState(v *api.Node) string {
 		parts = append(parts, "hypervisor down")
 	}
 	return strings.Join(parts, ",")
+}
+
+func peerLeaseText(v *api.Node) string {
+	switch part := v.PeerLease; {
+	case v.Unmanaged() && v.Absence.Failover != "":
+		return "ending: its HA VMs are failing over"
+	case v.Unmanaged():
+		return "unmanaged: its VMs keep running"
+	case part.Problem != "":
+		return "none: " + strings.ReplaceAll(part.Problem, "_", " ")
+	case part.Port != 0:
+		return "UDP port " + strconv.Itoa(part.Port)
+	}
+	return "-"
 }
 
 // watchdogSoft follows the name of a watchdog that the kernel imitates.
@@ -140,7 +158,7 @@ func nodeCommand(a *app) *cobra.Command {
 		scheduleCommand(a, "cordon", nil, "Stop placing new VMs on a node", true),
 		scheduleCommand(a, "uncordon", []string{"undrain"}, "Allow new VMs on a node again, and end its maintenance", false), drainCommand(a),
 		renewNodeCommand(a), nodeInfoCommand(a), nodeLogCommand(a), nodePprofCommand(a), updateNodesCommand(a), nodeUpdatesCommand(a),
-		labelNodeCommand(a), confirmOffCommand(a), powerNodeCommand(a), nodeStatsCommand(a), logLevelCommand(a))
+		labelNodeCommand(a), confirmOffCommand(a), failOverNodeCommand(a), powerNodeCommand(a), nodeStatsCommand(a), logLevelCommand(a))
 	cmd.Short = "Manage nodes: join tokens, drain, updates, power"
 	return cmd
 }

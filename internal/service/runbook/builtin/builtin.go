@@ -55,6 +55,8 @@ var builtins = []struct{ rule, command, advice string }{
 	{"copies-held", "health KIND/NAME", "Release the copies once the guest is clean and has a new backup."},
 	{"pool-mount-unsafe", "health pool/NAME", "Drain the node, and mount the pool again without the setting that the condition names."},
 	{"locks-not-revocable", "health pool/NAME", "Remove the obstacle that the condition names, or turn revoke_locks off."},
+	{"node-unmanaged", "health node/NAME", "Start the node's agent. Its VMs keep running, so fail it over only if the agent cannot start."},
+	{"peer-lease-degraded", "health node/NAME", "Start or replace the node's supervisor, or open its UDP port, as the condition says."},
 	{"vm-locks-lost", "health vm/NAME", "Force a restart of the VM. Resuming it does not help, and its guest cannot shut down."},
 	{"vms-failed-over", "health node/NAME", "Check the restarted guests, and recover the VMs that are down. Repair or remove the node."},
 	{"compliance-violated", "compliance findings", "Change the VMs that violate the rule, or exempt them."},

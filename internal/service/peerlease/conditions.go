@@ -1,0 +1,180 @@
+package peerlease
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+const notSetUp = "peer_leases_not_set_up"
+
+// judgeSetUp offers peer leases only where a watchdog proves that a supervisor runs, which it does not in debvisor dev.
+func judgeSetUp(r *service.Report) {
+	if fsm.Settings(r.View).PeerLeases || r.View.ClusterVersion() < fsm.Version6 || fsm.Nodes.Len(r.View) < 2 {
+		return
+	}
+	for node := range fsm.Nodes.All(r.View) {
+		if hasWatchdog(node) {
+			r.Check(r.Cluster(), notSetUp).Repair(cmdline.EnablePeerLeases()).
+				Missing("peer leases are off, so a failed agent or a stalled system disk stops VMs with ha = lease")
+			return
+		}
+	}
+}
+
+func hasWatchdog(node *api.Node) bool { return node.Guard(api.HALease) != "" }
+
+func judgeNodes(r *service.Report) {
+	on := fsm.Settings(r.View).PeerLeases
+	for node := range fsm.Nodes.All(r.View) {
+		if on || node.Absence != nil { // a silent node keeps its guarantors when the setting is turned off
+			judgeAgent(r, node)
+			judgePart(r, node)
+		}
+	}
+}
+
+func judgeAgent(r *service.Report, node *api.Node) {
+	if node.Witness {
+		return
+	}
+	c := r.Check(&node.Meta, api.EventNodeUnmanaged)
+	switch {
+	case r.Unmanaged(node.Name):
+		failUnmanaged(r.View, c, node)
+	case node.Unmanaged():
+		c.Unknown("node %s was unmanaged when the cluster lost its leader", node.Name)
+	default:
+		c.OK("node %s is not unmanaged", node.Name)
+	}
+}
+
+func failUnmanaged(view *fsm.View, c *service.Condition, node *api.Node) {
+	const (
+		text  = "node %s is unmanaged: its VMs keep running, but its agent has been away since %s; %s"
+		start = "Start the agent on node %s (systemctl start debvisor), or find out why it fails (journalctl -u debvisor)."
+	)
+	absence := node.Absence
+	since := service.TimeText(absence.Since)
+	c.Manually(start, node.Name)
+	switch {
+	case fsm.FailoverOff(view) != "":
+		c.Fail(text, node.Name, since, "it does not fail over, because failover is disabled")
+	case absence.Failover != "":
+		c.Fail("node %s is unmanaged since %s, and its VMs with HA are failing over, because %s", node.Name, since, failoverReason(absence))
+	default:
+		c.Fail(text, node.Name, since, "those with HA fail over at "+service.TimeText(absence.Since.Add(fsm.Settings(view).UnmanagedFor())))
+		c.Manually(start+" Fail the node over only if the agent cannot start, because that force stops its VMs with HA.", node.Name)
+		c.Repair(cmdline.New("node failover %s", node.Name).LosingWrites())
+	}
+}
+
+func failoverReason(absence *api.Absence) string {
+	switch absence.Failover {
+	case api.FailoverRequested:
+		return "an operator requested it"
+	case api.FailoverNeedsAgent:
+		return "one of them does not work without the agent"
+	}
+	return "unmanaged_limit has passed"
+}
+
+// judgePart reports a node that would not keep its lease without its agent, or whose lease cannot expire.
+func judgePart(r *service.Report, node *api.Node) {
+	c := r.Check(&node.Meta, api.EventPeerLeaseDegraded)
+	part := node.PeerLease
+	idle := idleGuarantors(r.View, node)
+	switch {
+	case len(awaited(node)) > 0:
+		c.Fail("the lease of node %s cannot expire, because these guarantors do not answer: %s", node.Name, strings.Join(awaited(node), ", "))
+		c.Because(api.KindNode, node.Name)
+	case !r.Reachable(node.Name) || node.Absence != nil:
+		c.Unreported(node.Name)
+	case part.Problem != "":
+		failProblem(c, part)
+	case part.Port == 0 || len(part.Guarantors) == 0 && !node.Witness:
+		c.Unknown("node %s has not joined the peer leases yet", node.Name)
+	case len(idle) > 0 && 2*len(idle) >= len(part.Guarantors):
+		c.Fail("node %s has no peer lease, because too many voters take no part: %s", node.Name, strings.Join(idle, ", "))
+		c.Because(api.KindNode, idle[0])
+		c.Superseded = true
+	case len(part.Unreachable) > 0:
+		failUnreachable(r.View, c, part)
+	default:
+		c.OK("node %s takes part in peer leases, on UDP port %d", node.Name, part.Port)
+	}
+}
+
+func failProblem(c *service.Condition, part api.PeerLease) {
+	const text = "node %s takes no part in peer leases: %s"
+	switch part.Problem {
+	case api.PeerNoSupervisor:
+		c.Fail(text, c.Name, "its supervisor is not running")
+		c.Manually("Start the supervisor on node %s: systemctl enable --now debvisor-supervisor", c.Name)
+	case api.PeerOldSupervisor:
+		c.Fail(text, c.Name, "its supervisor is from an older release")
+		c.Manually("Drain node %s first, because a restart of its supervisor kills its VMs with ha = lease. "+
+			"Then reboot it, or run there: systemctl restart debvisor-supervisor debvisor. Uncordon it afterward.", c.Name)
+	default:
+		c.Fail(text, c.Name, "its supervisor cannot open its UDP port"+service.ReasonText(part.Detail))
+		c.Manually("Free the port on node %s. Or set peer_port in the failover block of its agent.hcl, and restart its agent.", c.Name)
+	}
+}
+
+func failUnreachable(view *fsm.View, c *service.Condition, part api.PeerLease) {
+	peers := strings.Join(part.Unreachable, ", ")
+	c.Fail("the supervisor of node %s gets no answer from these guarantors: %s", c.Name, peers)
+	c.Manually("Allow UDP port %d between node %s and %s, in both directions. If it is open, restart their agents, "+
+		"which give the supervisors their key.", part.Port, c.Name, peers)
+	// A firewall on one host shows on all nodes, and most of all on that host.
+	peer := fsm.Nodes.Get(view, part.Unreachable[0])
+	if len(part.Unreachable) == 1 && peer != nil && len(peer.PeerLease.Unreachable) > 1 {
+		c.Because(api.KindNode, peer.Name)
+		c.Superseded = true
+	}
+}
+
+// idleGuarantors names the guarantors of a node whose supervisors take no part.
+func idleGuarantors(view *fsm.View, node *api.Node) (names []string) {
+	for _, id := range node.PeerLease.Guarantors {
+		for guarantor := range fsm.Nodes.By(view, fsm.IndexObjectID, id) {
+			if guarantor.PeerLease.Problem != "" {
+				names = append(names, guarantor.Name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// awaited names the guarantors without which the lease of a node cannot expire. node may be nil.
+func awaited(node *api.Node) []string {
+	if node == nil || node.Lease != api.NodeLive || node.Absence == nil {
+		return nil
+	}
+	return node.Absence.Awaiting
+}
+
+// adviseAwaiting also replaces the advice of node_down, whose alert mutes the node's other alerts.
+func adviseAwaiting(view *fsm.View, c *service.Condition) {
+	if c.Code != api.EventNodeDown && c.Code != api.EventPeerLeaseDegraded {
+		return
+	}
+	node := fsm.Nodes.Get(view, c.Name)
+	if len(awaited(node)) == 0 {
+		return
+	}
+	manual := fmt.Sprintf("The VMs of node %s cannot fail over until it or these nodes are back: %s.", node.Name,
+		strings.Join(awaited(node), ", "))
+	if node.Unmanaged() {
+		c.Instead(service.Advice{Manual: manual + " Start their agents."})
+		return
+	}
+	c.Instead(service.Advice{Command: cmdline.New("node confirm-off %s", node.Name).LosingWrites(),
+		Manual: manual + " If none can return, make sure that node " + node.Name + " is powered off, and only then confirm that."})
+}

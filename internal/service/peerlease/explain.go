@@ -1,0 +1,80 @@
+package peerlease
+
+import (
+	"encoding/json"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+const noteCode = "peer_leases"
+
+func planNotes(_ service.Caller, plan *service.Plan) error {
+	switch was, is := fsm.Settings(plan.Before).PeerLeases, fsm.Settings(plan.After).PeerLeases; {
+	case is && !was:
+		noteTurningOn(plan)
+	case was && !is:
+		plan.Add(plannote.Warning(noteCode, "without peer leases, VMs with ha = lease freeze when their agent, the leader or "+
+			"the system disks stall for a few seconds, and are killed if their agent stays away"))
+	}
+	for _, o := range plan.Operations {
+		var in fsm.NodeFailOver
+		if o.Op == fsm.FailOverNode.Op() && json.Unmarshal(o.Body, &in) == nil {
+			noteFailover(plan, in.Node)
+		}
+	}
+	return nil
+}
+
+func noteTurningOn(plan *service.Plan) {
+	plan.Add(plannote.Info(noteCode, "the supervisors need a UDP port open between all nodes: the cluster port plus one (7444), "+
+		"unless peer_port in agent.hcl names another"))
+	plan.Add(plannote.Info(noteCode, "a node whose agent is away keeps its VMs for %s before they fail over",
+		api.TimeSpan(fsm.Settings(plan.After).UnmanagedFor())))
+	var names []string
+	for node := range fsm.Nodes.All(plan.After) {
+		if !hasWatchdog(node) {
+			names = append(names, node.Name)
+		}
+	}
+	if len(names) > 0 {
+		plan.Add(plannote.Warning(noteCode, "every node needs a supervisor, and those without a watchdog may run none yet: %s; "+
+			"run there: systemctl enable --now debvisor-supervisor", strings.Join(names, ", ")))
+	}
+}
+
+// noteFailover says what happens to each running VM of the node.
+func noteFailover(plan *service.Plan, node string) {
+	fates, _ := plan.Fates(plan.Before) // a cluster that is too large to simulate gets notes without destinations
+	byVM := map[string]api.Fate{}
+	for _, fate := range fates {
+		byVM[fate.VM] = fate
+	}
+	for i := range fsm.Instances.By(plan.Before, "owner", node) {
+		if vm := fsm.VMs.Get(plan.Before, i.VM); vm != nil && vm.On() {
+			plan.Add(failoverNote(i, byVM[i.VM]).On(api.KindVM, i.VM))
+		}
+	}
+}
+
+func failoverNote(i *api.Instance, fate api.Fate) api.Note {
+	stop := "is force stopped"
+	if i.Guard == api.HAStorage {
+		stop = "is cut off from its disks"
+	}
+	switch {
+	case i.Guard == "":
+		return plannote.Info(plannote.Failover, "vm %s has no HA protection, and keeps running on node %s", i.VM, i.Owner)
+	case fate.VM == "":
+		return plannote.Warning(plannote.Failover, "vm %s %s, and restarts on another node if one is eligible", i.VM, stop)
+	case !fate.Survives:
+		return plannote.Warning(plannote.Failover, "vm %s %s, and stays down: %s", i.VM, stop, fate.Reason)
+	case fate.Loss != nil:
+		return plannote.Warning(plannote.Failover, "vm %s %s, and restarts from its standby on %s, losing up to %s of writes",
+			i.VM, stop, fate.To, api.TimeSpan(*fate.Loss))
+	}
+	return plannote.Warning(plannote.Failover, "vm %s %s, and restarts on %s", i.VM, stop, fate.To)
+}
