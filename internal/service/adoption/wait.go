@@ -44,7 +44,7 @@ func explainWait(view *fsm.View, wait *api.RestoreWait) (reason string, advice s
 			service.Advice{Manual: "Install this release on all hosts.", Command: cmdline.New("upgrade activate")}
 	case len(missing) > 0:
 		return "former hosts may have newer disks: " + strings.Join(missing, ", "),
-			service.Advice{Manual: "Join the former hosts (debvisor node token). Confirm only if the missing ones are lost.",
+			service.Advice{Manual: "Join the former hosts (debvisor node token). Confirm only if the missing ones are lost and powered off.",
 				Command: confirm}
 	case len(wait.Awaited) > 0:
 		return "nodes have not reported their disks yet: " + strings.Join(wait.Awaited, ", "),
@@ -95,6 +95,9 @@ func (n notes) confirmation() {
 	if missing := fsm.MissingHosts(n.Before, wait); len(missing) > 0 {
 		n.warn("these hosts count as lost: %s; a VM that had moved to one of them starts on outdated disks; "+
 			"if they still have their disks, join them instead", strings.Join(missing, ", "))
+		if fsm.Settings(n.Before).PeerLeases {
+			n.warn("with peer leases, HA VMs keep running on former hosts whose agents have stopped; power those hosts off first")
+		}
 	}
 	if wait.Unrecorded {
 		n.add("on a host without records, snapshots that were taken after the backup are listed as found-ID, without their memory")

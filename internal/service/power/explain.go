@@ -45,6 +45,11 @@ func status(c service.Caller, view *fsm.View) api.ShutdownStatus {
 	if len(hurried) > 0 {
 		out.Warnings = append(out.Warnings, "these VMs may be force stopped before their shutdown timeout: "+nameList(hurried))
 	}
+	for node := range fsm.Nodes.All(view) {
+		if node.Unmanaged() && c.Sees(api.KindNode, node.Name) {
+			out.Warnings = append(out.Warnings, "the agent of node "+node.Name+" is away, so its VMs are not shut down; start it first")
+		}
+	}
 	for rep := range fsm.Replications.All(view) {
 		key := api.Key(rep.Tenant, rep.Name)
 		if rep.Witness != "" && rep.Role == api.RoleOwner && !s.KeepHosts && c.Sees(api.KindRecoveryPlan, key) {

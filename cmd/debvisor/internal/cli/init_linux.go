@@ -317,9 +317,10 @@ func restoreCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "restore FILE", Short: "Restore a cluster from a backup onto this host",
 		Long: `Restores the state, CA and audit log of a cluster from a backup, with this host
-as its first node. The former nodes are no longer members and must not be
-running. Add more nodes with "debvisor node token". --verify only checks the
-file.
+as its first node. The former nodes are no longer members. Power their hosts
+off, or stop their agents and all their guests: with peer leases, even HA VMs
+keep running without an agent. Add more nodes with "debvisor node token".
+--verify only checks the file.
 
 On a host that was a node, run "debvisor reset" first. It keeps the volumes,
 and each node reclaims its own once it runs again.`,

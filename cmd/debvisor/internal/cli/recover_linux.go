@@ -22,7 +22,8 @@ with their data, two clusters run the same VMs. Before you recover:
     shut down the HA VMs, which cannot restart elsewhere without quorum.
  2. Run --look on each survivor. Recover only on the node with the highest term
     and, among those, the highest index.
- 3. Ensure that the lost hosts never start with their old data.
+ 3. Ensure that the lost hosts are powered off, and never start with their old
+    data. With peer leases, their HA VMs keep running without an agent.
 Then start the agent on this node, followed by the other survivors. For each
 lost host, run "debvisor node confirm-off" and then "debvisor node remove".
 
