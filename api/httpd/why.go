@@ -411,6 +411,9 @@ func (s *story) unheard(vm *api.VM, host string) string {
 	if !vm.On() {
 		return ""
 	}
+	if n := fsm.Nodes.Get(s.view, host); n != nil && n.Unmanaged() && n.Absence.Failover == "" {
+		return fmt.Sprintf("; this is the last report from %s, which is unmanaged: its agent is away, and its VMs keep running", host)
+	}
 	status, err := s.x.s.members(s.x.ctx())
 	if err != nil {
 		return ""

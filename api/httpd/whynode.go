@@ -14,7 +14,7 @@ import (
 // them. What the words leave out is no reason for anything, such as free space.
 var nodeTold = []string{"address", "board", "capacity", "cluster_version", "cpu_models", "epoch", "failover", "hardware", "host_class",
 	"host_class_reason", "hypervisor", "lease", "lost", "maintenance", "network", "pools", "registered_at",
-	"unschedulable", "version", "voter"}
+	"unschedulable", "version", "voter", "absence", "peer_lease"}
 
 // node tells of what became of a node, and of what it has reported.
 func (s *story) node(r *api.Record, res resourceOf, c *api.Change) {
@@ -27,7 +27,7 @@ func (s *story) node(r *api.Record, res resourceOf, c *api.Change) {
 		return
 	}
 	was, is := service.Sides[api.Node](c)
-	said := slices.Concat(nodeLife(&was, &is), nodeDuty(&was, &is), nodeMachine(&was, &is))
+	said := slices.Concat(nodeLife(&was, &is), nodeAbsence(&was, &is), nodeDuty(&was, &is), nodeMachine(&was, &is))
 	if fields, err := Fields(res.show(c.Before), res.show(c.After)); err == nil {
 		fields = slices.DeleteFunc(fields, func(f api.FieldChange) bool {
 			end := strings.IndexAny(f.Field+".", ".[")
@@ -60,6 +60,20 @@ func nodeLife(was, is *api.Node) (said []string) {
 	}
 	if is.Version != was.Version {
 		said = append(said, "runs version "+is.Version)
+	}
+	return said
+}
+
+// nodeAbsence says that a node has become unmanaged, and how that ended.
+func nodeAbsence(was, is *api.Node) (said []string) {
+	failingOver := func(n *api.Node) bool { return n.Absence != nil && n.Absence.Failover != "" }
+	switch {
+	case failingOver(is) && !failingOver(was):
+		said = append(said, "began to fail over, because its agent is away ("+is.Absence.Failover+")")
+	case is.Unmanaged() && !was.Unmanaged():
+		said = append(said, "became unmanaged: its agent is away, and its VMs keep running")
+	case was.Unmanaged() && is.AcceptsWork():
+		said = append(said, "is managed again")
 	}
 	return said
 }

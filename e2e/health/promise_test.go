@@ -44,6 +44,7 @@ func promises() []promise {
 		linkPromises(),
 		sanPromises(),
 		mountPromises(),
+		peerLeasePromises(),
 		balancePromises(),
 		nodeSupportPromises(),
 		hardwarePromises(),

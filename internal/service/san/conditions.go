@@ -69,10 +69,14 @@ func isInTheWay(view *fsm.View, hold *api.SANHold) bool {
 // isLost is false for a node that answers slowly but renews its lease, which nobody must be advised to confirm as off.
 func isLost(r *service.Report, node string) bool {
 	n := fsm.Nodes.Get(r.View, node)
-	return n == nil || n.Lease != api.NodeLive || r.Down(node) && fsm.FailoverOff(r.View) != ""
+	return n == nil || n.Lease != api.NodeLive || r.Down(node) && !n.Unmanaged() && fsm.FailoverOff(r.View) != ""
 }
 
 func adviseOn(r *service.Report, c *service.Condition, node string) {
+	if r.Unmanaged(node) {
+		c.Manually("Start the agent of node %s, which is unmanaged.", node).See("health node/%s", node)
+		return
+	}
 	if !isLost(r, node) {
 		c.Manually("Restore the paths of node %s to the SAN, so that its LVM command can end. If it does not, reboot that node.", node)
 		c.See("node show %s", node)

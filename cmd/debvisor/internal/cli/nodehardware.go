@@ -33,6 +33,9 @@ func nodeDetails(ctx context.Context, a *app, c *client.Client, node *api.Node, 
 	if o.At != 0 {
 		return ""
 	}
+	if node.Lease == api.NodeLive && node.Absence != nil { // a request for its hardware would be retried until the timeout
+		return "\nits agent is away; see: debvisor health node/" + clean(node.Name) + "\n"
+	}
 	health, err := c.HardwareHealth(ctx, node.Name)
 	if err != nil && api.CodeOf(err) != api.CodeNotFound {
 		return "\nhardware health is unknown: " + clean(err.Error()) + "\n"

@@ -57,12 +57,24 @@ func setStates(ctx context.Context, c *client.Client, tenant string, o client.Re
 			return err
 		}
 	}
+	unmanaged := unmanagedAmong(ctx, c, unreachable)
 	for i := range rows {
 		if rows[i].State = rows[i].state(); unreachable[rows[i].node()] {
 			rows[i].State = api.StateUnknown
+			rows[i].unmanaged = unmanaged[rows[i].node()]
 		}
 	}
 	return nil
+}
+
+// unmanagedAmong selects the nodes whose VMs keep running. It omits those that the caller may not read.
+func unmanagedAmong(ctx context.Context, c *client.Client, unreachable map[string]bool) map[string]bool {
+	unmanaged := map[string]bool{}
+	for name := range unreachable {
+		node, _, err := client.Resource[api.Node](c, api.KindNode).Get(ctx, "", name, client.ReadOptions{Stale: true})
+		unmanaged[name] = err == nil && node.Unmanaged() && node.Absence.Failover == ""
+	}
+	return unmanaged
 }
 
 // locateVolumes marks the volumes in shared pools, and the ready ones in the local pools of unreachable nodes.
@@ -122,7 +134,7 @@ func showUnreachable(n *noun[api.Node]) {
 	state := slices.IndexFunc(n.columns, func(c column[api.Node]) bool { return c.title == "STATE" })
 	n.columns[state].value = func(_ *app, row *api.Node) string {
 		shown := *row
-		if shown.Lease == api.NodeLive && unreachable[shown.Name] {
+		if shown.Lease == api.NodeLive && unreachable[shown.Name] && !shown.Unmanaged() {
 			shown.Lease = "unreachable"
 		}
 		return nodeState(&shown)

@@ -19,6 +19,8 @@ type vmRow struct {
 	Instance *api.Instance `json:"instance,omitzero"`
 	Fate     *api.Fate     `json:"fate,omitzero"`  // if its host were lost now
 	State    string        `json:"state,omitzero"` // as the table shows it; unknown while the node is unreachable
+
+	unmanaged bool // its node is unreachable, but keeps it running
 }
 
 // stateMigrating is shown for a guest that runs and is being moved.
@@ -58,6 +60,8 @@ func (r *vmRow) reason() string {
 		return ""
 	case r.Instance == nil:
 		return "waiting for placement"
+	case r.unmanaged:
+		return "node unmanaged: its VMs keep running; last reported: " + r.Instance.State
 	case r.State == api.StateUnknown:
 		return "node unreachable; last reported: " + r.Instance.State
 	case r.Instance.State == api.InstancePending && r.Instance.Decision != nil && r.Instance.Decision.Node == "":

@@ -142,6 +142,10 @@ func (n *node) memberReason(row *api.Node, h cluster.PeerHealth, member bool, st
 	switch {
 	case !member:
 		return "it is not replicating the Raft log yet"
+	case row.Unmanaged() && stats.Leader.ID != "" && row.Absence.Failover != "":
+		return "unmanaged: its HA VMs are failing over"
+	case row.Unmanaged() && stats.Leader.ID != "":
+		return "unmanaged: its VMs keep running"
 	case h.Reason != "":
 		return h.Reason
 	case leading && row.ID != stats.Self.ID && !h.LastContact.IsZero() && time.Since(h.LastContact) > contactLate:

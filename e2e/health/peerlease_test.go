@@ -1,0 +1,215 @@
+package health_test
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/api/httpd"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+func (w *world) leaseSeq(node string) uint64 { return fsm.Leases.Get(w.view(), node).Seq }
+
+// reportPeerLease sends the report of a node that takes full part, after edit has changed it. It also renews the lease. edit may be nil.
+func (w *world) reportPeerLease(node string, edit func(*api.PeerLease)) {
+	part := api.PeerLease{Port: 7444, Guarantors: []string{uuid(1), uuid(2), uuid(3)}}
+	if edit != nil {
+		edit(&part)
+	}
+	w.do(fsm.ReportPeerLease.Entry(fsm.PeerLeaseReport{Node: node, Epoch: w.epoch(node), Seq: w.leaseSeq(node) + 1, PeerLease: part}))
+}
+
+func joinPeerLeases(w *world) {
+	for node := range fsm.Nodes.All(w.view()) {
+		w.reportPeerLease(node.Name, nil)
+	}
+}
+
+func withPeerLeases(w *world) {
+	protectWeb(w)
+	w.cli("cluster", "set", "--peer-leases", "--unmanaged-limit", "1h")
+	joinPeerLeases(w)
+}
+
+// absent silences the agent of node2, and has the leader record that.
+func absent(absence api.Absence) func(*world) {
+	return func(w *world) {
+		w.silent["node2"] = true
+		noted := absence
+		noted.Seq = w.leaseSeq("node2")
+		w.do(fsm.NoteAbsence.Entry(fsm.NodeAbsence{Node: "node2", Epoch: w.epoch("node2"), Absence: &noted}))
+	}
+}
+
+func startAgent(w *world) {
+	reconnect(w)
+	w.reportPeerLease("node2", func(p *api.PeerLease) { p.Guarantors = nil })
+	w.reportPeerLease("node2", nil)
+	w.do(fsm.NoteAbsence.Entry(fsm.NodeAbsence{Node: "node2"}))
+}
+
+func peerProblem(problem, says string) fault {
+	report := func(p *api.PeerLease) { *p = api.PeerLease{Problem: problem} }
+	return fault{problem, func(w *world) { w.reportPeerLease("node3", report) }, byHand(says, joinPeerLeases)}
+}
+
+func blockPort(w *world) {
+	w.reportPeerLease("node1", func(p *api.PeerLease) { p.Unreachable = []string{"node3"} })
+	w.reportPeerLease("node2", func(p *api.PeerLease) { p.Unreachable = []string{"node3"} })
+	w.reportPeerLease("node3", func(p *api.PeerLease) { p.Unreachable = []string{"node1", "node2"} })
+}
+
+func peerLeasePromises() []promise {
+	away := absent(api.Absence{Unmanaged: true})
+	return []promise{
+		{kind: api.KindNode, name: "node2", code: api.EventNodeUnmanaged, setUp: withPeerLeases, faults: []fault{
+			{"a typo stops its agent", away, byHand("systemctl start debvisor", startAgent).instead()},
+			{"its system disk is dead", away, agreeing("only if the agent cannot start").run("node failover node2").then(startAgent)},
+			{"a VM needs its agent", absent(api.Absence{Unmanaged: true, Failover: api.FailoverNeedsAgent}),
+				byHand("systemctl start debvisor", startAgent)},
+		}},
+		{kind: api.KindNode, name: "node3", code: api.EventPeerLeaseDegraded, setUp: withPeerLeases, faults: []fault{
+			peerProblem(api.PeerNoSupervisor, "enable --now debvisor-supervisor"),
+			peerProblem(api.PeerOldSupervisor, "Drain node node3"),
+			peerProblem(api.PeerPortFailed, "peer_port"),
+			{"a firewall", blockPort, byHand("Allow UDP port 7444", joinPeerLeases)},
+		}},
+	}
+}
+
+// alertsOfNodes lists the delivered alerts about nodes and about VMs that are down, as "EVENT OBJECT".
+func (w *world) alertsOfNodes() (all []string) {
+	for _, a := range w.delivered["chat"] {
+		if a.State == api.AlertFiring && (a.Kind == api.KindNode || a.Labels["event"] == api.EventVMDown) {
+			all = append(all, a.Labels["event"]+" "+a.Object)
+		}
+	}
+	return slices.Compact(all)
+}
+
+func TestOneCauseInPeerLeasesGivesOneAlert(t *testing.T) {
+	t.Parallel()
+	for want, cause := range map[string]func(*world){
+		"node_unmanaged node2":      absent(api.Absence{Unmanaged: true}),
+		"node_down node2":           absent(api.Absence{Awaiting: []string{"node3"}}),
+		"peer_lease_degraded node3": blockPort,
+	} {
+		w := newWorld(t)
+		withPeerLeases(w)
+		cause(w)
+		w.settle()
+		if got := w.alertsOfNodes(); !slices.Equal(got, []string{want}) {
+			t.Errorf("got the alerts %q, want only %q", got, want)
+		}
+	}
+}
+
+func TestAnUnmanagedNodeIsNotShownAsDown(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withPeerLeases(w)
+	absent(api.Absence{Unmanaged: true})(w)
+	w.settle()
+	for _, c := range w.conditions() {
+		down := c.State == api.ConditionFailing && (c.Code == api.EventVMDown || c.Code == api.EventNodeDown)
+		if down || strings.Contains(c.Next, "confirm-off") {
+			t.Errorf("health has %+v", c.Condition)
+		}
+	}
+	for _, command := range []string{"node list", "node show node2", "vm show web", "why vm/web", "cluster status"} {
+		if out := w.cli(strings.Fields(command)...); !strings.Contains(out, "unmanaged") {
+			t.Errorf("%s does not say that node2 is unmanaged:\n%s", command, out)
+		}
+	}
+	w.leader = ""
+	unmanaged := promise{kind: api.KindNode, name: "node2", code: api.EventNodeUnmanaged}
+	if c := unmanaged.worstOf(get[[]api.Condition](w, "/v1/conditions")); c.State != api.ConditionUnknown {
+		t.Errorf("without a leader, health has %+v", c)
+	}
+}
+
+func TestALeaseThatCannotExpireNamesTheMissingGuarantors(t *testing.T) {
+	t.Parallel()
+	for _, unmanaged := range []bool{false, true} {
+		w := newWorld(t)
+		withPeerLeases(w)
+		absent(api.Absence{Unmanaged: unmanaged, Awaiting: []string{"node3"}})(w)
+		degraded := promise{kind: api.KindNode, name: "node2", code: api.EventPeerLeaseDegraded}
+		c := degraded.worstOf(get[[]api.Condition](w, "/v1/conditions"))
+		advisesOff := strings.Contains(c.Advice.Command, "confirm-off node2")
+		if c.State != api.ConditionFailing || !strings.Contains(c.Advice.Manual, "node3") || advisesOff == unmanaged {
+			t.Errorf("unmanaged: %t: health has %+v", unmanaged, c)
+		}
+	}
+}
+
+func TestTooFewSupervisorsDegradeEveryPeerLease(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withPeerLeases(w)
+	degraded := promise{kind: api.KindNode, name: "node2", code: api.EventPeerLeaseDegraded}
+	for _, step := range [][2]string{{"node1", api.ConditionOK}, {"node3", api.ConditionFailing}} {
+		w.reportPeerLease(step[0], func(p *api.PeerLease) { *p = api.PeerLease{Problem: api.PeerNoSupervisor} })
+		if c := degraded.worstOf(get[[]api.Condition](w, "/v1/conditions?all=true")); c.State != step[1] {
+			t.Errorf("after %s lost its supervisor, health has %+v", step[0], c)
+		}
+	}
+	w.cli("cluster", "set", "--peer-leases=false")
+	if c := degraded.worstOf(get[[]api.Condition](w, "/v1/conditions?all=true")); c.State != "" {
+		t.Errorf("with peer leases off, health has %+v", c)
+	}
+}
+
+func TestOnlyAnUnmanagedNodeIsFailedOver(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withPeerLeases(w)
+	w.startVM(api.VM{Meta: owned("plain")})
+	w.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "viewer", Hash: httpd.HashSecret(rootSecret), Role: api.RoleViewer}))
+	const path = "/v1/nodes/node2/failover"
+	w.expectStatus(http.StatusConflict, "root", http.MethodPost, path, "")
+	w.expectStatus(http.StatusNotFound, "root", http.MethodPost, "/v1/nodes/node9/failover", "")
+	absent(api.Absence{Unmanaged: true})(w)
+	w.expectStatus(http.StatusForbidden, "viewer", http.MethodPost, path, "")
+	w.wantNote("POST nodes/node2/failover ", "default/web is force stopped, and restarts on node1", true)
+	w.wantNote("POST nodes/node2/failover ", "default/plain has no HA protection, and keeps running", true)
+	w.cli("node", "failover", "node2")
+	if got := fsm.Nodes.Get(w.view(), "node2").Absence.Failover; got != api.FailoverRequested {
+		t.Errorf("the failover is %q", got)
+	}
+}
+
+func TestPeerLeasesAreOfferedOnlyWhereSupervisorsRun(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	offer := promise{kind: authz.KindCluster, name: "here", code: "peer_leases_not_set_up"}
+	offered := func() api.Condition { return offer.worstOf(get[[]api.Condition](w, "/v1/conditions")) }
+	if c := offered(); c.State != "" {
+		t.Errorf("without any watchdog, health has %+v", c)
+	}
+	protectWeb(w)
+	w.wantNote(`PATCH config/`+api.ConfigName+` {"peer_leases":true}`, "may run none yet: node1, node3", true)
+	c := offered()
+	if !c.NotSetUp || c.Advice.Action == nil {
+		t.Fatalf("with a watchdog, health has %+v", c)
+	}
+	w.press(c.Advice.Action)
+	if c := offered(); c.State != "" || fsm.Settings(w.view()).UnmanagedFor() != 5*time.Minute {
+		t.Errorf("with peer leases, health has %+v", c)
+	}
+	w.wantNote(`PATCH config/`+api.ConfigName+` {"peer_leases":false}`, "without peer leases", true)
+}
+
+func TestPeerLeasesAreRefusedBeforeTheirClusterVersion(t *testing.T) {
+	t.Parallel()
+	w := newWorldAt(t, fsm.Version5)
+	for _, body := range []string{`{"peer_leases":true}`, `{"unmanaged_limit_ns":60000000000}`} {
+		w.expectStatus(http.StatusConflict, "root", http.MethodPatch, "/v1/config/"+api.ConfigName, body)
+	}
+	w.expectStatus(http.StatusConflict, "root", http.MethodPost, "/v1/nodes/node2/failover", "")
+}
