@@ -45,6 +45,7 @@ const remedies: Record<string, (target: Target) => Remedy | false | ''> = {
   'cluster confirm-restore': ({ flags }) =>
     !flags.length && { label: t.confirmRestore, run: async () => (await copies()).confirmRestore() },
   'node confirm-off': (node) => exactly(node, { label: t.confirmOff, href: `/nodes/${node.name}?confirm=off` }),
+  'node failover': (node) => exactly(node, { label: t.failOver, run: async () => (await nodes()).failOver({ name: node.name }) }),
   'node uncordon': (node) => exactly(node, { label: t.uncordon, run: async () => (await nodes()).open({ name: node.name }) }),
   'node update': () => ({ label: t.updates, href: '/updates' }),
   'audit repair': ({ name }) => name && { label: t.repairAudit, href: `/audit/verify?node=${name}` },

@@ -35,7 +35,7 @@
   import NodePackages from './NodePackages.svelte'
   import NodeUsage from './NodeUsage.svelte'
   import { rareActions } from './menu'
-  import { close, drain, failoverOf, hypervisorOf, open, roleOf, stateOf } from './node'
+  import { absenceOf, close, drain, failOver, failoverOf, hypervisorOf, isUnmanaged, open, roleOf, stateOf } from './node'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
 
@@ -71,7 +71,7 @@
     { id: 'vulnerabilities', title: areas.vulnerabilities.title },
   ]}
 >
-  {#snippet about(node)}{node.maintenance ?? ''}{/snippet}
+  {#snippet about(node)}{absenceOf(node) ?? node.maintenance ?? ''}{/snippet}
   {#snippet state(node)}<State {...stateOf(node)} />{/snippet}
   {#snippet actions(node)}
     {#if node.unschedulable}
@@ -80,7 +80,9 @@
       <Button icon="stop" reason={may('update')} onclick={() => close(node)}>{t.close}</Button>
     {/if}
     <Button icon="move" reason={node.lease === 'live' ? may('drain') : t.states.fenced} onclick={() => drain(node)}>{t.drain}</Button>
-    {#if node.lease !== 'live' && (node.lost || guests.length)}
+    {#if isUnmanaged(node)}
+      <Button icon="warn" look="danger" reason={may('stop')} onclick={() => failOver(node)}>{t.failOver.start}</Button>
+    {:else if node.lease !== 'live' && (node.lost || guests.length)}
       <Button icon="warn" look="danger" reason={may('stop')} onclick={() => route.set('confirm', 'off')}>{t.off.start}</Button>
     {/if}
     <Menu label={t.more} icon="more" look="plain" end>

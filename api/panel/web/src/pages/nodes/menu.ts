@@ -7,7 +7,7 @@ import areas from '../../texts/en/areas'
 import boards from '../../texts/en/boards'
 import t from '../../texts/en/nodes'
 import { power } from '../boards/board'
-import { close, drain, open, remove } from './node'
+import { close, drain, failOver, isUnmanaged, open, remove } from './node'
 
 type Node = Objects['Node']
 
@@ -37,11 +37,16 @@ function confirmOffItem(node: Node): MenuItem {
   return { title: t.off.start, icon: 'warn', danger: true, refusal: needs('stop', node), run }
 }
 
+function failOverItem(node: Node): MenuItem {
+  return { title: t.failOver.start, icon: 'warn', danger: true, refusal: needs('stop', node), run: () => failOver(node) }
+}
+
 /** rareActions usually have no button of their own on the node's page. */
 export function rareActions(node: Node): MenuItem[] {
   return [
     { title: t.fenceTest.title, icon: 'clock', refusal: needs('drain', node), run: () => testFence(node) },
     ...(node.board?.at ? [powerItem(node)] : []),
+    ...(isUnmanaged(node) ? [failOverItem(node)] : []),
     ...(node.lease === 'live' ? [] : [confirmOffItem(node)]),
     { title: t.remove, icon: 'delete', danger: true, refusal: needs('delete', node), run: () => remove(node) },
   ]

@@ -8,8 +8,18 @@ import t from '../../texts/en/nodes'
 
 type Node = Objects['Node']
 
+/** isUnmanaged tells whether a node's agent is away while its supervisor keeps its lease. */
+export const isUnmanaged = (node: Node): boolean => node.lease === 'live' && !!node.absence?.unmanaged
+
+/** absenceOf says what happens to the VMs of an unmanaged node. */
+export function absenceOf(node: Node): string | undefined {
+  if (!isUnmanaged(node)) return undefined
+  return node.absence?.failover ? t.failingOver : t.unmanaged
+}
+
 export function stateOf(node: Node): { tone: Tone; text: string; title?: string } {
   if (node.lease !== 'live') return { tone: 'bad', text: node.lost ? t.states.unreachable : t.states.fenced }
+  if (isUnmanaged(node)) return { tone: 'bad', text: t.states.unmanaged, title: absenceOf(node) }
   if (unreachable.nodes.has(node.name)) return { tone: 'bad', text: t.states.unreachable }
   if (node.hypervisor?.healthy === false) return { tone: 'bad', text: t.states.sick, title: node.hypervisor.reason }
   if (node.maintenance) return { tone: 'warn', text: t.states.maintenance, title: node.maintenance }
@@ -115,6 +125,19 @@ export function confirmOff(node: Node): void {
     choices: [why],
     steps: [{ name: node.name, change: (chosen) => post(node, 'confirm-off', { epoch: node.epoch, reason: chosen.reason || undefined }) }],
     command: (_, chosen) => ['node', 'confirm-off', node.name, ...reasonFlag('--reason', chosen.reason)],
+  })
+}
+
+export function failOver(node: Pick<Node, 'name'>): void {
+  act({
+    title: t.failOver.title(node.name),
+    about: t.failOver.about,
+    verb: t.failOver.verb,
+    done: t.failOver.done,
+    danger: true,
+    confirm: node.name,
+    steps: [{ name: node.name, change: { method: 'POST', path: `/v1/nodes/${node.name}/failover` } }],
+    command: () => ['node', 'failover', node.name],
   })
 }
 

@@ -1,9 +1,10 @@
 <script lang="ts">
+  import { act } from '$/act/act.svelte'
   import { fromCondition, readable } from '$/health/finding'
   import { follow } from '$/live/store.svelte'
   import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
-  import type { Condition } from '$/parts/condition'
+  import { type Condition, repairOf } from '$/parts/condition'
   import { refusal } from '$/session/can.svelte'
   import texts from '$/texts/en/health'
 
@@ -34,13 +35,16 @@
       {@const flow = flows[code]}
       {@const found = missing.filter((condition) => condition.code === code)}
       {@const first = found[0]!}
+      {@const repair = code === 'peer_leases_not_set_up' ? repairOf(first) : undefined}
       <li>
         <div>
-          <strong>{flow?.title ?? fromCondition(first).title}</strong>
+          <strong>{flow?.title ?? (repair ? t.peerLeases : fromCondition(first).title)}</strong>
           <p class="soft">{readable(first.reason)} {found.length > 1 ? texts.others(found.length - 1) : ''}</p>
         </div>
         {#if flow}
           <Button href={flow.href} reason={refusal('create', flow.kind)}>{flow.action}</Button>
+        {:else if repair}
+          <Button reason={refusal('update', 'config')} onclick={() => act(repair)}>{repair.verb}</Button>
         {:else}
           <Button href={hrefOf(first.kind, first.name, first.tenant)}>{texts.open(first.name)}</Button>
         {/if}

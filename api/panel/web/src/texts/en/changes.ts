@@ -50,6 +50,7 @@ export default {
     'job.execute': 'ran job',
     'job.retry': 'retried job',
     'node.confirm_off': 'confirmed the power-off of node',
+    'node.fail_over': 'failed over node',
     'node.remove': 'removed node',
     'proposal.approve': 'approved proposal',
     'proposal.reject': 'rejected proposal',

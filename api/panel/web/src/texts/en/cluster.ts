@@ -110,6 +110,8 @@ export default {
     migration_downtime_limit_ns: 'Migration downtime limit',
     migration_throttle: 'Throttling during migrations',
     fallback_network: 'Fallback network (CIDR)',
+    peer_leases: 'Peer leases',
+    unmanaged_limit_ns: 'Unmanaged limit',
     balance: 'Automatic balancing',
     balance_threshold_percent: 'Balancing threshold (%)',
     balance_after_ns: 'Balance after',

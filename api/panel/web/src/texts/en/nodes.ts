@@ -12,6 +12,15 @@ export default {
     verb: 'Reset host',
     done: 'The watchdog works.',
   },
+  unmanaged: 'Its agent is away, and its VMs keep running',
+  failingOver: 'Its agent is away, and its VMs with HA are failing over',
+  failOver: {
+    start: 'Fail over…',
+    title: (node: string) => `Fail over ${node}`,
+    about: 'Its VMs with HA are force stopped, and restart on other nodes. If you can, start its agent instead, which disturbs no VM.',
+    verb: 'Fail over',
+    done: 'The failover has begun.',
+  },
   membership: 'In the cluster',
   failover: 'Failover',
   classes: {
@@ -36,6 +45,7 @@ export default {
   states: {
     live: 'Online',
     unreachable: 'Unreachable',
+    unmanaged: 'Unmanaged',
     fenced: 'Offline',
     maintenance: 'Maintenance',
     closed: 'Cordoned',
