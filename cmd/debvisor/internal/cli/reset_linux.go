@@ -37,7 +37,7 @@ it there with "debvisor node remove".`,
 					return &usageError{err: errors.New("not confirmed: repeat the command with --yes")}
 				}
 			}
-			aside, err := node.Reset(config.DataDir)
+			aside, err := node.Reset(config)
 			if err != nil {
 				return err
 			}

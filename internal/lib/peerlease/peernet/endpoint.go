@@ -26,7 +26,8 @@ const (
 
 // Request is what an agent asks of its node's Endpoint.
 type Request struct {
-	ID         string         `json:"id"`                  // of the node; empty: stop taking part
+	ID         string         `json:"id"`                  // of the node
+	Leave      bool           `json:"leave,omitzero"`      // stop taking part for that node
 	Listen     netip.AddrPort `json:"listen,omitzero"`     // zero: exchange no packets
 	Supervised bool           `json:"supervised,omitzero"` // the agent runs guests under the supervisor's lease
 
@@ -88,6 +89,12 @@ func (e *Endpoint) Close() { e.Handle(Request{}) }
 func (e *Endpoint) Handle(r Request) (out Response) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if r.Leave && r.ID != e.id {
+		return out
+	}
+	if r.Leave {
+		r = Request{}
+	}
 	locked := e.become(r.ID)
 	bound := e.bind(r.Listen)
 	if err := errors.Join(locked, bound); err != nil {

@@ -191,6 +191,26 @@ func TestASupervisorServesOneAgent(t *testing.T) {
 	}
 }
 
+func TestOnlyItsOwnNodeEndsASupervisorsPart(t *testing.T) {
+	t.Parallel()
+	h := start(t, nil)
+	for id, ends := range map[string]bool{uuid.NewString(): false, h.id: true} {
+		before := h.call(Request{}).Session
+		h.client.Close()
+		if err := Leave(h.socket, id); err != nil {
+			t.Fatal(err)
+		}
+		h.client = h.dial()
+		after := h.call(Request{})
+		for after.Session == 0 { // until the other connection has closed
+			after = h.call(Request{})
+		}
+		if (after.Session != before) != ends {
+			t.Errorf("the session was %d and is %d, want it to end: %v", before, after.Session, ends)
+		}
+	}
+}
+
 func FuzzPacket(f *testing.F) {
 	m := peerlease.Message{From: uuid.Nil.String(), To: uuid.Max.String(), Epoch: 1, Sent: 2, Stamp: 3, Reply: true, Promise: true}
 	valid := seal(m, goodKey)

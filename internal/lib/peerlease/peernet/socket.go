@@ -137,6 +137,17 @@ func (s *server) leave(number int) {
 	}
 }
 
+// Leave ends a node's part in peer leases until an agent asks for it again. It is no error if no supervisor is running.
+func Leave(socket, id string) error {
+	client, _ := Dial(socket)
+	if client == nil {
+		return nil
+	}
+	defer client.Close()
+	_, err := client.Call(Request{ID: id, Leave: true})
+	return err
+}
+
 // Client is an agent's connection to the Endpoint in its supervisor. It is used by one goroutine at a time.
 type Client struct {
 	conn    net.Conn

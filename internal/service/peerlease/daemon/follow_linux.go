@@ -43,7 +43,8 @@ func (f *follower) run(ctx context.Context) {
 	defer ticker.Stop()
 	for {
 		if unused := f.round(ctx); unused {
-			f.link.leave()
+			f.link.close()
+			_ = peernet.Leave(f.link.socket, f.node.Cluster.Self().ID) // otherwise it keeps answering, which does no harm
 			return
 		}
 		select {

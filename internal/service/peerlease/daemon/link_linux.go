@@ -82,16 +82,6 @@ func (l *link) disconnect() {
 	}
 }
 
-// leave has the supervisor close its port.
-func (l *link) leave() {
-	l.mu.Lock()
-	if l.client != nil {
-		_, _ = l.client.Call(peernet.Request{}) // otherwise it keeps answering, which does no harm
-	}
-	l.mu.Unlock()
-	l.close()
-}
-
 // close lets the supervisor continue without the agent.
 func (l *link) close() {
 	l.mu.Lock()
