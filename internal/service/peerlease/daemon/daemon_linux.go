@@ -32,7 +32,7 @@ const (
 var (
 	judgeCall = nodecall.NewExchange[string, []peerlease.Question, []peerlease.Verdict]("peer-judge", nodecall.Voters,
 		callBytesMax, callBytesMax)
-	heardCall = nodecall.New[string, bool]("peer-heard", nodecall.AnyNode, callBytesMax)
+	heardCall = nodecall.New[string, hearing]("peer-heard", nodecall.AnyNode, callBytesMax)
 )
 
 // Config has the settings of the node.
@@ -48,11 +48,13 @@ type peers struct {
 	config     Config
 	supervisor agent.Supervisor // nil: the node has no watchdog
 	link       link
+	warmup     warmup
 }
 
 // New returns the service.
 func New(node daemon.Node, config Config) daemon.Service {
 	p := &peers{node: node, config: config}
+	p.warmup.begin()
 	p.link.socket = filepath.Join(config.RunDir, peernet.SocketName)
 	leader := &expiry.Engine{Ask: p.askGuarantor}
 	lead := func(ctx context.Context, l control.Leader) error {
@@ -136,48 +138,4 @@ func (p *peers) askGuarantor(ctx context.Context, id string, questions []peerlea
 		return judgeCall.Ask(ctx, p.node.Calls, n.Name, id, questions)
 	}
 	return nil, errors.New("the guarantor was removed")
-}
-
-func (p *peers) serveHeard(_ context.Context, _ nodecall.Caller, id string) (bool, error) {
-	verdicts := p.judge([]peerlease.Question{{Lease: peerlease.Lease{ID: id}}})
-	return len(verdicts) == 1 && verdicts[0].Heard, nil
-}
-
-// HeardBy returns a node that still receives requests from the supervisor of the named one, or "".
-func (p *peers) HeardBy(ctx context.Context, node string) string {
-	if p.findListener(ctx, node) == "" {
-		return ""
-	}
-	select { // it may have just been powered off
-	case <-ctx.Done():
-	case <-time.After(peerlease.HeardWithin):
-	}
-	return p.findListener(ctx, node)
-}
-
-func (p *peers) findListener(ctx context.Context, node string) string {
-	view := p.view()
-	target := fsm.Nodes.Get(view, node)
-	if target == nil {
-		return ""
-	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	var calls sync.WaitGroup
-	listeners := make(chan string, api.GuarantorsMax)
-	for _, id := range target.PeerLease.Guarantors {
-		for n := range fsm.Nodes.By(view, fsm.IndexObjectID, id) {
-			if n.Name == node || n.Lease != api.NodeLive {
-				continue
-			}
-			calls.Go(func() {
-				if heard, _ := heardCall.Ask(ctx, p.node.Calls, n.Name, target.ID); heard {
-					listeners <- n.Name
-				}
-			})
-		}
-	}
-	calls.Wait()
-	close(listeners)
-	return <-listeners
 }

@@ -82,6 +82,7 @@ func (f *follower) round(ctx context.Context) (unused bool) {
 	if err != nil {
 		return false
 	}
+	f.warmup.observe(out.Response, request.Update)
 	if out.Session != f.session && out.Session != 0 {
 		if f.node.CatchUp(ctx) == nil {
 			f.session = out.Session
