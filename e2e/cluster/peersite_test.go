@@ -180,7 +180,7 @@ func (s *peerSite) awaitNodes(what string, holds func(rows []api.Node) bool) (ro
 		rows = list.Items
 		found := ""
 		for _, n := range rows {
-			found += fmt.Sprintf("\n%s: %s in epoch %d, voter %t, %+v, absence %+v", n.Name, n.Lease, n.Epoch, n.Voter, n.PeerLease, n.Absence)
+			found += fmt.Sprintf("\n%s: %s, epoch %d, voter %t, %+v, %+v", n.Name, n.Lease, n.Epoch, n.Voter, n.PeerLease, n.Absence)
 		}
 		return holds(rows), found
 	})
