@@ -202,15 +202,20 @@ func (h *hosts) stop() {
 			_ = agent.Wait()
 		}
 	}
+	killIn(h.path("node"))
+	_ = os.RemoveAll(h.runDir)
+}
+
+// killIn kills the processes whose working directory begins with prefix.
+func killIn(prefix string) {
 	links, _ := filepath.Glob("/proc/[0-9]*/cwd")
 	for _, link := range links {
 		dir, _ := os.Readlink(link)
 		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(link)))
-		if err == nil && strings.HasPrefix(dir, h.path("node")) {
+		if err == nil && strings.HasPrefix(dir, prefix) {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}
-	_ = os.RemoveAll(h.runDir)
 }
 
 func listOf[T any, P interface {

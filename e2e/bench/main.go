@@ -40,6 +40,8 @@ func sections() []section {
 		{"lists", "a list of 20,000 VMs, 1,000 blocking queries", lists},
 		{"start", "from process start to the first committed write", start},
 		{"failover", "leader killed to the next committed write", failover},
+		{"powercut", "power cut to the restart of a VM, with peer leases next to without", powerCuts},
+		{"bigfile", "whether guests with peer leases freeze while 5,000 VMs are applied and started", bigFile},
 		{"cli", "start of the CLI next to restic version", cliStart},
 		{"idle", "memory and processor of an idle node, size of the binary", idle},
 		{"footprint", "one node with 100 VMs and every service", footprint},
@@ -112,7 +114,7 @@ func main() {
 	b := &bench{}
 	var only, out, step string
 	flag.StringVar(&b.binary, "binary", "bin/debvisor", "the program to measure")
-	flag.StringVar(&b.baseline, "baseline", "", "an earlier debvisor, for the sections plan and upgrade")
+	flag.StringVar(&b.baseline, "baseline", "", "an earlier debvisor, for the sections plan, powercut and upgrade")
 	flag.IntVar(&b.turns, "turns", 3, "turns of each load; the median counts")
 	flag.DurationVar(&b.window, "window", 3*time.Second, "length of a turn")
 	flag.IntVar(&b.vms, "vms", 500, "VMs in the sections tenfold, aged and upgrade")
