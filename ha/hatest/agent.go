@@ -355,6 +355,7 @@ func (w *world) reconcile(h *host) {
 		case !mine, h.isLeaving():
 		case g == nil:
 			w.begin(h, vm, *row)
+		case w.plan.Peers && a.node.Epoch() == 0: // after a recovery; each refused report would cause several more
 		case !g.paused && a.told[vm] != row.gen && !row.running:
 			w.ask(h, fsm.ReportInstance.Entry(fsm.InstanceReport{VM: vmID(vm), Gen: row.gen, Node: h.String(), Epoch: a.node.Epoch(), State: api.InstanceRunning}),
 				func(out fsm.Outcome, _ int) {
