@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
+	"github.com/debvisor/debvisor/ha/supervise"
 )
 
 func resetCommand(a *app) *cobra.Command {
@@ -20,7 +21,8 @@ Nothing is deleted. Volumes, images, snapshots, and the UEFI and TPM state of
 VMs stay in place, and the node reclaims them after it has joined.
 
 Stop the agent first. If the node is still a member of a running cluster, remove
-it there with "debvisor node remove".`,
+it there with "debvisor node remove". VMs with ha = lease that still run here are
+frozen or killed. Reboot a host with a watchdog before it joins again.`,
 		Example: "  systemctl stop debvisor\n  debvisor reset\n  debvisor join TOKEN@HOST",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -42,6 +44,9 @@ it there with "debvisor node remove".`,
 				return err
 			}
 			a.notef("Guests that still run here may be force-stopped when the agent starts again; shut them down first with virsh.")
+			if supervise.ClaimedBy(config.RunDir) != "" {
+				a.notef("The supervisor still belongs to the former node. Reboot this host before you start the agent again.")
+			}
 			return a.result(map[string]string{"moved_to": aside},
 				"the node was reset and its volumes were kept; its former files are in %s", aside)
 		},
