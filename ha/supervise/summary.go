@@ -1,26 +1,28 @@
 package supervise
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/debvisor/debvisor/ha/supervisor"
 )
 
-// summary is what other goroutines may read of the supervisor's state.
-type summary struct {
-	epoch      atomic.Uint64
-	needsAgent atomic.Bool
+// Summary is what other goroutines may read of a supervisor's state.
+type Summary struct {
+	Epoch      uint64 // of the lease; 0: none
+	NeedsAgent bool   // see supervisor.Supervisor.NeedsAgent
+	Guests     []supervisor.Leftover
 }
 
 func (p *Process) summarize(now time.Duration) {
-	p.summary.epoch.Store(p.core.Epoch())
-	p.summary.needsAgent.Store(p.ending || p.core.NeedsAgent(now))
+	p.summary.Store(&Summary{Epoch: p.core.Epoch(), NeedsAgent: p.ending || p.core.NeedsAgent(now), Guests: p.written})
 }
 
-// Summary returns the epoch of the lease, and whether a guest needs the agent. Any goroutine may call it.
-func (p *Process) Summary() (epoch uint64, needsAgent bool) {
-	return p.summary.epoch.Load(), p.summary.needsAgent.Load()
+// Summary returns the state after the last event. Any goroutine may call it.
+func (p *Process) Summary() Summary {
+	if last := p.summary.Load(); last != nil {
+		return *last
+	}
+	return Summary{}
 }
 
 // Tell hands over an event that does not come from the agent's session, or drops it if too many are waiting. Any goroutine may call it.

@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -134,7 +135,7 @@ type Process struct {
 	in       chan input
 	ended    chan key // whose end is waited for no more
 	failed   chan error
-	summary  summary
+	summary  atomic.Pointer[Summary]
 }
 
 // New takes the directory, and what a former process guarded.
@@ -384,11 +385,11 @@ func (p *Process) step(ctx context.Context, e supervisor.Event) error {
 	}
 	now := Boottime()
 	effects := p.core.Step(now, e)
-	p.summarize(now)
 	changed, err := p.keep()
 	if err != nil {
 		return err
 	}
+	p.summarize(now)
 	_, routine := e.(supervisor.Stay) // it follows every round of a standby
 	for _, effect := range effects {
 		if resume, ok := effect.(supervisor.Resume); ok && !routine {

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -45,6 +46,8 @@ type Update struct {
 	Keys       [][]byte                    `json:"keys"`      // the first one signs requests
 	Addresses  map[string][]netip.AddrPort `json:"addresses"` // of the guarantors, on each link
 	NeedsAgent bool                        `json:"needs_agent,omitzero"`
+	// Arriving lists VMs that migrate here, or just have. One needs the agent until the supervisor has been told that it may run.
+	Arriving []string `json:"arriving,omitzero"`
 }
 
 // Response answers a Request.
@@ -60,8 +63,8 @@ type Response struct {
 
 // Guests is the part of a supervisor that guards guests.
 type Guests interface {
-	// Summary returns the epoch of its lease, and whether a guest needs the agent. It does not block.
-	Summary() (epoch uint64, needsAgent bool)
+	// Summary does not block.
+	Summary() supervise.Summary
 	// Tell hands an event over, or drops it if the supervisor is too busy.
 	Tell(supervisor.Event)
 }
@@ -225,11 +228,12 @@ func (e *Endpoint) requests() (*net.UDPConn, map[netip.AddrPort][]byte) {
 	}
 	needsAgent := e.update.NeedsAgent
 	if e.supervised && e.guests != nil {
-		epoch, needed := e.guests.Summary()
-		if epoch != e.peer.Epoch() { // its guests are gone, and promises would only delay their failover
+		guests := e.guests.Summary()
+		if guests.Epoch != e.peer.Epoch() { // its guests are gone, and promises would only delay their failover
 			return nil, nil
 		}
-		needsAgent = needsAgent || needed
+		paused := func(g supervisor.Leftover) bool { return g.Unborn && slices.Contains(e.update.Arriving, g.VM) }
+		needsAgent = needsAgent || guests.NeedsAgent || slices.ContainsFunc(guests.Guests, paused)
 	}
 	packets := map[netip.AddrPort][]byte{}
 	for _, m := range e.peer.Requests(supervise.Boottime(), needsAgent) {

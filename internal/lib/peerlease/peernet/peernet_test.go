@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/debvisor/debvisor/ha/supervise"
 	"github.com/debvisor/debvisor/ha/supervisor"
 	"github.com/debvisor/debvisor/internal/lib/peerlease"
 )
@@ -26,7 +27,11 @@ var (
 
 type guests chan supervisor.Event
 
-func (guests) Summary() (uint64, bool) { return 1, false }
+func (guests) Summary() supervise.Summary {
+	return supervise.Summary{Epoch: 1, Guests: []supervisor.Leftover{
+		{Guest: supervisor.Guest{VM: "paused"}, Unborn: true}, {Guest: supervisor.Guest{VM: "resumed"}},
+	}}
+}
 
 func (g guests) Tell(e supervisor.Event) {
 	select {
@@ -113,6 +118,23 @@ func TestAHolderGetsPromisesWithoutEitherAgent(t *testing.T) {
 			last = promised.End
 		case <-time.After(hangTimeout):
 			t.Fatal("got no promise")
+		}
+	}
+}
+
+func TestAVMThatMigratedHereNeedsTheAgentOnlyUntilItRuns(t *testing.T) {
+	t.Parallel()
+	e := Endpoint{guests: make(guests)}
+	defer e.Close()
+	r := Request{ID: uuid.NewString(), Listen: loopback, Supervised: true}
+	view := peerlease.View{Own: peerlease.Lease{Epoch: 1, Seq: 1 << 60}, Guarantors: []string{"other"}}
+	for vm, want := range map[string]bool{"paused": true, "resumed": false} {
+		r.Update = &Update{Session: e.Handle(r).Session, View: view, Keys: [][]byte{goodKey}, Arriving: []string{vm},
+			Addresses: map[string][]netip.AddrPort{"other": {loopback}}}
+		e.Handle(r)
+		_, packets := e.requests()
+		if got := decode(packets[loopback]).NeedsAgent; got != want {
+			t.Errorf("the %s VM needs the agent: got %v, want %v", vm, got, want)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -27,7 +28,12 @@ type follower struct {
 	session   uint64               // of the Endpoint before the last read through the leader
 	reachable map[string]time.Time // by the ID of a guarantor: when it last made a promise, or could not be expected to
 	hosts     map[string]resolved  // by host name
-	migrating time.Time            // when a VM last migrated from or to this node
+	arrivals  map[string]arrival   // by the ID of a VM
+}
+
+type arrival struct {
+	guard string
+	seen  time.Time
 }
 
 type resolved struct {
@@ -38,6 +44,7 @@ type resolved struct {
 // run returns when ctx ends, or when the cluster has stopped using peer leases.
 func (f *follower) run(ctx context.Context) {
 	f.hosts = map[string]resolved{}
+	f.arrivals = map[string]arrival{}
 	f.link.open(peernet.Request{ID: f.node.Cluster.Self().ID, Listen: f.listenAddress(), Supervised: f.supervisor != nil})
 	ticker := time.NewTicker(followInterval)
 	defer ticker.Stop()
@@ -107,7 +114,8 @@ func (f *follower) update(ctx context.Context, view *fsm.View, self *api.Node) *
 	if secrets == nil {
 		return nil
 	}
-	u := &peernet.Update{Session: f.session, Addresses: map[string][]netip.AddrPort{}, NeedsAgent: f.needsAgent(view)}
+	u := &peernet.Update{Session: f.session, Addresses: map[string][]netip.AddrPort{}}
+	f.noteNeeds(view, u)
 	for _, secret := range secrets {
 		u.Keys = append(u.Keys, peernet.DeriveKey(secret))
 	}
@@ -162,23 +170,25 @@ func (f *follower) resolve(ctx context.Context, host string) netip.Addr {
 	return known.address
 }
 
-// needsAgent reports whether a VM of this node has a floating address or is migrating. The supervisor knows the other reasons.
-func (f *follower) needsAgent(view *fsm.View) bool {
-	for range fsm.Instances.By(view, "arriving", f.node.Name) {
-		f.migrating = time.Now()
+// noteNeeds adds the VMs with HA that do not work without the agent, as far as the supervisor cannot know them.
+func (f *follower) noteNeeds(view *fsm.View, u *peernet.Update) {
+	for i := range fsm.Instances.By(view, "arriving", f.node.Name) {
+		f.arrivals[i.Name] = arrival{guard: i.Migration.Guard, seen: time.Now()}
+	}
+	maps.DeleteFunc(f.arrivals, func(_ string, a arrival) bool { return time.Since(a.seen) > arrivalLinger })
+	for id, a := range f.arrivals {
+		u.Arriving = append(u.Arriving, id)
+		u.NeedsAgent = u.NeedsAgent || a.guard == api.HAStorage
 	}
 	for i := range fsm.Instances.By(view, "owner", f.node.Name) {
-		if i.Migration != nil {
-			f.migrating = time.Now()
-		}
+		u.NeedsAgent = u.NeedsAgent || i.Migration != nil && i.Guard == api.HAStorage
 	}
 	for forward := range fsm.Forwards.All(view) {
 		i := fsm.Instances.Get(view, forward.VMID)
 		if forward.Address != "" && i != nil && i.Owner == f.node.Name && i.Guard != "" && i.State != api.InstanceStopped {
-			return true
+			u.NeedsAgent = true
 		}
 	}
-	return time.Since(f.migrating) < arrivalLinger
 }
 
 // wanted is what the node's row should say.
