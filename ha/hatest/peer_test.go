@@ -11,9 +11,8 @@ import (
 )
 
 // TestNoVMRunsTwiceWithPeerLeases is TestNoVMRunsTwice with absent agents, blocked ports, supervisors of two releases, changing
-// voters and recoveries.
+// voters and recoveries. It does not run in parallel, because that test measures the CPU time of the process.
 func TestNoVMRunsTwiceWithPeerLeases(t *testing.T) {
-	t.Parallel()
 	first, n := runs(t)
 	counts := map[string]int{}
 	play(hatest.DrawPeers, first, n, func(seed uint64, r hatest.Result) bool {
