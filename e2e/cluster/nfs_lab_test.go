@@ -32,6 +32,7 @@ func TestTwoHostsShareAnNFSServer(t *testing.T) {
 		s.scenario("ClusterLinkLost", s.sparesAHostThatReachesTheServer)
 		s.scenario("LocksLost", s.recoversAVMThatLostItsLocks)
 		s.scenario("ServerRestart", s.survivesARestartOfTheServer)
+		s.scenario("PeerLeases", s.keepsAFrozenGuestUntilItIsClaimed) // last, because it changes the cluster
 	})
 }
 

@@ -155,7 +155,12 @@ func (s *nfsSite) createGuest(vm string, h *emulatedMachine, flags string) {
 // console reads a guest's output on its host, which may be cut off from the cluster.
 func (s *nfsSite) console(h *emulatedMachine, vm string) string {
 	s.t.Helper()
-	return h.run(fmt.Sprintf("find /var/lib/debvisor -path '*/%s/console.log' | xargs cat", s.instance(vm).Name))
+	return s.consoleByID(h, s.instance(vm).Name)
+}
+
+func (s *nfsSite) consoleByID(h *emulatedMachine, id string) string {
+	s.t.Helper()
+	return h.run(fmt.Sprintf("find /var/lib/debvisor -path '*/%s/console.log' | xargs cat", id))
 }
 
 // lastNumber is the last block whose flush the guest has seen on that host.
