@@ -6,8 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -115,19 +113,7 @@ func (s *stockPeers) join(h stockHost, flags string) {
 }
 
 func (s *stockPeers) turnOn() {
-	dir := s.t.TempDir()
-	for name, script := range map[string]string{
-		"ca.pem": "cat /var/lib/debvisor/ca.pem",
-		"header": `echo "Authorization: Bearer $(cat admin.key)"`,
-	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(s.plain.must(script)), 0o600); err != nil {
-			s.t.Fatal(err)
-		}
-	}
-	words := append(s.plain.Beside(), "curl", "--silent", "--show-error", "--fail-with-body", "--noproxy", "*",
-		"--cacert", dir+"/ca.pem", "--header", "@"+dir+"/header", "--header", "Content-Type: application/merge-patch+json",
-		"--request", "PATCH", "--data", `{"peer_leases":true}`, "https://10.0.0.2:7443/v1/config/cluster")
-	hostCommand(s.t, words[0], words[1:]...)
+	s.plain.must("debvisor cluster set --peer-leases")
 	for _, h := range []stockHost{s.guarded, s.plain, s.witness} {
 		s.await(h, "has its port", func(n api.Node) bool { return n.PeerLease.Port == stockPeerPort && n.PeerLease.Problem == "" })
 	}
