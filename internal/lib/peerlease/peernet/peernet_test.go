@@ -207,9 +207,19 @@ func TestASupervisorServesOneAgent(t *testing.T) {
 	if err := Serve(t.Context(), h.socket, time.Second, nil); err == nil {
 		t.Error("a second supervisor took the socket")
 	}
-	_, _ = h.client.Call(Request{ID: h.id, Supervised: true})
-	if err := <-h.ended; !errors.Is(err, errSupervised) {
-		t.Errorf("got %v from a supervisor whose agent has a watchdog now", err)
+}
+
+func TestASupervisorWithoutAWatchdogEndsWhenItsAgentHasOne(t *testing.T) {
+	t.Parallel()
+	without, with := start(t, nil), start(t, make(guests))
+	session := with.call(Request{}).Session
+	RequireWatchdog(without.socket)
+	RequireWatchdog(with.socket)
+	if err := <-without.ended; !errors.Is(err, errSupervised) {
+		t.Errorf("got %v", err)
+	}
+	if got := with.call(Request{}).Session; got != session {
+		t.Errorf("a supervisor with a watchdog has the session %d, want %d", got, session)
 	}
 }
 

@@ -138,13 +138,20 @@ func (s *server) leave(number int) {
 }
 
 // Leave ends a node's part in peer leases until an agent asks for it again. It is no error if no supervisor is running.
-func Leave(socket, id string) error {
+func Leave(socket, id string) error { return callOnce(socket, Request{ID: id, Leave: true}) }
+
+// RequireWatchdog ends a supervisor that was started without a watchdog in its configuration. It changes nothing in any other.
+func RequireWatchdog(socket string) {
+	_ = callOnce(socket, Request{Leave: true, Supervised: true}) // one that ends does not respond
+}
+
+func callOnce(socket string, r Request) error {
 	client, _ := Dial(socket)
 	if client == nil {
 		return nil
 	}
 	defer client.Close()
-	_, err := client.Call(Request{ID: id, Leave: true})
+	_, err := client.Call(r)
 	return err
 }
 

@@ -99,6 +99,9 @@ func (p *peers) awaitUse(ctx context.Context) bool {
 }
 
 func (p *peers) run(ctx context.Context) error {
+	if p.supervisor != nil {
+		peernet.RequireWatchdog(p.link.socket) // the agent cannot register before its unit has started it again
+	}
 	if !p.awaitUse(ctx) {
 		return nil
 	}
