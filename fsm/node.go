@@ -219,7 +219,6 @@ var ExpireNode = transition("node.expire", Nodes, func(tx *Tx, in NodeExpire) (*
 	}
 	n := *have
 	n.Lease, n.Lost = api.NodeFenced, true
-	n.Absence = nil
 	if offSinceShutdown(tx, n.Name) {
 		noteShutdown(tx, &n)
 	}

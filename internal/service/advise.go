@@ -45,6 +45,12 @@ func (c *Condition) Manually(format string, args ...any) *Condition {
 	return c
 }
 
+// StartLostAgent is the manual step for a node that LostWhileOn reports. It has no command, because a host that is on refuses that.
+func (c *Condition) StartLostAgent(node string) *Condition {
+	return c.Manually("Start the agent on node %[1]s (systemctl start debvisor). "+
+		"If it cannot start, power the host off, and only then run: debvisor node confirm-off %[1]s.", node)
+}
+
 // Instead replaces all earlier advice, unless the new one is empty. Its command has its own tenant.
 func (c *Condition) Instead(advice Advice) *Condition {
 	if advice.Manual == "" && advice.Command.Words == nil {

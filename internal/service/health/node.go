@@ -90,6 +90,9 @@ func judgeContact(r *service.Report, node *api.Node, member api.Member) {
 		c.Unknown("the agent of node %s is away, but its host is up", node.Name).Because(api.KindNode, node.Name)
 	case r.Down(node.Name) && r.Hosts[node.Name].AwaitsSupervisor:
 		failForSupervisor(c)
+	case r.Down(node.Name) && service.LostWhileOn(node):
+		c.Fail("the agent of node %s is away; its host was on when it failed over, so its VMs without HA may still run", node.Name)
+		c.StartLostAgent(node.Name).See("node show %s", node.Name)
 	case r.Down(node.Name):
 		c.Fail("node %s is unreachable%s", node.Name, outageText(r, node, member))
 		c.Manually("Power on node %s, check its network, and start its agent: systemctl start debvisor", node.Name)

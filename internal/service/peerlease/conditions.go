@@ -32,7 +32,7 @@ func hasWatchdog(node *api.Node) bool { return node.Guard(api.HALease) != "" }
 func judgeNodes(r *service.Report) {
 	on := fsm.Settings(r.View).PeerLeases
 	for node := range fsm.Nodes.All(r.View) {
-		if on || node.Absence != nil { // a silent node keeps its guarantors when the setting is turned off
+		if on || node.Absence != nil && !node.Lost { // a silent node keeps its guarantors when the setting is turned off
 			judgeAgent(r, node)
 			judgePart(r, node)
 		}

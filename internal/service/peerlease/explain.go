@@ -25,8 +25,23 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		if o.Op == fsm.FailOverNode.Op() && json.Unmarshal(o.Body, &in) == nil {
 			noteFailover(plan, in.Node)
 		}
+		var off fsm.NodeConfirmOff
+		if o.Op == fsm.ConfirmOffNode.Op() && json.Unmarshal(o.Body, &off) == nil {
+			noteConfirmOff(plan, fsm.Nodes.Get(plan.Before, off.Node))
+		}
 	}
 	return nil
+}
+
+// noteConfirmOff stands in for the check of the supervisor, which takes too long for a plan. node may be nil.
+func noteConfirmOff(plan *service.Plan, node *api.Node) {
+	const text = "the host of node %s %s; confirm-off is refused while the host is on, so power it off first, or start its agent"
+	switch {
+	case service.LostWhileOn(node):
+		plan.Add(plannote.Warning(noteCode, text, node.Name, "was on when it failed over").On(api.KindNode, node.Name))
+	case node != nil && node.Unmanaged():
+		plan.Add(plannote.Warning(noteCode, text, node.Name, "is on, and only its agent is away").On(api.KindNode, node.Name))
+	}
 }
 
 func noteTurningOn(plan *service.Plan) {

@@ -77,6 +77,10 @@ func adviseOn(r *service.Report, c *service.Condition, node string) {
 		c.Manually("Start the agent of node %s, which is unmanaged.", node).See("health node/%s", node)
 		return
 	}
+	if service.LostWhileOn(fsm.Nodes.Get(r.View, node)) {
+		c.StartLostAgent(node).See("health node/%s", node)
+		return
+	}
 	if !isLost(r, node) {
 		c.Manually("Restore the paths of node %s to the SAN, so that its LVM command can end. If it does not, reboot that node.", node)
 		c.See("node show %s", node)

@@ -122,7 +122,7 @@ func record(ctx context.Context, l Leader, notes []fsm.NodeAbsence) {
 // guaranteedLeases returns the live leases that have guarantors, and the nodes with a recorded absence.
 func guaranteedLeases(view *fsm.View) (leases []*api.NodeLease, absent []*api.Node) {
 	for n := range fsm.Nodes.All(view) {
-		if n.Absence != nil {
+		if n.Absence != nil && !n.Lost {
 			absent = append(absent, n)
 		}
 		if n.Lease != api.NodeLive || len(n.PeerLease.Guarantors) == 0 {
