@@ -2,8 +2,10 @@ package health_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -51,4 +53,41 @@ func TestAHostThatWasOnAtItsFailoverNeedsItsAgent(t *testing.T) {
 		t.Errorf("after its agent returned, the node has the absence %+v", absence)
 	}
 	w.wantNote(fmt.Sprintf(`POST nodes/node2/confirm-off {"epoch":%d}`, w.epoch("node2")), "refused while the host is on", false)
+}
+
+const editSettings = "PATCH config/" + api.ConfigName + " "
+
+// wantRisk checks what --fail-on-risk follows.
+func (w *world) wantRisk(edit, kind string, want bool) {
+	w.Helper()
+	plan := w.planned("root", edit)
+	weakensHA := func(r api.Risk) bool { return r.Kind == kind && r.Protection == api.RiskHA }
+	if plan == nil || slices.ContainsFunc(plan.Risks, weakensHA) != want {
+		w.Errorf("%s: want a risk for a %s: %t, got %+v", edit, kind, want, plan)
+	}
+}
+
+func TestASettingThatFailsANodeOverIsARisk(t *testing.T) {
+	t.Parallel()
+	w := unmanagedWorld(t)
+	want := func(body string, failsOver bool) {
+		t.Helper()
+		w.wantRisk(editSettings+body, api.KindNode, failsOver)
+		w.wantNote(editSettings+body, "default/web is force stopped, and restarts on node1", failsOver)
+	}
+	const arm = `{"failover_off":""}`
+	w.pass(10*time.Minute, time.Minute)
+	want(fmt.Sprintf(`{"unmanaged_limit_ns":%d}`, 30*time.Minute), false)
+	want(fmt.Sprintf(`{"unmanaged_limit_ns":%d}`, time.Minute), true)
+	w.cli("cluster", "disarm", "work")
+	want(arm, false)
+	want(fmt.Sprintf(`{"unmanaged_limit_ns":%d}`, time.Minute), false)
+	w.cli("cluster", "set", "--unmanaged-limit", "1m")
+	want(arm, true)
+	w.cli("cluster", "set", "--unmanaged-limit", "1h")
+	absent(api.Absence{Unmanaged: true, Failover: api.FailoverNeedsAgent})(w)
+	want(arm, true)
+	if out := w.cli("cluster", "arm"); !strings.Contains(out, "is force stopped") {
+		t.Errorf("cluster arm does not warn:\n%s", out)
+	}
 }

@@ -12,13 +12,16 @@ import (
 
 const noteCode = "peer_leases"
 
-func planNotes(_ service.Caller, plan *service.Plan) error {
+func planNotes(c service.Caller, plan *service.Plan) error {
 	switch was, is := fsm.Settings(plan.Before).PeerLeases, fsm.Settings(plan.After).PeerLeases; {
 	case is && !was:
 		noteTurningOn(plan)
 	case was && !is:
 		plan.Add(plannote.Warning(noteCode, "without peer leases, VMs with ha = lease freeze when their agent, the leader or "+
 			"the system disks stall for a few seconds, and are killed if their agent stays away"))
+	}
+	for _, node := range forcedOver(plan, c.Now()) {
+		noteFailover(plan, node.Name)
 	}
 	for _, o := range plan.Operations {
 		var in fsm.NodeFailOver
@@ -63,7 +66,7 @@ func noteTurningOn(plan *service.Plan) {
 
 // noteFailover says what happens to each running VM of the node.
 func noteFailover(plan *service.Plan, node string) {
-	fates, _ := plan.Fates(plan.Before) // a cluster that is too large to simulate gets notes without destinations
+	fates, _ := plan.Fates(plan.After) // a cluster that is too large to simulate gets notes without destinations
 	byVM := map[string]api.Fate{}
 	for _, fate := range fates {
 		byVM[fate.VM] = fate

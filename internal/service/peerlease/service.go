@@ -22,6 +22,7 @@ func Service() service.Service {
 		Conditions: map[string]service.Judge{api.KindNode: judgeNodes, authz.KindCluster: judgeSetUp},
 		Advise:     adviseAwaiting,
 		PlanNotes:  planNotes,
+		Safeguards: safeguards,
 		Routes:     []service.Route{service.Handle(route, failOver)},
 	}
 }
