@@ -91,3 +91,17 @@ func TestASettingThatFailsANodeOverIsARisk(t *testing.T) {
 		t.Errorf("cluster arm does not warn:\n%s", out)
 	}
 }
+
+func TestTurningPeerLeasesOffIsARiskForVMsWithLeases(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withPeerLeases(w)
+	const off = editSettings + `{"peer_leases":false}`
+	w.wantRisk(off, api.KindConfig, true)
+	if out := w.cli("cluster", "set", "--peer-leases=false", "--plan"); strings.Count(out, "without peer leases") != 1 {
+		t.Errorf("the plan does not warn exactly once:\n%s", out)
+	}
+	w.wantRisk(`PATCH vms/web {"ha":"none"}`, api.KindConfig, false)
+	w.editWeb(func(vm *api.VM) { vm.HA = api.HANone })
+	w.wantRisk(off, api.KindConfig, false)
+}

@@ -12,13 +12,15 @@ import (
 
 const noteCode = "peer_leases"
 
+const withoutPeerLeases = "without peer leases, VMs with ha = lease freeze when their agent, the leader or " +
+	"the system disks stall for a few seconds, and are killed if their agent stays away"
+
 func planNotes(c service.Caller, plan *service.Plan) error {
 	switch was, is := fsm.Settings(plan.Before).PeerLeases, fsm.Settings(plan.After).PeerLeases; {
 	case is && !was:
 		noteTurningOn(plan)
 	case was && !is:
-		plan.Add(plannote.Warning(noteCode, "without peer leases, VMs with ha = lease freeze when their agent, the leader or "+
-			"the system disks stall for a few seconds, and are killed if their agent stays away"))
+		plan.Add(plannote.Warning(noteCode, withoutPeerLeases).On(api.KindConfig, api.ConfigName))
 	}
 	for _, node := range forcedOver(plan, c.Now()) {
 		noteFailover(plan, node.Name)

@@ -1,6 +1,7 @@
 package peerlease
 
 import (
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -9,12 +10,24 @@ import (
 )
 
 func safeguards(s *service.Survey) {
+	config := fsm.Settings(s.View)
+	if config.PeerLeases && slices.ContainsFunc(s.VMs, func(vm *api.VM) bool { return vm.HA == api.HALease }) {
+		s.Add(service.Safeguard{Type: api.RiskHA, Kind: api.KindConfig, Object: &config.Meta, Part: noteCode, Weaker: true,
+			Loss: lossOfPeerLeases})
+	}
 	if s.View != s.Plan.Before {
 		return
 	}
 	for _, node := range forcedOver(s.Plan, s.Reader.Now()) {
 		s.Weaken(api.RiskHA, api.KindNode, &node.Meta, "it is unmanaged, and this change makes it fail over now")
 	}
+}
+
+func lossOfPeerLeases(after *fsm.View) string {
+	if fsm.Settings(after).PeerLeases { // only the VMs have changed
+		return ""
+	}
+	return withoutPeerLeases
 }
 
 // forcedOver lists the unmanaged nodes that fail over with the settings after a plan, but not with those before it.
