@@ -105,3 +105,21 @@ func TestTurningPeerLeasesOffIsARiskForVMsWithLeases(t *testing.T) {
 	w.editWeb(func(vm *api.VM) { vm.HA = api.HANone })
 	w.wantRisk(off, api.KindConfig, false)
 }
+
+func TestAChangeOnAnUnmanagedNodeSaysThatItWaits(t *testing.T) {
+	t.Parallel()
+	const warning = "node node2 is unmanaged, so the"
+	commands := []string{"vm migrate web", "vm restart web", "vm stop web", "vm delete web", "vm delete plain", "node drain node2"}
+	for _, command := range commands {
+		w := unmanagedWorld(t)
+		for _, line := range []string{command + " --plan", command} {
+			if out := w.cli(strings.Fields(line)...); strings.Count(out, warning) != 1 {
+				t.Errorf("%s does not warn exactly once:\n%s", line, out)
+			}
+		}
+	}
+	w := unmanagedWorld(t)
+	w.wantNote(`PATCH vms/web {"description":"shop"}`, warning, false)
+	startAgent(w)
+	w.wantNote("DELETE vms/web", warning, false)
+}

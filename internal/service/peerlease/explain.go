@@ -22,6 +22,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	case was && !is:
 		plan.Add(plannote.Warning(noteCode, withoutPeerLeases).On(api.KindConfig, api.ConfigName))
 	}
+	noteWaiting(plan)
 	for _, node := range forcedOver(plan, c.Now()) {
 		noteFailover(plan, node.Name)
 	}
