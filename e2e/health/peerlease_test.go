@@ -66,10 +66,11 @@ func blockPort(w *world) {
 
 func peerLeasePromises() []promise {
 	away := absent(api.Absence{Unmanaged: true})
+	failOver := func(w *world) { w.cli("node", "failover", "node2") }
 	return []promise{
 		{kind: api.KindNode, name: "node2", code: api.EventNodeUnmanaged, setUp: withPeerLeases, faults: []fault{
-			{"a typo stops its agent", away, byHand("systemctl start debvisor", startAgent).instead()},
-			{"its system disk is dead", away, agreeing("only if the agent cannot start").run("node failover node2").then(startAgent)},
+			{"a typo stops its agent", away, byHand("systemctl start debvisor", startAgent)},
+			{"its system disk is dead", away, byHand("debvisor node failover node2", failOver).then(startAgent)},
 			{"a VM needs its agent", absent(api.Absence{Unmanaged: true, Failover: api.FailoverNeedsAgent}),
 				byHand("systemctl start debvisor", startAgent)},
 		}},

@@ -123,3 +123,12 @@ func TestAChangeOnAnUnmanagedNodeSaysThatItWaits(t *testing.T) {
 	startAgent(w)
 	w.wantNote("DELETE vms/web", warning, false)
 }
+
+func TestTheStatusOffersAFailoverOnlyAsTheAlternative(t *testing.T) {
+	t.Parallel()
+	out := strings.Join(strings.Fields(unmanagedWorld(t).cli("cluster", "status")), " ")
+	start := strings.Index(out, "Start the agent")
+	if start < 0 || strings.Index(out, "node failover node2") < start || strings.Contains(out, "Then run: debvisor node failover") {
+		t.Errorf("cluster status says: %s", out)
+	}
+}

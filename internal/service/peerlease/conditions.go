@@ -69,8 +69,9 @@ func failUnmanaged(view *fsm.View, c *service.Condition, node *api.Node) {
 		c.Fail("node %s is unmanaged since %s, and its VMs with HA are failing over, because %s", node.Name, since, failoverReason(absence))
 	default:
 		c.Fail(text, node.Name, since, "those with HA fail over at "+service.TimeText(absence.Since.Add(fsm.Settings(view).UnmanagedFor())))
-		c.Manually(start+" Fail the node over only if the agent cannot start, because that force stops its VMs with HA.", node.Name)
-		c.Repair(cmdline.New("node failover %s", node.Name).LosingWrites())
+		// As the repair, the command would read as the step after the manual one.
+		c.Manually(start+" Only if it cannot start, force stop the node's VMs with HA and restart them elsewhere: %s.", node.Name,
+			cmdline.New("node failover %s", node.Name))
 	}
 }
 
