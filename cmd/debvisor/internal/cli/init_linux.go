@@ -293,13 +293,22 @@ cluster can impersonate it. Afterwards, run "debvisor agent".`,
 			if start {
 				return a.startNode(cmd.Context(), p)
 			}
-			a.notef("next:\n%s", startHint(configDefault))
+			a.notef("next:\n%s", startHintAfterJoin(configDefault))
 			return nil
 		},
 	}
 	p.flags(cmd)
 	cmd.Flags().BoolVar(&start, "start", false, "run the agent immediately afterwards")
 	return cmd
+}
+
+// startHintAfterJoin is conditional, because a host does not know the cluster's settings before its agent has run.
+func startHintAfterJoin(configFile string) string {
+	hint := startHint(configFile)
+	if strings.Contains(hint, supervisorProgram) {
+		return hint
+	}
+	return hint + "\nif the cluster uses peer leases, also:\n  systemctl enable --now " + supervisorProgram
 }
 
 func (p *placeFlags) join(ctx context.Context, a *app, token string) error {

@@ -12,5 +12,8 @@ func TestTheStartHintNamesTheSupervisorOfANodeWithAWatchdog(t *testing.T) {
 		if hint := startHint(writeFile(t, config)); strings.Contains(hint, "debvisor-supervisor") != want {
 			t.Errorf("%s: got %s", config, hint)
 		}
+		if hint := startHintAfterJoin(writeFile(t, config)); strings.Count(hint, "debvisor-supervisor") != 1 {
+			t.Errorf("%s: after a join, got %s", config, hint)
+		}
 	}
 }
