@@ -165,8 +165,8 @@ func (x *exchange) checkUnheard(in *namedInput) error {
 	if by == "" {
 		return x.ctx().Err()
 	}
-	refusal := api.Errorf(api.CodeConflict, "is powered on: node %s still hears its supervisor, so its VMs may be running", by).
-		On(api.KindNode, in.Name)
+	refusal := api.Errorf(api.CodeConflict, "is powered on: node %s still receives packets from its supervisor, "+
+		"so its VMs may be running", by).On(api.KindNode, in.Name)
 	if n := fsm.Nodes.Get(x.s.cfg.Cluster.State().Read(), in.Name); n != nil && n.Unmanaged() {
 		return refusal.Do("start its agent, power the host off, or run: debvisor node failover %s", in.Name)
 	}

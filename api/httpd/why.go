@@ -359,7 +359,7 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 		return fmt.Sprintf("vm %s is %s%s%s", i.VM, i.State, service.OnNode(i.Owner), service.ReasonText(i.Reason)), i.Decision
 	case api.KindNode:
 		n := fsm.Nodes.Get(s.view, key)
-		return fmt.Sprintf("%s is %s%s", key, either(n.Lost, "unreachable", n.Lease), nodeText(n)) +
+		return fmt.Sprintf("%s is %s%s", key, nodeState(n), nodeText(n)) +
 			update.NodeText(s.view, key), nil
 	case api.KindTask:
 		t := filterTask(s.x, fsm.Tasks.Get(s.view, key))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/peerlease"
 )
 
 // nodeTold are the fields of a node whose changes are told in words, with all that is below
@@ -69,13 +70,24 @@ func nodeAbsence(was, is *api.Node) (said []string) {
 	failingOver := func(n *api.Node) bool { return n.Absence != nil && n.Absence.Failover != "" }
 	switch {
 	case failingOver(is) && !failingOver(was):
-		said = append(said, "began to fail over, because its agent is away ("+is.Absence.Failover+")")
+		said = append(said, "began to fail over without its agent, because "+peerlease.FailoverReason(is.Absence))
 	case is.Unmanaged() && !was.Unmanaged():
 		said = append(said, "became unmanaged: its agent is away, and its VMs keep running")
 	case was.Unmanaged() && is.AcceptsWork():
 		said = append(said, "is managed again")
 	}
 	return said
+}
+
+// nodeState is the word with which the explanation of a node opens.
+func nodeState(n *api.Node) string {
+	switch {
+	case n.Lost:
+		return "unreachable"
+	case n.Unmanaged():
+		return "unmanaged"
+	}
+	return n.Lease
 }
 
 // nodeDuty says what a node is there for.

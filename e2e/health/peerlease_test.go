@@ -194,7 +194,7 @@ func TestPeerLeasesAreOfferedOnlyWhereSupervisorsRun(t *testing.T) {
 		t.Errorf("without any watchdog, health has %+v", c)
 	}
 	protectWeb(w)
-	w.wantNote(`PATCH config/`+api.ConfigName+` {"peer_leases":true}`, "may run none yet: node1, node3", true)
+	w.wantNote(`PATCH config/`+api.ConfigName+` {"peer_leases":true}`, "need a supervisor too: node1, node3", true)
 	c := offered()
 	if !c.NotSetUp || c.Advice.Action == nil {
 		t.Fatalf("with a watchdog, health has %+v", c)

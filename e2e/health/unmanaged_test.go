@@ -132,3 +132,13 @@ func TestTheStatusOffersAFailoverOnlyAsTheAlternative(t *testing.T) {
 		t.Errorf("cluster status says: %s", out)
 	}
 }
+
+func TestWhyExplainsAnUnmanagedNodeInWords(t *testing.T) {
+	t.Parallel()
+	w := unmanagedWorld(t)
+	absent(api.Absence{Unmanaged: true, Failover: api.FailoverNeedsAgent, Awaiting: []string{"node3"}})(w)
+	out := w.cli("why", "node/node2") + fmt.Sprint(get[[]api.Condition](w, "/v1/conditions"))
+	if !strings.Contains(out, "node/node2: node2 is unmanaged") || strings.Contains(out, "guarantor") {
+		t.Errorf("why and health say:\n%s", out)
+	}
+}

@@ -56,7 +56,7 @@ func judgeAgent(r *service.Report, node *api.Node) {
 
 func failUnmanaged(view *fsm.View, c *service.Condition, node *api.Node) {
 	const (
-		text  = "node %s is unmanaged: its VMs keep running, but its agent has been away since %s; %s"
+		text  = "node %s has been unmanaged since %s: its agent is away, but its VMs keep running; %s"
 		start = "Start the agent on node %s (systemctl start debvisor), or find out why it fails (journalctl -u debvisor)."
 	)
 	absence := node.Absence
@@ -66,7 +66,8 @@ func failUnmanaged(view *fsm.View, c *service.Condition, node *api.Node) {
 	case fsm.FailoverOff(view) != "":
 		c.Fail(text, node.Name, since, "it does not fail over, because failover is disabled")
 	case absence.Failover != "":
-		c.Fail("node %s is unmanaged since %s, and its VMs with HA are failing over, because %s", node.Name, since, failoverReason(absence))
+		c.Fail("node %s has been unmanaged since %s, and its VMs with HA are failing over, because %s", node.Name, since,
+			FailoverReason(absence))
 	default:
 		c.Fail(text, node.Name, since, "those with HA fail over at "+service.TimeText(absence.Since.Add(fsm.Settings(view).UnmanagedFor())))
 		// As the repair, the command would read as the step after the manual one.
@@ -75,12 +76,13 @@ func failUnmanaged(view *fsm.View, c *service.Condition, node *api.Node) {
 	}
 }
 
-func failoverReason(absence *api.Absence) string {
+// FailoverReason continues "because" in a sentence about an unmanaged node that is failing over.
+func FailoverReason(absence *api.Absence) string {
 	switch absence.Failover {
 	case api.FailoverRequested:
 		return "an operator requested it"
 	case api.FailoverNeedsAgent:
-		return "one of them does not work without the agent"
+		return "a VM there does not work without the agent"
 	}
 	return "unmanaged_limit has passed"
 }
@@ -92,7 +94,7 @@ func judgePart(r *service.Report, node *api.Node) {
 	idle := idleGuarantors(r.View, node)
 	switch {
 	case len(awaited(node)) > 0:
-		c.Fail("the lease of node %s cannot expire, because these guarantors do not answer: %s", node.Name, strings.Join(awaited(node), ", "))
+		c.Fail("the lease of node %s cannot expire, because these voters do not answer: %s", node.Name, strings.Join(awaited(node), ", "))
 		c.Because(api.KindNode, node.Name)
 	case !r.Reachable(node.Name) || node.Absence != nil:
 		c.Unreported(node.Name)
@@ -129,7 +131,7 @@ func failProblem(c *service.Condition, part api.PeerLease) {
 
 func failUnreachable(view *fsm.View, c *service.Condition, part api.PeerLease) {
 	peers := strings.Join(part.Unreachable, ", ")
-	c.Fail("the supervisor of node %s gets no answer from these guarantors: %s", c.Name, peers)
+	c.Fail("the supervisor of node %s gets no answer from these voters: %s", c.Name, peers)
 	c.Manually("Allow UDP port %d between node %s and %s, in both directions. If it is open, restart their agents, "+
 		"which give the supervisors their key.", part.Port, c.Name, peers)
 	// A firewall on one host shows on all nodes, and most of all on that host.

@@ -62,8 +62,8 @@ func noteTurningOn(plan *service.Plan) {
 		}
 	}
 	if len(names) > 0 {
-		plan.Add(plannote.Warning(noteCode, "every node needs a supervisor, and those without a watchdog may run none yet: %s; "+
-			"run there: systemctl enable --now debvisor-supervisor", strings.Join(names, ", ")))
+		plan.Add(plannote.Warning(noteCode, "remember that nodes without a watchdog need a supervisor too: %s; "+
+			"unless you already have, run there: systemctl enable --now debvisor-supervisor", strings.Join(names, ", ")))
 	}
 }
 
