@@ -64,7 +64,7 @@ func start(t *testing.T, g Guests) *host {
 }
 
 func (h *host) dial() *Client {
-	for deadline := time.Now().Add(hangTimeout); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(hangTimeout); ; <-time.After(time.Millisecond) {
 		client, err := Dial(h.socket)
 		if err == nil {
 			h.Cleanup(client.Close)

@@ -75,7 +75,7 @@ func (r *rig) spare(vms []string) {
 
 func (r *rig) mustSpare(after time.Duration, want ...string) {
 	r.Helper()
-	time.Sleep(after)
+	<-time.After(after) // in virtual time
 	synctest.Wait()
 	if !slices.Equal(r.spared, want) {
 		r.Fatalf("spared VMs: got %v, want %v", r.spared, want)

@@ -119,7 +119,7 @@ func (l *leader) do(e fsm.Entry) {
 // after checks whether the lease can expire after some more time, and returns the node's absence.
 func (l *leader) after(d time.Duration, expires bool) api.Absence {
 	l.Helper()
-	time.Sleep(d)
+	<-time.After(d) // in virtual time
 	synctest.Wait()
 	view := l.State().Read()
 	n := fsm.Nodes.Get(view, "node3")
