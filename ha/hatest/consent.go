@@ -76,7 +76,8 @@ func (w *world) askGuarantor(h *host, all *inquiries, in *inquiry, id string, q 
 			in.consents = append(in.consents, consent)
 		}
 	}
-	if consent.Off = w.offFor(h, all, id, q.Wait); consent.Off != 0 {
+	consent.Off = w.offFor(h, all, id, q.Wait)
+	if consent.Off != 0 {
 		w.count("a guarantor that is off counts as consenting")
 		add()
 		return

@@ -51,7 +51,7 @@ func aimAtPeers(p *Plan, within func(time.Duration) time.Duration, add func(time
 	switch p.Mutant {
 	case mutantOnePromise:
 		add(0, FaultIsolate, holder, long)
-	case mutantCountsFromPromise: // the promises wait in the socket of a supervisor that stands still
+	case mutantCountsFromPromise: // the promises wait in the socket of a supervisor that is stalled
 		p.Delay = 300 * time.Millisecond
 		add(0, faultAway, holder, long)
 		stall := 2*time.Second + within(time.Second)

@@ -1,4 +1,4 @@
-// Package peernet carries out peer leases: it exchanges the messages of package peerlease over UDP, and takes an agent's requests
+// Package peernet runs peer leases: it exchanges the messages of package peerlease over UDP, and takes an agent's requests
 // on a Unix socket. It runs inside the supervisor, so it uses no disk and resolves no names.
 package peernet
 
