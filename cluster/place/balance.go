@@ -131,7 +131,8 @@ func (c *Cluster) imbalance() float64 {
 func (c *Cluster) extreme(precedes func(a, b float64) bool) *host {
 	var out *host
 	for _, h := range c.nodes {
-		if isManaged(nil, h) && runsGuests(nil, h) && isSchedulable(nil, h) && isHealthy(nil, h) && (out == nil || precedes(fullness(h), fullness(out))) {
+		eligible := isManaged(nil, h) && runsGuests(nil, h) && isSchedulable(nil, h) && isHealthy(nil, h)
+		if eligible && (out == nil || precedes(fullness(h), fullness(out))) {
 			out = h
 		}
 	}

@@ -89,7 +89,8 @@ func elsewhere() []string {
 		"cluster shutdown", "cluster resume", "selftest", "vsphere list", "vsphere import",
 		"cluster confirm-restore", "vm adopt-disks", "volume adopt", "volume discard", "vm recover",
 		"vm ssh", "device list", "device scan", "node pprof", "support-bundle", "audit repair",
-		"node failover", "node log", "node update", "oidc create", "reset", "vm adopt", "vm replicate", "vm console", "vm export", "vm screenshot"}
+		"node failover", "node log", "node update", "oidc create", "reset", "vm adopt", "vm replicate", "vm console", "vm export",
+		"vm screenshot"}
 }
 
 // TestEveryCommandSpeaksEveryFormat runs every command against a real cluster:
