@@ -21,8 +21,8 @@ Nothing is deleted. Volumes, images, snapshots, and the UEFI and TPM state of
 VMs stay in place, and the node reclaims them after it has joined.
 
 Stop the agent first. If the node is still a member of a running cluster, remove
-it there with "debvisor node remove". VMs with ha = lease that still run here are
-frozen or killed. Reboot a host with a watchdog before it joins again.`,
+it there with "debvisor node remove". VMs with ha = lease that still run here
+are frozen or killed. Reboot a host with a watchdog before it joins again.`,
 		Example: "  systemctl stop debvisor\n  debvisor reset\n  debvisor join TOKEN@HOST",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
