@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
 )
 
 // Disarm stops the watchdog with a magic close. Call it only when no guest remains under the lease, and do not use the
@@ -14,7 +13,7 @@ func (w *Device) Disarm() error {
 	restErr := w.Rest() // in case it cannot be stopped
 	when := "when it expires"
 	if seconds, err := w.driver.timeout(); err == nil && seconds > 0 {
-		when = "in about " + (time.Duration(seconds) * time.Second).String()
+		when = "in about " + w.timer.reset(seconds).String()
 	}
 	if err := w.stop(); err != nil {
 		return errors.Join(fmt.Errorf("disarm %s: %w; it resets this host %s unless you run: systemctl start debvisor-supervisor",
@@ -24,29 +23,29 @@ func (w *Device) Disarm() error {
 }
 
 func (w *Device) stop() error {
-	if nowayout(w.sys) {
+	if nowayout(w.timer.sys) {
 		return errors.New("nowayout is set")
 	}
 	if err := w.driver.magicClose(); err != nil {
 		return err
 	}
-	if active(w.sys) { // close(2) succeeds even if the driver fails to stop the timer
+	if active(w.timer.sys) { // close(2) succeeds even if the driver fails to stop the timer
 		return errors.New("it is still active after the magic close")
 	}
 	return nil
 }
 
-// CheckDisarm returns an error if a watchdog of this host is active and cannot be disarmed. It opens no device.
+// CheckDisarm returns an error if a watchdog of this host is active, can reset it, and cannot be disarmed. It opens no device.
 func CheckDisarm() error { return places{sys: sysDir, dev: devDir}.checkDisarm() }
 
 func (at places) checkDisarm() error {
-	entries, err := os.ReadDir(at.sys)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("list watchdogs: %w", err)
+	all, err := at.list()
+	if err != nil {
+		return err
 	}
-	for _, e := range entries {
-		if sys := filepath.Join(at.sys, e.Name()); nowayout(sys) && active(sys) {
-			return fmt.Errorf("%s is active and cannot be disarmed because nowayout is set", filepath.Join(at.dev, e.Name()))
+	for _, t := range all {
+		if t.resets() && nowayout(t.sys) && active(t.sys) {
+			return fmt.Errorf("%s is active and cannot be disarmed because nowayout is set", filepath.Join(at.dev, t.name()))
 		}
 	}
 	return nil

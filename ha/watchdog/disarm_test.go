@@ -65,3 +65,14 @@ func TestOnlyAnActiveNowayoutWatchdogCannotBeDisarmed(t *testing.T) {
 		t.Errorf("without watchdogs: %v", err)
 	}
 }
+
+func TestDisarmCountsBothExpiriesInItsWarning(t *testing.T) {
+	t.Parallel()
+	w, err := openDriver(shown(t, "1", itco), &watchdog.Driver{Identity: itco, Most: 600}, 10*time.Second)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := w.Disarm(); err == nil || !strings.Contains(err.Error(), "20m0s") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -1,6 +1,9 @@
 package watchdog
 
-import "time"
+import (
+	"errors"
+	"time"
+)
 
 // Driver is a watchdog's driver that a test plays.
 type Driver struct {
@@ -15,6 +18,11 @@ type Driver struct {
 	Pings    int
 	Closed   bool
 	Disarmed bool // it received the magic character before it was closed
+
+	Pretimeout int   // seconds before the timeout
+	Stuck      bool  // the pretimeout cannot be changed
+	Hidden     error // it does not report its pretimeout
+	Soonest    int   // the fewest seconds from a pet to the pretimeout that a new timeout caused; 0: none did
 }
 
 func (d *Driver) info() (uint32, string, error) { return d.Options, d.Identity, d.Mute }
@@ -27,8 +35,24 @@ func (d *Driver) setTimeout(seconds int) error {
 		return errTooLong
 	}
 	d.Seconds = max(seconds, d.Least)
+	if d.Pretimeout >= d.Seconds { // as in hpwdt_settimeout
+		d.Pretimeout = 0
+	}
+	if left := d.Seconds - d.Pretimeout; d.Pretimeout > 0 && (d.Soonest == 0 || left < d.Soonest) {
+		d.Soonest = left
+	}
 	return nil
 }
+
+func (d *Driver) setPretimeout(seconds int) error {
+	if d.Stuck {
+		return errors.ErrUnsupported
+	}
+	d.Pretimeout = seconds
+	return nil
+}
+
+func (d *Driver) pretimeout() (int, error) { return d.Pretimeout, d.Hidden }
 
 func (d *Driver) timeout() (int, error) { return d.Seconds, nil }
 func (d *Driver) ping() error           { d.Pings++; return nil }
@@ -42,6 +66,9 @@ func CheckDisarmAt(sys string) error { return places{sys: sys, dev: "/dev"}.chec
 func InspectAt(sys, device string, timeout time.Duration) Properties {
 	return places{sys: sys}.inspect(device, timeout)
 }
+
+// CurrentAt is Current on a machine whose watchdogs are shown in sys.
+func CurrentAt(sys, device string) Properties { return places{sys: sys}.current(device) }
 
 // Close implements io.Closer.
 func (d *Driver) Close() error { d.Closed = true; return nil }

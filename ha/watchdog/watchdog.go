@@ -10,7 +10,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,15 +19,19 @@ import (
 
 // Config says which device to open, and how.
 type Config struct {
-	Device  string        // as /dev/watchdog0; empty: the first that there is
+	Device  string        // as /dev/watchdog0; empty: the first that can reset the host
 	Soft    bool          // one that the kernel only imitates counts as well: it does not bite when the kernel is locked up
 	Timeout time.Duration // after the last pet; the device may round it
+	// Identity chooses the device by the name that its driver reports, e.g. iTCO_wdt, because device numbers can change between
+	// boots. If Device is set too, both must match.
+	Identity string
 }
 
 const (
 	sysDir      = "/sys/class/watchdog"
 	devDir      = "/dev"
 	softName    = "Software Watchdog"
+	softSuffix  = " (soft)"
 	restTimeout = 10 * time.Minute // for a host without guests to shut down
 	restStep    = 2                // a device that cannot wait so long is asked for so many times less
 )
@@ -38,6 +41,8 @@ type driver interface {
 	info() (options uint32, identity string, err error)
 	setTimeout(seconds int) error
 	timeout() (seconds int, err error)
+	setPretimeout(seconds int) error
+	pretimeout() (seconds int, err error)
 	ping() error
 	magicClose() error
 	io.Closer
@@ -53,7 +58,7 @@ type places struct {
 type Device struct {
 	driver  driver
 	name    string
-	sys     string // its directory in sysfs
+	timer   timer
 	timeout time.Duration
 }
 
@@ -70,7 +75,6 @@ func open(at places, c Config) (*Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	sys := filepath.Join(at.sys, filepath.Base(path))
 	d, err := at.open(path)
 	if errors.Is(err, unix.EBUSY) {
 		return nil, fmt.Errorf("%s is in use by another program; set RuntimeWatchdogSec=off for systemd, or stop that program", path)
@@ -78,54 +82,23 @@ func open(at places, c Config) (*Device, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	w := &Device{driver: d, name: path, sys: sys}
+	w := &Device{driver: d, name: path, timer: at.timer(path)}
 	options, identity, err := d.info()
 	if err != nil {
 		return w, fmt.Errorf("identify %s: %w", path, err)
 	}
+	w.timer = timerOf(identity, options, w.timer.sys)
+	if !w.timer.resets() { // older kernels do not show the flags in sysfs
+		return nil, errors.Join(fmt.Errorf("%s cannot be used: %s; configure another device", path, alarmOnly), d.magicClose())
+	}
 	// A driver with magic close survives a crash without nowayout, and can still be disarmed.
-	if options&unix.WDIOF_MAGICCLOSE == 0 && !setNowayout(sys) {
+	if options&unix.WDIOF_MAGICCLOSE == 0 && !setNowayout(w.timer.sys) {
 		return nil, errors.Join(fmt.Errorf("%s is disabled when its process exits; load its module with nowayout=1", path), d.Close())
 	}
 	if identity == softName {
-		w.name += " (soft)"
+		w.name += softSuffix
 	}
-	return w, w.set(c.Timeout, timerOf(identity, sys))
-}
-
-// choose finds the device. One that the kernel imitates is taken last.
-func (at places) choose(c Config) (string, error) {
-	entries, err := os.ReadDir(at.sys)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return "", fmt.Errorf("list watchdogs: %w", err)
-	}
-	var hard, soft []string
-	for _, e := range entries {
-		if attribute(filepath.Join(at.sys, e.Name()), "identity") == softName {
-			soft = append(soft, e.Name())
-		} else {
-			hard = append(hard, e.Name())
-		}
-	}
-	slices.Sort(hard)
-	all := append(hard, soft...)
-	name := filepath.Base(c.Device)
-	switch {
-	case len(all) == 0:
-		return "", errors.New("this host has no watchdog device; enable it in the firmware or load its module, e.g. iTCO_wdt or " +
-			"sp5100_tco (ipmi_watchdog is not supported)")
-	case c.Device == "":
-		name = all[0]
-	case name == "watchdog": // the old name of the first
-		name = "watchdog0"
-	}
-	switch {
-	case !slices.Contains(all, name):
-		return "", fmt.Errorf("%s is not a watchdog on this host; available: %s", c.Device, strings.Join(all, ", "))
-	case slices.Contains(soft, name) && !c.Soft:
-		return "", fmt.Errorf("%s is a software watchdog, which does not fire if the kernel hangs; set soft = true to use it anyway", name)
-	}
-	return filepath.Join(at.dev, name), nil
+	return w, w.set(c.Timeout, options)
 }
 
 func attribute(dir, name string) string {
@@ -137,15 +110,43 @@ func attribute(dir, name string) string {
 }
 
 // set sets the timeout, and reads back what it became.
-func (w *Device) set(timeout time.Duration, t timer) error {
+func (w *Device) set(timeout time.Duration, options uint32) error {
 	// One that cannot be set may have a good one by itself.
-	setErr := w.driver.setTimeout(t.seconds(timeout))
+	setErr := w.setTimeout(w.timer.seconds(timeout))
 	now, err := w.driver.timeout()
 	if err != nil || now <= 0 {
 		return fmt.Errorf("%s does not report its timeout: %w", w.name, cmp.Or(err, setErr, errors.New("it reports "+strconv.Itoa(now))))
 	}
-	w.timeout = t.reset(now)
+	if err := w.checkPretimeout(options); err != nil {
+		return errors.Join(err, w.Rest()) // a long timeout keeps the pretimeout far from the last pet
+	}
+	w.timeout = w.timer.reset(now)
 	return w.Pet()
+}
+
+// setTimeout sets the timeout and turns the pretimeout off. It does that first, because a shorter timeout would move hpwdt's NMI
+// close to the last pet, and again afterwards, because kempld_wdt derives its first stage from the timeout at that moment.
+// Drivers without a pretimeout refuse the request, so only checkPretimeout tells the result.
+func (w *Device) setTimeout(seconds int) error {
+	_ = w.driver.setPretimeout(0)
+	if err := w.driver.setTimeout(seconds); err != nil {
+		return err
+	}
+	_ = w.driver.setPretimeout(0)
+	return nil
+}
+
+// checkPretimeout returns an error unless the pretimeout is off. Linux can add one to any driver, with or without WDIOF_PRETIMEOUT.
+func (w *Device) checkPretimeout(options uint32) error {
+	seconds, err := w.driver.pretimeout()
+	if err != nil && options&unix.WDIOF_PRETIMEOUT != 0 {
+		return fmt.Errorf("%s does not report its pretimeout: %w", w.name, err)
+	}
+	if err == nil && seconds != 0 {
+		return fmt.Errorf("%s keeps a pretimeout of %d s, which can halt this host instead of resetting it; "+
+			"turn it off in the options of its kernel module, or configure another device", w.name, seconds)
+	}
+	return nil
 }
 
 // Name is the device, and whether the kernel imitates it.
@@ -167,7 +168,7 @@ func (w *Device) Pet() error {
 // device goes on to watch, as patiently as it can.
 func (w *Device) Rest() error {
 	for timeout := restTimeout; timeout > max(w.timeout, time.Second); timeout /= restStep {
-		if w.driver.setTimeout(int(timeout/time.Second)) == nil {
+		if w.setTimeout(int(timeout/time.Second)) == nil {
 			break
 		}
 	}
@@ -198,5 +199,13 @@ func (f file) setTimeout(seconds int) error {
 }
 
 func (f file) timeout() (int, error) { return unix.IoctlGetInt(int(f.Fd()), unix.WDIOC_GETTIMEOUT) }
+
+func (f file) setPretimeout(seconds int) error {
+	return unix.IoctlSetPointerInt(int(f.Fd()), unix.WDIOC_SETPRETIMEOUT, seconds)
+}
+
+func (f file) pretimeout() (int, error) {
+	return unix.IoctlGetInt(int(f.Fd()), unix.WDIOC_GETPRETIMEOUT)
+}
 
 func (f file) ping() error { return unix.IoctlWatchdogKeepalive(int(f.Fd())) }

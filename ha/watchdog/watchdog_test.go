@@ -33,6 +33,9 @@ func shown(t *testing.T, nowayout string, identities ...string) string {
 const (
 	hard = "SP5100 TCO timer"
 	soft = "Software Watchdog"
+	amt  = "iamt_wdt"
+	itco = "iTCO_wdt"
+	hpe  = "HPE iLO2+ HW Watchdog Timer"
 )
 
 func TestAWatchdogIsChosenOrSaysWhyNot(t *testing.T) {
@@ -53,6 +56,18 @@ func TestAWatchdogIsChosenOrSaysWhyNot(t *testing.T) {
 		"imitated":                   {[]string{soft}, watchdog.Config{}, nil, "set soft = true"},
 		"imitated, and wanted":       {[]string{soft}, watchdog.Config{Soft: true}, nil, "/dev/watchdog0 (soft)"},
 		"in use":                     {[]string{hard}, watchdog.Config{}, unix.EBUSY, "RuntimeWatchdogSec=off"},
+
+		"not the alarm":          {[]string{amt, itco}, watchdog.Config{}, nil, "/dev/watchdog1"},
+		"only the alarm":         {[]string{amt}, watchdog.Config{}, nil, "never resets the host; this host has no usable watchdog"},
+		"the alarm, by name":     {[]string{amt, itco}, watchdog.Config{Device: "/dev/watchdog0"}, nil, "available: watchdog1"},
+		"the alarm, by identity": {[]string{amt, itco}, watchdog.Config{Identity: amt}, nil, "never resets the host"},
+		"the alarm and software": {[]string{amt, soft}, watchdog.Config{}, nil, "set soft = true"},
+		"unknown, but first":     {[]string{"new_wdt", itco}, watchdog.Config{}, nil, "/dev/watchdog0"},
+		"by identity":            {[]string{hpe, itco}, watchdog.Config{Identity: itco}, nil, "/dev/watchdog1"},
+		"a missing identity":     {[]string{hpe}, watchdog.Config{Identity: itco}, nil, `identity "iTCO_wdt" is not a watchdog`},
+		"software by identity":   {[]string{hpe, soft}, watchdog.Config{Identity: soft}, nil, "set soft = true"},
+		"both match":             {[]string{hpe, hpe}, watchdog.Config{Device: "/dev/watchdog1", Identity: hpe}, nil, "/dev/watchdog1"},
+		"only one matches":       {[]string{hpe, itco}, watchdog.Config{Device: "/dev/watchdog0", Identity: itco}, nil, "is not a watchdog"},
 	} {
 		c.config.Timeout = 3 * time.Second
 		w, err := watchdog.OpenAt(shown(t, "0", c.machine...), c.config, func(path string) (*watchdog.Driver, error) {
@@ -82,7 +97,7 @@ func TestAWatchdogThatItsProgramCouldStopIsRefused(t *testing.T) {
 		"needs a letter first": {"", unix.WDIOF_MAGICCLOSE, true},
 	} {
 		d := &watchdog.Driver{Identity: hard, Options: c.options, Most: 60}
-		_, err := watchdog.OpenAt(shown(t, c.nowayout, hard), watchdog.Config{Timeout: time.Second}, func(string) (*watchdog.Driver, error) { return d, nil })
+		_, err := openDriver(shown(t, c.nowayout, hard), d, time.Second)
 		if (err == nil) != c.good || d.Closed == c.good {
 			t.Errorf("%s: got %v, closed %t", name, err, d.Closed)
 		}
@@ -101,7 +116,7 @@ func TestTheTimeoutIsReadBack(t *testing.T) {
 		"says nothing":      {watchdog.Driver{Fixed: unix.EOPNOTSUPP}, 0},
 	} {
 		d := c.driver
-		w, err := watchdog.OpenAt(shown(t, "1", hard), watchdog.Config{Timeout: 3 * time.Second}, func(string) (*watchdog.Driver, error) { return &d, nil })
+		w, err := openDriver(shown(t, "1", hard), &d, 3 * time.Second)
 		if c.want == 0 {
 			if err == nil {
 				t.Errorf("%s: it is relied on", name)
@@ -121,7 +136,7 @@ func TestAWatchdogThatWatchesIsKept(t *testing.T) {
 		"does not say what it is":    {Mute: unix.ENOTTY, Most: 600},
 		"does not say when it bites": {Fixed: unix.EOPNOTSUPP},
 	} {
-		w, err := watchdog.OpenAt(shown(t, "1", hard), watchdog.Config{Timeout: 3 * time.Second}, func(string) (*watchdog.Driver, error) { return d, nil })
+		w, err := openDriver(shown(t, "1", hard), d, 3 * time.Second)
 		if err == nil || w == nil || d.Closed {
 			t.Errorf("%s: got %v, %v, closed %t; want it, and why it is not relied on", name, w, err, d.Closed)
 			continue
@@ -136,7 +151,7 @@ func TestAHostWithoutGuestsHasTimeToShutDown(t *testing.T) {
 	t.Parallel()
 	for most, want := range map[int]int{1000: 600, 256: 150, 4: 4} {
 		d := &watchdog.Driver{Most: most}
-		w, err := watchdog.OpenAt(shown(t, "1", hard), watchdog.Config{Timeout: 3 * time.Second}, func(string) (*watchdog.Driver, error) { return d, nil })
+		w, err := openDriver(shown(t, "1", hard), d, 3 * time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}
