@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/debvisor/debvisor/e2e/lab"
 	"github.com/debvisor/debvisor/ha/watchdog"
 )
@@ -76,5 +78,50 @@ func disarmKernelWatchdog(t *testing.T, w *watchdog.Device, config watchdog.Conf
 	}
 	if watchdog.CheckDisarm() == nil || w.Disarm() == nil {
 		t.Error("a watchdog with nowayout is reported as disarmed")
+	}
+}
+
+// TestAPretimeoutThatAnotherProgramLeftIsTurnedOff needs Debian 13's kernel, which can add a pretimeout to any driver.
+func TestAPretimeoutThatAnotherProgramLeftIsTurnedOff(t *testing.T) {
+	if !lab.OnHost() {
+		host := lab.Host{Debian13: true, Modules: []string{"softdog", "i6300esb"}, QEMUArgs: []string{"-device", "i6300esb"}}
+		host.Retest(t, "^"+t.Name()+"$")
+		return
+	}
+	config := watchdog.Config{Identity: "i6300ESB timer", Timeout: 20 * time.Second}
+	name, err := watchdog.Find(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	leavePretimeout(t, name, 9)
+	want := watchdog.Properties{Reset: 30 * time.Second, Identity: config.Identity, Known: true, Pretimeout: 9 * time.Second}
+	if got := watchdog.Current(name); got != want {
+		t.Errorf("before: got %+v, want %+v", got, want)
+	}
+	w, err := watchdog.Open(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want = watchdog.Properties{Reset: config.Timeout, Identity: config.Identity, Known: true}
+	if got := watchdog.Current(w.Name()); got != want {
+		t.Errorf("after: got %+v, want %+v", got, want)
+	}
+	if err := w.Disarm(); err != nil {
+		t.Error(err)
+	}
+}
+
+// leavePretimeout sets a pretimeout, and closes the device without stopping it.
+func leavePretimeout(t *testing.T, device string, seconds int) {
+	t.Helper()
+	f, err := os.OpenFile(device, os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.IoctlSetPointerInt(int(f.Fd()), unix.WDIOC_SETPRETIMEOUT, seconds); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Close(); err != nil {
+		t.Fatal(err)
 	}
 }

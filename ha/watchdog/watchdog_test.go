@@ -116,7 +116,7 @@ func TestTheTimeoutIsReadBack(t *testing.T) {
 		"says nothing":      {watchdog.Driver{Fixed: unix.EOPNOTSUPP}, 0},
 	} {
 		d := c.driver
-		w, err := openDriver(shown(t, "1", hard), &d, 3 * time.Second)
+		w, err := openDriver(shown(t, "1", hard), &d, 3*time.Second)
 		if c.want == 0 {
 			if err == nil {
 				t.Errorf("%s: it is relied on", name)
@@ -136,7 +136,7 @@ func TestAWatchdogThatWatchesIsKept(t *testing.T) {
 		"does not say what it is":    {Mute: unix.ENOTTY, Most: 600},
 		"does not say when it bites": {Fixed: unix.EOPNOTSUPP},
 	} {
-		w, err := openDriver(shown(t, "1", hard), d, 3 * time.Second)
+		w, err := openDriver(shown(t, "1", hard), d, 3*time.Second)
 		if err == nil || w == nil || d.Closed {
 			t.Errorf("%s: got %v, %v, closed %t; want it, and why it is not relied on", name, w, err, d.Closed)
 			continue
@@ -151,7 +151,7 @@ func TestAHostWithoutGuestsHasTimeToShutDown(t *testing.T) {
 	t.Parallel()
 	for most, want := range map[int]int{1000: 600, 256: 150, 4: 4} {
 		d := &watchdog.Driver{Most: most}
-		w, err := openDriver(shown(t, "1", hard), d, 3 * time.Second)
+		w, err := openDriver(shown(t, "1", hard), d, 3*time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}
