@@ -17,9 +17,12 @@ type standing struct {
 	row api.FailoverTimes // as it registers them
 }
 
-// standing judges the machine by what its supervisor has found.
+// standing judges the machine by what its supervisor has found. A watchdog that is slower than configured lengthens the expiry.
 func (a *Agent) standing(status supervisor.Status) standing {
-	times := a.config.Times
+	times, profile := a.config.Times.Fit(status.Watchdog.Timeout), a.config.Profile
+	if times.Expiry != a.config.Times.Expiry {
+		profile = ""
+	}
 	host := timing.Host{Supervised: a.config.Supervisor != nil, Watchdog: status.Watchdog.Timeout, Device: status.Watchdog.Name, Problem: status.Watchdog.Problem}
 	if a.config.Guarding != nil {
 		host.Unguarded = a.config.Guarding.Unguarded()
@@ -29,9 +32,8 @@ func (a *Agent) standing(status supervisor.Status) standing {
 	if a.config.NoLease != "" {
 		out.why = a.config.NoLease
 	}
-	times.Watchdog = status.Watchdog.Timeout
 	out.Times = times
-	out.row = api.FailoverTimes{Profile: a.config.Profile, Renew: times.Renew, Lease: times.Lease, Watchdog: times.Watchdog, Expiry: times.Expiry, Warning: times.Warning()}
+	out.row = api.FailoverTimes{Profile: profile, Renew: times.Renew, Lease: times.Lease, Watchdog: times.Watchdog, Expiry: times.Expiry, Warning: times.Warning()}
 	return out
 }
 

@@ -95,6 +95,7 @@ const (
 	EventNodeUnmanaged       = "node_unmanaged"
 	EventPeerLeaseDegraded   = "peer_lease_degraded"
 	EventVMLocksLost         = "vm_locks_lost"
+	EventWatchdogMismatch    = "watchdog_mismatch"
 )
 
 // Codes of safeguards that were never configured. They never fail, so they have no alert rule.
@@ -209,6 +210,7 @@ var conditionCodes = []ConditionCode{
 	{EventNodeUnmanaged, SeverityCritical, 0, 6, "", "A node's agent is away. Its VMs keep running, but cannot be managed."},
 	{EventPeerLeaseDegraded, SeverityWarning, 5 * time.Minute, 6, "", "Peer leases are on, but a node does not take full part in them."},
 	{EventVMLocksLost, SeverityCritical, 0, 6, "", "An NFS server has dropped the locks of a VM, which cannot use its disks any more."},
+	{EventWatchdogMismatch, SeverityWarning, time.Minute, 6, "", "The watchdog of a host does not work as its configuration says."},
 }
 
 // LookupConditionCode returns the zero value for an unknown code.

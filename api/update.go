@@ -35,6 +35,8 @@ const (
 
 	UnmovableFail     = "fail"
 	UnmovableShutdown = "shutdown"
+
+	UpdateScopeHA = "ha" // set up fencing, and install nothing
 )
 
 // The phases of a node's update, in order.
@@ -66,6 +68,13 @@ type UpdateArgs struct {
 	Unmovable string        `json:"unmovable,omitzero"`   // for VMs that cannot migrate: fail (default) or shutdown
 	Check     string        `json:"check,omitzero"`       // shell command that must succeed on each updated host
 	MaxWait   time.Duration `json:"max_wait_ns,omitzero"` // replaces the time limits for quorum, Ceph, reboot, health, check and standbys
+
+	Scope string `json:"scope,omitzero" since:"6"` // empty: all packages; ha: the setup of fencing, with reboot = never
+}
+
+// HASetupArgs are the arguments of the setup of HA on all hosts.
+type HASetupArgs struct {
+	Unmovable string `json:"unmovable,omitzero"` // for VMs that cannot leave a node that must be drained: fail (default) or shutdown
 }
 
 // Validate checks the arguments on their own.
@@ -88,6 +97,10 @@ func (a *UpdateArgs) check(p *problems, prefix string) {
 	}
 	checkOneOf(p, prefix+"reboot", a.Reboot, "", RebootIfNeeded, RebootAlways, RebootNever)
 	checkOneOf(p, prefix+"unmovable", a.Unmovable, "", UnmovableFail, UnmovableShutdown)
+	checkOneOf(p, prefix+"scope", a.Scope, "", UpdateScopeHA)
+	if a.Scope == UpdateScopeHA {
+		checkOneOf(p, prefix+"reboot", a.Reboot, RebootNever)
+	}
 	checkText(p, prefix+"check", a.Check, UpdateCheckBytesMax)
 	if a.Check != "" && strings.TrimSpace(a.Check) == "" {
 		_ = p.add(prefix+"check", "is blank").Allow("a shell command")

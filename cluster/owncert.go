@@ -52,6 +52,12 @@ func openOwnCertificate(certFile, keyFile string, logger hclog.Logger) (*ownCert
 	return o, nil
 }
 
+// CheckOwnCertificate returns the error that Open would for these values of Config.OwnCert and Config.OwnKey.
+func CheckOwnCertificate(certFile, keyFile string) error {
+	_, err := openOwnCertificate(certFile, keyFile, hclog.NewNullLogger())
+	return err
+}
+
 // load reads both files. What is there now is marked even if it is of no use,
 // so that it is complained about once.
 func (o *ownCertificate) load() error {

@@ -129,7 +129,9 @@ type NodeDemote struct {
 // DemoteNode says that a host cannot be relied on to end its guests in time: for the
 // rest of its epoch its watchdog does not count. What runs there under a guard keeps it,
 // and a storage that shuts the host out does so whatever is wrong with it.
-var DemoteNode = transition("node.demote", Nodes, func(tx *Tx, in NodeDemote) (*api.Node, *api.Error) {
+var DemoteNode = transition("node.demote", Nodes, demoteNode)
+
+func demoteNode(tx *Tx, in NodeDemote) (*api.Node, *api.Error) {
 	have, err := liveNode(tx, in.Node, in.Epoch)
 	if err != nil {
 		return nil, err
@@ -143,7 +145,7 @@ var DemoteNode = transition("node.demote", Nodes, func(tx *Tx, in NodeDemote) (*
 		return nil, api.Invalid("reason", "is empty").Allow("1 to %d characters", api.TextLengthMax).On(api.KindNode, in.Node)
 	}
 	return Nodes.put(tx, n), nil
-})
+}
 
 // guardedByStorage reports whether an instance goes on where it is.
 func guardedByStorage(i *api.Instance) bool { return i.Guard == api.HAStorage }

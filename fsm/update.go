@@ -54,6 +54,9 @@ func AlreadyUpdated(r Reader, args *api.UpdateArgs, node string, now time.Time) 
 	if u == nil || u.Phase != api.UpdateDone || u.Task != last.Task || last.State == api.TaskDone {
 		return false
 	}
+	if args.Scope != "" || last.Args.Scope != "" { // other work selects only the nodes that still need it
+		return false
+	}
 	sameNodes := slices.Equal(slices.Sorted(slices.Values(args.Nodes)), slices.Sorted(slices.Values(last.Args.Nodes)))
 	moreReboots := args.Reboot != api.RebootNever && last.Args.Reboot == api.RebootNever ||
 		args.Reboot == api.RebootAlways && !u.Rebooted

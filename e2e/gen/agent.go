@@ -31,6 +31,9 @@ func (s *source) settings(b *bytes.Buffer, name string) error {
 	b.WriteString("\n| Attribute | Type | Description |\n|---|---|---|\n")
 	var blocks bytes.Buffer
 	for _, field := range s.types[name].Fields.List {
+		if field.Tag == nil { // not a setting
+			continue
+		}
 		tag, _ := strconv.Unquote(field.Tag.Value)
 		key, form, _ := strings.Cut(reflect.StructTag(tag).Get("hcl"), ",")
 		comment := oneLine(field.Doc.Text() + " " + field.Comment.Text())

@@ -104,6 +104,8 @@ func nodeMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.BeginRevocation.Op(): (*Generator).beginRevocation,
 		fsm.EndRevocation.Op():   (*Generator).endRevocation,
 		fsm.ReportPeerLease.Op(): (*Generator).reportPeerLease,
+		fsm.CorrectWatchdog.Op(): (*Generator).correctWatchdog,
+		fsm.SetUpHA.Op():         (*Generator).setUpHA,
 		fsm.NoteAbsence.Op():     (*Generator).noteAbsence,
 		fsm.FailOverNode.Op():    (*Generator).failOverNode,
 		fsm.ReportWrites.Op():    (*Generator).reportWrites,

@@ -46,6 +46,8 @@ type Settings struct {
 	Simulated time.Duration `json:"simulated,omitzero"` // no device, but a process that bites after so long; 0: a device
 	Ends      string        `json:"ends,omitzero"`      // control group that such a process ends, with all below it
 
+	Identity string `json:"identity,omitzero"` // of the watchdog's driver; empty: any
+
 	PeersOnly bool `json:"peers_only,omitzero"` // the host has no watchdog, so no guest runs under this supervisor
 }
 
@@ -101,7 +103,7 @@ func Run(ctx context.Context, s Settings, log io.Writer) error {
 // relied on comes with an error.
 func (s Settings) open() (supervise.Watchdog, error) {
 	if s.Simulated == 0 {
-		device, err := watchdog.Open(watchdog.Config{Device: s.Device, Soft: s.Soft, Timeout: s.Times.Watchdog})
+		device, err := watchdog.Open(watchdog.Config{Device: s.Device, Identity: s.Identity, Soft: s.Soft, Timeout: s.Times.Watchdog})
 		if device == nil {
 			return nil, err // and no interface that holds nil
 		}

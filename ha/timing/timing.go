@@ -151,6 +151,15 @@ func (t Times) Least() Times {
 	return t
 }
 
+// Fit is t for a watchdog that resets its host this long after the last pet. The expiry grows if it would not be safe.
+func (t Times) Fit(reset time.Duration) Times {
+	t.Watchdog = reset
+	if reset > t.WatchdogMax() {
+		return t.Least()
+	}
+	return t
+}
+
 // roundUp makes a duration short to read without making it less.
 func roundUp(d time.Duration) time.Duration {
 	const step = 10 * time.Millisecond

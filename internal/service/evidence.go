@@ -55,6 +55,8 @@ type HostReport struct {
 
 	Panics panics.Report `json:"panics,omitzero"`
 
+	Fencing *FencingReport `json:"fencing,omitzero"` // nil: it runs an older release
+
 	AwaitsSupervisor bool `json:"awaits_supervisor,omitzero"` // it cannot register until its supervisor responds
 
 	LocalStores []string `json:"local_stores,omitzero"` // backup stores on its own disks

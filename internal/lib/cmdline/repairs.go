@@ -72,6 +72,11 @@ func EnablePeerLeases() Command {
 	return New("cluster set --peer-leases").request("Turn on peer leases", "PATCH", "config/"+api.ConfigName, `{"peer_leases":true}`)
 }
 
+// SetUpHA sets up fencing on the hosts, and turns peer leases on.
+func SetUpHA() Command {
+	return New("cluster setup-ha").request("Set up HA", "POST", "cluster/setup-ha", `{}`)
+}
+
 // ResumeCluster ends a cluster shutdown.
 func ResumeCluster() Command {
 	return New("cluster resume").request("Resume cluster", "POST", "cluster/resume", "")

@@ -11,6 +11,16 @@ func Service() service.Service {
 	return service.Service{
 		PlanNotes:  planNotes,
 		Safeguards: safeguards,
-		Conditions: map[string]service.Judge{api.KindNode: judgeFailovers, authz.KindCluster: judgeResets},
+		Conditions: map[string]service.Judge{api.KindNode: judgeNodes, authz.KindCluster: judgeCluster},
 	}
+}
+
+func judgeNodes(r *service.Report) {
+	judgeFailovers(r)
+	judgeWatchdogs(r)
+}
+
+func judgeCluster(r *service.Report) {
+	judgeSetUp(r)
+	judgeResets(r)
 }

@@ -2,6 +2,7 @@ package peerlease
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -61,7 +62,8 @@ func noteTurningOn(plan *service.Plan) {
 			names = append(names, node.Name)
 		}
 	}
-	if len(names) > 0 {
+	setsUpHosts := slices.ContainsFunc(plan.Operations, func(o fsm.Operation) bool { return o.Op == fsm.SetUpHA.Op() })
+	if len(names) > 0 && !setsUpHosts {
 		plan.Add(plannote.Warning(noteCode, "remember that nodes without a watchdog need a supervisor too: %s; "+
 			"unless you already have, run there: systemctl enable --now debvisor-supervisor", strings.Join(names, ", ")))
 	}

@@ -4,5 +4,8 @@
 // the next phase of one node. It keeps nothing in memory, so the next leader continues where it stopped. Package host runs on
 // every node: it reports pending updates, and runs apt, the reboot and the check when its own row asks for them.
 //
+// An update with the scope ha installs nothing. It runs "debvisor local setup-ha" in the phase download, or in the phase upgrade if
+// that needs a drain.
+//
 // This package has the routes, the permissions, the condition and the explanations.
 package update

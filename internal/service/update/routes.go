@@ -39,6 +39,7 @@ func routes() []service.Route {
 		service.Handle(service.Route{Method: http.MethodPost, Path: "/v1/updates", Right: right(authz.Drain), Change: true,
 			Body: api.UpdateArgs{}, Answer: api.Action{}, Summary: "Start or resume a rolling update of hosts",
 			Description: "Also needs the permission to execute host_command, and with unmovable = shutdown to stop and start the VMs."}, start),
+		setUpRoute(),
 	}
 }
 
@@ -77,10 +78,14 @@ func decode(r service.Request) (*api.UpdateArgs, *fsm.View, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	return &args, view, permit(r, view, &args)
+}
+
+func permit(r service.Request, view *fsm.View, args *api.UpdateArgs) error {
 	if err := service.RequireAll(r, args.Permissions()); err != nil {
-		return nil, nil, err
+		return err
 	}
-	return &args, view, service.CheckTargets(r, Targets(view, &args)...)
+	return service.CheckTargets(r, Targets(view, args)...)
 }
 
 func predict(r service.Request, view *fsm.View, args *api.UpdateArgs) api.UpdatePlan {
@@ -140,7 +145,7 @@ func start(r service.Request, in *startInput) error {
 		if _, err := r.PlanOf(entry); err != nil {
 			return err
 		}
-		if err := refusal(predict(r, view, args).Problems); err != nil {
+		if err := refusal("the update cannot start", predict(r, view, args).Problems); err != nil {
 			return err
 		}
 	}
@@ -149,11 +154,11 @@ func start(r service.Request, in *startInput) error {
 	})
 }
 
-func refusal(problems []string) error {
+func refusal(summary string, problems []string) error {
 	if len(problems) == 0 {
 		return nil
 	}
-	err := api.Errorf(api.CodeConflict, "the update cannot start")
+	err := api.Errorf(api.CodeConflict, "%s", summary)
 	for _, problem := range problems[:min(len(problems), problemsShownMax)] {
 		err.Details = append(err.Details, api.Errorf(api.CodeConflict, "%s", problem))
 	}

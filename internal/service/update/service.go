@@ -15,6 +15,7 @@ import (
 func Service() service.Service {
 	return service.Service{
 		Routes:     routes(),
+		PlanNotes:  planNotes,
 		Admit:      map[string]service.Admit{api.KindJob: admitJob},
 		Conditions: map[string]service.Judge{api.KindNode: judge},
 		Why:        map[string]service.Why{api.KindNode: {Related: explainPhases}},
@@ -59,6 +60,10 @@ func adviseResuming(c *service.Condition, view *fsm.View, u *api.NodeUpdate) {
 	task := fsm.Tasks.Get(view, u.Task)
 	if task == nil || json.Unmarshal(task.Args, &args) != nil {
 		c.See("node update %s --plan", u.Name).Manually(repeat)
+		return
+	}
+	if args.Scope == api.UpdateScopeHA {
+		c.Manually("Fix the cause on the host. The setup of HA then resumes.").Repair(cmdline.SetUpHA())
 		return
 	}
 	if args.Check != "" {

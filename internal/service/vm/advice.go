@@ -52,8 +52,8 @@ func adviseFencing(view *fsm.View, c *service.Condition, vm *api.VM, i *api.Inst
 	volume := func(key string) *api.Volume { return fsm.Volumes.Get(view, key) }
 	switch {
 	case vm.HA == api.HALease && node.Guard(vm.HA) == "":
-		c.Manually("Give node %s a working watchdog: add a watchdog block to its agent.hcl, start debvisor-supervisor, "+
-			"and restart its agent.", node.Name).See("doctor")
+		c.Manually("Give node %s a working watchdog: run debvisor local setup-ha there, or debvisor cluster setup-ha for all hosts.",
+			node.Name).See("doctor")
 	case vm.HA == api.HALease && view.ClusterVersion() < fsm.VersionGuardAtStart:
 		c.Manually("Migrate the VM to another node with a watchdog, which puts it under that node's lease.")
 	case vm.HA == api.HAStorage && (node.Guard(vm.HA) == "" || node.UnfencedDisk(vm, volume) != ""):

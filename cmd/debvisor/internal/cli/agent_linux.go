@@ -14,10 +14,11 @@ import (
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 )
 
-const configDefault = "/etc/debvisor/agent.hcl"
+const configDefault = node.ConfigDefault
 
 func agentCommand(a *app) *cobra.Command {
 	var file string
+	var check bool
 	flags := node.DefaultConfig()
 	cmd := &cobra.Command{
 		Use: "agent", Short: "Run the node agent on this host",
@@ -27,19 +28,26 @@ on other nodes immediately. When systemd restarts it, they keep running; see
 on_stop in the configuration. Flags override the configuration file, which
 defaults to ` + configDefault + ` if it exists.
 
+Before a restart, run "debvisor agent --check". It checks the configuration, and
+the files and the watchdog that it names, and does not affect a running agent.
+
 Exit status 75: a data store is damaged, and restarting the agent repairs it.
 Exit status 78: this node was removed from the cluster.`,
-		Example: "  debvisor agent\n  debvisor agent --config /etc/debvisor/agent.hcl --log-level debug",
+		Example: "  debvisor agent\n  debvisor agent --check\n  debvisor agent --config /etc/debvisor/agent.hcl --log-level debug",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			config, err := agentConfig(cmd, file, &flags)
 			if err != nil {
 				return &usageError{err: err}
 			}
+			if check {
+				return a.checkConfig(config)
+			}
 			return a.runAgent(cmd.Context(), config)
 		},
 	}
 	f := cmd.Flags()
+	f.BoolVar(&check, "check", false, "only check the configuration; exit status 2 if it is wrong")
 	f.StringVar(&file, "config", "", "configuration file (default "+configDefault+", if it exists)")
 	f.StringVar(&flags.DataDir, "data-dir", flags.DataDir, "data directory of the node")
 	f.StringVar(&flags.Listen, "listen", "", "HOST:PORT to listen on, TCP and UDP (default: as set by init or join)")
@@ -93,6 +101,20 @@ func agentConfig(cmd *cobra.Command, file string, flags *node.Config) (node.Conf
 		return config, err
 	}
 	return config, config.Validate()
+}
+
+func (a *app) checkConfig(config node.Config) error {
+	if err := a.loadAddons(&config); err != nil {
+		return err
+	}
+	warnings, err := config.CheckOnHost()
+	if err != nil {
+		return &usageError{err: fileError{err}}
+	}
+	for _, warning := range warnings {
+		a.notef("warning: %s", warning)
+	}
+	return a.result(map[string]any{"valid": true, "warnings": warnings}, "the configuration is valid")
 }
 
 // process is what a node needs from this program.

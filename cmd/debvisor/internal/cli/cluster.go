@@ -29,7 +29,7 @@ func clusterCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster", Short: "Show cluster status, arm or disarm HA, back up the cluster",
 		Example: "  debvisor cluster status\n  debvisor cluster backup --out monday.backup"}
 	cmd.AddCommand(clusterStatusCommand(a), backupCommand(a), restoreCommand(a), activateCommand(a), disarmCommand(a), armCommand(a),
-		showClusterCommand(a), confirmRestoreCommand(a), shutDownClusterCommand(a), resumeClusterCommand(a))
+		showClusterCommand(a), confirmRestoreCommand(a), shutDownClusterCommand(a), resumeClusterCommand(a), setUpHACommand(a))
 	return cmd
 }
 

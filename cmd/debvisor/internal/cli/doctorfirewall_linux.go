@@ -5,11 +5,13 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
+	"github.com/debvisor/debvisor/internal/lib/peerlease/peernet"
 	"github.com/debvisor/debvisor/internal/service/network/lib/hostfirewall"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -116,6 +118,9 @@ func judgeClusterPorts(ruleset string, c *node.Config) check {
 		return check{Name: "firewall", State: checkSkipped, Detail: "the agent's port is unknown"}
 	}
 	udp := []int{port}
+	if fileExists(filepath.Join(c.RunDir, peernet.SocketName)) || c.Watchdog != nil { // a supervisor runs, or will
+		udp = append(udp, cmp.Or(int(c.PeerPort()), port+1))
+	}
 	if !c.Witness {
 		udp = append(udp, api.OverlayPort)
 	}

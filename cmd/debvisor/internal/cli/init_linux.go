@@ -102,6 +102,7 @@ func (p *placeFlags) config(a *app) cluster.Config {
 func initCommand(a *app) *cobra.Command {
 	var p placeFlags
 	profile := storageProfile{probe: probeStorage}
+	var host setupFlags
 	var region, keyFile, subnet string
 	var start bool
 	cmd := &cobra.Command{
@@ -112,8 +113,11 @@ The key and the token are shown only once. The token is valid for 15 minutes;
 "debvisor node token" creates more. Afterwards, run "debvisor agent", or use
 --start to run it immediately.
 
+--ha sets the host up as "debvisor local setup-ha" does, which also starts the
+agent, and turns peer leases on.
+
 --profile adds pools on existing ZFS or Ceph storage. It never formats a disk.`,
-		Example: "  debvisor init --key-file admin.key\n  debvisor init --name node1 --advertise 10.0.0.1:7443 --start",
+		Example: "  debvisor init --ha --key-file admin.key\n  debvisor init --name node1 --advertise 10.0.0.1:7443 --start",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := p.settle(); err != nil {
@@ -130,23 +134,21 @@ The key and the token are shown only once. The token is valid for 15 minutes;
 			if err != nil {
 				return err
 			}
-			key, err := p.init(a, region)
+			if err := host.offer(a, cmd, &p, start); err != nil {
+				return err
+			}
+			f, err := p.found(cmd.Context(), a, region, firstObjects{network: network, pools: pools, peerLeases: host.ha})
 			if err != nil {
 				return err
 			}
-			a.notef("created a new cluster with node %s in %s", p.name, p.dataDir)
-			f := founded{Node: p.name, Address: p.advertise, CAFile: cluster.CAFile(p.dataDir), Key: key}
-			if f.Token, err = p.firstToken(cmd.Context(), a, network, pools); err != nil {
-				a.notef("could not create a join token: %s; once the node is running, run: debvisor node token", describe(err))
-				if network = nil; len(pools) > 0 {
-					a.notef("the profile's pools may be missing too; add them with: debvisor pool create NAME")
-				}
-			}
 			if subnet != noNetwork {
-				a.showDefaultNetwork(network)
+				a.showDefaultNetwork(f.network)
 			}
-			if err := a.showFounded(&f, keyFile); err != nil || !start {
+			if err := a.showFounded(f, keyFile, host.ha); err != nil {
 				return err
+			}
+			if !start {
+				return host.finish(cmd.Context())
 			}
 			return a.startNode(cmd.Context(), p)
 		},
@@ -154,12 +156,42 @@ The key and the token are shown only once. The token is valid for 15 minutes;
 	p.flags(cmd)
 	p.pkiFlag(cmd)
 	profile.flags(cmd)
+	host.flags(cmd, "set up the watchdog, start the supervisor and the agent, and turn peer leases on")
 	defaultNetworkFlag(cmd, &subnet, "ask on a terminal, otherwise none")
 	cmd.Flags().StringVar(&region, "region", "main", "name of the cluster's region")
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "write the admin key to this new file (mode 0600) instead of showing it")
 	outForFlag(cmd, "key-file")
 	cmd.Flags().BoolVar(&start, "start", false, "run the agent immediately afterwards")
 	return cmd
+}
+
+// firstObjects are what a new cluster starts with.
+type firstObjects struct {
+	network    *api.Network // nil: none
+	pools      []*api.Pool
+	peerLeases bool
+}
+
+// found creates the cluster. Once it exists, its key must be shown, so a later failure is only a note.
+func (p *placeFlags) found(ctx context.Context, a *app, region string, first firstObjects) (*founded, error) {
+	key, err := p.init(a, region)
+	if err != nil {
+		return nil, err
+	}
+	a.notef("created a new cluster with node %s in %s", p.name, p.dataDir)
+	f := &founded{Node: p.name, Address: p.advertise, CAFile: cluster.CAFile(p.dataDir), Key: key}
+	if f.Token, err = p.firstToken(ctx, a, first); err == nil {
+		f.network = first.network
+		return f, nil
+	}
+	a.notef("could not create a join token: %s; once the node is running, run: debvisor node token", describe(err))
+	if len(first.pools) > 0 {
+		a.notef("the profile's pools may be missing too; add them with: debvisor pool create NAME")
+	}
+	if first.peerLeases {
+		a.notef("peer leases may be off too; turn them on with: %s", cmdline.EnablePeerLeases())
+	}
+	return f, nil
 }
 
 // init makes the first node and returns the admin key.
@@ -183,12 +215,14 @@ type founded struct {
 	Key     string `json:"key,omitzero"`
 	KeyFile string `json:"key_file,omitzero"`
 	Token   string `json:"token,omitzero"` // for the next machine
+
+	network *api.Network // nil: none was created
 }
 
 const firstTokenWait = 30 * time.Second
 
-// firstToken runs the new node for a moment, so that it can make a join token, the pools, and the network unless that is nil.
-func (p *placeFlags) firstToken(ctx context.Context, a *app, network *api.Network, pools []*api.Pool) (_ string, err error) {
+// firstToken runs the new node for a moment, so that it can create a join token and the first objects.
+func (p *placeFlags) firstToken(ctx context.Context, a *app, first firstObjects) (_ string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, firstTokenWait)
 	defer cancel()
 	fatal := make(chan cluster.Fatal, 1)
@@ -211,35 +245,40 @@ func (p *placeFlags) firstToken(ctx context.Context, a *app, network *api.Networ
 			return "", err
 		}
 	}
-	for _, pool := range pools {
-		entry, err := fsm.Pools.Put(pool)
-		if err == nil {
-			entry.By = "node:" + p.name
-			_, err = node.Propose(ctx, server, entry)
-		}
+	return p.createFirst(ctx, a, server, first)
+}
+
+func (p *placeFlags) createFirst(ctx context.Context, a *app, server *cluster.Server, first firstObjects) (token string, err error) {
+	commit := func(entry fsm.Entry, err error) error {
 		if err != nil {
+			return err
+		}
+		entry.By = "node:" + p.name
+		_, err = node.Propose(ctx, server, entry)
+		return err
+	}
+	if first.peerLeases {
+		if err := commit(fsm.SetUpHA.Entry(fsm.HASetup{}), nil); err != nil {
+			return "", fmt.Errorf("turn peer leases on: %w", err)
+		}
+		a.notef("turned peer leases on")
+	}
+	for _, pool := range first.pools {
+		if err := commit(fsm.Pools.Put(pool)); err != nil {
 			return "", fmt.Errorf("create pool %s: %w", pool.Name, err)
 		}
 		a.notef("created the pool %s on %s", pool.Name, pool.Place())
 	}
 	entry, token, err := server.NewToken(api.JoinTokenLife, false)
-	if err != nil {
-		return "", err
-	}
-	entry.By = "node:" + p.name
-	if _, err = node.Propose(ctx, server, entry); err != nil || network == nil {
+	if err := commit(entry, err); err != nil || first.network == nil {
 		return token, err
 	}
-	if entry, err = fsm.Networks.Put(network); err == nil {
-		entry.By = "node:" + p.name
-		_, err = node.Propose(ctx, server, entry)
-	}
-	return token, err
+	return token, commit(fsm.Networks.Put(first.network))
 }
 
 // showFounded hands over the key, into a file or to the output, and says what
 // comes next.
-func (a *app) showFounded(f *founded, keyFile string) error {
+func (a *app) showFounded(f *founded, keyFile string, ha bool) error {
 	if keyFile != "" {
 		if err := writeNewSecret(keyFile, f.Key); err != nil {
 			a.notef("the admin key could not be written: %v; it is shown instead, once", err)
@@ -255,9 +294,13 @@ func (a *app) showFounded(f *founded, keyFile string) error {
 	} else {
 		a.printf("admin key: written to %s\n", f.KeyFile)
 	}
-	a.printf("start this node:\n%s\n", startHint(configDefault))
+	join := "debvisor join --ha"
+	if !ha {
+		join = "debvisor join"
+		a.printf("start this node:\n%s\n", startHint(configDefault))
+	}
 	if f.Token != "" {
-		a.printf("on the next host, within %v:\n  debvisor join %s@%s\n", api.JoinTokenLife, f.Token, f.Address)
+		a.printf("on the next host, within %v:\n  %s %s@%s\n", api.JoinTokenLife, join, f.Token, f.Address)
 	}
 	a.printf("to use the CLI from any host:\n  export DEBVISOR_ADDR=%s DEBVISOR_CACERT=%s DEBVISOR_KEY_FILE=%s\n",
 		f.Address, cmdline.Quote(f.CAFile), cmdline.Quote(cmp.Or(f.KeyFile, "FILE")))
@@ -274,16 +317,24 @@ func startHint(configFile string) string {
 
 func joinCommand(a *app) *cobra.Command {
 	var p placeFlags
+	var host setupFlags
 	var start bool
 	cmd := &cobra.Command{
 		Use: "join TOKEN@HOST[:PORT]", Short: "Join this host to an existing cluster",
 		Long: `Joins this host to an existing cluster. Create the token with "debvisor node
 token". It is valid for one node and identifies the cluster's CA, so no other
-cluster can impersonate it. Afterwards, run "debvisor agent".`,
-		Example: "  debvisor join TOKEN@10.0.0.1\n  debvisor join TOKEN@10.0.0.1:7443 --witness --start",
+cluster can impersonate it. Afterwards, run "debvisor agent".
+
+--ha sets the host up as "debvisor local setup-ha" does, which also starts the
+agent. Peer leases are a setting of the cluster: "debvisor init --ha" and
+"debvisor cluster setup-ha" turn them on.`,
+		Example: "  debvisor join --ha TOKEN@10.0.0.1\n  debvisor join TOKEN@10.0.0.1:7443 --witness --start",
 		Args:    exactly("TOKEN@HOST"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := p.settle(); err != nil {
+				return err
+			}
+			if err := host.offer(a, cmd, &p, start); err != nil {
 				return err
 			}
 			if err := p.join(cmd.Context(), a, args[0]); err != nil {
@@ -293,11 +344,15 @@ cluster can impersonate it. Afterwards, run "debvisor agent".`,
 			if start {
 				return a.startNode(cmd.Context(), p)
 			}
+			if err := host.finish(cmd.Context()); err != nil || host.ha {
+				return err
+			}
 			a.notef("next:\n%s", startHintAfterJoin(configDefault))
 			return nil
 		},
 	}
 	p.flags(cmd)
+	host.flags(cmd, "set up the watchdog, and start the supervisor and the agent")
 	cmd.Flags().BoolVar(&start, "start", false, "run the agent immediately afterwards")
 	return cmd
 }

@@ -32,7 +32,7 @@ func localCommand(a *app) *cobra.Command {
 	vm := &cobra.Command{Use: "vm", Short: "Manage this node's VMs while the cluster has no leader", Example: "  debvisor local vm list"}
 	vm.AddCommand(l.listCommand(), l.powerCommand(api.PowerOn), l.powerCommand(api.PowerOff), l.consoleCommand())
 	cmd := &cobra.Command{
-		Use: "local", Short: "Manage this node's VMs without quorum, or recover access",
+		Use: "local", Short: "Manage this node without quorum, or set up its host",
 		Long: `Connects directly to the agent on this host, as root and without an API key. Use
 it when the cluster has lost quorum and other commands report that there is no
 leader. Otherwise, use "debvisor vm".
@@ -47,7 +47,7 @@ cluster's change wins.
 If all admin keys are lost, run "debvisor local key create" on the leader.`,
 		Example: "  debvisor local vm list\n  debvisor local vm stop web",
 	}
-	cmd.AddCommand(vm, l.keyCommand(), l.backupCommand())
+	cmd.AddCommand(vm, l.keyCommand(), l.backupCommand(), l.setUpHACommand())
 	f := cmd.PersistentFlags()
 	f.StringVar(&l.file, "config", "", "configuration file of the agent (default "+configDefault+", if it exists)")
 	f.StringVar(&l.flags.DataDir, "data-dir", l.flags.DataDir, "data directory of the node")

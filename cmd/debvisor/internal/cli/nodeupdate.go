@@ -23,10 +23,11 @@ type nodeUpdate struct {
 	ch   change
 	w    waiting
 	yes  bool
+	done string // begins the last message
 }
 
 func updateNodesCommand(a *app) *cobra.Command {
-	u := &nodeUpdate{a: a}
+	u := &nodeUpdate{a: a, done: "the update is complete"}
 	cmd := &cobra.Command{
 		Use: "update [NAME]...", Short: "Upgrade and reboot hosts, one at a time",
 		Long: `Drains each host in turn, upgrades it with apt, reboots it if needed, checks it,
@@ -97,7 +98,7 @@ func (u *nodeUpdate) follow(ctx context.Context, c *client.Client, name string) 
 		task, err := u.a.waitTask(ctx, c, name)
 		if err == nil {
 			u.showNotes(ctx, c, name)
-			return u.a.result(task, "the update is complete: %s", clean(task.Step))
+			return u.a.result(task, "%s: %s", u.done, clean(task.Step))
 		}
 		passing := []api.Code{api.CodeUnavailable, api.CodeNoLeader, api.CodeUnknown, api.CodeInternal}
 		if task != nil || ctx.Err() != nil || !slices.Contains(passing, api.CodeOf(err)) {

@@ -47,13 +47,13 @@ func checkFailover(c *node.Config, find func(watchdog.Config) (string, error)) c
 		if name, err := find(watchdog.Config{}); err != nil {
 			out.Next = "to enable HA: " + err.Error()
 		} else {
-			out.Next = fmt.Sprintf("this host has %s; to enable HA failover, add watchdog {} to the configuration (untested on real hardware)", name)
+			out.Next = fmt.Sprintf("this host has %s; to enable HA failover, run: debvisor local setup-ha", name)
 		}
 		return out
 	}
 	name, err := w.Ends, error(nil)
 	if w.Simulated == "" {
-		name, err = find(watchdog.Config{Device: w.Device, Soft: w.Soft})
+		name, err = find(w.Choice())
 	}
 	if err != nil {
 		out.Detail, out.Next = by+"no reliable watchdog", err.Error()
@@ -81,18 +81,21 @@ func checkFailover(c *node.Config, find func(watchdog.Config) (string, error)) c
 	return checkWatchdogDevice(out, name, watchdog.Inspect(name, times.Watchdog), times)
 }
 
-// checkWatchdogDevice turns the failover check into a warning if the device resets the host too late for these times, or
-// cannot be disarmed.
+// checkWatchdogDevice turns the failover check into a warning if the device resets the host too late for these times,
+// cannot be disarmed, or has an unknown driver.
 func checkWatchdogDevice(out check, name string, device watchdog.Properties, times timing.Times) check {
 	switch {
 	case device.Reset > times.WatchdogMax():
-		out.State, out.Next = checkWarning, timing.Advice(device.Reset)
-		out.Detail = fmt.Sprintf("failover is disabled or unsafe: %s needs up to %s to reset this host, and the settings allow %s",
-			name, device.Reset, times.Watchdog)
+		out.State, out.Next = checkWarning, "drain the node if it runs HA VMs, then run: debvisor local setup-ha"
+		out.Detail = fmt.Sprintf("%s needs up to %s to reset this host, and the settings say %s, so a safe failover takes %s",
+			name, device.Reset, times.Watchdog, times.Fit(device.Reset).Expiry)
 	case device.Nowayout:
 		out.State = checkWarning
 		out.Detail += "; stopping debvisor-supervisor resets this host, because the watchdog has nowayout set"
 		out.Next = cmp.Or(out.Next, "remove any nowayout=1 option from the watchdog's kernel module, then reboot")
+	case !device.Known:
+		out.State = checkWarning
+		out.Next = cmp.Or(out.Next, node.UnknownWatchdog(device))
 	}
 	return out
 }

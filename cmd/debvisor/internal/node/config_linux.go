@@ -114,6 +114,8 @@ type Config struct {
 	Raft     *raftConfig     `hcl:"raft,block"`     // sets the length of the Raft log
 	Failover *failoverConfig `hcl:"failover,block"` // sets the HA timings of this host; each time that is set overrides the profile
 	Watchdog *watchdogConfig `hcl:"watchdog,block"` // enables watchdog fencing, which VMs with ha = "lease" need, together with the supervisor
+
+	file string // that was read; empty: none
 }
 
 // auditStream is somewhere where the journal is sent.
@@ -163,11 +165,16 @@ func (c *Config) raftTiming() cluster.Timing {
 // LoadConfig reads a configuration file over the defaults. Every problem
 // comes with its file, line and column, and the nearest known word.
 func LoadConfig(name string) (Config, error) {
-	c := DefaultConfig()
 	raw, err := textfile.Read(name, ConfigSizeMax)
 	if err != nil {
-		return c, fmt.Errorf("read configuration: %w", err)
+		return DefaultConfig(), fmt.Errorf("read configuration: %w", err)
 	}
+	return parseConfig(name, raw)
+}
+
+func parseConfig(name string, raw []byte) (Config, error) {
+	c := DefaultConfig()
+	c.file, _ = filepath.Abs(name) // without a working directory, the file could not have been read
 	file, diagnostics := spec.ParseSyntax(raw, name)
 	if !diagnostics.HasErrors() {
 		acceptStringAsList(file, "dns_listen")
@@ -239,6 +246,9 @@ func (c *Config) Validate() error {
 		}
 	}
 	if err := errors.Join(c.settleRunDir(), c.Watchdog.validate(), c.Seal.validate(), c.PKI.validate(), c.Raft.into(&cluster.Config{}), c.checkTimes()); err != nil {
+		return err
+	}
+	if err := c.checkPeerPort(); err != nil {
 		return err
 	}
 	if c.Watchdog != nil && c.Hypervisor == HypervisorSim {

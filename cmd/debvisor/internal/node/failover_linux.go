@@ -2,6 +2,9 @@ package node
 
 import (
 	"cmp"
+	"math"
+	"net"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,10 +22,23 @@ type failoverConfig struct {
 	Watchdog string `hcl:"watchdog,optional"` // watchdog timeout
 	Expiry   string `hcl:"expiry,optional"`   // time without a renewal until the node is declared lost; default: the safe minimum
 
-	PeerPort uint16 `hcl:"peer_port,optional"` // UDP port of the supervisor for peer leases; default: the port of listen plus one
+	PeerPort int `hcl:"peer_port,optional"` // UDP port of the supervisor for peer leases; default: the port of listen plus one
 }
 
-func (c *Config) peerPort() uint16 { return cmp.Or(c.Failover, &failoverConfig{}).PeerPort }
+// PeerPort is the configured UDP port of the supervisor; 0: the port of listen plus one.
+func (c *Config) PeerPort() uint16 {
+	return uint16(cmp.Or(c.Failover, &failoverConfig{}).PeerPort) // #nosec G115 -- Validate has checked it
+}
+
+func (c *Config) checkPeerPort() error {
+	port := cmp.Or(c.Failover, &failoverConfig{}).PeerPort
+	_, gossip, _ := net.SplitHostPort(c.Listen) // it may not be settled yet
+	if port < 0 || port > math.MaxUint16 || port == api.OverlayPort || port != 0 && strconv.Itoa(port) == gossip {
+		return api.Invalid("failover.peer_port", "invalid value %d", port).
+			Allow("1 to %d, except the port of listen and VXLAN's port %d", math.MaxUint16, api.OverlayPort)
+	}
+	return nil
+}
 
 // Times are those of failover that this node goes by, and the profile that they are of;
 // empty: they are its own.

@@ -13,6 +13,8 @@ import (
 	"github.com/debvisor/debvisor/cluster/audit"
 	"github.com/debvisor/debvisor/cluster/region"
 	"github.com/debvisor/debvisor/ha/guardian"
+	"github.com/debvisor/debvisor/ha/watchdog"
+	"github.com/debvisor/debvisor/internal/lib/peerlease/peernet"
 	alertdaemon "github.com/debvisor/debvisor/internal/service/alert/daemon"
 	appdaemon "github.com/debvisor/debvisor/internal/service/app/daemon"
 	assistantdaemon "github.com/debvisor/debvisor/internal/service/assistant/daemon"
@@ -28,6 +30,7 @@ import (
 	devicedaemon "github.com/debvisor/debvisor/internal/service/device/daemon"
 	dnsdaemon "github.com/debvisor/debvisor/internal/service/dns/daemon"
 	forwarddaemon "github.com/debvisor/debvisor/internal/service/forward/daemon"
+	hadaemon "github.com/debvisor/debvisor/internal/service/ha/daemon"
 	"github.com/debvisor/debvisor/internal/service/hardware/ceph"
 	hardwaredaemon "github.com/debvisor/debvisor/internal/service/hardware/daemon"
 	healthdaemon "github.com/debvisor/debvisor/internal/service/health/daemon"
@@ -89,6 +92,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	hardware := hardwaredaemon.New(self, simulated && !systemd)
 	cephs := n.newCeph(self)
 	shares := n.newShares(self)
+	fencing := n.newFencing(self)
 	backups := backupdaemon.New(self, backupdaemon.Config{
 		Guests: vms.Guests(), Secrets: secrets, PeerStore: recoverydaemon.PeerStore(regions), Shutdown: n.stopping,
 		ReadPeerStore: recoverydaemon.ReadPeerStore(regions),
@@ -112,7 +116,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		vms.Service(), balancer.Service(),
 		backups.Service(),
 		hardware.Service(), cephs.Service(),
-		shares.Service(),
+		shares.Service(), fencing.Service(),
 		n.ldap.Service(), n.oidc.Service(), destinationdaemon.New(self, simulated),
 		alertdaemon.New(self, alertdaemon.Config{Metrics: metrics.Series, SendToPlugin: programs.SendAlert}),
 		alertdaemon.NewBaselines(metrics.Series),
@@ -120,7 +124,8 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		auditLog.Service,
 		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report, Overlay: networks.Report, DNS: dns.Report,
 			Secrets: secrets.Report, Links: links.Report, Balance: balancer.Report, Hardware: hardware.Report, Ceph: cephs.Report,
-			AuditLog: auditLog.Report, Members: n.seenMembers, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: simulated}),
+			AuditLog: auditLog.Report, Members: n.seenMembers, Fencing: fencing.Report,
+			Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: simulated}),
 		jobdaemon.New(self, jobdaemon.Config{Runner: n.hostRunner(), Guests: n.guestCommands, Plugins: programs.Host}),
 		recoverydaemon.New(self, recoverydaemon.Config{Regions: regions, Placer: placer{}, Guests: vms.Guests(), Consoles: vms.Consoles(),
 			Secrets: secrets, CacheDir: backups.CacheDir(), OpenStore: backups.OpenStoreForPeer, CheckSecrets: secrets.CheckVM}),
@@ -130,7 +135,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		telemetrydaemon.New(self, telemetry),
 		vulndaemon.New(self, vulndaemon.Config{OpenFeed: feeds.Open, Propose: replica{n.server}.Propose,
 			Guests: func() plugins.GuestAgent { return n.machine.guests }, Simulated: simulated}),
-	}, n.independentServices(self, simulated), n.hostServices(self, simulated, cephs))
+	}, n.independentServices(self, simulated), n.hostServices(self, cephs))
 }
 
 // independentServices neither use another service, nor are used by one.
@@ -146,7 +151,7 @@ func (n *node) independentServices(self daemon.Node, simulated bool) daemon.Serv
 		licensedaemon.New(self),
 		migrationdaemon.New(self),
 		ownerdaemon.New(self),
-		peerleasedaemon.New(self, peerleasedaemon.Config{RunDir: n.config.RunDir, Port: n.config.peerPort(), Secrets: n.gossip.lastKeys}),
+		peerleasedaemon.New(self, peerleasedaemon.Config{RunDir: n.config.RunDir, Port: n.config.PeerPort(), Secrets: n.gossip.lastKeys}),
 		trashdaemon.New(self),
 	}
 }
@@ -168,15 +173,25 @@ func (n *node) newCeph(self daemon.Node) *hardwaredaemon.Ceph {
 	return hardwaredaemon.NewCeph(self, host, func() bool { return n.config.Hypervisor == HypervisorSim || n.machine.simulated() })
 }
 
+func (n *node) newFencing(self daemon.Node) *hadaemon.Daemon {
+	times, _, _ := n.config.Times() // Validate has checked them
+	return hadaemon.New(self, hadaemon.Config{Times: times, PeerSocket: filepath.Join(n.config.RunDir, peernet.SocketName),
+		Setup: n.setUpReport, Current: watchdog.Current, Propose: replica{n.server}.Propose})
+}
+
+// simulatedHost is known once the node has chosen its hypervisor.
+func (n *node) simulatedHost() bool {
+	return n.config.Hypervisor == HypervisorSim || n.config.HostRoot != "" || n.machine.simulated()
+}
+
 // hostServices are those that configure and update the host itself.
-func (n *node) hostServices(self daemon.Node, simulated bool, cephs *hardwaredaemon.Ceph) daemon.Services {
-	simulatedHost := func() bool { return simulated || n.config.HostRoot != "" || n.machine.simulated() }
+func (n *node) hostServices(self daemon.Node, cephs *hardwaredaemon.Ceph) daemon.Services {
 	return daemon.Services{
 		hostconfigdaemon.New(self, n.hostAccess()),
 		hostnetworkdaemon.New(self, n.hostAccess()),
 		updatedaemon.New(self, updatedaemon.Config{Placer: placer{}, Runner: n.hostRunner(), Propose: replica{n.server}.Propose,
-			Simulated: simulatedHost, AskCeph: cephs.AskCeph}),
-		powerdaemon.New(self, powerdaemon.Machine{Simulated: simulatedHost, SimulatedDir: filepath.Join(self.DataDir, "simulated-host"),
+			Simulated: n.simulatedHost, AskCeph: cephs.AskCeph}),
+		powerdaemon.New(self, powerdaemon.Machine{Simulated: n.simulatedHost, SimulatedDir: filepath.Join(self.DataDir, "simulated-host"),
 			Systemd: n.process.Env("NOTIFY_SOCKET") != "" && runner.HasSystemd(), Runner: n.hostRunner(),
 			SimulatedWatchdog: n.config.simulatedWatchdog(), Supervisor: n.supervisorProcess}),
 	}

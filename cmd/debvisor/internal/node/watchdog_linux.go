@@ -7,15 +7,25 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/ha/guardian"
 	"github.com/debvisor/debvisor/ha/simdog"
+	"github.com/debvisor/debvisor/ha/watchdog"
 )
 
 // watchdogConfig is what resets a host with real guests when its supervisor does
 // not answer for them any more.
 type watchdogConfig struct {
-	Device    string `hcl:"device,optional"`    // e.g. /dev/watchdog0; default: the first device
+	Device    string `hcl:"device,optional"`    // e.g. /dev/watchdog0; default: the first device that resets the host
+	Identity  string `hcl:"identity,optional"`  // choose the device by its driver, e.g. iTCO_wdt, as sysfs names it
 	Soft      bool   `hcl:"soft,optional"`      // also accept a software watchdog (softdog)
 	Simulated string `hcl:"simulated,optional"` // for labs: timeout of a simulated watchdog, e.g. "3s"; requires ends
 	Ends      string `hcl:"ends,optional"`      // for labs: control group that the simulated watchdog kills
+}
+
+// Choice says which device the block asks for. The block may be nil.
+func (c *watchdogConfig) Choice() watchdog.Config {
+	if c == nil {
+		return watchdog.Config{}
+	}
+	return watchdog.Config{Device: c.Device, Identity: c.Identity, Soft: c.Soft}
 }
 
 func (c *watchdogConfig) validate() error {
@@ -66,6 +76,7 @@ func (c *Config) SupervisorSettings() (s guardian.Settings, err error) {
 	w := c.Watchdog
 	if !c.simulatedWatchdog() {
 		s.Device, s.Soft = w.Device, w.Soft
+		s.Identity = w.Identity
 		return s, nil
 	}
 	if w == nil {

@@ -39,6 +39,7 @@ type Config struct {
 	AuditLog     func() *service.AuditLogReport       // its last measurement
 	DNS          func() *service.DNSReport            // this node's name server; may be nil
 	Forwarding   func(*service.HostReport)            // adds forwards and the cluster address; may be nil
+	Fencing      func() *service.FencingReport        // its watchdog, and what is left of the setup of HA; may be nil
 	Hardware     func() *service.HardwareReport       // its last check
 	Ceph         func() map[string]service.CephReport // its last answers
 	Members      func() []api.Member                  // as this node sees them

@@ -52,6 +52,9 @@ func (d *reporter) serveHost(ctx context.Context, _ nodecall.Caller, _ nodecall.
 	report.AuditLog = d.config.AuditLog()
 	report.Stores = d.storeUsage(ctx)
 	report.LocalStores = d.localStores()
+	if d.config.Fencing != nil {
+		report.Fencing = d.config.Fencing()
+	}
 	report.Hardware = d.config.Hardware()
 	report.Ceph = d.config.Ceph()
 	report.Overlay = d.config.Overlay()

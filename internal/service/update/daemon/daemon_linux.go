@@ -48,7 +48,7 @@ type updates struct {
 func New(node daemon.Node, config Config) daemon.Service {
 	d := &updates{node: node}
 	d.leader = rolling.Config{Placer: config.Placer, Leader: d.leaderName, Silent: d.silent, NetworkProblems: d.networkProblems,
-		StartProblem: d.startProblem, AskCeph: config.AskCeph}
+		StartProblem: d.startProblem, SetUpPending: d.setUpPending, AskCeph: config.AskCeph}
 	loop := func(ctx context.Context) error {
 		return host.Config{Node: node.Name, State: node.Cluster.State(), System: system(node, config), Log: node.Logger.Named("update"),
 			Propose: config.Propose, CatchUp: node.CatchUp, Unmanaged: d.unmanaged}.Run(ctx)
@@ -119,6 +119,13 @@ func (d *updates) networkProblems(ctx context.Context, view *fsm.View) map[strin
 		}
 	}
 	return problems
+}
+
+func (d *updates) setUpPending(ctx context.Context, view *fsm.View, node string) string {
+	if report := d.node.API().Evidence(ctx, view).Hosts[node].Fencing; report != nil {
+		return report.Pending
+	}
+	return "answer"
 }
 
 func (d *updates) unmanaged(ctx context.Context) (names []string, err error) {

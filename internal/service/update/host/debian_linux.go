@@ -22,6 +22,7 @@ const (
 	commandPrefix = "update-"
 	aptTimeout    = 3 * time.Hour
 	rebootTimeout = 5 * time.Minute // of the command that begins it
+	setUpTimeout  = 15 * time.Minute
 	checkTimeout  = 5 * time.Minute
 	checkPause    = 5 * time.Second
 	logBytesMax   = 4 << 20 // of one command
@@ -60,12 +61,31 @@ func (d *Debian) Do(ctx context.Context, work Work) error {
 		}
 		return d.failure(work, result, "", err)
 	}
+	if work.Args.Scope == api.UpdateScopeHA {
+		return d.setUpHA(ctx, work)
+	}
 	result, tail, err := d.run(ctx, work, 0, aptTimeout, aptScript, "apt.sh", work.Phase)
 	d.inputs = ""
 	if err := d.failure(work, result, aptError(tail), err); err != nil || work.Phase != api.UpdateDownload {
 		return err
 	}
 	return d.checkBootSpace(ctx)
+}
+
+// setUpHA restarts this agent. The next one gets the result.
+func (d *Debian) setUpHA(ctx context.Context, work Work) error {
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	result, tail, err := d.run(ctx, work, 0, setUpTimeout, `exec "$0" local setup-ha`, program)
+	if err != nil {
+		return fmt.Errorf("the setup of HA failed: %w", err)
+	}
+	if result.TimedOut || result.Exit != 0 {
+		return fmt.Errorf("the setup of HA failed (see %s on the host): %s", d.logFile(work), strings.Join(strings.Fields(tail), " "))
+	}
+	return nil
 }
 
 // check repeats the user's command, because services need time after a reboot. Its output may hold secrets, and stays on the host.

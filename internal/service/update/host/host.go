@@ -138,6 +138,10 @@ func (l *loop) work(ctx context.Context, u *api.NodeUpdate) error {
 	if reason := l.System.Status(ctx).Unsupported; reason != "" {
 		return errors.New(reason)
 	}
+	setsUpHA := args.Scope == api.UpdateScopeHA
+	if setsUpHA && u.Phase == api.UpdateDownload && fsm.RunsLeasedVMs(l.State.Read(), l.Node) {
+		return nil // the leader drains the node first
+	}
 	l.Log.Info("updating this host", "phase", u.Phase, "task", u.Task)
 	beforeReboot := u.Phase == api.UpdateReboot || u.Phase == api.UpdateDownload && args.Reboot != api.RebootNever
 	if beforeReboot && args.Unmovable != api.UnmovableShutdown {
@@ -148,7 +152,7 @@ func (l *loop) work(ctx context.Context, u *api.NodeUpdate) error {
 	if err := l.System.Do(ctx, Work{Phase: u.Phase, Step: u.Step, Args: args, Wanted: func() bool { return l.wanted(u) }}); err != nil {
 		return err
 	}
-	if reason := l.System.Status(ctx).Error; reason != "" && u.Phase != api.UpdateReboot {
+	if reason := l.System.Status(ctx).Error; reason != "" && u.Phase != api.UpdateReboot && !setsUpHA {
 		return errors.New(reason)
 	}
 	return nil

@@ -71,6 +71,7 @@ func (s Simulated) Do(ctx context.Context, work Work) error {
 		panic("simulated bug")
 	case s.has("fail-" + work.Phase), work.Phase == api.UpdateCheck && failingCheck.MatchString(work.Args.Check):
 		return fmt.Errorf("the simulated %s failed", work.Phase)
+	case work.Args.Scope == api.UpdateScopeHA:
 	case work.Phase == api.UpdateDownload:
 		state.ListsAt = time.Now()
 	case work.Phase == api.UpdateUpgrade && !state.Upgraded:

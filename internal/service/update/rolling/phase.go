@@ -97,6 +97,23 @@ func (t *turn) waitForHost(text string) Step {
 	return t.wait(hostTimeout, text)
 }
 
+func (t *turn) setsUpHA() bool { return t.args.Scope == api.UpdateScopeHA }
+
+func (t *turn) waitForWork(onPackages string) Step {
+	if t.setsUpHA() {
+		return t.waitForHost("setting up HA")
+	}
+	return t.waitForHost(onPackages)
+}
+
+// needsDrain reports whether the host has work left that no VM may be there for.
+func (t *turn) needsDrain(ctx context.Context) bool {
+	if t.setsUpHA() {
+		return fsm.RunsLeasedVMs(t.view, t.node.Name) && t.SetUpPending(ctx, t.view, t.node.Name) != ""
+	}
+	return statusOf(t.view, t.node.Name).Pending > 0 || needsReboot(t.view, t.args, t.node.Name)
+}
+
 // ifSafe takes a step once the other voters have just proven that they form a quorum.
 func (t *turn) ifSafe(ctx context.Context, step Step) Step {
 	if reason := unavailable(t.view, t.node, t.args, t.Silent(ctx, t.view, t.node.Name)...); reason != "" {
@@ -109,7 +126,7 @@ func (t *turn) ifSafe(ctx context.Context, step Step) Step {
 // waitForCeph reports whether Ceph still needs the node. Apply cannot ask, so the leader does that before each step that may
 // stop a daemon. ifSafe reports an unreachable node.
 func (t *turn) waitForCeph(ctx context.Context) (step Step, waits bool) {
-	if !fsm.NodeReachable(t.node, nil) {
+	if !fsm.NodeReachable(t.node, nil) || t.setsUpHA() {
 		return Step{}, false
 	}
 	verdict := t.AskCeph(ctx, t.node.Name)
@@ -143,9 +160,9 @@ func (t *turn) begin(ctx context.Context) Step {
 
 func (t *turn) download(ctx context.Context) Step {
 	if !t.u.HostDone {
-		return t.waitForHost("downloading packages")
+		return t.waitForWork("downloading packages")
 	}
-	if statusOf(t.view, t.node.Name).Pending == 0 && !needsReboot(t.view, t.args, t.node.Name) {
+	if !t.needsDrain(ctx) {
 		return t.enter(api.UpdateVerify)
 	}
 	if waiting, waits := t.waitForCeph(ctx); waits {
@@ -208,7 +225,7 @@ func (t *turn) shutdown(ctx context.Context) Step {
 func (t *turn) upgrade(ctx context.Context) Step {
 	switch {
 	case !t.u.HostDone:
-		return t.waitForHost("installing packages")
+		return t.waitForWork("installing packages")
 	case needsReboot(t.view, t.args, t.node.Name):
 		return t.ifStoppable(ctx, t.enter(api.UpdateReboot))
 	}
@@ -258,6 +275,11 @@ func (t *turn) verify(ctx context.Context) Step {
 	if !fsm.NodeReachable(t.node, t.Silent(ctx, t.view, t.node.Name)) {
 		return t.wait(t.limit(healthTimeout), "waiting for the node to rejoin")
 	}
+	if t.setsUpHA() {
+		if pending := t.SetUpPending(ctx, t.view, t.node.Name); pending != "" {
+			return t.wait(t.limit(quorumTimeout), "waiting for the setup to take effect; the host has yet to "+pending)
+		}
+	}
 	problems := t.problems(ctx)
 	for _, key := range slices.Sorted(maps.Keys(problems)) {
 		if !slices.Contains(t.u.Problems, key) {
@@ -266,7 +288,7 @@ func (t *turn) verify(ctx context.Context) Step {
 	}
 	settling := t.now.Sub(t.u.PhaseAt) < settleTime || t.now.Sub(t.node.RegisteredAt) < settleTime
 	switch {
-	case settling && t.u.Cordoned && !statusOf(t.view, t.node.Name).Simulated:
+	case settling && (t.u.Cordoned || t.setsUpHA()) && !statusOf(t.view, t.node.Name).Simulated:
 		return t.wait(t.limit(healthTimeout)+settleTime, "waiting for the node to stay healthy")
 	case t.args.Check != "":
 		return t.enter(api.UpdateCheck)

@@ -32,7 +32,10 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 		simulated = simulated || status.Simulated
 		entry := api.NodeUpdatePlan{Node: node.Name, Leader: node.Name == c.Leader(), Pending: status.Pending,
 			Reboot: plannedReboot(view, args, node.Name)}
-		guests := c.survey(view, node.Name, now)
+		var guests guests
+		if args.Scope != api.UpdateScopeHA || fsm.RunsLeasedVMs(view, node.Name) {
+			guests = c.survey(view, node.Name, now)
+		}
 		if resumed != "" {
 			guests.ignorePlacement(view)
 		}

@@ -29,6 +29,8 @@ type Config struct {
 	NetworkProblems func(ctx context.Context, view *fsm.View) map[string]string
 	// StartProblem asks a node why its running VM could not start again; empty: it could. It may be nil.
 	StartProblem func(ctx context.Context, node, vmID string) string
+	// SetUpPending says what is left of the setup of HA on a node; empty: nothing.
+	SetUpPending func(ctx context.Context, view *fsm.View, node string) string
 	// AskCeph asks about the Ceph daemons of a node.
 	AskCeph func(ctx context.Context, node string) service.CephVerdict
 }
@@ -65,6 +67,9 @@ func (c Config) Next(ctx context.Context, view *fsm.View, now, resumed time.Time
 		} else if t.u == nil {
 			t.node, t.u = node, u
 		}
+	}
+	if t.u == nil && t.setsUpHA() {
+		return Step{Done: true, Percent: 100, Text: fmt.Sprintf("%d set up", done)}
 	}
 	if t.u == nil {
 		return Step{Done: true, Percent: 100, Text: fmt.Sprintf("%d updated, %d rebooted", done, rebooted)}

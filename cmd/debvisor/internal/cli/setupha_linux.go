@@ -1,0 +1,211 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/zclconf/go-cty/cty"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
+	"github.com/debvisor/debvisor/ha/supervise"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/lib/hcledit"
+	"github.com/debvisor/debvisor/internal/lib/peerlease/peernet"
+	"github.com/debvisor/debvisor/plugins"
+	hostrunner "github.com/debvisor/debvisor/plugins/runner"
+)
+
+const systemctlTimeout = 5 * time.Minute
+
+// hostSetup changes the configuration of this host, and restarts its services.
+type hostSetup struct {
+	*app
+	file   string
+	config node.Config
+	ha     node.HASetup
+	units  bool // the packaged units run this node
+}
+
+// newHostSetup reads a configuration file that need not exist. dataDir, if set, is where the node is.
+func (a *app) newHostSetup(file, dataDir string, witness bool) (s *hostSetup, err error) {
+	s = &hostSetup{app: a, config: node.DefaultConfig()}
+	if s.file, err = filepath.Abs(cmp.Or(file, configDefault)); err != nil {
+		return nil, err
+	}
+	if fileExists(s.file) {
+		if s.config, err = node.LoadConfig(s.file); err != nil {
+			return nil, &usageError{err: fileError{err}}
+		}
+	}
+	if dir, _ := filepath.Abs(dataDir); dataDir != "" && dir != filepath.Clean(s.config.DataDir) {
+		return nil, api.Invalid("data-dir", "is %s, but the services would use %s", dir, s.config.DataDir).
+			Do("set data_dir in %s, or name another file with --config", s.file)
+	}
+	s.config.Witness = s.config.Witness || witness
+	for _, settle := range []func() error{s.config.SettlePlace, s.config.Validate, s.config.SettleAccel} {
+		if err := settle(); err != nil {
+			return nil, err
+		}
+	}
+	s.ha = s.config.PlanHA()
+	s.units = s.file == configDefault && hostrunner.HasSystemd()
+	return s, nil
+}
+
+// apply writes the settings. It restarts both units in one job, so that the agent knows that it will return.
+func (s *hostSetup) apply(ctx context.Context) error {
+	if len(s.ha.Settings) > 0 {
+		if err := node.EditConfig(s.file, s.ha.Settings...); err != nil {
+			return err
+		}
+		s.notef("updated %s", s.file)
+	}
+	if !s.units {
+		s.notef("start or restart both services, in this order:\n  %s\n  %s", cmdline.New("supervisor --config %s", s.file),
+			cmdline.New("agent --config %s", s.file))
+		return nil
+	}
+	for _, verb := range []string{"enable", "restart"} {
+		if _, err := plugins.RunProgram(ctx, systemctlTimeout, nil, "systemctl", verb, supervisorProgram, "debvisor"); err != nil {
+			return fmt.Errorf("%s the services: %w", verb, err)
+		}
+	}
+	s.notef("started %s and debvisor", supervisorProgram)
+	return nil
+}
+
+// report says what the host does. lead is "will" or "is set up to".
+func (s *hostSetup) report(lead string) {
+	s.notef("this host %s %s", lead, s.ha.Action())
+	if s.ha.Warning != "" {
+		s.notef("warning: %s", s.ha.Warning)
+	}
+}
+
+func (l *local) setUpHACommand() *cobra.Command {
+	var plan bool
+	cmd := &cobra.Command{
+		Use: "setup-ha", Short: "Set up this host for HA",
+		Long: `Finds this host's watchdog, writes it and the fastest safe timing to the agent's
+configuration, and restarts the supervisor and the agent. Settings that work are
+kept. A witness, or a host without a watchdog, only takes part in peer leases.
+
+VMs keep running. A host that already runs VMs with ha = "lease" must be drained
+first. Set up one host at a time, or all with "debvisor cluster setup-ha".`,
+		Example: "  debvisor local setup-ha --plan\n  debvisor local setup-ha", Args: exactly(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var dataDir string
+			if cmd.Flags().Changed("data-dir") {
+				dataDir = l.flags.DataDir
+			}
+			s, err := l.newHostSetup(l.file, dataDir, false)
+			if err != nil {
+				return err
+			}
+			return s.setUpLater(cmd.Context(), plan)
+		},
+	}
+	cmd.Flags().BoolVar(&plan, "plan", false, "show what would change, and change nothing")
+	return cmd
+}
+
+func (s *hostSetup) setUpLater(ctx context.Context, plan bool) error {
+	if !fileExists(cluster.CAFile(s.config.DataDir)) {
+		return api.Errorf(api.CodeNotFound, "there is no node in %s, or you are not root", s.config.DataDir).
+			Do("for a new node, add --ha to debvisor init or debvisor join")
+	}
+	guests, _, err := supervise.Guarded(s.config.RunDir)
+	if err != nil {
+		return err
+	}
+	current := len(s.ha.Settings) == 0 && fileExists(filepath.Join(s.config.RunDir, peernet.SocketName))
+	switch {
+	case len(guests) > 0 && current:
+		s.report("is already set up to")
+		return nil
+	case len(guests) > 0:
+		return api.Errorf(api.CodeConflict, "a restart of the supervisor would kill the VMs and disk operations under this host's lease (%d)",
+			len(guests)).Do("first run: debvisor node drain NODE")
+	case plan:
+		s.report("would")
+		return nil
+	}
+	if err := s.apply(ctx); err != nil {
+		return err
+	}
+	s.report("is set up to")
+	return nil
+}
+
+// setupFlags are the settings of the host that init and join offer.
+type setupFlags struct {
+	ha           bool
+	hostCommands bool
+	file         string
+	setup        *hostSetup // nil: nothing was chosen
+}
+
+func (f *setupFlags) flags(cmd *cobra.Command, ha string) {
+	const otherwise = " (default: ask on a terminal, otherwise no)"
+	cmd.Flags().BoolVar(&f.ha, "ha", false, ha+otherwise)
+	cmd.Flags().BoolVar(&f.hostCommands, "host-commands", false,
+		"let the cluster's administrators update this host and run commands on it as root"+otherwise)
+	cmd.Flags().StringVar(&f.file, "config", "", "configuration file that --ha and --host-commands change (default "+configDefault+")")
+	_ = cmd.MarkFlagFilename("config", "hcl")
+}
+
+// offer asks for what the flags have left open, and finds mistakes before the node is created.
+func (f *setupFlags) offer(a *app, cmd *cobra.Command, p *placeFlags, start bool) (err error) {
+	chosen := f.ha || f.hostCommands
+	if chosen && start {
+		return usage(cmd, "--start runs the agent without its configuration file; omit it with --ha or --host-commands")
+	}
+	if !chosen && (start || !a.asking || a.structured()) {
+		return nil
+	}
+	s, err := a.newHostSetup(f.file, p.dataDir, p.witness)
+	if err != nil && chosen {
+		return err
+	}
+	if err != nil {
+		return nil //nolint:nilerr // there is nothing to offer
+	}
+	asking := s.units && a.asking && !a.structured()
+	if asking && !cmd.Flags().Changed("ha") && (s.ha.Watchdog != "" || p.witness) {
+		if f.ha, err = a.confirm("Set up high availability? This host would "+s.ha.Action()+".", false); err != nil {
+			return err
+		}
+	}
+	if asking && !cmd.Flags().Changed("host-commands") && !s.config.HostCommands {
+		const question = "Let the cluster's administrators update this host, and run commands on it as root?"
+		if f.hostCommands, err = a.confirm(question, false); err != nil {
+			return err
+		}
+	}
+	f.setup = s
+	return nil
+}
+
+// finish changes the host once its node exists.
+func (f *setupFlags) finish(ctx context.Context) error {
+	if f.hostCommands {
+		if err := node.EditConfig(f.setup.file, hcledit.Setting{Name: "host_commands", Value: cty.True}); err != nil {
+			return fmt.Errorf("the node was created, but host commands are still off: %w", err)
+		}
+		f.setup.notef("set host_commands = true in %s", f.setup.file)
+	}
+	if !f.ha {
+		return nil
+	}
+	if err := f.setup.apply(ctx); err != nil {
+		return fmt.Errorf("the node was created, but HA is not set up: %w; fix that, and run: debvisor local setup-ha", err)
+	}
+	f.setup.report("is set up to")
+	return nil
+}

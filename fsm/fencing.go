@@ -1,0 +1,74 @@
+package fsm
+
+import (
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// WatchdogCorrection is the body of node.correct_watchdog.
+type WatchdogCorrection struct {
+	Node   string        `json:"node"`
+	Epoch  uint64        `json:"epoch"`
+	Reset  time.Duration `json:"reset_ns,omitzero"`  // after the last pet
+	Expiry time.Duration `json:"expiry_ns,omitzero"` // that is safe with that reset
+	// Problem, if set, says that the device never resets the host. The times then stay as they are.
+	Problem string `json:"problem,omitzero"`
+}
+
+// CorrectWatchdog records that a watchdog is worse than its node has registered. Unlike a new epoch, it spares the node's guests.
+// It can only make the leader wait longer, so a late one does no harm.
+var CorrectWatchdog = transition("node.correct_watchdog", Nodes, func(tx *Tx, in WatchdogCorrection) (*api.Node, *api.Error) {
+	if in.Problem != "" {
+		return demoteNode(tx, NodeDemote{Node: in.Node, Epoch: in.Epoch, Reason: in.Problem})
+	}
+	have, err := liveNode(tx, in.Node, in.Epoch)
+	if err != nil {
+		return nil, err
+	}
+	times := TimesOf(have)
+	if in.Expiry <= times.Expiry {
+		return nil, api.Errorf(api.CodeConflict, "already has an expiry of %s", times.Expiry).On(api.KindNode, in.Node)
+	}
+	n := *have
+	n.Failover = api.FailoverTimes{Renew: times.Renew, Lease: times.Lease, Watchdog: in.Reset, Expiry: in.Expiry,
+		Warning: have.Failover.Warning}
+	if err := TimesOf(&n).Check(); err != nil {
+		return nil, api.Invalid("expiry_ns", "is not safe: %v", err).On(api.KindNode, in.Node)
+	}
+	return Nodes.put(tx, n), nil
+}).forAgents().from(Version6)
+
+// HASetup is the body of cluster.setup_ha.
+type HASetup struct {
+	Task string         `json:"task"`
+	Args api.UpdateArgs `json:"args"` // without nodes, there is no task
+}
+
+// SetUpHA turns peer leases on, and starts the update that sets up fencing on the hosts.
+var SetUpHA = effect("cluster.setup_ha", func(tx *Tx, in HASetup) *api.Error {
+	if config := settings(tx); !config.PeerLeases {
+		config.PeerLeases = true
+		Configs.put(tx, config)
+	}
+	if len(in.Args.Nodes) == 0 {
+		return nil
+	}
+	_, err := submitTask(tx, TaskSubmit{Name: in.Task, Verb: api.TaskUpdate, Args: encodeArgs(in.Args)})
+	return err
+}).forUsers().from(Version6)
+
+// RunsLeasedVMs reports whether a restart of the node's supervisor would kill a guest.
+func RunsLeasedVMs(r Reader, node string) bool {
+	for i := range Instances.By(r, "owner", node) {
+		if i.Guard == api.HALease && i.State != api.InstanceStopped {
+			return true
+		}
+	}
+	for i := range Instances.By(r, "arriving", node) {
+		if i.Migration.Guard == api.HALease {
+			return true
+		}
+	}
+	return false
+}

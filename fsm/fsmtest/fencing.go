@@ -1,0 +1,23 @@
+package fsmtest
+
+import (
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+func (g *Generator) correctWatchdog() fsm.Entry {
+	in := fsm.WatchdogCorrection{Reset: 6 * time.Second, Expiry: pick[time.Duration](g, 9, 12, 30) * time.Second}
+	in.Problem = pick(g, "", "", "it only warns")
+	in.Node, in.Epoch = g.liveNode()
+	return fsm.CorrectWatchdog.Entry(in)
+}
+
+func (g *Generator) setUpHA() fsm.Entry {
+	in := fsm.HASetup{Task: pick(g, "setup-1", "setup-2"), Args: api.UpdateArgs{Scope: api.UpdateScopeHA, Reboot: api.RebootNever}}
+	if g.chance(2) {
+		in.Args.Nodes = []string{g.node()}
+	}
+	return fsm.SetUpHA.Entry(in)
+}
