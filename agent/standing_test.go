@@ -3,7 +3,6 @@
 package agent_test
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -50,9 +49,9 @@ func TestOtherTimesCountOnceNoGuestIsLeft(t *testing.T) {
 	}
 }
 
-// TestAWatchdogThatBitesTooLateEndsTheClass: the supervisor was started again, and found
+// TestAWatchdogThatBitesLaterLengthensTheExpiry: the supervisor was started again, and found
 // another watchdog than the one that this epoch rests on.
-func TestAWatchdogThatBitesTooLateEndsTheClass(t *testing.T) {
+func TestAWatchdogThatBitesLaterLengthensTheExpiry(t *testing.T) {
 	t.Parallel()
 	s := supervisedOne(t)
 	s.start()
@@ -66,10 +65,10 @@ func TestAWatchdogThatBitesTooLateEndsTheClass(t *testing.T) {
 	s.supervise()
 	s.until("it registers anew", func(v *fsm.View) bool {
 		n := fsm.Nodes.Get(v, s.name)
-		return n.Epoch > epoch && n.Lease == api.NodeLive && n.Class() == api.HostClassD
+		return n.Epoch > epoch && n.Lease == api.NodeLive && n.Failover.Watchdog == 10*time.Second
 	})
 	n := s.registered()
-	if !strings.Contains(n.HostClassText, "10s, which is too late") || n.Failover.Watchdog != 10*time.Second {
+	if n.Class() != api.HostClassB || n.Failover.Expiry != 15810*time.Millisecond {
 		t.Errorf("got %+v, %q", n.Failover, n.HostClassText)
 	}
 	if row := s.instance(id); row.Owner != "" {

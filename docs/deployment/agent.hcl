@@ -1,6 +1,7 @@
 # /etc/debvisor/agent.hcl: the configuration of one node's agent. Every setting is
 # optional. The values shown are defaults, or examples where there is no default.
 # Flags with the same name take precedence; see debvisor agent --help.
+# After a change, run: debvisor agent --check && systemctl restart debvisor
 
 data_dir   = "/var/lib/debvisor" # created by debvisor init or debvisor join; at most 81 bytes
 hypervisor = "auto"              # libvirt if it is installed, otherwise sim
@@ -100,10 +101,10 @@ log_format = "text"              # or json
 
 # High availability (HA) restarts VMs elsewhere if this host fails. It needs a watchdog
 # and debvisor-supervisor.service. It is unproven on real hardware, so test it by
-# cutting the power before you rely on it.
+# cutting the power before you rely on it. "debvisor local setup-ha" writes these two blocks.
 # watchdog {
-#   device = "/dev/watchdog0" # default: the host's first watchdog
-#   soft   = false            # true also accepts a software watchdog
+#   identity = "iTCO_wdt" # its driver; default: the first watchdog that resets the host
+#   soft     = false      # true also accepts a software watchdog
 # }
 
 # How soon this host counts as failed, and how long its HA VMs keep running when it is cut off

@@ -97,6 +97,17 @@ func TestARestartedAgentDoesNotRunAptAgain(t *testing.T) {
 	}
 }
 
+func TestTheSetupOfHAOutlastsTheRestartOfItsAgent(t *testing.T) {
+	r := &recorder{exit: 4, output: "error: the watchdog is busy\n"}
+	work := host.Work{Phase: api.UpdateDownload, Step: 7, Args: api.UpdateArgs{Scope: api.UpdateScopeHA}}
+	for range 2 {
+		d := &host.Debian{LogDir: t.TempDir(), Runner: r}
+		if err := d.Do(t.Context(), work); err == nil || !strings.Contains(err.Error(), "the watchdog is busy") || r.starts != 1 {
+			t.Errorf("got %v after %d starts", err, r.starts)
+		}
+	}
+}
+
 func TestFailuresRevealNoCredential(t *testing.T) {
 	d := &host.Debian{LogDir: t.TempDir(), Runner: &recorder{exit: 100, output: "E: Failed to fetch https://u:canary@mirror/canary/x  401\n"}}
 	for _, phase := range []string{api.UpdateDownload, api.UpdateCheck} {

@@ -1,0 +1,68 @@
+package fsm_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// newLeased runs a VM under the lease of node1, which has the default timing.
+func newLeased(t *testing.T) *guarded {
+	g := newOnNFS(t, nil)
+	g.do(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: nodeID(1), PrevEpoch: g.epochs["node1"], Address: "a:1", HostClass: api.HostClassB,
+		ClusterVersion: fsm.VersionMax}))
+	g.epochs["node1"]++
+	g.mustAssign(1)
+	return g
+}
+
+func TestACorrectedWatchdogOnlyMakesTheLeaderWaitLonger(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		in     fsm.WatchdogCorrection
+		age    uint64 // of its epoch
+		expiry time.Duration
+		class  string
+	}{
+		"a longer expiry":  {fsm.WatchdogCorrection{Reset: 6 * time.Second, Expiry: 12 * time.Second}, 0, 12 * time.Second, api.HostClassB},
+		"an unsafe expiry": {fsm.WatchdogCorrection{Reset: 6 * time.Second, Expiry: 11 * time.Second}, 0, 9 * time.Second, api.HostClassB},
+		"a shorter expiry": {fsm.WatchdogCorrection{Reset: time.Second, Expiry: 8 * time.Second}, 0, 9 * time.Second, api.HostClassB},
+		"an earlier epoch": {fsm.WatchdogCorrection{Reset: 6 * time.Second, Expiry: 12 * time.Second}, 1, 9 * time.Second, api.HostClassB},
+		"it never resets":  {fsm.WatchdogCorrection{Problem: "it only raises an alarm"}, 0, 9 * time.Second, api.HostClassD},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newLeased(t)
+			before := g.row()
+			c.in.Node = "node1"
+			c.in.Epoch = g.epochs["node1"] - c.age
+			g.propose(fsm.CorrectWatchdog.Entry(c.in))
+			n := fsm.Nodes.Get(g.f.Read(), "node1")
+			if got := fsm.TimesOf(n).Expiry; got != c.expiry || n.Class() != c.class || n.Epoch != g.epochs["node1"] {
+				t.Errorf("got the expiry %s, class %s and epoch %d", got, n.Class(), n.Epoch)
+			}
+			if after := g.row(); after.Modified != before.Modified || !fsm.RunsLeasedVMs(g.f.Read(), "node1") {
+				t.Errorf("the VM was changed to %+v", after)
+			}
+		})
+	}
+}
+
+func TestTheSetupOfHAChangesEverythingOrNothing(t *testing.T) {
+	t.Parallel()
+	g := newLeased(t)
+	setUp := func(nodes ...string) *api.Error {
+		args := api.UpdateArgs{Nodes: nodes, Scope: api.UpdateScopeHA, Reboot: api.RebootNever}
+		return g.propose(fsm.SetUpHA.Entry(fsm.HASetup{Task: "setup", Args: args})).Err
+	}
+	if err := setUp("node9"); err == nil || fsm.Settings(g.f.Read()).PeerLeases {
+		t.Fatalf("with an unknown node: %v", err)
+	}
+	if err := setUp(); err != nil || !fsm.Settings(g.f.Read()).PeerLeases || fsm.LastUpdate(g.f.Read()) != nil {
+		t.Fatalf("without nodes: %v", err)
+	}
+	if err := setUp("node2"); err != nil || fsm.ActiveUpdate(g.f.Read(), "node2") == nil || fsm.ActiveUpdate(g.f.Read(), "node1") != nil {
+		t.Fatalf("with one node: %v", err)
+	}
+}
