@@ -85,7 +85,10 @@ func (b *boarded) answer(power func(args api.BoardArgs) string) (answered int) {
 		if t.Node != "node1" {
 			b.tb.Fatalf("%s is to ask the board of node2", t.Node)
 		}
-		if said := power(args); said != "" {
+		if t.Cancel {
+			b.do(fsm.FinishTask.Entry(fsm.TaskReport{Name: t.Name, Node: t.Node, Epoch: t.Epoch, Attempt: t.Attempt,
+				State: api.TaskCancelled}))
+		} else if said := power(args); said != "" {
 			answered++
 			b.asked = append(b.asked, args.Action)
 			b.do(fsm.FinishTask.Entry(fsm.TaskReport{Name: t.Name, Node: t.Node, Epoch: t.Epoch, Attempt: t.Attempt, State: api.TaskDone,
@@ -307,4 +310,19 @@ func TestAControllerWithoutTheBMCServiceSaysSo(t *testing.T) {
 			t.Errorf("with %d services, the log is %q", len(services), &logged)
 		}
 	}
+}
+
+// TestFencingDoesNotWaitForAQueryOfTheBMC: the query may be waiting for a slow answer, or for its next attempt.
+func TestFencingDoesNotWaitForAQueryOfTheBMC(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBoarded(t, nil)
+		defer b.stop()
+		b.during(2*timing.Default.Expiry, func(args api.BoardArgs) string {
+			return map[string]string{api.BoardFence: api.PowerOff}[args.Action]
+		})
+		if owner := b.owner("web"); owner != "node1" || len(b.asked) != 1 {
+			t.Errorf("web is on %q; asked %q", owner, b.asked)
+		}
+	})
 }

@@ -114,6 +114,9 @@ func concernsVMs(view *fsm.View, node string) bool {
 func (c loop) askBoard(ctx context.Context, view *fsm.View, node string, args api.BoardArgs) {
 	last, said := lastAsked(view, node)
 	if last != nil && !last.Ended() {
+		if said.Action == api.BoardWatch && args.Action == api.BoardFence {
+			c.replaceQuery(ctx, view, last, args)
+		}
 		return
 	}
 	off := last != nil && last.Board != nil && last.Board.Power == api.PowerOff
@@ -132,6 +135,13 @@ func (c loop) askBoard(ctx context.Context, view *fsm.View, node string, args ap
 		}
 	}
 	c.submitBoard(ctx, view, node, args)
+}
+
+// replaceQuery fences without waiting for a query that is slow, or waiting for a retry. A node's power tasks run one at a time.
+func (c loop) replaceQuery(ctx context.Context, view *fsm.View, query *api.Task, fence api.BoardArgs) {
+	if _, err := c.Propose(ctx, fsm.CancelTask.Entry(fsm.TaskName{Name: query.Name})); err == nil {
+		c.submitBoard(ctx, view, query.Object, fence)
+	}
 }
 
 // lastAsked is the newest task that asked the board because the node was silent.
