@@ -72,7 +72,8 @@ func askingWith(t *testing.T, configure func(*agent.Config), action string, twis
 	h := hosts["node1"]
 	h.change = configure
 	h.start()
-	l.must(t, fsm.RegisterNode.Entry(fsm.NodeRegister{ID: hosts["node2"].id, Address: "127.0.0.1:1"}))
+	l.must(t, fsm.RegisterNode.Entry(fsm.NodeRegister{ID: hosts["node2"].id, Address: "127.0.0.1:1", ClusterVersion: fsm.VersionMax}))
+	l.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
 	l.must(t, fsm.ReportNode.Entry(fsm.NodeReport{Node: "node2", Epoch: 1, Hypervisor: api.HypervisorInfo{MachineUUID: machineUUID}}))
 	l.must(t, fsm.StoreSecret.Entry(fsm.SecretStore{Tenant: api.DefaultTenant, Name: "board", SizeBytes: 1, Ciphertext: []byte("c"), DataKey: []byte("d"), KeyID: "k"}))
 	put(h, fsm.Boards.Put, api.Board{Meta: api.Meta{Name: "node2"}, Driver: api.BoardRedfish, Address: "10.9.0.2", User: "ops", Secret: "board"})

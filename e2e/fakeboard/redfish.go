@@ -99,6 +99,10 @@ type Redfish struct {
 	uuid    string
 	strange http.HandlerFunc
 
+	system   string // its ID
+	delay    time.Duration
+	requests []string
+
 	environmentWatts, powerWatts any // nil: JSON null
 }
 
@@ -112,7 +116,7 @@ func StartRedfishAt(t testing.TB, ip string, m *Machine) *Redfish {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &Redfish{Machine: m, uuid: UUID}
+	b := &Redfish{Machine: m, uuid: UUID, system: "1"}
 	b.Server = &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(b.serve), ReadHeaderTimeout: time.Minute}}
 	b.StartTLS()
 	t.Cleanup(b.Close)
@@ -133,6 +137,9 @@ type inMemory struct{ b *Redfish }
 func (m inMemory) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	m.b.serve(w, r)
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
 	return w.Result(), nil
 }
 
@@ -162,8 +169,49 @@ func (b *Redfish) Answer(strange http.HandlerFunc) {
 	b.strange = strange
 }
 
-func (b *Redfish) serve(w http.ResponseWriter, r *http.Request) {
+// Delay makes each request take that long before it has any effect.
+func (b *Redfish) Delay(delay time.Duration) {
 	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.delay = delay
+}
+
+// Rename gives the system another ID, and so another path.
+func (b *Redfish) Rename(id string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.system = id
+}
+
+// Requests returns the methods of the requests since the last call, separated by spaces.
+func (b *Redfish) Requests() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	methods := strings.Join(b.requests, " ")
+	b.requests = nil
+	return methods
+}
+
+// admit records and delays a request. It reports whether the client is still waiting.
+func (b *Redfish) admit(r *http.Request) bool {
+	b.mu.Lock()
+	b.requests = append(b.requests, r.Method)
+	delay := b.delay
+	b.mu.Unlock()
+	select {
+	case <-time.After(delay):
+		return true
+	case <-r.Context().Done():
+		return false
+	}
+}
+
+func (b *Redfish) serve(w http.ResponseWriter, r *http.Request) {
+	if !b.admit(r) {
+		return
+	}
+	b.mu.Lock()
+	id := b.system
 	strange, uuid, environment, power := b.strange, b.uuid, b.environmentWatts, b.powerWatts
 	b.mu.Unlock()
 	if strange != nil {
@@ -175,16 +223,18 @@ func (b *Redfish) serve(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusUnauthorized)
 		return
 	}
+	system := "/redfish/v1/Systems/" + id
 	switch r.Method + " " + r.URL.Path {
 	case "GET /redfish/v1/":
 		answer(w, map[string]any{"@odata.type": "#ServiceRoot.v1_15_0.ServiceRoot", "Id": "RootService", "RedfishVersion": "1.15.0", "Systems": at("/redfish/v1/Systems")})
 	case "GET /redfish/v1/Systems":
-		answer(w, map[string]any{"@odata.type": "#ComputerSystemCollection.ComputerSystemCollection", "Members@odata.count": 1, "Members": []any{at("/redfish/v1/Systems/1")}})
-	case "GET /redfish/v1/Systems/1":
-		answer(w, map[string]any{"@odata.type": "#ComputerSystem.v1_20_0.ComputerSystem", "@odata.id": "/redfish/v1/Systems/1", "Id": "1", "UUID": uuid,
+		answer(w, map[string]any{"@odata.type": "#ComputerSystemCollection.ComputerSystemCollection", "Members@odata.count": 1,
+			"Members": []any{at(system)}})
+	case "GET " + system:
+		answer(w, map[string]any{"@odata.type": "#ComputerSystem.v1_20_0.ComputerSystem", "@odata.id": system, "Id": id, "UUID": uuid,
 			"PowerState": map[string]string{api.PowerOn: "On", api.PowerOff: "Off"}[b.Machine.Power()],
 			"Links":      map[string]any{"Chassis": []any{at(chassisPath)}},
-			"Actions": map[string]any{"#ComputerSystem.Reset": map[string]any{"target": "/redfish/v1/Systems/1/Actions/ComputerSystem.Reset",
+			"Actions": map[string]any{"#ComputerSystem.Reset": map[string]any{"target": system + "/Actions/ComputerSystem.Reset",
 				"ResetType@Redfish.AllowableValues": []string{"On", "ForceOff", "GracefulShutdown", "ForceRestart"}}}})
 	case "GET " + chassisPath:
 		answer(w, map[string]any{"Id": "1", "EnvironmentMetrics": at(chassisPath + "/EnvironmentMetrics"), "Power": at(chassisPath + "/Power")})
@@ -192,7 +242,7 @@ func (b *Redfish) serve(w http.ResponseWriter, r *http.Request) {
 		answer(w, map[string]any{"Id": "EnvironmentMetrics", "PowerWatts": map[string]any{"Reading": environment}})
 	case "GET " + chassisPath + "/Power":
 		answer(w, map[string]any{"Id": "Power", "PowerControl": []any{map[string]any{"MemberId": "0", "PowerConsumedWatts": power}}})
-	case "POST /redfish/v1/Systems/1/Actions/ComputerSystem.Reset":
+	case "POST " + system + "/Actions/ComputerSystem.Reset":
 		b.reset(w, r)
 	default:
 		w.WriteHeader(http.StatusNotFound)

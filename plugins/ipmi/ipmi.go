@@ -102,6 +102,9 @@ func (b *Board) Switch(ctx context.Context, action string) error {
 	if !ok {
 		return api.Invalid("action", "invalid value %q", action)
 	}
+	if action == api.BoardOff {
+		return b.powerOff(ctx)
+	}
 	have, err := b.Power(ctx)
 	switch {
 	case err != nil:
@@ -112,6 +115,17 @@ func (b *Board) Switch(ctx context.Context, action string) error {
 		return api.Errorf(api.CodeConflict, "the host is powered off").Do("power it on instead")
 	}
 	_, err = b.ask(ctx, command)
+	return err
+}
+
+// powerOff reads the state only after a failure, because each command costs a session, and fencing waits for it.
+func (b *Board) powerOff(ctx context.Context) error {
+	_, err := b.ask(ctx, chassisControl[api.BoardOff])
+	if api.CodeOf(err) == api.CodeUnavailable { // a BMC may refuse the command while the machine is off
+		if have, _ := b.Power(ctx); have == api.PowerOff {
+			return nil
+		}
+	}
 	return err
 }
 

@@ -15,6 +15,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
@@ -23,7 +24,6 @@ import (
 const (
 	serviceRoot = "/redfish/v1/"
 	answerMax   = 1 << 20 // bytes
-	systemsMax  = 64      // machines of one board that are looked at
 )
 
 // Config is where a board is, and how to prove oneself to it.
@@ -39,6 +39,8 @@ type Config struct {
 type Board struct {
 	config    Config
 	wattsPath string // of the resource that last had a power reading
+
+	last atomic.Pointer[system]
 }
 
 // New makes the way to a board. Nothing is asked yet.
@@ -56,24 +58,9 @@ type link struct {
 	ID string `json:"@odata.id"`
 }
 
-// system is what is read of a ComputerSystem.
-type system struct {
-	link
-	Name       string `json:"Id"`
-	UUID       string
-	PowerState string
-	Links      struct{ Chassis []link }
-	Actions    struct {
-		Reset struct {
-			Target  string   `json:"target"`
-			Allowed []string `json:"ResetType@Redfish.AllowableValues"`
-		} `json:"#ComputerSystem.Reset"`
-	}
-}
-
 // Power implements plugins.Board.
 func (b *Board) Power(ctx context.Context) (string, error) {
-	s, err := b.find(ctx)
+	s, err := b.read(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -92,7 +79,7 @@ func powerOf(s *system) (string, error) {
 
 // Identity implements plugins.Board.
 func (b *Board) Identity(ctx context.Context) (string, error) {
-	s, err := b.find(ctx)
+	s, err := b.recent(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -106,13 +93,16 @@ var resetTypes = map[string][]string{
 	api.BoardReset: {"ForceRestart", "PowerCycle"},
 }
 
-// Switch implements plugins.Board.
+// Switch implements plugins.Board. Right after Power has reported the opposite state, it costs one request.
 func (b *Board) Switch(ctx context.Context, action string) error {
-	types, ok := resetTypes[action]
-	if !ok {
+	if resetTypes[action] == nil {
 		return api.Invalid("action", "invalid value %q", action)
 	}
-	s, err := b.find(ctx)
+	read := b.recent
+	if last := b.last.Load(); action == api.BoardReset || last != nil && last.is(action) {
+		read = b.read // only a new reading justifies doing nothing
+	}
+	s, err := read(ctx)
 	if err != nil {
 		return err
 	}
@@ -120,66 +110,74 @@ func (b *Board) Switch(ctx context.Context, action string) error {
 	switch {
 	case err != nil:
 		return err
-	case have == action && s.PowerState != "PoweringOff": // on and off are named alike
+	case s.is(action):
 		return nil
 	case have == api.PowerOff && action == api.BoardReset:
 		return api.Errorf(api.CodeConflict, "the host is powered off").Do("power it on instead")
 	}
-	reset := s.Actions.Reset
-	how := types[0]
-	if len(reset.Allowed) > 0 {
-		at := slices.IndexFunc(types, func(t string) bool { return slices.Contains(reset.Allowed, t) })
-		if at < 0 {
-			return api.Errorf(api.CodeInvalid, "the BMC does not support this action: it offers no %s", strings.Join(types, " or "))
-		}
-		how = types[at]
-	}
-	if reset.Target == "" {
-		return api.Errorf(api.CodeInvalid, "the BMC offers no power control for this host").Do("check that the BMC user has the Operator role")
+	how, err := s.resetType(action)
+	if err != nil {
+		return err
 	}
 	body, err := json.Marshal(map[string]string{"ResetType": how})
 	if err != nil {
 		return fmt.Errorf("encode a request: %w", err)
 	}
-	return b.call(ctx, http.MethodPost, reset.Target, body, nil)
-}
-
-// find reads the machine, by the links that the board gives.
-func (b *Board) find(ctx context.Context) (*system, error) {
-	var root struct{ Systems link }
-	if err := b.call(ctx, http.MethodGet, serviceRoot, nil, &root); err != nil {
-		return nil, err
-	}
-	var all struct{ Members []link }
-	if err := b.call(ctx, http.MethodGet, root.Systems.ID, nil, &all); err != nil {
-		return nil, err
-	}
-	if b.config.System == "" && len(all.Members) != 1 {
-		return nil, api.Errorf(api.CodeInvalid, "the BMC manages %d systems", len(all.Members)).At("system").
-			Do("set system to the one that belongs to this node")
-	}
-	for _, member := range all.Members[:min(len(all.Members), systemsMax)] {
-		s := &system{}
-		if err := b.call(ctx, http.MethodGet, member.ID, nil, s); err != nil {
-			return nil, err
-		}
-		if b.config.System == "" || s.Name == b.config.System {
-			return s, nil
+	err = b.call(ctx, http.MethodPost, s.Actions.Reset.Target, body, nil)
+	if api.CodeOf(err) == api.CodeUnavailable && action != api.BoardReset { // a BMC may refuse a state that the machine has reached since
+		if now, readErr := b.read(ctx); readErr == nil && now.is(action) {
+			return nil
 		}
 	}
-	return nil, api.Errorf(api.CodeInvalid, "the BMC has no system %s", b.config.System).At("system").Do("see /redfish/v1/Systems on the BMC")
+	return err
 }
 
-// call asks the board for one resource. A link can lead nowhere else: it is a path there.
+// CheckPowerOff returns why Switch could not power the machine off, as far as the BMC shows that without trying.
+func (b *Board) CheckPowerOff(ctx context.Context) error {
+	s, err := b.recent(ctx)
+	if err != nil || s.is(api.BoardOff) { // the allowed actions may depend on the power state
+		return err
+	}
+	_, err = s.resetType(api.BoardOff)
+	return err
+}
+
+// is reports whether an action has nothing to do. The actions on and off are named like the power states.
+func (s *system) is(action string) bool {
+	have, _ := powerOf(s)
+	return have == action && s.PowerState != "PoweringOff"
+}
+
+func (s *system) resetType(action string) (string, error) {
+	reset := s.Actions.Reset
+	if reset.Target == "" {
+		return "", api.Errorf(api.CodeInvalid, "the BMC offers no power control for this host").
+			Do("check that the BMC user has the Operator role")
+	}
+	types := resetTypes[action]
+	at := slices.IndexFunc(types, func(t string) bool { return len(reset.Allowed) == 0 || slices.Contains(reset.Allowed, t) })
+	if at < 0 {
+		return "", api.Errorf(api.CodeInvalid, "the BMC does not support this action: it offers no %s", strings.Join(types, " or "))
+	}
+	return types[at], nil
+}
+
+// call is request without the status.
 func (b *Board) call(ctx context.Context, method, path string, body []byte, into any) error {
+	_, err := b.request(ctx, method, path, body, into)
+	return err
+}
+
+// request asks the board for one resource. A link can lead nowhere else: it is a path there. The status is 0 without an answer.
+func (b *Board) request(ctx context.Context, method, path string, body []byte, into any) (status int, err error) {
 	if !strings.HasPrefix(path, "/") || strings.HasPrefix(path, "//") {
-		return senseless()
+		return 0, senseless()
 	}
 	ctx, cancel := context.WithTimeout(ctx, plugins.BoardCallMax)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, method, "https://"+b.config.At.String()+path, bytes.NewReader(body))
 	if err != nil {
-		return senseless()
+		return 0, senseless()
 	}
 	request.Header.Set("Accept", "application/json")
 	request.Header.Set("OData-Version", "4.0")
@@ -189,31 +187,32 @@ func (b *Board) call(ctx context.Context, method, path string, body []byte, into
 	if path != serviceRoot { // which everybody may read
 		password, err := b.config.Password(ctx)
 		if err != nil {
-			return err
+			return 0, err
 		}
 		request.SetBasicAuth(b.config.User, strings.TrimRight(string(password), "\r\n"))
 	}
 	response, err := b.config.Client.Do(request)
 	if err != nil {
-		return explain(err)
+		return 0, explain(err)
 	}
 	defer func() { _ = response.Body.Close() }()
 	raw, err := io.ReadAll(io.LimitReader(response.Body, answerMax+1))
 	if err != nil {
-		return explain(err)
+		return 0, explain(err)
 	}
-	switch status := response.StatusCode; {
+	status = response.StatusCode
+	switch {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return api.Errorf(api.CodeForbidden, "the BMC rejected the username or password").
+		return status, api.Errorf(api.CodeForbidden, "the BMC rejected the username or password").
 			Do("check the BMC's user and secret; the user needs the Operator role")
 	case status < 200 || status > 299:
-		return api.Errorf(api.CodeUnavailable, "the BMC returned HTTP %d", status).Do("check the BMC's log")
+		return status, api.Errorf(api.CodeUnavailable, "the BMC returned HTTP %d", status).Do("check the BMC's log")
 	case into == nil:
-		return nil
+		return status, nil
 	case len(raw) > answerMax || json.Unmarshal(raw, into) != nil:
-		return senseless()
+		return status, senseless()
 	}
-	return nil
+	return status, nil
 }
 
 func senseless() error {

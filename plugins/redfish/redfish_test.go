@@ -100,3 +100,84 @@ func TestWattsPrefersEnvironmentMetricsAndIsNeverZero(t *testing.T) {
 		}
 	}
 }
+
+// scripted returns a driver for a BMC that has these resources, and the paths that it was asked for. It refuses every POST.
+func scripted(t *testing.T, system string, resources map[string]string) (*redfish.Board, *[]string) {
+	b := fakeboard.StartRedfish(t, fakeboard.NewMachine(nil))
+	var asked []string
+	b.Answer(func(w http.ResponseWriter, r *http.Request) {
+		asked = append(asked, r.URL.Path)
+		if resources[r.URL.Path] == "" {
+			w.WriteHeader(http.StatusNotFound)
+		}
+		_, _ = w.Write([]byte(resources[r.URL.Path]))
+	})
+	password := func(context.Context) ([]byte, error) { return []byte(fakeboard.Password), nil }
+	return redfish.New(redfish.Config{At: b.At(), System: system, Client: b.InMemory(), Password: password}), &asked
+}
+
+func TestABladeIsFoundBehindTheServiceRootWithoutReadingTheOthers(t *testing.T) {
+	t.Parallel()
+	board, asked := scripted(t, "b", map[string]string{
+		"/redfish/v1/": `{"Systems":{"@odata.id":"/all"}}`,
+		"/all":         `{"Members":[{"@odata.id":"/all/a/"},{"@odata.id":"/all/b/"}]}`,
+		"/all/a/":      `{"Id":"a","PowerState":"Off"}`,
+		"/all/b/":      `{"Id":"b","PowerState":"On"}`,
+	})
+	board.Resume(" /all/a/")
+	for range 2 {
+		if power, err := board.Power(t.Context()); err != nil || power != api.PowerOn {
+			t.Fatalf("got %q, %v", power, err)
+		}
+	}
+	if got := strings.Join(*asked, " "); got != "/all/a/ /redfish/v1/Systems /redfish/v1/ /all /all/b/ /all/b/" {
+		t.Errorf("asked for %s", got)
+	}
+	if got := board.Bookmark(); got != "" {
+		t.Errorf("a machine without a UUID has the bookmark %q", got)
+	}
+}
+
+func TestARefusedPowerOffSucceedsOnlyIfTheMachineIsOff(t *testing.T) {
+	t.Parallel()
+	for state, fails := range map[string]bool{"Off": false, "PoweringOff": true, "On": true} {
+		resources := map[string]string{
+			"/redfish/v1/Systems": `{"Members":[{"@odata.id":"/a"}]}`,
+			"/a":                  `{"PowerState":"On","Actions":{"#ComputerSystem.Reset":{"target":"/reset"}}}`,
+		}
+		board, _ := scripted(t, "", resources)
+		if _, err := board.Power(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		resources["/a"] = strings.Replace(resources["/a"], "On", state, 1)
+		if err := board.Switch(t.Context(), api.BoardOff); (err != nil) != fails {
+			t.Errorf("%s: got %v", state, err)
+		}
+	}
+}
+
+func TestAMachineThatIsReplacedAfterItsIdentityWasReadIsNotReported(t *testing.T) {
+	t.Parallel()
+	b := fakeboard.StartRedfish(t, fakeboard.NewMachine(nil))
+	board := way(t, b.At(), b.Fingerprint(), fakeboard.Password)
+	if _, err := board.Identity(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	b.Pretend("5" + fakeboard.UUID[1:])
+	if power, err := board.Power(t.Context()); err == nil {
+		t.Errorf("another machine is %s", power)
+	}
+}
+
+func TestARejectedPasswordIsSentOnce(t *testing.T) {
+	t.Parallel()
+	b := fakeboard.StartRedfish(t, fakeboard.NewMachine(nil))
+	for _, bookmark := range []string{"", fakeboard.UUID + " /redfish/v1/Systems/1"} {
+		board := way(t, b.At(), b.Fingerprint(), "canary-wrong")
+		board.Resume(bookmark)
+		_, err := board.Power(t.Context())
+		if got := b.Requests(); api.CodeOf(err) != api.CodeForbidden || got != "GET" {
+			t.Errorf("bookmark %q: got %v after %s", bookmark, err, got)
+		}
+	}
+}

@@ -16,7 +16,7 @@ func (b *Board) Watts(ctx context.Context) (float64, error) {
 	if path := b.wattsPath; path != "" {
 		return b.readWatts(ctx, path)
 	}
-	s, err := b.find(ctx)
+	s, err := b.read(ctx)
 	if err != nil {
 		return 0, err
 	}

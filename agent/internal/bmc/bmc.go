@@ -4,6 +4,9 @@ package bmc
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -14,9 +17,12 @@ import (
 
 // Times of asking a management board.
 const (
-	boardTimeout = 30 * time.Second       // for one attempt; then another node tries
-	boardLook    = 250 * time.Millisecond // between two looks whether the machine is what was asked for
-	boardWatch   = 10 * time.Second       // for which a silent node is watched by one task
+	// boardSwitch is how long a machine may keep its state after the BMC has accepted a command; then another node tries.
+	// An attempt has no limit but the task's deadline, so that a BMC which answers each request in time can always finish.
+	boardSwitch = 30 * time.Second
+	boardSlow   = 5 * time.Second        // for the requests before a power-off; a check warns above it
+	boardLook   = 250 * time.Millisecond // between two looks whether the machine is what was asked for
+	boardWatch  = 10 * time.Second       // for which a silent node is watched by one task
 )
 
 // Task is the part of agent.Task that this package needs.
@@ -29,6 +35,19 @@ type Task interface {
 	Wait(ctx context.Context, d time.Duration) bool
 	Commit(ctx context.Context, percent int, step string) error
 	Amend(change func(*api.Task))
+	SetResult(result any) error
+}
+
+// searcher is a driver that has to search for its machine, and can say where it has found it.
+type searcher interface {
+	Bookmark() string
+	Resume(bookmark string)
+}
+
+// result is the result of a task. It is replicated, so any node can start where an earlier task or attempt has found the machine.
+type result struct {
+	Entry    uint64 `json:"entry"` // revision of the board
+	Bookmark string `json:"bookmark"`
 }
 
 // Power handles api.TaskPower.
@@ -54,29 +73,84 @@ func (p Power) Run(ctx context.Context, o Task) error {
 	if args.Entry != 0 && args.Entry != row.Modified {
 		return api.Errorf(api.CodeConflict, "its BMC settings have changed since the task was created").On(api.KindNode, o.Row().Object)
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(boardTimeout, o.Row().Deadline.Sub(o.Now())))
+	ctx, cancel := context.WithTimeout(ctx, o.Row().Deadline.Sub(o.Now()))
 	defer cancel()
 	board, err := p.Open(o.Row(), row)
 	if err != nil {
 		return err
 	}
-	said := api.BoardAnswer{}
-	if said.Warning, err = rightMachine(ctx, board, row, n); err != nil {
-		return err
+	if s, ok := board.(searcher); ok {
+		if args.Action != api.BoardStatus { // a check takes the longest way that fencing may have to take
+			s.Resume(lastBookmark(o.View(), row))
+		}
+		defer func() { _ = o.SetResult(result{Entry: row.Modified, Bookmark: s.Bookmark()}) }() // without it, the next task searches
 	}
-	if args.OfLoss() {
-		err = findOff(ctx, o, board, args, &said)
-	} else {
-		err = p.operateBoard(ctx, o, board, args.Action, &said)
-	}
+	said, err := p.act(ctx, o, board, args, func() (string, error) { return rightMachine(ctx, board, row, n) })
 	if err != nil && ctx.Err() != nil {
-		err = api.Errorf(api.CodeUnavailable, "the BMC did not complete the action within %v", boardTimeout).On(api.KindBoard, row.Name)
+		err = api.Errorf(api.CodeUnavailable, "the BMC did not complete the action within %v", api.BoardDeadline).On(api.KindBoard, row.Name)
 	}
 	if err != nil {
 		return err
 	}
 	o.Amend(func(task *api.Task) { task.Board, task.Step = &said, "host power is "+said.Power })
 	return nil
+}
+
+// lastBookmark is the newest one for the board's current settings.
+func lastBookmark(view *fsm.View, row *api.Board) (bookmark string) {
+	var newest uint64
+	for t := range fsm.Tasks.By(view, "object", api.KindNode+"/"+row.Name) {
+		var r result
+		if t.Verb != api.TaskPower || t.Modified < newest || json.Unmarshal(t.Result, &r) != nil {
+			continue
+		}
+		if r.Entry == row.Modified && r.Bookmark != "" {
+			newest = t.Modified
+			bookmark = r.Bookmark
+		}
+	}
+	return bookmark
+}
+
+// act reads the power state before it verifies the identity, because Redfish answers both with one request.
+func (p Power) act(ctx context.Context, o Task, board plugins.Board, args api.BoardArgs,
+	verify func() (string, error)) (said api.BoardAnswer, err error) {
+	begun := time.Now()
+	said.Power = api.PowerOn
+	if args.Action != api.BoardReset {
+		if said.Power, err = board.Power(ctx); err != nil {
+			return said, err
+		}
+	}
+	if said.Warning, err = verify(); err != nil {
+		return said, err
+	}
+	if problem := fencingProblem(ctx, board, time.Since(begun)); problem != "" {
+		said.Warning = strings.TrimSuffix(problem+"; "+said.Warning, "; ")
+	}
+	switch {
+	case args.OfLoss():
+		err = findOff(ctx, o, board, args, &said)
+	case args.Action == api.BoardReset:
+		err = p.reset(ctx, o, board)
+	case args.Action != api.BoardStatus:
+		err = switchPower(ctx, o, board, args.Action, &said)
+	}
+	return said, err
+}
+
+// fencingProblem judges a BMC by the requests that precede a power-off, and by the time that they took.
+func fencingProblem(ctx context.Context, board plugins.Board, took time.Duration) string {
+	if checker, ok := board.(interface{ CheckPowerOff(context.Context) error }); ok {
+		if err := checker.CheckPowerOff(ctx); err != nil {
+			return "cannot fence this node: " + err.Error()
+		}
+	}
+	if took > boardSlow {
+		return fmt.Sprintf("the BMC is slow: it took %v to report the power state, which delays fencing, and a request fails after %v; "+
+			"restart the BMC or update its firmware", took.Round(100*time.Millisecond), plugins.BoardCallMax)
+	}
+	return ""
 }
 
 // rightMachine refuses a board that belongs to another machine than the node's: one that was
@@ -101,15 +175,11 @@ func rightMachine(ctx context.Context, board plugins.Board, row *api.Board, n *a
 	return "", nil
 }
 
-// operateBoard does what somebody asked for. It may be called again when the end of the task
-// could not be recorded: what is so already is left alone, and a reset is asked for once.
-func (p Power) operateBoard(ctx context.Context, o Task, board plugins.Board, action string, said *api.BoardAnswer) (err error) {
-	if action == api.BoardReset {
-		said.Power = api.PowerOn
-		return p.reset(ctx, o, board)
-	}
-	if said.Power, err = board.Power(ctx); err != nil || action == api.BoardStatus || said.Power == action {
-		return err
+// switchPower powers the machine on or off. It may be called again when the end of the task
+// could not be recorded: what is so already is left alone.
+func switchPower(ctx context.Context, o Task, board plugins.Board, action string, said *api.BoardAnswer) (err error) {
+	if said.Power == action {
+		return nil
 	}
 	if err := o.Commit(ctx, 10, "contacting the BMC"); err != nil {
 		return err
@@ -117,14 +187,22 @@ func (p Power) operateBoard(ctx context.Context, o Task, board plugins.Board, ac
 	if err := board.Switch(ctx, action); err != nil {
 		return err
 	}
-	for {
+	for switched := time.Now(); ; {
 		if said.Power, err = board.Power(ctx); err != nil || said.Power == action {
 			return err
+		}
+		if time.Since(switched) > boardSwitch {
+			return notSwitched(o, said.Power)
 		}
 		if !o.Wait(ctx, boardLook) {
 			return ctx.Err()
 		}
 	}
+}
+
+func notSwitched(o Task, power string) error {
+	return api.Errorf(api.CodeUnavailable, "the host is still %s %v after the BMC accepted the command", power, boardSwitch).
+		On(api.KindBoard, o.Row().Object).Do("check the BMC's log")
 }
 
 // resetAsked is how far a task is once a reset may have been asked for. It stays with the
@@ -152,15 +230,12 @@ func (p Power) reset(ctx context.Context, o Task, board plugins.Board) error {
 
 // findOff looks whether a node that is not heard is off, and with api.BoardFence switches it
 // off. It is off only if the board says so twice, and what the machine had sent to disks
-// has landed between.
-func findOff(ctx context.Context, o Task, board plugins.Board, args api.BoardArgs, said *api.BoardAnswer) error {
+// has landed between. said holds the first reading.
+func findOff(ctx context.Context, o Task, board plugins.Board, args api.BoardArgs, said *api.BoardAnswer) (err error) {
 	begun := time.Now()
+	var switched time.Time
 	for offs := 0; ; {
-		power, err := board.Power(ctx)
-		if err != nil {
-			return err
-		}
-		said.Power = power
+		power := said.Power
 		pause := boardLook
 		if power == api.PowerOff {
 			if offs++; offs == 2 {
@@ -177,11 +252,17 @@ func findOff(ctx context.Context, o Task, board plugins.Board, args api.BoardArg
 				return err
 			}
 			said.Switched = true
+			switched = time.Now()
+		case said.Switched && time.Since(switched) > boardSwitch:
+			return notSwitched(o, power)
 		case args.Action == api.BoardWatch && (heardOrLost(o.State().Read(), o.Row().Object, args) || time.Since(begun) > boardWatch):
 			return nil
 		}
 		if !o.Wait(ctx, pause) {
 			return ctx.Err()
+		}
+		if said.Power, err = board.Power(ctx); err != nil {
+			return err
 		}
 	}
 }
