@@ -27,7 +27,7 @@ echo ' 01 00 00'
 	if err := os.WriteFile(program, []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	_, err = way(netip.MustParseAddrPort("127.0.0.1:623"), "x", program).Power(t.Context())
+	_, err = way(netip.MustParseAddrPort("127.0.0.1:623"), "canary", program).Power(t.Context())
 	raw, readErr := os.ReadFile(program + ".tried")
 	if readErr != nil {
 		t.Fatal(readErr)
@@ -67,6 +67,19 @@ func TestCipherSuite3DoesNotFollowOtherFailures(t *testing.T) {
 	} {
 		if tried, err := powerWith(t, "17", complaint); err == nil || !strings.Contains(err.Error(), want) || tried != "17" {
 			t.Errorf("%s: tried %s: %v", complaint, tried, err)
+		}
+	}
+}
+
+func TestErrorsQuoteTheCompletionCode(t *testing.T) {
+	for reason, want := range map[string]api.Code{
+		"rsp=0xd4): Insufficient privilege level":           api.CodeForbidden,
+		"rsp=0xd5): Command not supported in present state": api.CodeUnavailable,
+		"rsp=0xc1): Invalid command":                        api.CodeInvalid,
+	} {
+		_, err := powerWith(t, "*", "Loading...\nUnable to send RAW command (channel=0x0 netfn=0x0 lun=0x0 cmd=0x1 "+reason)
+		if api.CodeOf(err) != want || !strings.Contains(err.Error(), reason) || strings.Contains(err.Error(), "password") {
+			t.Errorf("%s: got %v", reason, err)
 		}
 	}
 }

@@ -11,11 +11,13 @@ import (
 	"errors"
 	"net/netip"
 	"os/exec"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync/atomic"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/bmctext"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -156,7 +158,7 @@ func (b *Board) ask(ctx context.Context, command []string) ([]byte, error) {
 			continue
 		}
 		if err != nil {
-			return nil, explain(err)
+			return nil, explain(err, bmctext.Quote(reasonOf(plugins.Complaint(err)), b.config.User, text))
 		}
 		b.cipher.Store(int32(i)) // #nosec G115 -- one of two
 		return readAnswer(out)
@@ -192,21 +194,33 @@ func senseless() error {
 	return api.Errorf(api.CodeUnavailable, "the BMC sent an invalid response").Do("check that it supports IPMI 2.0, and restart the BMC")
 }
 
+// reasonOf drops the progress messages before the first failure that ipmitool prints.
+func reasonOf(complaint string) string {
+	if at := failure.FindStringIndex(complaint); at != nil {
+		return complaint[at[0]:]
+	}
+	return ""
+}
+
+var failure = regexp.MustCompile(`Unable to send RAW|Error in open session|RAKP \d (HMAC|message)|Set Session Privilege Level`)
+
 // explain turns what ipmitool prints into an error for people.
-func explain(err error) error {
+func explain(err error, quote string) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
 	switch said := plugins.Complaint(err); {
-	case loginRejected(said), strings.Contains(said, "nsufficient privilege"):
-		return api.Errorf(api.CodeForbidden, "the BMC rejected the username or password").
-			Do("check the BMC's user and secret; the user needs the OPERATOR privilege on the LAN channel")
+	case loginRejected(said):
+		return api.Errorf(api.CodeForbidden, "the BMC rejected the username or password%s", quote).Do("check the BMC's user and secret")
+	case strings.Contains(said, "nsufficient privilege"):
+		return api.Errorf(api.CodeForbidden, "the BMC denied the request%s", quote).
+			Do("give the user the OPERATOR privilege on the LAN channel")
 	case strings.Contains(said, "Unable to send RAW command") && strings.Contains(said, "Invalid command"):
-		return api.Errorf(api.CodeInvalid, "the BMC does not support the command")
+		return api.Errorf(api.CodeInvalid, "the BMC does not support the command%s", quote)
 	case strings.Contains(said, "Unable to send RAW command"):
-		return api.Errorf(api.CodeUnavailable, "the BMC rejected the command").Do("check the BMC's log")
+		return api.Errorf(api.CodeUnavailable, "the BMC rejected the command%s", quote).Do("check the BMC's log")
 	case sessionRefused(said):
-		return api.Errorf(api.CodeUnavailable, "the BMC refuses to open a session with cipher suite 17 or 3").
+		return api.Errorf(api.CodeUnavailable, "the BMC refuses to open a session with cipher suite 17 or 3%s", quote).
 			Do("enable one of them for the OPERATOR privilege on the BMC, and check that it has a free session")
 	}
 	return api.Errorf(api.CodeUnavailable, "the BMC is not responding").

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/bmctext"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -184,12 +185,13 @@ func (b *Board) request(ctx context.Context, method, path string, body []byte, i
 	if body != nil {
 		request.Header.Set("Content-Type", "application/json")
 	}
+	secret, err := b.config.Password(ctx)
+	if err != nil {
+		return 0, err
+	}
+	password := strings.TrimRight(string(secret), "\r\n")
 	if path != serviceRoot { // which everybody may read
-		password, err := b.config.Password(ctx)
-		if err != nil {
-			return 0, err
-		}
-		request.SetBasicAuth(b.config.User, strings.TrimRight(string(password), "\r\n"))
+		request.SetBasicAuth(b.config.User, password)
 	}
 	response, err := b.config.Client.Do(request)
 	if err != nil {
@@ -202,11 +204,8 @@ func (b *Board) request(ctx context.Context, method, path string, body []byte, i
 	}
 	status = response.StatusCode
 	switch {
-	case status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return status, api.Errorf(api.CodeForbidden, "the BMC rejected the username or password").
-			Do("check the BMC's user and secret; the user needs the Operator role")
 	case status < 200 || status > 299:
-		return status, api.Errorf(api.CodeUnavailable, "the BMC returned HTTP %d", status).Do("check the BMC's log")
+		return status, refusal(status, bmctext.Quote(reasonOf(raw), b.config.User, password))
 	case into == nil:
 		return status, nil
 	case len(raw) > answerMax || json.Unmarshal(raw, into) != nil:
