@@ -66,7 +66,7 @@ func nodeEncryptionText(n *api.Node) string {
 	}
 	text := "data directory: " + e.DataDirectory + ", libvirt state: " + e.Libvirt + ", swap: " + e.Swap
 	if len(e.Passphrase) > 0 {
-		text += "; a reboot needs the passphrase of " + strings.Join(e.Passphrase, ", ")
+		text += "; a reboot may need the passphrase of " + strings.Join(e.Passphrase, ", ")
 	}
 	return text
 }

@@ -111,6 +111,6 @@ func (d *Daemon) checkEncryption(ctx context.Context) encryption {
 	found.node.DataDirectory = directory(d.node.DataDir)
 	found.node.Libvirt = directory(libvirtState)
 	found.node.Swap = check.Swap(ctx, mounts)
-	found.node.Passphrase = check.Passphrase()
+	found.node.Passphrase = check.Passphrase(ctx, mounts)
 	return found
 }

@@ -18,7 +18,13 @@ const (
 	luksJSONSizeMax = 4 << 20
 )
 
-// cryptEntry is a line of crypttab(5).
+// Types of LUKS2 tokens.
+const (
+	tokenClevis = "clevis"
+	tokenTPM    = "systemd-tpm2"
+)
+
+// cryptEntry is a line of crypttab(5). keyFile is empty for "none".
 type cryptEntry struct {
 	source, keyFile string
 	options         []string
@@ -26,6 +32,15 @@ type cryptEntry struct {
 
 func (c cryptEntry) has(option string) bool {
 	return slices.ContainsFunc(c.options, func(o string) bool { return o == option || strings.HasPrefix(o, option+"=") })
+}
+
+func (c cryptEntry) value(option string) (last string) {
+	for _, o := range c.options {
+		if value, found := strings.CutPrefix(o, option+"="); found {
+			last = value
+		}
+	}
+	return last
 }
 
 // crypttab has the entries by the name of their mapped device.
@@ -40,6 +55,9 @@ func (h *Host) crypttab() map[string]cryptEntry {
 		source := fields[1]
 		if tag, value, tagged := strings.Cut(source, "="); tagged && !path.IsAbs(source) {
 			source = "/dev/disk/by-" + strings.ToLower(tag) + "/" + strings.Trim(value, `"`)
+		}
+		if fields[2] == "none" || fields[2] == "-" {
+			fields[2] = ""
 		}
 		entries[fields[0]] = cryptEntry{source: source, keyFile: fields[2], options: strings.Split(fields[3], ",")}
 	}
@@ -70,21 +88,16 @@ func (h *Host) Unmounted(directory string) bool {
 	})
 }
 
-func (h *Host) unlocksItself(name string, entry cryptEntry, device string) bool {
-	hasKey := path.IsAbs(entry.keyFile) || entry.has("keyscript") || h.exists("/etc/cryptsetup-keys.d/"+name+".key")
-	return hasKey || slices.ContainsFunc(h.list(blockDir, device, "slaves"), h.hasUnlockToken)
-}
-
-// hasUnlockToken reports whether the LUKS2 header of a device is bound with Clevis, or to a TPM without a PIN.
-func (h *Host) hasUnlockToken(device string) bool {
+// unlockTokens returns the types of the tokens in the LUKS2 header of a device that have a key slot and need no PIN.
+func (h *Host) unlockTokens(device string) (types []string) {
 	file, err := h.Root.Open("dev/" + device)
 	if err != nil {
-		return false
+		return nil
 	}
 	defer func() { _ = file.Close() }()
 	start := make([]byte, luksJSONOffset)
 	if _, err := io.ReadFull(file, start); err != nil || !strings.HasPrefix(string(start), luksMagic) {
-		return false
+		return nil
 	}
 	var header struct {
 		Tokens map[string]struct {
@@ -94,12 +107,12 @@ func (h *Host) hasUnlockToken(device string) bool {
 		} `json:"tokens"`
 	}
 	if err := json.NewDecoder(io.LimitReader(file, luksJSONSizeMax)).Decode(&header); err != nil {
-		return false
+		return nil
 	}
 	for _, token := range header.Tokens {
-		if len(token.Keyslots) > 0 && (token.Type == "clevis" || token.Type == "systemd-tpm2" && !token.PIN) {
-			return true
+		if len(token.Keyslots) > 0 && !token.PIN {
+			types = append(types, token.Type)
 		}
 	}
-	return false
+	return types
 }

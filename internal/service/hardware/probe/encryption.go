@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"path"
@@ -17,12 +18,12 @@ type Encryption struct {
 	mapped     map[string]string
 	zfsMembers map[string][]string // nil: not read yet
 	states     map[string]string   // by block device
-	prompts    []string            // ZFS datasets whose key is typed
+	zfsRoots   map[string]string   // encryption roots, by the datasets in use
 }
 
 // Encryption begins a check.
 func (h *Host) Encryption() *Encryption {
-	return &Encryption{host: h, mapped: h.mappedDevices(), states: map[string]string{}}
+	return &Encryption{host: h, mapped: h.mappedDevices(), states: map[string]string{}, zfsRoots: map[string]string{}}
 }
 
 // Of says whether the data of a pool or a directory is encrypted.
@@ -62,39 +63,77 @@ func (e *Encryption) Swap(ctx context.Context, mounts mounttable.Table) string {
 	return api.WeakestEncryption(states...)
 }
 
-// Passphrase lists the open devices that the next boot would not unlock without a person. Devices that /etc/crypttab does not
-// open at boot count only if Of or Swap has found them in use, because other programs such as Ceph unlock their own.
-func (e *Encryption) Passphrase() []string {
-	names := slices.Clone(e.prompts)
+// Passphrase lists the open devices and ZFS encryption roots for which the next boot may need a person. Devices that /etc/crypttab
+// does not open at boot count only if the system, Of or Swap uses them, because other programs such as Ceph unlock their own.
+func (e *Encryption) Passphrase(ctx context.Context, mounts mounttable.Table) []string {
+	system := slices.Concat(e.beneath(ctx, mounts.Of("/")), e.beneath(ctx, mounts.Of("/usr")))
+	var grub []string // GRUB asks for the passphrase, whatever the initramfs could do
+	if e.host.exists("boot/grub") {
+		grub = e.beneath(ctx, mounts.Of("/boot/grub"))
+	}
+	swap := e.swapDevices()
+	names := e.lockedDatasets(ctx, mounts.Of("/").Source)
 	entries := e.host.crypttab()
 	for _, name := range slices.Sorted(maps.Keys(e.mapped)) {
 		device := e.mapped[name]
 		entry, listed := entries[name]
-		atBoot := listed && !entry.has("noauto")
-		used := e.states[device] == api.EncryptionVerified && e.host.isCrypt(device)
-		if atBoot && !e.host.unlocksItself(name, entry, device) || !atBoot && used {
+		if !listed || entry.has("noauto") {
+			if e.states[device] == api.EncryptionVerified && e.host.isCrypt(device) {
+				names = append(names, name)
+			}
+			continue
+		}
+		disk := bootDisk{cryptEntry: entry, name: name, system: slices.Contains(system, device), swap: slices.Contains(swap, device)}
+		for _, source := range e.host.list(blockDir, device, "slaves") {
+			disk.tokens = append(disk.tokens, e.host.unlockTokens(source)...)
+		}
+		if slices.Contains(grub, device) || !e.host.unlocksItself(disk) {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-func (e *Encryption) dataset(ctx context.Context, name string) string {
-	get := func(property, dataset string) string {
-		output, err := e.host.Run(ctx, "zfs", "get", "-H", "-o", "value", property, dataset)
-		if err != nil {
-			return ""
+// beneath returns all devices below a file system, and counts them as used.
+func (e *Encryption) beneath(ctx context.Context, mount mounttable.Entry) []string {
+	e.Of(ctx, Use{Mount: mount})
+	return reach(e.host.topDevices(Use{Mount: mount}, e.mapped), func(name string) []string { return e.host.below(name, e.zfsMembers) })
+}
+
+// swapDevices returns the swap partitions and all devices below them.
+func (e *Encryption) swapDevices() (devices []string) {
+	for line := range strings.Lines(e.host.text("proc/swaps")) {
+		if name, _, _ := strings.Cut(line, " "); strings.HasPrefix(name, "/dev/") {
+			devices = append(devices, cmp.Or(e.mapped[path.Base(name)], path.Base(name)))
 		}
-		return strings.TrimSpace(string(output))
 	}
-	switch root := get("encryptionroot", name); root {
+	return reach(devices, func(name string) []string { return e.host.below(name, nil) })
+}
+
+// lockedDatasets always has the encryption root of the root file system, whose key is needed before any unit runs.
+func (e *Encryption) lockedDatasets(ctx context.Context, rootDataset string) []string {
+	roots := slices.Compact(slices.Sorted(maps.Values(e.zfsRoots)))
+	return slices.DeleteFunc(roots, func(root string) bool {
+		return root != e.zfsRoots[rootDataset] && e.host.loadsZFSKey(root, e.zfsProperty(ctx, "keylocation", root))
+	})
+}
+
+// zfsProperty is empty after an error.
+func (e *Encryption) zfsProperty(ctx context.Context, property, dataset string) string {
+	output, err := e.host.Run(ctx, "zfs", "get", "-H", "-o", "value", property, dataset)
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(output))
+}
+
+func (e *Encryption) dataset(ctx context.Context, name string) string {
+	switch root := e.zfsProperty(ctx, "encryptionroot", name); root {
 	case "":
 		return api.EncryptionUnknown
 	case "-":
 	default:
-		if !slices.Contains(e.prompts, root) && get("keylocation", root) == "prompt" {
-			e.prompts = append(e.prompts, root)
-		}
+		e.zfsRoots[name] = root
 		return api.EncryptionVerified
 	}
 	if e.zfsMembers == nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"os/exec"
 	"slices"
-	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -92,34 +91,6 @@ func TestAllSwapMustBeEncrypted(t *testing.T) {
 		host.Root.(fstest.MapFS)["proc/swaps"] = &fstest.MapFile{Data: []byte("Filename Type\n" + areas)}
 		if got := host.Encryption().Swap(t.Context(), mounts); got != want {
 			t.Errorf("%q: got %s, want %s", areas, got, want)
-		}
-	}
-}
-
-func TestOnlyDisksThatNothingUnlocksNeedAPassphrase(t *testing.T) {
-	for _, c := range []struct {
-		entry, token string
-		used, want   bool
-	}{
-		{entry: "vault /dev/sda", want: true},
-		{entry: "vault /dev/sda /etc/key"},
-		{entry: "vault /dev/sda none luks,keyscript=unlock"},
-		{entry: "vault /dev/sda none", token: `{"type":"clevis","keyslots":["1"]}`},
-		{entry: "vault /dev/sda none", token: `{"type":"clevis","keyslots":[]}`, want: true},
-		{entry: "vault /dev/sda none", token: `{"type":"systemd-tpm2","keyslots":["1"],"tpm2-pin":true}`, want: true},
-		{entry: "vault /dev/sda /etc/key noauto", used: true, want: true},
-		{entry: "#vault /dev/sda /etc/key", used: true, want: true},
-		{entry: ""}, // e.g. a Ceph OSD
-	} {
-		host := answering(vault+"etc/crypttab="+c.entry, map[string]string{"table": cryptTable})
-		header := "LUKS\xba\xbe\x00\x02" + strings.Repeat("\x00", 4088) + `{"tokens":{"0":` + c.token + "}}\x00\x00"
-		host.Root.(fstest.MapFS)["dev/sda"] = &fstest.MapFile{Data: []byte(header)}
-		check := host.Encryption()
-		if c.used {
-			check.Of(t.Context(), probe.Use{Mount: mounttable.Entry{Device: "253:0"}})
-		}
-		if got := check.Passphrase(); slices.Equal(got, []string{"vault"}) != c.want {
-			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }

@@ -236,7 +236,7 @@ func (t *turn) reboot() Step {
 	if statusOf(t.view, t.node.Name).BootID == t.u.BootID {
 		step := "waiting for the host to reboot"
 		if devices := t.node.Encryption.Passphrase; len(devices) > 0 {
-			step += ", and for the passphrase of " + service.FirstOf(devices)
+			step += ", and possibly for the passphrase of " + service.FirstOf(devices)
 		}
 		return t.wait(t.limit(api.UpdateRebootTimeout), step)
 	}

@@ -48,7 +48,7 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 		}
 		plan.Nodes = append(plan.Nodes, entry)
 		if devices := node.Encryption.Passphrase; len(devices) > 0 && args.Reboot != api.RebootNever {
-			plan.Notes = append(plan.Notes, "if "+node.Name+" reboots, the update cannot continue until you type the passphrase of "+
+			plan.Notes = append(plan.Notes, "if "+node.Name+" reboots, the update may wait until you type the passphrase of "+
 				service.FirstOf(devices)+" on that host; to avoid that, use --reboot never")
 		}
 		for _, problem := range []string{status.Unsupported, unavailable(view, node, args), unmovableProblem(args, entry.Unmovable)} {
