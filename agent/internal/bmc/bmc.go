@@ -147,7 +147,7 @@ func fencingProblem(ctx context.Context, board plugins.Board, took time.Duration
 		}
 	}
 	if took > boardSlow {
-		return fmt.Sprintf("the BMC is slow: it took %v to report the power state, which delays fencing, and a request fails after %v; "+
+		return fmt.Sprintf("the BMC is slow: it took %v to identify the host, which delays fencing; fencing fails if one request takes %v; "+
 			"restart the BMC or update its firmware", took.Round(100*time.Millisecond), plugins.BoardCallMax)
 	}
 	return ""
