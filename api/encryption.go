@@ -17,7 +17,7 @@ type NodeEncryption struct {
 	Libvirt       string `json:"libvirt,omitzero"`        // of /var/lib/libvirt: encrypted, plain or unknown
 	Swap          string `json:"swap,omitzero"`           // encrypted, plain, unknown or none
 
-	Passphrase []string `json:"passphrase,omitzero"` // devices and ZFS datasets that need a typed passphrase after a reboot
+	Passphrase []string `json:"passphrase,omitzero"` // devices and ZFS datasets that may need a typed passphrase after a reboot
 }
 
 // VMEncryption says whether all data that the nodes and pools hold of a VM is encrypted at rest. It is not stored.

@@ -159,9 +159,8 @@ func (w *world) standing(h *host) timing.Standing {
 	if s := h.agent.standing; s.Class != "" && s.Watchdog == h.watches {
 		return s
 	}
-	found := h.agent.times
-	found.Watchdog = h.watches
-	class, _ := h.agent.times.Class(timing.Host{Supervised: true, Watchdog: h.watches})
+	found := h.agent.times.Fit(h.watches)
+	class, _ := found.Class(timing.Host{Supervised: true, Watchdog: h.watches})
 	h.agent.standing = timing.Standing{Times: found, Class: api.ClassWithStorage(class, true)}
 	return h.agent.standing
 }

@@ -5,6 +5,6 @@ export default {
   libvirt: 'libvirt state',
   swap: 'Swap',
   pool: (name: string) => `Pool ${name}`,
-  passphrase: 'Passphrase needed at boot',
+  passphrase: 'May need a passphrase at boot',
   part: (name: string, pool?: string, node?: string) => `${name}${pool ? ` in pool ${pool}` : ''}${node ? ` on ${node}` : ''}`,
 }
