@@ -55,6 +55,9 @@ func (b backend) Details(context.Context, string, vuln.Query) (vuln.Details, err
 }
 
 func (b backend) PlanUpdate(_ *fsm.View, args *api.UpdateArgs, _ func(string) bool) api.UpdatePlan {
+	if len(args.Nodes) == 0 {
+		return api.UpdatePlan{}
+	}
 	return api.UpdatePlan{Nodes: []api.NodeUpdatePlan{{Node: args.Nodes[0], Pending: 1, Reboot: "no"}}}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 func (w *world) leaseSeq(node string) uint64 { return fsm.Leases.Get(w.view(), node).Seq }
@@ -76,7 +77,15 @@ func peerLeasePromises() []promise {
 		}},
 		{kind: api.KindNode, name: "node3", code: api.EventPeerLeaseDegraded, setUp: withPeerLeases, faults: []fault{
 			peerProblem(api.PeerNoSupervisor, "enable --now debvisor-supervisor"),
-			peerProblem(api.PeerOldSupervisor, "Drain node node3"),
+			{"the setup of HA has skipped it", func(w *world) {
+				peerProblem(api.PeerNoSupervisor, "").cause(w)
+				leaveUnused(w, "node3", noHostCommands)
+			}, byHand(localSetUp, joinPeerLeases)},
+			peerProblem(api.PeerOldSupervisor, "Run as root on node node3: "+localSetUp),
+			{"an old supervisor, with host commands", func(w *world) {
+				peerProblem(api.PeerOldSupervisor, "").cause(w)
+				w.hosts["node3"].Fencing = &service.FencingReport{Pending: "start the supervisor of this release"}
+			}, run("cluster setup-ha").then(forTask(api.TaskUpdate, joinPeerLeases))},
 			peerProblem(api.PeerPortFailed, "peer_port"),
 			{"a firewall", blockPort, byHand("Allow UDP port 7444", joinPeerLeases)},
 		}},

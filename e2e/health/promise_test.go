@@ -45,6 +45,7 @@ func promises() []promise {
 		sanPromises(),
 		mountPromises(),
 		peerLeasePromises(),
+		watchdogPromises(),
 		balancePromises(),
 		nodeSupportPromises(),
 		hardwarePromises(),

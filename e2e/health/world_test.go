@@ -281,10 +281,11 @@ func (w *world) History(context.Context, string, string, uint64, int) ([]api.Rec
 func (w *world) Find(context.Context, string, uint64, int) ([]api.Record, error) { return nil, nil }
 
 func (w *world) status(context.Context) (*api.ClusterStatus, error) {
-	status := &api.ClusterStatus{Leader: w.leader}
+	status := &api.ClusterStatus{Leader: w.leader, ClusterVersion: w.view().ClusterVersion()}
 	for n := range fsm.Nodes.All(w.view()) {
 		status.Members = append(status.Members, api.Member{Name: n.Name, Voter: true, Leader: n.Name == w.leader, Lease: n.Lease,
-			Silent: w.silent[n.Name], Reason: w.complaints[n.Name], LastContactMS: 1})
+			Silent: w.silent[n.Name], Reason: w.complaints[n.Name], LastContactMS: 1,
+			Healthy: !w.silent[n.Name] && w.complaints[n.Name] == "", ClusterVersion: fsm.VersionMax})
 	}
 	return status, nil
 }

@@ -11,84 +11,73 @@ const notSetUpHA = "ha_not_set_up"
 
 // judgeSetUp offers HA where a host has a watchdog that it does not use.
 func judgeSetUp(r *service.Report) {
-	var unused []string
-	for node := range fsm.Nodes.All(r.View) {
-		if host := r.Hosts[node.Name].Fencing; host != nil && host.Unused {
-			unused = append(unused, node.Name)
-		}
-	}
-	if len(unused) == 0 || fsm.Nodes.Len(r.View) < 2 {
+	unused := r.UnusedWatchdogs()
+	if len(unused) == 0 {
 		return
 	}
 	c := r.Check(r.Cluster(), notSetUpHA)
-	c.Missing("these nodes do not use their watchdog, so their VMs cannot fail over with ha = lease: %s", service.FirstOf(unused))
-	adviseSetUp(r, c, unused...)
-}
-
-// adviseSetUp gives the command for the hosts that the cluster cannot set up, and the repair for the others.
-func adviseSetUp(r *service.Report, c *service.Condition, nodes ...string) {
-	var manual []string
-	var command string
-	for _, name := range nodes {
-		if host := r.Hosts[name].Fencing; host.Obstacle != "" || r.View.ClusterVersion() < fsm.Version6 {
-			manual = append(manual, name)
-			command = host.Command
-		}
+	r.AdviseSetUp(c, unused...)
+	if !fsm.Settings(r.View).PeerLeases && r.View.ClusterVersion() >= fsm.Version6 {
+		c.Repair(cmdline.SetUpHA()) // a host's own setup cannot turn peer leases on
 	}
-	if len(manual) > 0 {
-		c.Manually("%s", manualSetUp(r.View, manual, command))
-	}
-	if len(manual) < len(nodes) {
-		c.Repair(cmdline.SetUpHA())
-	}
-}
-
-func manualSetUp(view *fsm.View, nodes []string, command string) string {
-	switch {
-	case len(nodes) > 1:
-		return "Run as root on " + service.FirstOf(nodes) + ", one at a time: " + command
-	case fsm.RunsLeasedVMs(view, nodes[0]):
-		return "Drain node " + nodes[0] + ", and uncordon it afterward. In between, run there as root: " + command
-	}
-	return "Run as root on " + nodes[0] + ": " + command
+	c.Missing("these nodes have a watchdog for automatic failover, but do not use it: %s", service.FirstOf(unused))
 }
 
 func judgeWatchdogs(r *service.Report) {
 	for node := range fsm.Nodes.All(r.View) {
-		if host := r.Hosts[node.Name].Fencing; host != nil && host.Watchdog != "" {
-			c := r.Check(&node.Meta, api.EventWatchdogMismatch).At(r.Hosts[node.Name].At)
-			adviseSetUp(r, c, node.Name)
-			judgeWatchdog(r, c, node, host)
+		host, reported := r.Hosts[node.Name]
+		mismatch := api.Condition{Kind: api.KindNode, Name: node.Name, Code: api.EventWatchdogMismatch}
+		switch {
+		case host.Fencing != nil && host.Fencing.Watchdog != "":
+			judgeWatchdog(r, r.Check(&node.Meta, mismatch.Code).At(host.At), node, host.Fencing)
+		case !reported && r.Alerting(&service.Condition{Condition: mismatch}): // silence is no repair
+			r.Check(&node.Meta, mismatch.Code).Unreported(node.Name)
 		}
 	}
 }
 
 func judgeWatchdog(r *service.Report, c *service.Condition, node *api.Node, host *service.FencingReport) {
-	const slow = "the watchdog of node %s (%s) resets the host after %s, later than configured"
+	const slow = "the watchdog of node %s (%s) resets the host after %s, which is later than configured"
 	registered := fsm.TimesOf(node)
 	switch {
-	case host.Problem != "" && fsm.RunsLeasedVMs(r.View, node.Name):
-		c.Fail("node %s has no working watchdog, so its running VMs with ha = lease could run twice if its supervisor hangs: %s",
-			node.Name, host.Problem)
 	case host.Problem != "":
-		c.Fail("node %s has no working watchdog: %s", node.Name, host.Problem)
+		failUnusable(r.View, c, host)
 	case host.Reset == 0:
 		c.Unknown("the supervisor of node %s has not reported on its watchdog", node.Name)
 	case host.Reset > registered.WatchdogMax():
-		c.Fail(slow+", so a VM could run twice if its supervisor hangs", node.Name, host.Watchdog, host.Reset)
+		c.Fail(slow+", so a VM could run twice if the supervisor hangs", node.Name, host.Watchdog, host.Reset)
 		if r.View.ClusterVersion() < fsm.Version6 {
-			c.Instead(service.Advice{Command: cmdline.New("upgrade activate"),
-				Manual: "Install this release on all hosts. From cluster version 6, the node's expiry grows to a safe one."})
+			c.Manually("Install this release on all hosts. Once the upgrade is active, a failover waits long enough for this watchdog.")
+			c.Do("upgrade activate")
+			return
 		}
 	case host.Reset > host.ResetAllowed:
-		c.Fail(slow+"; to stay safe, its VMs fail over only after %s", node.Name, host.Watchdog, host.Reset, registered.Expiry)
+		c.Fail(slow+"; to stay safe, the node's VMs fail over only after %s", node.Name, host.Watchdog, host.Reset, registered.Expiry)
 	case host.Pretimeout > 0:
 		c.Fail("the watchdog of node %s (%s) has a pretimeout, which can halt the host %s before the reset", node.Name, host.Watchdog,
 			host.Pretimeout)
 	case host.UnknownDriver:
-		c.OK("the watchdog of node %s reports %s, but its driver %s is unknown; test it with: %s", node.Name, host.Reset, host.Watchdog,
-			cmdline.New("selftest --fence %s", node.Name))
+		c.OK("the watchdog of node %s (%s) reports a reset after %s, but its driver is unknown; test it with: %s", node.Name, host.Watchdog,
+			host.Reset, cmdline.New("selftest --fence %s", node.Name))
 	default:
 		c.OK("the watchdog of node %s (%s) resets the host after %s", node.Name, host.Watchdog, host.Reset)
 	}
+	if c.State == api.ConditionFailing || c.State == api.ConditionUnknown && host.Pending != "" {
+		r.AdviseSetUp(c, node.Name)
+	}
+}
+
+// failUnusable advises a manual step, because the setup can neither add a device nor take it from another program.
+func failUnusable(view *fsm.View, c *service.Condition, host *service.FencingReport) {
+	var risk string
+	if fsm.RunsLeasedVMs(view, c.Name) {
+		risk = ", so its VMs with ha = lease could run twice if its supervisor hangs"
+	}
+	c.Fail("node %s has no working watchdog%s: %s", c.Name, risk, host.Problem)
+	step := "Stop any other program that holds the watchdog of node %s, and set any module option that the condition names."
+	if host.Warning != "" {
+		step = "Enable a hardware watchdog in the firmware of node %s, load its kernel module, and stop any other program that holds it. " +
+			"If the host has none, remove the watchdog block from its agent.hcl, and use a BMC."
+	}
+	c.Manually(step, c.Name)
 }

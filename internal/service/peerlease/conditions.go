@@ -18,6 +18,9 @@ func judgeSetUp(r *service.Report) {
 	if fsm.Settings(r.View).PeerLeases || r.View.ClusterVersion() < fsm.Version6 || fsm.Nodes.Len(r.View) < 2 {
 		return
 	}
+	if len(r.UnusedWatchdogs()) > 0 { // the repair of ha_not_set_up turns them on
+		return
+	}
 	for node := range fsm.Nodes.All(r.View) {
 		if hasWatchdog(node) {
 			r.Check(r.Cluster(), notSetUp).Repair(cmdline.EnablePeerLeases()).
@@ -99,7 +102,7 @@ func judgePart(r *service.Report, node *api.Node) {
 	case !r.Reachable(node.Name) || node.Absence != nil:
 		c.Unreported(node.Name)
 	case part.Problem != "":
-		failProblem(c, part)
+		failProblem(r, c, part)
 	case part.Port == 0 || len(part.Guarantors) == 0 && !node.Witness:
 		c.Unknown("node %s has not joined the peer leases yet", node.Name)
 	case len(idle) > 0 && 2*len(idle) >= len(part.Guarantors):
@@ -113,16 +116,19 @@ func judgePart(r *service.Report, node *api.Node) {
 	}
 }
 
-func failProblem(c *service.Condition, part api.PeerLease) {
+func failProblem(r *service.Report, c *service.Condition, part api.PeerLease) {
 	const text = "node %s takes no part in peer leases: %s"
 	switch part.Problem {
 	case api.PeerNoSupervisor:
 		c.Fail(text, c.Name, "its supervisor is not running")
+		if host := r.Hosts[c.Name].Fencing; host != nil && host.Watchdog == "" { // it may never have been set up
+			r.AdviseSetUp(c, c.Name)
+			return
+		}
 		c.Manually("Start the supervisor on node %s: systemctl enable --now debvisor-supervisor", c.Name)
 	case api.PeerOldSupervisor:
 		c.Fail(text, c.Name, "its supervisor is from an older release")
-		c.Manually("Drain node %s first, because a restart of its supervisor kills its VMs with ha = lease. "+
-			"Then reboot it, or run there: systemctl restart debvisor-supervisor debvisor. Uncordon it afterward.", c.Name)
+		r.AdviseSetUp(c, c.Name)
 	default:
 		c.Fail(text, c.Name, "its supervisor cannot open its UDP port"+service.ReasonText(part.Detail))
 		c.Manually("Free the port on node %s. Or set peer_port in the failover block of its agent.hcl, and restart its agent.", c.Name)

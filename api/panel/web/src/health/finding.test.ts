@@ -13,7 +13,7 @@ const finding = (code: string, name: string, more: Partial<Condition> = {}) =>
 it('has a short title for every code of the server', () => {
   const source = readFileSync(new URL('../../../../conditioncode.go', import.meta.url), 'utf8')
   const codes = [...source.matchAll(/^\t\w+ += "(\w+)"/gm)].map((found) => found[1])
-  codes.push('fallback_link_not_set_up') // internal/service/ha declares it
+  codes.push('fallback_link_not_set_up', 'ha_not_set_up') // internal/service/ha declares them
   codes.push('peer_leases_not_set_up') // internal/service/peerlease declares it
   expect(Object.keys(titles).sort()).toEqual(codes.sort())
   expect(Object.values(titles).flat().filter((title) => title.length > 36)).toEqual([])

@@ -40,6 +40,7 @@ export default {
   firewall_unavailable: ['Firewall', 'Firewall cannot be applied'],
   forward_failed: ['Port forward', 'Port forward does not work'],
   ha_not_ready: ['High availability', 'Would not fail over'],
+  ha_not_set_up: ['High availability', 'HA is not set up'],
   host_config_drifted: ['Configuration drift', 'Host differs from its configuration'],
   host_config_failed: ['Host configuration', 'Host configuration failed'],
   host_memory_low: ['Host memory', 'Host is low on memory'],
@@ -93,6 +94,7 @@ export default {
   volume_unknown: ['Unknown volumes', 'Unknown volume found'],
   vuln_feed_failing: ['Vulnerability feed', 'Vulnerability feed out of date'],
   vulnerable: ['Vulnerabilities', 'Vulnerable packages'],
+  watchdog_mismatch: ['Watchdog', 'Watchdog does not work as configured'],
   writes_failing: ['Data directory', 'Node cannot write its state'],
   writes_left_behind: ['Writes before a failure', 'Writes were left behind'],
 } as Record<string, [topic: string, problem: string]>
