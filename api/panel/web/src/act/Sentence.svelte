@@ -9,24 +9,38 @@
 
 <script lang="ts">
   import type { Remedy } from '$/health/remedy'
+  import Copy from '$/parts/Copy.svelte'
   import Details from '$/parts/Details.svelte'
   import Icon from '$/parts/Icon.svelte'
   import t from '$/texts/en/plans'
-  import { capitalized, plain, withoutCommands } from './wording'
+  import { capitalized, plain, splitHostCommand, withoutCommands } from './wording'
 
   // A sentence of the server, followed by its action. A link opens a new tab, so that a form keeps its input.
   let { text, original = text, fix, link }: { text: string; original?: string; fix?: Fix; link?: Remedy } = $props()
+
+  const { prose, command } = $derived(splitHostCommand(original))
 </script>
 
-{capitalized(plain(text))}
-{#if fix}
+{capitalized(plain(command ? prose : text))}
+{#if command}
+  <span class="command"><code>{command}</code><Copy text={command} /></span>
+{:else if fix}
   <button type="button" onclick={fix.run}>{fix.label}</button>
 {:else if link}
   <a href={link.href} target="_blank">{link.label}<Icon name="outside" size={12} /><span class="unseen">{t.newTab}</span></a>
 {/if}
-{#if !fix && withoutCommands(original) !== original}<Details text={original} />{/if}
+{#if !fix && withoutCommands(prose) !== prose}<Details text={original} />{/if}
 
 <style>
+  .command {
+    display: flex;
+    align-items: center;
+    justify-content: space-between;
+    margin-top: var(--space-1);
+    padding-left: var(--space-2);
+    border-radius: var(--radius);
+    background: var(--surface);
+  }
   a,
   button {
     position: relative;

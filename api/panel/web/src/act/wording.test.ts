@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { plain, plainError, verbatim, withoutCommands } from './wording'
+import { plain, plainError, splitHostCommand, verbatim, withoutCommands } from './wording'
 
 it.each([
   ['debvisor did not; move it (debvisor volume move), or run: debvisor vm set a --labels b=c; then wait', 'debvisor did not; move it; then wait'],
@@ -24,4 +24,10 @@ it('puts kinds and known fields into words, but not the text of users', () => {
 it('keeps the identifiers of an error that are to be typed', () => {
   expect(plainError(`needs full_within or ${verbatim('on_failure')}`)).toBe('needs full within or "on_failure"')
   expect(plainError('set outbound_allow in agent.hcl')).toBe('set outbound_allow in agent.hcl')
+})
+
+it('keeps a command for a host exactly as it is', () => {
+  const command = "debvisor local setup-ha --config '/srv/my agent.hcl'"
+  expect(splitHostCommand(`run there as root: ${command}`)).toEqual({ prose: 'run there as root:', command })
+  expect(splitHostCommand('run: debvisor cluster setup-ha').command).toBeUndefined()
 })

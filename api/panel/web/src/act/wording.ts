@@ -6,6 +6,7 @@ import t from '../texts/en/plans'
 
 // These patterns only decide the wording. Links and buttons come from data: see links.ts.
 const command = /(?:: |\b(?:run|with|see|use) )debvisor [a-z].*/
+const hostCommand = /(?<=: )debvisor local setup-ha(?: --config (?:'.*'|\S+))?$/
 const bracketed = / \((?:[^()]*: )?(?:debvisor |--)[a-z][^()]*\)/g
 const flag = /(?<![\w-])--([a-z][a-z\d-]*)/g
 const clauseStart = /(?=; )|(?<=\.)(?= [A-Z])/
@@ -31,6 +32,12 @@ function proseOf(clause: string, main: boolean): string {
 export function withoutCommands(text: string): string {
   if (!/debvisor |--/.test(text)) return text
   return text.split(clauseStart).map((clause, at) => proseOf(clause, at === 0 && !clause.startsWith(';'))).join('').replace(/^;? /, '')
+}
+
+/** splitHostCommand separates a final command that only works on a host, so that no control of the panel can replace it. */
+export function splitHostCommand(text: string): { prose: string; command?: string } {
+  const found = hostCommand.exec(text)
+  return found ? { prose: text.slice(0, found.index).trimEnd(), command: found[0] } : { prose: text }
 }
 
 /** plain puts kinds, terms and the fields in `labels` into words. Other identifiers may be a user's, and go through `other`. */
