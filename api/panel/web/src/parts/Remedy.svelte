@@ -1,14 +1,15 @@
 <script lang="ts">
   import { act } from '$/act/act.svelte'
   import { remedyOf } from '$/health/remedy'
+  import { dialogOf } from '$/pages/nodes/setupha'
   import t from '$/texts/en/health'
   import Button from './Button.svelte'
-  import { type Condition, repairOf } from './condition'
+  import type { Condition } from './condition'
 
   // The button for a condition's advice. A manual step is always shown before anything can be changed.
   let { condition }: { condition: Condition } = $props()
 
-  const repair = $derived(repairOf(condition))
+  const repair = $derived(dialogOf(condition))
   const remedy = $derived(remedyOf(condition.advice?.parts))
   let explained = $state.raw<Condition>()
 

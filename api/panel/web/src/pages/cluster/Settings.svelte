@@ -5,9 +5,11 @@
   import { listHref } from '$/form/href'
   import { capital, pluralOf } from '$/form/schema'
   import { follow } from '$/live/store.svelte'
+  import SetUpHA from '$/pages/nodes/SetUpHA.svelte'
   import Card from '$/parts/Card.svelte'
   import Missing from '$/parts/Missing.svelte'
   import t from '$/texts/en/cluster'
+  import ha from '$/texts/en/setupha'
 
   const configs = follow('config')
   const config = $derived(configs.get('cluster'))
@@ -15,6 +17,10 @@
 </script>
 
 {#if config}
+  <Card title={ha.title}>
+    {#snippet more()}<SetUpHA />{/snippet}
+    <p class="soft">{ha.about}</p>
+  </Card>
   <Card title={t.settings}>
     {#snippet more()}
       {#each related as kind (kind)}<a href={listHref(kind)}>{capital(pluralOf(kind))}</a>{/each}

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { ago } from '$/format'
+  import { follow } from '$/live/store.svelte'
   import Card from '$/parts/Card.svelte'
   import Facts from '$/parts/Facts.svelte'
   import Missing from '$/parts/Missing.svelte'
@@ -11,6 +12,7 @@
   let { name }: { name: string } = $props()
 
   const all = readUpdates()
+  const tasks = follow('task', 'verb=node.update')
   const host = $derived(all.now?.hosts?.find((one) => one.node === name))
   const packages = $derived(host?.status?.packages ?? [])
   const omitted = $derived((host?.status?.pending ?? 0) - packages.length)
@@ -25,7 +27,7 @@
         { name: t.packages, value: pendingOf(host).text },
         { name: t.rebootNeeded, value: host.status?.reboot_reason ?? rebootOf(host).text },
         { name: t.lists, value: ago(host.status?.lists_at) },
-        { name: t.last, value: progressOf(host, all.now?.update).text },
+        { name: t.last, value: progressOf(host, all.now?.update, tasks.items).text },
       ]}
     />
   </Card>

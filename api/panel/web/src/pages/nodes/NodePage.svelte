@@ -34,6 +34,7 @@
   import NodeLoss from './NodeLoss.svelte'
   import NodePackages from './NodePackages.svelte'
   import NodeUsage from './NodeUsage.svelte'
+  import SetUpHA from './SetUpHA.svelte'
   import { rareActions } from './menu'
   import { absenceOf, close, drain, failOver, failoverOf, hypervisorOf, isUnmanaged, open, roleOf, stateOf } from './node'
 
@@ -135,6 +136,7 @@
         </Card>
         {#if answers}<NodeDevices {name} />{/if}
         <Card title={t.membership}>
+          {#snippet more()}{#if !node.witness && (node.host_class ?? 'D') === 'D'}<SetUpHA />{/if}{/snippet}
           <Facts
             facts={[
               { name: t.failover, value: failoverOf(node), hidden: node.witness },

@@ -8,7 +8,10 @@
   import Rows from '$/parts/Rows.svelte'
   import Warnings from '$/parts/Warnings.svelte'
   import areas from '$/texts/en/areas'
+  import ha from '$/texts/en/setupha'
   import t from '$/texts/en/updates'
+  import { setsUpHA } from '../tasks/title'
+  import SetUpHA from './SetUpHA.svelte'
   import UpdatePlan from './UpdatePlan.svelte'
   import { pendingOf, progressOf, readUpdates, rebootOf, warningsOf } from './updates'
 
@@ -17,6 +20,8 @@
   const status = readUpdates(() => revision)
   const hosts = $derived(status.now?.hosts ?? [])
   const last = $derived(status.now?.update)
+  const ofHA = $derived(setsUpHA(last?.args))
+  const unfinished = $derived(last?.state === 'done' ? undefined : last?.args)
   const rows = $derived(
     hosts.map((host) => [
       { text: host.node, href: `/nodes/${host.node}/updates` },
@@ -24,24 +29,30 @@
       rebootOf(host),
       { text: ago(host.status?.lists_at) },
       { text: ago(host.reported_at) },
-      progressOf(host, last),
+      progressOf(host, last, tasks.items),
     ]),
   )
 </script>
 
 <Page title={areas.nodes.updates} above={{ title: areas.nodes.title, href: '/nodes' }}>
-  {#snippet about()}{t.about}{/snippet}
+  {#snippet about()}{ofHA && last?.state === 'running' ? ha.about : t.about}{/snippet}
   {#if status.now}
     <Warnings warnings={hosts.flatMap(warningsOf)} />
     <Card title={t.hosts}><Rows heads={t.heads} {rows} empty={t.none} /></Card>
     {#if last?.state === 'running'}
       {@const percent = tasks.get(last.task)?.percent ?? 0}
-      <Card title={t.running}>
+      <Card title={ofHA ? ha.running : t.running}>
         {#snippet more()}<a href="/tasks/{last.task}">{t.task}</a>{/snippet}
         <Meter calm label={status.now.step ?? t.progress} used={percent} whole={100} text="{percent} %" />
       </Card>
     {:else}
-      <UpdatePlan nodes={hosts.map((host) => host.node)} unfinished={last?.state === 'done' ? undefined : last?.args} />
+      {#if ofHA && unfinished}
+        <Card title={ha.stopped}>
+          {#snippet more()}<SetUpHA label={ha.resume} unmovable={unfinished.unmovable} />{/snippet}
+          <p class="soft">{ha.stoppedAbout}</p>
+        </Card>
+      {/if}
+      <UpdatePlan nodes={hosts.map((host) => host.node)} unfinished={ofHA ? undefined : unfinished} />
     {/if}
   {:else}
     <Missing loaded={false} problem={status.problem} />

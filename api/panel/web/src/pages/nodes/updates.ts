@@ -2,13 +2,17 @@ import type { Objects } from '$/api/client'
 import { ago } from '$/format'
 import { polled } from '$/live/polled.svelte'
 import type { Tone } from '$/parts/tone'
+import ha from '$/texts/en/setupha'
 import t from '$/texts/en/updates'
+import { setsUpHA } from '../tasks/title'
 
 type Host = Objects['HostUpdates']
 interface Shown {
   text: string
   tone?: Tone
 }
+
+const haWords = { ...ha, phases: { ...t.phases, download: ha.working, upgrade: ha.working } as typeof t.phases }
 
 export const readUpdates = (revision?: () => unknown) => polled<Objects['UpdateStatus']>(() => '/v1/updates', revision)
 
@@ -24,12 +28,15 @@ export function rebootOf({ status }: Host): Shown {
   return { text: status?.boot_id ? t.no : t.unknown }
 }
 
-export function progressOf({ progress }: Host, last?: Objects['RollingUpdate']): Shown {
+/** progressOf needs the tasks for a host that the last update did not include. */
+export function progressOf({ progress }: Host, last?: Objects['RollingUpdate'], tasks: readonly Objects['Task'][] = []): Shown {
   if (!progress) return { text: '' }
-  if (progress.error) return { text: t.failed, tone: 'bad' }
-  if (progress.phase === 'done') return { text: t.finished(ago(progress.phase_at)), tone: 'good' }
+  const update = last?.task === progress.task ? last : tasks.find(({ name }) => name === progress.task)
+  const words = setsUpHA(update?.args) ? haWords : t
+  if (progress.error) return { text: words.failed, tone: 'bad' }
+  if (progress.phase === 'done') return { text: words.finished(ago(progress.phase_at)), tone: 'good' }
   if (last && (last.task !== progress.task || last.state !== 'running')) return { text: t.notStarted, tone: 'idle' }
-  return { text: t.phases[progress.phase] ?? progress.phase, tone: progress.phase === 'pending' ? 'idle' : 'busy' }
+  return { text: words.phases[progress.phase] ?? progress.phase, tone: progress.phase === 'pending' ? 'idle' : 'busy' }
 }
 
 export function warningsOf({ node, status, progress }: Host): string[] {

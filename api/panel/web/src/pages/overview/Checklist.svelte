@@ -2,11 +2,13 @@
   import { act } from '$/act/act.svelte'
   import { fromCondition, readable } from '$/health/finding'
   import { follow } from '$/live/store.svelte'
+  import SetUpHA from '$/pages/nodes/SetUpHA.svelte'
   import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
   import { type Condition, repairOf } from '$/parts/condition'
   import { refusal } from '$/session/can.svelte'
   import texts from '$/texts/en/health'
+  import ha from '$/texts/en/setupha'
 
   /** missing are the conditions of safeguards that are not set up. */
   let { missing }: { missing: readonly Condition[] } = $props()
@@ -16,6 +18,7 @@
     backups_not_set_up: { title: t.backups, action: t.setUpBackups, href: '/setup/backups', kind: 'backup_policy' },
     alerts_not_set_up: { title: t.alerts, action: t.setUpAlerts, href: '/setup/alerts', kind: 'alert_route' },
   }
+  const titles: Record<string, string> = { ha_not_set_up: ha.title, peer_leases_not_set_up: t.peerLeases }
 
   const vms = follow('vm')
   const noVMs = $derived(vms.loaded && !vms.problem && !vms.items.length)
@@ -38,11 +41,13 @@
       {@const repair = code === 'peer_leases_not_set_up' ? repairOf(first) : undefined}
       <li>
         <div>
-          <strong>{flow?.title ?? (repair ? t.peerLeases : fromCondition(first).title)}</strong>
+          <strong>{flow?.title ?? titles[code] ?? fromCondition(first).title}</strong>
           <p class="soft">{readable(first.reason)} {found.length > 1 ? texts.others(found.length - 1) : ''}</p>
         </div>
         {#if flow}
           <Button href={flow.href} reason={refusal('create', flow.kind)}>{flow.action}</Button>
+        {:else if code === 'ha_not_set_up'}
+          <SetUpHA />
         {:else if repair}
           <Button reason={refusal('update', 'config')} onclick={() => act(repair)}>{repair.verb}</Button>
         {:else}

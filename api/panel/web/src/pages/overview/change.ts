@@ -1,7 +1,7 @@
 import type { Objects } from '../../api/client'
 import { wordsOf } from '../../parts/fields'
 import t from '../../texts/en/changes'
-import taskTexts from '../../texts/en/tasks'
+import { titleOf } from '../tasks/title'
 
 type AuditRecord = Objects['TaggedRecord']
 type Row = Record<string, unknown>
@@ -91,7 +91,7 @@ function describe(op: string, change: Change): Omit<Sentence, 'name'> {
 }
 
 function describeTask(op: string, task: Objects['Task']): Sentence {
-  const what = taskTexts.verbs[task.verb] ?? task.verb
+  const what = titleOf(task)
   return { did: op === 'task.cancel' ? t.canceled(what) : t.requested(what), name: lastPart(task.object ?? '') || t.cluster }
 }
 

@@ -1,7 +1,7 @@
 import type { Objects } from '../../api/client'
 import type { Tone } from '../../parts/tone'
 import t from '../../texts/en/overview'
-import taskTexts from '../../texts/en/tasks'
+import { titleOf } from '../tasks/title'
 import { spaceOf } from '../storage/space'
 
 type Node = Objects['Node']
@@ -142,7 +142,7 @@ export function failedTasks(tasks: readonly Task[], now = Date.now()): { name: s
     if (task.state === 'done') succeeded.add(request)
     if (succeeded.has(request)) continue
     if (task.state !== 'failed' || now - new Date(task.ended_at ?? 0).getTime() >= recently) continue
-    const text = `${taskTexts.verbs[task.verb] ?? task.verb} (${task.object?.split('/').pop() ?? ''}): ${task.error?.message ?? t.failed}`
+    const text = `${titleOf(task)} (${task.object?.split('/').pop() ?? ''}): ${task.error?.message ?? t.failed}`
     if (!names.has(text)) names.set(text, task.name)
   }
   return [...names].map(([text, name]) => ({ name, text }))

@@ -5,6 +5,7 @@
   import Time from '$/parts/Time.svelte'
   import t from '$/texts/en/tasks'
   import { ended, noteOf, retries, toneOf } from './task'
+  import { titleOf } from './title'
 
   // Tasks in short, with how far they are.
   let { tasks, object = true, empty }: { tasks: Objects['Task'][]; object?: boolean; empty: string } = $props()
@@ -15,7 +16,7 @@
   {#each tasks as task (task.name)}
     <li>
       <State tone={toneOf(task)} text="" />
-      <a href="/tasks/{task.name}">{t.verbs[task.verb] ?? task.verb}{#if object && task.object}<strong> {task.object.split('/').pop()}</strong>{/if}</a>
+      <a href="/tasks/{task.name}">{titleOf(task)}{#if object && task.object}<strong> {task.object.split('/').pop()}</strong>{/if}</a>
       <span class="soft" title={task.error?.message}>
         {#if retries(task)}{t.retrying}: {noteOf(task)}
         {:else if ended(task)}{task.error ? plainError(task.error.message) : t.states[task.state]}

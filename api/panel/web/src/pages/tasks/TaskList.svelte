@@ -14,13 +14,14 @@
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/tasks'
   import { cancelTasks, ended, noteOf, secondsOf, stateOf, toneOf } from './task'
+  import { titleOf } from './title'
 
   type Task = (typeof tasks.items)[number]
   const tasks = follow('task')
   const rows = $derived(settings.tenant ? tasks.items.filter((task) => !task.tenant || task.tenant === settings.tenant) : tasks.items)
 
   const columns: Column<Task>[] = [
-    { id: 'task', title: t.what, value: (task) => t.verbs[task.verb] ?? task.verb },
+    { id: 'task', title: t.what, value: titleOf },
     { id: 'object', title: t.object, value: (task) => task.object?.split('/').pop(), cell: object },
     { id: 'state', title: t.state, value: stateOf, cell: state, width: 130 },
     { id: 'step', title: t.step, value: noteOf, cell: step, minor: true },

@@ -17,12 +17,13 @@
   import t from '$/texts/en/tasks'
   import TaskLog from './TaskLog.svelte'
   import { argsOf, cancelTasks, ended, secondsOf, stateOf, toneOf } from './task'
+  import { titleOf } from './title'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
 
   const tasks = follow('task', untrack(() => `search=${name}`))
   const task = $derived(tasks.get(name))
-  const title = $derived(task ? (t.verbs[task.verb] ?? task.verb) : name)
+  const title = $derived(task ? titleOf(task) : name)
   const seconds = $derived(task && secondsOf(task))
 
   const reason = $derived.by(() => {

@@ -12,12 +12,13 @@ export default {
   fixes: { standby: 'Add standby', ha: 'Turn on high availability', restart: 'Save and restart…', network: 'Choose a network' },
   manualMount: (nodes: string) => `You have to mount the share by hand on ${nodes}. The commands are shown after you save.`,
   invitation: 'A token is created, and shown once.',
-  firstWords: /^(after|alert|an?|backups?|data|image|its?|job|network|no|nodes?|policy|pool|stopped|tenant|the|there|this|volume|without) /,
+  firstWords: /^(after|alert|an?|backups?|data|image|its?|job|network|no|nodes?|policy|pool|stopped|tenant|the|there|these|this|volume|without) /,
   /** Commands that a refusal often asks for, in words. */
   commands: [
     [/\buse --unmovable shutdown\b/, 'choose “Shut down and restart”'],
     [/ with --[a-z-]+(?: [A-Z=]+)?(?=: )/, ''],
     [/\bwith: debvisor destination create .*/, 'under Destinations'],
+    [/\brun debvisor local setup-ha there, or debvisor cluster setup-ha for all hosts/, 'choose “Set up HA” in the cluster’s settings'],
     [/\brun: debvisor vm stop .*/, 'shut down the VM'],
     [/\brun: debvisor vm start .*/, 'start the VM'],
     [/\brun: debvisor vm unprotect .*/, 'unprotect the VM'],

@@ -7,7 +7,7 @@ export default {
   '/audit': 'journal history log events',
   '/backups': 'restore vzdump retention',
   '/boards': 'ipmi redfish idrac ilo power',
-  '/cluster': 'quorum join certificate settings ha fencing',
+  '/cluster': 'quorum join certificate settings ha fencing watchdog',
   '/cost': 'billing budget price chargeback',
   '/host-networks': 'bond lacp bridge vlan interfaces mtu wifi',
   '/host-configs': 'rollout packages sysctl',

@@ -32,6 +32,7 @@ export default {
   tabs: { overview: 'Overview', why: 'Why' },
   retrying: 'Retrying',
   states: { pending: 'Pending', running: 'Running', done: 'Done', failed: 'Failed', cancelled: 'Canceled' } as Record<string, string>,
+  setUpHA: 'Set up HA',
   verbs: {
     'vm.restart': 'Restart VM',
     'vm.shutdown': 'Shut down VM',

@@ -1,0 +1,16 @@
+export default {
+  title: 'High availability',
+  start: 'Set up HA',
+  about: 'Turns peer leases on, and sets up the watchdog of each host, one at a time.',
+  done: 'Peer leases are on.',
+  unmovable: 'VMs that cannot migrate',
+  unmovableHint: 'Applies only to a node that has to be drained.',
+  unmovables: { fail: 'Prevent the setup', shutdown: 'Shut down and restart' },
+  running: 'HA setup in progress',
+  stopped: 'HA setup stopped',
+  stoppedAbout: 'Some hosts may not be set up yet. Fix any error that is shown above, and then resume the setup.',
+  resume: 'Resume HA setup',
+  working: 'Setting up HA',
+  failed: 'HA setup failed',
+  finished: (when: string) => `HA set up ${when}`,
+}
