@@ -33,7 +33,8 @@ func (a *Agent) standing(status supervisor.Status) standing {
 		out.why = a.config.NoLease
 	}
 	out.Times = times
-	out.row = api.FailoverTimes{Profile: profile, Renew: times.Renew, Lease: times.Lease, Watchdog: times.Watchdog, Expiry: times.Expiry, Warning: times.Warning()}
+	out.row = api.FailoverTimes{Profile: profile, Renew: times.Renew, Lease: times.Lease, Watchdog: times.Watchdog, Expiry: times.Expiry,
+		Warning: times.Warning()}
 	return out
 }
 

@@ -58,6 +58,12 @@ var SetUpHA = effect("cluster.setup_ha", func(tx *Tx, in HASetup) *api.Error {
 	return err
 }).forUsers().from(Version6)
 
+// SetsUpHA reports whether a node's progress belongs to the last update, and that is a setup of HA.
+func SetsUpHA(r Reader, u *api.NodeUpdate) bool {
+	last := LastUpdate(r)
+	return u.Task == last.Task && last.Args.Scope == api.UpdateScopeHA
+}
+
 // RunsLeasedVMs reports whether a restart of the node's supervisor would kill a guest.
 func RunsLeasedVMs(r Reader, node string) bool {
 	for i := range Instances.By(r, "owner", node) {

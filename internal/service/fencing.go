@@ -11,9 +11,10 @@ type FencingReport struct {
 	ResetAllowed  time.Duration `json:"reset_allowed_ns,omitzero"`
 	Pretimeout    time.Duration `json:"pretimeout_ns,omitzero"` // the host may panic this long before the reset
 
-	Pending  string `json:"pending,omitzero"`  // what the setup would do, as a verb phrase; empty: nothing is left
-	Warning  string `json:"warning,omitzero"`  // why the setup cannot give the host a watchdog
-	Unused   bool   `json:"unused,omitzero"`   // the host has a watchdog that is not configured
-	Obstacle string `json:"obstacle,omitzero"` // why only root on the host can run the setup
-	Command  string `json:"command,omitzero"`  // that root runs there
+	Pending  string `json:"pending,omitzero"`   // what the setup would do, as a verb phrase; empty: nothing is left
+	Warning  string `json:"warning,omitzero"`   // about a watchdog that is missing, or whose driver is unknown
+	NoDevice bool   `json:"no_device,omitzero"` // the setup cannot give the host a watchdog
+	Unused   bool   `json:"unused,omitzero"`    // the host has a watchdog that is not configured
+	Obstacle string `json:"obstacle,omitzero"`  // why only root on the host can run the setup
+	Command  string `json:"command,omitzero"`   // that root runs there
 }

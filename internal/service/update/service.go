@@ -64,6 +64,9 @@ func adviseResuming(c *service.Condition, view *fsm.View, u *api.NodeUpdate) {
 	}
 	if args.Scope == api.UpdateScopeHA {
 		c.Manually("Fix the cause on the host. The setup of HA then resumes.").Repair(cmdline.SetUpHA())
+		if args.Unmovable == api.UnmovableShutdown {
+			c.Do("cluster setup-ha --unmovable %s", args.Unmovable)
+		}
 		return
 	}
 	if args.Check != "" {
@@ -100,6 +103,8 @@ func judge(r *service.Report) {
 			c.Fail("the update of node %s stopped in the phase %s, and has left %d of its VMs shut down: %s", u.Name, u.Phase, off, u.Error)
 		case u.Cordoned && !node.Unschedulable:
 			c.OK("node %s was uncordoned after its update stopped", u.Name)
+		case fsm.SetsUpHA(r.View, u):
+			c.Fail("the setup of HA stopped at node %s: %s", u.Name, u.Error)
 		default:
 			c.Fail("the update of node %s stopped in the phase %s: %s", u.Name, u.Phase, u.Error)
 		}
@@ -135,6 +140,9 @@ func explainPhases(s *service.Story, node string) error {
 
 // NodeText continues the summary of a node; it is empty for a node that is up to date.
 func NodeText(view *fsm.View, node string) (text string) {
+	if u := fsm.ActiveUpdate(view, node); u != nil && fsm.SetsUpHA(view, u) {
+		return "; HA is being set up"
+	}
 	if u := fsm.ActiveUpdate(view, node); u != nil {
 		return "; its update is in the phase " + u.Phase
 	}

@@ -29,7 +29,7 @@ func setUpArgs(c service.Caller, view *fsm.View, asked api.HASetupArgs) *api.Upd
 	for node := range fsm.Nodes.All(view) {
 		host := hosts[node.Name].Fencing
 		u := fsm.NodeUpdates.Get(view, node.Name)
-		stopped := u != nil && u.Error != "" && fsm.LastUpdate(view).Args.Scope == api.UpdateScopeHA
+		stopped := u != nil && u.Error != "" && fsm.SetsUpHA(view, u)
 		if host != nil && host.Obstacle == "" && (host.Pending != "" || stopped) {
 			args.Nodes = append(args.Nodes, node.Name)
 		}

@@ -147,7 +147,7 @@ func EditConfig(name string, settings ...hcledit.Setting) error {
 // setUpReport is the part of a fencing report that follows from the configuration with which this agent has started.
 func (n *node) setUpReport() service.FencingReport {
 	setup := n.config.PlanHA()
-	report := service.FencingReport{Warning: setup.Warning, Command: cmdline.New("local setup-ha").String()}
+	report := service.FencingReport{Warning: setup.Warning, NoDevice: setup.Watchdog == "", Command: cmdline.New("local setup-ha").String()}
 	if len(setup.Settings) > 0 {
 		report.Pending = setup.Action()
 		report.Unused = !n.config.hasWatchdog() && !n.simulatedHost()

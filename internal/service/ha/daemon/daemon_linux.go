@@ -159,7 +159,8 @@ func (d *Daemon) Report() *service.FencingReport {
 		report.Reset = found.Timeout
 		report.ResetAllowed = d.config.Times.WatchdogMax()
 		report.Pretimeout = device.Pretimeout
-		unfinished = d.unfinished(&report)
+		_, self := d.self()
+		unfinished = neededRestart(&report, self)
 	}
 	if _, err := os.Stat(d.config.PeerSocket); err != nil {
 		unfinished = "start the supervisor of this release"
@@ -168,10 +169,10 @@ func (d *Daemon) Report() *service.FencingReport {
 	return &report
 }
 
-// unfinished says why the services must restart although the configuration is complete.
-func (d *Daemon) unfinished(report *service.FencingReport) string {
-	_, self := d.self()
+// neededRestart says why the services must restart although the configuration is complete. self may be nil.
+func neededRestart(report *service.FencingReport, self *api.Node) string {
 	switch {
+	case report.NoDevice: // a restart would change nothing, and the setup would never reach the next host
 	case report.Pretimeout > 0, report.Reset > report.ResetAllowed:
 		return "restart the supervisor, which sets its watchdog correctly"
 	case self != nil && self.Guard(api.HALease) == "":

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/ha/supervisor"
 	"github.com/debvisor/debvisor/ha/watchdog"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 type fixedStatus struct {
@@ -40,6 +41,25 @@ func TestTheDeviceOutranksItsSupervisor(t *testing.T) {
 		in, needed := s.correction(self)
 		if needed != (c.expiry > 0 || c.demoted) || needed && (in.Expiry != c.expiry || (in.Problem != "") != c.demoted) {
 			t.Errorf("%s: got %+v, %t", name, in, needed)
+		}
+	}
+}
+
+func TestTheSetupIsPendingOnlyWhileARestartCouldHelp(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		report  service.FencingReport
+		class   string
+		pending bool
+	}{
+		"it works":            {service.FencingReport{Reset: time.Second, ResetAllowed: time.Second}, api.HostClassB, false},
+		"it is too slow":      {service.FencingReport{Reset: time.Minute, ResetAllowed: time.Second}, api.HostClassB, true},
+		"it has a pretimeout": {service.FencingReport{Pretimeout: time.Second}, api.HostClassB, true},
+		"it was busy":         {service.FencingReport{Problem: "in use"}, api.HostClassD, true},
+		"there is none":       {service.FencingReport{Problem: "not found", NoDevice: true}, api.HostClassD, false},
+	} {
+		if got := neededRestart(&c.report, &api.Node{HostClass: c.class}); (got != "") != c.pending {
+			t.Errorf("%s: got %q", name, got)
 		}
 	}
 }
