@@ -30,7 +30,7 @@ func judgeBMCs(r *service.Report) {
 			c.Manually("Check the BMC's network connection, address and password.")
 		case answer.Warning != "":
 			c.Fail("the BMC of node %s has a problem: %s", b.Name, answer.Warning)
-			c.Manually("Check that the BMC belongs to this host, that its user may control power, and that it answers promptly.")
+			c.Manually("Check that the BMC's address belongs to this host, that its user may control power, and that it answers promptly.")
 		case r.Now.Sub(answer.At) > answerAgeMax:
 			c.Unknown("the BMC of node %s has not been checked recently", b.Name)
 		default:

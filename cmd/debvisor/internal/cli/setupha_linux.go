@@ -44,13 +44,13 @@ func (a *app) newHostSetup(file, dataDir string, witness bool) (s *hostSetup, er
 		}
 	}
 	if dir, _ := filepath.Abs(dataDir); dataDir != "" && dir != filepath.Clean(s.config.DataDir) {
-		return nil, api.Invalid("data-dir", "is %s, but the services would use %s", dir, s.config.DataDir).
-			Do("set data_dir in %s, or name another file with --config", s.file)
+		const text = "--data-dir is %s, but the services would use %s; set data_dir in %s, or name another file with --config"
+		return nil, &usageError{err: fileError{fmt.Errorf(text, dir, s.config.DataDir, s.file)}}
 	}
 	s.config.Witness = s.config.Witness || witness
 	for _, settle := range []func() error{s.config.SettlePlace, s.config.Validate, s.config.SettleAccel} {
 		if err := settle(); err != nil {
-			return nil, err
+			return nil, &usageError{err: fileError{err}}
 		}
 	}
 	s.ha = s.config.PlanHA()
@@ -80,12 +80,16 @@ func (s *hostSetup) apply(ctx context.Context) error {
 	return nil
 }
 
-// report says what the host does. lead is "will" or "is set up to".
-func (s *hostSetup) report(lead string) {
-	s.notef("this host %s %s", lead, s.ha.Action())
+// summary says what the host does, after a lead such as "would". It also prints the warning.
+func (s *hostSetup) summary(lead string) string {
 	if s.ha.Warning != "" {
 		s.notef("warning: %s", s.ha.Warning)
 	}
+	return "this host " + lead + " " + s.ha.Action()
+}
+
+func (s *hostSetup) report(lead string) error {
+	return s.result(map[string]any{"watchdog": s.ha.Watchdog, "expiry_ns": s.ha.Expiry, "warning": s.ha.Warning}, "%s", s.summary(lead))
 }
 
 func (l *local) setUpHACommand() *cobra.Command {
@@ -127,20 +131,17 @@ func (s *hostSetup) setUpLater(ctx context.Context, plan bool) error {
 	current := len(s.ha.Settings) == 0 && fileExists(filepath.Join(s.config.RunDir, peernet.SocketName))
 	switch {
 	case len(guests) > 0 && current:
-		s.report("is already set up to")
-		return nil
+		return s.report("is already set up to")
 	case len(guests) > 0:
 		return api.Errorf(api.CodeConflict, "a restart of the supervisor would kill the VMs and disk operations under this host's lease (%d)",
 			len(guests)).Do("first run: debvisor node drain NODE")
 	case plan:
-		s.report("would")
-		return nil
+		return s.report("would")
 	}
 	if err := s.apply(ctx); err != nil {
 		return err
 	}
-	s.report("is set up to")
-	return nil
+	return s.report("is set up to")
 }
 
 // setupFlags are the settings of the host that init and join offer.
@@ -206,6 +207,6 @@ func (f *setupFlags) finish(ctx context.Context) error {
 	if err := f.setup.apply(ctx); err != nil {
 		return fmt.Errorf("the node was created, but HA is not set up: %w; fix that, and run: debvisor local setup-ha", err)
 	}
-	f.setup.report("is set up to")
+	f.setup.notef("%s", f.setup.summary("is set up to"))
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // TestAWatchdogThatNobodyUsesIsOffered: whoever has not heard of failover hears of it from
-// doctor, and that it is unproven.
+// doctor.
 func TestAWatchdogThatNobodyUsesIsOffered(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -20,7 +20,7 @@ func TestAWatchdogThatNobodyUsesIsOffered(t *testing.T) {
 		found error
 		want  []string // in what is to be done next
 	}{
-		{"there is one", nil, []string{"/dev/watchdog0", "add watchdog {} to the configuration", "untested on real hardware"}},
+		{"there is one", nil, []string{"/dev/watchdog0", "debvisor local setup-ha"}},
 		{"there is none", errors.New("this machine has no watchdog device"), []string{"to enable HA:", "no watchdog device"}},
 	} {
 		config := node.DefaultConfig()
@@ -48,10 +48,11 @@ func TestDoctorWarnsOfALateOrUnstoppableWatchdog(t *testing.T) {
 		device watchdog.Properties
 		want   string // part of the advice; empty: the check passes
 	}{
-		"in time":           {timing.Default, watchdog.Properties{Reset: 3 * time.Second}, ""},
-		"iTCO, default":     {timing.Default, watchdog.Properties{Reset: 6 * time.Second}, `profile = "slow"`},
-		"iTCO, watchdog-5s": {timing.Watchful, watchdog.Properties{Reset: 6 * time.Second}, `profile = "slow"`},
-		"iTCO, slow":        {timing.Slow, watchdog.Properties{Reset: 10 * time.Second}, ""},
+		"in time":           {timing.Default, watchdog.Properties{Reset: 3 * time.Second, Known: true}, ""},
+		"unknown":           {timing.Default, watchdog.Properties{Reset: 3 * time.Second}, "selftest --fence"},
+		"iTCO, default":     {timing.Default, watchdog.Properties{Reset: 6 * time.Second}, "local setup-ha"},
+		"iTCO, watchdog-5s": {timing.Watchful, watchdog.Properties{Reset: 6 * time.Second}, "local setup-ha"},
+		"iTCO, slow":        {timing.Slow, watchdog.Properties{Reset: 10 * time.Second, Known: true}, ""},
 		"nowayout":          {timing.Default, watchdog.Properties{Reset: 3 * time.Second, Nowayout: true}, "nowayout"},
 	} {
 		got := checkWatchdogDevice(check{State: checkOK}, "/dev/watchdog0", c.device, c.times)

@@ -111,8 +111,8 @@ func TestTheGuidesTimesOfFailoverAreRead(t *testing.T) {
 			t.Errorf("%s: got %+v, %v", text, c.Failover, err)
 		}
 	}
-	if len(blocks) != 2 {
-		t.Errorf("the guide has %d examples, want 2", len(blocks))
+	if len(blocks) != 1 {
+		t.Errorf("the guide has %d examples, want 1", len(blocks))
 	}
 	for _, name := range timing.Profiles() {
 		times, _ := timing.Profile(name)
