@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -56,6 +58,43 @@ func (a *app) newHostSetup(file, dataDir string, witness bool) (s *hostSetup, er
 	s.ha = s.config.PlanHA()
 	s.units = s.file == configDefault && hostrunner.HasSystemd()
 	return s, nil
+}
+
+// checkWatchdogFree refuses a device that the supervisor could not open. It would start all the same, but without fencing.
+func (s *hostSetup) checkWatchdogFree() error {
+	if !s.units || s.ha.Device == "" {
+		return nil
+	}
+	holder := watchdogHolder("/proc", s.ha.Device)
+	if holder == "" {
+		return nil
+	}
+	err := api.Errorf(api.CodeConflict, "the watchdog %s is in use by %s", s.ha.Device, holder)
+	if holder == "systemd" {
+		return err.Do("set RuntimeWatchdogSec=off in /etc/systemd/system.conf, run systemctl daemon-reexec, and repeat the command")
+	}
+	return err.Do("stop and disable that program, and repeat the command")
+}
+
+// watchdogHolder names the program, other than the supervisor, that has a device open. To open the device would arm it.
+func watchdogHolder(proc, device string) string {
+	files, _ := filepath.Glob(filepath.Join(proc, "[0-9]*", "fd", "*")) // the pattern is valid
+	for _, file := range files {
+		target, _ := os.Readlink(file) // a process may end at any time
+		if target == "/dev/watchdog" { // the old name of the first device
+			target += "0"
+		}
+		if target != device {
+			continue
+		}
+		process := filepath.Dir(filepath.Dir(file))
+		group, _ := os.ReadFile(filepath.Join(process, "cgroup"))
+		if !strings.Contains(string(group), "/"+supervisorProgram+".service") {
+			name, _ := os.ReadFile(filepath.Join(process, "comm"))
+			return strings.TrimSpace(string(name))
+		}
+	}
+	return ""
 }
 
 // apply writes the settings. It restarts both units in one job, so that the agent knows that it will return.
@@ -124,6 +163,9 @@ func (s *hostSetup) setUpLater(ctx context.Context, plan bool) error {
 		return api.Errorf(api.CodeNotFound, "there is no node in %s, or you are not root", s.config.DataDir).
 			Do("for a new node, add --ha to debvisor init or debvisor join")
 	}
+	if err := s.checkWatchdogFree(); err != nil {
+		return err
+	}
 	guests, _, err := supervise.Guarded(s.config.RunDir)
 	if err != nil {
 		return err
@@ -190,6 +232,9 @@ func (f *setupFlags) offer(a *app, cmd *cobra.Command, p *placeFlags, start bool
 		}
 	}
 	f.setup = s
+	if f.ha {
+		return s.checkWatchdogFree()
+	}
 	return nil
 }
 

@@ -27,6 +27,7 @@ const ConfigDefault = "/etc/debvisor/agent.hcl"
 type HASetup struct {
 	Settings []hcledit.Setting // that are missing or wrong
 	Watchdog string            // the device, for people; empty: the host gets none
+	Device   string            // its path; empty: none, or a simulated one
 	Expiry   time.Duration
 	Warning  string // about a watchdog that is missing, or whose driver is unknown
 }
@@ -84,6 +85,7 @@ func (s *HASetup) chooseWatchdog(have *watchdogConfig, wanted time.Duration) (re
 	}
 	device := watchdog.Inspect(name, wanted)
 	s.Watchdog = cmp.Or(device.Identity, name)
+	s.Device = name
 	if replace {
 		s.Settings = append(s.Settings, hcledit.Setting{Block: "watchdog", Name: "device"})
 		s.set("watchdog", "identity", device.Identity)
