@@ -1,5 +1,6 @@
 #!/bin/bash
 # stock-cluster-boot.sh ROOTS WORK: boots three containers, and then reads "on NAME" and "off NAME" from standard input.
+# If mixed is set, node2 is an emulated machine, which stays on.
 set -euo pipefail
 roots=$1 work=$2
 
@@ -11,7 +12,7 @@ done
 ip link set lo up
 ip link add switch address 02:00:0a:00:00:fe up type bridge
 ip address add 10.0.0.254/24 dev switch
-mkdir -m 0755 "$work/nas"
+mkdir -m 0755 "$work"/nas{,/vms,/backups}
 
 install_host() {
   local dir=$work/$1
@@ -39,9 +40,34 @@ off() {
   find "/sys/fs/cgroup/$1" -type d -delete
 }
 
+# emulate_node2 boots the machine of stock-boot.sh, which explains the options.
+# A guest can migrate to it only if its CPU has at least the address bits of the real one.
+emulate_node2() {
+  local args='root=/dev/vda rw console=ttyS0 net.ifnames=0 systemd.hostname=node2 quiet'
+  args+=' systemd.default_timeout_start_sec=900 systemd.default_device_timeout_sec=900 systemd.mask=getty.target'
+  args+=' mitigations=off norandmaps nokaslr init_on_alloc=0 cryptomgr.notests fsck.mode=skip'
+  ip tuntap add node2 mode tap
+  ip link set node2 master switch up
+  mount --rbind /dev "$roots/full/dev"
+  mount -t proc proc "$roots/full/proc"
+  mount --bind "$roots" "$roots/full/mnt"
+  mount --bind "$work" "$roots/full/var/tmp"
+  TMPDIR=/var/tmp chroot "$roots/full" qemu-system-x86_64 -nodefaults -display none \
+    -accel tcg -machine q35 -global ICH9-LPC.noreboot=off -cpu qemu64,-svm,phys-bits=52 -smp 2 -m 4096 \
+    -kernel /mnt/vmlinuz -initrd /mnt/initrd.img -append "$args" -drive file=/mnt/disk.raw,format=raw,if=virtio,snapshot=on \
+    -virtfs local,path=/var/tmp/nas/vms,mount_tag=vms,security_model=passthrough \
+    -virtfs local,path=/var/tmp/nas/backups,mount_tag=backups,security_model=passthrough \
+    -nic tap,ifname=node2,model=virtio-net-pci,script=no,downscript=no -device virtio-rng-pci \
+    -serial stdio >"$work/host2.log" 2>&1 </dev/null &
+}
+
 for name in node1 node2 node3; do
-  install_host $name
-  on $name
+  if [ -n "${mixed:-}" ] && [ $name = node2 ]; then
+    emulate_node2
+  else
+    install_host $name
+    on $name
+  fi
 done
 while read -r order name; do
   "$order" "$name"

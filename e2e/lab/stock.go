@@ -40,8 +40,9 @@ var (
 
 // StockHost is a Debian 13 machine with systemd as process 1 and Debian's own settings.
 type StockHost struct {
-	Name    string
-	Address string
+	Name     string
+	Address  string
+	Emulated bool // set for the machine of StartMixedCluster
 
 	network string // path of the network namespace that reaches it
 	key     string

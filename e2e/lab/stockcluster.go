@@ -11,14 +11,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// SharedMountOptions mount the 9p shares of StartMixedCluster.
+const SharedMountOptions = "trans=virtio,msize=131072"
+
 //go:embed stock-cluster-boot.sh
 var clusterBoot string
 
 // StartStockCluster boots node1 to node3 as containers that have the packages of relations installed. It does not wait for them.
-// They share the directory /nas, and their gateway 10.0.0.254 leads nowhere.
-func StartStockCluster(t testing.TB, relations string) (hosts []*StockHost) {
+// They share the directory /nas, which has the subdirectories vms and backups, and their gateway 10.0.0.254 leads nowhere.
+func StartStockCluster(t testing.TB, relations string) []*StockHost {
 	t.Helper()
-	host := startStock(t, stockRoot, clusterBoot, relations)
+	return startCluster(t, clusterBoot, relations)
+}
+
+// StartMixedCluster is StartStockCluster with an emulated machine as node2, which has Debian's kernel, AppArmor and Intel's watchdog.
+// A reset reboots it. It has the subdirectories of /nas as the 9p shares "vms" and "backups".
+func StartMixedCluster(t testing.TB, relations string) []*StockHost {
+	t.Helper()
+	hosts := startCluster(t, "mixed=yes\n"+clusterBoot, relations)
+	hosts[1].Emulated = true
+	return hosts
+}
+
+func startCluster(t testing.TB, boot, relations string) (hosts []*StockHost) {
+	t.Helper()
+	host := startStock(t, stockRoot, boot, relations)
 	for n := 1; n <= 3; n++ {
 		h := host(n)
 		h.Name = fmt.Sprint("node", n)
