@@ -78,9 +78,8 @@ func (u *tutorial) serveImageAndChat() {
 // step runs a line, or its stand-in if it would change the machine that runs the test.
 func (u *tutorial) step(i int, line string) string {
 	n := u.Nodes[i]
-	line = strings.NewReplacer("/root/", u.home+"/", "/srv/", u.home+"/", "/var/lib/debvisor", n.DataDir(), "/etc/debvisor", n.Dir,
-		"/etc/fstab", n.Dir+"/fstab", "10.0.0.", "10.77.0.",
-		`watchdog { device = "/dev/watchdog0" }`, `sim { watchdog = "10s" }`).Replace(line)
+	line = strings.NewReplacer("/root/", u.home+"/", "/srv/", u.home+"/", "/var/lib/debvisor", n.DataDir(),
+		"/etc/fstab", n.Dir+"/fstab", "10.0.0.", "10.77.0.").Replace(line)
 	program, args, _ := strings.Cut(line, " ")
 	switch {
 	case program == "apt":
@@ -88,15 +87,10 @@ func (u *tutorial) step(i int, line string) string {
 		if i == 0 { // the hosts share their mounts
 			harness.Tmpfs(u.t, args, 64*api.GiB)
 		}
-	case line == "systemctl enable --now debvisor-supervisor debvisor":
-		u.ReadKey(filepath.Join(u.home, "admin.key"))
-		u.startSupervisor(i)
-		n.Start()
-		n.Ready(tutorialWait)
 	case program == "export":
 		u.exported = strings.Fields(args)
 	case strings.HasPrefix(args, "init "), strings.HasPrefix(args, "join "):
-		return u.shell(i, line+" "+strings.Join(place(n), " "))
+		return u.createNode(i, line)
 	case strings.HasPrefix(args, "vm migrate ") && strings.Contains(u.Must("vm", "list").Stdout, "node3"):
 	case program == "debvisor", program == "mkdir", program == "echo", program == "[":
 		return u.shell(i, line)
@@ -104,6 +98,17 @@ func (u *tutorial) step(i int, line string) string {
 		u.t.Fatalf("no stand-in for: %s", line)
 	}
 	return ""
+}
+
+// createNode runs init or join, and starts the services, which those leave to the user of another configuration file.
+func (u *tutorial) createNode(i int, line string) string {
+	n := u.Nodes[i]
+	out := u.shell(i, line+" --config "+n.ConfigFile()+" "+strings.Join(place(n), " "))
+	u.ReadKey(filepath.Join(u.home, "admin.key"))
+	u.startSupervisor(i)
+	n.Start()
+	n.Ready(tutorialWait)
+	return out
 }
 
 func (u *tutorial) shell(i int, line string) string {

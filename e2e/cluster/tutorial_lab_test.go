@@ -22,7 +22,9 @@ type stockTutorial struct {
 }
 
 func TestTheTutorialWorksOnStockHosts(t *testing.T) {
-	u := newStockTutorial(t)
+	lab.Require(t)
+	u := newStockTutorial(t, lab.StartStockCluster, lab.PlainDebianImage(t))
+	u.reader.unseen["debvisor backup test first"] = "guest agent answered"
 	first := u.hosts[0]
 	u.reader.followUntil("Repeat `debvisor vm guest info web` until the guest agent answers")
 	first.until("sleep 5; debvisor vm guest info web")
@@ -52,23 +54,24 @@ func guestShell(vm, script string) string {
 	return "debvisor vm ssh " + vm + " --option StrictHostKeyChecking=accept-new -- '" + script + "'"
 }
 
-func newStockTutorial(t *testing.T) *stockTutorial {
-	lab.Require(t)
+// newStockTutorial serves image as debian-13. Only the containers get a configuration file, because they have no watchdog device.
+func newStockTutorial(t *testing.T, start func(testing.TB, string) []*lab.StockHost, image string) *stockTutorial {
 	deb := buildPackage(t, newVersion)
-	image := lab.PlainDebianImage(t)
 	u := &stockTutorial{}
 	u.reader = newTutorialReader(t, u.step)
-	u.reader.unseen["debvisor backup test first"] = "guest agent answered"
-	for _, host := range lab.StartStockCluster(t, packageRelations(t, deb)) {
+	for _, host := range start(t, packageRelations(t, deb)) {
 		h := stockHost{host, t}
 		u.hosts = append(u.hosts, h)
-		h.until("mkdir -p /etc/debvisor /nas/vms /nas/backups")
+		h.until("true")
 		h.put(deb, filepath.Base(deb))
 		h.write("slack-url", strings.NewReader("http://"+stockServer+"/chat\n"))
-		h.write("/etc/debvisor/agent.hcl", strings.NewReader(tutorialConfig(stockServer)))
+		if !h.Emulated {
+			h.must("mkdir /etc/debvisor")
+			h.write("/etc/debvisor/agent.hcl", strings.NewReader(tutorialConfig(stockServer)+stockWatchdog))
+		}
 		h.must(`echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/answer; : >/etc/apt/sources.list`)
 	}
-	t.Cleanup(u.showLogs)
+	t.Cleanup(func() { showStockLogs(t, u.hosts) })
 	listener, err := u.hosts[0].ListenBeside(stockServer)
 	if err != nil {
 		t.Fatal(err)
@@ -77,14 +80,17 @@ func newStockTutorial(t *testing.T) *stockTutorial {
 	return u
 }
 
-var nfsExport = regexp.MustCompile(`\w+\.example\.com:(\S+ \S+) nfs4 hard`)
+var nfsExport = regexp.MustCompile(`\w+\.example\.com:/(\S+ \S+) nfs4 hard`)
 
-// step runs a line as it is written, except that a container has neither NFS nor a watchdog device.
+// step runs a line as it is written, except that a shared directory stands in for NFS.
 func (u *stockTutorial) step(i int, line string) string {
 	h := u.hosts[i]
-	line = nfsExport.ReplaceAllString(line, "/nas$1 none bind")
-	line = strings.NewReplacer(" nfs-common", "", "TOKEN@", "$(cat token)@",
-		`device = "/dev/watchdog0"`, "\nsimulated = \"10s\"\nends = \"/sys/fs/cgroup/system.slice\"\n").Replace(line)
+	mount := "/nas/$1 none bind"
+	if h.Emulated {
+		mount = "$1 9p " + lab.SharedMountOptions
+	}
+	line = nfsExport.ReplaceAllString(line, mount)
+	line = strings.NewReplacer(" nfs-common", "", "TOKEN@", "$(cat token)@").Replace(line)
 	switch {
 	case strings.HasPrefix(line, "export "):
 		h.write("session", strings.NewReader(line))
@@ -102,14 +108,14 @@ func (u *stockTutorial) powerThirdHost(state string) {
 	}
 }
 
-func (u *stockTutorial) showLogs() {
-	if !u.reader.t.Failed() {
+func showStockLogs(t *testing.T, hosts []stockHost) {
+	if !t.Failed() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	for _, h := range u.hosts {
+	for _, h := range hosts {
 		out, err := h.Run(ctx, "journalctl -n 40 -u 'debvisor*'; tail -n 40 /var/lib/debvisor/domains/*/console.log", nil)
-		h.t.Logf("%s (%v):\n%s", h.Name, err, out)
+		t.Logf("%s (%v):\n%s", h.Name, err, out)
 	}
 }
