@@ -29,6 +29,14 @@ const (
 	tailBytesMax  = 8 << 10
 )
 
+// setUpScript first waits up to a minute for the supervisor, which still guards a VM for a moment after it has migrated away.
+const setUpScript = `for _ in $(seq 60); do
+  "$0" supervisor --check-stop >/dev/null 2>&1
+  [ $? = 1 ] || break
+  sleep 1
+done
+exec "$0" local setup-ha`
+
 //go:embed apt.sh
 var aptScript string
 
@@ -78,7 +86,7 @@ func (d *Debian) setUpHA(ctx context.Context, work Work) error {
 	if err != nil {
 		return err
 	}
-	result, tail, err := d.run(ctx, work, 0, setUpTimeout, `exec "$0" local setup-ha`, program)
+	result, tail, err := d.run(ctx, work, 0, setUpTimeout, setUpScript, program)
 	if err != nil {
 		return fmt.Errorf("the setup of HA failed: %w", err)
 	}
