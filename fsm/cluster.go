@@ -112,6 +112,9 @@ var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api
 // VersionActivate is the body of cluster.activate.
 type VersionActivate struct {
 	Version uint32 `json:"version"`
+	// Upgraded has, by ID, the release of each node that supports the version, but has kept its epoch because it runs VMs under its
+	// lease. Releases up to 1.2.0 stop at this field, as they do at the activation itself.
+	Upgraded map[string]string `json:"upgraded,omitzero"`
 }
 
 // ActivateVersion raises the version of the log's meaning. Every node must
@@ -120,11 +123,18 @@ var ActivateVersion = effect("cluster.activate", func(tx *Tx, in VersionActivate
 	if have := tx.b.sys.ClusterVersion; in.Version <= have {
 		return api.Invalid("version", "is %d", in.Version).Allow("more than the active %d", have)
 	}
-	for n := range Nodes.All(tx) {
-		if n.ClusterVersion < in.Version {
+	for _, n := range slices.Collect(Nodes.All(tx)) {
+		if n.ClusterVersion >= in.Version {
+			continue
+		}
+		if in.Upgraded[n.ID] == "" {
 			return api.Errorf(api.CodeConflict, "does not understand cluster version %d", in.Version).
 				On(api.KindNode, n.Name).Do("upgrade the node, or remove it")
 		}
+		upgraded := *n
+		upgraded.Version = api.CleanText(in.Upgraded[n.ID], api.NameLengthMax)
+		upgraded.ClusterVersion = in.Version
+		Nodes.put(tx, upgraded)
 	}
 	recorded := tx.ClusterVersion() >= VersionDiskRecords
 	tx.b.sys.ClusterVersion = in.Version

@@ -66,3 +66,19 @@ func TestTheSetupOfHAChangesEverythingOrNothing(t *testing.T) {
 		t.Fatalf("with one node: %v", err)
 	}
 }
+
+func TestAnActivationRecordsTheReleaseOfNodesThatKeptTheirEpoch(t *testing.T) {
+	t.Parallel()
+	g := newGuarded(t, api.HALease, api.HostClassB, api.HostClassB)
+	before := g.row()
+	in := fsm.VersionActivate{Version: fsm.VersionMax, Upgraded: map[string]string{nodeID(1): "1.3.0"}}
+	if g.propose(fsm.ActivateVersion.Entry(in)).Err == nil || fsm.Nodes.Get(g.f.Read(), "node1").Version == "1.3.0" {
+		t.Fatal("the activation did not wait for node2")
+	}
+	in.Upgraded[nodeID(2)] = "1.3.0"
+	g.do(fsm.ActivateVersion.Entry(in))
+	n := fsm.Nodes.Get(g.f.Read(), "node1")
+	if n.Version != "1.3.0" || n.ClusterVersion != fsm.VersionMax || n.Epoch != 1 || g.row().Modified != before.Modified {
+		t.Errorf("got %+v and %+v", n, g.row())
+	}
+}

@@ -3,8 +3,9 @@ package httpd
 import (
 	"errors"
 	"net/http"
-	"strconv"
+	"slices"
 	"strings"
+	"strconv"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -37,6 +38,9 @@ func (s *Server) registerCluster() error {
 				if err != nil {
 					return err
 				}
+				if slices.ContainsFunc(status.Members, s.registeredOtherRelease) {
+					x.addRunningReleases(status)
+				}
 				x.index(status.Index)
 				x.overview(status)
 				return x.answer(http.StatusOK, status)
@@ -48,10 +52,11 @@ func (s *Server) registerCluster() error {
 				if err := x.decode(&body); err != nil {
 					return err
 				}
-				if err := x.readyFor(body.Version); err != nil {
+				activation, err := x.activation(body.Version)
+				if err != nil {
 					return err
 				}
-				return x.change(in.Plan, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: body.Version}), x.nothing)
+				return x.change(in.Plan, fsm.ActivateVersion.Entry(activation), x.nothing)
 			}),
 		handle(s, route{method: http.MethodPost, path: "/v1/cluster/backup", right: right(authz.Backup), body: backupBody{}, bytes: VerbBytesMax,
 			media: "application/octet-stream", summary: "Back up the cluster state",
@@ -72,23 +77,6 @@ func (s *Server) registerCluster() error {
 		handle(s, route{method: http.MethodGet, path: "/metrics", right: authz.Right{Verb: authz.Read, Kind: authz.KindMetrics, Scope: authz.ScopeCluster},
 			media: "text/plain", summary: "Get this node's Prometheus metrics"},
 			func(x *exchange, _ *noInput) error { x.metricsHandler().ServeHTTP(x.w, x.r); return nil }))
-}
-
-// readyFor refuses to activate a version while a node is old or offline. Apply cannot refuse
-// for an offline node: the first release would accept that entry when it replays the log.
-func (x *exchange) readyFor(version uint32) error {
-	status, err := x.s.cfg.Status(x.ctx())
-	if err != nil || version <= status.ClusterVersion {
-		return err
-	}
-	if status.Leader == "" { // only the leader knows which nodes are online
-		return api.Errorf(api.CodeNoLeader, "the cluster has no leader").Do("check the nodes: debvisor cluster status")
-	}
-	if blockers := status.UpgradeBlockers(version); len(blockers) > 0 {
-		return api.Errorf(api.CodeConflict, "cannot activate cluster version %d: %s", version, strings.Join(blockers, "; ")).
-			Do("upgrade, start or remove these nodes, then check: debvisor upgrade status")
-	}
-	return nil
 }
 
 // backup streams an encrypted backup. A failure after its first byte breaks

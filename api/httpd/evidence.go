@@ -20,12 +20,17 @@ func (s *Server) Evidence(ctx context.Context, view *fsm.View) *service.Evidence
 		status = &api.ClusterStatus{} // no leader and no node is known to work
 	}
 	e := s.storedEvidence(view, status)
+	e.Hosts = s.hostReports(ctx, status)
+	return e
+}
+
+func (s *Server) hostReports(ctx context.Context, status *api.ClusterStatus) map[string]service.HostReport {
 	for _, backend := range s.cfg.Backends {
 		if reporter, ok := backend.(service.HostReporter); ok {
-			e.Hosts = reporter.HostReports(ctx, status)
+			return reporter.HostReports(ctx, status)
 		}
 	}
-	return e
+	return nil
 }
 
 // storedEvidence is the evidence for which no other node has to be asked.

@@ -121,3 +121,53 @@ func withSlowWatchdog(t *testing.T, n *harness.Node) string {
 	}
 	return file
 }
+
+func TestAnUpgradeIsActivatedUnderAnHAGuestAndLengthensItsExpiry(t *testing.T) {
+	t.Parallel()
+	old := buildRelease(t, release5)
+	harness.Isolated(t, func(t *testing.T) {
+		harness.Tmpfs(t, "/sys/class", api.MiB)
+		showWatchdog(t, "/sys/class", "simulated", "wdat_wdt", resettingWatchdog)
+		c, n := startReleaseWithSupervisor(t, old)
+		c.Must("vm", "create", "db", "--cpus", "1", "--memory", "64MiB", "--ha", "lease")
+		before := waitRunning(t, c.Client(time.Minute), "db", time.Minute)
+
+		n.Kill()
+		n.Behind()
+		n.Start()
+		n.Ready(time.Minute)
+		shows := func(want string, command ...string) {
+			harness.Until(t, time.Minute, fmt.Sprint(command, " shows ", want), func() (bool, string) {
+				r := c.Run(append(command, "-o", "json")...)
+				return strings.Contains(r.Stdout, want), r.String()
+			})
+		}
+		shows("upgrade activate", "health", "node/node1")
+		c.Must("upgrade", "activate", "--yes")
+		shows(`"expiry_ns": 11730000000`, "node", "show", "node1")
+		after := waitRunning(t, c.Client(time.Minute), "db", time.Minute)
+		if before.Guard != api.HALease || after.Gen != before.Gen || !after.StartedAt.Equal(before.StartedAt) {
+			t.Errorf("the guest was %+v, and is %+v", before, after)
+		}
+	})
+}
+
+func startReleaseWithSupervisor(t *testing.T, binary string) (*harness.Cluster, *harness.Node) {
+	dir, address := t.TempDir(), harness.FreeAddress(t)
+	key := filepath.Join(dir, "admin.key")
+	c := harness.Own(t, dir, "DEBVISOR_ADDR="+address, "DEBVISOR_KEY_FILE="+key,
+		"DEBVISOR_CACERT="+filepath.Join(dir, "node1", "data", "ca.pem"))
+	n := c.Add("node1", address, "sh", "-c", `shift; exec "$0" "$@"`, binary)
+	text := strings.Replace(readFile(t, n.ConfigFile()), "sim {", "run_dir = \"/run/node1\"\nsim {\n  watchdog = \"3s\"", 1)
+	if err := os.WriteFile(n.ConfigFile(), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r := harness.RunProgram(t, nil, binary, append([]string{"init", "--key-file", key}, place(n)...)...); r.Status != 0 {
+		t.Fatal(r)
+	}
+	c.ReadKey(key)
+	harness.StartProcess(t, filepath.Join(n.Dir, "supervisor.log"), nil, binary, "supervisor", "--config", n.ConfigFile())
+	n.Start()
+	n.Ready(time.Minute)
+	return c, n
+}

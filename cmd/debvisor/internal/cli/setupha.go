@@ -17,7 +17,7 @@ type haSetup struct {
 }
 
 func setUpHACommand(a *app) *cobra.Command {
-	s := &haSetup{nodeUpdate: nodeUpdate{a: a, done: "the hosts are set up"}}
+	s := &haSetup{nodeUpdate: nodeUpdate{a: a, done: "the setup is complete"}}
 	cmd := &cobra.Command{
 		Use: "setup-ha", Short: "Set up HA on all hosts, and turn peer leases on",
 		Long: `Turns peer leases on, and runs "debvisor local setup-ha" on each host that needs

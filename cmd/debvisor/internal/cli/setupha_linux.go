@@ -176,7 +176,7 @@ func (s *hostSetup) setUpLater(ctx context.Context, plan bool) error {
 		return s.report("is already set up to")
 	case len(guests) > 0:
 		return api.Errorf(api.CodeConflict, "a restart of the supervisor would kill the VMs and disk operations under this host's lease (%d)",
-			len(guests)).Do("first run: debvisor node drain NODE")
+			len(guests)).Do("first run: debvisor node drain NODE; if that has just finished, retry in a minute")
 	case plan:
 		return s.report("would")
 	}

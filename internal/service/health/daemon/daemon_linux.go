@@ -46,6 +46,7 @@ type Config struct {
 	Integrations func() []telemetry.Integration       // that this node has called
 	Overlay      func() *service.OverlayReport        // this node's last probes
 	Secrets      func() *service.SecretReport         // the leader's last check of secret stores; may be nil
+	Release      string                               // of this program
 	Simulated    bool                                 // the host's root file system is that of the data directory, and its clock is right
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -47,6 +48,8 @@ func (d *reporter) serveHost(ctx context.Context, _ nodecall.Caller, _ nodecall.
 	if err := agent.RulesProblem(d.node.Agent()); err != nil {
 		report.RulesProblem = api.CleanText(err.Error(), api.TextLengthMax)
 	}
+	report.Release = d.config.Release
+	report.ClusterVersion = fsm.VersionMax
 	report.Panics = d.node.Panics.Report()
 	report.AwaitsSupervisor = agent.AwaitsSupervisor(d.node.Agent())
 	report.AuditLog = d.config.AuditLog()

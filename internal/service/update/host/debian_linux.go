@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -91,7 +92,9 @@ func (d *Debian) setUpHA(ctx context.Context, work Work) error {
 		return fmt.Errorf("the setup of HA failed: %w", err)
 	}
 	if result.TimedOut || result.Exit != 0 {
-		return fmt.Errorf("the setup of HA failed (see %s on the host): %s", d.logFile(work), strings.Join(strings.Fields(tail), " "))
+		_, cause, _ := strings.Cut(tail, "error:")
+		cause = strings.Join(strings.Fields(cause), " ")
+		return fmt.Errorf("the setup of HA failed (see %s on the host)%s", d.logFile(work), service.ReasonText(cause))
 	}
 	return nil
 }

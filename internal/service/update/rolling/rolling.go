@@ -69,7 +69,7 @@ func (c Config) Next(ctx context.Context, view *fsm.View, now, resumed time.Time
 		}
 	}
 	if t.u == nil && t.setsUpHA() {
-		return Step{Done: true, Percent: 100, Text: fmt.Sprintf("%d set up", done)}
+		return Step{Done: true, Percent: 100, Text: fmt.Sprintf("%d of %d nodes changed", done, fsm.Nodes.Len(view))}
 	}
 	if t.u == nil {
 		return Step{Done: true, Percent: 100, Text: fmt.Sprintf("%d updated, %d rebooted", done, rebooted)}

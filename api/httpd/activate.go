@@ -1,0 +1,60 @@
+package httpd
+
+import (
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+func (s *Server) registeredOtherRelease(m api.Member) bool {
+	return m.Version != s.cfg.Version || m.ClusterVersion != fsm.VersionMax
+}
+
+// addRunningReleases replaces the releases that nodes have registered. An agent that takes over VMs under a lease does not register.
+func (x *exchange) addRunningReleases(status *api.ClusterStatus) {
+	hosts := x.s.hostReports(x.ctx(), status)
+	complete := hosts[status.Leader].Release != "" // an older leader passes the reports on without the releases
+	for i, m := range status.Members {
+		switch host, answered := hosts[m.Name]; {
+		case host.Release != "":
+			m.Version = host.Release
+			m.ClusterVersion = host.ClusterVersion
+		case answered && complete && m.ClusterVersion > fsm.Version5: // it was downgraded
+			m.Version = "1.2.0 or earlier"
+			m.ClusterVersion = fsm.Version5
+		}
+		status.Members[i] = m
+	}
+}
+
+// activation refuses to activate a version while a node is old or offline. Apply cannot refuse
+// for an offline node: the first release would accept that entry when it replays the log.
+func (x *exchange) activation(version uint32) (fsm.VersionActivate, error) {
+	in := fsm.VersionActivate{Version: version}
+	status, err := x.s.cfg.Status(x.ctx())
+	if err != nil || version <= status.ClusterVersion {
+		return in, err
+	}
+	if status.Leader == "" { // only the leader knows which nodes are online
+		return in, api.Errorf(api.CodeNoLeader, "the cluster has no leader").Do("check the nodes: debvisor cluster status")
+	}
+	var behind []int
+	for i, m := range status.Members {
+		if m.ClusterVersion < version {
+			behind = append(behind, i)
+		}
+	}
+	x.addRunningReleases(status)
+	if blockers := status.UpgradeBlockers(version); len(blockers) > 0 {
+		return in, api.Errorf(api.CodeConflict, "cannot activate cluster version %d: %s", version, strings.Join(blockers, "; ")).
+			Do("upgrade, start or remove these nodes, then check: debvisor upgrade status")
+	}
+	if len(behind) > 0 {
+		in.Upgraded = map[string]string{}
+	}
+	for _, i := range behind {
+		in.Upgraded[status.Members[i].ID] = status.Members[i].Version
+	}
+	return in, nil
+}
