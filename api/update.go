@@ -164,6 +164,8 @@ type NodeUpdate struct {
 	Error     string    `json:"error,omitzero"`     // why the update stopped at this node
 	Note      string    `json:"note,omitzero"`
 
+	Scope string `json:"scope,omitzero" since:"6"` // of the update
+
 	Cordoned    bool   `json:"cordoned,omitzero"`     // the update has cordoned the node, and has not yet undone that
 	WasCordoned bool   `json:"was_cordoned,omitzero"` // before the update
 	Maintenance string `json:"maintenance,omitzero"`  // reason of that earlier cordon

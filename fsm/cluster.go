@@ -113,8 +113,8 @@ var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api
 type VersionActivate struct {
 	Version uint32 `json:"version"`
 	// Upgraded has, by ID, the release of each node that supports the version, but has kept its epoch because it runs VMs under its
-	// lease. Releases up to 1.2.0 stop at this field, as they do at the activation itself.
-	Upgraded map[string]string `json:"upgraded,omitzero"`
+	// lease. Releases up to 1.2.0 stop at this field, so only an activation of version 6 or later may have it.
+	Upgraded *map[string]string `json:"upgraded,omitzero"`
 }
 
 // ActivateVersion raises the version of the log's meaning. Every node must
@@ -127,12 +127,12 @@ var ActivateVersion = effect("cluster.activate", func(tx *Tx, in VersionActivate
 		if n.ClusterVersion >= in.Version {
 			continue
 		}
-		if in.Upgraded[n.ID] == "" {
+		if in.Upgraded == nil || (*in.Upgraded)[n.ID] == "" {
 			return api.Errorf(api.CodeConflict, "does not understand cluster version %d", in.Version).
 				On(api.KindNode, n.Name).Do("upgrade the node, or remove it")
 		}
 		upgraded := *n
-		upgraded.Version = api.CleanText(in.Upgraded[n.ID], api.NameLengthMax)
+		upgraded.Version = api.CleanText((*in.Upgraded)[n.ID], api.NameLengthMax)
 		upgraded.ClusterVersion = in.Version
 		Nodes.put(tx, upgraded)
 	}

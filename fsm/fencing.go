@@ -47,7 +47,8 @@ type HASetup struct {
 
 // SetUpHA turns peer leases on, and starts the update that sets up fencing on the hosts.
 var SetUpHA = effect("cluster.setup_ha", func(tx *Tx, in HASetup) *api.Error {
-	if config := settings(tx); !config.PeerLeases {
+	if have := Configs.Get(tx, api.ConfigName); have != nil && !have.PeerLeases {
+		config := *have
 		config.PeerLeases = true
 		Configs.put(tx, config)
 	}
@@ -58,10 +59,10 @@ var SetUpHA = effect("cluster.setup_ha", func(tx *Tx, in HASetup) *api.Error {
 	return err
 }).forUsers().from(Version6)
 
-// SetsUpHA reports whether a node's progress belongs to the last update, and that is a setup of HA.
-func SetsUpHA(r Reader, u *api.NodeUpdate) bool {
-	last := LastUpdate(r)
-	return u.Task == last.Task && last.Args.Scope == api.UpdateScopeHA
+// UpdateStopped reports whether an update of packages has stopped at a node. Other work would hide that, and uncordon the node.
+func UpdateStopped(r Reader, node string) bool {
+	u := NodeUpdates.Get(r, node)
+	return u != nil && u.Error != "" && u.Scope == ""
 }
 
 // RunsLeasedVMs reports whether a restart of the node's supervisor would kill a guest.

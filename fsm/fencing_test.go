@@ -67,15 +67,32 @@ func TestTheSetupOfHAChangesEverythingOrNothing(t *testing.T) {
 	}
 }
 
+func TestTheSetupOfHAHidesNoFailedUpdateAndPinsNoDefault(t *testing.T) {
+	t.Parallel()
+	g := newLeased(t)
+	g.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "update", Verb: api.TaskUpdate, Args: []byte(`{"nodes":["node2"]}`)}))
+	g.do(fsm.ReportUpdate.Entry(fsm.UpdateReport{Node: "node2", Step: fsm.NodeUpdates.Get(g.f.Read(), "node2").Step, Error: "apt failed"}))
+	for _, node := range []string{"node2", "node3"} {
+		args := api.UpdateArgs{Nodes: []string{node}, Scope: api.UpdateScopeHA, Reboot: api.RebootNever}
+		if err := g.propose(fsm.SetUpHA.Entry(fsm.HASetup{Task: node, Args: args})).Err; (err == nil) != (node == "node3") {
+			t.Errorf("%s: got %v", node, err)
+		}
+	}
+	if config := fsm.Configs.Get(g.f.Read(), api.ConfigName); !fsm.UpdateStopped(g.f.Read(), "node2") || config.Voters != 0 {
+		t.Errorf("got %+v and %+v", fsm.NodeUpdates.Get(g.f.Read(), "node2"), config)
+	}
+}
+
 func TestAnActivationRecordsTheReleaseOfNodesThatKeptTheirEpoch(t *testing.T) {
 	t.Parallel()
 	g := newGuarded(t, api.HALease, api.HostClassB, api.HostClassB)
 	before := g.row()
-	in := fsm.VersionActivate{Version: fsm.VersionMax, Upgraded: map[string]string{nodeID(1): "1.3.0"}}
+	releases := map[string]string{nodeID(1): "1.3.0"}
+	in := fsm.VersionActivate{Version: fsm.VersionMax, Upgraded: &releases}
 	if g.propose(fsm.ActivateVersion.Entry(in)).Err == nil || fsm.Nodes.Get(g.f.Read(), "node1").Version == "1.3.0" {
 		t.Fatal("the activation did not wait for node2")
 	}
-	in.Upgraded[nodeID(2)] = "1.3.0"
+	releases[nodeID(2)] = "1.3.0"
 	g.do(fsm.ActivateVersion.Entry(in))
 	n := fsm.Nodes.Get(g.f.Read(), "node1")
 	if n.Version != "1.3.0" || n.ClusterVersion != fsm.VersionMax || n.Epoch != 1 || g.row().Modified != before.Modified {

@@ -79,7 +79,11 @@ func submitUpdate(tx *Tx, t *api.Task) *api.Error {
 	}
 	for _, n := range slices.Collect(Nodes.All(tx)) {
 		if args.Selects(n.Name) {
+			if args.Scope != "" && UpdateStopped(tx, n.Name) {
+				return api.Errorf(api.CodeConflict, "its last update has stopped").On(api.KindNode, n.Name).Do("repeat that update first")
+			}
 			u := firstProgress(tx, &args, n.Name)
+			u.Scope = args.Scope
 			u.Task = t.Name
 			NodeUpdates.put(tx, u)
 		}

@@ -50,11 +50,15 @@ func (x *exchange) activation(version uint32) (fsm.VersionActivate, error) {
 		return in, api.Errorf(api.CodeConflict, "cannot activate cluster version %d: %s", version, strings.Join(blockers, "; ")).
 			Do("upgrade, start or remove these nodes, then check: debvisor upgrade status")
 	}
-	if len(behind) > 0 {
-		in.Upgraded = map[string]string{}
+	if len(behind) == 0 || version < fsm.Version6 {
+		return in, nil
 	}
+	releases := map[string]string{}
 	for _, i := range behind {
-		in.Upgraded[status.Members[i].ID] = status.Members[i].Version
+		releases[status.Members[i].ID] = status.Members[i].Version
 	}
-	return in, nil
+	in.Upgraded = &releases
+	// A refused entry would stay in the log, and keep an older release from starting.
+	_, err = x.computePlan(&api.Plan{}, fsm.ActivateVersion.Entry(in))
+	return in, err
 }

@@ -53,7 +53,6 @@ func TestInitWritesTheWatchdogThatResetsTheHost(t *testing.T) {
 		c.Wants(3, "local", "setup-ha", "--data-dir", n.DataDir(), "--config", writeOnly(t, n))
 
 		write("watchdog { device = \"/dev/watchdog0\" } # mine\n")
-		c.Wants(2, "agent", "--check", "--config", file)
 		c.Must(initHA...)
 		text := readFile(t, file)
 		hasText(t, text, `identity = "iTCO_wdt"`, `watchdog = "6s"`, `expiry = "12s"`, "host_commands = true", "# mine")
@@ -64,6 +63,8 @@ func TestInitWritesTheWatchdogThatResetsTheHost(t *testing.T) {
 		if again := readFile(t, file); again != text {
 			t.Errorf("a second setup has changed the file:\n%s", again)
 		}
+		write("watchdog { identity = \"iamt_wdt\" }\n")
+		contains(t, c.Wants(2, "agent", "--check", "--config", file), "alarm")
 	})
 }
 
@@ -109,6 +110,24 @@ func TestAnAgentThatDistrustsItsWatchdogSparesItsGuests(t *testing.T) {
 		s.Wants(4, "local", "setup-ha", "--config", withSlowWatchdog(t, n))
 		contains(t, s.Must("cluster", "setup-ha", "--plan"), "local setup-ha --config "+n.ConfigFile(), "drain it")
 		upgrade("iamt_wdt", alarmingWatchdog, func(row *api.Node) bool { return row.Guard(api.HALease) == "" })
+	})
+}
+
+func TestTheSetupOfOneHostSparesTheQuorum(t *testing.T) {
+	t.Parallel()
+	harness.Isolated(t, func(t *testing.T) {
+		s := makeSupervised(t, nobody)
+		leader := s.Leader()
+		s.runOn(leader, "db")
+		idle, lost := s.Others(leader)[0], s.Others(leader)[1]
+		i := s.index(idle)
+		s.inside(i, 0, "agent", "--check", "--config", idle.ConfigFile()) // the port is its own
+		s.inside(i, 0, "local", "setup-ha", "--plan", "--config", idle.ConfigFile())
+		s.pull(s.index(lost))
+		harness.Until(t, time.Minute, "the setup is refused", func() (bool, string) {
+			r := s.Run("local", "setup-ha", "--plan", "--config", idle.ConfigFile())
+			return r.Status == 4 && strings.Contains(r.Stderr, "quorum"), r.String()
+		})
 	})
 }
 

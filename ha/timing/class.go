@@ -22,7 +22,7 @@ func (t Times) Class(h Host) (class, why string) {
 	found.Watchdog = h.Watchdog
 	switch {
 	case !h.Supervised:
-		why = "no watchdog fencing; HA is not set up on its host"
+		why = "no watchdog fencing; its host has no watchdog, or is not set up for HA"
 	case h.Unguarded != "":
 		why = "its VMs cannot be protected by a lease: " + h.Unguarded
 	case h.Watchdog <= 0:

@@ -1,6 +1,10 @@
 package service
 
-import "time"
+import (
+	"time"
+
+	"github.com/debvisor/debvisor/fsm"
+)
 
 // FencingReport is what a node knows about its watchdog, and about the setup of HA on its host.
 type FencingReport struct {
@@ -17,4 +21,17 @@ type FencingReport struct {
 	Unused   bool   `json:"unused,omitzero"`    // the host has a watchdog that is not configured
 	Obstacle string `json:"obstacle,omitzero"`  // why only root on the host can run the setup
 	Command  string `json:"command,omitzero"`   // that root runs there
+}
+
+// SetUpObstacle says why the cluster leaves the setup of a node to root on its host; empty: it does not.
+func (f *FencingReport) SetUpObstacle(view *fsm.View, node string) string {
+	switch {
+	case f.Obstacle != "":
+		return f.Obstacle
+	case fsm.UpdateStopped(view, node):
+		return "its last update has stopped, and is not resolved"
+	case !fsm.NodeReachable(fsm.Nodes.Get(view, node), nil):
+		return "it holds no lease"
+	}
+	return ""
 }

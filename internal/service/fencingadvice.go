@@ -45,7 +45,7 @@ func (r *Report) hostSetUpCommand(node string) string {
 	switch {
 	case host == nil:
 		return cmdline.New("local setup-ha").String()
-	case host.Obstacle != "" || host.Pending == "" || r.View.ClusterVersion() < fsm.Version6:
+	case host.SetUpObstacle(r.View, node) != "" || host.Pending == "" || r.View.ClusterVersion() < fsm.Version6:
 		return host.Command
 	}
 	return ""

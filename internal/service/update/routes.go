@@ -88,7 +88,7 @@ func permit(r service.Request, view *fsm.View, args *api.UpdateArgs) error {
 	return service.CheckTargets(r, Targets(view, args)...)
 }
 
-func predict(r service.Request, view *fsm.View, args *api.UpdateArgs) api.UpdatePlan {
+func predict(r service.Caller, view *fsm.View, args *api.UpdateArgs) api.UpdatePlan {
 	backend, ok := service.Backend[Backend](r)
 	if !ok {
 		return api.UpdatePlan{Nodes: []api.NodeUpdatePlan{}}

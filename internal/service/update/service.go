@@ -63,7 +63,7 @@ func adviseResuming(c *service.Condition, view *fsm.View, u *api.NodeUpdate) {
 		return
 	}
 	if args.Scope == api.UpdateScopeHA {
-		c.Manually("Fix the cause on the host. The setup of HA then resumes.").Repair(cmdline.SetUpHA())
+		c.Manually("Unless it was cancelled, fix the cause on the host. Then repeat the setup.").Repair(cmdline.SetUpHA())
 		if args.Unmovable == api.UnmovableShutdown {
 			c.Do("cluster setup-ha --unmovable %s", args.Unmovable)
 		}
@@ -96,17 +96,19 @@ func judge(r *service.Report) {
 		node := fsm.Nodes.Get(r.View, u.Name)
 		c := r.Check(&node.Meta, api.EventUpdateFailed)
 		adviseResuming(c, r.View, u)
+		stopped := "the update of node " + u.Name + " stopped in the phase " + u.Phase
+		if u.Scope == api.UpdateScopeHA {
+			stopped = "the setup of HA stopped at node " + u.Name
+		}
 		switch off := stillOff(r.View, u); {
 		case u.Error == "":
 			c.OK("the last update of node %s has not failed", u.Name)
 		case off > 0:
-			c.Fail("the update of node %s stopped in the phase %s, and has left %d of its VMs shut down: %s", u.Name, u.Phase, off, u.Error)
+			c.Fail("%s, and has left %d of its VMs shut down: %s", stopped, off, u.Error)
 		case u.Cordoned && !node.Unschedulable:
 			c.OK("node %s was uncordoned after its update stopped", u.Name)
-		case fsm.SetsUpHA(r.View, u):
-			c.Fail("the setup of HA stopped at node %s: %s", u.Name, u.Error)
 		default:
-			c.Fail("the update of node %s stopped in the phase %s: %s", u.Name, u.Phase, u.Error)
+			c.Fail("%s: %s", stopped, u.Error)
 		}
 	}
 }
@@ -140,7 +142,7 @@ func explainPhases(s *service.Story, node string) error {
 
 // NodeText continues the summary of a node; it is empty for a node that is up to date.
 func NodeText(view *fsm.View, node string) (text string) {
-	if u := fsm.ActiveUpdate(view, node); u != nil && fsm.SetsUpHA(view, u) {
+	if u := fsm.ActiveUpdate(view, node); u != nil && u.Scope == api.UpdateScopeHA {
 		return "; HA is being set up"
 	}
 	if u := fsm.ActiveUpdate(view, node); u != nil {

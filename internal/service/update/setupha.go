@@ -29,8 +29,8 @@ func setUpArgs(c service.Caller, view *fsm.View, asked api.HASetupArgs) *api.Upd
 	for node := range fsm.Nodes.All(view) {
 		host := hosts[node.Name].Fencing
 		u := fsm.NodeUpdates.Get(view, node.Name)
-		stopped := u != nil && u.Error != "" && fsm.SetsUpHA(view, u)
-		if host != nil && host.Obstacle == "" && (host.Pending != "" || stopped) {
+		stopped := u != nil && u.Error != "" && u.Scope == api.UpdateScopeHA
+		if host != nil && host.SetUpObstacle(view, node.Name) == "" && (host.Pending != "" || stopped) {
 			args.Nodes = append(args.Nodes, node.Name)
 		}
 	}
@@ -84,8 +84,29 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 				plan.Add(plannote.About(notes, api.KindNode, node.Name)...)
 			}
 		}
+		noteVMs(c, plan, &in.Args)
 	}
 	return nil
+}
+
+// noteVMs names the VMs that the setup shuts down, and those that it leaves unprotected.
+func noteVMs(c service.Caller, plan *service.Plan, args *api.UpdateArgs) {
+	for _, node := range predict(c, plan.Before, args).Nodes {
+		for _, vm := range node.Unmovable {
+			plan.Add(plannote.Warning(setUpNote, "vm %s on node %s will be shut down and restarted: %s", vm.VM, node.Node, vm.Reason))
+		}
+	}
+	var unprotected []string
+	for i := range fsm.Instances.All(plan.Before) {
+		vm := fsm.VMs.Get(plan.Before, i.VM)
+		if vm != nil && vm.HA == api.HALease && i.Executing() && i.Guard == "" && c.Sees(api.KindVM, i.VM) {
+			unprotected = append(unprotected, i.VM)
+		}
+	}
+	if len(unprotected) > 0 {
+		plan.Add(plannote.Warning(setUpNote, "these running VMs with ha = lease are protected only after their next restart or "+
+			"migration: %s", service.FirstOf(unprotected)))
+	}
 }
 
 func setUpNotes(view *fsm.View, node string, host *service.FencingReport) (notes []api.Note) {
@@ -93,14 +114,17 @@ func setUpNotes(view *fsm.View, node string, host *service.FencingReport) (notes
 		return []api.Note{plannote.Warning(setUpNote, "node %s does not answer, and is skipped; repeat the setup when it is back", node)}
 	}
 	drains := fsm.RunsLeasedVMs(view, node)
+	obstacle := host.SetUpObstacle(view, node)
 	switch {
+	case host.Pending == "" && host.NoDevice:
+		notes = append(notes, plannote.Info(setUpNote, "node %s already runs its supervisor, without a watchdog", node))
 	case host.Pending == "":
 		notes = append(notes, plannote.Info(setUpNote, "node %s is already set up", node))
-	case host.Obstacle != "" && drains:
+	case obstacle != "" && drains:
 		notes = append(notes, plannote.Warning(setUpNote, "node %s is skipped, because %s; drain it, and run there as root: %s", node,
-			host.Obstacle, host.Command))
-	case host.Obstacle != "":
-		notes = append(notes, plannote.Warning(setUpNote, "node %s is skipped, because %s; run there as root: %s", node, host.Obstacle,
+			obstacle, host.Command))
+	case obstacle != "":
+		notes = append(notes, plannote.Warning(setUpNote, "node %s is skipped, because %s; run there as root: %s", node, obstacle,
 			host.Command))
 	case drains:
 		notes = append(notes, plannote.Info(setUpNote, "node %s will %s; it is drained for that, and its VMs migrate back afterward",

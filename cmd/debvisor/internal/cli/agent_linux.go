@@ -29,7 +29,7 @@ on_stop in the configuration. Flags override the configuration file, which
 defaults to ` + configDefault + ` if it exists.
 
 Before a restart, run "debvisor agent --check". It checks the configuration, and
-the files and the watchdog that it names, and does not affect a running agent.
+the files, ports and watchdog that it names. It does not affect a running agent.
 
 Exit status 75: a data store is damaged, and restarting the agent repairs it.
 Exit status 78: this node was removed from the cluster.`,
@@ -41,7 +41,7 @@ Exit status 78: this node was removed from the cluster.`,
 				return &usageError{err: err}
 			}
 			if check {
-				return a.checkConfig(config)
+				return a.checkConfig(cmd.Context(), config)
 			}
 			return a.runAgent(cmd.Context(), config)
 		},
@@ -103,11 +103,11 @@ func agentConfig(cmd *cobra.Command, file string, flags *node.Config) (node.Conf
 	return config, config.Validate()
 }
 
-func (a *app) checkConfig(config node.Config) error {
+func (a *app) checkConfig(ctx context.Context, config node.Config) error {
 	if err := a.loadAddons(&config); err != nil {
 		return err
 	}
-	warnings, err := config.CheckOnHost()
+	warnings, err := config.CheckOnHost(ctx)
 	if err != nil {
 		return &usageError{err: fileError{err}}
 	}

@@ -218,6 +218,10 @@ func updateProgressText(a *app, last *api.RollingUpdate, p *api.NodeUpdate) stri
 	switch {
 	case p == nil:
 		return "-"
+	case p.Scope == api.UpdateScopeHA && p.Error != "":
+		return "HA setup failed"
+	case p.Scope == api.UpdateScopeHA:
+		return "HA setup: " + p.Phase
 	case p.Error != "":
 		return "failed: " + p.Phase
 	case p.Phase == api.UpdateDone:

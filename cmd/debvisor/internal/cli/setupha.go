@@ -21,9 +21,9 @@ func setUpHACommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "setup-ha", Short: "Set up HA on all hosts, and turn peer leases on",
 		Long: `Turns peer leases on, and runs "debvisor local setup-ha" on each host that needs
-it, one at a time. VMs keep running. A node that already runs VMs with
-ha = "lease" is drained first, and gets them back afterward. The first failure
-stops the setup; repeat the command to resume.
+it, one at a time. VMs keep running. Only a node that already runs VMs under its
+lease is drained first, and gets them back afterward. The first failure stops
+the setup; repeat the command to resume.
 
 For a host without host_commands, it prints the command to run there.`,
 		Example: "  debvisor cluster setup-ha --plan\n  debvisor cluster setup-ha",

@@ -139,7 +139,7 @@ func (l *local) setUpHACommand() *cobra.Command {
 configuration, and restarts the supervisor and the agent. Settings that work are
 kept. A witness, or a host without a watchdog, only takes part in peer leases.
 
-VMs keep running. A host that already runs VMs with ha = "lease" must be drained
+VMs keep running. A host that already runs VMs under its lease must be drained
 first. Set up one host at a time, or all with "debvisor cluster setup-ha".`,
 		Example: "  debvisor local setup-ha --plan\n  debvisor local setup-ha", Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -150,6 +150,13 @@ first. Set up one host at a time, or all with "debvisor cluster setup-ha".`,
 			s, err := l.newHostSetup(l.file, dataDir, false)
 			if err != nil {
 				return err
+			}
+			conn, err := l.dial(cmd, node.LocalRestart, nil)
+			if api.CodeOf(err) == api.CodeConflict { // an agent that is down, or too old to answer, has no objection
+				return err
+			}
+			if err == nil {
+				_ = conn.Close()
 			}
 			return s.setUpLater(cmd.Context(), plan)
 		},
@@ -177,6 +184,8 @@ func (s *hostSetup) setUpLater(ctx context.Context, plan bool) error {
 	case len(guests) > 0:
 		return api.Errorf(api.CodeConflict, "a restart of the supervisor would kill the VMs and disk operations under this host's lease (%d)",
 			len(guests)).Do("first run: debvisor node drain NODE; if that has just finished, retry in a minute")
+	case plan && current:
+		return s.report("would only restart its services, and is already set up to")
 	case plan:
 		return s.report("would")
 	}
@@ -225,6 +234,9 @@ func (f *setupFlags) offer(a *app, cmd *cobra.Command, p *placeFlags, start bool
 			return err
 		}
 	}
+	if asking && !cmd.Flags().Changed("ha") && s.ha.Watchdog == "" && !p.witness {
+		a.notef("HA is not offered: %s", s.ha.Warning)
+	}
 	if asking && !cmd.Flags().Changed("host-commands") && !s.config.HostCommands {
 		const question = "Let the cluster's administrators update this host, and run commands on it as root?"
 		if f.hostCommands, err = a.confirm(question, false); err != nil {
@@ -244,7 +256,7 @@ func (f *setupFlags) finish(ctx context.Context) error {
 		if err := node.EditConfig(f.setup.file, hcledit.Setting{Name: "host_commands", Value: cty.True}); err != nil {
 			return fmt.Errorf("the node was created, but host commands are still off: %w", err)
 		}
-		f.setup.notef("set host_commands = true in %s", f.setup.file)
+		f.setup.notef("turned host commands on in %s", f.setup.file)
 	}
 	if !f.ha {
 		return nil

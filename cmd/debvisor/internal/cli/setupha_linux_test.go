@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -33,6 +34,15 @@ func TestInitChangesTheConfigurationOnlyWhenAsked(t *testing.T) {
 	want(0, false, "local", "setup-ha", "--plan")
 	want(0, true, "local", "setup-ha", "-o", "json")
 	want(0, true, "agent", "--check")
+	busy, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = busy.Close() }()
+	for _, mistake := range []string{"--listen=" + busy.Addr().String(), "--listen=127.0.0.1:74430", "--advertise=0.0.0.0:7443",
+		"--data-dir=" + filepath.Join(dir, "typo")} {
+		want(2, true, "agent", "--check", mistake)
+	}
 	if config, err := node.LoadConfig(file); err != nil || config.CheckSupervised() != nil || config.HostCommands {
 		t.Errorf("got %+v, %v", config, err)
 	}

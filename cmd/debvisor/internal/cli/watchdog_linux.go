@@ -10,8 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 	"github.com/debvisor/debvisor/ha/guardian"
+	"github.com/debvisor/debvisor/ha/supervise"
 	"github.com/debvisor/debvisor/ha/timing"
 	"github.com/debvisor/debvisor/ha/watchdog"
 	"github.com/debvisor/debvisor/plugins/libvirt"
@@ -75,8 +77,12 @@ func checkFailover(c *node.Config, find func(watchdog.Config) (string, error)) c
 	if why := times.Warning(); why != "" {
 		out.State, out.Next = checkWarning, why
 	}
+	if cluster.InUse(c.DataDir) && !fileExists(filepath.Join(c.RunDir, supervise.SocketName)) {
+		out.State, out.Next = checkWarning, "the supervisor is not running; run: debvisor local setup-ha"
+	}
 	if w.Simulated != "" {
-		return out
+		reset, _ := time.ParseDuration(w.Simulated) // the configuration is valid
+		return checkWatchdogDevice(out, "the simulated watchdog", watchdog.Properties{Reset: reset, Known: true}, times)
 	}
 	return checkWatchdogDevice(out, name, watchdog.Inspect(name, times.Watchdog), times)
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,7 +12,9 @@ import (
 
 	"github.com/zclconf/go-cty/cty"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/textfile"
+	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/timing"
 	"github.com/debvisor/debvisor/ha/watchdog"
 	"github.com/debvisor/debvisor/internal/lib/atomicfile"
@@ -35,7 +38,7 @@ type HASetup struct {
 // Action says what the setup does, as a verb phrase.
 func (s HASetup) Action() string {
 	if s.Watchdog == "" {
-		return "start the supervisor for peer leases only"
+		return "run the HA supervisor without a watchdog, which helps to keep the VMs of other hosts running"
 	}
 	return fmt.Sprintf("use the watchdog %s, with failover after %s", s.Watchdog, s.Expiry)
 }
@@ -164,4 +167,25 @@ func (n *node) setUpReport() service.FencingReport {
 		report.Obstacle = "its host is simulated, or its agent is no systemd service"
 	}
 	return report
+}
+
+// checkRestart refuses a restart that would cost the quorum, and with it the leases of running VMs.
+func (n *node) checkRestart(ctx context.Context) error {
+	status, view := n.memberStatus(ctx), n.server.State().Read()
+	var silent []string
+	leased := false
+	for _, m := range status.Members {
+		leased = leased || fsm.RunsLeasedVMs(view, m.Name)
+		if !m.Healthy {
+			silent = append(silent, m.Name)
+		}
+	}
+	if status.Leader == "" || !leased {
+		return nil
+	}
+	if obstacle := fsm.UpdateQuorumObstacle(view, n.server.Self().Name, false, silent...); obstacle != nil {
+		return api.Errorf(api.CodeConflict, "a restart of this host's services would freeze HA VMs: %s", obstacle.Message).
+			Do("first bring the other voters back")
+	}
+	return nil
 }

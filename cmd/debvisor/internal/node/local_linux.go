@@ -27,6 +27,7 @@ const (
 	LocalConsole  = "console"  // argument: LocalRequest
 	LocalUnlock   = "unlock"   // argument: a backup.UnlockRequest; the answer is the number of backups
 	LocalKey      = "key"      // argument: name of an admin key; the answer is an api.ShownSecret
+	LocalRestart  = "restart"  // refused with a conflict if a restart of this agent would freeze VMs
 )
 
 // LogAnswerBytes limits an answer on localSocket.
@@ -46,9 +47,6 @@ type LocalRequest struct {
 // serveLocal lets root of this machine manage its VMs while nobody leads. A socket that
 // cannot be made costs that, and nothing else.
 func (n *node) serveLocal(ctx context.Context) error {
-	if n.machine == nil {
-		return nil // a witness has none
-	}
 	listener, err := listenLocal(n.config.DataDir)
 	if err != nil {
 		n.logger.Warn("local VM commands will be unavailable while the cluster has no leader", "error", err)
@@ -59,6 +57,12 @@ func (n *node) serveLocal(ctx context.Context) error {
 }
 
 func (n *node) openLocal(ctx context.Context, _ net.Conn, in tunnel.Request) (func(context.Context, net.Conn), error) {
+	if in.Service == LocalRestart {
+		return func(context.Context, net.Conn) {}, n.checkRestart(ctx)
+	}
+	if n.machine == nil {
+		return nil, api.Errorf(api.CodeUnavailable, "no agent that runs VMs is reachable in %s: this node is a witness", n.config.DataDir)
+	}
 	if in.Service == LocalList {
 		vms, err := n.agent.LocalVMs()
 		return nodecall.Reply(n.logger, vms), err

@@ -89,12 +89,12 @@ func (d *Debian) setUpHA(ctx context.Context, work Work) error {
 	}
 	result, tail, err := d.run(ctx, work, 0, setUpTimeout, setUpScript, program)
 	if err != nil {
-		return fmt.Errorf("the setup of HA failed: %w", err)
+		return fmt.Errorf("run debvisor local setup-ha: %w", err)
 	}
 	if result.TimedOut || result.Exit != 0 {
 		_, cause, _ := strings.Cut(tail, "error:")
 		cause = strings.Join(strings.Fields(cause), " ")
-		return fmt.Errorf("the setup of HA failed (see %s on the host)%s", d.logFile(work), service.ReasonText(cause))
+		return fmt.Errorf("debvisor local setup-ha failed (see %s on the host)%s", d.logFile(work), service.ReasonText(cause))
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func (d *Debian) check(ctx context.Context, work Work) error {
 }
 
 func (d *Debian) logFile(work Work) string {
-	return filepath.Join(d.LogDir, "update-"+work.Phase+".log")
+	return filepath.Join(d.LogDir, "update-"+cmp.Or(work.Args.Scope, work.Phase)+".log")
 }
 
 func (d *Debian) failure(work Work, result plugins.CommandResult, cause string, err error) error {
