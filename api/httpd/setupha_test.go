@@ -19,7 +19,10 @@ func (f fencingOfNode1) HostReports(context.Context, *api.ClusterStatus) map[str
 
 func serveFencing(t *testing.T, report *service.FencingReport) *server {
 	t.Parallel()
-	return newServer(t, func(c *httpd.Config) { c.Backends = append(c.Backends, fencingOfNode1{report}) })
+	s := newServer(t, func(c *httpd.Config) { c.Backends = append(c.Backends, fencingOfNode1{report}) })
+	s.want(201, "PUT", "/v1/vms/web", `{"cpus":1,"memory_bytes":67108864}`)
+	s.runOn("default/web") // node1 registers for that
+	return s
 }
 
 const (
