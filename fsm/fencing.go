@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -12,7 +13,7 @@ type WatchdogCorrection struct {
 	Epoch  uint64        `json:"epoch"`
 	Reset  time.Duration `json:"reset_ns,omitzero"`  // after the last pet
 	Expiry time.Duration `json:"expiry_ns,omitzero"` // that is safe with that reset
-	// Problem, if set, says that the device never resets the host. The times then stay as they are.
+	// Problem, if set, says that the device never resets the host. Its VMs then fail over only once it is confirmed off.
 	Problem string `json:"problem,omitzero"`
 }
 
@@ -20,7 +21,7 @@ type WatchdogCorrection struct {
 // It can only make the leader wait longer, so a late one does no harm.
 var CorrectWatchdog = transition("node.correct_watchdog", Nodes, func(tx *Tx, in WatchdogCorrection) (*api.Node, *api.Error) {
 	if in.Problem != "" {
-		return demoteNode(tx, NodeDemote{Node: in.Node, Epoch: in.Epoch, Reason: in.Problem})
+		return voidWatchdog(tx, in)
 	}
 	have, err := liveNode(tx, in.Node, in.Epoch)
 	if err != nil {
@@ -38,6 +39,38 @@ var CorrectWatchdog = transition("node.correct_watchdog", Nodes, func(tx *Tx, in
 	}
 	return Nodes.put(tx, n), nil
 }).forAgents().from(Version6)
+
+func voidWatchdog(tx *Tx, in WatchdogCorrection) (*api.Node, *api.Error) {
+	demoted, err := demoteNode(tx, NodeDemote{Node: in.Node, Epoch: in.Epoch, Reason: in.Problem})
+	if err != nil {
+		return nil, err
+	}
+	n, times := *demoted, TimesOf(demoted)
+	n.Failover = api.FailoverTimes{Profile: n.Failover.Profile, Renew: times.Renew, Lease: times.Lease, Expiry: times.Expiry}
+	return Nodes.put(tx, n), nil
+}
+
+// EffectiveGuard is the guard on which a failover of an instance may rely. A lease does not count without a watchdog.
+func EffectiveGuard(r Reader, i *api.Instance) string {
+	if i.Guard != api.HALease || r.ClusterVersion() < Version6 {
+		return i.Guard
+	}
+	if n := Nodes.Get(r, i.Owner); n != nil && n.Guard(api.HALease) == "" && TimesOf(n).Watchdog == 0 {
+		return ""
+	}
+	return i.Guard
+}
+
+// dropVoidGuards runs only when a lease expires, because until then the agent needs the guard to tell its supervisor of migrations.
+func dropVoidGuards(tx *Tx, node string) {
+	for _, have := range slices.Collect(Instances.By(tx, "owner", node)) {
+		if EffectiveGuard(tx, have) != have.Guard {
+			i := *have
+			i.Guard = ""
+			Instances.put(tx, i)
+		}
+	}
+}
 
 // HASetup is the body of cluster.setup_ha.
 type HASetup struct {

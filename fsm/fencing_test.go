@@ -49,6 +49,20 @@ func TestACorrectedWatchdogOnlyMakesTheLeaderWaitLonger(t *testing.T) {
 	}
 }
 
+func TestAVMStaysOnALostHostWhoseWatchdogNeverResets(t *testing.T) {
+	t.Parallel()
+	g := newLeased(t)
+	g.do(fsm.CorrectWatchdog.Entry(fsm.WatchdogCorrection{Node: "node1", Epoch: g.epochs["node1"], Problem: "it only raises an alarm"}))
+	g.expire(1)
+	if g.row().Owner != "node1" || g.assign(2) == nil {
+		t.Fatalf("the expiry has released the VM: %+v", g.row())
+	}
+	if err := g.confirmOff("node1", g.epochs["node1"], 0); err != nil {
+		t.Fatal(err)
+	}
+	g.mustAssign(2)
+}
+
 func TestTheSetupOfHAChangesEverythingOrNothing(t *testing.T) {
 	t.Parallel()
 	g := newLeased(t)

@@ -222,6 +222,7 @@ var ExpireNode = transition("node.expire", Nodes, func(tx *Tx, in NodeExpire) (*
 	if offSinceShutdown(tx, n.Name) {
 		noteShutdown(tx, &n)
 	}
+	dropVoidGuards(tx, n.Name)
 	recoverFrom(tx, &n, "its host "+n.Name+" was lost", nil)
 	return Nodes.put(tx, n), nil
 })

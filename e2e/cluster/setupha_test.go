@@ -110,6 +110,7 @@ func TestAnAgentThatDistrustsItsWatchdogSparesItsGuests(t *testing.T) {
 		s.Wants(4, "local", "setup-ha", "--config", withSlowWatchdog(t, n))
 		contains(t, s.Must("cluster", "setup-ha", "--plan"), "local setup-ha --config "+n.ConfigFile(), "drain it")
 		upgrade("iamt_wdt", alarmingWatchdog, func(row *api.Node) bool { return row.Guard(api.HALease) == "" })
+		contains(t, s.Run("health", "vm/db", "-o", "json"), "would not fail over", "alarm")
 	})
 }
 

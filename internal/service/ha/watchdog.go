@@ -70,8 +70,10 @@ func judgeWatchdog(r *service.Report, c *service.Condition, node *api.Node, host
 // failUnusable advises a manual step, because the setup can neither add a device nor take it from another program.
 func failUnusable(view *fsm.View, c *service.Condition, host *service.FencingReport) {
 	var risk string
-	if fsm.RunsLeasedVMs(view, c.Name) {
-		risk = ", so its VMs with ha = lease could run twice if its supervisor hangs"
+	for i := range fsm.Instances.By(view, "owner", c.Name) {
+		if fsm.EffectiveGuard(view, i) == api.HALease && i.State != api.InstanceStopped {
+			risk = ", so its VMs with ha = lease could run twice if its supervisor hangs"
+		}
 	}
 	c.Fail("node %s has no working watchdog%s: %s", c.Name, risk, host.Problem)
 	step := "Stop any other program that holds the watchdog of node %s, and set any module option that the condition names."

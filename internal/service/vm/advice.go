@@ -32,7 +32,7 @@ func adviseStart(c *service.Condition, vm *api.VM, i *api.Instance) {
 // adviseFailover follows the order of the simulation: fencing, then disks, then capacity.
 func adviseFailover(view *fsm.View, c *service.Condition, vm *api.VM, i *api.Instance) {
 	switch {
-	case i.Guard == "":
+	case fsm.EffectiveGuard(view, i) == "":
 		adviseFencing(view, c, vm, i)
 	case vm.Standby != nil:
 		c.Manually("Make sure that its standby is current, and on a node with room for the VM.").See("standby list %s", vm.Name)

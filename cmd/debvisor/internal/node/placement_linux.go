@@ -114,7 +114,8 @@ func pictureOf(view *fsm.View) place.Input {
 				in.Drilled[vm.ID] = i.Drill.From
 			}
 			if i.Owner != "" {
-				in.VMs, in.Guards[vm.ID] = append(in.VMs, place.Placed{VM: vm, Node: i.Owner}), i.Guard
+				in.VMs = append(in.VMs, place.Placed{VM: vm, Node: i.Owner})
+				in.Guards[vm.ID] = fsm.EffectiveGuard(view, i)
 			}
 		}
 	}
