@@ -237,7 +237,7 @@ func (a *Agent) findStored(ctx context.Context, view *fsm.View, volume *api.Volu
 }
 
 func (a *Agent) findIn(ctx context.Context, view *fsm.View, volume *api.Volume, pool string) (plugins.Stored, error) {
-	storage, spec, err := a.pool(view, pool)
+	storage, spec, err := poolToRead(a, view, pool)
 	if err != nil {
 		return plugins.Stored{}, err
 	}

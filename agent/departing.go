@@ -193,7 +193,7 @@ func (a *Agent) poolsFor(view *fsm.View, vm *api.VM) []*api.Pool {
 
 // storedIn adds every volume and image that a pool has on this machine, by its path.
 func (a *Agent) storedIn(ctx context.Context, view *fsm.View, pool *api.Pool, all map[string]offeredFile) error {
-	storage, spec, err := a.pool(view, pool.Name)
+	storage, spec, err := poolToRead(a, view, pool.Name)
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func (n recordedNode) UnlistedSnapshots(ctx context.Context, v *api.Volume) ([]p
 	ctx, cancel := context.WithTimeout(ctx, actTimeout)
 	defer cancel()
 	before := n.a.view()
-	source, err := n.a.volumeSource(ctx, before, v)
+	source, err := sourceToRead(ctx, n.a, before, v)
 	if err != nil {
 		return nil, err
 	}

@@ -336,6 +336,7 @@ func (a *Agent) handle(ctx context.Context, j job) verdict {
 	case keyVolumes:
 		v.err = a.checkVolumes(ctx, name)
 		scanPool(ctx, a, name)
+		checkSnapshots(ctx, a, name)
 	case keySpare:
 		v.err = a.keepSpare(ctx, name)
 	case keyImages + "/":

@@ -165,7 +165,7 @@ func (a *Agent) OpenImage(ctx context.Context, imageID string) (io.ReadCloser, e
 		pools = append(pools, p.Name)
 	}
 	for i, name := range pools {
-		storage, spec, err := a.pool(view, name)
+		storage, spec, err := poolToRead(a, view, name)
 		if err != nil || slices.Contains(pools[:i], name) {
 			continue
 		}

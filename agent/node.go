@@ -321,7 +321,7 @@ func (a *Agent) poolStatuses(ctx context.Context, view *fsm.View) []api.PoolStat
 }
 
 func (a *Agent) poolStatus(ctx context.Context, view *fsm.View, name string) api.PoolStatus {
-	storage, spec, err := a.pool(view, name)
+	storage, spec, err := poolToRead(a, view, name)
 	var status api.PoolStatus
 	within, cancel := context.WithTimeout(ctx, a.config.Timings.Answer)
 	defer cancel()

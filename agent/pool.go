@@ -17,6 +17,14 @@ import (
 
 // pool resolves a pool on this machine.
 func (a *Agent) pool(view *fsm.View, name string) (plugins.Storage, plugins.PoolSpec, error) {
+	if err := fsm.SharedWriteRefusal(view, fsm.Pools.Get(view, name)); err != nil {
+		return nil, plugins.PoolSpec{}, err
+	}
+	return poolToRead(a, view, name)
+}
+
+// poolToRead is pool for a caller that changes nothing in it.
+func poolToRead(a *Agent, view *fsm.View, name string) (plugins.Storage, plugins.PoolSpec, error) {
 	p := fsm.Pools.Get(view, name)
 	if p == nil {
 		return nil, plugins.PoolSpec{}, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindPool, name)
@@ -140,6 +148,14 @@ func (s *storedVolumes) dropPool(pool string) {
 
 // volumeSource finds a volume that is ready, and lets this node open it.
 func (a *Agent) volumeSource(ctx context.Context, view *fsm.View, volume *api.Volume) (plugins.Source, error) {
+	if err := fsm.SharedWriteRefusal(view, fsm.Pools.Get(view, volume.Pool)); err != nil {
+		return plugins.Source{}, err
+	}
+	return sourceToRead(ctx, a, view, volume)
+}
+
+// sourceToRead is volumeSource for a caller that does not write to the volume.
+func sourceToRead(ctx context.Context, a *Agent, view *fsm.View, volume *api.Volume) (plugins.Source, error) {
 	if err := checkOthersWrites(view, a.config.Name, volume); err != nil {
 		return plugins.Source{}, err
 	}
@@ -159,7 +175,7 @@ func locateVolume(ctx context.Context, a *Agent, view *fsm.View, volume *api.Vol
 	if source, ok := a.stored.find(volume); ok {
 		return source, nil
 	}
-	storage, spec, err := a.pool(view, volume.Pool)
+	storage, spec, err := poolToRead(a, view, volume.Pool)
 	if err != nil {
 		return plugins.Source{}, err
 	}
@@ -225,7 +241,7 @@ func (a *Agent) reconcilePools(ctx context.Context) error {
 }
 
 func (a *Agent) reconcilePool(ctx context.Context, view *fsm.View, p *api.Pool) error {
-	storage, spec, err := a.pool(view, p.Name)
+	storage, spec, err := poolToRead(a, view, p.Name)
 	if err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ func (a *Agent) checkVolumes(ctx context.Context, pool string) error {
 func (a *Agent) changedVolumes(ctx context.Context, view *fsm.View, pool string, rows []*api.Replica,
 	report func(*api.Replica, fsm.ReplicaCheck),
 ) (changed []*api.Replica) {
-	storage, spec, err := a.pool(view, pool)
+	storage, spec, err := poolToRead(a, view, pool)
 	var listed []plugins.Stored
 	if err == nil {
 		listed, err = storage.List(ctx, spec)

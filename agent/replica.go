@@ -38,6 +38,10 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 	if err := checkNotOutdated(a, view, r); err != nil {
 		return err
 	}
+	if err := fsm.SharedWriteRefusal(view, fsm.Pools.Get(view, r.Pool)); err != nil {
+		a.tellReplica(ctx, r, "pool "+r.Pool+" "+err.Message)
+		return err
+	}
 	if again, err := a.retryClone(ctx, view, r); again || err != nil {
 		return err
 	}
@@ -236,6 +240,9 @@ func (a *Agent) deleteVolume(ctx context.Context, view *fsm.View, r *api.Replica
 	if err != nil {
 		return err
 	}
+	if err := checkDeletable(ctx, a, view, r); err != nil {
+		return err
+	}
 	a.stored.drop(r.OfID)
 	if a.diskRecords.KeepsVolume(r.OfID, r.Pool) {
 		a.log.Warn("keeping a deleted volume, because it was in use before the cluster was restored", "volume", r.Of, "id", r.OfID)
@@ -249,6 +256,22 @@ func (a *Agent) deleteVolume(ctx context.Context, view *fsm.View, r *api.Replica
 		return err
 	}
 	return standbyfile.Written(a.config.DataDir).Remove(r.OfID)
+}
+
+// checkDeletable refuses to delete a volume that a host of another cluster may be using.
+func checkDeletable(ctx context.Context, a *Agent, view *fsm.View, r *api.Replica) error {
+	pool := cmp.Or(r.DeletedPool, fsm.Pools.Get(view, r.Pool))
+	if err := fsm.SharedWriteRefusal(view, pool); err != nil {
+		return err
+	}
+	var locked bool
+	if a.config.SharedLocks != nil && sharedDirectory(pool) {
+		a.apart(func() { locked = a.config.SharedLocks.Locked(ctx, pool, r.OfID, nil) })
+	}
+	if locked {
+		return api.Errorf(api.CodeUnavailable, "another host has its file open")
+	}
+	return nil
 }
 
 // deleteImage removes the copies in every pool: one row stands for all.

@@ -76,7 +76,7 @@ func onSAN(a *Agent, pool string, do func(plugins.PoolSpec) error) error {
 	if !isSAN(view, pool) {
 		return nil
 	}
-	_, spec, err := a.pool(view, pool)
+	_, spec, err := poolToRead(a, view, pool)
 	if err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func (n Node) Log() hclog.Logger { return n.a.log }
 
 // PoolStatus measures a pool on this node.
 func (n Node) PoolStatus(ctx context.Context, pool string) (api.PoolStatus, error) {
-	storage, spec, err := n.a.pool(n.a.view(), pool)
+	storage, spec, err := poolToRead(n.a, n.a.view(), pool)
 	if err != nil {
 		return api.PoolStatus{}, err
 	}
@@ -73,7 +73,7 @@ func (n Node) Remeasure() { n.a.remeasure() }
 
 // ListPool lists the volumes and images that a pool has on this node.
 func (n Node) ListPool(ctx context.Context, pool string) ([]plugins.Stored, error) {
-	storage, spec, err := n.a.pool(n.a.view(), pool)
+	storage, spec, err := poolToRead(n.a, n.a.view(), pool)
 	if err != nil {
 		return nil, err
 	}

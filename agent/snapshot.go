@@ -339,7 +339,7 @@ func (a *Agent) putBack(ctx context.Context, o *operation, row *api.Snapshot, sp
 		return refusal
 	}
 	if o.executing() {
-		if err := checkSavedState(ctx, o, spec); err != nil {
+		if err := checkSavedState(ctx, o, row, spec); err != nil {
 			return err
 		}
 		if err := checkStartAfterRevert(ctx, o, reverted); err != nil {
@@ -364,6 +364,9 @@ func (a *Agent) putBack(ctx context.Context, o *operation, row *api.Snapshot, sp
 	within := context.WithoutCancel(ctx)
 	var err error
 	a.apart(func() { err = rollBack(within, a.config.Snapshots.RevertSnapshot, spec) })
+	if api.CodeOf(err) == api.CodeNotFound {
+		_, _ = findSnapshot(ctx, a, row, spec.Disks) // the error of the rollback says more
+	}
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -466,6 +467,8 @@ func (a *Agent) diskSource(ctx context.Context, s *sight, d api.Disk) (plugins.S
 	case here.State == api.ReplicaLost:
 		return plugins.Source{}, "", api.Errorf(api.CodeNotFound, "is lost: %s", here.Reason).On(api.KindVolume, key).
 			Do("restore its file to the pool, or join the node that has it; the volume then becomes ready")
+	case here.State != api.ReplicaReady && cmp.Or(fsm.Nodes.Get(s.view, here.Node), &api.Node{}).Lease != api.NodeLive:
+		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s is being created by node %s, which is unreachable", key, here.Node)}
 	case here.State != api.ReplicaReady:
 		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s is being created", key)}
 	}

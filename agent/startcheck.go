@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -71,29 +70,21 @@ type memoryChecker interface {
 }
 
 // checkSavedState checks that the disks and the memory of a snapshot exist, while the guest still runs.
-func checkSavedState(ctx context.Context, o *operation, spec plugins.SnapshotSpec) error {
+func checkSavedState(ctx context.Context, o *operation, row *api.Snapshot, spec plugins.SnapshotSpec) error {
 	if checker, ok := optional[memoryChecker](&o.a.config); ok {
 		if err := checker.CheckSavedMemory(spec); err != nil {
 			return err
 		}
 	}
-	lister, ok := optional[plugins.SnapshotLister](&o.a.config)
-	if !ok || o.guest.askedBy == o.task.Name {
+	if o.guest.askedBy == o.task.Name {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, actTimeout)
-	defer cancel()
-	for _, disk := range spec.Disks {
-		stored, err := lister.ListSnapshots(ctx, disk)
-		if err != nil {
-			return err
-		}
-		if !slices.ContainsFunc(stored, func(s plugins.StoredSnapshot) bool { return s.ID == spec.ID }) {
-			return api.Errorf(api.CodeNotFound, "keeps running, because disk %s no longer has the snapshot", disk.Name).
-				Do("choose another snapshot, or restore a backup")
-		}
+	disk, err := findSnapshot(ctx, o.a, row, spec.Disks)
+	if disk != "" {
+		return api.Errorf(api.CodeNotFound, "keeps running, because disk %s no longer has the snapshot", disk).
+			Do("choose another snapshot, or restore a backup")
 	}
-	return nil
+	return err
 }
 
 // checkStartAfterRevert checks the definition that a rollback restores, without its disks.

@@ -206,6 +206,8 @@ type BackupStoreState struct {
 
 	SavedLock     time.Duration `json:"saved_lock_ns,omitzero" since:"5"`  // the lock as the store itself has recorded it
 	UnlockingKeys bool          `json:"unlocking_keys,omitzero" since:"5"` // the next maintenance unlocks the files of retired recovery keys
+
+	ReadWithoutNode bool `json:"read_without_node,omitzero" since:"6"` // its node is down, and the leader has it mounted
 }
 
 // UsageSample is the size of a store at one time.

@@ -216,6 +216,8 @@ type RemovedNode struct {
 	Votes  bool   `json:"votes,omitzero"` // the leader has yet to take it out of consensus, where it counts until then
 
 	ConfirmedOff bool `json:"confirmed_off,omitzero" since:"6"` // it was confirmed to be powered off when it was removed
+
+	DeletedVolumes []string `json:"deleted_volumes,omitzero" since:"6"` // IDs of deleted volumes whose files it still has
 }
 
 // Validate implements Object.

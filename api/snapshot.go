@@ -56,6 +56,8 @@ type Snapshot struct {
 	Held bool `json:"held,omitzero" since:"5"` // it cannot be deleted until the hold of its VM is released
 
 	Description string `json:"description,omitzero" since:"5"` // why it was taken
+
+	Missing bool `json:"missing,omitzero" since:"6"` // it has failed because a disk no longer has it
 }
 
 // SnapshotDisk is one disk that a snapshot holds.

@@ -1,13 +1,14 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
 )
 
-// RecordFromBackup stands in for the record that a shared pool lacks, e.g. before cluster version 5. It is nil unless the VM's
-// newest backup holds an unknown volume there, and no node has reported that yet.
+// RecordFromBackup stands in for a lost record, e.g. of a host whose pool has outlived its system disk. It is nil unless the VM's
+// newest backup holds an unknown volume, and no node has reported that yet.
 func RecordFromBackup(r Reader, tenant, vmID string) *api.VMRecord {
 	b := UndoneBackup(r, tenant, vmID)
 	if have := VMRecords.Get(r, vmID); b == nil || b.Safety || have != nil && !have.Time.Before(b.Time) {
@@ -23,7 +24,7 @@ func RecordFromBackup(r Reader, tenant, vmID string) *api.VMRecord {
 	}
 	finder := unrecordedOn(r, def.Volumes)
 	for _, v := range def.Volumes {
-		record.Nodes[v.ID] = finder
+		record.Nodes[v.ID] = cmp.Or(unrecordedOn(r, []api.Volume{v}), finder)
 		for stored := range Replicas.By(r, "of_id", v.ID) {
 			if !stored.Delete && stored.From == "" {
 				record.Nodes[v.ID] = stored.Node
@@ -38,12 +39,11 @@ func RecordFromBackup(r Reader, tenant, vmID string) *api.VMRecord {
 	return record
 }
 
-// unrecordedOn names a node that has found one of the volumes in its shared pool, without a record; empty: none has.
+// unrecordedOn names a node that has found one of the volumes in its pool, without a record; empty: none has.
 func unrecordedOn(r Reader, volumes []api.Volume) string {
 	for _, v := range volumes {
 		for _, found := range UnknownWithID(r, v.ID) {
-			shared := found.Pool == v.Pool && Pools.Get(r, v.Pool).SeenByAll()
-			if shared && found.Record.Time.IsZero() && OpenRecordWith(r, v.ID) == nil {
+			if found.Pool == v.Pool && found.Record.Time.IsZero() && OpenRecordWith(r, v.ID) == nil {
 				return found.Node
 			}
 		}

@@ -249,6 +249,8 @@ type StoreProbe struct {
 	Name     string `json:"name"`
 	Revision uint64 `json:"revision"`        // of the store that was probed
 	Outage   string `json:"outage,omitzero"` // empty: the store is usable
+
+	ReadWithoutNode bool `json:"read_without_node,omitzero" since:"6"`
 }
 
 // ReportStoreProbe records that a store has disappeared or returned. Maintenance that has failed is due again on its return.
@@ -263,6 +265,7 @@ var ReportStoreProbe = effect("backup_store.probe", func(tx *Tx, in StoreProbe) 
 		state.FailedAt = time.Time{}
 	}
 	state.Outage = api.CleanText(in.Outage, api.TextLengthMax)
+	state.ReadWithoutNode = in.ReadWithoutNode
 	BackupStoreStates.put(tx, state)
 	return nil
 }).from(VersionStoreReports)

@@ -123,6 +123,7 @@ func markReplicas(tx *Tx, id string) {
 func markReplica(tx *Tx, r api.Replica) {
 	if Nodes.Get(tx, r.Node) == nil {
 		Replicas.delete(tx, r.Name) // lost with its node
+		rememberDeleted(tx, &r)
 		return
 	}
 	r.Delete, r.Trashed, r.State = true, false, api.ReplicaDeleting

@@ -195,7 +195,7 @@ func transitions() []erasable {
 		ReportReplica, CheckReplica, SizeReplica, MoveVolume, ForgetReplica,
 		MakeImage, ImportImage, AdoptVM,
 		ReportFallback, BalanceInstance, BeginRevocation, EndRevocation, ReportWrites, ReportPeerLease, NoteAbsence, FailOverNode,
-		CorrectWatchdog, SetUpHA,
+		CorrectWatchdog, SetUpHA, HandOverReplicas, CheckSnapshot,
 		SubmitTask, DispatchTask, ReportTask, AdvanceTask, ReleaseTask, FinishTask, CancelTask, ExpireTask, TrimTasks,
 		ReportSnapshot, RestoreSnapshot, ForgetSnapshot, DueSnapshot, NoteGuestCall,
 		NoteAccess, RecordCheckpoint,

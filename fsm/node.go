@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
@@ -400,7 +402,8 @@ var RemoveNode = effect("node.remove", func(tx *Tx, in NodeRemove) *api.Error {
 				Naming(api.KindVM, i.VM)
 		}
 		for r := range Replicas.By(tx, "node", in.Node) {
-			if r.Kind == api.KindVolume && !r.Delete && !r.Trashed && heir(tx, r) == "" {
+			alreadyLost := r.State == api.ReplicaLost && tx.ClusterVersion() >= Version6 // its row and any file stay as they are
+			if r.Kind == api.KindVolume && !r.Delete && !r.Trashed && !alreadyLost && heir(tx, r) == "" {
 				return api.Errorf(api.CodeConflict, "holds volume %s", r.Of).On(api.KindNode, in.Node).
 					Do("delete or move its volumes first; if they are lost anyway, repeat with force").Naming(api.KindVolume, r.Of).
 					Unless("force", "delete or move its volumes first, unless they are already lost")
@@ -477,6 +480,7 @@ func removeNode(tx *Tx, name, reason string, keepBoard bool) *api.Error {
 	endArrivals(tx, name)
 	disown(tx, n, "its host "+name+" was removed", false)
 	shutOut(tx, name)
+	held := slices.Collect(Replicas.By(tx, "node", name))
 	loseReplicas(tx, name)
 	if RemovedNodes.Len(tx) >= RemovedNodesMax {
 		return api.Errorf(api.CodeLimit, "%d removed nodes are remembered", RemovedNodesMax)
@@ -487,6 +491,11 @@ func removeNode(tx *Tx, name, reason string, keepBoard bool) *api.Error {
 		return api.AsError(err)
 	}
 	RemovedNodes.put(tx, removed)
+	for _, r := range held {
+		if r.Delete && first(Replicas.By(tx, "of_id", r.OfID)) == nil {
+			rememberDeleted(tx, r)
+		}
+	}
 	Nodes.delete(tx, name)
 	Leases.delete(tx, name)
 	DeviceInventories.delete(tx, name)

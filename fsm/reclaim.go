@@ -146,6 +146,10 @@ func loseReplicas(tx *Tx, node string) {
 			}
 			continue
 		}
+		if tx.ClusterVersion() >= Version6 && unfinished(tx, &r) && nextWorker(tx, &r) != "" {
+			handOver(tx, &r)
+			continue
+		}
 		// Without its row, a shared volume is looked up by the next node that needs it, and created empty if it is not found.
 		forget := pool != nil && pool.SeenByAll() && (tx.ClusterVersion() < VersionReclaim || r.State == api.ReplicaFailed)
 		forget = forget || r.State == api.ReplicaFailed && VolumeRestores.Get(tx, r.OfID) != nil // its file is incomplete

@@ -144,6 +144,16 @@ func AwaitsHosts(r Reader, vm *api.VM) *api.Error {
 	return vmConflict(vm, "waits, because a host may have newer disks than the restored cluster knows").Do("see: debvisor health")
 }
 
+// SharedWriteRefusal refuses to change a shared pool while the original of a restored cluster may still use it; nil: it is allowed.
+// pool may be nil.
+func SharedWriteRefusal(r Reader, pool *api.Pool) *api.Error {
+	if pool == nil || !pool.SeenByAll() || PendingRestore(r) == nil {
+		return nil
+	}
+	return api.Errorf(api.CodeUnavailable, "is read-only until the restore of the cluster is confirmed").On(api.KindPool, pool.Name).
+		Do("see: debvisor health")
+}
+
 // DisksInDoubt refuses to copy or move disks that are outdated, or may be; nil: they are current.
 func DisksInDoubt(r Reader, vm *api.VM) *api.Error {
 	if err := DisksOutdated(r, vm); err != nil || r.ClusterVersion() < VersionDiskRecords {

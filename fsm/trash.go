@@ -225,7 +225,7 @@ var (
 	// PurgeTrash deletes items because a user asked for it.
 	PurgeTrash = effect("trash.purge", purgeItems).forUsers().from(2)
 	// ExpireTrash deletes items whose time is over, or that exceed api.TrashItemsMax.
-	ExpireTrash = effect("trash.expire", purgeItems).from(2)
+	ExpireTrash = effect("trash.expire", expireItems).from(2)
 	// EvictTrash deletes volumes of a node because their pool is full.
 	EvictTrash = effect("trash.evict", evictItems).forAgents().from(2)
 )
@@ -244,6 +244,39 @@ func purgeItems(tx *Tx, in TrashPurge) *api.Error {
 	}
 	purge(tx, items...)
 	return nil
+}
+
+// expireItems gives an item another period while its node is unreachable, because nobody can check or copy its data until then.
+func expireItems(tx *Tx, in TrashPurge) *api.Error {
+	config := settings(tx)
+	var due []string
+	for _, key := range in.Items {
+		item := Trash.Get(tx, key)
+		if item == nil || tx.ClusterVersion() < Version6 || item.Expires.After(tx.Time) || !onUnreachableNode(tx, item) {
+			due = append(due, key)
+			continue
+		}
+		later := *item
+		later.Expires = tx.Time.Add(max(config.TrashFor(), api.TrashRetentionDefault))
+		Trash.put(tx, later)
+	}
+	return purgeItems(tx, TrashPurge{Items: due})
+}
+
+// onUnreachableNode reports whether an item, or one that was deleted with it, is stored only on an unreachable node.
+func onUnreachableNode(r Reader, item *api.TrashItem) bool {
+	if vm := Trash.Get(r, api.Key(item.Tenant, item.With)); vm != nil {
+		item = vm
+	}
+	for _, part := range append(TrashedWith(r, item), item) {
+		for stored := range Replicas.By(r, "of_id", part.OfID) {
+			n := Nodes.Get(r, stored.Node)
+			if stored.Trashed && n != nil && n.Lease != api.NodeLive && !Pools.Get(r, stored.Pool).SeenByAll() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func evictItems(tx *Tx, in TrashPurge) *api.Error {

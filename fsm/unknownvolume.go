@@ -195,7 +195,7 @@ func (in UnknownChoice) Find(r Reader) (api.UnknownVolume, *api.Error) {
 // findSeparate is Find for a volume that no VM waits for.
 func (in UnknownChoice) findSeparate(r Reader) (api.UnknownVolume, *api.Error) {
 	found, err := in.Find(r)
-	if record := OpenRecordWith(r, in.ID); err == nil && record != nil {
+	if record := OpenRecordWith(r, in.ID); err == nil && record != nil && !WasDeleted(r, found) {
 		vm := cmp.Or(RecordedVM(r, record), &record.Definition.VM)
 		return found, vmConflict(vm, "had volume %s as a disk before the cluster was restored", in.ID).
 			Do("give the VM its disks with: debvisor vm adopt-disks %s; or add --keep-restored to release them", vm.Name).
@@ -246,6 +246,9 @@ func adoptSeparately(tx *Tx, in UnknownChoice, found api.UnknownVolume) (*api.Vo
 	}
 	placeAdopted(tx, adopted, found.Node, &found)
 	trimScans(tx)
+	if record := OpenRecordWith(tx, found.ID); record != nil && tx.ClusterVersion() >= Version6 {
+		settleRecord(tx, record) // findSeparate has accepted it, so its VM was deleted
+	}
 	return Volumes.Get(tx, keyOf(&adopted.Meta)), nil
 }
 

@@ -125,6 +125,7 @@ func (c *Control) Run(ctx context.Context, term uint64) error {
 	g.Go(func() error { return c.runLeases(ctx) })
 	g.Go(func() error { return c.runClocks(ctx) })
 	g.Go(func() error { return c.runFences(ctx) })
+	g.Go(func() error { return c.runHandOvers(ctx) })
 	g.Go(func() error { return c.runTasks(ctx, term) })
 	g.Go(func() error { return c.runMembership(ctx) })
 	g.Go(func() error { return c.runHygiene(ctx) })

@@ -21,3 +21,13 @@ func (g *Generator) setUpHA() fsm.Entry {
 	}
 	return fsm.SetUpHA.Entry(in)
 }
+
+func (g *Generator) checkSnapshot() fsm.Entry {
+	in := fsm.SnapshotCheck{Disk: pick(g, "", "root")}
+	in.Node, in.Epoch = g.liveNode()
+	if s := row(g, list(fsm.Snapshots, g.view)); s != nil {
+		in.Snapshot = api.Key(s.Tenant, s.Name)
+		in.Revision = s.Modified
+	}
+	return fsm.CheckSnapshot.Entry(in)
+}

@@ -55,15 +55,25 @@ func adviseWentBack(view *fsm.View, c *service.Condition) {
 	skips := func(f api.DiskFork) bool {
 		return f.Cause == api.ForkStorage && b.Time.After(f.From) && !b.Time.After(f.Time)
 	}
+	var disks []string
 	for _, disk := range b.Disks {
 		for v := range fsm.Volumes.By(view, fsm.IndexObjectID, disk.VolumeID) {
 			if slices.ContainsFunc(v.Forks, skips) {
-				c.Manually("The storage of disk %s has gone back in time, so the VM has older or discarded data. To continue from "+
-					"the backup, stop the VM and run: %s. Otherwise keep the backup, or delete it.", disk.Name,
-					cmdline.New("backup restore %s --replace --start", b.Name).For(&api.VM{Meta: b.Meta}))
+				disks = append(disks, disk.Name)
 			}
 		}
 	}
+	if len(disks) == 0 {
+		return
+	}
+	restore := cmdline.New("backup restore %s --replace --start", b.Name).For(&api.VM{Meta: b.Meta})
+	start := ""
+	if vm := fsm.VMOfBackup(view, b); vm != nil && len(disks) < len(vm.Disks) { // the others have newer data than the backup
+		restore = cmdline.New("vm recover %s --from backup/%s", vm.Name, b.Name).For(vm)
+		start = " Then start it."
+	}
+	c.Manually("The storage of disk %s has gone back in time, so the VM has older or discarded data. To continue from the backup, "+
+		"stop the VM and run: %s.%s Otherwise keep the backup, or delete it.", strings.Join(disks, " and "), restore, start)
 }
 
 func adviseFirmware(view *fsm.View, c *service.Condition, vm *api.VM) {
@@ -122,6 +132,9 @@ func describe(view *fsm.View, found api.UnknownVolume) string {
 	if fsm.Superseded(view, found) {
 		text += "; the cluster has a newer copy of it"
 	}
+	if fsm.WasDeleted(view, found) {
+		text += "; it was deleted, but its node was removed before it could delete the file"
+	}
 	return text
 }
 
@@ -162,6 +175,10 @@ func nextForVM(view fsm.Reader, vmID string) cmdline.Command {
 }
 
 func adviceForVolume(view fsm.Reader, found api.UnknownVolume) service.Advice {
+	if fsm.WasDeleted(view, found) {
+		return service.Advice{Command: cmdline.New("volume discard %s", found.ID).LosingWrites(),
+			Manual: "Continue only if nobody needs the data. To keep it, use debvisor volume adopt instead."}
+	}
 	b := fsm.BackupOfUnknown(view, found)
 	if fsm.PoolUnsearched(view, found.Pool) || b != nil && fsm.RecordFromBackup(view, b.Tenant, b.VMID) != nil {
 		return service.Advice{Manual: "Wait until the restore is confirmed and the nodes have matched the volume to its VM."}

@@ -39,13 +39,24 @@ func newRecovery(c service.Caller, view *fsm.View, in *inventory.Inventory, vm *
 		sources: map[string]*inventory.Copy{}, problems: map[*inventory.Copy]string{}, stores: map[string]string{}}
 	r.list(in)
 	for _, d := range in.Disks(vm) {
-		if args.AllDisks || slices.Contains(diskNames(r.lost), d.Name()) {
+		requested := func(c *inventory.Copy) bool { return r.isRequested(c) && wentBackBehind(d, c) }
+		if args.AllDisks || slices.Contains(diskNames(r.lost), d.Name()) || len(r.lost) == 0 && slices.ContainsFunc(r.copies, requested) {
 			r.replaced = append(r.replaced, d)
 		} else {
 			r.kept = append(r.kept, d)
 		}
 	}
 	return r
+}
+
+func (r *recovery) isRequested(c *inventory.Copy) bool {
+	return r.args.From != "" && (c.ID == r.args.From || c.Name() == r.args.From)
+}
+
+// wentBackBehind reports whether the storage of a disk has gone back in time, and lost writes that a copy has.
+func wentBackBehind(disk, c *inventory.Copy) bool {
+	wentBack := slices.ContainsFunc(disk.Forks, func(f api.DiskFork) bool { return f.Cause == api.ForkStorage })
+	return wentBack && c.Part(disk.Name()) != nil && c.Part(disk.Name()).Descent == api.DescentLeftBehind
 }
 
 // choose picks the newest usable copy of each disk that is to be replaced. It changes nothing.
@@ -83,8 +94,7 @@ func (r *recovery) checkKeptDisks() error {
 	for _, c := range r.used() {
 		for _, kept := range r.kept {
 			disk := kept.Name()
-			wentBack := slices.ContainsFunc(kept.Forks, func(f api.DiskFork) bool { return f.Cause == api.ForkStorage })
-			if r.args.From != "" || !wentBack || c.Part(disk) == nil || c.Part(disk).Descent != api.DescentLeftBehind {
+			if r.args.From != "" || !wentBackBehind(kept, c) {
 				continue
 			}
 			refusal := r.refuse("is needed, because disk %s is readable, but lacks writes that %s has", disk, c).At("from")
@@ -131,7 +141,7 @@ func (r *recovery) checkVM() error {
 	if len(r.lost) == 0 && r.vm.Protected && r.args.From != "" {
 		return r.refuse("is protected, so its healthy disks cannot be replaced").Do("first run: %s", command("vm unprotect", r.vm, ""))
 	}
-	if len(r.lost) > 0 || r.args.AllDisks && r.args.From != "" {
+	if len(r.lost) > 0 || len(r.replaced) > 0 && r.args.From != "" {
 		return nil
 	}
 	if err := fsm.StartRefusal(r.view, r.vm); err != nil {
@@ -187,7 +197,7 @@ func (r *recovery) useRequested() error {
 	if r.args.From == "" {
 		return nil
 	}
-	at := slices.IndexFunc(r.copies, func(c *inventory.Copy) bool { return c.ID == r.args.From || c.Name() == r.args.From })
+	at := slices.IndexFunc(r.copies, r.isRequested)
 	if at < 0 {
 		return api.Invalid("from", "%q is not a standby, backup, region or set-aside volume of vm %s",
 			api.CleanText(r.args.From, api.TextLengthMax), r.vm.Name).Do("see: %s", command("vm copies", r.vm, ""))

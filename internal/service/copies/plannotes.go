@@ -5,6 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
@@ -41,6 +42,7 @@ func removalWarnings(c service.Caller, plan *service.Plan, before *inventory.Inv
 			"these VMs cannot start without their disks on node %s: %s; to use their other copies, run: debvisor vm recover "+
 				"--lost --all-tenants", node, service.FirstOf(vms)).On(api.KindNode, node))
 	}
+	warnings = append(warnings, purgeAdvice(c, plan, node)...)
 	for state := range fsm.BackupStoreStates.All(plan.After) {
 		if state.Node == node && c.Sees(api.KindBackupStore, state.Name) {
 			warnings = append(warnings, plannote.Warning("store_stranded",
@@ -49,4 +51,20 @@ func removalWarnings(c service.Caller, plan *service.Plan, before *inventory.Inv
 		}
 	}
 	return warnings
+}
+
+// purgeAdvice says how to keep the deleted VMs and volumes that are purged with a node which still works.
+func purgeAdvice(c service.Caller, plan *service.Plan, node string) (notes []api.Note) {
+	if fsm.Nodes.Get(plan.Before, node).Lease != api.NodeLive {
+		return nil
+	}
+	for item := range fsm.Trash.All(plan.Before) {
+		key := api.Key(item.Tenant, item.Name)
+		if item.With == "" && fsm.Trash.Get(plan.After, key) == nil && c.Sees(api.KindTrash, key) {
+			note := plannote.Info("trashed", "to keep the deleted %s %s, restore it and drain the node first", item.Kind, item.Of)
+			restore := cmdline.New("trash restore %s/%s", item.Kind, item.Of).In(item.Tenant)
+			notes = append(notes, plannote.Advise(note.On(api.KindTrash, key), ": ", restore))
+		}
+	}
+	return notes
 }

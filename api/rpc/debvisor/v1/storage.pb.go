@@ -61,8 +61,10 @@ type Snapshot struct {
 	// The hardware of the guest at that time, as in the HTTP API.
 	Hardware *structpb.Struct `protobuf:"bytes,27,opt,name=hardware,proto3" json:"hardware,omitempty"`
 	// It cannot be deleted until the hold of its VM is released.
-	Held          bool   `protobuf:"varint,28,opt,name=held,proto3" json:"held,omitempty"`
-	Description   string `protobuf:"bytes,29,opt,name=description,proto3" json:"description,omitempty"`
+	Held        bool   `protobuf:"varint,28,opt,name=held,proto3" json:"held,omitempty"`
+	Description string `protobuf:"bytes,29,opt,name=description,proto3" json:"description,omitempty"`
+	// It has failed because a disk no longer has it.
+	Missing       bool `protobuf:"varint,30,opt,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -298,6 +300,13 @@ func (x *Snapshot) GetDescription() string {
 		return x.Description
 	}
 	return ""
+}
+
+func (x *Snapshot) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
 }
 
 type SnapshotDisk struct {
@@ -3141,7 +3150,7 @@ var File_debvisor_v1_storage_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\n" +
-	"\x19debvisor/v1/storage.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf3\a\n" +
+	"\x19debvisor/v1/storage.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8d\b\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3177,7 +3186,8 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\amachine\x18\x1a \x01(\tR\amachine\x123\n" +
 	"\bhardware\x18\x1b \x01(\v2\x17.google.protobuf.StructR\bhardware\x12\x12\n" +
 	"\x04held\x18\x1c \x01(\bR\x04held\x12 \n" +
-	"\vdescription\x18\x1d \x01(\tR\vdescription\x1a9\n" +
+	"\vdescription\x18\x1d \x01(\tR\vdescription\x12\x18\n" +
+	"\amissing\x18\x1e \x01(\bR\amissing\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"v\n" +

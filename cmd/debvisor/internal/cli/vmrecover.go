@@ -30,7 +30,8 @@ that a rollback or restore has discarded, and first shows what would be lost.
 Healthy disks stay as they are. The lost volumes are kept in case they return.
 
 If the VM's node is unreachable, it has to be fenced first. If copies have
-diverged, nothing is changed until you choose one with --from.
+diverged, nothing is changed until you choose one with --from. If no disk is
+lost, --from replaces the disks whose storage has gone back in time.
 
 To recover a cluster that has lost quorum, use "debvisor recover" instead.`,
 		Example: "  debvisor vm recover db --plan\n  debvisor vm recover --lost --all-tenants\n" +

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -65,7 +66,16 @@ func (u twoDisks) move(from, to string) {
 func (u twoDisks) lose(disk string) (putBack func()) {
 	file := u.file(disk)
 	away := filepath.Join(u.dir, disk+".away")
+	dir, err := os.Open(filepath.Dir(file))
+	if err != nil {
+		u.t.Fatal(err)
+	}
+	// The simulator rewrites the file under this lock, and would otherwise bring it back.
+	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
+		u.t.Fatal(err)
+	}
 	u.move(file, away)
+	_ = dir.Close() // it was only locked
 	u.eventually("the loss is noticed", func() bool { return slices.Contains(u.copies("db").LostDisks, disk) })
 	return func() { u.move(away, file) }
 }
