@@ -32,8 +32,12 @@ func StandbyLoss(r Reader, s *api.LocalStandby, now time.Time) time.Duration {
 	if s.Held == nil || s.Held.Final || StandbyHasLastRound(r, s) {
 		return 0
 	}
-	loss := max(0, lastWrite(r, s.Name, now).Sub(s.Held.Time))
-	return (loss + time.Second - 1).Truncate(time.Second)
+	return WritesLost(s.Held.Time, lastWrite(r, s.Name, now))
+}
+
+// WritesLost is the span of writes that a copy of one instant lacks if the guest could write until another, rounded up to seconds.
+func WritesLost(copied, lastWrite time.Time) time.Duration {
+	return (max(0, lastWrite.Sub(copied)) + time.Second - 1).Truncate(time.Second)
 }
 
 // StandbyHasLastRound reports whether a standby got its last round in a cluster shutdown, and the VM has lost its disks without

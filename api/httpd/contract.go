@@ -189,6 +189,10 @@ func (r serviceRequest) AdmitApply(apply api.Apply) (fsm.Operations, error) {
 	return operations(&apply), nil
 }
 
+func (r serviceRequest) Forecast(entries ...fsm.Entry) map[string]api.Decision {
+	return forecast(r.x, entries)
+}
+
 func (r serviceRequest) PlanOf(entry fsm.Entry) (*api.Plan, error) {
 	return r.x.computePlan(&api.Plan{}, entry)
 }

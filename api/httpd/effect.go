@@ -1,6 +1,9 @@
 package httpd
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 )
@@ -44,8 +47,50 @@ func (x *exchange) placements(after *fsm.View, changes []api.Change) (out []api.
 			vms = append(vms, vm)
 		}
 	}
+	for _, c := range changes {
+		i := fsm.Instances.Get(after, c.Key)
+		if c.Kind != api.KindInstance || i == nil || i.Recovery == nil {
+			continue
+		}
+		if vm := fsm.VMs.Get(after, i.VM); vm != nil && restartsOnItsDisks(after, vm) && !slices.Contains(vms, vm) {
+			vms = append(vms, vm)
+		}
+	}
 	if len(vms) > 0 {
-		out = append(out, x.s.cfg.Placements(after, vms)...)
+		out = append(out, x.s.cfg.Placements(after, byPriority(vms))...)
 	}
 	return out
+}
+
+// restartsOnItsDisks reports whether a VM that has lost its node needs nothing but another one.
+func restartsOnItsDisks(view *fsm.View, vm *api.VM) bool {
+	return vm.On() && !fsm.LostWithHost(view, vm)
+}
+
+func byPriority(vms []*api.VM) []*api.VM {
+	slices.SortStableFunc(vms, func(a, b *api.VM) int { return cmp.Compare(b.Priority, a.Priority) })
+	return vms
+}
+
+// forecast implements service.Request. It returns nothing if an entry is refused, because the state has changed.
+func forecast(x *exchange, entries []fsm.Entry) map[string]api.Decision {
+	state := x.s.cfg.Cluster.State().Copy()
+	after := state.Read()
+	if len(entries) > 0 {
+		var refusal error
+		if _, after, refusal = state.Plan(x.stamped(entries)); refusal != nil {
+			return nil
+		}
+	}
+	var vms []*api.VM
+	for vm := range fsm.VMs.All(after) {
+		if restartsOnItsDisks(after, vm) {
+			vms = append(vms, vm)
+		}
+	}
+	decisions := map[string]api.Decision{}
+	for _, placed := range x.s.cfg.Placements(after, byPriority(vms)) {
+		decisions[placed.VM] = placed.Decision
+	}
+	return decisions
 }

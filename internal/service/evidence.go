@@ -1,7 +1,9 @@
 package service
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -111,6 +113,26 @@ func (u Usage) Percent() int {
 type HostReporter interface {
 	HostReports(ctx context.Context, status *api.ClusterStatus) map[string]HostReport
 }
+
+// StoreHost names the node whose loss would destroy a store, in View or in a planned state; empty: it outlasts every host. A directory
+// counts as its node's unless it is known to be on a share.
+func (e *Evidence) StoreHost(view *fsm.View, name string) string {
+	store := fsm.BackupStores.Get(view, name)
+	if store == nil || !store.Directory() || store.NFS != "" || store.SMB != "" {
+		return ""
+	}
+	if present := fsm.BackupStores.Get(e.View, name); present != nil && present.URL == store.URL {
+		state := fsm.BackupStoreStates.Get(e.View, name)
+		report, answered := e.Hosts[state.Node]
+		if answered && state.Generation > 0 && !slices.Contains(report.LocalStores, name) || !answered && state.ReadWithoutNode {
+			return ""
+		}
+	}
+	return cmp.Or(fsm.BackupStoreStates.Get(view, name).Node, UnplacedStore)
+}
+
+// UnplacedStore is the StoreHost of a directory that no node has opened yet.
+const UnplacedStore = "?"
 
 // DownNodes returns Report.Down for use outside of a judge.
 func (e *Evidence) DownNodes() func(node string) bool {

@@ -73,6 +73,8 @@ type Request interface {
 	AdmitApply(apply api.Apply) (fsm.Operations, error)
 	// PlanOf returns the plan of an admitted entry, and sends no answer.
 	PlanOf(entry fsm.Entry) (*api.Plan, error)
+	// Forecast decides, by their keys, where the VMs that lack a node after the entries would start. It checks no permission.
+	Forecast(entries ...fsm.Entry) map[string]api.Decision
 	// PlanTogether lets the route of each call admit it, and returns one plan for all. It sends no answer.
 	PlanTogether(calls []Call) (*api.Plan, error)
 	// Change admits an entry, and then answers with its plan, or commits it and calls done.

@@ -137,6 +137,11 @@ func AddStandby(vm string) Command {
 	return New("vm set %s --standby-rpo 1m", vm).request("Add standby", "PATCH", "vms/"+vm, `{"standby":{"rpo_ns":60000000000}}`)
 }
 
+// Unpin lets a VM run on any node.
+func Unpin(vm string) Command {
+	return New("vm set %s --node %s", vm, "").request("Unpin and start", "PATCH", "vms/"+vm, `{"placement":{"node":null}}`)
+}
+
 // StartVM starts a VM.
 func StartVM(name string) Command {
 	return New("vm start %s", name).request("Start", "POST", "vms/"+name+"/start", "")

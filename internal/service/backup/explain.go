@@ -73,6 +73,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 				On(c.Kind, c.Key))
 		case c.Kind == api.KindBackupStore && c.Action() != "delete":
 			plan.Add(lockNotes(plan, c.Key)...)
+			plan.Add(storeNodeNotes(plan, c.Key)...)
 		case c.Kind == api.KindTask:
 			plan.Add(rollbackNotes(plan.After, fsm.Tasks.Get(plan.After, c.Key))...)
 		case c.Kind == api.KindVM:
@@ -87,6 +88,27 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		}
 	}
 	return nil
+}
+
+// storeNodeNotes names the node that gets the directory of a new store, if the user has chosen none.
+func storeNodeNotes(plan *service.Plan, name string) []api.Note {
+	store := fsm.BackupStores.Get(plan.After, name)
+	if fsm.BackupStores.Get(plan.Before, name) != nil || !store.Directory() || store.Node != "" || store.NFS != "" || store.SMB != "" {
+		return nil
+	}
+	node := fsm.BackupNode(plan.After, &api.Task{Object: name})
+	if node == nil {
+		return nil
+	}
+	note := plannote.Info("store_node", "backup_store %s uses the directory on node %s", store.Name, node.Name)
+	for vm := range fsm.VMs.All(plan.After) {
+		if fsm.DiskNode(plan.After, vm) == node.Name {
+			note = plannote.Warning("copies_on_one_node", "%s, which also has the disks of VMs; unless the directory is on a share, "+
+				"losing that node would lose both", note.Text)
+			break
+		}
+	}
+	return []api.Note{note.On(api.KindBackupStore, store.Name)}
 }
 
 // warnOfLongEntry covers the time until a store's backups are removed in steps.

@@ -31,7 +31,8 @@ func Status(c service.Caller, view *fsm.View, includes func(tenant string) bool)
 		if includes(vm.Tenant) && !fsm.IsTestVM(view, vm) && c.Decide(authz.Read, api.KindVM, &vm.Meta).Allowed &&
 			c.Decide(authz.List, api.KindBackup, &api.Meta{Tenant: vm.Tenant}).Allowed {
 			one := protection.Of(vm)
-			if host := copies.OnlyHost(evidence, known, vm); host != "" && one.Protection == api.ProtectionOK && one.Reason == "" {
+			if host := copies.OnlyHost(evidence, known, vm); host != "" && one.Protection == api.ProtectionOK {
+				one.Protection = api.ProtectionAtRisk
 				one.Reason = "all copies are on node " + host
 			}
 			status.VMs = append(status.VMs, one)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -70,13 +71,13 @@ type promise struct {
 	bandwidth   int64         // the highest, in bytes per second
 }
 
-func (c *coverage) promise(policies []*api.BackupPolicy, host string) *promise {
+func (c *coverage) promise(e *service.Evidence, policies []*api.BackupPolicy, host string) *promise {
 	sum := &promise{}
 	for _, p := range policies {
 		for _, name := range []string{p.Store, p.CopyTo} {
 			if store := fsm.BackupStores.Get(c.view, name); store != nil {
 				sum.history.Add(c.cadence(p), p.Retention(), store.Lock)
-				sum.addStore(store, host != "" && fsm.BackupStoreStates.Get(c.view, name).Node == host)
+				sum.addStore(store, e.StoreHost(c.view, name), host)
 			}
 		}
 		sum.anomalyHold = max(sum.anomalyHold, p.AnomalyHold)
@@ -95,16 +96,15 @@ func (c *coverage) promise(policies []*api.BackupPolicy, host string) *promise {
 // stricter compares two limits, where 0 is none.
 func stricter(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-func (p *promise) addStore(store *api.BackupStore, onHost bool) {
+func (p *promise) addStore(store *api.BackupStore, storeHost, vmHost string) {
 	if slices.Contains(p.stores, store) {
 		return
 	}
 	p.stores = append(p.stores, store)
-	external := !store.Directory() || store.NFS != "" || store.SMB != ""
-	if external {
+	if storeHost == "" {
 		p.external++
 	}
-	if external || !onHost {
+	if storeHost == "" || storeHost != vmHost {
 		p.offHost++
 	}
 	if !store.Directory() {
@@ -168,6 +168,7 @@ func weakenings(s *service.Survey, before *coverage) {
 	removedStores(s)
 	releases(s)
 	after := newCoverage(s.Reader, s.Plan.After)
+	evidence := sync.OnceValue(func() *service.Evidence { return s.Reader.Evidence(s.Reader.Context(), s.View) })
 	for was, is := range s.RemainingVMs() {
 		had := before.policies(was)
 		has := after.policies(is)
@@ -181,8 +182,8 @@ func weakenings(s *service.Survey, before *coverage) {
 			continue
 		}
 		host := cmp.Or(fsm.Instances.Get(s.View, was.ID), &api.Instance{}).Owner
-		from := before.promise(had, host)
-		to := after.promise(has, host)
+		from := before.promise(evidence(), had, host)
+		to := after.promise(evidence(), has, host)
 		s.Weaken(api.RiskBackups, api.KindVM, &was.Meta, from.falls(to, diskBytes(s.View, was))...)
 	}
 }

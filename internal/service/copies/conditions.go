@@ -67,7 +67,7 @@ func onlyHost(e *service.Evidence, copies []*inventory.Copy) (host string) {
 		if !c.MayExist() || c.Diverged || c.Kind == api.CopyTrash {
 			continue
 		}
-		onShare := c.Kind == api.CopyBackup && !slices.Contains(e.Hosts[c.Node].LocalStores, c.Stored.Store)
+		onShare := c.Kind == api.CopyBackup && e.StoreHost(e.View, c.Stored.Store) == ""
 		if c.Node == "" || onShare || host != "" && c.Node != host {
 			return ""
 		}

@@ -38,6 +38,8 @@ type IncidentVM struct {
 	Lossless bool          `json:"lossless,omitzero" doc:"the copy has all writes"`
 	Loss     time.Duration `json:"loss_ns,omitzero" doc:"the longest period of writes that the copy may lack; omitted: unknown"`
 	Uncopied []string      `json:"uncopied,omitzero" doc:"lost disks that have no usable copy, although others have one"`
+	Blocked  string        `json:"blocked,omitzero" doc:"why no node can start the VM, although it has its disks"`
+	Pinned   bool          `json:"pinned,omitzero" doc:"it is blocked by its pin to an unreachable node"`
 }
 
 // The outcomes of an IncidentVM.
@@ -58,6 +60,7 @@ type outages struct {
 	known    *inventory.Inventory
 	vms      map[IncidentCause][]IncidentVM // also has the failures without VMs
 	replaced map[string]displacement        // by the ID of a VM whose former disk is on a failed node or pool
+	places   map[string]api.Decision        // by the key of a VM that needs a node once all unreachable ones are off
 }
 
 type displacement struct {
@@ -70,6 +73,7 @@ func listIncidents(r service.Request, _ *listInput) error {
 	o := outages{caller: r, view: view, known: inventory.New(view, r.Now()),
 		vms: map[IncidentCause][]IncidentVM{}, replaced: map[string]displacement{}}
 	o.findFailures()
+	o.forecast(r)
 	for _, vm := range byPriority(view) {
 		if inTenant(r, vm.Tenant) && !fsm.IsTestVM(view, vm) && r.Decide(authz.Read, api.KindVM, &vm.Meta).Allowed {
 			o.add(vm)
@@ -110,6 +114,23 @@ func (o *outages) findFailures() {
 	}
 }
 
+func (o *outages) forecast(r service.Request) {
+	var confirmations []fsm.Entry
+	for node := range fsm.Nodes.All(o.view) {
+		if o.failed(nodeCause(node.Name)) && !node.ConfirmedOff {
+			confirmations = append(confirmations, fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: node.Name, Epoch: node.Epoch}))
+		}
+	}
+	if len(o.vms) > 0 {
+		o.places = r.Forecast(confirmations...)
+	}
+}
+
+// pinnedToLostNode reports whether a VM may run only on a node that is unreachable or was removed.
+func pinnedToLostNode(view *fsm.View, vm *api.VM) bool {
+	return vm.Placement.Node != "" && cmp.Or(fsm.Nodes.Get(view, vm.Placement.Node), &api.Node{}).Lease != api.NodeLive
+}
+
 func (o *outages) failed(cause IncidentCause) bool {
 	_, failed := o.vms[cause]
 	return failed
@@ -137,6 +158,11 @@ func (o *outages) add(vm *api.VM) {
 	record := func(cause IncidentCause, row IncidentVM) {
 		row.Tenant = vm.Tenant
 		row.VM = vm.Name
+		place, needsNode := o.places[keyOf(vm)]
+		if needsNode && place.Node == "" && (row.Outcome == outcomeIntact || row.Outcome == outcomeRecovered) {
+			row.Blocked = api.Reword(place.Summary)
+			row.Pinned = pinnedToLostNode(o.view, vm)
+		}
 		o.vms[cause] = append(o.vms[cause], row)
 	}
 	i := cmp.Or(fsm.Instances.Get(o.view, vm.ID), &api.Instance{})
@@ -194,7 +220,8 @@ func (r *recovery) estimate() IncidentVM {
 	return row
 }
 
-// progress describes the copies from which a VM has continued since a failure. Without any, it has the given outcome.
+// progress describes the copies from which a VM has continued since its last write before a failure. Without any, it has the given
+// outcome.
 func (o *outages) progress(vm *api.VM, since time.Time, outcome string) IncidentVM {
 	row := IncidentVM{Outcome: outcome}
 	disks := o.known.Disks(vm)
@@ -212,7 +239,7 @@ func (o *outages) progress(vm *api.VM, since time.Time, outcome string) Incident
 		} else if row.CopyTime.IsZero() || fork.From.Before(row.CopyTime) {
 			row.Copy = fork.Source
 			row.CopyTime = fork.From
-			row.Loss = max(0, fork.Time.Sub(fork.From))
+			row.Loss = fsm.WritesLost(fork.From, since)
 		}
 	}
 	if row.Copy != "" && !slices.ContainsFunc(Visible(o.caller, o.known.Of(vm)), func(c *inventory.Copy) bool { return c.ID == row.Copy }) {
@@ -238,7 +265,7 @@ func (o *outages) listed(cause IncidentCause) bool {
 
 func (o *outages) nextStep(cause IncidentCause) string {
 	unfinished := func(row IncidentVM) bool {
-		return row.Outcome != outcomeIntact && row.Outcome != outcomeRecovered && row.Outcome != outcomeNoCopy
+		return row.Blocked != "" || row.Outcome != outcomeIntact && row.Outcome != outcomeRecovered && row.Outcome != outcomeNoCopy
 	}
 	switch {
 	case slices.ContainsFunc(o.vms[cause], func(row IncidentVM) bool { return row.MayRun }):

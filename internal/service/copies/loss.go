@@ -78,10 +78,10 @@ func (r *recovery) loss(c *inventory.Copy) (loss time.Duration) {
 	}
 	for _, d := range r.replaced {
 		if r.sources[d.Name()] == c {
-			loss = max(loss, d.Time.Sub(c.Time))
+			loss = max(loss, fsm.WritesLost(c.Time, d.Time))
 		}
 	}
-	return (loss + time.Second - 1).Truncate(time.Second)
+	return loss
 }
 
 // skippedNotes names the newest copy that is passed over for an older one. If that cannot be read, it adds the newest that can.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
@@ -28,11 +29,24 @@ func poweredOffNotes(c service.Caller, plan *service.Plan, after *inventory.Inve
 		case fsm.LostWithHost(plan.After, vm):
 			notes = append(notes, strandedWarning(vm, was.Owner, Visible(c, after.Of(vm))))
 		case vm.On():
-			notes = append(notes, plannote.Info("failover", "vm %s restarts on another node, if one is eligible", is.VM).
-				On(api.KindVM, is.VM))
+			notes = append(notes, restartNote(plan, vm))
 		}
 	}
 	return notes
+}
+
+func restartNote(plan *service.Plan, vm *api.VM) api.Note {
+	for _, p := range plan.Placements {
+		switch {
+		case p.VM != keyOf(vm) || p.Decision.Node != "":
+		case pinnedToLostNode(plan.After, vm):
+			note := warning("failover", vm, "stays down, because it is pinned to node %s", vm.Placement.Node)
+			return plannote.Advise(note, "; to start it elsewhere, run: ", cmdline.Unpin(vm.Name).For(vm))
+		default:
+			return warning("failover", vm, "stays down: %s", api.Reword(p.Decision.Summary))
+		}
+	}
+	return plannote.Info("failover", "vm %s restarts on another node", keyOf(vm)).On(api.KindVM, keyOf(vm))
 }
 
 func strandedWarning(vm *api.VM, node string, copies []*inventory.Copy) api.Note {

@@ -50,6 +50,7 @@ type target struct {
 	busy     bool
 	due      time.Time
 	revision uint64
+	orphaned bool // its node was down at the last probe
 	waiting  []request
 
 	failingSince time.Time
@@ -95,7 +96,8 @@ func (p *Prober) Run(ctx context.Context, l Leader) {
 			if asked.store == store.Name {
 				t.waiting = append(t.waiting, asked)
 			}
-			if !t.busy && (len(t.waiting) > 0 || t.revision != store.Modified || !time.Now().Before(t.due)) {
+			changed := t.revision != store.Modified || t.orphaned != nodeIsDown(view, store.Name)
+			if !t.busy && (len(t.waiting) > 0 || changed || !time.Now().Before(t.due)) {
 				panics.Go(ctx, &probes, p.begin(ctx, l, t, store, finished))
 			}
 		}
@@ -113,11 +115,21 @@ func (p *Prober) Run(ctx context.Context, l Leader) {
 	}
 }
 
+func nodeIsDown(view *fsm.View, store string) bool {
+	state := fsm.BackupStoreStates.Get(view, store)
+	if state == nil || state.Node == "" {
+		return false
+	}
+	node := fsm.Nodes.Get(view, state.Node)
+	return node == nil || node.Lease != api.NodeLive
+}
+
 func (p *Prober) begin(ctx context.Context, l Leader, t *target, store *api.BackupStore, finished chan<- *target) func() {
 	waiting := t.waiting
 	t.waiting = nil
 	t.busy = true
 	t.revision = store.Modified
+	t.orphaned = nodeIsDown(l.State().Read(), store.Name)
 	return func() {
 		interval := p.probe(ctx, l, t, store, len(waiting) > 0)
 		t.due = time.Now().Add(interval)
@@ -143,6 +155,7 @@ func (p *Prober) probe(ctx context.Context, l Leader, t *target, store *api.Back
 	report := fsm.StoreProbe{Name: store.Name, Revision: store.Modified}
 	if err == nil {
 		t.failingSince = time.Time{}
+		report.ReadWithoutNode = nodeIsDown(view, store.Name) && view.ClusterVersion() >= fsm.Version6
 	} else {
 		if t.failingSince.IsZero() {
 			t.failingSince = began
@@ -179,7 +192,7 @@ func (p *Prober) readStore(ctx context.Context, l Leader, t *target, view *fsm.V
 // record reports whether the cluster has the result. In cluster version 2 only a maintenance task can record it.
 func (t *target) record(ctx context.Context, l Leader, state *api.BackupStoreState, report fsm.StoreProbe) bool {
 	unusable := report.Outage != ""
-	changed := unusable != (state.Outage != "")
+	changed := unusable != (state.Outage != "") || report.ReadWithoutNode != state.ReadWithoutNode
 	entry := fsm.ReportStoreProbe.Entry(report)
 	if l.State().Read().ClusterVersion() < fsm.VersionStoreReports {
 		changed = unusable != t.unusable

@@ -110,3 +110,20 @@ func TestABriefErrorCountsOnlyIfATaskMetIt(t *testing.T) {
 		l.expect(0, 0, true)
 	})
 }
+
+func TestAStoreIsProbedAtOnceWhenItsNodeFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeader(t, fsm.VersionMax)
+		l.must(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node1", Epoch: 1}), nil)
+		readable := func() bool { return fsm.BackupStoreStates.Get(l.State().Read(), "vault").ReadWithoutNode }
+		l.expect(2*time.Second, 1, false)
+		if !readable() {
+			t.Error("the leader has read the store, but that is not recorded")
+		}
+		l.failure.Store(api.Errorf(api.CodeNotFound, "not mounted"))
+		l.expect(time.Minute, 1, true)
+		if readable() {
+			t.Error("the store counts as readable during its outage")
+		}
+	})
+}

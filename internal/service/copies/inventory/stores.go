@@ -94,8 +94,7 @@ func (in *Inventory) lineageIn(b *api.Backup, d api.BackupDisk) string {
 	return d.VolumeID
 }
 
-// StoreProblem says why a store may be unreadable; empty: no reason is known. The directory of an unreachable node can still be
-// read if other nodes have it mounted.
+// StoreProblem says why a store may be unreadable; empty: no reason is known.
 func StoreProblem(view *fsm.View, store string) string {
 	state := fsm.BackupStoreStates.Get(view, store)
 	if state == nil {
@@ -103,7 +102,7 @@ func StoreProblem(view *fsm.View, store string) string {
 	}
 	node := fsm.Nodes.Get(view, state.Node)
 	switch {
-	case state.Node != "" && (node == nil || node.Lease != api.NodeLive):
+	case state.Node != "" && !state.ReadWithoutNode && (node == nil || node.Lease != api.NodeLive):
 		return fmt.Sprintf("store %s is on node %s, which is unreachable", store, state.Node)
 	case state.Outage != "":
 		return "store " + store + " is unavailable"

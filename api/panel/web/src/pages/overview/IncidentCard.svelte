@@ -58,8 +58,9 @@
   const targets = $derived(kind === 'node' ? [] : pools.items.map((one) => one.name).filter((other) => other !== name))
   const left = $derived(volumes?.items.filter((volume) => volume.pool === name) ?? [])
   const manages = $derived(!session.tenants.length && kind !== 'volume')
+  const waiting = $derived(having('recoverable', 'restoring').length > 0 || rows.some((row) => row.pinned))
   // A copy that stays unreachable must not keep the failed node in the cluster.
-  const settled = $derived(step !== 'confirm' && !toStart.length && !having('recoverable', 'restoring').length)
+  const settled = $derived(step !== 'confirm' && !toStart.length && !waiting)
   // A pool cannot be removed while a VM still waits for its disk there, so its other volumes may as well stay.
   const removable = $derived(manages && settled && (kind === 'node' || !lost.length))
   const steps = $derived.by(() => {

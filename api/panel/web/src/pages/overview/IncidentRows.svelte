@@ -1,4 +1,6 @@
 <script lang="ts">
+  import { act } from '$/act/act.svelte'
+  import { tenantFlag } from '$/act/flags'
   import type { Objects } from '$/api/client'
   import { duration, moment } from '$/format'
   import { nameOf } from '$/health/finding'
@@ -40,9 +42,22 @@
     const text = t.outcomes[row.outcome] ?? row.outcome
     const tone = tones[row.outcome] ?? 'bad'
     if (tone !== 'good' || !vm) return { tone, text }
+    if (row.blocked) return { tone: 'bad', text: row.pinned ? t.pinned : t.blocked(row.blocked) }
     if (row.may_run && vm.power !== 'off') return { tone: 'warn', text: t.waits }
     const guest = { vm, instance: instances.get(vm.id ?? '') }
     return { tone: toneOf(guest), text: `${text}, ${stateText(guest).toLowerCase()}` }
+  }
+
+  function unpin({ tenant, vm }: Row): void {
+    const change = { method: 'PATCH', path: `/v1/vms/${vm}`, query: { tenant }, body: { placement: { node: null } } } as const
+    act({
+      title: t.unpin,
+      verb: t.unpin,
+      about: t.unpinAbout,
+      done: t.unpinned,
+      steps: [{ name: vm, change }],
+      command: () => ['vm', 'set', vm, '--node', '', ...tenantFlag(tenant)],
+    })
   }
 </script>
 
@@ -71,6 +86,8 @@
         <td class="action">
           {#if !row.may_run && ['recoverable', 'needs_choice', 'copy_unreachable'].includes(row.outcome)}
             <Button reason={refusal('revert', 'vm', row.tenant, row.vm)} onclick={() => recoverNewest(row.tenant, row.vm, targets)}>{t.choose}</Button>
+          {:else if row.pinned}
+            <Button reason={refusal('update', 'vm', row.tenant, row.vm)} onclick={() => unpin(row)}>{t.unpin}</Button>
           {/if}
         </td>
       </tr>

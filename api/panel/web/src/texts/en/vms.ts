@@ -363,7 +363,7 @@ export const settings = {
     generation_id: ['Generation ID', 'Lets the guest detect a rollback. Default: on from hardware version 4'],
     shutdown_timeout_ns: ['Shutdown timeout', 'The guest is force stopped after this time. Default: 1m, or 10m for new Windows VMs'],
     ha: ['High availability'],
-    'placement.node': ['Node'],
+    'placement.node': ['Node', 'Pins the VM to this node, so that it cannot fail over'],
     'placement.strategy': ['Strategy'],
     priority: ['Priority', '-1000 to 1000; a higher one is placed and recovered first'],
     group: ['Recovery group', 'Its VMs are recovered one at a time'],
