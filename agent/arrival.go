@@ -344,7 +344,8 @@ func (a *Agent) prepareArrival(ctx context.Context, s MigrationStream, o *offer)
 	if vm == nil {
 		return plugins.Arrival{}, api.Errorf(api.CodeNotFound, "the VM does not exist").On(api.KindInstance, s.VM)
 	}
-	in := plugins.Arrival{ID: s.VM, Name: vm.Tenant + "." + vm.Name, Gen: s.Gen + 1, Files: map[string]plugins.Source{}, SeedID: vm.ID}
+	in := plugins.Arrival{ID: s.VM, Name: vm.Tenant + "." + vm.Name, Gen: s.Gen + 1, Files: map[string]plugins.Source{}}
+	in.SeedID = vm.SeedID(fsm.Instances.Get(view, vm.ID))
 	if row := fsm.Instances.Get(view, s.VM); row != nil {
 		in.Guarded = underLease(row.Migration)
 		if row.Migration != nil {

@@ -378,7 +378,7 @@ func (a *Agent) resolve(ctx context.Context, s *sight) (plugins.DomainSpec, []st
 		ID: vm.ID, Name: a.domainName(s.view, vm), Gen: s.row.Gen, SpecRevision: vm.Modified,
 		CPUs: vm.CPUs, CPUsMax: vm.CPUsMax, CPU: plugins.CPUSpec{Model: vm.GuestCPU(a.baseline(s.view))}, Topology: vm.CPUTopology,
 		MemoryBytes: vm.MemoryBytes, MemoryMaxBytes: vm.MemoryMax, MemoryHotplug: vm.MemoryGrowth == api.GrowthHotplug, Machine: vm.Machine, TPM: vm.TPM, NoRNG: vm.RNG == api.Off,
-		Firmware: orElse(vm.Firmware, "bios"), SecureBoot: vm.SecureBoot == api.On, Windows: vm.OS == api.OSWindows, SeedID: vm.ID,
+		Firmware: orElse(vm.Firmware, "bios"), SecureBoot: vm.SecureBoot == api.On, Windows: vm.OS == api.OSWindows, SeedID: vm.SeedID(s.row),
 		KeepKeys: vm.SecureBoot == "", MachineVersion: vm.MachineVersion, SCSIController: vm.SCSIController, SMBIOS: vm.SMBIOS,
 		CPUWeight: vm.CPUWeight, CPULimitPercent: vm.CPULimitPercent,
 	}

@@ -80,10 +80,13 @@ type Backup struct {
 
 	StoredHold BackupHold `json:"stored_hold,omitzero" since:"3"` // kept, note and diverged as the store has recorded them
 
-	HeldAt  time.Time      `json:"held_at,omitzero" since:"5"` // it is kept only for an incident, with the VM's other copies
+	HeldAt  time.Time      `json:"held_at,omitzero" since:"5"` // it is kept for an incident, with the VM's other copies
 	Anomaly *BackupAnomaly `json:"anomaly,omitzero" since:"5"` // the backup after it was unusual
 
 	LaterForks *BackupForks `json:"later_forks,omitzero" since:"5"` // rollbacks and restores that have changed its descent
+
+	AlsoKept bool   `json:"also_kept,omitzero" since:"6"`                    // it is held, and stays kept when the hold is released
+	KeepNote string `json:"keep_note,omitzero" since:"6" private:"personal"` // its note afterward
 }
 
 // BackupHold is why retention must not delete a backup, or a recovery not choose it. The store records it, so that it outlasts the cluster.
@@ -92,13 +95,15 @@ type BackupHold struct {
 	Note     string `json:"note,omitzero"`
 	Diverged bool   `json:"diverged,omitzero"`
 	Incident bool   `json:"incident,omitzero" since:"5"`
+	AlsoKept bool   `json:"also_kept,omitzero" since:"6"`
 
 	LaterForks *BackupForks `json:"later_forks,omitzero" since:"5"`
 }
 
 // Hold returns the backup's current hold; zero: it has none.
 func (b *Backup) Hold() BackupHold {
-	return BackupHold{Kept: b.Kept, Note: b.Note, Diverged: b.Diverged, Incident: !b.HeldAt.IsZero(), LaterForks: b.LaterForks}
+	return BackupHold{Kept: b.Kept, Note: b.Note, Diverged: b.Diverged, Incident: !b.HeldAt.IsZero(), AlsoKept: b.AlsoKept,
+		LaterForks: b.LaterForks}
 }
 
 // BackupContent describes what was written to the store.
@@ -267,6 +272,8 @@ type RestoreBackupArgs struct {
 	Salvage bool `json:"salvage,omitzero" since:"3"`
 	// kvm or xen; default: the VM's own, or kvm if no reachable node has that
 	Hypervisor string `json:"hypervisor,omitzero" since:"3"`
+	// omit the user-data, commands, files and packages of cloud-init, which would run again in a copy
+	SkipFirstBoot bool `json:"skip_first_boot,omitzero"`
 }
 
 // KeepBackupArgs say why a backup is kept.

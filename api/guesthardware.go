@@ -29,6 +29,9 @@ type GuestHardware struct {
 	MachineVersion string       `json:"machine_version,omitzero"`
 	Disks          []KeptDisk   `json:"disks,omitzero"`  // the VM's disks, followed by those that were detached last
 	Layout         DeviceLayout `json:"layout,omitzero"` // device addresses that the guest last ran with
+
+	// cloud-init instance-id of a VM that continues another one, e.g. after an import; default: the VM's ID
+	SeedID string `json:"seed_id,omitzero" since:"6"`
 }
 
 // KeptDisk identifies a disk of a VM.
@@ -89,6 +92,9 @@ func (h *GuestHardware) Validate() error {
 	var p problems
 	if h.GenerationID != "" && !smbiosUUIDPattern().MatchString(h.GenerationID) {
 		_ = p.add("hardware.generation_id", "is %.40q", h.GenerationID).Allow("a lower-case UUID")
+	}
+	if h.SeedID != "" && !IsUUID(h.SeedID) {
+		_ = p.add("hardware.seed_id", "is %.40q", h.SeedID).Allow("a lower-case UUID")
 	}
 	if h.MachineVersion != "" && !machineVersionPattern().MatchString(h.MachineVersion) {
 		_ = p.add("hardware.machine_version", "is %.40q", h.MachineVersion).Allow("a QEMU version, e.g. 7.2")

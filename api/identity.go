@@ -24,6 +24,9 @@ type CloneArgs struct {
 	Clone    string `json:"clone,omitzero"`    // full (default) or linked
 	Snapshot string `json:"snapshot,omitzero"` // copy the disks as they were at this snapshot; required if the source is on
 	Start    bool   `json:"start,omitzero"`    // start the new VM
+
+	// omit the user-data, commands, files and packages of cloud-init, which would run again in a copy
+	SkipFirstBoot bool `json:"skip_first_boot,omitzero"`
 }
 
 // CloneAs returns a stopped copy of the VM whose disks are clones of this one's. See ForgetIdentity.

@@ -130,6 +130,8 @@ func submitCopy(tx *Tx, t *api.Task) *api.Error {
 		b.Kept = from.Kept
 		b.Note = from.Note
 		b.HeldAt = from.HeldAt
+		b.AlsoKept = from.AlsoKept
+		b.KeepNote = from.KeepNote
 	}
 	b.AddedBytes, b.LockedUntil = 0, time.Time{}
 	return beginBackup(tx, t, b, args, from.Name, "-"+args.Store)
@@ -288,12 +290,10 @@ var KeepBackup = transition("backup.keep", Backups, func(tx *Tx, in BackupKeep) 
 		return nil, err
 	}
 	b := *row
-	b.Kept = in.Keep
-	b.HeldAt = time.Time{} // it no longer ends with the incident
-	b.Note = ""
 	if in.Keep {
-		b.Note = cmp.Or(in.Note, row.Note)
+		setKeepMark(tx, &b, true, cmp.Or(in.Note, row.KeepNote, row.Note))
 	} else {
+		setKeepMark(tx, &b, false, "")
 		b.Anomaly = nil
 	}
 	if err := b.Validate(); err != nil {

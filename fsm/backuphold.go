@@ -41,7 +41,9 @@ func noteHold(tx *Tx, store string, in HoldReport) {
 	}
 	addStoredForks(tx, &b, in.LaterForks)
 	if in.Found && (in.Kept || in.Diverged) {
-		if in.Incident && !b.Kept {
+		if tx.ClusterVersion() >= Version6 {
+			addStoredMarks(tx, &b, b.StoredHold)
+		} else if in.Incident && !b.Kept {
 			b.HeldAt = tx.Time
 		}
 		b.Kept = b.Kept || in.Kept

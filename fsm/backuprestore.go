@@ -104,6 +104,8 @@ type BackupRestore struct {
 
 	Salvage bool         `json:"salvage,omitzero" since:"3"`
 	Form    *RestoreForm `json:"form,omitzero" since:"3"` // the VM's disks then name their volumes
+
+	Copy bool `json:"copy,omitzero" since:"6"` // the VM does not continue that of the backup, so it gets its own instance-id
 }
 
 // PlanRestore turns a request into the objects to create. notes says what differs from the backup.
@@ -142,6 +144,7 @@ func planRestore(r Reader, key string, args api.RestoreBackupArgs, test bool) (p
 		plan.Volume, err = p.volume()
 	} else {
 		plan.VM, err = p.vm()
+		plan.Copy = p.copy && r.ClusterVersion() >= Version6
 	}
 	if err == nil && p.form != nil && p.replaced != nil && b.Damage != "" && !args.Salvage {
 		err = api.Errorf(api.CodeConflict, "is damaged, so vm %s keeps its disks", p.replaced.Name).On(api.KindBackup, key).
@@ -267,18 +270,23 @@ func restoreBackup(tx *Tx, in BackupRestore) *api.Error {
 			return err
 		}
 	}
-	restoreHardware(tx, b, &vm)
+	restoreHardware(tx, b, &vm, in.Copy)
 	return nil
 }
 
 // restoreHardware gives a new guest the virtual hardware that it had.
-func restoreHardware(tx *Tx, b *api.Backup, vm *api.VM) {
+func restoreHardware(tx *Tx, b *api.Backup, vm *api.VM, isCopy bool) {
 	def := BackupDefinitions.Get(tx, b.Definition)
 	if Instances.Get(tx, vm.ID) == nil {
 		Instances.put(tx, api.Instance{Meta: api.Meta{Name: vm.ID, ID: vm.ID}, VM: api.Key(vm.Tenant, vm.Name), Gen: tx.Index,
 			State: api.InstancePending, HardwareVersion: def.HardwareVersion})
 	}
 	rewindHardware(tx, vm, def.Hardware, &def.VM)
+	if isCopy {
+		setSeedID(tx, vm, vm.ID)
+	} else {
+		setSeedID(tx, vm, def.VM.SeedID(&api.Instance{Hardware: def.Hardware}))
+	}
 }
 
 // detachForRestore removes the disks of the stopped VM that a restore replaces.

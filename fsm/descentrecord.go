@@ -52,10 +52,11 @@ func replicateFork(tx *Tx, v *api.Volume) {
 func keepForgotten(tx *Tx, vm *api.VM, v *api.Volume, all []api.DiskFork) {
 	for _, row := range BackupsOf(tx, vm.Tenant, vm.ID) {
 		forgotten := api.DescentAt(all, row.Time) == api.DescentLeftBehind && api.DescentAt(v.Forks, row.Time) != api.DescentLeftBehind
-		if forgotten && row.State == api.BackupReady && !row.Kept && !row.Diverged {
+		kept, _ := keepMark(row)
+		kept = kept || row.Kept && tx.ClusterVersion() < Version6
+		if forgotten && row.State == api.BackupReady && !kept && !row.Diverged {
 			b := *row
-			b.Kept = true
-			b.Note = "has writes that were left behind"
+			setKeepMark(tx, &b, true, "has writes that were left behind")
 			Backups.put(tx, b)
 		}
 	}

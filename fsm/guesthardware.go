@@ -53,6 +53,19 @@ func renewGeneration(tx *Tx, vm *api.VM) {
 	}
 }
 
+// setSeedID sets the cloud-init instance-id of a VM.
+func setSeedID(tx *Tx, vm *api.VM, id string) {
+	if tx.ClusterVersion() < Version6 {
+		return
+	}
+	h := Instances.Get(tx, vm.ID).KeptHardware()
+	h.SeedID = id
+	if id == vm.ID {
+		h.SeedID = ""
+	}
+	putHardware(tx, vm, h)
+}
+
 // placedHardware is the hardware of a VM that is assigned to a node. At the first placement, its disks are new unless they are clones.
 func placedHardware(tx *Tx, vm *api.VM, i *api.Instance) *api.GuestHardware {
 	if !keepsHardware(tx) {
@@ -131,6 +144,7 @@ func cloneHardware(tx *Tx, vm *api.VM) {
 	}
 	if i := Instances.Get(tx, source.ID); i != nil && i.Hardware != nil {
 		rewindHardware(tx, vm, i.Hardware, source)
+		setSeedID(tx, vm, vm.ID)
 	}
 }
 

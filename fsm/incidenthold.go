@@ -21,7 +21,7 @@ var HoldCopies = effect("backup.hold", func(tx *Tx, in CopiesHold) *api.Error {
 		return api.Errorf(api.CodeLimit, "%d copies", n).Allow("at most %d at once", api.HoldBackupsMax)
 	}
 	for _, key := range in.Backups {
-		if row := Backups.Get(tx, key); row != nil && in.ChangesBackup(row) {
+		if row := Backups.Get(tx, key); row != nil && in.Affects(tx, row) {
 			b := in.marked(*row, tx.Time)
 			if err := b.Validate(); err != nil {
 				return api.AsError(err)
@@ -39,7 +39,12 @@ var HoldCopies = effect("backup.hold", func(tx *Tx, in CopiesHold) *api.Error {
 	return nil
 }).forUsers().from(Version5)
 
-// ChangesBackup is false for a backup that a user keeps for another reason, so that it outlasts the hold.
+// Affects reports whether the hold or its release changes a backup.
+func (in CopiesHold) Affects(r Reader, b *api.Backup) bool {
+	return in.ChangesBackup(b) || !in.Release && b.State == api.BackupReady && b.HeldAt.IsZero() && r.ClusterVersion() >= Version6
+}
+
+// ChangesBackup is Affects before cluster version 6, where a hold skips a backup that a user keeps.
 func (in CopiesHold) ChangesBackup(b *api.Backup) bool {
 	if in.Release {
 		return !b.HeldAt.IsZero() || b.Anomaly != nil
@@ -57,16 +62,10 @@ func (in CopiesHold) ChangesSnapshot(s *api.Snapshot) bool {
 
 func (in CopiesHold) marked(b api.Backup, now time.Time) api.Backup {
 	if !in.Release {
-		b.Kept = true
-		b.Note = in.Note
-		b.HeldAt = now
+		beginHold(&b, now, in.Note)
 		return b
 	}
-	if !b.HeldAt.IsZero() {
-		b.Kept = false
-		b.Note = ""
-	}
-	b.HeldAt = time.Time{}
+	endHold(&b)
 	b.Anomaly = nil
 	return b
 }

@@ -331,7 +331,7 @@ func restoreDeclared(tx *Tx, b *api.Backup, in BackupRestore) *api.Error {
 	if err := putRestoredVM(tx, vm, have); err != nil {
 		return err
 	}
-	restoreHardware(tx, b, &vm)
+	restoreHardware(tx, b, &vm, in.Copy)
 	return nil
 }
 

@@ -101,6 +101,7 @@ func (p *restorePlanner) vm() (*api.VM, *api.Error) {
 	if err := p.identity(&vm); err != nil {
 		return nil, err
 	}
+	p.firstBoot(&vm)
 	p.placement(&vm)
 	if err := p.hypervisor(&vm); err != nil {
 		return nil, err
@@ -122,6 +123,18 @@ func (p *restorePlanner) vm() (*api.VM, *api.Error) {
 	vm.Devices = p.devices(&vm, p.replaced)
 	p.dedicated(&vm)
 	return &vm, p.interfaces(&vm)
+}
+
+// firstBoot warns if the guest gets another instance-id than it had.
+func (p *restorePlanner) firstBoot(vm *api.VM) {
+	if p.args.SkipFirstBoot {
+		vm.SkipFirstBoot()
+	}
+	renewed := p.copy || vm.ID != p.def.VM.ID && p.r.ClusterVersion() < Version6
+	if text := vm.FirstBootWarning(); text != "" && renewed {
+		p.details = append(p.details, api.Note{Severity: api.SeverityWarning, Code: "first_boot",
+			Text: text + "; to skip that, add --skip-first-boot", Hint: text + "; you can skip that"})
+	}
 }
 
 // omitSecret removes the settings that need a missing secret.

@@ -49,11 +49,14 @@ func (m *maintenance) readHolds(ctx context.Context, repo *backupstore.Repo) (pr
 			hold.Incident = false
 			hold.LaterForks = nil
 		}
+		hold.AlsoKept = hold.AlsoKept && view.ClusterVersion() >= fsm.Version6
 		b := fsm.BackupOfManifest(view, m.store.Name, id)
 		if b == nil {
 			continue
 		}
-		if b.StoredHold.Kept == hold.Kept && b.StoredHold.Diverged == hold.Diverged && b.StoredHold.LaterForks.Equal(hold.LaterForks) {
+		known := b.StoredHold
+		sameMarks := known.Kept == hold.Kept && known.Incident == hold.Incident && known.AlsoKept == hold.AlsoKept
+		if sameMarks && known.Diverged == hold.Diverged && known.LaterForks.Equal(hold.LaterForks) {
 			continue
 		}
 		if err := m.report(ctx, fsm.BackupWork{Hold: &fsm.HoldReport{Manifest: id, BackupHold: hold, Found: true}}); err != nil {

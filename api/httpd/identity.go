@@ -85,6 +85,9 @@ func (x *exchange) clone(in *vmInput) error {
 	for i := 0; i < len(vm.Disks) && body.Snapshot != ""; i++ {
 		vm.Disks[i].Snapshot = api.SnapshotName(source.Name, body.Snapshot)
 	}
+	if body.SkipFirstBoot {
+		vm.SkipFirstBoot()
+	}
 	if body.Start {
 		vm.Power = api.PowerOn
 	}

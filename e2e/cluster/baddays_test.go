@@ -150,3 +150,18 @@ func TestAnIncidentKnowsThatAPinnedVMCannotStart(t *testing.T) {
 	waitRunning(t, s.c.Client(10*time.Second), "pinned", time.Minute)
 	awaitIncident("remove")
 }
+
+func TestMovingAStoreToANodeWithoutItWarns(t *testing.T) {
+	t.Parallel()
+	s := &poolSite{T: t, c: harness.Start(t, harness.Options{}), dir: t.TempDir()}
+	s.run("backup-store create vault --url %[1]s/vault --node node1 --recovery-key-out %[1]s/key", s.dir)
+	for _, missing := range []bool{false, true} {
+		if missing {
+			s.check(os.Rename(s.dir+"/vault", s.dir+"/away"))
+		}
+		r := s.run("backup-store set vault --node node2 --plan")
+		if strings.Contains(r.Stdout+r.Stderr, "node node2 does not have") != missing {
+			t.Errorf("missing: %t: %s", missing, r)
+		}
+	}
+}

@@ -101,7 +101,9 @@ func TestAVolumeThatWasPurgedWithItsNodeCanBeDiscarded(t *testing.T) {
 	w.addNode(4)
 	w.do(fsm.ReportPoolScan.Entry(fsm.PoolScanReport{Node: "node4", Epoch: 1, Pool: v.Pool, Volumes: []api.UnknownVolume{found}}))
 	w.do(fsm.ReportVMRecord.Entry(fsm.VMRecordReport{Node: "node4", Epoch: 1, Record: record}))
-	unknown := func(c *service.Condition) bool { return c.Code == api.EventVolumeUnknown && c.State == api.ConditionFailing }
+	unknown := func(c *service.Condition) bool {
+		return c.Code == api.EventVolumeUnknown && c.State == api.ConditionFailing
+	}
 	at := slices.IndexFunc(w.conditions(), unknown)
 	if at < 0 || !strings.Contains(w.conditions()[at].Advice.Command, "volume discard "+v.ID) {
 		t.Fatalf("got %+v", w.conditions())
@@ -120,4 +122,29 @@ func TestTheRemovalOfANodeOffersToSaveItsTrash(t *testing.T) {
 		Node: "node3", Epoch: w.epoch("node3"), State: api.ReplicaReady, SizeBytes: api.GiB}))
 	w.cli("volume", "delete", "old", "--yes")
 	w.wantNote("DELETE nodes/node3", "debvisor trash restore volume/old", true)
+}
+
+func TestFewerVotersAreARisk(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	want := func(edit string, risky bool) {
+		t.Helper()
+		plan := w.planned("root", edit)
+		if plan == nil || slices.ContainsFunc(plan.Risks, func(r api.Risk) bool { return strings.Contains(r.Text, "voters") }) != risky {
+			t.Errorf("%s: got %+v", edit, plan)
+		}
+	}
+	want(`PATCH config/cluster {"voters":1}`, true)
+	want(`PATCH config/cluster {"voters":3}`, false)
+	want("DELETE nodes/node3", true)
+	w.confirmOff("node3")
+	want("DELETE nodes/node3", false)
+}
+
+func TestALongerWaitForAStandbyIsARisk(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withOneOfTwoBackedUp(w)
+	w.applyEdit(`PATCH vms/db {"standby":{"rpo_ns":60000000000}}`)
+	w.wantNote(`PATCH vms/db {"standby":{"wait_ns":3600000000000}}`, "the wait before its failover", true)
 }

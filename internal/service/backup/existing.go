@@ -44,14 +44,16 @@ func removedStores(s *service.Survey) {
 func releases(s *service.Survey) {
 	firstOfVM := map[string]*api.Backup{}
 	for was, is := range service.Edited(s, fsm.Backups) {
-		if !was.Kept || is.Kept {
+		if !was.Kept || is.Kept && (is.AlsoKept || !was.AlsoKept || is.HeldAt.IsZero()) {
 			continue
 		}
 		if firstOfVM[was.VMID] == nil {
 			firstOfVM[was.VMID] = was
 		}
 		text := "these backups are no longer kept, and can be deleted unless they are locked: " + service.Items
-		if !was.HeldAt.IsZero() {
+		if is.Kept {
+			text = "these backups are no longer kept once the hold for the incident is released: " + service.Items
+		} else if !was.HeldAt.IsZero() {
 			text = "these backups are no longer held for an incident, and can be deleted unless they are locked: " + service.Items
 		}
 		s.Add(service.Safeguard{Type: api.RiskDeletion, Kind: api.KindBackup, Object: &firstOfVM[was.VMID].Meta, Item: was.Name,

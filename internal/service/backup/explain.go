@@ -68,12 +68,15 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 					"only with the recovery key", c.Key).On(c.Kind, c.Key))
 		case c.Kind == api.KindBackup && b != nil && b.State == api.BackupDeleting:
 			plan.Add(plannote.Info("data_deleted", "backup %s is deleted permanently", c.Key).On(c.Kind, c.Key))
+		case c.Kind == api.KindBackup && b != nil && !b.HeldAt.IsZero() && !b.AlsoKept && marksBackup(plan):
+			plan.Add(plannote.Info("backup_retention", "backup %s stays held for an incident", c.Key).On(c.Kind, c.Key))
 		case c.Kind == api.KindBackup && b != nil && expiresOnRelease(plan, b, caller.Now()):
 			plan.Add(plannote.Warning("backup_retention", "backup_policy %s then permanently deletes backup %s", b.Policy, c.Key).
 				On(c.Kind, c.Key))
 		case c.Kind == api.KindBackupStore && c.Action() != "delete":
 			plan.Add(lockNotes(plan, c.Key)...)
 			plan.Add(storeNodeNotes(plan, c.Key)...)
+			plan.Add(movedStoreNotes(caller, plan, c.Key)...)
 		case c.Kind == api.KindTask:
 			plan.Add(rollbackNotes(plan.After, fsm.Tasks.Get(plan.After, c.Key))...)
 		case c.Kind == api.KindVM:
@@ -90,25 +93,8 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 	return nil
 }
 
-// storeNodeNotes names the node that gets the directory of a new store, if the user has chosen none.
-func storeNodeNotes(plan *service.Plan, name string) []api.Note {
-	store := fsm.BackupStores.Get(plan.After, name)
-	if fsm.BackupStores.Get(plan.Before, name) != nil || !store.Directory() || store.Node != "" || store.NFS != "" || store.SMB != "" {
-		return nil
-	}
-	node := fsm.BackupNode(plan.After, &api.Task{Object: name})
-	if node == nil {
-		return nil
-	}
-	note := plannote.Info("store_node", "backup_store %s uses the directory on node %s", store.Name, node.Name)
-	for vm := range fsm.VMs.All(plan.After) {
-		if fsm.DiskNode(plan.After, vm) == node.Name {
-			note = plannote.Warning("copies_on_one_node", "%s, which also has the disks of VMs; unless the directory is on a share, "+
-				"losing that node would lose both", note.Text)
-			break
-		}
-	}
-	return []api.Note{note.On(api.KindBackupStore, store.Name)}
+func marksBackup(plan *service.Plan) bool {
+	return len(plan.Operations) == 1 && plan.Operations[0].Op == fsm.KeepBackup.Op()
 }
 
 // warnOfLongEntry covers the time until a store's backups are removed in steps.

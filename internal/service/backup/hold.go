@@ -42,7 +42,7 @@ func holdCopies(r service.Request, in *holdInput) error {
 	}
 	inTrash := slices.ContainsFunc(backups, func(b *api.Backup) bool { return fsm.TrashOf(view, api.KindVM, b.Tenant, b.VMID) != nil })
 	hold := fsm.CopiesHold{Release: args.Release, Note: args.Note}
-	backups = slices.DeleteFunc(backups, func(b *api.Backup) bool { return !hold.ChangesBackup(b) })
+	backups = slices.DeleteFunc(backups, func(b *api.Backup) bool { return !hold.Affects(view, b) })
 	answer := api.HeldCopies{Backups: min(len(backups), api.HoldBackupsMax), More: len(backups) > api.HoldBackupsMax, InTrash: inTrash}
 	var targets []service.Target
 	for _, b := range backups[:answer.Backups] {

@@ -38,6 +38,9 @@ func weakenings(was, is *api.StandbyPolicy) (texts []string) {
 	if is.RPOLimit() > was.RPOLimit() {
 		texts = append(texts, strength.Change("the RPO of its standby", was.RPOLimit(), is.RPOLimit()))
 	}
+	if is.WaitTime() > was.WaitTime() {
+		texts = append(texts, strength.Change("the wait before its failover", was.WaitTime(), is.WaitTime()))
+	}
 	followsRPO := was.MaxLoss == nil && is.MaxLoss == nil
 	if is.LossLimit() > was.LossLimit() && !followsRPO {
 		texts = append(texts, strength.Change("the loss that an automatic failover accepts", was.LossLimit(), is.LossLimit()))

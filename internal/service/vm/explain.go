@@ -20,6 +20,8 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 	noteCPUs(plan)
 	noteMissingPools(plan)
 	noteSystems(plan)
+	noteBootChanges(plan)
+	noteReserves(plan)
 	noteMachineVersions(plan)
 	hypervisorNotes(caller, plan)
 	if !slices.ContainsFunc(plan.Operations, func(o fsm.Operation) bool { return o.Op == api.KindVM+".put" }) {
@@ -33,6 +35,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		warn := func(code, text string) {
 			plan.Add(plannote.Warning(code, "vm %s %s", vm.Name, text).On(c.Kind, c.Key))
 		}
+		noteFirstBoot(plan, vm)
 		if len(vm.NICs) == 0 {
 			note := plannote.Warning(plannote.NoNetwork, "vm %s has no network interface", vm.Name).On(c.Kind, c.Key)
 			plan.Add(plannote.Advise(note, "; add one with: ", cmdline.New("vm nic attach %s NETWORK", vm.Name).For(vm)))

@@ -43,7 +43,7 @@ func export(r service.Request, in *exportInput) error {
 	}
 	var status ExportStatus
 	manifest := &remote.Export{Version: vmexport.Version, VM: vmexport.Portable(vm), Images: []remote.ExportedFile{}}
-	manifest.Hardware = vmexport.PortableHardware(fsm.Instances.Get(view, vm.ID))
+	manifest.Hardware = vmexport.PortableHardware(vm, fsm.Instances.Get(view, vm.ID))
 	var images []string
 	for i := range vm.Disks {
 		template := vmexport.Template(vm, vm.Disks[i].Name, in.Snapshot)

@@ -138,10 +138,12 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 			"the VM has no disk, so no data is imported; check the dropped items, or add a disk afterward with debvisor vm "+
 				"disk attach").On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 	}
+	seedID := cmp.Or(s.source.Hardware, &api.GuestHardware{}).SeedID
 	s.fitHardware(view)
 	if request.NewMACs {
 		s.source.ForgetIdentity()
 	}
+	s.fitSeed(view, seedID)
 	s.warnOfTwins(view, vm)
 	var networks []api.Network
 	for n := range fsm.Networks.Prefix(view, s.tenant+"/") {
@@ -160,6 +162,27 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 		return nil, err
 	}
 	return vm, s.hidePasswords(view, vm)
+}
+
+// fitSeed lets a VM that continues keep its cloud-init instance-id, which is empty if the source does not record it.
+func (s *session) fitSeed(view *fsm.View, id string) {
+	vm := &s.source.VM
+	if s.files.Request.SkipFirstBoot {
+		vm.SkipFirstBoot()
+	}
+	if s.files.Request.NewMACs || view.ClusterVersion() < fsm.Version6 {
+		id = ""
+	}
+	if s.source.Hardware != nil || id != "" {
+		hardware := *cmp.Or(s.source.Hardware, &api.GuestHardware{})
+		hardware.SeedID = id
+		s.source.Hardware = &hardware
+	}
+	if text := vm.FirstBootWarning(); text != "" && id == "" {
+		note := plannote.Warning("first_boot", "%s; to skip that, add --skip-first-boot", text)
+		note.Hint = text + "; you can skip that"
+		s.plan.Add(note.On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
+	}
 }
 
 // fitHardware drops the source's hardware if the VM cannot keep it, and else notes the MACs by which it knows the NICs.

@@ -36,7 +36,8 @@ func backups() *noun[api.Backup] {
 			}
 			if !b.HeldAt.IsZero() {
 				state += ", held"
-			} else if b.Kept {
+			}
+			if b.AlsoKept || b.Kept && b.HeldAt.IsZero() {
 				state += ", kept"
 			}
 			return state

@@ -65,6 +65,7 @@ volumes with "debvisor volume move".`,
 	f.BoolVar(&r.args.Live, "live", false, "start the VM immediately, and restore its disks while it runs")
 	f.StringVar(&r.args.Name, "name", "", "name of the VM or volume (default: the VM's former name)")
 	f.StringVar(&r.args.Network, "network", "", "connect all interfaces to this network")
+	firstBootFlag(cmd, &r.args.SkipFirstBoot)
 	f.BoolVar(&r.args.NoNetwork, "no-network", false, "restore the VM without network interfaces")
 	f.BoolVar(&r.noSafety, "no-safety-backup", false, "with --replace, do not back up the VM first")
 	f.StringVar(&r.args.Node, "node", "", "pin the VM, or put the volume, on this node")

@@ -114,6 +114,9 @@ func markCommand(a *app, cmd *cobra.Command, ch *change, done string,
 		if err != nil || planned {
 			return err
 		}
+		if !b.HeldAt.IsZero() && !b.AlsoKept {
+			return a.result(b, "backup %s is not kept, but stays held for an incident", clean(args[0]))
+		}
 		return a.result(b, "backup %s %s", clean(args[0]), done)
 	})
 	ch.flags(cmd)

@@ -98,3 +98,26 @@ func TestAHoldFindsADeletedVMBehindANewOne(t *testing.T) {
 	u.must("backup release --vm db")
 	u.must("backup delete tuesday --yes")
 }
+
+func TestAHoldIsIndependentOfTheMarkToKeepABackup(t *testing.T) {
+	u := withTwoDisks(t)
+	u.must("backup keep monday --note upgrade")
+	u.must("backup create db --store near --name later")
+	u.must("backup hold db --note ticket")
+	u.must("backup keep tuesday --note audit")
+	for _, name := range []string{"monday", "later"} {
+		u.says("backup release "+name, "stays held")
+		u.exits(statusConflict, "backup delete "+name+" --yes")
+	}
+
+	u.must("backup-store gc near")
+	next := backupUser{user: userOfDev(t, t.TempDir())}
+	next.must("backup-store attach near --take-over --url " + u.dir + "/near --recovery-key " + u.dir + "/near.key")
+	next.must("backup release --vm db")
+	next.exits(statusConflict, "backup delete tuesday --yes")
+	next.must("backup delete later --yes")
+
+	u.must("backup release --vm db")
+	u.must("backup delete monday --yes")
+	u.says("backup show tuesday", "audit")
+}

@@ -103,7 +103,7 @@ func (e *exporting) run(ctx context.Context) error {
 	if err != nil && api.CodeOf(err) != api.CodeNotFound {
 		return err
 	}
-	e.out = exported{Version: exportVersion, VM: vmexport.Portable(e.vm), Hardware: vmexport.PortableHardware(instance)}
+	e.out = exported{Version: exportVersion, VM: vmexport.Portable(e.vm), Hardware: vmexport.PortableHardware(e.vm, instance)}
 	for i := range e.out.VM.Disks {
 		if err := e.disk(ctx, &e.out.VM.Disks[i]); err != nil {
 			return fmt.Errorf("disk %s: %w", e.out.VM.Disks[i].Name, err)

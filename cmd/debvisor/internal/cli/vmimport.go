@@ -66,6 +66,7 @@ To read VMs straight from vCenter or ESXi, use "debvisor vsphere import".`,
 	im.addFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&im.request.Name, "name", "", "name of the VM (default: its original name)")
+	firstBootFlag(cmd, &im.request.SkipFirstBoot)
 	f.BoolVar(&im.request.NewMACs, "new-macs", false,
 		"assign new MAC addresses and a new SMBIOS UUID; use this if the original VM still exists")
 	f.StringArrayVar(&foreign.networks, "network", nil, "network for all NICs, or OLD=NEW for those of one port group or bridge, e.g. "+

@@ -112,6 +112,9 @@ func (im *importing) settle() {
 		vm.Disks[i].Pool = im.request.Pool
 	}
 	vm.Unmanage()
+	if im.request.SkipFirstBoot {
+		vm.SkipFirstBoot()
+	}
 	if im.request.NewMACs {
 		vm.ForgetIdentity()
 	}

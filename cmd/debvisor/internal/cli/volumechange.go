@@ -257,6 +257,7 @@ must be stopped.`,
 	k.how.flags(cmd)
 	momentFlag(cmd, &k.snapshot)
 	cmd.Flags().BoolVar(&k.start, "start", false, "start the clone")
+	firstBootFlag(cmd, &k.skip)
 	k.cmd = cmd
 	return cmd
 }
@@ -270,6 +271,12 @@ type cloning struct {
 	how      cloneFlags
 	snapshot string
 	start    bool
+	skip     bool // the first boot
+}
+
+func firstBootFlag(cmd *cobra.Command, skip *bool) {
+	cmd.Flags().BoolVar(skip, "skip-first-boot", false,
+		"omit the user-data, commands, files and packages of cloud-init, which would run again in a copy")
 }
 
 func (k *cloning) run(ctx context.Context, c *client.Client, args []string) error {
@@ -280,7 +287,7 @@ func (k *cloning) run(ctx context.Context, c *client.Client, args []string) erro
 	}
 	at := &moment{snapshot: k.snapshot, vm: source}
 	if needsMoment(source, k.snapshot) {
-		trial := api.CloneArgs{Name: args[1], Clone: k.how.mode(), Snapshot: copyName(), Start: k.start}
+		trial := api.CloneArgs{Name: args[1], Clone: k.how.mode(), Snapshot: copyName(), Start: k.start, SkipFirstBoot: k.skip}
 		try := func(o ...client.Option) error {
 			_, err := c.CloneVM(ctx, source.Tenant, source.Name, trial, o...)
 			return err
@@ -303,7 +310,7 @@ func (k *cloning) run(ctx context.Context, c *client.Client, args []string) erro
 	var made *api.VM
 	planned, err := k.ch.do(a, func(o ...client.Option) (err error) {
 		made, err = c.CloneVM(ctx, source.Tenant, source.Name,
-			api.CloneArgs{Name: args[1], Clone: k.how.mode(), Snapshot: at.snapshot, Start: k.start}, o...)
+			api.CloneArgs{Name: args[1], Clone: k.how.mode(), Snapshot: at.snapshot, Start: k.start, SkipFirstBoot: k.skip}, o...)
 		return err
 	})
 	if err != nil || planned {

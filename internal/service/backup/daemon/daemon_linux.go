@@ -71,7 +71,7 @@ func (d *Daemon) Service() daemon.Service {
 			BackUpCluster: d.node.Cluster.Backup, Peer: d.config.PeerStore, VMSecret: d.vmSecret, Seal: d.seal, Marks: marks{d.node},
 			CheckDirectory: d.checkDirectory, Probe: d.askForProbe, ClusterContent: d.node.Cluster.BackupUnencrypted}),
 		Calls: []nodecall.Handler{storeCall.Handle(d.serveBackupStore), probeCall.Handle(d.serveProbe), openCall.Handle(d.serveOpen),
-			lastRoundCall.Handle(d.serveLastRound), keysCall.Handle(d.serveKeyCheck)},
+			lastRoundCall.Handle(d.serveLastRound), keysCall.Handle(d.serveKeyCheck), mountedCall.Handle(d.serveMounted)},
 		Backend:      d,
 		Collectors:   []prometheus.Collector{newBackupMetrics(d.node)},
 		ConfigureAPI: func(c *httpd.Config) { c.BackupFiles = d.newBackupFiles() },

@@ -39,6 +39,30 @@ func (d *Daemon) OpenBackup(ctx context.Context, b *api.Backup) (copies.Opened, 
 	return openCall.Ask(ctx, d.node.Calls, leader.Name, openRequest{Store: b.Store, Tenant: b.Tenant, Manifest: b.Manifest})
 }
 
+// mountedCall asks a node whether it has a store's directory itself.
+var mountedCall = nodecall.New[string, bool]("backup-store-mounted", nodecall.AnyNode, openBytesMax)
+
+// HasStore implements backup.Locator.
+func (d *Daemon) HasStore(ctx context.Context, node, store string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	return mountedCall.Ask(ctx, d.node.Calls, node, store)
+}
+
+func (d *Daemon) serveMounted(ctx context.Context, _ nodecall.Caller, name string) (bool, error) {
+	view := d.node.Cluster.State().Read()
+	store := fsm.BackupStores.Get(view, name)
+	if store == nil || !store.Directory() {
+		return false, api.Errorf(api.CodeNotFound, "is not a directory").On(api.KindBackupStore, name)
+	}
+	directory, err := backupstore.Connect(backupstore.Location{URL: store.URL})
+	if err != nil {
+		return false, err
+	}
+	info, err := backupstore.Stat(ctx, directory)
+	return err == nil && info.ID == fsm.BackupStoreStates.Get(view, name).StoreID, ctx.Err()
+}
+
 // lastRoundCall asks the leader for the time of the newest round beside a standby's point.
 var lastRoundCall = nodecall.New[openRequest, time.Time]("standby-last-round", nodecall.AnyNode, openBytesMax)
 

@@ -61,13 +61,17 @@ func Template(vm *api.VM, disk, snapshot string) api.TemplateArgs {
 }
 
 // PortableHardware returns the hardware for a copy of the VM, which needs a generation ID of its own. The instance may be nil.
-func PortableHardware(i *api.Instance) *api.GuestHardware {
-	if i == nil || i.Hardware == nil {
+func PortableHardware(vm *api.VM, i *api.Instance) *api.GuestHardware {
+	if i == nil || i.Hardware == nil && vm.CloudInit == nil {
 		return nil
 	}
-	out := &api.GuestHardware{MachineVersion: i.Hardware.MachineVersion, Layout: i.Hardware.Layout}
+	kept := i.KeptHardware()
+	out := &api.GuestHardware{MachineVersion: kept.MachineVersion, Layout: kept.Layout}
+	if vm.CloudInit != nil {
+		out.SeedID = vm.SeedID(i)
+	}
 	listed := map[string]bool{}
-	for _, d := range i.Hardware.Disks {
+	for _, d := range kept.Disks {
 		if d.VolumeID != "" && listed[d.VolumeID] {
 			continue // a former name
 		}

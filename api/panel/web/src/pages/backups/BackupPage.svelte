@@ -34,7 +34,8 @@
     <Button icon="play" reason={reason('restore')} onclick={() => perform('test', b)}>{t.verbs.test}</Button>
     <Button icon="check" reason={reason('verify')} onclick={() => perform('verify', b)}>{t.verbs.verify}</Button>
     <Button reason={reason('restore')} onclick={() => copy(b, defaultFirst(usable.stores))}>{t.copy}</Button>
-    <Button reason={reason('delete')} onclick={() => (b.kept ? perform('release', b) : keep(b))}>{b.kept ? t.verbs.release : t.keep}</Button>
+    {@const kept = b.held_at ? b.also_kept : b.kept}
+    <Button reason={reason('delete')} onclick={() => (kept ? perform('release', b) : keep(b))}>{kept ? t.verbs.release : t.keep}</Button>
     <Button icon="delete" reason={refusal('delete', 'backup', tenant, name)} onclick={() => perform('delete', b)}>{t.verbs.delete}</Button>
   {/snippet}
   {#snippet children(b)}

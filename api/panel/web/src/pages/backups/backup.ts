@@ -1,5 +1,5 @@
 import { type Chosen, act, toast } from '../../act/act.svelte'
-import { tenantFlag } from '../../act/flags'
+import { flags, tenantFlag } from '../../act/flags'
 import { type Objects, Problem, api, data, problemOf, send } from '../../api/client'
 import { inRegion } from '../../api/region'
 import { cronText } from '../../form/schedule'
@@ -8,6 +8,7 @@ import type { Tone } from '../../parts/tone'
 import { route } from '../../route.svelte'
 import t from '../../texts/en/backups'
 import inputs from '../../texts/en/inputs'
+import { one as vmTexts } from '../../texts/en/vms'
 import { finishHold } from './hold'
 
 export type Backup = Objects['Backup']
@@ -74,8 +75,8 @@ export function takenNameOf(backup: Backup, vms: Objects['VM'][]): string | unde
 /** restore never replaces a VM: that needs a safety backup first, which RestoreFlow takes. */
 export function restore(backup: Backup, takenName: string | undefined, notes: string[] = []): void {
   const query = { tenant: backup.tenant ?? 'default' }
-  const body = ({ name, disk, start, no_network, salvage }: Chosen) => ({
-    ...(disk ? { name, disk } : { name, start: !!start, no_network: !!no_network }),
+  const body = ({ name, disk, start, no_network, salvage, skip }: Chosen) => ({
+    ...(disk ? { name, disk } : { name, start: !!start, no_network: !!no_network, skip_first_boot: skip || undefined }),
     ...(salvage ? { salvage } : {}),
   })
   const disks = (backup.disks ?? []).map(({ name }) => ({ value: name, label: t.onlyDisk(name) }))
@@ -89,15 +90,16 @@ export function restore(backup: Backup, takenName: string | undefined, notes: st
       { name: 'name', label: t.newName, value: takenName ? `${takenName}-restored` : backup.vm },
       { name: 'start', label: t.start },
       { name: 'no_network', label: t.noNetwork },
+      { name: 'skip', label: vmTexts.skipFirstBoot, hint: vmTexts.skipFirstBootHint },
       { name: 'salvage', label: t.salvage, hint: t.salvageHint, value: !!backup.damage },
     ],
     check: async ({ salvage }) => {
       if (backup.damage && !salvage) throw new Problem({ code: 'invalid', message: t.needsSalvage })
     },
     steps: [{ name: backup.name, change: (chosen) => ({ method: 'POST', path: `/v1/backups/${backup.name}/restore`, query, body: body(chosen) }) }],
-    command: (_, { name, disk, start, no_network, salvage }) => [
+    command: (_, { name, disk, start, no_network, salvage, skip }) => [
       'backup', 'restore', backup.name, '--name', String(name),
-      ...(disk ? ['--disk', String(disk)] : [...(start ? ['--start'] : []), ...(no_network ? ['--no-network'] : [])]),
+      ...(disk ? ['--disk', String(disk)] : flags({ start, 'no-network': no_network, 'skip-first-boot': skip })),
       ...(salvage ? ['--salvage'] : []),
       ...tenantFlag(backup.tenant),
     ],

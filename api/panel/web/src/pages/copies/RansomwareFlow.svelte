@@ -63,12 +63,13 @@
   function startTest(): void {
     const from = backup?.name ?? ''
     const path = `/v1/backups/${from}/restore`
+    const testCopy = { start: true, no_network: true, skip_first_boot: true }
     act({
       title: t.test,
       verb: t.test,
       done: backupTexts.restoring,
       choices: [{ name: 'name', label: backupTexts.newName, value: `${name}-test` }],
-      steps: [{ name: from, change: ({ name }) => ({ method: 'POST', path, query: { tenant }, body: { name, start: true, no_network: true } }) }],
+      steps: [{ name: from, change: ({ name }) => ({ method: 'POST', path, query: { tenant }, body: { name, ...testCopy } }) }],
       then: ([answer]) => {
         saved.testVM = (answer as Objects['Restored']).vm?.id ?? ''
         saved.tested = from

@@ -28,7 +28,8 @@ export function followRetention(vm: () => Objects['VM']): (copy: Copy) => string
     const backup = copy.kind === 'backup' ? byName.get(nameOf(copy)) : undefined
     const reasons = [
       lasts(backup?.locked_until) && t.locked(moment(backup?.locked_until)),
-      backup?.held_at ? t.held : backup?.kept && t.kept,
+      backup?.held_at && t.held,
+      (backup?.held_at ? backup.also_kept : backup?.kept) && t.kept,
       lasts(backup?.anomaly?.until) && t.beforeAnomaly(moment(backup?.anomaly?.until)),
     ]
     return reasons.filter(Boolean).join(', ')

@@ -62,6 +62,12 @@
       options={t.macOptions}
       bind:value={() => (options.new_macs ? 'new' : 'keep'), (value) => (options.new_macs = value === 'new')}
     />
+    <Select
+      label={t.firstBoot}
+      hint={t.firstBootHint}
+      options={t.firstBootOptions}
+      bind:value={() => (options.skip_first_boot ? 'skip' : 'keep'), (value) => (options.skip_first_boot = value === 'skip')}
+    />
     {#each choices.networks ?? [] as network (network)}
       <Select
         label={t.network(network)}

@@ -13,6 +13,7 @@ export interface Options {
   vm?: string
   deployment?: string
   new_macs?: boolean
+  skip_first_boot?: boolean
   networks: Record<string, string>
   disks: Record<string, string>
   properties: Record<string, string>

@@ -64,8 +64,8 @@ export async function cloneVM(vm: VM): Promise<void> {
   const names = (listed?.items ?? []).filter(({ state }) => state === 'ready').map(({ name }) => name.slice(name.indexOf('.') + 1))
   const running = vm.power !== 'off' && !!vm.disks?.length
   const needsSnapshot = (chosen: Chosen): boolean => running && !chosen.snapshot
-  const clone = ({ name, linked, start }: Chosen, snapshot: unknown): Change => {
-    const body = { name: vmName(name), clone: linked ? 'linked' : 'full', snapshot: snapshot || undefined, start }
+  const clone = ({ name, linked, start, skip }: Chosen, snapshot: unknown): Change => {
+    const body = { name: vmName(name), clone: linked ? 'linked' : 'full', snapshot: snapshot || undefined, start, skip_first_boot: skip || undefined }
     return { method: 'POST', path: `${path}/clone`, query, body }
   }
   const take = ({ quiesce }: Chosen): Change => ({ method: 'POST', path: `${path}/snapshots`, query, body: { name: temporary, quiesce } })
@@ -81,6 +81,7 @@ export async function cloneVM(vm: VM): Promise<void> {
       ...(names.length ? [{ name: 'snapshot', label: one.cloneFrom, value: '', options }] : []),
       { name: 'linked', label: one.linked, hint: one.linkedHint },
       ...(running ? [{ name: 'quiesce', label: snapshots.quiesce, hint: snapshots.quiesceHint }] : []),
+      ...(vm.cloud_init ? [{ name: 'skip', label: one.skipFirstBoot, hint: one.skipFirstBootHint }] : []),
       { name: 'start', label: one.cloneStart },
     ],
     check: async (chosen) => needsSnapshot(chosen) && send(take(chosen), { plan: true }),
@@ -89,7 +90,9 @@ export async function cloneVM(vm: VM): Promise<void> {
       change: (chosen) => (needsSnapshot(chosen) ? take(chosen) : clone(chosen, chosen.snapshot)),
       planned: (chosen) => (needsSnapshot(chosen) ? clone(chosen, temporary) : undefined),
     }],
-    command: (_, { name, snapshot, linked, start }) => ['vm', 'clone', vm.name, vmName(name), ...flags({ snapshot, linked, start }), ...tenantFlag(vm.tenant)],
+    command: (_, { name, snapshot, linked, start, skip }) => [
+      'vm', 'clone', vm.name, vmName(name), ...flags({ snapshot, linked, start, 'skip-first-boot': skip }), ...tenantFlag(vm.tenant),
+    ],
     then: ([answer], chosen) => {
       const task = needsSnapshot(chosen) ? taskIn(answer) : undefined
       if (!task) return

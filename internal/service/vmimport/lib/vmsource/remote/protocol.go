@@ -49,6 +49,8 @@ type Options struct {
 	Properties map[string]string `json:"properties,omitempty"`
 	Secrets    []string          `json:"secret_properties,omitempty"` // keys of properties to store as secrets, besides the passwords
 	Export     *Export           `json:"export,omitzero"`             // instead of Main
+
+	SkipFirstBoot bool `json:"skip_first_boot,omitzero"`
 }
 
 // ForReaders returns the options that the readers take.
