@@ -21,6 +21,7 @@ import (
 	"github.com/vishvananda/netns"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/network/lib/hostfirewall"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -72,7 +73,7 @@ func Open(config Config) (*Network, error) {
 	if !filepath.IsAbs(config.Dir) {
 		return nil, api.Invalid("dir", "invalid value %q", config.Dir).Allow("an absolute directory path")
 	}
-	n := &Network{alias: aliasPrefix + config.ClusterID, table: "debvisor-" + config.ClusterID, logger: config.Logger,
+	n := &Network{alias: aliasPrefix + config.ClusterID, table: hostfirewall.OwnPrefix + config.ClusterID, logger: config.Logger,
 		ns: netns.None(), servers: map[string]*server{}}
 	if config.Node != "" {
 		if err := api.CheckName("node", config.Node); err != nil {

@@ -28,3 +28,20 @@ func TestDoctorUnderstandsUFWAndFirewalld(t *testing.T) {
 		}
 	}
 }
+
+func TestDoctorPassesOverItsOwnFirewall(t *testing.T) {
+	t.Parallel()
+	const own = "table inet debvisor-1 {\n\tchain overlay-source {\n\t\tdrop\n\t}\n\n\tchain overlay-input {\n" +
+		"\t\ttype filter hook input priority filter; policy accept;\n\t\tudp dport 4789 jump overlay-source\n\t}\n}\n"
+	config := &node.Config{Listen: ":7443"}
+	if c := judgeClusterPorts(own, config); c.State != checkOK {
+		t.Errorf("got %+v", c)
+	}
+	ufw, err := os.ReadFile("testdata/firewall/ufw.nft")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c := judgeClusterPorts(own+string(ufw), config); !strings.Contains(c.Next, "ufw allow") {
+		t.Errorf("ufw is hidden: %+v", c)
+	}
+}

@@ -36,9 +36,15 @@ type Traffic struct {
 // Outbound is the traffic of guests that the host routes.
 func Outbound() Traffic { return Traffic{Hook: "forward", FromGuest: true} }
 
-// Parse returns the tables that see IP packets.
+// OwnPrefix begins the name of debvisor's own table, before the ID of its cluster.
+const OwnPrefix = "debvisor-"
+
+// Parse returns the tables that see IP packets. It omits debvisor's own, which drop only what they should.
 func Parse(ruleset string) (tables []Table) {
 	for _, found := range tablePattern.FindAllStringSubmatch(ruleset, -1) {
+		if strings.HasPrefix(found[1], "inet "+OwnPrefix) {
+			continue
+		}
 		table := Table{Name: found[1], Rules: found[0], chains: map[string]string{}}
 		for _, chain := range chainPattern.FindAllStringSubmatch(table.Rules, -1) {
 			table.chains[chain[1]] = chain[2]
