@@ -325,8 +325,12 @@ func (p *Protection) judgeStore(state *api.BackupStoreState, damaged int) Backup
 	v := BackupVerdict{Code: api.EventBackupFailed, At: p.now, Cause: access.downNode}
 	subject := "backup store " + state.Name
 	check := cmdline.CheckStore(state.Name)
-	ifDestroyed := " If its data is permanently lost, move its policies to another store instead, back up their VMs, and then see: " +
-		cmdline.New("backup-store delete %s --plan", state.Name).String()
+	ifDestroyed := " If its data is permanently lost, provide an empty directory or bucket in its place, and then run: " +
+		cmdline.New("backup-store reset %s", state.Name).String()
+	if p.r.ClusterVersion() < Version6 || BackupStores.Get(p.r, state.Name).ForStandbys() {
+		ifDestroyed = " If its data is permanently lost, move its policies to another store instead, back up their VMs, and then see: " +
+			cmdline.New("backup-store delete %s --plan", state.Name).String()
+	}
 	used := slices.ContainsFunc(slices.Collect(BackupPolicies.All(p.r)), func(b *api.BackupPolicy) bool {
 		return !b.Disabled && (b.Store == state.Name || b.CopyTo == state.Name)
 	})

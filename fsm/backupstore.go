@@ -31,7 +31,7 @@ func backupService() service {
 	return service{tables: []anyTable{BackupStores, BackupStoreStates, BackupPolicies, Backups, BackupDefinitions, VolumeRestores,
 		deletedStores},
 		transitions: []erasable{AttachBackupStore, ReportBackupWork, DropBackups, RestoreBackup, KeepBackup,
-			ReportBackupDamage, ReportSalvage, ReportStoreProbe, sweepBackups, UnlockBackups, HoldCopies},
+			ReportBackupDamage, ReportSalvage, ReportStoreProbe, sweepBackups, UnlockBackups, ResetBackupStore, HoldCopies},
 		rules: map[string]any{api.KindBackupStore: rule[api.BackupStore](checkBackupStore),
 			api.KindBackupPolicy: rule[api.BackupPolicy](checkBackupPolicy)},
 		tasks: map[string]taskHooks{
@@ -68,8 +68,8 @@ func checkBackupStore(tx *Tx, before, after *api.BackupStore) *api.Error {
 	}
 	for other := range BackupStores.All(tx) {
 		if other.Name != after.Name && (strings.HasPrefix(other.URL+"/", after.URL+"/") || strings.HasPrefix(after.URL, other.URL+"/")) {
-			return api.Errorf(api.CodeConflict, "overlaps with backup store %s", other.Name).At("url").
-				Naming(api.KindBackupStore, other.Name)
+			return adviseReset(tx, other, api.Errorf(api.CodeConflict, "overlaps with backup store %s", other.Name).At("url").
+				Naming(api.KindBackupStore, other.Name))
 		}
 	}
 	if err := checkShareOverlap(tx, storeShare(after)); err != nil {

@@ -96,6 +96,11 @@ func (c *Client) AttachBackupStore(ctx context.Context, name string, args api.At
 	return postIn[api.Action](ctx, c, "", "/v1/backup_stores/"+url.PathEscape(name)+"/attach", args, options)
 }
 
+// ResetBackupStore replaces an unavailable store by an empty one with the same settings.
+func (c *Client) ResetBackupStore(ctx context.Context, name string, options ...Option) (*api.BackupStore, error) {
+	return postIn[api.BackupStore](ctx, c, "", "/v1/backup_stores/"+url.PathEscape(name)+"/reset", nil, options)
+}
+
 // MaintainBackupStore starts a scrub, a garbage collection or a key rotation.
 func (c *Client) MaintainBackupStore(ctx context.Context, name string, args api.MaintainArgs, options ...Option) (*api.Action, error) {
 	return postIn[api.Action](ctx, c, "", "/v1/backup_stores/"+url.PathEscape(name)+"/maintain", args, options)

@@ -22,6 +22,19 @@ func backupMakers() map[string]func(*Generator) fsm.Entry {
 			}
 			return fsm.UnlockBackups.Entry(fsm.BackupUnlock{Store: g.name("store", 2), Backups: []string{g.backupKey()}, Keys: g.chance(2)})
 		},
+		fsm.ResetBackupStore.Op(): func(g *Generator) fsm.Entry {
+			name := nameOf(g, fsm.BackupStores)
+			state := fsm.BackupStoreStates.Get(g.view, name)
+			switch {
+			case g.chance(4):
+			case state == nil || !state.Writable():
+				return g.backupWork() // which opens a store
+			case state.Outage == "":
+				revision := fsm.BackupStores.Get(g.view, name).Modified
+				return fsm.ReportStoreProbe.Entry(fsm.StoreProbe{Name: name, Revision: revision, Outage: "it is empty"})
+			}
+			return fsm.ResetBackupStore.Entry(fsm.StoreReset{Name: name})
+		},
 		fsm.HoldCopies.Op(): func(g *Generator) fsm.Entry {
 			hold := fsm.CopiesHold{Backups: slices.Repeat([]string{g.backupKey()}, pick(g, 1, 1, api.HoldBackupsMax+1)), Release: !g.chance(3)}
 			if s := row(g, list(fsm.Snapshots, g.view)); s != nil {

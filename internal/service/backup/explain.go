@@ -56,6 +56,7 @@ func presentStore(s *service.Story, key string) string {
 // planNotes says in a plan what becomes of backups, and removes the cluster's own records from it.
 func planNotes(caller service.Caller, plan *service.Plan) error {
 	plan.Add(keyNotes(plan)...)
+	plan.Add(resetNotes(plan)...)
 	warnOfLongEntry(plan)
 	plan.Hide(func(c api.Change) bool {
 		return c.Kind == api.KindBackupStoreState || c.Kind == fsm.VolumeRestores.Kind() || c.Kind == fsm.BackupDefinitions.Kind()

@@ -263,7 +263,7 @@ func TestARestoreThatWaitsForItsStoreIsNoLoss(t *testing.T) {
 	u.must("backup restore tuesday --name twin --wait=false")
 	u.eventually("health reports the wait, and what to do about a destroyed store", func() bool {
 		report := u.run(t, "health", "-o", "json").out
-		return strings.Contains(report, api.EventVolumeLost) && strings.Contains(report, "backup-store delete near --plan")
+		return strings.Contains(report, api.EventVolumeLost) && strings.Contains(report, "backup-store reset")
 	})
 	if c := u.failing(api.EventVolumeLost); c.Name != "" {
 		t.Errorf("health reports %+v", c)

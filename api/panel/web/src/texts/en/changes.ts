@@ -27,6 +27,7 @@ export default {
     'backup.drop': 'deleted backup',
     'backup.restore': 'restored a backup as',
     'backup_store.attach': 'attached backup store',
+    'backup_store.reset': 'reset backup store',
     'catalog.report': 'checked for updates of catalog',
     'catalog.store': 'updated the index of catalog',
     'certificate.revoke': 'revoked certificate',
