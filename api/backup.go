@@ -87,6 +87,8 @@ type Backup struct {
 
 	AlsoKept bool   `json:"also_kept,omitzero" since:"6"`                    // it is held, and stays kept when the hold is released
 	KeepNote string `json:"keep_note,omitzero" since:"6" private:"personal"` // its note afterward
+
+	Canceled bool `json:"canceled,omitzero" since:"6"` // it has failed only because its task was canceled
 }
 
 // BackupHold is why retention must not delete a backup, or a recovery not choose it. The store records it, so that it outlasts the cluster.

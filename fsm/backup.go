@@ -167,6 +167,7 @@ func endBackup(tx *Tx, t *api.Task) {
 	if row := BackupOfTask(tx, t); row != nil {
 		b := *row
 		b.State, b.Task, b.Reason = api.BackupFailed, "", taskFailure(t)
+		b.Canceled = t.State == api.TaskCancelled && tx.ClusterVersion() >= Version6
 		Backups.put(tx, b)
 	}
 }

@@ -81,7 +81,9 @@ func (j *vmJudgment) judgePolicy(policy *api.BackupPolicy) {
 
 // judgeManualWork reports a last backup or test that failed outside of the VM's policies.
 func (j *vmJudgment) judgeManualWork() {
-	last := j.newest(func(b *api.Backup) bool { return b.State == api.BackupReady || b.State == api.BackupFailed })
+	last := j.newest(func(b *api.Backup) bool {
+		return b.State == api.BackupReady || b.State == api.BackupFailed && !b.Canceled
+	})
 	if last != nil && last.State == api.BackupFailed && !slices.Contains(j.reported, last) {
 		v := BackupVerdict{Code: api.EventBackupFailed, Check: api.CheckBackup, At: last.ModifiedAt}
 		reason := last.Reason
@@ -192,6 +194,10 @@ func (d *backupDestination) age() BackupVerdict {
 	v := d.verdict(api.EventBackupOverdue)
 	rpo := d.targetRPO(d.policy)
 	if d.good == nil {
+		if d.check == api.CheckBackup && d.newest(func(b *api.Backup) bool { return b.Store == d.store && b.Good() }) != nil {
+			v.At = d.now
+			return v.failing("store "+d.store+" has only backups with writes that the VM has continued without", d.retry())
+		}
 		attempted := d.last != nil && d.last.State != api.BackupCreating
 		if d.waited() > rpo || d.alerted(v) || attempted && d.now.Sub(laterOf(d.vm.CreatedAt, d.policy.CreatedAt)) > rpo {
 			v.At = d.now
@@ -227,7 +233,9 @@ func (d *backupDestination) lastRun() BackupVerdict {
 			after("Move the VM's volumes to a pool that can be backed up while it runs, or stop the VM.")
 	}
 	switch access := d.accessTo(d.store); {
-	case d.last != nil && d.last.State == api.BackupFailed:
+	case d.last != nil && d.last.Canceled && d.alerted(v): // the row of a real failure may be gone
+		return v.failing("its last "+d.check+" to store "+d.store+" failed, and the retry was canceled", d.retry())
+	case d.last != nil && d.last.State == api.BackupFailed && !d.last.Canceled:
 		d.reported = append(d.reported, d.last)
 		v.At = d.last.ModifiedAt
 		return v.failing(d.check+" "+d.last.Name+" of policy "+d.policy.Name+" failed: "+d.last.Reason, d.retry()).after(fixBackup)

@@ -175,7 +175,7 @@ func (m *maintenance) reportBlockers(ctx context.Context, tenant string, failure
 		return err
 	}
 	listed := func(all []string) string { return strings.Join(all[:min(len(all), namedBlockersMax)], " ") }
-	step := "salvage any that you need, and run: debvisor backup delete " + listed(names) + tenantOption(tenant)
+	step := "salvage any that you need, and once none is locked, run: debvisor backup delete " + listed(names) + tenantOption(tenant)
 	if len(names) == 0 {
 		step = "the cluster does not list them, so move these files out of the store: " + listed(files)
 	}

@@ -293,10 +293,11 @@ func (s series) newest(store string, condition func(*api.Backup) bool) *api.Back
 	return nil
 }
 
-// blocked reports whether a backup to the store is under way, or has just failed.
+// blocked reports whether a backup to the store is under way, or has just failed. A failure never delays the next scheduled run.
 func (r *round) blocked(p *api.BackupPolicy, s series, store string) bool {
 	return s.newest(store, func(b *api.Backup) bool {
 		return b.State == api.BackupCreating || b.State == api.BackupFailed && r.now.Sub(b.ModifiedAt) < api.BackupRetry &&
+			!b.ModifiedAt.Before(p.Schedule().Last(r.now)) &&
 			!r.repairedSince(store, b.ModifiedAt) && !r.repairedSince(p.Store, b.ModifiedAt)
 	}) != nil
 }
