@@ -172,6 +172,19 @@ func (e *Error) OnMissing(kind, key string) *Error {
 	return e
 }
 
+// NextStepOf is the next step that an error or one of its causes names; empty: none does. An error that is no *Error can name one
+// with the method NextStep() string.
+func NextStepOf(err error) string {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return CleanText(e.Next, TextLengthMax)
+	}
+	var own interface{ NextStep() string }
+	if errors.As(err, &own) {
+		return CleanText(own.NextStep(), TextLengthMax)
+	}
+	return ""
+}
+
 // CodeOf is the code of err: CodeInternal when err carries none, and the empty
 // code for nil.
 func CodeOf(err error) Code {

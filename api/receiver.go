@@ -139,6 +139,7 @@ func (r *Receiver) CheckURL(text string) *Error {
 type ReceiverFailure struct {
 	Meta
 	Error string `json:"error"`
+	Next  string `json:"next,omitzero" since:"6"` // the next step that the error names
 }
 
 // Validate implements Object.

@@ -258,6 +258,8 @@ type Delivery struct {
 
 	Refused  string `json:"refused,omitzero" since:"3"`  // why some addresses did not get a message that the others got
 	Revision uint64 `json:"revision,omitzero" since:"3"` // of the receiver when the message was sent; zero: the current one
+
+	Next string `json:"next,omitzero" since:"6"` // the next step that Error names
 }
 
 // RecordDelivery records that a receiver accepted a message, or why it did not.

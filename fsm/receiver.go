@@ -35,7 +35,8 @@ func recordOutcome(tx *Tx, receiver *api.Receiver, in Delivery) {
 	case problem == "":
 		ReceiverFailures.delete(tx, receiver.Name)
 	default:
-		ReceiverFailures.put(tx, api.ReceiverFailure{Meta: meta, Error: api.CleanText(problem, api.TextLengthMax)})
+		ReceiverFailures.put(tx, api.ReceiverFailure{Meta: meta, Error: api.CleanText(problem, api.TextLengthMax),
+			Next: api.CleanText(in.Next, api.TextLengthMax)})
 	}
 }
 

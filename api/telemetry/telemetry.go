@@ -97,6 +97,7 @@ type Integration struct {
 	Node   string    `json:"node,omitzero"` // that made the contact; empty: the state is the cluster's
 	State  string    `json:"state"`         // ok, failing or unknown
 	Detail string    `json:"detail,omitzero"`
+	Next   string    `json:"next,omitzero"` // the next step that the failure names
 	At     time.Time `json:"at,omitzero"`
 }
 

@@ -3,6 +3,9 @@ package service
 import (
 	"cmp"
 	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -43,6 +46,15 @@ func (c *Condition) Manually(format string, args ...any) *Condition {
 	c.advice.Manual = fmt.Sprintf(format, args...)
 	c.Advice.Manual = c.advice.Manual
 	return c
+}
+
+// OwnStep is a manual step in a full sentence: the next step that an error names, or else a general one.
+func OwnStep(next, general string) string {
+	if next == "" {
+		return general
+	}
+	first, size := utf8.DecodeRuneInString(next)
+	return string(unicode.ToUpper(first)) + strings.TrimSuffix(next[size:], ".") + "."
 }
 
 // StartLostAgent is the manual step for a node that LostWhileOn reports. It has no command, because a host that is on refuses that.

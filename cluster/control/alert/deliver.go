@@ -179,7 +179,11 @@ func (o *Outbox) record(ctx context.Context, r *api.Receiver, d fsm.Delivery, ou
 			return err
 		}
 	}
-	return o.Record(ctx, fsm.Delivery{Receiver: r.Name, Revision: d.Revision, Error: outcome.Error()})
+	failure := fsm.Delivery{Receiver: r.Name, Revision: d.Revision, Error: outcome.Error()}
+	if o.State.Read().ClusterVersion() >= fsm.Version6 {
+		failure.Next = api.NextStepOf(outcome)
+	}
+	return o.Record(ctx, failure)
 }
 
 func (c Config) outbox(l control.Leader) *Outbox {

@@ -40,7 +40,8 @@ func judgeReceivers(r *service.Report) {
 		switch {
 		case state == api.ConditionFailing:
 			c.Fail("the last message to receiver %s failed: %s", receiver.Name, failure)
-			c.Manually("Bring the receiver's service back, or correct its address and credentials.")
+			c.Manually("%s", service.OwnStep(fsm.ReceiverFailures.Get(r.View, receiver.Name).Next,
+				"Bring the receiver's service back, or correct its address and credentials."))
 		case state == api.ConditionOK:
 			c.OK("receiver %s accepted its last message", receiver.Name)
 		case at.IsZero():

@@ -25,6 +25,7 @@ func (c *Contacts) Note(ctx context.Context, key Contact, err error) {
 	if err != nil {
 		row.State = telemetry.StateFailing
 		row.Detail = api.CleanText(err.Error(), api.TextLengthMax)
+		row.Next = api.NextStepOf(err)
 	}
 	c.last.Store(key, row)
 }

@@ -13,6 +13,8 @@ const (
 	PartSignIn = "sign-in"
 )
 
+const generalAdvice = "Bring the directory back, or correct the provider's address and credentials."
+
 func judge(r *service.Report) {
 	for p := range fsm.LDAPProviders.All(r.View) {
 		c := r.Check(&p.Meta, api.EventIntegrationFailed).See("ldap test %s USER", p.Name)
@@ -22,10 +24,10 @@ func judge(r *service.Report) {
 		switch {
 		case check.State == telemetry.StateFailing:
 			c.Fail("the last check of ldap_provider %s failed: %s", p.Name, check.Detail).At(check.At)
-			c.Manually("Bring the directory back, or correct the provider's address and credentials. The next check ends this.")
+			c.Manually("%s The next check ends this.", service.OwnStep(check.Next, generalAdvice))
 		case signIn.State == telemetry.StateFailing:
 			c.Fail("the last sign-in through ldap_provider %s failed: %s", p.Name, signIn.Detail).At(signIn.At)
-			c.Manually("Bring the directory back, or correct the provider's address and credentials. Then sign in through it.")
+			c.Manually("%s Then sign in through it.", service.OwnStep(signIn.Next, generalAdvice))
 		case check.State == telemetry.StateOK:
 			c.OK("the users of ldap_provider %s match the directory", p.Name).At(check.At)
 		default:

@@ -90,11 +90,12 @@ func judgeCall(r *service.Report, c *service.Condition, name string, call teleme
 		c.Manually("Repair that link, and open the node port on it; or clear the cluster's migration_network.")
 	case failsVaultCheck(call):
 		c.Fail("the check of %s fails%s%s", name, service.OnNode(call.Node), service.ReasonText(call.Detail))
-		c.Manually("Bring Vault back, or replace the credential with one that does not expire. " +
-			"Until then, do not restart the nodes or VMs that depend on it.")
+		c.Manually("%s Until then, do not restart the nodes or VMs that depend on it.",
+			service.OwnStep(call.Next, "Bring Vault back, or replace the credential with one that does not expire."))
 	case call.State == telemetry.StateFailing:
 		c.Fail("the last call to %s failed%s%s", name, service.OnNode(call.Node), service.ReasonText(call.Detail))
-		c.Manually("Bring the external service back, or correct its address and credentials. The next successful call ends this.")
+		c.Manually("%s The next successful call ends this.",
+			service.OwnStep(call.Next, "Bring the external service back, or correct its address and credentials."))
 	case call.State == telemetry.StateOK && r.Now.Sub(call.At) < successAgeMax:
 		c.OK("the last call to %s succeeded%s", name, service.OnNode(call.Node))
 	default:

@@ -5,6 +5,7 @@ package cli
 import (
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -54,6 +55,9 @@ func TestLDAPProviders(t *testing.T) {
 		"login --ldap other ada --password-file " + password: "does not exist",
 	})
 	u.conditionIs(api.EventIntegrationFailed, api.ConditionFailing)
+	if c := u.failing(api.EventIntegrationFailed); !strings.Contains(c.Advice.Manual, "outbound_allow") {
+		t.Errorf("the error's own advice is lost: %+v", c)
+	}
 	for _, order := range [][2]string{{"cn=a", "cn=b"}, {"cn=b", "cn=a"}} { // the first match applies, so the order is a change
 		u.must("apply --yes -f " + writeIn(t, t.TempDir(), "lab.hcl", fmt.Sprintf(ldapFile, silent.Addr(), order[0], order[1])))
 		var stored api.LDAPProvider

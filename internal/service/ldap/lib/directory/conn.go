@@ -82,6 +82,7 @@ func (s *Servers) Open(ctx context.Context, p *api.LDAPProvider, config Config) 
 	preferred, _ := stored.(string)
 	first := max(0, slices.Index(p.URLs, preferred))
 	var failures []string
+	next := ""
 	for i := range p.URLs {
 		server := p.URLs[(first+i)%len(p.URLs)]
 		c := &Conn{provider: p, config: config, demote: func() { s.first.Store(p.Name, p.URLs[(first+i+1)%len(p.URLs)]) }}
@@ -92,13 +93,25 @@ func (s *Servers) Open(ctx context.Context, p *api.LDAPProvider, config Config) 
 		}
 		c.Close()
 		failures = append(failures, err.Error())
+		next = cmp.Or(next, api.NextStepOf(err))
 		// A wrong password is wrong everywhere, and each attempt counts toward the directory's lockout.
 		if ctx.Err() != nil || ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidCredentials) {
 			break
 		}
 	}
-	return nil, errors.New(strings.Join(failures, "; "))
+	return nil, outage{errors.New(strings.Join(failures, "; ")), next}
 }
+
+// outage is a failure with its next step. It is no *api.Error, because a user who signs in must not see it.
+type outage struct {
+	error
+	next string
+}
+
+func (o outage) Unwrap() error { return o.error }
+
+// NextStep is for api.NextStepOf.
+func (o outage) NextStep() string { return o.next }
 
 func (c *Conn) open(ctx context.Context, server string) error {
 	if err := c.connect(ctx, server); err != nil {
@@ -109,13 +122,14 @@ func (c *Conn) open(ctx context.Context, server string) error {
 		}
 		err = fmt.Errorf("%s: %w", server, err)
 		c.config.Trace.Fail("connect", err, next)
-		return err
+		return outage{err, next}
 	}
 	c.config.Trace.Add("connect", api.LDAPStepOK, "%s has a valid certificate", server)
 	if err := c.ldap.Bind(c.provider.BindDN, c.config.Password); err != nil {
 		err = fmt.Errorf("%s: bind as %s: %w", server, c.provider.BindDN, readable(err))
-		c.config.Trace.Fail("bind", err, "check bind_dn, and the password in bind_secret")
-		return err
+		const next = "check bind_dn, and the password in bind_secret"
+		c.config.Trace.Fail("bind", err, next)
+		return outage{err, next}
 	}
 	c.config.Trace.Add("bind", api.LDAPStepOK, "signed in as %s", c.provider.BindDN)
 	c.socket.allow(handshakeBytesMax, time.Time{})
