@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/advicetenant"
 )
 
 // Problem is an error as RFC 9457 has it, with the fields of api.Error.
@@ -112,7 +113,10 @@ func (x *exchange) fail(err error) {
 		x.s.log.Error("request failed", "request_id", x.requestID, "method", x.r.Method, "path", x.r.URL.Path, "error", err)
 	}
 	x.noteRefused(err)
-	x.problem(problemOf(err, x.requestID))
+	p := problemOf(err, x.requestID)
+	p.Next = advicetenant.Add(p.Next, x.tenant)
+	p.Detail = advicetenant.Add(p.Detail, x.tenant)
+	x.problem(p)
 }
 
 func (x *exchange) problem(p *Problem) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
+	"github.com/debvisor/debvisor/internal/lib/advicetenant"
 )
 
 // The exit statuses of every command.
@@ -71,7 +72,7 @@ func (a *app) finish(err error) int {
 	if exit, ok := errors.AsType[*exitError](err); ok && exit.err == nil {
 		return status
 	}
-	fmt.Fprintln(a.errOut, "error: "+inUserTerms(describe(err), err, a.command))
+	fmt.Fprintln(a.errOut, "error: "+advicetenant.Add(inUserTerms(describe(err), err, a.command), a.tenant))
 	if usage, ok := errors.AsType[*usageError](err); ok && usage.cmd != nil {
 		fmt.Fprintf(a.errOut, "usage: %s\nhelp:  %s --help\n", usage.cmd.UseLine(), usage.cmd.CommandPath())
 	}
