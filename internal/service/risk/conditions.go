@@ -25,7 +25,7 @@ func (c *comparison) judge(e service.Evidence, view *fsm.View) []*service.Condit
 	if c.scope.whole {
 		e.Fates = func() ([]api.Fate, error) { return c.plan.Fates(view) }
 	}
-	e.Status.Members = slices.DeleteFunc(slices.Clone(e.Status.Members), func(m api.Member) bool { return fsm.Nodes.Get(view, m.Name) == nil })
+	e.Status.Members = membersIn(view, e.Status.Members)
 	return c.scope.conditions(c.reader.Services(), &e)
 }
 

@@ -71,7 +71,8 @@ func scopeOf(plan *service.Plan, whole bool) scope {
 	metered := fsm.Meters.Watch(plan.Before) != fsm.Meters.Watch(plan.After) // each version of a table has its own channel
 	s.costs = metered || slices.ContainsFunc(pricingKinds, func(kind string) bool { return s.changed[kind] })
 	onlyOwners := len(s.changed) == 1 && s.changed[fsm.Owners.Kind()]
-	s.whole = s.whole || onlyOwners || len(s.vms) > singleVMsMax || s.affectsFailover(plan) || s.hasLostDisks(plan.After)
+	s.whole = s.whole || onlyOwners || len(s.vms) > singleVMsMax || s.affectsFailover(plan) || s.hasLostDisks(plan.After) ||
+		s.usesFailedStore(plan.After)
 	return s
 }
 
@@ -86,6 +87,17 @@ func (s scope) addLostRollbacks(plan *service.Plan) {
 			s.vms[vm.ID] = true
 		}
 	}
+}
+
+// usesFailedStore reports whether the condition of a policy speaks for one of the VMs, because its store has failed.
+func (s scope) usesFailedStore(view *fsm.View) bool {
+	if !s.changed[api.KindVM] || fsm.BackupPolicies.Len(view) == 0 {
+		return false
+	}
+	protection := fsm.NewProtection(view, view.Time())
+	return slices.ContainsFunc(s.vmsIn(view), func(vm *api.VM) bool {
+		return slices.ContainsFunc(protection.Verdicts(vm), func(v fsm.BackupVerdict) bool { return v.Inherited })
+	})
 }
 
 // hasLostDisks reports whether the conditions of volumes, or of a restored cluster, may speak for one of the VMs.
