@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // The tables of standbys on another node. Those in another region are in Standbys.
@@ -70,6 +71,22 @@ func DiskNode(r Reader, vm *api.VM) string {
 	return ""
 }
 
+// AdviseStandby gives an error its next step: to add a standby to a VM, or the reason why it cannot have one.
+func AdviseStandby(r Reader, vm *api.VM, err *api.Error) *api.Error {
+	if unfit := StandbyUnfit(r, vm); unfit != nil {
+		return err.Do("it cannot have one: %s", unfit.Message)
+	}
+	return err.Do("add one: %s", cmdline.AddStandby(vm.Name).For(vm))
+}
+
+func noStandby(r Reader, vm *api.VM) *api.Error {
+	err := vmConflict(vm, "has no standby")
+	if r.ClusterVersion() < Version6 {
+		return err.Do("add one: debvisor vm set %s --standby-rpo 1m", vm.Name)
+	}
+	return AdviseStandby(r, vm, err)
+}
+
 // StandbyUnfit says why a VM with these disks and settings cannot have a standby; nil: it can.
 func StandbyUnfit(r Reader, vm *api.VM) *api.Error {
 	if len(vm.Disks) == 0 {
@@ -132,7 +149,7 @@ func checkStandbyPolicy(tx *Tx, before, after *api.VM) *api.Error {
 func standbyTaskVM(tx *Tx, t *api.Task) (*api.VM, *api.LocalStandby, *api.Error) {
 	vm := VMs.Get(tx, t.Object)
 	if LocalStandbys.Get(tx, vm.ID) == nil {
-		return nil, nil, vmConflict(vm, "has no standby").Do("add one: debvisor vm set %s --standby-rpo 1m", vm.Name)
+		return nil, nil, noStandby(tx, vm)
 	}
 	return editLocalStandby(tx, vm.ID)
 }
@@ -155,8 +172,11 @@ func ConfirmObstacle(r Reader, vm *api.VM) *api.Error {
 	if s == nil || !s.Unconfirmed || UnreachableDisk(r, vm) == "" {
 		return nil
 	}
-	return vmConflict(vm, "cannot continue from its own disks, because disk %s is unreachable or lost", UnreachableDisk(r, vm)).
-		Do("bring its node back, or %s", recoverAdvice(vm))
+	err := vmConflict(vm, "cannot continue from its own disks, because disk %s is unreachable or lost", UnreachableDisk(r, vm))
+	if i := Instances.Get(r, vm.ID); i != nil && i.Owner != "" && !nodeIsLive(r, i.Owner) && r.ClusterVersion() >= Version6 {
+		return err.Do("bring its node back, or confirm that it is powered off and then %s", recoverAdvice(vm))
+	}
+	return err.Do("bring its node back, or %s", recoverAdvice(vm))
 }
 
 func recoverAdvice(vm *api.VM) string {

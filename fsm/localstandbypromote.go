@@ -19,7 +19,7 @@ const continuesMax = 8
 func PromotionObstacle(r Reader, vm *api.VM, args api.StandbyPromoteArgs, now time.Time) *api.Error {
 	s := LocalStandbys.Get(r, vm.ID)
 	if s == nil {
-		return vmConflict(vm, "has no standby").Do("add one: debvisor vm set %s --standby-rpo 1m", vm.Name)
+		return noStandby(r, vm)
 	}
 	if err := planStartRefusal(r, vm); err != nil {
 		return err

@@ -312,7 +312,11 @@ func evacuateStandbys(tx *Tx, node string, force bool) *api.Error {
 		held := slices.Collect(Backups.By(tx, "store", store.Name))
 		held = slices.DeleteFunc(held, func(b *api.Backup) bool { return b.State == api.BackupDeleting }) // a dead node never finishes that
 		if len(held) > 0 && !force {
-			return api.Errorf(api.CodeConflict, "holds backup %s, with writes that a failover left behind", keyOf(&held[0].Meta)).
+			what := "with writes that a failover left behind"
+			if !held[0].Diverged && tx.ClusterVersion() >= Version6 {
+				what = "in its store for standbys"
+			}
+			return api.Errorf(api.CodeConflict, "holds backup %s, %s", keyOf(&held[0].Meta), what).
 				On(api.KindNode, node).Do("copy the backup to another store if you need it, and then delete it").
 				Naming(api.KindBackup, keyOf(&held[0].Meta))
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/standby"
 )
 
@@ -80,8 +79,7 @@ func showStandby(x *exchange, in *standbyInput) error {
 	}
 	s := fsm.LocalStandbys.Get(view, vm.ID)
 	if s == nil {
-		return api.Errorf(api.CodeNotFound, "has no standby").On(api.KindVM, api.Key(vm.Tenant, vm.Name)).
-			Do("add one: %s", cmdline.New("vm set %s --standby-rpo 1m", vm.Name).For(vm))
+		return fsm.AdviseStandby(view, vm, api.Errorf(api.CodeNotFound, "has no standby").On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 	}
 	x.index(view.Index())
 	return x.answer(http.StatusOK, visibleStandby(x, view, s))

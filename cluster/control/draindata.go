@@ -173,10 +173,14 @@ func (r remains) addOthers(view *fsm.View, node string) {
 		}
 	}
 	for stored := range fsm.Replicas.By(view, "node", node) {
+		if pool := fsm.Pools.Get(view, stored.Pool); pool == nil || pool.SeenByAll() {
+			continue
+		}
+		if stored.Kind == api.KindVolume && stored.State == api.ReplicaLost && !stored.Delete && !stored.Trashed {
+			r.add("lost volumes, which block the node's removal", stored.Of)
+		}
 		for range fsm.Standbys.By(view, "volume", stored.Of) {
-			if pool := fsm.Pools.Get(view, stored.Pool); pool != nil && !pool.SeenByAll() {
-				r.add("volumes of recovery plans", stored.Of)
-			}
+			r.add("volumes of recovery plans", stored.Of)
 		}
 	}
 }

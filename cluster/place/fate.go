@@ -62,7 +62,7 @@ func (c *Cluster) Fates(lost []string, confirmed bool, pace Pace) []api.Fate {
 			f.Loss = standby.Loss
 		}
 		if standby == nil && to == nil && len(c.newRequest(g.vm).pins) > 0 {
-			f.Reason += "; local disks need a standby: debvisor vm set " + g.vm.Name + " --standby-rpo 1m"
+			f.Reason += "; its disks must be all in shared pools, or all local with a standby"
 		}
 		if to == nil {
 			down = append(down, f)
@@ -100,7 +100,7 @@ func (c *Cluster) unguarded(g *guest, from *host) string {
 		return c.unfencedDisk(g.vm, from)
 	case mode == api.HAStorage && from.row.Guard(mode) == "":
 		return "none of its host's storage supports fencing"
-	case mode == api.HALease && from.row.Guard(mode) != "": // only an assignment or a migration puts a VM under the lease
+	case mode == api.HALease && from.row.Guard(mode) != "" && c.leaseAtMove:
 		return "the VM was placed on its node without HA protection; migrate it to enable protection"
 	case from.row.Guard(mode) != "":
 		return "the VM was started without HA protection; restart it to enable protection"

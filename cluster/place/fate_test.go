@@ -90,7 +90,7 @@ func TestFatesTellWhoComesBackAndWhyOthersDoNot(t *testing.T) {
 		reason string
 	}{
 		"db": {1, 10 * time.Second, "fewest VMs"}, "web": {2, 11 * time.Second, "fewest VMs"}, "plain": {reason: "the VM stays down"},
-		"older": {reason: "without HA protection; migrate it"}, "bound": {reason: "lack a local volume"},
+		"older": {reason: "without HA protection; restart it"}, "bound": {reason: "lack a local volume"},
 		"held": {reason: "its disk data is in pool local, which does not support storage fencing"},
 		"disc": {reason: "it has no writable disk"},
 	} {

@@ -16,11 +16,12 @@ type filter struct {
 	many   string                       // for the summary, after a number
 }
 
-const filterCount = 26
+const filterCount = 27
 
 // filters come in the order in which a node's first reason is looked for: what
 // an operator must mend first, then what the VM asks, then room.
 var filters = [filterCount]filter{
+	{passes: notLost, why: whyLost, one: "is assumed to have failed", many: "are assumed to have failed"},
 	{passes: isManaged, why: whyNotLive, one: "is unreachable", many: "are unreachable"},
 	{passes: runsGuests, why: whyWitness, one: "is a witness", many: "are witnesses"},
 	{passes: isSchedulable, why: whyUnschedulable, one: "is cordoned", many: "are cordoned"},
@@ -106,8 +107,12 @@ func whyEach[T any](things []T, why func(*T) string) string {
 
 func isLive(_ *request, h *host) bool { return h.row.Lease == api.NodeLive && !h.lost }
 
+func notLost(_ *request, h *host) bool { return !h.lost }
+
+func whyLost(*request, *host) string { return "assumed to have failed" }
+
 // isManaged is false for a live node whose agent is away. Its VMs count as running, but nothing would start a new one.
-func isManaged(_ *request, h *host) bool { return h.row.AcceptsWork() && !h.lost }
+func isManaged(_ *request, h *host) bool { return h.row.AcceptsWork() }
 
 func whyNotLive(_ *request, h *host) string {
 	if h.row.Lease == api.NodeLive && h.row.Absence != nil {

@@ -49,6 +49,8 @@ type Input struct {
 	GivenUp  map[string][]string     // by ID of a VM, the nodes where its guest ended too often
 	Drilled  map[string]string       // by ID of a VM, the node that counts as lost for it, for a drill
 
+	LeaseAtMove bool // only a migration, and no restart, puts a VM under its node's lease
+
 	Devices    Devices
 	Licenses   []License
 	Recovering map[string]bool // IDs of the VMs that lost their host or are being restored
@@ -82,6 +84,8 @@ type Cluster struct {
 	givenUp  map[string][]string // by ID of a VM
 	drilled  map[string]string   // by ID of a VM
 	labels   labelIndex
+
+	leaseAtMove bool
 
 	devices    Devices
 	dedicated  map[string]map[string]*api.DedicatedClaim
@@ -122,6 +126,8 @@ type guest struct {
 // New builds the picture. It costs time in proportion to the input.
 func New(in Input) *Cluster {
 	c := &Cluster{
+		leaseAtMove: in.LeaseAtMove,
+
 		config:   in.Config.WithDefaults(),
 		byName:   make(map[string]*host, len(in.Nodes)),
 		pools:    in.Pools,

@@ -127,6 +127,9 @@ func SyncStandby(vm string) Command {
 	return New("standby sync %s", vm).request("Sync now", "POST", "vms/"+vm+"/standby/sync", "")
 }
 
+// EjectCDROM empties a drive of a VM. It has no request, because that would have to replace all drives.
+func EjectCDROM(vm, drive string) Command { return New("vm cdrom eject %s --drive %s", vm, drive) }
+
 // ResumeVM resumes a paused or sleeping VM.
 func ResumeVM(name string) Command {
 	return New("vm resume %s", name).request("Resume", "POST", "vms/"+name+"/resume", "")

@@ -248,7 +248,7 @@ func Advise(r *service.Report, c *service.Condition, vm *api.VM) {
 		return
 	}
 	if len(inventory.StoresToAttach(r.View)) > 0 {
-		AdviseRecovery(c, vm) // such a store may have backups, and the command says how to list them
+		AdviseRecovery(r.View, c, vm) // such a store may have backups, and the command says how to list them
 		return
 	}
 	known := service.Shared(r, inventoryOf)
@@ -257,13 +257,20 @@ func Advise(r *service.Report, c *service.Condition, vm *api.VM) {
 			return one.Independent() && one.MayExist() && one.Part(d.Name()) != nil
 		}
 		if slices.ContainsFunc(known.Of(vm), holds) {
-			AdviseRecovery(c, vm)
+			AdviseRecovery(r.View, c, vm)
 		}
 	}
 }
 
 // AdviseRecovery advises going back to a copy, as the second choice.
-func AdviseRecovery(c *service.Condition, vm *api.VM) {
+func AdviseRecovery(view *fsm.View, c *service.Condition, vm *api.VM) {
+	if node := unfencedNode(view, vm); node != "" {
+		c.Instead(service.Advice{Names: service.Ref{Kind: api.KindNode, Key: node},
+			Manual: "If the VM's node can be brought back, do that instead of a recovery, because a copy lacks the newest writes. " +
+				"Otherwise make sure that the node is powered off, which a recovery needs.",
+			Command: cmdline.New("node confirm-off %s", node).LosingWrites()})
+		return
+	}
 	c.Manually("If the VM's node or storage can be brought back, do that instead of a recovery, because a copy lacks the newest writes.")
 	c.Repair(cmdline.New("vm recover %s", vm.Name).For(vm).LosingWrites())
 }

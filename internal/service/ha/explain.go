@@ -110,7 +110,11 @@ func obstacles(view *fsm.View, vm *api.VM) (notes []api.Note) {
 	for _, d := range vm.Disks {
 		if pool := poolOf(view, vm, d); pool != nil && !pool.SeenByAll() && vm.Standby == nil {
 			note := notReady(cannot + "its disk " + d.Name + " is in the local pool " + pool.Name + "; use a shared pool")
-			note = plannote.Advise(note, " (debvisor volume move), or add a standby: ", cmdline.New("vm set %s --standby-rpo 1m", vm.Name).For(vm))
+			if fsm.StandbyUnfit(view, vm) != nil {
+				notes = append(notes, plannote.Advise(note, ": ", cmdline.New("volume move %s --pool POOL", d.Volume).For(vm)))
+				continue
+			}
+			note = plannote.Advise(note, " (debvisor volume move), or add a standby: ", cmdline.AddStandby(vm.Name).For(vm))
 			note.Hint += ", or add a standby"
 			notes = append(notes, note)
 		}

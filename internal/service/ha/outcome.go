@@ -58,7 +58,12 @@ func judgeFailovers(r *service.Report) {
 		}
 		text, named := f.describe()
 		c.Names = named
-		c.Manually("Check the restarted guests. Bring node %s back, or remove it.", node.Name).See("health")
+		if node.Lease == api.NodeLive {
+			c.Manually("Check the restarted guests. Node %s is back, so this ends automatically.", node.Name).See("vm list --all-tenants")
+		} else {
+			c.Manually("Check the restarted guests. Bring node %[1]s back: power it on, and start its agent. If it is permanently lost, "+
+				"recover the VMs that are still down, and then run: debvisor node remove %[1]s", node.Name).See("why node/%s", node.Name)
+		}
 		c.Fail("failover from node %s: %s", node.Name, text)
 	}
 }

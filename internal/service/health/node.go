@@ -93,6 +93,8 @@ func judgeContact(r *service.Report, node *api.Node, member api.Member) {
 	case r.Down(node.Name) && service.LostWhileOn(node):
 		c.Fail("the agent of node %s is away; its host was on when it failed over, so its VMs without HA may still run", node.Name)
 		c.StartLostAgent(node.Name).See("node show %s", node.Name)
+	case r.Down(node.Name) && r.Hosts == nil && !member.Silent && member.Reason != "" && node.Lease == api.NodeFenced:
+		failForLease(c, member)
 	case r.Down(node.Name):
 		c.Fail("node %s is unreachable%s", node.Name, outageText(r, node, member))
 		c.Manually("Power on node %s, check its network, and start its agent: systemctl start debvisor", node.Name)
@@ -136,6 +138,8 @@ func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 		c.Fail("node %s is not ready", node.Name).Because(api.KindNode, node.Name)
 		c.Manually("Free space in the data directory of node %s, or repair its disk.", node.Name)
 		c.Superseded = true
+	case member.Reason != "" && node.Lease == api.NodeFenced:
+		failForLease(c, member)
 	case member.Reason != "":
 		c.Fail("node %s: %s", node.Name, member.Reason)
 		c.Manually("Restore the connection of node %s to the other nodes, and to its key service if it has one.", node.Name)
@@ -151,6 +155,13 @@ func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 	default:
 		c.OK("node %s is healthy", node.Name)
 	}
+}
+
+// failForLease is for a node whose agent answers, but does not register. The cluster's status has no host reports that say why.
+func failForLease(c *service.Condition, member api.Member) {
+	c.Fail("node %s answers, but cannot run VMs: %s", c.Name, member.Reason).See("node log %s", c.Name)
+	c.Manually("If node %s has a watchdog, start its supervisor: systemctl enable --now debvisor-supervisor. "+
+		"Otherwise, restore its connection to the leader.", c.Name)
 }
 
 func failForSupervisor(c *service.Condition) {

@@ -25,7 +25,7 @@ func advise(r *service.Report, c *service.Condition, vm *api.VM, s *api.LocalSta
 	case status.State == api.StandbyBlocked && fsm.StandbyFailover(r.View, vm, r.Now).Due:
 		c.Manually("Bring the VM's own node back, or make room for the VM on node %s.", status.Node)
 	case fsm.UnreachableDisk(r.View, vm) != "" || fsm.RestoreFailed(r.View, vm):
-		copies.AdviseRecovery(c, vm)
+		copies.AdviseRecovery(r.View, c, vm)
 	case s.Unconfirmed:
 		c.Manually("Bring the standby's node back, and find out which copy is newer before you confirm or promote one.")
 	case r.Down(status.From):

@@ -1,6 +1,8 @@
 package vm
 
 import (
+	"slices"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
@@ -8,7 +10,8 @@ import (
 )
 
 // adviseStart advises a restart of a paused guest only if its pending writes can never succeed.
-func adviseStart(c *service.Condition, vm *api.VM, i *api.Instance) {
+func adviseStart(r *service.Report, c *service.Condition, vm *api.VM, i *api.Instance) {
+	drive := slices.IndexFunc(vm.CDROMs, func(d api.CDROM) bool { return lacksFile(r, vm, d.Image) })
 	switch {
 	case i.Owner == "":
 		c.Manually("Provide a node that can run the VM: bring its node back, free capacity, or relax its placement rules.")
@@ -22,6 +25,12 @@ func adviseStart(c *service.Condition, vm *api.VM, i *api.Instance) {
 		c.Repair(cmdline.ResumeVM(vm.Name))
 	case i.State == api.InstancePaused:
 		c.Manually("If its storage is full or has failed, repair that first.").Repair(cmdline.ResumeVM(vm.Name))
+	case drive >= 0:
+		cd := vm.CDROMs[drive]
+		c.Manually("No reachable node has the file of image %s. If the guest needs it, upload it or start its node instead.", cd.Image)
+		c.Repair(cmdline.EjectCDROM(vm.Name, cd.Name))
+	case vm.Boot != nil && (lacksFile(r, vm, vm.Boot.Kernel) || lacksFile(r, vm, vm.Boot.Initrd)):
+		c.Manually("Upload the VM's kernel and initrd again, or start a node that has them.").See("image list")
 	case i.GivenUp.On(vm, i.Owner):
 		c.Manually("Fix what keeps stopping the guest.").Repair(cmdline.StartVM(vm.Name))
 	default:
@@ -29,11 +38,50 @@ func adviseStart(c *service.Condition, vm *api.VM, i *api.Instance) {
 	}
 }
 
+// lacksFile reports whether no node can get the file of an image. The name may be empty.
+func lacksFile(r *service.Report, vm *api.VM, name string) bool {
+	image := fsm.ImageFor(r.View, vm.Tenant, name)
+	return image != nil && image.URL == "" && !hasCopy(r, image, "")
+}
+
+// hasCopy reports whether a node that is up has the file of an image.
+func hasCopy(r *service.Report, image *api.Image, exceptNode string) bool {
+	for c := range fsm.Replicas.By(r.View, "of_id", image.ID) {
+		if c.Node != exceptNode && c.State == api.ReplicaReady && !c.Delete && !r.Down(c.Node) {
+			return true
+		}
+	}
+	return false
+}
+
+// poolOutage names a shared pool of a VM that all other live nodes report as unavailable; empty: there is none.
+func poolOutage(view *fsm.View, vm *api.VM, owner string) string {
+	for _, d := range vm.Disks {
+		v := fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Volume))
+		if v == nil || !fsm.Pools.Get(view, v.Pool).SeenByAll() {
+			continue
+		}
+		usable := map[bool]bool{}
+		for n := range fsm.Nodes.All(view) {
+			at := slices.IndexFunc(n.Pools, func(p api.PoolStatus) bool { return p.Pool == v.Pool })
+			if at >= 0 && n.Name != owner && n.Lease == api.NodeLive {
+				usable[n.Pools[at].Reason == ""] = true
+			}
+		}
+		if usable[false] && !usable[true] {
+			return v.Pool
+		}
+	}
+	return ""
+}
+
 // adviseFailover follows the order of the simulation: fencing, then disks, then capacity.
 func adviseFailover(view *fsm.View, c *service.Condition, vm *api.VM, i *api.Instance) {
-	switch {
+	switch pool := poolOutage(view, vm, i.Owner); {
 	case fsm.EffectiveGuard(view, i) == "":
 		adviseFencing(view, c, vm, i)
+	case pool != "":
+		c.Manually("Make pool %s available on the other nodes.", pool).Because(api.KindPool, pool)
 	case vm.Standby != nil:
 		c.Manually("Make sure that its standby is current, and on a node with room for the VM.").See("standby list %s", vm.Name)
 	case fsm.StandbyUnfit(view, vm) == nil:

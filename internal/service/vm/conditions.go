@@ -1,7 +1,6 @@
 package vm
 
 import (
-	"slices"
 	"sync"
 	"time"
 
@@ -74,7 +73,7 @@ func judgeRunning(r *service.Report, vm *api.VM, i *api.Instance) {
 		if i.Recovery != nil && r.Down(i.Recovery.From) {
 			c.Because(api.KindNode, i.Recovery.From)
 		}
-		adviseStart(c, vm, i)
+		adviseStart(r, c, vm, i)
 		copies.Advise(r, c, vm)
 	}
 }
@@ -176,12 +175,9 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 
 // imageOnlyOn names an image that the VM needs to start, and that would be lost with the node; empty: there is none.
 func imageOnlyOn(r *service.Report, vm *api.VM, node string) string {
-	elsewhere := func(c *api.Replica) bool {
-		return c.Node != node && c.State == api.ReplicaReady && !c.Delete && !r.Down(c.Node)
-	}
 	for _, name := range spareimage.Needed(vm) {
 		image := fsm.ImageFor(r.View, vm.Tenant, name)
-		if image != nil && !slices.ContainsFunc(slices.Collect(fsm.Replicas.By(r.View, "of_id", image.ID)), elsewhere) {
+		if image != nil && !hasCopy(r, image, node) {
 			return name
 		}
 	}

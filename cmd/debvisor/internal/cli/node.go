@@ -92,6 +92,8 @@ func failoverText(v *api.Node) string {
 	switch {
 	case v.Witness:
 		return "-"
+	case v.Epoch == 0 && v.Class() == api.HostClassD:
+		return "unknown: the node has not registered yet"
 	case v.Class() == api.HostClassD:
 		return "none: " + cmp.Or(v.HostClassText, "no reason reported")
 	}

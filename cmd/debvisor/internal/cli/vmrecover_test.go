@@ -124,6 +124,7 @@ func TestADeadDiskIsRecoveredAloneAndKeptForItsReturn(t *testing.T) {
 	if advice := u.adviceFor(api.EventVolumeLost); advice != "" {
 		t.Errorf("health still advises: %s", advice)
 	}
+	u.says("node drain node1 --plan", "lost volumes", "before-restore")
 
 	putBack()
 	u.eventually("the return is reported", func() bool { return u.adviceFor(api.EventWritesLeftBehind) != "" })

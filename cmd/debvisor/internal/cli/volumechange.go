@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -60,13 +62,35 @@ func growCommand(a *app, cmd *cobra.Command, find func(context.Context, *client.
 			v.Volume = *grown
 			return a.result(v, "volume %s will be created with %s", clean(v.Name), v.size())
 		}
-		return a.afterVolume(ctx, c, &w, grown)
+		if w.wait && bytes > v.Replica.SizeBytes && awaitsNode(ctx, c, grown) {
+			v.Volume = *grown
+			return a.result(v, "volume %s will grow to %s when its VM has a node", clean(v.Name), api.FormatSize(bytes))
+		}
+		if err := a.afterVolume(ctx, c, &w, grown); err != nil {
+			return fmt.Errorf("the new size is saved, but not applied yet: %w", err)
+		}
+		return nil
 	})
 	ch.flags(cmd)
 	w.flags(cmd)
 	cmd.Flags().StringVar(&size, "size", "", "new total size, e.g. 40GiB, or an increase, e.g. +10GiB")
 	_ = cmd.MarkFlagRequired("size")
 	return cmd
+}
+
+// awaitsNode reports whether a volume belongs to a VM that should run and has no node. No node changes such a volume.
+func awaitsNode(ctx context.Context, c *client.Client, v *api.Volume) bool {
+	vms, err := client.Resource[api.VM](c, api.KindVM).All(ctx, client.ListOptions{Tenant: v.Tenant})
+	if err != nil { // the caller may not list VMs, and waits
+		return false
+	}
+	for _, vm := range vms.Items {
+		if vm.On() && slices.ContainsFunc(vm.Disks, func(d api.Disk) bool { return d.Volume == v.Name }) {
+			row, err := getVM(ctx, c, vm.Tenant, vm.Name, client.ReadOptions{})
+			return err == nil && row.Instance != nil && row.Instance.Owner == ""
+		}
+	}
+	return false
 }
 
 // cloneFlags are how a clone is made.

@@ -58,6 +58,12 @@ func (r *placementRound) Move(vm *api.VM, from string, args api.MigrateArgs, now
 
 // pictureOf is what placement looks at.
 func pictureOf(view *fsm.View) place.Input {
+	in := objectsOf(view)
+	in.LeaseAtMove = view.ClusterVersion() < fsm.VersionGuardAtStart
+	return in
+}
+
+func objectsOf(view *fsm.View) place.Input {
 	in := place.Input{
 		Config:   fsm.Settings(view),
 		Pools:    map[string]*api.Pool{},
