@@ -394,7 +394,9 @@ func (s *server) send(req *http.Request) answer {
 	if err != nil {
 		s.tb.Fatal(err)
 	}
-	return answer{resp.StatusCode, resp.Header, raw}
+	a := answer{resp.StatusCode, resp.Header, raw}
+	s.tryAdvice(req, a)
+	return a
 }
 
 // want sends a request that must be answered with a status.

@@ -47,7 +47,7 @@ func (w *world) handler() http.Handler {
 	return http.HandlerFunc(func(answer http.ResponseWriter, r *http.Request) {
 		turn.Lock()
 		defer turn.Unlock()
-		w.settle()
+		w.pass(20*time.Minute, time.Minute)
 		w.api.ServeHTTP(answer, r)
 	})
 }

@@ -211,7 +211,7 @@ func TestAnUnconfirmedStandbyAdvisesTheCommandThatHelps(t *testing.T) {
 	}
 	w.do(fsm.RecoverCluster.Entry(fsm.ClusterRecover{Node: "node1"}))
 	w.register("node3")
-	expect("debvisor vm recover web --plan")
+	expect("debvisor node confirm-off node2 --plan")
 	w.register("node2")
 	expect("debvisor standby sync web --confirm")
 }

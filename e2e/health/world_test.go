@@ -54,6 +54,7 @@ type world struct {
 	nextScan    fsm.Entry         // the result of a vulnerability scan
 	hostRepairs uint64            // calls that have changed a host, and not the state
 	classes     map[string]string // fencing classes with which nodes register
+	tried       map[string]bool   // advice
 	usesButtons bool              // advice is followed as in the panel
 	sawButton   bool
 	cliWaits    bool // commands have no --no-wait, so time passes with each of their requests
@@ -74,7 +75,7 @@ func newWorld(t *testing.T) *world { return newWorldAt(t, fsm.VersionMax) }
 func newWorldAt(t *testing.T, version uint32) *world {
 	w := &world{T: t, machine: fsmtest.NewMachine(), now: time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC), leader: "node1",
 		silent: map[string]bool{}, complaints: map[string]string{}, hosts: map[string]*service.HostReport{},
-		refusals: map[string]error{}, delivered: map[string][]*api.Alert{}}
+		tried: map[string]bool{}, refusals: map[string]error{}, delivered: map[string][]*api.Alert{}}
 	w.do(fsm.InitCluster.Entry(fsm.ClusterInit{ClusterID: uuid(0), Region: "here", Version: version,
 		Node: fsm.NodeJoin{ID: uuid(1), Name: "node1", Address: "127.0.0.1:1"},
 		Key:  fsm.KeyCreate{Name: "root", Hash: httpd.HashSecret(rootSecret), Role: api.RoleAdmin}}))
@@ -104,7 +105,9 @@ func (w *world) serve() {
 		Placements: func(*fsm.View, []*api.VM) []api.PlannedPlacement { return nil },
 		Balance:    func(*fsm.View, time.Time, int) api.Balance { return api.Balance{} },
 		Backup:     func(context.Context, io.Writer, string) error { return errors.ErrUnsupported },
-		Token:      func(time.Duration, bool) (fsm.Entry, string, error) { return fsm.Entry{}, "", errors.ErrUnsupported }})
+		Token: func(life time.Duration, _ bool) (fsm.Entry, string, error) {
+			return fsm.CreateToken.Entry(fsm.TokenCreate{Name: "new", Hash: httpd.HashSecret("new"), Expires: w.now.Add(life)}), "new", nil
+		}})
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -208,10 +211,11 @@ func (w *world) pass(span, step time.Duration) {
 	}
 }
 
-// settle outlasts the wait of every built-in rule.
+// settle outlasts the wait of every built-in rule, and tries the advice.
 func (w *world) settle() {
 	w.Helper()
 	w.pass(20*time.Minute, time.Minute)
+	w.tryAdvice()
 }
 
 func (w *world) request(key, method, path, body string) *httptest.ResponseRecorder {

@@ -163,17 +163,25 @@ type user struct {
 	t     *testing.T
 	env   map[string]string
 	words []string // placeholders and what they stand for
+
+	proxied bool // the test counts and fails its requests
 }
 
-// run is one command line, at the present time.
+// run is one command line, at the present time. It also tries the advice that the command gives.
 func (u *user) run(t *testing.T, args ...string) outputOf {
 	t.Helper()
+	a, got := u.runOnly(t, args)
+	u.tryAdvice(t, a, args, got)
+	return got
+}
+
+func (u *user) runOnly(t *testing.T, args []string) (*app, outputOf) {
 	var out, errOut bytes.Buffer
 	a := newApp(strings.NewReader(""), &out, &errOut, func(name string) string { return u.env[name] })
 	a.fit = true // as on a terminal of 80 columns
 	status := run(t.Context(), a, args)
 	releaseCommands(a)
-	return outputOf{status, out.String(), errOut.String()}
+	return a, outputOf{status, out.String(), errOut.String()}
 }
 
 func (u *user) must(args string) outputOf {

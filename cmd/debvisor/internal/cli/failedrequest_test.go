@@ -54,7 +54,7 @@ func (u *user) throughProxy(t *testing.T, intercept func(http.ResponseWriter, *h
 	}))
 	t.Cleanup(proxy.Close)
 
-	proxied := &user{t: t, env: maps.Clone(u.env)}
+	proxied := &user{t: t, env: maps.Clone(u.env), proxied: true}
 	proxied.env["DEBVISOR_ADDR"] = proxy.Listener.Addr().String()
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: proxy.Certificate().Raw})
 	proxied.env["DEBVISOR_CACERT"] = writeIn(t, t.TempDir(), "ca.pem", string(certificate))
