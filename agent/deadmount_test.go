@@ -2,7 +2,6 @@ package agent_test
 
 import (
 	"context"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -59,7 +58,7 @@ func onDeadMount(t *testing.T) (h *host, dead deadMount) {
 			c.Storage[api.PoolDir] = dead
 		}
 	})
-	put(h, fsm.Pools.Put, api.Pool{Meta: api.Meta{Name: "nfs"}, Driver: api.PoolDir, Path: filepath.Join(t.TempDir(), "nfs"), Shared: true})
+	put(h, fsm.Pools.Put, api.Pool{Meta: api.Meta{Name: "nfs"}, Driver: api.PoolDir, Path: t.TempDir(), Shared: true})
 	return h, dead
 }
 

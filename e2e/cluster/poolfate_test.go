@@ -33,6 +33,7 @@ func newPoolSite(t *testing.T, flags string) *poolSite {
 	s := &poolSite{T: t, c: harness.Single(t), dir: t.TempDir()}
 	s.host = s.c.Nodes[0]
 	s.storage = s.dir + "/vms"
+	s.check(os.Mkdir(s.storage, 0o700))
 	s.flags = strings.ReplaceAll(flags, "DIR", s.storage)
 	config, err := os.ReadFile(s.host.ConfigFile())
 	s.check(err)

@@ -47,7 +47,7 @@ func TestOutageOfANodeIsRepairedFromTheOverview(t *testing.T) {
 func TestOutageOfANASIsRepairedFromTheOverview(t *testing.T) {
 	t.Parallel()
 	c := startWithVault(t, 1)
-	nas := filepath.Join(t.TempDir(), "nas")
+	nas := t.TempDir()
 	c.Must("pool", "create", "nas", "--shared", "--path", nas)
 	c.Must("pool", "create", "spare", "--shared", "--path", t.TempDir())
 	for _, name := range []string{"db", "mail"} {

@@ -54,13 +54,19 @@ func (k *keyed) lock(pool, id string) func() {
 	}
 }
 
-// openPool makes the folders of the pool where they are missing.
+// openPool creates the missing folders of the pool. The directory of a shared pool stands for a mount, so it is never created.
 func openPool(ctx context.Context, pool plugins.PoolSpec) (*os.Root, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	if !filepath.IsAbs(pool.Path) {
 		return nil, api.Invalid("path", "invalid value %q", pool.Path).Allow("an absolute directory path").On(api.KindPool, pool.Name)
+	}
+	if pool.Shared && pool.SAN == nil && !playsBlockPool(pool) {
+		if _, err := os.Stat(pool.Path); errors.Is(err, fs.ErrNotExist) {
+			return nil, api.Errorf(api.CodeUnavailable, "is shared, but %s does not exist on this node", pool.Path).
+				On(api.KindPool, pool.Name).Do("mount its file system there")
+		}
 	}
 	for _, dir := range []string{imagesDir, volumesDir} {
 		if err := os.MkdirAll(filepath.Join(pool.Path, dir), 0o750); err != nil {
