@@ -55,11 +55,12 @@ func (w *world) followAdvice(r *region, checks func()) {
 }
 
 // adviceOf includes the next step for a guest that still runs on an unavailable pool. Only its administrator knows that the pool is dead.
+// A restore that only waits has the same next step, but its advice is to let it continue.
 func adviceOf(c api.Condition) string {
 	switch {
 	case c.State == api.ConditionFailing:
 		return c.Advice.Command
-	case c.Code == api.EventVolumeLost && strings.HasPrefix(c.Next, "debvisor vm recover"):
+	case c.Code == api.EventVolumeLost && strings.HasPrefix(c.Next, "debvisor vm recover") && strings.Contains(c.Reason, "is in use"):
 		return c.Next
 	}
 	return ""

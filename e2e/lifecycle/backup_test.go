@@ -55,12 +55,7 @@ func (w *world) restoreCopy() {
 		return
 	}
 	g := &guest{name: w.newName("copy"), region: b.region, machine: b.machine, disks: maps.Clone(b.disks), running: w.coin()}
-	pool := ""
-	wasShared := func(d api.BackupDisk) bool { return slices.Contains(sharedPools, d.Pool) }
-	if slices.ContainsFunc(get[api.Backup](b.region, "backups/"+b.name).Disks, wasShared) {
-		pool = "--pool local" // the other operations assume that a disk belongs to one host
-	}
-	w.run(b.region, "backup restore %s --name %s --start=%t %s", b.name, g.name, g.running, pool)
+	w.run(b.region, "backup restore %s --name %s --start=%t", b.name, g.name, g.running)
 	w.addGuest(g)
 }
 
@@ -74,8 +69,12 @@ func (w *world) restoreDeleted() {
 	if g.running {
 		w.writeTo(g, w.noise(4096))
 	}
+	starts := []string{"--start"}
+	if w.allLocal(g) { // a live restore needs local disks
+		starts = append(starts, "--live")
+	}
 	w.confirm(w.east, "vm delete %s --purge=%t", g.name, w.coin())
-	w.confirm(w.east, "backup restore --vm %s %s", g.name, pick(w, []string{"--start", "--live"}))
+	w.confirm(w.east, "backup restore --vm %s %s", g.name, pick(w, starts))
 	g.running = true
 	g.disks = maps.Clone(b.disks)
 	g.generation = ""

@@ -58,16 +58,19 @@ func (w *world) checkIdle() {
 
 func (w *world) checkDisks(g *guest) {
 	g.remember()
-	files := w.locate(g)
+	g.compareFiles(w.locate(g))
+	if g.running {
+		w.checkInside(g)
+	}
+}
+
+func (g *guest) compareFiles(files map[string]diskFile) {
 	if names := slices.Sorted(maps.Keys(files)); !slices.Equal(names, g.disks.names()) {
 		fail("a VM has other disks", "vm %s has %v, want %v", g.name, names, g.disks.names())
 	}
 	for name, file := range files {
 		got := g.region.readVolume(file.path)
 		compare("a disk has other bytes", "disk "+name+" of vm "+g.name, got, g.disks[name])
-	}
-	if g.running {
-		w.checkInside(g)
 	}
 }
 
@@ -85,11 +88,12 @@ func compare(rule, subject string, got, want []byte) {
 		subject, len(got), len(want), at, blockNumber.Find(got[at:]), blockNumber.Find(want[at:]))
 }
 
-// diskFile is where a host stores a disk.
+// diskFile is where a disk is stored.
 type diskFile struct {
 	id   string // of the volume
 	path string
-	host *harness.Node
+	pool string
+	host *harness.Node // nil: the pool is shared
 }
 
 // locate waits for locateNow, because a real guest pauses briefly for each backup and each round of its standby.
@@ -109,8 +113,11 @@ func (w *world) locateNow(g *guest) map[string]diskFile {
 		if len(copies) != 1 || copies[0].State != api.ReplicaReady {
 			fail("a disk is not ready", "volume %s: %+v", d.Volume, copies)
 		}
-		host := g.region.Node(copies[0].Node)
-		files[d.Name] = diskFile{id, g.region.volumePath(copies[0]), host}
+		file := diskFile{id: id, path: g.region.volumePath(copies[0]), pool: copies[0].Pool}
+		if !slices.Contains(sharedPools, file.pool) {
+			file.host = g.region.Node(copies[0].Node)
+		}
+		files[d.Name] = file
 	}
 	running := w.runningDomains(vm.ID)
 	if len(running) > 1 || g.running != (len(running) == 1) {

@@ -11,7 +11,7 @@ import (
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
 
-// loseDisk destroys one volume, or all volumes in a pool of a host that stays up.
+// loseDisk destroys one volume, or all volumes in its pool. The hosts stay up.
 func (w *world) loseDisk() {
 	g := pick(w, w.guests)
 	w.spreadCopies(g)
@@ -28,7 +28,7 @@ func (w *world) loseDiskOf(g *guest) {
 	if w.coin() {
 		w.loseStandbyVolumes(g)
 	}
-	w.note("# %s in %s loses %s", file.host.Name, g.region.name, strings.TrimPrefix(prefix, file.host.DataDir()))
+	w.note("# %s loses %s", g.region.name, strings.TrimPrefix(prefix, g.region.Dir+"/"))
 	paths, err := filepath.Glob(prefix + "*")
 	check(err)
 	for _, path := range paths {
@@ -59,13 +59,19 @@ func (w *world) markVictimsBelow(prefix string) {
 	}
 }
 
-// destroy burns hosts with their disks, and with their stores except the one that is spared.
+// destroy burns hosts with their disks and stores. Shared pools, a share and the store that is spared survive.
 func (w *world) destroy(r *region, hosts []*harness.Node, spared string) {
 	for _, host := range hosts {
 		w.markVictimsBelow(host.DataDir())
 	}
+	w.burn(r, hosts, spared)
+}
+
+// burn is destroy for hosts whose victims are marked.
+func (w *world) burn(r *region, hosts []*harness.Node, spared string) {
 	for _, store := range r.stores() {
-		if store.Name != spared && slices.Contains(stores, store.Name) && slices.Contains(hosts, r.Node(store.State.Node)) {
+		exposed := !w.storage.share && store.Name != spared && slices.Contains(stores, store.Name)
+		if exposed && slices.Contains(hosts, r.Node(store.State.Node)) {
 			w.note("# the store %s is destroyed", store.Name)
 			check(os.Rename(store.URL, w.path(w.newName("ashes"))))
 		}
@@ -118,7 +124,7 @@ func (w *world) loseMajority() {
 // awaitReplica lets a node apply every change so far, through a linearizable read.
 func (r *region) awaitReplica(n *harness.Node) { succeeded(r.Run("vm", "list", "--addr", n.Address)) }
 
-// loseCluster leaves only one store. The steps until there is a cluster again come from the runbook.
+// loseCluster leaves only the shared storage and one store. The steps until there is a cluster again come from the runbook.
 func (w *world) loseCluster() {
 	r := w.east
 	if w.west != nil {
@@ -137,11 +143,17 @@ func (w *world) loseCluster() {
 }
 
 func (w *world) rebuildCluster(spared string) {
-	r := w.east
-	w.destroy(r, r.Nodes, spared)
+	w.destroy(w.east, w.east.Nodes, spared)
+	w.restoreStateFrom(spared)
+}
+
+func (w *world) restoreStateFrom(store string) { w.restoreState(w.extractState(store)) }
+
+// extractState returns the files of the newest cluster backup in a store.
+func (w *world) extractState(store string) (file, passphrase string) {
 	work := w.path(w.newName("rescue"))
-	w.run(r, "backup extract cluster --url %s --recovery-key %s --out %s", w.path(spared), w.keyOf(spared), work)
-	w.restoreState(work+"/cluster.backup", work+"/cluster.passphrase")
+	w.run(w.east, "backup extract cluster --url %s --recovery-key %s --out %s", w.path(store), w.keyOf(store), work)
+	return work + "/cluster.backup", work + "/cluster.passphrase"
 }
 
 func (w *world) finishRebuild() {
@@ -194,6 +206,48 @@ func (w *world) restoreCluster() {
 	w.settleStandbys()
 }
 
+// loseSystemDisks restores the cluster from before a guest changed its disks. One host or all have lost their system disks, with their
+// records, but the pools are on data disks. The guest has a backup of its new disks, so nothing may be lost.
+// The steps until the stores are attached come from the runbook.
+func (w *world) loseSystemDisks() {
+	r := w.east
+	g := pick(w, w.guests, running)
+	if w.west != nil || g == nil {
+		return
+	}
+	earlier := slices.Clone(w.guests)
+	change := w.prepareChange(g)
+	w.run(r, "backup-store backup-cluster vault")
+	change()
+	eventually(w.checkIdle)
+	for _, changed := range filter(w.guests, func(other *guest) bool { return other == g || !slices.Contains(earlier, other) }) {
+		w.checkDisks(changed)
+		w.writeEverywhere(changed)
+		w.backUpGuest(changed)
+		w.writeEverywhere(changed)
+	}
+	reinstalled := pick(w, [][]*harness.Node{r.Nodes, {w.hostOf(g)}})
+	r.cutPower(r.Nodes...)
+	for _, n := range r.others(reinstalled...) {
+		w.run(r, "reset --config %s --yes", n.ConfigFile())
+	}
+	for _, n := range reinstalled {
+		w.note("# %s loses its system disk, and keeps its pools", n.Name)
+		r.wipeSystemDisk(n)
+	}
+	w.restoreStateFrom("vault")
+	w.attachStores()
+	w.followAdvice(r, func() {
+		for _, g := range w.guests {
+			vm := g.vm()
+			g.running = vm.On() // a VM that the state did not have may return stopped
+			g.compareFiles(w.locateNow(g))
+		}
+	})
+	w.repairStores()
+	w.settleStandbys()
+}
+
 // checkSnapshotsListed ignores the snapshots that could not be rolled back to.
 func (r *region) checkSnapshotsListed(want []api.Snapshot) {
 	listed := list[api.Snapshot](r, "snapshots")
@@ -219,7 +273,7 @@ func (w *world) prepareChange(g *guest) func() {
 		return func() { w.run(w.east, "trash restore vm/%s", g.name) }
 	case choice == 4 && hasStandby(g):
 		return func() { w.confirm(w.east, "standby promote %s", g.name) }
-	case choice == 5 && len(w.east.hosts) > 1:
+	case choice == 5 && movable(g):
 		w.prepareMigration(g)
 		return func() { w.run(w.east, "vm migrate %s --copy-storage", g.name) }
 	}
@@ -281,6 +335,15 @@ func (w *world) repairStores() {
 		}
 	}
 	w.backups = filter(w.backups, func(b *backup) bool { return !b.diverged }) // their stores are in the data directories of hosts
+}
+
+// attachStores is the runbooks' step for the stores that have survived a cluster restore.
+func (w *world) attachStores() {
+	for _, name := range stores {
+		if _, err := os.Stat(w.path(name)); err == nil {
+			w.run(w.east, "backup-store attach %s --url %s --recovery-key %s --take-over", name, w.path(name), w.keyOf(name))
+		}
+	}
 }
 
 // uploadMissingImages follows the advice about images. These are so new that health calls their state unknown.

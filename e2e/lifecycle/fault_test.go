@@ -147,18 +147,24 @@ func (w *world) damageStandby() {
 	})
 }
 
-// fillPool fills the pool of a host, and then tries something that needs space. That may fail, but must lose nothing.
+// fillPool fills the pool of a host or the NAS, and then tries something that needs space. That may fail, but must lose nothing.
 func (w *world) fillPool() {
 	g := pick(w, w.guests)
 	r := g.region
 	host := pick(w, r.hosts)
 	space, err := json.Marshal(sim.Space{SizeBytes: api.GiB, UsedBytes: api.GiB})
 	check(err)
-	path := filepath.Join(host.DataDir(), "pools/local", sim.SpaceFile)
-	w.note("# the pool of %s in %s is full", host.Name, r.name)
+	dir := filepath.Join(host.DataDir(), "pools/local")
+	lines := []string{"vm migrate %s --copy-storage", "standby sync %s", "standby promote %s --yes"}
+	if len(w.disksIn(g, "nas")) > 0 && w.coin() {
+		dir = r.nasDir()
+		lines = []string{"vm migrate %s --copy-storage", "vm snapshot create %s " + w.newName("full")}
+	}
+	path := filepath.Join(dir, sim.SpaceFile)
+	w.note("# the pool %s in %s is full", strings.TrimPrefix(dir, r.Dir+"/"), r.name)
 	check(os.WriteFile(path, space, 0o600))
 	w.crash(r, host) // it measures its pools when it starts
-	line := pick(w, []string{"vm migrate %s --copy-storage", "standby sync %s", "standby promote %s --yes"})
+	line := pick(w, lines)
 	if w.allowed(r, line, g.name) {
 		w.try(r, line+" --timeout 3s", g.name)
 	}

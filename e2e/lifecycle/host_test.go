@@ -4,10 +4,46 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
 
-func (w *world) hostOf(g *guest) *harness.Node { return w.locate(g)[g.disks.names()[0]].host }
+// hostOf is the guest's home, or else the host that looks after its first disk.
+func (w *world) hostOf(g *guest) *harness.Node {
+	if home := w.homeOf(g); home != nil {
+		return home
+	}
+	return g.region.Node(g.region.replicaOf(g.vm().Disks[0].Volume).Node)
+}
+
+// homeOf is the host with the guest's local disks, or else the one that it is assigned to; nil: it is stopped, and has neither.
+func (w *world) homeOf(g *guest) *harness.Node {
+	for _, file := range w.locate(g) {
+		if file.host != nil {
+			return file.host
+		}
+	}
+	id := g.vm().ID
+	for _, i := range list[api.Instance](g.region, "instances") {
+		if i.Name == id && i.Owner != "" {
+			return g.region.Node(i.Owner)
+		}
+	}
+	return nil
+}
+
+// disksIn lists the guest's disks in those pools.
+func (w *world) disksIn(g *guest, pools ...string) []string {
+	files := w.locate(g)
+	return filter(g.disks.names(), func(disk string) bool { return slices.Contains(pools, files[disk].pool) })
+}
+
+func (w *world) hasSharedDisk(g *guest) bool { return len(w.disksIn(g, sharedPools...)) > 0 }
+
+func (w *world) hasLocalDisk(g *guest) bool { return len(w.disksIn(g, "local", "fast")) > 0 }
+
+// allLocal is the condition for a standby.
+func (w *world) allLocal(g *guest) bool { return !w.hasSharedDisk(g) }
 
 func movable(g *guest) bool { return len(g.region.hosts) > 1 }
 
@@ -39,7 +75,7 @@ func (w *world) empty(r *region, host *harness.Node) {
 	for _, g := range w.guests {
 		w.checkDisks(g)
 		standby := g.region == r && hasStandby(g) && g.standbyStatus().Node == host.Name
-		if w.hostOf(g) == host || standby && len(r.hosts) > 2 && !strings.Contains(result.Stdout+result.Stderr, g.name) {
+		if w.homeOf(g) == host || standby && len(r.hosts) > 2 && !strings.Contains(result.Stdout+result.Stderr, g.name) {
 			fail("a drain forgets data", "of vm %s: %v", g.name, result)
 		}
 	}

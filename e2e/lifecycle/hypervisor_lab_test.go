@@ -26,8 +26,12 @@ const labSteps = "layout:1 restore-deleted:5095 " + // a live restore with a sep
 	"write:1 add-nic:1 add-disk:1 add-disk:1 remove-nic:1 detach:1 write:2 restart:1 migrate-busy:1 snapshot:1 write:1 rollback:1 " +
 	"rollback-memory:1 export-import:1 backup:1 write:1 restore-replace:1 standby-add:1 standby-promote:1 power-cut:1 lose-host:1"
 
+// labPoolSteps follow a layout with a shared pool.
+const labPoolSteps = " write:1 add-disk:1 migrate-busy:1 snapshot:1 write:2 rollback:1 backup:1 write:1 restore-replace:1 move-volume:1 " +
+	"lose-host:1"
+
 var onLibvirt = platform{
-	start: startLibvirt, enlarge: mountSparse, target: "lifecycle-libvirt", stepsMax: 60,
+	start: startLibvirt, enlarge: mountSparse, target: "lifecycle-libvirt", stepsMax: 60, sharedPools: []string{"nas"},
 	omits: []string{"update", "full-pool", "san", "write-tpm", "lose-pool", "rewind-pool", "outlive-hosts"},
 }
 
@@ -50,6 +54,12 @@ func TestRealGuestsKeepTheirDataAndHardware(t *testing.T) {
 	if !onLibvirt.playRequested(t) {
 		onLibvirt.examine(t, "fixed", parseSteps(t, labSteps))
 	}
+}
+
+func TestRealDisksInSharedPoolsKeepTheirData(t *testing.T) {
+	lab.Require(t)
+	onLibvirt.examine(t, "shared", parseSteps(t, "layout:5"+labPoolSteps))
+	onLibvirt.examine(t, "mixed", parseSteps(t, "layout:9"+labPoolSteps))
 }
 
 func TestRealMovesKeepBackupsAndRoundsIncremental(t *testing.T) {

@@ -22,10 +22,13 @@ type platform struct {
 	target   string                         // of make
 	omits    []string                       // operations
 	stepsMax int                            // of a random scenario; 0: no limit
+
+	sharedPools []string
 }
 
 var simulated = platform{
 	start: func(*testing.T, []*harness.Node) hypervisor { return simulator{} }, enlarge: enlargeSimulated, target: "lifecycle",
+	sharedPools: sharedPools,
 }
 
 func enlargeSimulated(_ *testing.T, dir string) {

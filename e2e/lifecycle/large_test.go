@@ -93,19 +93,21 @@ func readRaw(path string) []byte {
 	defer func() { check(f.Close()) }()
 	info, err := f.Stat()
 	check(err)
-	return diskSize(info.Size()).gather(f, func(within plugins.Range) (ranges []plugins.Range) {
-		end := within.Offset + within.Length
-		for at := within.Offset; ; {
-			start, err := f.Seek(at, unix.SEEK_DATA)
-			if errors.Is(err, unix.ENXIO) || start >= end {
-				return ranges
-			}
-			check(err)
-			at, err = f.Seek(start, unix.SEEK_HOLE)
-			check(err)
-			ranges = append(ranges, plugins.Range{Offset: start, Length: min(at, end) - start})
+	return diskSize(info.Size()).gather(f, func(within plugins.Range) []plugins.Range { return allocatedIn(f, within) })
+}
+
+func allocatedIn(f *os.File, within plugins.Range) (ranges []plugins.Range) {
+	end := within.Offset + within.Length
+	for at := within.Offset; ; {
+		start, err := f.Seek(at, unix.SEEK_DATA)
+		if errors.Is(err, unix.ENXIO) || start >= end {
+			return ranges
 		}
-	})
+		check(err)
+		at, err = f.Seek(start, unix.SEEK_HOLE)
+		check(err)
+		ranges = append(ranges, plugins.Range{Offset: start, Length: min(at, end) - start})
+	}
 }
 
 func (w *world) discard() {
@@ -135,7 +137,7 @@ func (w *world) discardIn(g *guest, disk string, offset, length int) {
 	clear(g.disks[disk][offset:][:length])
 }
 
-// useLargeDisk takes the large disk through every operation on disks, while it has a backup and a standby.
+// useLargeDisk takes the large disk through every operation on disks, while it has a backup. With local disks, it also has a standby.
 func (w *world) useLargeDisk() {
 	g := pick(w, w.guests, w.atHome, unreplicated, movable, func(g *guest) bool { return g.disks[largeDisk] != nil })
 	if g == nil {
@@ -143,7 +145,9 @@ func (w *world) useLargeDisk() {
 	}
 	w.setPower(g, true)
 	w.backUpGuest(g)
-	w.setStandby(g, automatic)
+	if w.allLocal(g) {
+		w.setStandby(g, automatic)
+	}
 	for _, event := range w.largeDiskEvents(g) {
 		w.setPower(g, true)
 		w.writeToDisk(g, largeDisk, w.noise(len(g.disks[largeDisk])))
@@ -157,6 +161,10 @@ func (w *world) useLargeDisk() {
 func (w *world) largeDiskEvents(g *guest) []func() {
 	r := g.region
 	copyWholeDisks := func() {
+		if !hasStandby(g) {
+			w.only(g, w.migrate)()
+			return
+		}
 		w.checkStandby(g)
 		for _, third := range r.others(w.hostOf(g), r.Node(g.standbyStatus().Node)) {
 			if slices.Contains(r.hosts, third) {
@@ -179,7 +187,7 @@ func (w *world) largeDiskEvents(g *guest) []func() {
 		func() {
 			file := w.path(w.newName("export"))
 			w.run(r, "vm export %s --out %s", g.name, file)
-			w.checkCopy(g, "vm import "+file+" --new-macs --name")
+			w.checkCopy(g, "vm import "+file+" --new-macs --pool "+w.nextPool()+" --name")
 		},
 		func() {
 			b := w.backUpGuest(g)
@@ -191,7 +199,7 @@ func (w *world) largeDiskEvents(g *guest) []func() {
 		stopped(copyWholeDisks), stopped(w.only(g, w.migrateOntoStandby)),
 		func() {
 			w.backUpGuest(g)
-			w.checkStandby(g)
+			w.only(g, w.syncStandby)()
 			w.discardIn(g, largeDisk, clusterBytes, mib-2*clusterBytes)
 			w.checkDisks(g)
 			w.only(g, w.migrate)()

@@ -18,13 +18,50 @@ type layout struct {
 	zones   []string // of the hosts
 	witness bool
 	west    bool // there is a second region of the same kind
+	storage
 }
 
-var layouts = []layout{
+// storage is where the guests' disks are created, and where their backups are.
+type storage struct {
+	pools []string // new disks take turns; empty: "local"
+	share bool     // the stores are on a share that the user has mounted on every node; otherwise each is on a disk of one host
+}
+
+var sites = []layout{
 	{zones: []string{"", "", ""}, west: true},
 	{zones: []string{"cellar", "cellar", "attic"}},
 	{zones: []string{"", ""}, witness: true},
 	{zones: []string{""}},
+}
+
+var storages = []storage{
+	{},
+	{pools: []string{"nas"}, share: true},
+	{pools: []string{"local", "nas"}, share: true},
+	{share: true},
+}
+
+// layouts has every site with the first storage, then every site with the second, and so on.
+var layouts = func() (all []layout) {
+	for _, s := range storages {
+		for _, site := range sites {
+			site.storage = s
+			all = append(all, site)
+		}
+	}
+	return all
+}()
+
+// layoutOf gives consecutive seeds another site and another storage, and reaches every layout.
+func layoutOf(seed int) step { return step{layoutStep, uint64(seed * (len(sites) + 1) % len(layouts))} }
+
+// nextPool is the pool of a new disk.
+func (w *world) nextPool() string {
+	if len(w.storage.pools) == 0 {
+		return "local"
+	}
+	w.disksCreated++
+	return w.storage.pools[(w.disksCreated-1)%len(w.storage.pools)]
 }
 
 type region struct {
@@ -36,16 +73,16 @@ type region struct {
 	flags  map[*harness.Node]string // with which a node is set up
 }
 
-func (w *world) startRegion(name string, l layout) *region {
+// buildRegion returns hosts without a cluster. They trust the CA, and use the admin key, of the region with that name.
+func (w *world) buildRegion(name string, l layout) *region {
 	var addresses []string
 	for range l.zones {
 		addresses = append(addresses, harness.FreeAddress(w.t))
 	}
-	key := w.path(name + "-admin.key")
 	dir := harness.ShortDir(w.t)
 	w.platform.enlarge(w.t, dir)
 	c := harness.Own(w.t, dir, "DEBVISOR_ADDR="+strings.Join(addresses, ","), "DEBVISOR_CACERT="+w.path(name+"-ca.pem"),
-		"DEBVISOR_KEY_FILE="+key)
+		"DEBVISOR_KEY_FILE="+w.path(name+"-admin.key"))
 	r := &region{Cluster: c, name: name, flags: map[*harness.Node]string{}}
 	for i, zone := range l.zones {
 		r.hosts = append(r.hosts, r.addNode(addresses[i], "--zone="+zone))
@@ -58,13 +95,19 @@ func (w *world) startRegion(name string, l layout) *region {
 		config := fmt.Sprintf("data_dir = %q\nlisten = %q\nadvertise = %[2]q\n", n.DataDir(), n.Address)
 		check(os.WriteFile(n.ConfigFile(), []byte(config+r.agentConfig(n)), 0o600))
 	}
+	return r
+}
+
+func (w *world) startRegion(name string, l layout) *region {
+	r := w.buildRegion(name, l)
+	key := w.path(name + "-admin.key")
 	first := r.hosts[0]
 	w.run(r, "init %s --region %s --key-file %s --profile dir", r.flags[first], name, key)
 	ca, err := os.ReadFile(filepath.Join(first.DataDir(), "ca.pem"))
 	check(err)
 	w.save(name+"-ca.pem", string(ca))
-	c.ReadKey(key)
-	r.client = c.Client(time.Minute)
+	r.ReadKey(key)
+	r.client = r.Client(time.Minute)
 	boot(first)
 	w.join(r, r.Nodes[1:]...)
 	return r
@@ -130,6 +173,18 @@ func (r *region) wipe(nodes ...*harness.Node) {
 	for _, n := range nodes {
 		r.reinstall(n)
 		check(os.RemoveAll(n.DataDir()))
+	}
+}
+
+// wipeSystemDisk reinstalls a host that is off. The directory of its local pools is on another disk, and stays.
+func (r *region) wipeSystemDisk(n *harness.Node) {
+	r.reinstall(n)
+	entries, err := os.ReadDir(n.DataDir())
+	check(err)
+	for _, entry := range entries {
+		if entry.Name() != "pools" {
+			check(os.RemoveAll(filepath.Join(n.DataDir(), entry.Name())))
+		}
 	}
 }
 

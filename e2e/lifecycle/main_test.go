@@ -72,7 +72,7 @@ func (p platform) playSeeds(t *testing.T) {
 	played := map[string]int{}
 	total := 0
 	for began := time.Now(); time.Since(began) < *duration; seed++ {
-		steps := append([]step{{layoutStep, uint64(seed % len(layouts))}}, scenarios.Example(seed)...)
+		steps := append([]step{layoutOf(seed)}, scenarios.Example(seed)...)
 		if p.stepsMax > 0 {
 			steps = steps[:p.stepsMax]
 		}

@@ -13,9 +13,9 @@ import (
 // smallWriteBytes is what a backup reads at most after a write of one sector, which may touch two blocks of its store.
 const smallWriteBytes = 512 << 10
 
-// prepareStandbyMigration picks a guest, and gives it a backup and a current standby that it can migrate onto.
+// prepareStandbyMigration picks a guest with local disks, and gives it a backup and a current standby that it can migrate onto.
 func (w *world) prepareStandbyMigration(conditions ...func(*guest) bool) *guest {
-	g := pick(w, w.guests, append(conditions, movable, w.atHome)...)
+	g := pick(w, w.guests, append(conditions, movable, w.atHome, w.allLocal)...)
 	if g == nil {
 		return nil
 	}

@@ -48,8 +48,9 @@ type guest struct {
 	running    bool
 	gold       bool // it has the label that the policy selects
 	replicated bool
-	standby    standbySettings // that its file declares; zero: none
-	victim     *victim         // from a fault until its recovery
+	pools      map[string]string // that its file declares, by disk
+	standby    standbySettings   // that its file declares; zero: none
+	victim     *victim           // from a fault until its recovery
 	snapshots  []snapshot
 	history    []moment
 	descents   map[string]*descent // by disk
@@ -97,6 +98,14 @@ type point struct {
 	guests map[*guest]guest
 }
 
+// declarePool edits the guest's file.
+func (g *guest) declarePool(disk, pool string) {
+	if g.pools == nil {
+		g.pools = map[string]string{}
+	}
+	g.pools[disk] = pool
+}
+
 // hcl declares the guest. The disk "root" comes from an image, and "data" is a separate volume. The text changes only when
 // the administrator has changed something that it says.
 func (g *guest) hcl() string {
@@ -113,15 +122,19 @@ func (g *guest) hcl() string {
 	volumes := ""
 	for _, name := range g.disks.names() {
 		size := fmt.Sprintf("size = \"%dMiB\"", g.sizeOf(name)/mib)
-		switch name {
-		case "root":
-			text += fmt.Sprintf("  disk %q {\n    image = \"base\"\n    %s\n  }\n", name, size)
-		case "data":
+		if name == "data" {
 			text += fmt.Sprintf("  disk %q { volume = \"ledger\" }\n", name)
-			volumes = fmt.Sprintf("volume \"ledger\" {\n  pool = \"local\"\n  %s\n}\n", size)
-		default:
-			text += fmt.Sprintf("  disk %q { %s }\n", name, size)
+			volumes = fmt.Sprintf("volume \"ledger\" {\n  pool = %q\n  %s\n}\n", g.pools[name], size)
+			continue
 		}
+		text += fmt.Sprintf("  disk %q {\n    %s\n", name, size)
+		if name == "root" {
+			text += "    image = \"base\"\n"
+		}
+		if pool := g.pools[name]; pool != "" && pool != "local" {
+			text += fmt.Sprintf("    pool = %q\n", pool)
+		}
+		text += "  }\n"
 	}
 	return volumes + text + "}\n"
 }

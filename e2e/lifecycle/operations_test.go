@@ -90,6 +90,10 @@ var operations = map[string]operation{
 	"lose-cluster":    {run: (*world).loseCluster, weight: 1, slow: true},
 	"restore-cluster": {run: (*world).restoreCluster, weight: 2, slow: true},
 
+	"lose-system-disk":  {run: (*world).loseSystemDisks, weight: 2, slow: true},
+	"lose-host-in-task": {run: (*world).loseHostDuringWork, weight: 3, slow: true},
+	"rehearse":          {run: (*world).rehearse, weight: 1, slow: true},
+
 	"ruin":          {run: (*world).ruin, weight: 3, slow: true},
 	"write-tpm":     {run: (*world).writeTPM, weight: 2, slow: true},
 	"lose-pool":     {run: (*world).losePool, weight: 1, slow: true},

@@ -11,8 +11,7 @@ import (
 // sanDir is where the simulated hosts of a region keep their shared volume group.
 func sanDir(n *harness.Node) string { return filepath.Join(filepath.Dir(n.Dir), "san") }
 
-// liveOnSAN takes a new guest on a SAN pool through everyday events, in a random order. The other operations assume that a disk
-// belongs to one host, so the guest leaves the pool before they meet it.
+// liveOnSAN takes a new guest on a SAN pool through everyday events, in a random order. It then stays there for the other operations.
 func (w *world) liveOnSAN() {
 	r := w.east
 	g := w.createSharedGuest("san", "")
@@ -25,10 +24,11 @@ func (w *world) liveOnSAN() {
 	for _, s := range filter(list[api.Snapshot](r, "snapshots"), func(s api.Snapshot) bool { return s.VM == g.name }) {
 		w.confirm(r, "vm snapshot delete %s %s", g.name, s.OwnName())
 	}
-	for _, pool := range []string{"local", "san", "fast"} {
+	for _, pool := range []string{"local", "san"} {
 		w.run(r, "volume move %s --pool %s", g.vm().Disks[0].Volume, pool)
 		w.checkDisks(g)
 	}
+	w.keepIfRoom(g)
 }
 
 func (w *world) sanEvents(g *guest) []func() {

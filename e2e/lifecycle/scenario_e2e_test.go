@@ -22,6 +22,44 @@ func TestAGuestOnASANGoesThroughEverydayEvents(t *testing.T) {
 	simulated.examine(t, "fixed", parseSteps(t, "layout:2 san:1"))
 }
 
+func TestEverydayEventsMeetEachLayout(t *testing.T) {
+	t.Parallel()
+	const steps = " write:1 clone:1 migrate:1 add-disk:1 add-disk:2 grow:1 snapshot:1 rollback:1 move-volume:1 move-volume:2 backup:1 " +
+		"restore-replace:1 restore-deleted:1 drain:1 lose-host:1"
+	examineInParallel(t, map[string]string{"shared": "layout:5" + steps, "mixed": "layout:9" + steps})
+}
+
+func TestALocalPoolOutlivesTheSystemDiskOfItsHost(t *testing.T) {
+	t.Parallel()
+	examineInParallel(t, map[string]string{"restored-disk": "layout:3 lose-system-disk:3", "added-disk": "layout:3 lose-system-disk:1"})
+}
+
+func TestARehearsalWritesNothingToSharedStorage(t *testing.T) {
+	t.Parallel()
+	examineInParallel(t, map[string]string{"nas": "layout:7 rehearse:1", "san": "layout:3 san:1 rehearse:2"})
+}
+
+func TestTheWorkOfADeadNodeInASharedPoolEndsOrFails(t *testing.T) {
+	t.Parallel()
+	examineInParallel(t, map[string]string{
+		"restore":      "layout:5 lose-host-in-task:5",
+		"restore-copy": "layout:5 lose-host-in-task:1",
+		"clone":        "layout:5 lose-host-in-task:3",
+		"create":       "layout:5 lose-host-in-task:8",
+		"import":       "layout:5 lose-host-in-task:6",
+		"move":         "layout:9 lose-host-in-task:7",
+	})
+}
+
+func examineInParallel(t *testing.T, scenarios map[string]string) {
+	for name, steps := range scenarios {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			simulated.examine(t, "fixed", parseSteps(t, steps))
+		})
+	}
+}
+
 func TestDisksThatARecoveryPointLacksKeepTheirHardware(t *testing.T) {
 	t.Parallel()
 	const steps = "layout:0 replicate:1 add-nic:1 add-disk:1 sync:1 remove-nic:1 failover:1 add-nic:1 add-disk:1 forced-failover:1 " +

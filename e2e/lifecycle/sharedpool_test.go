@@ -11,8 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// The operations in this file bring their own guests. The others assume that a disk belongs to one host, so these guests leave the
-// shared pool at the end.
+// The operations in this file add a guest to a shared pool, so that they apply to every layout. They also hit the pool's other guests.
 
 const withTPM = "--firmware uefi --tpm"
 
@@ -28,15 +27,20 @@ func (r *region) storageOf(pool string) string {
 	return r.nasDir()
 }
 
-// createSharedPool creates the pool "nas" or "san", unless it exists.
+// createSharedPool creates the pool "nas" or "san", unless it exists. Each region has its own storage.
 func (w *world) createSharedPool(pool string) {
-	r := w.east
+	for _, r := range w.regions() {
+		w.createSharedPoolIn(r, pool)
+	}
+}
+
+func (w *world) createSharedPoolIn(r *region, pool string) {
 	switch {
 	case slices.ContainsFunc(list[api.Pool](r, "pools"), func(p api.Pool) bool { return p.Name == pool }):
 	case pool == "san":
 		w.run(r, "apply --yes -f %s", w.save("san.hcl", "pool \"san\" {\n  driver = \"san\"\n  san { volume_group = \"vms\" }\n}\n"))
 	default:
-		check(os.Mkdir(r.nasDir(), 0o700))
+		check(os.Mkdir(r.nasDir(), 0o755))
 		check(os.WriteFile(filepath.Join(r.nasDir(), ".debvisor-shared"), nil, 0o600))
 		w.run(r, "pool create nas --path %s --shared", r.nasDir())
 	}
@@ -53,63 +57,80 @@ func (w *world) createSharedGuest(pool, flags string) *guest {
 	return g
 }
 
-func (w *world) leaveSharedPool(g *guest) {
+// keepIfRoom deletes a guest that an operation has added, if there are too many.
+func (w *world) keepIfRoom(g *guest) {
 	w.check()
 	if len(w.guests) > guestsMax {
 		w.confirm(g.region, "vm delete %s", g.name)
 		w.guests = filter(w.guests, func(other *guest) bool { return other != g })
-	} else {
-		w.moveOffSharedPools(g)
-	}
-}
-
-func (w *world) moveOffSharedPools(g *guest) {
-	for _, disk := range g.vm().Disks {
-		if slices.Contains(sharedPools, get[api.Volume](g.region, "volumes/"+disk.Volume).Pool) {
-			w.run(g.region, "volume move %s --pool local", disk.Volume)
-		}
 	}
 }
 
 func (w *world) losePool() {
-	w.losePoolDuring(pick(w, sharedPools), pick(w, []func(*region, func()){w.duringPowerCut, duringWork}))
+	w.losePoolDuring(pick(w, w.platform.sharedPools), pick(w, []func(*region, func()){w.duringPowerCut, duringWork}))
 }
 
-// losePoolDuring lets the storage die while the hosts live. Its guest must come back from a backup, and the newest writes later.
+// losePoolDuring lets the storage die while the hosts live. Its guests must come back from backups, and their newest writes later.
 func (w *world) losePoolDuring(pool string, during func(*region, func())) {
 	r := w.east
-	g := w.createSharedGuest(pool, pick(w, []string{"", withTPM}))
-	w.writeTPMOf(g)
-	w.backUpGuest(g)
-	w.writeEverywhere(g)
-	newest := g.disks["root"]
-	tpm := g.tpm
-	former := w.locate(g)["root"]
+	added := w.createSharedGuest(pool, pick(w, []string{"", withTPM}))
+	w.writeTPMOf(added)
+	former := map[*guest]formerGuest{}
+	for _, g := range filter(w.guests, w.atHome) {
+		if lost := w.disksIn(g, pool); len(lost) > 0 {
+			w.setPower(g, true)
+			w.backUpGuest(g)
+			w.writeEverywhere(g)
+			former[g] = formerGuest{lost: lost, files: w.locate(g), disks: maps.Clone(g.disks), tpm: g.tpm}
+		}
+	}
+	hit := filter(w.guests, func(g *guest) bool { return former[g].lost != nil })
 	w.markVictimsBelow(r.storageOf(pool))
 
 	w.note("# the storage dies")
 	away := r.storageOf(pool) + "-away"
 	during(r, func() {
 		check(os.Rename(r.storageOf(pool), away))
-		putFileAt(r.storageOf(pool))
+		if pool == "san" {
+			putFileAt(r.storageOf(pool))
+		}
 	})
 	w.recoverVictims(r)
-	g.tpm = tpm
-	w.setPower(g, true)
-	w.checkDisks(g)
+	for _, g := range hit {
+		g.tpm = former[g].tpm
+		w.setPower(g, true)
+		w.checkDisks(g)
+	}
 	w.purgeTrash()
 
 	w.note("# the storage is repaired")
 	w.duringPowerCut(r, func() {
-		check(os.Remove(r.storageOf(pool)))
+		if pool == "san" {
+			check(os.Remove(r.storageOf(pool)))
+		}
 		check(os.Rename(away, r.storageOf(pool)))
 	})
-	w.awaitLeftBehind(g)
-	compare("a dead pool loses its disks", "the former disk of vm "+g.name, r.readVolume(former.path), newest)
-	w.leaveSharedPool(g)
+	w.finishForcedFailover()
+	for _, g := range filter(hit, w.atHome) {
+		for _, disk := range former[g].lost {
+			r.awaitLeftBehind(g.volumeOf(disk))
+			kept := r.readVolume(former[g].files[disk].path)
+			compare("a dead pool loses its disks", "the former disk "+disk+" of vm "+g.name, kept, former[g].disks[disk])
+			w.moveTo(g, disk, pool)
+		}
+	}
+	w.keepIfRoom(added)
 }
 
-// putFileAt makes a simulated pool unavailable. An agent may have created its directory again just before.
+// formerGuest is a guest just before its pool died.
+type formerGuest struct {
+	lost  []string // names of disks
+	files map[string]diskFile
+	disks disks
+	tpm   string
+}
+
+// putFileAt makes a simulated SAN unavailable. An agent may have created its directory again just before.
 func putFileAt(path string) {
 	eventually(func() {
 		check(os.RemoveAll(path))
@@ -127,18 +148,19 @@ func (w *world) duringPowerCut(r *region, event func()) {
 	r.awaitNodes()
 }
 
-func (w *world) awaitLeftBehind(g *guest) {
+// awaitLeftBehind waits for a report about the VM or the volume with that name.
+func (r *region) awaitLeftBehind(name string) {
 	names := func(c api.Condition) bool {
-		return c.State == api.ConditionFailing && c.Code == api.EventWritesLeftBehind && strings.Contains(c.Reason, g.name)
+		return c.State == api.ConditionFailing && c.Code == api.EventWritesLeftBehind && strings.Contains(c.Reason, name)
 	}
 	eventually(func() {
-		if !slices.ContainsFunc(g.region.conditions(), names) {
-			fail("writes are left behind unnoticed", "of vm %s: %v", g.name, g.region.Run("health"))
+		if !slices.ContainsFunc(r.conditions(), names) {
+			fail("writes are left behind unnoticed", "of %s: %v", name, r.Run("health"))
 		}
 	})
 }
 
-func (w *world) rewindPool() { w.rewindStorage(pick(w, sharedPools)) }
+func (w *world) rewindPool() { w.rewindStorage(pick(w, w.platform.sharedPools)) }
 
 // rewindStorage lets the storage return from its own older snapshot. The later backup must be reported, and survive pruning.
 func (w *world) rewindStorage(pool string) {
@@ -164,7 +186,7 @@ func (w *world) rewindStorage(pool string) {
 		check(os.Rename(snapshot, r.storageOf(pool)))
 	})
 	g.disks = saved
-	w.awaitLeftBehind(g)
+	r.awaitLeftBehind(g.name)
 	w.checkDisks(g)
 	w.writeEverywhere(g)
 	w.checkBackup(w.backUpGuest(g))
@@ -174,7 +196,7 @@ func (w *world) rewindStorage(pool string) {
 		w.setPower(g, false)
 		w.replace(later)
 	}
-	w.leaveSharedPool(g)
+	w.keepIfRoom(g)
 }
 
 // lateChange prepares a guest in a shared pool. Its result runs after the cluster backup, and returns the changed guest.
@@ -213,7 +235,7 @@ var lateChanges = map[string]lateChange{
 
 func (w *world) outliveHosts() {
 	if w.west == nil {
-		w.outliveHostsAfter(lateChanges[pick(w, slices.Sorted(maps.Keys(lateChanges)))], pick(w, sharedPools))
+		w.outliveHostsAfter(lateChanges[pick(w, slices.Sorted(maps.Keys(lateChanges)))], pick(w, w.platform.sharedPools))
 	}
 }
 
@@ -229,7 +251,7 @@ func (w *world) outliveHostsAfter(prepare lateChange, pool string) {
 	w.writeEverywhere(g)
 	w.rebuildCluster("vault")
 	w.confirm(r, "cluster confirm-restore")
-	w.run(r, "backup-store attach vault --url %s --recovery-key %s --take-over", w.path("vault"), w.keyFile)
+	w.attachStores()
 	w.followAdvice(r, func() {
 		if vm := g.vm(); !vm.On() { // the restored state may not know that it was started
 			w.run(r, "vm start %s --no-wait", g.name)
@@ -238,5 +260,5 @@ func (w *world) outliveHostsAfter(prepare lateChange, pool string) {
 	})
 	w.checkDisks(g)
 	w.finishRebuild()
-	w.leaveSharedPool(g)
+	w.keepIfRoom(g)
 }

@@ -19,7 +19,7 @@ type standbySettings struct{ rpo, wait, maxLoss string }
 var automatic = standbySettings{"24h", "0s", "120h"}
 
 func (w *world) addStandby() {
-	if g := pick(w, w.guests, movable, func(g *guest) bool { return !hasStandby(g) }); g != nil {
+	if g := pick(w, w.guests, movable, w.allLocal, func(g *guest) bool { return !hasStandby(g) }); g != nil {
 		w.addStandbyTo(g)
 	}
 }

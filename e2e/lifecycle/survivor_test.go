@@ -15,9 +15,10 @@ import (
 
 // victim is what a fault does to a guest. It comes from the bytes in pools and stores, and not from the product's inventory.
 type victim struct {
-	lost     []string // names of disks
-	replaced []string // disks that the recovery may change
-	volumes  []string // IDs of the volumes of the lost disks
+	lost     []string            // names of disks
+	replaced []string            // disks that the recovery may change
+	volumes  []string            // IDs of the volumes of the lost disks
+	spared   map[string]diskFile // the other disks
 	promoted *api.StandbyPromotion
 	copies   []survivor
 }
@@ -37,7 +38,7 @@ func (s survivor) exists() bool {
 
 // spreadCopies leaves copies of a guest in a random order of age, each with other bytes.
 func (w *world) spreadCopies(g *guest) {
-	if len(g.region.hosts) > 1 && !hasStandby(g) && w.coin() {
+	if len(g.region.hosts) > 1 && !hasStandby(g) && w.allLocal(g) && w.coin() {
 		w.addStandbyTo(g)
 	}
 	for _, choice := range w.random.Perm(4)[:3] {
@@ -61,10 +62,12 @@ func (w *world) spreadCopies(g *guest) {
 func (w *world) markVictim(g *guest, lost []string) {
 	g.remember()
 	vm := g.vm()
-	v := &victim{lost: lost, replaced: lost}
+	v := &victim{lost: lost, replaced: lost, spared: map[string]diskFile{}}
 	for name, file := range w.locate(g) {
 		if slices.Contains(lost, name) {
 			v.volumes = append(v.volumes, file.id)
+		} else {
+			v.spared[name] = file
 		}
 	}
 	if vm.Standby != nil {
@@ -145,17 +148,19 @@ func hopeless(g *guest) bool {
 
 // recoverVictims follows the advice until every guest with a surviving copy is back, and checks that it has the newest one.
 func (w *world) recoverVictims(r *region) {
-	w.followAdvice(r, func() {
-		for _, g := range w.guests {
-			if !hopeless(g) {
-				w.checkReplaced(g)
-			}
-		}
-	})
+	w.followAdvice(r, w.checkRecovered)
 	for _, g := range filter(w.guests, struck) {
 		if !hopeless(g) {
 			w.checkNewest(g)
 			w.forgetVictim(g)
+		}
+	}
+}
+
+func (w *world) checkRecovered() {
+	for _, g := range w.guests {
+		if !hopeless(g) {
+			w.checkReplaced(g)
 		}
 	}
 }
@@ -244,6 +249,7 @@ func (w *world) forgetVictim(g *guest) {
 func (w *world) giveUpVictims() {
 	for _, g := range filter(w.guests, struck) {
 		lost := g.victim.lost
+		spared := g.victim.spared
 		w.forgetVictim(g)
 		if !slices.ContainsFunc(lost, func(disk string) bool { return !strings.HasPrefix(disk, "x") }) {
 			w.setPower(g, false)
@@ -253,6 +259,10 @@ func (w *world) giveUpVictims() {
 			continue
 		}
 		w.confirm(g.region, "vm delete %s", g.name)
+		for name, file := range spared { // a separate volume stays without its guest, and the others go to the trash
+			compare("a recovery changes a healthy disk", "disk "+name+" of vm "+g.name, g.region.readVolume(file.path), g.disks[name])
+			delete(w.inventory, item{g.region.name, "volume", file.id})
+		}
 		w.guests = filter(w.guests, func(other *guest) bool { return other != g })
 		w.createGuest()
 	}

@@ -101,7 +101,8 @@ func (w *world) addGuest(g *guest) {
 func (g *guest) readLabel() { g.gold = g.vm().Labels["tier"] == "gold" }
 
 func (w *world) migrate() {
-	if g := pick(w, w.guests, movable); g != nil {
+	hasHome := func(g *guest) bool { return w.homeOf(g) != nil } // otherwise there is nothing to move
+	if g := pick(w, w.guests, movable, hasHome); g != nil {
 		w.prepareMigration(g)
 		w.run(g.region, "vm migrate %s --copy-storage", g.name)
 	}
@@ -146,10 +147,15 @@ func (w *world) addDisk() {
 func (w *world) addDiskTo(g *guest) {
 	name := w.newName("x") // sorts last, as the file lists it
 	g.disks[name] = make([]byte, mib)
+	pool := "local"
+	if !hasStandby(g) {
+		pool = w.nextPool()
+	}
+	g.declarePool(name, pool)
 	if declared(g) && w.coin() {
 		w.apply(g)
 	} else {
-		w.run(g.region, "vm disk attach %s %s --size 1MiB", g.name, name)
+		w.run(g.region, "vm disk attach %s %s --size 1MiB --pool %s", g.name, name, pool)
 	}
 }
 

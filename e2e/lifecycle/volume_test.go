@@ -2,6 +2,7 @@ package lifecycle_test
 
 import (
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -9,26 +10,38 @@ import (
 
 func (w *world) createGuest() {
 	g := &guest{name: w.newName("new"), region: w.east, running: true, disks: disks{"root": make([]byte, mib)}}
-	w.run(w.east, "vm create %s --memory 256MiB --disk 1MiB --network none %s", g.name, pick(w, []string{"", withTPM}))
+	firmware := pick(w, []string{"", withTPM})
+	w.run(w.east, "vm create %s --memory 256MiB --disk 1MiB --network none --pool %s %s", g.name, w.nextPool(), firmware)
 	w.addGuest(g)
 }
 
 func (w *world) moveVolume() { w.moveVolumeOf(pick(w, w.guests)) }
 
-// moveVolumeOf moves a disk whose pool no file declares.
+// moveVolumeOf moves any disk but the separate volume, whose block declares where it is. A disk block only says where it was created.
 func (w *world) moveVolumeOf(g *guest) {
 	w.moveVolumeNamed(g, pick(w, g.disks.names(), func(name string) bool { return name != "data" }))
 }
 
 func (w *world) moveVolumeNamed(g *guest, disk string) {
-	d := filter(g.vm().Disks, func(d api.Disk) bool { return d.Name == disk })[0]
+	present := w.locate(g)[disk].pool
 	pool := "fast"
-	if g.region.replicaOf(d.Volume).Pool == pool {
+	if present == pool {
 		pool = "local"
 	}
-	if w.allowed(g.region, "volume move %s --pool %s", d.Volume, pool) {
-		w.run(g.region, "volume move %s --pool %s", d.Volume, pool)
+	if present != "nas" && slices.Contains(w.storage.pools, "nas") && !hasStandby(g) && w.random.IntN(3) > 0 {
+		pool = "nas"
 	}
+	if w.allowed(g.region, "volume move %s --pool %s", g.volumeOf(disk), pool) {
+		w.moveTo(g, disk, pool)
+	}
+}
+
+func (w *world) moveTo(g *guest, disk, pool string) {
+	w.run(g.region, "volume move %s --pool %s", g.volumeOf(disk), pool)
+}
+
+func (g *guest) volumeOf(disk string) string {
+	return filter(g.vm().Disks, func(d api.Disk) bool { return d.Name == disk })[0].Volume
 }
 
 func (w *world) detachDisk() {
@@ -65,7 +78,10 @@ func (w *world) renameDisk() {
 
 // linkedClone checks that a clone keeps its bytes while its source is written to or replaced.
 func (w *world) linkedClone() {
-	source := pick(w, w.guests)
+	source := pick(w, w.guests, func(g *guest) bool { return len(w.disksIn(g, "san")) == 0 }) // its volumes share no data
+	if source == nil {
+		return
+	}
 	w.setPower(source, false)
 	clone := &guest{name: w.newName("linked"), region: source.region, disks: maps.Clone(source.disks), running: true}
 	clone.machine = source.machine
@@ -90,7 +106,7 @@ func (w *world) exportAndImport() {
 	source := pick(w, w.guests)
 	name := w.newName("imported")
 	w.run(source.region, "vm export %s --out %s", source.name, w.path(name))
-	w.run(w.east, "vm import %s --name %s --new-macs", w.path(name), name)
+	w.run(w.east, "vm import %s --name %s --new-macs --pool %s", w.path(name), name, w.nextPool())
 	w.addGuest(&guest{name: name, region: w.east, machine: source.machine, disks: maps.Clone(source.disks)})
 }
 
@@ -111,7 +127,11 @@ func (w *world) rescueFromTrash() {
 	name := w.newName("rescued")
 	w.run(g.region, "trash restore vm/%s --as %s", g.name, name)
 	if declared(g) {
-		w.apply(new(*g))
+		fresh := *g
+		if slices.Contains(slices.Collect(maps.Values(g.pools)), "nas") { // its disks had been moved for the standby
+			fresh.standby = standbySettings{}
+		}
+		w.apply(&fresh)
 		w.confirm(g.region, "vm delete %s --purge", g.name)
 	}
 	g.name = name

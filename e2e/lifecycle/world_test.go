@@ -31,6 +31,7 @@ type world struct {
 	model
 	t          *testing.T
 	platform   platform
+	storage    storage
 	dir        string
 	east, west *region // east has the stores and the policy; west may be nil
 	random     *rand.Rand
@@ -40,9 +41,11 @@ type world struct {
 	plans      string          // that the current step has shown
 	inventory  map[item]string // names of the objects with data after the previous step
 	restored   map[string]bool // BACKUP/DISK that checkProtected has compared
+
+	disksCreated int // for nextPool
 }
 
-// stores are the directory stores of the region east. Each is on a disk of one host.
+// stores are the directory stores of the region east. Each is served by one host.
 var stores = []string{"vault", "offsite"}
 
 func newWorld(t *testing.T, p platform) *world {
@@ -66,6 +69,7 @@ func (w *world) createStore(name string) {
 }
 
 func (w *world) setUp(l layout) {
+	w.storage = l.storage
 	w.east = w.startRegion("east", l)
 	if l.west {
 		w.west = w.startRegion("west", l)
@@ -79,6 +83,9 @@ func (w *world) setUp(l layout) {
 		w.run(r, "pool create fast")
 		r.awaitNodes()
 	}
+	if slices.Contains(l.pools, "nas") {
+		w.createSharedPool("nas")
+	}
 	for _, name := range stores {
 		w.createStore(name)
 	}
@@ -88,6 +95,9 @@ func (w *world) setUp(l layout) {
 	}
 	for _, g := range w.guests {
 		g.networks = []string{w.createNetwork()}
+		for _, disk := range g.disks.names() {
+			g.declarePool(disk, w.nextPool())
+		}
 		w.apply(g)
 	}
 	w.writeToDisk(w.guests[1], largeDisk, w.noise(mib))
@@ -104,9 +114,6 @@ func (w *world) perform(s step) bool {
 		return false
 	}
 	w.check()
-	for _, g := range w.guests { // a recovery can take a disk from the trash of a shared pool
-		w.moveOffSharedPools(g)
-	}
 	return true
 }
 
