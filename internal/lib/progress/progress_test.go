@@ -76,3 +76,19 @@ func TestReportsAreFewAndHaveARate(t *testing.T) {
 		}
 	})
 }
+
+func TestAHungCopyShowsNoRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var last progress.Report
+		ctx, stop := progress.Watch(t.Context(), time.Hour, func(r progress.Report) { last = r })
+		p := progress.Begin(ctx, "copying", api.TiB)
+		for range 600 {
+			p.Add(api.MiB)
+			<-time.After(time.Second)
+		}
+		<-time.After(15 * time.Second)
+		if err := stop(ctx.Err()); err != nil || last.BytesPerSecond != 0 {
+			t.Errorf("the last report is %q: %v", last, err)
+		}
+	})
+}

@@ -22,6 +22,7 @@ const (
 	reportIntervalMax = 30 * time.Second
 	reportShare       = 10 // the pause between two reports grows by a second for this many seconds of work
 	idleShownAfter    = time.Minute
+	rateShownFor      = 10 * time.Second // after the last progress
 )
 
 // ErrStalled is wrapped by the error of work that made no progress. That error has the code "unavailable".
@@ -185,13 +186,17 @@ type reporter struct {
 }
 
 func (r *reporter) next(idle time.Duration) (report Report, due bool) {
-	if time.Since(r.reportedAt) < min(time.Since(r.began)/reportShare, reportIntervalMax) {
+	staleRate := idle >= rateShownFor && r.last.BytesPerSecond > 0
+	if !staleRate && time.Since(r.reportedAt) < min(time.Since(r.began)/reportShare, reportIntervalMax) {
 		return report, false
 	}
 	p := r.watch.shown()
 	if p != nil {
 		report = p.report()
-		report.BytesPerSecond = r.rate(p, report.DoneBytes, idle)
+		report.BytesPerSecond = r.rate(p, report.DoneBytes)
+	}
+	if idle >= rateShownFor {
+		report.BytesPerSecond = 0
 	}
 	report.Idle = idle.Truncate(idleShownAfter)
 	report.Advanced, _ = r.watch.take(&r.watch.advanced)
@@ -203,16 +208,14 @@ func (r *reporter) next(idle time.Duration) (report Report, due bool) {
 }
 
 // rate measures between two changes of a phase's figures, which for a copy that counts in percent are minutes apart.
-func (r *reporter) rate(p *Phase, doneBytes int64, idle time.Duration) int64 {
+func (r *reporter) rate(p *Phase, doneBytes int64) int64 {
 	switch {
 	case p != r.phase:
 		r.movedAt = p.began
 	case doneBytes > r.last.DoneBytes:
 		doneBytes -= r.last.DoneBytes
-	case idle < idleShownAfter:
-		return r.last.BytesPerSecond
 	default:
-		return 0
+		return r.last.BytesPerSecond
 	}
 	elapsed := max(time.Since(r.movedAt), checkInterval)
 	r.movedAt = time.Now()
