@@ -266,6 +266,9 @@ func (a *Agent) capture(ctx context.Context, s *sight, r *reader, disks []plugin
 	if err := checkReleased(ctx, a, s.id, volumeIDs(s.view, s.vm)...); err != nil {
 		return err
 	}
+	if err := checkRedirects(ctx, a, s); err != nil {
+		return err
+	}
 	r.spec.DomainID, r.spec.Disks = s.id, disks
 	r.sanUse = sanpool.Prolong(ctx)
 	take := func() (err error) {

@@ -216,6 +216,9 @@ func (a *Agent) checkIdle(ctx context.Context, volume *api.Volume) error {
 			return api.Errorf(api.CodeUnavailable, "vm %s is on node %s", vm.Name, i.Owner)
 		}
 	}
+	if err := checkVolumeCurrent(ctx, a, volume); err != nil {
+		return err
+	}
 	users := a.records.users(volume.ID)
 	if len(users) == 0 {
 		return nil

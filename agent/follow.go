@@ -165,6 +165,11 @@ func (a *Agent) addReplica(name string) {
 		a.addWaiting() // for an image that another node has, or that was downloaded
 		a.addAllSpares(a.view())
 	}
+	if r := fsm.Replicas.Get(a.view(), name); r != nil && r.Redirect != nil {
+		for vm := range fsm.VMs.By(a.view(), "volume", r.Of) {
+			a.addInstance(vm.ID)
+		}
+	}
 	for _, id := range a.guests.waiting(ofID) {
 		a.queue.add(keyInstance + id)
 	}

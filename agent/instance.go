@@ -22,6 +22,7 @@ const (
 	driftPaused       = "state: desired running, but paused outside debvisor; resume it with: debvisor vm resume NAME"
 	reasonShutdown    = "shutdown" // as every hypervisor names a guest's own end
 	reasonUnknown     = "unknown"
+	reasonUser        = "user" // of a pause through libvirt, which the supervisor bypasses
 )
 
 // sight is one VM as it is at one look: the rows and the domain.
@@ -83,6 +84,7 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 		return verdict{} // Leave ends the guest, and nobody asks why it ended
 	}
 	s.guest = a.guests.of(id)
+	followRedirects(ctx, a, s)
 	switch {
 	case s.guest.unstarted && s.executing():
 		return verdict{err: relistAfterStart(ctx, a, s)}
@@ -115,6 +117,14 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 	}
 	if (s.frozen() || s.row.Guard != "") && !a.leased() {
 		return verdict{after: guardAgain} // whatever is done to its disks now could meet another owner
+	}
+	return workOnGuest(ctx, a, j, s, waiting)
+}
+
+// workOnGuest takes the next step for a VM whose disks are certain to be this node's. waiting is the reader at the job's start.
+func workOnGuest(ctx context.Context, a *Agent, j job, s *sight, waiting any) verdict {
+	if err := endRedirects(ctx, a, s); err != nil {
+		return verdict{err: err}
 	}
 	if o, do := a.nextOperation(s); o != nil {
 		return verdict{err: a.operate(ctx, j.key, o, do)}
@@ -491,6 +501,9 @@ func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 		r.Reason = reasonLocksLost
 	case reason != "":
 		r.Reason = reason
+	case s.frozen() && a.leased() && suspendedOutside(s):
+		r.Reason = reasonUser
+		r.Drift = append(r.Drift, driftPaused)
 	case s.frozen() && a.leased() && a.whyFrozen(s) == reasonFrozen: // every such guest starts paused
 		r.Reason = "waiting for the supervisor to let it run"
 	case s.frozen():

@@ -6,8 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -93,6 +95,9 @@ func (a *Agent) operate(ctx context.Context, key string, o *operation, do do) er
 	var watch sync.WaitGroup
 	watch.Go(func() { a.untilUnwanted(within, key, o, cancel) })
 	err := a.loadFirmware(within, o.sight)
+	if err == nil && o.sight != nil && o.task.Verb != api.TaskSnapshotDelete {
+		err = checkRedirects(within, a, o.sight)
+	}
 	if err == nil {
 		err = wakeGuest(within, a, o.sight) // QEMU cannot reliably pause, save or migrate a sleeping guest
 	}
@@ -187,10 +192,16 @@ func mayPass(err error) bool {
 
 // explain is the failure as the task shows it; what nobody should see is logged.
 func (a *Agent) explain(t *api.Task, err error) *api.Error {
-	if _, ok := errors.AsType[*api.Error](err); !ok {
-		a.log.Error("task failed", "task", t.Name, "verb", t.Verb, "error", err)
+	if known, ok := errors.AsType[*api.Error](err); ok {
+		return known.OnMissing(t.Kind, t.Object)
 	}
-	return api.AsError(err).OnMissing(t.Kind, t.Object)
+	a.log.Error("task failed", "task", t.Name, "verb", t.Verb, "error", err)
+	shown := api.AsError(err).Do("search for task %s in: debvisor node log %s", t.Name, a.config.Name)
+	if strings.Contains(strings.ToLower(err.Error()), syscall.ENOSPC.Error()) { // foreign text: qemu-img
+		shown = api.Errorf(api.CodeLimit, "a file system of node %s is full", a.config.Name).
+			Do("free space there, and retry; see: debvisor node info %s", a.config.Name)
+	}
+	return shown.OnMissing(t.Kind, t.Object)
 }
 
 // args reads the task's arguments; unknown ones are refused.

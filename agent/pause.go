@@ -187,3 +187,9 @@ func (a *Agent) pauseReason(s *sight) string {
 	}
 	return ""
 }
+
+// suspendedOutside tells virsh suspend from a paused start, which has the same reason: this guest has already been seen running.
+func suspendedOutside(s *sight) bool {
+	ran := s.row.State == api.InstanceRunning || slices.Contains(s.row.Drift, driftPaused)
+	return ran && s.domain.Reason == reasonUser && s.row.StartedAt.Equal(s.domain.StartedAt) && s.row.Migration == nil
+}

@@ -1,6 +1,7 @@
 package agent_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -136,4 +137,16 @@ func TestResumeEndsAPauseFromOutsideAndAnIOErrorKeepsAUsers(t *testing.T) {
 	h.untilTask("snapshot", api.TaskDone)
 	h.stillPaused(id, "an I/O error")
 	h.resumeWeb(id)
+}
+
+func TestAPauseOutsideDebvisorIsShownAsSuch(t *testing.T) {
+	t.Parallel()
+	withAndWithoutLease(t, func(t *testing.T, h *host, id string) {
+		h.resumeWeb(id)
+		h.play(id, h.hv.Pause)
+		h.until("the drift names the repair", func(*fsm.View) bool {
+			i := h.instance(id)
+			return len(i.Drift) == 1 && strings.Contains(i.Drift[0], "vm resume") && !strings.Contains(i.Reason, "supervisor")
+		})
+	})
 }

@@ -40,7 +40,7 @@ func (a *Agent) checkVolumes(ctx context.Context, pool string) error {
 			rows = append(rows, r)
 		}
 	}
-	if len(rows) == 0 {
+	if len(rows) == 0 && len(measuredVolumes(view, pool, a.config.Name)) == 0 {
 		return nil
 	}
 	if rows = a.changedVolumes(ctx, view, pool, rows, nil); len(rows) == 0 {
@@ -62,7 +62,8 @@ func (a *Agent) checkVolumes(ctx context.Context, pool string) error {
 }
 
 // changedVolumes lists the pool and returns the rows that disagree with it, calling report, unless nil,
-// for each. A pool that cannot be listed says nothing about its volumes; its status shows the error.
+// for each. The first listing, which has no report, also records the used space.
+// A pool that cannot be listed says nothing about its volumes; its status shows the error.
 func (a *Agent) changedVolumes(ctx context.Context, view *fsm.View, pool string, rows []*api.Replica,
 	report func(*api.Replica, fsm.ReplicaCheck),
 ) (changed []*api.Replica) {
@@ -80,6 +81,9 @@ func (a *Agent) changedVolumes(ctx context.Context, view *fsm.View, pool string,
 		if s.Kind == api.KindVolume {
 			found[s.ID] = s
 		}
+	}
+	if report == nil {
+		recordUsage(ctx, a, view, pool, found)
 	}
 	for _, r := range rows {
 		s, exists := found[r.OfID]

@@ -44,6 +44,8 @@ type record struct {
 
 	Leased bool `json:"leased,omitzero"` // the cluster may count on the lease to end the guest, even if an old replica does not say so
 
+	Redirects []api.Redirect `json:"redirects,omitzero"` // as last seen while the guest ran
+
 	Held bool `json:"held,omitzero"` // see holdGuarded
 
 	Paused bool `json:"paused,omitzero"` // the guest was paused for a user, or was about to be, and has not run since

@@ -207,6 +207,9 @@ func (a *Agent) mayStart(ctx context.Context, s *sight) error {
 	if err := a.settleGuard(ctx, s); err != nil {
 		return err
 	}
+	if err := awaitRedirects(ctx, a, s); err != nil {
+		return err
+	}
 	if why := a.diskRecords.Hold(s.id); why != "" {
 		return &waitingError{why}
 	}

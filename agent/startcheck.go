@@ -45,6 +45,9 @@ func checkNextStart(ctx context.Context, a *Agent, s sight) (guestSeed, *api.Err
 	if err := fsm.StartRefusal(s.view, s.vm); err != nil {
 		return guestSeed{}, err
 	}
+	if err := checkRedirects(ctx, a, &s); err != nil {
+		return guestSeed{}, api.AsError(err)
+	}
 	a.secrets.resume()
 	spec, _, err := a.resolve(ctx, &s)
 	startsHere := fsm.Misplaced(s.view, s.vm) == ""

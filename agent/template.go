@@ -50,6 +50,9 @@ func (a *Agent) makeTemplate(ctx context.Context, o *operation) error {
 	if err := checkReleased(ctx, a, vm.ID, volume.ID); err != nil {
 		return err
 	}
+	if err := checkVolumeCurrent(ctx, a, volume); err != nil {
+		return err
+	}
 	of := plugins.VolumeAt{ID: volume.ID}
 	if args.Snapshot != "" {
 		s := fsm.Snapshots.Get(o.view, api.Key(vm.Tenant, api.SnapshotName(vm.Name, args.Snapshot)))

@@ -95,6 +95,8 @@ const (
 	EventNodeUnmanaged       = "node_unmanaged"
 	EventPeerLeaseDegraded   = "peer_lease_degraded"
 	EventVMLocksLost         = "vm_locks_lost"
+	EventVMWritesRedirected  = "vm_writes_redirected"
+	EventVMDisksDrifted      = "vm_disks_drifted"
 	EventWatchdogMismatch    = "watchdog_mismatch"
 )
 
@@ -210,6 +212,8 @@ var conditionCodes = []ConditionCode{
 	{EventNodeUnmanaged, SeverityCritical, 0, 6, "", "A node's agent is away. Its VMs keep running, but cannot be managed."},
 	{EventPeerLeaseDegraded, SeverityWarning, 5 * time.Minute, 6, "", "Peer leases are on, but a node does not take full part in them."},
 	{EventVMLocksLost, SeverityCritical, 0, 6, "", "An NFS server has dropped the locks of a VM, which cannot use its disks any more."},
+	{EventVMWritesRedirected, SeverityCritical, 0, 6, "", "A VM has written to a file other than its volume, outside debvisor."},
+	{EventVMDisksDrifted, SeverityWarning, 5 * time.Minute, 6, "", "A disk of a VM was resized, attached or detached outside debvisor."},
 	{EventWatchdogMismatch, SeverityWarning, time.Minute, 6, "", "The watchdog of a host does not work as its configuration says."},
 }
 

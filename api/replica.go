@@ -24,7 +24,7 @@ type Replica struct {
 	State     string `json:"state"`
 	Reason    string `json:"reason,omitzero"`
 	SizeBytes int64  `json:"size_bytes,omitzero"` // virtual size
-	UsedBytes int64  `json:"used_bytes,omitzero"` // on disk
+	UsedBytes int64  `json:"used_bytes,omitzero"` // on disk; measured every five minutes
 	// source node of the migration that fills this copy; it is incomplete until the migration ends
 	From      string `json:"from,omitzero"`
 	FileBytes int64  `json:"file_bytes,omitzero"` // file size of an image
@@ -39,6 +39,9 @@ type Replica struct {
 	Salvage *Salvage `json:"salvage,omitzero" since:"3"` // it was restored from a damaged backup
 
 	RolledBackAt time.Time `json:"rolled_back_at,omitzero" since:"5"` // the last rollback that its shared pool has noted
+
+	Redirect   *Redirect `json:"redirect,omitzero" since:"6"`    // set while the newest writes to the volume are in another file
+	FoundBytes int64     `json:"found_bytes,omitzero" since:"6"` // virtual size of its file, if that differs from size_bytes
 }
 
 // ReplicaName is the name of the replica of an object on a node.

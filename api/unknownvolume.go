@@ -166,6 +166,9 @@ type AdoptDisksArgs struct {
 	KeepRestored bool   `json:"keep_restored,omitzero"` // keep the VM as the restored state has it; its newer volumes stay unknown
 
 	FormerHostsOff bool `json:"former_hosts_off,omitzero"` // for a VM of another cluster: all hosts of that cluster are off permanently
+
+	Disk          string `json:"disk,omitzero"`           // instead, merge the writes to this disk that were redirected outside debvisor
+	DiscardWrites bool   `json:"discard_writes,omitzero"` // with disk: give those writes up
 }
 
 // UnknownVolumeArgs is the body of a request to adopt or discard an unknown volume.

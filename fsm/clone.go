@@ -28,6 +28,8 @@ func settleClone(tx *Tx, v *api.Volume) *api.Error {
 		return api.Errorf(api.CodeConflict, "%s is in use by vm %s, which is not off", v.Source, vm.Name).
 			Do("name a snapshot of it, or stop the VM first: debvisor vm stop %s", vm.Name).At("source").
 			Naming(api.KindVM, keyOf(&vm.Meta))
+	} else if redirect := VolumeRedirect(tx, source); redirect != nil {
+		return RedirectRefusal(source, redirect).At("source")
 	}
 	made := madeReplica(tx, source)
 	if made == nil {

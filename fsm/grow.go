@@ -141,6 +141,9 @@ var SizeReplica = transition("replica.size", Replicas, func(tx *Tx, in ReplicaSi
 	r := *have
 	r.Reason = api.CleanText(in.Reason, api.TextLengthMax)
 	r.SizeBytes, r.UsedBytes = max(r.SizeBytes, in.SizeBytes), max(r.UsedBytes, in.UsedBytes)
+	if in.SizeBytes > 0 {
+		r.FoundBytes = 0
+	}
 	return Replicas.put(tx, r), nil
 }).forAgents()
 

@@ -196,6 +196,7 @@ func transitions() []erasable {
 		MakeImage, ImportImage, AdoptVM,
 		ReportFallback, BalanceInstance, BeginRevocation, EndRevocation, ReportWrites, ReportPeerLease, NoteAbsence, FailOverNode,
 		CorrectWatchdog, SetUpHA, HandOverReplicas, CheckSnapshot,
+		ReportRedirect, DecideRedirect, MeasureReplicas,
 		SubmitTask, DispatchTask, ReportTask, AdvanceTask, ReleaseTask, FinishTask, CancelTask, ExpireTask, TrimTasks,
 		ReportSnapshot, RestoreSnapshot, ForgetSnapshot, DueSnapshot, NoteGuestCall,
 		NoteAccess, RecordCheckpoint,

@@ -20,6 +20,9 @@ func MigrationObstacles(r Reader, vm *api.VM) []*api.Error {
 	if err := DisksInDoubt(r, vm); err != nil {
 		return []*api.Error{err}
 	}
+	if disk, stored := ResizedDisk(r, vm); stored != nil && len(LocalVolumes(r, vm)) > 0 {
+		return []*api.Error{vmConflict(vm, "its disk %s was resized outside debvisor", disk).Do("see: debvisor health vm/%s", vm.Name)}
+	}
 	if !Runnable(r, vm).On() {
 		if why := notAtRest(r, vm); why != nil {
 			return []*api.Error{why}

@@ -156,6 +156,9 @@ func SharedWriteRefusal(r Reader, pool *api.Pool) *api.Error {
 
 // DisksInDoubt refuses to copy or move disks that are outdated, or may be; nil: they are current.
 func DisksInDoubt(r Reader, vm *api.VM) *api.Error {
+	if err := DisksRedirected(r, vm); err != nil {
+		return err
+	}
 	if err := DisksOutdated(r, vm); err != nil || r.ClusterVersion() < VersionDiskRecords {
 		return err
 	}

@@ -107,6 +107,8 @@ func vmPromises() []promise {
 		haPromise(),
 		migratablePromise(),
 		lostLocksPromise(),
+		redirectedPromise(),
+		driftedPromise(),
 		{kind: authz.KindCluster, name: "here", code: api.EventFailoverDisabled, faults: []fault{disarmed("a new switch")}},
 		{kind: api.KindVM, name: "web", code: api.EventSnapshotOverdue,
 			setUp: func(w *world) {

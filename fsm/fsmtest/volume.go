@@ -12,6 +12,10 @@ func volumeMakers() map[string]func(*Generator) fsm.Entry {
 	return map[string]func(*Generator) fsm.Entry{
 		fsm.SizeReplica.Op(): (*Generator).sizeReplica,
 		fsm.MoveVolume.Op():  (*Generator).moveVolume,
+
+		fsm.ReportRedirect.Op():  (*Generator).reportRedirect,
+		fsm.DecideRedirect.Op():  (*Generator).decideRedirect,
+		fsm.MeasureReplicas.Op(): (*Generator).measureReplicas,
 	}
 }
 
@@ -100,4 +104,46 @@ func (g *Generator) passDisk(view *fsm.View) func(*Generator) fsm.Entry {
 		}
 		return e
 	}
+}
+
+// reportRedirect is mostly about a disk of a VM that has an owner.
+func (g *Generator) reportRedirect() fsm.Entry {
+	i, epoch := g.owned(func(*api.Instance) bool { return true })
+	in := fsm.RedirectReport{VM: i.Name, Gen: g.revision(i.Gen), Node: i.Owner, Epoch: epoch, Replica: g.uuid(1)}
+	for _, r := range list(fsm.Replicas, g.view) {
+		for vm := range fsm.VMs.By(g.view, "volume", r.Of) {
+			if vm.ID == i.Name {
+				in.Replica = r.Name
+				in.Revision = g.revision(r.Modified)
+			}
+		}
+	}
+	if r := fsm.Replicas.Get(g.view, in.Replica); r == nil || r.Redirect == nil || g.chance(4) {
+		in.Redirect = &api.Redirect{Node: i.Owner, File: g.text(), Overlay: g.chance(2)}
+	}
+	return fsm.ReportRedirect.Entry(in)
+}
+
+func (g *Generator) decideRedirect() fsm.Entry {
+	in := fsm.RedirectDecision{VM: "default/vm0", Disk: "root", Discard: g.chance(2)}
+	for _, vm := range list(fsm.VMs, g.view) {
+		for _, d := range vm.Disks {
+			redirected := fsm.VolumeRedirect(g.view, fsm.Volumes.Get(g.view, api.Key(vm.Tenant, d.Volume))) != nil
+			if redirected && !fsm.Instances.Get(g.view, vm.ID).Executing() {
+				in.VM = api.Key(vm.Tenant, vm.Name)
+				in.Disk = d.Name
+			}
+		}
+	}
+	return fsm.DecideRedirect.Entry(in)
+}
+
+func (g *Generator) measureReplicas() fsm.Entry {
+	name, epoch := g.liveNode()
+	in := fsm.Measurements{Node: name, Epoch: epoch}
+	for r := range fsm.Replicas.By(g.view, "node", name) {
+		in.Volumes = append(in.Volumes, fsm.Measurement{Replica: r.Name, Revision: g.revision(r.Modified),
+			UsedBytes: pick[int64](g, -1, api.MiB), FoundBytes: pick[int64](g, 0, 0, 0, 0, 0, api.TiB)})
+	}
+	return fsm.MeasureReplicas.Entry(in)
 }

@@ -270,7 +270,7 @@ func (h *Hypervisor) LastUsed(ctx context.Context, id string, one, other plugins
 	return used, err
 }
 
-// remark changes what the mark of an executing guest wants, in its definition
+// remark changes what the mark of a guest wants, in its definition
 // too: what was changed on purpose is no drift.
 func (h *Hypervisor) remark(ctx context.Context, c *conn, f *found, edit func(*wanted)) error {
 	m := *f.mark
@@ -283,9 +283,13 @@ func (h *Hypervisor) remark(ctx context.Context, c *conn, f *found, edit func(*w
 	if err != nil {
 		return err
 	}
+	impact := libvirt.DomainAffectConfig
+	if f.executing() {
+		impact |= libvirt.DomainAffectLive
+	}
 	return c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error {
 		return l.DomainSetMetadata(f.handle, int32(libvirt.DomainMetadataElement), libvirt.OptString{text}, libvirt.OptString{"debvisor"},
-			libvirt.OptString{markName().Space}, libvirt.DomainAffectLive|libvirt.DomainAffectConfig)
+			libvirt.OptString{markName().Space}, impact)
 	})
 }
 

@@ -80,7 +80,7 @@ func subscribe(ctx context.Context, c *conn) ([]<-chan notice, error) {
 		})}
 		for _, kind := range []libvirt.DomainEventID{
 			libvirt.DomainEventIDDeviceAdded, libvirt.DomainEventIDDeviceRemoved, libvirt.DomainEventIDBalloonChange,
-			libvirt.DomainEventIDMetadataChange, libvirt.DomainEventIDReboot, libvirt.DomainEventIDIoError,
+			libvirt.DomainEventIDMetadataChange, libvirt.DomainEventIDReboot, libvirt.DomainEventIDIoError, libvirt.DomainEventIDBlockJob2,
 		} {
 			events, err := l.SubscribeEvents(forever, kind, nil)
 			if err != nil {
@@ -133,6 +133,8 @@ func otherNotice(event any) notice {
 		return notice{id: idOf(e.Msg.Dom), change: "rebooted"}
 	case *libvirt.DomainEventCallbackIOErrorMsg:
 		return notice{id: idOf(e.Msg.Dom), change: "i/o error"}
+	case *libvirt.DomainEventBlockJob2Msg:
+		return notice{id: idOf(e.Dom), change: "block job"}
 	}
 	return notice{}
 }

@@ -204,7 +204,7 @@ func (d *domainXML) drift(m *mark, prefix string) []string {
 		case i < 0:
 			add("disks: %s is detached", disk.Dev)
 		case found.Disks[i] != disk:
-			add("disks: %s was replaced", disk.Dev)
+			add("disks: %s was replaced by %s", disk.Dev, found.Disks[i].Path)
 		}
 	}
 	for _, disk := range found.Disks {

@@ -1,10 +1,14 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/debvisor/debvisor/api"
 )
+
+// reasonUser is how libvirt names a pause that was asked for through it.
+const reasonUser = "user"
 
 // Crash makes an executing guest die by itself, as after a panic. A guest that
 // does not execute is CodeNotFound.
@@ -20,7 +24,12 @@ func (h *Hypervisor) PowerOff(id string) error {
 
 // Pause suspends an executing guest behind the agent's back.
 func (h *Hypervisor) Pause(id string) error {
-	return h.alter(id, "suspended", func(r *record) *record { return r.with(api.InstancePaused, "user") })
+	var stopped error
+	err := h.alter(id, "suspended", func(r *record) *record {
+		stopped = h.stopGuarded(r)
+		return r.with(api.InstancePaused, reasonUser)
+	})
+	return errors.Join(err, stopped)
 }
 
 // Resume ends what Pause did.

@@ -77,6 +77,9 @@ func (h *Hypervisor) asIs(r *record) *record {
 	if string(state) == guestSleeps {
 		return r.with(api.InstancePaused, plugins.ReasonSleeping)
 	}
+	if r.Reason == reasonUser {
+		return r
+	}
 	return r.with(api.InstancePaused, "frozen")
 }
 

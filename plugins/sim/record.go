@@ -45,6 +45,8 @@ type record struct {
 	MachineType string `json:",omitempty"` // that the guest was started with; empty: unknown
 
 	LocksLost bool `json:",omitempty"` // see LoseLocks
+
+	Redirect *api.Redirect `json:",omitempty"` // see Hypervisor.Redirect
 }
 
 func (r *record) executing() bool {
@@ -65,6 +67,9 @@ func (r *record) with(state, reason string) *record {
 func (r *record) ended(state, reason string) *record {
 	out := r.with(state, reason)
 	out.LocksLost = false
+	if r.Redirect != nil && !r.Redirect.Overlay {
+		out.Redirect = nil
+	}
 	out.Memory, out.FrozenUntil, out.AsAdopted, out.Still = "", time.Time{}, false, false
 	out.StartedAt, out.Drift, out.Copies, out.Pending, out.Held, out.Retry = time.Time{}, nil, nil, nil, nil, false
 	return out
@@ -79,7 +84,7 @@ func (r *record) domain(bootTime time.Duration) plugins.Domain {
 	d := plugins.Domain{
 		ID: r.Spec.ID, Name: r.Spec.Name, Gen: r.Spec.Gen, SpecRevision: r.Spec.SpecRevision,
 		State: r.State, Reason: r.Reason, StartedAt: r.StartedAt, Acceleration: cmp.Or(r.Spec.Hypervisor, "none"),
-		Drift: slices.Clone(r.Drift), Pending: slices.Clone(r.Pending), Unsettled: r.Retry, Holding: len(r.Held) > 0, AsAdopted: r.AsAdopted,
+		Drift: r.drift(), Pending: slices.Clone(r.Pending), Unsettled: r.Retry, Holding: len(r.Held) > 0, AsAdopted: r.AsAdopted,
 		Guarded: r.Spec.Guarded, Stores: r.stores(),
 	}
 	if r.executing() {

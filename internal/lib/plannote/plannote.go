@@ -25,6 +25,7 @@ const (
 	PermissionDenied = "permission_denied"
 	Standby          = "standby"
 	Unmovable        = "unmovable"
+	WritesLost       = "writes_lost"
 )
 
 // Info returns a note that only the plan shows.

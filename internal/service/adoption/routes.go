@@ -34,7 +34,7 @@ func routes() []service.Route {
 	return []service.Route{
 		service.Handle(confirm, confirmRestore),
 		service.Handle(route("/v1/vms/{name}/adopt-disks", authz.Update, api.KindVM, api.AdoptDisksArgs{},
-			"Give a VM the disks that it had before the cluster was restored"), adoptDisks),
+			"Give a VM the disks that it had before the cluster was restored, or the redirected writes of a disk"), adoptDisks),
 		service.Handle(route("/v1/unknown-volumes/{name}/adopt", authz.Create, api.KindVolume, api.UnknownVolumeArgs{},
 			"Adopt a volume that a node has found in a pool"), changeVolume(fsm.AdoptVolume.Entry)),
 		service.Handle(route("/v1/unknown-volumes/{name}/discard", authz.Delete, api.KindVolume, api.UnknownVolumeArgs{},
@@ -45,7 +45,7 @@ func routes() []service.Route {
 // begin checks the caller and the cluster version, and decodes the body unless it is nil.
 func begin(r service.Request, body any) (*fsm.View, error) {
 	if !r.ClusterAdmin() {
-		return nil, api.Errorf(api.CodeForbidden, "only a cluster admin may decide about the disks of a restored cluster").
+		return nil, api.Errorf(api.CodeForbidden, "only a cluster admin may adopt or discard data that a node has found").
 			Do("use a key with the role admin in all tenants")
 	}
 	if body != nil {
@@ -70,6 +70,13 @@ func adoptDisks(r service.Request, in *vmInput) error {
 	view, err := begin(r, &args)
 	if err != nil {
 		return err
+	}
+	if args.Disk != "" || args.DiscardWrites {
+		decision := fsm.RedirectDecision{VM: api.Key(r.Tenant(), in.Name), Disk: args.Disk, Discard: args.DiscardWrites}
+		if args != (api.AdoptDisksArgs{Disk: args.Disk, DiscardWrites: args.DiscardWrites}) || args.Disk == "" {
+			return api.Invalid("disk", "is required for redirected writes, and combines only with discard_writes")
+		}
+		return change(r, in.WriteOptions, fsm.DecideRedirect.Entry(decision))
 	}
 	record := findRecord(view, r.Tenant(), in.Name)
 	vm := fsm.VMs.Get(view, api.Key(r.Tenant(), in.Name))

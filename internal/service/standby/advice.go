@@ -38,6 +38,7 @@ func advise(r *service.Report, c *service.Condition, vm *api.VM, s *api.LocalSta
 // adviseReplication advises a sync only if it can succeed. A sync replaces a standby whose node is down, with the snapshots in it.
 func adviseReplication(r *service.Report, c *service.Condition, vm *api.VM, s *api.LocalStandby, status *api.StandbyStatus) {
 	homeless := s.Node == "" || s.Node == status.From || fsm.Nodes.Get(r.View, status.Node) == nil
+	_, resized := fsm.ResizedDisk(r.View, vm)
 	switch {
 	case r.Down(status.Node) && (len(s.Snapshots) > 0 || !hasSpareNode(r, vm, status)):
 		c.Manually("Bring node %s back.", status.Node)
@@ -47,6 +48,8 @@ func adviseReplication(r *service.Report, c *service.Condition, vm *api.VM, s *a
 		c.Repair(cmdline.ScrubStore(s.Held.Store))
 	case s.Unfit != "" && !r.Down(status.Node):
 		c.Manually("Make room for the VM on node %s, or provide another node that can run it.", status.Node)
+	case fsm.DisksRedirected(r.View, vm) != nil || resized != nil:
+		c.Manually("Repair the disk that was changed outside debvisor. The standby then catches up.").See("health vm/%s", vm.Name)
 	case s.Error != "" && !r.Down(status.Node):
 		c.Manually("Fix the cause of the error, e.g. free space on the standby's node.").Repair(cmdline.SyncStandby(vm.Name))
 	default:

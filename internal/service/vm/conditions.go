@@ -27,6 +27,7 @@ func judgeVMs(r *service.Report) {
 		if i == nil {
 			continue
 		}
+		judgeDisks(r, vm, i)
 		if vm.On() {
 			judgeRunning(r, vm, i)
 			judgeLocks(r, vm, i)
@@ -75,6 +76,10 @@ func judgeRunning(r *service.Report, vm *api.VM, i *api.Instance) {
 		}
 		adviseStart(r, c, vm, i)
 		copies.Advise(r, c, vm)
+		if disk, redirect := redirectedDisk(r.View, vm); redirect != nil && i.Owner != "" && !i.Executing() && fsm.DisksIntact(r.View, vm) {
+			adviseRedirect(c, vm, i, disk, redirect)
+			c.Superseded = true
+		}
 	}
 }
 

@@ -16,6 +16,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 	noteGuests(plan)
 	noteGenerations(plan)
 	noteRollbacks(plan)
+	noteRedirects(plan)
 	hideKeptHardware(plan)
 	noteCPUs(plan)
 	noteMissingPools(plan)

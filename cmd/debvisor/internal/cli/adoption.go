@@ -2,12 +2,14 @@ package cli
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // adoptionChange is a change that shows the notes of its plan, and asks before it is applied.
@@ -29,6 +31,7 @@ func (ch *adoptionChange) run(a *app, givesUp bool, done string, send func(...cl
 			return err
 		}
 		a.reportPlan(&plan)
+		givesUp = givesUp || slices.ContainsFunc(plannote.Of(&plan), func(n api.Note) bool { return n.Code == plannote.WritesLost })
 	}
 	if !ch.plan && !ch.yes {
 		confirmed, err := a.confirm("continue?", !givesUp)
@@ -53,7 +56,7 @@ func (ch *adoptionChange) run(a *app, givesUp bool, done string, send func(...cl
 func adoptDisksCommand(a *app) *cobra.Command {
 	var ch adoptionChange
 	var in api.AdoptDisksArgs
-	cmd := &cobra.Command{Use: "adopt-disks NAME", Short: "Give a VM its newer disks after a cluster restore",
+	cmd := &cobra.Command{Use: "adopt-disks NAME", Short: "Give a VM its newer disks after a cluster restore or virsh",
 		Long: `After "cluster restore" or "recover", a VM that last had other disks waits.
 This command gives it those disks, and keeps the outdated ones as volumes. It
 also brings back a VM that was created, or taken from the trash, after the
@@ -61,13 +64,21 @@ backup. It deletes no data. NAME may also be the VM's ID.
 
 A VM whose disks are in a shared pool is found there, also if all hosts were
 lost. If a VM only waits for a backup with its UEFI variables and TPM state,
---keep-restored starts it with the newest ones that can be read.`,
-		Example: "  debvisor vm adopt-disks db --plan\n  debvisor vm adopt-disks db\n  debvisor vm adopt-disks db --keep-restored --yes",
-		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
+--keep-restored starts it with the newest ones that can be read.
+
+If virsh has redirected the writes of a disk to another file, e.g. by an
+external snapshot, --disk merges that file into the volume of the stopped VM.
+The merge runs in the background, and a start waits for it.`,
+		Example: "  debvisor vm adopt-disks db --plan\n  debvisor vm adopt-disks db\n  debvisor vm adopt-disks db --keep-restored --yes\n" +
+			"  debvisor vm adopt-disks db --disk root",
+		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			done := "the disks of vm " + args[0] + " are adopted"
 			if in.KeepRestored {
 				done = "vm " + args[0] + " stays as the restored cluster has it"
+			}
+			if in.Disk != "" {
+				done = "the node of vm " + args[0] + " now repairs disk " + in.Disk + "; see: debvisor health vm/" + args[0]
 			}
 			return ch.run(a, in.KeepRestored, done, func(o ...client.Option) (*api.Applied, error) {
 				return c.AdoptDisks(ctx, a.tenantName(), args[0], in, o...)
@@ -75,6 +86,8 @@ lost. If a VM only waits for a backup with its UEFI variables and TPM state,
 		})}
 	ch.addFlags(cmd)
 	cmd.Flags().StringVar(&in.Name, "as", "", "bring the VM back under this name (default: its former name)")
+	cmd.Flags().StringVar(&in.Disk, "disk", "", "merge the redirected writes of this disk into its volume")
+	cmd.Flags().BoolVar(&in.DiscardWrites, "discard-writes", false, "give up the redirected writes of --disk instead of merging them")
 	cmd.Flags().BoolVar(&in.FormerHostsOff, "former-hosts-off", false,
 		"confirm that all hosts of the VM's former cluster are off permanently")
 	cmd.Flags().BoolVar(&in.KeepRestored, "keep-restored", false, "keep the disks of the restored cluster, and decline the newer ones")

@@ -59,6 +59,8 @@ var builtins = []struct{ rule, command, advice string }{
 	{"peer-lease-degraded", "health node/NAME", "Start or replace the node's supervisor, or open its UDP port, as the condition says."},
 	{"watchdog-mismatch", "health node/NAME", "Make the node's watchdog usable if the condition says so. Then repeat the setup of HA."},
 	{"vm-locks-lost", "health vm/NAME", "Force a restart of the VM. Resuming it does not help, and its guest cannot shut down."},
+	{"vm-writes-redirected", "health vm/NAME", "Merge the file that the condition names into the volume. Do not delete it before that."},
+	{"vm-disks-drifted", "health vm/NAME", "Record the disk's new size, or undo the change that was made with virsh."},
 	{"vms-failed-over", "health node/NAME", "Check the restarted guests, and recover the VMs that are down. Repair or remove the node."},
 	{"compliance-violated", "compliance findings", "Change the VMs that violate the rule, or exempt them."},
 	{"bmc-failed", "bmc show NAME", "Check the address and the password of the BMC."},

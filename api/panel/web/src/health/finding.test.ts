@@ -53,6 +53,7 @@ it('keeps the tenant of advice, and opens no dialog that would drop a flag', () 
   expect(remedyOf({ words: ['vm', 'recover', '--lost'] })).toBeUndefined()
   expect(remedyOf({ words: ['vm', 'adopt-disks', 'db', '--keep-restored'] })?.run).toBeDefined()
   expect(remedyOf({ words: ['vm', 'adopt-disks', 'db', '--as', 'NAME'] })).toBeUndefined()
+  expect(remedyOf({ words: ['vm', 'adopt-disks', 'db', '--disk', 'root'] })?.run).toBeDefined()
   expect(remedyOf(undefined)).toBeUndefined()
 })
 

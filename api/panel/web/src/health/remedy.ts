@@ -33,6 +33,8 @@ const remedies: Record<string, (target: Target) => Remedy | false | ''> = {
     exactly(vm, { label: t.recover, run: async () => (await copies()).recoverNewest(vm.tenant, vm.name) }) ||
     (vm.name && { label: t.copies, href: `/vms/${vm.tenant}/${vm.name}/copies` }),
   'vm adopt-disks': ({ name, tenant, flags }) =>
+    (flags.length === 2 &&
+      flags[0] === '--disk' && { label: t.merge, run: async () => (await copies()).mergeWrites(tenant, name, flags[1] ?? '') }) ||
     exactly(
       { name, tenant, flags: flags.filter((flag) => flag !== '--keep-restored') },
       { label: t.adopt, run: async () => (await copies()).adoptDisks(tenant, name, flags.length > 0) },

@@ -159,6 +159,21 @@ export function adoptDisks(tenant: string, vm: string, keepRestored = false): vo
   })
 }
 
+/** mergeWrites merges or discards the writes to a disk that virsh has redirected to another file. */
+export function mergeWrites(tenant: string, vm: string, disk: string): void {
+  const path = `/v1/vms/${vm}/adopt-disks`
+  const options = (chosen: Chosen) => flagsOf({ 'discard-writes': chosen.discard_writes })
+  act({
+    title: t.mergeTitle(vm, disk),
+    verb: t.merge,
+    done: t.mergeDone,
+    danger: true,
+    choices: [{ name: 'discard_writes', label: t.discardWrites, hint: t.discardWritesHint }],
+    steps: [{ name: vm, change: (chosen) => ({ method: 'POST', path, query: { tenant }, body: { ...chosen, disk } }) }],
+    command: (_, chosen) => ['vm', 'adopt-disks', vm, '--disk', disk, ...options(chosen), ...tenantFlag(tenant)],
+  })
+}
+
 /** settleUnknown adopts or discards a volume that the cluster does not know. */
 export function settleUnknown(copy: Copy, verb: 'adopt' | 'discard'): void {
   const id = nameOf(copy)

@@ -80,6 +80,8 @@ export default {
   secret_hook_failed: ['Secret hook', 'Secret hook failed'],
   secret_unavailable: ['Secrets', 'Secret unavailable'],
   service_panicked: ['Services', 'Internal error in a service'],
+  vm_writes_redirected: ['Disk writes', 'Disk writes redirected'],
+  vm_disks_drifted: ['Disk configuration', 'Disks changed outside debvisor'],
   vm_locks_lost: ['Disk locks', 'Disk locks lost'],
   vm_not_migratable: ['Live migration', 'Cannot migrate live'],
   snapshot_overdue: ['Scheduled snapshots', 'Snapshot overdue'],

@@ -34,6 +34,7 @@ export default {
     ransomware: 'Recover from ransomware',
     copies: 'Choose a copy',
     adopt: 'Adopt current disks',
+    merge: 'Merge or discard writes',
     unowned: 'Review unowned data',
     failOver: 'Fail node over',
     confirmOff: 'Confirm node is powered off',

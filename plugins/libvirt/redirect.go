@@ -1,0 +1,184 @@
+package libvirt
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/digitalocean/go-libvirt"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/diskio"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+var _ plugins.Redirects = (*Hypervisor)(nil)
+
+// Redirects implements plugins.Redirects. An external snapshot and a pivot also change the persistent definition, so they outlast
+// the guest and a reboot. A hot-plugged replacement does not.
+func (h *Hypervisor) Redirects(ctx context.Context, id string) ([]api.Redirect, bool, error) {
+	if err := plugins.CheckID(id); err != nil {
+		return nil, false, err
+	}
+	c, err := h.connect(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	f, err := h.look(ctx, c, id)
+	if err != nil || f == nil {
+		return nil, false, ignoreForeign(err)
+	}
+	found := f.redirects()
+	for i, r := range found {
+		found[i].Overlay = isOverlay(ctx, r)
+	}
+	return found, f.executing(), nil
+}
+
+// redirects compares paths, because the drives of a definition may have other names than those of the running guest.
+func (f *found) redirects() (out []api.Redirect) {
+	if f == nil {
+		return nil
+	}
+	for _, want := range f.mark.Wanted.Disks {
+		if f.xml.uses(plugins.Source{Path: want.Path}) {
+			continue
+		}
+		r := api.Redirect{Domain: f.xml.Name, Target: want.Dev, Source: want.Path}
+		for _, x := range f.xml.Devices.Disks {
+			if x.Target.Dev == want.Dev && x.Source != nil && x.Driver != nil && x.ReadOnly == nil {
+				r.File = cmp.Or(x.path(), x.volume(), x.Source.Name)
+				r.Format = x.Driver.Type
+			}
+		}
+		out = append(out, r)
+	}
+	return out
+}
+
+// isOverlay is false for a file that cannot be read.
+func isOverlay(ctx context.Context, r api.Redirect) bool {
+	if r.Format != api.FormatQCOW2 || !filepath.IsAbs(r.File) {
+		return false
+	}
+	var chain []struct {
+		Backing string `json:"full-backing-filename"`
+	}
+	raw, err := images{}.run(ctx, "info", "--output=json", "--force-share", "--backing-chain", "-f", r.Format, r.File)
+	if err != nil || json.Unmarshal(raw, &chain) != nil {
+		return false
+	}
+	for _, image := range chain {
+		if image.Backing == r.Source {
+			return true
+		}
+	}
+	return false
+}
+
+// writtenAt is zero for anything but a regular file.
+func writtenAt(path string) time.Time {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() {
+		return time.Time{}
+	}
+	return info.ModTime()
+}
+
+// FindOverlay implements plugins.Redirects. By default, libvirt names an overlay like the disk, with another extension.
+func (h *Hypervisor) FindOverlay(ctx context.Context, disk plugins.Source) (newest *api.Redirect, _ error) {
+	if !disk.File() {
+		return nil, nil
+	}
+	dir, name := filepath.Split(disk.Path)
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	prefix := strings.TrimSuffix(name, filepath.Ext(name)) + "."
+	after := disk.Path
+	for _, entry := range entries {
+		r := api.Redirect{Source: disk.Path, File: dir + entry.Name(), Format: api.FormatQCOW2, Overlay: true}
+		if strings.HasPrefix(entry.Name(), prefix) && writtenAt(r.File).After(writtenAt(after)) && isOverlay(ctx, r) {
+			newest = &r
+			after = r.File
+		}
+	}
+	return newest, ctx.Err()
+}
+
+// EndRedirect implements plugins.Redirects.
+func (h *Hypervisor) EndRedirect(ctx context.Context, id string, disk plugins.DiskSpec, r api.Redirect) error {
+	return h.onDisks(ctx, id, []plugins.DiskSpec{disk}, func(held context.Context, g *guestDisks) error {
+		if g.executing() {
+			return api.Errorf(api.CodeConflict, "the VM is running")
+		}
+		if r.Decision == api.RedirectMerge {
+			if err := mergeRedirect(ctx, g, disk, r); err != nil {
+				return err
+			}
+		}
+		if disk.Source.File() { // for FindOverlay
+			if err := os.Chtimes(disk.Source.Path, time.Time{}, time.Now()); err != nil {
+				return err
+			}
+		}
+		if g.f == nil {
+			return nil
+		}
+		return h.forgetRedirect(held, g.f, r)
+	})
+}
+
+// mergeRedirect does not change the file, so it can be repeated. The modification times cannot tell a finished blockcommit from an
+// interrupted one, so they count only if no definition names the file.
+func mergeRedirect(ctx context.Context, g *guestDisks, disk plugins.DiskSpec, r api.Redirect) error {
+	if _, err := os.Stat(r.File); err != nil || !filepath.IsAbs(r.File) {
+		return fmt.Errorf("this node cannot read %s; copy it from node %s to the same path", r.File, r.Node)
+	}
+	defined := slices.ContainsFunc(g.f.redirects(), func(d api.Redirect) bool { return d.File == r.File })
+	if at := writtenAt(r.File); !defined && !at.IsZero() && writtenAt(disk.Source.Path).After(at) {
+		return fmt.Errorf("the volume was written after %s, so a merge could undo newer writes; if that file has the data "+
+			"that you want, e.g. after an interrupted merge, run touch on it and merge again", r.File)
+	}
+	if err := g.dropFromAll(ctx, []plugins.DiskSpec{disk}, anyMark); err != nil { // the next backup reads everything
+		return err
+	}
+	r.Source = disk.Source.Path
+	args := []string{"convert", "-n", "-t", "writeback", "-f", r.Format, "--target-image-opts", r.File, diskio.SequentialOptions(disk.Source)}
+	if isOverlay(ctx, r) { // without -b, only the top of the chain would be committed
+		args = []string{"commit", "-q", "-t", "writeback", "-f", r.Format, "-b", r.Source, r.File}
+	}
+	_, err := images{}.run(ctx, args...)
+	return err
+}
+
+// forgetRedirect drops the disk from the mark of a stopped domain, whose next start replaces the definition. It also drops the
+// metadata of libvirt's snapshots, with which libvirt would refuse a migration.
+func (h *Hypervisor) forgetRedirect(ctx context.Context, f *found, r api.Redirect) error {
+	c, err := h.connect(ctx)
+	if err != nil {
+		return err
+	}
+	err = c.call(ctx, func(l *libvirt.Libvirt) error {
+		snapshots, _, _ := l.DomainListAllSnapshots(f.handle, 1, 0) // Xen has none
+		for _, s := range snapshots {
+			if err := l.DomainSnapshotDelete(s, libvirt.DomainSnapshotDeleteMetadataOnly); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return h.remark(ctx, c, f, func(w *wanted) {
+		w.Disks = slices.DeleteFunc(w.Disks, func(d wantedDisk) bool { return d.Path == r.Source })
+	})
+}
