@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/debvisor/debvisor/agent/internal/standbyfile"
@@ -73,6 +74,9 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 	if err != nil {
 		report.State, report.Reason = api.ReplicaFailed, printable(err.Error())
 		report.NoSpace = lacksSpace(err) && view.ClusterVersion() >= fsm.VersionNoSpace
+	}
+	if errors.Is(err, errLeaseEnds) && fsm.VolumeRestores.Get(view, r.OfID) != nil { // a failure would advise another copy
+		report.State = api.ReplicaPending
 	}
 	if reported := a.reportReplica(ctx, r, report); reported != nil {
 		return reported

@@ -88,6 +88,10 @@ func handOver(tx *Tx, stored *api.Replica) {
 	next := *stored
 	next.Node = nextWorker(tx, stored)
 	next.Meta = api.Meta{Name: api.ReplicaName(stored.OfID, next.Node)}
+	if next.State == api.ReplicaFailed {
+		next.State = api.ReplicaPending
+		next.NoSpace = false
+	}
 	Replicas.delete(tx, stored.Name)
 	Replicas.put(tx, next)
 }

@@ -177,7 +177,7 @@ func (r remains) addOthers(view *fsm.View, node string) {
 			continue
 		}
 		if stored.Kind == api.KindVolume && stored.State == api.ReplicaLost && !stored.Delete && !stored.Trashed {
-			r.add("lost volumes, which block the node's removal", stored.Of)
+			r.add("lost volumes", stored.Of)
 		}
 		for range fsm.Standbys.By(view, "volume", stored.Of) {
 			r.add("volumes of recovery plans", stored.Of)

@@ -126,8 +126,8 @@ func (o *outages) forecast(r service.Request) {
 	}
 }
 
-// pinnedToLostNode reports whether a VM may run only on a node that is unreachable or was removed.
-func pinnedToLostNode(view *fsm.View, vm *api.VM) bool {
+// PinnedToLostNode reports whether a VM may run only on a node that is unreachable or was removed.
+func PinnedToLostNode(view *fsm.View, vm *api.VM) bool {
 	return vm.Placement.Node != "" && cmp.Or(fsm.Nodes.Get(view, vm.Placement.Node), &api.Node{}).Lease != api.NodeLive
 }
 
@@ -161,7 +161,7 @@ func (o *outages) add(vm *api.VM) {
 		place, needsNode := o.places[keyOf(vm)]
 		if needsNode && place.Node == "" && (row.Outcome == outcomeIntact || row.Outcome == outcomeRecovered) {
 			row.Blocked = api.Reword(place.Summary)
-			row.Pinned = pinnedToLostNode(o.view, vm)
+			row.Pinned = PinnedToLostNode(o.view, vm)
 		}
 		o.vms[cause] = append(o.vms[cause], row)
 	}

@@ -39,7 +39,7 @@ func restartNote(plan *service.Plan, vm *api.VM) api.Note {
 	for _, p := range plan.Placements {
 		switch {
 		case p.VM != keyOf(vm) || p.Decision.Node != "":
-		case pinnedToLostNode(plan.After, vm):
+		case PinnedToLostNode(plan.After, vm):
 			note := warning("failover", vm, "stays down, because it is pinned to node %s", vm.Placement.Node)
 			return plannote.Advise(note, "; to start it elsewhere, run: ", cmdline.Unpin(vm.Name).For(vm))
 		default:

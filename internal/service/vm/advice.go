@@ -7,12 +7,16 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies"
 )
 
 // adviseStart advises a restart of a paused guest only if its pending writes can never succeed.
 func adviseStart(r *service.Report, c *service.Condition, vm *api.VM, i *api.Instance) {
 	drive := slices.IndexFunc(vm.CDROMs, func(d api.CDROM) bool { return lacksFile(r, vm, d.Image) })
 	switch {
+	case i.Owner == "" && copies.PinnedToLostNode(r.View, vm) && !fsm.LostWithHost(r.View, vm):
+		c.Manually("The VM is pinned to node %s. Bring that back, or let the VM run on any node.", vm.Placement.Node)
+		c.Repair(cmdline.Unpin(vm.Name))
 	case i.Owner == "":
 		c.Manually("Provide a node that can run the VM: bring its node back, free capacity, or relax its placement rules.")
 	case hasLostLocks(i):
