@@ -24,6 +24,7 @@ type Protection struct {
 	MayTest   func(*api.BackupPolicy, *api.Backup) bool
 	Try       func(Entry) error      // the refusal that an entry would get
 	Down      func(node string) bool // default: its lease is not live
+	OnlyHost  func(*api.VM) string   // the node that has the disks and all their copies
 	NoLeader  bool                   // so nothing probes the stores
 
 	r        Reader
@@ -123,6 +124,12 @@ func (p *Protection) Explain(vm *api.VM) (api.VMBackupStatus, []BackupVerdict) {
 		s.DailyChange = dailyChange(j.own, newest.Store)
 	}
 	s.Protection, s.Reason = j.summary(&s)
+	if s.Protection == api.ProtectionOK && p.OnlyHost != nil {
+		if host := p.OnlyHost(vm); host != "" {
+			s.Protection = api.ProtectionAtRisk
+			s.Reason = "all copies are on node " + host
+		}
+	}
 	return s, j.verdicts
 }
 

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -19,10 +20,15 @@ func (w *world) protectionOf(g *guest) api.VMBackupStatus {
 	return api.VMBackupStatus{}
 }
 
+// backedUp also counts a VM whose only risk is that one host has all its copies.
+func backedUp(s api.VMBackupStatus) bool {
+	return s.Protection == api.ProtectionOK || s.Protection == api.ProtectionAtRisk && strings.HasPrefix(s.Reason, "all copies are on node")
+}
+
 // checkProtected restores every disk of a guest that is called protected, once for each backup.
 func (w *world) checkProtected(g *guest) {
 	s := w.protectionOf(g)
-	if s.Protection != api.ProtectionOK {
+	if !backedUp(s) {
 		return
 	}
 	g.remember()
@@ -88,7 +94,7 @@ func (w *world) loseStore() {
 	if result := w.try(w.east, "backup verify %s", name); result.Status == 0 {
 		fail("a command succeeds without its store", "%v", result)
 	}
-	if s := w.protectionOf(g); s.Protection == api.ProtectionOK {
+	if s := w.protectionOf(g); backedUp(s) {
 		fail("a VM is protected without its store", "%+v", s)
 	}
 	w.note("# the store is back")

@@ -1,11 +1,15 @@
 package backup
 
 import (
+	"sync"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/copies"
+	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
 
 // Protection returns the source of every verdict about backups.
@@ -13,6 +17,8 @@ func Protection(e *service.Evidence) *fsm.Protection {
 	p := fsm.NewProtection(e.View, e.Now)
 	p.Try = e.Try
 	p.Down = e.DownNodes()
+	copiesOf := sync.OnceValue(func() *inventory.Inventory { return inventory.New(e.View, e.Now) })
+	p.OnlyHost = func(vm *api.VM) string { return copies.OnlyHost(e, copiesOf(), vm) }
 	p.NoLeader = e.Status.Leader == ""
 	if e.Authority == nil {
 		return p

@@ -5,8 +5,6 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
-	"github.com/debvisor/debvisor/internal/service/copies"
-	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
 
 // Status reports the protection of the VMs that the caller may read, in the tenants that includes selects.
@@ -26,16 +24,10 @@ func Status(c service.Caller, view *fsm.View, includes func(tenant string) bool)
 	}
 	evidence := c.Evidence(c.Context(), view)
 	protection := Protection(evidence)
-	known := inventory.New(view, c.Now())
 	for vm := range fsm.VMs.All(view) {
 		if includes(vm.Tenant) && !fsm.IsTestVM(view, vm) && c.Decide(authz.Read, api.KindVM, &vm.Meta).Allowed &&
 			c.Decide(authz.List, api.KindBackup, &api.Meta{Tenant: vm.Tenant}).Allowed {
-			one := protection.Of(vm)
-			if host := copies.OnlyHost(evidence, known, vm); host != "" && one.Protection == api.ProtectionOK {
-				one.Protection = api.ProtectionAtRisk
-				one.Reason = "all copies are on node " + host
-			}
-			status.VMs = append(status.VMs, one)
+			status.VMs = append(status.VMs, protection.Of(vm))
 		}
 	}
 	for state := range fsm.BackupStoreStates.All(view) {

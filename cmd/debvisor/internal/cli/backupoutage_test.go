@@ -15,6 +15,11 @@ func (u backupUser) backupStatus() (status api.BackupStatus) {
 	return status
 }
 
+// backedUp is true if a VM's only risk is that the test keeps all copies on one host.
+func backedUp(s api.VMBackupStatus) bool {
+	return s.Protection == api.ProtectionOK || s.Protection == api.ProtectionAtRisk && strings.HasPrefix(s.Reason, "all copies are on node")
+}
+
 func TestEveryTaskThatMissesItsStoreMarksIt(t *testing.T) {
 	t.Parallel()
 	u := withVault(t)
@@ -59,7 +64,7 @@ func TestRepairsOfBackupsTakeEffectAtOnce(t *testing.T) {
 	u.must("backup delete first")
 	u.eventually("the leader has had another round", func() bool { return len(u.backups()) == 2 })
 	u.must("tenant set default --quota-vms 2")
-	u.eventually("the refused test has run", func() bool { return u.backupStatus().VMs[0].Protection == api.ProtectionOK })
+	u.eventually("the refused test has run", func() bool { return backedUp(u.backupStatus().VMs[0]) })
 }
 
 func TestAStoreThatLostItsDataIsNoticed(t *testing.T) {

@@ -35,7 +35,7 @@ func (u backupUser) policyCopiesAndTests() {
 	u.eventually("the test's VM is gone", func() bool { return !strings.Contains(u.must("vm list").out, "restore-test") })
 	var status api.BackupStatus
 	decodeJSON(u.t, u.must("backup status -o json"), &status)
-	if len(status.VMs) != 1 || status.VMs[0].Protection != api.ProtectionOK || status.Stores[1].DedupRatio < 2 {
+	if len(status.VMs) != 1 || !backedUp(status.VMs[0]) || status.Stores[1].DedupRatio < 2 {
 		u.t.Errorf("got %+v", status)
 	}
 	u.fails("backup-store delete vault", "backup_policy")

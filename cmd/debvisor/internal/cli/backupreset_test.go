@@ -47,7 +47,7 @@ func TestAStoreWithOnlyDiscardedBackupsAsksForANewOne(t *testing.T) {
 	u.must("backup delete first")
 	u.must("vm snapshot create web good")
 	u.must("backup-policy create all --store vault --all-vms --every 8760h")
-	u.eventually("the policy has run", func() bool { return u.backupStatus().VMs[0].Protection == api.ProtectionOK })
+	u.eventually("the policy has run", func() bool { return backedUp(u.backupStatus().VMs[0]) })
 	u.must("vm snapshot revert web good --yes")
 	u.user.exits(statusError, "health vm/web", "debvisor backup create web --store vault")
 	if c := u.failing(api.EventBackupOverdue); c.Name == "" {

@@ -65,7 +65,7 @@ func TestAHoldOutlastsItsCluster(t *testing.T) {
 func TestAPolicyKeepsTheBackupBeforeAnUnusualOne(t *testing.T) {
 	u := withTwoDisks(t)
 	u.must("backup-policy create watched --store near --all-vms --cron @yearly --anomaly-hold 7d")
-	u.eventually("the policy has a backup", func() bool { return strings.Contains(u.must("backup status -o json").out, api.ProtectionOK) })
+	u.eventually("the policy has a backup", func() bool { return backedUp(u.backupStatus().VMs[0]) })
 	u.write("wednesday")
 	u.must("backup create db --store near")
 	u.write(strings.Repeat("much more text ", 100_000))
