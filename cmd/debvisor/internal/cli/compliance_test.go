@@ -27,6 +27,7 @@ func TestComplianceChecksFailUntilTheirRemedy(t *testing.T) {
 		"compliance rule create owned --all-vms --require-labels owner --default-labels owner=ops"} {
 		u.must(wrong)
 	}
+	u.eventually("the guest agent runs", func() bool { return strings.Contains(u.must("vm log web").out, "GUEST-READY") })
 	hosts := writeIn(t, dir, "hosts.hcl", "host_config \"base\" {\n  sysctl = { \"vm.swappiness\" = \"10\" }\n}\n")
 	for _, step := range [][]string{
 		{"audit-retention", "cluster set --journal-retention 365d"},
