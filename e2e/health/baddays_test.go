@@ -93,7 +93,8 @@ func TestAVolumeThatWasPurgedWithItsNodeCanBeDiscarded(t *testing.T) {
 	withOneOfTwoBackedUp(w)
 	record := fsm.RecordOfVM(w.view(), fsm.VMs.Get(w.view(), "default/scratch"))
 	v := fsm.Volumes.Get(w.view(), "default/scratch-root")
-	found := api.UnknownVolume{ID: v.ID, SizeBytes: api.GiB, Record: fsm.RecordOfVolume(w.view(), v, fsm.Replicas.Get(w.view(), v.ID+".node2"))}
+	stored := fsm.Replicas.Get(w.view(), api.ReplicaName(v.ID, "node2"))
+	found := api.UnknownVolume{ID: v.ID, SizeBytes: api.GiB, Record: fsm.RecordOfVolume(w.view(), v, stored)}
 	w.cli("vm", "delete", "scratch", "--yes")
 	w.confirmOff("node2")
 	w.do(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2", Force: true}))
