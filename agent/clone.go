@@ -41,11 +41,20 @@ func (a *Agent) retryClone(ctx context.Context, view *fsm.View, r *api.Replica) 
 	if source := fsm.Volumes.Get(view, api.Key(volume.Tenant, volume.Source)); source == nil || volume.Snapshot == "" && fsm.VolumeUser(view, source) != nil {
 		return false, nil // it would fail again
 	}
+	if !canRead(view, a.config.Name, fsm.Volumes.Get(view, api.Key(volume.Tenant, volume.Source))) {
+		return false, nil
+	}
 	report := fsm.ReplicaReport{Kind: r.Kind, OfID: r.OfID, Pool: r.Pool, State: api.ReplicaPending, Reason: "retrying"}
 	if err := a.reportReplica(ctx, r, report); err != nil {
 		return false, err
 	}
 	return true, errAgain
+}
+
+// canRead reports whether a volume is ready in one of a node's pools.
+func canRead(view *fsm.View, node string, volume *api.Volume) bool {
+	stored := madeReplica(view, volume)
+	return stored != nil && (stored.Node == node || fsm.Pools.Get(view, stored.Pool).SeenByAll())
 }
 
 func volumeByID(view *fsm.View, id string) *api.Volume {

@@ -72,11 +72,7 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 		report.Restore = row.Modified
 	}
 	if err != nil {
-		report.State, report.Reason = api.ReplicaFailed, printable(err.Error())
-		report.NoSpace = lacksSpace(err) && view.ClusterVersion() >= fsm.VersionNoSpace
-	}
-	if errors.Is(err, errLeaseEnds) && fsm.VolumeRestores.Get(view, r.OfID) != nil { // a failure would advise another copy
-		report.State = api.ReplicaPending
+		noteFailure(view, &report, err)
 	}
 	if reported := a.reportReplica(ctx, r, report); reported != nil {
 		return reported
@@ -85,6 +81,15 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 		a.removeCheckpoint(r.OfID)
 	}
 	return err
+}
+
+func noteFailure(view *fsm.View, report *fsm.ReplicaReport, err error) {
+	report.State = api.ReplicaFailed
+	report.Reason = printable(err.Error())
+	report.NoSpace = lacksSpace(err) && view.ClusterVersion() >= fsm.VersionNoSpace
+	if errors.Is(err, errLeaseEnds) && fsm.VolumeRestores.Get(view, report.OfID) != nil { // a failure would advise another copy
+		report.State = api.ReplicaPending
+	}
 }
 
 // lacksSpace reports whether a pool refused data because it is full or would use its reserve.

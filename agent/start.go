@@ -131,6 +131,9 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 		return err
 	}
 	if err := startDomain(ctx, a, s, spec, next.Opening, start); err != nil {
+		if api.CodeOf(err) == api.CodeNotFound { // a volume may be lost
+			a.addVolumeChecks(true)
+		}
 		return err
 	}
 	// Volumes of an earlier start are free once the new guest runs without them.

@@ -149,3 +149,20 @@ func TestALongerWaitForAStandbyIsARisk(t *testing.T) {
 	w.applyEdit(`PATCH vms/db {"standby":{"rpo_ns":60000000000}}`)
 	w.wantNote(`PATCH vms/db {"standby":{"wait_ns":3600000000000}}`, "the wait before its failover", true)
 }
+
+func TestARecoveryContinuesAnInterruptedRestore(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withOneOfTwoBackedUp(w)
+	w.now = w.now.Add(time.Hour)
+	w.call("root", http.MethodPost, "/v1/vms/db/backup", `{"store": "vault", "name": "ruined"}`)
+	w.settle()
+	w.now = w.now.Add(time.Hour)
+	w.call("root", http.MethodPost, "/v1/vms/db/stop", `{"force": true}`)
+	w.reportVM("default/db", api.InstanceStopped, "")
+	w.call("root", http.MethodPost, "/v1/backups/vault/restore", `{"replace": true, "start": true}`)
+	w.confirmOff("node2")
+	if got := w.incidentRow("db"); got.Outcome != "recoverable" || got.Copy != "backup/vault" {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -178,7 +178,7 @@ func (m *mirrors) connect(ctx context.Context, d *sentDisk, prepared message) er
 	d.relay = nbd.NewRelay(ctx, target)
 	if target.Size() != d.drive.sizeBytes {
 		return api.Errorf(api.CodeConflict, "it has %d bytes, and its copy has %d", d.drive.sizeBytes, target.Size()).
-			Do("if it was resized outside debvisor, record its size with: debvisor vm disk resize")
+			Do("if it was resized outside debvisor, record its size with: debvisor vm disk resize VM DISK --size SIZE")
 	}
 	data, known := prepared.DeviceData[d.Source.Path]
 	if !known {

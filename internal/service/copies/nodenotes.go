@@ -27,7 +27,7 @@ func poweredOffNotes(c service.Caller, plan *service.Plan, after *inventory.Inve
 		switch {
 		case vm == nil || vm.Standby != nil || !c.Sees(api.KindVM, is.VM):
 		case fsm.LostWithHost(plan.After, vm):
-			notes = append(notes, strandedWarning(vm, was.Owner, Visible(c, after.Of(vm))))
+			notes = append(notes, strandedWarning(vm, was.Owner, Visible(c, after.Of(vm)), after.LostDisks(vm)))
 		case vm.On():
 			notes = append(notes, restartNote(plan, vm))
 		}
@@ -49,9 +49,10 @@ func restartNote(plan *service.Plan, vm *api.VM) api.Note {
 	return plannote.Info("failover", "vm %s restarts on another node", keyOf(vm)).On(api.KindVM, keyOf(vm))
 }
 
-func strandedWarning(vm *api.VM, node string, copies []*inventory.Copy) api.Note {
+func strandedWarning(vm *api.VM, node string, copies, lost []*inventory.Copy) api.Note {
 	for _, one := range copies {
-		if one.Independent() && one.Reachable() && one.Descent != api.DescentDiscarded {
+		holds := slices.ContainsFunc(lost, func(d *inventory.Copy) bool { return one.Part(d.Name()) != nil })
+		if holds && one.Independent() && one.Reachable() && one.Descent != api.DescentDiscarded {
 			return warning("disks_stranded", vm, "cannot start without its disks on node %s; you can then recover it from a copy, e.g. %s",
 				node, one.Dated())
 		}

@@ -34,6 +34,22 @@ func judge(c *Copy, descent *fsm.Descent) {
 	c.Diverged = c.Diverged || api.Abandoned(c.Descent)
 }
 
+// followUnfinishedRestore marks the data that a user has discarded with a restore which never completed. Keep rules still protect
+// that data, because the restore may fail, but a recovery must not choose it unasked.
+func (in *Inventory) followUnfinishedRestore(c *Copy, vm *api.VM) {
+	for _, d := range vm.Disks {
+		v := in.volumeOf(vm, d)
+		part := c.Part(d.Name)
+		if part == nil || c.Time.IsZero() || !in.unfilled(v) || api.DescentAt(v.Forks, c.Time) != api.DescentDiscarded {
+			continue
+		}
+		part.Descent = api.DescentDiscarded
+		part.Diverged = true
+		c.Descent = api.JointDescent(c.Descent, part.Descent)
+		c.Diverged = true
+	}
+}
+
 func (in *Inventory) descentOf(vm *api.VM, backups []*Copy) *fsm.Descent {
 	var rows []*api.Backup
 	for _, c := range backups {

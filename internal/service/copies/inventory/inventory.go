@@ -157,6 +157,7 @@ func (in *Inventory) Of(vm *api.VM) []*Copy {
 	for _, c := range others {
 		matchDisks(c, vm, lineages)
 		judge(c, descent)
+		in.followUnfinishedRestore(c, vm)
 		in.complete(c, vm)
 	}
 	sortNewestFirst(others)
