@@ -257,6 +257,7 @@ var errUnregistered = errors.New("this node is not registered yet")
 // Agent runs the loops of one node.
 type Agent struct {
 	usageDue       sync.Map // pool to the time.Time from which changes of used space are reported again
+	retriedClones  sync.Map // volume ID to the time.Time at which its failed clone became pending again
 	failedClones   sync.Map // volume ID to the *api.Error of its last copy that had begun
 	changedSources sync.Map // image ID to the URL that no longer serves that image
 

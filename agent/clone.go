@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -28,6 +29,8 @@ func pendingClone(view *fsm.View, volume *api.Volume) *api.Volume {
 	return nil
 }
 
+const cloneRetryPause = 2 * time.Second
+
 // retryClone makes a clone that failed pending again before it is tried again:
 // while it was failed the source's guest could start.
 func (a *Agent) retryClone(ctx context.Context, view *fsm.View, r *api.Replica) (again bool, err error) {
@@ -44,6 +47,11 @@ func (a *Agent) retryClone(ctx context.Context, view *fsm.View, r *api.Replica) 
 	if !canRead(view, a.config.Name, fsm.Volumes.Get(view, api.Key(volume.Tenant, volume.Source))) {
 		return false, nil
 	}
+	now := a.config.Clock()
+	if last, ok := a.retriedClones.Load(r.OfID); ok && now.Sub(last.(time.Time)) < cloneRetryPause {
+		return true, api.Errorf(api.CodeUnavailable, "%s", r.Reason) // each change of the row would start the next attempt at once
+	}
+	a.retriedClones.Store(r.OfID, now)
 	report := fsm.ReplicaReport{Kind: r.Kind, OfID: r.OfID, Pool: r.Pool, State: api.ReplicaPending, Reason: "retrying"}
 	if err := a.reportReplica(ctx, r, report); err != nil {
 		return false, err

@@ -168,3 +168,25 @@ func TestACloneThatFailsTwiceAlikeIsNotCopiedAgain(t *testing.T) {
 		}
 	})
 }
+
+func TestACloneOfALostVolumeIsNotRetriedWithoutAPause(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h, _ := pair(t, func(h *host) { h.times = timing.Default })
+		h.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
+		data := api.Meta{Name: "data", Tenant: api.DefaultTenant}
+		put(h, fsm.Volumes.Put, api.Volume{Meta: data, Pool: fsm.DefaultPool, SizeBytes: api.GiB, Node: h.name})
+		h.untilSize("data", api.GiB)
+		h.hide(t)
+		h.clone("copy", "data", api.CloneFull)
+		revision := func() uint64 {
+			return fsm.Replicas.Get(h.log.f.Read(), api.ReplicaName(h.volume("copy").ID, h.name)).Modified
+		}
+		<-time.After(2 * time.Minute)
+		before := revision()
+		<-time.After(2 * time.Minute)
+		if revision() != before {
+			t.Error("the clone keeps changing its state")
+		}
+	})
+}

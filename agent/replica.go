@@ -22,6 +22,7 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 		return nil
 	case r.Delete:
 		a.failedClones.Delete(r.OfID)
+		a.retriedClones.Delete(r.OfID)
 		return a.deleteReplica(ctx, view, r)
 	case r.Trashed:
 		return nil

@@ -36,7 +36,7 @@ func AbandonedReplicas(r Reader, node string) (abandoned []*api.Replica) {
 	return abandoned
 }
 
-// unfinished reports whether the node of a replica has yet to create, fill, grow or delete it.
+// unfinished reports whether the node of a replica has yet to create, fill, grow, move or delete it.
 func unfinished(r Reader, stored *api.Replica) bool {
 	if stored.Delete {
 		return true
@@ -45,7 +45,11 @@ func unfinished(r Reader, stored *api.Replica) bool {
 		return false
 	}
 	v := first(Volumes.By(r, IndexObjectID, stored.OfID))
-	return v != nil && (stored.State != api.ReplicaReady || stored.SizeBytes > 0 && v.SizeBytes > stored.SizeBytes)
+	if v == nil {
+		return false
+	}
+	grows := stored.SizeBytes > 0 && v.SizeBytes > stored.SizeBytes
+	return stored.State != api.ReplicaReady || grows || movedBy(r, keyOf(&v.Meta)) != nil
 }
 
 // needsLocalSource reports whether a replica is an incomplete clone of a volume that no other node can read.

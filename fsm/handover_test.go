@@ -32,6 +32,10 @@ func TestUnfinishedWorkInASharedPoolPassesToAnotherNode(t *testing.T) {
 	work := map[string]func(*cluster){
 		"none":     func(*cluster) {},
 		"deletion": func(c *cluster) { c.deleteData(true) },
+		"move": func(c *cluster) {
+			c.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "move", Verb: api.TaskMoveVolume, Kind: api.KindVolume, Object: "default/data",
+				Args: []byte(`{"pool":"local","from":"nas"}`)}))
+		},
 		"creation": func(c *cluster) {
 			c.deleteData(true)
 			c.do(fsm.ForgetReplica.Entry(fsm.ReplicaEnd{OfID: c.onlyReplica().OfID, Node: "node2", Epoch: 1}))

@@ -87,8 +87,22 @@ func (simulator) runningDomain(host *harness.Node, id string) domain {
 	return nil
 }
 
+// endGuests keeps what a guest has written to its TPM, because that is on the host's disk.
 func (simulator) endGuests(host *harness.Node) {
-	check(os.RemoveAll(filepath.Join(host.DataDir(), "sim/domains")))
+	files, err := filepath.Glob(filepath.Join(host.DataDir(), "sim/domains/*"))
+	check(err)
+	for _, file := range files {
+		var record map[string]json.RawMessage
+		raw, err := os.ReadFile(file)
+		if err != nil || json.Unmarshal(raw, &record) != nil || record["Firmware"] == nil {
+			check(os.RemoveAll(file))
+			continue
+		}
+		raw, err = json.Marshal(map[string]any{"Spec": record["Spec"], "Firmware": record["Firmware"], "State": api.InstanceStopped,
+			"Reason": "unknown"})
+		check(err)
+		check(os.WriteFile(file, raw, 0o600))
+	}
 }
 
 func (simulator) reinstall(*harness.Node) {}

@@ -178,8 +178,14 @@ func (w *world) interruptWork(host *harness.Node, work sharedWork) bool {
 	return result.Status != 0
 }
 
-// showsFailure reports whether a new task on an object has ended without success, or one of its volumes has failed.
+// showsFailure reports whether a new task on an object has ended without success, or one of its volumes has failed or is lost.
 func (r *region) showsFailure(earlier []api.Task, object string) bool {
+	lost := func(c api.Condition) bool { // e.g. a clone's local disk, which no other node can fill
+		return c.Code == api.EventVolumeLost && c.State == api.ConditionFailing && strings.HasPrefix(c.Name, object+"-")
+	}
+	if slices.ContainsFunc(r.conditions(), lost) {
+		return true
+	}
 	for _, task := range list[api.Task](r, "tasks") {
 		known := slices.ContainsFunc(earlier, func(t api.Task) bool { return t.ID == task.ID })
 		if !known && task.Ended() && task.State != api.TaskDone && strings.Contains(task.Object, object) {
