@@ -44,7 +44,7 @@ func (w *world) warnedOf(name string) bool {
 func (w *world) checkIdle() {
 	for _, r := range w.regions() {
 		for _, task := range list[api.Task](r, "tasks") {
-			if !task.Ended() {
+			if !task.Ended() && !r.awaitsDeadHost(task) {
 				fail("a task does not end", "%s of %s in %s is %s: %s", task.Verb, task.Object, r.name, task.State, task.Step)
 			}
 		}
@@ -54,6 +54,16 @@ func (w *world) checkIdle() {
 			}
 		}
 	}
+}
+
+// awaitsDeadHost is true for the maintenance of a host's own store for standbys, until that host returns or is removed.
+func (r *region) awaitsDeadHost(task api.Task) bool {
+	if task.Kind != api.KindBackupStore || task.State != api.TaskPending {
+		return false
+	}
+	return slices.ContainsFunc(list[api.Node](r, "nodes"), func(n api.Node) bool {
+		return n.ConfirmedOff && strings.HasPrefix(task.Object, "standby-"+n.Name+"-")
+	})
 }
 
 func (w *world) checkDisks(g *guest) {

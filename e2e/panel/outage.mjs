@@ -190,8 +190,16 @@ async function ransomware() {
   await main.getByText(/files is restored/).waitFor()
 }
 
+async function pinned() {
+  await row('db', 'Cannot start, because it is pinned to this node')
+  await look('pinned')
+  await press('Unpin and start')
+  await submit('Unpin and start')
+  await row('db', 'Disks intact, running')
+}
+
 try {
-  await { node, nas, ransomware }[process.env.PANEL_OUTAGE]()
+  await { node, nas, ransomware, pinned }[process.env.PANEL_OUTAGE]()
 } catch (cause) {
   faults.deaf = false
   faults.add(page.url(), cause.stack)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
@@ -42,6 +43,19 @@ func TestOutageOfANodeIsRepairedFromTheOverview(t *testing.T) {
 	c.Node("node3").Kill()
 	c.Leader(c.Others(c.Node("node3"))...)
 	browse(t, c, "outage.mjs", shots(t, "outage-node"), "PANEL_OUTAGE=node", "PANEL_TENANT_KEY="+developer.Key)
+}
+
+func TestOutageOfAPinnedVMIsRepairedFromTheOverview(t *testing.T) {
+	t.Parallel()
+	c := startWithVault(t, 3)
+	c.Must("pool", "create", "nas", "--shared", "--path", t.TempDir())
+	c.Must("vm", "create", "db", "--disk", "4MiB", "--pool", "nas", "--node", "node3")
+	c.Node("node3").Kill()
+	harness.Until(t, 2*time.Minute, "the node is confirmed off", func() (bool, string) {
+		r := c.Run("node", "confirm-off", "node3", "--yes")
+		return r.Status == 0, r.String()
+	})
+	browse(t, c, "outage.mjs", shots(t, "outage-pinned"), "PANEL_OUTAGE=pinned")
 }
 
 func TestOutageOfANASIsRepairedFromTheOverview(t *testing.T) {
