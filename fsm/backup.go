@@ -202,7 +202,7 @@ func BackupInUse(r Reader, b *api.Backup) *api.Error {
 	}
 	if b.Kept && b.State == api.BackupReady {
 		return api.Errorf(api.CodeConflict, "is marked to be kept").On(api.KindBackup, key).
-			Do("release it first: debvisor backup release %s", b.Name)
+			Do("release it first: %s", releaseCommand(r, b))
 	}
 	for t := range Tasks.By(r, "object", api.KindBackup+"/"+key) {
 		if !t.Ended() {
@@ -218,6 +218,14 @@ func BackupInUse(r Reader, b *api.Backup) *api.Error {
 	return pointInUse(r, b)
 }
 
+// releaseCommand names the tenant only from cluster version 6, because outcomes store its text.
+func releaseCommand(r Reader, b *api.Backup) string {
+	if r.ClusterVersion() < Version6 {
+		return "debvisor backup release " + b.Name
+	}
+	return "debvisor backup release " + b.Name + " --tenant " + b.Tenant
+}
+
 // BackupHeld says why a backup cannot be deleted; nil: it can.
 func BackupHeld(r Reader, b *api.Backup, now time.Time) *api.Error {
 	if b.LockedUntil.After(now) {
@@ -226,7 +234,7 @@ func BackupHeld(r Reader, b *api.Backup, now time.Time) *api.Error {
 	if b.Anomaly.Active(now) {
 		return api.Errorf(api.CodeConflict, "is kept until %s, because the backup after it was unusual",
 			b.Anomaly.Until.UTC().Format(time.RFC3339)).On(api.KindBackup, keyOf(&b.Meta)).
-			Do("if the guest is healthy, run: debvisor backup release %s", b.Name)
+			Do("if the guest is healthy, run: %s", releaseCommand(r, b))
 	}
 	if err := WritableStore(r, b.Store); err != nil && b.State != api.BackupFailed {
 		return err

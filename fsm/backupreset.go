@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
@@ -24,6 +26,7 @@ var ResetBackupStore = transition("backup_store.reset", BackupStores, func(tx *T
 	fresh.Meta = api.Meta{Name: old.Name, Labels: old.Labels}
 	fresh.RecoveryKeys = RecoveryKeysOf(tx, old)
 	node := BackupStoreStates.Get(tx, in.Name).Node
+	releaseLostBackups(tx, in.Name)
 	if err := checkBackupStore(tx, old, nil); err != nil {
 		return nil, err
 	}
@@ -37,6 +40,17 @@ var ResetBackupStore = transition("backup_store.reset", BackupStores, func(tx *T
 	}
 	return BackupStores.Get(tx, in.Name), nil
 }).forUsers().from(Version6)
+
+// releaseLostBackups ends the holds in one store. A user could only end a hold in all stores, which would expose the surviving copies.
+func releaseLostBackups(tx *Tx, store string) {
+	for _, b := range slices.Collect(Backups.By(tx, "claimed", store)) {
+		if b.Kept {
+			released := *b
+			released.Kept = false
+			Backups.put(tx, released)
+		}
+	}
+}
 
 func resetObstacle(r Reader, store *api.BackupStore) *api.Error {
 	if err := checkNotForStandbys(r, store.Name); err != nil {

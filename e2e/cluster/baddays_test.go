@@ -78,6 +78,7 @@ func TestAnUnconfirmedClusterWritesNothingToASharedPool(t *testing.T) {
 		t.Fatalf("the pool had %v, and has %v", before, after)
 	}
 
+	s.prints("cluster confirm-restore --plan", "default/purged-root")
 	s.run("cluster confirm-restore --yes")
 	s.prints("volume show new -o json", `"ready"`)
 	harness.Until(s, 2*time.Minute, "the purged disk is deleted", func() (bool, string) {

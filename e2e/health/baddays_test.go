@@ -166,3 +166,28 @@ func TestARecoveryContinuesAnInterruptedRestore(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestTheStepOfAnIncidentCountsAllTenants(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withOneOfTwoBackedUp(w)
+	w.confirmOff("node2")
+	if got := get[[]copies.Incident](w, "/v1/incidents?tenant=acme")[0]; got.Step != "recover" || len(got.VMs) != 1 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestAPossibleDiskIsAdoptedIntoTheTenantOfItsVM(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.addTenantACME()
+	found := api.UnknownVolume{ID: uuid(900), SizeBytes: api.GiB, Record: api.VolumeRecord{Tenant: "acme", VM: "db"}}
+	w.do(fsm.ReportPoolScan.Entry(fsm.PoolScanReport{Node: "node2", Epoch: 1, Pool: fsm.DefaultPool, Volumes: []api.UnknownVolume{found}}))
+	advised := func(c *service.Condition) bool {
+		return c.Advice.Command == "debvisor volume adopt "+found.ID+" --tenant acme"
+	}
+	if !slices.ContainsFunc(w.conditions(), advised) {
+		t.Errorf("got %+v", w.conditions())
+	}
+	w.wantNote("POST unknown-volumes/"+found.ID+"/adopt {}", "keeps its present disk", true)
+}

@@ -25,6 +25,9 @@ func judgeVMs(r *service.Report) {
 
 // advise puts the adoption before any other repair of a VM or volume, which would use older data.
 func advise(view *fsm.View, c *service.Condition) {
+	if c.Code == api.EventCopiesOnOneHost { // its repair touches no disk
+		return
+	}
 	adviseWait(view, c)
 	adviseWentBack(view, c)
 	if vm := fsm.VMs.Get(view, c.Key()); c.Kind == api.KindVM && vm != nil {
@@ -98,7 +101,10 @@ func judgePools(r *service.Report) {
 		users := usersOf(found)
 		if len(users) > 0 {
 			text += "; it may be a newer disk of vm " + strings.Join(users, " or ")
-			advice.Manual = cmp.Or(advice.Manual, compareDisks)
+			if advice.Manual == "" {
+				tenant, _ := api.SplitKey(users[0])
+				advice = service.Advice{Manual: compareDisks, Command: advice.Command.In(tenant)}
+			}
 		}
 		c.Fail("pool %s on %s has the unknown volume %s: %s", found.Pool, found.Node, found.ID, text)
 		for _, key := range users {

@@ -121,9 +121,22 @@ func (n notes) volume(found api.UnknownVolume, discarded bool) {
 	default:
 		for v := range fsm.Volumes.By(n.After, "id_of", found.ID) {
 			n.add("it becomes volume %s", api.Key(v.Tenant, v.Name))
+			n.possibleUsers(found, v.Tenant)
 		}
 		if found.Record.Unreliable {
 			n.warn("it was a standby or was still being filled, so it may be incomplete")
+		}
+	}
+}
+
+// possibleUsers warns that an adoption ends the report of a volume, although a VM may need it.
+func (n notes) possibleUsers(found api.UnknownVolume, tenant string) {
+	for _, key := range formerUsers(n.Before)(found) {
+		n.vms = []string{key}
+		if owner, _ := api.SplitKey(key); owner != tenant {
+			n.warn("it may be a newer disk of vm %s, which can use it only if you adopt it into tenant %s", key, owner)
+		} else {
+			n.warn("it may be a newer disk of vm %s, or that of any other VM; that VM keeps its present disk until you replace it", key)
 		}
 	}
 }

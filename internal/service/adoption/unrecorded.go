@@ -11,7 +11,8 @@ import (
 
 const (
 	formerUsersMax = 8 // named for one volume
-	compareDisks   = "Stop the VM, adopt the volume into the VM's tenant, and attach it to compare the data. Keep both disks until then."
+	compareDisks   = "Stop the VM, adopt the volume into the VM's tenant, and attach it to compare the data. If it is newer, " +
+		"attach it in place of the VM's present disk. Keep both disks until then."
 )
 
 // formerUsers returns a function that lists the keys of the VMs which may have used a volume without a record: by its tags, by a
@@ -50,7 +51,11 @@ func (n notes) unrecorded() {
 			continue
 		}
 		n.vms = usersOf(found)
-		if len(n.vms) > 0 {
+		exists := func(key string) bool { return fsm.VMs.Get(n.Before, key) != nil }
+		if len(n.vms) > 0 && !slices.ContainsFunc(n.vms, exists) {
+			n.add("the unknown volume %s may belong to vm %s, which the restored cluster lacks; afterward see: debvisor health",
+				found.ID, strings.Join(n.vms, " or "))
+		} else if len(n.vms) > 0 {
 			n.warn("the unknown volume %s in pool %s may be a newer disk of vm %s; stop that VM first, and afterward see: debvisor health",
 				found.ID, found.Pool, strings.Join(n.vms, " or "))
 		} else if !fsm.PoolUnsearched(n.Before, found.Pool) {

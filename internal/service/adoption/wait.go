@@ -1,6 +1,7 @@
 package adoption
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -44,14 +45,16 @@ func explainWait(view *fsm.View, wait *api.RestoreWait) (reason string, advice s
 			service.Advice{Manual: "Install this release on all hosts.", Command: cmdline.New("upgrade activate")}
 	case len(missing) > 0:
 		return "former hosts may have newer disks: " + strings.Join(missing, ", "),
-			service.Advice{Manual: "Join the former hosts (debvisor node token). Confirm only if the missing ones are lost and powered off.",
+			service.Advice{Manual: "Join the former hosts (debvisor node token). Confirm only if the missing ones are lost and powered off, " +
+				"and never in a rehearsal.",
 				Command: confirm}
 	case len(wait.Awaited) > 0:
 		return "nodes have not reported their disks yet: " + strings.Join(wait.Awaited, ", "),
 			service.Advice{Manual: "Start the agents of the nodes that have not reported. Remove a node only if it is lost."}
 	}
 	return "a host is new or may have run release 1.0.0, so the records of their disks may be incomplete",
-		service.Advice{Manual: "Check whether an unknown volume is the newer disk of a VM (debvisor vm copies --unowned).",
+		service.Advice{Manual: "Check whether an unknown volume is the newer disk of a VM (debvisor vm copies --unowned). " +
+			"Never confirm a rehearsal.",
 			Command: confirm}
 }
 
@@ -111,11 +114,33 @@ func (n notes) confirmation() {
 				"attach every backup store, and run: debvisor upgrade activate", pool.Name)
 		}
 	}
+	n.waitingChanges()
 	if fsm.FirmwareCopies.Len(n.Before) > 0 {
 		n.add("a VM loses the changes to its UEFI variables and TPM state that only a lost host had; keep its recovery keys at hand")
 	}
 	n.unrecorded()
 	if rest := fsm.PendingRestore(n.After); rest != nil {
 		n.add("VMs start once these nodes have reported their disks: %s", strings.Join(rest.Awaited, ", "))
+	}
+}
+
+// waitingChanges names the deletions and rollbacks in shared pools that a confirmation lets continue.
+func (n notes) waitingChanges() {
+	readOnly := func(pool *api.Pool) bool { return fsm.SharedWriteRefusal(n.Before, pool) != nil }
+	var deleted []string
+	for stored := range fsm.Replicas.All(n.Before) {
+		if stored.Delete && stored.Kind == api.KindVolume && readOnly(cmp.Or(stored.DeletedPool, fsm.Pools.Get(n.Before, stored.Pool))) {
+			deleted = append(deleted, stored.Of)
+		}
+	}
+	if len(deleted) > 0 {
+		n.warn("the files of these deleted volumes are then removed from shared pools permanently: %s", service.FirstOf(deleted))
+	}
+	for t := range fsm.Tasks.All(n.Before) {
+		destroys := t.Verb == api.TaskSnapshotRevert || t.Verb == api.TaskSnapshotDelete
+		if destroys && !t.Ended() {
+			n.warn("task %s (%s of vm %s) then continues; to prevent that, first run: %s", t.Name, t.Verb, t.Object,
+				cmdline.New("task cancel %s", t.Name))
+		}
 	}
 }

@@ -36,7 +36,22 @@ func resetNotes(plan *service.Plan) (notes []api.Note) {
 			notes = append(notes, plannote.Warning("backup_store_removal", "the cluster removes its keys and backup records for store %s, "+
 				"and creates an empty store in its place; if the old data returns, only the recovery key opens it", store.Name).
 				On(api.KindBackupStore, store.Name))
+			notes = append(notes, keptNotes(plan, store.Name)...)
 		}
 	}
 	return notes
+}
+
+func keptNotes(plan *service.Plan, store string) []api.Note {
+	kept := 0
+	for b := range fsm.Backups.By(plan.Before, "claimed", store) {
+		if b.Kept {
+			kept++
+		}
+	}
+	if kept == 0 {
+		return nil
+	}
+	return []api.Note{plannote.Warning("backup_store_removal", "the removed records include kept or held backups: %d; "+
+		"the copies in other stores stay kept or held", kept).On(api.KindBackupStore, store)}
 }

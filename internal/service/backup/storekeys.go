@@ -85,7 +85,7 @@ func keyNotes(plan *service.Plan) (notes []api.Note) {
 		switch c.Kind {
 		case api.KindBackupStore:
 			before, after := fsm.BackupStores.Get(plan.Before, c.Key), fsm.BackupStores.Get(plan.After, c.Key)
-			if before != nil && after != nil {
+			if before != nil && after != nil && before.ID == after.ID { // a reset keeps the keys
 				notes = append(notes, keyChangeNotes(plan.Before, before, fsm.RecoveryKeysOf(plan.After, after))...)
 			} else if before != nil && len(fsm.RecoveryKeysOf(plan.Before, before)) > 0 && !holdsOnlyPoints(plan.Before, c.Key) {
 				notes = append(notes, plannote.Warning("recovery_key",

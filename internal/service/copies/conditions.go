@@ -197,10 +197,14 @@ func judgeSetAside(r *service.Report, v *api.Volume, stored *api.Replica) {
 	if !readable || !leftBehind(r.View, v) {
 		return
 	}
+	vm := &api.VM{Meta: api.Meta{Tenant: v.Tenant, Name: cmp.Or(v.SetAside.VM, "VM")}}
+	for renamed := range fsm.VMs.By(r.View, fsm.IndexObjectID, v.SetAside.VMID) {
+		vm = renamed
+	}
 	r.Check(&v.Meta, api.EventWritesLeftBehind).
 		Fail("volume %s has returned with writes that its VM was recovered without", stored.Of).
-		Manually("Attach the volume to copy what you need, and only then delete it. To continue from it instead, stop the VM and run: "+
-			"debvisor vm recover VM --from volume/%s --all-disks", v.Name).
+		Manually("Attach the volume to copy what you need, and only then delete it. To continue from it instead, stop the VM and then "+
+			"run: %s", cmdline.New("vm recover %s --from volume/%s --all-disks", vm.Name, v.Name).For(vm)).
 		See("vm copies --unowned")
 }
 

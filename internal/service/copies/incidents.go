@@ -75,7 +75,8 @@ func listIncidents(r service.Request, _ *listInput) error {
 	o.findFailures()
 	o.forecast(r)
 	for _, vm := range byPriority(view) {
-		if inTenant(r, vm.Tenant) && !fsm.IsTestVM(view, vm) && r.Decide(authz.Read, api.KindVM, &vm.Meta).Allowed {
+		// The next step of an administrator depends on the VMs of all tenants.
+		if (inTenant(r, vm.Tenant) || !r.TenantBound()) && !fsm.IsTestVM(view, vm) && r.Decide(authz.Read, api.KindVM, &vm.Meta).Allowed {
 			o.add(vm)
 		}
 	}
@@ -85,7 +86,9 @@ func listIncidents(r service.Request, _ *listInput) error {
 	list := []Incident{}
 	for _, cause := range causes {
 		if o.listed(cause) {
-			list = append(list, Incident{Cause: cause, Step: o.nextStep(cause), VMs: o.vms[cause]})
+			step := o.nextStep(cause)
+			vms := slices.DeleteFunc(o.vms[cause], func(row IncidentVM) bool { return !inTenant(r, row.Tenant) })
+			list = append(list, Incident{Cause: cause, Step: step, VMs: vms})
 		}
 	}
 	return r.Answer(list)
