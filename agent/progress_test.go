@@ -62,7 +62,7 @@ func TestShrinkingPassesExtendTheDeadlineFromVersion5(t *testing.T) {
 			})
 			task := to.taskAfter(progress.StallLimit+5*time.Minute, "t1")
 			extended := task.Deadline.Sub(task.CreatedAt) > api.MigrationDeadline+progress.StallLimit
-			if task.State != api.TaskRunning || extended != (version == fsm.Version5) || !strings.Contains(task.Step, "left of 100 GiB") {
+			if task.State != api.TaskRunning || extended != (version == fsm.Version5) || !strings.Contains(task.Step, "MiB/s") {
 				t.Errorf("version %d: %+v", version, task)
 			}
 		})

@@ -22,7 +22,7 @@ const (
 	reportIntervalMax = 30 * time.Second
 	reportShare       = 10 // the pause between two reports grows by a second for this many seconds of work
 	idleShownAfter    = time.Minute
-	rateShownFor      = 10 * time.Second // after the last progress
+	rateShownFor      = 10 * time.Second // after the next progress was due
 )
 
 // ErrStalled is wrapped by the error of work that made no progress. That error has the code "unavailable".
@@ -183,10 +183,22 @@ type reporter struct {
 	phase      *Phase
 	movedAt    time.Time // of the last report in which phase had done more
 	last       Report
+	idle       time.Duration // at the last check
+	pause      time.Duration // before the last progress
+}
+
+// overdue reports whether the work has been idle for longer than its own pace explains.
+func (r *reporter) overdue(idle time.Duration) bool {
+	if idle <= r.idle {
+		r.pause = r.idle
+	}
+	r.idle = idle
+	return idle >= min(r.pause+rateShownFor, idleShownAfter)
 }
 
 func (r *reporter) next(idle time.Duration) (report Report, due bool) {
-	staleRate := idle >= rateShownFor && r.last.BytesPerSecond > 0
+	overdue := r.overdue(idle)
+	staleRate := overdue && r.last.BytesPerSecond > 0
 	if !staleRate && time.Since(r.reportedAt) < min(time.Since(r.began)/reportShare, reportIntervalMax) {
 		return report, false
 	}
@@ -195,7 +207,7 @@ func (r *reporter) next(idle time.Duration) (report Report, due bool) {
 		report = p.report()
 		report.BytesPerSecond = r.rate(p, report.DoneBytes)
 	}
-	if idle >= rateShownFor {
+	if overdue {
 		report.BytesPerSecond = 0
 	}
 	report.Idle = idle.Truncate(idleShownAfter)
