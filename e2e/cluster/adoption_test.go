@@ -102,7 +102,14 @@ func TestHealthLeadsToTheNewestDisksAfterARestore(t *testing.T) {
 	if got := volumes(); !maps.Equal(got, want) {
 		t.Errorf("got the volumes %v, want %v", got, want)
 	}
-	run("volume show replaced-root-outdated")
+	var copies api.DataCopies
+	decode(t, run("vm copies replaced -o json"), &copies)
+	discarded := func(c api.DataCopy) bool {
+		return c.ID == "volume/replaced-root-outdated" && c.Descent == api.DescentDiscarded
+	}
+	if !slices.ContainsFunc(copies.Items, discarded) {
+		t.Errorf("the disk that the restore has replaced is not listed as discarded: %+v", copies.Items)
+	}
 	run("standby sync promoted")
 }
 

@@ -3,6 +3,7 @@ package inventory
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -101,6 +102,9 @@ func (in *Inventory) unusedVolumes(vm *api.VM) (copies []*Copy) {
 			c.setState(api.CopyIncomplete, "it is not known to hold one instant")
 		}
 		c.Time = record.Time
+		if record.Origin == api.SetAsideAdoption {
+			c.Time = in.replacedAt(vm, u.Volume, record)
+		}
 		c.Unrecorded = record.Origin == "" && u.item == nil
 		c.Reserved = u.former != nil
 		continued := record.Origin == api.SetAsideStandby || record.Origin == api.SetAsideAdoption || c.Reserved && !u.former.Diverged
@@ -111,4 +115,20 @@ func (in *Inventory) unusedVolumes(vm *api.VM) (copies []*Copy) {
 		copies = append(copies, c)
 	}
 	return copies
+}
+
+// replacedAt dates a volume that a restored cluster still knew. The VM went on writing to it until a copy took its place, which
+// only the forks of its successor record.
+func (in *Inventory) replacedAt(vm *api.VM, v *api.Volume, record api.VolumeSetAside) time.Time {
+	for _, fork := range in.descentOf(vm, nil).Forks(lineage(v), record.Disk) {
+		inPlace := fork.Cause == api.ForkRollback || fork.Cause == api.ForkStorage
+		if inPlace || slices.ContainsFunc(v.Forks, fork.Equal) {
+			continue
+		}
+		if fork.Time.After(record.Time) {
+			return fork.Time
+		}
+		break
+	}
+	return record.Time
 }
