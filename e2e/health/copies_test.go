@@ -78,6 +78,25 @@ func TestThePlanOfConfirmOffNamesEachVM(t *testing.T) {
 	w.wantNote(edit, "recover it from a copy, e.g. backup vault", true)
 }
 
+func TestTheRemovalOfANodeAdvisesARecoveryOnlyWithACopy(t *testing.T) {
+	t.Parallel()
+	for _, backedUp := range []bool{false, true} {
+		w := newWorld(t)
+		withStoreBesideVM(w)
+		w.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: fsm.Volumes.Get(w.view(), "default/db-root").ID,
+			Node: "node2", Epoch: w.epoch("node2"), State: api.ReplicaReady, SizeBytes: api.MiB}))
+		if backedUp {
+			w.must(fsm.BackupStores.Put(&api.BackupStore{Meta: named("vault"), URL: "/vault", Node: "node3"}))
+			w.settle()
+			w.backUpDB("vault")
+		}
+		w.confirmOff("node2")
+		const edit = "DELETE nodes/node2?force=true"
+		w.wantNote(edit, "no usable copy is listed as available", !backedUp)
+		w.wantNote(edit, "vm recover --lost", backedUp)
+	}
+}
+
 func TestARecoveryAsksAfterARestoreThatNoForkRecords(t *testing.T) {
 	t.Parallel()
 	w := newWorldAt(t, fsm.VersionDiskRecovery)

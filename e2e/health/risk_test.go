@@ -88,7 +88,8 @@ var edits = []string{
 // planned returns the plan of an edit; nil: it is refused.
 func (w *world) planned(key, edit string) *api.Plan {
 	words := strings.SplitN(edit+" ", " ", 3)
-	answer := w.request(key, words[0], "/v1/"+words[1]+"?plan=true", strings.TrimSpace(words[2]))
+	path, query, _ := strings.Cut(words[1], "?")
+	answer := w.request(key, words[0], "/v1/"+path+"?plan=true&"+query, strings.TrimSpace(words[2]))
 	if answer.Code != http.StatusOK {
 		w.Logf("%s: %s", edit, answer.Body)
 		return nil

@@ -27,7 +27,7 @@ func poweredOffNotes(c service.Caller, plan *service.Plan, after *inventory.Inve
 		switch {
 		case vm == nil || vm.Standby != nil || !c.Sees(api.KindVM, is.VM):
 		case fsm.LostWithHost(plan.After, vm):
-			notes = append(notes, strandedWarning(vm, was.Owner, Visible(c, after.Of(vm)), after.LostDisks(vm)))
+			notes = append(notes, strandedWarning(vm, was.Owner, usableCopy(c, after, vm)))
 		case vm.On():
 			notes = append(notes, restartNote(plan, vm))
 		}
@@ -49,13 +49,22 @@ func restartNote(plan *service.Plan, vm *api.VM) api.Note {
 	return plannote.Info("failover", "vm %s restarts on another node", keyOf(vm)).On(api.KindVM, keyOf(vm))
 }
 
-func strandedWarning(vm *api.VM, node string, copies, lost []*inventory.Copy) api.Note {
-	for _, one := range copies {
+// usableCopy returns a copy from which a lost disk of the VM can be recovered; nil: none is listed.
+func usableCopy(c service.Caller, in *inventory.Inventory, vm *api.VM) *inventory.Copy {
+	lost := in.LostDisks(vm)
+	for _, one := range Visible(c, in.Of(vm)) {
 		holds := slices.ContainsFunc(lost, func(d *inventory.Copy) bool { return one.Part(d.Name()) != nil })
 		if holds && one.Independent() && one.Reachable() && one.Descent != api.DescentDiscarded {
-			return warning("disks_stranded", vm, "cannot start without its disks on node %s; you can then recover it from a copy, e.g. %s",
-				node, one.Dated())
+			return one
 		}
+	}
+	return nil
+}
+
+func strandedWarning(vm *api.VM, node string, source *inventory.Copy) api.Note {
+	if source != nil {
+		return warning("disks_stranded", vm, "cannot start without its disks on node %s; you can then recover it from a copy, e.g. %s",
+			node, source.Dated())
 	}
 	return warning("disks_stranded", vm, "cannot start without its disks on node %s, and no usable copy is listed as available", node)
 }

@@ -1,8 +1,6 @@
 package copies
 
 import (
-	"slices"
-
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
@@ -21,7 +19,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 			}
 		}
 		if change.Kind == api.KindNode && len(change.After) == 0 {
-			plan.Add(removalWarnings(c, plan, before, change.Key)...)
+			plan.Add(removalWarnings(c, plan, before, after, change.Key)...)
 		}
 	}
 	plan.Add(poweredOffNotes(c, plan, after)...)
@@ -30,17 +28,30 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 }
 
 // removalWarnings names the VMs and stores that become unreachable with a removed node.
-func removalWarnings(c service.Caller, plan *service.Plan, before *inventory.Inventory, node string) (warnings []api.Note) {
-	var vms []string
+func removalWarnings(c service.Caller, plan *service.Plan, before, after *inventory.Inventory, node string) (warnings []api.Note) {
+	var withCopy, withoutCopy []string
+	seen := map[string]bool{}
 	for _, one := range Visible(c, before.OnNode(node)) {
-		if key := api.Key(one.Tenant, one.VM); one.Kind == api.CopyDisk && !slices.Contains(vms, key) {
-			vms = append(vms, key)
+		key := api.Key(one.Tenant, one.VM)
+		if one.Kind != api.CopyDisk || seen[key] {
+			continue
+		}
+		seen[key] = true
+		if vm := fsm.VMs.Get(plan.After, key); vm != nil && usableCopy(c, after, vm) != nil {
+			withCopy = append(withCopy, key)
+		} else {
+			withoutCopy = append(withoutCopy, key)
 		}
 	}
-	if len(vms) > 0 {
+	if len(withoutCopy) > 0 {
+		warnings = append(warnings, plannote.Warning("disks_stranded",
+			"these VMs cannot start without their disks on node %s, and no usable copy is listed as available: %s",
+			node, service.FirstOf(withoutCopy)).On(api.KindNode, node))
+	}
+	if len(withCopy) > 0 {
 		warnings = append(warnings, plannote.Warning("disks_stranded",
 			"these VMs cannot start without their disks on node %s: %s; to use their other copies, run: debvisor vm recover "+
-				"--lost --all-tenants", node, service.FirstOf(vms)).On(api.KindNode, node))
+				"--lost --all-tenants", node, service.FirstOf(withCopy)).On(api.KindNode, node))
 	}
 	warnings = append(warnings, purgeAdvice(c, plan, node)...)
 	for state := range fsm.BackupStoreStates.All(plan.After) {

@@ -84,7 +84,14 @@ func (a *app) printCondition(c api.Condition) {
 
 // printProblems prints the conditions that are not ok, and how to repair the failing ones.
 func (a *app) printProblems(conditions []api.Condition) {
+	unknown := map[string]bool{} // by reason
 	for _, c := range conditions {
+		if c.State == api.ConditionUnknown {
+			if unknown[c.Reason] {
+				continue
+			}
+			unknown[c.Reason] = true
+		}
 		if c.State != api.ConditionOK {
 			a.say(2, conditionState(c)+": "+c.Reason)
 		}

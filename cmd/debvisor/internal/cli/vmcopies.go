@@ -113,7 +113,10 @@ func unownedTable(a *app, copies []api.DataCopy) table {
 		if c.Tenant != a.tenantName() && c.Tenant != "" {
 			origin += ", in tenant " + c.Tenant
 		}
-		if c.State != api.CopyReachable {
+		switch {
+		case c.Kind == api.CopyUnknown && c.State == api.CopyUnreachable:
+			origin += " (not adopted)"
+		case c.State != api.CopyReachable:
 			origin += " (" + c.State + ")"
 		}
 		t.rows = append(t.rows, copyCells([]string{c.ID, copyAge(a, &c), api.FormatSize(c.SizeBytes), origin}))
