@@ -8,7 +8,7 @@ import (
 )
 
 // RecordFromBackup stands in for a lost record, e.g. of a host whose pool has outlived its system disk. It is nil unless the VM's
-// newest backup holds an unknown volume, and no node has reported that yet.
+// newest backup holds an unknown volume or one of its standby, and no node has reported that yet.
 func RecordFromBackup(r Reader, tenant, vmID string) *api.VMRecord {
 	b := UndoneBackup(r, tenant, vmID)
 	if have := VMRecords.Get(r, vmID); b == nil || b.Safety || have != nil && !have.Time.Before(b.Time) {
@@ -22,7 +22,7 @@ func RecordFromBackup(r Reader, tenant, vmID string) *api.VMRecord {
 	if b.Stopped {
 		def.VM.Power = api.PowerOff
 	}
-	finder := unrecordedOn(r, def.Volumes)
+	finder := cmp.Or(unrecordedOn(r, def.Volumes), promotedOn(r, vmID, def.Volumes))
 	for _, v := range def.Volumes {
 		record.Nodes[v.ID] = cmp.Or(unrecordedOn(r, []api.Volume{v}), finder)
 		for stored := range Replicas.By(r, "of_id", v.ID) {
@@ -46,6 +46,23 @@ func unrecordedOn(r Reader, volumes []api.Volume) string {
 			if found.Pool == v.Pool && found.Record.Time.IsZero() && OpenRecordWith(r, v.ID) == nil {
 				return found.Node
 			}
+		}
+	}
+	return ""
+}
+
+// promotedOn names the node of a volume that the restored state still takes for a copy of the VM's disk; empty: there is none.
+func promotedOn(r Reader, vmID string, volumes []api.Volume) string {
+	if s := LocalStandbys.Get(r, vmID); s == nil || !s.Unconfirmed {
+		return ""
+	}
+	for _, v := range volumes {
+		known := first(Volumes.By(r, IndexObjectID, v.ID))
+		if known == nil || known.StandbyOf == "" || OpenRecordWith(r, v.ID) != nil {
+			continue
+		}
+		if stored := standbyReplica(r, known); stored != nil {
+			return stored.Node
 		}
 	}
 	return ""

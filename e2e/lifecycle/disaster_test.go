@@ -210,13 +210,16 @@ func (w *world) restoreCluster() {
 // records, but the pools are on data disks. The guest has a backup of its new disks, so nothing may be lost.
 // The steps until the stores are attached come from the runbook.
 func (w *world) loseSystemDisks() {
-	r := w.east
-	g := pick(w, w.guests, running)
-	if w.west != nil || g == nil {
-		return
+	if g := pick(w, w.guests, running); w.west == nil && g != nil {
+		w.loseSystemDisksAfter(g, w.prepareChange(g), func() []*harness.Node {
+			return pick(w, [][]*harness.Node{w.east.Nodes, {w.hostOf(g)}})
+		})
 	}
+}
+
+func (w *world) loseSystemDisksAfter(g *guest, change func(), hosts func() []*harness.Node) {
+	r := w.east
 	earlier := slices.Clone(w.guests)
-	change := w.prepareChange(g)
 	w.run(r, "backup-store backup-cluster vault")
 	change()
 	eventually(w.checkIdle)
@@ -226,7 +229,7 @@ func (w *world) loseSystemDisks() {
 		w.backUpGuest(changed)
 		w.writeEverywhere(changed)
 	}
-	reinstalled := pick(w, [][]*harness.Node{r.Nodes, {w.hostOf(g)}})
+	reinstalled := hosts()
 	r.cutPower(r.Nodes...)
 	for _, n := range r.others(reinstalled...) {
 		w.run(r, "reset --config %s --yes", n.ConfigFile())

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
 
 const largeDiskSteps = "layout:1 large-disk:1"
@@ -32,6 +33,17 @@ func TestEverydayEventsMeetEachLayout(t *testing.T) {
 func TestALocalPoolOutlivesTheSystemDiskOfItsHost(t *testing.T) {
 	t.Parallel()
 	examineInParallel(t, map[string]string{"restored-disk": "layout:3 lose-system-disk:3", "added-disk": "layout:3 lose-system-disk:1"})
+}
+
+func TestTheNewestBackupRevealsAForgottenPromotion(t *testing.T) {
+	t.Parallel()
+	simulated.script(t, func(w *world) {
+		g := w.guests[0]
+		w.setStandby(g, automatic)
+		w.checkStandby(g)
+		promote := func() { w.confirm(w.east, "standby promote %s", g.name) }
+		w.loseSystemDisksAfter(g, promote, func() []*harness.Node { return w.east.Nodes })
+	})
 }
 
 func TestARehearsalWritesNothingToSharedStorage(t *testing.T) {

@@ -38,16 +38,24 @@ func (k *Keeper) reportFromBackups(ctx context.Context) (failed error) {
 		return nil
 	}
 	for _, found := range fsm.UnknownVolumes(view) {
-		b := fsm.BackupOfUnknown(view, found)
-		if b == nil || fsm.PoolUnsearched(view, found.Pool) {
-			continue
+		if b := fsm.BackupOfUnknown(view, found); b != nil && !fsm.PoolUnsearched(view, found.Pool) {
+			failed = errors.Join(failed, k.reportFromBackup(ctx, b.Tenant, b.VMID))
 		}
-		if record := fsm.RecordFromBackup(k.node.State().Read(), b.Tenant, b.VMID); record != nil {
-			report := fsm.VMRecordReport{Node: k.node.Name(), Epoch: k.node.Epoch(), Record: *record}
-			failed = errors.Join(failed, k.report(ctx, fsm.ReportVMRecord.Entry(report)))
+	}
+	for s := range fsm.LocalStandbys.All(view) {
+		if vm := fsm.VMOfStandby(view, s); vm != nil && s.Unconfirmed {
+			failed = errors.Join(failed, k.reportFromBackup(ctx, vm.Tenant, vm.ID))
 		}
 	}
 	return failed
+}
+
+func (k *Keeper) reportFromBackup(ctx context.Context, tenant, vmID string) error {
+	record := fsm.RecordFromBackup(k.node.State().Read(), tenant, vmID)
+	if record == nil {
+		return nil
+	}
+	return k.report(ctx, fsm.ReportVMRecord.Entry(fsm.VMRecordReport{Node: k.node.Name(), Epoch: k.node.Epoch(), Record: *record}))
 }
 
 // readPool returns records of a shared pool: all, or else those of its unknown volumes, which it also lists. It reads these

@@ -17,6 +17,8 @@ func advise(r *service.Report, c *service.Condition, vm *api.VM, s *api.LocalSta
 	switch {
 	case fsm.DisksOutdated(r.View, vm) != nil:
 		c.Do("vm adopt-disks %s", vm.Name)
+	case fsm.RecordFromBackup(r.View, vm.Tenant, vm.ID) != nil:
+		c.Manually("Do not confirm the VM's disks, because its newest backup names others. You can adopt those once the restore is confirmed.")
 	case s.Unconfirmed && fsm.DisksIntact(r.View, vm) && !awaited && r.View.ClusterVersion() >= fsm.VersionDiskRecords:
 		c.Do("standby sync %s --confirm", vm.Name)
 	case draining(r.View, status.Node) && status.State != api.StandbyBlocked && !r.Down(status.Node) && !r.Down(status.From):
