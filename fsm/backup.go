@@ -212,8 +212,12 @@ func BackupInUse(r Reader, b *api.Backup) *api.Error {
 	if task != "" {
 		return api.Errorf(api.CodeConflict, "is in use by task %s", task).On(api.KindBackup, key).Do("wait for the task, or cancel it")
 	}
-	if first(VolumeRestores.By(r, "backup", key)) != nil {
-		return api.Errorf(api.CodeConflict, "is being restored").On(api.KindBackup, key).Do("wait, or delete the restored VM or volume")
+	if restore := first(VolumeRestores.By(r, "backup", key)); restore != nil {
+		message := "is being restored"
+		if v := first(Volumes.By(r, IndexObjectID, restore.Name)); v != nil && v.Tenant == b.Tenant && r.ClusterVersion() >= Version6 {
+			message += " to volume " + v.Name
+		}
+		return api.Errorf(api.CodeConflict, "%s", message).On(api.KindBackup, key).Do("wait, or delete the restored VM or volume")
 	}
 	return pointInUse(r, b)
 }

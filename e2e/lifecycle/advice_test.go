@@ -2,6 +2,7 @@ package lifecycle_test
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -38,7 +39,7 @@ func (w *world) followAdvice(r *region, checks func()) {
 		if time.Since(began) > limit {
 			fail("the advice does not recover a VM", "%s: %s\n%s\n%s", broken.rule, broken.detail, r.Run("health"), w.plans)
 		}
-		lineOf := func(c api.Condition) string { return strings.TrimPrefix(adviceOf(c), "debvisor ") }
+		lineOf := func(c api.Condition) string { return strings.TrimPrefix(w.adviceOf(c), "debvisor ") }
 		conditions := r.conditions()
 		// On a slow machine, advice that keeps failing would otherwise always be due again, and hide the rest.
 		slices.SortStableFunc(conditions, func(a, b api.Condition) int { return followed[lineOf(a)].Compare(followed[lineOf(b)]) })
@@ -55,13 +56,16 @@ func (w *world) followAdvice(r *region, checks func()) {
 }
 
 // adviceOf includes the next step for a guest that still runs on an unavailable pool. Only its administrator knows that the pool is dead.
-// A restore that only waits has the same next step, but its advice is to let it continue.
-func adviceOf(c api.Condition) string {
+// A restore that waits has the same next step, but its advice is to let it continue unless its store cannot return.
+func (w *world) adviceOf(c api.Condition) string {
+	_, vaultErr := os.Stat(w.path("vault"))
 	switch {
 	case c.State == api.ConditionFailing:
 		return c.Advice.Command
 	case c.Code == api.EventVolumeLost && strings.HasPrefix(c.Next, "debvisor vm recover") && strings.Contains(c.Reason, "is in use"):
 		return c.Next
+	case c.Code == api.EventVolumeLost && vaultErr != nil && strings.Contains(c.Reason, "waits for its restore"):
+		return strings.TrimSuffix(c.Next, " --plan")
 	}
 	return ""
 }

@@ -62,7 +62,7 @@ func (r *region) awaitsDeadHost(task api.Task) bool {
 		return false
 	}
 	return slices.ContainsFunc(list[api.Node](r, "nodes"), func(n api.Node) bool {
-		return n.ConfirmedOff && strings.HasPrefix(task.Object, "standby-"+n.Name+"-")
+		return n.ConfirmedOff && strings.HasPrefix(task.Object+"-", "standby-"+n.Name+"-")
 	})
 }
 

@@ -63,6 +63,20 @@ func TestTheWorkOfADeadNodeInASharedPoolEndsOrFails(t *testing.T) {
 	})
 }
 
+func TestARestoreThatLosesItsBackupFallsBackToAnOlderOne(t *testing.T) {
+	t.Parallel()
+	simulated.script(t, func(w *world) {
+		g := w.createSharedGuest("san", "")
+		if w.hostOf(g).Name != "node1" { // which has the store vault
+			w.run(w.east, "vm migrate %s --to node1", g.name)
+		}
+		w.run(w.east, "backup create %s --store offsite", g.name)
+		w.writeEverywhere(g)
+		w.loseHostDuring("restore")
+		w.checkDisks(g)
+	})
+}
+
 func examineInParallel(t *testing.T, scenarios map[string]string) {
 	for name, steps := range scenarios {
 		t.Run(name, func(t *testing.T) {

@@ -122,8 +122,13 @@ func (w *world) loseHostDuring(kind string) {
 	}
 	eventually(w.checkIdle)
 	w.markVictimsBelow(host.DataDir())
+	loseSource := func() {}
+	if kind == "restore" && w.diesWith(host, "vault") {
+		loseSource = w.prepareLostSource(g, &work)
+	}
 	tasks := list[api.Task](r, "tasks")
 	refused := w.interruptWork(host, work)
+	loseSource()
 	w.burn(r, []*harness.Node{host}, "")
 
 	done := false
@@ -143,8 +148,37 @@ func (w *world) loseHostDuring(kind string) {
 	if done && work.follow != nil {
 		work.follow()
 	}
+	added := work.added
+	if added != nil && !done && added.exists() { // it may wait for a store that is lost, and then keeps that from being replaced
+		w.confirm(r, "vm delete %s --purge", added.name)
+	}
 	w.replaceHosts(r, host)
-	w.settleCreation(work, done)
+	if added != nil && done {
+		w.addGuest(added)
+		w.keepIfRoom(added)
+	}
+}
+
+// diesWith reports whether a store is lost with a host.
+func (w *world) diesWith(host *harness.Node, store string) bool {
+	return !w.storage.share && get[api.BackupStoreState](w.east, "backup_store_states/"+store).Node == host.Name
+}
+
+// prepareLostSource handles a restore whose backup is destroyed before it is read. If the cluster has accepted the restore, the
+// guest has given up all of its disks, and each needs the newest older copy. The result is called after the command.
+func (w *world) prepareLostSource(g *guest, work *sharedWork) func() {
+	work.early = true
+	work.follow = nil
+	ifRefused := g.victim
+	w.markVictim(g, g.disks.names())
+	return func() {
+		eventually(func() {
+			root := get[api.Volume](g.region, "volumes/"+g.vm().Disks[0].Volume)
+			if slices.Contains(g.victim.volumes, root.ID) {
+				g.victim = ifRefused
+			}
+		})
+	}
 }
 
 // interruptWork kills a host just before or after work has begun, and reports whether the command has failed.
@@ -195,15 +229,4 @@ func (r *region) showsFailure(earlier []api.Task, object string) bool {
 	return slices.ContainsFunc(list[api.Replica](r, "replicas"), func(stored api.Replica) bool {
 		return strings.Contains(stored.Of, object) && stored.State == api.ReplicaFailed
 	})
-}
-
-// settleCreation checks the new guest's bytes. What a failed command has left must be easy to delete.
-func (w *world) settleCreation(work sharedWork, done bool) {
-	switch g := work.added; {
-	case g != nil && done:
-		w.addGuest(g)
-		w.keepIfRoom(g)
-	case g != nil && g.exists():
-		w.confirm(g.region, "vm delete %s --purge", g.name)
-	}
 }
