@@ -8,7 +8,7 @@ import (
 )
 
 // RecordFromBackup stands in for a lost record, e.g. of a host whose pool has outlived its system disk. It is nil unless the VM's
-// newest backup holds an unknown volume or one of its standby, and no node has reported that yet.
+// newest backup holds an unknown volume, one of its standby or one from the trash, and no node has reported that yet.
 func RecordFromBackup(r Reader, tenant, vmID string) *api.VMRecord {
 	b := UndoneBackup(r, tenant, vmID)
 	if have := VMRecords.Get(r, vmID); b == nil || b.Safety || have != nil && !have.Time.Before(b.Time) {
@@ -22,7 +22,7 @@ func RecordFromBackup(r Reader, tenant, vmID string) *api.VMRecord {
 	if b.Stopped {
 		def.VM.Power = api.PowerOff
 	}
-	finder := cmp.Or(unrecordedOn(r, def.Volumes), promotedOn(r, vmID, def.Volumes))
+	finder := cmp.Or(unrecordedOn(r, def.Volumes), promotedOn(r, vmID, def.Volumes), trashedOn(r, b, def.Volumes))
 	for _, v := range def.Volumes {
 		record.Nodes[v.ID] = cmp.Or(unrecordedOn(r, []api.Volume{v}), finder)
 		for stored := range Replicas.By(r, "of_id", v.ID) {
@@ -66,4 +66,30 @@ func promotedOn(r Reader, vmID string, volumes []api.Volume) string {
 		}
 	}
 	return ""
+}
+
+// trashedOn names the node of a volume that the restored state had put in the trash before the backup was made; empty: there is none.
+func trashedOn(r Reader, b *api.Backup, volumes []api.Volume) string {
+	for _, v := range volumes {
+		item := TrashOf(r, api.KindVolume, b.Tenant, v.ID)
+		if item == nil || !item.CreatedAt.Before(b.Time) || OpenRecordWith(r, v.ID) != nil {
+			continue
+		}
+		if stored := standbyReplica(r, &v); stored != nil {
+			return stored.Node
+		}
+	}
+	return ""
+}
+
+// RecordAheadOfTrash is the RecordFromBackup of a VM that has used a volume since the restored state put it in the trash, or nil.
+func RecordAheadOfTrash(r Reader, item *api.TrashItem) *api.VMRecord {
+	if item.Volume == nil || item.CreatedAt.After(RestoredTo(r)) {
+		return nil
+	}
+	b := newestBackupWith(r, item.OfID)
+	if b == nil || !item.CreatedAt.Before(b.Time) {
+		return nil
+	}
+	return RecordFromBackup(r, b.Tenant, b.VMID)
 }

@@ -149,13 +149,17 @@ func learnForks(tx *Tx, record *api.VMRecord) {
 }
 
 // BackupOfUnknown finds a backup of the VM that has used a volume without a record; nil: there is none. It is not for Apply.
-func BackupOfUnknown(r Reader, found api.UnknownVolume) (newest *api.Backup) {
+func BackupOfUnknown(r Reader, found api.UnknownVolume) *api.Backup {
 	if !found.Record.Time.IsZero() {
 		return nil
 	}
-	for _, id := range catalogOf(r).vms[found.ID] {
+	return newestBackupWith(r, found.ID)
+}
+
+func newestBackupWith(r Reader, volumeID string) (newest *api.Backup) {
+	for _, id := range catalogOf(r).vms[volumeID] {
 		for b := range Backups.By(r, "vm_id", id) {
-			if b.DiskOfVolume(found.ID) != nil && (newest == nil || b.Time.After(newest.Time)) {
+			if b.DiskOfVolume(volumeID) != nil && (newest == nil || b.Time.After(newest.Time)) {
 				newest = b
 			}
 		}

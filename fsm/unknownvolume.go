@@ -123,7 +123,8 @@ func TrashInUse(r Reader, item *api.TrashItem) bool {
 		return OpenRecord(r, item.OfID) != nil || slices.ContainsFunc(TrashedWith(r, item), inUse)
 	}
 	used := func(found api.UnknownVolume) bool { return UsedAfterDeletion(r, found.ID, found.Record) }
-	return OpenRecordWith(r, item.OfID) != nil || slices.ContainsFunc(UnknownWithID(r, item.OfID), used)
+	recorded := OpenRecordWith(r, item.OfID) != nil || RecordAheadOfTrash(r, item) != nil
+	return recorded || slices.ContainsFunc(UnknownWithID(r, item.OfID), used)
 }
 
 // PoolScanReport is the body of pool_scan.report.

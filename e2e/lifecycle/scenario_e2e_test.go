@@ -46,6 +46,16 @@ func TestTheNewestBackupRevealsAForgottenPromotion(t *testing.T) {
 	})
 }
 
+func TestTheNewestBackupRevealsAReturnFromTheTrash(t *testing.T) {
+	t.Parallel()
+	simulated.script(t, func(w *world) {
+		g := w.guests[0]
+		w.confirm(w.east, "vm delete %s", g.name)
+		bringBack := func() { w.run(w.east, "trash restore vm/%s", g.name) }
+		w.loseSystemDisksAfter(g, bringBack, func() []*harness.Node { return w.east.Nodes })
+	})
+}
+
 func TestARehearsalWritesNothingToSharedStorage(t *testing.T) {
 	t.Parallel()
 	examineInParallel(t, map[string]string{"nas": "layout:7 rehearse:1", "san": "layout:3 san:1 rehearse:2"})

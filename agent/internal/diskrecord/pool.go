@@ -39,19 +39,21 @@ func (k *Keeper) reportFromBackups(ctx context.Context) (failed error) {
 	}
 	for _, found := range fsm.UnknownVolumes(view) {
 		if b := fsm.BackupOfUnknown(view, found); b != nil && !fsm.PoolUnsearched(view, found.Pool) {
-			failed = errors.Join(failed, k.reportFromBackup(ctx, b.Tenant, b.VMID))
+			failed = errors.Join(failed, k.reportRecord(ctx, fsm.RecordFromBackup(k.node.State().Read(), b.Tenant, b.VMID)))
 		}
 	}
 	for s := range fsm.LocalStandbys.All(view) {
 		if vm := fsm.VMOfStandby(view, s); vm != nil && s.Unconfirmed {
-			failed = errors.Join(failed, k.reportFromBackup(ctx, vm.Tenant, vm.ID))
+			failed = errors.Join(failed, k.reportRecord(ctx, fsm.RecordFromBackup(k.node.State().Read(), vm.Tenant, vm.ID)))
 		}
+	}
+	for item := range fsm.Trash.All(view) {
+		failed = errors.Join(failed, k.reportRecord(ctx, fsm.RecordAheadOfTrash(k.node.State().Read(), item)))
 	}
 	return failed
 }
 
-func (k *Keeper) reportFromBackup(ctx context.Context, tenant, vmID string) error {
-	record := fsm.RecordFromBackup(k.node.State().Read(), tenant, vmID)
+func (k *Keeper) reportRecord(ctx context.Context, record *api.VMRecord) error {
 	if record == nil {
 		return nil
 	}
