@@ -160,9 +160,10 @@ type JoinToken struct {
 
 // Bounds of join tokens.
 const (
-	JoinTokenLife = 15 * time.Minute
-	JoinTokensMax = 256
-	APIKeysMax    = 100000
+	JoinTokenLife    = 15 * time.Minute // by default
+	JoinTokenLifeMax = 24 * time.Hour
+	JoinTokensMax    = 256
+	APIKeysMax       = 100000
 )
 
 // Validate implements Object.

@@ -91,7 +91,7 @@ func (s *Server) NewToken(life time.Duration, witness bool) (fsm.Entry, string, 
 		return fsm.Entry{}, "", fmt.Errorf("create token: %w", err)
 	}
 	t := token{name: "t-" + strings.ReplaceAll(uuid.NewString(), "-", "")[:12], secret: secret, pin: pin(s.trust.ca())}
-	e := fsm.CreateToken.Entry(fsm.TokenCreate{Name: t.name, Hash: secretHash(secret), Expires: time.Now().Add(life).UTC(), Witness: witness})
+	e := fsm.CreateToken.Entry(fsm.TokenCreate{Name: t.name, Hash: secretHash(secret), Expires: s.Time().Add(life).UTC(), Witness: witness})
 	return e, t.String(), nil
 }
 

@@ -286,7 +286,16 @@ func (c *Client) RemoveNode(ctx context.Context, name, reason string, force bool
 
 // CreateJoinToken makes a token that admits one node. It is shown once.
 func (c *Client) CreateJoinToken(ctx context.Context, witness bool, options ...Option) (*api.ShownSecret, error) {
-	return result[api.ShownSecret](ctx, c, &call{method: http.MethodPost, path: "/v1/join_tokens", in: map[string]bool{"witness": witness}, wait: onceWait}, options)
+	return c.CreateJoinTokenWithTTL(ctx, witness, 0, options...)
+}
+
+// CreateJoinTokenWithTTL is CreateJoinToken for a token that expires after ttl; 0: api.JoinTokenLife.
+func (c *Client) CreateJoinTokenWithTTL(ctx context.Context, witness bool, ttl time.Duration, options ...Option) (*api.ShownSecret, error) {
+	in := struct {
+		Witness bool          `json:"witness"`
+		TTL     time.Duration `json:"ttl_ns,omitzero"`
+	}{witness, ttl}
+	return result[api.ShownSecret](ctx, c, &call{method: http.MethodPost, path: "/v1/join_tokens", in: in, wait: onceWait}, options)
 }
 
 // NewKey is what a new API key is to be, or what a rotated one is to become.

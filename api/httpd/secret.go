@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base32"
@@ -17,7 +18,8 @@ import (
 )
 
 type tokenBody struct {
-	Witness bool `json:"witness,omitempty" doc:"the token admits only a witness (a voter that runs no VMs)"`
+	Witness bool          `json:"witness,omitempty" doc:"the token admits only a witness (a voter that runs no VMs)"`
+	TTL     time.Duration `json:"ttl_ns,omitempty" doc:"nanoseconds until the token expires, from 1 minute to 24 hours; default: 15 minutes"`
 }
 
 type keyBody struct {
@@ -63,7 +65,7 @@ func (s *Server) registerSecrets() error {
 		handle(s, route{method: http.MethodPost, path: "/v1/join_tokens", right: right(authz.Create, api.KindToken), change: true,
 			body: tokenBody{}, bytes: VerbBytesMax, answer: api.ShownSecret{}, status: http.StatusCreated,
 			summary: "Create a join token for one node",
-			about:   "The token is shown once and is valid for 15 minutes."}, (*exchange).createToken),
+			about:   "The token is shown once and is valid for 15 minutes by default."}, (*exchange).createToken),
 		handle(s, route{method: http.MethodPost, path: "/v1/api_keys", right: right(authz.Create, api.KindAPIKey), change: true, drafts: true,
 			body: keyBody{}, bytes: VerbBytesMax, answer: api.ShownSecret{}, status: http.StatusCreated, summary: "Create an API key",
 			about: "The key is shown once."}, (*exchange).createKey),
@@ -122,7 +124,11 @@ func (x *exchange) createToken(in *clusterCreateInput) error {
 	if err := x.decodeOptional(&body); err != nil {
 		return err
 	}
-	entry, token, err := x.s.cfg.Token(api.JoinTokenLife, body.Witness)
+	ttl := cmp.Or(body.TTL, api.JoinTokenLife)
+	if ttl < time.Minute || ttl > api.JoinTokenLifeMax {
+		return api.Invalid("ttl_ns", "is %v", ttl).Allow("1m to %.0fh", api.JoinTokenLifeMax.Hours())
+	}
+	entry, token, err := x.s.cfg.Token(ttl, body.Witness)
 	if err != nil {
 		return err
 	}

@@ -1713,8 +1713,10 @@ func (x *NetworkProblem) GetReason() string {
 type RegisterNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Admit a voter that runs no VMs.
-	Witness       bool `protobuf:"varint,1,opt,name=witness,proto3" json:"witness,omitempty"`
-	Plan          bool `protobuf:"varint,2,opt,name=plan,proto3" json:"plan,omitempty"`
+	Witness bool `protobuf:"varint,1,opt,name=witness,proto3" json:"witness,omitempty"`
+	Plan    bool `protobuf:"varint,2,opt,name=plan,proto3" json:"plan,omitempty"`
+	// The time until the token expires, from 1 minute to 24 hours; default: 15 minutes.
+	TtlNs         int64 `protobuf:"varint,3,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1763,11 +1765,18 @@ func (x *RegisterNodeRequest) GetPlan() bool {
 	return false
 }
 
+func (x *RegisterNodeRequest) GetTtlNs() int64 {
+	if x != nil {
+		return x.TtlNs
+	}
+	return 0
+}
+
 type RegisterNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the token, which is needed to revoke it.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Shown only once; valid for one node, for 15 minutes.
+	// Shown only once; valid for one node.
 	Token         string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
 	Plan          *Plan  `protobuf:"bytes,3,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2611,10 +2620,11 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\auplinks\x18\x02 \x03(\tR\auplinks\"B\n" +
 	"\x0eNetworkProblem\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"C\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"Z\n" +
 	"\x13RegisterNodeRequest\x12\x18\n" +
 	"\awitness\x18\x01 \x01(\bR\awitness\x12\x12\n" +
-	"\x04plan\x18\x02 \x01(\bR\x04plan\"g\n" +
+	"\x04plan\x18\x02 \x01(\bR\x04plan\x12\x15\n" +
+	"\x06ttl_ns\x18\x03 \x01(\x03R\x05ttlNs\"g\n" +
 	"\x14RegisterNodeResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12%\n" +

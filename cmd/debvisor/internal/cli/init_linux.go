@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -325,19 +326,26 @@ func joinCommand(a *app) *cobra.Command {
 token". It is valid for one node and identifies the cluster's CA, so no other
 cluster can impersonate it. Afterwards, run "debvisor agent".
 
+With "-" as the argument, TOKEN@HOST is read from standard input, which keeps
+the token out of the process list.
+
 --ha sets the host up as "debvisor local setup-ha" does, which also starts the
 agent. Peer leases are a setting of the cluster: "debvisor init --ha" and
 "debvisor cluster setup-ha" turn them on.`,
-		Example: "  debvisor join --ha TOKEN@10.0.0.1\n  debvisor join TOKEN@10.0.0.1:7443 --witness --start",
+		Example: "  debvisor join --ha TOKEN@10.0.0.1\n  debvisor join TOKEN@10.0.0.1:7443 --witness --start\n  debvisor join - <token.txt",
 		Args:    exactly("TOKEN@HOST"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			token, err := a.joinToken(args[0])
+			if err != nil {
+				return err
+			}
 			if err := p.settle(); err != nil {
 				return err
 			}
 			if err := host.offer(a, cmd, &p, start); err != nil {
 				return err
 			}
-			if err := p.join(cmd.Context(), a, args[0]); err != nil {
+			if err := p.join(cmd.Context(), a, token); err != nil {
 				return err
 			}
 			a.notef("node %s has joined; its files are in %s", p.name, p.dataDir)
@@ -355,6 +363,18 @@ agent. Peer leases are a setting of the cluster: "debvisor init --ha" and
 	host.flags(cmd, "set up the watchdog, and start the supervisor and the agent")
 	cmd.Flags().BoolVar(&start, "start", false, "run the agent immediately afterwards")
 	return cmd
+}
+
+// joinToken returns the argument of join, or the first line of standard input if the argument is "-".
+func (a *app) joinToken(argument string) (string, error) {
+	if argument != "-" {
+		return argument, nil
+	}
+	line, err := readLine(a.in)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return "", fmt.Errorf("read the token from standard input: %w", err)
+	}
+	return strings.TrimSpace(strings.TrimPrefix(line, "\ufeff")), nil
 }
 
 // startHintAfterJoin is conditional, because a host does not know the cluster's settings before its agent has run.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -167,16 +168,17 @@ func nodeCommand(a *app) *cobra.Command {
 
 func tokenCommand(a *app) *cobra.Command {
 	var witness bool
+	var ttl time.Duration
 	var ch change
 	cmd := &cobra.Command{
 		Use: "token", Short: "Create a join token for a new node",
-		Long:    fmt.Sprintf("Creates a single-use join token that is valid for %v. It is shown once.", api.JoinTokenLife),
-		Example: "  debvisor node token\n  debvisor join $(debvisor node token -o json | jq -r .token)@HOST:7443",
+		Long:    "Creates a single-use join token. It is shown once.",
+		Example: "  debvisor node token\n  debvisor node token --ttl 4h\n  debvisor join $(debvisor node token -o json | jq -r .token)@HOST:7443",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
 			var secret *api.ShownSecret
 			planned, err := ch.do(a, func(o ...client.Option) (err error) {
-				secret, err = c.CreateJoinToken(ctx, witness, o...)
+				secret, err = c.CreateJoinTokenWithTTL(ctx, witness, ttl, o...)
 				return err
 			})
 			if err != nil || planned {
@@ -189,12 +191,16 @@ func tokenCommand(a *app) *cobra.Command {
 			if witness {
 				flag = " --witness"
 			}
-			a.notef("on the new host, within %v:", api.JoinTokenLife)
+			a.notef("on the new host, within %s:", api.TimeSpan(cmp.Or(ttl, api.JoinTokenLife)))
 			a.printf("debvisor join%s %s@%s\n", flag, secret.Token, c.LastAddress())
 			return nil
 		}),
 	}
 	ch.flags(cmd)
+	cmd.Flags().Func("ttl", "`duration` until the token expires, at most 24h (default 15m)", func(text string) (err error) {
+		ttl, err = api.ParseTimeSpan(text)
+		return err
+	})
 	cmd.Flags().BoolVar(&witness, "witness", false, "create the token for a witness node, which votes but runs no VMs")
 	return cmd
 }

@@ -166,6 +166,14 @@ func TestNodesAreMadeOnce(t *testing.T) {
 	if status, _, errOut := program(t, nil, append([]string{"join", "nonsense@127.0.0.1"}, place...)...); status != statusError || !strings.Contains(errOut, "is not a join token") {
 		t.Errorf("a wrong token: status %d: %s", status, errOut)
 	}
+	_, token, _ := strings.Cut(out, "debvisor join ")
+	token, _, _ = strings.Cut(token, "\n")
+	join := exec.CommandContext(t.Context(), testBinary(t), append([]string{"join", "-"}, place...)...)
+	join.Env = append(os.Environ(), asProgram+"=1")
+	join.Stdin = strings.NewReader("\ufeff" + token + "\r\n")
+	if said, _ := join.CombinedOutput(); join.ProcessState.ExitCode() != statusConflict { // the token is valid, but the directory is in use
+		t.Errorf("a token on standard input: %s", said)
+	}
 	if status, _, errOut := program(t, nil, "agent", "--data-dir", t.TempDir()); status != statusNotFound || !strings.Contains(errOut,
 		"does not belong to a cluster") {
 		t.Errorf("an agent without a node: status %d: %s", status, errOut)

@@ -10,8 +10,9 @@
   import { actorOf } from '$/parts/actor'
   import { can } from '$/session/can.svelte'
   import t from '$/texts/en/cluster'
+  import nodeTexts from '$/texts/en/nodes'
   import plans from '$/texts/en/plans'
-  import { joinCommand } from '../nodes/node'
+  import { joinCommand, tokenRequest } from '../nodes/node'
 
   const tokens = follow('join_token')
   const good = $derived(tokens.items.filter((token) => new Date(token.expires).getTime() > Date.now()))
@@ -31,9 +32,12 @@
       verb: t.token,
       done: t.tokenMade,
       effect: plans.invitation,
-      choices: [{ name: 'witness', label: t.tokenWitness, hint: t.tokenWitnessHint }],
-      steps: [{ name: t.token, change: (chosen) => ({ method: 'POST', path: '/v1/join_tokens', body: { witness: chosen.witness === true } }) }],
-      command: (_, chosen) => ['node', 'token', ...(chosen.witness ? ['--witness'] : [])],
+      choices: [
+        { name: 'ttl', label: nodeTexts.add.ttl, hint: nodeTexts.add.ttlHint, value: '15', options: nodeTexts.add.ttls },
+        { name: 'witness', label: t.tokenWitness, hint: t.tokenWitnessHint },
+      ],
+      steps: [{ name: t.token, change: (chosen) => tokenRequest(chosen.witness === true, String(chosen.ttl)) }],
+      command: (_, chosen) => ['node', 'token', '--ttl', `${chosen.ttl}m`, ...(chosen.witness ? ['--witness'] : [])],
       then: ([answer], chosen) => {
         shown = joinCommand((answer as Objects['ShownSecret']).token ?? '', address(), chosen.witness === true)
       },

@@ -4,16 +4,19 @@
   import Button from '$/parts/Button.svelte'
   import Copy from '$/parts/Copy.svelte'
   import Dialog from '$/parts/Dialog.svelte'
+  import Field from '$/parts/Field.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import parts from '$/texts/en/parts'
   import t from '$/texts/en/nodes'
-  import { joinCommand } from './node'
+  import { joinCommand, tokenRequest } from './node'
 
   let { close }: { close: () => void } = $props()
 
   const nodes = follow('node')
   const a = t.add
+  const start = 'systemctl enable --now debvisor'
   let witness = $state(false)
+  let minutes = $state('15')
   let token = $state('')
   let busy = $state(false)
   let problem = $state.raw<Problem | undefined>()
@@ -25,7 +28,7 @@
   async function make(): Promise<void> {
     busy = true
     try {
-      token = (await send<Objects['ShownSecret']>({ method: 'POST', path: '/v1/join_tokens', body: { witness } })).answer.token ?? ''
+      token = (await send<Objects['ShownSecret']>(tokenRequest(witness, minutes))).answer.token ?? ''
       problem = undefined
     } catch (cause) {
       problem = problemOf(cause)
@@ -38,9 +41,19 @@
   <p class="soft">{a.about}</p>
   {#if problem}<ProblemView {problem} />{/if}
   {#if token}
+    <p>{a.run}</p>
     <div class="command"><code>{command}</code><Copy text={command} /></div>
-    <p class="soft">{a.then}</p>
+    <p>{a.start}</p>
+    <div class="command"><code>{start}</code><Copy text={start} /></div>
+    <p class="soft">{a.installer}</p>
   {:else}
+    <Field label={a.ttl} hint={a.ttlHint}>
+      {#snippet children(field)}
+        <select {...field} bind:value={minutes}>
+          {#each a.ttls as { value, label } (value)}<option {value}>{label}</option>{/each}
+        </select>
+      {/snippet}
+    </Field>
     <label><input type="checkbox" bind:checked={witness} /><span>{a.witness}<small class="soft">{a.witnessHint}</small></span></label>
   {/if}
   {#snippet footer()}

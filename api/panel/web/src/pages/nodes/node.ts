@@ -48,6 +48,11 @@ export function joinCommand(token: string, address: string, witness: boolean): s
   return commandOf(['join', ...(witness ? ['--witness'] : []), `${token}@${address}`])
 }
 
+/** tokenRequest creates a join token that is valid for the given number of minutes. */
+export function tokenRequest(witness: boolean, minutes: string) {
+  return { method: 'POST', path: '/v1/join_tokens', body: { witness, ttl_ns: Number(minutes) * 60e9 } } as const
+}
+
 const why = { name: 'reason', label: t.reason, hint: t.reasonHint, value: '' }
 const reasonFlag = (flag: string, reason: unknown): string[] => (reason ? [flag, String(reason)] : [])
 

@@ -64,7 +64,7 @@ export default {
   activateAbout: 'All nodes support the new version. Once it is active, nodes with an older release can no longer join.',
   activateLost: 'The option to roll back to the previous version.',
   activated: (version: number) => `Version ${version} is active.`,
-  tokenAbout: 'A join token admits one node and is valid for 15 minutes. Install debvisor on the new node, then run the command shown.',
+  tokenAbout: 'A join token admits one node. Install debvisor on the new node, then run the command shown.',
   token: areas.cluster.join,
   tokenWitness: 'Join as a witness',
   tokenWitnessHint: 'A witness votes but runs no VMs. Use one at a third site, or with a two-node cluster.',

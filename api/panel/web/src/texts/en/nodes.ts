@@ -145,11 +145,21 @@ export default {
   },
   add: {
     title: 'Add node',
-    about: 'Install debvisor on the new node, then run this command there within 15 minutes. The token is shown once and admits one node.',
+    about: 'A join token admits one node, and is shown once.',
+    ttl: 'Valid for',
+    ttlHint: 'Allow a few hours if you still have to install the server.',
+    ttls: [
+      { value: '15', label: '15 minutes' },
+      { value: '60', label: '1 hour' },
+      { value: '240', label: '4 hours' },
+      { value: '1440', label: '24 hours' },
+    ],
+    run: 'Install debvisor on the new node, and run this command there:',
+    start: 'Then start the node. It appears in this list automatically.',
+    installer: 'The installer image asks for the same TOKEN@HOST, and does both steps for you.',
     witness: 'Witness (votes, but runs no VMs)',
     witnessHint: 'A small third node that lets a two-node cluster keep quorum',
     make: 'Create token',
-    then: 'After the node has joined, start it with debvisor agent. It appears in this list automatically.',
   },
   loss: { about: 'Shows what would happen to each VM if this node failed now, and why. This is a simulation: nothing is changed.' },
   foreign: {
