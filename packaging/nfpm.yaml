@@ -22,6 +22,7 @@ depends:
 recommends:
   - lvm2
   - thin-provisioning-tools
+  - mdadm
   - busybox | busybox-static
   - ntfs-3g
   - ovmf

@@ -20,7 +20,7 @@ var labSteps = []struct {
 }{
 	{part: "lab-kernel", name: "kernel", packages: []string{"./e2e/lab", "./ha/...", "./plugins/bridge", "./internal/service/forward/..."}},
 	{part: "lab-storage", name: "pools", packages: []string{"./plugins/dir", "./plugins/lvm", "./plugins/rbd", "./plugins/scsi",
-		"./plugins/zfs", "./agent/internal/sanpool"}},
+		"./plugins/zfs", "./agent/internal/sanpool", "./internal/service/hardware/lib/hostdisk"}},
 	{part: "lab-storage", name: "guests", tests: "Ceph|StorageShuts|SingleFiles|IncrementsOnZFS|RealZFSMirror"},
 	// These call the adapter from several goroutines.
 	{part: "lab-libvirt", name: "race", packages: []string{"./plugins/libvirt"},
