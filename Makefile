@@ -11,7 +11,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(strip $(GOFLAGS) $(filter-out $(GOFLAGS),-trimpath -buildvcs=false))
 
 # Binaries that are shipped or measured are fully optimized, as is any target with OPTIMIZE=1.
-export OPTIMIZE := $(or $(OPTIMIZE),$(filter deb release image image-scan bench bench-compare,$(MAKECMDGOALS)))
+export OPTIMIZE := $(or $(OPTIMIZE),$(filter deb iso release image image-scan bench bench-compare,$(MAKECMDGOALS)))
 
 # All builds hash long type names in the symbols of generic functions, which makes the binary smaller.
 SHORT_NAMES := -d=maxshapelen=64
@@ -190,9 +190,9 @@ build-race: setup-race
 	CGO_ENABLED=1 $(BUILD) -race -o bin/debvisor-race ./cmd/debvisor
 
 LAB_PARTS := lab-libvirt lab-storage lab-guests lab-lifecycle lab-failover lab-san lab-nfs lab-hosts lab-updates lab-networks \
-  lab-kernel lab-kvm lab-xen lab-xen-adapter lab-apps lab-encryption
+  lab-kernel lab-kvm lab-xen lab-xen-adapter lab-apps lab-encryption lab-installer
 .PHONY: $(LAB_PARTS)
-lab: setup-race setup-zfs setup-browser ## run all parts of the lab
+lab: setup-race setup-zfs setup-browser setup-iso ## run all parts of the lab
 lab-libvirt: setup-race ## test the libvirt adapter on real libvirt and QEMU
 lab-storage: setup-zfs ## test pools on real Ceph, LVM, ZFS, NFS and SCSI
 lab-guests: setup-browser ## test clusters with real guests
@@ -201,6 +201,7 @@ lab-failover: ## test the failover and the standbys of real guests
 lab-san: ## test two emulated hosts that share a SCSI disk
 lab-nfs: ## test the failover between two emulated hosts on a real NFS server
 lab-encryption: ## test two emulated hosts with encrypted disks
+lab-installer: setup-iso setup-browser ## install two emulated servers from the image, and use their panel
 lab-hosts: ## test the package and power control on stock Debian hosts
 lab-updates: ## test host updates, and migrations between releases
 lab-networks: ## test the network configuration of stock Debian hosts
@@ -212,7 +213,7 @@ lab-xen-adapter: ## test the libvirt adapter on Xen, inside emulated Debian host
 lab $(LAB_PARTS): setup-lab build guest build/tier
 	@$(TIER) $@
 
-test-all: setup-lab setup-zfs setup-race setup-browser setup-vault setup-s3 setup-tofu build ## run test, check, race, e2e and lab
+test-all: setup-lab setup-iso setup-zfs setup-race setup-browser setup-vault setup-s3 setup-tofu build ## run test, check, race, e2e and lab
 	@$(MAKE) guest setup-test build/tier $(if $(value RUN)$(PKG),,lint test-panel build-clients)
 	@$(TIER) test check race e2e lab
 
@@ -245,7 +246,7 @@ build/panel-types.ok: $(WEB_SOURCES) $(shell find $(WEB)/src -type d)
 .PHONY: scripts
 scripts:
 	@$(if $(HAS_ROOT),$(MAKE) setup-check)
-	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh e2e/lab/{stock,probe}-*.sh packaging/{*.sh,postinst,prerm,postrm,guests-*,ansible-inventory}; \
+	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh e2e/lab/{stock,probe,rack}-*.sh packaging/{*.sh,iso/*.sh,iso/live-*,postinst,prerm,postrm,guests-*,ansible-inventory}; \
 	  else echo "make: skipping the check of the scripts, which requires shellcheck"; fi
 
 # Left out, since each names dozens of places that are right, see docs/security/scanners.md:

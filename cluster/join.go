@@ -108,11 +108,7 @@ type JoinOptions struct {
 // ends or a minute has passed. Open then starts the node. It refuses a
 // directory that holds or held a node, and a port that is in use.
 func Join(ctx context.Context, cfg Config, o JoinOptions) (Identity, error) {
-	text, host, ok := strings.Cut(o.Token, "@")
-	if !ok || host == "" {
-		return Identity{}, api.Invalid("token", "does not include a host").Allow("TOKEN@HOST or TOKEN@HOST:PORT")
-	}
-	t, err := parseToken(text)
+	t, host, err := splitToken(o.Token)
 	if err != nil {
 		return Identity{}, err
 	}

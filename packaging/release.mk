@@ -1,6 +1,6 @@
 # Releases, and the checks that precede them (docs/releasing.md). The Makefile includes this file.
 
-.PHONY: coverage mutation lint-sarif secrets audit-actions bench-compare release image image-scan setup-release setup-jq
+.PHONY: coverage mutation lint-sarif secrets audit-actions bench-compare release iso image image-scan setup-iso setup-release setup-jq
 
 # The newest tag before this commit, except for release candidates.
 EARLIER_TAGS = $(shell git tag --list 'v[0-9]*' --merged HEAD --no-contains HEAD --sort=-version:refname | grep -v -e -)
@@ -55,6 +55,10 @@ PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 release: setup-release build-with-panel ## build a release in build/release; GPG_KEY=ID signs it and writes build/apt
 	packaging/release.sh $(LAST_RELEASE) $(PLATFORMS)
 
+iso: setup-iso ## build the installer image, build/debvisor.iso
+	@$(MAKE) deb DEB_ARCH=amd64
+	e2e/setup/root.sh packaging/iso/build.sh build/debvisor_*_amd64.deb build/debvisor.iso
+
 IMAGE := debvisor:local
 image: build ## build the container image of the client and the witness with Docker
 	tar -c packaging/Dockerfile bin/debvisor | docker build --pull --file packaging/Dockerfile \
@@ -66,5 +70,8 @@ image-scan: image ## scan the container image; fails on a severe vulnerability t
 setup-jq: check-go
 	e2e/setup/install.sh <(echo jq)
 
-setup-release: setup-jq
+setup-iso: check-go
+	e2e/setup/install.sh e2e/setup/iso-packages.txt
+
+setup-release: setup-jq setup-iso
 	$(if $(GPG_KEY),e2e/setup/install.sh <(printf '%s\n' gpg gpg-agent apt-utils))

@@ -42,6 +42,9 @@ for platform in "${@:2}"; do
     packaging/build.sh "$work" "$version" "$arch"
     mv "$work"/*.deb "${prefix}_$arch.deb"
     packages+=("${prefix}_$arch.deb")
+    if [ "$arch" = amd64 ]; then
+      e2e/setup/root.sh packaging/iso/build.sh "${prefix}_$arch.deb" "${prefix}_$arch.iso"
+    fi
     dpkg-deb --extract "${prefix}_$arch.deb" "$work/$arch"
     mv "$work/$arch/usr/bin/debvisor" "$binary"
   else

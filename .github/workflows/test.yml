@@ -10,7 +10,7 @@ on:
         description: Make target
         type: choice
         options: [test, check, race, e2e, lab-libvirt, lab-storage, lab-guests, lab-lifecycle, lab-failover, lab-san, lab-nfs, lab-encryption, lab-hosts, lab-updates, lab-networks, lab-kernel,
-          lab-kvm, lab-xen, lab-xen-adapter, lab-apps, coverage, bench-compare, mutation, prove, soak, fuzz]
+          lab-kvm, lab-xen, lab-xen-adapter, lab-apps, lab-installer, coverage, bench-compare, mutation, prove, soak, fuzz]
 permissions: { contents: read }
 jobs:
   make:
@@ -21,7 +21,7 @@ jobs:
           ${{ fromJSON(inputs.target && format('["{0}"]', inputs.target)
           || github.event_name == 'schedule'
           && '["race", "e2e", "lab-libvirt", "lab-storage", "lab-guests", "lab-lifecycle", "lab-failover", "lab-san", "lab-nfs", "lab-encryption", "lab-hosts", "lab-updates", "lab-networks", "lab-kernel",
-          "lab-kvm", "lab-xen", "lab-xen-adapter", "lab-apps", "coverage", "bench-compare"]' || '["test", "check"]') }}
+          "lab-kvm", "lab-xen", "lab-xen-adapter", "lab-apps", "lab-installer", "coverage", "bench-compare"]' || '["test", "check"]') }}
     runs-on: ubuntu-24.04
     # The tests need Debian, and root for namespaces and guests.
     container: { image: "buildpack-deps:bookworm", options: --privileged --init }

@@ -30,6 +30,7 @@ var labSteps = []struct {
 	{part: "lab-networks", name: "debian", tests: "NetworkBackend|ThatCuts|ProxmoxStyleHost|OtherBackends"},
 	{part: "lab-updates", name: "debian", tests: "AptWorks|UpdatesItself|BetweenReleases|BetweenDebian"},
 	{part: "lab-hosts", name: "debian", tests: "OnDebian"},
+	{part: "lab-installer", name: "servers", tests: "ImageInstalls"},
 	{part: "lab-encryption", name: "debian", tests: "EncryptedHosts"},
 	{part: "lab-kvm", name: "kvm", tests: "OnRealKVM"},
 	{part: "lab-xen", name: "xen", tests: "OnRealXen"},

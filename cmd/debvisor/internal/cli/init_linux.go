@@ -19,6 +19,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/cli/installer"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
@@ -26,6 +27,8 @@ import (
 
 // adminKeyName is the name of the key that init makes.
 const adminKeyName = "admin"
+
+const regionDefault = "main"
 
 // placeFlags say where a node lives; init, join and restore share them.
 type placeFlags struct {
@@ -159,7 +162,7 @@ agent, and turns peer leases on.
 	profile.flags(cmd)
 	host.flags(cmd, "set up the watchdog, start the supervisor and the agent, and turn peer leases on")
 	defaultNetworkFlag(cmd, &subnet, "ask on a terminal, otherwise none")
-	cmd.Flags().StringVar(&region, "region", "main", "name of the cluster's region")
+	cmd.Flags().StringVar(&region, "region", regionDefault, "name of the cluster's region")
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "write the admin key to this new file (mode 0600) instead of showing it")
 	outForFlag(cmd, "key-file")
 	cmd.Flags().BoolVar(&start, "start", false, "run the agent immediately afterwards")
@@ -168,9 +171,10 @@ agent, and turns peer leases on.
 
 // firstObjects are what a new cluster starts with.
 type firstObjects struct {
-	network    *api.Network // nil: none
-	pools      []*api.Pool
-	peerLeases bool
+	network       *api.Network // nil: none
+	pools         []*api.Pool
+	peerLeases    bool
+	adminPassword string // hash for a first user; empty: no user
 }
 
 // found creates the cluster. Once it exists, its key must be shown, so a later failure is only a note.
@@ -198,14 +202,18 @@ func (p *placeFlags) found(ctx context.Context, a *app, region string, first fir
 // init makes the first node and returns the admin key.
 func (p *placeFlags) init(a *app, region string) (string, error) {
 	secret, hash := httpd.NewSecret()
+	if err := p.initWithKey(a, region, hash); err != nil {
+		return "", err
+	}
+	return httpd.FormatKey(adminKeyName, secret), p.keep()
+}
+
+func (p *placeFlags) initWithKey(a *app, region, hash string) error {
 	_, err := cluster.Init(p.config(a), cluster.InitOptions{
 		Name: p.name, Region: region, Zone: p.zone, Witness: p.witness,
 		Key: fsm.KeyCreate{Name: adminKeyName, Hash: hash, Role: api.RoleAdmin},
 	})
-	if err != nil {
-		return "", err
-	}
-	return httpd.FormatKey(adminKeyName, secret), p.keep()
+	return err
 }
 
 // founded is what init tells.
@@ -249,6 +257,7 @@ func (p *placeFlags) firstToken(ctx context.Context, a *app, first firstObjects)
 	return p.createFirst(ctx, a, server, first)
 }
 
+// createFirst skips the objects that an interrupted call has created.
 func (p *placeFlags) createFirst(ctx context.Context, a *app, server *cluster.Server, first firstObjects) (token string, err error) {
 	commit := func(entry fsm.Entry, err error) error {
 		if err != nil {
@@ -256,7 +265,19 @@ func (p *placeFlags) createFirst(ctx context.Context, a *app, server *cluster.Se
 		}
 		entry.By = "node:" + p.name
 		_, err = node.Propose(ctx, server, entry)
+		if api.CodeOf(err) == api.CodeConflict {
+			return nil
+		}
 		return err
+	}
+	if first.adminPassword != "" {
+		user := &api.User{Meta: api.Meta{Name: installer.AdminUser}, Roles: []string{api.RoleAdmin}}
+		if err := commit(fsm.Users.Put(user)); err != nil {
+			return "", fmt.Errorf("create user %s: %w", user.Name, err)
+		}
+		if err := commit(fsm.SetPassword.Entry(fsm.PasswordSet{User: user.Name, Hash: first.adminPassword}), nil); err != nil {
+			return "", fmt.Errorf("set the password of %s: %w", user.Name, err)
+		}
 	}
 	if first.peerLeases {
 		if err := commit(fsm.SetUpHA.Entry(fsm.HASetup{}), nil); err != nil {

@@ -155,7 +155,7 @@ func commandGroups() []commandGroup {
 		{groupNode, builders{
 			"dev": devCommand, "init": initCommand, "join": joinCommand, "agent": agentCommand, "local": localCommand,
 			"recover": recoverCommand, "reset": resetCommand, "supervisor": supervisorCommand, "doctor": doctorCommand,
-			"selftest": selftestCommand,
+			"selftest": selftestCommand, "installer": installerCommand,
 		}},
 		{"", builders{"version": versionCommand}},
 	}

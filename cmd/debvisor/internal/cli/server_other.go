@@ -53,6 +53,10 @@ func supervisorCommand(*app) *cobra.Command {
 	return linuxOnly("supervisor", "Run the HA supervisor and watchdog on this host")
 }
 
+func installerCommand(*app) *cobra.Command {
+	return linuxOnly("installer", "Check answer files for the installer image")
+}
+
 func devCommand(*app) *cobra.Command  { return linuxOnly("dev", "Run a test cluster on this host") }
 func initCommand(*app) *cobra.Command { return linuxOnly("init", "Create a new cluster on this host") }
 func joinCommand(*app) *cobra.Command {
