@@ -176,3 +176,17 @@ func TestIdleGuestsWriteNothing(t *testing.T) {
 		t.Fatalf("%d entries were written while nothing changed", got)
 	}
 }
+
+// An agent that takes over VMs under a lease does not register.
+func TestANodeReportsItsNewReleaseWithoutRegistering(t *testing.T) {
+	t.Parallel()
+	h := one(t, func(h *host) { h.change = func(c *agent.Config) { c.Version = "new" } })
+	h.run(vm("web"))
+	epoch := h.epoch()
+	h.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.Version6}))
+	h.log.must(t, fsm.ReportNode.Entry(fsm.NodeReport{Node: h.name, Epoch: epoch, Version: "old"}))
+	h.until("it has corrected its release", func(v *fsm.View) bool {
+		n := fsm.Nodes.Get(v, h.name)
+		return n.Version == "new" && n.Epoch == epoch
+	})
+}

@@ -26,6 +26,9 @@ type NodeReport struct {
 	MigrationBlocker string   `json:"migration_blocker,omitzero" since:"5"`
 
 	Encryption api.NodeEncryption `json:"encryption,omitzero" since:"5"`
+
+	// Version is the agent's release if it has changed. An agent that takes over VMs under a lease does not register.
+	Version string `json:"version,omitzero" since:"6"`
 }
 
 // PoolsPerNodeMax bounds what a node reports of its pools.
@@ -70,6 +73,9 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 	n.Capacity.ReservedBytes = min(max(in.Capacity.ReservedBytes, 0), in.Capacity.MemoryBytes)
 	n.CPUFeatures = in.CPUFeatures
 	n.Resources = in.Resources
+	if in.Version != "" {
+		n.Version = api.CleanText(in.Version, api.NameLengthMax)
+	}
 	n.MachineTypes = cleanNames(in.MachineTypes, api.MachineTypesMax)
 	n.MigrationBlocker = api.CleanText(in.MigrationBlocker, api.TextLengthMax)
 	n.Hardware = api.NodeHardware{Sockets: min(max(in.Hardware.Sockets, 0), NodeCPUsMax), Cores: min(max(in.Hardware.Cores, 0), NodeCPUsMax),
