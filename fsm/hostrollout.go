@@ -20,6 +20,8 @@ type rollout struct {
 	nodes   []*api.HostState
 	dropped []string // names of node states to delete
 	index   uint64   // of the entry
+
+	waits map[string]string // see HostStep
 }
 
 func loadRollout(r Reader, config *api.HostConfig, index uint64) *rollout {
@@ -123,6 +125,29 @@ func (r *rollout) abortOnFailure() {
 type HostStep struct {
 	Config string `json:"config"`
 	Leader string `json:"leader"` // name of the node that goes last
+
+	// Waits says why nodes must not get their turn yet, by their names. Apply cannot ask Ceph, so the leader does. Rollbacks never wait.
+	Waits *map[string]string `json:"waits,omitzero" since:"6"`
+}
+
+func (in HostStep) run(r Reader, config *api.HostConfig, index uint64, now time.Time) *rollout {
+	out := loadRollout(r, config, index)
+	if in.Waits != nil {
+		out.waits = *in.Waits
+	}
+	out.step(r, in.Leader, now)
+	return out
+}
+
+// Predict reports whether the step would change something, and lists the nodes that would begin a change other than a rollback.
+func (in HostStep) Predict(view *View, config *api.HostConfig, now time.Time) (due bool, turns []string) {
+	r := in.run(view, config, view.Index()+1, now)
+	for _, s := range r.nodes {
+		if s.State == api.HostAssigned && s.Attempt == r.index && !s.Rollback {
+			turns = append(turns, s.Node)
+		}
+	}
+	return r.changed(view), turns
 }
 
 // StepHostConfig moves a rollout on. It is refused if there is nothing to do.
@@ -131,8 +156,8 @@ var StepHostConfig = effect("host_config.step", func(tx *Tx, in HostStep) *api.E
 	if config == nil {
 		return HostConfigs.base.conflict(in.Config, 0, 0)
 	}
-	r := loadRollout(tx, config, tx.Index)
-	if r.step(tx, in.Leader, tx.Time); !r.changed(tx) {
+	r := in.run(tx, config, tx.Index, tx.Time)
+	if !r.changed(tx) {
 		return api.Errorf(api.CodeConflict, "has no step to take").On(api.KindHostConfig, in.Config)
 	}
 	r.save(tx)
@@ -141,9 +166,8 @@ var StepHostConfig = effect("host_config.step", func(tx *Tx, in HostStep) *api.E
 
 // HostStepDue reports whether StepHostConfig would change something.
 func HostStepDue(view *View, config *api.HostConfig, leader string, now time.Time) bool {
-	r := loadRollout(view, config, view.Index()+1)
-	r.step(view, leader, now)
-	return r.changed(view)
+	due, _ := HostStep{Leader: leader}.Predict(view, config, now)
+	return due
 }
 
 // Reasons why a node waits for its turn.
@@ -266,6 +290,10 @@ func (r *rollout) assignAvailable(in Reader, waiting []*api.HostState, size int)
 	d := Disturbance{config: r.Name}
 	for _, s := range waiting {
 		d.Node = s.Node
+		if reason := r.waits[s.Node]; reason != "" && !s.Rollback {
+			s.Reason = api.CleanText(reason, api.TextLengthMax)
+			continue
+		}
 		if len(d.batch) < size && d.Obstacle(in) == nil {
 			r.assign(s)
 			d.batch = append(d.batch, s.Node)

@@ -187,7 +187,7 @@ func (n *node) simulatedHost() bool {
 // hostServices are those that configure and update the host itself.
 func (n *node) hostServices(self daemon.Node, cephs *hardwaredaemon.Ceph) daemon.Services {
 	return daemon.Services{
-		hostconfigdaemon.New(self, n.hostAccess()),
+		hostconfigdaemon.New(self, n.hostAccess(), cephs),
 		hostnetworkdaemon.New(self, n.hostAccess()),
 		updatedaemon.New(self, updatedaemon.Config{Placer: placer{}, Runner: n.hostRunner(), Propose: replica{n.server}.Propose,
 			Simulated: n.simulatedHost, AskCeph: cephs.AskCeph}),

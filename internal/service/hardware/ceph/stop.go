@@ -107,7 +107,7 @@ func among(own []net.Addr, address string) bool {
 }
 
 func (h Host) judge(ctx context.Context, pool *api.Pool, pools []*api.Pool, all []daemon, alone bool) service.CephVerdict {
-	verdict := service.CephVerdict{Problems: map[string]string{}}
+	verdict := service.CephVerdict{HasDaemons: true, Problems: map[string]string{}}
 	running := map[string][]string{}
 	var down []string
 	for _, d := range all {

@@ -10,17 +10,18 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	rules "github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/daemon"
+	configs "github.com/debvisor/debvisor/internal/service/hostconfig"
 )
 
 // New returns the host configuration service. It adds the cluster's secrets to host.
-func New(node daemon.Node, host hostconfig.Config) daemon.Service {
+func New(node daemon.Node, host hostconfig.Config, ceph rules.CephAsker) daemon.Service {
 	host.Secret = node.Cluster.HostSecret
 	host.PrimaryLinkWorks = node.Cluster.Links().PrimaryWorks
 	host.Authorize = func(view *fsm.View, config string) error {
 		return rules.CheckNode(node.API(), view, api.KindHostConfig, fsm.HostConfigs.Object(view, config), node.Name)
 	}
 	return daemon.Service{
-		Leader:     rollout.New(node.Name),
+		Leader:     rollout.NewGated(node.Name, configs.CephGate(ceph)),
 		Agent:      hostconfig.New(host),
 		Collectors: []prometheus.Collector{newHostConfigMetrics(node.Cluster)},
 	}
