@@ -6,6 +6,9 @@ import "time"
 const (
 	SystemDevicesMax = 128
 	NodeLogLinesMax  = 2000
+
+	JournalLinesMax        = 500  // of one page
+	JournalMessageBytesMax = 2048 // a longer message is cut
 )
 
 // NodeSystem describes a node's host. It is read when it is requested, and not stored.
@@ -43,4 +46,27 @@ type SystemNIC struct {
 type NodeLog struct {
 	Node  string   `json:"node"`
 	Lines []string `json:"lines"`
+}
+
+// JournalQuery selects a page of a host's systemd journal.
+type JournalQuery struct {
+	Source string `json:"source"`          // debvisor (agent and supervisor), libvirt or kernel
+	Boot   string `json:"boot"`            // current or previous
+	Before string `json:"before,omitzero"` // NodeJournal.Older of the newer page; empty: the newest lines
+	Tail   int    `json:"tail"`            // maximum number of lines
+}
+
+// NodeJournal is a page of a host's systemd journal, oldest line first.
+type NodeJournal struct {
+	Node  string        `json:"node"`
+	Lines []JournalLine `json:"lines"`
+	Older string        `json:"older,omitzero"` // pass it as before to get the preceding page; empty: there is none
+}
+
+// JournalLine is one entry of a systemd journal.
+type JournalLine struct {
+	Time     time.Time `json:"time"`
+	Program  string    `json:"program,omitzero"`
+	Priority int       `json:"priority"` // as in syslog, from 0 (emergency) to 7 (debug)
+	Message  string    `json:"message"`  // without control characters
 }

@@ -24,7 +24,7 @@ import (
 var voterPaths = []string{
 	"/v1/backups/{name}/files", "/v1/backups/{name}/content", "/v1/cluster/backup", "/v1/secrets/{name}/value",
 	"/v1/secret_stores/{name}/test", "/v1/ldap_providers/{name}/test", "/v1/oidc_providers/{name}/test",
-	"/v1/nodes/{name}/log", "/v1/nodes/{name}/system", "/v1/nodes/{name}/ssh", "/v1/nodes/{name}/pprof",
+	"/v1/nodes/{name}/log", "/v1/nodes/{name}/system", "/v1/nodes/{name}/ssh", "/v1/nodes/{name}/pprof", "/v1/nodes/{name}/journal",
 	"/v1/nodes/{name}/repair-audit-log", "/v1/jobs/{name}/log", "/v1/traces", "/v1/integrations", "/v1/vulnerabilities",
 	"/v1/region-invitations", "/v1/regions", "/v1/recovery_plans/{name}/",
 }

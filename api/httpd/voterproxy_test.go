@@ -27,6 +27,7 @@ func TestAForwardedRequestMustProveItsUser(t *testing.T) {
 		{"/v1/regions", admin, http.StatusOK},
 		{"/v1/regions", "", http.StatusUnauthorized},
 		{"/v1/nodes/node1/log", viewer, http.StatusForbidden},
+		{"/v1/nodes/node1/journal", viewer, http.StatusForbidden},
 		{"/v1/users", admin, http.StatusForbidden},
 	} {
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://voter"+c.path, nil)

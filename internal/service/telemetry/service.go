@@ -17,7 +17,7 @@ const successAgeMax = 7 * 24 * time.Hour
 
 // Service returns the service's part of the API.
 func Service() service.Service {
-	return service.Service{Routes: []service.Route{pprofRoute()}, Conditions: map[string]service.Judge{
+	return service.Service{Routes: []service.Route{pprofRoute(), journalRoute()}, Conditions: map[string]service.Judge{
 		api.KindSecretStore: judgeSecretStores,
 		api.KindOIDC:        judgeProviders,
 		api.KindNode:        judgeStreams,

@@ -98,7 +98,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		ReadPeerStore: recoverydaemon.ReadPeerStore(regions),
 		Systemd:       systemd, CheckShare: shares.CheckStore, CacheDir: config.BackupCacheDir})
 	telemetry := telemetrydaemon.Config{Tracer: n.tracer, Log: n.levels, Exporters: n.exporters,
-		AuditStreams: slices.Sorted(maps.Keys(auditSinks)), SimulatedHost: config.HostRoot != ""}
+		AuditStreams: slices.Sorted(maps.Keys(auditSinks)), SimulatedHost: config.HostRoot != "", NoJournal: config.hidesJournal()}
 	auditLog := auditdaemon.New(self, auditdaemon.Config{Sinks: auditSinks, Keeper: n.auditor.Load})
 
 	return slices.Concat(daemon.Services{
@@ -183,6 +183,9 @@ func (n *node) newFencing(self daemon.Node) *hadaemon.Daemon {
 func (n *node) simulatedHost() bool {
 	return n.config.Hypervisor == HypervisorSim || n.config.HostRoot != "" || n.machine.simulated()
 }
+
+// hidesJournal is false for a host that is simulated only because libvirt is missing: its journal may say why.
+func (c *Config) hidesJournal() bool { return c.HostRoot != "" || c.Hypervisor == HypervisorSim }
 
 // hostServices are those that configure and update the host itself.
 func (n *node) hostServices(self daemon.Node, cephs *hardwaredaemon.Ceph) daemon.Services {

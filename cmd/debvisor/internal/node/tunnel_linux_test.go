@@ -33,6 +33,7 @@ var releasedCalls = map[string]string{
 	"move-to":           "any node",
 	"plugin-alert":      "voters",
 	"plugin-files":      "any node",
+	"host-journal":      "voters",
 	"pprof":             "voters",
 	"recovery":          "any node",
 	"region-health":     "any node",

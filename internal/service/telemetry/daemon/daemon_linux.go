@@ -27,18 +27,20 @@ type Config struct {
 	Exporters     []*otlp.Exporter
 	AuditStreams  []string // names
 	SimulatedHost bool     // the host's SSH server is not inspected
+	NoJournal     bool     // the node is simulated, and must not show the journal of the real machine
 }
 
 type service struct {
 	node   daemon.Node
 	config Config
 
-	profiling sync.Mutex // held while a profile is recorded
+	profiling    sync.Mutex    // held while a profile is recorded
+	journalSlots chan struct{} // holds a token for each running journalctl
 }
 
 // New returns the telemetry service.
 func New(node daemon.Node, config Config) daemon.Service {
-	d := &service{node: node, config: config}
+	d := &service{node: node, config: config, journalSlots: make(chan struct{}, journalReadersMax)}
 	loops := []daemon.Loop{d.announceTraces}
 	for _, e := range config.Exporters {
 		loops = append(loops, func(ctx context.Context) error { return e.Run(ctx, node.API().Metrics()) })
@@ -47,6 +49,7 @@ func New(node daemon.Node, config Config) daemon.Service {
 		Loops: loops,
 		Calls: []nodecall.Handler{
 			telemetryCall.Handle(d.serveTelemetry), traceKeepCall.Handle(d.serveTraceKeep), pprofCall.Handle(d.servePprof),
+			journalCall.Handle(d.serveJournal),
 		},
 		Backend:      d,
 		ConfigureAPI: func(c *httpd.Config) { c.Telemetry = d },
