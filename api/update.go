@@ -36,7 +36,10 @@ const (
 	UnmovableFail     = "fail"
 	UnmovableShutdown = "shutdown"
 
-	UpdateScopeHA = "ha" // set up fencing, and install nothing
+	UpdateScopeHA       = "ha"       // set up fencing, and install nothing
+	UpdateScopeReboot   = "reboot"   // reboot, and install nothing
+	UpdateScopeDebvisor = "debvisor" // upgrade only the package debvisor, and restart the agent
+	UpdateScopeLists    = "lists"    // only refresh apt's package lists
 )
 
 // The phases of a node's update, in order.
@@ -69,7 +72,9 @@ type UpdateArgs struct {
 	Check     string        `json:"check,omitzero"`       // shell command that must succeed on each updated host
 	MaxWait   time.Duration `json:"max_wait_ns,omitzero"` // replaces the time limits for quorum, Ceph, reboot, health, check and standbys
 
-	Scope string `json:"scope,omitzero" since:"6"` // empty: all packages; ha: the setup of fencing, with reboot = never
+	// Scope selects the work: all packages (default), ha, reboot, debvisor or lists. The scope reboot needs reboot = always, and the
+	// other three need reboot = never.
+	Scope string `json:"scope,omitzero" since:"6"`
 }
 
 // HASetupArgs are the arguments of the setup of HA on all hosts.
@@ -97,8 +102,11 @@ func (a *UpdateArgs) check(p *problems, prefix string) {
 	}
 	checkOneOf(p, prefix+"reboot", a.Reboot, "", RebootIfNeeded, RebootAlways, RebootNever)
 	checkOneOf(p, prefix+"unmovable", a.Unmovable, "", UnmovableFail, UnmovableShutdown)
-	checkOneOf(p, prefix+"scope", a.Scope, "", UpdateScopeHA)
-	if a.Scope == UpdateScopeHA {
+	checkOneOf(p, prefix+"scope", a.Scope, "", UpdateScopeHA, UpdateScopeReboot, UpdateScopeDebvisor, UpdateScopeLists)
+	switch a.Scope {
+	case UpdateScopeReboot:
+		checkOneOf(p, prefix+"reboot", a.Reboot, RebootAlways)
+	case UpdateScopeHA, UpdateScopeDebvisor, UpdateScopeLists:
 		checkOneOf(p, prefix+"reboot", a.Reboot, RebootNever)
 	}
 	checkText(p, prefix+"check", a.Check, UpdateCheckBytesMax)
@@ -204,7 +212,23 @@ type PackageStatus struct {
 	Error        string           `json:"error,omitzero"`         // why the pending updates are unknown
 	Unsupported  string           `json:"unsupported,omitzero"`   // why debvisor cannot update this host
 	Simulated    bool             `json:"simulated,omitzero"`
+
+	Release ReleaseStatus `json:"release,omitzero" since:"6"`
 }
+
+// ReleaseStatus describes the package debvisor on a host.
+type ReleaseStatus struct {
+	Running   string `json:"running,omitzero"`   // release of the agent
+	Installed string `json:"installed,omitzero"` // version of the package
+	Candidate string `json:"candidate,omitzero"` // version that apt would choose; empty: no repository offers the package
+	Problem   string `json:"problem,omitzero"`   // why the cluster cannot upgrade the package, and what to do
+}
+
+// Target is the release that the host runs after an upgrade; empty: unknown.
+func (s ReleaseStatus) Target() string { return cmp.Or(s.Candidate, s.Installed) }
+
+// Current reports whether the agent runs the target release.
+func (s ReleaseStatus) Current() bool { return s.Running != "" && s.Running == s.Target() }
 
 // PendingPackage is an update that is not installed yet.
 type PendingPackage struct {
@@ -244,6 +268,7 @@ type NodeUpdatePlan struct {
 	Reboot     string        `json:"reboot"`     // yes, no or if-needed
 	Migrations int           `json:"migrations"` // VMs that migrate away
 	Unmovable  []UnmovableVM `json:"unmovable,omitzero"`
+	Release    ReleaseStatus `json:"release,omitzero"` // with the scope debvisor
 }
 
 // UnmovableVM is a running VM that cannot leave its node.

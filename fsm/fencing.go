@@ -95,7 +95,7 @@ var SetUpHA = effect("cluster.setup_ha", func(tx *Tx, in HASetup) *api.Error {
 // UpdateStopped reports whether an update of packages has stopped at a node. Other work would hide that, and uncordon the node.
 func UpdateStopped(r Reader, node string) bool {
 	u := NodeUpdates.Get(r, node)
-	return u != nil && u.Error != "" && u.Scope == ""
+	return u != nil && u.Error != "" && (u.Scope == "" || u.Scope == api.UpdateScopeDebvisor)
 }
 
 // RunsLeasedVMs reports whether a restart of the node's supervisor would kill a guest.

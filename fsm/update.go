@@ -79,8 +79,8 @@ func submitUpdate(tx *Tx, t *api.Task) *api.Error {
 	}
 	for _, n := range slices.Collect(Nodes.All(tx)) {
 		if args.Selects(n.Name) {
-			if args.Scope != "" && UpdateStopped(tx, n.Name) {
-				return api.Errorf(api.CodeConflict, "its last update has stopped").On(api.KindNode, n.Name).Do("repeat that update first")
+			if err := stoppedObstacle(tx, args.Scope, n); err != nil {
+				return err
 			}
 			u := firstProgress(tx, &args, n.Name)
 			u.Scope = args.Scope
@@ -89,6 +89,19 @@ func submitUpdate(tx *Tx, t *api.Task) *api.Error {
 		}
 	}
 	RollingUpdates.put(tx, api.RollingUpdate{Meta: api.Meta{Name: rollingUpdateName}, Task: t.Name, Args: args, State: api.TaskRunning})
+	return nil
+}
+
+// stoppedObstacle refuses work that would hide a stopped update of another scope, and uncordon its node.
+func stoppedObstacle(r Reader, scope string, n *api.Node) *api.Error {
+	u := NodeUpdates.Get(r, n.Name)
+	switch {
+	case scope == api.UpdateScopeHA && UpdateStopped(r, n.Name):
+		return api.Errorf(api.CodeConflict, "its last update has stopped").On(api.KindNode, n.Name).Do("repeat that update first")
+	case scope != "" && u != nil && u.Scope != scope && u.Cordoned && n.Unschedulable:
+		return api.Errorf(api.CodeConflict, "its last update has stopped, and has left it cordoned").On(api.KindNode, n.Name).
+			Do("repeat that update first, or abandon it: debvisor node uncordon %s", n.Name)
+	}
 	return nil
 }
 
@@ -103,7 +116,7 @@ func firstProgress(tx *Tx, args *api.UpdateArgs, node string) api.NodeUpdate {
 	if have != nil && have.Phase != api.UpdateDone {
 		u = *have
 		u.Error = ""
-		if tx.Time.Sub(have.ModifiedAt) >= api.UpdateResumeWindow {
+		if tx.Time.Sub(have.ModifiedAt) >= api.UpdateResumeWindow || args.Scope == api.UpdateScopeReboot {
 			u.BootID = ""
 			u.Rebooted = false
 		}
@@ -191,7 +204,8 @@ func reportPackages(tx *Tx, in PackageReport) *api.Error {
 	if s.ListsAt.Unix() < 0 {
 		s.ListsAt = time.Time{}
 	}
-	for _, text := range []*string{&s.BootID, &s.RebootReason, &s.Error, &s.Unsupported} {
+	for _, text := range []*string{&s.BootID, &s.RebootReason, &s.Error, &s.Unsupported,
+		&s.Release.Running, &s.Release.Installed, &s.Release.Candidate, &s.Release.Problem} {
 		*text = api.CleanText(*text, api.TextLengthMax)
 	}
 	s.Packages = slices.Clone(s.Packages[:min(len(s.Packages), api.PendingPackagesMax)])

@@ -108,6 +108,9 @@ func enterPhase(tx *Tx, u *api.NodeUpdate, in UpdateAdvance) *api.Error {
 	case api.UpdateShutdown:
 		return stopUnmovable(tx, u)
 	case api.UpdateUpgrade:
+		if u.Scope == api.UpdateScopeDebvisor { // the node may not have been drained, and no VM that could fail over may arrive
+			cordonForUpdate(tx, u)
+		}
 		return disruptionObstacle(tx, u, false)
 	case api.UpdateReboot:
 		u.BootID = bootID(tx, u.Name)
@@ -127,7 +130,7 @@ func disruptionObstacle(tx *Tx, u *api.NodeUpdate, claimed bool) *api.Error {
 		return updateConflict(u, "was uncordoned during the update")
 	}
 	for i := range Instances.By(tx, "owner", u.Name) {
-		if i.Executing() {
+		if i.Executing() && (u.Scope != api.UpdateScopeDebvisor || !outlivesAgent(tx, i)) {
 			return updateConflict(u, "still runs vm %s", i.VM).Naming(api.KindVM, i.VM)
 		}
 	}
@@ -139,6 +142,22 @@ func disruptionObstacle(tx *Tx, u *api.NodeUpdate, claimed bool) *api.Error {
 		return d.quorumObstacle(tx)
 	}
 	return d.Obstacle(tx)
+}
+
+// outlivesAgent reports whether a guest keeps running however long its agent is down. The package's scripts use the same rule.
+func outlivesAgent(r Reader, i *api.Instance) bool {
+	board := Boards.Get(r, i.Owner)
+	return i.Guard == "" && (board == nil || board.Manual)
+}
+
+// GuestsMayFailOver reports whether a slow restart of a node's agent could stop one of its guests.
+func GuestsMayFailOver(r Reader, node string) bool {
+	for i := range Instances.By(r, "owner", node) {
+		if i.State != api.InstanceStopped && !outlivesAgent(r, i) {
+			return true
+		}
+	}
+	return false
 }
 
 func cordonForUpdate(tx *Tx, u *api.NodeUpdate) {

@@ -270,3 +270,63 @@ func TestAPanicInAServiceFailsAConditionAndSparesTheAgent(t *testing.T) {
 		t.Errorf("the agent restarted, or VMs stopped: %v", c.running())
 	}
 }
+
+func TestANodeRebootsWithoutAnUpdate(t *testing.T) {
+	c := startUpdating(t)
+	c.Must("vm", "create", "pinned", "--memory", "64MiB", "--node", "node2")
+	before := c.running()
+	if r := c.Run("node", "reboot", "node2"); r.Status == 0 || !strings.Contains(r.Stderr, "pinned") {
+		t.Fatal(r)
+	}
+	c.Must("node", "reboot", "node2", "--unmovable", "shutdown")
+	var status api.UpdateStatus
+	c.decode(&status, "node", "updates")
+	for _, h := range status.Hosts {
+		if rebooted := h.Status.BootID == "simulated-1"; rebooted != (h.Node == "node2") || h.Status.Pending == 0 {
+			t.Errorf("%s: %+v", h.Node, h.Status)
+		}
+	}
+	if now := c.running(); !maps.Equal(now, before) {
+		t.Errorf("the VMs ran at %v, and run at %v", before, now)
+	}
+}
+
+func TestAnUpgradeOfDebvisorStopsResumesAndSurvivesItsAgents(t *testing.T) {
+	c := startUpdating(t)
+	before, plan := c.running(), c.order()
+	first, second := plan.Nodes[0].Node, plan.Nodes[1].Node
+	repair := c.inject(second, "no-repository")
+	hasText(t, c.Must("upgrade", "refresh").Stdout, "no apt repository")
+	if r := c.Run("upgrade", "start"); r.Status == 0 || !strings.Contains(r.Stderr, "no apt repository") {
+		t.Fatal(r)
+	}
+	repair()
+	c.Must("upgrade", "refresh")
+	repair = c.inject(first, "fail-upgrade")
+	if r := c.Run("upgrade", "start"); r.Status == 0 || !c.node(first).Unschedulable {
+		t.Fatal(r)
+	}
+	repair()
+
+	release := c.inject(first, "hold-upgrade")
+	var task api.Task
+	c.decode(&task, "upgrade", "start", "--no-wait")
+	c.reaches(first, api.UpdateUpgrade)
+	for _, node := range []*harness.Node{c.Node(first), c.Leader()} {
+		node.Kill()
+		node.Start()
+		c.Leader()
+	}
+	release()
+	c.Must("task", "wait", task.Name)
+	var status api.UpdateStatus
+	c.decode(&status, "node", "updates")
+	for _, h := range status.Hosts {
+		if s := h.Status; !s.Release.Current() || s.Pending == 0 || s.BootID != "simulated-0" || c.node(h.Node).Unschedulable {
+			t.Errorf("%s: %+v", h.Node, s)
+		}
+	}
+	if now := c.running(); !maps.Equal(now, before) {
+		t.Errorf("the VMs ran at %v, and run at %v", before, now)
+	}
+}

@@ -3,6 +3,7 @@ package health_test
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -42,11 +43,21 @@ func updatePromises() []promise {
 		step := w.advanceNode3(api.UpdateDownload).Step
 		w.do(fsm.ReportUpdate.Entry(fsm.UpdateReport{Node: "node3", Step: step, Error: "HTTP 404"}))
 	}
+	failCommand := func(command ...string) func(*world) {
+		return func(w *world) {
+			w.cli(append(command, "node3", "--no-wait")...)
+			w.do(fsm.ReportUpdate.Entry(fsm.UpdateReport{Node: "node3", Step: w.advanceNode3(api.UpdateDownload).Step, Error: "refused"}))
+		}
+	}
+	repeat := func(command string) remedy { return agreeing("Fix the cause").run(command).then(finish) }
 	resume := agreeing("Fix the cause").run("node update node3").then(finish)
 	return []promise{{kind: api.KindNode, name: "node3", code: api.EventUpdateFailed, setUp: succeed, faults: []fault{
 		{"the download fails", fail, resume},
 		{"it must not reboot", failWithoutReboot, agreeing("Fix the cause").run("node update node3 --reboot never").then(finish)},
 		{"it is cancelled during the drain", cancel, resume},
+		{"a reboot fails", failCommand("node", "reboot"), repeat("node reboot node3")},
+		{"a refresh fails", failCommand("upgrade", "refresh"), repeat("upgrade refresh node3")},
+		{"an upgrade fails", failCommand("upgrade", "start"), repeat("upgrade start node3")},
 	}}}
 }
 
@@ -56,4 +67,15 @@ func TestUncordoningEndsTheFailureOfAnUpdate(t *testing.T) {
 	w.do(fsm.CancelTask.Entry(fsm.TaskName{Name: w.updateNode3(api.UpdateDrain).Task}))
 	w.cli("node", "uncordon", "node3")
 	promise{kind: api.KindNode, name: "node3", code: api.EventUpdateFailed}.expect(w, "uncordoned", api.ConditionOK, "")
+}
+
+func TestOlderReleasesAreNeverAskedToRebootOrUpgrade(t *testing.T) {
+	t.Parallel()
+	w := newWorldAt(t, fsm.Version5)
+	for _, args := range []string{`"scope":"reboot","reboot":"always"`, `"scope":"debvisor","reboot":"never"`} {
+		got := w.request("root", http.MethodPost, "/v1/updates", `{"all":true,`+args+`}`)
+		if got.Code != http.StatusConflict || fsm.LastUpdate(w.view()) != nil {
+			t.Errorf("%s: got %d, %s", args, got.Code, got.Body)
+		}
+	}
 }

@@ -23,14 +23,23 @@ install_host() {
   echo '-net.bridge.bridge-nf-call-* = 0' >"$dir/root/etc/sysctl.d/lab.conf"
 }
 
-on() {
-  mkdir "/sys/fs/cgroup/$1"
+# boot returns 133 if the host has asked for a reboot.
+boot() {
   (
     echo 0 >"/sys/fs/cgroup/$1/cgroup.procs"
     export SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 SYSTEMD_NSPAWN_API_VFS_WRITABLE=network
     exec unshare --mount systemd-nspawn --boot --directory="$work/$1/root" --machine="$1" --network-bridge=switch --bind="$work/nas:/nas" \
       --capability=CAP_IPC_LOCK --register=no --keep-unit --link-journal=no --resolv-conf=off --timezone=off --console=read-only
-  ) >>"$work/host${1#node}.log" 2>&1 </dev/null &
+  ) >>"$work/host${1#node}.log" 2>&1 </dev/null
+}
+
+on() {
+  mkdir "/sys/fs/cgroup/$1"
+  while boot "$1"; [ $? = 133 ]; do
+    ip link delete "vb-$1" || true # the kernel may have removed it
+    find "/sys/fs/cgroup/$1" -type d -delete
+    mkdir "/sys/fs/cgroup/$1"
+  done </dev/null >/dev/null 2>&1 &
 }
 
 off() {

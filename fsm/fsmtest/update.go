@@ -30,6 +30,12 @@ func (g *Generator) updating() (found *api.NodeUpdate) {
 func (g *Generator) submitUpdate() fsm.Entry {
 	args := api.UpdateArgs{All: !g.chance(3), Reboot: pick(g, "", api.RebootAlways, api.RebootNever),
 		Unmovable: pick(g, "", api.UnmovableShutdown, api.UnmovableShutdown)}
+	if g.view.ClusterVersion() >= fsm.Version6 && args.Reboot != "" && g.chance(2) {
+		args.Scope = api.UpdateScopeReboot
+		if args.Reboot == api.RebootNever {
+			args.Scope = pick(g, api.UpdateScopeDebvisor, api.UpdateScopeLists)
+		}
+	}
 	if !args.All {
 		args.Nodes = []string{g.node()}
 	}

@@ -3,6 +3,8 @@ package service
 import (
 	"context"
 	"time"
+
+	"github.com/debvisor/debvisor/api"
 )
 
 // cephAskTimeout is how long a request waits for Ceph's verdict. Clients of the API give up after 10 seconds.
@@ -37,6 +39,19 @@ func (v CephVerdict) UpdateObstacle(reboots bool) string {
 		return v.Obstacle + "; add Ceph hosts or replicas, or use --reboot never and reboot the host yourself"
 	}
 	return ""
+}
+
+// ObstacleFor is UpdateObstacle with advice that fits the scope of an update.
+func (v CephVerdict) ObstacleFor(args *api.UpdateArgs) string {
+	if v.Permanent && args.Scope == api.UpdateScopeReboot {
+		return v.Obstacle + "; add Ceph hosts or replicas, or drain the node and reboot the host yourself"
+	}
+	return v.UpdateObstacle(args.Reboot != api.RebootNever)
+}
+
+// UpdateMayStopCeph reports whether an update may stop the Ceph daemons of a host.
+func UpdateMayStopCeph(args *api.UpdateArgs) bool {
+	return args.Scope == "" || args.Scope == api.UpdateScopeReboot
 }
 
 // CephAsker is the backend that asks Ceph about a node. A missing answer is an obstacle.

@@ -5,7 +5,8 @@
 // every node: it reports pending updates, and runs apt, the reboot and the check when its own row asks for them.
 //
 // An update with the scope ha installs nothing. It runs "debvisor local setup-ha" in the phase download, or in the phase upgrade if
-// that needs a drain.
+// that needs a drain. The scope reboot skips apt, and the scope lists ends after apt-get update. The scope debvisor upgrades that
+// package alone, and drains a node only if its guests could fail over while the agent restarts.
 //
 // This package has the routes, the permissions, the condition and the explanations.
 package update

@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -78,7 +79,15 @@ func decode(r service.Request) (*api.UpdateArgs, *fsm.View, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return &args, view, permit(r, view, &args)
+	if err := permit(r, view, &args); err != nil {
+		return nil, nil, err
+	}
+	if args.Scope != "" && view.ClusterVersion() < fsm.Version6 {
+		return nil, nil, api.Errorf(api.CodeConflict, "this needs cluster version %d, but version %d is active; releases up to 1.2.0 "+
+			"can only update all packages", fsm.Version6, view.ClusterVersion()).
+			Do("upgrade every node with apt, then run: %s", cmdline.New("upgrade activate"))
+	}
+	return &args, view, nil
 }
 
 func permit(r service.Request, view *fsm.View, args *api.UpdateArgs) error {
@@ -121,8 +130,8 @@ func cephNotes(c service.Caller, view *fsm.View, args *api.UpdateArgs, nodes []a
 	obstacles := make([]string, len(nodes))
 	var calls sync.WaitGroup
 	for i, n := range nodes {
-		if fsm.NodeReachable(fsm.Nodes.Get(view, n.Node), nil) {
-			calls.Go(func() { obstacles[i] = service.AskCeph(c, n.Node).UpdateObstacle(args.Reboot != api.RebootNever) })
+		if service.UpdateMayStopCeph(args) && fsm.NodeReachable(fsm.Nodes.Get(view, n.Node), nil) {
+			calls.Go(func() { obstacles[i] = service.AskCeph(c, n.Node).ObstacleFor(args) })
 		}
 	}
 	calls.Wait()
@@ -145,7 +154,7 @@ func start(r service.Request, in *startInput) error {
 		if _, err := r.PlanOf(entry); err != nil {
 			return err
 		}
-		if err := refusal("the update cannot start", predict(r, view, args).Problems); err != nil {
+		if err := refusal("the "+workOf(args.Scope)+" cannot start", predict(r, view, args).Problems); err != nil {
 			return err
 		}
 	}

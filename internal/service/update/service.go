@@ -73,22 +73,52 @@ func adviseResuming(c *service.Condition, view *fsm.View, u *api.NodeUpdate) {
 		c.See("task show %s -o json", task.Name).Manually(repeat)
 		return
 	}
-	command := cmdline.New("node update %s", u.Name)
-	if args.Reboot != "" && args.Reboot != api.RebootIfNeeded {
-		command = command.With("--reboot %s", args.Reboot)
-	}
+	command := repetition(&args, u.Name)
 	if args.Unmovable == api.UnmovableShutdown {
 		command = command.With("--unmovable %s", args.Unmovable)
 	}
 	if args.MaxWait != 0 {
 		command = command.With("--max-wait %s", args.MaxWait.String())
 	}
-	effect := ", and may reboot it"
-	if args.Reboot == api.RebootNever {
-		effect = ""
+	switch {
+	case args.Scope != "":
+		c.Manually("Fix the cause on the host. Then repeat the %s.", workOf(args.Scope))
+	case args.Reboot == api.RebootNever:
+		c.Manually("Fix the cause on the host. The update then resumes.")
+	default:
+		c.Manually("Fix the cause on the host. The update then resumes, and may reboot it.")
 	}
-	c.Manually("Fix the cause on the host. The update then resumes%s.", effect)
 	c.Repair(command)
+}
+
+// repetition is the command that does the work of an update again on one node.
+func repetition(args *api.UpdateArgs, node string) cmdline.Command {
+	switch {
+	case args.Scope == api.UpdateScopeReboot:
+		return cmdline.New("node reboot %s", node)
+	case args.Scope == api.UpdateScopeLists:
+		return cmdline.New("upgrade refresh %s", node)
+	case args.Scope == api.UpdateScopeDebvisor && args.All:
+		return cmdline.New("upgrade start")
+	case args.Scope == api.UpdateScopeDebvisor:
+		return cmdline.New("upgrade start %s", node)
+	case args.Reboot != "" && args.Reboot != api.RebootIfNeeded:
+		return cmdline.New("node update %s --reboot %s", node, args.Reboot)
+	}
+	return cmdline.New("node update %s", node)
+}
+
+// workOf is the noun for an update with a scope.
+func workOf(scope string) string {
+	switch scope {
+	case api.UpdateScopeReboot:
+		return "reboot"
+	case api.UpdateScopeDebvisor:
+		return "upgrade"
+	case api.UpdateScopeLists:
+		return "package list refresh"
+	}
+	return "update"
 }
 
 func judge(r *service.Report) {
@@ -96,7 +126,7 @@ func judge(r *service.Report) {
 		node := fsm.Nodes.Get(r.View, u.Name)
 		c := r.Check(&node.Meta, api.EventUpdateFailed)
 		adviseResuming(c, r.View, u)
-		stopped := "the update of node " + u.Name + " stopped in the phase " + u.Phase
+		stopped := "the " + workOf(u.Scope) + " of node " + u.Name + " stopped in the phase " + u.Phase
 		if u.Scope == api.UpdateScopeHA {
 			stopped = "the setup of HA stopped at node " + u.Name
 		}
@@ -126,16 +156,18 @@ func stillOff(view *fsm.View, u *api.NodeUpdate) (count int) {
 
 func explainPhases(s *service.Story, node string) error {
 	return s.EachChange(fsm.NodeUpdates.Kind(), node, func(s *service.Story, r *api.Record, c *api.Change) {
-		switch before, after := service.Sides[api.NodeUpdate](c); {
+		before, after := service.Sides[api.NodeUpdate](c)
+		work := workOf(after.Scope)
+		switch {
 		case after.Error != "" && before.Error == "":
-			s.Add(r, "the update of %s stopped in the phase %s: %s", node, after.Phase, after.Error)
+			s.Add(r, "the %s of %s stopped in the phase %s: %s", work, node, after.Phase, after.Error)
 		case after.Step == before.Step || after.Phase == "":
 		case after.Phase == api.UpdatePending:
-			s.Add(r, "an update of %s was requested %s", node, service.ByText(r))
+			s.Add(r, "the %s of %s was requested %s", work, node, service.ByText(r))
 		case after.Phase == api.UpdateDone:
-			s.Add(r, "the update of %s finished%s", node, service.ReasonText(after.Note))
+			s.Add(r, "the %s of %s finished%s", work, node, service.ReasonText(after.Note))
 		default:
-			s.Add(r, "the update of %s began the phase %s", node, after.Phase)
+			s.Add(r, "the %s of %s began the phase %s", work, node, after.Phase)
 		}
 	})
 }
@@ -146,7 +178,7 @@ func NodeText(view *fsm.View, node string) (text string) {
 		return "; HA is being set up"
 	}
 	if u := fsm.ActiveUpdate(view, node); u != nil {
-		return "; its update is in the phase " + u.Phase
+		return "; its " + workOf(u.Scope) + " is in the phase " + u.Phase
 	}
 	host := fsm.HostPackages.Get(view, node)
 	if host == nil {

@@ -70,9 +70,10 @@ func setUpHA(r service.Request, in *startInput) error {
 	return r.Change(in.WriteOptions, fsm.SetUpHA.Entry(fsm.HASetup{Task: name, Args: *args}), answer)
 }
 
-// planNotes says what the setup of HA does on each host, and what it leaves to root.
+// planNotes says what the setup of HA does on each host, and what it leaves to root. It also describes reboots and upgrades.
 func planNotes(c service.Caller, plan *service.Plan) error {
 	for _, o := range plan.Operations {
+		noteScoped(c, plan, o.Op, o.Body)
 		var in fsm.HASetup
 		if o.Op != fsm.SetUpHA.Op() || json.Unmarshal(o.Body, &in) != nil {
 			continue

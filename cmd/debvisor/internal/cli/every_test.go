@@ -90,7 +90,7 @@ func elsewhere() []string {
 		"cluster confirm-restore", "vm adopt-disks", "volume adopt", "volume discard", "vm recover",
 		"vm ssh", "device list", "device scan", "node pprof", "support-bundle", "audit repair",
 		"node failover", "node log", "node update", "oidc create", "reset", "vm adopt", "vm replicate", "vm console", "vm export",
-		"vm screenshot", "cluster setup-ha", "local setup-ha"}
+		"vm screenshot", "cluster setup-ha", "local setup-ha", "node reboot", "upgrade refresh", "upgrade start"}
 }
 
 // TestEveryCommandSpeaksEveryFormat runs every command against a real cluster:

@@ -37,7 +37,7 @@ var topics = map[string]string{
 
 	"node add": joinHint, "node create": joinHint, "node join": joinHint, "cluster add": joinHint, "cluster join": joinHint,
 	"cluster create": "init", "cluster init": "init", "node maintenance": "node drain and node uncordon",
-	"node reboot": "node drain, then reboot the host", "node shutdown": "node drain, then shut down the host",
+	"node restart": "node reboot", "node journal": "node log --source debvisor", "node shutdown": "node drain, then shut down the host",
 	"pool add": "pool create", "pool status": "pool list", "network add": "network create", "user add": "user create",
 	"secret create": "secret put",
 	"image import":  "image create", "image download": "image create --url, and image catalog",

@@ -161,8 +161,9 @@ func nodeCommand(a *app) *cobra.Command {
 		scheduleCommand(a, "cordon", nil, "Stop placing new VMs on a node", true),
 		scheduleCommand(a, "uncordon", []string{"undrain"}, "Allow new VMs on a node again, and end its maintenance", false), drainCommand(a),
 		renewNodeCommand(a), nodeInfoCommand(a), nodeLogCommand(a), nodePprofCommand(a), updateNodesCommand(a), nodeUpdatesCommand(a),
-		labelNodeCommand(a), confirmOffCommand(a), failOverNodeCommand(a), powerNodeCommand(a), nodeStatsCommand(a), logLevelCommand(a))
-	cmd.Short = "Manage nodes: join tokens, drain, updates, power"
+		labelNodeCommand(a), confirmOffCommand(a), failOverNodeCommand(a), powerNodeCommand(a), nodeStatsCommand(a), logLevelCommand(a),
+		rebootNodeCommand(a))
+	cmd.Short = "Manage nodes: join tokens, drain, updates, reboot, power"
 	return cmd
 }
 

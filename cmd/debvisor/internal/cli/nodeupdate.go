@@ -23,11 +23,13 @@ type nodeUpdate struct {
 	ch   change
 	w    waiting
 	yes  bool
-	done string // begins the last message
+	done string                                                // begins the last message
+	ask  string                                                // the question before it starts; empty: none
+	then func(context.Context, *client.Client, []string) error // prints more for people after a success; may be nil
 }
 
 func updateNodesCommand(a *app) *cobra.Command {
-	u := &nodeUpdate{a: a, done: "the update is complete"}
+	u := &nodeUpdate{a: a, done: "the update is complete", ask: "update these hosts?"}
 	cmd := &cobra.Command{
 		Use: "update [NAME]...", Short: "Upgrade and reboot hosts, one at a time",
 		Long: `Drains each host in turn, upgrades it with apt, reboots it if needed, checks it,
@@ -53,15 +55,39 @@ need host_commands = true in agent.hcl.`,
 	f.DurationVar(&u.args.MaxWait, "max-wait", 0,
 		"limit of each wait (default: quorum 2m, Ceph 2h, reboot 30m, health 10m, check 5m, standbys 2h)")
 	f.StringVar(&u.args.Reboot, "reboot", api.RebootIfNeeded, "when to reboot a host: if-needed, always or never")
-	f.StringVar(&u.args.Unmovable, "unmovable", api.UnmovableFail,
+	u.drainFlags(cmd)
+	return cmd
+}
+
+func (u *nodeUpdate) drainFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&u.args.Unmovable, "unmovable", api.UnmovableFail,
 		"action for VMs that cannot migrate: fail, or shutdown to stop and restart them")
-	f.BoolVarP(&u.yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().BoolVarP(&u.yes, "yes", "y", false, "do not ask for confirmation")
+}
+
+func rebootNodeCommand(a *app) *cobra.Command {
+	u := &nodeUpdate{a: a, done: "the reboot is complete", ask: "drain and reboot?",
+		args: api.UpdateArgs{Scope: api.UpdateScopeReboot, Reboot: api.RebootAlways}}
+	cmd := &cobra.Command{
+		Use: "reboot NAME...", Short: "Drain and reboot hosts, one at a time",
+		Long: `Drains a node, reboots its host, waits until it is healthy, and migrates its VMs
+back. It installs nothing. It waits while the quorum or Ceph needs the host. The
+host needs host_commands = true in agent.hcl.`,
+		Example: "  debvisor node reboot node2 --plan\n  debvisor node reboot node2 --unmovable shutdown",
+		Args:    between(1, api.NodesMax, "NAME"), ValidArgsFunction: a.completeArgs(nodes()), RunE: a.with(u.run),
+	}
+	u.ch.flags(cmd)
+	u.w.flagsFor(cmd, api.UpdateDeadline)
+	u.drainFlags(cmd)
+	cmd.Flags().DurationVar(&u.args.MaxWait, "max-wait", 0,
+		"limit of each wait (default: quorum 2m, Ceph 2h, reboot 30m, health 10m, standbys 2h)")
 	return cmd
 }
 
 func (u *nodeUpdate) run(ctx context.Context, c *client.Client, names []string) error {
 	u.args.Nodes = names
-	if u.ch.plan || u.a.asking && !u.yes && !u.a.structured() {
+	u.args.All = len(names) == 0
+	if u.ch.plan || u.ask != "" && u.a.asking && !u.yes && !u.a.structured() {
 		plan, err := c.PlanUpdate(ctx, u.args)
 		if err != nil {
 			return err
@@ -70,9 +96,9 @@ func (u *nodeUpdate) run(ctx context.Context, c *client.Client, names []string) 
 			return err
 		}
 		if len(plan.Problems) > 0 {
-			return api.Errorf(api.CodeConflict, "the update cannot start")
+			return api.Errorf(api.CodeConflict, "blocked; nothing was changed")
 		}
-		if ok, err := u.a.confirm("update these hosts?", true); err != nil || !ok {
+		if ok, err := u.a.confirm(u.ask, true); err != nil || !ok {
 			return err
 		}
 	}
@@ -87,7 +113,10 @@ func (u *nodeUpdate) run(ctx context.Context, c *client.Client, names []string) 
 	if !u.w.wait {
 		return u.a.result(action.Task, "task %s", action.Task.Name)
 	}
-	return u.follow(ctx, c, action.Task.Name)
+	if err := u.follow(ctx, c, action.Task.Name); err != nil || u.then == nil || u.a.structured() {
+		return err
+	}
+	return u.then(ctx, c, nil)
 }
 
 // follow outlasts the reboot of the node that it is connected to.
@@ -128,7 +157,8 @@ func (u *nodeUpdate) showNotes(ctx context.Context, c *client.Client, task strin
 }
 
 func (u *nodeUpdate) showPlan(plan *api.UpdatePlan) error {
-	t := table{titles: []string{"ORDER", "NODE", "UPDATES", "REBOOT", "MIGRATIONS", "UNMOVABLE"}}
+	titles, _ := u.workColumns(api.NodeUpdatePlan{})
+	t := table{titles: slices.Concat([]string{"ORDER", "NODE"}, titles, []string{"MIGRATIONS", "UNMOVABLE"})}
 	var lines []string
 	consequence := "cannot migrate"
 	if u.args.Unmovable == api.UnmovableShutdown {
@@ -139,8 +169,9 @@ func (u *nodeUpdate) showPlan(plan *api.UpdatePlan) error {
 		if n.Leader {
 			name += " (leader)"
 		}
-		t.rows = append(t.rows, []string{strconv.Itoa(i + 1), name, strconv.Itoa(n.Pending), n.Reboot, strconv.Itoa(n.Migrations),
-			strconv.Itoa(len(n.Unmovable))})
+		_, work := u.workColumns(n)
+		t.rows = append(t.rows, slices.Concat([]string{strconv.Itoa(i + 1), name}, work,
+			[]string{strconv.Itoa(n.Migrations), strconv.Itoa(len(n.Unmovable))}))
 		for _, vm := range n.Unmovable {
 			lines = append(lines, objectText(api.KindVM, vm.VM)+" on "+n.Node+" "+consequence+": "+vm.Reason)
 		}
@@ -152,6 +183,17 @@ func (u *nodeUpdate) showPlan(plan *api.UpdatePlan) error {
 		lines = append(lines, "blocked: "+problem)
 	}
 	return printTableAndLines(u.a, plan, t, lines)
+}
+
+// workColumns are the columns of a plan that depend on the scope.
+func (u *nodeUpdate) workColumns(n api.NodeUpdatePlan) (titles, cells []string) {
+	switch u.args.Scope {
+	case "":
+		return []string{"UPDATES", "REBOOT"}, []string{strconv.Itoa(n.Pending), n.Reboot}
+	case api.UpdateScopeDebvisor:
+		return []string{"RELEASE", "CANDIDATE"}, []string{dash(n.Release.Running), dash(n.Release.Candidate)}
+	}
+	return nil, nil
 }
 
 func printTableAndLines(a *app, value any, t table, lines []string) error {
@@ -222,6 +264,10 @@ func updateProgressText(a *app, last *api.RollingUpdate, p *api.NodeUpdate) stri
 		return "HA setup failed"
 	case p.Scope == api.UpdateScopeHA:
 		return "HA setup: " + p.Phase
+	case p.Scope != "":
+		unscoped := *p
+		unscoped.Scope = ""
+		return p.Scope + ": " + updateProgressText(a, last, &unscoped)
 	case p.Error != "":
 		return "failed: " + p.Phase
 	case p.Phase == api.UpdateDone:

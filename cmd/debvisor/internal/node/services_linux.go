@@ -193,7 +193,7 @@ func (n *node) hostServices(self daemon.Node, cephs *hardwaredaemon.Ceph) daemon
 		hostconfigdaemon.New(self, n.hostAccess(), cephs),
 		hostnetworkdaemon.New(self, n.hostAccess()),
 		updatedaemon.New(self, updatedaemon.Config{Placer: placer{}, Runner: n.hostRunner(), Propose: replica{n.server}.Propose,
-			Simulated: n.simulatedHost, AskCeph: cephs.AskCeph}),
+			Simulated: n.simulatedHost, AskCeph: cephs.AskCeph, Release: n.process.Version}),
 		powerdaemon.New(self, powerdaemon.Machine{Simulated: n.simulatedHost, SimulatedDir: filepath.Join(self.DataDir, "simulated-host"),
 			Systemd: n.process.Env("NOTIFY_SOCKET") != "" && runner.HasSystemd(), Runner: n.hostRunner(),
 			SimulatedWatchdog: n.config.simulatedWatchdog(), Supervisor: n.supervisorProcess}),

@@ -36,6 +36,7 @@ type Config struct {
 	Runner    plugins.Runner // nil: host commands are off
 	Propose   func(context.Context, fsm.Entry) (fsm.Outcome, error)
 	AskCeph   func(ctx context.Context, node string) service.CephVerdict
+	Release   string      // of this program
 	Simulated func() bool // if so, the real host is never touched; known once the node has chosen its hypervisor
 }
 
@@ -64,10 +65,10 @@ func New(node daemon.Node, config Config) daemon.Service {
 
 func system(node daemon.Node, config Config) host.System {
 	if config.Simulated() {
-		return host.Simulated{Dir: filepath.Join(node.DataDir, "simulated-host"), Started: time.Now()}
+		return host.Simulated{Dir: filepath.Join(node.DataDir, "simulated-host"), Started: time.Now(), Release: config.Release}
 	}
 	return &host.Debian{Root: "/", LogDir: node.DataDir, Runner: config.Runner, Systemd: runner.HasSystemd(), BootedAt: host.BootTime,
-		Simulate: host.SimulateUpgrade}
+		Simulate: host.SimulateUpgrade, Policy: host.ReadPolicy, Release: config.Release}
 }
 
 // PlanUpdate implements update.Backend.

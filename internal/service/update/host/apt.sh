@@ -1,12 +1,37 @@
 #!/bin/sh
-# apt.sh download|upgrade: the steps of a host update. It asks no question, keeps changed configuration files, and removes no package.
+# apt.sh download|upgrade SCOPE: the steps of a host update. It asks no question, keeps changed configuration files, and removes no package.
 set -eu
 export DEBIAN_FRONTEND=noninteractive APT_LISTCHANGES_FRONTEND=none APT_LISTBUGS_FRONTEND=none UCF_FORCE_CONFFOLD=1 LC_ALL=C.UTF-8
 lock_seconds=900
+scope=${2:-}
 
 upgrade() {
-  apt-get dist-upgrade --quiet --yes --no-remove -o DPkg::Lock::Timeout=$lock_seconds -o Dpkg::Use-Pty=0 \
-    -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
+  if [ "$scope" = debvisor ]; then
+    set -- install --only-upgrade debvisor "$@"
+  else
+    set -- dist-upgrade "$@"
+  fi
+  apt-get "$@" --quiet --yes --no-remove -o DPkg::Lock::Timeout=$lock_seconds -o Dpkg::Use-Pty=0 \
+    -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold
+}
+
+# restart_agent PID replaces that agent, unless the package has. It never touches the supervisor, which still guards a VM for a
+# moment after it has migrated away.
+restart_agent() {
+  [ -z "$(systemctl show -P Job debvisor.service)" ] && [ "$(systemctl show -P MainPID debvisor.service)" = "$1" ] || return 0
+  if ! debvisor agent --check; then
+    echo "E: the new release does not accept the agent's configuration, so the old agent still runs"
+    return 1
+  fi
+  for _ in $(seq 60); do
+    if debvisor supervisor --check-stop; then break; fi # it never agrees if the watchdog has nowayout
+    sleep 1
+  done
+  if /usr/libexec/debvisor/guests-may-fail-over; then
+    echo "E: the old agent still runs, to protect guests that could fail over"
+    return 1
+  fi
+  systemctl restart debvisor.service
 }
 
 # apt waits for the lock of dpkg, but not for those of its lists and downloads.
@@ -30,7 +55,12 @@ if [ "$1" = download ]; then
   mkdir -p /var/lib/apt/periodic
   touch /var/lib/apt/periodic/update-success-stamp
 fi
+[ "$scope" != lists ] || exit 0
 retry_while_locked upgrade --download-only
-if [ "$1" = upgrade ]; then
+if [ "$1:$scope" = upgrade:debvisor ]; then
+  agent=$(systemctl show -P MainPID debvisor.service)
+  upgrade
+  restart_agent "$agent"
+elif [ "$1" = upgrade ]; then
   upgrade
 fi

@@ -51,6 +51,9 @@ type Debian struct {
 	BootedAt func() time.Time
 	// Simulate writes the output of a simulated upgrade; see SimulateUpgrade.
 	Simulate func(context.Context, io.Writer) error
+	// Policy returns the versions of the package debvisor; see ReadPolicy. It may be nil.
+	Policy  func(context.Context) ([]byte, error)
+	Release string // of this agent
 
 	status     api.PackageStatus
 	inputs     string // the times of the files from which status was computed
@@ -73,9 +76,9 @@ func (d *Debian) Do(ctx context.Context, work Work) error {
 	if work.Args.Scope == api.UpdateScopeHA {
 		return d.setUpHA(ctx, work)
 	}
-	result, tail, err := d.run(ctx, work, 0, aptTimeout, aptScript, "apt.sh", work.Phase)
+	result, tail, err := d.run(ctx, work, 0, aptTimeout, aptScript, "apt.sh", work.Phase, work.Args.Scope)
 	d.inputs = ""
-	if err := d.failure(work, result, aptError(tail), err); err != nil || work.Phase != api.UpdateDownload {
+	if err := d.failure(work, result, aptError(tail), err); err != nil || work.Phase != api.UpdateDownload || work.Args.Scope != "" {
 		return err
 	}
 	return d.checkBootSpace(ctx)

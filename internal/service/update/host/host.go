@@ -149,10 +149,13 @@ func (l *loop) work(ctx context.Context, u *api.NodeUpdate) error {
 			return err
 		}
 	}
+	if args.Scope == api.UpdateScopeReboot && u.Phase == api.UpdateDownload {
+		return nil
+	}
 	if err := l.System.Do(ctx, Work{Phase: u.Phase, Step: u.Step, Args: args, Wanted: func() bool { return l.wanted(u) }}); err != nil {
 		return err
 	}
-	if reason := l.System.Status(ctx).Error; reason != "" && u.Phase != api.UpdateReboot && !setsUpHA {
+	if reason := l.System.Status(ctx).Error; reason != "" && u.Phase != api.UpdateReboot && args.Scope == "" {
 		return errors.New(reason)
 	}
 	return nil
@@ -167,8 +170,8 @@ func (c Config) checkUnmanaged(ctx context.Context) error {
 		names, err = c.Unmanaged(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot check whether a reboot would stop unmanaged VMs; repair the hypervisor, or use --unmovable shutdown "+
-			"or --reboot never: %w", err)
+		return fmt.Errorf("cannot check whether a reboot would stop unmanaged VMs; repair the hypervisor, or use "+
+			"--unmovable shutdown: %w", err)
 	}
 	if len(names) > 0 {
 		return fmt.Errorf("a reboot would stop unmanaged VMs: %s; adopt or stop them, or use --unmovable shutdown", service.FirstOf(names))
@@ -184,6 +187,12 @@ func (l *loop) report(ctx context.Context) error {
 		return nil
 	}
 	status := l.System.Status(ctx)
+	if ctx.Err() != nil { // the status is incomplete
+		return ctx.Err()
+	}
+	if view.ClusterVersion() < fsm.Version6 {
+		status.Release = api.ReleaseStatus{}
+	}
 	encoded, err := json.Marshal(status)
 	if err != nil {
 		return err

@@ -19,14 +19,17 @@ var failingCheck = regexp.MustCompile(`^\s*((/usr)?(/bin/)?false|exit [1-9]\d*)\
 
 // Simulated is a System that runs no command. It starts with three pending updates, of which one needs a reboot. While Dir has
 // a file fail-PHASE, that phase fails, and while it has hold-PHASE, that phase does not end. With panic-PHASE, it panics.
+// Its repository offers one newer release of debvisor, unless Dir has the file no-repository.
 type Simulated struct {
 	Dir     string
 	Started time.Time
+	Release string // of this agent
 }
 
 type simulatedState struct {
 	Reboots      int       `json:"reboots"`
 	Upgraded     bool      `json:"upgraded"`
+	NewRelease   bool      `json:"new_release"`
 	RebootReason string    `json:"reboot_reason"`
 	ListsAt      time.Time `json:"lists_at"`
 }
@@ -47,13 +50,27 @@ func (s Simulated) has(file string) bool {
 func (s Simulated) Status(context.Context) api.PackageStatus {
 	state := s.load()
 	status := api.PackageStatus{BootID: fmt.Sprint("simulated-", state.Reboots), RebootReason: state.RebootReason, ListsAt: state.ListsAt,
-		Simulated: true}
+		Simulated: true, Release: s.release(state)}
 	if !state.Upgraded {
 		setPackages(&status, []api.PendingPackage{
 			{Name: "simulated-kernel", Installed: "1.0-1", Available: "1.0-2", Security: true},
 			{Name: "simulated-hypervisor", Installed: "2.3-1", Available: "2.4-1"},
 			{Name: "simulated-tools", Installed: "0.9-1", Available: "0.9-3"},
 		})
+	}
+	return status
+}
+
+func (s Simulated) release(state simulatedState) api.ReleaseStatus {
+	newer := s.Release + "+simulated"
+	status := api.ReleaseStatus{Running: s.Release, Installed: s.Release, Candidate: newer}
+	if state.NewRelease {
+		status.Running = newer
+		status.Installed = newer
+	}
+	if s.has("no-repository") {
+		status.Candidate = ""
+		status.Problem = noRepository
 	}
 	return status
 }
@@ -74,6 +91,8 @@ func (s Simulated) Do(ctx context.Context, work Work) error {
 	case work.Args.Scope == api.UpdateScopeHA:
 	case work.Phase == api.UpdateDownload:
 		state.ListsAt = time.Now()
+	case work.Phase == api.UpdateUpgrade && work.Args.Scope == api.UpdateScopeDebvisor:
+		state.NewRelease = true
 	case work.Phase == api.UpdateUpgrade && !state.Upgraded:
 		state.Upgraded = true
 		state.RebootReason = "simulated-kernel was upgraded"

@@ -27,6 +27,11 @@ func SimulateUpgrade(ctx context.Context, output io.Writer) error {
 	return plugins.StreamProgram(ctx, simulateTimeout, output, "/usr/bin/apt-get", "--simulate", "--quiet", "dist-upgrade")
 }
 
+// ReadPolicy asks apt for the installed and the available versions of debvisor. It uses no network.
+func ReadPolicy(ctx context.Context) ([]byte, error) {
+	return plugins.RunProgram(ctx, simulateTimeout, nil, "/usr/bin/apt-cache", "policy", "debvisor")
+}
+
 // BootTime is when this host booted.
 func BootTime() time.Time {
 	var uptime unix.Timespec
@@ -43,6 +48,7 @@ func (d *Debian) Status(ctx context.Context) api.PackageStatus {
 	inputs := fmt.Sprint(d.changed("var/lib/dpkg/status"), d.changed("var/lib/apt/lists"), d.listsTime())
 	if inputs != d.inputs || time.Since(d.computedAt) > simulateEvery {
 		d.status = d.pending(ctx)
+		d.status.Release = d.release(ctx)
 		d.inputs = inputs
 		d.computedAt = time.Now()
 	}
@@ -50,7 +56,8 @@ func (d *Debian) Status(ctx context.Context) api.PackageStatus {
 	status.BootID = strings.TrimSpace(d.read("proc/sys/kernel/random/boot_id"))
 	status.RebootReason = d.rebootReason()
 	if d.Runner == nil {
-		status.Unsupported = "host commands are off; set host_commands = true in its agent.hcl and restart the agent"
+		status.Unsupported = "host commands are off; as root on that host, set host_commands = true in /etc/debvisor/agent.hcl, " +
+			"and run systemctl restart debvisor"
 	}
 	return status
 }
@@ -68,6 +75,17 @@ func (d *Debian) pending(ctx context.Context) api.PackageStatus {
 	}
 	setPackages(&status, ParsePending(output.String()))
 	return status
+}
+
+func (d *Debian) release(ctx context.Context) api.ReleaseStatus {
+	if d.Policy == nil {
+		return api.ReleaseStatus{}
+	}
+	output, err := d.Policy(ctx)
+	if err != nil {
+		return api.ReleaseStatus{Running: d.Release, Problem: "apt cannot list the versions of debvisor" + aptError(plugins.Complaint(err))}
+	}
+	return ParsePolicy(string(output), d.Release)
 }
 
 // listsTime is when apt last stored a package list, or recorded that its lists are current; zero: it has none. The time of the

@@ -100,18 +100,26 @@ func (t *turn) waitForHost(text string) Step {
 func (t *turn) setsUpHA() bool { return t.args.Scope == api.UpdateScopeHA }
 
 func (t *turn) waitForWork(onPackages string) Step {
-	if t.setsUpHA() {
+	switch t.args.Scope {
+	case api.UpdateScopeHA:
 		return t.waitForHost("setting up HA")
+	case api.UpdateScopeReboot:
+		return t.waitForHost("checking the host")
+	case api.UpdateScopeLists:
+		return t.waitForHost("refreshing the package lists")
 	}
 	return t.waitForHost(onPackages)
 }
 
 // needsDrain reports whether the host has work left that no VM may be there for.
 func (t *turn) needsDrain(ctx context.Context) bool {
-	if t.setsUpHA() {
+	switch t.args.Scope {
+	case "":
+		return statusOf(t.view, t.node.Name).Pending > 0 || needsReboot(t.view, t.args, t.node.Name)
+	case api.UpdateScopeHA:
 		return fsm.RunsLeasedVMs(t.view, t.node.Name) && t.SetUpPending(ctx, t.view, t.node.Name) != ""
 	}
-	return statusOf(t.view, t.node.Name).Pending > 0 || needsReboot(t.view, t.args, t.node.Name)
+	return mayDrain(t.view, t.args, t.node.Name)
 }
 
 // ifSafe takes a step once the other voters have just proven that they form a quorum.
@@ -126,11 +134,11 @@ func (t *turn) ifSafe(ctx context.Context, step Step) Step {
 // waitForCeph reports whether Ceph still needs the node. Apply cannot ask, so the leader does that before each step that may
 // stop a daemon. ifSafe reports an unreachable node.
 func (t *turn) waitForCeph(ctx context.Context) (step Step, waits bool) {
-	if !fsm.NodeReachable(t.node, nil) || t.setsUpHA() {
+	if !fsm.NodeReachable(t.node, nil) || !service.UpdateMayStopCeph(t.args) {
 		return Step{}, false
 	}
 	verdict := t.AskCeph(ctx, t.node.Name)
-	obstacle := verdict.UpdateObstacle(t.args.Reboot != api.RebootNever)
+	obstacle := verdict.ObstacleFor(t.args)
 	if obstacle == "" {
 		return Step{}, false
 	}
@@ -162,8 +170,11 @@ func (t *turn) download(ctx context.Context) Step {
 	if !t.u.HostDone {
 		return t.waitForWork("downloading packages")
 	}
+	if problem := t.releaseProblem(); problem != "" {
+		return Step{Failure: problem}
+	}
 	if !t.needsDrain(ctx) {
-		return t.enter(api.UpdateVerify)
+		return t.withoutDrain(ctx)
 	}
 	if waiting, waits := t.waitForCeph(ctx); waits {
 		return waiting
@@ -218,6 +229,9 @@ func (t *turn) shutdown(ctx context.Context) Step {
 			return Step{Failure: "vm " + i.VM + " was started during the update"}
 		}
 		return t.wait(stopTimeout, "waiting for vm "+i.VM+" to shut down")
+	}
+	if t.args.Scope == api.UpdateScopeReboot {
+		return t.ifStoppable(ctx, t.enter(api.UpdateReboot))
 	}
 	return t.ifStoppable(ctx, t.enter(api.UpdateUpgrade))
 }
@@ -279,6 +293,9 @@ func (t *turn) verify(ctx context.Context) Step {
 		if pending := t.SetUpPending(ctx, t.view, t.node.Name); pending != "" {
 			return t.wait(t.limit(quorumTimeout), "waiting for the setup to take effect; the host has yet to "+pending)
 		}
+	}
+	if release := statusOf(t.view, t.node.Name).Release; t.args.Scope == api.UpdateScopeDebvisor && !release.Current() {
+		return t.wait(t.limit(healthTimeout), "waiting for the agent to run release "+release.Target()+"; it reports "+release.Running)
 	}
 	problems := t.problems(ctx)
 	for _, key := range slices.Sorted(maps.Keys(problems)) {

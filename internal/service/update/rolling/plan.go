@@ -33,7 +33,7 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 		entry := api.NodeUpdatePlan{Node: node.Name, Leader: node.Name == c.Leader(), Pending: status.Pending,
 			Reboot: plannedReboot(view, args, node.Name)}
 		var guests guests
-		if args.Scope != api.UpdateScopeHA || fsm.RunsLeasedVMs(view, node.Name) {
+		if mayDrain(view, args, node.Name) {
 			guests = c.survey(view, node.Name, now)
 		}
 		if resumed != "" {
@@ -46,12 +46,13 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 			}
 			entry.Unmovable = append(entry.Unmovable, vm)
 		}
-		plan.Nodes = append(plan.Nodes, entry)
-		if devices := node.Encryption.Passphrase; len(devices) > 0 && args.Reboot != api.RebootNever {
-			plan.Notes = append(plan.Notes, "if "+node.Name+" reboots, the update may wait until you type the passphrase of "+
-				service.FirstOf(devices)+" on that host; to avoid that, use --reboot never")
+		if args.Scope == api.UpdateScopeDebvisor {
+			entry.Release = status.Release
 		}
-		for _, problem := range []string{status.Unsupported, unavailable(view, node, args), unmovableProblem(args, entry.Unmovable)} {
+		plan.Nodes = append(plan.Nodes, entry)
+		plan.Notes = append(plan.Notes, nodeNotes(view, args, node)...)
+		unsupported := cmp.Or(status.Unsupported, entry.Release.Problem)
+		for _, problem := range []string{unsupported, unavailable(view, node, args), unmovableProblem(args, entry.Unmovable)} {
 			if problem != "" {
 				plan.Problems = append(plan.Problems, node.Name+": "+problem)
 			}
@@ -66,13 +67,8 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 	if len(finished) > 0 {
 		plan.Notes = append(plan.Notes, "this resumes the last update, which has finished "+service.FirstOf(finished))
 	}
-	if failing := slices.DeleteFunc(failingStandbys(view, now), func(vm string) bool { return !visible(vm) }); len(failing) > 0 {
-		plan.Notes = append(plan.Notes, "these standbys are already failing, and are not waited for: "+service.FirstOf(failing))
-	}
-	if exposed := slices.DeleteFunc(affectedStandbys(view, args), func(vm string) bool { return !visible(vm) }); len(exposed) > 0 {
-		plan.Notes = append(plan.Notes, "these VMs get no rounds while they migrate, and cannot fail over while the node of their "+
-			"standby or their former disks is updated: "+service.FirstOf(exposed))
-		plan.Notes = append(plan.Notes, wholeCopies(view, args, exposed)...)
+	if args.Scope != api.UpdateScopeLists {
+		plan.Notes = append(plan.Notes, standbyNotes(view, args, now, visible)...)
 	}
 	if fsm.Nodes.Len(view) == 1 && args.Reboot != api.RebootNever {
 		plan.Notes = append(plan.Notes, "the API is unavailable while the only node reboots")
@@ -81,6 +77,37 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 		plan.Notes = append(plan.Notes, "simulated hosts only pretend to upgrade, reboot and run the check")
 	}
 	return plan
+}
+
+func standbyNotes(view *fsm.View, args *api.UpdateArgs, now time.Time, visible func(vm string) bool) (notes []string) {
+	if failing := slices.DeleteFunc(failingStandbys(view, now), func(vm string) bool { return !visible(vm) }); len(failing) > 0 {
+		notes = append(notes, "these standbys are already failing, and are not waited for: "+service.FirstOf(failing))
+	}
+	if exposed := slices.DeleteFunc(affectedStandbys(view, args), func(vm string) bool { return !visible(vm) }); len(exposed) > 0 {
+		notes = append(notes, "these VMs get no rounds while they migrate, and cannot fail over while the node of their "+
+			"standby or their former disks is updated: "+service.FirstOf(exposed))
+		notes = append(notes, wholeCopies(view, args, exposed)...)
+	}
+	return notes
+}
+
+func nodeNotes(view *fsm.View, args *api.UpdateArgs, node *api.Node) (notes []string) {
+	if devices := node.Encryption.Passphrase; len(devices) > 0 && args.Scope == api.UpdateScopeReboot {
+		notes = append(notes, node.Name+" may boot only after you type the passphrase of "+service.FirstOf(devices)+" on that host")
+	} else if len(devices) > 0 && args.Reboot != api.RebootNever {
+		notes = append(notes, "if "+node.Name+" reboots, the update may wait until you type the passphrase of "+
+			service.FirstOf(devices)+" on that host; to avoid that, use --reboot never")
+	}
+	if args.Scope != api.UpdateScopeDebvisor || !needsRelease(view, node.Name) {
+		return notes
+	}
+	if fsm.GuestsMayFailOver(view, node.Name) {
+		notes = append(notes, node.Name+" is drained first, because its VMs could fail over while its agent restarts")
+	}
+	if fsm.UpdateQuorumObstacle(view, node.Name, true) != nil {
+		notes = append(notes, "the cluster has no quorum while the agent of "+node.Name+" restarts; VMs with ha = lease may pause")
+	}
+	return notes
 }
 
 // ordered lists the nodes in the order of an update. One at which an update has stopped comes first, so that a faulty package
@@ -127,6 +154,8 @@ func unavailable(view *fsm.View, node *api.Node, args *api.UpdateArgs, silent ..
 	switch {
 	case obstacle == nil:
 		return ""
+	case args.Scope == api.UpdateScopeReboot && (fsm.Disturbance{Node: node.Name, Silent: silent}).Obstacle(view) == nil:
+		return obstacle.Message + "; add a witness, or drain the node and reboot the host yourself"
 	case obstacle.Next == "":
 		return obstacle.Message
 	}

@@ -68,11 +68,8 @@ func (c Config) Next(ctx context.Context, view *fsm.View, now, resumed time.Time
 			t.node, t.u = node, u
 		}
 	}
-	if t.u == nil && t.setsUpHA() {
-		return Step{Done: true, Percent: 100, Text: fmt.Sprintf("%d of %d nodes changed", done, fsm.Nodes.Len(view))}
-	}
 	if t.u == nil {
-		return Step{Done: true, Percent: 100, Text: fmt.Sprintf("%d updated, %d rebooted", done, rebooted)}
+		return Step{Done: true, Percent: 100, Text: t.summary(done, rebooted)}
 	}
 	step := t.decide(ctx)
 	step.Node = t.node.Name

@@ -77,7 +77,7 @@ func (w *world) reportPool(node, problem string) {
 }
 
 func (w *world) reportPackages(node string, status api.PackageStatus) {
-	w.must(fsm.ReportPackages.Entry(fsm.PackageReport{Node: node, Epoch: 1, Status: status}))
+	w.must(fsm.ReportPackages.Entry(fsm.PackageReport{Node: node, Epoch: fsm.Nodes.Get(w.view(), node).Epoch, Status: status}))
 }
 
 func (*world) Begin(*fsm.View) control.Round { return anywhere{} }
@@ -113,9 +113,13 @@ func (w *world) act(u *api.NodeUpdate) {
 // update runs an update of all nodes, and returns its failure.
 func (w *world) update(reboot string) string {
 	w.Helper()
+	return w.run(`{"all":true,"check":"true","reboot":"` + reboot + `"}`)
+}
+
+func (w *world) run(args string) (failure string) {
+	w.Helper()
 	task, began := fmt.Sprint("update-", w.view().Index()), w.now
-	w.must(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: task, Verb: api.TaskUpdate,
-		Args: json.RawMessage(`{"all":true,"check":"true","reboot":"` + reboot + `"}`)}))
+	w.must(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: task, Verb: api.TaskUpdate, Args: json.RawMessage(args)}))
 	for range 1000 {
 		switch step := w.leader().Next(w.Context(), w.view(), w.now, began); {
 		case step.Done:

@@ -82,8 +82,8 @@ func TestTheSetupOfHAWaitsForNeitherADrainNorCeph(t *testing.T) {
 	}
 }
 
-func TestTheSetupOfHADrainsANodeWithALeasedVM(t *testing.T) {
-	w := newWorld(t)
+// runLeasedVM starts the VM db on node2.
+func (w *world) runLeasedVM() {
 	node := fsm.Nodes.Get(w.view(), "node2")
 	w.must(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: node.ID, PrevEpoch: 1, Address: node.Address, ClusterVersion: fsm.VersionMax,
 		HostClass: api.HostClassB}))
@@ -94,6 +94,11 @@ func TestTheSetupOfHADrainsANodeWithALeasedVM(t *testing.T) {
 	w.must(fsm.AssignInstance.Entry(fsm.Assignment{VM: fsm.VMs.Get(w.view(), "default/db").ID, Node: "node2", Epoch: 2}))
 	i := fsm.Instances.Get(w.view(), fsm.VMs.Get(w.view(), "default/db").ID)
 	w.must(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: i.Name, Gen: i.Gen, Node: "node2", Epoch: 2, State: api.InstanceRunning}))
+}
+
+func TestTheSetupOfHADrainsANodeWithALeasedVM(t *testing.T) {
+	w := newWorld(t)
+	w.runLeasedVM()
 	work, failure := w.setUpHA("")
 	if failure != "" || !slices.Equal(work, []string{"drain node2", "set up node2", "set up node1"}) {
 		t.Errorf("got %q, %s", work, failure)

@@ -50,6 +50,9 @@ const remedies: Record<string, (target: Target) => Remedy | false | ''> = {
   'node failover': (node) => exactly(node, { label: t.failOver, run: async () => (await nodes()).failOver({ name: node.name }) }),
   'node uncordon': (node) => exactly(node, { label: t.uncordon, run: async () => (await nodes()).open({ name: node.name }) }),
   'node update': () => ({ label: t.updates, href: '/updates' }),
+  'node reboot': ({ name }) => name && { label: t.openNode, href: `/nodes/${name}` },
+  'upgrade refresh': () => ({ label: t.upgrade, href: '/upgrade' }),
+  'upgrade start': () => ({ label: t.upgrade, href: '/upgrade' }),
   'audit repair': ({ name }) => name && { label: t.repairAudit, href: `/audit/verify?node=${name}` },
   'backup create': ({ name, tenant, flags }) =>
     flags.length === 2 && flags[1] === 'STORE' && { label: t.backUp, run: async () => (await vms()).backUpVMs([{ name, tenant }]) },

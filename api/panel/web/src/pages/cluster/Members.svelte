@@ -1,5 +1,4 @@
 <script lang="ts">
-  import { act } from '$/act/act.svelte'
   import type { Objects } from '$/api/client'
   import { duration, number } from '$/format'
   import { health } from '$/frame/health.svelte'
@@ -8,8 +7,10 @@
   import Facts from '$/parts/Facts.svelte'
   import State from '$/parts/State.svelte'
   import { can } from '$/session/can.svelte'
+  import areas from '$/texts/en/areas'
   import t from '$/texts/en/cluster'
   import { hrefOf } from '../registry'
+  import { activate } from './activate'
 
   type Member = Objects['Member']
 
@@ -20,21 +21,6 @@
   const update = $derived(can('update', 'cluster'))
 
   const part = (member: Member): string => (member.leader ? t.leads : member.witness ? t.witness : member.voter ? t.votes : t.follows)
-
-  function activate(version: number): void {
-    act({
-      title: t.activate(version),
-      about: t.activateAbout,
-      verb: t.activate(version),
-      done: t.activated(version),
-      danger: true,
-      lost: [t.activateLost],
-      confirm: String(version),
-      steps: [{ name: String(version), change: { method: 'POST', path: '/v1/cluster/activate', body: { version } } }],
-      command: () => ['cluster', 'activate', '--to', String(version)],
-      then: () => void health.ask(),
-    })
-  }
 </script>
 
 {#if status}
@@ -62,6 +48,7 @@
     </Card>
   </div>
   <Card title={t.members}>
+    {#snippet more()}<a href="/upgrade">{areas.nodes.upgrade}</a>{/snippet}
     <div class="scroll">
       <table>
         <thead>

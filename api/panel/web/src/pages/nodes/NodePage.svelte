@@ -10,6 +10,7 @@
   import { followGuests } from '$/pages/vms/guests.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
+  import Copy from '$/parts/Copy.svelte'
   import Facts from '$/parts/Facts.svelte'
   import Menu from '$/parts/Menu.svelte'
   import MenuItems from '$/parts/MenuItems.svelte'
@@ -22,6 +23,7 @@
   import { refusal } from '$/session/can.svelte'
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/nodes'
+  import upgrade from '$/texts/en/upgrade'
   import ConfirmOff from './ConfirmOff.svelte'
   import Vulnerabilities from '../vulnerabilities/Report.svelte'
   import NodeDevices from './NodeDevices.svelte'
@@ -37,6 +39,7 @@
   import SetUpHA from './SetUpHA.svelte'
   import { rareActions } from './menu'
   import { absenceOf, close, drain, failOver, failoverOf, hypervisorOf, isUnmanaged, open, roleOf, stateOf } from './node'
+  import { reboot, updateRefusal } from './scoped'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
 
@@ -48,9 +51,11 @@
   const worries = $derived([node?.network?.reason, ...(node?.network?.problems ?? []).map((one) => `${one.network}: ${one.reason}`), node?.hypervisor?.reason, node?.host_class === 'D' ? '' : node?.failover?.warning].filter(Boolean))
   const unsupported = $derived(lacks[node?.hypervisor?.acceleration ?? ''] ?? [])
   const may = (verb: string): string | undefined => refusal(verb, 'node', '', name)
+  const ssh = $derived(`ssh root@${node?.address?.replace(/^\[|\]?:\d+$/g, '')}`)
   const asking = $derived(route.query.get('confirm') === 'off')
 </script>
 
+{#snippet shell()}<code>{ssh}</code><Copy text={ssh} />{/snippet}
 {#snippet board()}<a href="/boards/{name}"><State {...answerOf(node?.board)} /></a>{/snippet}
 
 <ObjectPage
@@ -81,6 +86,7 @@
       <Button icon="stop" reason={may('update')} onclick={() => close(node)}>{t.close}</Button>
     {/if}
     <Button icon="move" reason={node.lease === 'live' ? may('drain') : t.states.fenced} onclick={() => drain(node)}>{t.drain}</Button>
+    <Button icon="restart" reason={updateRefusal(name)} onclick={() => reboot(node)}>{upgrade.reboot}</Button>
     {#if isUnmanaged(node)}
       <Button icon="warn" look="danger" reason={may('stop')} onclick={() => failOver(node)}>{t.failOver.start}</Button>
     {:else if node.lease !== 'live' && (node.lost || guests.length)}
@@ -144,6 +150,7 @@
               { name: t.role, value: roleOf(node) },
               { name: t.version, value: node.version },
               { name: t.address, value: node.address },
+              { name: t.shell, show: shell },
               { name: t.fallbackAddress, value: node.fallback_address, hidden: !node.fallback_address },
               { name: t.zone, value: node.zone, hidden: !node.zone },
               { name: t.cpu, value: node.capacity?.cpus },

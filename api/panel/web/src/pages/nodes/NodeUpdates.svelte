@@ -10,6 +10,7 @@
   import areas from '$/texts/en/areas'
   import ha from '$/texts/en/setupha'
   import t from '$/texts/en/updates'
+  import upgrade from '$/texts/en/upgrade'
   import { setsUpHA } from '../tasks/title'
   import SetUpHA from './SetUpHA.svelte'
   import UpdatePlan from './UpdatePlan.svelte'
@@ -38,10 +39,13 @@
   {#snippet about()}{ofHA && last?.state === 'running' ? ha.about : t.about}{/snippet}
   {#if status.now}
     <Warnings warnings={hosts.flatMap(warningsOf)} />
-    <Card title={t.hosts}><Rows heads={t.heads} {rows} empty={t.none} /></Card>
+    <Card title={t.hosts}>
+      {#snippet more()}<a href="/upgrade">{areas.nodes.upgrade}</a>{/snippet}
+      <Rows heads={t.heads} {rows} empty={t.none} />
+    </Card>
     {#if last?.state === 'running'}
       {@const percent = tasks.get(last.task)?.percent ?? 0}
-      <Card title={ofHA ? ha.running : t.running}>
+      <Card title={ofHA ? ha.running : (upgrade.scopes[last.args.scope ?? '']?.running ?? t.running)}>
         {#snippet more()}<a href="/tasks/{last.task}">{t.task}</a>{/snippet}
         <Meter calm label={status.now.step ?? t.progress} used={percent} whole={100} text="{percent} %" />
       </Card>
@@ -52,7 +56,7 @@
           <p class="soft">{ha.stoppedAbout}</p>
         </Card>
       {/if}
-      <UpdatePlan nodes={hosts.map((host) => host.node)} unfinished={ofHA ? undefined : unfinished} />
+      <UpdatePlan nodes={hosts.map((host) => host.node)} unfinished={unfinished?.scope ? undefined : unfinished} />
     {/if}
   {:else}
     <Missing loaded={false} problem={status.problem} />

@@ -6,8 +6,10 @@ import { refusal } from '../../session/can.svelte'
 import areas from '../../texts/en/areas'
 import boards from '../../texts/en/boards'
 import t from '../../texts/en/nodes'
+import upgrade from '../../texts/en/upgrade'
 import { power } from '../boards/board'
 import { close, drain, failOver, isUnmanaged, open, remove } from './node'
+import { reboot, updateRefusal } from './scoped'
 
 type Node = Objects['Node']
 
@@ -61,6 +63,7 @@ export function nodeMenu(node: Node): MenuItem[] {
     node.unschedulable
       ? { title: t.open, icon: 'play', refusal: needs('update', node), run: () => open(node) }
       : { title: t.close, icon: 'stop', refusal: needs('update', node), run: () => close(node) },
+    { title: upgrade.reboot, icon: 'restart', refusal: () => updateRefusal(node.name), run: () => reboot(node) },
     { title: areas.nodes.updates, icon: 'restart', run: visit('updates') },
     { title: t.log.tab, icon: 'audit', run: visit('log') },
     ...rareActions(node),

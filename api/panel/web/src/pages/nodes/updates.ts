@@ -4,6 +4,7 @@ import { polled } from '$/live/polled.svelte'
 import type { Tone } from '$/parts/tone'
 import ha from '$/texts/en/setupha'
 import t from '$/texts/en/updates'
+import upgrade from '$/texts/en/upgrade'
 import { setsUpHA } from '../tasks/title'
 
 type Host = Objects['HostUpdates']
@@ -13,6 +14,13 @@ interface Shown {
 }
 
 const haWords = { ...ha, phases: { ...t.phases, download: ha.working, upgrade: ha.working } as typeof t.phases }
+
+function wordsOf(scope = ''): Pick<typeof t, 'failed' | 'finished' | 'phases'> {
+  const words = upgrade.scopes[scope]
+  if (!words) return t
+  const phases = scope === 'debvisor' ? t.phases : { ...t.phases, download: upgrade.checking }
+  return { failed: words.failed, finished: (when) => `${words.done} ${when}`, phases }
+}
 
 export const readUpdates = (revision?: () => unknown) => polled<Objects['UpdateStatus']>(() => '/v1/updates', revision)
 
@@ -32,7 +40,7 @@ export function rebootOf({ status }: Host): Shown {
 export function progressOf({ progress }: Host, last?: Objects['RollingUpdate'], tasks: readonly Objects['Task'][] = []): Shown {
   if (!progress) return { text: '' }
   const update = last?.task === progress.task ? last : tasks.find(({ name }) => name === progress.task)
-  const words = setsUpHA(update?.args) ? haWords : t
+  const words = setsUpHA(update?.args) ? haWords : wordsOf(progress.scope)
   if (progress.error) return { text: words.failed, tone: 'bad' }
   if (progress.phase === 'done') return { text: words.finished(ago(progress.phase_at)), tone: 'good' }
   if (last && (last.task !== progress.task || last.state !== 'running')) return { text: t.notStarted, tone: 'idle' }

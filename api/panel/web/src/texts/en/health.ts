@@ -46,6 +46,8 @@ export default {
     allow: 'Allow the server',
     activate: 'Activate upgrade',
     updates: 'Open updates',
+    upgrade: 'Open upgrade',
+    openNode: 'Open node',
     licenses: 'Install license',
     edit: 'Edit',
   },
