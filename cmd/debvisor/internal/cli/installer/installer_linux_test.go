@@ -32,8 +32,8 @@ func disk(serial, use, reason string, partitions ...string) installer.Disk {
 func machine() *installer.Machine {
 	m := &installer.Machine{
 		Disks: []installer.Disk{disk("S1", hostdisk.Blank, ""), disk("S2", hostdisk.Blank, ""), disk("USED", hostdisk.Foreign, "contains ZFS"),
-			disk("POOL", hostdisk.Foreign, "contains LVM", "debvisor-pool"), disk("USB", hostdisk.System, "mounted at /run/live/medium"),
-			disk("TINY", hostdisk.Blank, "")},
+			disk("POOL", hostdisk.Foreign, "contains LVM", "0b9c3c1e-6f0a-4c57-9d55-3f3d1c1f7a10"),
+			disk("USB", hostdisk.System, "mounted at /run/live/medium"), disk("TINY", hostdisk.Blank, "")},
 		NICs:          []installer.NIC{{Name: "eno1", MAC: "52:54:00:aa:00:01", Link: true}, {Name: "eno2", MAC: "52:54:00:aa:00:02"}},
 		KernelOptions: []string{"boot=live", "console=ttyS1,115200", "debvisor.answers=http://user:hidden@server/a.hcl"},
 	}

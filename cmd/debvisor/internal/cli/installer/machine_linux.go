@@ -50,9 +50,9 @@ type NIC struct {
 
 func (d Disk) installed() bool { return slices.Contains(d.Partitions, rootName) }
 
-// ours reports whether the disk holds an installation or a pool of debvisor.
+// ours reports whether the disk holds an installation or a pool of debvisor. A pool's partition is named by its ID.
 func (d Disk) ours() bool {
-	return slices.ContainsFunc(d.Partitions, func(name string) bool { return strings.HasPrefix(name, "debvisor") })
+	return slices.ContainsFunc(d.Partitions, func(name string) bool { return name == rootName || api.IsUUID(name) })
 }
 
 func (d Disk) contents() string {
@@ -62,7 +62,7 @@ func (d Disk) contents() string {
 	case d.Locked:
 		return d.Reason
 	case d.installed():
-		return "contains a debvisor installation"
+		return "contains debvisor, with VMs and backups"
 	case d.ours():
 		return "contains a debvisor pool"
 	}
