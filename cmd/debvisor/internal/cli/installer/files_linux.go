@@ -55,12 +55,14 @@ func (a *Answers) Files(m *Machine) (hostnet.Files, error) {
 	options := slices.DeleteFunc(slices.Clone(m.KernelOptions), func(option string) bool {
 		return !strings.HasPrefix(option, "console=") && !strings.HasPrefix(option, "net.") || !kernelOptionPattern.MatchString(option)
 	})
+	// GRUB's graphical menu does not reach a serial console, and hangs on a server without a video adapter.
+	grub := "GRUB_TERMINAL=console\nGRUB_CMDLINE_LINUX=\"" + strings.Join(append(options, a.KernelOptions...), " ") + "\"\n"
 	files := hostnet.Files{
 		"/etc/hostname":                    public(a.nodeName() + "\n"),
 		"/etc/hosts":                       public("127.0.0.1\tlocalhost\n127.0.1.1\t" + names + hostsText),
 		"/etc/machine-id":                  public(randomHex(16) + "\n"),
 		"/etc/iscsi/initiatorname.iscsi":   secret("InitiatorName=iqn.1993-08.org.debian:01:" + randomHex(6) + "\n"),
-		"/etc/default/grub.d/debvisor.cfg": public(`GRUB_CMDLINE_LINUX="` + strings.Join(append(options, a.KernelOptions...), " ") + "\"\n"),
+		"/etc/default/grub.d/debvisor.cfg": public(grub),
 		BannerFile:                         public("This host is not a node yet. Log in as root, and run debvisor init or debvisor join.\n\n"),
 	}
 	if len(a.TimeServers) > 0 {
