@@ -69,6 +69,7 @@ var taskVerbs = func() []TaskVerb {
 		{Name: TaskShutdown, Text: "the shutdown", Kind: KindVM, At: TaskAtOwner, Since: 3, Args: (*ShutdownOptions)(nil)},
 		updateVerb,
 		fenceTestVerb,
+		setUpPoolVerb, wipeDiskVerb,
 		{Name: TaskStandbySync, Text: "the replication", Kind: KindVM, At: TaskAtLeader, Since: 3, Deadline: TaskDeadlineMax,
 			Args: (*StandbySyncArgs)(nil)},
 		{Name: TaskStandbyPromote, Text: "the promotion", Kind: KindVM, At: TaskAtLeader, Since: 3, Deadline: TaskDeadlineMax,

@@ -162,6 +162,7 @@ func services() []service {
 		destinationService(),
 		powerService(),
 		sanService(),
+		hostDiskService(),
 	}
 }
 

@@ -99,10 +99,15 @@ umask 022; netplan apply`,
 
 func (h stockHost) reboot() {
 	h.t.Helper()
+	h.powerCycle()
+	h.must("systemctl is-system-running --wait || true\n" + vlanPeer)
+}
+
+func (h stockHost) powerCycle() {
+	h.t.Helper()
 	id := strings.TrimSpace(h.must("cat /proc/sys/kernel/random/boot_id"))
 	h.must("systemd-run --no-block sh -c 'sleep 1; pkill sshd; sync; echo b >/proc/sysrq-trigger'") // no unit gets to stop
 	h.until("grep -v " + id + " /proc/sys/kernel/random/boot_id")
-	h.must("systemctl is-system-running --wait || true\n" + vlanPeer)
 }
 
 func withBinary(t *testing.T, host *lab.StockHost) stockHost {

@@ -90,7 +90,7 @@ func StartNetworkContainer(t testing.TB) *StockHost {
 // Their serial numbers are "good" and "bad".
 func StartStorageHost(t testing.TB) *StockHost {
 	t.Helper()
-	const packages = "nfs-kernel-server,samba,cifs-utils,mdadm,dmsetup,smartmontools,e2fsprogs,nftables"
+	const packages = "nfs-kernel-server,samba,cifs-utils,mdadm,lvm2,thin-provisioning-tools,dmsetup,smartmontools,e2fsprogs,nftables"
 	return startStock(t, networkRoot+storageRoot, networkBoot, packages)(2)
 }
 

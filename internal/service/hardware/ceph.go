@@ -102,7 +102,7 @@ func judgeCephVMs(r *service.Report) {
 	}
 }
 
-// planNotes warns before a BMC cuts the power of a host that Ceph needs. It never refuses, because that is the last resort.
+// planNotes warns before a BMC cuts the power of a host that Ceph needs. It never refuses that, because it is the last resort.
 func planNotes(c service.Caller, plan *service.Plan) error {
 	for _, o := range plan.Operations {
 		node := poweredOff(plan.Before, o)
@@ -114,7 +114,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 				On(api.KindNode, node.Name))
 		}
 	}
-	return nil
+	return planDisks(c, plan)
 }
 
 // poweredOff returns the node that an operation powers off or resets; nil: it does neither.

@@ -8,4 +8,7 @@
 //
 // Package probe also finds out which storage is encrypted or locked. That result is stored in the node's row, because plans and
 // compliance reports need it while the node is down. Package inventory combines it for a VM.
+//
+// A node lists its disks on demand, and sets pools up on blank ones or wipes them in a task, with package lib/hostdisk. The plan
+// and the task run the same checks on the node.
 package hardware

@@ -21,14 +21,14 @@ func Service() service.Service {
 		PlanNotes:  planNotes,
 		Safeguards: safeguards,
 		Advise:     adviseUnlocking,
-		Routes: []service.Route{service.Handle(service.Route{
+		Routes: append(diskRoutes(), service.Handle(service.Route{
 			Method: http.MethodGet, Path: "/v1/nodes/{name}/hardware", Answer: api.HardwareHealth{},
 			Right:   authz.Right{Verb: authz.Read, Kind: api.KindNode, Scope: authz.ScopeCluster},
 			Summary: "Show the health of a node's disks, arrays and bonds, with the VMs that depend on them"}, show),
 			service.Handle(service.Route{
 				Method: http.MethodGet, Path: "/v1/vms/{name}/encryption", Answer: api.VMEncryption{},
 				Right:   authz.Right{Verb: authz.Read, Kind: api.KindVM, Scope: authz.ScopeTenant},
-				Summary: "Show whether a VM's data is encrypted at rest"}, showEncryption)},
+				Summary: "Show whether a VM's data is encrypted at rest"}, showEncryption)),
 	}
 }
 

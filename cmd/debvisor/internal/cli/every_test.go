@@ -36,7 +36,7 @@ func reading() map[string]string {
 		"volume list": "", "volume show": "data", "why": "vm/web", "upgrade status": "", "upgrade activate": "",
 		"node log-level": "node1", "node info": "node2", "node updates": "", "cluster show": "", "integration status": "",
 		"cost optimize": "", "cost power": "",
-		"node hardware": "node1", "pool mounts": "local",
+		"node hardware": "node1", "node disks": "node2", "pool mounts": "local",
 		"image catalog": "", "vm ip": "web", "security scan": "--fail-on none",
 		"vm copies": "web", "vm encryption": "web", "trash list": "", "trash show": "volume/gone",
 	}
@@ -64,7 +64,8 @@ func changing() map[string]string {
 		"volume grow": "data --size 64MiB", "volume move": "data --pool slow", "volume protect": "data", "volume unprotect": "data",
 		"vm rename": "idle other", "vm disk rename": "idle root system", "vm protect": "web", "vm unprotect": "web",
 		"volume import": "moved --file SECRET --file-format raw",
-		"image share":   "spare", "image unshare": "spare",
+		"pool setup":    "mirror --node node1 --disk SIM-NODE1-B --disk SIM-NODE1-C", "node wipe-disk": "node1 SIM-NODE1-D",
+		"image share": "spare", "image unshare": "spare",
 		"vm pause": "web", "vm resume": "web", "vm label": "web env=test", "vm disk resize": "web root --size +1GiB",
 		"cluster set": "--cpu-overcommit 2", "network set": "spare --mtu 9000", "firewall set": "fw --add-ingress tcp/22",
 		"pool set": "slow --copies 2", "tenant set": "team --quota-vms 3", "role set": "night --inherits viewer",

@@ -162,7 +162,7 @@ func nodeCommand(a *app) *cobra.Command {
 		scheduleCommand(a, "uncordon", []string{"undrain"}, "Allow new VMs on a node again, and end its maintenance", false), drainCommand(a),
 		renewNodeCommand(a), nodeInfoCommand(a), nodeLogCommand(a), nodePprofCommand(a), updateNodesCommand(a), nodeUpdatesCommand(a),
 		labelNodeCommand(a), confirmOffCommand(a), failOverNodeCommand(a), powerNodeCommand(a), nodeStatsCommand(a), logLevelCommand(a),
-		rebootNodeCommand(a))
+		rebootNodeCommand(a), nodeDisksCommand(a), wipeDiskCommand(a))
 	cmd.Short = "Manage nodes: join tokens, drain, updates, reboot, power"
 	return cmd
 }

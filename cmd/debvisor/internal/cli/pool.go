@@ -147,7 +147,7 @@ func measuredPools(ctx context.Context, c *client.Client, o client.ReadOptions) 
 
 func poolCommand(a *app) *cobra.Command {
 	n := pools()
-	cmd := n.command(a, createPoolCommand(a), n.deleteCommand(a, ""), poolStatsCommand(a), mountsCommand(a, n))
+	cmd := n.command(a, createPoolCommand(a), setUpPoolCommand(a), n.deleteCommand(a, ""), poolStatsCommand(a), mountsCommand(a, n))
 	cmd.Short = "Manage storage pools (directory, NFS, SAN, Ceph, LVM, ZFS)"
 	return cmd
 }
@@ -165,7 +165,8 @@ func createPoolCommand(a *app) *cobra.Command {
 			"  debvisor pool create ceph --driver rbd --monitor mon1 --ceph-pool vms --user u\n" +
 			"  debvisor pool create thin --driver lvm-thin --volume-group vg0 --thin-pool t\n" +
 			"  debvisor pool create san --driver san --volume-group vms\n" +
-			"  debvisor pool create tank --driver zfs --dataset tank/vms",
+			"  debvisor pool create tank --driver zfs --dataset tank/vms\n" +
+			"  debvisor pool setup vms --node node1 --disk S4EW01   # on a blank disk",
 		flags: func(cmd *cobra.Command) {
 			shareFlags(cmd, &p.NFS, &p.MountOptions)
 			f := cmd.Flags()

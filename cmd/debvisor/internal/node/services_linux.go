@@ -115,7 +115,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		programs.Service(),
 		vms.Service(), balancer.Service(),
 		backups.Service(),
-		hardware.Service(), cephs.Service(),
+		hardware.Service(), cephs.Service(), hardware.Disks(n.hostRunner(), func() bool { return n.simulatedHost() && !systemd }),
 		shares.Service(), fencing.Service(),
 		n.ldap.Service(), n.oidc.Service(), destinationdaemon.New(self, simulated),
 		alertdaemon.New(self, alertdaemon.Config{Metrics: metrics.Series, SendToPlugin: programs.SendAlert}),

@@ -99,7 +99,7 @@ func (h Host) find(ctx context.Context, serial string) (Disk, error) {
 	return Find(disks, serial)
 }
 
-func (d Disk) refuse(action, reason string) error {
+func (d Disk) refuse(action, reason string) *api.Error {
 	return api.Errorf(api.CodeConflict, "cannot %s disk %s (%s): %s", action, d.Serial, d.Device, reason)
 }
 

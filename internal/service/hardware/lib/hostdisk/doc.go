@@ -4,6 +4,7 @@
 //   - [Host.Partition] writes a GPT to a blank disk.
 //   - [Host.Mirror] joins two partitions in an md RAID 1.
 //   - [Host.CreateVolumeGroup] and [Host.CreateThinPool] set LVM up.
+//   - [Host.SetUpPool] does all of that for a pool, or creates a ZFS pool.
 //   - [Host.Wipe] makes a disk blank. It is the only operation that overwrites data.
 //
 // A disk is blank if nothing uses it, and its first and last 8 MiB are zero. All signatures that blkid knows are stored there.

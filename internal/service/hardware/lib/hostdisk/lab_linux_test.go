@@ -11,10 +11,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/lab"
 	"github.com/debvisor/debvisor/internal/service/hardware/lib/hostdisk"
 	"github.com/debvisor/debvisor/plugins"
@@ -214,59 +216,102 @@ func TestARealMirrorSurvivesRenumberingAndTheLossOfADisk(t *testing.T) {
 	}
 }
 
-func TestARealPoolIsFinishedAfterACrashAtEachStep(t *testing.T) {
-	if !onHost(t, lab.Host{}) {
-		return
+// setUp does what a node's task does.
+func setUp(ctx context.Context, h hostdisk.Host, pool *api.Pool, serials ...string) error {
+	disks, err := h.List(ctx)
+	if err != nil {
+		return err
 	}
-	// Each attempt dies after the first step that is new, and the next attempt starts from its remains.
+	disks = slices.DeleteFunc(disks, func(d hostdisk.Disk) bool { return !slices.Contains(serials, d.Serial) })
+	if err := h.CheckPool(ctx, pool, disks); err != nil {
+		return err
+	}
+	return h.SetUpPool(ctx, pool, serials)
+}
+
+// crashAtEachStep ends each attempt after the first step that is new. The next attempt starts from its remains.
+func crashAtEachStep(t *testing.T, pool *api.Pool) {
+	t.Helper()
 	crashed := errors.New("crashed")
 	done := map[string]bool{}
-	for attempt := 0; ; attempt++ {
+	for err := crashed; err != nil; {
+		if !errors.Is(err, crashed) {
+			t.Fatal(err)
+		}
 		dead := false
-		err := createPool(t.Context(), hostdisk.Host{Run: func(ctx context.Context, limit time.Duration, input, program string,
-			args ...string) ([]byte, error) {
+		run := func(ctx context.Context, limit time.Duration, input, program string, args ...string) ([]byte, error) {
 			if dead {
 				return nil, crashed
 			}
 			output, err := plugins.FeedProgram(ctx, limit, input, program, args...)
-			step := fmt.Sprint(program, args[:min(2, len(args))])
-			if program == "lsblk" {
-				step += fmt.Sprint(strings.Count(string(output), `"part"`))
-			}
-			if !done[step] {
-				done[step] = true
-				dead = true
+			step := fmt.Sprint(program, args[:min(2, len(args))], strings.Count(string(output), `"part"`))
+			dead = !done[step]
+			done[step] = true
+			if dead {
 				return nil, crashed
 			}
 			return output, err
-		}}, "owner", "A", "B")
-		if err == nil {
-			t.Logf("%d crashes", attempt)
-			break
 		}
-		if !errors.Is(err, crashed) {
-			t.Fatal(err)
-		}
+		err = setUp(t.Context(), hostdisk.Host{Run: run}, pool, "A", "B")
 	}
-	sh(t, writeData+"; mdadm --wait /dev/md/vms || :")
+	t.Logf("%d crashes", len(done))
+	if err := setUp(t.Context(), host, pool, "C"); api.CodeOf(err) != api.CodeConflict || lookUp(t, "C").Use != hostdisk.Blank {
+		t.Errorf("a second setup of the pool got %v", err)
+	}
+}
+
+func TestARealPoolIsFinishedAfterACrashAtEachStep(t *testing.T) {
+	if !onHost(t, lab.Host{}) {
+		return
+	}
+	pool := &api.Pool{Meta: api.Meta{Name: "vms", ID: "first"}, LVM: &api.LVMPool{VolumeGroup: "vms", ThinPool: "thin"}}
+	crashAtEachStep(t, pool)
+	sh(t, writeData+"; mdadm --wait /dev/md/vms-* || :")
 	for _, remains := range []string{
 		"true",
 		powerOff,
-		powerOff + "mdadm -I ${A}2", // an inactive array
-		powerOff + "mdadm --zero-superblock ${B}2; dd if=/dev/zero of=${B}2 bs=1M count=8", // mdadm died between the superblocks
+		powerOff + "mdadm -I ${A}1", // an inactive array
+		powerOff + "mdadm --zero-superblock ${B}1; dd if=/dev/zero of=${B}1 bs=1M count=8", // mdadm died between the superblocks
 	} {
 		t.Log(remains)
 		sh(t, remains)
-		must(t, createPool(t.Context(), host, "owner", "A", "B"))
+		must(t, setUp(t.Context(), host, pool, "B", "A"))
 		expectData(t)
-		sh(t, "mdadm --wait /dev/md/vms || :; grep -F '[UU]' /proc/mdstat")
+		sh(t, "mdadm --wait /dev/md/vms-* || :; grep -F '[UU]' /proc/mdstat")
 	}
 	// lvcreate died while it cleared the metadata.
 	sh(t, "lvm lvremove -y vms/thin; lvm lvcreate -y -L 4M -n thin vms")
-	must(t, createPool(t.Context(), host, "owner", "A", "B"))
+	must(t, setUp(t.Context(), host, pool, "A", "B"))
 	sh(t, writeData)
-	if err := createPool(t.Context(), host, "another", "A", "B"); err == nil {
-		t.Error("another owner took the disks")
+	another := *pool
+	another.ID = "second"
+	if setUp(t.Context(), host, &another, "A", "B") == nil || setUp(t.Context(), host, pool, "A", "C") == nil {
+		t.Error("another setup took the disks")
 	}
 	expectData(t)
+	sh(t, "lvm vgchange -an vms || :")
+	if !lookUp(t, "B").Holds(&another) {
+		t.Error("an inactive volume group is not found by its name")
+	}
+	sh(t, powerOff+"true")
+	if !lookUp(t, "B").Holds(pool) || lookUp(t, "C").Holds(pool) {
+		t.Error("a stopped array is not found by its partitions")
+	}
+}
+
+func TestARealZFSPoolIsFinishedAfterACrashAtEachStep(t *testing.T) {
+	if !onHost(t, lab.Host{ZFS: true}) {
+		return
+	}
+	pool := &api.Pool{Meta: api.Meta{Name: "vms", ID: "first"}, ZFS: &api.ZFSPool{Dataset: "tank/vms"}}
+	crashAtEachStep(t, pool)
+	sh(t, "zpool status tank | grep mirror; zfs create tank/vms/precious; zpool export tank")
+	if !lookUp(t, "A").Holds(&api.Pool{ZFS: pool.ZFS}) {
+		t.Error("an exported pool is not found by its name")
+	}
+	must(t, setUp(t.Context(), host, pool, "A", "B"))
+	sh(t, "zfs list tank/vms/precious")
+	usedDisk{prepare: "zpool export tank; zpool import -o readonly=on tank", reason: "in use",
+		release: "zpool export tank"}.check(t)
+	usedDisk{prepare: "zpool create -m none old $A; zpool export old", reason: "ZFS"}.check(t)
 }

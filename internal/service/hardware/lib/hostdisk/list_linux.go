@@ -19,9 +19,9 @@ const programTimeout = 2 * time.Minute
 
 // Uses of a Disk.
 const (
-	Blank   = "blank"
-	System  = "system"  // it holds the running system, swap space or the live medium
-	Foreign = "foreign" // it holds anything else, or cannot be chosen
+	Blank   = api.DiskUseBlank
+	System  = api.DiskUseSystem  // it holds the running system, swap space or the live medium
+	Foreign = api.DiskUseForeign // it holds anything else, or cannot be chosen
 )
 
 var systemMounts = []string{"/", "/boot", "/boot/efi", "/usr", "/var", "/run/live/medium", "[SWAP]"}
@@ -34,14 +34,16 @@ type Host struct {
 
 // Disk is a whole disk.
 type Disk struct {
-	Device    string // e.g. /dev/sda; it may change at the next boot
-	Serial    string // serial number, or else the WWN; empty: it has neither
-	Model     string
-	SizeBytes int64
-	Use       string
-	Reason    string   // why it is not blank, e.g. "mounted at /srv"
-	Locked    bool     // Wipe refuses it for that reason
-	Mounts    []string // of the file systems on it, also through arrays and volumes
+	Device     string // e.g. /dev/sda; it may change at the next boot
+	Serial     string // serial number, or else the WWN; empty: it has neither
+	Model      string
+	SizeBytes  int64
+	Rotational bool
+	Use        string
+	Reason     string   // why it is not blank, e.g. "mounted at /srv"
+	Locked     bool     // Wipe refuses it for that reason
+	Mounts     []string // of the file systems on it, also through arrays and volumes
+	Labels     []string // names of its partitions, volume groups and ZFS pools
 
 	tree    device
 	tableID [16]byte
@@ -62,6 +64,9 @@ type device struct {
 	WWN         string
 	FSType      string
 	Label       string
+	PartLabel   string
+	PartUUID    string
+	Rotational  bool `json:"rota"`
 	PTType      string
 	Mountpoints []string
 	Children    []device // its partitions, and the devices that hold it
@@ -76,7 +81,7 @@ func (h Host) List(ctx context.Context) ([]Disk, error) {
 	for i := range disks {
 		disks[i].inspect()
 	}
-	return disks, nil
+	return disks, h.addLabels(ctx, disks)
 }
 
 // Find returns the only disk with a serial number.
@@ -106,10 +111,10 @@ func (h Host) scan(ctx context.Context) (disks []Disk, _ error) {
 		if d.Type != "disk" || d.Size == 0 || virtual {
 			continue
 		}
-		serial := api.CleanText(cmp.Or(strings.TrimSpace(d.Serial), d.WWN), 128)
+		serial := api.CleanText(cmp.Or(strings.TrimSpace(d.Serial), d.WWN), api.HostSerialLengthMax)
 		count[serial]++
 		disks = append(disks, Disk{Device: d.Path, Serial: serial, Model: api.CleanText(strings.TrimSpace(d.Model), api.NameLengthMax),
-			SizeBytes: d.Size, Mounts: d.mounts(), tree: d})
+			SizeBytes: d.Size, Rotational: d.Rotational, Mounts: d.mounts(), tree: d})
 	}
 	for i := range disks {
 		d := &disks[i]
@@ -159,10 +164,6 @@ func (d *Disk) inspect() {
 	if d.Locked {
 		return
 	}
-	d.lock(d.tree.busy())
-	if d.Locked {
-		return
-	}
 	f, err := os.Open(d.Device)
 	if err != nil {
 		d.lock("unreadable: " + err.Error())
@@ -170,6 +171,10 @@ func (d *Disk) inspect() {
 	}
 	defer func() { _ = f.Close() }()
 	d.read(f)
+	// Logical volumes are not opened, because that can make LVM fail to remove them.
+	if !slices.ContainsFunc(d.tree.stack(), func(s device) bool { return s.Type == "lvm" }) {
+		d.lock(d.tree.busy())
+	}
 }
 
 func (d *Disk) read(f *os.File) {
@@ -251,7 +256,7 @@ func (d device) remote() bool {
 
 // lsblk returns the named devices, or all disks.
 func (h Host) lsblk(ctx context.Context, paths ...string) ([]device, error) {
-	const columns = "NAME,KNAME,TYPE,SIZE,START,LOG-SEC,RO,TRAN,MODEL,SERIAL,WWN,FSTYPE,LABEL,PTTYPE,MOUNTPOINTS"
+	const columns = "NAME,KNAME,TYPE,SIZE,START,LOG-SEC,RO,ROTA,TRAN,MODEL,SERIAL,WWN,FSTYPE,LABEL,PARTLABEL,PARTUUID,PTTYPE,MOUNTPOINTS"
 	output, err := h.run(ctx, "lsblk", append([]string{"--json", "--all", "--bytes", "--paths", "--output", columns}, paths...)...)
 	if err != nil {
 		return nil, err

@@ -63,8 +63,8 @@ func (h Host) Partition(ctx context.Context, serial, owner string, layout []Part
 	if err := d.Accepts(owner, layout); err != nil {
 		return nil, err
 	}
-	// An array or a volume on a partition proves that an earlier call has finished.
-	if len(d.tree.stack()) <= len(layout)+1 {
+	// A partition that is in use proves that an earlier call has finished.
+	if !d.Locked && len(d.tree.stack()) <= len(layout)+1 {
 		err = h.modify(ctx, d, func(f *os.File, d Disk) error { return d.partition(f, owner, layout) })
 		if err != nil {
 			return nil, err
@@ -86,13 +86,21 @@ func (h Host) Partition(ctx context.Context, serial, owner string, layout []Part
 
 // Accepts returns the error with which Partition would refuse a disk. Check all disks of a mirror before writing to the first.
 func (d Disk) Accepts(owner string, layout []Part) error {
-	if d.Use != Blank && (d.Locked || d.tableID != guid(d.id(owner, layout))) {
-		return d.refuse("use", d.Reason)
+	if d.Use != Blank && d.tableID != guid(d.id(owner, layout)) {
+		return d.NotBlank()
 	}
 	if len(layout) == 0 || len(layout) > gptEntries || d.extents(layout)[len(layout)-1].size < 2*edgeBytes {
 		return d.refuse("use", "too small")
 	}
 	return nil
+}
+
+// NotBlank is the refusal to use a disk.
+func (d Disk) NotBlank() error {
+	if d.Locked {
+		return d.refuse("use", d.Reason)
+	}
+	return d.refuse("use", d.Reason).Do("choose a blank disk, or wipe this one if nobody needs its data")
 }
 
 func (d Disk) id(owner string, layout []Part) uuid.UUID { return derive(owner, d.Serial, layout) }

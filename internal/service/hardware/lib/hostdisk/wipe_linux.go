@@ -15,6 +15,9 @@ func (h Host) Wipe(ctx context.Context, serial string) error {
 		return err
 	}
 	d.inspect()
+	if !d.Locked {
+		d.lock(d.tree.busy())
+	}
 	if d.Locked {
 		return d.refuse("wipe", d.Reason)
 	}

@@ -1,6 +1,6 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
-  import { bytes, moment, span } from '$/format'
+  import { moment, span } from '$/format'
   import { polled } from '$/live/polled.svelte'
   import Card from '$/parts/Card.svelte'
   import Facts from '$/parts/Facts.svelte'
@@ -8,13 +8,12 @@
   import Rows from '$/parts/Rows.svelte'
   import nodes from '$/texts/en/nodes'
 
-  // The node's operating system or, with devices, its disks and network interfaces.
+  // The node's operating system or, with devices, its network interfaces.
   let { name, devices = false }: { name: string; devices?: boolean } = $props()
 
   const t = nodes.host
   const system = polled<Objects['NodeSystem']>(() => `/v1/nodes/${name}/system`)
   const cells = (...texts: (string | number | undefined)[]): { text?: string | number }[] => texts.map((text) => ({ text }))
-  const disk = (d: Objects['SystemDisk']) => cells(d.name, d.model, bytes(d.size_bytes), d.rotational ? t.hdd : t.ssd)
   const nic = (n: Objects['SystemNIC']) =>
     cells(n.name, n.up ? t.up : t.down, n.speed_mbps && t.speed(n.speed_mbps), n.mtu, n.master, n.mac, n.addresses?.join(', '))
 </script>
@@ -22,7 +21,6 @@
 {#if system.problem}
   <ProblemView problem={system.problem} />
 {:else if system.now && devices}
-  <Card title={t.disks}><Rows heads={t.diskHeads} rows={(system.now.disks ?? []).map(disk)} empty={t.none} /></Card>
   <Card title={t.nics}><Rows heads={t.nicHeads} rows={(system.now.nics ?? []).map(nic)} empty={t.none} /></Card>
 {:else if system.now}
   {@const { os, kernel, cpu_model, booted_at, load } = system.now}

@@ -27,6 +27,7 @@
   import ConfirmOff from './ConfirmOff.svelte'
   import Vulnerabilities from '../vulnerabilities/Report.svelte'
   import NodeDevices from './NodeDevices.svelte'
+  import NodeDisks from './NodeDisks.svelte'
   import NodeEncryption from './NodeEncryption.svelte'
   import NodeForeign from './NodeForeign.svelte'
   import NodeGraphs from './NodeGraphs.svelte'
@@ -112,6 +113,7 @@
         />
       </Card>
     {:else if tab === 'devices'}
+      <NodeDisks {node} />
       <NodeHardware {name} />
       <NodeEncryption {node} />
       <NodeHost {name} devices />

@@ -14,6 +14,7 @@
   import { isObject } from '$/parts/merge'
   import { route } from '$/route.svelte'
   import form from '$/texts/en/form'
+  import disks from '$/texts/en/hostdisks'
   import t from '$/texts/en/objects'
   import { hrefOf, listOf } from '../registry'
   import { pinned } from '../vms/settings'
@@ -53,6 +54,7 @@
 </script>
 
 <Page {title} {above}>
+  {#if kind === 'pool' && !name}<p class="soft">{disks.formHint} <a href="/storage/disks">{disks.formLink}</a></p>{/if}
   {#if !name || object || (singleton && list.loaded && !list.problem)}
     <SchemaForm {kind} {object} {adjust} preset={preset()} cancel={name ? hrefOf(kind, name, tenant) : above.href} {done} />
   {:else}

@@ -15,6 +15,7 @@ export default {
   pages: [
     { path: '/storage', load: () => import('./PoolList.svelte') },
     { path: '/storage/volumes', load: () => import('./VolumeList.svelte') },
+    { path: '/storage/disks', load: () => import('./HostDisks.svelte') },
     { path: '/storage/unowned', load: () => import('../copies/UnownedList.svelte') },
     { path: '/pools/:name/:tab?', load: () => import('./PoolPage.svelte') },
     { path: '/volumes/:tenant/:name/:tab?', load: () => import('./VolumePage.svelte') },

@@ -70,7 +70,6 @@ export default {
     os: 'Operating system',
     kernel: 'Kernel',
     disks: 'Disks',
-    diskHeads: ['Disk', 'Model', 'Size', 'Type'],
     hdd: 'HDD',
     ssd: 'SSD',
     nics: 'Network interfaces',

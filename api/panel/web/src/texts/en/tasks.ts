@@ -52,6 +52,8 @@ export default {
     'vm.standby_sync': 'Sync standby',
     'vm.standby_promote': 'Promote standby',
     'vm.fence': 'Fence host from storage',
+    'node.setup_pool': 'Set up pool',
+    'node.wipe_disk': 'Wipe disk',
     'node.fence_test': 'Test watchdog',
     'node.power': 'BMC power command',
     'vm.adopt': 'Adopt VM',
