@@ -98,6 +98,7 @@ const (
 	EventVMWritesRedirected  = "vm_writes_redirected"
 	EventVMDisksDrifted      = "vm_disks_drifted"
 	EventWatchdogMismatch    = "watchdog_mismatch"
+	EventAddressMissing      = "address_missing"
 )
 
 // Codes of safeguards that were never configured. They never fail, so they have no alert rule.
@@ -215,6 +216,7 @@ var conditionCodes = []ConditionCode{
 	{EventVMWritesRedirected, SeverityCritical, 0, 6, "", "A VM has written to a file other than its volume, outside debvisor."},
 	{EventVMDisksDrifted, SeverityWarning, 5 * time.Minute, 6, "", "A disk of a VM was resized, attached or detached outside debvisor."},
 	{EventWatchdogMismatch, SeverityWarning, time.Minute, 6, "", "The watchdog of a host does not work as its configuration says."},
+	{EventAddressMissing, SeverityWarning, time.Minute, 6, "", "A host does not have the address that its node advertises."},
 }
 
 // LookupConditionCode returns the zero value for an unknown code.

@@ -55,17 +55,29 @@ func (a *addresses) of(v *fsm.View, id string) (string, bool) {
 	return m.address, n != nil && n.Modified == m.revision
 }
 
-// mayListen is where a node may be: where this one knows it, and where Raft's configuration has
-// it; empty: it has not. Between a start and the first entry that is applied either may be the
+// mayListen is where a node may be: where this one knows it, where Raft's configuration has
+// it (empty: it has not), and at its hints. Between a start and the first entry that is applied either may be the
 // older one.
 func (s *Server) mayListen(id string, listed raft.ServerAddress) (at []string) {
 	if p, ok := s.known(id); ok {
 		at = append(at, p.Address)
 	}
-	if address := plainAddress(string(listed)); address != "" && !slices.Contains(at, address) {
-		at = append(at, address)
+	for _, address := range append([]string{plainAddress(string(listed))}, s.hints.of(id)...) {
+		if address != "" && !slices.Contains(at, address) {
+			at = append(at, address)
+		}
 	}
 	return at
+}
+
+// listedAt is the address of a node in Raft's configuration; empty: it is no member.
+func (s *Server) listedAt(id string) raft.ServerAddress {
+	for _, m := range s.raft.GetConfiguration().Configuration().Servers {
+		if string(m.ID) == id {
+			return m.Address
+		}
+	}
+	return ""
 }
 
 // whereTo names a member, and where it may listen, for streams.Dial. Raft calls it from its own
@@ -77,13 +89,7 @@ func (s *Server) whereTo(id raft.ServerID, listed raft.ServerAddress) raft.Serve
 // DialNode connects to a node for one protocol, with both certificates
 // verified. It is for RPC and tunnels; Raft and gossip dial by themselves.
 func (s *Server) DialNode(ctx context.Context, id, proto string) (net.Conn, error) {
-	var listed raft.ServerAddress
-	for _, m := range s.raft.GetConfiguration().Configuration().Servers {
-		if string(m.ID) == id {
-			listed = m.Address
-		}
-	}
-	at := s.mayListen(id, listed)
+	at := s.mayListen(id, s.listedAt(id))
 	if len(at) == 0 {
 		return nil, api.Errorf(api.CodeNotFound, "its address is not known").On(api.KindNode, id)
 	}

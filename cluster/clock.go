@@ -181,4 +181,6 @@ func (s *Server) memberClock(shows time.Time) string {
 }
 
 // hello is what this node says about itself when it asks another one.
-func (s *Server) hello() *rpc.Hello { return &rpc.Hello{Address: s.self, Time: time.Now().UTC()} }
+func (s *Server) hello() *rpc.Hello {
+	return &rpc.Hello{Address: s.self, AddressMissing: s.addressMissing(), Time: time.Now().UTC()}
+}

@@ -78,6 +78,11 @@ type Config struct {
 	Version   string       // of this binary, for people
 	Logger    hclog.Logger
 
+	// Peers are addresses of other nodes, as HOST or HOST:PORT. Through them the node finds its cluster after the addresses have changed.
+	Peers []string
+	// AddressMissing reports whether the host has lost the advertised address. It must not block; it may be nil.
+	AddressMissing func() bool
+
 	// Tracer records the spans of proposals whose context has a trace; nil: none.
 	Tracer *trace.Tracer
 	// Applied is called with the new state after each batch of entries. It must not block; it may be nil.
@@ -204,6 +209,7 @@ type Server struct {
 	health healthTable
 	joins  joinLimiter
 	moved  addresses
+	hints  addressHints
 	seen   sightings
 	clocks clocks
 
@@ -291,6 +297,7 @@ func (s *Server) open() error {
 		return err
 	}
 	s.dir.openReserve(&s.cfg)
+	s.self = s.cfg.Advertise
 	if err := s.openTrust(); err != nil {
 		return err
 	}
@@ -327,7 +334,7 @@ func (s *Server) openPort() error {
 			return err
 		}
 	}
-	s.self, s.bound = s.cfg.Advertise, listener.Addr()
+	s.bound = listener.Addr()
 	if s.self == "" {
 		s.self = listener.Addr().String()
 	}
@@ -451,7 +458,7 @@ func (s *Server) serve() {
 func (s *Server) background() {
 	for _, loop := range []func(context.Context){
 		s.followLeadership, s.renewCertificate, s.recordCertificate, s.watchRemoval, s.fillJournal, s.compact, s.watchSeals, s.compareStates, s.trimJournal, s.signJournal,
-		s.keepVoters, s.watchSpace, s.followLinks, s.answerProbes,
+		s.keepVoters, s.watchSpace, s.followLinks, s.answerProbes, s.findPeers,
 	} {
 		s.wait.Go(func() { loop(s.ctx) })
 	}

@@ -145,7 +145,7 @@ func TestACAOutsideMayBeAwayOrLie(t *testing.T) {
 		"longer than requested":               func(c *x509.Certificate) { c.NotAfter = c.NotAfter.Add(time.Hour) },
 		"without the name":                    func(c *x509.Certificate) { c.DNSNames = nil },
 		"without the address":                 func(c *x509.Certificate) { c.IPAddresses = c.IPAddresses[:1] },
-		"was not issued by this cluster":      func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Hour) },
+		"is not valid before":                 func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Hour) },
 		"does not identify a node at all, CA": func(c *x509.Certificate) { c.IsCA, c.BasicConstraintsValid = true, true },
 	} {
 		ca.set(nil, lie)

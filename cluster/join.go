@@ -135,6 +135,10 @@ func Join(ctx context.Context, cfg Config, o JoinOptions) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
+	if offset := time.Since(joined.Time); !joined.Time.IsZero() && offset.Abs() > clockApart {
+		cfg.withDefaults().Logger.Warn("this host's clock differs from the cluster's; correct the wrong one: timedatectl set-ntp true",
+			"ahead_by", offset.Round(time.Second))
+	}
 	id := Identity{ClusterID: joined.ClusterID, NodeID: in.NodeID, Name: o.Name, LogStore: form}
 	for _, m := range joined.Members {
 		id.Members = append(id.Members, Member(m))

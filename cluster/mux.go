@@ -9,11 +9,13 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/hostaddress"
 )
 
 // The protocols of the one port, as ALPN names them.
@@ -405,6 +407,10 @@ func (p *protocol) Addr() net.Addr { return p.mux.listener.Addr() }
 // bind opens the port, with an error that says what to do.
 func bind(address string) (net.Listener, error) {
 	l, err := net.Listen("tcp", address)
+	if errors.Is(err, syscall.EADDRNOTAVAIL) {
+		return nil, &api.Error{Code: api.CodeUnavailable, Field: "listen", Next: hostaddress.Remedy,
+			Message: fmt.Sprintf("cannot listen on %s, because this host does not have that address", address)}
+	}
 	if err != nil {
 		return nil, &api.Error{Code: api.CodeUnavailable, Field: "listen", Message: fmt.Sprintf("cannot listen on %s: %v", address, err),
 			Next: "stop the process that uses the port, or choose another address"}

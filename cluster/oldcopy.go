@@ -80,7 +80,11 @@ func (s *Server) refuseOldCopy(last uint64) error {
 		addresses[string(m.ID)] = string(m.Address)
 	}
 	asked := &clients{byID: map[string]*grpc.ClientConn{}, dial: func(ctx context.Context, id, proto string) (net.Conn, error) {
-		return s.dialer.dialRouted(ctx, id, addresses[id], proto)
+		at := []string{addresses[id]}
+		for _, address := range s.cfg.Peers {
+			at = append(at, withPort(address))
+		}
+		return s.dialer.dialAny(ctx, id, at, proto)
 	}}
 	defer asked.close()
 	type answer struct {

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/certtime"
 )
 
 // Lives of certificates.
@@ -32,6 +33,7 @@ const (
 	CertificateLife     = 30 * 24 * time.Hour // of a node certificate, unless Config says otherwise
 	certificateLifeMin  = time.Minute
 	certificateBackdate = 5 * time.Minute // for clocks that are behind
+	caBackdate          = 24 * time.Hour  // a new server's clock often shows local time, up to 14 hours ahead
 	addressesMax        = 32              // names and addresses in one certificate
 	serialBits          = 120             // of a serial number that is computed
 )
@@ -62,7 +64,7 @@ func newAuthority(clusterID string, now time.Time, life time.Duration) (*authori
 	template := &x509.Certificate{
 		SerialNumber: serial,
 		Subject:      pkix.Name{CommonName: "debvisor cluster " + clusterID},
-		NotBefore:    now.Add(-certificateBackdate),
+		NotBefore:    now.Add(-caBackdate),
 		NotAfter:     now.Add(life),
 		IsCA:         true, BasicConstraintsValid: true, MaxPathLenZero: true,
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
@@ -276,6 +278,9 @@ func (t *trust) holderOf(chain []*x509.Certificate, role string) (string, error)
 	}
 	leaf := chain[0]
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: t.pool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
+		if clock := certtime.Explain(err, "the peer"); clock != nil {
+			return "", errors.New(clock.Message + "; " + clock.Next) // without its code, which would end a caller's retries
+		}
 		return "", fmt.Errorf("the peer's certificate was not issued by this cluster: %w", err)
 	}
 	return t.holderIn(leaf, role)

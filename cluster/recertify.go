@@ -69,9 +69,12 @@ func (s *Server) recertify(ctx context.Context) error {
 	return nil
 }
 
-// askLeaderToRecertify tries the nodes that this one knows, voters first, and follows them to the leader.
+// askLeaderToRecertify tries Config.Peers, the voters and the other nodes, and follows them to the leader.
 func (s *Server) askLeaderToRecertify(ctx context.Context, in *rpc.Recertify) (*rpc.Recertified, error) {
-	var voters, rest []string
+	var configured, voters, rest []string
+	for _, address := range s.cfg.Peers {
+		configured = append(configured, withPort(address))
+	}
 	for _, p := range s.others() {
 		if votes, _ := s.votes(p.ID); votes {
 			voters = append(voters, p.Address)
@@ -79,7 +82,7 @@ func (s *Server) askLeaderToRecertify(ctx context.Context, in *rpc.Recertify) (*
 			rest = append(rest, p.Address)
 		}
 	}
-	addresses := slices.Concat(voters, rest)
+	addresses := slices.Concat(configured, voters, rest)
 	failed := errors.New("none of the contacted nodes knows a leader")
 	for i := 0; i < min(len(addresses), recertifyAsksMax); i++ {
 		out, err := s.askToRecertify(ctx, addresses[i], in)

@@ -112,6 +112,7 @@ func (v service) Status(ctx context.Context, in *rpc.Hello) (*rpc.Status, error)
 	if v.s.admitNode(id) != nil {
 		return &rpc.Status{CallerRemoved: true}, nil
 	}
+	v.s.noteHello(ctx, id, in)
 	v.s.moved.learn(v.s.state.Read(), id, in.Address)
 	v.s.clocks.note(id, in.Time)
 	st := v.s.Stats()
@@ -124,6 +125,9 @@ func (v service) Status(ctx context.Context, in *rpc.Hello) (*rpc.Status, error)
 	}
 	out.AboutVotes, _ = v.s.votes(in.About)
 	out.JournalReason = v.s.writeReason()
+	if in.Searching {
+		out.Voters = v.s.voterHints()
+	}
 	return out, nil
 }
 

@@ -20,6 +20,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/rpc"
+	"github.com/debvisor/debvisor/internal/lib/certtime"
 	"github.com/debvisor/debvisor/internal/service/link/lib/linkwatch"
 )
 
@@ -156,6 +157,9 @@ func dialPinned(ctx context.Context, tcp tcpDialer, address string, want [32]byt
 			return nil, nil, api.Errorf(api.CodeForbidden, "%s does not belong to the cluster that issued the token: its CA does not match",
 				address).
 				Do("check the host, and create a new token on that cluster")
+		}
+		if clock := certtime.Explain(err, address); clock != nil {
+			return nil, nil, clock
 		}
 		return nil, nil, &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("%s does not respond as a debvisor node: %v", address, err),
 			Next: "check the host and port after the @ in the token"}

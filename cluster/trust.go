@@ -41,14 +41,14 @@ func (s *Server) openTrust() error {
 	s.loadUnlogged()
 	now := time.Now()
 	if now.Before(ca.NotBefore) {
-		return api.Errorf(api.CodeUnavailable, "this host's clock shows %s, which is before the cluster was created", now.UTC().
-			Format(time.RFC3339)).
-			Do("correct the clock, then restart the node")
+		return errBeforeCA(ca, now)
 	}
 	if !validAt(cert.Leaf, now) || now.After(ca.NotAfter) { // one that is not valid yet was made while a clock was ahead
 		if err := s.signAtStart(within, now); err != nil {
 			return err
 		}
+	} else if err := s.signForNewAddress(within); err != nil {
+		s.logger.Warn("cannot add the advertised address to the node certificate yet", "address", s.self, "error", err)
 	}
 	if now.After(s.trust.ca().NotAfter) {
 		return s.errCAExpired(now)
@@ -63,6 +63,33 @@ func (s *Server) openTrust() error {
 			Next: "restore this node's own files; the data directory contains files from two nodes or clusters"}
 	}
 	return nil
+}
+
+// errBeforeCA cannot know whether the clock is wrong now, or was wrong when the cluster was created.
+func errBeforeCA(ca *x509.Certificate, now time.Time) error {
+	return api.Errorf(api.CodeUnavailable, "this host's clock shows %s, but the cluster's CA certificate is not valid before %s",
+		now.UTC().Format(time.RFC3339), ca.NotBefore.UTC().Format(time.RFC3339)).
+		Do("correct the clock, then restart the node; if the clock is right, it was ahead when the cluster was created: " +
+			"wait until that time, or run debvisor reset and create the cluster again")
+}
+
+// signForNewAddress lets clients reach a voter that has moved, before it has found the others. The validity stays the same
+// but for a second, so that a clock that is wrong after the move cannot make the others refuse the node.
+func (s *Server) signForNewAddress(ctx context.Context) error {
+	host, _, _ := net.SplitHostPort(s.self)
+	if host == "" || s.Certifies(host) {
+		return nil
+	}
+	authority, err := s.seals.authority(s.trust.ca())
+	if err != nil {
+		return nil //nolint:nilerr // a node without the CA key asks the leader
+	}
+	authority.issuer = s.cfg.Issuer
+	had := s.cert.Load().Leaf
+	from := had.NotBefore.Add(certificateBackdate)
+	return s.renewWith(func(request []byte) ([]byte, error) {
+		return authority.sign(ctx, request, s.nameOf(s.Self()), from, had.NotAfter.Sub(from)+time.Second)
+	})
 }
 
 // signAtStart gives a voter a valid certificate. A node without the CA key starts with the one that it
@@ -96,11 +123,15 @@ func (s *Server) signAtStart(ctx context.Context, now time.Time) error {
 
 // signFor issues a certificate for a node of this cluster.
 func (s *Server) signFor(ctx context.Context, a *authority, request []byte, p Peer) ([]byte, error) {
+	return a.sign(ctx, request, s.nameOf(p), s.now(), s.cfg.CertificateLife)
+}
+
+func (s *Server) nameOf(p Peer) nodeName {
 	name := nodeName{clusterID: s.identity.ClusterID, nodeID: p.ID, name: p.Name, addresses: hostsOf(p.Address)}
 	if address := fsm.Settings(s.state.Read()).APIAddress; address != "" {
 		name.addresses = append(name.addresses, address)
 	}
-	return a.sign(ctx, request, name, s.now(), s.cfg.CertificateLife)
+	return name
 }
 
 // hostsOf are the hosts under which a node with that address is reached.

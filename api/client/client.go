@@ -24,6 +24,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/peering"
 	"github.com/debvisor/debvisor/api/textfile"
+	"github.com/debvisor/debvisor/internal/lib/certtime"
 )
 
 // Limits of a client.
@@ -233,7 +234,13 @@ func final(err error, requestID string, sent bool) error {
 	if isForeign(err) {
 		next = "check the CA certificate: it belongs to another cluster, or the node's certificate does not include this address"
 	}
+	if errors.As(err, new(x509.HostnameError)) {
+		next = "use the node's advertised address; if that has changed, run on the node: debvisor local set-address ADDRESS"
+	}
 	out := api.Errorf(code, "no response: %v", cause(err)).Do("%s", next)
+	if clock := certtime.Explain(err, "the node"); clock != nil && !sent {
+		out = clock
+	}
 	if answered != nil {
 		out = api.Errorf(code, "%s", answered.Message).Do("%s", next)
 	}

@@ -43,6 +43,9 @@ type Hello struct {
 	Address string    `json:"address,omitzero"` // host:port where it listens now; empty: it does not say
 	Time    time.Time `json:"time,omitzero"`    // by its clock
 	About   string    `json:"about,omitzero"`   // ID of a node of which it wants to know whether it votes
+
+	AddressMissing bool `json:"address_missing,omitzero"` // its host has lost Address, so it is also to be dialed where it calls from
+	Searching      bool `json:"searching,omitzero"`       // it wants Status.Voters
 }
 
 // Status is what a node says about itself.
@@ -68,6 +71,8 @@ type Status struct {
 	Version       string `json:"version,omitzero"`        // of its binary
 
 	Time time.Time `json:"time,omitzero"` // by its clock
+
+	Voters map[string]string `json:"voters,omitzero"` // the addresses that voters have announced to it, by ID
 }
 
 // StateHash is the hash of a node's state at an index.

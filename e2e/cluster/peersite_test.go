@@ -138,8 +138,14 @@ func (s *peerSite) showSupervisors() {
 	}
 }
 
-// powerOn starts the supervisor in the network of its host, and then the agent.
 func (s *peerSite) powerOn(i int) {
+	s.t.Helper()
+	s.boot(i)
+	s.Nodes[i].Ready(time.Minute)
+}
+
+// boot starts the supervisor in the network of its host, and then the agent.
+func (s *peerSite) boot(i int) {
 	s.t.Helper()
 	s.heal(i)
 	s.off[i] = false
@@ -152,7 +158,6 @@ func (s *peerSite) powerOn(i int) {
 			"ip", "netns", "exec", netns(i), binary, "supervisor", "--config", s.Nodes[i].ConfigFile())
 	}
 	s.Nodes[i].Start()
-	s.Nodes[i].Ready(time.Minute)
 }
 
 func (s *peerSite) powerOff(i int) {

@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/hostaddress"
 	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -87,6 +88,9 @@ func nodePromises() []promise {
 				func(h *service.HostReport) { h.Panics = panics.Report{Count: 1, Function: "job.schedule", At: h.At} }),
 			onHost("long ago", fixHost("restart the agent"),
 				func(h *service.HostReport) { h.Panics = panics.Report{Count: 9, At: h.At.AddDate(0, -1, 0)} })),
+		node3(api.EventAddressMissing,
+			onHost("renumbered", fixHost("set-address"), func(h *service.HostReport) { h.Address.State = hostaddress.Missing }),
+			onHost("its overlay is renumbered", fixHost("overlay_address"), func(h *service.HostReport) { h.Address.Overlay = "10.9.0.3" })),
 		node3(api.EventClockWrong,
 			onHost("ahead", fixHost("Synchronize"), func(h *service.HostReport) { h.ClockOffset = time.Minute }),
 			onHost("behind", fixHost("Synchronize"), func(h *service.HostReport) { h.ClockOffset = -time.Minute }),

@@ -20,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/control/alert"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/fsm/fsmtest"
+	"github.com/debvisor/debvisor/internal/lib/hostaddress"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/plugins/notify"
 )
@@ -135,6 +136,7 @@ func (w *world) repairHost(name string) {
 	half := service.Usage{Used: 50, Total: 100}
 	w.hosts[name] = &service.HostReport{Memory: half, Root: half, RootInodes: half,
 		Stores:   map[string]service.Usage{"vault": half, "offsite": half},
+		Address:  &hostaddress.Report{State: hostaddress.Assigned, Host: "10.0.0.1"},
 		AuditLog: &service.AuditLogReport{FileBytes: 365 * api.MiB, UsedBytes: 365 * api.MiB, DailyBytes: api.MiB, AvailableBytes: 20 * api.MiB}}
 }
 

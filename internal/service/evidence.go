@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/telemetry"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/hostaddress"
 	"github.com/debvisor/debvisor/internal/lib/panics"
 )
 
@@ -48,6 +49,8 @@ type HostReport struct {
 
 	Links   *LinkReport    `json:"links,omitzero"`   // nil: the cluster has no fallback network
 	Balance *BalanceReport `json:"balance,omitzero"` // nil: it is not the leader, or balancing is off
+
+	Address *hostaddress.Report `json:"address,omitzero"` // nil: not checked yet, or it runs an older release
 
 	AuditLog *AuditLogReport `json:"audit_log,omitzero"` // nil: not measured yet
 

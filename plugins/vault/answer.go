@@ -15,6 +15,7 @@ import (
 	vaultapi "github.com/hashicorp/vault/api"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/certtime"
 )
 
 // statusError is a problem with the HTTP status that caused it.
@@ -97,6 +98,7 @@ func (s *Store) problem(err error) error {
 	var long *http.MaxBytesError
 	var network net.Error
 	var dial *net.OpError
+	clock := certtime.Explain(err, "the server")
 	switch {
 	case errors.As(err, &status):
 		return statusError{s.statusProblem(status.StatusCode), status.StatusCode}
@@ -108,6 +110,8 @@ func (s *Store) problem(err error) error {
 			out = out.Do("%s", ours.Next)
 		}
 		return out
+	case clock != nil:
+		return s.fail(api.CodeUnavailable, "is not accessible: %s", clock.Message).Do("%s", clock.Next)
 	case errors.As(err, &certificate), errors.As(err, &unknown):
 		return s.fail(api.CodeUnavailable, "presented an untrusted certificate").
 			Do("check its address, and add its CA to ca, to its destination or to outbound_ca")

@@ -219,6 +219,16 @@ func (c *Cluster) KeepCA() {
 // Addresses are where the nodes listen, node1 first.
 func (c *Cluster) Addresses() []string { return strings.Split(c.env["DEBVISOR_ADDR"], ",") }
 
+// SetAddresses points commands and clients at the nodes' present addresses.
+func (c *Cluster) SetAddresses() {
+	var addresses []string
+	for _, n := range c.Nodes {
+		addresses = append(addresses, n.Address)
+	}
+	c.env["DEBVISOR_ADDR"] = strings.Join(addresses, ",")
+	c.Env = append(c.Env, "DEBVISOR_ADDR="+c.env["DEBVISOR_ADDR"]) // the last one counts
+}
+
 // CAFile is the CA certificate of the cluster.
 func (c *Cluster) CAFile() string { return c.env["DEBVISOR_CACERT"] }
 

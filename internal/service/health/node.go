@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/lib/hostaddress"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -26,6 +27,7 @@ func judgeCluster(r *service.Report) {
 	if r.Status.Leader == "" {
 		c.Fail("the cluster has no leader, so changes, failover, backups and jobs have stopped")
 		c.Manually("Start a majority of the voters, and repair the network between them. " +
+			"If their addresses have changed, read debvisor local set-address --help. " +
 			"Until then, debvisor local vm starts and stops the VMs of the node that it runs on. " +
 			"Only if those voters are destroyed, read debvisor recover --help.")
 	} else {
@@ -64,12 +66,13 @@ func judgeNodes(r *service.Report) {
 		check := func(code string) *service.Condition { return r.Check(&node.Meta, code).At(host.At) }
 		if !reported {
 			for _, code := range []string{api.EventWritesFailing, api.EventHostMemoryLow, api.EventRootFilesystemFull, api.EventClockWrong,
-				api.EventAuditLogFilling, api.EventAuditLogDamaged, api.EventServicePanicked} {
+				api.EventAuditLogFilling, api.EventAuditLogDamaged, api.EventServicePanicked, api.EventAddressMissing} {
 				check(code).Unknown("node %s has not reported on its host", node.Name).Because(api.KindNode, node.Name)
 			}
 			continue
 		}
 		judgePanics(check(api.EventServicePanicked), host)
+		judgeAddress(r, check(api.EventAddressMissing), host.Address)
 		judgeWrites(check(api.EventWritesFailing), host)
 		if !node.Witness { // it collects no metrics
 			judgeMemory(r, check(api.EventHostMemoryLow), host)
@@ -177,6 +180,28 @@ func judgePanics(c *service.Condition, host service.HostReport) {
 		c.Manually("Collect a support bundle for a bug report, then restart the agent on node %s: systemctl restart debvisor", c.Name)
 	} else {
 		c.OK("no service of node %s has panicked", c.Name)
+	}
+}
+
+func judgeAddress(r *service.Report, c *service.Condition, address *hostaddress.Report) {
+	c.See("doctor")
+	switch {
+	case address == nil:
+		c.Unknown("node %s has not reported on its address", c.Name)
+	case address.State == hostaddress.Missing:
+		c.Fail("node %s %s", c.Name, address.Problem())
+		c.Manually("On node %s, %s.", c.Name, hostaddress.Remedy)
+	case address.Overlay != "":
+		c.Fail("node %s does not have its overlay address %s", c.Name, address.Overlay)
+		c.Manually("Change or remove overlay_address in agent.hcl on node %s, and restart its agent.", c.Name)
+	case address.State == hostaddress.Unresolved:
+		c.Unknown("node %s cannot resolve its advertised address %s", c.Name, address.Host)
+	case address.State == hostaddress.Translated && len(r.Hosts) == 1:
+		c.Unknown("node %s %s; that works only behind NAT", c.Name, address.Problem())
+	case address.State == hostaddress.Translated:
+		c.OK("node %s is behind NAT, and advertises %s", c.Name, address.Host)
+	default:
+		c.OK("node %s has its advertised address %s", c.Name, address.Host)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/textfile"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
+	"github.com/debvisor/debvisor/internal/lib/certtime"
 )
 
 // The states of a check.
@@ -172,6 +173,12 @@ func (a *app) checkNode(ctx context.Context, address string) check {
 		c.Next = "start debvisor agent on that node, and allow TCP and UDP to its port in the firewall"
 		if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 			c.Next = "set DEBVISOR_CACERT to this cluster's ca.pem; the address may belong to another cluster"
+		}
+		if errors.As(err, new(x509.HostnameError)) {
+			c.Next = "set DEBVISOR_ADDR to the node's advertised address; if that has changed, run on it: debvisor local set-address ADDRESS"
+		}
+		if clock := certtime.Explain(err, address); clock != nil {
+			c.Detail, c.Next = clock.Message, clock.Next
 		}
 		return c
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
+	"github.com/debvisor/debvisor/internal/lib/hostaddress"
 )
 
 // Where the unit is, and where systemd notes that it starts with the machine.
@@ -40,12 +41,33 @@ func checkSelf(ctx context.Context, c *node.Config) []check {
 	if c.Witness {
 		node.Detail += ", a witness"
 	}
-	checks := []check{node, checkService()}
+	address := hostaddress.Check(ctx, c.DataDir, c.Advertise, c.OverlayAddress)
+	checks := []check{node, checkService(), checkAddress(address)}
 	agent := checkAgent(ctx, c)
 	if agent.State == checkFailed && !cluster.InUse(c.DataDir) { // a running agent has the port itself
 		checks = append(checks, checkPort(ctx, c.Listen))
 	}
 	return append(checks, agent)
+}
+
+func checkAddress(report hostaddress.Report) check {
+	c := check{Name: "address", State: checkOK, Detail: "this host has its advertised address " + report.Host}
+	switch {
+	case report.State == hostaddress.Missing:
+		c.State, c.Detail, c.Next = checkFailed, "this host "+report.Problem(), hostaddress.Remedy
+	case report.Overlay != "":
+		c.State, c.Detail = checkFailed, "this host does not have its overlay address "+report.Overlay
+		c.Next = "change or remove overlay_address in agent.hcl, and restart the agent"
+	case report.State == hostaddress.Unresolved:
+		c.State, c.Detail = checkWarning, "cannot resolve the advertised address "+report.Host
+		c.Next = "repair DNS, or advertise an IP address: debvisor local set-address ADDRESS"
+	case report.State == hostaddress.Translated:
+		c.State, c.Detail = checkSkipped, "this host "+report.Problem()
+		c.Next = "that is right behind NAT; otherwise change advertise with: debvisor local set-address NEW-ADDRESS"
+	case hostaddress.Dynamic(report.Host):
+		c.State, c.Detail, c.Next = checkWarning, fmt.Sprintf(dynamicAddress, report.Host), dynamicAddressAdvice
+	}
+	return c
 }
 
 // checkService looks whether the agent starts with the machine.
@@ -67,7 +89,11 @@ func checkAgent(ctx context.Context, c *node.Config) check {
 	ctx, cancel := context.WithTimeout(ctx, agentPatience)
 	defer cancel()
 	out := check{Name: "agent", State: checkFailed}
-	if conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", c.Advertise); err != nil {
+	if conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", c.Advertise); err != nil && cluster.InUse(c.DataDir) {
+		out.Detail = "the agent is running, but does not answer at " + c.Advertise
+		out.Next = "check listen and advertise in agent.hcl; after a change, run: systemctl restart debvisor"
+		return out
+	} else if err != nil {
 		out.Detail = "nothing is listening at " + c.Advertise
 		out.Next = "run systemctl start debvisor or debvisor agent; to see why it stopped: journalctl -u debvisor"
 		return out

@@ -91,7 +91,8 @@ func elsewhere() []string {
 		"cluster confirm-restore", "vm adopt-disks", "volume adopt", "volume discard", "vm recover",
 		"vm ssh", "device list", "device scan", "node pprof", "support-bundle", "audit repair",
 		"node failover", "node log", "node update", "oidc create", "reset", "vm adopt", "vm replicate", "vm console", "vm export",
-		"vm screenshot", "cluster setup-ha", "local setup-ha", "node reboot", "upgrade refresh", "upgrade start"}
+		"vm screenshot", "cluster setup-ha", "local setup-ha", "node reboot", "upgrade refresh", "upgrade start",
+		"local set-address"}
 }
 
 // TestEveryCommandSpeaksEveryFormat runs every command against a real cluster:

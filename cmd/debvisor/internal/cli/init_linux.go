@@ -23,6 +23,7 @@ import (
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/lib/hostaddress"
 )
 
 // adminKeyName is the name of the key that init makes.
@@ -57,7 +58,7 @@ func (p *placeFlags) flags(cmd *cobra.Command) {
 }
 
 // settle fills in what the flags left out.
-func (p *placeFlags) settle() error {
+func (p *placeFlags) settle(a *app) error {
 	if p.name == "" {
 		host, err := os.Hostname()
 		if err != nil {
@@ -75,6 +76,7 @@ func (p *placeFlags) settle() error {
 		}
 	}
 	p.advertise = net.JoinHostPort(host, port)
+	a.warnIfDynamic(host)
 	return p.settleIssuer()
 }
 
@@ -124,7 +126,7 @@ agent, and turns peer leases on.
 		Example: "  debvisor init --ha --key-file admin.key\n  debvisor init --name node1 --advertise 10.0.0.1:7443 --start",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := p.settle(); err != nil {
+			if err := p.settle(a); err != nil {
 				return err
 			}
 			pools, err := profile.pools(cmd.Context(), node.ProfileFile)
@@ -360,7 +362,7 @@ agent. Peer leases are a setting of the cluster: "debvisor init --ha" and
 			if err != nil {
 				return err
 			}
-			if err := p.settle(); err != nil {
+			if err := p.settle(a); err != nil {
 				return err
 			}
 			if err := host.offer(a, cmd, &p, start); err != nil {
@@ -448,7 +450,7 @@ and each node reclaims its own once it runs again.`,
 				}
 				return a.showBackup(info)
 			}
-			if err := p.settle(); err != nil {
+			if err := p.settle(a); err != nil {
 				return err
 			}
 			o := cluster.RestoreOptions{Name: p.name, Zone: p.zone, Witness: p.witness, Reason: reason}
@@ -493,6 +495,8 @@ func (p *placeFlags) keep() error {
 	if err != nil {
 		return fmt.Errorf("encode node settings: %w", err)
 	}
+	address := hostaddress.Check(context.Background(), p.dataDir, p.advertise, "")
+	_ = hostaddress.Record(p.dataDir, address.State == hostaddress.Assigned) // the agent records it too
 	return writeSecret(filepath.Join(p.dataDir, node.FilePlace), string(raw))
 }
 

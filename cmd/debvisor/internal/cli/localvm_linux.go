@@ -47,7 +47,7 @@ cluster's change wins.
 If all admin keys are lost, run "debvisor local key create" on the leader.`,
 		Example: "  debvisor local vm list\n  debvisor local vm stop web",
 	}
-	cmd.AddCommand(vm, l.keyCommand(), l.backupCommand(), l.setUpHACommand())
+	cmd.AddCommand(vm, l.keyCommand(), l.backupCommand(), l.setUpHACommand(), l.setAddressCommand())
 	f := cmd.PersistentFlags()
 	f.StringVar(&l.file, "config", "", "configuration file of the agent (default "+configDefault+", if it exists)")
 	f.StringVar(&l.flags.DataDir, "data-dir", l.flags.DataDir, "data directory of the node")

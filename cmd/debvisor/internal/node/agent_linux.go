@@ -29,6 +29,7 @@ import (
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/loglevel"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/lib/hostaddress"
 	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	auditdaemon "github.com/debvisor/debvisor/internal/service/audit/daemon"
@@ -54,6 +55,7 @@ type node struct {
 	services daemon.Services
 	panics   *panics.Monitor
 
+	address  *hostaddress.Watcher
 	gossip   *gossiper
 	stamps   *control.Stamps
 	control  *control.Control
@@ -130,6 +132,7 @@ func openNode(process Process, config Config) (*node, error) {
 		process: process, config: config, logger: logger, levels: logger, tracer: trace.New(),
 		stopping: make(chan struct{}), fatal: make(chan cluster.Fatal, 1), panics: panics.New(logger),
 	}
+	n.address = &hostaddress.Watcher{DataDir: config.DataDir, Advertised: config.Advertise, Overlay: config.OverlayAddress, Logger: logger}
 	safe, err := config.safe(n.secrets.destinations)
 	if err != nil {
 		return nil, err
@@ -140,7 +143,7 @@ func openNode(process Process, config Config) (*node, error) {
 	}
 	n.vaults = nodeVaults(config, safe, issuer)
 	settings := cluster.Config{
-		Issuer:  issuer,
+		Issuer: issuer, Peers: config.Peers, AddressMissing: n.address.Missing,
 		DataDir: config.DataDir, Listen: config.Listen, Advertise: config.Advertise, LogStore: config.LogStore, Timing: config.raftTiming(),
 		Version: process.Version, Logger: n.logger, OnFatal: func(f cluster.Fatal) { n.fatal <- f },
 		Opening: n.holdLease, VotersFile: config.votersFile(), SignIn: n.letIn, Prove: n.proves, SecretGiven: n.noteSecret, Federate: n.letFederatedIn, OwnCert: config.TLSCert, OwnKey: config.TLSKey,
@@ -241,7 +244,7 @@ func (n *node) run(ctx context.Context) (*cluster.Fatal, error) {
 	group.Go(n.serveAPI)
 	for _, loop := range []func(context.Context) error{
 		n.tunnels.Accept, n.gossip.run, n.stamps.Run, n.audit.Run, n.lead, n.runGuests, n.serveLocal,
-		n.taskSpans.Run,
+		n.taskSpans.Run, n.address.Run,
 	} {
 		group.Go(func() error { return loop(loops) })
 	}

@@ -56,6 +56,8 @@ type Config struct {
 	LibvirtSocket string `hcl:"libvirt_socket,optional"` // default /run/libvirt/libvirt-sock
 	LogLevel      string `hcl:"log_level,optional"`      // trace, debug, info (default), warn or error
 	LogFormat     string `hcl:"log_format,optional"`     // text (default) or json
+	// addresses of other nodes, as HOST or HOST:PORT, through which this one finds its cluster after their addresses have changed
+	Peers []string `hcl:"peers,optional"`
 	// IP address of this host for the VXLAN traffic between nodes, e.g. on a private or WireGuard link; default: that of advertise
 	OverlayAddress string `hcl:"overlay_address,optional"`
 	// how libvirt runs VMs: kvm, xen, tcg (software emulation), or auto (default: xen in a dom0, else kvm, or tcg if KVM has never worked)
@@ -178,6 +180,7 @@ func parseConfig(name string, raw []byte) (Config, error) {
 	file, diagnostics := spec.ParseSyntax(raw, name)
 	if !diagnostics.HasErrors() {
 		acceptStringAsList(file, "dns_listen")
+		acceptStringAsList(file, "peers")
 		diagnostics = gohcl.DecodeBody(file.Body, nil, &c)
 	}
 	if diagnostics.HasErrors() {
@@ -266,7 +269,7 @@ func (c *Config) Validate() error {
 	if _, err := outbound.ParseAllow(c.OutboundAllow); err != nil {
 		return err
 	}
-	if err := errors.Join(c.checkDownloads(), c.checkDNS()); err != nil {
+	if err := errors.Join(c.checkDownloads(), c.checkDNS(), CheckPeers("peers", c.Peers)); err != nil {
 		return err
 	}
 	if _, err := c.auditSinks("", hclog.NewNullLogger(), outbound.Config{}); err != nil {

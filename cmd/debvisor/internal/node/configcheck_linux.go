@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/ha/watchdog"
+	"github.com/debvisor/debvisor/internal/lib/hostaddress"
 )
 
 const portProbeTimeout = 2 * time.Second
@@ -37,6 +38,7 @@ func (c *Config) CheckOnHost(ctx context.Context) (warnings []string, err error)
 	if _, err := c.issuer(nil); err != nil {
 		return nil, err
 	}
+	warnings = append(warnings, c.addressWarnings(ctx)...)
 	if !c.supervised() {
 		return warnings, nil
 	}
@@ -53,6 +55,17 @@ func (c *Config) CheckOnHost(ctx context.Context) (warnings []string, err error)
 		warnings = append(warnings, "the watchdog is slower than configured, so failover takes longer; run: debvisor local setup-ha")
 	}
 	return warnings, nil
+}
+
+func (c *Config) addressWarnings(ctx context.Context) (warnings []string) {
+	report := hostaddress.Check(ctx, c.DataDir, c.Advertise, c.OverlayAddress)
+	if report.State == hostaddress.Missing {
+		warnings = append(warnings, "this host "+report.Problem())
+	}
+	if report.Overlay != "" {
+		warnings = append(warnings, "this host does not have its overlay_address "+report.Overlay)
+	}
+	return warnings
 }
 
 // checkDataDir accepts the default directory without a node, so that a file can be checked before init or join.

@@ -7,8 +7,12 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
@@ -20,6 +24,11 @@ const FilePlace = "place.json"
 
 // ListenDefault is where a node listens unless it is told otherwise.
 const ListenDefault = "0.0.0.0:" + cluster.DefaultPort
+
+const (
+	peersMax      = 16
+	hostLengthMax = 253
+)
 
 // KeptPlace is where a node was made to live.
 type KeptPlace struct {
@@ -64,4 +73,32 @@ func (c *Config) SettlePlace() error {
 	}
 	c.Advertise = net.JoinHostPort(host, port)
 	return nil
+}
+
+// CheckPeers refuses a list of other nodes' addresses that could not be dialed.
+func CheckPeers(field string, peers []string) error {
+	if len(peers) > peersMax {
+		return api.Invalid(field, "has %d addresses", len(peers)).Allow("at most %d; one is enough", peersMax)
+	}
+	for _, address := range peers {
+		if _, _, err := SplitAddress(field, address, cluster.DefaultPort); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// SplitAddress reads the HOST or HOST:PORT of a node.
+func SplitAddress(field, address, defaultPort string) (host, port string, err error) {
+	host, port, err = net.SplitHostPort(address)
+	if err != nil {
+		host, port = strings.Trim(address, "[]"), defaultPort
+	}
+	ip, notIP := netip.ParseAddr(host)
+	// A name does not end in a number, unlike a mistyped IP address.
+	isName := len(host) <= hostLengthMax && regexp.MustCompile(`^([\w-]+\.)*[\w-]*[a-zA-Z][\w-]*\.?$`).MatchString(host)
+	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 || ip.IsUnspecified() || notIP != nil && !isName {
+		return "", "", api.Invalid(field, "invalid value %q", address).Allow("HOST or HOST:PORT, e.g. 10.0.0.1")
+	}
+	return host, port, nil
 }

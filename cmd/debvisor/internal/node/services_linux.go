@@ -125,7 +125,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report, Overlay: networks.Report, DNS: dns.Report,
 			Secrets: secrets.Report, Links: links.Report, Balance: balancer.Report, Hardware: hardware.Report, Ceph: cephs.Report,
 			AuditLog: auditLog.Report, Members: n.seenMembers, Fencing: fencing.Report, Release: n.process.Version,
-			Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: simulated}),
+			Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: simulated, Address: n.address.Report}),
 		jobdaemon.New(self, jobdaemon.Config{Runner: n.hostRunner(), Guests: n.guestCommands, Plugins: programs.Host}),
 		recoverydaemon.New(self, recoverydaemon.Config{Regions: regions, Placer: placer{}, Guests: vms.Guests(), Consoles: vms.Consoles(),
 			Secrets: secrets, CacheDir: backups.CacheDir(), OpenStore: backups.OpenStoreForPeer, CheckSecrets: secrets.CheckVM}),

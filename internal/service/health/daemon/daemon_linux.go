@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/telemetry"
+	"github.com/debvisor/debvisor/internal/lib/hostaddress"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/daemon"
@@ -34,6 +35,7 @@ var (
 
 // Config holds the settings and dependencies of the service.
 type Config struct {
+	Address      func() *hostaddress.Report           // the last check of this node's address; may be nil
 	Balance      func() *service.BalanceReport        // the leader's last round of balancing; may be nil
 	Links        func() *service.LinkReport           // this node's two cluster links; may be nil
 	AuditLog     func() *service.AuditLogReport       // its last measurement

@@ -22,6 +22,9 @@ func (d *reporter) serveHost(ctx context.Context, _ nodecall.Caller, _ nodecall.
 	if d.config.Forwarding != nil {
 		d.config.Forwarding(&report)
 	}
+	if d.config.Address != nil {
+		report.Address = d.config.Address()
+	}
 	if d.config.Links != nil {
 		report.Links = d.config.Links()
 	}

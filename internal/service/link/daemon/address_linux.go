@@ -76,7 +76,8 @@ func (h host) choose(subnet netip.Prefix, report *service.LinkReport) string {
 		return ""
 	case len(found) == 0:
 		report.Problem = fmt.Sprintf("has no address in the fallback network %s", subnet)
-		report.Remedy = fmt.Sprintf("Connect the host to the fallback link, and give it an address in %s.", subnet)
+		report.Remedy = fmt.Sprintf("Connect the host to the fallback link, and give it an address in %s. "+
+			"If that link has another subnet now, change fallback_network.", subnet)
 		return h.recorded // some network managers remove the address while the cable is out
 	case !h.listen.Addr().IsUnspecified():
 		report.Problem = fmt.Sprintf("listens only on %s, so it cannot use the fallback network %s", h.listen, subnet)

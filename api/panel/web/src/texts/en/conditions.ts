@@ -23,6 +23,7 @@ export default {
   ceph_unhealthy: ['Ceph health', 'Ceph is unhealthy'],
   certificate_expiring: ['Certificate expiry', 'Certificate not renewed'],
   certificate_failed: ['Certificate renewal', 'Certificate renewal failed'],
+  address_missing: ['Address', 'Address is missing'],
   clock_wrong: ['Clock', 'Clock is wrong'],
   cluster_link_down: ['Cluster links', 'Cluster link down'],
   compliance_violated: ['Compliance', 'Compliance rule violated'],
