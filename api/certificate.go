@@ -41,7 +41,7 @@ const (
 // number in hexadecimal. Only the holder has the certificate and its private key.
 type Certificate struct {
 	Meta
-	Role      string    `json:"role"`              // node, user, ca, service, region, acme or replaced
+	Role      string    `json:"role"`              // node, user, ca, service, region, acme, replaced or uploaded
 	Subject   string    `json:"subject"`           // ID of the node, name of the user, or ROLE/NAME
 	Node      string    `json:"node,omitzero"`     // name of the node that holds it or, with a subject of ROLE/NAME, that recorded it
 	KeyHash   string    `json:"key_hash,omitzero"` // SHA-256 of its public key (SubjectPublicKeyInfo), hexadecimal
@@ -57,8 +57,10 @@ type Certificate struct {
 func (c *Certificate) Validate() error {
 	var p problems
 	c.check(&p, false)
-	checkOneOf(&p, "role", c.Role, CertificateNode, CertificateUser, CertificateCA, CertificateService, CertificateRegion, CertificateACME,
-		CertificateReplaced)
+	if c.Role != CertificateUploaded || c.Name != CertificateUploaded {
+		checkOneOf(&p, "role", c.Role, CertificateNode, CertificateUser, CertificateCA, CertificateService, CertificateRegion, CertificateACME,
+			CertificateReplaced)
+	}
 	if c.Authenticates() {
 		checkText(&p, "subject", c.Subject, NameLengthMax)
 	} else {

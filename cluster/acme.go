@@ -33,6 +33,15 @@ func (s *Server) ACMEPair(ctx context.Context, name string) ([]byte, uint64, err
 	return out.Value, out.Version, nil
 }
 
+// UploadedPair is ACMEPair for the uploaded certificate.
+func (s *Server) UploadedPair(ctx context.Context) ([]byte, uint64, error) {
+	out, err := s.askVoters(ctx, &rpc.SecretWanted{Uploaded: true})
+	if err != nil {
+		return nil, 0, err
+	}
+	return out.Value, out.Version, nil
+}
+
 // acmeCertificate is the ACME certificate for a host name; nil: there is none.
 func (s *Server) acmeCertificate(host string) *tls.Certificate {
 	if r := s.mux.acme.Load(); r != nil {

@@ -235,6 +235,9 @@ func (s *Server) openFor(node string, in *rpc.SecretWanted) (*rpc.SecretOpened, 
 	if name := in.ACMECertificate; name != "" {
 		return s.give(node, fsm.ACMEPairSecret(name), "for "+api.KindACMECertificate+"/"+name)
 	}
+	if in.Uploaded {
+		return s.give(node, fsm.UploadedPairSecret, "for "+api.KindCertificate+"/"+api.CertificateUploaded)
+	}
 	if in.JobTarget != "" {
 		return s.openForJob(view, node, in)
 	}

@@ -30,7 +30,7 @@ var RecordCertificate = transition("certificate.record", Certificates, func(tx *
 // LogCertificate records a certificate of any other role than node and user, once. The form of its subject keeps it apart
 // from theirs, so the record grants nothing.
 var LogCertificate = transition("certificate.log", Certificates, func(tx *Tx, c api.Certificate) (*api.Certificate, *api.Error) {
-	if c.Authenticates() {
+	if c.Authenticates() || c.Role == api.CertificateUploaded {
 		return nil, api.Invalid("role", "is %q", c.Role).Allow("any role except node and user").On(api.KindCertificate, c.Name)
 	}
 	if !strings.HasPrefix(c.Subject, c.Role+"/") {
@@ -51,6 +51,9 @@ func addCertificate(tx *Tx, c api.Certificate) (*api.Certificate, *api.Error) {
 	for have := range Certificates.Ordered(tx, "not_after") {
 		if !have.NotAfter.Before(tx.Time) || len(expired) == certificatesTrimMax {
 			break
+		}
+		if have.Role == api.CertificateUploaded {
+			continue // the nodes serve it until it is replaced or deleted
 		}
 		if tx.ClusterVersion() >= 2 && have.Role == api.CertificateNode && newestOfNode(tx, have) {
 			continue // it tells which key may renew the certificate of a node that was off for long

@@ -18,7 +18,8 @@ var CertificateStates = table[api.CertificateState](api.KindCertificateState,
 func certificateService() service {
 	return service{tables: []anyTable{ACMECertificates, ServiceCertificates, CertificateStates},
 		transitions: []erasable{RenewACMECertificate, PrepareACMEOrder, FinishACMEOrder,
-			RenewServiceCertificate, AssignServiceCertificate, ReportServiceCertificate, LogCertificate},
+			RenewServiceCertificate, AssignServiceCertificate, ReportServiceCertificate, LogCertificate,
+			UploadCertificate, DropUploadedCertificate},
 		rules: map[string]any{
 			api.KindACMECertificate:    rule[api.ACMECertificate](checkACMECertificate),
 			api.KindServiceCertificate: rule[api.ServiceCertificate](checkServiceCertificate)}}

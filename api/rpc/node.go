@@ -273,6 +273,7 @@ type SecretWanted struct {
 	Tenant      string `json:"tenant,omitzero"`       // whose keys of that store it needs; empty: all
 
 	ACMECertificate string `json:"acme_certificate,omitzero"` // whose chain and private key the caller serves
+	Uploaded        bool   `json:"uploaded,omitzero"`         // the same for the uploaded certificate
 
 	Firmware bool `json:"firmware,omitzero"` // Secret is the key of a chunk of the VM's firmware state
 

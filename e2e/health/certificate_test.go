@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -11,6 +12,11 @@ import (
 func (w *world) renewNode3() {
 	w.do(fsm.RecordCertificate.Entry(api.Certificate{Meta: named(fmt.Sprint("c", w.now.Unix())), Role: api.CertificateNode, Node: "node3",
 		Subject: uuid(3), NotAfter: w.now.Add(30 * day)}))
+}
+
+func (w *world) uploadCertificate() {
+	w.do(fsm.UploadCertificate.Entry(fsm.UploadedCertificate{Names: []string{"www.test"}, NotAfter: w.now.Add(20 * day),
+		Pair: fsm.Sealed{Ciphertext: []byte("sealed"), DataKey: []byte("key"), KeyID: "k1"}}))
 }
 
 // endRenewals reports a result for every ACME and service certificate. Without a reason, they were issued.
@@ -46,6 +52,9 @@ func certificatePromises() []promise {
 		{kind: api.KindNode, name: "node3", code: api.EventCertificateExpiring, setUp: (*world).renewNode3, faults: []fault{
 			{"not renewed", func(w *world) { w.pass(26*day, day) }, renewNode},
 			onHost("for browsers", fixHost("Replace"), func(h *service.HostReport) { h.CertificateEnd = h.At.Add(10 * day) })}},
+		{kind: authz.KindCluster, name: "here", code: api.EventCertificateExpiring, setUp: (*world).uploadCertificate, faults: []fault{
+			{"expires soon", func(w *world) { w.pass(10*day, day) }, byHand("certificate upload", (*world).uploadCertificate)},
+			{"expired", func(w *world) { w.pass(21*day, day) }, byHand("certificate upload", (*world).uploadCertificate)}}},
 		{kind: api.KindACMECertificate, name: "panel", code: api.EventCertificateFailed, faults: acme, setUp: func(w *world) {
 			w.must(fsm.ACMECertificates.Put(&api.ACMECertificate{Meta: named("panel"), Names: []string{"www.test"},
 				Directory: "https://ca.test/directory", AcceptTerms: true}))

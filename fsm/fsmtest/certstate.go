@@ -1,6 +1,7 @@
 package fsmtest
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -17,6 +18,11 @@ func certificateStateMakers() map[string]func(*Generator) fsm.Entry {
 			return fsm.LogCertificate.Entry(api.Certificate{Meta: api.Meta{Name: serial(g.source.IntN(60))}, Role: role,
 				Subject: role + "/a", NotAfter: g.now.Add(time.Hour), Names: []string{"a.test"}})
 		},
+		fsm.UploadCertificate.Op(): func(g *Generator) fsm.Entry {
+			return fsm.UploadCertificate.Entry(fsm.UploadedCertificate{Names: []string{"a.test"}, NotAfter: g.now.Add(time.Minute),
+				Pair: pick(g, sealed, sealed, fsm.Sealed{})})
+		},
+		fsm.DropUploadedCertificate.Op(): func(*Generator) fsm.Entry { return fsm.DropUploadedCertificate.Entry(fsm.UploadedCertificateDrop{}) },
 		fsm.PrepareACMEOrder.Op(): func(g *Generator) fsm.Entry {
 			s := g.certificateState(api.KindACMECertificate)
 			return fsm.PrepareACMEOrder.Entry(fsm.ACMEPreparation{Name: s.Certificate, Request: g.revision(s.Request),
@@ -64,6 +70,9 @@ func (g *Generator) certificateResult() fsm.CertificateResult {
 
 // checkCertificateStates: each state has its certificate, and an ACME certificate has a sealed key once it was issued.
 func checkCertificateStates(view *fsm.View) error {
+	if (fsm.Certificates.Get(view, api.CertificateUploaded) == nil) != (fsm.SealedSecrets.Get(view, fsm.UploadedPairSecret) == nil) {
+		return errors.New("the uploaded certificate and its key do not exist together")
+	}
 	for s := range fsm.CertificateStates.All(view) {
 		if s.Node == "" && fsm.ACMECertificates.Get(view, s.Name) == nil ||
 			s.Node != "" && fsm.ServiceCertificates.Get(view, s.Certificate) == nil {

@@ -2,13 +2,16 @@ package certificate
 
 import (
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
+		Routes: routes(),
 		Conditions: map[string]service.Judge{
+			authz.KindCluster:          judgeUploaded,
 			api.KindNode:               judgeNodes,
 			api.KindACMECertificate:    judgeACME,
 			api.KindServiceCertificate: judgeServices,

@@ -53,11 +53,12 @@ func certificates() *noun[api.Certificate] {
 
 func certificateCommand(a *app) *cobra.Command {
 	n := certificates()
-	cmd := n.command(a, createCertificateCommand(a), renewCertificateCommand(a), revokeCertificateCommand(a))
-	cmd.Short = "Manage node and client certificates"
+	cmd := n.command(a, createCertificateCommand(a), renewCertificateCommand(a), revokeCertificateCommand(a),
+		uploadCertificateCommand(a), deleteCertificateCommand(a))
+	cmd.Short = "Manage the certificates of nodes, users and the panel"
 	cmd.Long = `Manages the certificates issued by the cluster's certificate authority (CA).
 Nodes renew theirs automatically. Users can authenticate with a client
-certificate instead of signing in.`
+certificate instead of signing in. You can also upload one for the panel.`
 	return cmd
 }
 

@@ -35,16 +35,18 @@ type service struct {
 	acme *acme.Responder
 }
 
-// NewACME returns the service for ACME certificates, and lets the node's port answer challenges.
+// NewACME returns the service for ACME certificates and the uploaded one, and lets the node's port answer challenges.
 func NewACME(node daemon.Node) daemon.Service {
 	d := &service{node: node}
 	d.acme = acme.New(acme.Config{State: node.Cluster.State(), Listen: node.Cluster.ListenAddress(), Pair: node.Cluster.ACMEPair,
 		Logger: node.Logger.Named("acme")})
-	node.Cluster.ServeACME(d.acme)
+	own := &uploaded{Responder: d.acme, node: node}
+	node.Cluster.ServeACME(own)
 	return daemon.Service{
+		Backend: own,
 		Leader: certificate.NewACME(certificate.Config{Secrets: node.Cluster, Network: d.acmeNetwork, Ready: d.acmeReady,
 			Record: node.Cluster.LogACMECertificate}),
-		Loops: []daemon.Loop{d.acme.Run},
+		Loops: []daemon.Loop{d.acme.Run, own.follow},
 		Calls: []nodecall.Handler{acmeReadyCall.Handle(d.serveACMEReady)},
 	}
 }

@@ -22,7 +22,7 @@
     if (one.revoked_at) return { tone: 'idle', text: t.revoked }
     const end = ending(one.not_after)
     // The other roles are replaced automatically, some of them every hour.
-    if (end !== 'ended' && one.role !== 'node' && one.role !== 'user') return { tone: 'good', text: t.good }
+    if (end !== 'ended' && !['node', 'user', 'uploaded'].includes(one.role)) return { tone: 'good', text: t.good }
     return end ? { tone: end === 'ended' ? 'idle' : 'warn', text: end === 'ended' ? access.ended : access.endsSoon } : { tone: 'good', text: t.good }
   }
 

@@ -30,6 +30,8 @@ export default {
     'backup_store.reset': 'reset backup store',
     'catalog.report': 'checked for updates of catalog',
     'catalog.store': 'updated the index of catalog',
+    'certificate.drop': 'deleted certificate',
+    'certificate.upload': 'uploaded certificate',
     'certificate.revoke': 'revoked certificate',
     'credential.password': 'set the password of',
     'dns_zone.confirm_ds': 'confirmed the DS change of zone',

@@ -79,7 +79,7 @@ export default {
   withdrawn: 'Revoked.',
   subject: 'Issued to',
   role: 'Type',
-  roles: { node: 'Node', user: 'User', ca: 'CA', service: 'Service', region: 'Region', acme: 'ACME', replaced: 'Replaced' } as Record<string, string>,
+  roles: { node: 'Node', user: 'User', ca: 'CA', service: 'Service', region: 'Region', acme: 'ACME', replaced: 'Replaced', uploaded: 'Uploaded' } as Record<string, string>,
   serial: 'Serial number',
   expires: 'Expires',
   by: 'Requested by',

@@ -1,0 +1,92 @@
+package daemon
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/debvisor/debvisor/agent/acme"
+	"github.com/debvisor/debvisor/api/rpc"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+)
+
+const sealTimeout = 10 * time.Second
+
+var loadBackoff = backoff.Policy{First: 250 * time.Millisecond, Max: 30 * time.Second}
+
+// uploaded serves the uploaded certificate in front of those from ACME. It keeps the key in memory only.
+type uploaded struct {
+	*acme.Responder
+	node daemon.Node
+	pair atomic.Pointer[tls.Certificate]
+}
+
+// SealUploaded implements certificate.Backend.
+func (u *uploaded) SealUploaded(ctx context.Context, requestID string, pair []byte) (fsm.Sealed, error) {
+	ctx, cancel := context.WithTimeout(ctx, sealTimeout)
+	defer cancel()
+	out, err := u.node.Cluster.SealSecret(ctx, &rpc.SecretSealing{Key: fsm.UploadedPairSecret, RequestID: requestID, Value: pair})
+	if err != nil {
+		return fsm.Sealed{}, err
+	}
+	return fsm.Sealed{Ciphertext: out.Ciphertext, DataKey: out.DataKey, KeyID: out.KeyID}, nil
+}
+
+// Certificate implements cluster.ACMEResponder. The node's own names keep its own certificate, for clients that trust only the CA.
+func (u *uploaded) Certificate(host string) *tls.Certificate {
+	ordered, pair := u.Responder.Certificate(host), u.pair.Load()
+	if pair == nil || pair.Leaf.VerifyHostname(host) != nil || u.node.Cluster.Certifies(host) {
+		return ordered
+	}
+	if ordered != nil && time.Now().After(pair.Leaf.NotAfter) {
+		return ordered
+	}
+	return pair
+}
+
+// follow keeps the certificate up to date until ctx ends. The former one stays until the new one has arrived.
+func (u *uploaded) follow(ctx context.Context) error {
+	var loaded uint64
+	for failures := 0; ctx.Err() == nil; {
+		view := u.node.Cluster.State().Read()
+		switch sealed := fsm.SealedSecrets.Get(view, fsm.UploadedPairSecret); {
+		case sealed == nil:
+			u.pair.Store(nil)
+			loaded = 0
+		case sealed.Version != loaded:
+			if err := u.load(ctx, sealed.Version); err != nil {
+				failures++
+				u.node.Logger.Warn("cannot load the uploaded certificate yet", "error", err)
+				_ = loadBackoff.Wait(ctx, failures) // the loop checks ctx
+				continue
+			}
+			loaded = sealed.Version
+		}
+		failures = 0
+		select {
+		case <-ctx.Done():
+		case <-fsm.Certificates.Watch(view):
+		}
+	}
+	return nil
+}
+
+func (u *uploaded) load(ctx context.Context, version uint64) error {
+	text, have, err := u.node.Cluster.UploadedPair(ctx)
+	if err != nil {
+		return err
+	}
+	if have < version {
+		return errors.New("the voter that answered has not received it")
+	}
+	pair, err := tls.X509KeyPair(text, text)
+	if err != nil {
+		return err
+	}
+	u.pair.Store(&pair)
+	return nil
+}
