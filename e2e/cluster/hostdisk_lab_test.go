@@ -22,12 +22,12 @@ chmod +x /usr/local/sbin/mdadm`
 func TestBlankDisksBecomeAPoolOnDebian(t *testing.T) {
 	h := withBinary(t, lab.StartStorageHost(t))
 	h.put(filepath.Join(harness.Root(t), "docs/deployment/debvisor.service"), "/etc/systemd/system/debvisor.service")
-	t.Cleanup(func() {
+	defer func() {
 		if t.Failed() {
-			out, _ := h.run("lsblk -f; cat /proc/mdstat; journalctl -n 60", nil)
+			out, _ := h.run("debvisor task list -o json; lsblk -f; journalctl -n 60", nil)
 			t.Log(out)
 		}
-	})
+	}()
 	h.must(`test -e /dev/disk/by-id/nvme-QEMU_NVMe_Ctrl_bad; ln -s /dev/disk/by-id/nvme-QEMU_NVMe_Ctrl_bad bad; mkfs.ext4 -q ./bad`)
 	h.must(startSingleNode)
 	h.soon("debvisor node list | grep live")
@@ -42,7 +42,7 @@ func TestBlankDisksBecomeAPoolOnDebian(t *testing.T) {
 	t.Log(h.must(setup + " --plan"))
 	h.must(killAgentOnce)
 	h.must(setup + " --wait=false")
-	h.until("debvisor task list | grep setup_pool | grep -E 'done|failed'")
+	h.until("debvisor task list | grep setup_pool | grep -E 'host2 +(done|failed)'")
 	t.Log(h.must("test ! -e /usr/local/sbin/mdadm; debvisor task list | grep setup_pool | grep done; debvisor node disks host2"))
 	h.must("lvcreate -V 8M -n v debvisor-vms/thin; echo precious >/dev/debvisor-vms/v; mdadm --wait /dev/md/vms-* || true")
 	refused("debvisor node wipe-disk host2 bad --yes")

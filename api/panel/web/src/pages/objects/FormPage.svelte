@@ -54,7 +54,7 @@
 </script>
 
 <Page {title} {above}>
-  {#if kind === 'pool' && !name}<p class="soft">{disks.formHint} <a href="/storage/disks">{disks.formLink}</a></p>{/if}
+  {#if kind === 'pool' && !name}<p><a href="/storage/disks">{disks.formLink}</a></p>{/if}
   {#if !name || object || (singleton && list.loaded && !list.problem)}
     <SchemaForm {kind} {object} {adjust} preset={preset()} cancel={name ? hrefOf(kind, name, tenant) : above.href} {done} />
   {:else}

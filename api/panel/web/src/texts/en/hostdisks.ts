@@ -3,7 +3,6 @@ export default {
   heads: ['Disk', 'Serial number', 'Model', 'Size', 'Type', 'Use', 'Detail', ''],
   uses: { system: 'System', pool: 'Pool', foreign: 'Foreign', blank: 'Blank' } as Record<string, string>,
   none: 'No disks found.',
-  formHint: 'For a pool on unused disks of a host:',
   formLink: 'Create a pool from blank disks',
   noHostCommands: 'This node does not allow changes to its host. Set host_commands = true in its agent.hcl.',
   noBlank: 'This node has no blank disk.',
