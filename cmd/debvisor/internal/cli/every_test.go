@@ -92,7 +92,7 @@ func elsewhere() []string {
 		"vm ssh", "device list", "device scan", "node pprof", "support-bundle", "audit repair",
 		"node failover", "node log", "node update", "oidc create", "reset", "vm adopt", "vm replicate", "vm console", "vm export",
 		"vm screenshot", "cluster setup-ha", "local setup-ha", "node reboot", "upgrade refresh", "upgrade start",
-		"local set-address", "certificate upload", "certificate delete"}
+		"local set-address", "certificate upload", "certificate delete", "installer check", "installer run", "installer first-boot"}
 }
 
 // TestEveryCommandSpeaksEveryFormat runs every command against a real cluster:

@@ -37,14 +37,16 @@ func installerCommand(a *app) *cobra.Command {
 		},
 	}
 	run := &cobra.Command{
-		Use: "run", Short: "Install this machine from the installer image", Hidden: true, Args: exactly(),
+		Use: "run", Short: "Install this machine from the installer image", Hidden: true,
+		Example: "  debvisor installer run", Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return installer.Run(cmd.Context(), installer.NewConsole(os.Stdin, a.out), version)
 		},
 	}
 	var root string
 	boot := &cobra.Command{
-		Use: "first-boot", Short: "Create or join the cluster after an installation", Hidden: true, Args: exactly(),
+		Use: "first-boot", Short: "Create or join the cluster after an installation", Hidden: true,
+		Example: "  debvisor installer first-boot", Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.firstBoot(cmd.Context(), root) },
 	}
 	boot.Flags().StringVar(&root, "root", "/", "root directory of the host")

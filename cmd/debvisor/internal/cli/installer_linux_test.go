@@ -17,6 +17,21 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 )
 
+func TestInstallerCheckNamesTheLineOfAMistake(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "install.hcl")
+	for address, status := range map[string]int{"10.0.0.1/24": 0, "10.0.0.1": 2} {
+		text := fmt.Sprintf("name = \"n1\"\naddress = %q\ndisks = \"S1\"\ncluster = \"new\"\npassword = \"canary tramway olive\"", address)
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got := runIn(t, nil, "installer", "check", file)
+		if got.status != status || strings.Contains(fmt.Sprint(got), "install.hcl:2:") != (status != 0) {
+			t.Errorf("%s: got %+v", address, got)
+		}
+	}
+}
+
 func TestTheFirstBootRepeatsUntilTheClusterIsComplete(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
