@@ -91,7 +91,8 @@ func TestAnUploadedCertificateIsServedByAllNodes(t *testing.T) {
 	contains(t, c.Run("health"), api.EventCertificateExpiring)
 	said += c.Must("audit", "list", "--limit", "1000", "-o", "json").String()
 	line := strings.Split(string(contentOf(t, firstKey)), "\n")[2]
-	if strings.Contains(said, line) || strings.Contains(said, "PRIVATE KEY") || bytes.Contains(contentOf(t, c.Nodes[0].LogFile()), []byte(line)) {
+	if strings.Contains(said, line) || strings.Contains(said, "PRIVATE KEY") ||
+		bytes.Contains(contentOf(t, c.Nodes[0].LogFile()), []byte(line)) {
 		t.Error("the private key was shown")
 	}
 

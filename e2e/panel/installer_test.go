@@ -62,6 +62,7 @@ func TestTheImageInstallsTwoServers(t *testing.T) {
 	r.browse("protect", "PANEL_IMAGE="+filepath.Join(harness.Root(t), "bin/guest/tiny.qcow2"))
 	r.run(r.first, "lsblk --inverse --output SERIAL /dev/mapper/*_tdata | grep -c '^P[12]$' | grep -x 2")
 	r.run(r.second, "[ $(du -sm /srv/backups | cut -f1) -gt 2 ]")
+	r.run(r.first, "debvisor vm stop ledger --force") // a guest in an emulated host takes a whole core
 
 	r.second.CutPower()
 	r.bootAgain(r.second, []string{"B1", "B2"}, usb)

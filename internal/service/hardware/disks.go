@@ -138,7 +138,8 @@ func admitDiskChange(r service.Request, name string, body interface{ Validate() 
 }
 
 // submitDiskTask commits the task together with the change, once the node has agreed.
-func submitDiskTask(r service.Request, in *diskChangeInput, view *fsm.View, verb string, args api.HostDiskArgs, change fsm.Operations) error {
+func submitDiskTask(r service.Request, in *diskChangeInput, view *fsm.View, verb string, args api.HostDiskArgs,
+	change fsm.Operations) error {
 	raw, err := json.Marshal(args)
 	if err != nil {
 		return err

@@ -34,7 +34,8 @@ const (
 
 // Pool returns the pool that every installed host has, which is the default one in a new cluster.
 func Pool() *api.Pool {
-	return &api.Pool{Meta: api.Meta{Name: "local-lvm"}, Driver: api.PoolLVMThin, LVM: &api.LVMPool{VolumeGroup: volumeGroup, ThinPool: thinPool}}
+	return &api.Pool{Meta: api.Meta{Name: "local-lvm"}, Driver: api.PoolLVMThin,
+		LVM: &api.LVMPool{VolumeGroup: volumeGroup, ThinPool: thinPool}}
 }
 
 type installation struct {

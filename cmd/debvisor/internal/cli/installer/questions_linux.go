@@ -228,7 +228,8 @@ func (c *Console) showPlan(a *Answers, m *Machine) {
 	}
 	line("Network", "%s on the bridge %s, through %s", a.Address, bridgeName, ports)
 	line("", "gateway %s, DNS %s", cmp.Or(a.Gateway, "none"), cmp.Or(strings.Join(a.DNS, " "), "none"))
-	line("Clock", "%s UTC; time servers: %s", time.Now().UTC().Format("2006-01-02 15:04"), cmp.Or(strings.Join(a.TimeServers, " "), "Debian's"))
+	line("Clock", "%s UTC; time servers: %s", time.Now().UTC().Format("2006-01-02 15:04"),
+		cmp.Or(strings.Join(a.TimeServers, " "), "Debian's"))
 	line("SSH", "root logs in with %s", map[bool]string{true: "a key", false: "the password"}[len(a.SSHKeys) > 0])
 	_, peer, _ := strings.Cut(a.Cluster, "@")
 	onOff := map[bool]string{true: "on", false: "off"}

@@ -80,10 +80,11 @@ func TestOrdinaryFilesGiveTheSameChain(t *testing.T) {
 		"from Windows":          {"\ufeff" + strings.ReplaceAll(all, "\n", "\r\n")},
 		"joined carelessly":     {strings.TrimSpace(leaf.certPEM()) + "\ufeff" + chain + "Bag Attributes\n" + leaf.keyPEM()},
 		"indented":              {strings.ReplaceAll(all, "\n", "\n    ")},
-		"SEC 1":                 {leaf.certPEM() + chain, block("EC PARAMETERS", []byte{6}) + block("EC PRIVATE KEY", must(x509.MarshalECPrivateKey(ec)))},
-		"PKCS#1":                {rsaLeaf.certPEM(), chain, block("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(rsaKey))},
-		"DER":                   {string(leaf.cert.Raw), string(leaf.keyDER()), chain},
-		"with its predecessor":  {issue("a.test", ec, lower, expired).certPEM(), all},
+		"SEC 1": {leaf.certPEM() + chain,
+			block("EC PARAMETERS", []byte{6}) + block("EC PRIVATE KEY", must(x509.MarshalECPrivateKey(ec)))},
+		"PKCS#1":               {rsaLeaf.certPEM(), chain, block("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(rsaKey))},
+		"DER":                  {string(leaf.cert.Raw), string(leaf.keyDER()), chain},
+		"with its predecessor": {issue("a.test", ec, lower, expired).certPEM(), all},
 	} {
 		pair, err := parse(files)
 		if err != nil {

@@ -38,7 +38,8 @@ func onHost(t *testing.T, h lab.Host) bool {
 	h.Programs = append(h.Programs, "lsblk", "mdadm", "sfdisk", "mke2fs", "wipefs")
 	h.Copies = append(h.Copies, "/lib/udev/scsi_id", "/usr/lib/udev/scsi_id", "/usr/lib/udev/rules.d/60-block.rules",
 		"/usr/lib/udev/rules.d/60-persistent-storage.rules", "/usr/lib/udev/rules.d/*-md-raid-*.rules")
-	h.Files = map[string][]byte{"/sbin/mdadm": []byte("#!/bin/sh\nexec /usr/sbin/mdadm \"$@\"\n"), "/usr/sbin/thin_check": []byte("#!/bin/sh\n")}
+	h.Files = map[string][]byte{"/sbin/mdadm": []byte("#!/bin/sh\nexec /usr/sbin/mdadm \"$@\"\n"),
+		"/usr/sbin/thin_check": []byte("#!/bin/sh\n")}
 	h.QEMUArgs = []string{"-device", "virtio-scsi-pci"}
 	for i, options := range []string{"serial=A", "serial=B", "serial=C,logical_block_size=4096,physical_block_size=4096"} {
 		file := filepath.Join(t.TempDir(), "disk")
