@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/certificate/lib/tlspair"
 )
 
 // membershipFiles are the entries of a data directory that make it a node. The identity comes first:
 // an interrupted reset must not leave a node that starts without its votes.
 func membershipFiles() []string {
 	return []string{fileIdentity, filePending, fileJoining, fileRestoring, fileSpool, fileCA, fileCert, fileKey, fileSeals, fileGossip,
-		fileLinks, fileUnlogged, fileStable, fileLogBolt, dirLogWAL, dirSnapshots, fileJournal}
+		fileLinks, fileUnlogged, fileStable, fileLogBolt, dirLogWAL, dirSnapshots, fileJournal, tlspair.UploadedFile}
 }
 
 // Reset moves the identity, keys, Raft log and journal of a node, and the entries named in also, into a new

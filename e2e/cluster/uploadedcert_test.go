@@ -81,7 +81,19 @@ func TestAnUploadedCertificateIsServedByAllNodes(t *testing.T) {
 	}
 	for _, n := range c.Nodes {
 		n.Kill()
+	}
+	all := c.Nodes
+	for _, n := range all { // each one alone, without quorum
 		n.Start()
+		c.Nodes = []*harness.Node{n}
+		serves(first, "cloud.test", true)
+		n.Kill()
+	}
+	c.Nodes = all
+	for _, n := range all {
+		n.Start()
+	}
+	for _, n := range all {
 		n.Ready(time.Minute)
 	}
 	serves(first, "cloud.test", true)

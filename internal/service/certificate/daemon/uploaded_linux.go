@@ -4,13 +4,18 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
 	"github.com/debvisor/debvisor/agent/acme"
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/atomicfile"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/service/certificate/lib/tlspair"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 )
 
@@ -18,7 +23,8 @@ const sealTimeout = 10 * time.Second
 
 var loadBackoff = backoff.Policy{First: 250 * time.Millisecond, Max: 30 * time.Second}
 
-// uploaded serves the uploaded certificate in front of those from ACME. It keeps the key in memory only.
+// uploaded serves the uploaded certificate in front of those from ACME. A copy in the data directory serves until the
+// node has the cluster's state, because browsers accept no other certificate for that name, also without quorum.
 type uploaded struct {
 	*acme.Responder
 	node daemon.Node
@@ -50,6 +56,12 @@ func (u *uploaded) Certificate(host string) *tls.Certificate {
 
 // follow keeps the certificate up to date until ctx ends. The former one stays until the new one has arrived.
 func (u *uploaded) follow(ctx context.Context) error {
+	if text, err := os.ReadFile(u.file()); err == nil {
+		_ = u.use(text) // a damaged copy is replaced below
+	}
+	if u.node.Cluster.WaitReady(ctx) != nil {
+		return nil //nolint:nilerr // the node is stopping
+	}
 	var loaded uint64
 	for failures := 0; ctx.Err() == nil; {
 		view := u.node.Cluster.State().Read()
@@ -57,6 +69,9 @@ func (u *uploaded) follow(ctx context.Context) error {
 		case sealed == nil:
 			u.pair.Store(nil)
 			loaded = 0
+			if err := os.Remove(u.file()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				u.node.Logger.Warn("cannot delete the copy of the uploaded certificate", "error", err)
+			}
 		case sealed.Version != loaded:
 			if err := u.load(ctx, sealed.Version); err != nil {
 				failures++
@@ -83,6 +98,15 @@ func (u *uploaded) load(ctx context.Context, version uint64) error {
 	if have < version {
 		return errors.New("the voter that answered has not received it")
 	}
+	if err := atomicfile.Write(u.file(), text, 0o600); err != nil {
+		u.node.Logger.Warn("cannot keep a copy of the uploaded certificate", "error", err)
+	}
+	return u.use(text)
+}
+
+func (u *uploaded) file() string { return filepath.Join(u.node.DataDir, tlspair.UploadedFile) }
+
+func (u *uploaded) use(text []byte) error {
 	pair, err := tls.X509KeyPair(text, text)
 	if err != nil {
 		return err

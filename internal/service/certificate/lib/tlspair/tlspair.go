@@ -16,6 +16,9 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
+// UploadedFile is a node's copy of the uploaded certificate and its key, in its data directory.
+const UploadedFile = "uploaded.pem"
+
 const (
 	field      = "files"
 	rsaBitsMin = 2048
