@@ -128,6 +128,9 @@ func admitDiskChange(r service.Request, name string, body interface{ Validate() 
 	if node == nil {
 		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindNode, name)
 	}
+	if err := r.Require(api.HostCommandPermission()); err != nil {
+		return nil, err
+	}
 	if err := service.CheckTargets(r, service.HostTargets(authz.Update, node, service.Attended)...); err != nil {
 		return nil, err
 	}

@@ -83,6 +83,9 @@ func (s *hostSetup) setAddress(ctx context.Context, in addressChange) error {
 	if report.Overlay != "" && next.OverlayAddress != report.Host {
 		s.notef("warning: this host does not have its overlay_address %s; change it in %s", report.Overlay, s.file)
 	}
+	if net.ParseIP(report.Host).IsLoopback() {
+		s.notef("warning: other hosts cannot reach this node at the loopback address %s", report.Host)
+	}
 	s.warnIfDynamic(report.Host)
 	result := map[string]any{"advertise": next.Advertise, "listen": next.Listen, "peers": next.Peers}
 	if in.plan {

@@ -211,7 +211,7 @@ func (s *disks) runTask(ctx context.Context, t agent.Task) error {
 		return s.refusal(err)
 	}
 	// This also brings the replica up to date, so that the check sees every pool.
-	if err := t.Commit(ctx, 10, "preparing the disks"); err != nil {
+	if err := t.Commit(ctx, 10, ""); err != nil {
 		return err
 	}
 	q := hardware.DiskQuery{Serials: args.Serials}

@@ -132,7 +132,7 @@ func (a *Answers) checkDisks(m *Machine) *api.Error {
 		d, found := m.disk(serial)
 		switch {
 		case !found:
-			return api.Invalid("disks", "no disk has the serial number %.64q", serial)
+			return api.Invalid("disks", "there is no disk %.64q", serial)
 		case d.Locked:
 			return api.Invalid("disks", "%s cannot be used: %s", serial, d.Reason)
 		case d.SizeBytes < diskSizeMin:

@@ -106,7 +106,8 @@ func (h Host) CheckPool(ctx context.Context, pool *api.Pool, disks []Disk) error
 
 // PoolExists is the refusal to set a pool up twice on one host.
 func PoolExists(pool *api.Pool) error {
-	return api.Errorf(api.CodeConflict, "%s already exists on other disks of this host", groupOf(pool)).Do("choose another name for the pool")
+	return api.Errorf(api.CodeConflict, "%s already exists on this host, and a setup neither enlarges nor mirrors it", groupOf(pool)).
+		Do("choose another name for a new pool")
 }
 
 // SetUpPool creates the thin pool or the dataset of a stored pool on one disk, or on a mirror of two. Call CheckPool first.

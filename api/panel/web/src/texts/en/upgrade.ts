@@ -16,7 +16,7 @@ export default {
   started: 'Upgrade started',
   upToDate: 'No node has a newer release in its package lists.',
   busy: 'A host update is running.',
-  before: 'First read the upgrade notes of the new release (docs/corrections.md), and keep a backup of the cluster.',
+  before: 'First read the upgrade notes of the new release, and keep a backup of the cluster.',
   backup: 'Download a backup',
   repositoryAbout:
     'Hosts that were installed from a .deb or the installer image have none. Run this as root on each, with the address of your repository, and then check for a new release.',
