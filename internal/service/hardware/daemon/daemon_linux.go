@@ -50,7 +50,7 @@ func (d *Daemon) Service() daemon.Service {
 	if d.simulated {
 		return daemon.Service{}
 	}
-	return daemon.Service{Loops: []daemon.Loop{d.run}, ConfigureAgent: d.configureAgent}
+	return daemon.Service{Loops: []daemon.Loop{d.run, d.startMirrors}, ConfigureAgent: d.configureAgent}
 }
 
 // Report returns the last check without blocking; nil: there is none yet.
