@@ -13,5 +13,5 @@ const (
 // CertificateUpload is a certificate for the panel and the API.
 type CertificateUpload struct {
 	// contents of files in PEM or DER, which hold the certificate, its intermediates and its private key in any order
-	Files [][]byte `json:"files" private:"secret"`
+	Files [][]byte `json:"files"`
 }

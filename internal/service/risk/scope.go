@@ -22,7 +22,7 @@ var sharedKinds = []string{
 	api.KindConfig, api.KindTenant, api.KindNode, api.KindHostNetwork, api.KindPool, api.KindNetwork, api.KindFirewall,
 	api.KindBackupStore, api.KindBackupPolicy, api.KindRecoveryPlan, api.KindRegion, api.KindRole, api.KindUser, api.KindAPIKey,
 	api.KindComplianceRule, api.KindVulnConfig, fsm.VulnFeeds.Kind(), fsm.ClusterShutdowns.Kind(), fsm.VMRecords.Kind(),
-	fsm.NodeUpdates.Kind(),
+	fsm.NodeUpdates.Kind(), api.KindCertificate,
 }
 
 // savedKinds may be named only by the saved definition of a snapshot.

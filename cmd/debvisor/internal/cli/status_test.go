@@ -207,7 +207,7 @@ func unplanned() map[string]string {
 func looking() []string {
 	return []string{"list", "show", "simulate", "status", "wait", "verify", "why", "history", "diff", "events", "plan", "doctor", "version", "stats", "top", "log", "console",
 		"copies", "catalog", "ip", "ssh", "profile", "check-ssh", "inventory", "mounts", "hardware", "encryption",
-		"features", "findings", "fingerprint", "report", "unused",
+		"features", "findings", "fingerprint", "report", "unused", "disks",
 		"health", "eval", "logs", "next", "graph", "versions", "drift", "files", "extract", "replay", "who", "analyze",
 		"report", "energy", "export", "pricing", "diagnose", "updates", "pprof", "support-bundle",
 		"screenshot", "info", "get", "domains", "usage", "can-i", "why-denied", "test", "whoami", "agent", "supervisor", "dev", "init", "join", "help", "bash", "zsh", "fish", "powershell"}
@@ -223,7 +223,7 @@ func TestChangesCanBePlannedAndListsWatched(t *testing.T) {
 		planned := cmd.Flags().Lookup("plan") != nil
 		startsTask := name == "backup test" || name == "backup verify" || name == "alert test" || name == "failover test"
 		computed := name == "trend list" || name == "anomaly list" // from history, which sends no events
-		shows := slices.Contains(looking(), cmd.Name()) && !startsTask
+		shows := slices.Contains(looking(), cmd.Name()) && !startsTask || name == "installer check"
 		if planned == (shows || unplanned()[name] != "") {
 			t.Errorf("%s: has --plan: %v", cmd.CommandPath(), planned)
 		}

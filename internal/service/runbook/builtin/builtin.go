@@ -57,6 +57,7 @@ var builtins = []struct{ rule, command, advice string }{
 	{"locks-not-revocable", "health pool/NAME", "Remove the obstacle that the condition names, or turn revoke_locks off."},
 	{"node-unmanaged", "health node/NAME", "Start the node's agent. Its VMs keep running, so fail it over only if the agent cannot start."},
 	{"peer-lease-degraded", "health node/NAME", "Start or replace the node's supervisor, or open its UDP port, as the condition says."},
+	{"address-missing", "health node/NAME", "Give the host its address back, or run debvisor local set-address on it."},
 	{"watchdog-mismatch", "health node/NAME", "Make the node's watchdog usable if the condition says so. Then repeat the setup of HA."},
 	{"vm-locks-lost", "health vm/NAME", "Force a restart of the VM. Resuming it does not help, and its guest cannot shut down."},
 	{"vm-writes-redirected", "health vm/NAME", "Merge the file that the condition names into the volume. Do not delete it before that."},
