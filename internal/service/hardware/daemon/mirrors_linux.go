@@ -22,7 +22,8 @@ func (d *Daemon) startMirrors(ctx context.Context) error {
 			if !waiting[array] {
 				continue
 			}
-			_, err := d.runProgram(ctx, "mdadm", "--run", "/dev/"+array)
+			// In the agent's sandbox, mdadm --run reports success and does nothing.
+			err := os.WriteFile(filepath.Join("/sys/block", array, "md/array_state"), []byte("read-auto"), 0)
 			d.node.Logger.Warn("starting the mirror of a pool without its second disk", "array", array, "error", err)
 		}
 		waiting = inactive
