@@ -17,7 +17,10 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 )
 
-// scriptedMigrator reports figures once a minute, and never finishes.
+// betweenReports is no whole number of minutes, because timers that are due at the same instant fire in any order.
+const betweenReports = 2*time.Minute + 30*time.Second
+
+// scriptedMigrator reports figures about once a minute, and never finishes.
 type scriptedMigrator struct {
 	plugins.Migrator
 	figures func(minute int64) plugins.Progress
@@ -29,7 +32,7 @@ func (m scriptedMigrator) Send(ctx context.Context, d plugins.Departure) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(time.Minute):
+		case <-time.After(time.Minute - time.Second): // after a whole minute, the step says "no progress"
 		}
 	}
 }
@@ -60,7 +63,7 @@ func TestShrinkingPassesExtendTheDeadlineFromVersion5(t *testing.T) {
 				left := []int64{100, 0, 50 - minute}[min(minute, 2)]
 				return plugins.Progress{TotalBytes: 100 * api.GiB, LeftBytes: left * api.GiB}
 			})
-			task := to.taskAfter(progress.StallLimit+5*time.Minute, "t1")
+			task := to.taskAfter(progress.StallLimit+betweenReports, "t1")
 			extended := task.Deadline.Sub(task.CreatedAt) > api.MigrationDeadline+progress.StallLimit
 			if task.State != api.TaskRunning || extended != (version == fsm.Version5) || !strings.Contains(task.Step, "MiB/s") {
 				t.Errorf("version %d: %+v", version, task)
@@ -75,12 +78,12 @@ func TestAStalledCopyEndsAndIsRepeatedOnlyOnce(t *testing.T) {
 		to := beginScripted(t, fsm.VersionMax, func(minute int64) plugins.Progress {
 			return plugins.Progress{Disks: true, TotalBytes: (2 + minute) * api.GiB, LeftBytes: api.GiB}
 		})
-		task := to.taskAfter(progress.StallLimit+time.Minute, "t1")
+		task := to.taskAfter(progress.StallLimit+betweenReports, "t1")
 		if task.State != api.TaskPending || !strings.Contains(task.Error.Message, "copying disks") {
 			t.Fatalf("after the first attempt: %+v", task)
 		}
 		to.leadMoves(to.log.f.Read(), "t1")
-		task = to.taskAfter(progress.StallLimit+time.Minute, "t1")
+		task = to.taskAfter(progress.StallLimit+betweenReports, "t1")
 		if task.State != api.TaskFailed || !repeated.IsFinal(task.Error) {
 			t.Errorf("after the second attempt: %+v", task)
 		}
