@@ -17,7 +17,7 @@ var (
 	wipeDiskVerb = TaskVerb{Name: TaskWipeDisk, Text: "the wipe", Kind: KindNode, At: TaskAtNode, Since: 6, Args: (*HostDiskArgs)(nil)}
 )
 
-// Uses of a SystemDisk.
+// Uses of a HostDisk.
 const (
 	DiskUseSystem  = "system"
 	DiskUsePool    = "pool"
@@ -33,9 +33,23 @@ const (
 
 // NodeDisks lists the whole disks of a host. It is read when it is requested, and not stored.
 type NodeDisks struct {
-	Node    string       `json:"node"`
-	Disks   []SystemDisk `json:"disks"`
-	Drivers []string     `json:"drivers"` // of the pools that can be set up on the disks; empty without host_commands
+	Node    string     `json:"node"`
+	Disks   []HostDisk `json:"disks"`
+	Drivers []string   `json:"drivers"` // of the pools that can be set up on the disks; empty without host_commands
+}
+
+// HostDisk is a whole disk of a host, and its use.
+type HostDisk struct {
+	Name       string `json:"name"`
+	Model      string `json:"model,omitzero"`
+	SizeBytes  int64  `json:"size_bytes"`
+	Rotational bool   `json:"rotational,omitzero"`
+
+	Serial   string   `json:"serial,omitzero"`   // serial number, or else the WWN
+	Use      string   `json:"use,omitzero"`      // system, pool, foreign or blank
+	Reason   string   `json:"reason,omitzero"`   // why it is not blank
+	Pools    []string `json:"pools,omitzero"`    // pools that use it and that the caller may read
+	Wipeable bool     `json:"wipeable,omitzero"` // it has data that nothing uses
 }
 
 // PoolSetup asks for the storage of a pool on blank disks of a node.

@@ -29,14 +29,6 @@ type SystemDisk struct {
 	Model      string `json:"model,omitzero"`
 	SizeBytes  int64  `json:"size_bytes"`
 	Rotational bool   `json:"rotational,omitzero"`
-
-	// Only NodeDisks has the following fields.
-
-	Serial   string   `json:"serial,omitzero"`   // serial number, or else the WWN
-	Use      string   `json:"use,omitzero"`      // system, pool, foreign or blank
-	Reason   string   `json:"reason,omitzero"`   // why it is not blank
-	Pools    []string `json:"pools,omitzero"`    // pools that use it and that the caller may read
-	Wipeable bool     `json:"wipeable,omitzero"` // it has data that nothing uses
 }
 
 // SystemNIC is a network interface of a host.

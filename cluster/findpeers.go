@@ -172,7 +172,10 @@ func (s *Server) askNode(ctx context.Context, id string) error {
 		return err
 	}
 	s.noteOwn(id, status.Address)
-	for voter, address := range status.Voters {
+	if status.Voters == nil {
+		return nil
+	}
+	for voter, address := range *status.Voters {
 		s.noteHint(voter, address, func(h *addressHint) { h.relayed = address })
 	}
 	return nil

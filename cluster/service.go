@@ -126,7 +126,7 @@ func (v service) Status(ctx context.Context, in *rpc.Hello) (*rpc.Status, error)
 	out.AboutVotes, _ = v.s.votes(in.About)
 	out.JournalReason = v.s.writeReason()
 	if in.Searching {
-		out.Voters = v.s.voterHints()
+		out.Voters = new(v.s.voterHints())
 	}
 	return out, nil
 }

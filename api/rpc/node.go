@@ -72,7 +72,8 @@ type Status struct {
 
 	Time time.Time `json:"time,omitzero"` // by its clock
 
-	Voters map[string]string `json:"voters,omitzero"` // the addresses that voters have announced to it, by ID
+	// Voters are the addresses that voters have announced to it, by ID. A pointer keeps Status comparable.
+	Voters *map[string]string `json:"voters,omitzero"`
 }
 
 // StateHash is the hash of a node's state at an index.

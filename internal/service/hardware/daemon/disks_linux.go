@@ -130,7 +130,7 @@ func (s *disks) refusal(err error) error {
 
 // describe adds what the cluster keeps on each disk. Its result has the order of found.
 func (s *disks) describe(ctx context.Context, found []hostdisk.Disk) *api.NodeDisks {
-	list := &api.NodeDisks{Node: s.node.Name, Disks: []api.SystemDisk{}, Drivers: []string{}}
+	list := &api.NodeDisks{Node: s.node.Name, Disks: []api.HostDisk{}, Drivers: []string{}}
 	if s.runner != nil {
 		list.Drivers = append(list.Drivers, api.PoolLVMThin)
 		if _, err := os.Stat("/sys/module/zfs"); err == nil && !s.simulated() {
@@ -143,7 +143,7 @@ func (s *disks) describe(ctx context.Context, found []hostdisk.Disk) *api.NodeDi
 	}
 	pools := slices.Collect(fsm.Pools.All(s.node.Cluster.State().Read()))
 	for _, d := range found {
-		disk := api.SystemDisk{Name: path.Base(d.Device), Model: d.Model, SizeBytes: d.SizeBytes, Rotational: d.Rotational,
+		disk := api.HostDisk{Name: path.Base(d.Device), Model: d.Model, SizeBytes: d.SizeBytes, Rotational: d.Rotational,
 			Serial: d.Serial, Use: d.Use, Reason: api.CleanText(d.Reason, api.TextLengthMax)}
 		mounted := func(kind, name string) bool {
 			return slices.ContainsFunc(uses, func(u probe.Use) bool {
@@ -187,7 +187,7 @@ func (s *disks) check(ctx context.Context, q hardware.DiskQuery, found []hostdis
 		return s.host().CheckPool(ctx, q.Pool, chosen)
 	}
 	d := chosen[0]
-	disk := list.Disks[slices.IndexFunc(list.Disks, func(disk api.SystemDisk) bool { return disk.Serial == d.Serial })]
+	disk := list.Disks[slices.IndexFunc(list.Disks, func(disk api.HostDisk) bool { return disk.Serial == d.Serial })]
 	switch {
 	case disk.Use == api.DiskUsePool:
 		return api.Errorf(api.CodeConflict, "cannot wipe disk %s (%s): a pool uses it", d.Serial, d.Device).

@@ -35,7 +35,7 @@
   const refused = $derived(refusal('update', 'node', '', name) ?? (drivers.length ? undefined : t.noHostCommands))
 
   const create = (): void => act(setUpPool(name, blank, { name: pools.get('vms') ? '' : 'vms', drivers }))
-  const row = (d: Objects['SystemDisk']): Cell[] => [
+  const row = (d: Objects['HostDisk']): Cell[] => [
     ...[d.name, d.serial, d.model, bytes(d.size_bytes), d.rotational ? nodes.host.hdd : nodes.host.ssd, t.uses[d.use ?? '']].map((text) => ({ text })),
     { text: d.pools?.join(', ') || d.reason },
     { acts: d.wipeable ? [{ icon: 'delete', label: t.wipeLabel(d.name), reason: refused, run: () => act(wipeDisk(name, d)) }] : [] },

@@ -4,7 +4,7 @@ import { bytes } from '../../format'
 import t from '../../texts/en/hostdisks'
 import storage from '../../texts/en/storage'
 
-type Disk = Objects['SystemDisk']
+type Disk = Objects['HostDisk']
 
 /** setUpPool creates a pool with one of the drivers, or gives the node to one of the pools. */
 export function setUpPool(node: string, disks: Disk[], to: { name: string; drivers: string[] } | { pools: string[] }): Act {
