@@ -3,6 +3,7 @@ package place
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -136,6 +137,14 @@ func (c *Cluster) StandbyNodes(vm *api.VM, from string) (nodes []string, why str
 	slices.SortStableFunc(nodes, func(a, b string) int { return slices.Compare(rank(b), rank(a)) })
 	refusals = refusals[:min(len(refusals), api.CandidatesMax)]
 	return nodes, "no node can take the standby: " + cmp.Or(strings.Join(refusals, ", "), "the cluster has no other node that runs VMs")
+}
+
+// PlaceStandby records that a VM on from has a new, empty standby on node, which later calls of StandbyNodes count.
+func (c *Cluster) PlaceStandby(vm *api.VM, from, node string) {
+	standbys := map[string]*api.StandbyStatus{}
+	maps.Copy(standbys, c.standbys) // the input is read only
+	standbys[vm.ID] = &api.StandbyStatus{From: from, Node: node}
+	c.standbys = standbys
 }
 
 func hasAffinityTo(vm, other *api.VM) bool {

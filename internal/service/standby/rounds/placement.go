@@ -57,16 +57,15 @@ func (l *look) returnsAfterUpdate(vm *api.VM) bool {
 
 // relocate looks for another node. It returns false if there is none, and the standby can continue where it is.
 func (l *look) relocate(vm *api.VM, s *api.LocalStandby) bool {
-	if l.placed {
+	if len(l.placed) == placedMax {
 		return true
 	}
 	from := fsm.DiskNode(l.view, vm)
 	nodes, why := l.cluster().StandbyNodes(vm, from)
 	if len(nodes) > 0 {
-		why = l.prepare(s, nodes)
+		why = l.prepare(vm, s, nodes)
 	}
-	l.placed = why == ""
-	if !l.placed && s.Node != from && s.Node != "" {
+	if why != "" && s.Node != from && s.Node != "" {
 		return false
 	}
 	l.fail(s, why)
@@ -75,13 +74,13 @@ func (l *look) relocate(vm *api.VM, s *api.LocalStandby) bool {
 
 // prepare gives a standby its volumes on the first node that can hold them, or says why the best one cannot. It tries each in a
 // dry run, because a refusal would be added to the audit log at every attempt.
-func (l *look) prepare(s *api.LocalStandby, nodes []string) (why string) {
+func (l *look) prepare(vm *api.VM, s *api.LocalStandby, nodes []string) (why string) {
 	for _, node := range nodes[:min(len(nodes), api.CandidatesMax)] {
 		placement := fsm.StandbyPlacement{VM: s.Name, Node: node, Hold: l.safe()}
-		err := l.try(placement)
+		err := l.try(vm, s, placement)
 		if err != nil && placement.Hold { // the quota or the pool may have no room for both copies
 			placement.Hold = false
-			err = l.try(placement)
+			err = l.try(vm, s, placement)
 		}
 		if err == nil {
 			return ""
@@ -95,16 +94,20 @@ func (l *look) prepare(s *api.LocalStandby, nodes []string) (why string) {
 	return why
 }
 
-// try adds a placement to the due entries, unless it would be refused.
-func (l *look) try(placement fsm.StandbyPlacement) error {
+// try adds a placement to the due entries, unless it would be refused after the earlier ones of this look.
+func (l *look) try(vm *api.VM, s *api.LocalStandby, placement fsm.StandbyPlacement) error {
 	entry := fsm.PrepareStandby.Entry(placement)
 	trial := entry
 	trial.Time = l.now
 	trial.By = "control"
-	if _, _, err := l.State.Plan([]fsm.Entry{trial}); err != nil {
+	if _, _, err := l.trials().Plan(append(slices.Clip(l.placed), trial)); err != nil {
 		return err
 	}
 	l.due = append(l.due, entry)
+	if placement.Node != s.Node {
+		l.placed = append(l.placed, trial)
+		l.cluster().PlaceStandby(vm, fsm.DiskNode(l.view, vm), placement.Node)
+	}
 	return nil
 }
 
@@ -136,14 +139,13 @@ func (l *look) review(vm *api.VM, s *api.LocalStandby, urgent bool) bool {
 		return true
 	}
 	drained := len(l.activeTasks(api.KindNode, s.Node, api.TaskDrain)) > 0
-	if updating || l.placed || fsm.StandbyBeingWritten(s) || !drained && (len(s.Snapshots) > 0 || !l.safe()) {
+	if updating || len(l.placed) == placedMax || fsm.StandbyBeingWritten(s) || !drained && (len(s.Snapshots) > 0 || !l.safe()) {
 		return false
 	}
 	cordoned := fsm.Nodes.Get(l.view, s.Node).Unschedulable
 	leaves := obstacle != "" && (cordoned || urgent || l.now.Sub(s.UnfitAt) >= unfitWait)
 	nodes := l.betterNodes(vm, s, leaves)
-	l.placed = len(nodes) > 0 && l.prepare(s, nodes) == ""
-	return l.placed
+	return len(nodes) > 0 && l.prepare(vm, s, nodes) == ""
 }
 
 // betterNodes lists the nodes that a standby should move to. Unless it has to leave, only another zone is worth a full copy.

@@ -22,6 +22,7 @@ const (
 	restShare   = 10                    // the loop rests this many times as long as it computes
 	surveyShare = 300                   // likewise, between two surveys
 	flightsMax  = 16                    // proposals at a time
+	placedMax   = 16                    // standbys that get a node in one look; each dry run repeats those before it
 
 	retryPause     = 15 * time.Second // after a failure
 	saveRetryMax   = 15 * time.Minute // each attempt at a former copy reads whole disks, so the pause grows to this
@@ -36,6 +37,7 @@ type Placement interface {
 	StandbyNodes(vm *api.VM, from string) (nodes []string, why string)
 	StandbyObstacle(vm *api.VM, from, node string) string
 	DecidePromotion(vm *api.VM, now time.Time) api.Decision
+	PlaceStandby(vm *api.VM, from, node string)
 }
 
 // Config connects the service to the cluster.
@@ -79,7 +81,7 @@ func (c Config) run(ctx context.Context, l control.Leader) error {
 		if err := flights.Wait(); err != nil {
 			l.Log().Debug("cannot advance standbys", "error", err)
 			rest = max(rest, idle)
-		} else if !current.placed {
+		} else if len(current.placed) == 0 {
 			seen = view.Index()
 		}
 		wait := idle
@@ -101,8 +103,9 @@ type look struct {
 	cluster func() Placement
 	skip    func(*api.VM, *api.LocalStandby) bool // may be nil
 	due     []fsm.Entry
-	survey  bool // it also checks the standbys that have a node, which needs the picture
-	placed  bool // a standby has got a node, so the picture is out of date
+	survey  bool            // it also checks the standbys that have a node, which needs the picture
+	trials  func() *fsm.FSM // the state of all dry runs
+	placed  []fsm.Entry     // that give a standby another node
 }
 
 // Due lists the entries to propose now. A survey also checks the standbys that have a node.
@@ -113,6 +116,7 @@ func (c Config) Due(view *fsm.View, now time.Time, survey bool) []fsm.Entry {
 
 func (l *look) run() []fsm.Entry {
 	l.cluster = sync.OnceValue(func() Placement { return l.Picture(l.view) })
+	l.trials = sync.OnceValue(l.State.Copy)
 	for f := range fsm.FormerCopies.All(l.view) {
 		l.save(f)
 	}
@@ -172,7 +176,7 @@ func (l *look) advance(vm *api.VM, s *api.LocalStandby) {
 		return
 	}
 	if l.live(s.Node) && s.Node != fsm.DiskNode(l.view, vm) && fsm.StandbyUnprepared(l.view, vm, s) {
-		l.fail(s, l.prepare(s, []string{s.Node}))
+		l.fail(s, l.prepare(vm, s, []string{s.Node}))
 		return
 	}
 	why, passing := fsm.StandbyTargetProblem(l.view, vm, s)

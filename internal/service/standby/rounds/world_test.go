@@ -129,10 +129,14 @@ func (w *world) picture(view *fsm.View) place.Input {
 	for v := range fsm.Volumes.All(view) {
 		in.Volumes["default/"+v.Name] = v
 	}
-	i := fsm.Instances.Get(view, w.vm().ID)
-	in.VMs = []place.Placed{{VM: w.vm(), Node: i.Owner}}
-	in.Guards = map[string]string{i.Name: i.Guard}
-	in.Standbys = map[string]*api.StandbyStatus{i.Name: new(fsm.StandbyStatusOf(view, w.standby(), w.now))}
+	in.Guards = map[string]string{}
+	in.Standbys = map[string]*api.StandbyStatus{}
+	for s := range fsm.LocalStandbys.All(view) {
+		i := cmp.Or(fsm.Instances.Get(view, s.Name), &api.Instance{})
+		in.VMs = append(in.VMs, place.Placed{VM: fsm.VMOfStandby(view, s), Node: i.Owner})
+		in.Guards[s.Name] = i.Guard
+		in.Standbys[s.Name] = new(fsm.StandbyStatusOf(view, s, w.now))
+	}
 	return in
 }
 
