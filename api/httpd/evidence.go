@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/billing"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service"
@@ -74,6 +75,9 @@ func (x *exchange) conditionsOf(view *fsm.View, kind, key string) (out []api.Con
 	}
 	return out
 }
+
+// BudgetTracker keeps the prices of meters from one reading of conditions to the next.
+func (s *Server) BudgetTracker() *billing.Tracker { return &s.budgets }
 
 // panics returns the node's monitor; nil: it has none.
 func (s *Server) panics() *panics.Monitor {

@@ -28,6 +28,7 @@ import (
 	"github.com/debvisor/debvisor/api/cost"
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/api/trace"
+	"github.com/debvisor/debvisor/cluster/billing"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/all"
@@ -239,6 +240,7 @@ type Server struct {
 	settings  *settingsBook
 	noticed   *noticeBook
 	overlook  *overlook
+	budgets   billing.Tracker
 	slow      *slowLog
 	peers     *http.Transport
 	requests  gate

@@ -28,7 +28,7 @@ type outlook struct {
 func (m *Month) outlooks(visible Visible, keyOf func(*api.Meter, *api.MeteredUse) string) (map[group]*outlook, error) {
 	out, whole := map[group]*outlook{}, *m
 	whole.Through = m.End
-	traffic := 1 + m.End.Sub(m.Through).Seconds()/float64(max(m.meteredSeconds(), 24*3600))
+	traffic := m.trafficFactor()
 	of := func(meter *api.Meter, u *api.MeteredUse) *outlook {
 		return entry(out, group{keyOf(meter, u), m.ratesOf(&u.Footprint).currency})
 	}
@@ -40,11 +40,8 @@ func (m *Month) outlooks(visible Visible, keyOf func(*api.Meter, *api.MeteredUse
 		return nil, err
 	}
 	return out, whole.eachUse(visible, func(meter *api.Meter, u *api.MeteredUse) {
-		o, priced, seconds := of(meter, u), m.price(u, nil), float64(sum(u.Seconds))
-		if priced[network].Sign() > 0 {
-			priced[network].Set(scaled(&priced[network], traffic))
-		}
-		o.forecast.Add(&o.forecast, priced.total())
+		o, seconds := of(meter, u), float64(sum(u.Seconds))
+		o.forecast.Add(&o.forecast, m.forecast(u))
 		o.name, o.sent = meter.Kind+"/"+api.Key(u.Tenant, u.Name), o.sent+float64(sum(u.EgressBytes))*traffic
 		o.seconds, o.cpus, o.memory = o.seconds+seconds, o.cpus+seconds*float64(u.CPUs), o.memory+seconds*float64(u.MemoryBytes)
 		o.snapshots += seconds * float64(u.Snapshots)
@@ -55,6 +52,20 @@ func (m *Month) outlooks(visible Visible, keyOf func(*api.Meter, *api.MeteredUse
 			o.running += seconds
 		}
 	})
+}
+
+// trafficFactor leads from the traffic so far to that of the whole month.
+func (m *Month) trafficFactor() float64 {
+	return 1 + m.End.Sub(m.Through).Seconds()/float64(max(m.meteredSeconds(), 24*3600))
+}
+
+// forecast is the cost of a use that was counted until the end of the month.
+func (m *Month) forecast(u *api.MeteredUse) *big.Int {
+	priced := m.price(u, nil)
+	if priced[network].Sign() > 0 {
+		priced[network].Set(scaled(&priced[network], m.trafficFactor()))
+	}
+	return priced.total()
 }
 
 // Analyze compares the month's forecast with the month before.
@@ -141,38 +152,6 @@ func explain(was, now *outlook) string {
 	}
 	differs("%s -> %s hours", float64(int(was.seconds/3600)), float64(int(now.seconds/3600)))
 	return cmp.Or(strings.Join(reasons, ", "), "rounding")
-}
-
-// Budgets returns the state of every budget in the current month.
-func Budgets(view *fsm.View, now time.Time) ([]cost.BudgetStatus, error) {
-	out := []cost.BudgetStatus{}
-	m, err := Open(view, "", now)
-	if err != nil || fsm.Budgets.Len(view) == 0 {
-		return out, err
-	}
-	lineages, err := m.outlooks(nil, func(_ *api.Meter, u *api.MeteredUse) string { return strings.Join(Payers(view, &u.Footprint), " ") })
-	if err != nil {
-		return nil, err
-	}
-	tenants := map[group]*outlook{}
-	for g, o := range lineages {
-		for tenant := range strings.FieldsSeq(g.key) {
-			sum := entry(tenants, group{tenant, g.currency})
-			sum.spent.Add(&sum.spent, &o.spent)
-			sum.forecast.Add(&sum.forecast, &o.forecast)
-		}
-	}
-	for b := range fsm.Budgets.All(view) {
-		s := cost.BudgetStatus{Tenant: b.Tenant, Name: b.Name, Then: cmp.Or(b.Then, api.BudgetAlert),
-			Currency: cmp.Or(fsm.Currencies(view, fsm.Subtree(view, b.Tenant))...)}
-		sum, limit := entry(tenants, group{b.Tenant, s.Currency}), big.NewInt(api.Millionths(b.Month))
-		s.Allocated = api.FormatAmount(new(big.Int).Sub(limit, fsm.BudgetLeft(view, b, now, true)))
-		s.Month, s.Spent, s.Forecast = api.FormatAmount(limit), api.FormatAmount(&sum.spent), api.FormatAmount(&sum.forecast)
-		s.Percent, s.Reached = reached(b, &sum.forecast)
-		_, s.SpentReached = reached(b, &sum.spent)
-		out = append(out, s)
-	}
-	return out, nil
 }
 
 // Payers lists the tenants whose budgets count a use: its own, and those that were above it at the time.

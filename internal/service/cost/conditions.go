@@ -2,6 +2,7 @@ package cost
 
 import (
 	"strconv"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/cost"
@@ -10,11 +11,19 @@ import (
 	"github.com/debvisor/debvisor/internal/service"
 )
 
+// trackerOf returns the tracker of the API, or without one a new tracker.
+func trackerOf(authority service.Authority) *billing.Tracker {
+	if server, ok := authority.(interface{ BudgetTracker() *billing.Tracker }); ok {
+		return server.BudgetTracker()
+	}
+	return &billing.Tracker{}
+}
+
 func judgeBudgets(r *service.Report) {
 	if fsm.Budgets.Len(r.View) == 0 {
 		return
 	}
-	all, err := billing.Budgets(r.View, r.Now)
+	all, observed, err := trackerOf(r.Authority).Budgets(r.View, r.Now)
 	if err != nil {
 		for b := range fsm.Budgets.All(r.View) {
 			c := r.Check(&b.Meta, api.EventBudgetReached)
@@ -33,23 +42,23 @@ func judgeBudgets(r *service.Report) {
 			continue
 		}
 		limit := cost.Round(s.Month) + " " + s.Currency
-		judgeThresholds(r, b, "forecast", "the forecast for this month", cost.Round(s.Forecast)+" of "+limit, s.Reached)
-		judgeThresholds(r, b, "spent", "this month's cost", cost.Round(s.Spent)+" of "+limit, s.SpentReached)
+		judgeThresholds(r, b, observed, "forecast", "the forecast for this month", cost.Round(s.Forecast)+" of "+limit, s.Reached)
+		judgeThresholds(r, b, observed, "spent", "this month's cost", cost.Round(s.Spent)+" of "+limit, s.SpentReached)
 	}
 }
 
 // judgeThresholds fails for the highest threshold that was reached. The alerts of lower thresholds stay as they are.
-func judgeThresholds(r *service.Report, b *api.Budget, basis, subject, amounts string, reached int) {
+func judgeThresholds(r *service.Report, b *api.Budget, observed time.Time, basis, subject, amounts string, reached int) {
 	key := api.Key(b.Tenant, b.Name)
 	if reached == 0 {
-		r.Check(&b.Meta, api.EventBudgetReached).With("basis", basis).OK("%s is within budget %s: %s", subject, key, amounts)
+		r.Check(&b.Meta, api.EventBudgetReached).With("basis", basis).OK("%s is within budget %s: %s", subject, key, amounts).At(observed)
 	}
 	for _, threshold := range b.Thresholds() {
 		if threshold > reached {
 			continue
 		}
 		c := r.Check(&b.Meta, api.EventBudgetReached).With("basis", basis).With("percent", strconv.Itoa(threshold))
-		c.Fail("%s has reached %d%% of budget %s: %s", subject, threshold, key, amounts)
+		c.Fail("%s has reached %d%% of budget %s: %s", subject, threshold, key, amounts).At(observed)
 		c.Manually("Reduce the largest costs (debvisor cost report --by vm), or decide on a higher budget.")
 		c.Do("budget set %s --month AMOUNT", b.Name)
 		if threshold < reached {
