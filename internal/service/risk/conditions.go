@@ -18,7 +18,7 @@ func conditionIDOf(c *service.Condition) conditionID {
 }
 
 // judge uses the same time and the same reports of the nodes for both states, so that only the change can make a difference.
-func (c *comparison) judge(e service.Evidence, view *fsm.View) []*service.Condition {
+func (c *comparison) judge(e service.Evidence, view *fsm.View, wanted func(kind string) bool) []*service.Condition {
 	e.View = view
 	e.Try = nil
 	e.Fates = nil
@@ -26,17 +26,20 @@ func (c *comparison) judge(e service.Evidence, view *fsm.View) []*service.Condit
 		e.Fates = func() ([]api.Fate, error) { return c.plan.Fates(view) }
 	}
 	e.Status.Members = membersIn(view, e.Status.Members)
-	return c.scope.conditions(c.reader.Services(), &e)
+	return c.scope.conditions(c.reader.Services(), &e, wanted)
 }
 
 func (c *comparison) compareConditions() {
 	evidence := *c.reader.Evidence(c.reader.Context(), c.plan.Before)
-	failing := lastingFailures(c.judge(evidence, c.after))
+	failing := lastingFailures(c.judge(evidence, c.after, func(string) bool { return true }))
 	if len(failing) == 0 {
 		return
 	}
+	fails := func(kind string) bool {
+		return slices.ContainsFunc(failing, func(is *service.Condition) bool { return is.Kind == kind })
+	}
 	known := map[conditionID]*service.Condition{}
-	for _, was := range c.judge(evidence, c.plan.Before) {
+	for _, was := range c.judge(evidence, c.plan.Before, fails) {
 		if was.State == api.ConditionFailing || was.State == api.ConditionUnknown && was.CausedBy != "" { // e.g. on a lost node
 			known[conditionIDOf(was)] = was
 		}

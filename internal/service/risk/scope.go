@@ -53,6 +53,7 @@ type scope struct {
 	changed map[string]bool // kinds
 	vms     map[string]bool // IDs
 	costs   bool            // it may change what a tenant is charged
+	volumes bool            // their conditions may speak for one of the VMs
 }
 
 func scopeOf(plan *service.Plan, whole bool) scope {
@@ -70,8 +71,9 @@ func scopeOf(plan *service.Plan, whole bool) scope {
 	}
 	metered := fsm.Meters.Watch(plan.Before) != fsm.Meters.Watch(plan.After) // each version of a table has its own channel
 	s.costs = metered || slices.ContainsFunc(pricingKinds, func(kind string) bool { return s.changed[kind] })
+	s.volumes = s.hasLostDisks(plan.After)
 	onlyOwners := len(s.changed) == 1 && s.changed[fsm.Owners.Kind()]
-	s.whole = s.whole || onlyOwners || len(s.vms) > singleVMsMax || s.affectsFailover(plan) || s.hasLostDisks(plan.After) ||
+	s.whole = s.whole || onlyOwners || len(s.vms) > singleVMsMax || s.affectsFailover(plan) || s.awaitsAdoption(plan.After) ||
 		s.usesFailedStore(plan.After)
 	return s
 }
@@ -100,11 +102,21 @@ func (s scope) usesFailedStore(view *fsm.View) bool {
 	})
 }
 
-// hasLostDisks reports whether the conditions of volumes, or of a restored cluster, may speak for one of the VMs.
+// hasLostDisks reports whether the conditions of volumes may speak for one of the VMs.
 func (s scope) hasLostDisks(view *fsm.View) bool {
 	for id := range s.vms {
 		vm := service.VMIn(view, &api.VM{Meta: api.Meta{ID: id}})
-		if fsm.OpenRecord(view, id) != nil || vm != nil && !vm.On() && inventory.NeedsRecovery(view, vm) {
+		if vm != nil && !vm.On() && inventory.NeedsRecovery(view, vm) {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitsAdoption reports whether the conditions of a restored cluster may speak for one of the VMs.
+func (s scope) awaitsAdoption(view *fsm.View) bool {
+	for id := range s.vms {
+		if fsm.OpenRecord(view, id) != nil {
 			return true
 		}
 	}
@@ -178,8 +190,8 @@ func (s scope) vmsIn(view *fsm.View) (vms []*api.VM) {
 	return slices.DeleteFunc(vms, func(vm *api.VM) bool { return fsm.IsTestVM(view, vm) })
 }
 
-// conditions judges the scope in one state.
-func (s scope) conditions(services service.List, e *service.Evidence) (all []*service.Condition) {
+// conditions judges the scope in one state. It may omit the kinds that are not wanted.
+func (s scope) conditions(services service.List, e *service.Evidence, wanted func(kind string) bool) (all []*service.Condition) {
 	if s.whole {
 		return services.Conditions(e)
 	}
@@ -197,6 +209,10 @@ func (s scope) conditions(services service.List, e *service.Evidence) (all []*se
 	if s.costs {
 		kinds[api.KindBudget] = true
 	}
+	if s.volumes {
+		kinds[api.KindVolume] = true
+	}
+	maps.DeleteFunc(kinds, func(kind string, _ bool) bool { return !wanted(kind) })
 	if fsm.Apps.Len(e.View) > 0 && (s.changed[api.KindVM] || s.changed[api.KindVolume]) {
 		for app := range fsm.Apps.All(e.View) {
 			all = append(all, services.ConditionsOf(e, api.KindApp, api.Key(app.Tenant, app.Name))...)

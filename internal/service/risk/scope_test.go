@@ -65,7 +65,10 @@ func TestTheNarrowComparisonFindsWhatTheWholeOneFinds(t *testing.T) {
 	if !edits.narrowOps["image.delete"] && !edits.narrowOps["secret.delete"] {
 		t.Error("every deletion of an image or a secret has compared the whole cluster")
 	}
-	t.Logf("%d narrow comparisons, with %d risks", edits.narrow, edits.risks)
+	t.Logf("%d narrow comparisons, %d about lost disks, with %d risks", edits.narrow, edits.lostDisks, edits.risks)
+	if edits.lostDisks == 0 {
+		t.Error("no narrow comparison was about a VM with lost disks")
+	}
 	if edits.risks == 0 {
 		t.Error("no narrow comparison had a risk to find")
 	}
@@ -78,6 +81,7 @@ type randomEdits struct {
 	compared      map[string]int  // in this log, by operation and kinds
 	narrowOps     map[string]bool
 	narrow, risks int
+	lostDisks     int // narrow comparisons about a VM that needs a recovery
 }
 
 // run plans every operation of users in many states of one random log.
@@ -124,13 +128,16 @@ func (r *randomEdits) compare(seed uint64, state *fsm.FSM, edit fsm.Entry) {
 		Fates: func(*fsm.View) ([]api.Fate, error) { return nil, nil }}
 	slices.Sort(changed)
 	changed = slices.Compact(changed)
-	shape := fmt.Sprint(edit.Op, changed)
+	shape := fmt.Sprint(edit.Op, changed, risk.LostDisks(plan))
 	if len(changed) == 0 || r.compared[shape] == *repeats || !risk.Narrow(plan) {
 		return
 	}
 	r.compared[shape]++
 	want := risk.Compare(reader, plan, true)
 	r.narrow++
+	if risk.LostDisks(plan) {
+		r.lostDisks++
+	}
 	r.narrowOps[edit.Op] = true
 	r.risks += len(want)
 	if len(want) == 0 {
