@@ -56,6 +56,7 @@ type drain struct {
 	node  string
 	most  int    // VMs that were there in all, as far as was seen
 	shown string // what was reported last
+	left  int    // VMs that the last step has found
 
 	moved time.Duration // when the last VM that ran had left, by the clock of this node; 0: not yet
 
@@ -66,6 +67,9 @@ type drain struct {
 // offPatience is how long a node is given to let go of VMs that are off: one of an older
 // version keeps them.
 const offPatience = 30 * time.Second
+
+// smallDrainVMs is the number of remaining VMs up to which a drain looks at each of them after every entry.
+const smallDrainVMs = 16
 
 // waited reports whether the node has had its time to let go of VMs that are off.
 func (d *drain) waited() bool {
@@ -86,6 +90,10 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 	case !node.Unschedulable:
 		return false, api.Errorf(api.CodeConflict, "was uncordoned during the drain").On(api.KindNode, d.node).Do("drain it again")
 	}
+	busy := busyMoves(view)[d.node]
+	if d.left > smallDrainVMs && busy >= d.parallel {
+		return false, nil // nothing can begin until a migration ends
+	}
 	moving, leaving, off := guestsOf(view, d.node)
 	u := fsm.ActiveUpdate(view, d.node)
 	updating := u != nil && fsm.UpdateDrainTask(u) == d.task.Name
@@ -94,7 +102,7 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 		moving = slices.DeleteFunc(moving, func(vm *api.VM) bool { return !vm.On() || slices.Contains(u.Unmovable, vm.ID) })
 	}
 	d.most = max(d.most, len(moving))
-	left, flying, busy := len(moving), 0, busyMoves(view)[d.node]
+	left, flying := len(moving), 0
 	var stay []*api.Error
 	offReason := ""
 	for _, vm := range moving {
@@ -119,6 +127,7 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 			stay = append(stay, stuck(api.Key(vm.Tenant, vm.Name), s.reason))
 		}
 	}
+	d.left = left
 	// After a refusal, nobody knows yet what became of a migration that was asked for.
 	done = left == 0 && !d.refused && (leaving == 0 || d.waited())
 	data := ""

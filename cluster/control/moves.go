@@ -17,11 +17,12 @@ import (
 
 // Limits of moves.
 const (
-	moveTriesMax = 3               // migrations of one VM for one drain or balancing
-	movesPause   = time.Minute     // between looks when nothing changes
-	movesCancel  = 5 * time.Second // to ask the migrations of a cancelled task to end
-	endsTimeout  = 5 * time.Second // for what the machines at both ends of a move say
-	lookKept     = time.Minute     // of a closeLook
+	moveTriesMax  = 3               // migrations of one VM for one drain or balancing
+	movesPause    = time.Minute     // between looks when nothing changes
+	movesCancel   = 5 * time.Second // to ask the migrations of a cancelled task to end
+	endsTimeout   = 5 * time.Second // for what the machines at both ends of a move say
+	lookKept      = time.Minute     // of a closeLook
+	roundMovesMax = 16              // close looks that share one picture of the cluster
 )
 
 // MoveEnds asks the machines at both ends of a move for what they have against it: the VM's
@@ -41,6 +42,9 @@ type moves struct {
 	refused  bool // something that was asked for since the last pause
 
 	looks map[string]*closeLook // by ID of the VM
+
+	round      Round // of the last close look; nil: the next one takes a new picture
+	roundMoves int   // close looks that have used it
 }
 
 // closeLook is what was found out about the move of a VM with some effort, for a while: the
@@ -136,10 +140,7 @@ func (m *moves) look(ctx context.Context, view *fsm.View, vm *api.VM, to string)
 	}
 	look := &closeLook{at: now, to: to}
 	if m.c.moveEnds != nil {
-		within, cancel := context.WithTimeout(ctx, endsTimeout)
-		defer cancel()
-		fitting := m.fitting(view, vm, to)
-		node, ends := m.c.moveEnds(within, vm, fitting)
+		fitting, node, ends := m.askEnds(ctx, view, vm, to)
 		look.ends = slices.DeleteFunc(ends, func(e *api.Error) bool { return e.Code != api.CodeConflict })
 		if node != "" && node != fitting[0] {
 			look.node = node
@@ -152,8 +153,29 @@ func (m *moves) look(ctx context.Context, view *fsm.View, vm *api.VM, to string)
 	return look
 }
 
+// askEnds asks the machines about the nodes that fit. The picture of an earlier look serves only while they agree with it, which
+// decides nothing: the migration is then placed on a picture of its own.
+func (m *moves) askEnds(ctx context.Context, view *fsm.View, vm *api.VM, to string) (fitting []string, node string, ends []*api.Error) {
+	if m.roundMoves == roundMovesMax || m.state(view, vm).try > 0 {
+		m.round = nil
+	}
+	reused := m.round != nil && to == ""
+	fitting = m.fitting(view, vm, to)
+	within, cancel := context.WithTimeout(ctx, endsTimeout)
+	defer cancel()
+	node, ends = m.c.moveEnds(within, vm, fitting)
+	if len(ends) == 0 && node != "" && node == fitting[0] {
+		return fitting, node, nil
+	}
+	m.round = nil
+	if reused {
+		return m.askEnds(ctx, view, vm, to)
+	}
+	return fitting, node, ends
+}
+
 // fitting lists the nodes that a VM may move to, best first: the one that is named, or those
-// that placement finds now.
+// that placement finds.
 func (m *moves) fitting(view *fsm.View, vm *api.VM, to string) []string {
 	if to != "" {
 		return []string{to}
@@ -162,7 +184,12 @@ func (m *moves) fitting(view *fsm.View, vm *api.VM, to string) []string {
 	if i == nil || i.Owner == "" {
 		return nil
 	}
-	d := m.c.placer.Begin(view).Move(vm, i.Owner, api.MigrateArgs{CopyStorage: m.copies}, m.c.now(view))
+	if m.round == nil {
+		m.round = m.c.placer.Begin(view)
+		m.roundMoves = 0
+	}
+	m.roundMoves++
+	d := m.round.Move(vm, i.Owner, api.MigrateArgs{CopyStorage: m.copies}, m.c.now(view))
 	return d.Fitting()
 }
 

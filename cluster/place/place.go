@@ -9,6 +9,7 @@
 package place
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -158,7 +159,8 @@ func New(in Input) *Cluster {
 	c.locate(in.Replicas)
 	c.recovering, c.witnessed, c.devices = in.Recovering, in.Witnessed, in.Devices
 	c.dedicated = in.Dedicated
-	c.standbys = in.Standbys
+	c.standbys = map[string]*api.StandbyStatus{}
+	maps.Copy(c.standbys, in.Standbys)
 	c.instances = in.Instances
 	c.lacked = map[string]bool{}
 	c.addLicenses(in.Licenses)

@@ -3,7 +3,6 @@ package place
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -139,13 +138,8 @@ func (c *Cluster) StandbyNodes(vm *api.VM, from string) (nodes []string, why str
 	return nodes, "no node can take the standby: " + cmp.Or(strings.Join(refusals, ", "), "the cluster has no other node that runs VMs")
 }
 
-// PlaceStandby records that a VM on from has a new, empty standby on node, which later calls of StandbyNodes count.
-func (c *Cluster) PlaceStandby(vm *api.VM, from, node string) {
-	standbys := map[string]*api.StandbyStatus{}
-	maps.Copy(standbys, c.standbys) // the input is read only
-	standbys[vm.ID] = &api.StandbyStatus{From: from, Node: node}
-	c.standbys = standbys
-}
+// SetStandby adds or replaces the standby of a VM in the picture.
+func (c *Cluster) SetStandby(vm *api.VM, s *api.StandbyStatus) { c.standbys[vm.ID] = s }
 
 func hasAffinityTo(vm, other *api.VM) bool {
 	return vm.Tenant == other.Tenant && len(vm.Placement.Affinity) > 0 && api.MatchLabels(other.Labels, vm.Placement.Affinity)

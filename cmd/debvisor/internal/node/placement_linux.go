@@ -18,7 +18,7 @@ type placer struct{}
 
 // Begin implements control.Placer.
 func (placer) Begin(view *fsm.View) control.Round {
-	return &placementRound{cluster: place.New(pictureOf(view)), view: view}
+	return &placementRound{cluster: place.New(objectsOf(view)), view: view}
 }
 
 type placementRound struct {
@@ -26,8 +26,16 @@ type placementRound struct {
 	view    *fsm.View
 }
 
+// addStandby completes the picture for one VM. A decision reads no other standby, and their status is a large part of a picture's cost.
+func (r *placementRound) addStandby(vm *api.VM) {
+	if s := fsm.LocalStandbys.Get(r.view, vm.ID); s != nil {
+		r.cluster.SetStandby(vm, new(fsm.StandbyStatusOf(r.view, s, r.view.Time())))
+	}
+}
+
 // Decide implements control.Round.
 func (r *placementRound) Decide(vm *api.VM, now time.Time) api.Decision {
+	r.addStandby(vm)
 	decide := r.cluster.Decide
 	if fsm.StandbyFailover(r.view, vm, now).Due {
 		decide = r.cluster.DecidePromotion
@@ -41,6 +49,7 @@ func (r *placementRound) Decide(vm *api.VM, now time.Time) api.Decision {
 
 // Move implements control.Round.
 func (r *placementRound) Move(vm *api.VM, from string, args api.MigrateArgs, now time.Time) api.Decision {
+	r.addStandby(vm)
 	m := place.Move{From: from, To: args.Node, CopyStorage: args.CopyStorage}
 	if i := fsm.Instances.Get(r.view, vm.ID); i != nil {
 		m.CPUModel = i.CPUModel
@@ -59,32 +68,29 @@ func (r *placementRound) Move(vm *api.VM, from string, args api.MigrateArgs, now
 // pictureOf is what placement looks at.
 func pictureOf(view *fsm.View) place.Input {
 	in := objectsOf(view)
-	in.LeaseAtMove = view.ClusterVersion() < fsm.VersionGuardAtStart
+	in.Standbys = standbysIn(view)
 	return in
 }
 
+// objectsOf is pictureOf without the standbys.
 func objectsOf(view *fsm.View) place.Input {
 	in := place.Input{
 		Config:   fsm.Settings(view),
 		Pools:    map[string]*api.Pool{},
-		Volumes:  map[string]*api.Volume{},
+		Volumes:  make(map[string]*api.Volume, fsm.Volumes.Len(view)),
 		Images:   map[string]*api.Image{},
 		Networks: map[string]*api.Network{},
-		Guards:   map[string]string{},
+		Guards:   make(map[string]string, fsm.Instances.Len(view)),
 		Firmware: savedFirmware(view),
 		GivenUp:  map[string][]string{},
 		Drilled:  map[string]string{},
 
 		Recovering: map[string]bool{},
-		Witnessed:  map[string]bool{},
+		Witnessed:  witnessedIn(view),
 		Dedicated:  dedicatedIn(view),
-		Standbys:   standbysIn(view),
 		Instances:  make(map[string]*api.Instance, fsm.Instances.Len(view)),
-	}
-	for rep := range fsm.Replications.All(view) {
-		for _, id := range rep.VMs {
-			in.Witnessed[id] = rep.Witness != ""
-		}
+
+		LeaseAtMove: view.ClusterVersion() < fsm.VersionGuardAtStart,
 	}
 	for l := range fsm.SoftwareLicenses.All(view) {
 		in.Licenses = append(in.Licenses, place.License{SoftwareLicense: l, Held: fsm.HeldNodes(view, l, licensedaemon.Time(view))})
@@ -132,6 +138,17 @@ func objectsOf(view *fsm.View) place.Input {
 	}
 	in.Arriving, in.Devices = arrivingIn(view), devicesIn(view)
 	return in
+}
+
+// witnessedIn is place.Input.Witnessed.
+func witnessedIn(view *fsm.View) map[string]bool {
+	witnessed := map[string]bool{}
+	for rep := range fsm.Replications.All(view) {
+		for _, id := range rep.VMs {
+			witnessed[id] = rep.Witness != ""
+		}
+	}
+	return witnessed
 }
 
 // standbysIn is place.Input.Standbys. Lease renewals keep the time of the view current.

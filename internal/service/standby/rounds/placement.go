@@ -106,7 +106,7 @@ func (l *look) try(vm *api.VM, s *api.LocalStandby, placement fsm.StandbyPlaceme
 	l.due = append(l.due, entry)
 	if placement.Node != s.Node {
 		l.placed = append(l.placed, trial)
-		l.cluster().PlaceStandby(vm, fsm.DiskNode(l.view, vm), placement.Node)
+		l.cluster().SetStandby(vm, &api.StandbyStatus{From: fsm.DiskNode(l.view, vm), Node: placement.Node})
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ type Placement interface {
 	StandbyNodes(vm *api.VM, from string) (nodes []string, why string)
 	StandbyObstacle(vm *api.VM, from, node string) string
 	DecidePromotion(vm *api.VM, now time.Time) api.Decision
-	PlaceStandby(vm *api.VM, from, node string)
+	SetStandby(vm *api.VM, s *api.StandbyStatus)
 }
 
 // Config connects the service to the cluster.
