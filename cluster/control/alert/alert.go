@@ -22,6 +22,8 @@ type Config struct {
 	Metrics series.Querier
 	// Authority returns the API, which gathers the evidence for conditions. If it is nil, Members and CertificateEnd are the evidence.
 	Authority func() service.Authority
+	// Judged receives all conditions after each evaluation, and must not change them. It may be nil.
+	Judged func(*service.Evidence, []*service.Condition)
 	// Members is the health of the nodes as this node sees it.
 	Members func() []api.Member
 	// CertificateEnd is the end of the certificate that a node shows to browsers; zero: it has none of its own.

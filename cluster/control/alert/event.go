@@ -17,7 +17,12 @@ import (
 // failingConditions judges the cluster once for all event rules. It returns the conditions that are not ok, by code.
 func (c Config) failingConditions(ctx context.Context, view *fsm.View, now time.Time) map[string][]*service.Condition {
 	byCode := map[string][]*service.Condition{}
-	for _, condition := range all.Services().Conditions(c.evidence(ctx, view, now)) {
+	evidence := c.evidence(ctx, view, now)
+	conditions := all.Services().Conditions(evidence)
+	if c.Judged != nil && ctx.Err() == nil {
+		c.Judged(evidence, conditions)
+	}
+	for _, condition := range conditions {
 		if condition.State != api.ConditionOK {
 			byCode[condition.Code] = append(byCode[condition.Code], condition)
 		}

@@ -32,6 +32,7 @@ import (
 	"github.com/debvisor/debvisor/internal/lib/hostaddress"
 	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/nodecall"
+	"github.com/debvisor/debvisor/internal/service"
 	auditdaemon "github.com/debvisor/debvisor/internal/service/audit/daemon"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	ldapdaemon "github.com/debvisor/debvisor/internal/service/ldap/daemon"
@@ -86,6 +87,7 @@ type node struct {
 	secrets lateSecrets
 	vaults  map[string]vault.Renewer // clients of the seal and pki blocks, by the name of the block
 
+	conditions daemon.Recent[[]*service.Condition] // that scrapes and alerts share
 }
 
 // gcPercent lets the heap grow to three times of what lives before it is

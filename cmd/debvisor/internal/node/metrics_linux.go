@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/place"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	vmdaemon "github.com/debvisor/debvisor/internal/service/vm/daemon"
@@ -14,11 +15,18 @@ import (
 
 // nodeMetrics reads the figures of a node when somebody asks for them.
 type nodeMetrics struct {
-	n *node
+	n      *node
+	losses daemon.Recent[simulatedLosses]
 
 	leads, term, commit, applied, lastLog, snapshot, contact, fsync *prometheus.Desc
 	journal, certificate, ownCert, nodes, vms, instances, tasks     *prometheus.Desc
 	reachable                                                       *prometheus.Desc
+}
+
+// simulatedLosses is the part of the cluster's status that needs a picture of all VMs.
+type simulatedLosses struct {
+	survival   []api.Survival
+	protection api.Protection
 }
 
 func newRegistry(n *node) *prometheus.Registry {
@@ -73,12 +81,9 @@ func (m *nodeMetrics) Collect(out chan<- prometheus.Metric) {
 	if own := m.n.server.OwnCertificate(); own != nil {
 		gauge(m.ownCert, float64(own.NotAfter.Unix()))
 	}
-	status, err := m.n.clusterStatus(context.Background()) // it has its own timeout
-	if err != nil {
-		status = m.n.localStatus()
-	}
-	unreachable, reachable := status.Unreachable(), map[string]int{}
 	g := gauges{daemon.NewGauges(out)}
+	status := m.status(g.Gauges, view)
+	unreachable, reachable := status.Unreachable(), map[string]int{}
 	g.host(m.n, view)
 	g.cluster(view, status)
 	vmdaemon.CollectStates(g.Gauges, view, unreachable)
@@ -115,4 +120,17 @@ func (m *nodeMetrics) Collect(out chan<- prometheus.Metric) {
 			gauge(d, float64(count), label)
 		}
 	}
+}
+
+// status is clusterStatus with a simulation that scrapes share.
+func (m *nodeMetrics) status(g daemon.Gauges, view *fsm.View) *api.ClusterStatus {
+	status := m.n.memberStatus(context.Background()) // it has its own timeout
+	losses, at := m.losses.Get(daemon.NewMoment(view, status.Leader, m.n.server.Time()), func() simulatedLosses {
+		picture := place.New(pictureOf(view))
+		return simulatedLosses{picture.Survives(), picture.Protection()}
+	})
+	g.Computed("failover", at)
+	status.Survival = withReachableVoters(losses.survival, status)
+	status.Protection = &losses.protection
+	return status
 }

@@ -31,6 +31,7 @@ var certificateEndCall = nodecall.New[nodecall.None, time.Time]("certificate-end
 type Config struct {
 	Metrics      series.Querier
 	SendToPlugin func(ctx context.Context, r *api.Receiver, m notify.Message) error
+	Conditions   *daemon.Recent[[]*contract.Condition] // is offered those of each evaluation
 }
 
 type service struct {
@@ -59,6 +60,9 @@ func NewBaselines(metrics series.Querier) daemon.Service {
 func (d *service) alertConfig() alert.Config {
 	return alert.Config{State: d.node.Cluster.State(), Metrics: d.config.Metrics, Send: d.sendAlert,
 		Authority: func() contract.Authority { return d.node.API() },
+		Judged: func(e *contract.Evidence, conditions []*contract.Condition) {
+			d.config.Conditions.Offer(daemon.NewMoment(e.View, e.Status.Leader, e.Now), conditions)
+		},
 		VisibleSeries: func(view *fsm.View, rule *api.AlertRule) series.Visible {
 			return rules.VisibleSeries(d.node.API(), view, rule)
 		},

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -16,10 +17,18 @@ import (
 type backupMetrics struct {
 	node  daemon.Node
 	descs map[string]*prometheus.Desc
+	vms   daemon.Recent[[]protectedVM]
+}
+
+// protectedVM is the part of a VM's metrics that scrapes share.
+type protectedVM struct {
+	tenant, name string
+	newest       time.Time // zero: it has no good backup
+	gauges       []prometheus.Metric
 }
 
 func newBackupMetrics(node daemon.Node) *backupMetrics {
-	m, vm, store := &backupMetrics{node, map[string]*prometheus.Desc{}}, []string{"tenant", "name"}, []string{"store"}
+	m, vm, store := &backupMetrics{node: node, descs: map[string]*prometheus.Desc{}}, []string{"tenant", "name"}, []string{"store"}
 	for _, d := range []struct {
 		name, help string
 		labels     []string
@@ -65,26 +74,45 @@ func (m *backupMetrics) Collect(out chan<- prometheus.Metric) {
 		emit("store_damaged_backups", float64(s.Damaged), s.Store)
 		emit("store_failed", one[s.Error != "" && rules.Judged(evidence, state)], s.Store)
 	}
+	vms, at := m.vms.Get(m.node.Moment(view), func() []protectedVM { return m.judge(view, protection) })
+	for _, vm := range vms {
+		for _, gauge := range vm.gauges {
+			out <- gauge
+		}
+		if !vm.newest.IsZero() {
+			emit("age_seconds", evidence.Now.Sub(vm.newest).Seconds(), vm.tenant, vm.name)
+		}
+	}
+	daemon.NewGauges(out).Computed("backups", at)
+}
+
+func (m *backupMetrics) judge(view *fsm.View, protection *fsm.Protection) (all []protectedVM) {
 	for vm := range fsm.VMs.All(view) {
 		if fsm.IsTestVM(view, vm) {
 			continue
 		}
 		s, verdicts := protection.Explain(vm)
-		emit("protected", one[s.Protection == api.ProtectionOK], s.Tenant, s.VM)
-		emit("failed", one[failed(verdicts, api.CheckBackup) || failed(verdicts, api.CheckCopy)], s.Tenant, s.VM)
+		p := protectedVM{tenant: s.Tenant, name: s.VM}
+		add := func(name string, value float64) {
+			p.gauges = append(p.gauges, prometheus.MustNewConstMetric(m.descs[name], prometheus.GaugeValue, value, s.Tenant, s.VM))
+		}
+		add("protected", daemon.OneIf(s.Protection == api.ProtectionOK))
+		add("failed", daemon.OneIf(failed(verdicts, api.CheckBackup) || failed(verdicts, api.CheckCopy)))
 		if s.Newest != "" {
-			emit("age_seconds", evidence.Now.Sub(s.NewestAt).Seconds(), s.Tenant, s.VM)
+			p.newest = s.NewestAt
 		}
 		if s.RPO > 0 {
-			emit("rpo_seconds", s.RPO.Seconds(), s.Tenant, s.VM)
+			add("rpo_seconds", s.RPO.Seconds())
 		}
 		if s.Test != nil {
-			emit("test_seconds", s.Test.Duration.Seconds(), s.Tenant, s.VM)
+			add("test_seconds", s.Test.Duration.Seconds())
 		}
 		if testFailed := failed(verdicts, api.CheckRestoreTest); testFailed || s.Test != nil {
-			emit("test_failed", one[testFailed], s.Tenant, s.VM)
+			add("test_failed", daemon.OneIf(testFailed))
 		}
+		all = append(all, p)
 	}
+	return all
 }
 
 func failed(verdicts []fsm.BackupVerdict, check string) bool {

@@ -50,6 +50,8 @@ type Config struct {
 	Secrets      func() *service.SecretReport         // the leader's last check of secret stores; may be nil
 	Release      string                               // of this program
 	Simulated    bool                                 // the host's root file system is that of the data directory, and its clock is right
+
+	Conditions *daemon.Recent[[]*service.Condition] // that scrapes share, and to which the leader's alerts offer theirs
 }
 
 type reporter struct {
@@ -70,13 +72,18 @@ func New(node daemon.Node, config Config) daemon.Service {
 	return daemon.Service{
 		Backend:    d,
 		Calls:      []nodecall.Handler{hostCall.Handle(d.serveHost), hostsCall.Handle(d.serveHosts)},
-		Collectors: []prometheus.Collector{Collector(d.conditions)},
+		Collectors: []prometheus.Collector{daemon.GaugeFunc(d.collect)},
 	}
 }
 
-func (d *reporter) conditions() []*service.Condition {
-	server := d.node.API()
-	return server.Services().Conditions(server.Evidence(context.Background(), d.node.Cluster.State().Read()))
+func (d *reporter) collect(g daemon.Gauges) {
+	view := d.node.Cluster.State().Read()
+	conditions, at := d.config.Conditions.Get(d.node.Moment(view), func() []*service.Condition {
+		server := d.node.API()
+		return server.Services().Conditions(server.Evidence(context.Background(), view))
+	})
+	collect(g, conditions)
+	g.Computed("conditions", at)
 }
 
 // HostReports implements service.HostReporter.
