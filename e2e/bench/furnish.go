@@ -138,14 +138,7 @@ func (h *hosts) progress(step string) {
 // furnish creates running VMs with snapshots and a month of backups. Of ten VMs, one has HA and one a standby.
 func (h *hosts) furnish(vms int) {
 	h.progress(fmt.Sprintf("creating %d VMs", vms))
-	h.check(os.MkdirAll(h.path("nas"), 0o700))
-	text := fmt.Sprintf(furnishedClusterHCL, h.path("nas"))
-	for tenant := range furnishedTenants {
-		text += fmt.Sprintf(furnishedTenantHCL, tenant)
-	}
-	h.apply(text)
-	h.cli("backup-store", "create", "vault", "--url", h.path("vault"), "--node", "node1", "--recovery-key-out", "vault.key")
-	h.scheduleBackups(time.Now().Add(-time.Hour))
+	h.addTenants()
 	for first := 0; first < vms; first += furnishedBatch {
 		var file strings.Builder
 		for n := first; n < min(vms, first+furnishedBatch); n++ {
@@ -167,6 +160,18 @@ func (h *hosts) furnish(vms int) {
 		h.check(fmt.Errorf("%d VMs have %d backups", vms, found))
 	}
 	h.progress("measuring")
+}
+
+// addTenants creates everything that furnished VMs need, and their backup policies.
+func (h *hosts) addTenants() {
+	h.check(os.MkdirAll(h.path("nas"), 0o700))
+	text := fmt.Sprintf(furnishedClusterHCL, h.path("nas"))
+	for tenant := range furnishedTenants {
+		text += fmt.Sprintf(furnishedTenantHCL, tenant)
+	}
+	h.apply(text)
+	h.cli("backup-store", "create", "vault", "--url", h.path("vault"), "--node", "node1", "--recovery-key-out", "vault.key")
+	h.scheduleBackups(time.Now().Add(-time.Hour))
 }
 
 func (h *hosts) running() []api.Instance {

@@ -38,6 +38,7 @@ type hosts struct {
 	dev
 	binary string
 	ctx    context.Context
+	config string // of each host, with the arguments of hostHCL
 	subnet string
 	runDir string
 	names  []string
@@ -47,7 +48,12 @@ type hosts struct {
 
 // startHosts starts the first host.
 func (b *bench) startHosts(ctx context.Context, name, binary string) *hosts {
+	return b.startHostsWith(ctx, name, binary, hostHCL)
+}
+
+func (b *bench) startHostsWith(ctx context.Context, name, binary, config string) *hosts {
 	h := &hosts{ctx: ctx, subnet: fmt.Sprintf("127.%d.%d", 20+rand.IntN(200), rand.IntN(250)), agents: map[string]*exec.Cmd{}}
+	h.config = config
 	h.dir = filepath.Join(b.dir, name)
 	h.ca = h.path("node1", "data", "ca.pem")
 	h.useBinary(binary)
@@ -116,7 +122,7 @@ func (h *hosts) enroll(command ...string) string {
 	h.addresses = append(h.addresses, address)
 	runDir := filepath.Join(h.runDir, name)
 	h.check(errors.Join(os.MkdirAll(h.path(name), 0o700), os.MkdirAll(runDir, 0o700)))
-	h.check(os.WriteFile(h.path(name, "agent.hcl"), fmt.Appendf(nil, hostHCL, h.path(name), runDir), 0o600))
+	h.check(os.WriteFile(h.path(name, "agent.hcl"), fmt.Appendf(nil, h.config, h.path(name), runDir), 0o600))
 	h.cli(append(command, "--name", name, "--data-dir", h.path(name, "data"), "--listen", address, "--advertise", address)...)
 	return name
 }

@@ -47,6 +47,7 @@ func sections() []section {
 		{"footprint", "one node with 100 VMs and every service", footprint},
 		{"reports", "each service at 1,000 VMs next to 100", reports},
 		{"tenfold", "a furnished cluster next to one with a tenth of its VMs", tenfold},
+		{"growth", "the CPU for each VM in a cluster next to one with an eighth of its VMs", growth},
 		{"ransomware", "which events in a guest make its backup look encrypted", ransomware},
 		{"aged", "whether guests freeze in a furnished cluster with a large audit log", aged},
 		{"upgrade", "whether guests freeze while such a cluster is upgraded from -baseline", upgraded},
@@ -117,7 +118,7 @@ func main() {
 	flag.StringVar(&b.baseline, "baseline", "", "an earlier debvisor, for the sections plan, powercut and upgrade")
 	flag.IntVar(&b.turns, "turns", 3, "turns of each load; the median counts")
 	flag.DurationVar(&b.window, "window", 3*time.Second, "length of a turn")
-	flag.IntVar(&b.vms, "vms", 500, "VMs in the sections tenfold, aged and upgrade")
+	flag.IntVar(&b.vms, "vms", 500, "VMs in the sections tenfold, growth, aged and upgrade")
 	flag.Int64Var(&b.auditMB, "audit-mb", 4000, "size of the audit log in the sections aged and upgrade, in MB")
 	flag.IntVar(&b.kills, "kills", 30, "leader kills")
 	flag.IntVar(&b.moves, "moves", 20, "migrations by debvisor, and as many by virsh")
