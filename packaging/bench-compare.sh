@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # bench-compare.sh REVISION PACKAGES GO_TEST_FLAG...: runs the benchmarks of REVISION and of the work tree, and compares them.
+# It fails only for the number of allocations, which does not depend on the machine's load.
 set -euo pipefail
 read -ra patterns <<<"$2"
 report=$PWD/build/reports/bench
@@ -33,7 +34,11 @@ benchstat -format=csv 2>/dev/null | awk -F, -v base="$1" '
     old = $(NF-5); new = $(NF-3)
     if (unit ~ /\/s$/ ? old > 1.1 * new : new > 1.1 * old) {
       above++
+      if (unit == "allocs/op") allocating++
       printf "%s %s: %g -> %g %s%s\n", pkg, $1, old, new, unit, $(NF-1) == "~" ? " (not significant)" : ""
     }
   }
-  END { printf "%d of %d results are above 110 %% of %s\n", above, compared, base; exit !compared }' | tee -a "$report.txt"
+  END {
+    printf "%d of %d results are above 110 %% of %s, %d of them in allocs/op\n", above, compared, base, allocating
+    exit !compared || allocating
+  }' | tee -a "$report.txt"

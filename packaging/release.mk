@@ -48,7 +48,7 @@ audit-actions: setup-test ## check the GitHub workflows and the versions of thei
 	e2e/setup/tool.sh zizmor 1.23.1 --strict-collection .github
 
 BENCH_FLAGS := -count=6
-bench-compare: check-go ## compare the Go benchmarks with the last release, and report those above 110 %
+bench-compare: check-go ## compare the Go benchmarks with the last release, and fail if allocations are above 110 %
 	packaging/bench-compare.sh $(LAST_RELEASE) '$(or $(PKG),./...)' -bench='$(or $(value RUN),.)' $(BENCH_FLAGS)
 
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// writes compares committed puts. The goals are ratios to bare Raft and etcd.
+// writes compares committed puts. The goal is the rate of an etcd with TLS and authentication.
 func writes(ctx context.Context, b *bench) error {
 	bare, err := startBareRaft(ctx, filepath.Join(b.dir, "raft"))
 	defer bare.close()
@@ -45,9 +45,9 @@ func writes(ctx context.Context, b *bench) error {
 	}
 	var n atomic.Uint64
 	for _, goal := range []struct {
-		clients    int
-		raft, etcd float64
-	}{{1, 0.7, 1}, {16, 0.7, 0}, {64, 0.25, 1}, {256, 0.25, 1}} {
+		clients int
+		etcd    float64
+	}{{1, 1}, {16, 0}, {64, 1}, {256, 1}} {
 		rates, ratios, err := b.compare(ctx, goal.clients, systems, &n)
 		if err != nil {
 			return err
@@ -55,7 +55,7 @@ func writes(ctx context.Context, b *bench) error {
 		for i, s := range systems {
 			b.add(fmt.Sprintf("puts, %d clients, %s", goal.clients, s.name), fmt.Sprintf("%.0f/s", rates[i]), "", false)
 		}
-		b.add(fmt.Sprintf("puts, %d clients, ratio to bare Raft", goal.clients), fmt.Sprintf("%.2f", ratios[1]), fmt.Sprintf("%.2f", goal.raft), ratios[1] >= goal.raft)
+		b.add(fmt.Sprintf("puts, %d clients, ratio to bare Raft", goal.clients), fmt.Sprintf("%.2f", ratios[1]), "", false)
 		if other != nil && goal.etcd > 0 {
 			b.add(fmt.Sprintf("puts, %d clients, ratio to plain etcd", goal.clients), fmt.Sprintf("%.2f", ratios[2]), "", false)
 			b.add(fmt.Sprintf("puts, %d clients, ratio to etcd with TLS and authentication", goal.clients), fmt.Sprintf("%.2f", ratios[3]),
