@@ -71,15 +71,16 @@ func (a *Agent) keepLease(ctx context.Context) error {
 }
 
 func (k *keeper) run() error {
-	ticker := time.NewTicker(k.a.config.Times.Renew)
-	defer ticker.Stop()
+	timer := time.NewTimer(k.untilRenewal())
+	defer timer.Stop()
 	released := k.a.released
 	for {
 		var err error
 		select {
 		case <-k.ctx.Done():
 			return k.ctx.Err()
-		case <-ticker.C:
+		case <-timer.C:
+			timer.Reset(k.untilRenewal())
 			k.settle()
 			if err = k.renewTimes(); err == nil {
 				err = k.look(lease.Tick{})
@@ -107,6 +108,13 @@ func (k *keeper) run() error {
 			return err
 		}
 	}
+}
+
+// untilRenewal makes the nodes renew at the same moments, so that one log entry carries all renewals. The wall clock only chooses
+// the phase: whatever it shows, the wait is at most the interval.
+func (k *keeper) untilRenewal() time.Duration {
+	now := time.Now()
+	return k.a.config.Times.Renew - now.Sub(now.Truncate(k.a.config.Times.Renew))
 }
 
 // look takes in what the replica shows of this node, and then the event. That an

@@ -17,7 +17,9 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	wal "github.com/hashicorp/raft-wal"
+	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
+	"github.com/hashicorp/raft-wal/segment"
 	"go.etcd.io/bbolt"
 
 	"github.com/debvisor/debvisor/api"
@@ -360,7 +362,9 @@ func openLog(d *dataDir, form string, logger hclog.Logger) (raft.LogStore, io.Cl
 		}
 		meta := &metadb.BoltMetaDB{}
 		reserving := &reservingMeta{MetaStore: meta, reserve: d.reserve}
-		store, err := wal.Open(d.file(dirLogWAL), wal.WithLogger(logger.Named("wal")), wal.WithMetaStore(reserving))
+		segments := segment.NewFiler(d.file(dirLogWAL), segmentFiles{walfs.New()})
+		store, err := wal.Open(d.file(dirLogWAL), wal.WithLogger(logger.Named("wal")), wal.WithMetaStore(reserving),
+			wal.WithSegmentFiler(segments))
 		if err != nil {
 			return nil, nil, errors.Join(fmt.Errorf("%s: %w", dirLogWAL, err), meta.Close())
 		}

@@ -44,6 +44,7 @@ func sections() []section {
 		{"bigfile", "whether guests with peer leases freeze while 5,000 VMs are applied and started", bigFile},
 		{"cli", "start of the CLI next to restic version", cliStart},
 		{"idle", "memory and processor of an idle node, size of the binary", idle},
+		{"idledisk", "what the nodes of an empty cluster write to their disks", idleDisk},
 		{"footprint", "one node with 100 VMs and every service", footprint},
 		{"reports", "each service at 1,000 VMs next to 100", reports},
 		{"tenfold", "a furnished cluster next to one with a tenth of its VMs", tenfold},
