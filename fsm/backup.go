@@ -343,6 +343,17 @@ type BackupWork struct {
 	ReserveBytes int64 `json:"reserve_bytes,omitzero" since:"6"` // the most data that a backup will have after its next disk
 
 	AbandonedBytes int64 `json:"abandoned_bytes,omitzero" since:"6"` // that an attempt has uploaded before it failed
+
+	FoundMany []FoundBackup `json:"found_many,omitzero" since:"6"` // like Found; if one is refused, all are
+}
+
+// FoundBackupsMax is the most backups in BackupWork.FoundMany.
+const FoundBackupsMax = 32
+
+// FoundBackup is a backup that the maintenance of a store has found.
+type FoundBackup struct {
+	Backup     api.Backup            `json:"backup"`
+	Definition *api.BackupDefinition `json:"definition,omitzero"` // nil: that of the one before
 }
 
 // BackupCheck is the state in which a task found a manifest.
@@ -384,6 +395,8 @@ var ReportBackupWork = effect("backup.report", func(tx *Tx, in BackupWork) *api.
 		return nil
 	case in.Found != nil:
 		return importBackup(tx, t.Object, *in.Found, in.Definition)
+	case len(in.FoundMany) > 0:
+		return importBackups(tx, t.Object, in.FoundMany)
 	case in.Secret != nil && maintainArgs(t).Attach:
 		in.Secret.New = true
 		_, err := storeSecret(tx, *in.Secret)
@@ -407,6 +420,20 @@ func completeBackup(tx *Tx, b api.Backup, in BackupWork) *api.Error {
 	state.UsedBytes += max(0, b.AddedBytes)
 	BackupStoreStates.put(tx, state)
 	return putBackup(tx, b, in.Definition)
+}
+
+func importBackups(tx *Tx, store string, all []FoundBackup) *api.Error {
+	if len(all) > FoundBackupsMax {
+		return api.Errorf(api.CodeLimit, "the report has %d backups", len(all)).Allow("at most %d", FoundBackupsMax)
+	}
+	var definition *api.BackupDefinition
+	for _, found := range all {
+		definition = cmp.Or(found.Definition, definition)
+		if err := importBackup(tx, store, found.Backup, definition); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // importBackup adds a backup that the store has and the cluster does not know, and its tenant if that is missing.

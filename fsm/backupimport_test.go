@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -33,5 +34,36 @@ func TestAScanCompletesTheRowOfAnUnfinishedCopy(t *testing.T) {
 		if got := fsm.Backups.Get(c.f.Read(), "default/found-second"); got.Good() == (state == api.TaskRunning) {
 			t.Errorf("the task is %s, and the copy %s: %v", state, got.State, out.Err)
 		}
+	}
+}
+
+func TestManyFoundBackupsAreImportedTogetherOrNotAtAll(t *testing.T) {
+	t.Parallel()
+	report := func(c *cluster, work fsm.BackupWork, manifests ...int) *api.Error {
+		model := fsm.Backups.Get(c.f.Read(), "default/found")
+		for _, n := range manifests {
+			b := *model
+			b.Name = fmt.Sprint("older", n)
+			b.Manifest = fmt.Sprintf("%08d-0000-4000-8000-000000000000", n)
+			work.FoundMany = append(work.FoundMany, fsm.FoundBackup{Backup: b})
+		}
+		work.FoundMany[0].Definition = fsm.BackupDefinitions.Get(c.f.Read(), model.Definition)
+		return c.propose(fsm.ReportBackupWork.Entry(work)).Err
+	}
+	c, work := withOpenStore(t, fsm.Version6)
+	before := fsm.Backups.Len(c.f.Read())
+	tooMany := make([]int, fsm.FoundBackupsMax+1)
+	for code, manifests := range map[api.Code][]int{api.CodeConflict: {1, 2, 1}, api.CodeLimit: tooMany} {
+		if err := report(c, work, manifests...); err == nil || err.Code != code || fsm.Backups.Len(c.f.Read()) != before {
+			t.Fatalf("got %v and %d backups, want %s and %d", err, fsm.Backups.Len(c.f.Read()), code, before)
+		}
+	}
+	if err := report(c, work, 1, 2); err != nil {
+		t.Fatal(err)
+	}
+	first := fsm.Backups.Get(c.f.Read(), "default/older1")
+	second := fsm.Backups.Get(c.f.Read(), "default/older2")
+	if !first.Good() || !second.Good() || first.Definition != second.Definition {
+		t.Errorf("got %+v and %+v", first, second)
 	}
 }

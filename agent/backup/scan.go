@@ -1,8 +1,10 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"maps"
 	"slices"
 	"sync"
@@ -21,6 +23,7 @@ import (
 const (
 	manifestReadsMax    = 8             // at a time
 	importProposalsMax  = 32            // at a time; Raft commits them together, and a lease renewal may wait behind them
+	importGroupsMax     = 4             // the same for proposals with many backups
 	importBatchMax      = 512           // backups that are checked together, and then listed
 	importBatchBytesMax = 256 * api.GiB // of data in the different VMs of a batch
 )
@@ -221,7 +224,15 @@ func (m *maintenance) importBatch(ctx context.Context, tenant string, repo *back
 	} else if unchecked != nil { // e.g. one of them needs a newer key, which must not hide the others
 		limit = 1
 	}
+	if unchecked == nil {
+		if err := m.importGroups(ctx, batch, damaged); err != nil {
+			return err
+		}
+	}
 	err := concurrently(ctx, limit, batch, func(b *foundBackup) (err error) {
+		if b.imported {
+			return nil
+		}
 		if unchecked != nil {
 			damaged, err = repo.Check(ctx, []*backupstore.Manifest{b.manifest})
 		}
@@ -250,6 +261,44 @@ func (m *maintenance) importBatch(ctx context.Context, tenant string, repo *back
 		}
 	}
 	return nil
+}
+
+// importGroups reports intact backups many at a time. The caller reports the rest one by one, including each group that is refused
+// or too large.
+func (m *maintenance) importGroups(ctx context.Context, batch []*foundBackup, damaged map[string]*backupstore.DamageError) error {
+	plain := slices.DeleteFunc(slices.Clone(batch), func(b *foundBackup) bool {
+		return damaged[b.manifest.ID] != nil || b.meta.StandbyRound != 0 || b.meta.Definition == nil
+	})
+	if len(plain) <= importProposalsMax || m.task.View().ClusterVersion() < fsm.Version6 {
+		return nil
+	}
+	slices.SortStableFunc(plain, func(a, b *foundBackup) int { return cmp.Compare(a.meta.Backup.VMID, b.meta.Backup.VMID) })
+	groups := slices.Collect(slices.Chunk(plain, fsm.FoundBackupsMax))
+	return concurrently(ctx, importGroupsMax, groups, func(group []*foundBackup) error {
+		err := m.report(ctx, fsm.BackupWork{FoundMany: withSharedDefinitions(group)})
+		if agent.MayPass(err) {
+			return err
+		}
+		for _, b := range group {
+			b.imported = err == nil
+		}
+		return nil
+	})
+}
+
+// withSharedDefinitions omits each definition that is equal to the one before.
+func withSharedDefinitions(group []*foundBackup) []fsm.FoundBackup {
+	found := make([]fsm.FoundBackup, len(group))
+	var previous []byte
+	for i, b := range group {
+		found[i].Backup = b.meta.Backup
+		encoded, _ := json.Marshal(b.meta.Definition) // readManifest has encoded it before
+		if !bytes.Equal(encoded, previous) {
+			found[i].Definition = b.meta.Definition
+		}
+		previous = encoded
+	}
+	return found
 }
 
 func (m *maintenance) importSecrets(ctx context.Context, tenant string, meta *api.BackupMetadata) error {

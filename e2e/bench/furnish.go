@@ -155,7 +155,10 @@ func (h *hosts) furnish(vms int) {
 	if h.err == nil {
 		h.check(h.ageBackups())
 	}
-	h.cli("backup-store", "gc", "vault", "--timeout", hostsWaitMax.String()) // lists them
+	h.progress("listing them")
+	before := h.cpu(h.names...)
+	h.cli("backup-store", "gc", "vault", "--timeout", hostsWaitMax.String())
+	h.progress(fmt.Sprintf("listed with %v of the agents' CPU time", (h.cpu(h.names...) - before).Round(time.Second)))
 	if found := len(h.manifests()); found != vms*furnishedBackups {
 		h.check(fmt.Errorf("%d VMs have %d backups", vms, found))
 	}

@@ -99,7 +99,7 @@ func (h *hosts) cli(args ...string) {
 	cmd := exec.CommandContext(h.ctx, h.binary, args...)
 	cmd.Dir = h.dir
 	cmd.Env = []string{"HOME=" + h.dir, "DEBVISOR_ADDR=" + h.addresses[0], "DEBVISOR_CACERT=" + h.ca, "DEBVISOR_KEY=" + h.key,
-		"DEBVISOR_TIMEOUT=2m"}
+		"DEBVISOR_TIMEOUT=5m"} // for the plan that deletes a store with 150,000 backups
 	if out, err := cmd.CombinedOutput(); err != nil {
 		h.err = fmt.Errorf("debvisor %s: %w: %s", args[0], err, out[max(0, len(out)-1000):])
 	}

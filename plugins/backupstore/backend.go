@@ -30,7 +30,7 @@ type Backend interface {
 	// Get reads a range, or with a negative length the rest of the object. It returns less if the object ends earlier.
 	Get(ctx context.Context, name string, offset, length int64) ([]byte, error)
 	// List returns all objects whose names begin with prefix, at any depth, in no particular order. For the
-	// whole name of a pack, it may return only that pack.
+	// whole name of a pack, it may return only that pack, and for the ID of a backup, only its manifests.
 	List(ctx context.Context, prefix string) ([]Object, error)
 	// Delete removes an object. A missing one is no error; a locked one is CodeForbidden.
 	Delete(ctx context.Context, name string) error

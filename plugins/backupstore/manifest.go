@@ -135,7 +135,7 @@ func (r *Repo) Manifest(ctx context.Context, id string) (*Manifest, error) {
 	if err := checkManifestID(id); err != nil {
 		return nil, err
 	}
-	for generation := r.generation(); generation > 0; generation-- { // in a directory, a listing reads the names of all manifests
+	for generation := r.generation(); generation > 0; generation-- { // this usually saves the listing
 		m, err := r.readManifest(ctx, id, []uint32{generation})
 		if !is(err, api.CodeNotFound) && !isDamage(err) {
 			return m, err
