@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/progress"
+	"github.com/debvisor/debvisor/internal/lib/qcow2header"
 	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins/internal/diskuse"
 )
@@ -98,6 +99,20 @@ func atMoment(source Source, moment string) (flags []string, options string) {
 	return []string{"-U", "-l", "snapshot.name=" + moment}, source.ImageOptions()
 }
 
+// sequentialCache returns the options for reading the tables of a qcow2 file in order. By default, QEMU loads those of a large disk in
+// pieces of 4 KiB, and searches its whole cache for each. That is slow once a guest's discard has allocated all the tables.
+func sequentialCache(source Source) string {
+	const cachedTables = 16
+	if !source.File() || source.Format != api.FormatQCOW2 {
+		return ""
+	}
+	tableBytes, clusterBytes := qcow2header.Tables(source.Path)
+	if tableBytes <= cachedTables*clusterBytes {
+		return ""
+	}
+	return fmt.Sprintf(",l2-cache-entry-size=%d,l2-cache-size=%d", clusterBytes, cachedTables*clusterBytes)
+}
+
 // runAt is Run, of a source at a snapshot of it; one without is CodeNotFound.
 // The source comes after the arguments, and before last.
 func (q QemuImg) runAt(ctx context.Context, limit time.Duration, progress func(int), source Source, moment string, args []string, last ...string) ([]byte, error) {
@@ -110,6 +125,7 @@ func (q QemuImg) runAt(ctx context.Context, limit time.Duration, progress func(i
 		}
 	}
 	flags, options := atMoment(source, moment)
+	options += sequentialCache(source)
 	out, err := q.Run(ctx, limit, progress, append(append(append(args, flags...), options), last...)...)
 	if err != nil && moment != "" && (strings.Contains(err.Error(), "Failed to load snapshot") || flags == nil && strings.Contains(err.Error(), "No such file")) {
 		return nil, api.Errorf(api.CodeNotFound, "does not have the snapshot").On(api.KindSnapshot, moment)

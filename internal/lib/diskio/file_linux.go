@@ -1,14 +1,13 @@
 package diskio
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"syscall"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/qcow2header"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -82,19 +81,5 @@ func qcow2Tables(source plugins.Source) (tableBytes, clusterBytes int64) {
 	if source.Format != api.FormatQCOW2 {
 		return 0, 0
 	}
-	f, err := os.Open(source.Path)
-	if err != nil {
-		return 0, 0
-	}
-	defer func() { _ = f.Close() }()
-	var header [40]byte
-	if _, err := io.ReadFull(f, header[:]); err != nil {
-		return 0, 0
-	}
-	clusterBits := binary.BigEndian.Uint32(header[20:])
-	if clusterBits > 21 {
-		return 0, 0
-	}
-	tables := int64(binary.BigEndian.Uint32(header[36:])) // l1_size; each L2 table is one cluster
-	return tables << clusterBits, 1 << clusterBits
+	return qcow2header.Tables(source.Path)
 }
