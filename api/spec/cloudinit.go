@@ -1,15 +1,14 @@
 package spec
 
 import (
-	"regexp"
-
 	"github.com/hashicorp/hcl/v2"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // hasCloudInitBlock tells HCL whose first comment looks like a header of user-data.
-var hasCloudInitBlock = regexp.MustCompile(`(?m)^\s*cloud_init\s*\{`)
+var hasCloudInitBlock = lazy.Regexp(`(?m)^\s*cloud_init\s*\{`)
 
 // ParseCloudInit reads a file that holds one block cloud_init, written as in a
 // vm, and nothing else. Whether its values are allowed is for Validate of the VM
@@ -17,7 +16,7 @@ var hasCloudInitBlock = regexp.MustCompile(`(?m)^\s*cloud_init\s*\{`)
 func ParseCloudInit(file File) (*api.CloudInit, error) {
 	p := &parser{scope: newScope()}
 	p.scope.problems = &p.problems
-	if text, err := api.DecodeText(file.Data); err == nil && api.UserDataFormat(string(text)) != "" && !hasCloudInitBlock.Match(text) {
+	if text, err := api.DecodeText(file.Data); err == nil && api.UserDataFormat(string(text)) != "" && !hasCloudInitBlock().Match(text) {
 		_ = p.problems.addf(hcl.Range{Filename: file.Name, Start: hcl.InitialPos}, "is cloud-init user-data, not HCL").
 			Allow("a cloud_init { ... } block, as in a vm block").Do("pass it with --user-data")
 		return nil, p.problems.err()

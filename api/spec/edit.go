@@ -3,13 +3,13 @@ package spec
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // Setting is an attribute or a repeated block of a kind, which Edit can change.
@@ -167,7 +167,7 @@ func (s shape) fromText(text string) (any, error) {
 }
 
 // assignment finds where an attribute begins, so that values may contain spaces.
-var assignment = regexp.MustCompile(`(?:^|\s+)([a-z_-][a-z0-9_-]*)=`)
+var assignment = lazy.Regexp(`(?:^|\s+)([a-z_-][a-z0-9_-]*)=`)
 
 // textAttributes are the attributes that fromText reads. One that may also come from a secret has a second name for that.
 func (b *block) textAttributes() *block {
@@ -190,7 +190,7 @@ func (b *block) textNames() []string { return b.textAttributes().names() }
 
 func (b *block) fromText(text string) (tree, error) {
 	names := b.textNames()
-	found := assignment.FindAllStringSubmatchIndex(text, -1)
+	found := assignment().FindAllStringSubmatchIndex(text, -1)
 	if len(found) == 0 || found[0][0] != 0 {
 		return nil, fmt.Errorf("expected ATTRIBUTE=VALUE, got %q (attributes: %s)", text, strings.Join(names, ", "))
 	}

@@ -6,13 +6,14 @@ import (
 	"maps"
 	"math/big"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
 	"github.com/zclconf/go-cty/cty/function/stdlib"
+
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // functions are all that an expression may call. Each depends on its arguments
@@ -53,7 +54,7 @@ func Functions() []string { return slices.Sorted(maps.Keys(functions)) }
 
 // wideVerb finds widths and precisions of three digits or more, or given as
 // an argument: they would fill memory with blanks.
-var wideVerb = regexp.MustCompile(`%[-+ #0]*(\d{3}|\*|\d*\.(\d{3}|\*))|%\[`)
+var wideVerb = lazy.Regexp(`%[-+ #0]*(\d{3}|\*|\d*\.(\d{3}|\*))|%\[`)
 
 var safeFormat = function.New(&function.Spec{
 	Description: "format(text, values...) formats values like printf",
@@ -61,7 +62,7 @@ var safeFormat = function.New(&function.Spec{
 	VarParam:    &function.Parameter{Name: "args", Type: cty.DynamicPseudoType, AllowNull: true},
 	Type:        function.StaticReturnType(cty.String),
 	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
-		if bad := wideVerb.FindString(args[0].AsString()); bad != "" {
+		if bad := wideVerb().FindString(args[0].AsString()); bad != "" {
 			return cty.NilVal, function.NewArgErrorf(0, "%q: a width or precision may have at most two digits", bad)
 		}
 		if formatsHugeNumber(args[0].AsString(), args[1:]) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/big"
-	"regexp"
 	"strings"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // Limits of evaluating a set of files.
@@ -194,11 +194,11 @@ func takesNumber(function string, i int) bool {
 	return false
 }
 
-var formatVerb = regexp.MustCompile(`%[^a-zA-Z%]*[a-zA-Z%]`)
+var formatVerb = lazy.Regexp(`%[^a-zA-Z%]*[a-zA-Z%]`)
 
 // formatsHugeNumber reports whether a numeric verb of a format gets a number that is out of range.
 func formatsHugeNumber(format string, args []cty.Value) bool {
-	for _, verb := range formatVerb.FindAllString(format, -1) {
+	for _, verb := range formatVerb().FindAllString(format, -1) {
 		if len(args) == 0 || strings.HasSuffix(verb, "%") {
 			continue
 		}

@@ -1,15 +1,14 @@
 package spec
 
 import (
-	"regexp"
-
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 )
 
 // paddedHeredoc is the start of a heredoc with invisible spaces after it, for which HCL reports an unrelated error.
-var paddedHeredoc = regexp.MustCompile(`(?m)(= *<<-?\w+)[ \t]+$`)
+var paddedHeredoc = lazy.Regexp(`(?m)(= *<<-?\w+)[ \t]+$`)
 
 // read checks the size and nesting of a file and parses it. It returns nil
 // when the file cannot be used.
@@ -18,7 +17,7 @@ func (p *parser) read(f File) *hclsyntax.Body {
 	if !ok {
 		return nil
 	}
-	f.Data = paddedHeredoc.ReplaceAll(f.Data, []byte("$1"))
+	f.Data = paddedHeredoc().ReplaceAll(f.Data, []byte("$1"))
 	start := hcl.Pos{Line: 1, Column: 1}
 	if !p.scan(f, start) {
 		return nil

@@ -29,7 +29,7 @@ func cliStart(ctx context.Context, b *bench) error {
 		name := "debvisor " + strings.Join(commands[i][1:], " ")
 		ratio := float64(median(took[i])) / float64(restic)
 		b.add(name, median(took[i]).Round(100*time.Microsecond).String(), "", false)
-		b.add(name+", ratio to restic", fmt.Sprintf("%.2f", ratio), "2.00", ratio <= 2)
+		b.add(name+", ratio to restic", fmt.Sprintf("%.2f", ratio), "1.40", ratio <= 1.4)
 	}
 	return nil
 }

@@ -3,12 +3,12 @@ package anomaly
 import (
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api/series"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // parseTimes sets the times of points. If the dates are valid with the month first and with the day first, the order that makes the
@@ -130,7 +130,7 @@ func parseValues(rows []row, points []series.Point, separator rune) (note string
 }
 
 var (
-	numberForm  = regexp.MustCompile(`^[-+]?(\d*|[1-9]\d{0,2}(,\d{3})+|[1-9]\d{0,2}( \d{3})+)(\.\d*)?([eE][-+]?\d+)?$`)
+	numberForm  = lazy.Regexp(`^[-+]?(\d*|[1-9]\d{0,2}(,\d{3})+|[1-9]\d{0,2}( \d{3})+)(\.\d*)?([eE][-+]?\d+)?$`)
 	typographic = strings.NewReplacer("\u2212", "-", "\u00a0", " ", "\u202f", " ", "'", " ", "\u2019", " ")
 	swapMarks   = strings.NewReplacer(",", ".", ".", ",")
 	ungroup     = strings.NewReplacer(",", "", " ", "")
@@ -142,5 +142,5 @@ func parseNumber(text string, decimalComma bool) (float64, bool) {
 		text = swapMarks.Replace(text)
 	}
 	v, err := strconv.ParseFloat(ungroup.Replace(text), 64)
-	return v, err == nil && numberForm.MatchString(text)
+	return v, err == nil && numberForm().MatchString(text)
 }

@@ -3,10 +3,10 @@ package libvirt
 import (
 	"context"
 	"errors"
-	"regexp"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 	"github.com/debvisor/debvisor/internal/lib/ranges"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
@@ -33,10 +33,10 @@ const (
 // diskRecords has change records by the paths of their disks.
 type diskRecords map[string][]plugins.ChangeRecord
 
-var cookieBitmaps = regexp.MustCompile(`(?s)<blockDirtyBitmaps>.*</blockDirtyBitmaps>`)
+var cookieBitmaps = lazy.Regexp(`(?s)<blockDirtyBitmaps>.*</blockDirtyBitmaps>`)
 
 // withoutBitmaps removes libvirt's offer to migrate bitmaps from a cookie. parkMarks has to follow.
-func withoutBitmaps(cookie []byte) []byte { return cookieBitmaps.ReplaceAll(cookie, nil) }
+func withoutBitmaps(cookie []byte) []byte { return cookieBitmaps().ReplaceAll(cookie, nil) }
 
 // parkMarks turns the stored marks of the copied disks into bitmaps in memory, which removeMirrors turns back. QEMU would otherwise
 // store them while the guest is paused. A guest that release 1.1.0 started can even hang there: see diskio.PadForIOUring.

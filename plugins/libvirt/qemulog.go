@@ -4,10 +4,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 const (
@@ -17,7 +17,7 @@ const (
 )
 
 // qemuLogLine matches a message of QEMU: its time, the program, a severity below that of an error, and the text.
-var qemuLogLine = regexp.MustCompile(`(?m)^\d{4}-\d\d-\d\dT\S+ \S+: (warning: |info: )?(.+)$`)
+var qemuLogLine = lazy.Regexp(`(?m)^\d{4}-\d\d-\d\dT\S+ \S+: (warning: |info: )?(.+)$`)
 
 // qemuLog is a position in the log of a guest's QEMU. Only that log says why QEMU has refused a migration stream.
 type qemuLog struct {
@@ -47,7 +47,7 @@ func (l qemuLog) errorsSince() string {
 	defer func() { _ = file.Close() }()
 	text, _ := io.ReadAll(io.NewSectionReader(file, l.offset, qemuLogBytesMax)) // a part is better than nothing
 	var found []string
-	for _, line := range qemuLogLine.FindAllStringSubmatch(string(text), -1) {
+	for _, line := range qemuLogLine().FindAllStringSubmatch(string(text), -1) {
 		if line[1] == "" && len(found) < qemuLogErrorsMax {
 			found = append(found, line[2])
 		}

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 const (
@@ -20,7 +20,7 @@ const (
 	guestAddressBitsMax = 48 // more need five levels of nested page tables, which some CPUs with 52 bits lack
 )
 
-var addressSizes = regexp.MustCompile(`(?m)^address sizes\s*: (\d{2}) bits physical`)
+var addressSizes = lazy.Regexp(`(?m)^address sizes\s*: (\d{2}) bits physical`)
 
 // hostCellXML is a NUMA node in libvirt's capabilities. Its sizes are in KiB.
 type hostCellXML struct {
@@ -75,7 +75,7 @@ func readResources(capabilities, virtType string, host fs.FS) (api.NodeResources
 	if err != nil {
 		return out, fmt.Errorf("read the CPU's address width: %w", err)
 	}
-	if match := addressSizes.FindSubmatch(info); match != nil {
+	if match := addressSizes().FindSubmatch(info); match != nil {
 		bits, _ := strconv.Atoi(string(match[1])) // two digits
 		out.AddressBits = min(bits, guestAddressBitsMax)
 	}

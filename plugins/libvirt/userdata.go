@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // How cloud-init merges a cloud-config part into the parts before it (the header Merge-Type).
@@ -96,7 +96,7 @@ func cloudConfig(config any) ([]byte, error) {
 }
 
 // numericMAC is an unquoted MAC address that YAML 1.1 reads as a number in base 60.
-var numericMAC = regexp.MustCompile(`(\bmac_?address: +)([1-9]\d(?::[0-5]\d){5})\b`)
+var numericMAC = lazy.Regexp(`(\bmac_?address: +)([1-9]\d(?::[0-5]\d){5})\b`)
 
 // networkConfig returns the user's document as it is: cloud-init reads YAML 1.1, in which "no" is false, and an
 // encoder would quote it. Only what cloud-init could not read is rewritten: a MAC address that looks like a number
@@ -114,5 +114,5 @@ func networkConfig(text string) ([]byte, error) {
 			return nil, fmt.Errorf("encode network-config: %w", err)
 		}
 	}
-	return numericMAC.ReplaceAll(out, []byte(`$1"$2"`)), nil
+	return numericMAC().ReplaceAll(out, []byte(`$1"$2"`)), nil
 }

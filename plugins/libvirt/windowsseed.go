@@ -4,11 +4,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // Cloudbase-Init reads the same CD-ROM as cloud-init, but its cloud-config has other keys, and its parts are run one by one instead of
@@ -111,20 +111,20 @@ func batchLines(commands [][]string) (lines []string) {
 }
 
 var (
-	plainBatchWord = regexp.MustCompile(`^[\pL\pN_./:\\=,+@*?-]+$`)
-	beforeQuote    = regexp.MustCompile(`(\\*)("|$)`)
-	batchOperator  = regexp.MustCompile(`["^&|<>()]`)
+	plainBatchWord = lazy.Regexp(`^[\pL\pN_./:\\=,+@*?-]+$`)
+	beforeQuote    = lazy.Regexp(`(\\*)("|$)`)
+	batchOperator  = lazy.Regexp(`["^&|<>()]`)
 )
 
 // batchWord quotes an argument for the C runtime, which doubles the backslashes before a quote, and then for cmd.
 func batchWord(word string) string {
-	if plainBatchWord.MatchString(word) {
+	if plainBatchWord().MatchString(word) {
 		return word
 	}
-	escaped := beforeQuote.ReplaceAllString(word, "$1$1$2")
+	escaped := beforeQuote().ReplaceAllString(word, "$1$1$2")
 	quoted := `"` + strings.ReplaceAll(escaped, `"`, `\"`) + `"`
 	if strings.Contains(word, `"`) { // cmd would take it for the closing quote
-		quoted = batchOperator.ReplaceAllString(quoted, "^$0")
+		quoted = batchOperator().ReplaceAllString(quoted, "^$0")
 	}
 	return strings.ReplaceAll(quoted, "%", "%%")
 }

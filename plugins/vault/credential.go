@@ -4,15 +4,15 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // roleName matches a name that is safe in a path.
-var roleName = regexp.MustCompile(`^\w[\w. -]{0,255}$`)
+var roleName = lazy.Regexp(`^\w[\w. -]{0,255}$`)
 
 // checkCredential reports a secret ID or JWT with which the next login would fail. The token of the last login can outlive
 // both by weeks. The caller holds the gate.

@@ -191,7 +191,7 @@ func (s *Store) granted(answer *vaultapi.Secret) (session, error) {
 		return session{}, s.nonsense("a token with an invalid TTL")
 	}
 	next := session{token: token, renewable: answer.Auth.Renewable}
-	if role := answer.Auth.Metadata["role_name"]; roleName.MatchString(role) {
+	if role := answer.Auth.Metadata["role_name"]; roleName().MatchString(role) {
 		next.role = role
 	}
 	return s.lasting(next, int64(answer.Auth.LeaseDuration)), nil

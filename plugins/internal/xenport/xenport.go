@@ -13,10 +13,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/debvisor/debvisor/internal/lib/atomicfile"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 const (
@@ -34,20 +34,20 @@ const (
 var script []byte
 
 var (
-	nicName   = regexp.MustCompile(`^dv[0-9a-f]{12}$`)
-	guestName = regexp.MustCompile(`^(dvE?[0-9a-f]{12}|vif\d+\.\d+(-emu)?)$`)
+	nicName   = lazy.Regexp(`^dv[0-9a-f]{12}$`)
+	guestName = lazy.Regexp(`^(dvE?[0-9a-f]{12}|vif\d+\.\d+(-emu)?)$`)
 )
 
 // Names lists the ports that a NIC with this api.NIC.Device may have: its own, and that of an emulated card on Xen.
 func Names(device string) []string {
-	if !nicName.MatchString(device) {
+	if !nicName().MatchString(device) {
 		return []string{device}
 	}
 	return []string{device, "dvE" + strings.TrimPrefix(device, "dv")}
 }
 
 // OfGuest reports whether a name is that of a guest's port. The kernel reports a PV port as if it were a physical card.
-func OfGuest(name string) bool { return guestName.MatchString(name) }
+func OfGuest(name string) bool { return guestName().MatchString(name) }
 
 // Install writes Script unless it is up to date, and creates Host.
 func Install() error {
@@ -89,7 +89,7 @@ func (d Dir) Write(device string, s Settings) error {
 	}
 	line := fmt.Sprintln(s.Domain, s.Bridge, s.MTU, state)
 	parsed, err := parse(line)
-	if err != nil || parsed != s || !nicName.MatchString(device) {
+	if err != nil || parsed != s || !nicName().MatchString(device) {
 		return fmt.Errorf("invalid port %q or bridge %q", device, s.Bridge)
 	}
 	return writeChanged(d.path(device), []byte(line), 0o600)

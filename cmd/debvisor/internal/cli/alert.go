@@ -302,7 +302,7 @@ func silenceCommand(a *app) *cobra.Command {
 			"  debvisor alert silence list",
 		Args: atLeastOne("ALERT or KEY=VALUE"), ValidArgsFunction: a.completeNames(alerts())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) (err error) {
-		if len(args) == 1 && !strings.Contains(args[0], "=") && !matcherStart.MatchString(args[0]) {
+		if len(args) == 1 && !strings.Contains(args[0], "=") && !matcherStart().MatchString(args[0]) {
 			alert, err := alerts().get(ctx, c, "", args[0], client.ReadOptions{})
 			if err != nil {
 				return err

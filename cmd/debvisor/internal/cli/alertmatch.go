@@ -2,27 +2,27 @@ package cli
 
 import (
 	"encoding/csv"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 const matchHelp = "route only alerts with this label, as key=value, key!=value, key=~regexp, key!~regexp, " +
 	"'key in (a,b)' or 'key not in (a,b)'; may be repeated"
 
 // matcherStart recognizes the forms other than key=value.
-var matcherStart = regexp.MustCompile(`^ *[^ =!~"]+( *(!=|=~|!~)| +(in|not *in)\b)`)
+var matcherStart = lazy.Regexp(`^ *[^ =!~"]+( *(!=|=~|!~)| +(in|not *in)\b)`)
 
 // parseMatchers sorts terms into the match and the matchers of a route or silence. The server checks the matchers.
 func parseMatchers(cmd *cobra.Command, terms []string) (match map[string]string, matchers []string, err error) {
 	var pairs []string
 	for _, term := range terms {
 		switch {
-		case matcherStart.MatchString(term):
+		case matcherStart().MatchString(term):
 			matchers = append(matchers, strings.TrimSpace(term))
 		case strings.Contains(term, "="):
 			pairs = append(pairs, strings.TrimLeft(term, " "))
@@ -42,7 +42,7 @@ func setRouteMatch(cmd *cobra.Command, r *api.AlertRoute, values []string) (err 
 			continue
 		}
 		terms := splitMatchers(value)
-		if !slices.ContainsFunc(terms, matcherStart.MatchString) { // plain pairs are CSV, as in every list flag
+		if !slices.ContainsFunc(terms, matcherStart().MatchString) { // plain pairs are CSV, as in every list flag
 			terms, err = csv.NewReader(strings.NewReader(value)).Read()
 			if err != nil {
 				return usage(cmd, "invalid matcher %q: write key=value without quotes", value)

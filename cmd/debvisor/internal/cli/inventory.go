@@ -81,7 +81,7 @@ func (f *inventoryFlags) check(a *app, cmd *cobra.Command) error {
 		return usage(cmd, "give either --list or --host VM.TENANT")
 	case cmd.Flags().Changed("tenant") && a.tenant == "":
 		return emptyFlag(cmd, "tenant")
-	case cmd.Flags().Changed("jump") && !sshJumpPattern.MatchString(strings.ReplaceAll(f.jump, nodePlaceholder, "node")):
+	case cmd.Flags().Changed("jump") && !sshJumpPattern().MatchString(strings.ReplaceAll(f.jump, nodePlaceholder, "node")):
 		return usage(cmd, "invalid --jump %q: expected [USER@]HOST[:PORT], or none", f.jump)
 	}
 	return nil
@@ -210,11 +210,11 @@ func newAnsibleHost(row *vmRow, route guestRoute) (ansibleHost, error) {
 	if route.address.IsValid() {
 		host.Host = route.address.String()
 	}
-	if user := loginOf(&row.VM); sshUserPattern.MatchString(user) {
+	if user := loginOf(&row.VM); sshUserPattern().MatchString(user) {
 		host.User = user
 	}
 	if route.jump != "" {
-		if !sshJumpPattern.MatchString(route.jump) {
+		if !sshJumpPattern().MatchString(route.jump) {
 			return host, fmt.Errorf("%q is not a valid jump host; use --jump", route.jump)
 		}
 		host.SSHArgs += " -o ProxyJump=" + route.jump

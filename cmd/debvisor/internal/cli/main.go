@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	_ "github.com/debvisor/debvisor/cmd/debvisor/internal/startheap" // spares short commands their garbage collections
 	"github.com/debvisor/debvisor/internal/release"
 )
 

@@ -5,19 +5,20 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 	"github.com/spf13/pflag"
+
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // indentedLines are the tables in help texts, which Markdown would join into a paragraph.
-var indentedLines = regexp.MustCompile(`(?m)^(?:(?:\S.*\S {2,}\S| {2}).*\n?)+`)
+var indentedLines = lazy.Regexp(`(?m)^(?:(?:\S.*\S {2,}\S| {2}).*\n?)+`)
 
 // optionSections are the options as cobra writes them, up to the next section. They show each default as if it were the argument.
-var optionSections = regexp.MustCompile(`(?ms)^\.SH OPTIONS\n.*?^(\.SH (?:EXAMPLE|SEE ALSO)\n)`)
+var optionSections = lazy.Regexp(`(?ms)^\.SH OPTIONS\n.*?^(\.SH (?:EXAMPLE|SEE ALSO)\n)`)
 
 // manualCommand writes the manual pages of the package.
 func manualCommand() *cobra.Command {
@@ -40,13 +41,13 @@ func writeManual(cmd *cobra.Command, dir string) error {
 		}
 	}
 	cmd.DisableAutoGenTag = true
-	cmd.Long = indentedLines.ReplaceAllString(cmd.Long, "\n```\n$0\n```\n")
+	cmd.Long = indentedLines().ReplaceAllString(cmd.Long, "\n```\n$0\n```\n")
 	var page bytes.Buffer
 	if err := doc.GenMan(cmd, &doc.GenManHeader{Section: "1", Source: "debvisor " + version, Manual: "debvisor"}, &page); err != nil {
 		return err
 	}
 	options := manualOptions("OPTIONS", cmd.NonInheritedFlags()) + manualOptions("GLOBAL OPTIONS", cmd.InheritedFlags())
-	text := optionSections.ReplaceAllString(page.String(), strings.ReplaceAll(options, "$", "$$")+"$1")
+	text := optionSections().ReplaceAllString(page.String(), strings.ReplaceAll(options, "$", "$$")+"$1")
 	name := strings.ReplaceAll(cmd.CommandPath(), " ", "-") + ".1"
 	return os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644) // #nosec G306 -- everybody may read the manual
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
 
@@ -13,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // The values of -o.
@@ -166,10 +166,10 @@ func encodeYAML(v any) ([]byte, error) {
 
 // ambiguousYAML matches strings that stay quoted because YAML 1.1 readers, such as Ansible, would take
 // them for a boolean ("off") or a base 60 number (some MAC addresses).
-var ambiguousYAML = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?)$`)
+var ambiguousYAML = lazy.Regexp(`^(?i:y|n|yes|no|on|off|[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?)$`)
 
 func blockStyle(n *yaml.Node) {
-	if n.Tag != "!!str" || !ambiguousYAML.MatchString(n.Value) {
+	if n.Tag != "!!str" || !ambiguousYAML().MatchString(n.Value) {
 		n.Style = 0
 	}
 	for _, c := range n.Content {

@@ -14,7 +14,7 @@ func TestPackagesDoLittleWorkAtTheStart(t *testing.T) {
 	t.Parallel()
 	const (
 		packageBytesMax = 512 << 10
-		totalBytesMax   = 7 << 20
+		totalBytesMax   = 11 << 19
 		wordLists       = "github.com/trustelem/zxcvbn/frequency" // one slice of 94,000 strings
 	)
 	status, _, trace := program(t, []string{"GODEBUG=inittrace=1"}, "version")
@@ -32,5 +32,15 @@ func TestPackagesDoLittleWorkAtTheStart(t *testing.T) {
 	}
 	if status != 0 || total == 0 || total > totalBytesMax {
 		t.Errorf("exit status %d after %d bytes, want 0 after 1 to %d", status, total, totalBytesMax)
+	}
+}
+
+func TestAShortCommandCollectsNoGarbage(t *testing.T) {
+	t.Parallel()
+	for gogc, collects := range map[string]bool{"": false, "10": true} {
+		status, _, trace := program(t, []string{"GODEBUG=gctrace=1", "GOGC=" + gogc}, "vm", "list", "--help")
+		if status != 0 || strings.Contains(trace, "gc 1 @") != collects {
+			t.Errorf("GOGC=%s: exit status %d, and these collections:\n%s", gogc, status, trace)
+		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // variableFlags give values to the variables of HCL files and apps.
@@ -101,8 +101,8 @@ func (f *variableFlags) isVarFile(file spec.File) bool {
 }
 
 var (
-	explicitPath  = regexp.MustCompile(`(?i)^(\.{0,2}|~|[a-z]:)[/\\]`)
-	fileExtension = regexp.MustCompile(`(?i)\.[a-z][a-z0-9]{0,5}$`)
+	explicitPath  = lazy.Regexp(`(?i)^(\.{0,2}|~|[a-z]:)[/\\]`)
+	fileExtension = lazy.Regexp(`(?i)\.[a-z][a-z0-9]{0,5}$`)
 )
 
 // variableValue resolves @FILE. Scripts also pass text such as "@daily" and "@example.com", so a value that names no file
@@ -114,8 +114,8 @@ func (a *app) variableValue(name, given string) (string, error) {
 	}
 	stat, err := os.Stat(path)
 	missing := err != nil && !errors.Is(err, os.ErrPermission) || err == nil && stat.IsDir()
-	if missing && path != "-" && !explicitPath.MatchString(path) {
-		if fileExtension.MatchString(path) {
+	if missing && path != "-" && !explicitPath().MatchString(path) {
+		if fileExtension().MatchString(path) {
 			a.notef("%s--var %s names no file after @, so it is used as text; write @./FILE for a file, or use --var-text",
 				api.PlanWarning, clean(name))
 		}

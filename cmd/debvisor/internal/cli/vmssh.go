@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 const (
@@ -31,8 +31,8 @@ const (
 
 // What may be passed to ssh. Neither can begin an option, or mean anything to the shell that runs a jump.
 var (
-	sshUserPattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.@-]*$`)
-	sshJumpPattern = regexp.MustCompile(`^[A-Za-z0-9_\[][A-Za-z0-9_.@:,\[\]-]*$`)
+	sshUserPattern = lazy.Regexp(`^[A-Za-z0-9_][A-Za-z0-9_.@-]*$`)
+	sshJumpPattern = lazy.Regexp(`^[A-Za-z0-9_\[][A-Za-z0-9_.@:,\[\]-]*$`)
 )
 
 // guestAddress is an IP address of a VM.
@@ -211,7 +211,7 @@ func (f *sshFlags) arguments(ctx context.Context, a *app, c *client.Client, targ
 		return nil, err
 	}
 	argv = append(argv, route...)
-	if user := cmp.Or(target[:max(at, 0)], loginOf(&row.VM)); sshUserPattern.MatchString(user) {
+	if user := cmp.Or(target[:max(at, 0)], loginOf(&row.VM)); sshUserPattern().MatchString(user) {
 		argv = append(argv, "-l", user)
 	} else if user != "" {
 		return nil, api.Invalid("user", "invalid value %q", user).Allow("letters, digits and _.@-, not starting with punctuation")

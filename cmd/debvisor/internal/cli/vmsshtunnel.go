@@ -43,7 +43,7 @@ func (f *sshFlags) jumpOptions(ctx context.Context, a *app, row *vmRow, to guest
 	if jump == "none" {
 		return nil, nil
 	}
-	if !sshJumpPattern.MatchString(jump) {
+	if !sshJumpPattern().MatchString(jump) {
 		return nil, api.Invalid("jump", "invalid value %q", jump).Allow("[USER@]HOST[:PORT], or none")
 	}
 	if !f.print && a.booting(row) {

@@ -12,12 +12,13 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 var (
 	// Devices that belong to VMs, or have no hardware behind them.
-	virtualDisk = regexp.MustCompile(`^(loop|ram|zram|dm-|nbd|rbd|zd)\d`)
-	guestNIC    = regexp.MustCompile(`^(lo|dvE?[0-9a-f]{12}|vnet\d+|vif\d+\.\d+(-emu)?)$`)
+	virtualDisk = lazy.Regexp(`^(loop|ram|zram|dm-|nbd|rbd|zd)\d`)
+	guestNIC    = lazy.Regexp(`^(lo|dvE?[0-9a-f]{12}|vnet\d+|vif\d+\.\d+(-emu)?)$`)
 )
 
 // readSystem describes the host. root is its root file system. What cannot be read is omitted.
@@ -48,13 +49,13 @@ func readSystem(root fs.FS, nics []net.Interface) *api.NodeSystem {
 	disks, _ := fs.ReadDir(root, "sys/block")
 	for _, d := range disks {
 		dir := "sys/block/" + d.Name()
-		if sectors := number(dir + "/size"); sectors > 0 && !virtualDisk.MatchString(d.Name()) && len(s.Disks) < api.SystemDevicesMax {
+		if sectors := number(dir + "/size"); sectors > 0 && !virtualDisk().MatchString(d.Name()) && len(s.Disks) < api.SystemDevicesMax {
 			s.Disks = append(s.Disks, api.SystemDisk{Name: d.Name(), Model: text(dir + "/device/model"), SizeBytes: sectors * 512,
 				Rotational: number(dir+"/queue/rotational") == 1})
 		}
 	}
 	for _, nic := range nics {
-		if guestNIC.MatchString(nic.Name) || len(s.NICs) == api.SystemDevicesMax {
+		if guestNIC().MatchString(nic.Name) || len(s.NICs) == api.SystemDevicesMax {
 			continue
 		}
 		dir := "sys/class/net/" + nic.Name

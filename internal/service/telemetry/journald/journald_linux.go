@@ -7,13 +7,13 @@ import (
 	"context"
 	"encoding/json"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -39,7 +39,7 @@ var sources = map[string][]string{
 
 var (
 	boots  = map[string]string{"current": "--boot=0", "previous": "--boot=-1"}
-	cursor = regexp.MustCompile(`^s=[0-9a-f]{32}(;[a-z]=[0-9a-f]{1,32}){1,8}$`)
+	cursor = lazy.Regexp(`^s=[0-9a-f]{32}(;[a-z]=[0-9a-f]{1,32}){1,8}$`)
 )
 
 // Host is the journal of this machine.
@@ -87,7 +87,7 @@ func arguments(q api.JournalQuery) ([]string, error) {
 		return nil, api.Invalid("boot", "invalid value %.32q", q.Boot).Allow("current or previous")
 	case q.Tail < 1 || q.Tail > api.JournalLinesMax:
 		return nil, api.Invalid("tail", "invalid value %d", q.Tail).Allow("1 to %d", api.JournalLinesMax)
-	case q.Before != "" && !cursor.MatchString(q.Before):
+	case q.Before != "" && !cursor().MatchString(q.Before):
 		return nil, api.Invalid("before", "invalid value %.32q", q.Before).Allow("the cursor of a newer page")
 	}
 	args := []string{"--no-pager", "--quiet", "--reverse", "--output=json", "--output-fields=MESSAGE,PRIORITY,SYSLOG_IDENTIFIER",

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -18,7 +18,7 @@ import (
 const bootGrowthPercent = 10
 
 // kernelPackage does not match metapackages such as linux-image-amd64.
-var kernelPackage = regexp.MustCompile(`^linux-image-\d`)
+var kernelPackage = lazy.Regexp(`^linux-image-\d`)
 
 // checkBootSpace fails an update before the drain if dpkg would run out of space in /boot afterwards.
 func (d *Debian) checkBootSpace(ctx context.Context) error {
@@ -49,7 +49,7 @@ func (d *Debian) bootBytes(pending []api.PendingPackage) int64 {
 	initramfs := d.largestInBoot("initrd.img-*")
 	var kernels int64
 	for _, p := range pending {
-		if kernelPackage.MatchString(p.Name) && !strings.HasSuffix(p.Name, "-dbg") {
+		if kernelPackage().MatchString(p.Name) && !strings.HasSuffix(p.Name, "-dbg") {
 			kernels += d.largestInBoot("vmlinuz-*") + initramfs
 		}
 	}

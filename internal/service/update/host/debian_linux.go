@@ -9,12 +9,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -130,13 +130,13 @@ func (d *Debian) failure(work Work, result plugins.CommandResult, cause string, 
 }
 
 // repositoryPath matches the parts of a URL that may hold a credential.
-var repositoryPath = regexp.MustCompile(`(://)(?:\S*@)?([^/\s]*)\S*`)
+var repositoryPath = lazy.Regexp(`(://)(?:\S*@)?([^/\s]*)\S*`)
 
 // aptError is the first error in apt's output, as the end of a sentence.
 func aptError(output string) string {
 	for line := range strings.Lines(output) {
 		if strings.HasPrefix(line, "E: ") || strings.HasPrefix(line, "dpkg: error") {
-			return ": " + repositoryPath.ReplaceAllString(strings.TrimRight(strings.TrimPrefix(line, "E: "), ":\r\n "), "$1$2")
+			return ": " + repositoryPath().ReplaceAllString(strings.TrimRight(strings.TrimPrefix(line, "E: "), ":\r\n "), "$1$2")
 		}
 	}
 	return ""

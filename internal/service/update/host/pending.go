@@ -1,21 +1,21 @@
 package host
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // plannedAction matches e.g. "Inst libssl3 [3.0.11-1] (3.0.13-1 Debian-Security:12/stable-security [amd64])".
-var plannedAction = regexp.MustCompile(`^(?:Inst|Conf) (\S+) (?:\[(\S+)\] )?\((\S+) (.*)\)`)
+var plannedAction = lazy.Regexp(`^(?:Inst|Conf) (\S+) (?:\[(\S+)\] )?\((\S+) (.*)\)`)
 
 // ParsePending reads the output of apt-get --simulate. A package that a failed upgrade has left unconfigured is pending too.
 func ParsePending(output string) (packages []api.PendingPackage) {
 	seen := map[string]bool{}
 	for line := range strings.Lines(output) {
-		m := plannedAction.FindStringSubmatch(line)
+		m := plannedAction().FindStringSubmatch(line)
 		if m == nil || seen[m[1]] {
 			continue
 		}

@@ -6,16 +6,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/atomicfile"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 const simulatedPhaseTime = 200 * time.Millisecond
 
-var failingCheck = regexp.MustCompile(`^\s*((/usr)?(/bin/)?false|exit [1-9]\d*)\s*$`)
+var failingCheck = lazy.Regexp(`^\s*((/usr)?(/bin/)?false|exit [1-9]\d*)\s*$`)
 
 // Simulated is a System that runs no command. It starts with three pending updates, of which one needs a reboot. While Dir has
 // a file fail-PHASE, that phase fails, and while it has hold-PHASE, that phase does not end. With panic-PHASE, it panics.
@@ -86,7 +86,7 @@ func (s Simulated) Do(ctx context.Context, work Work) error {
 	switch {
 	case s.has("panic-" + work.Phase):
 		panic("simulated bug")
-	case s.has("fail-" + work.Phase), work.Phase == api.UpdateCheck && failingCheck.MatchString(work.Args.Check):
+	case s.has("fail-" + work.Phase), work.Phase == api.UpdateCheck && failingCheck().MatchString(work.Args.Check):
 		return fmt.Errorf("the simulated %s failed", work.Phase)
 	case work.Args.Scope == api.UpdateScopeHA:
 	case work.Phase == api.UpdateDownload:

@@ -3,20 +3,21 @@
 package hostfirewall
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 var (
-	tablePattern = regexp.MustCompile(`(?ms)^table ((?:ip|ip6|inet) \S+) \{$.*?^\}$`)
-	chainPattern = regexp.MustCompile(`(?ms)^\tchain (\S+) \{$(.*?)^\t\}$`)
-	rulePattern  = regexp.MustCompile(`^(.*?) ?\b(accept|drop|reject|return|jump|goto)(?: (\S+).*)?$`)
-	neutral      = regexp.MustCompile(`counter( packets \d+ bytes \d+)?|comment ".*"|\blog prefix "[^"]*"`)
-	matchPattern = regexp.MustCompile(`^(iif|[io]ifname|ip6? [sd]addr|(?:tcp|udp|th) dport|meta l4proto|ct state|fib daddr type) ` +
+	tablePattern = lazy.Regexp(`(?ms)^table ((?:ip|ip6|inet) \S+) \{$.*?^\}$`)
+	chainPattern = lazy.Regexp(`(?ms)^\tchain (\S+) \{$(.*?)^\t\}$`)
+	rulePattern  = lazy.Regexp(`^(.*?) ?\b(accept|drop|reject|return|jump|goto)(?: (\S+).*)?$`)
+	neutral      = lazy.Regexp(`counter( packets \d+ bytes \d+)?|comment ".*"|\blog prefix "[^"]*"`)
+	matchPattern = lazy.Regexp(`^(iif|[io]ifname|ip6? [sd]addr|(?:tcp|udp|th) dport|meta l4proto|ct state|fib daddr type) ` +
 		`(!= )?(\{[^}]*\}|\S+) ?`)
-	uplink    = regexp.MustCompile(`^(en|eth|bond|wl|br\d|vmbr)`)
-	multicast = regexp.MustCompile(`^(22[4-9]\.|23\d\.|ff\w\w:)`)
+	uplink    = lazy.Regexp(`^(en|eth|bond|wl|br\d|vmbr)`)
+	multicast = lazy.Regexp(`^(22[4-9]\.|23\d\.|ff\w\w:)`)
 )
 
 // Table is an nftables table. Its name starts with its family, e.g. "ip filter".
@@ -41,12 +42,12 @@ const OwnPrefix = "debvisor-"
 
 // Parse returns the tables that see IP packets. It omits debvisor's own, which drop only what they should.
 func Parse(ruleset string) (tables []Table) {
-	for _, found := range tablePattern.FindAllStringSubmatch(ruleset, -1) {
+	for _, found := range tablePattern().FindAllStringSubmatch(ruleset, -1) {
 		if strings.HasPrefix(found[1], "inet "+OwnPrefix) {
 			continue
 		}
 		table := Table{Name: found[1], Rules: found[0], chains: map[string]string{}}
-		for _, chain := range chainPattern.FindAllStringSubmatch(table.Rules, -1) {
+		for _, chain := range chainPattern().FindAllStringSubmatch(table.Rules, -1) {
 			table.chains[chain[1]] = chain[2]
 		}
 		tables = append(tables, table)
@@ -101,8 +102,8 @@ func (w walk) chain(name string) verdict {
 
 func (w walk) rules(text string) verdict {
 	for line := range strings.Lines(text) {
-		line = strings.Join(strings.Fields(neutral.ReplaceAllString(line, "")), " ")
-		rule := rulePattern.FindStringSubmatch(line)
+		line = strings.Join(strings.Fields(neutral().ReplaceAllString(line, "")), " ")
+		rule := rulePattern().FindStringSubmatch(line)
 		if rule == nil {
 			continue
 		}
@@ -135,7 +136,7 @@ func (w walk) act(action, target string) verdict {
 func (t Traffic) meets(matches string) certainty {
 	all := always
 	for matches != "" {
-		match := matchPattern.FindStringSubmatch(matches)
+		match := matchPattern().FindStringSubmatch(matches)
 		if match == nil {
 			return never
 		}
@@ -160,7 +161,7 @@ func (t Traffic) has(key, value string) certainty {
 		}
 		return maybe.when(value != "lo" && value != "dv*")
 	case "oifname":
-		return maybe.when(uplink.MatchString(value))
+		return maybe.when(uplink().MatchString(value))
 	case "ct state":
 		return always.when(value == "new")
 	case "fib daddr type":
@@ -173,7 +174,7 @@ func (t Traffic) has(key, value string) certainty {
 		}
 		return t.hasPort(value)
 	}
-	return maybe.when(!t.FromGuest && !multicast.MatchString(value))
+	return maybe.when(!t.FromGuest && !multicast().MatchString(value))
 }
 
 func (t Traffic) hasPort(value string) certainty {
