@@ -297,6 +297,7 @@ func (a *Agent) capture(ctx context.Context, s *sight, r *reader, disks []plugin
 		}
 		return take()
 	}
+	r.spec.ScratchDir = scratchDir(a, s.view, r.captured.Content.Disks)
 	one, _ := a.records.find(s.id)
 	one.Captured = true
 	if err := a.records.put(s.id, one); err != nil {

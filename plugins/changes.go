@@ -2,6 +2,7 @@ package plugins
 
 import (
 	"context"
+	"errors"
 	"io"
 )
 
@@ -32,10 +33,23 @@ type CaptureSpec struct {
 	// Earlier lists marks of the series that the disks have had, newest first. If a disk has one, it stays until Close replaces it.
 	Earlier []string `json:",omitzero"`
 
+	// ChangedBlockBytes allows the capture to keep, of a tracked disk, only the aligned blocks of that size which have changes. It is a
+	// power of two and at least 64 KiB; 0: it keeps everything. The other blocks then count as allocated, and reading them is ErrNotKept.
+	ChangedBlockBytes int64 `json:",omitzero"`
+
+	// Unread names the disks that only need their mark. Opening one may fail with ErrNotKept.
+	Unread []string `json:",omitzero"`
+
+	// ScratchDir offers a local directory for the blocks that the guest overwrites meanwhile. It may be empty.
+	ScratchDir string `json:",omitzero"`
+
 	// Fixed may be called as soon as the content is fixed, so that the supervisor of a guarded guest can resume it before
 	// CaptureDisks returns. It must not call the hypervisor, and may be nil.
 	Fixed func() `json:"-"`
 }
+
+// ErrNotKept is the error of a request for a part of a disk that the capture was told not to keep.
+var ErrNotKept = errors.New("the capture has not kept that part of the disk")
 
 // Capture is the disks of a guest at one instant.
 type Capture interface {
@@ -65,6 +79,13 @@ type DiskView interface {
 	Changed(ctx context.Context, within Range) ([]Range, error)
 	// Allocated lists the ranges within a range that may hold anything but zeros.
 	Allocated(ctx context.Context, within Range) ([]Range, error)
+}
+
+// ReleasingView is implemented by a DiskView for which keeping old blocks has a cost.
+type ReleasingView interface {
+	// Release says that the ranges will not be read again. Afterwards, reading them may fail, and so may a call of Allocated that begins
+	// before the end of any of them.
+	Release(ctx context.Context, ranges []Range)
 }
 
 // Range is a part of a disk, in bytes. Lists of ranges are in ascending order and do not overlap.

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -152,6 +153,8 @@ type writer struct {
 	manifest backupstore.Manifest
 	parents  map[string]*backupstore.Disk // by volume ID
 
+	verifiesReuse bool // blocks of the parent are checked, and the bad ones read from the disk
+
 	reserve func(ctx context.Context, dataBytes int64) error // against the tenant's quota; nil: the backup does not count
 }
 
@@ -171,7 +174,8 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 	}
 	defer closeRepo(t.Node, w.repo)
 	defer reportAbandoned(ctx, t, w.repo, &err)
-	if row.Safety || w.args.Full { // neither may depend on the health of earlier backups
+	w.verifiesReuse = row.Safety || w.args.Full // neither may depend on the health of earlier backups
+	if w.verifiesReuse {
 		w.repo.VerifyReuse()
 	}
 	finishHealing, err := c.beginHealing(ctx, t, w.repo, row)
@@ -180,25 +184,20 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 	}
 	w.meta.Backup, w.manifest = *row, backupstore.Manifest{ID: uuid.NewString(), Name: row.Name}
 	w.meta.Backup.ReservedBytes, w.meta.Backup.AbandonedBytes = 0, 0
-	spec := plugins.CaptureSpec{Series: fsm.BackupStoreStates.Get(t.View(), row.Store).StoreID, Mark: w.manifest.ID}
 	earlier := earlierBackups(t.View(), row)
-	for _, b := range earlier {
-		spec.Earlier = append(spec.Earlier, b.Manifest)
-	}
-	spec.Since = w.useParent(ctx, cmp.Or(spec.Earlier...))
+	spec := w.captureSpec(ctx, t.View(), earlier)
 	var captured *agent.Captured
 	t.Step(ctx, 0, "capturing the disks")
 	b := &w.meta.Backup
-	err = t.ReadVM(ctx, row.VMID, spec, func(ctx context.Context, vm *agent.Captured) error {
+	capture := func(spec plugins.CaptureSpec, read readCaptured) error { return t.ReadVM(ctx, row.VMID, spec, read) }
+	err = w.readSparingly(spec, capture, func(ctx context.Context, vm *agent.Captured) error {
 		captured = vm
 		if err := reportOldMarks(ctx, t, vm, earlier); err != nil {
 			return err
 		}
 		b.BackupContent, w.meta.Definition = vm.Content, &vm.Definition
 		b.Manifest, w.manifest.Time = w.manifest.ID, b.Time
-		if b.Policy != "" {
-			w.omitExcluded()
-		}
+		w.omitExcluded()
 		t.StampDisks(ctx, &b.BackupContent)
 		if err := w.writeDisks(ctx, vm); err != nil {
 			return err
@@ -226,10 +225,24 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 	return report(ctx, t, fsm.BackupWork{Written: &b.BackupContent, Definition: w.meta.Definition, Anomaly: findAnomaly(t.State().Read(), b)})
 }
 
+// captureSpec describes the capture for a backup, which is compared with the newest of the earlier ones.
+func (w *writer) captureSpec(ctx context.Context, view *fsm.View, earlier []*api.Backup) plugins.CaptureSpec {
+	row := &w.meta.Backup
+	spec := plugins.CaptureSpec{Series: fsm.BackupStoreStates.Get(view, row.Store).StoreID, Mark: w.manifest.ID}
+	for _, b := range earlier {
+		spec.Earlier = append(spec.Earlier, b.Manifest)
+	}
+	spec.Since = w.useParent(ctx, cmp.Or(spec.Earlier...))
+	for vm := range fsm.VMs.By(view, fsm.IndexObjectID, row.VMID) {
+		spec.Unread = excludedDisks(row, vm)
+	}
+	return spec
+}
+
 // omitExcluded takes the excluded disks out of the backup. They are still captured, so that their change tracking continues.
 func (w *writer) omitExcluded() {
 	b, def := &w.meta.Backup, w.meta.Definition
-	if len(def.VM.ExcludedDisks()) == len(def.VM.Disks) { // a backup without data would displace good ones
+	if len(excludedDisks(b, &def.VM)) == 0 {
 		return
 	}
 	disks, captured := def.VM.Disks, b.Disks
@@ -278,9 +291,14 @@ func (w *writer) parentOf(volumeID string) *backupstore.Disk {
 	return parent
 }
 
+// readsAll reports whether a point of that time reads the unchanged blocks too.
+func (w *writer) readsAll(at time.Time) bool {
+	return w.args.Full || at.Sub(w.meta.FullReadAt) > api.BackupFullRead
+}
+
 func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
 	b := &w.meta.Backup
-	full := w.args.Full || b.Time.Sub(w.meta.FullReadAt) > api.BackupFullRead
+	full := w.readsAll(b.Time)
 	if full {
 		w.meta.FullReadAt = b.Time
 	}
@@ -314,7 +332,10 @@ func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
 		disk, stats, err := w.repo.WriteDisk(ctx, d.Name, source, backupstore.WriteOptions{Parent: parent, Full: full,
 			DistantStore: b.Plan != "" || w.meta.StandbyRound != 0})
 		stop()
-		b.AddedBytes += stats.AddedBytes        // after a failure, they count as garbage
+		b.AddedBytes += stats.AddedBytes // after a failure, they count as garbage
+		if errors.Is(err, plugins.ErrNotKept) {
+			return err
+		}
 		if err != nil && source.failed.Load() { // e.g. the guest has stopped
 			return api.Errorf(api.CodeUnavailable, "disk %s could not be read: %v", d.Name, err)
 		} else if err != nil {

@@ -59,6 +59,13 @@ func (v *watchedView) MayHoldData(ctx context.Context, within plugins.Range) ([]
 	return ranges, v.note(err)
 }
 
+// Release implements plugins.ReleasingView.
+func (v *watchedView) Release(ctx context.Context, ranges []plugins.Range) {
+	if view, ok := v.DiskView.(plugins.ReleasingView); ok {
+		view.Release(ctx, ranges)
+	}
+}
+
 // ChangesWereRead implements plugins.IncrementalView.
 func (v *watchedView) ChangesWereRead() bool {
 	view, ok := v.DiskView.(plugins.IncrementalView)

@@ -134,7 +134,10 @@ func (c Config) send(ctx context.Context, n agent.Node, x *api.Transfer) (result
 	defer closeRepo(n, w.repo)
 	w.manifest.ID = uuid.NewString()
 	spec, began := plugins.CaptureSpec{Series: config.StoreID, Mark: w.manifest.ID, Since: w.useParent(ctx, x.Manifest)}, n.Now()
-	err = readInTime(ctx, n, x.VM, spec, max(captureWaitMin, plan.RPOLimit()/4), func(ctx context.Context, captured *agent.Captured) error {
+	capture := func(spec plugins.CaptureSpec, read readCaptured) error {
+		return readInTime(ctx, n, x.VM, spec, max(captureWaitMin, plan.RPOLimit()/4), read)
+	}
+	err = w.readSparingly(spec, capture, func(ctx context.Context, captured *agent.Captured) error {
 		view, vm, b := n.State().Read(), &captured.Definition.VM, &w.meta.Backup
 		if rep := fsm.Replications.Get(view, x.Plan); rep != nil && slices.Contains(rep.Stopped, vm.ID) {
 			vm.Power = api.PowerOn // the failover has stopped it, and starts it again at the target

@@ -61,7 +61,10 @@ func (r *rounds) sendOnce(ctx context.Context, vm *api.VM, s *api.LocalStandby) 
 	}
 	defer closeRepo(r.node, w.repo)
 	spec := plugins.CaptureSpec{Series: agent.StandbySeries, Mark: w.manifest.ID, Since: w.useParent(ctx, r.lastPoint(ctx, w, s))}
-	err = readInTime(ctx, r.node, vm.ID, spec, captureWaitMin, func(ctx context.Context, captured *agent.Captured) error {
+	capture := func(spec plugins.CaptureSpec, read readCaptured) error {
+		return readInTime(ctx, r.node, vm.ID, spec, captureWaitMin, read)
+	}
+	err = w.readSparingly(spec, capture, func(ctx context.Context, captured *agent.Captured) error {
 		if activePromotion(r.view(), s) != nil {
 			w.meta.ChangeRecords = r.node.ChangeRecords(ctx, vm.ID)
 		}

@@ -150,21 +150,35 @@ func (v *sizedVM) discardFreeSpace() error {
 
 // qemuIO runs commands of qemu-io on the guest's disk, and flushes it.
 func (v *sizedVM) qemuIO(commands ...string) error {
+	run, err := v.openQemuIO()
+	if err != nil {
+		return err
+	}
+	for _, command := range append(commands, "flush") {
+		if err := run(command); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// openQemuIO returns a function that runs one command of qemu-io on the guest's disk.
+func (v *sizedVM) openQemuIO() (func(command string) error, error) {
 	daemon := v.daemons[v.vmAt]
 	domain, err := daemon.DomainLookupByUUID(libvirt.UUID(uuid.MustParse(v.vm)))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	answer, err := daemon.QEMUDomainMonitorCommand(domain, `{"execute":"query-block"}`, 0)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var disks struct{ Return []struct{ Qdev string } }
 	if json.Unmarshal([]byte(answer), &disks) != nil || len(disks.Return) == 0 {
-		return fmt.Errorf("query-block lists no disk: %s", answer)
+		return nil, fmt.Errorf("query-block lists no disk: %s", answer)
 	}
 	const humanMonitor = 1
-	for _, command := range append(commands, "flush") {
+	return func(command string) error {
 		answer, err := daemon.QEMUDomainMonitorCommand(domain, fmt.Sprintf("qemu-io -d %s %q", disks.Return[0].Qdev, command), humanMonitor)
 		if err != nil {
 			return err
@@ -172,8 +186,8 @@ func (v *sizedVM) qemuIO(commands ...string) error {
 		if answer != "" {
 			return fmt.Errorf("qemu-io %s: %s", command, answer)
 		}
-	}
-	return nil
+		return nil
+	}, nil
 }
 
 // checkBytes compares the guest's writes with a restore of the next backup.

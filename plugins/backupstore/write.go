@@ -63,8 +63,9 @@ type diskWriter struct {
 	mapped  *blockMap
 	touched map[int]bool // the leaves that may differ from the parent
 
-	mu    sync.Mutex
-	stats Stats
+	mu         sync.Mutex
+	stats      Stats
+	unreleased []plugins.Range // blocks that have been read
 }
 
 // WriteDisk stores the content of a view. With a parent and a tracked view it reads only the blocks that changed or
@@ -366,6 +367,7 @@ func (w *diskWriter) readAndStore(ctx context.Context, block plugins.Range, allo
 	if err := w.read(content, block, allocated); err != nil {
 		return blockName{}, err
 	}
+	w.release(ctx, block)
 	return w.store(ctx, content, 0, s)
 }
 

@@ -5,16 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
 	"github.com/debvisor/debvisor/plugins/nbd"
 )
@@ -24,8 +19,8 @@ import (
 //	guest ---------> filter (copy-before-write) --> disk
 //	NBD --> view ------^   \--> scratch
 //
-// The filter copies a block to the scratch file before the guest overwrites it. If that fails, the view breaks and the
-// guest's write proceeds. libvirt's backup job would fail the write instead.
+// The filter copies a block to the scratch file before the guest overwrites it, unless the reader does not need it or has released it.
+// If the copy fails, the view breaks and the guest's write proceeds. libvirt's backup job would fail the write instead.
 const (
 	filterPrefix  = "dv-cbw-"
 	viewPrefix    = "dv-view-"
@@ -33,12 +28,12 @@ const (
 	layerPrefix   = "dv-map-" // of the exports that only tell where the disk and the scratch file have data
 
 	changesBitmap = "changes" // on the view: a frozen copy of the bitmap of the earlier mark
+	keptBitmap    = "kept"    // on the scratch file: the blocks that had changes at the instant, if the filter keeps no others
 )
 
 const (
 	captureCallTimeout = 2 * time.Minute
 	copyTimeoutSeconds = 4 // that a write waits for the scratch file; QEMU 7.2 keeps it in 32 bits of nanoseconds
-	scratchShare       = 2 // the scratch files of a capture take at most 1/N of the free space of their file system
 	peripheralPath     = "/machine/peripheral/"
 )
 
@@ -89,14 +84,8 @@ func (m *monitor) attach(ctx context.Context, d *drive, node string) error {
 }
 
 // removeFilters removes all that a capture or a migration added but marks, however far it got, and finds the guest's drives.
-func (g *guestDisks) removeFilters(ctx context.Context, disks []plugins.DiskSpec) error {
-	for _, disk := range disks {
-		if dir := scratchBeside(disk.Source, g.id); dir != "" {
-			if err := os.RemoveAll(dir); err != nil {
-				return err
-			}
-		}
-	}
+func (g *guestDisks) removeFilters(ctx context.Context) error {
+	g.h.scratch.end(g.id)
 	if g.m == nil {
 		return nil
 	}
@@ -127,7 +116,7 @@ func (g *guestDisks) removeFilters(ctx context.Context, disks []plugins.DiskSpec
 	if err := g.findDrives(ctx, nodes); err != nil {
 		return err
 	}
-	return errors.Join(remove(filterPrefix), remove(scratchPrefix))
+	return errors.Join(remove(filterPrefix), remove(scratchPrefix), remove(scratchFilePrefix))
 }
 
 // findDrives fills in the drives, and attaches those that use a filter to their disks again.
@@ -161,28 +150,38 @@ func (g *guestDisks) findDrives(ctx context.Context, nodes map[string]blockNode)
 	return nil
 }
 
-// addFilters adds a scratch file and a filter for each disk that needs them. No drive uses them yet.
-func (c *capture) addFilters(ctx context.Context, g *guestDisks, s *sockets) error {
+// prepareFilters adds a scratch file for each disk that needs a filter.
+func (c *capture) prepareFilters(ctx context.Context, g *guestDisks) (err error) {
+	var drives []*drive
 	for _, d := range c.disks {
 		if d.diffs == nil && d.drive == nil && g.f.xml.writes(d.Source) { // reading it directly would give a torn copy
 			return api.Errorf(api.CodeConflict, "cannot find disk %s in the VM's QEMU process", d.Name).Do("restart the VM")
 		}
-		if !d.filtered() {
-			continue
+		if d.filtered() {
+			drives = append(drives, d.drive)
 		}
-		if err := checkExport(ctx, g); err != nil {
-			return err
+	}
+	if len(drives) == 0 {
+		return nil
+	}
+	if err := checkExport(ctx, g); err != nil {
+		return err
+	}
+	if err := c.h.admitSockets(ctx, g.m.conn); err != nil {
+		return fmt.Errorf("a backup needs the same AppArmor rule as a live migration: %w", err)
+	}
+	if c.scratch, err = c.h.addScratch(ctx, g, drives, c.spec.ScratchDir); err != nil {
+		return err
+	}
+	for _, d := range c.disks {
+		switch {
+		case c.keepsChangesOnly(d):
+			err = g.m.ask(ctx, "block-dirty-bitmap-add", object{
+				"node": scratchPrefix + d.drive.node, "name": keptBitmap, "granularity": c.spec.ChangedBlockBytes, "disabled": true,
+			}, nil)
+		case d.filtered():
+			err = g.m.ask(ctx, "blockdev-add", filterOptions(d.drive), nil)
 		}
-		if err := c.h.admitSockets(ctx, g.m.conn); err != nil {
-			return fmt.Errorf("a backup needs the same AppArmor rule as a live migration: %w", err)
-		}
-		if err := c.addScratch(ctx, g.m, d, s.dir); err != nil {
-			return fmt.Errorf("create the scratch file for disk %s: %w", d.Name, err)
-		}
-		err := g.m.ask(ctx, "blockdev-add", object{
-			"driver": "copy-before-write", "node-name": filterPrefix + d.drive.node, "file": d.drive.node,
-			"target": scratchPrefix + d.drive.node, "on-cbw-error": "break-snapshot", "cbw-timeout": copyTimeoutSeconds, "discard": "unmap",
-		}, nil)
 		if err != nil {
 			return err
 		}
@@ -190,61 +189,37 @@ func (c *capture) addFilters(ctx context.Context, g *guestDisks, s *sockets) err
 	return nil
 }
 
-// scratchBeside is the directory for a scratch file beside a disk; empty: there is none. Its name, like those of the
-// files in it, is one that the AppArmor rule for migration allows. Shared pools are not used: NFS reports a full disk
-// only after it has accepted the write.
-func scratchBeside(disk plugins.Source, id string) string {
-	if !disk.File() || disk.SharedDir != "" {
-		return ""
+func filterOptions(d *drive) object {
+	return object{
+		"driver": "copy-before-write", "node-name": filterPrefix + d.node, "file": d.node, "target": scratchPrefix + d.node,
+		"on-cbw-error": "break-snapshot", "cbw-timeout": copyTimeoutSeconds, "discard": "unmap",
 	}
-	return filepath.Join(filepath.Dir(disk.Path), "m-"+profilePrefix+id)
 }
 
-// freeBytes is zero if it cannot be determined.
-func freeBytes(dir string) int64 {
-	var fs syscall.Statfs_t
-	if err := syscall.Statfs(dir, &fs); err != nil {
-		return 0
-	}
-	return int64(fs.Bavail) * fs.Bsize
+func (c *capture) keepsChangesOnly(d *capturedDisk) bool {
+	return d.filtered() && d.untracked == "" && c.spec.ChangedBlockBytes > 0
 }
 
-// addScratch has QEMU open a scratch file in the node's directory or beside the disk, wherever there is more room.
-// QEMU itself limits the file's size, so that it does not fill the file system even when this process is gone. The file
-// has no name afterwards, and so never outlives the guest.
-func (c *capture) addScratch(ctx context.Context, m *monitor, d *capturedDisk, dir string) error {
-	free, made := freeBytes(dir), []string{}
-	if beside := scratchBeside(d.Source, c.spec.DomainID); beside != "" && freeBytes(filepath.Dir(beside)) > free {
-		if err := os.Mkdir(beside, 0o700); err != nil {
+// insertFilter fixes the content of a disk, while the guest is paused. A filter that keeps only the changes is not added earlier,
+// because it would miss those in between.
+func (c *capture) insertFilter(ctx context.Context, m *monitor, d *capturedDisk) error {
+	if c.keepsChangesOnly(d) {
+		scratch := scratchPrefix + d.drive.node
+		err := m.ask(ctx, "block-dirty-bitmap-merge", object{"node": scratch, "target": keptBitmap, "bitmaps": []object{c.sinceBitmap(d)}}, nil)
+		if err != nil {
 			return err
 		}
-		defer func() { _ = os.RemoveAll(beside) }()
-		dir, free, made = beside, freeBytes(beside), []string{beside}
-	}
-	path := filepath.Join(dir, channelMemory)
-	defer func() { _ = os.Remove(path) }()
-	if _, err := (images{}).run(ctx, "create", "-q", "-f", api.FormatQCOW2, path, strconv.FormatInt(d.drive.sizeBytes, 10)); err != nil {
-		return err
-	}
-	info, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	room := min(free/scratchShare/int64(len(c.disks)), d.drive.sizeBytes+d.drive.sizeBytes/64+api.MiB) // data and tables
-	limit := (info.Size() + room + sectorBytes) / sectorBytes * sectorBytes
-	err = errors.Join(os.Truncate(path, limit), os.Chmod(path, 0o600))
-	if uid, gid, ok := qemuUser(ctx, m.conn); ok {
-		for _, name := range slices.Concat(made, []string{path}) {
-			err = errors.Join(err, os.Chown(name, uid, gid))
+		options := filterOptions(d.drive)
+		options["bitmap"] = object{"node": scratch, "name": keptBitmap}
+		if err := m.ask(ctx, "blockdev-add", options, nil); err != nil {
+			return err
 		}
 	}
-	if err != nil {
-		return err
-	}
-	return m.ask(ctx, "blockdev-add", object{
-		"driver": api.FormatQCOW2, "node-name": scratchPrefix + d.drive.node, "cache": object{"no-flush": true},
-		"file": object{"driver": api.FormatRaw, "size": limit, "file": object{"driver": "file", "filename": path, "locking": "off"}},
-	}, nil)
+	return m.attach(ctx, d.drive, filterPrefix+d.drive.node)
+}
+
+func (c *capture) sinceBitmap(d *capturedDisk) object {
+	return object{"node": d.drive.node, "name": bitmaps.Prefix + c.since}
 }
 
 // export serves the views of the filtered disks on a socket, and connects to them.
@@ -267,23 +242,26 @@ func (c *capture) export(ctx context.Context, m *monitor, socket string) error {
 	return nil
 }
 
-// exportDisk copies the earlier bitmap after the instant of the capture, so the copy may have more changes but never
-// fewer. The original keeps recording, in case the backup fails.
+// exportDisk copies the earlier bitmap at or after the instant of the capture, so the copy may have more changes but never
+// fewer. The original keeps recording, in case the backup fails. The export accepts discards, which release blocks, and no writes.
 func (c *capture) exportDisk(ctx context.Context, m *monitor, d *capturedDisk, socket string) error {
-	node, view := viewPrefix+d.drive.node, &diskView{untracked: d.untracked, live: true}
+	node := viewPrefix + d.drive.node
+	view := &diskView{untracked: d.untracked, explainLive: c.scratch.explain, changesOnly: c.keepsChangesOnly(d)}
+	changes := c.sinceBitmap(d)
+	if view.changesOnly {
+		changes = object{"node": scratchPrefix + d.drive.node, "name": keptBitmap}
+	}
 	var err error
 	ask := func(command string, arguments object) {
 		if err == nil {
 			err = m.ask(ctx, command, arguments, nil)
 		}
 	}
-	ask("blockdev-add", object{"driver": "snapshot-access", "node-name": node, "file": filterPrefix + d.drive.node})
-	export := object{"type": "nbd", "id": node, "node-name": node}
+	ask("blockdev-add", object{"driver": "snapshot-access", "node-name": node, "file": filterPrefix + d.drive.node, "discard": "unmap"})
+	export := object{"type": "nbd", "id": node, "node-name": node, "writable": true}
 	if d.untracked == "" {
 		ask("block-dirty-bitmap-add", object{"node": node, "name": changesBitmap, "granularity": bitmaps.Granularity, "disabled": true})
-		ask("block-dirty-bitmap-merge", object{
-			"node": node, "target": changesBitmap, "bitmaps": []object{{"node": d.drive.node, "name": bitmaps.Prefix + c.since}},
-		})
+		ask("block-dirty-bitmap-merge", object{"node": node, "target": changesBitmap, "bitmaps": []object{changes}})
 		view.bitmap, export["bitmaps"] = changesBitmap, []string{changesBitmap}
 	}
 	ask("block-export-add", export)

@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"strings"
 
-	"github.com/digitalocean/go-libvirt"
-
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
@@ -83,12 +81,11 @@ func (h *Hypervisor) onDisks(ctx context.Context, id string, disks []plugins.Dis
 	if err != nil {
 		return err
 	}
-	return h.withDisks(context.WithoutCancel(ctx), id, f, disks, do)
+	return h.withDisks(context.WithoutCancel(ctx), id, f, do)
 }
 
 // withDisks is onDisks for a caller that has the guest's lock.
-func (h *Hypervisor) withDisks(ctx context.Context, id string, f *found, disks []plugins.DiskSpec,
-	do func(context.Context, *guestDisks) error) (err error) {
+func (h *Hypervisor) withDisks(ctx context.Context, id string, f *found, do func(context.Context, *guestDisks) error) (err error) {
 	g := &guestDisks{h: h, id: id, f: f}
 	if g.executing() && !h.isXen() {
 		if g.m, err = h.monitor(ctx, f); err != nil {
@@ -96,14 +93,14 @@ func (h *Hypervisor) withDisks(ctx context.Context, id string, f *found, disks [
 		}
 		defer g.m.close()
 		defer func() {
-			if err == nil { // libvirt logs an error for each connection that just ends
-				_ = g.m.conn.call(ctx, func(l *libvirt.Libvirt) error { return l.ConnectClose() })
+			if err == nil {
+				g.m.hangUp(ctx)
 			}
 		}()
 		g.m.conn.patience = captureCallTimeout
 	}
 	g.adoptRecords(ctx)
-	if err := g.removeFilters(ctx, disks); err != nil {
+	if err := g.removeFilters(ctx); err != nil {
 		return fmt.Errorf("release the disks after a backup: %w", err)
 	}
 	return do(ctx, g)
@@ -112,7 +109,7 @@ func (h *Hypervisor) withDisks(ctx context.Context, id string, f *found, disks [
 // endTracking ends any capture of an executing guest, and removes incomplete bitmaps and those of the disks that match.
 // It precedes operations that a filter or a bitmap would break, or that a bitmap is not known to survive.
 func (h *Hypervisor) endTracking(ctx context.Context, f *found, match func(path string) bool) error {
-	return h.withDisks(ctx, f.xml.UUID, f, nil, func(ctx context.Context, g *guestDisks) (err error) {
+	return h.withDisks(ctx, f.xml.UUID, f, func(ctx context.Context, g *guestDisks) (err error) {
 		for path, d := range g.drives {
 			_, dropped := dropMarks(ctx, liveBitmaps{g.m, d}, func(_ string, usable bool) bool { return !usable || match(path) })
 			err = errors.Join(err, dropped)

@@ -38,6 +38,7 @@ type capture struct {
 	mark, since string   // as markID names them
 	earlier     []string // likewise
 	disks       []*capturedDisk
+	scratch     *guestScratch // nil: no disk has a filter
 	state       []byte
 	stateErr    error
 }
@@ -48,6 +49,7 @@ type capturedDisk struct {
 	plugins.DiskSpec
 	diffs     plugins.SnapshotDiffs
 	drive     *drive
+	unread    bool
 	untracked string
 	marks     map[string]bool // that it had before the capture
 
@@ -65,6 +67,9 @@ func (h *Hypervisor) CaptureDisks(ctx context.Context, spec plugins.CaptureSpec)
 	if spec.Mark == spec.Since {
 		return nil, api.Invalid("mark", "is the same as the mark to compare with")
 	}
+	if size := spec.ChangedBlockBytes; size != 0 && (size < savedClusterBytes || size&(size-1) != 0) {
+		return nil, api.Invalid("changed_block_bytes", "invalid value %d", size).Allow("a power of two from 64 KiB")
+	}
 	c := &capture{h: h, spec: spec, mark: markID(spec.Series, spec.Mark), since: markID(spec.Series, spec.Since)}
 	for _, mark := range spec.Earlier {
 		c.earlier = append(c.earlier, markID(spec.Series, mark))
@@ -72,7 +77,7 @@ func (h *Hypervisor) CaptureDisks(ctx context.Context, spec plugins.CaptureSpec)
 	err = h.onDisks(ctx, spec.DomainID, spec.Disks, func(ctx context.Context, g *guestDisks) error {
 		err := c.begin(ctx, g)
 		if err != nil {
-			err = errors.Join(err, c.closeViews(), g.removeFilters(ctx, spec.Disks), c.dropMarks(ctx, g, false))
+			err = errors.Join(err, c.closeViews(), g.removeFilters(ctx), c.dropMarks(ctx, g, false))
 		}
 		return err
 	})
@@ -91,7 +96,8 @@ func (c *capture) begin(ctx context.Context, g *guestDisks) error {
 		}
 	}
 	for _, disk := range c.spec.Disks {
-		d := &capturedDisk{DiskSpec: disk, diffs: c.h.diffsOf(disk), drive: g.drives[disk.Source.Path]}
+		d := &capturedDisk{DiskSpec: disk, diffs: c.h.diffsOf(disk), drive: g.drives[disk.Source.Path],
+			unread: slices.Contains(c.spec.Unread, disk.Name)}
 		c.disks = append(c.disks, d)
 		if err := c.prepare(ctx, g, d); err != nil {
 			return fmt.Errorf("prepare disk %s for a backup: %w", disk.Name, err)
@@ -108,7 +114,7 @@ func (c *capture) begin(ctx context.Context, g *guestDisks) error {
 		return err
 	}
 	defer sockets.close()
-	if err := c.addFilters(ctx, g, sockets); err != nil {
+	if err := c.prepareFilters(ctx, g); err != nil {
 		return err
 	}
 	release, err := c.pause(ctx, g)
@@ -164,10 +170,10 @@ func (c *capture) FoundMark(i int) int {
 // tracks is false for a file on Xen: a guest that is started with virsh would bypass prepareXenDisks.
 func (c *capture) tracks(d *capturedDisk) bool { return d.diffs != nil || !c.h.isXen() }
 
-// pause stops the guest. It first marks the filtered disks, because a bitmap that begins early only reports more changes.
+// pause stops the guest. It first marks the disks that have bitmaps in its QEMU, because a bitmap that begins early only reports more changes.
 func (c *capture) pause(ctx context.Context, g *guestDisks) (release func() error, _ error) {
 	for _, d := range c.disks {
-		if !d.filtered() {
+		if !d.inGuest() {
 			continue
 		}
 		if err := c.addMark(ctx, g, d); err != nil {
@@ -197,19 +203,25 @@ func (c *capture) addMark(ctx context.Context, g *guestDisks, d *capturedDisk) (
 func (c *capture) fix(ctx context.Context, g *guestDisks) error {
 	for _, d := range c.disks {
 		if d.filtered() {
-			if err := g.m.attach(ctx, d.drive, filterPrefix+d.drive.node); err != nil {
+			if err := c.insertFilter(ctx, g.m, d); err != nil {
 				return fmt.Errorf("capture disk %s: %w", d.Name, err)
 			}
-		} else if err := c.addMark(ctx, g, d); err != nil {
-			return err
+		}
+		if !d.inGuest() {
+			if err := c.addMark(ctx, g, d); err != nil {
+				return err
+			}
 		}
 	}
 	c.state, c.stateErr = c.h.presentHostState(c.spec.DomainID)
 	return nil
 }
 
+// inGuest reports whether only the guest's QEMU can mark and read the disk.
+func (d *capturedDisk) inGuest() bool { return d.diffs == nil && d.drive != nil }
+
 // filtered reports whether the disk is read through a copy-before-write filter in the guest's QEMU.
-func (d *capturedDisk) filtered() bool { return d.diffs == nil && d.drive != nil }
+func (d *capturedDisk) filtered() bool { return d.inGuest() && !d.unread }
 
 // presentHostState is the UEFI variables and the persistent TPM state of a guest, in the format of SendHostState.
 func (h *Hypervisor) presentHostState(id string) ([]byte, error) {
@@ -244,6 +256,9 @@ func (c *capture) Disk(ctx context.Context, i int) (plugins.DiskView, error) {
 	defer d.mu.Unlock()
 	if d.closed {
 		return nil, api.Errorf(api.CodeUnavailable, "the capture is closed")
+	}
+	if d.unread {
+		return nil, plugins.ErrNotKept
 	}
 	if d.view == nil {
 		view, err := c.open(ctx, d)
@@ -297,6 +312,7 @@ func (c *capture) closeViews() (err error) {
 		d.view, d.closed = nil, true
 		d.mu.Unlock()
 	}
+	c.scratch.close()
 	return err
 }
 

@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -120,13 +119,7 @@ func TestChangesInCephKeepTheirContract(t *testing.T) {
 // TestAFullScratchFileFailsOnlyTheReader keeps the disk and the node's directory on one small file system.
 func TestAFullScratchFileFailsOnlyTheReader(t *testing.T) {
 	t.Parallel()
-	small, err := os.MkdirTemp("/dev/shm", "debvisor-")
-	succeed(t, err)
-	t.Cleanup(func() { _ = os.Remove(small) })
-	if err := syscall.Mount("tmpfs", small, "tmpfs", 0, "size=48m,mode=0755"); err != nil {
-		t.Skipf("requires the right to mount: %v", err)
-	}
-	t.Cleanup(func() { succeed(t, syscall.Unmount(small, syscall.MNT_DETACH)) })
+	small := smallFileSystem(t, "48m")
 	m := newMachine(t)
 	m.config.StateDir = filepath.Join(small, "state")
 	h, spec := m.opened(t), m.spec(t)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"sort"
+	"sync/atomic"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
@@ -17,7 +18,8 @@ type diskView struct {
 	*nbd.Client
 	close     func() error
 	untracked string
-	live      bool // the guest's QEMU serves it
+
+	explainLive func(error) error // names the cause of a failure; nil: the guest's QEMU does not serve the view
 
 	bitmap  string          // the exported bitmap with the changes; empty: they are in changed
 	changed []plugins.Range // as the storage reported them
@@ -28,6 +30,8 @@ type diskView struct {
 
 	present, scratch *nbd.Client // of a live view: the disk as the guest has it now, and the blocks that it has overwritten
 	byCluster        bool        // see readClusters
+	changesOnly      bool        // the filter keeps no other blocks
+	releasedEnd      atomic.Int64
 
 	byReading bool            // the storage lists ranges by reading them
 	written   []plugins.Range // then: the changed ranges that are not holes
@@ -89,6 +93,9 @@ func (v *diskView) ReadAt(p []byte, off int64) (int, error) {
 		read = v.readClusters
 	}
 	n, err := read(p, off)
+	if err != nil && v.lacks(plugins.Range{Offset: off, Length: int64(len(p))}) {
+		return 0, plugins.ErrNotKept
+	}
 	return n, v.explain(err)
 }
 
@@ -111,7 +118,7 @@ func (v *diskView) Allocated(ctx context.Context, within plugins.Range) ([]plugi
 		return v.clip(ranges, within), err
 	}
 	list := v.Client.Allocated
-	if v.live {
+	if v.explainLive != nil {
 		list = v.allocatedInLayers
 	}
 	ranges, err := list(ctx, within)
@@ -158,12 +165,12 @@ func (v *diskView) clip(ranges []plugins.Range, within plugins.Range) (out []plu
 	return out
 }
 
-// explain names the likely causes of a failed read from a guest's QEMU, which does not report why it gave a view up.
 func (v *diskView) explain(err error) error {
-	if !v.live || err == nil || errors.Is(err, io.EOF) || api.CodeOf(err) != api.CodeUnavailable {
+	if v.explainLive == nil || err == nil || errors.Is(err, io.EOF) || api.CodeOf(err) != api.CodeUnavailable {
 		return err
 	}
-	return api.Errorf(api.CodeUnavailable, "cannot read the disk: the VM stopped, its disks or snapshots were changed, or the "+
-		"scratch space for the backup is full or too slow (%v)", err).
-		Do("check the free space in the VM's pool and the node's data directory, and retry")
+	if !v.Connected() { // QEMU may hang, and is not asked
+		return api.Errorf(api.CodeUnavailable, "the VM stopped, or its disks or snapshots were changed (%v)", err)
+	}
+	return v.explainLive(err)
 }

@@ -45,6 +45,7 @@ type Config struct {
 	Guard       []string // program and first arguments that run Guard; nil: guests are not frozen
 	LeaseDir    string   // in memory: where a supervisor finds guests under a lease; empty: none is started
 	QemuNBD     string   // path of qemu-nbd; empty: found in PATH
+	ScratchDir  string   // for the scratch files of captures; empty: StateDir, or the one that a capture offers
 	Logger      hclog.Logger
 
 	// Snapshots is what keeps snapshots of disks that are no files, by the kind of
@@ -74,6 +75,8 @@ type Hypervisor struct {
 
 	throttled  sync.Map       // the paths that block jobs under throttleJob write
 	throttling sync.WaitGroup // see throttleJob
+
+	scratch scratchSpace
 
 	agentLocks locks // per domain: held during a call to its guest agent
 
@@ -163,6 +166,9 @@ func (h *Hypervisor) Close() error {
 	}
 	for _, l := range open {
 		<-l.done // within farewellTimeout
+	}
+	for id := range h.scratch.guests.Range {
+		h.scratch.end(id.(string))
 	}
 	h.adopting.Wait()
 	h.throttling.Wait()

@@ -1,14 +1,14 @@
 package libvirt
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
-	"slices"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/debvisor/debvisor/internal/lib/ranges"
+	"github.com/debvisor/debvisor/internal/lib/thin"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/nbd"
 )
@@ -24,27 +24,72 @@ const (
 	clusterReadsMax   = 32       // that one ReadAt has in flight
 )
 
-// allocatedInLayers lists where the captured disk may have data. It must ask the present disk first: whatever the guest has
-// removed by then is in the scratch file. In the other order, data that is removed in between would be in neither answer.
-func (v *diskView) allocatedInLayers(ctx context.Context, within plugins.Range) (ranges []plugins.Range, _ error) {
-	present, err := v.present.Allocated(ctx, within)
+// kept lists the parts of a range that the filter was told to keep at the capture.
+func (v *diskView) kept(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
+	if v.changesOnly {
+		return v.bitmapClient.Dirty(ctx, v.bitmap, within)
+	}
+	return v.clip([]plugins.Range{{Length: v.Size()}}, within), nil
+}
+
+// lacks reports whether a part of a range was never kept.
+func (v *diskView) lacks(within plugins.Range) bool {
+	if !v.changesOnly || !v.Connected() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), captureCallTimeout)
+	defer cancel()
+	kept, err := v.kept(ctx, within)
+	return err == nil && ranges.Bytes(kept) < min(within.Length, v.Size()-within.Offset)
+}
+
+// allocatedInLayers lists where the captured disk may have data. Nothing is known of the blocks that the filter does not keep, since
+// the guest may have discarded them.
+func (v *diskView) allocatedInLayers(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
+	kept, err := v.kept(ctx, within)
 	if err != nil {
 		return nil, err
 	}
-	saved, err := v.scratch.Allocated(ctx, within)
-	if err != nil {
-		return nil, err
+	all := v.clip(thin.Holes(plugins.Range{Length: v.Size()}, kept), within)
+	if len(kept) == 0 {
+		return all, nil
+	}
+	span := plugins.Range{Offset: kept[0].Offset, Length: ranges.End(kept[len(kept)-1]) - kept[0].Offset}
+	// The present disk is asked first: whatever the guest has removed by then is in the scratch file. In the other order, data that is
+	// removed in between would be in neither answer.
+	for _, layer := range []*nbd.Client{v.present, v.scratch} {
+		data, err := layer.Allocated(ctx, span)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, data...)
+	}
+	if within.Offset < v.releasedEnd.Load() {
+		return nil, plugins.ErrNotKept
 	}
 	// Only the view reports that a block could not be saved.
-	if _, err := v.Client.Allocated(ctx, plugins.Range{Length: sectorBytes}); err != nil {
+	if _, err := v.Client.Allocated(ctx, plugins.Range{Offset: span.Offset, Length: min(sectorBytes, kept[0].Length)}); err != nil {
 		return nil, err
 	}
-	both := slices.Concat(present, saved)
-	slices.SortFunc(both, func(a, b plugins.Range) int { return cmp.Compare(a.Offset, b.Offset) })
-	for _, r := range both {
-		ranges = nbd.AppendRange(ranges, r)
+	return ranges.Cover(all, len(all)), nil
+}
+
+var _ plugins.ReleasingView = (*diskView)(nil)
+
+// Release implements plugins.ReleasingView. It discards only whole clusters, because QEMU 7.2 aborts otherwise.
+func (v *diskView) Release(ctx context.Context, list []plugins.Range) {
+	if v.explainLive == nil {
+		return
 	}
-	return ranges, nil
+	var clusters []plugins.Range
+	for _, r := range list {
+		start, end := wholeClusters(max(0, r.Offset)+savedClusterBytes-1), wholeClusters(min(ranges.End(r), v.Size()))
+		clusters = nbd.AppendRange(clusters, plugins.Range{Offset: start, Length: end - start})
+		for known := v.releasedEnd.Load(); known < end; known = v.releasedEnd.Load() {
+			v.releasedEnd.CompareAndSwap(known, end)
+		}
+	}
+	_ = v.Trim(ctx, clusters...) // at worst, the blocks are kept
 }
 
 // readClusters is ReadAt with one request for each cluster, which is either saved or not.

@@ -252,7 +252,7 @@ func (h *Hypervisor) prepareDeparture(ctx context.Context, f *found, copies bool
 		if err := h.endTracking(ctx, f, noDisk); err != nil || !copies {
 			return err
 		}
-		return h.withDisks(ctx, f.xml.UUID, f, nil, func(ctx context.Context, g *guestDisks) error {
+		return h.withDisks(ctx, f.xml.UUID, f, func(ctx context.Context, g *guestDisks) error {
 			readable = checkExport(ctx, g) == nil && h.admitSockets(ctx, g.m.conn) == nil
 			return nil
 		})
@@ -317,7 +317,7 @@ func (s *departure) cross(ctx context.Context, f *found) ([]byte, error) {
 		}
 	}
 	if !s.relayed && len(s.out.Copy) > 0 {
-		if err := s.h.withDisks(ctx, s.out.ID, f, nil, s.parkMarks); err != nil {
+		if err := s.h.withDisks(ctx, s.out.ID, f, s.parkMarks); err != nil {
 			return nil, err
 		}
 	}

@@ -73,7 +73,7 @@ func (s *departure) performRelayed(ctx context.Context, f *found, prepared messa
 	s.params = slices.DeleteFunc(s.params, func(p libvirt.TypedParam) bool {
 		return p.Field == libvirt.MigrateParamDisksURI || p.Field == libvirt.MigrateParamMigrateDisks
 	})
-	err = s.h.withDisks(context.WithoutCancel(ctx), s.out.ID, f, nil, func(_ context.Context, g *guestDisks) (err error) {
+	err = s.h.withDisks(context.WithoutCancel(ctx), s.out.ID, f, func(_ context.Context, g *guestDisks) (err error) {
 		ctx, end := context.WithCancelCause(ctx)
 		m := &mirrors{departure: s, guest: g, end: end, bandwidth: rate.NewLimiter(rate.Limit(s.out.BandwidthMax), chunkBytes)}
 		finish, err = m.run(ctx, prepared)

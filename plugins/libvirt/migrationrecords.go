@@ -121,7 +121,7 @@ func (h *Hypervisor) adoptRecordsSoon(id string) {
 			if err != nil {
 				return err
 			}
-			return h.withDisks(ctx, id, f, nil, func(context.Context, *guestDisks) error { return nil })
+			return h.withDisks(ctx, id, f, func(context.Context, *guestDisks) error { return nil })
 		})
 		if err != nil {
 			h.config.Logger.Warn("cannot restore change tracking after a migration", "id", id, "error", err)

@@ -57,6 +57,11 @@ func (h *Hypervisor) monitor(ctx context.Context, f *found) (*monitor, error) {
 
 func (m *monitor) close() { m.conn.close() }
 
+// hangUp precedes close, because libvirt logs an error for each connection that just ends.
+func (m *monitor) hangUp(ctx context.Context) {
+	_ = m.conn.call(ctx, func(l *libvirt.Libvirt) error { return l.ConnectClose() })
+}
+
 // ask carries out a command of the QEMU machine protocol.
 func (m *monitor) ask(ctx context.Context, command string, arguments, into any) error {
 	in := map[string]any{"execute": command}

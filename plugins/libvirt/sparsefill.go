@@ -117,7 +117,7 @@ func (f *filling) copySparse(ctx context.Context, c *conn, guest *found, disk di
 		f.data.copier = guest.handle.ID
 		f.data.doneBytes = 0
 	}
-	return f.h.withDisks(context.WithoutCancel(ctx), f.id, guest, nil, func(steady context.Context, g *guestDisks) error {
+	return f.h.withDisks(context.WithoutCancel(ctx), f.id, guest, func(steady context.Context, g *guestDisks) error {
 		d := g.drives[f.source.Path]
 		if d == nil {
 			return api.Errorf(api.CodeUnavailable, "cannot find the disk in the VM's QEMU process")
@@ -126,7 +126,7 @@ func (f *filling) copySparse(ctx context.Context, c *conn, guest *found, disk di
 			return err
 		}
 		err := f.readInGuest(ctx, g, d)
-		if err := errors.Join(err, g.removeFilters(steady, nil)); err != nil || !f.data.complete() {
+		if err := errors.Join(err, g.removeFilters(steady)); err != nil || !f.data.complete() {
 			return err
 		}
 		return g.m.dropBacking(steady, d.node, disk.Driver)

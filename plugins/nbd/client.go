@@ -129,6 +129,13 @@ func (c *Client) option(option uint32, payload []byte) error {
 // Size is the size of the export in bytes.
 func (c *Client) Size() int64 { return c.size }
 
+// Connected is false once the connection has ended.
+func (c *Client) Connected() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err == nil
+}
+
 // ReadAt implements io.ReaderAt. It blocks until the server replies or the client is closed.
 func (c *Client) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -80,7 +81,7 @@ func (h *Hypervisor) CaptureDisks(ctx context.Context, spec plugins.CaptureSpec)
 
 // add opens a view of the volume and sets the mark.
 func (c *capture) add(path string, v *volumeRecord) error {
-	view := &diskView{}
+	view := &diskView{keptBlockBytes: c.spec.ChangedBlockBytes}
 	c.views = append(c.views, view)
 	if err := view.open(path, v, c.spec.Series, c.spec.Since); err != nil {
 		return err
@@ -128,6 +129,9 @@ func (v *diskView) close() {
 func (c *capture) Disk(ctx context.Context, i int) (plugins.DiskView, error) {
 	if i < 0 || i >= len(c.views) {
 		return nil, api.Errorf(api.CodeNotFound, "the capture has no disk %d", i)
+	}
+	if slices.Contains(c.spec.Unread, c.spec.Disks[i].Name) {
+		return nil, plugins.ErrNotKept
 	}
 	return c.views[i], awaitTransfer(ctx, c.transferTime)
 }
@@ -215,6 +219,11 @@ type diskView struct {
 	sameFile    bool // only the texts may differ
 	untracked   string
 	inherited   []plugins.Range
+
+	keptBlockBytes int64 // see CaptureSpec.ChangedBlockBytes
+
+	mu       sync.Mutex
+	released []plugins.Range
 }
 
 func (v *diskView) Size() int64       { return v.size }
@@ -225,6 +234,9 @@ func (v *diskView) ReadAt(p []byte, off int64) (int, error) {
 		return 0, api.Invalid("offset", "invalid value %d", off)
 	}
 	n := int(max(0, min(int64(len(p)), v.size-off)))
+	if err := v.checkKept(plugins.Range{Offset: off, Length: int64(n)}); err != nil {
+		return 0, err
+	}
 	if err := v.now.read(p[:n], off); err != nil {
 		return 0, err
 	}
@@ -232,10 +244,6 @@ func (v *diskView) ReadAt(p []byte, off int64) (int, error) {
 		return n, io.EOF
 	}
 	return n, nil
-}
-
-func (v *diskView) Allocated(_ context.Context, within plugins.Range) ([]plugins.Range, error) {
-	return v.used(within, v.now)
 }
 
 // used lists the ranges in which any of the contents has data.

@@ -82,6 +82,8 @@ type Config struct {
 	AuditStreams []auditStream `hcl:"audit_stream,block"`     // sends the audit log to a file, syslog or an OTLP collector; repeatable
 	// directory for the index cache of backup stores, about 270 MiB for each TiB stored; default: the data directory
 	BackupCacheDir string `hcl:"backup_cache_dir,optional"`
+	// local directory for the blocks that guests overwrite during a backup; default: the roomiest local pool or the data directory
+	BackupScratchDir string `hcl:"backup_scratch_dir,optional"`
 	// whether HA VMs leave when the agent stops: auto (default: unless systemd restarts it), leave or stay
 	OnStop string `hcl:"on_stop,optional"`
 	// encrypts this node's seal keys with Vault's transit engine; without it they are stored unencrypted
@@ -218,7 +220,8 @@ func (c *Config) Validate() error {
 		return api.Invalid("data_dir", "invalid value %q", c.DataDir).Allow("an absolute directory path")
 	}
 	for _, dir := range []struct{ setting, path string }{{"host_root", c.HostRoot}, {"plugin_dir", c.PluginDir},
-		{"audit_archive", c.AuditArchive}, {"credentials", c.Credentials}, {"backup_cache_dir", c.BackupCacheDir}} {
+		{"audit_archive", c.AuditArchive}, {"credentials", c.Credentials}, {"backup_cache_dir", c.BackupCacheDir},
+		{"backup_scratch_dir", c.BackupScratchDir}} {
 		if dir.path != "" && !filepath.IsAbs(dir.path) {
 			return api.Invalid(dir.setting, "invalid value %q", dir.path).Allow("an absolute directory path")
 		}

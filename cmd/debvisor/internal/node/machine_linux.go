@@ -274,6 +274,8 @@ func (n *node) openLibvirt() (*machine, error) {
 		Logger: n.logger.Named("libvirt"),
 		Accel:  n.config.Accel,
 		Guard:  libvirt.GuardProgram(GuardWord),
+
+		ScratchDir: n.config.BackupScratchDir,
 	}
 	supervisor, err := n.superviseReal(&config)
 	if err != nil {

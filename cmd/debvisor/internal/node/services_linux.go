@@ -90,6 +90,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	balancer := balancedaemon.New(vms.Stats(), pictureOf)
 	systemd := n.process.Env("NOTIFY_SOCKET") != ""
 	hardware := hardwaredaemon.New(self, simulated && !systemd)
+	hardware.ScratchDir = config.BackupScratchDir
 	cephs := n.newCeph(self)
 	shares := n.newShares(self)
 	fencing := n.newFencing(self)

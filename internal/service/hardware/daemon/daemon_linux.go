@@ -27,6 +27,8 @@ const (
 
 // Daemon is the service on one node.
 type Daemon struct {
+	ScratchDir string // the node's backup_scratch_dir; set it before the daemon runs
+
 	node      daemon.Node
 	simulated bool
 	last      atomic.Pointer[check]

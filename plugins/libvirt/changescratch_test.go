@@ -1,0 +1,53 @@
+package libvirt
+
+import (
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+func TestScratchFilesShareHalfOfTheFreeSpace(t *testing.T) {
+	t.Parallel()
+	const freeBytes, bytesPerPoll = 5 * api.GiB, 20 * api.MiB
+	var space scratchSpace
+	var all []*scratchFile
+	free := func() int64 {
+		left := int64(freeBytes)
+		for _, f := range all {
+			left -= f.usedBytes
+		}
+		return left
+	}
+	capture := func(disks int) (files []*scratchFile) {
+		for range disks {
+			files = append(files, &scratchFile{sizeBytes: freeBytes / 2})
+		}
+		space.add(files, free())
+		all = append(all, files...)
+		return files
+	}
+	fill := func(f *scratchFile) {
+		space.raise(f, f.usedBytes, free())
+		for f.usedBytes+bytesPerPoll <= f.limitBytes {
+			space.raise(f, f.usedBytes+bytesPerPoll, free()-bytesPerPoll)
+		}
+	}
+	first := capture(3)
+	second := capture(1)
+	fill(first[2])
+	if first[2].usedBytes < 1500*api.MiB {
+		t.Errorf("the only busy disk got %s", api.FormatSize(first[2].usedBytes))
+	}
+	for _, f := range all {
+		fill(f)
+	}
+	if free() < freeBytes/2 {
+		t.Errorf("only %s stayed free", api.FormatSize(free()))
+	}
+	space.remove(first)
+	all = second
+	fill(second[0])
+	if second[0].usedBytes < 2*api.GiB {
+		t.Errorf("after the other capture, the disk got %s", api.FormatSize(second[0].usedBytes))
+	}
+}
