@@ -82,7 +82,10 @@ func (v *backedUpVM) compareCosts(ctx context.Context) error {
 			return err
 		}
 		err = v.inEmptyStore(ctx, func(store string) error {
-			for _, step := range [][2]string{{"backup", "backup create db --name full --store " + store}, {"restore", "backup restore full --name copy"}} {
+			for _, step := range [][2]string{
+				{"backup", "backup create db --name full --store " + store},
+				{"restore", "backup restore full --name copy"},
+			} {
 				ours, err := v.costOf(ctx, step[1])
 				if err != nil {
 					return err

@@ -222,7 +222,7 @@ func (d *directory) create(ctx context.Context, file string, data []byte) error 
 		return err
 	}
 	defer func() { _ = os.Remove(f.Name()) }()
-	_, err = writeback.NewWriter(f).Write(data)
+	err = writeback.NewWriter(f).WriteUncached(data)
 	if err == nil {
 		err = f.Sync()
 	}

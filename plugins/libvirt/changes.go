@@ -170,7 +170,7 @@ func (c *capture) FoundMark(i int) int {
 // tracks is false for a file on Xen: a guest that is started with virsh would bypass prepareXenDisks.
 func (c *capture) tracks(d *capturedDisk) bool { return d.diffs != nil || !c.h.isXen() }
 
-// pause stops the guest. It first marks the disks that have bitmaps in its QEMU, because a bitmap that begins early only reports more changes.
+// pause stops the guest. It first adds the bitmaps in its QEMU, because one that begins early only reports more changes.
 func (c *capture) pause(ctx context.Context, g *guestDisks) (release func() error, _ error) {
 	for _, d := range c.disks {
 		if !d.inGuest() {

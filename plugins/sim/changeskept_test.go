@@ -23,7 +23,8 @@ func TestAnIncrementNeedsOnlyTheChangedBlocksAndReleasesThem(t *testing.T) {
 	repo, err := backupstore.Open(ctx, backupstore.Config{Backend: backend, StoreID: "id", Tenant: "t", Keys: keys, Epoch: 1})
 	succeed(t, err)
 	defer func() { succeed(t, repo.Close()) }()
-	v, err := r.store.CreateVolume(ctx, r.pool, plugins.VolumeSpec{ID: uuid.NewString(), Format: api.FormatQCOW2, SizeBytes: api.GiB + api.MiB})
+	volume := plugins.VolumeSpec{ID: uuid.NewString(), Format: api.FormatQCOW2, SizeBytes: api.GiB + api.MiB}
+	v, err := r.store.CreateVolume(ctx, r.pool, volume)
 	succeed(t, err)
 	spec := plugins.CaptureSpec{DomainID: r.spec.ID, Disks: []plugins.DiskSpec{{Source: v.Source}}, Series: r.spec.ID,
 		ChangedBlockBytes: backupstore.BlockBytes}

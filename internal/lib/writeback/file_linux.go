@@ -22,6 +22,15 @@ func remote(stat *unix.Statfs_t) bool {
 	return false
 }
 
+func setDirect(file *os.File, direct bool) error {
+	flags := 0
+	if direct {
+		flags = unix.O_DIRECT
+	}
+	_, err := unix.FcntlInt(file.Fd(), unix.F_SETFL, flags)
+	return err
+}
+
 func startWriting(file *os.File) {
 	_ = unix.SyncFileRange(int(file.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // only a hint; the flush reports errors
 }

@@ -2,10 +2,15 @@
 
 package writeback
 
-import "os"
+import (
+	"errors"
+	"os"
+)
 
 // exempt is always true, because nodes run only on Linux.
 func exempt(*os.File) bool { return true }
+
+func setDirect(*os.File, bool) error { return errors.ErrUnsupported }
 
 func startWriting(*os.File) {}
 

@@ -19,6 +19,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -27,6 +28,8 @@ const (
 	windowBytesMin = 4 << 20
 	windowBytesMax = 32 << 20
 	pieceBytes     = 1 << 20 // after which a Writer asks the disk to start
+
+	directAlignment = 4096
 
 	urgentAfter = 50 * time.Millisecond // a faster write of the log is not waiting for a copy
 	yieldPoll   = 10 * time.Millisecond
@@ -126,6 +129,30 @@ func (w *Writer) Write(p []byte) (total int, _ error) {
 		}
 	}
 	return total, nil
+}
+
+// WriteUncached writes the whole content of a new file. If that is large, it bypasses the page cache, which saves a copy and leaves the
+// cache to the guests. The caller still syncs the file.
+func (w *Writer) WriteUncached(content []byte) error {
+	if w.exempt || len(content) < windowBytesMin || setDirect(w.file, true) != nil {
+		_, err := w.Write(content)
+		return err
+	}
+	for len(content) >= directAlignment {
+		n, err := w.file.Write(content[:min(windowBytesMin, len(content)/directAlignment*directAlignment)])
+		content = content[n:]
+		if errors.Is(err, syscall.EINVAL) { // the buffer is not aligned as this file system requires
+			break
+		} else if err != nil {
+			return err
+		}
+		yield()
+	}
+	if err := setDirect(w.file, false); err != nil {
+		return err
+	}
+	_, err := w.Write(content)
+	return err
 }
 
 // WriteAt implements io.WriterAt.

@@ -117,3 +117,19 @@ func TestOnlyAJobThatUsesItsSpeedGetsMore(t *testing.T) {
 		}
 	})
 }
+
+func TestUncachedFilesAreComplete(t *testing.T) {
+	t.Parallel()
+	content := make([]byte, 9<<20)
+	_, _ = rand.Read(content) // it cannot fail
+	for _, want := range [][]byte{content, content[:5<<20+17], content[1:], content[:100], nil} {
+		file, err := os.Create(filepath.Join(t.TempDir(), "file"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = errors.Join(writeback.NewWriter(file).WriteUncached(want), file.Close())
+		if got, _ := os.ReadFile(file.Name()); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("wrote %d bytes, and read %d: %v", len(want), len(got), err)
+		}
+	}
+}
