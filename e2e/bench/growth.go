@@ -111,11 +111,12 @@ func (g *growthRun) guests(names ...string) (count int) {
 }
 
 func (g *growthRun) create(first, end int) int {
+	noFailover := strings.NewReplacer(`ha = "lease"`, "", `{ rpo = "5m" }`, "{\nrpo = \"5m\"\nwait = \"24h\"\n}")
 	for from := first; from < end; from += furnishedBatch {
 		to := min(end, from+furnishedBatch)
 		var file strings.Builder
 		for n := from; n < to; n++ {
-			file.WriteString(strings.Replace(furnishedVM(n), `ha = "lease"`, "", 1))
+			file.WriteString(noFailover.Replace(furnishedVM(n)))
 		}
 		g.apply(file.String())
 		g.await("new guests", 200*time.Millisecond, func() bool { return g.guests(g.names...) >= to })
