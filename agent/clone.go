@@ -261,7 +261,7 @@ func (a *Agent) findIn(ctx context.Context, view *fsm.View, volume *api.Volume, 
 	if err != nil {
 		return plugins.Stored{}, err
 	}
-	listed, err := storage.List(ctx, spec)
+	listed, err := findOrList(ctx, storage, spec, volume.ID)
 	if err != nil {
 		return plugins.Stored{}, fmt.Errorf("list pool %s: %w", pool, err)
 	}

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -149,7 +151,18 @@ func (a *Agent) offered(ctx context.Context, view *fsm.View, vm *api.VM, files [
 		return !found
 	}
 	var unknown error // which pools could not be looked at
+	var reachable []*api.Pool
 	for _, pool := range a.poolsFor(view, vm) {
+		if err := findExpected(ctx, a, view, pool, expectedIn(view, vm, pool, files), stored); err != nil {
+			unknown = errors.Join(unknown, fmt.Errorf("list pool %s: %w", pool.Name, err))
+			continue
+		}
+		reachable = append(reachable, pool)
+		if !slices.ContainsFunc(files, missing) {
+			break
+		}
+	}
+	for _, pool := range reachable { // for other drivers, and files that the VM's configuration no longer names
 		if !slices.ContainsFunc(files, missing) {
 			break
 		}
@@ -191,6 +204,47 @@ func (a *Agent) poolsFor(view *fsm.View, vm *api.VM) []*api.Pool {
 	return out
 }
 
+// expectedIn names the VM's volumes in a pool, and the images there that the guest's files are named after.
+func expectedIn(view *fsm.View, vm *api.VM, pool *api.Pool, files []plugins.FileUse) (expected []plugins.Stored) {
+	for _, d := range vm.Disks {
+		if volume := fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Volume)); volume != nil && volume.Pool == pool.Name {
+			expected = append(expected, plugins.Stored{Kind: api.KindVolume, ID: volume.ID})
+		}
+	}
+	for _, f := range files {
+		id, _, _ := strings.Cut(filepath.Base(f.Path), ".")
+		id = id[max(0, len(id)-len(vm.ID)):] // without the driver's prefix
+		for r := range fsm.Replicas.By(view, "of_id", id) {
+			if r.Kind == api.KindImage && r.Pool == pool.Name {
+				expected = append(expected, plugins.Stored{Kind: api.KindImage, ID: id})
+				break
+			}
+		}
+	}
+	return expected
+}
+
+// findExpected adds those of the expected objects that a pool has, by their paths. It adds nothing if that would take a listing.
+func findExpected(ctx context.Context, a *Agent, view *fsm.View, pool *api.Pool, expected []plugins.Stored, all map[string]offeredFile,
+) error {
+	finder, ok := finderOf(a.config.Storage[pool.Driver])
+	if !ok || len(expected) == 0 {
+		return nil
+	}
+	_, spec, err := poolToRead(a, view, pool.Name)
+	if err != nil {
+		return err
+	}
+	for _, e := range expected {
+		found, err := finder.Find(ctx, spec, e.Kind, e.ID)
+		if err != nil {
+			return err
+		}
+		addOffered(all, pool, found)
+	}
+	return nil
+}
+
 // storedIn adds every volume and image that a pool has on this machine, by its path.
 func (a *Agent) storedIn(ctx context.Context, view *fsm.View, pool *api.Pool, all map[string]offeredFile) error {
 	storage, spec, err := poolToRead(a, view, pool.Name)
@@ -201,12 +255,16 @@ func (a *Agent) storedIn(ctx context.Context, view *fsm.View, pool *api.Pool, al
 	if err != nil {
 		return err
 	}
+	addOffered(all, pool, listed)
+	return nil
+}
+
+func addOffered(all map[string]offeredFile, pool *api.Pool, listed []plugins.Stored) {
 	for _, s := range listed {
 		if _, known := all[s.Source.Path]; !known {
 			all[s.Source.Path] = offeredFile{Path: s.Source.Path, Kind: s.Kind, ID: s.ID, Copy: s.Kind == api.KindVolume && !pool.SeenByAll()}
 		}
 	}
-	return nil
 }
 
 // strayNICs lists the interfaces of a guest that its VM does not have, or has on another

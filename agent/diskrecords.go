@@ -84,18 +84,6 @@ func awaitRecordChange(ctx context.Context, view *fsm.View, began time.Time, als
 	return true
 }
 
-// scanPool reports the unknown volumes of a pool. The status of a pool that cannot be listed shows the error.
-func scanPool(ctx context.Context, a *Agent, pool string) {
-	if !a.isSynced() {
-		return
-	}
-	a.apart(func() {
-		if err := a.diskRecords.Scan(ctx, pool); err != nil {
-			a.log.Debug("cannot report the unknown volumes of a pool", "pool", pool, "error", err)
-		}
-	})
-}
-
 // checkNotOutdated refuses to create or fill a disk of a VM that has newer ones. A restored state may ask for a restore that had
 // finished, which would overwrite all writes since.
 func checkNotOutdated(a *Agent, view *fsm.View, r *api.Replica) error {

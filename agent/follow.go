@@ -339,8 +339,7 @@ func (a *Agent) handle(ctx context.Context, j job) verdict {
 	case keyReplica:
 		v.err = a.reconcileReplica(ctx, name)
 	case keyVolumes:
-		v.err = a.checkVolumes(ctx, name)
-		scanPool(ctx, a, name)
+		v.err = checkPool(ctx, a, name)
 		checkSnapshots(ctx, a, name)
 	case keySpare:
 		v.err = a.keepSpare(ctx, name)

@@ -95,6 +95,34 @@ func (a *Agent) checkMount(p *api.Pool) error {
 	return a.config.CheckMount(p)
 }
 
+func finderOf(storage plugins.Storage) (plugins.Finder, bool) {
+	if leased, ok := storage.(leasedStorage); ok {
+		storage = leased.Storage
+	}
+	finder, ok := storage.(plugins.Finder)
+	return finder, ok
+}
+
+// findsMax is the number of volumes above which one listing replaces single lookups, each of which may run a program.
+const findsMax = 16
+
+// findOrList returns those of the volumes that the pool has. If that takes a listing, it returns everything else in the pool too.
+func findOrList(ctx context.Context, storage plugins.Storage, spec plugins.PoolSpec, volumeIDs ...string) ([]plugins.Stored, error) {
+	finder, ok := finderOf(storage)
+	if !ok || len(volumeIDs) > findsMax {
+		return storage.List(ctx, spec)
+	}
+	var all []plugins.Stored
+	for _, id := range volumeIDs {
+		found, err := finder.Find(ctx, spec, api.KindVolume, id)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+	}
+	return all, nil
+}
+
 // storedVolumes remembers where volumes are, so that a start needs no listing.
 type storedVolumes struct {
 	mu sync.Mutex // guards at
@@ -179,7 +207,7 @@ func locateVolume(ctx context.Context, a *Agent, view *fsm.View, volume *api.Vol
 	if err != nil {
 		return plugins.Source{}, err
 	}
-	listed, err := storage.List(ctx, spec)
+	listed, err := findOrList(ctx, storage, spec, volume.ID)
 	if err != nil {
 		return plugins.Source{}, fmt.Errorf("list pool %s: %w", volume.Pool, err)
 	}

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/debvisor/debvisor/agent/internal/diskrecord"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/plugins"
 )
 
 const (
@@ -27,25 +27,51 @@ func (a *Agent) addVolumeChecks(all bool) {
 	}
 }
 
-// checkVolumes compares the volumes in a pool with their rows. It reports those whose file is missing or
-// damaged, and reclaims lost ones whose file is there. It changes no file.
-func (a *Agent) checkVolumes(ctx context.Context, pool string) error {
-	view := a.view() // before the listing: a volume that is ready here had its file by then
-	if !a.isSynced() || view.ClusterVersion() < fsm.VersionReclaim {
+// checkPool looks for lost and for unknown volumes in one listing. A pool that cannot be listed says nothing about its volumes;
+// its status shows the error.
+func checkPool(ctx context.Context, a *Agent, pool string) (failed error) {
+	if !a.isSynced() {
 		return nil
 	}
-	var rows []*api.Replica
+	var listing *diskrecord.Listing
+	var err error
+	a.apart(func() { listing, err = a.diskRecords.List(ctx, pool) })
+	if err != nil {
+		a.log.Debug("cannot check the volumes of a pool", "pool", pool, "error", err)
+		return nil
+	}
+	if suspects := suspectVolumes(ctx, a, pool, listing); len(suspects) > 0 {
+		failed = a.checkVolumes(ctx, pool, suspects)
+		listing = nil // it is old by now
+	}
+	a.apart(func() { err = a.diskRecords.Scan(ctx, pool, listing) })
+	if err != nil {
+		a.log.Debug("cannot report the unknown volumes of a pool", "pool", pool, "error", err)
+	}
+	return failed
+}
+
+// suspectVolumes returns the rows that disagree with a listing, and records the used space.
+func suspectVolumes(ctx context.Context, a *Agent, pool string, listing *diskrecord.Listing) (rows []*api.Replica) {
+	view := listing.Before // a volume that is ready here had its file by then
+	if view.ClusterVersion() < fsm.VersionReclaim {
+		return nil
+	}
+	recordUsage(ctx, a, view, pool, listing.Volumes)
 	for r := range fsm.Replicas.By(view, "pool", pool) {
-		if fsm.Checks(r, a.config.Name) || fsm.MayReclaim(view, r, a.config.Name) {
+		if !fsm.Checks(r, a.config.Name) && !fsm.MayReclaim(view, r, a.config.Name) {
+			continue
+		}
+		if _, changed := compareVolume(r, a.config.Name, listing); changed {
 			rows = append(rows, r)
 		}
 	}
-	if len(rows) == 0 && len(measuredVolumes(view, pool, a.config.Name)) == 0 {
-		return nil
-	}
-	if rows = a.changedVolumes(ctx, view, pool, rows, nil); len(rows) == 0 {
-		return nil
-	}
+	return rows
+}
+
+// checkVolumes reports those of the volumes whose file is missing or damaged, and reclaims lost ones whose file is there.
+// It changes no file.
+func (a *Agent) checkVolumes(ctx context.Context, pool string, rows []*api.Replica) error {
 	// A rollback or a clone replaces a file. Look again while nothing on this node works on the volumes.
 	var idle []*api.Replica
 	for _, r := range rows {
@@ -54,54 +80,33 @@ func (a *Agent) checkVolumes(ctx context.Context, pool string) error {
 			idle = append(idle, r)
 		}
 	}
-	var all []error
-	a.changedVolumes(ctx, view, pool, idle, func(r *api.Replica, check fsm.ReplicaCheck) {
-		all = append(all, a.reportCheck(ctx, r, check))
-	})
-	return errors.Join(all...)
-}
-
-// changedVolumes lists the pool and returns the rows that disagree with it, calling report, unless nil,
-// for each. The first listing, which has no report, also records the used space.
-// A pool that cannot be listed says nothing about its volumes; its status shows the error.
-func (a *Agent) changedVolumes(ctx context.Context, view *fsm.View, pool string, rows []*api.Replica,
-	report func(*api.Replica, fsm.ReplicaCheck),
-) (changed []*api.Replica) {
-	storage, spec, err := poolToRead(a, view, pool)
-	var listed []plugins.Stored
-	if err == nil {
-		listed, err = storage.List(ctx, spec)
-	}
+	listing, err := a.diskRecords.List(ctx, pool)
 	if err != nil {
 		a.log.Debug("cannot check the volumes of a pool", "pool", pool, "error", err)
 		return nil
 	}
-	found := map[string]plugins.Stored{}
-	for _, s := range listed {
-		if s.Kind == api.KindVolume {
-			found[s.ID] = s
+	var all []error
+	for _, r := range idle {
+		if check, changed := compareVolume(r, a.config.Name, listing); changed {
+			all = append(all, a.reportCheck(ctx, r, check))
 		}
 	}
-	if report == nil {
-		recordUsage(ctx, a, view, pool, found)
+	return errors.Join(all...)
+}
+
+// compareVolume returns what a node's listing says about a volume, and whether its row must change.
+func compareVolume(r *api.Replica, node string, listing *diskrecord.Listing) (check fsm.ReplicaCheck, changed bool) {
+	s, exists := listing.Volumes[r.OfID]
+	check = fsm.ReplicaCheck{Replica: r.Name, Revision: r.Modified, SizeBytes: s.SizeBytes, UsedBytes: s.UsedBytes}
+	switch {
+	case !exists:
+		check.Problem = fmt.Sprintf("its file is missing from pool %s on node %s", r.Pool, node)
+	case s.Damage != "":
+		check.Problem = printable(fmt.Sprintf("its file %s is damaged: %s", s.Source.Path, s.Damage))
+	default:
+		return check, r.State == api.ReplicaLost
 	}
-	for _, r := range rows {
-		s, exists := found[r.OfID]
-		check := fsm.ReplicaCheck{Replica: r.Name, Revision: r.Modified, SizeBytes: s.SizeBytes, UsedBytes: s.UsedBytes}
-		switch {
-		case !exists:
-			check.Problem = fmt.Sprintf("its file is missing from pool %s on node %s", pool, a.config.Name)
-		case s.Damage != "":
-			check.Problem = printable(fmt.Sprintf("its file %s is damaged: %s", s.Source.Path, s.Damage))
-		}
-		usable := check.Problem == ""
-		if usable && r.State == api.ReplicaLost || !usable && r.Node == a.config.Name && r.Reason != check.Problem {
-			if changed = append(changed, r); report != nil {
-				report(r, check)
-			}
-		}
-	}
-	return changed
+	return check, r.Node == node && r.Reason != check.Problem
 }
 
 func (a *Agent) reportCheck(ctx context.Context, r *api.Replica, check fsm.ReplicaCheck) error {

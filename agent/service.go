@@ -80,6 +80,15 @@ func (n Node) ListPool(ctx context.Context, pool string) ([]plugins.Stored, erro
 	return storage.List(ctx, spec)
 }
 
+// FindVolumes is ListPool for a caller that needs only these volumes. The result may include others.
+func (n Node) FindVolumes(ctx context.Context, pool string, ids []string) ([]plugins.Stored, error) {
+	storage, spec, err := poolToRead(n.a, n.a.view(), pool)
+	if err != nil {
+		return nil, err
+	}
+	return findOrList(ctx, storage, spec, ids...)
+}
+
 // Task is one attempt at a task on this node.
 type Task struct {
 	Node

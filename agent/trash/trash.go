@@ -41,7 +41,7 @@ type loop struct {
 	measured map[string]measurement // by pool
 }
 
-// measurement is when a pool was last listed, and the log index of its newest deleted volume then.
+// measurement is when a pool was last measured, and the log index of its newest deleted volume then.
 type measurement struct {
 	at     time.Time
 	newest uint64
@@ -56,7 +56,7 @@ func (l loop) tend(ctx context.Context, view *fsm.View, pool *api.Pool) error {
 	defer cancel()
 	last, newest := l.measured[pool.Name], trashed[len(trashed)-1].item
 	if last.newest != newest.Created || last.at.Before(newest.CreatedAt.Add(remeasure)) && l.ClusterTime().Sub(last.at) > remeasure {
-		if err := l.measure(ctx, pool, trashed); err != nil {
+		if err := l.measure(ctx, pool, trashed, last); err != nil {
 			return err
 		}
 		l.measured[pool.Name] = measurement{l.ClusterTime(), newest.Created}
@@ -112,9 +112,15 @@ func (l loop) trashed(view *fsm.View, pool *api.Pool) (out []stored) {
 	return out
 }
 
-// measure records the space that this node's deleted volumes take.
-func (l loop) measure(ctx context.Context, pool *api.Pool, trashed []stored) error {
-	listed, err := l.ListPool(ctx, pool.Name)
+// measure records the space that this node's deleted volumes take, if that is unknown or can have changed since the last time.
+func (l loop) measure(ctx context.Context, pool *api.Pool, trashed []stored, last measurement) error {
+	var ids []string
+	for _, t := range trashed {
+		if t.item.Created > last.newest || last.at.Before(t.item.CreatedAt.Add(remeasure)) {
+			ids = append(ids, t.replica.OfID)
+		}
+	}
+	listed, err := l.FindVolumes(ctx, pool.Name, ids)
 	used := map[string]int64{}
 	for _, file := range listed {
 		used[file.ID] = file.UsedBytes

@@ -130,6 +130,37 @@ func (s *Storage) List(ctx context.Context, pool plugins.PoolSpec) ([]plugins.St
 	return out, nil
 }
 
+// Find implements plugins.Finder.
+func (s *Storage) Find(ctx context.Context, pool plugins.PoolSpec, kind, id string) ([]plugins.Stored, error) {
+	if err := plugins.CheckID(id); err != nil {
+		return nil, err
+	}
+	p, err := s.openPool(ctx, pool)
+	if err != nil {
+		return nil, err
+	}
+	defer p.close()
+	var out []plugins.Stored
+	for _, format := range []string{api.FormatQCOW2, api.FormatRaw} {
+		info, err := p.root.Lstat(fileName(kind, id, format))
+		if err == nil && info.Mode().IsRegular() {
+			var stored plugins.Stored
+			stored, err = p.describe(kind, id+"."+format)
+			if err == nil {
+				out = append(out, stored)
+			}
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	if len(out) > 0 {
+		return out, nil
+	}
+	_, err = p.root.Stat(folder(kind)) // a read-only file system may lack the folder
+	return nil, err
+}
+
 // pool is an opened pool. All access by name stays below its directory.
 type pool struct {
 	plugins.PoolSpec

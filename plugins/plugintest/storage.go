@@ -136,6 +136,7 @@ func (s *storageSuite) volumes(t *testing.T) {
 		if err != nil || len(listed) != 1 || listed[0].ID != volume.ID || listed[0].SizeBytes != volume.SizeBytes {
 			t.Errorf("List: %+v, %v", listed, err)
 		}
+		findsAsListed(t, store, pool, listed)
 		for range 2 {
 			if err := store.DeleteVolume(t.Context(), pool, volume.ID); err != nil {
 				t.Errorf("DeleteVolume: %v", err)
@@ -144,6 +145,28 @@ func (s *storageSuite) volumes(t *testing.T) {
 	}
 	if left := s.kind.Left(t, pool); len(left) > 0 {
 		t.Errorf("files are left: %v", left)
+	}
+}
+
+// findsAsListed compares a plugins.Finder with the pool's listing.
+func findsAsListed(t *testing.T, store plugins.Storage, pool plugins.PoolSpec, listed []plugins.Stored) {
+	t.Helper()
+	finder, ok := store.(plugins.Finder)
+	if !ok {
+		return
+	}
+	for _, want := range listed {
+		found, err := finder.Find(t.Context(), pool, want.Kind, want.ID)
+		if err != nil || len(found) != 1 {
+			t.Fatalf("Find of %s %s: %+v, %v", want.Kind, want.ID, found, err)
+		}
+		found[0].UsedBytes = want.UsedBytes // some pools account for space later
+		if found[0] != want {
+			t.Errorf("Find returns %+v, and List %+v", found[0], want)
+		}
+	}
+	if found, err := finder.Find(t.Context(), pool, api.KindVolume, uuid.NewString()); err != nil || len(found) > 0 {
+		t.Errorf("Find of an unknown volume: %+v, %v", found, err)
 	}
 }
 
@@ -232,6 +255,7 @@ func (s *storageSuite) clones(t *testing.T) {
 		!slices.IsSortedFunc(listed[1:], func(a, b plugins.Stored) int { return strings.Compare(a.ID, b.ID) }) {
 		t.Errorf("List is not the image and then both volumes by ID: %+v, %v", listed, err)
 	}
+	findsAsListed(t, store, pool, listed)
 	for _, v := range []plugins.Stored{clone, larger} {
 		if err := store.DeleteVolume(t.Context(), pool, v.ID); err != nil {
 			t.Fatal(err)
@@ -346,6 +370,7 @@ func (s *storageSuite) damaged(t *testing.T) {
 	if err != nil || len(listed) != len(made) {
 		t.Fatalf("List of a pool with a damaged volume: %d of %d, %v", len(listed), len(made), err)
 	}
+	findsAsListed(t, store, pool, listed)
 	for _, found := range listed {
 		if bad := found.ID == made[1].ID; bad != (found.Damage != "") || found.Kind != api.KindVolume || found.Source.Path == "" {
 			t.Errorf("volume %s, damaged: %t, is listed as %+v", found.ID, bad, found)

@@ -286,6 +286,28 @@ func (s *Storage) List(ctx context.Context, spec plugins.PoolSpec) ([]plugins.St
 	return p.describe(names, sizes), nil
 }
 
+// Find implements plugins.Finder. Ceph gives the same error for a missing image, a damaged one and a missing pool, so the list of
+// names decides then. That list opens no image.
+func (s *Storage) Find(ctx context.Context, spec plugins.PoolSpec, kind, id string) ([]plugins.Stored, error) {
+	if err := plugins.CheckID(id); err != nil {
+		return nil, err
+	}
+	p, err := s.open(ctx, spec)
+	if err != nil {
+		return nil, err
+	}
+	stored, err := p.find(ctx, kind, id)
+	if err == nil {
+		return []plugins.Stored{stored}, nil
+	}
+	names, err := p.names(ctx)
+	if err != nil || !slices.Contains(names, prefixOf(kind)+id) {
+		return nil, err
+	}
+	all, err := s.List(ctx, spec)
+	return slices.DeleteFunc(all, func(s plugins.Stored) bool { return s.Kind != kind || s.ID != id }), err
+}
+
 // entries are the images of the Ceph pool that can be opened, and their
 // snapshots. One that cannot makes the long list end with an error, or is left out
 // of it.

@@ -244,29 +244,64 @@ func (s *Storage) List(ctx context.Context, pool plugins.PoolSpec) ([]plugins.St
 	}
 	defer func() { _ = root.Close() }()
 	var out []plugins.Stored
-	for _, kind := range []struct {
-		kind, dir string
-		find      func(*os.Root, plugins.PoolSpec, string) (plugins.Stored, error)
-	}{{api.KindImage, imagesDir, findImage}, {api.KindVolume, volumesDir, findVolume}} {
-		names, err := objects(root, kind.dir)
+	for _, kind := range []string{api.KindImage, api.KindVolume} {
+		names, err := objects(root, folderOf(kind))
 		if err != nil {
 			return nil, err
 		}
 		slices.Sort(names)
-		for _, name := range names {
-			id, format, _ := strings.Cut(name, ".")
-			stored, err := kind.find(root, pool, id)
-			if api.CodeOf(err) == api.CodeNotFound {
-				continue // removed since it was listed
-			}
-			if err != nil {
-				source := plugins.Source{Path: filepath.Join(pool.Path, kind.dir, name), Format: format}
-				stored = plugins.Stored{Kind: kind.kind, ID: id, Source: source, Damage: err.Error()}
-			}
-			out = append(out, stored)
-		}
+		out = append(out, describeFiles(root, pool, kind, names)...)
 	}
 	return out, ctx.Err()
+}
+
+// Find implements plugins.Finder.
+func (s *Storage) Find(ctx context.Context, pool plugins.PoolSpec, kind, id string) ([]plugins.Stored, error) {
+	if err := plugins.CheckID(id); err != nil {
+		return nil, err
+	}
+	root, err := openPool(ctx, pool)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = root.Close() }()
+	var names []string
+	for _, name := range []string{id + "." + api.FormatQCOW2, id + "." + api.FormatRaw} {
+		_, err := root.Lstat(filepath.Join(folderOf(kind), name))
+		if err == nil {
+			names = append(names, name)
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	return describeFiles(root, pool, kind, names), nil
+}
+
+func folderOf(kind string) string {
+	if kind == api.KindImage {
+		return imagesDir
+	}
+	return volumesDir
+}
+
+func describeFiles(root *os.Root, pool plugins.PoolSpec, kind string, names []string) (out []plugins.Stored) {
+	find := findVolume
+	if kind == api.KindImage {
+		find = findImage
+	}
+	for _, name := range names {
+		id, format, _ := strings.Cut(name, ".")
+		stored, err := find(root, pool, id)
+		if api.CodeOf(err) == api.CodeNotFound {
+			continue // removed since it was listed
+		}
+		if err != nil {
+			source := plugins.Source{Path: filepath.Join(pool.Path, folderOf(kind), name), Format: format}
+			stored = plugins.Stored{Kind: kind, ID: id, Source: source, Damage: err.Error()}
+		}
+		out = append(out, stored)
+	}
+	return out
 }
 
 func (s *Storage) checkSpace(ctx context.Context, pool plugins.PoolSpec, need int64) error {

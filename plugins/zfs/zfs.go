@@ -289,6 +289,29 @@ func (s *Storage) List(ctx context.Context, spec plugins.PoolSpec) ([]plugins.St
 	return listed, err
 }
 
+// Find implements plugins.Finder.
+func (s *Storage) Find(ctx context.Context, spec plugins.PoolSpec, kind, id string) ([]plugins.Stored, error) {
+	if err := plugins.CheckID(id); err != nil {
+		return nil, err
+	}
+	p, err := s.open(spec)
+	if err != nil {
+		return nil, err
+	}
+	f, err := p.find(ctx, kind, id)
+	if missing(err) {
+		return nil, nil
+	}
+	if err == nil {
+		stored := p.stored(kind, id, f.dataset)
+		if _, err := os.Stat(stored.Source.Path); err == nil {
+			return []plugins.Stored{stored}, nil
+		}
+	}
+	all, err := s.List(ctx, spec) // which waits for udev, and tells a locked dataset from damage
+	return slices.DeleteFunc(all, func(s plugins.Stored) bool { return s.Kind != kind || s.ID != id }), err
+}
+
 func (p *pool) listStored(ctx context.Context) ([]plugins.Stored, error) {
 	all, err := p.list(ctx, "", 1)
 	if missing(err) {

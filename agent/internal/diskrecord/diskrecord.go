@@ -46,8 +46,9 @@ type volumeFile struct {
 
 // Keeper has the records of one node. Except for Hold, its methods need a state that was read through the leader once.
 type Keeper struct {
-	node  Node
-	scans plugins.Locks // by pool
+	node    Node
+	scans   plugins.Locks // by pool
+	scanned sync.Map      // pool to the *atomic.Uint64 that counts its scans
 
 	mu         sync.Mutex // guards below; the state is read under it, so that no record is newer than the view
 	vms        folder[vmFile]

@@ -21,7 +21,7 @@ func (k *Keeper) SearchPool(ctx context.Context, pool *api.Pool, retry bool) err
 		return nil
 	}
 	search := fsm.PoolSearch{Node: k.node.Name(), Epoch: k.node.Epoch(), PoolID: pool.ID}
-	err := k.scan(ctx, pool.Name, true)
+	err := k.scan(ctx, pool.Name, nil, true)
 	if err != nil {
 		if !retry || fsm.PoolSearchError(view, pool) != "" {
 			return err

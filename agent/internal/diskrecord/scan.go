@@ -7,36 +7,65 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"sync/atomic"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/plugins"
 )
 
-// Scan lists a pool, and reports the volumes that the state does not account for. It changes no volume.
-func (k *Keeper) Scan(ctx context.Context, pool string) error { return k.scan(ctx, pool, false) }
+// Listing holds the volumes of a pool, so that several checks can share one pass over it.
+type Listing struct {
+	Before  *fsm.View                 // older than the listing
+	Volumes map[string]plugins.Stored // by ID
+
+	scans uint64 // of the pool, that had ended before the listing
+}
+
+// List lists the volumes of a pool.
+func (k *Keeper) List(ctx context.Context, pool string) (*Listing, error) {
+	l := &Listing{Before: k.node.State().Read(), Volumes: map[string]plugins.Stored{}, scans: k.scansOf(pool).Load()}
+	listed, err := k.node.ListPool(ctx, pool)
+	if err != nil {
+		return nil, fmt.Errorf("list pool %s: %w", pool, err)
+	}
+	for _, file := range listed {
+		if file.Kind == api.KindVolume && api.IsUUID(file.ID) {
+			l.Volumes[file.ID] = file
+		}
+	}
+	return l, nil
+}
+
+func (k *Keeper) scansOf(pool string) *atomic.Uint64 {
+	count, _ := k.scanned.LoadOrStore(pool, new(atomic.Uint64))
+	return count.(*atomic.Uint64)
+}
+
+// Scan reports the volumes that the state does not account for. It changes no volume. It lists the pool if the listing is nil,
+// or may be older than that of another scan.
+func (k *Keeper) Scan(ctx context.Context, pool string, listing *Listing) error {
+	return k.scan(ctx, pool, listing, false)
+}
 
 // scan also reports the records in a shared pool: all, or those of its unknown volumes.
-func (k *Keeper) scan(ctx context.Context, pool string, all bool) error {
+func (k *Keeper) scan(ctx context.Context, pool string, listing *Listing, all bool) error {
 	release, err := k.scans.Take(ctx, pool, "")
 	if err != nil {
 		return err
 	}
 	defer release()
-	before := k.node.State().Read()
-	if before.ClusterVersion() < fsm.VersionDiskRecords || k.node.Epoch() == 0 && !all {
+	if k.node.State().Read().ClusterVersion() < fsm.VersionDiskRecords || k.node.Epoch() == 0 && !all {
 		return nil
 	}
-	listed, err := k.node.ListPool(ctx, pool)
-	if err != nil {
-		return fmt.Errorf("list pool %s: %w", pool, err)
-	}
-	files := map[string]plugins.Stored{}
-	for _, file := range listed {
-		if file.Kind == api.KindVolume && api.IsUUID(file.ID) {
-			files[file.ID] = file
+	defer k.scansOf(pool).Add(1)
+	if listing == nil || listing.scans != k.scansOf(pool).Load() {
+		listing, err = k.List(ctx, pool)
+		if err != nil {
+			return err
 		}
 	}
+	before, files := listing.Before, listing.Volumes
 	records, read, readErr := k.readPool(ctx, pool, files, all) // unknown volumes are reported without their names too
 	report := fsm.PoolScanReport{Node: k.node.Name(), Epoch: k.node.Epoch(), Pool: pool, Volumes: k.unknown(before, pool, files)}
 	for i, found := range report.Volumes {

@@ -130,7 +130,7 @@ func (w *world) work() {
 		}
 	}
 	for pool := range fsm.Pools.All(w.view()) {
-		w.check(w.Scan(w.Context(), pool.Name))
+		w.check(w.Scan(w.Context(), pool.Name, nil))
 	}
 	w.check(w.Sync(w.Context()))
 }

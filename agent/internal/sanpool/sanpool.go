@@ -181,6 +181,15 @@ func (s *Storage) Status(ctx context.Context, spec plugins.PoolSpec) (api.PoolSt
 
 // List implements plugins.Storage. A source can be opened only after Attach.
 func (s *Storage) List(ctx context.Context, spec plugins.PoolSpec) ([]plugins.Stored, error) {
+	return s.list(ctx, spec, func(string) bool { return true })
+}
+
+// Find implements plugins.Finder. It reads the group's metadata, but only one volume's header.
+func (s *Storage) Find(ctx context.Context, spec plugins.PoolSpec, kind, id string) ([]plugins.Stored, error) {
+	return s.list(ctx, spec, func(found string) bool { return kind == api.KindVolume && found == id })
+}
+
+func (s *Storage) list(ctx context.Context, spec plugins.PoolSpec, wanted func(id string) bool) ([]plugins.Stored, error) {
 	p, err := poolOf(spec)
 	if err != nil {
 		return nil, err
@@ -191,7 +200,7 @@ func (s *Storage) List(ctx context.Context, spec plugins.PoolSpec) ([]plugins.St
 	}
 	all := []plugins.Stored{}
 	for name, lv := range group.Volumes {
-		if name.Partial {
+		if name.Partial || !wanted(name.ID) {
 			continue
 		}
 		stored, err := s.describe(ctx, lv)
