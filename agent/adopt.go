@@ -379,7 +379,7 @@ func (a *Agent) takeOver(ctx context.Context, s *sight) verdict {
 		r := reportOf(s.row, api.InstanceAssigned, printable("the domain is not adopted yet: "+err.Error()))
 		return verdict{err: a.report(ctx, s.row, r), after: waitingAgain}
 	}
-	return verdict{err: a.settle(ctx)}
+	return verdict{err: a.settle(ctx, s.id)}
 }
 
 // mark writes down what the guest may touch, makes sure that the rows still say

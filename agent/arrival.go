@@ -195,7 +195,7 @@ func (a *Agent) receive(ctx context.Context, s MigrationStream, conn net.Conn) {
 	// guest would seem to have ended.
 	listed, cancelList := context.WithTimeout(ctx, listTimeout)
 	defer cancelList()
-	if err := a.domains.fresh(listed); err != nil && ctx.Err() == nil {
+	if err := a.domains.fresh(listed, s.VM); err != nil && ctx.Err() == nil {
 		a.log.Debug("migrated VM is not listed yet", "id", s.VM, "error", err)
 	}
 }

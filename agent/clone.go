@@ -240,7 +240,7 @@ func (a *Agent) checkIdle(ctx context.Context, volume *api.Volume) error {
 	if len(users) == 0 {
 		return nil
 	}
-	if err := a.fresh(ctx); err != nil {
+	if err := a.fresh(ctx, users...); err != nil {
 		return err
 	}
 	for _, id := range users {

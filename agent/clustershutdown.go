@@ -36,7 +36,7 @@ func followClusterShutdown(ctx context.Context, a *Agent, j job, s *sight, shutd
 	if err := a.askToStop(ctx, j, s, request); err != nil {
 		return verdict{err: err}
 	}
-	return verdict{err: a.settle(ctx)}
+	return verdict{err: a.settle(ctx, s.id)}
 }
 
 func reportClusterShutdown(ctx context.Context, a *Agent, s *sight) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -15,7 +16,7 @@ import (
 
 const (
 	listTimeout     = 15 * time.Second
-	listEvery       = 30 * time.Second       // without a hint
+	listEvery       = 30 * time.Second       // of all domains; a hint has only its own read
 	listPauseMax    = 500 * time.Millisecond // between listings: at most this, at least three times what one took
 	listPausePerVM  = 2 * time.Millisecond   // raises that limit on a host with hundreds of VMs, which would list without rest
 	reconnectMin    = 250 * time.Millisecond
@@ -28,10 +29,12 @@ type domains struct {
 	mu      sync.Mutex // guards all below but kick
 	list    map[string]plugins.Domain
 	probe   plugins.Probe
-	lost    error     // why it cannot be reached; nil: it can
-	lostAt  time.Time // since when
-	begun   uint64    // listings begun
-	ended   uint64    // number of the last listing that succeeded
+	lost    error           // why it cannot be reached; nil: it can
+	lostAt  time.Time       // since when
+	begun   uint64          // listings begun
+	ended   uint64          // number of the last listing that succeeded
+	wanted  map[string]bool // IDs that the next listing must read
+	wantAll bool
 	changed chan struct{}
 	kick    chan struct{} // holds a token while somebody waits for a listing
 }
@@ -40,7 +43,8 @@ type domains struct {
 var errConnecting = errors.New("not connected yet")
 
 func newDomains() *domains {
-	return &domains{lost: errConnecting, changed: make(chan struct{}), kick: make(chan struct{}, 1)}
+	return &domains{lost: errConnecting, list: map[string]plugins.Domain{}, wanted: map[string]bool{},
+		changed: make(chan struct{}), kick: make(chan struct{}, 1)}
 }
 
 // find returns the domain as last listed; ok is false when there is none, err
@@ -75,6 +79,18 @@ func (d *domains) all() ([]plugins.Domain, error) {
 	return out, nil
 }
 
+// usedByOther reports whether a guest with another ID executes under the name.
+func (d *domains) usedByOther(name, id string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, found := range d.list {
+		if found.Name == name && found.ID != id && executing(found) {
+			return true
+		}
+	}
+	return false
+}
+
 // machine is what the hypervisor said of the machine, and why it cannot be
 // reached since.
 func (d *domains) machine() (plugins.Probe, error) {
@@ -94,12 +110,19 @@ func (d *domains) lostFor(now time.Time) time.Duration {
 	return now.Sub(d.lostAt)
 }
 
-// want asks for a listing, without waiting.
-func (d *domains) want() {
+// want asks for a listing of these domains, or of all if it names none. It returns the number of that listing without waiting.
+func (d *domains) want(ids ...string) uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.wantAll = d.wantAll || len(ids) == 0 || slices.Contains(ids, "") // a hint may name no domain
+	for _, id := range ids {
+		d.wanted[id] = true
+	}
 	select {
 	case d.kick <- struct{}{}:
 	default:
 	}
+	return d.begun + 1
 }
 
 // listAgain lists when to list after a connection was made: a daemon that has
@@ -108,13 +131,10 @@ func listAgain() []time.Duration {
 	return []time.Duration{time.Second, 2 * time.Second, 5 * time.Second, 10 * time.Second}
 }
 
-// fresh blocks until a listing that began after the call is there.
-func (d *domains) fresh(ctx context.Context) error {
-	d.mu.Lock()
-	want := d.begun + 1
-	d.mu.Unlock()
+// fresh blocks until a listing that began after the call has read these domains, or all if it names none.
+func (d *domains) fresh(ctx context.Context, ids ...string) error {
+	want := d.want(ids...)
 	for {
-		d.want()
 		d.mu.Lock()
 		lost, done, changed := d.lost, d.ended >= want, d.changed
 		d.mu.Unlock()
@@ -132,30 +152,45 @@ func (d *domains) fresh(ctx context.Context) error {
 	}
 }
 
-func (d *domains) begin() uint64 {
+// begin takes what was asked for so far. No IDs mean all domains.
+func (d *domains) begin(all bool) (number uint64, ids []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if !all && !d.wantAll {
+		ids = slices.Collect(maps.Keys(d.wanted))
+	}
+	d.wanted = map[string]bool{}
+	d.wantAll = false
+	select {
+	case <-d.kick: // this listing answers it
+	default:
+	}
 	d.begun++
-	return d.begun
+	return d.begun, ids
 }
 
-// end publishes a listing and returns the IDs of what changed. After an
+// end publishes a listing of the IDs that begin returned, and returns the IDs of what changed. After an
 // outage that is everything.
-func (d *domains) end(number uint64, listed []plugins.Domain) []string {
+func (d *domains) end(number uint64, ids []string, listed []plugins.Domain) []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	old, back := d.list, d.lost != nil
-	d.list = make(map[string]plugins.Domain, len(listed))
+	if len(ids) == 0 {
+		ids = slices.Collect(maps.Keys(d.list))
+	}
 	var changed []string
+	here := make(map[string]bool, len(listed))
 	for _, now := range listed {
-		d.list[now.ID] = now
-		if before, ok := old[now.ID]; !ok || back || !sameDomain(before, now) {
+		if before, ok := d.list[now.ID]; !ok || d.lost != nil || !sameDomain(before, now) {
 			changed = append(changed, now.ID)
 		}
-		delete(old, now.ID)
+		d.list[now.ID] = now
+		here[now.ID] = true
 	}
-	for id := range old {
-		changed = append(changed, id)
+	for _, id := range ids {
+		if _, was := d.list[id]; was && !here[id] {
+			delete(d.list, id)
+			changed = append(changed, id)
+		}
 	}
 	d.ended, d.lost, d.lostAt = number, nil, time.Time{}
 	d.broadcast()
@@ -250,7 +285,7 @@ func (a *Agent) listDomains(ctx context.Context) error {
 	ticker := time.NewTicker(listEvery)
 	defer ticker.Stop()
 	for _, after := range listAgain() {
-		defer time.AfterFunc(after, a.domains.want).Stop()
+		defer time.AfterFunc(after, func() { a.domains.want() }).Stop()
 	}
 	for first := true; ; first = false {
 		took, err := a.list(ctx, first)
@@ -263,30 +298,33 @@ func (a *Agent) listDomains(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case _, ok := <-events:
+		case e, ok := <-events:
 			if !ok {
 				return api.Errorf(api.CodeUnavailable, "lost the connection to the hypervisor")
 			}
+			a.domains.want(e.ID)
 			wait(ctx, eventsMergeTime)
-			drain(events)
 		case <-a.domains.kick:
 		case <-ticker.C:
 			if err := a.probe(ctx); err != nil {
 				return err
 			}
+			a.domains.want()
 		}
+		a.domains.drain(events)
 	}
 }
 
 // drain takes the hints that have come already. What comes later causes
 // another listing.
-func drain(events <-chan plugins.Event) {
+func (d *domains) drain(events <-chan plugins.Event) {
 	for range eventsDrainMax {
 		select {
-		case _, ok := <-events:
+		case e, ok := <-events:
 			if !ok {
 				return
 			}
+			d.want(e.ID)
 		default:
 			return
 		}
@@ -309,15 +347,23 @@ func (a *Agent) probe(ctx context.Context) error {
 }
 
 func (a *Agent) list(ctx context.Context, first bool) (time.Duration, error) {
-	began, number := a.config.Clock(), a.domains.begin()
+	began := a.config.Clock()
+	finder, finds := a.config.Hypervisor.(plugins.DomainFinder)
+	number, ids := a.domains.begin(first || !finds)
 	within, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	listed, err := a.config.Hypervisor.Domains(within)
+	var listed []plugins.Domain
+	var err error
+	if len(ids) > 0 {
+		listed, err = finder.FindDomains(within, ids)
+	} else {
+		listed, err = a.config.Hypervisor.Domains(within)
+	}
 	if err != nil {
 		return 0, fmt.Errorf("list domains: %w", err)
 	}
 	a.addLeases(within, listed)
-	for _, id := range a.domains.end(number, listed) {
+	for _, id := range a.domains.end(number, ids, listed) {
 		a.queue.add(keyInstance + id)
 	}
 	if first {

@@ -21,7 +21,7 @@ func (a *Agent) drill(ctx context.Context, o *operation) error {
 		if _, err := a.stop(ctx, o.id, 0); err != nil {
 			return err
 		}
-		return a.settle(ctx)
+		return a.settle(ctx, o.id)
 	}
 	if err := a.ended(ctx, o.id); err != nil {
 		return err

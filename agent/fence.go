@@ -204,7 +204,7 @@ func (a *Agent) endUnopened(ctx context.Context, s *sight) (ended bool, err erro
 	if _, err := a.stop(ctx, s.id, 0); err != nil {
 		return true, err
 	}
-	return true, a.settle(ctx)
+	return true, a.settle(ctx, s.id)
 }
 
 // fenceWithin is how long storage has to shut a host out of one pool.

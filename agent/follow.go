@@ -17,6 +17,7 @@ const (
 	keyReplica  = "replica/"  // + name of the replica
 	keyTask     = "task/"     // + name of the task
 	keyNetworks = "networks"
+	keyPeers    = "peers" // of the tunnels
 	keyPools    = "pools"
 	keyWrites   = "writes" // the unconfirmed ones of this node
 	keyImages   = "images" // those that need a second copy
@@ -65,7 +66,7 @@ func (a *Agent) addChanges(changes []api.Change) {
 	for i := range changes {
 		c := &changes[i]
 		if changesOverlay(a.view, c) {
-			a.queue.add(keyNetworks)
+			a.queue.add(overlayKey(c))
 		}
 		switch c.Kind {
 		case api.KindInstance:
@@ -349,6 +350,8 @@ func (a *Agent) handle(ctx context.Context, j job) verdict {
 		v.err = a.reconcileTask(ctx, name)
 	case keyNetworks + "/":
 		v = a.keepNetworks(ctx)
+	case keyPeers + "/":
+		checkPeers(a)
 	case keyPools + "/":
 		v.err = a.reconcilePools(ctx)
 	case keyWrites + "/":

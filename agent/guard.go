@@ -45,7 +45,7 @@ func (a *Agent) settleGuard(ctx context.Context, s *sight) error {
 // confirmNoGuest makes sure that neither the hypervisor nor the supervisor has a guest of the VM. The supervisor would take a new
 // guest of the same generation for the one that it guards.
 func (a *Agent) confirmNoGuest(ctx context.Context, s *sight) error {
-	if err := a.fresh(ctx); err != nil {
+	if err := a.fresh(ctx, s.id); err != nil {
 		return err
 	}
 	if now, err := a.look(s.id); err != nil || now.executing() {

@@ -51,7 +51,7 @@ func (a *Agent) releaseGuarded(ctx context.Context, s *sight) error {
 		return err
 	}
 	for range settledTries { // so that it is not reported as frozen for this
-		if !wait(ctx, settledAgain) || a.fresh(ctx) != nil {
+		if !wait(ctx, settledAgain) || a.fresh(ctx, s.id) != nil {
 			break
 		}
 		if now, err := a.look(s.id); err != nil || !now.frozen() {

@@ -22,7 +22,14 @@ type otherHardware struct {
 }
 
 func (o *otherHardware) Domains(ctx context.Context) ([]plugins.Domain, error) {
-	all, err := o.Hypervisor.Domains(ctx)
+	return o.alter(o.Hypervisor.Domains(ctx))
+}
+
+func (o *otherHardware) FindDomains(ctx context.Context, ids []string) ([]plugins.Domain, error) {
+	return o.alter(o.Hypervisor.FindDomains(ctx, ids))
+}
+
+func (o *otherHardware) alter(all []plugins.Domain, err error) ([]plugins.Domain, error) {
 	for i := range all {
 		if o.active.Load() {
 			all[i].Hardware.GenerationID = chosenGenerationID

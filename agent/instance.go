@@ -212,7 +212,7 @@ func (a *Agent) leaveState(ctx context.Context, s *sight) error {
 		if _, err := a.stop(ctx, s.id, 0); err != nil {
 			return err
 		}
-		return a.settle(ctx)
+		return a.settle(ctx, s.id)
 	}
 	a.guests.forget(s.id)
 	return a.dropRecord(s.id)
@@ -228,7 +228,7 @@ func (a *Agent) removeDomain(ctx context.Context, s *sight) error {
 	if err := a.config.Hypervisor.Remove(within, s.id); err != nil {
 		return fmt.Errorf("remove domain %s: %w", s.id, err)
 	}
-	if err := a.fresh(ctx); err != nil {
+	if err := a.fresh(ctx, s.id); err != nil {
 		return err
 	}
 	return errAgain
@@ -263,13 +263,13 @@ func (a *Agent) destroyOther(ctx context.Context, j job, s *sight) error {
 		if err := a.askToStop(ctx, j, s, a.stopRequestOf(s)); err != nil {
 			return err
 		}
-		return a.settle(ctx)
+		return a.settle(ctx, s.id)
 	}
 	a.log.Warn("destroying a domain of a different generation", "vm", s.row.VM, "id", s.id, "gen", s.domain.Gen, "owned_gen", s.row.Gen)
 	if _, err := a.stop(ctx, s.id, 0); err != nil {
 		return err
 	}
-	return a.settle(ctx)
+	return a.settle(ctx, s.id)
 }
 
 // endGuest removes the guest of a deleted VM, and then its instance.
@@ -278,7 +278,7 @@ func (a *Agent) endGuest(ctx context.Context, j job, s *sight) error {
 		if err := a.askToStop(ctx, j, s, a.stopRequestOf(s)); err != nil {
 			return err
 		}
-		return a.settle(ctx)
+		return a.settle(ctx, s.id)
 	}
 	if one, _ := a.records.find(s.id); one.Move != nil { // its domain tells which copy it used
 		if err := a.endLeftMove(ctx, s); err != nil {
@@ -320,7 +320,7 @@ func (a *Agent) haltGuest(ctx context.Context, j job, s *sight) error {
 		if err != nil {
 			return err
 		}
-		return a.settle(ctx)
+		return a.settle(ctx, s.id)
 	}
 	r := reportOf(s.row, api.InstanceStopped, s.guest.ending)
 	if r.Reason == "" && s.row.State == api.InstanceStopped && !strings.HasPrefix(s.row.Reason, unreachablePrefix) {
@@ -353,19 +353,19 @@ func (a *Agent) stop(ctx context.Context, id string, grace time.Duration) (plugi
 	return ending, nil
 }
 
-// fresh waits for a listing that shows what was done.
-func (a *Agent) fresh(ctx context.Context) (err error) {
+// fresh waits for a listing that shows what was done to these guests.
+func (a *Agent) fresh(ctx context.Context, ids ...string) (err error) {
 	a.apart(func() {
 		within, cancel := context.WithTimeout(ctx, listTimeout)
 		defer cancel()
-		err = a.domains.fresh(within)
+		err = a.domains.fresh(within, ids...)
 	})
 	return err
 }
 
 // settle is fresh, and looks again.
-func (a *Agent) settle(ctx context.Context) error {
-	if err := a.fresh(ctx); err != nil {
+func (a *Agent) settle(ctx context.Context, id string) error {
+	if err := a.fresh(ctx, id); err != nil {
 		return err
 	}
 	return errAgain

@@ -78,7 +78,7 @@ func (n Node) claimCopies(ctx context.Context, purpose, vmID string, copies []ap
 func (v *IdleVolumes) checkUnused(ctx context.Context, ids []string) error {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	if err := v.a.domains.fresh(ctx); err != nil {
+	if err := v.a.domains.fresh(ctx, v.vmID); err != nil {
 		return err
 	}
 	d, here, err := v.a.domains.find(v.vmID)

@@ -64,7 +64,7 @@ func (a *Agent) settleMigration(ctx context.Context, s *sight, lost error) (v ve
 // forgetMove notes that nothing of a migration is left, once a new listing has
 // shown that the guest does not execute.
 func (a *Agent) forgetMove(ctx context.Context, s *sight) error {
-	if err := a.fresh(ctx); err != nil {
+	if err := a.fresh(ctx, s.id); err != nil {
 		return err
 	}
 	if d, here, err := a.domains.find(s.id); err != nil || here != s.here || here && !sameDomain(d, s.domain) {
@@ -97,7 +97,7 @@ func (a *Agent) dropArrival(ctx context.Context, s *sight, row *api.Instance) er
 		a.log.Warn("force stopping a partially migrated VM", "vm", row.VM, "id", s.id)
 		return a.removeDomain(ctx, s)
 	}
-	if err := a.fresh(ctx); err != nil {
+	if err := a.fresh(ctx, s.id); err != nil {
 		return err
 	}
 	if d, here, err := a.domains.find(s.id); err != nil || here != left || here && !sameDomain(d, s.domain) {
@@ -134,7 +134,7 @@ func (a *Agent) letGo(ctx context.Context, s *sight, row *api.Instance) verdict 
 	if err := a.doneMoving(s.id); !errors.Is(err, errAgain) {
 		return verdict{err: err}
 	}
-	return verdict{err: a.settle(ctx)}
+	return verdict{err: a.settle(ctx, s.id)}
 }
 
 // continueHere lets a guest go on that the log gives to this node.

@@ -66,7 +66,7 @@ func (e *moveEnd) orphan() string {
 // copyWins reports whether the new copy is the volume from now on.
 func (e *moveEnd) copyWins(ctx context.Context) (bool, error) {
 	a := e.a
-	if err := a.fresh(ctx); err != nil {
+	if err := a.fresh(ctx, e.s.id); err != nil {
 		return false, err
 	}
 	d, here, err := a.domains.find(e.s.id)

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,10 +27,12 @@ const (
 
 // networks is what this agent knows of its networks beyond the tables.
 type networks struct {
-	changing sync.Mutex        // one change at a time: a trial ends before the next begins
-	saved    savedProtection   // guarded by changing
-	passes   atomic.Uint64     // of protect that have begun
-	applied  uint64            // the last pass that succeeded; guarded by changing
+	changing sync.Mutex       // one change at a time: a trial ends before the next begins
+	saved    savedProtection  // guarded by changing
+	passes   atomic.Uint64    // of protect that have begun
+	applied  uint64           // the last pass that succeeded; guarded by changing
+	overlay  *plugins.Overlay // of the last pass, if that succeeded; guarded by changing
+	nics     atomic.Pointer[nicCache]
 	mu       sync.Mutex        // guards below
 	problems map[string]string // by network: why this node cannot offer it
 
@@ -54,9 +55,12 @@ func (a *Agent) ensureNetwork(ctx context.Context, view *fsm.View, key string) (
 	return network, nil
 }
 
-// servedSpec is networkSpec with the hosted zones that the guests can resolve.
+// servedSpec is networkSpec with its guests, and the hosted zones that they can resolve.
 func (a *Agent) servedSpec(view *fsm.View, n *api.Network) plugins.NetworkSpec {
 	spec := networkSpec(view, n)
+	if len(spec.Gateways) > 0 {
+		spec.Hosts = a.networks.nicsAt(view).hosts.get(api.Key(n.Tenant, n.Name), func() []plugins.Host { return hostsOf(view, n) })
+	}
 	if a.config.GuestDNS != nil {
 		spec.DNS = a.config.GuestDNS(view, n)
 	}
@@ -79,23 +83,6 @@ func networkSpec(view *fsm.View, n *api.Network) plugins.NetworkSpec {
 	}
 	for _, subnet := range n.Prefixes() {
 		spec.Gateways = append(spec.Gateways, netip.PrefixFrom(api.Gateway(subnet), subnet.Bits()))
-	}
-	if len(spec.Gateways) == 0 {
-		return spec
-	}
-	for vm := range fsm.VMs.By(view, "network", api.Key(n.Tenant, n.Name)) {
-		first := slices.IndexFunc(vm.NICs, func(nic api.NIC) bool { return nic.Network == n.Name })
-		for i := range vm.NICs {
-			nic := &vm.NICs[i]
-			if nic.Network != n.Name || len(nic.Addresses) == 0 {
-				continue
-			}
-			host := plugins.Host{MAC: nic.MAC, Addresses: parseAddresses(nic.Addresses)}
-			if i == 0 || i == first && n.SpansCluster() {
-				host.Name = vm.Name
-			}
-			spec.Hosts = append(spec.Hosts, host)
-		}
 	}
 	return spec
 }
@@ -351,9 +338,10 @@ func (a *Agent) protect(ctx context.Context) error {
 	a.networks.changing.Lock()
 	defer a.networks.changing.Unlock()
 	if a.networks.applied > earlier {
-		return nil // guests that start together share a pass, which reads all VMs of their networks
+		return nil // guests that start together share a pass
 	}
 	pass := a.networks.passes.Add(1)
+	a.networks.overlay = nil
 	synced := a.isSynced()
 	view := a.view()
 	p, err := a.protection(ctx, view)
@@ -370,6 +358,7 @@ func (a *Agent) protect(ctx context.Context) error {
 	a.networks.noteRules(ctx, errors.Join(err, omitted))
 	if err == nil {
 		a.networks.applied = pass
+		a.networks.overlay = p.Overlay
 	}
 	if err != nil && p.Overlay != nil {
 		tunnelErr = err
@@ -381,19 +370,12 @@ func (a *Agent) protect(ctx context.Context) error {
 	return err
 }
 
-// protection is what the rules are made from. An interface that the VM no
-// longer has, and its running guest still does, keeps what it had.
+// protection is what the rules are made from.
 func (a *Agent) protection(ctx context.Context, view *fsm.View) (plugins.Protection, error) {
 	p := plugins.Protection{NATAllow: parsePrefixes(fsm.Settings(view).NATAllow)}
-	for id, ports := range a.records.ports() {
-		vm := vmByID(view, id)
-		for _, had := range ports {
-			p.Ports = append(p.Ports, currentPort(view, vm, had))
-		}
-	}
-	slices.SortFunc(p.Ports, func(a, b plugins.Port) int { return strings.Compare(a.Device, b.Device) })
-	p.Ports = slices.CompactFunc(p.Ports, func(a, b plugins.Port) bool { return a.Device == b.Device })
-	addFirewalls(view, &p)
+	nics := a.networks.nicsAt(view)
+	p.Ports = localPorts(a, view, nics)
+	addFirewalls(view, nics, &p)
 	owned, err := a.config.Network.Owned(ctx)
 	if err != nil {
 		return p, fmt.Errorf("list bridges: %w", err)
@@ -411,35 +393,24 @@ func (a *Agent) protection(ctx context.Context, view *fsm.View) (plugins.Protect
 	return p, nil
 }
 
-func currentPort(view *fsm.View, vm *api.VM, had plugins.Port) plugins.Port {
-	if vm == nil {
-		return had
-	}
-	for i := range vm.NICs {
-		nic := &vm.NICs[i]
-		if nic.MAC != had.MAC {
-			continue
-		}
-		if n := fsm.Networks.Get(view, api.Key(vm.Tenant, nic.Network)); n != nil && n.Device() == had.Bridge {
-			return portOf(vm, n, nic)
-		}
-	}
-	return had
-}
-
 // addFirewalls adds the firewalls that ports have, and the groups that these
 // name. A firewall that is gone allows nothing.
-func addFirewalls(view *fsm.View, p *plugins.Protection) {
+func addFirewalls(view *fsm.View, nics *nicCache, p *plugins.Protection) {
 	walls, groups := map[string]*api.Firewall{}, map[string]bool{}
+	gone := func(key string) bool {
+		if walls[key] != nil {
+			return false
+		}
+		f := fsm.Firewalls.Get(view, key)
+		if f != nil {
+			walls[key] = f
+		}
+		return f == nil
+	}
 	for i := range p.Ports {
-		port := &p.Ports[i]
-		port.Firewalls = slices.DeleteFunc(slices.Clone(port.Firewalls), func(key string) bool {
-			if f := fsm.Firewalls.Get(view, key); f != nil {
-				walls[key] = f
-				return false
-			}
-			return true
-		})
+		if port := &p.Ports[i]; slices.ContainsFunc(port.Firewalls, gone) {
+			port.Firewalls = slices.DeleteFunc(slices.Clone(port.Firewalls), gone)
+		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(walls)) {
 		f := walls[key]
@@ -451,7 +422,8 @@ func addFirewalls(view *fsm.View, p *plugins.Protection) {
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(groups)) {
-		p.Groups = append(p.Groups, plugins.Group{Key: key, Addresses: members(view, key)})
+		addresses := nics.members.get(key, func() []netip.Addr { return members(view, key) })
+		p.Groups = append(p.Groups, plugins.Group{Key: key, Addresses: addresses})
 	}
 }
 
@@ -523,13 +495,6 @@ func (a *Agent) removeBridges(ctx context.Context) error {
 	for n := range fsm.Networks.All(view) {
 		used[n.Device()] = true
 	}
-	for vm := range ownedVMs(view, a.config.Name) {
-		for _, nic := range vm.NICs { // of a guest that starts just now
-			if n := fsm.Networks.Get(view, api.Key(vm.Tenant, nic.Network)); n != nil {
-				used[n.Device()] = true
-			}
-		}
-	}
 	owned, err := a.config.Network.Owned(ctx)
 	if err != nil {
 		return fmt.Errorf("list bridges: %w", err)
@@ -549,7 +514,7 @@ func (a *Agent) removeBridges(ctx context.Context) error {
 // addLeases adds to the domains the addresses that their guests took from
 // this machine's own servers.
 func (a *Agent) addLeases(ctx context.Context, listed []plugins.Domain) {
-	macs := a.records.macs()
+	macs := a.records.macs(listed)
 	if len(macs) == 0 {
 		return
 	}
@@ -569,17 +534,6 @@ func (a *Agent) addLeases(ctx context.Context, listed []plugins.Domain) {
 		for _, address := range taken[d.ID] {
 			if executing(*d) && !slices.Contains(d.Addresses, address) && len(d.Addresses) < api.AddressesMax {
 				d.Addresses = append(d.Addresses, address)
-			}
-		}
-	}
-}
-
-// ownedVMs yields the VMs whose instances a node owns.
-func ownedVMs(view *fsm.View, node string) func(yield func(*api.VM) bool) {
-	return func(yield func(*api.VM) bool) {
-		for i := range fsm.Instances.By(view, "owner", node) {
-			if vm := vmByID(view, i.Name); vm != nil && !yield(vm) {
-				return
 			}
 		}
 	}

@@ -28,6 +28,26 @@ func (a *Agent) keepNetworks(ctx context.Context) verdict {
 	return v
 }
 
+// checkPeers asks for a pass over the networks only if VMs that came or went have changed the peers of a tunnel.
+func checkPeers(a *Agent) {
+	a.networks.changing.Lock()
+	defer a.networks.changing.Unlock()
+	applied := a.networks.overlay
+	if applied == nil {
+		a.queue.add(keyNetworks)
+		return
+	}
+	var bridges []string
+	for _, t := range applied.Tunnels {
+		bridges = append(bridges, t.Bridge)
+	}
+	now := overlayOf(a.view(), a.config.Name, bridges, nil)
+	samePeers := func(x, y plugins.Tunnel) bool { return x.Bridge == y.Bridge && slices.Equal(x.Peers, y.Peers) }
+	if now == nil || !slices.EqualFunc(now.Tunnels, applied.Tunnels, samePeers) {
+		a.queue.add(keyNetworks)
+	}
+}
+
 // overlayOf is a node's part of the overlay; nil if no network spans the cluster, or no other node can run VMs.
 func overlayOf(view *fsm.View, self string, bridges []string, ports []plugins.Port) *plugins.Overlay {
 	networks := spanningNetworks(view, self)
@@ -73,8 +93,11 @@ func spanningNetworks(view *fsm.View, self string) (networks []*api.Network) {
 
 // floodPeers selects the nodes that own or are receiving a VM of a network.
 func floodPeers(view *fsm.View, network string, addresses map[string]netip.Addr) []netip.Addr {
-	peers := map[netip.Addr]bool{}
+	peers := map[netip.Addr]bool{{}: true} // the zero address stands for this node, and for those without an address
 	for vm := range fsm.VMs.By(view, "network", network) {
+		if len(peers) > len(addresses) {
+			break // every node is a peer
+		}
 		i := fsm.Instances.Get(view, vm.ID)
 		if i == nil {
 			continue
@@ -110,6 +133,14 @@ func changesOverlay(view func() *fsm.View, c *api.Change) bool {
 	}
 	var before, after overlayInputs
 	return json.Unmarshal(c.Before, &before) != nil || json.Unmarshal(c.After, &after) != nil || before != after
+}
+
+// overlayKey names the work that a change of the overlay causes.
+func overlayKey(c *api.Change) string {
+	if c.Kind == api.KindInstance {
+		return keyPeers
+	}
+	return keyNetworks
 }
 
 // applyProtection applies rules and tunnels so that no tunnel exists without its rules. A tunnel that cannot be created is

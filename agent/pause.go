@@ -150,7 +150,7 @@ func (a *Agent) setPaused(ctx context.Context, s *sight, paused bool) error {
 		return err
 	}
 	a.log.Info(text, "vm", s.row.VM, "id", s.id)
-	return a.settle(ctx)
+	return a.settle(ctx, s.id)
 }
 
 // resumeForShutdown lets a guest that a user paused run, so that it can shut down. If it stays paused, it is force stopped.
@@ -162,7 +162,7 @@ func (a *Agent) resumeForShutdown(ctx context.Context, s *sight) {
 			return
 		}
 		err := a.endPause(ctx, &seen)
-		if !errors.Is(err, errAgain) && !errors.Is(err, errPausePending) || !wait(ctx, settledAgain) || a.fresh(ctx) != nil {
+		if !errors.Is(err, errAgain) && !errors.Is(err, errPausePending) || !wait(ctx, settledAgain) || a.fresh(ctx, s.id) != nil {
 			return
 		}
 		if seen.domain, seen.here, err = a.domains.find(s.id); err != nil {

@@ -215,14 +215,14 @@ func (r *records) ports() map[string][]plugins.Port {
 	return out
 }
 
-// macs finds the guest that has a MAC.
-func (r *records) macs() map[string]string {
+// macs finds which of these guests has a MAC.
+func (r *records) macs(guests []plugins.Domain) map[string]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := map[string]string{}
-	for id, one := range r.known {
-		for _, p := range one.Ports {
-			out[p.MAC] = id
+	for i := range guests {
+		for _, p := range r.known[guests[i].ID].Ports {
+			out[p.MAC] = guests[i].ID
 		}
 	}
 	return out

@@ -179,7 +179,7 @@ func endRedirects(ctx context.Context, a *Agent, s *sight) error {
 		if err := reportRedirect(ctx, a, s, r, left); err != nil {
 			return err
 		}
-		return a.settle(ctx)
+		return a.settle(ctx, s.id)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package agent
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"os"
 	"slices"
 
@@ -18,7 +19,8 @@ type savedProtection struct {
 	Index      uint64             `json:"index"` // of the state from which they were derived
 	Protection plugins.Protection `json:"protection"`
 
-	path string
+	path    string
+	encoded []byte // Protection in JSON
 }
 
 // loadProtection ignores a missing or damaged file: the replica then decides alone.
@@ -28,24 +30,21 @@ func loadProtection(path string) savedProtection {
 	if err != nil || json.Unmarshal(raw, &saved) != nil {
 		return savedProtection{path: path}
 	}
+	saved.encoded, _ = json.Marshal(saved.Protection) // it was decoded from JSON
 	return saved
 }
 
 // save writes the file only if p has changed.
 func (s *savedProtection) save(index uint64, p plugins.Protection) error {
-	next := savedProtection{Index: index, Protection: p, path: s.path}
-	raw, err := json.Marshal(next)
-	if err != nil {
+	encoded, err := json.Marshal(p)
+	if err != nil || bytes.Equal(encoded, s.encoded) {
 		return err
 	}
-	unchanged, err := json.Marshal(savedProtection{Index: index, Protection: s.Protection})
-	if err != nil || bytes.Equal(raw, unchanged) {
-		return err
-	}
+	raw := fmt.Appendf(nil, `{"index":%d,"protection":%s}`, index, encoded)
 	if err := atomicfile.Write(s.path, raw, 0o600); err != nil {
 		return err
 	}
-	*s = next
+	*s = savedProtection{Index: index, Protection: p, path: s.path, encoded: encoded}
 	return nil
 }
 

@@ -154,7 +154,7 @@ func (a *Agent) runShutdown(ctx context.Context, j job, s *sight, t *api.Task) e
 	case failure != nil:
 		return a.finish(ctx, t, api.TaskFailed, failure)
 	}
-	return a.settle(ctx)
+	return a.settle(ctx, s.id)
 }
 
 // interruptShutdown ends the wait for a guest whose task was canceled or has expired, so that it is not force stopped afterwards.
@@ -180,7 +180,7 @@ func (a *Agent) stopForRevert(ctx context.Context, o *operation) error {
 	if err := a.noteRequestedEnd(o.id); err != nil { // it starts again if the rollback fails
 		return err
 	}
-	return a.settle(ctx)
+	return a.settle(ctx, o.id)
 }
 
 // noteRequestedEnd records that nobody typed "poweroff" in a guest that has shut down.

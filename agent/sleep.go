@@ -32,7 +32,7 @@ func wakeGuest(ctx context.Context, a *Agent, s *sight) error {
 		return fmt.Errorf("wake the guest: %w", err)
 	}
 	a.log.Info("VM woken up", "vm", s.row.VM, "id", s.id)
-	err := a.fresh(ctx)
+	err := a.fresh(ctx, s.id)
 	if err == nil {
 		s.domain, s.here, err = a.domains.find(s.id)
 	}

@@ -388,7 +388,7 @@ func (a *Agent) continueGuest(ctx context.Context, o *operation, spec plugins.Sn
 		if _, err := a.stop(ctx, o.id, 0); err != nil {
 			return err
 		}
-		return a.settle(ctx)
+		return a.settle(ctx, o.id)
 	}
 	if o.executing() && o.domain.State == api.InstanceRunning && o.domain.Gen == o.row.Gen && o.domain.SpecRevision == o.vm.Modified {
 		return nil
@@ -419,7 +419,7 @@ func (a *Agent) continueGuest(ctx context.Context, o *operation, spec plugins.Sn
 	if err != nil {
 		return err
 	}
-	return a.fresh(ctx)
+	return a.fresh(ctx, o.id)
 }
 
 // memoryNotLoaded ends the task, because further attempts would keep the VM down.

@@ -48,7 +48,7 @@ func (a *Agent) startGuest(ctx context.Context, s *sight) verdict {
 		err = a.tryStart(ctx, s, a.config.Hypervisor.Start)
 	}
 	if err == nil {
-		return verdict{err: a.settle(ctx)}
+		return verdict{err: a.settle(ctx, s.id)}
 	}
 	if ctx.Err() != nil || errors.Is(err, errAgain) {
 		return verdict{err: err}

@@ -19,14 +19,14 @@ func (s *sight) startingUp() bool {
 
 // awaitStartUp follows a start that has outlasted its call, or the agent that made it.
 func awaitStartUp(ctx context.Context, a *Agent, s *sight) verdict {
-	a.domains.want() // libvirt sends no event if the start fails
+	a.domains.want(s.id) // libvirt sends no event if the start fails
 	r := reportOf(s.row, api.InstanceStarting, reasonStartingUp)
 	return verdict{err: a.report(ctx, s.row, r), after: startingUpAgain}
 }
 
 // relistAfterStart replaces a listing that may be older than the end of a failed start, and looks again.
 func relistAfterStart(ctx context.Context, a *Agent, s *sight) error {
-	if err := a.fresh(ctx); err != nil {
+	if err := a.fresh(ctx, s.id); err != nil {
 		return err
 	}
 	s.guest.unstarted = false

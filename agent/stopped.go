@@ -44,7 +44,7 @@ func (a *Agent) yield(ctx context.Context, s *sight) error {
 // ended makes sure that a guest does not execute, and that none of its writes can still arrive. What was listed before may have
 // missed the end of a start whose answer was lost.
 func (a *Agent) ended(ctx context.Context, id string) error {
-	if err := a.fresh(ctx); err != nil {
+	if err := a.fresh(ctx, id); err != nil {
 		return err
 	}
 	if now, err := a.look(id); err != nil || now.executing() {

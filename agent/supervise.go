@@ -322,7 +322,7 @@ func (a *Agent) endStray(ctx context.Context, s *sight) (ended bool, err error) 
 	if _, err := a.stop(ctx, s.id, 0); err != nil {
 		return true, err
 	}
-	return true, a.settle(ctx)
+	return true, a.settle(ctx, s.id)
 }
 
 // frozen reports whether the supervisor keeps the guest from executing.

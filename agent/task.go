@@ -161,7 +161,7 @@ func (a *Agent) restart(ctx context.Context, j job, s *sight, t *api.Task) (busy
 				return true, err
 			}
 		}
-		return true, a.settle(ctx)
+		return true, a.settle(ctx, s.id)
 	}
 	if s.executing() {
 		s.guest.runs(s.vm, s.domain.StartedAt, a.config.Clock())

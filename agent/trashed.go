@@ -43,11 +43,8 @@ func (a *Agent) domainName(view *fsm.View, vm *api.VM) string {
 			return name + "~" + vm.ID
 		}
 	}
-	found, _ := a.domains.all() // without a listing, the start fails anyway
-	for _, d := range found {
-		if d.Name == name && d.ID != vm.ID && executing(d) {
-			return name + "~" + vm.ID
-		}
+	if a.domains.usedByOther(name, vm.ID) {
+		return name + "~" + vm.ID
 	}
 	return name
 }

@@ -46,7 +46,7 @@ func (a *Agent) updateGuest(ctx context.Context, s *sight) (v verdict, busy bool
 	s.guest.updates++
 	if err == nil {
 		s.guest.updateError = ""
-		return verdict{err: a.settle(ctx)}, true
+		return verdict{err: a.settle(ctx, s.id)}, true
 	}
 	if s.guest.updateError != err.Error() {
 		s.guest.updateError = err.Error()
@@ -137,7 +137,7 @@ func (a *Agent) letVolumesGo(s *sight, current bool) error {
 // disksOf is the revision of a VM whose disks are all that its guest can write to; 0: nobody
 // waits for it to let go of others, or it has not.
 func (a *Agent) disksOf(ctx context.Context, id string) uint64 {
-	if a.letsGoOf(id) == 0 || a.fresh(ctx) != nil {
+	if a.letsGoOf(id) == 0 || a.fresh(ctx, id) != nil {
 		return 0
 	}
 	return a.letsGoOf(id) // what was started last is listed by now

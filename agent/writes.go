@@ -153,7 +153,7 @@ func followWrites(ctx context.Context, a *Agent, s *sight, lost error) {
 		return
 	}
 	isOpen := func(use openfiles.Use) bool { return use.Writer == s.id && !use.Draining }
-	if len(a.writes.Select(isOpen)) == 0 || a.fresh(ctx) != nil {
+	if len(a.writes.Select(isOpen)) == 0 || a.fresh(ctx, s.id) != nil {
 		return
 	}
 	_, arriving := a.arrivals.find(s.id)

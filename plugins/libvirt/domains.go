@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
+	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/debvisor/debvisor/api"
@@ -41,6 +42,36 @@ func (h *Hypervisor) Domains(ctx context.Context) ([]plugins.Domain, error) {
 	if err != nil {
 		return nil, err
 	}
+	return h.describeAll(ctx, c, handles)
+}
+
+// FindDomains implements plugins.DomainFinder.
+func (h *Hypervisor) FindDomains(ctx context.Context, ids []string) ([]plugins.Domain, error) {
+	c, err := h.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var handles []libvirt.Domain
+	for _, id := range ids {
+		parsed, err := uuid.Parse(id)
+		if err != nil {
+			continue // no domain has such an ID
+		}
+		var handle libvirt.Domain
+		err = c.call(ctx, func(l *libvirt.Libvirt) (err error) {
+			handle, err = l.DomainLookupByUUID(libvirt.UUID(parsed))
+			return err
+		})
+		if err == nil {
+			handles = append(handles, handle)
+		} else if api.CodeOf(err) != api.CodeNotFound {
+			return nil, err
+		}
+	}
+	return h.describeAll(ctx, c, handles)
+}
+
+func (h *Hypervisor) describeAll(ctx context.Context, c *conn, handles []libvirt.Domain) ([]plugins.Domain, error) {
 	inTime, cancel := context.WithTimeout(ctx, addressTimeout)
 	defer cancel()
 	all, search := make([]*plugins.Domain, len(handles)), h.newAddressing(inTime, c)

@@ -249,7 +249,7 @@ func (s *hypervisorSuite) life(t *testing.T) {
 	if err != nil || ending != plugins.EndedByAgent && ending != plugins.EndedByACPI {
 		t.Fatalf("a polite Stop of a guest that listens: got ending %q, %v, want by its agent or ACPI", ending, err)
 	}
-	d = find(t, h, spec.ID)
+	d = findSettled(t, h, spec.ID)
 	if d == nil || d.State != api.InstanceStopped || d.Reason != "shutdown" || !d.StartedAt.IsZero() {
 		t.Errorf("after a polite Stop of %v the domain is %+v", time.Since(asked), d)
 	}
@@ -265,7 +265,7 @@ func (s *hypervisorSuite) life(t *testing.T) {
 	if err := h.Start(t.Context(), newer); err != nil {
 		t.Fatalf("Start anew with another gen, name and memory: %v", err)
 	}
-	if d := find(t, h, spec.ID); d == nil || d.Gen != 8 || d.Name != newer.Name || d.SpecRevision != 43 || len(d.Drift) > 0 {
+	if d := findSettled(t, h, spec.ID); d == nil || d.Gen != 8 || d.Name != newer.Name || d.SpecRevision != 43 || len(d.Drift) > 0 {
 		t.Errorf("the definition was not replaced: %+v", d)
 	}
 	if ending, err := h.Stop(t.Context(), spec.ID, 0); err != nil || ending != plugins.EndedByForce {
@@ -277,7 +277,7 @@ func (s *hypervisorSuite) life(t *testing.T) {
 	if err := h.Remove(t.Context(), spec.ID); err != nil {
 		t.Fatalf("Remove: %v", err)
 	}
-	if d := find(t, h, spec.ID); d != nil {
+	if d := findSettled(t, h, spec.ID); d != nil {
 		t.Errorf("the removed domain is listed: %+v", d)
 	}
 }

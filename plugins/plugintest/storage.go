@@ -148,28 +148,6 @@ func (s *storageSuite) volumes(t *testing.T) {
 	}
 }
 
-// findsAsListed compares a plugins.Finder with the pool's listing.
-func findsAsListed(t *testing.T, store plugins.Storage, pool plugins.PoolSpec, listed []plugins.Stored) {
-	t.Helper()
-	finder, ok := store.(plugins.Finder)
-	if !ok {
-		return
-	}
-	for _, want := range listed {
-		found, err := finder.Find(t.Context(), pool, want.Kind, want.ID)
-		if err != nil || len(found) != 1 {
-			t.Fatalf("Find of %s %s: %+v, %v", want.Kind, want.ID, found, err)
-		}
-		found[0].UsedBytes = want.UsedBytes // some pools account for space later
-		if found[0] != want {
-			t.Errorf("Find returns %+v, and List %+v", found[0], want)
-		}
-	}
-	if found, err := finder.Find(t.Context(), pool, api.KindVolume, uuid.NewString()); err != nil || len(found) > 0 {
-		t.Errorf("Find of an unknown volume: %+v, %v", found, err)
-	}
-}
-
 func (s *storageSuite) images(t *testing.T) {
 	store, pool := s.open(t), s.kind.New(t)
 	for format, content := range map[string][]byte{

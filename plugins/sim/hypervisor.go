@@ -120,6 +120,24 @@ func (h *Hypervisor) Domains(ctx context.Context) ([]plugins.Domain, error) {
 		all = append(all, d)
 	}
 	h.mu.Unlock()
+	return h.describeAll(all), nil
+}
+
+// FindDomains implements plugins.DomainFinder.
+func (h *Hypervisor) FindDomains(ctx context.Context, ids []string) ([]plugins.Domain, error) {
+	if err := h.usable(ctx); err != nil {
+		return nil, err
+	}
+	var all []*domain
+	for _, id := range ids {
+		if d := h.find(id); d != nil {
+			all = append(all, d)
+		}
+	}
+	return h.describeAll(all), nil
+}
+
+func (h *Hypervisor) describeAll(all []*domain) []plugins.Domain {
 	out := make([]plugins.Domain, 0, len(all))
 	for _, d := range all {
 		if r := h.asIs(d.record.Load()); r != nil && r.Spec.ClusterID == h.config.ClusterID {
@@ -127,7 +145,7 @@ func (h *Hypervisor) Domains(ctx context.Context) ([]plugins.Domain, error) {
 		}
 	}
 	slices.SortFunc(out, func(a, b plugins.Domain) int { return cmp.Compare(a.ID, b.ID) })
-	return out, nil
+	return out
 }
 
 // Start implements plugins.Hypervisor.

@@ -1,9 +1,11 @@
 package sim
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -29,8 +31,11 @@ type Network struct {
 	bridges *drawer
 	domains *drawer
 	state   *drawer
-	mu      sync.Mutex // serializes changes; guards cut
-	cut     func(bool) // see CutWhenTried
+	guests  atomic.Pointer[Hypervisor] // see Follow
+	parsed  sync.Map                   // bridge to the *parsedBridge that was read last
+	mu      sync.Mutex                 // serializes changes; guards below
+	cut     func(bool)                 // see CutWhenTried
+	rules   []byte                     // as written last
 }
 
 var _ plugins.Network = (*Network)(nil)
@@ -40,6 +45,32 @@ type bridgeRecord struct {
 	Spec   plugins.NetworkSpec
 	Tried  bool // what needs a trial was made
 }
+
+// parsedBridge spares each start the decoding of all hosts of its network.
+type parsedBridge struct {
+	raw    []byte
+	record bridgeRecord
+	given  map[string][]netip.Addr // by MAC
+}
+
+// bridge returns an empty record for a bridge that does not exist.
+func (n *Network) bridge(name string) *parsedBridge {
+	raw, _ := n.bridges.root.ReadFile(name + recordSuffix)
+	if last, ok := n.parsed.Load(name); ok && bytes.Equal(last.(*parsedBridge).raw, raw) {
+		return last.(*parsedBridge)
+	}
+	b := &parsedBridge{raw: raw, given: map[string][]netip.Addr{}}
+	if json.Unmarshal(raw, &b.record) == nil && b.record.Tried {
+		for _, h := range b.record.Spec.Hosts {
+			b.given[h.MAC] = append(b.given[h.MAC], h.Addresses...)
+		}
+	}
+	n.parsed.Store(name, b)
+	return b
+}
+
+// Follow takes the guests from the memory of the same machine's hypervisor, instead of reading all their files for each listing.
+func (n *Network) Follow(h *Hypervisor) { n.guests.Store(h) }
 
 // networkMemory is what must not be forgotten about trials.
 type networkMemory struct {
@@ -130,8 +161,7 @@ func (n *Network) Ensure(ctx context.Context, spec plugins.NetworkSpec, try bool
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	var have bridgeRecord
-	_ = n.bridges.load(spec.Bridge, &have) // a new one is empty
+	have := n.bridge(spec.Bridge).record
 	if spec.Bridge == simBridge {
 		return false, nil
 	}
@@ -139,7 +169,7 @@ func (n *Network) Ensure(ctx context.Context, spec plugins.NetworkSpec, try bool
 	same := have.Tried && slices.Equal(have.Spec.Gateways, spec.Gateways) && have.Spec.VLAN == spec.VLAN && have.Spec.NAT == spec.NAT
 	r := bridgeRecord{Bridge: spec.Bridge, Spec: spec, Tried: same}
 	if !wants || same {
-		if sameJSON(have, r) {
+		if sameBridge(have, r) {
 			return false, nil
 		}
 		return false, n.bridges.put(spec.Bridge, r)
@@ -171,6 +201,15 @@ func (n *Network) CutWhenTried(f func(cut bool)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cut = f
+}
+
+func sameBridge(a, b bridgeRecord) bool {
+	sameHosts := slices.EqualFunc(a.Spec.Hosts, b.Spec.Hosts, func(x, y plugins.Host) bool {
+		return x.MAC == y.MAC && x.Name == y.Name && slices.Equal(x.Addresses, y.Addresses)
+	})
+	a.Spec.Hosts = nil
+	b.Spec.Hosts = nil
+	return sameHosts && sameJSON(a, b)
 }
 
 func sameJSON(a, b any) bool {
@@ -217,7 +256,7 @@ func (n *Network) Remove(ctx context.Context, bridge string) error {
 		return err
 	}
 	used := false
-	err = n.executing(func(_ plugins.DomainSpec, nic plugins.NICSpec) { used = used || nic.Bridge == bridge })
+	err = n.executing(func(nic *plugins.NICSpec) { used = used || nic.Bridge == bridge })
 	if err != nil || used {
 		return err
 	}
@@ -225,7 +264,20 @@ func (n *Network) Remove(ctx context.Context, bridge string) error {
 }
 
 // executing calls f for every interface of every executing guest.
-func (n *Network) executing(f func(plugins.DomainSpec, plugins.NICSpec)) error {
+func (n *Network) executing(f func(*plugins.NICSpec)) error {
+	visit := func(r *record) {
+		for i := 0; r != nil && r.executing() && i < len(r.Spec.NICs); i++ {
+			f(&r.Spec.NICs[i])
+		}
+	}
+	if h := n.guests.Load(); h != nil {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		for _, d := range h.domains {
+			visit(d.record.Load())
+		}
+		return nil
+	}
 	ids, err := n.domains.names()
 	if err != nil {
 		return err
@@ -240,12 +292,7 @@ func (n *Network) executing(f func(plugins.DomainSpec, plugins.NICSpec)) error {
 			continue // removed since it was listed
 		}
 		decoded[string(raw)] = r
-		if r == nil || !r.executing() {
-			continue
-		}
-		for _, nic := range r.Spec.NICs {
-			f(r.Spec, nic)
-		}
+		visit(r)
 	}
 	return nil
 }
@@ -275,12 +322,16 @@ func (n *Network) Protect(ctx context.Context, p plugins.Protection) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	var have plugins.Protection
-	_ = n.state.load(protectionName, &have) // none at the first time
-	if sameJSON(have, p) {
-		return nil
+	raw, err := json.Marshal(p)
+	if err != nil || bytes.Equal(raw, n.rules) {
+		return err
 	}
-	return n.state.put(protectionName, p)
+	n.rules = nil
+	if err := n.state.put(protectionName, json.RawMessage(raw)); err != nil {
+		return err
+	}
+	n.rules = raw
+	return nil
 }
 
 // Protection is what Protect was told last, for tests.
@@ -302,23 +353,23 @@ func (n *Network) Leases(ctx context.Context) ([]plugins.Lease, error) {
 	if err != nil {
 		return nil, err
 	}
-	given := map[string][]plugins.Lease{} // by MAC
+	var serving []*parsedBridge
 	for _, name := range names {
-		var r bridgeRecord
-		if err := n.bridges.load(name, &r); err != nil || !r.Tried {
-			continue
-		}
-		for _, h := range r.Spec.Hosts {
-			for _, address := range h.Addresses {
-				given[h.MAC] = append(given[h.MAC], plugins.Lease{MAC: h.MAC, Address: address})
-			}
+		if b := n.bridge(name); len(b.given) > 0 {
+			serving = append(serving, b)
 		}
 	}
-	var out []plugins.Lease
-	if len(given) == 0 {
+	if len(serving) == 0 {
 		return nil, nil
 	}
-	err = n.executing(func(_ plugins.DomainSpec, nic plugins.NICSpec) { out = append(out, given[nic.MAC]...) })
+	var out []plugins.Lease
+	err = n.executing(func(nic *plugins.NICSpec) {
+		for _, b := range serving {
+			for _, address := range b.given[nic.MAC] {
+				out = append(out, plugins.Lease{MAC: nic.MAC, Address: address})
+			}
+		}
+	})
 	slices.SortFunc(out, func(a, b plugins.Lease) int {
 		return cmp.Or(strings.Compare(a.MAC, b.MAC), a.Address.Compare(b.Address))
 	})

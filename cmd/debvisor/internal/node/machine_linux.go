@@ -235,6 +235,7 @@ func (n *node) openSimulator() (*machine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the simulator: %w", err)
 	}
+	network.Follow(hypervisor)
 	return &machine{
 		hypervisor: hypervisor,
 		updater:    hypervisor,
