@@ -1,9 +1,7 @@
 package diskrecord
 
 import (
-	"encoding/json"
-	"slices"
-
+	"github.com/debvisor/debvisor/agent/internal/poolrecord"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 )
@@ -11,32 +9,54 @@ import (
 // Follow updates the records for what has changed since a complete Sync, if that affects only single VMs that keep their disks.
 // It returns false if another Sync is needed.
 func (k *Keeper) Follow(synced, view *fsm.View) bool {
-	changes, ok := k.node.State().ChangesSince(synced.Index(), view)
-	if !ok || fsm.PendingRestore(view) != nil || fsm.VMRecords.Len(view) > 0 {
+	changed, ok := poolrecord.ChangedSince(k.node.State(), synced, view)
+	if !ok || fsm.FormerCopies.Watch(synced) != fsm.FormerCopies.Watch(view) {
 		return false
 	}
-	if fsm.Volumes.Watch(view) != fsm.Volumes.Watch(synced) || fsm.Replicas.Watch(view) != fsm.Replicas.Watch(synced) {
-		return false // the rounds of standbys leave no audit records
+	for s := range fsm.LocalStandbys.By(view, "node", k.node.Name()) {
+		if !changed.VMs[s.Name] && s == fsm.LocalStandbys.Get(synced, s.Name) {
+			continue
+		}
+		if s.Unconfirmed || s.Previous != nil {
+			return false
+		}
+		for _, d := range s.Disks {
+			changed.Volumes[d.Volume] = true
+		}
 	}
-	for _, c := range changes {
-		switch c.Kind {
-		case api.KindTask, api.KindBackup, api.KindBackupStoreState, api.KindAlert:
-		case api.KindVM:
-			var before api.VM
-			vm := fsm.VMs.Get(view, c.Key)
-			sameDisks := vm != nil && json.Unmarshal(c.Before, &before) == nil && slices.Equal(before.Disks, vm.Disks)
-			if !sameDisks || !k.followEdit(view, vm.ID) {
-				return false
-			}
-		case api.KindInstance:
-			if !k.followEdit(view, c.Key) {
-				return false
-			}
-		default:
+	for id := range changed.Volumes {
+		if !k.followChangedVolume(view, id) {
+			return false
+		}
+	}
+	for id := range changed.VMs {
+		if !k.followEdit(view, id) {
 			return false
 		}
 	}
 	return true
+}
+
+// followChangedVolume is syncDisks for one volume. It returns false if that fails, or the records of snapshots may have to change.
+func (k *Keeper) followChangedVolume(view *fsm.View, id string) bool {
+	k.mu.Lock()
+	_, known := k.volumes.values[id]
+	unsearched := len(k.unsearched.values) > 0
+	k.mu.Unlock()
+	user, err := k.followVolume(id)
+	if err != nil || unsearched {
+		return false
+	}
+	if user == "" {
+		return true
+	}
+	for range fsm.Snapshots.By(view, "vm_id", user) {
+		if !known {
+			return false
+		}
+	}
+	unreported, err := k.followVM(user)
+	return unreported == nil && err == nil
 }
 
 // followEdit is syncDisks for one VM. It returns false if something has failed, or is to be reported.
@@ -54,7 +74,7 @@ func (k *Keeper) followEdit(view *fsm.View, id string) bool {
 			if err != nil {
 				return false
 			}
-			here = here || user == id
+			here = here || user == id || v.Restored() || v.Continues != "" // see recoveredVMs
 		}
 	}
 	if !here {

@@ -16,6 +16,7 @@ import (
 const (
 	checkEvery = time.Hour // for storage that goes back in time without an outage or a restart of its guests
 	retryEvery = 15 * time.Second
+	allEvery   = time.Minute // between passes that read all volumes, although few have changed
 )
 
 // subject is what a record describes.
@@ -94,7 +95,8 @@ type version struct {
 
 type check struct {
 	version
-	due time.Time
+	due      time.Time
+	setAside bool // its VM does not name it
 }
 
 // Follower keeps the records of one pool up to date. A new one checks all of them.
@@ -103,6 +105,8 @@ type Follower struct {
 	Pool   string
 
 	checks map[string]check // by the ID of the volume
+	view   *fsm.View        // of the last pass
+	allDue time.Time
 }
 
 // Users names the live nodes that can use a pool.
@@ -150,50 +154,95 @@ func (f *Follower) candidates(view *fsm.View, users []string) map[string]bool {
 		}
 	}
 	for i := range fsm.Instances.By(view, "owner", self) {
-		for vm := range fsm.VMs.By(view, fsm.IndexObjectID, i.Name) {
-			for _, d := range vm.Disks {
-				if v := fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Volume)); v != nil && v.Pool == f.Pool {
-					ids[v.ID] = true
-				}
+		f.addDisks(view, i.Name, ids)
+	}
+	return ids
+}
+
+// addDisks adds the IDs of a VM's volumes in the pool.
+func (f *Follower) addDisks(view *fsm.View, vmID string, ids map[string]bool) {
+	for vm := range fsm.VMs.By(view, fsm.IndexObjectID, vmID) {
+		for _, d := range vm.Disks {
+			if v := fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Volume)); v != nil && v.Pool == f.Pool {
+				ids[v.ID] = true
 			}
 		}
 	}
-	return ids
+}
+
+// changed has the IDs of the volumes whose records may need work since the last pass. It returns false if all must be read.
+func (f *Follower) changed(view *fsm.View, users []string, now time.Time) (map[string]bool, bool) {
+	if f.view == nil || now.After(f.allDue) || !slices.Equal(users, Users(f.view, f.Pool)) || fsm.PoolUnsearched(f.view, f.Pool) {
+		return nil, false
+	}
+	changed, ok := ChangedSince(f.Keeper.Node.State(), f.view, view)
+	if !ok {
+		return nil, false
+	}
+	ids := changed.Volumes
+	for id := range changed.VMs {
+		f.addDisks(view, id, ids)
+	}
+	for id, c := range f.checks {
+		if c.setAside || now.After(c.due) {
+			ids[id] = true
+		}
+	}
+	return ids, true
+}
+
+// dueRecords returns the versions of the records that this node must write or check now.
+func (f *Follower) dueRecords(view *fsm.View, now time.Time) map[string]version {
+	users := Users(view, f.Pool)
+	last := f.checks
+	ids, few := f.changed(view, users, now)
+	if !few {
+		ids = f.candidates(view, users)
+		f.checks = map[string]check{}
+		f.allDue = now.Add(allEvery)
+	}
+	f.view = view
+	due := map[string]version{}
+	for id := range ids {
+		c := last[id]
+		delete(f.checks, id)
+		s := subjectOf(view, f.Pool, id)
+		if s == nil {
+			continue
+		}
+		node, wanted := s.writer(view, users)
+		if node != f.Keeper.Node.Name() {
+			continue
+		}
+		if c.version != wanted || now.After(c.due) {
+			due[id] = wanted
+			c.due = time.Time{} // for the next pass, if this one ends early
+		}
+		c.setAside = s.volume.SetAside != nil
+		f.checks[id] = c
+	}
+	return due
 }
 
 // Follow updates the records that this node writes, if they have changed or are due for a check.
 func (f *Follower) Follow(ctx context.Context) (failed error) {
 	view := f.Keeper.Node.State().Read()
-	users := Users(view, f.Pool)
 	began := time.Now()
-	checks := map[string]check{}
-	due := map[string]version{}
-	for id := range f.candidates(view, users) {
-		s := subjectOf(view, f.Pool, id)
-		if s == nil {
-			continue
-		}
-		node, now := s.writer(view, users)
-		if node != f.Keeper.Node.Name() {
-			continue
-		}
-		checks[id] = f.checks[id]
-		if checks[id].version != now || began.After(checks[id].due) {
-			due[id] = now
-		}
+	due := f.dueRecords(view, began)
+	checkAgain := func(id string, at time.Time) {
+		f.checks[id] = check{version: due[id], due: at, setAside: f.checks[id].setAside}
 	}
-	f.checks = checks
 	for batch := range slices.Chunk(slices.Collect(maps.Keys(due)), batchMax) {
 		current := f.current(ctx, view, batch)
 		for _, id := range batch {
-			checks[id] = check{version: due[id], due: began.Add(checkEvery)}
+			checkAgain(id, began.Add(checkEvery))
 			if current[id] {
 				continue
 			}
 			err := f.Keeper.Update(ctx, f.Pool, id, time.Time{})
 			failed = cmp.Or(failed, err)
 			if err != nil && api.CodeOf(err) != api.CodeLimit {
-				checks[id] = check{version: due[id], due: time.Now().Add(retryEvery)}
+				checkAgain(id, time.Now().Add(retryEvery))
 			}
 			if time.Since(began) > retryEvery || ctx.Err() != nil { // the next pass chooses the writers again
 				return failed
