@@ -41,8 +41,11 @@ type Config struct {
 // Keeper keeps the files of one node and the cluster's copies in step.
 type Keeper struct {
 	Config
-	mu     sync.Mutex // guards guests
+	mu     sync.Mutex // guards below
 	guests map[string]*guest
+
+	owned          []ownedVM
+	vms, instances <-chan struct{} // identify the versions of the tables that owned was read from
 }
 
 // guest is what a Keeper remembers of one VM. Forgetting it causes one more save.

@@ -53,19 +53,38 @@ func (k *Keeper) each(ctx context.Context, do func(context.Context, *api.VM, *ap
 	}
 	var group errgroup.Group
 	group.SetLimit(parallelSavesMax)
-	owned := map[string]bool{}
+	for _, o := range k.ownedAt(view) {
+		group.Go(func() error { return do(ctx, o.vm, o.instance) })
+	}
+	return group.Wait()
+}
+
+type ownedVM struct {
+	vm       *api.VM
+	instance *api.Instance
+}
+
+// ownedAt lists this node's VMs that have firmware state, and forgets all others. It reads the tables only if they have changed.
+func (k *Keeper) ownedAt(view *fsm.View) []ownedVM {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.vms == fsm.VMs.Watch(view) && k.instances == fsm.Instances.Watch(view) {
+		return k.owned
+	}
+	k.vms = fsm.VMs.Watch(view)
+	k.instances = fsm.Instances.Watch(view)
+	k.owned = nil
+	ids := map[string]bool{}
 	for i := range fsm.Instances.By(view, "owner", k.Node) {
-		for vm := range fsm.VMs.By(view, "id_of", i.Name) {
+		for vm := range fsm.VMs.By(view, fsm.IndexObjectID, i.Name) {
 			if vm.HostState() != "" {
-				owned[vm.ID] = true
-				group.Go(func() error { return do(ctx, vm, i) })
+				ids[vm.ID] = true
+				k.owned = append(k.owned, ownedVM{vm, i})
 			}
 		}
 	}
-	k.mu.Lock()
-	maps.DeleteFunc(k.guests, func(id string, _ *guest) bool { return !owned[id] })
-	k.mu.Unlock()
-	return group.Wait()
+	maps.DeleteFunc(k.guests, func(id string, _ *guest) bool { return !ids[id] })
+	return k.owned
 }
 
 // check saves a guest's state if its files or the copy have changed. It reads the files once more at the next call, because two
