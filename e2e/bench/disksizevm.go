@@ -33,6 +33,7 @@ const (
 type sizedVM struct {
 	*movers
 	sizeBytes int64
+	disk      int // position of the disk that the guest writes
 	running   bool
 	standby   string // node
 }
@@ -174,12 +175,12 @@ func (v *sizedVM) openQemuIO() (func(command string) error, error) {
 		return nil, err
 	}
 	var disks struct{ Return []struct{ Qdev string } }
-	if json.Unmarshal([]byte(answer), &disks) != nil || len(disks.Return) == 0 {
+	if json.Unmarshal([]byte(answer), &disks) != nil || len(disks.Return) <= v.disk {
 		return nil, fmt.Errorf("query-block lists no disk: %s", answer)
 	}
 	const humanMonitor = 1
 	return func(command string) error {
-		answer, err := daemon.QEMUDomainMonitorCommand(domain, fmt.Sprintf("qemu-io -d %s %q", disks.Return[0].Qdev, command), humanMonitor)
+		answer, err := daemon.QEMUDomainMonitorCommand(domain, fmt.Sprintf("qemu-io -d %s %q", disks.Return[v.disk].Qdev, command), humanMonitor)
 		if err != nil {
 			return err
 		}

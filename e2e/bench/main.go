@@ -62,6 +62,7 @@ func sections() []section {
 		{"subclusters", "a linked clone with qcow2 subclusters next to one without", subclusters},
 		{"backup", "backing up and restoring a disk image next to restic", backups},
 		{"guestbackup", "backups of a real guest next to qemu-img and restic, and its writes meanwhile", guestBackups},
+		{"busybackup", "a VM that rewrites 1.2 GiB while it is backed up to a slow store", busyBackup},
 		{"store", "backups, checks and collections in stores of up to 1 TiB", largeStores},
 		{"panel", "the web panel in a browser", panelled},
 		{"watchers", "what 200 open panels cost a node at rest", watched},
