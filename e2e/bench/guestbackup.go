@@ -186,38 +186,42 @@ func (v *backedUpVM) writeRatio(ctx context.Context, command string, incremental
 	return during / undisturbed, errors.Join(err, v.run(ctx, "version"))
 }
 
+// compareWrites also limits the bandwidth, because a backup at full speed competes with the guest for the cores of a small host.
 func (v *backedUpVM) compareWrites(ctx context.Context) error {
-	var full, increment, round []float64
-	measure := func(ratios *[]float64, command string) error {
-		ratio, err := v.writeRatio(ctx, command, ratios != &full)
-		*ratios = append(*ratios, ratio)
+	ratios := map[string][]float64{}
+	measure := func(during, command string, incremental bool) error {
+		ratio, err := v.writeRatio(ctx, command, incremental)
+		ratios[during] = append(ratios[during], ratio)
 		return err
 	}
-	for range v.bench.turns {
-		err := v.inEmptyStore(ctx, func(store string) error {
-			if err := measure(&full, "backup create db --store "+store); err != nil {
+	report := func(during string, goal float64) {
+		ratio := median(ratios[during])
+		v.bench.add("guest's writes during "+during+", to none", fmt.Sprintf("%.2f", ratio), fmt.Sprint("at least ", goal), ratio >= goal)
+	}
+	for _, limit := range []string{"", " --bandwidth 100MiB"} {
+		for range v.bench.turns {
+			err := v.inEmptyStore(ctx, func(store string) error {
+				command := "backup create db --store " + store + limit
+				if err := measure("a full backup"+limit, command, false); err != nil {
+					return err
+				}
+				return measure("an increment"+limit, command, true)
+			})
+			if err != nil {
 				return err
 			}
-			return measure(&increment, "backup create db --store "+store)
-		})
-		if err != nil {
-			return err
 		}
+		report("a full backup"+limit, 0.6)
+		report("an increment"+limit, 0.9)
 	}
 	if err := v.run(ctx, "vm set db --standby-rpo 24h --standby-pool local"); err != nil {
 		return err
 	}
 	for range v.bench.turns {
-		if err := measure(&round, "standby sync db"); err != nil {
+		if err := measure("a standby round", "standby sync db", true); err != nil {
 			return err
 		}
 	}
-	add := func(during string, ratios []float64, goal float64) {
-		ratio := median(ratios)
-		v.bench.add("guest's writes during "+during+", to none", fmt.Sprintf("%.2f", ratio), fmt.Sprint("at least ", goal), ratio >= goal)
-	}
-	add("a full backup", full, 0.6)
-	add("an incremental backup", increment, 0.9)
-	add("a standby round", round, 0.9)
+	report("a standby round", 0.9)
 	return nil
 }

@@ -89,6 +89,9 @@ func (d *directory) Get(ctx context.Context, name string, offset, length int64) 
 		if length > objectBytesMax {
 			return nil, objectTooLarge(name)
 		}
+		if data := writeback.ReadUncached(f, offset, length); data != nil {
+			return data, nil
+		}
 		data := make([]byte, length)
 		n, err := f.ReadAt(data, offset)
 		if errors.Is(err, syscall.EIO) && isPack(name) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/diskio"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
 	"github.com/debvisor/debvisor/plugins/internal/diskuse"
@@ -339,7 +340,8 @@ func (h *Hypervisor) OpenDisk(ctx context.Context, source plugins.Source) (plugi
 	if err := diskuse.Check(source.Path, diskuse.Write); err != nil {
 		return nil, err
 	}
-	p, err := nbd.Open(ctx, nbd.Image{Program: h.config.QemuNBD, Options: diskio.SequentialOptions(source), Writable: true})
+	direct := onHostDisk(source) && source.File() && writeback.CacheMode(source.Path) == "directsync"
+	p, err := nbd.Open(ctx, nbd.Image{Program: h.config.QemuNBD, Options: diskio.SequentialOptions(source), Writable: true, Direct: direct})
 	if err != nil {
 		return nil, err
 	}

@@ -34,6 +34,7 @@ type Image struct {
 	Options  string // the argument of --image-opts
 	Bitmap   string // dirty bitmap to export; empty: none
 	Writable bool
+	Direct   bool // writes bypass the page cache
 }
 
 // Process is a qemu-nbd that serves one image to one client. It is killed when this process dies.
@@ -56,7 +57,11 @@ func Open(ctx context.Context, image Image) (*Process, error) {
 	socket := filepath.Join(dir, "socket")
 	args, contexts := []string{"--socket", socket, "--read-only"}, []string{Allocation}
 	if image.Writable {
-		args = []string{"--socket", socket, "--cache=writeback", "--discard=unmap", "--detect-zeroes=unmap"}
+		cache := "--cache=writeback"
+		if image.Direct {
+			cache = "--cache=none"
+		}
+		args = []string{"--socket", socket, cache, "--discard=unmap", "--detect-zeroes=unmap"}
 	}
 	if image.Bitmap != "" {
 		args, contexts = append(args, "--bitmap", image.Bitmap), append(contexts, BitmapContext(image.Bitmap))

@@ -155,6 +155,21 @@ func (w *Writer) WriteUncached(content []byte) error {
 	return err
 }
 
+// ReadUncached reads a large range of a local file past the page cache, like WriteUncached. If it cannot, or the file is shorter, it
+// returns nil, and the caller reads the range itself.
+func ReadUncached(file *os.File, offset, length int64) []byte {
+	if length < pieceBytes || exempt(file) || setDirect(file, true) != nil {
+		return nil
+	}
+	defer func() { _ = setDirect(file, false) }() // otherwise the caller's read fails
+	skipped := offset % directAlignment
+	data := make([]byte, (skipped+length+directAlignment-1)/directAlignment*directAlignment)
+	if n, _ := file.ReadAt(data, offset-skipped); int64(n) < skipped+length {
+		return nil
+	}
+	return data[skipped : skipped+length]
+}
+
 // WriteAt implements io.WriterAt.
 func (w *Writer) WriteAt(p []byte, offset int64) (int, error) {
 	n, err := w.to.WriteAt(p, offset)

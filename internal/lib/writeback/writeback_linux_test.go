@@ -133,3 +133,24 @@ func TestUncachedFilesAreComplete(t *testing.T) {
 		}
 	}
 }
+
+func TestUncachedReadsAreRightOrLeftToTheCaller(t *testing.T) {
+	t.Parallel()
+	content := make([]byte, 3*mib+17)
+	_, _ = rand.Read(content) // it cannot fail
+	path := filepath.Join(t.TempDir(), "file")
+	must(t, os.WriteFile(path, content, 0o600))
+	file, err := os.Open(path)
+	must(t, err)
+	defer func() { must(t, file.Close()) }()
+	for _, r := range [][2]int64{{0, mib}, {4097, 2*mib + 1}, {mib + 5, 2*mib + 12}} {
+		if got := writeback.ReadUncached(file, r[0], r[1]); got != nil && !bytes.Equal(got, content[r[0]:][:r[1]]) {
+			t.Errorf("%v: got other bytes", r)
+		}
+	}
+	if writeback.ReadUncached(file, 2*mib, 2*mib) != nil {
+		t.Error("got bytes from beyond the end")
+	}
+	_, err = file.ReadAt(make([]byte, 3), 1)
+	must(t, err)
+}

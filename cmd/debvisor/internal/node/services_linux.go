@@ -89,8 +89,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	links := linkdaemon.New(self)
 	balancer := balancedaemon.New(vms.Stats(), pictureOf)
 	systemd := n.process.Env("NOTIFY_SOCKET") != ""
-	hardware := hardwaredaemon.New(self, simulated && !systemd)
-	hardware.ScratchDir = config.BackupScratchDir
+	hardware := hardwaredaemon.New(self, simulated && !systemd, config.BackupScratchDir)
 	cephs := n.newCeph(self)
 	shares := n.newShares(self)
 	fencing := n.newFencing(self)

@@ -27,7 +27,7 @@ const (
 
 // Daemon is the service on one node.
 type Daemon struct {
-	ScratchDir string // the node's backup_scratch_dir; set it before the daemon runs
+	scratchDir string // the node's backup_scratch_dir
 
 	node      daemon.Node
 	simulated bool
@@ -45,7 +45,9 @@ type check struct {
 }
 
 // New returns a Daemon. A simulated node has no hardware.
-func New(node daemon.Node, simulated bool) *Daemon { return &Daemon{node: node, simulated: simulated} }
+func New(node daemon.Node, simulated bool, scratchDir string) *Daemon {
+	return &Daemon{node: node, simulated: simulated, scratchDir: scratchDir}
+}
 
 // Service returns the parts that the node runs.
 func (d *Daemon) Service() daemon.Service {

@@ -109,8 +109,8 @@ func (d *Daemon) checkEncryption(ctx context.Context) encryption {
 		}
 	}
 	found.node.DataDirectory = directory(d.node.DataDir)
-	if d.ScratchDir != "" { // it takes over a job of the data directory
-		found.node.DataDirectory = api.WeakestEncryption(found.node.DataDirectory, directory(d.ScratchDir))
+	if d.scratchDir != "" { // it takes over a job of the data directory
+		found.node.DataDirectory = api.WeakestEncryption(found.node.DataDirectory, directory(d.scratchDir))
 	}
 	found.node.Libvirt = directory(libvirtState)
 	found.node.Swap = check.Swap(ctx, mounts)
