@@ -35,9 +35,11 @@ func busyBackup(ctx context.Context, b *bench) error {
 	}
 	return b.withSystemDisk(ctx, func(m *movers) error {
 		v := &sizedVM{movers: m}
-		err := v.run(ctx, "pool create nas --shared --path "+nas+"/pool",
+		if err := v.debvisor(ctx, "pool", "create", "nas", "--shared", "--path", nas+"/pool"); err != nil {
+			return err
+		}
+		err := v.run(ctx, "vm create db --memory 64MiB --network none --shutdown-timeout 1s --pool nas --disk 2GiB --off",
 			"backup-store create slow --url "+nas+"/store --recovery-key-out $DIR/key",
-			"vm create db --memory 64MiB --network none --shutdown-timeout 1s --pool nas --disk 2GiB --off",
 			"vm disk attach db logs --pool nas --size 2GiB", "vm disk attach db data --pool nas --size 2GiB", "vm start db")
 		if err != nil {
 			return err

@@ -171,7 +171,8 @@ func (v *backedUpVM) writeRatio(ctx context.Context, command string, incremental
 		return 0, err
 	}
 	if incremental {
-		if err := v.run(ctx, command); err != nil {
+		unlimited, _, _ := strings.Cut(command, " --bandwidth")
+		if err := v.run(ctx, unlimited); err != nil {
 			return 0, err
 		}
 		if err := v.write(plugins.Range{Offset: api.GiB, Length: incrementBytes}); err != nil {
@@ -186,7 +187,7 @@ func (v *backedUpVM) writeRatio(ctx context.Context, command string, incremental
 	return during / undisturbed, errors.Join(err, v.run(ctx, "version"))
 }
 
-// compareWrites also limits the bandwidth, because a backup at full speed competes with the guest for the cores of a small host.
+// compareWrites also limits the bandwidth, because a backup at full speed competes with the guest for the cores and the disk.
 func (v *backedUpVM) compareWrites(ctx context.Context) error {
 	ratios := map[string][]float64{}
 	measure := func(during, command string, incremental bool) error {
@@ -198,7 +199,7 @@ func (v *backedUpVM) compareWrites(ctx context.Context) error {
 		ratio := median(ratios[during])
 		v.bench.add("guest's writes during "+during+", to none", fmt.Sprintf("%.2f", ratio), fmt.Sprint("at least ", goal), ratio >= goal)
 	}
-	for _, limit := range []string{"", " --bandwidth 100MiB"} {
+	for _, limit := range []string{"", " --bandwidth 20MiB"} {
 		for range v.bench.turns {
 			err := v.inEmptyStore(ctx, func(store string) error {
 				command := "backup create db --store " + store + limit
