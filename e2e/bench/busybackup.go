@@ -35,13 +35,19 @@ func busyBackup(ctx context.Context, b *bench) error {
 	}
 	return b.withSystemDisk(ctx, func(m *movers) error {
 		v := &sizedVM{movers: m}
-		if err := v.debvisor(ctx, "pool", "create", "nas", "--shared", "--path", nas+"/pool"); err != nil {
-			return err
+		for _, command := range []string{
+			"pool create nas --shared --path " + nas + "/pool",
+			"backup-store create slow --url " + nas + "/store --recovery-key-out " + nas + "/key",
+			"vm create db --memory 64MiB --network none --shutdown-timeout 1s --pool nas --disk 2GiB --off",
+			"vm disk attach db logs --pool nas --size 2GiB",
+			"vm disk attach db data --pool nas --size 2GiB",
+			"vm start db",
+		} {
+			if err := v.debvisor(ctx, strings.Fields(command)...); err != nil {
+				return err
+			}
 		}
-		err := v.run(ctx, "vm create db --memory 64MiB --network none --shutdown-timeout 1s --pool nas --disk 2GiB --off",
-			"backup-store create slow --url "+nas+"/store --recovery-key-out $DIR/key",
-			"vm disk attach db logs --pool nas --size 2GiB", "vm disk attach db data --pool nas --size 2GiB", "vm start db")
-		if err != nil {
+		if err := v.run(ctx, "version"); err != nil { // which finds the VM's node
 			return err
 		}
 		m.bench.dir = nas // for the reference file
@@ -117,7 +123,7 @@ func (v *sizedVM) backUpWhileRewriting(ctx context.Context) error {
 		return err
 	}
 	out := v.bench.dir + "/extracted"
-	err = v.debvisor(ctx, "backup", "extract", "busy", "--url", v.bench.dir+"/store", "--recovery-key", v.lab.Dir()+"/key", "--out", out)
+	err = v.debvisor(ctx, "backup", "extract", "busy", "--url", v.bench.dir+"/store", "--recovery-key", v.bench.dir+"/key", "--out", out)
 	if err != nil {
 		return err
 	}
