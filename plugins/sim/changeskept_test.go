@@ -15,6 +15,7 @@ import (
 
 func TestAnIncrementNeedsOnlyTheChangedBlocksAndReleasesThem(t *testing.T) {
 	t.Parallel()
+	const written = 10 * api.MiB // more than a batch
 	r, ctx := newBackupRig(t), t.Context()
 	backend, err := backupstore.Connect(backupstore.Location{URL: t.TempDir()})
 	keys := backupstore.NewKeyring()
@@ -35,17 +36,20 @@ func TestAnIncrementNeedsOnlyTheChangedBlocksAndReleasesThem(t *testing.T) {
 		view, err := c.Disk(ctx, 0)
 		succeed(t, err)
 		disk, _, err = repo.WriteDisk(ctx, "root", view, backupstore.WriteOptions{Parent: parent})
-		_, again := view.ReadAt(make([]byte, 1), api.MiB)
+		for offset := int64(0); offset < written && !released; offset += api.MiB { // blocks are released in batches, in any order
+			_, again := view.ReadAt(make([]byte, 1), offset)
+			released = errors.Is(again, plugins.ErrNotKept)
+		}
 		succeed(t, c.Close(ctx, err == nil))
 		if err == nil {
 			spec.Since = spec.Mark
 		}
-		return disk, errors.Is(again, plugins.ErrNotKept), err
+		return disk, released, err
 	}
-	succeed(t, sim.WriteBytes(v.Source.Path, 0, bytes.Repeat([]byte{1}, int(10*api.MiB))))
+	succeed(t, sim.WriteBytes(v.Source.Path, 0, bytes.Repeat([]byte{1}, int(written))))
 	first, released, err := backUp(nil)
 	if succeed(t, err); !released {
-		t.Error("a block that was read has not been released")
+		t.Error("no block that was read has been released")
 	}
 
 	succeed(t, sim.WriteBytes(v.Source.Path, 2*api.MiB+5, []byte{2}), sim.WriteBytes(v.Source.Path, 600*api.MiB, []byte{3}),
