@@ -158,11 +158,7 @@ func updateRegionCommand(a *app) *cobra.Command {
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(regions()),
 	}
 	f := cmd.Flags()
-	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
-		r, err := regions().get(ctx, c, "", args[0], client.ReadOptions{})
-		if err != nil {
-			return err
-		}
+	update := func(ctx context.Context, c *client.Client, r *api.Region) error {
 		if !slices.Contains([]bool{setIfGiven(f, "allow", &r.Allow, to.Allow), setIfGiven(f, "tenants", &r.Tenants, to.Tenants),
 			setIfGiven(f, "sync", &r.Sync, to.Sync), setIfGiven(f, "addresses", &r.Addresses, to.Addresses),
 			setIfGiven(f, "store", &r.Store, to.Store), setIfGiven(f, "location", &r.Location, to.Location),
@@ -178,6 +174,9 @@ func updateRegionCommand(a *app) *cobra.Command {
 			return err
 		}
 		return a.result(stored, "region %s updated", clean(r.Name))
+	}
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		return editRegion(ctx, c, args[0], update)
 	})
 	permissionFlags(f, &to.Allow, &to.Tenants)
 	f.StringSliceVar(&to.Sync, "sync", nil, "object kinds to copy from the peer: "+strings.Join(api.SyncedKinds(), ", "))
@@ -188,6 +187,30 @@ func updateRegionCommand(a *app) *cobra.Command {
 	f.IntVar(&to.CapacityVMs, "capacity", 0, "planned capacity of the region, in VMs")
 	ch.flags(cmd)
 	return cmd
+}
+
+const regionEditsMax = 3
+
+// editRegion reads a region for edit. The cluster records the peer's state in the same object, so an edit that has lost to such a
+// change starts again.
+func editRegion(ctx context.Context, c *client.Client, name string, edit func(context.Context, *client.Client, *api.Region) error) error {
+	var refusal error
+	var refusedAt uint64
+	for range regionEditsMax {
+		r, err := regions().get(ctx, c, "", name, client.ReadOptions{})
+		if err != nil {
+			return err
+		}
+		if refusal != nil && r.Modified == refusedAt {
+			break
+		}
+		refusedAt = r.Modified
+		refusal = edit(ctx, c, r)
+		if api.CodeOf(refusal) != api.CodeConflict {
+			break
+		}
+	}
+	return refusal
 }
 
 func setIfGiven[T any](f *pflag.FlagSet, name string, field *T, value T) bool {
