@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/writeback"
 )
 
 // Each captured disk has a scratch file, because disks in different I/O threads cannot share a node. The files of all guests share the
@@ -26,7 +27,8 @@ const (
 	scratchBytesMax = 8 * api.TiB
 
 	scratchPoll = 200 * time.Millisecond
-	pollsAhead  = 8 // a file gets room for this many polls at its present rate
+	pollsAhead  = 8    // a file gets room for this many polls at its present rate
+	burstyMax   = 4096 // disks that are remembered for their bursts
 
 	hangUpTimeout = time.Second
 
@@ -38,24 +40,29 @@ const (
 type scratchSpace struct {
 	guests sync.Map // *guestScratch by the ID of the guest
 
-	mu    sync.Mutex // also guards their limits and usage
-	files map[*scratchFile]bool
+	mu     sync.Mutex // also guards their limits and usage
+	files  map[*scratchFile]bool
+	bursty map[string]bool // disks that have outrun their limit while there was room
 }
 
 // scratchFile holds the old blocks of one disk.
 type scratchFile struct {
+	guest      string
 	node       string // of the disk
 	device     uint64 // of the file system
 	sizeBytes  int64  // of the sparse file; no limit is higher
 	siblings   int64  // files in its capture, including itself
 	limitBytes int64
 	usedBytes  int64 // the highest offset written; QEMU reuses released blocks first
+	outrun     bool  // it has overflowed, and the next capture will start with a higher limit
 
 	enforcedBytes int64 // the limit that QEMU has; guestScratch.mu guards it
 }
 
 // overflowed reports that a block did not fit, which has ended the capture.
 func (f *scratchFile) overflowed() bool { return f.usedBytes > f.enforcedBytes }
+
+func (f *scratchFile) disk() string { return f.guest + "/" + f.node }
 
 // unclaimed is the space on a file system that no scratch file may use yet. The caller holds mu.
 func (s *scratchSpace) unclaimed(device uint64, freeBytes int64) int64 {
@@ -69,15 +76,26 @@ func (s *scratchSpace) unclaimed(device uint64, freeBytes int64) int64 {
 	return max(0, (freeBytes+used)/scratchShare-limits)
 }
 
-// add gives the files of a capture their first limits.
+// add gives the files of a capture their first limits. Disks with bursts share most of the unclaimed space at once.
 func (s *scratchSpace) add(files []*scratchFile, freeBytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.files == nil {
 		s.files = map[*scratchFile]bool{}
 	}
-	grant := s.unclaimed(files[0].device, freeBytes) / headroomShare / int64(len(files))
+	unclaimed := s.unclaimed(files[0].device, freeBytes)
+	headroom := unclaimed / headroomShare
+	var bursty int64
 	for _, f := range files {
+		if s.bursty[f.disk()] {
+			bursty++
+		}
+	}
+	for _, f := range files {
+		grant := headroom / int64(len(files))
+		if s.bursty[f.disk()] {
+			grant = (unclaimed - headroom) / bursty
+		}
 		f.siblings = int64(len(files))
 		f.limitBytes = min(f.sizeBytes, wholeClusters(max(grant, api.MiB))) // the header and the first tables must fit
 		s.files[f] = true
@@ -91,11 +109,26 @@ func (s *scratchSpace) raise(f *scratchFile, usedBytes, freeBytes int64) int64 {
 	grownBytes := usedBytes - f.usedBytes
 	f.usedBytes = usedBytes
 	unclaimed := s.unclaimed(f.device, freeBytes)
+	if f.overflowed() {
+		s.noteOverflow(f, f.limitBytes+unclaimed)
+	}
 	room := max(unclaimed/headroomShare/f.siblings, pollsAhead*grownBytes)
 	if f.limitBytes-usedBytes < room*3/4 {
 		f.limitBytes += wholeClusters(min(room, unclaimed, f.sizeBytes-f.limitBytes))
 	}
 	return f.limitBytes
+}
+
+// noteOverflow remembers a disk that has overflowed while much more space was available. The caller holds mu.
+func (s *scratchSpace) noteOverflow(f *scratchFile, availableBytes int64) {
+	if s.bursty[f.disk()] || f.enforcedBytes >= availableBytes-availableBytes/headroomShare {
+		return
+	}
+	if s.bursty == nil || len(s.bursty) >= burstyMax {
+		s.bursty = map[string]bool{}
+	}
+	s.bursty[f.disk()] = true
+	f.outrun = true
 }
 
 func (s *scratchSpace) remove(files []*scratchFile) {
@@ -126,15 +159,11 @@ func freeBytes(dir string) int64 {
 
 // holdsScratch is false for a file server, which reports a full disk only after it has accepted the write.
 func holdsScratch(dir string) bool {
-	var fs syscall.Statfs_t
-	if err := syscall.Statfs(dir, &fs); err != nil {
+	var fs unix.Statfs_t
+	if err := unix.Statfs(dir, &fs); err != nil {
 		return false
 	}
-	switch uint32(fs.Type) {
-	case unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC, unix.FUSE_SUPER_MAGIC:
-		return false
-	}
-	return true
+	return !writeback.Remote(&fs) && uint32(fs.Type) != unix.FUSE_SUPER_MAGIC
 }
 
 // scratchDirs lists where to try a capture's scratch files: in the configured directory, or in the offered one if it has more room
@@ -209,7 +238,7 @@ func (s *guestScratch) open(ctx context.Context, g *guestDisks, drives []*drive)
 	for _, d := range drives {
 		needed := d.sizeBytes + d.sizeBytes/64 // data and tables
 		size := wholeClusters(min(needed, free/scratchShare, scratchBytesMax)) + api.MiB
-		s.files = append(s.files, &scratchFile{node: d.node, device: stat.Dev, sizeBytes: size})
+		s.files = append(s.files, &scratchFile{guest: g.id, node: d.node, device: stat.Dev, sizeBytes: size})
 	}
 	s.h.scratch.add(s.files, free)
 	for i, f := range s.files {
@@ -338,13 +367,18 @@ func (s *guestScratch) explain(failure error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var usedBytes int64
-	full := false
+	var full, outrun bool
 	for _, f := range s.files {
 		usedBytes += min(f.usedBytes, f.enforcedBytes)
 		full = full || f.overflowed()
+		outrun = outrun || f.outrun
+	}
+	size := api.FormatSize(max(usedBytes/api.MiB, 1) * api.MiB)
+	if outrun {
+		return api.Errorf(api.CodeUnavailable, "the guest filled %s of scratch space at %s before more could be added", size, s.dir).
+			Do("try again: the next attempt reserves more at its start")
 	}
 	if full || usedBytes > 0 && freeBytes(s.dir) < api.MiB {
-		size := api.FormatSize(max(usedBytes/api.MiB, 1) * api.MiB)
 		return api.Errorf(api.CodeUnavailable, "the scratch space of %s at %s is full", size, s.dir).
 			Do("free space there, set backup_scratch_dir on the VM's node, or retry when the guest writes less")
 	}

@@ -256,7 +256,7 @@ func TestDisksShareScratchSpaceForTheBlocksThatAreStillNeeded(t *testing.T) {
 	succeed(t, c.Close(ctx, true))
 
 	c, _ = g.capture(plugins.CaptureSpec{})
-	g.fill(2, 0, 64*api.MiB, 5)
+	g.rewrite(2, 0, 48*api.MiB)
 	err := g.check(c, 2, 0, make([]byte, 512))
 	if api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), m.config.ScratchDir+" is full") {
 		t.Errorf("the reader got %v, want the full scratch space", err)
@@ -266,6 +266,28 @@ func TestDisksShareScratchSpaceForTheBlocksThatAreStillNeeded(t *testing.T) {
 	if fs.Bavail < fs.Blocks/2 {
 		t.Errorf("%d of %d blocks stayed free, want half", fs.Bavail, fs.Blocks)
 	}
+}
+
+// A capture starts with 4 MiB for each disk here, and one write needs 30.
+func TestABurstThatOutrunsItsLimitFitsAtTheNextAttempt(t *testing.T) {
+	t.Parallel()
+	small := smallFileSystem(t, "96m")
+	m := newMachine(t)
+	m.config.ScratchDir = small
+	g, ctx := startWritingGuest(t, m, 64*api.MiB), t.Context()
+	g.fill(2, 0, 64*api.MiB, 1)
+	attempt := func(value byte) error {
+		want := slices.Clone(g.content[2])
+		c, _ := g.capture(plugins.CaptureSpec{})
+		g.fill(2, 0, 30*api.MiB, value)
+		err := g.check(c, 2, 0, want[:30*api.MiB])
+		succeed(t, c.Close(ctx, err == nil))
+		return err
+	}
+	if err := attempt(2); err != nil && !strings.Contains(err.Error(), "before more could be added") {
+		t.Errorf("the first attempt ended with %v", err)
+	}
+	succeed(t, attempt(3))
 }
 
 func TestScratchFilesGoWhereThereIsRoom(t *testing.T) {

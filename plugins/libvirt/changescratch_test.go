@@ -27,9 +27,9 @@ func TestScratchFilesShareHalfOfTheFreeSpace(t *testing.T) {
 		return files
 	}
 	fill := func(f *scratchFile) {
-		space.raise(f, f.usedBytes, free())
+		f.enforcedBytes = space.raise(f, f.usedBytes, free())
 		for f.usedBytes+bytesPerPoll <= f.limitBytes {
-			space.raise(f, f.usedBytes+bytesPerPoll, free()-bytesPerPoll)
+			f.enforcedBytes = space.raise(f, f.usedBytes+bytesPerPoll, free()-bytesPerPoll)
 		}
 	}
 	first := capture(3)
@@ -49,5 +49,31 @@ func TestScratchFilesShareHalfOfTheFreeSpace(t *testing.T) {
 	fill(second[0])
 	if second[0].usedBytes < 2*api.GiB {
 		t.Errorf("after the other capture, the disk got %s", api.FormatSize(second[0].usedBytes))
+	}
+}
+
+func TestADiskThatOutranItsLimitStartsWithMore(t *testing.T) {
+	t.Parallel()
+	const freeBytes = 8 * api.GiB
+	var space scratchSpace
+	capture := func() []*scratchFile {
+		files := []*scratchFile{{node: "quiet", sizeBytes: freeBytes / 2}, {node: "busy", sizeBytes: freeBytes / 2}}
+		space.add(files, freeBytes)
+		for _, f := range files {
+			f.enforcedBytes = f.limitBytes
+		}
+		return files
+	}
+	first := capture()
+	busy := first[1]
+	space.raise(busy, busy.limitBytes+api.MiB, freeBytes-busy.limitBytes)
+	if !busy.outrun {
+		t.Errorf("the overflow counts as a full file system: %+v", busy)
+	}
+	space.remove(first)
+
+	second := capture()
+	if second[0].limitBytes != 512*api.MiB || second[1].limitBytes != 3*api.GiB {
+		t.Errorf("the limits are %d and %d", second[0].limitBytes, second[1].limitBytes)
 	}
 }

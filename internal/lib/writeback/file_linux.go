@@ -11,10 +11,11 @@ import (
 // exempt reports whether a file is on a file server. The log is never there, and each flush would cost a round trip.
 func exempt(file *os.File) bool {
 	var stat unix.Statfs_t
-	return unix.Fstatfs(int(file.Fd()), &stat) == nil && remote(&stat)
+	return unix.Fstatfs(int(file.Fd()), &stat) == nil && Remote(&stat)
 }
 
-func remote(stat *unix.Statfs_t) bool {
+// Remote reports whether a file system is on a file server.
+func Remote(stat *unix.Statfs_t) bool {
 	switch uint32(stat.Type) {
 	case unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC:
 		return true
@@ -39,7 +40,7 @@ func startWriting(file *os.File) {
 // qemu-img ignores a failure of its last flush, and hides it from the caller's own. So it flushes either each write, or nothing.
 func CacheMode(path string) string {
 	var stat unix.Statfs_t
-	if unix.Statfs(filepath.Dir(path), &stat) == nil && remote(&stat) {
+	if unix.Statfs(filepath.Dir(path), &stat) == nil && Remote(&stat) {
 		return "unsafe"
 	}
 	if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) {
