@@ -172,3 +172,13 @@ func TestAScrubReplacesTheDamagedClusterBackup(t *testing.T) {
 	u.must(extract + "/x")
 	u.must("cluster restore " + u.dir + "/x/cluster.backup --verify --passphrase-file " + u.dir + "/x/cluster.passphrase")
 }
+
+// The first capture of an increment keeps only the changed blocks, but the backup of a grown disk needs all.
+func TestTheBackupOfAGrownDiskIsWholeAtTheFirstAttempt(t *testing.T) {
+	t.Parallel()
+	u := withVault(t)
+	u.must("vm disk resize web root --size 3MiB")
+	u.must("backup create web --name second")
+	u.disk = append(u.disk, make([]byte, api.MiB)...)
+	u.holdsDisk("second", "key")
+}
