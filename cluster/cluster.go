@@ -352,7 +352,7 @@ func (s *Server) openPort() error {
 // openRaft opens the stores, says so, and starts Raft on them.
 func (s *Server) openRaft(storesAreOpen func()) error {
 	var err error
-	logger := s.logger.Named("raft")
+	logger := raftLogger{s.logger.Named("raft")}
 	if s.snaps, err = openSnapshots(s.dir, logger, s.end); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 )
 
@@ -69,6 +70,18 @@ func (s *Server) tellAll(commit, term uint64, busy map[string]*atomic.Bool) {
 			})
 		}
 	}
+}
+
+// raftLogger demotes the warning of a follower that lacks the entry before an append. That is the case whenever tellCommits
+// overtakes the entry, so in a busy cluster it would displace everything else in the log.
+type raftLogger struct{ hclog.Logger }
+
+func (l raftLogger) Warn(message string, args ...any) {
+	if message == "failed to get previous log" { // foreign text: Raft has no other way to tell
+		l.Debug(message, args...)
+		return
+	}
+	l.Logger.Warn(message, args...)
 }
 
 // reason is why a peer counts as unhealthy; empty when it does not.
