@@ -58,8 +58,10 @@ func overlayOf(view *fsm.View, self string, bridges []string, ports []plugins.Po
 	addresses := map[string]netip.Addr{}
 	for node := range fsm.Nodes.All(view) {
 		if ip := overlay.Address(node); ip.IsValid() && ip != o.Local {
-			addresses[node.Name] = ip
 			o.Nodes = append(o.Nodes, ip)
+			if hasOrAwaitsVMs(view, node.Name) { // the search for another one would read all VMs
+				addresses[node.Name] = ip
+			}
 		}
 	}
 	devices := map[string][]string{}
@@ -74,6 +76,16 @@ func overlayOf(view *fsm.View, self string, bridges []string, ports []plugins.Po
 		}
 	}
 	return o
+}
+
+func hasOrAwaitsVMs(view *fsm.View, node string) bool {
+	for range fsm.Instances.By(view, "owner", node) {
+		return true
+	}
+	for range fsm.Instances.By(view, "arriving", node) {
+		return true
+	}
+	return false
 }
 
 // spanningNetworks lists the networks that must reach from this node to others.

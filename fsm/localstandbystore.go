@@ -167,9 +167,11 @@ func standbyAccess(r Reader, node, store, tenant string) bool {
 	if row := BackupStores.Get(r, store); row != nil && row.ForStandbys() && row.Node == node {
 		return true
 	}
-	for i := range Instances.By(r, "owner", node) {
-		s := LocalStandbys.Get(r, i.Name)
-		if s != nil && StandbySender(r, s) == node && s.Round.Store == store && (tenant == "" || tenant == VMOfStandby(r, s).Tenant) {
+	for s := range LocalStandbys.All(r) {
+		if s.Round == nil || s.Round.Store != store {
+			continue
+		}
+		if StandbySender(r, s) == node && (tenant == "" || tenant == VMOfStandby(r, s).Tenant) {
 			return true
 		}
 	}

@@ -131,7 +131,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 			Secrets: secrets, CacheDir: backups.CacheDir(), OpenStore: backups.OpenStoreForPeer, CheckSecrets: secrets.CheckVM}),
 		recoverydaemon.NewTakeover(self, regions, replica{n.server}.Propose),
 		regiondaemon.New(self, regions, images),
-		standbydaemon.New(self, pictureOf, secrets.CheckVM),
+		standbydaemon.New(self, objectsOf, secrets.CheckVM),
 		telemetrydaemon.New(self, telemetry),
 		vulndaemon.New(self, vulndaemon.Config{OpenFeed: feeds.Open, Propose: replica{n.server}.Propose,
 			Guests: func() plugins.GuestAgent { return n.machine.guests }, Simulated: simulated}),

@@ -11,7 +11,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/standby/rounds"
 )
 
-// New returns the standby service. picture describes the cluster for placement.
+// New returns the standby service. picture describes the cluster for placement, and may omit the standbys.
 func New(node daemon.Node, picture func(*fsm.View) place.Input,
 	checkSecrets func(context.Context, *api.VM) error) daemon.Service {
 	placement := func(view *fsm.View) rounds.Placement { return place.New(picture(view)) }

@@ -2,6 +2,7 @@ package rounds
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
@@ -169,4 +170,15 @@ func (l *look) hasZones() bool {
 		}
 	}
 	return false
+}
+
+// pictureWith describes the cluster with some of its standbys, whose status is a large part of a picture's cost.
+func (c Config) pictureWith(view *fsm.View, standbys iter.Seq[*api.LocalStandby]) Placement {
+	picture := c.Picture(view)
+	for s := range standbys {
+		if vm := fsm.VMOfStandby(view, s); vm != nil {
+			picture.SetStandby(vm, new(fsm.StandbyStatusOf(view, s, view.Time())))
+		}
+	}
+	return picture
 }

@@ -115,7 +115,7 @@ func (c Config) Due(view *fsm.View, now time.Time, survey bool) []fsm.Entry {
 }
 
 func (l *look) run() []fsm.Entry {
-	l.cluster = sync.OnceValue(func() Placement { return l.Picture(l.view) })
+	l.cluster = sync.OnceValue(func() Placement { return l.pictureWith(l.view, fsm.LocalStandbys.All(l.view)) })
 	l.trials = sync.OnceValue(l.State.Copy)
 	for f := range fsm.FormerCopies.All(l.view) {
 		l.save(f)

@@ -224,7 +224,8 @@ func (a *attempt) withAdvice(step Step, hasCopy bool) Step {
 }
 
 func (a *attempt) decide() api.Decision {
-	return a.Picture(a.view).DecidePromotion(a.vm, a.now)
+	own := slices.Values([]*api.LocalStandby{a.standby})
+	return a.pictureWith(a.view, own).DecidePromotion(a.vm, a.now)
 }
 
 // confirmStop has the VM's node confirm that no guest runs, because its last report may be older than a start.
