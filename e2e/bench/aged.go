@@ -33,10 +33,13 @@ type agedCluster struct {
 	furnished time.Time
 }
 
-func (b *bench) startAged(ctx context.Context, name, binary string) agedCluster {
+func (b *bench) startAged(ctx context.Context, name, binary string, peerLeases bool) agedCluster {
 	h := b.startHosts(ctx, name, binary)
 	h.growAuditLog(b.auditMB * 1e6)
 	h.addOldNodes("node2", "node3")
+	if peerLeases {
+		sharedHosts{hosts: h, peerLeases: true}.protect()
+	}
 	h.furnish(b.vms)
 	return agedCluster{hosts: h, b: b, furnished: time.Now()}
 }
@@ -85,7 +88,7 @@ func (c agedCluster) reportGuests() {
 
 // aged takes such a cluster through the events that could keep it from renewing leases.
 func aged(ctx context.Context, b *bench) error {
-	c := b.startAged(ctx, "aged", b.binary)
+	c := b.startAged(ctx, "aged", b.binary, b.peerLeases)
 	defer c.stop()
 	c.restartAgents("kill and start", syscall.SIGKILL)
 	c.event("join of a node", func() { c.boot(c.join()) })
@@ -107,7 +110,7 @@ func upgraded(ctx context.Context, b *bench) error {
 		fmt.Println("  skipped: it requires -baseline")
 		return nil
 	}
-	c := b.startAged(ctx, "upgrade", b.baseline)
+	c := b.startAged(ctx, "upgrade", b.baseline, false)
 	defer c.stop()
 	c.cli("backup", "create", "vm0", "--tenant", "t0", "--store", "vault", "--name", "before-upgrade")
 	c.useBinary(b.binary)

@@ -107,6 +107,8 @@ type bench struct {
 	auditMB  int64 // size of its audit log
 	moves    int   // of a guest, by debvisor and by virsh each
 	rows     []row
+
+	peerLeases bool // in the section aged
 }
 
 // row is one figure.
@@ -123,6 +125,7 @@ func main() {
 	flag.DurationVar(&b.window, "window", 3*time.Second, "length of a turn")
 	flag.IntVar(&b.vms, "vms", 500, "VMs in the sections tenfold, growth, aged and upgrade")
 	flag.Int64Var(&b.auditMB, "audit-mb", 4000, "size of the audit log in the sections aged and upgrade, in MB")
+	flag.BoolVar(&b.peerLeases, "peer-leases", false, "turn peer leases on in the section aged")
 	flag.IntVar(&b.kills, "kills", 30, "leader kills")
 	flag.IntVar(&b.moves, "moves", 20, "migrations by debvisor, and as many by virsh")
 	flag.StringVar(&b.nab, "nab", "", "folder of the Numenta Anomaly Benchmark, with data/ and labels/")

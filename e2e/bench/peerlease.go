@@ -45,12 +45,17 @@ func (b *bench) startShared(ctx context.Context, name, binary string, peerLeases
 	h.boot(h.join())
 	h.check(os.MkdirAll(h.path("nas"), 0o700))
 	h.cli("pool", "create", "nas", "--path", h.path("nas"), "--shared")
-	if peerLeases && h.err == nil {
-		_, err := h.client.Call(ctx, http.MethodPatch, "/v1/config/cluster", nil, map[string]bool{"peer_leases": true}, nil)
+	h.protect()
+	return h
+}
+
+// protect turns peer leases on if they are wanted, and waits for the protection.
+func (h sharedHosts) protect() {
+	if h.peerLeases && h.err == nil {
+		_, err := h.client.Call(h.ctx, http.MethodPatch, "/v1/config/cluster", nil, map[string]bool{"peer_leases": true}, nil)
 		h.check(err)
 	}
 	h.awaitProtection()
-	return h
 }
 
 // awaitProtection waits until all hosts vote, can run HA guests, and have their guarantors.
