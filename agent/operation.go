@@ -132,10 +132,10 @@ func (a *Agent) operate(ctx context.Context, key string, o *operation, do do) er
 	return err
 }
 
-// giveUp ends a task whose work was broken off, if it is still ours to end.
+// giveUp ends a task whose work was broken off, if it is still ours to end. One that was only taken away and has returned is repeated.
 func (a *Agent) giveUp(ctx context.Context, o *operation) error {
 	now := fsm.Tasks.Get(a.view(), o.task.Name)
-	if now == nil || !a.mineNow(now) {
+	if now == nil || !a.mineNow(now) || a.wanted(o) {
 		return errAgain
 	}
 	reason := api.Errorf(api.CodeConflict, "was aborted: the VM was stopped or deleted").On(o.task.Kind, o.task.Object)
