@@ -213,6 +213,11 @@ func (s *Server) OpenForBoard(node, board string) (*rpc.SecretOpened, error) {
 	return s.openFor(node, &rpc.SecretWanted{Board: board})
 }
 
+// OpenForTaskAt answers a node that asks for a secret of its task, and has applied an index.
+func (s *Server) OpenForTaskAt(ctx context.Context, node, task, key string, index uint64) (*rpc.SecretOpened, error) {
+	return s.openCaughtUp(ctx, node, &rpc.SecretWanted{Task: task, Secret: key, Index: index})
+}
+
 // Installs is how often the last snapshot was installed.
 func (s *Server) Installs() int {
 	s.snaps.mu.Lock()

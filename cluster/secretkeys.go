@@ -21,6 +21,7 @@ import (
 const (
 	resealMax        = 100              // secrets that one pass seals again
 	secretAskTimeout = 10 * time.Second // for one voter
+	secretCatchUpMax = time.Second      // that a voter waits for the entries which the caller has applied
 )
 
 // SealSecret seals the value of a secret. Any node can be asked; the leader
@@ -179,6 +180,7 @@ func (s *Server) askVoters(ctx context.Context, in *rpc.SecretWanted) (*rpc.Secr
 			return out, err
 		}
 	}
+	in.Index = s.state.Index()
 	for _, p := range s.liveFirst(s.others()) {
 		if vote, _ := s.votes(p.ID); !vote {
 			continue
@@ -221,7 +223,22 @@ func (v service) OpenSecret(ctx context.Context, in *rpc.SecretWanted) (*rpc.Sec
 	if err != nil {
 		return nil, err
 	}
-	return v.s.openFor(p.Name, in)
+	return v.s.openCaughtUp(ctx, p.Name, in)
+}
+
+// openCaughtUp reconsiders a refusal if the caller is ahead. Any node can apply the entry that entitles it before this one does.
+func (s *Server) openCaughtUp(ctx context.Context, node string, in *rpc.SecretWanted) (*rpc.SecretOpened, error) {
+	behind := s.state.Index() < in.Index
+	out, err := s.openFor(node, in)
+	if err == nil || !behind {
+		return out, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, secretCatchUpMax)
+	defer cancel()
+	if s.state.Wait(ctx, in.Index) != nil {
+		return nil, err
+	}
+	return s.openFor(node, in)
 }
 
 func (s *Server) openFor(node string, in *rpc.SecretWanted) (*rpc.SecretOpened, error) {

@@ -1,11 +1,24 @@
 package cluster_test
 
 import (
+	"context"
+	"sync"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 )
+
+// whenAwaited is a context that acts as soon as something waits with it.
+type whenAwaited struct {
+	context.Context
+	act func()
+}
+
+func (c whenAwaited) Done() <-chan struct{} {
+	c.act()
+	return c.Context.Done()
+}
 
 func TestANodeGetsOnlyTheSecretsThatItsRunningTaskDeclares(t *testing.T) {
 	t.Parallel()
@@ -38,7 +51,10 @@ func TestANodeGetsOnlyTheSecretsThatItsRunningTaskDeclares(t *testing.T) {
 		}
 	}
 	want("pending", "default/bmc", false)
-	c.must(l, fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: "look", Node: name, Epoch: 1}))
+	dispatch := sync.OnceFunc(func() { c.must(l, fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: "look", Node: name, Epoch: 1})) })
+	if _, err := l.OpenForTaskAt(whenAwaited{t.Context(), dispatch}, name, "look", "default/bmc", l.State().Index()+1); err != nil {
+		t.Errorf("a caller that has applied the dispatch before the voter: %v", err)
+	}
 	want("running", "default/bmc", true)
 	want("running", "default/other", false)
 	c.must(l, fsm.RegisterNode.Entry(fsm.NodeRegister{ID: l.Self().ID, PrevEpoch: 1, Nonce: "m", Address: "127.0.0.1:7443"}))

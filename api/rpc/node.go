@@ -281,6 +281,8 @@ type SecretWanted struct {
 	DNSDomain string `json:"dns_domain,omitzero"` // Secret is the key of a signing key or TSIG key of this zone
 
 	Share string `json:"share,omitzero"` // backup store whose SMB share the caller mounts
+
+	Index uint64 `json:"index,omitzero"` // that the caller has applied
 }
 
 // SecretOpened is a value.
