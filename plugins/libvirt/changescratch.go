@@ -32,6 +32,8 @@ const (
 
 	hangUpTimeout = time.Second
 
+	scratchAdvice = "free space there, name a larger place in backup_scratch_dir on the VM's node"
+
 	limitPrefix       = "dv-lim-" // the node that enforces the limit
 	scratchFilePrefix = "dv-file-"
 )
@@ -214,6 +216,9 @@ func (h *Hypervisor) addScratch(ctx context.Context, g *guestDisks, drives []*dr
 		}
 		h.scratch.remove(s.files)
 		err = fmt.Errorf("create scratch files in %s: %w", dir, err)
+		if freeBytes(dir) < api.MiB {
+			err = api.Errorf(api.CodeUnavailable, "the scratch space at %s is full", dir).Do("%s, or retry later", scratchAdvice)
+		}
 		if failed := g.removeFilters(ctx); failed != nil {
 			return nil, errors.Join(err, failed)
 		}
@@ -380,9 +385,10 @@ func (s *guestScratch) explain(failure error) error {
 	}
 	if full || usedBytes > 0 && freeBytes(s.dir) < api.MiB {
 		return api.Errorf(api.CodeUnavailable, "the scratch space of %s at %s is full", size, s.dir).
-			Do("free space there, set backup_scratch_dir on the VM's node, or retry when the guest writes less")
+			Do("%s, or retry when the guest writes less", scratchAdvice)
 	}
-	return api.Errorf(api.CodeUnavailable, "the disk failed, or the scratch space at %s failed or is too slow (%v)", s.dir, failure)
+	return api.Errorf(api.CodeUnavailable, "the disk failed, or the scratch space at %s failed or is too slow (%v)", s.dir, failure).
+		Do("retry when the guest writes and discards less, or name a faster place in backup_scratch_dir on the VM's node")
 }
 
 // close stops raising the limits, and returns the space to the node. s may be nil.

@@ -306,10 +306,16 @@ func TestScratchFilesGoWhereThereIsRoom(t *testing.T) {
 		t.Errorf("left behind: %v", left)
 	}
 
-	m.config.ScratchDir = filepath.Join(roomy, "missing")
-	_, err := m.opened(t).CaptureDisks(t.Context(), plugins.CaptureSpec{DomainID: g.spec.ID, Disks: g.spec.Disks, Series: g.spec.ID,
-		Mark: uuid.NewString()})
-	if api.CodeOf(err) != api.CodeConflict || !strings.Contains(err.Error(), "backup_scratch_dir") {
-		t.Errorf("got %v, want a conflict that names the setting", err)
+	if err := os.WriteFile(small+"/other", make([]byte, 16*api.MiB), 0o600); err != nil && !errors.Is(err, syscall.ENOSPC) {
+		t.Fatal(err)
+	}
+	m.config.StateDir = filepath.Join(roomy, "state")
+	for dir, want := range map[string]api.Code{filepath.Join(roomy, "missing"): api.CodeConflict, small: api.CodeUnavailable} {
+		m.config.ScratchDir = dir
+		_, err := m.opened(t).CaptureDisks(t.Context(), plugins.CaptureSpec{DomainID: g.spec.ID, Disks: g.spec.Disks, Series: g.spec.ID,
+			Mark: uuid.NewString()})
+		if api.CodeOf(err) != want || !strings.Contains(err.Error(), "backup_scratch_dir") {
+			t.Errorf("in %s: got %v, want the code %s and the setting", dir, err, want)
+		}
 	}
 }
