@@ -14,7 +14,7 @@ type ClusterStatus struct {
 	Warnings       []string   `json:"warnings,omitzero"` // what fills up, one sentence each
 	Survival       []Survival `json:"survival,omitzero"` // what the loss of any one node, and of any two, would do; empty: not computed yet
 
-	Protection *Protection `json:"protection,omitzero"` // VMs that high availability covers; nil: the leader runs an older release
+	Protection *Protection `json:"protection,omitzero"` // VMs that high availability covers; nil: not computed yet, or an older release
 
 	Attention     []Attention `json:"attention,omitzero"`      // what somebody should look at, the most urgent first, as far as the caller may see it
 	AttentionMore int         `json:"attention_more,omitzero"` // how many others there are

@@ -82,6 +82,9 @@ func (a *app) showStatus(ctx context.Context, c *client.Client, s *api.ClusterSt
 	}
 	a.printf("%s\n", clean(s.Summary))
 	quorum := api.QuorumText(s.Survival)
+	if len(s.Members) > 1 && len(s.Survival) == 0 && s.Protection == nil {
+		quorum = "the effect of a failure is not computed yet"
+	}
 	if s.Leader == "" {
 		quorum = "no leader"
 	}

@@ -1,7 +1,9 @@
 package node
 
 import (
+	"context"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -9,6 +11,8 @@ import (
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/cluster/place"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/hung"
+	"github.com/debvisor/debvisor/internal/lib/panics"
 	licensedaemon "github.com/debvisor/debvisor/internal/service/license/daemon"
 )
 
@@ -209,6 +213,17 @@ type survival struct {
 	ha     api.Protection
 
 	members memberCounts // a change ends the pause, because the status lists the members beside the answer
+
+	calls hung.Guard[simulatedLosses]
+}
+
+// within is of with a limit on the wait, since a large cluster takes long on a node that is short of CPU.
+func (s *survival) within(ctx context.Context, view *fsm.View, limit time.Duration) (simulatedLosses, error) {
+	return s.calls.Do(ctx, strconv.FormatUint(view.Index(), 10), limit, func() (losses simulatedLosses, err error) {
+		defer panics.CatchError(ctx, &err)
+		losses.survival, losses.protection = s.of(view)
+		return losses, nil
+	})
 }
 
 type memberCounts struct{ all, voters, live, healthy int }

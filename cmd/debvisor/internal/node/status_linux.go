@@ -17,6 +17,8 @@ const (
 	contactLate    = 5 * time.Second // without an answer a member is not healthy
 	askLeaderFor   = time.Second
 	statusBytesMax = 16 << 20
+
+	simulationWaitMax = 5 * time.Second // after which the status omits the losses; a client waits for 10
 )
 
 // statusCall returns the cluster as the called node sees it.
@@ -29,10 +31,13 @@ var membersCall = nodecall.New[nodecall.None, *api.ClusterStatus]("members", nod
 // knows when it last heard of whom, or else as this node does.
 func (n *node) clusterStatus(ctx context.Context) (*api.ClusterStatus, error) {
 	status := n.memberStatus(ctx)
-	ctx, cancel := context.WithTimeout(ctx, askLeaderFor)
+	catchUp, cancel := context.WithTimeout(ctx, askLeaderFor)
 	defer cancel()
-	_ = n.server.State().Wait(ctx, status.Index) // an older state is better than none
-	n.addSurvival(status)
+	_ = n.server.State().Wait(catchUp, status.Index) // an older state is better than none
+	if losses, err := n.survival.within(ctx, n.server.State().Read(), simulationWaitMax); err == nil {
+		status.Survival = withReachableVoters(losses.survival, status)
+		status.Protection = &losses.protection
+	}
 	return status, nil
 }
 

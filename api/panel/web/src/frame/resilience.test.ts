@@ -12,3 +12,8 @@ it('counts silent and fenced nodes as unreachable', () => {
   const members = [{ name: 'a', lease: 'live' }, { name: 'b', lease: 'live', silent: true }, { name: 'c', lease: 'fenced' }]
   expect([...unreachableOf({ members } as never)]).toEqual(['b', 'c'])
 })
+
+it('does not call a cluster a single node while its simulation is missing', () => {
+  const facts = factsOf({ members: [{ name: 'a' }, { name: 'b' }] } as never)
+  expect(facts.map(({ tone }) => tone)).toEqual(['idle'])
+})

@@ -21,6 +21,8 @@ export function unreachableOf(status: Status | undefined): ReadonlySet<string> {
 export function factsOf(status: Status | undefined): Fact[] {
   if (!status) return []
   const [one, two] = status.survival ?? []
+  const uncomputed = !one && !status.protection && (status.members?.length ?? 0) > 1
+  if (uncomputed) return [{ name: t.quorum, tone: 'idle', text: t.unknown, more: '' }]
   const quorum = (of: Objects['Survival']): string => t.ifFail(of.quorum ? t.kept : t.lost, of.nodes)
   const facts: Fact[] = [{ name: t.quorum, tone: one?.quorum ? 'good' : 'warn', text: one ? quorum(one) : t.alone, more: two ? quorum(two) : '' }]
   const ha = status.protection
