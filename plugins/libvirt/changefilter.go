@@ -292,5 +292,9 @@ func (c *capture) exportDisk(ctx context.Context, m *monitor, d *capturedDisk, s
 		return errors.Join(err, view.disconnect())
 	}
 	view.close, d.view = view.disconnect, view
+	view.releaseHoles(ctx)
+	if err := m.reuseReleased(ctx, d.drive.node); err != nil {
+		return c.scratch.explain(err)
+	}
 	return nil
 }

@@ -275,10 +275,20 @@ func (f *scratchFile) open(ctx context.Context, m *monitor, dir string, diskByte
 	if err != nil {
 		return err
 	}
-	return m.ask(ctx, "blockdev-add", object{
-		"driver": api.FormatQCOW2, "node-name": scratchPrefix + f.node, "cache": object{"no-flush": true},
-		"discard": "unmap", "pass-discard-request": false, "file": f.limitOptions(f.limitBytes),
-	}, nil)
+	// Discards are ignored until the holes are released, or the file would get the tables for all of them.
+	return m.ask(ctx, "blockdev-add", scratchOptions(f.node, "ignore", f.limitOptions(f.limitBytes)), nil)
+}
+
+// scratchOptions describes the top node of a disk's scratch file. limit is the options or the name of the node below it.
+func scratchOptions(node, discard string, limit any) object {
+	return object{"driver": api.FormatQCOW2, "node-name": scratchPrefix + node, "cache": object{"no-flush": true},
+		"discard": discard, "pass-discard-request": false, "file": limit}
+}
+
+// reuseReleased lets a disk's scratch file free the blocks that are released from now on.
+func (m *monitor) reuseReleased(ctx context.Context, node string) error {
+	options := []object{scratchOptions(node, "unmap", limitPrefix+node)}
+	return m.ask(ctx, "blockdev-reopen", object{"options": options}, nil)
 }
 
 // limitOptions describes the node that enforces a limit.

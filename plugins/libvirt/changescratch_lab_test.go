@@ -70,11 +70,16 @@ func (g *writingGuest) fill(disk int, offset, length int64, value byte) {
 	if value == 0 {
 		command = fmt.Sprintf("discard -q %d %d", offset, length)
 	}
+	g.request(disk, command)
+	copy(g.content[disk][offset:], bytes.Repeat([]byte{value}, int(length)))
+}
+
+// request runs a command of qemu-io on a disk.
+func (g *writingGuest) request(disk int, command string) {
 	answer, err := g.monitor(fmt.Sprintf("qemu-io -d /machine/peripheral/ua-d%d/virtio-backend %q", disk, command))
 	if err != nil || answer != "" {
 		g.t.Errorf("the guest's %s failed: %v %s", command, err, answer)
 	}
-	copy(g.content[disk][offset:], bytes.Repeat([]byte{value}, int(length)))
 }
 
 // scatter makes one random write or discard. One in ten ends at the end of its disk.
@@ -127,7 +132,7 @@ func openRepo(t *testing.T) *backupstore.Repo {
 
 func TestBackupsOfABusyGuestHaveTheBytesOfTheirInstant(t *testing.T) {
 	t.Parallel()
-	g, repo, ctx := startWritingGuest(t, newMachine(t), 48*api.MiB), openRepo(t), t.Context()
+	g, repo, ctx := startWritingGuest(t, newMachine(t), 64*api.MiB), openRepo(t), t.Context() // with large holes
 	g.fill(0, 0, 40*api.MiB, 1)
 	g.fill(2, 4*api.MiB, 40*api.MiB, 2)
 	var writing sync.Mutex

@@ -32,6 +32,7 @@ type diskView struct {
 	byCluster        bool        // see readClusters
 	changesOnly      bool        // the filter keeps no other blocks
 	releasedEnd      atomic.Int64
+	holes            []plugins.Range // see releaseHoles
 
 	byReading bool            // the storage lists ranges by reading them
 	written   []plugins.Range // then: the changed ranges that are not holes
@@ -88,15 +89,18 @@ func (v *diskView) Untracked() string { return v.untracked }
 
 // ReadAt implements plugins.DiskView.
 func (v *diskView) ReadAt(p []byte, off int64) (int, error) {
-	read := v.Client.ReadAt
-	if v.byCluster {
-		read = v.readClusters
-	}
-	n, err := read(p, off)
+	n, err := v.readAroundHoles(p, off)
 	if err != nil && v.lacks(plugins.Range{Offset: off, Length: int64(len(p))}) {
 		return 0, plugins.ErrNotKept
 	}
 	return n, v.explain(err)
+}
+
+func (v *diskView) readExport(p []byte, off int64) (int, error) {
+	if v.byCluster {
+		return v.readClusters(p, off)
+	}
+	return v.Client.ReadAt(p, off)
 }
 
 // Changed implements plugins.DiskView.

@@ -51,6 +51,7 @@ func (v *diskView) allocatedInLayers(ctx context.Context, within plugins.Range) 
 		return nil, err
 	}
 	all := v.clip(thin.Holes(plugins.Range{Length: v.Size()}, kept), within)
+	kept = v.withoutHoles(kept, within)
 	if len(kept) == 0 {
 		return all, nil
 	}
@@ -62,7 +63,7 @@ func (v *diskView) allocatedInLayers(ctx context.Context, within plugins.Range) 
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, data...)
+		all = append(all, v.withoutHoles(data, span)...)
 	}
 	if within.Offset < v.releasedEnd.Load() {
 		return nil, plugins.ErrNotKept
@@ -83,13 +84,21 @@ func (v *diskView) Release(ctx context.Context, list []plugins.Range) {
 	}
 	var clusters []plugins.Range
 	for _, r := range list {
-		start, end := wholeClusters(max(0, r.Offset)+savedClusterBytes-1), wholeClusters(min(ranges.End(r), v.Size()))
-		clusters = nbd.AppendRange(clusters, plugins.Range{Offset: start, Length: end - start})
+		start := max(0, r.Offset)
+		inside := clustersInside(plugins.Range{Offset: start, Length: min(ranges.End(r), v.Size()) - start})
+		clusters = nbd.AppendRange(clusters, inside)
+		end := ranges.End(inside)
 		for known := v.releasedEnd.Load(); known < end; known = v.releasedEnd.Load() {
 			v.releasedEnd.CompareAndSwap(known, end)
 		}
 	}
 	_ = v.Trim(ctx, clusters...) // at worst, the blocks are kept
+}
+
+// clustersInside shrinks a range to whole clusters. The length is not positive if there is none.
+func clustersInside(r plugins.Range) plugins.Range {
+	start := wholeClusters(r.Offset + savedClusterBytes - 1)
+	return plugins.Range{Offset: start, Length: wholeClusters(ranges.End(r)) - start}
 }
 
 // readClusters is ReadAt with one request for each cluster, which is either saved or not.
