@@ -160,3 +160,23 @@ func firewallsOnNAT(t *testing.T) {
 	w.unplug(t, guest)
 	check(t, n.Remove(t.Context(), spec.Bridge))
 }
+
+// The agent loads the rules of VMs that are about to start.
+func rulesWaitForTheirPorts(t *testing.T) {
+	needPrograms(t)
+	w := newWorld(t)
+	n := w.open(t)
+	check(t, ensure(n, "lan"))
+	client := w.station(t, "lan", 2, "", "10.80.0.2/24")
+	ahead := plugins.Port{Device: "dv525400000001", Bridge: "lan", MAC: "52:54:00:00:00:01", Filtered: true,
+		Addresses: []netip.Addr{netip.MustParseAddr("10.80.0.1")}, Firewalls: []string{"default/server"}}
+	web := api.FirewallRule{Direction: api.Ingress, Protocol: api.ProtocolTCP, Ports: []string{"80"}}
+	protect(t, n, plugins.Protection{Ports: []plugins.Port{ahead},
+		Firewalls: []plugins.Firewall{{Key: "default/server", Rules: []api.FirewallRule{web}}}})
+
+	server := w.station(t, "lan", 1, "", "10.80.0.1/24")
+	server.listen(80)
+	server.listen(81)
+	client.reaches("an allowed port", "", "10.80.0.1:80")
+	client.misses("a closed port", "", "10.80.0.1:81")
+}

@@ -23,6 +23,7 @@ func TestOnDebiansKernel(t *testing.T) {
 			{"FirewallsFilterTheOverlay", firewallsFilterTheOverlay}, {"OverlayOverWireGuard", overlayOverWireGuard},
 			{"FirewallsAreStateful", firewallsAreStateful}, {"ManyRulesAreAppliedAtOnce", manyRulesAreAppliedAtOnce},
 			{"FirewallsOnNAT", firewallsOnNAT}, {"RulesAreReplacedAtOnce", rulesAreReplacedAtOnce}, {"WhatIsRelatedPasses", whatIsRelatedPasses},
+			{"RulesWaitForTheirPorts", rulesWaitForTheirPorts},
 			{"VLANsOfAFilteringBridge", func(t *testing.T) { vlansCarryGuests(t, true) }},
 			{"VLANsOfAPlainBridge", func(t *testing.T) { vlansCarryGuests(t, false) }},
 			{"VLANsAreTakenBack", vlansAreTakenBack}, {"VLANsSetTheirCarrierUp", vlansSetTheirCarrierUp}, {"GuestsPutOnNoTags", guestsPutOnNoTags}, {"BondsAreUplinks", bondsAreUplinks},
