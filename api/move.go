@@ -13,7 +13,7 @@ const SurvivalDownMax = 10
 type Survival struct {
 	Nodes    int      `json:"nodes"`          // lost together
 	Survives bool     `json:"survives"`       // whichever they are, every VM finds a place and the cluster still decides
-	Known    bool     `json:"known"`          // false: there are too many combinations to look at
+	Known    bool     `json:"known"`          // false: it would take too long to find out
 	Quorum   bool     `json:"quorum"`         // a majority of the voters is left
 	VMs      int      `json:"vms,omitzero"`   // that would stay down in the worst case
 	Worst    []string `json:"worst,omitzero"` // the nodes of the worst case

@@ -82,9 +82,6 @@ func (a *app) showStatus(ctx context.Context, c *client.Client, s *api.ClusterSt
 	}
 	a.printf("%s\n", clean(s.Summary))
 	quorum := api.QuorumText(s.Survival)
-	if len(s.Members) > 1 && len(s.Survival) == 0 && s.Protection == nil {
-		quorum = "the effect of a failure is not computed yet"
-	}
 	if s.Leader == "" {
 		quorum = "no leader"
 	}
@@ -92,6 +89,8 @@ func (a *app) showStatus(ctx context.Context, c *client.Client, s *api.ClusterSt
 	if s.Protection != nil {
 		a.say(2, "HA protection: "+s.Protection.Text())
 		a.say(2, "spare capacity: "+api.CapacityText(s.Survival))
+	} else if len(s.Survival) > 0 {
+		a.say(2, "HA protection and spare capacity: unknown")
 	}
 	for _, n := range s.Attention {
 		a.say(2, n.Level+": "+withNext(n.Text, n.Next))

@@ -226,6 +226,16 @@ func (s *survival) within(ctx context.Context, view *fsm.View, limit time.Durati
 	})
 }
 
+// quorumAlone is what is known of the losses without looking at any VM.
+func quorumAlone(view *fsm.View) []api.Survival {
+	nodes := place.Input{Config: fsm.Settings(view), Nodes: slices.Collect(fsm.Nodes.All(view))}
+	var all []api.Survival
+	for _, s := range place.New(nodes).Survives() {
+		all = append(all, api.Survival{Nodes: s.Nodes, Quorum: s.Quorum})
+	}
+	return all
+}
+
 type memberCounts struct{ all, voters, live, healthy int }
 
 func membersOf(view *fsm.View) (count memberCounts) {

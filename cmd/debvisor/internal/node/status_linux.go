@@ -18,7 +18,7 @@ const (
 	askLeaderFor   = time.Second
 	statusBytesMax = 16 << 20
 
-	simulationWaitMax = 5 * time.Second // after which the status omits the losses; a client waits for 10
+	simulationWaitMax = 5 * time.Second // after which the status has only the quorum; a client waits for 10
 )
 
 // statusCall returns the cluster as the called node sees it.
@@ -34,10 +34,14 @@ func (n *node) clusterStatus(ctx context.Context) (*api.ClusterStatus, error) {
 	catchUp, cancel := context.WithTimeout(ctx, askLeaderFor)
 	defer cancel()
 	_ = n.server.State().Wait(catchUp, status.Index) // an older state is better than none
-	if losses, err := n.survival.within(ctx, n.server.State().Read(), simulationWaitMax); err == nil {
-		status.Survival = withReachableVoters(losses.survival, status)
-		status.Protection = &losses.protection
+	view := n.server.State().Read()
+	losses, err := n.survival.within(ctx, view, simulationWaitMax)
+	if err != nil {
+		status.Survival = withReachableVoters(quorumAlone(view), status)
+		return status, nil
 	}
+	status.Survival = withReachableVoters(losses.survival, status)
+	status.Protection = &losses.protection
 	return status, nil
 }
 

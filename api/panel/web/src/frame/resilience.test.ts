@@ -13,7 +13,7 @@ it('counts silent and fenced nodes as unreachable', () => {
   expect([...unreachableOf({ members } as never)]).toEqual(['b', 'c'])
 })
 
-it('does not call a cluster a single node while its simulation is missing', () => {
-  const facts = factsOf({ members: [{ name: 'a' }, { name: 'b' }] } as never)
-  expect(facts.map(({ tone }) => tone)).toEqual(['idle'])
+it('shows the protection as unknown while only the quorum is known', () => {
+  const facts = factsOf({ survival: [{ nodes: 1, quorum: true, known: false }] } as never)
+  expect(facts.map(({ tone }) => tone)).toEqual(['good', 'idle'])
 })

@@ -21,12 +21,10 @@ export function unreachableOf(status: Status | undefined): ReadonlySet<string> {
 export function factsOf(status: Status | undefined): Fact[] {
   if (!status) return []
   const [one, two] = status.survival ?? []
-  const uncomputed = !one && !status.protection && (status.members?.length ?? 0) > 1
-  if (uncomputed) return [{ name: t.quorum, tone: 'idle', text: t.unknown, more: '' }]
   const quorum = (of: Objects['Survival']): string => t.ifFail(of.quorum ? t.kept : t.lost, of.nodes)
   const facts: Fact[] = [{ name: t.quorum, tone: one?.quorum ? 'good' : 'warn', text: one ? quorum(one) : t.alone, more: two ? quorum(two) : '' }]
   const ha = status.protection
-  if (!ha) return facts
+  if (!ha) return one ? [...facts, { name: t.protection, tone: 'idle', text: t.unknown, more: '' }] : facts
   const short = (of: Objects['Survival']): number => (of.no_room ?? 0) + (of.no_room_local ?? 0)
   const room = (of: Objects['Survival']): string => t.ifFail(!of.known ? t.unknown : short(of) ? t.noRoom(short(of)) : t.enough, of.nodes)
   const standbys = ha.standbys && t.standbys(ha.standbys, (ha.loss_ns ?? 0) / 1e9)
