@@ -149,11 +149,27 @@ func (h stockHost) moveToNAS() {
 	h.must("debvisor backup-store create vault --nfs nas:/export/backups --recovery-key-out vault.key")
 	h.must("debvisor volume move db-root --pool nas")
 	h.qemuIO("write -P 3 0 1M")
-	h.must("debvisor backup create db --store vault --name moved; debvisor vm delete db --purge --yes")
+	h.writeDuringBackup("moved")
+	h.must("debvisor vm delete db --purge --yes")
 	h.must("debvisor backup restore moved --name copy --pool nas --yes; debvisor vm start copy --no-wait")
 	h.until("debvisor vm list | grep '^copy *running'")
 	h.qemuIO("read -P 3 0 1M")
 	h.qemuIO("read -P 2 1M 3M")
 	h.qemuIO("read -P 1 4M 4M")
+	h.qemuIO("read -P 4 240M 1M")
 	h.must("debvisor health pool/nas; debvisor health backup_store/vault")
+}
+
+// writeDuringBackup has the confined, unprivileged QEMU save old blocks in a directory outside the agent's own.
+func (h stockHost) writeDuringBackup(name string) {
+	h.must(`mkdir /srv/scratch; echo 'backup_scratch_dir = "/srv/scratch"' >>/etc/debvisor/agent.hcl; systemctl restart debvisor`)
+	h.until("debvisor vm list | grep '^db *running'")
+	h.must("test $(stat -c %U /proc/$(" + qemuPID + ")) = libvirt-qemu")
+	h.qemuIO("write -P 4 240M 1M")
+	h.must(`virsh -q qemu-monitor-command $(virsh -q list --uuid) --hmp qemu-io -d "$(cat device)" '"write -s /dev/urandom 16M 32M"'`)
+	h.must("debvisor backup create db --store vault --bandwidth 512KiB --no-wait --name " + name)
+	h.until("virsh -q qemu-monitor-command $(virsh -q list --uuid) --hmp info block | grep dv-cbw-")
+	h.must("ls -l /proc/$(" + qemuPID + ")/fd | grep /srv/scratch/")
+	h.qemuIO("write -P 5 240M 1M")
+	h.until("debvisor backup list | grep '^" + name + " .*ready'")
 }
