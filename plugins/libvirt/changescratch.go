@@ -397,8 +397,9 @@ func (s *guestScratch) explain(failure error) error {
 		return api.Errorf(api.CodeUnavailable, "the scratch space of %s at %s is full", size, s.dir).
 			Do("%s, or retry when the guest writes less", scratchAdvice)
 	}
-	return api.Errorf(api.CodeUnavailable, "the disk failed, or the scratch space at %s failed or is too slow (%v)", s.dir, failure).
-		Do("retry when the guest writes and discards less, or name a faster place in backup_scratch_dir on the VM's node")
+	return api.Errorf(api.CodeUnavailable, "the VM's disk or the scratch space at %s failed, or took over %d seconds for a request (%v)",
+		s.dir, copyTimeoutSeconds, failure).
+		Do("retry when the guest's disk is less busy; if that place is slow, name a faster one in backup_scratch_dir on the VM's node")
 }
 
 // close stops raising the limits, and returns the space to the node. s may be nil.
