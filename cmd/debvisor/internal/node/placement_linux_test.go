@@ -41,7 +41,9 @@ func TestTheQuorumIsKnownWithoutTheSimulation(t *testing.T) {
 		for _, s := range place.New(pictureOf(view)).Survives() {
 			want = append(want, api.Survival{Nodes: s.Nodes, Quorum: s.Quorum})
 		}
-		same := func(a, b api.Survival) bool { return a.Nodes == b.Nodes && a.Quorum == b.Quorum && !a.Known && !a.Survives }
+		same := func(a, b api.Survival) bool {
+			return a.Nodes == b.Nodes && a.Quorum == b.Quorum && !a.Known && !a.Survives
+		}
 		if got := quorumAlone(view); !slices.EqualFunc(got, want, same) {
 			t.Fatalf("got %+v, want %+v", got, want)
 		}
