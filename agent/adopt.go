@@ -71,7 +71,8 @@ func (a *Agent) adoption(ctx context.Context, guest plugins.ForeignGuest, args a
 		w.fitVersion1()
 	}
 	if vm.GenerationID != "" && w.view.ClusterVersion() < fsm.VersionGuestHardware {
-		_ = w.refuse("genid", "needs cluster version 4").Do("upgrade every node, then run: debvisor upgrade activate")
+		_ = w.refuse("genid", "needs cluster version 4").
+			Do("upgrade every node, then [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 	}
 	w.placeDisks(ctx, by)
 	w.plugIn()
@@ -89,7 +90,8 @@ func (a *Agent) adoption(ctx context.Context, guest plugins.ForeignGuest, args a
 func (w *adopting) fitVersion1() {
 	vm := &w.out.VM
 	if vm.SecureBoot == api.On {
-		_ = w.refuse("secure_boot", "needs cluster version 2").Do("upgrade every node, then run: debvisor upgrade activate")
+		_ = w.refuse("secure_boot", "needs cluster version 2").
+			Do("upgrade every node, then [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 	}
 	if vm.OS == api.OSWindows {
 		w.change("os: %s needs cluster version 2; the clock changes to utc, and Hyper-V enlightenments will be removed", vm.OS)
@@ -128,8 +130,8 @@ func (w *adopting) placeDisks(ctx context.Context, by string) {
 		pool, found, why := w.poolFor(ctx, file)
 		if pool == "" {
 			_ = w.refuse("devices.disk "+d.Name, "%s", why).
-				Do("create a pool on its file system: debvisor pool create NAME --path DIRECTORY --node %s; or copy the file into a pool",
-					w.a.config.Name)
+				Do("create a pool on its file system[[: %s]]; or copy the file into a pool",
+					cmdline.New("pool create NAME --path DIRECTORY --node %s", w.a.config.Name))
 			continue
 		}
 		id := uuid.NewSHA1(adoptionSpace(), []byte(by+"/"+w.guest.ID+"/"+d.Name)).String()
@@ -215,8 +217,8 @@ func (w *adopting) noNetwork(eth, bridge, named string, suited []*api.Network) {
 			Do("choose one: --network %s=%s", eth, names[0])
 	default:
 		_ = w.refuse("networks", "%s is on %s, which no network uses", eth, orElse(bridge, "no bridge")).
-			Do("create one: debvisor network create NAME --driver bridge --bridge %s; or choose one: --network %s=NAME", orElse(bridge, "BRIDGE"),
-				eth)
+			Do("create one[[: %s]]; or choose one[[: --network %s=NAME]]",
+				cmdline.New("network create NAME --driver bridge --bridge %s", orElse(bridge, "BRIDGE")), eth)
 	}
 }
 
@@ -251,8 +253,8 @@ func (w *adopting) boot(ctx context.Context) error {
 			}
 		}
 		if *f.name == "" {
-			_ = w.refuse("os."+f.what, "%s is not registered as an image", f.path).Do("import it: debvisor image create %s --format raw --file %s",
-				f.what, cmdline.Quote(f.path))
+			_ = w.refuse("os."+f.what, "%s is not registered as an image", f.path).
+				Do("import it[[: %s]]", cmdline.New("image create %s --format raw --file %s", f.what, f.path))
 			*f.name = "unknown"
 		}
 	}

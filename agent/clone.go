@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/repeated"
 	"github.com/debvisor/debvisor/internal/lib/sparse"
 	"github.com/debvisor/debvisor/plugins"
@@ -226,7 +227,7 @@ func (a *Agent) checkIdle(ctx context.Context, volume *api.Volume) error {
 	view := a.view()
 	if vm := fsm.VolumeUser(view, volume); vm != nil {
 		return api.Errorf(api.CodeConflict, "is in use by vm %s, which is not powered off", vm.Name).
-			Do("stop the VM: debvisor vm stop %s", vm.Name)
+			Do("stop the VM[[: %s]]", cmdline.New("vm stop %s", vm.Name))
 	}
 	for vm := range fsm.VMs.By(view, "volume", api.Key(volume.Tenant, volume.Name)) {
 		if i := fsm.Instances.Get(view, vm.ID); i != nil && i.Owner != "" && i.Owner != a.config.Name {

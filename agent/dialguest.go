@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const guestDialTimeout = 5 * time.Second
@@ -25,7 +26,7 @@ func DialGuest(ctx context.Context, a *Agent, vm *api.VM, bridge string, to neti
 	}
 	key := api.Key(vm.Tenant, vm.Name)
 	if i := fsm.Instances.Get(a.view(), vm.ID); i == nil || i.State != api.InstanceRunning {
-		return nil, api.Errorf(api.CodeConflict, "is not running").On(api.KindVM, key).Do("see: debvisor why vm/%s", vm.Name)
+		return nil, api.Errorf(api.CodeConflict, "is not running").On(api.KindVM, key).Do("[[see: %s]]", cmdline.New("why vm/%s", vm.Name))
 	}
 	dialer, ok := a.config.Network.(bridgeDialer)
 	if !ok {

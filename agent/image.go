@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/image/lib/filesum"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -71,7 +72,7 @@ func compareUpload(image *api.Image, offset int64, r io.Reader) error {
 		return err
 	}
 	return api.Invalid("file", "differs from the file that is already stored, and the checksum of that file's source was not recorded").
-		On(api.KindImage, key).Do("keep the image, or create another one: debvisor image create NAME --file FILE")
+		On(api.KindImage, key).Do("keep the image, or create another one[[: %s]]", cmdline.New("image create NAME --file FILE"))
 }
 
 func (a *Agent) receiveImage(ctx context.Context, image *api.Image, stage plugins.Stage, offset int64, r io.Reader) (plugins.Stored, error) {
@@ -313,7 +314,8 @@ func (a *Agent) importFromURL(ctx context.Context, image *api.Image, pool string
 			why = last.Error.Error()
 		}
 		return plugins.Stored{}, api.Errorf(api.CodeUnavailable, "download failed: %s", why).On(api.KindImage, key).
-			Do("run: debvisor image fetch %s; or import a copy under another name: debvisor image create NAME --file FILE", image.Name)
+			Do("[[run: %s|download it again]]; or import a copy under another name[[: %s]]", cmdline.New("image fetch %s", image.Name),
+				cmdline.New("image create NAME --file FILE"))
 	}
 	if url, _ := a.changedSources.Load(image.ID); url == image.URL {
 		return plugins.Stored{}, a.sourceChanged(image)

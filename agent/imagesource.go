@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -83,7 +84,7 @@ func (a *Agent) acceptImage(ctx context.Context, image *api.Image, file plugins.
 	}
 	if a.view().ClusterVersion() == fsm.VersionMin {
 		return api.Invalid("image", "must be unpacked or converted, which requires cluster version 2").
-			Do("upgrade every node, then run: debvisor upgrade activate")
+			Do("upgrade every node, then [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 	}
 	epoch := a.epoch()
 	if epoch == 0 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const handInAgain = time.Second // between two tries to hand in what was done while nobody led
@@ -133,7 +134,7 @@ func (a *Agent) manageable(ctx context.Context, tenant, name string, start bool)
 	}
 	if err := a.barrierWithin(ctx); err == nil {
 		return nil, api.Errorf(api.CodeConflict, "local commands are disabled while the cluster has a leader").
-			Do("use the regular command, e.g. debvisor vm start %s", name)
+			Do("use the regular command[[, e.g. %s]]", cmdline.New("vm start %s", name))
 	}
 	key := api.Key(tenant, name)
 	vm := fsm.VMs.Get(a.view(), key)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/repeated"
 )
 
@@ -196,10 +197,10 @@ func (a *Agent) explain(t *api.Task, err error) *api.Error {
 		return known.OnMissing(t.Kind, t.Object)
 	}
 	a.log.Error("task failed", "task", t.Name, "verb", t.Verb, "error", err)
-	shown := api.AsError(err).Do("search for task %s in: debvisor node log %s", t.Name, a.config.Name)
+	shown := api.AsError(err).Do("search for task %s in[[: %s| the node's log]]", t.Name, cmdline.New("node log %s", a.config.Name))
 	if strings.Contains(strings.ToLower(err.Error()), syscall.ENOSPC.Error()) { // foreign text: qemu-img
 		shown = api.Errorf(api.CodeLimit, "a file system of node %s is full", a.config.Name).
-			Do("free space there, and retry; see: debvisor node info %s", a.config.Name)
+			Do("free space there, and retry[[; see: %s]]", cmdline.New("node info %s", a.config.Name))
 	}
 	return shown.OnMissing(t.Kind, t.Object)
 }

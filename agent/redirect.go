@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -62,14 +63,14 @@ func checkRedirects(ctx context.Context, a *Agent, s *sight) error {
 			}
 		}
 		if found != nil && refusal == nil {
-			refusal = fsm.RedirectRefusal(volume, found).Do("merge or discard them; see: debvisor health vm/%s", s.vm.Name)
+			refusal = fsm.RedirectRefusal(volume, found).Do("merge or discard them[[; see: %s]]", cmdline.New("health vm/%s", s.vm.Name))
 		}
 	}
 	if refusal == nil {
 		return nil
 	}
 	if view.ClusterVersion() < fsm.Version6 {
-		refusal = refusal.Do("to merge or discard them, first run: debvisor upgrade activate")
+		refusal = refusal.Do("to merge or discard them, first [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 	}
 	return refusal.On(api.KindVM, s.row.VM)
 }

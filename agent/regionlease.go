@@ -107,7 +107,7 @@ func (a *Agent) unfitForPlan(view *fsm.View, id string, guarded bool) string {
 	need := ""
 	switch node := fsm.Nodes.Get(view, a.config.Name); {
 	case node == nil || node.Guard(api.HALease) == "":
-		need = "a watchdog; migrate the VM to a host of class A or B"
+		need = "a watchdog; migrate the VM to a host with watchdog fencing"
 	case !guarded:
 		need = `the VM to have had ha = "lease" when it was placed; migrate it`
 	case !status.Limits:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -123,7 +124,8 @@ func (a *Agent) tellRead(vm *api.VM, secret string, err error) {
 func (a *Agent) storeOf(ctx context.Context, name string) (openStore, error) {
 	row := fsm.SecretStores.Get(a.view(), name)
 	if row == nil {
-		return openStore{}, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindSecretStore, name).Do("run: debvisor secret-store list")
+		return openStore{}, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindSecretStore, name).
+			Do("[[run: %s]]", cmdline.New("secret-store list"))
 	}
 	if a.config.OpenStore == nil || a.config.Credential == nil {
 		return openStore{}, api.Errorf(api.CodeUnavailable, "is not accessible from this node").On(api.KindSecretStore, name)

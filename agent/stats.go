@@ -11,6 +11,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -181,8 +182,8 @@ func (a *Agent) readLately() error {
 	}
 	age := a.config.Clock().Sub(a.stats.at)
 	if a.stats.at.IsZero() || age > sampleAgeMax*a.config.Timings.Sample {
-		return api.Errorf(api.CodeUnavailable, "node %s has no recent metrics", a.config.Name).Do("check its hypervisor: debvisor node show %s",
-			a.config.Name)
+		return api.Errorf(api.CodeUnavailable, "node %s has no recent metrics", a.config.Name).
+			Do("check its hypervisor[[: %s]]", cmdline.New("node show %s", a.config.Name))
 	}
 	return nil
 }

@@ -325,6 +325,7 @@ type Restored struct {
 	VM      *VM      `json:"vm,omitzero"`
 	Volumes []string `json:"volumes"`
 	Notes   []string `json:"notes,omitzero"` // what differs from the VM in the backup
+	Hints   []string `json:"hints,omitzero"` // the notes without commands and flags; absent: they have none
 }
 
 // VolumeRestore marks a volume that is still to be filled from a backup. Its name is the volume's ID.
@@ -410,6 +411,7 @@ type BackupStatus struct {
 	Stores []StoreBackupStatus `json:"stores"`
 
 	Warnings []string `json:"warnings,omitzero"` // about policies, e.g. that retention is suspended
+	Hints    []string `json:"hints,omitzero"`    // the warnings without commands and flags; absent: they have none
 }
 
 // VMBackupStatus is the protection of one VM.

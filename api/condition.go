@@ -20,6 +20,7 @@ type Condition struct {
 	Code     string `json:"code"`     // the problem that is checked for, e.g. node_down; also the event of its alert rule
 	Severity string `json:"severity"` // of that problem: info, warning or critical
 	Reason   string `json:"reason"`
+	Hint     string `json:"hint,omitzero"` // the reason without commands and flags; absent: it has none
 	Next     string `json:"next,omitzero"` // the command to run next; only the plan of a repair that can lose writes
 	Advice   Advice `json:"advice,omitzero"`
 
@@ -34,6 +35,9 @@ type Advice struct {
 	Command string        `json:"command,omitzero"` // that repairs; words in capitals stand for values that only the user knows
 	Action  *AdviceAction `json:"action,omitzero"`  // absent: the command needs values, or a confirmation of its own
 	Parts   *AdviceParts  `json:"parts,omitzero"`   // the command, for programs
+
+	Hint          string       `json:"hint,omitzero"`           // the manual step without commands and flags; absent: it has none
+	ManualCommand *AdviceParts `json:"manual_command,omitzero"` // the command that the manual step names
 }
 
 // AdviceParts is an advised command before it is quoted for a shell.

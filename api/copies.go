@@ -58,6 +58,7 @@ type DataCopies struct {
 	Items     []DataCopy `json:"items"`
 	LostDisks []string   `json:"lost_disks,omitzero"` // disks of the VM that a recovery would replace
 	Notes     []string   `json:"notes,omitzero"`
+	Hints     []string   `json:"hints,omitzero"`     // the notes without commands and flags; absent: they have none
 	Truncated bool       `json:"truncated,omitzero"` // there are more, older copies
 }
 
@@ -65,6 +66,7 @@ type DataCopies struct {
 type LostVMs struct {
 	Items []LostVM `json:"items"`
 	Notes []string `json:"notes,omitzero"` // warnings about VMs that the list omits
+	Hints []string `json:"hints,omitzero"` // the notes without commands and flags; absent: they have none
 }
 
 // LostVM is a VM that cannot read some of its disks.

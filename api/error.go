@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -40,6 +41,10 @@ type Error struct {
 	Objects  []string  `json:"objects,omitzero" since:"5"`  // KIND/KEY of other objects that the texts name
 
 	Command *AdviceParts `json:"command,omitzero" since:"5"` // the command in the next step, if it is known as data
+
+	// These are for a client with its own controls. They are absent if the texts name no command and no flag.
+	Hint        string `json:"hint,omitzero" since:"6"`         // the next step without commands and flags; absent if it is only a command
+	MessageHint string `json:"message_hint,omitzero" since:"6"` // the message and the accepted values, without commands and flags
 
 	RetryAfter int `json:"retry_after,omitzero"` // seconds to wait before a retry; 0: unknown
 
@@ -126,9 +131,18 @@ func (e *Error) Allow(format string, args ...any) *Error {
 }
 
 // Do adds the next step. An argument with the method Parts() *AdviceParts also becomes its Command.
+//
+// The format marks what only makes sense in a terminal as [[TEXT]], or as [[TEXT|WORDS]]. Next has the TEXT, whose only verb is %s.
+// Hint has the WORDS, which have no verb. Apply uses neither marks nor such arguments.
 func (e *Error) Do(format string, args ...any) *Error {
 	writeSpans(args)
-	e.Next = fmt.Sprintf(format, args...)
+	e.Hint = ""
+	if strings.Contains(format, "[[") {
+		e.Next = fmt.Sprintf(terminalMark.ReplaceAllString(format, "$1"), args...)
+		e.Hint = fmt.Sprintf(terminalMark.ReplaceAllStringFunc(format, markInWords), args...)
+	} else {
+		e.Next = fmt.Sprintf(format, args...)
+	}
 	e.Command = nil
 	for _, arg := range args {
 		if command, ok := arg.(interface{ Parts() *AdviceParts }); ok {
@@ -136,6 +150,14 @@ func (e *Error) Do(format string, args ...any) *Error {
 		}
 	}
 	return e
+}
+
+var terminalMark = regexp.MustCompile(`\[\[(.*?)(?:\|(.*?))?\]\]`)
+
+// markInWords returns a format that consumes the arguments of a mark without printing them.
+func markInWords(mark string) string {
+	parts := terminalMark.FindStringSubmatch(mark)
+	return strings.Repeat("%.0s", strings.Count(parts[1], "%s")) + parts[2]
 }
 
 // Unless adds the option of the request that avoids the refusal.

@@ -29,6 +29,7 @@ type Explanation struct {
 	Key      string    `json:"key"`
 	Index    uint64    `json:"index"` // of the state that it explains
 	Summary  string    `json:"summary"`
+	Hint     string    `json:"hint,omitzero"` // the summary without commands and flags; absent: it has none
 	Facts    []Fact    `json:"facts"`
 	Decision *Decision `json:"decision,omitzero"` // of a VM: why there, or why nowhere
 

@@ -242,6 +242,9 @@ type LDAPStep struct {
 	Result string `json:"result"`
 	Detail string `json:"detail"`
 	Next   string `json:"next,omitzero"` // how to fix a failure
+
+	Hint    string       `json:"hint,omitzero"`    // the next step without commands and flags; absent: it has none
+	Command *AdviceParts `json:"command,omitzero"` // the command in the next step
 }
 
 // CheckLDAPLogin checks a name that a user signs in with. It does not quote the name, which may be a mistyped password.

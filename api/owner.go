@@ -18,4 +18,5 @@ type OwnedObject struct {
 	Name     string   `json:"name"`
 	Owner    string   `json:"owner,omitzero"`    // e.g. user:ada; omitted if it was saved before cluster version 3, or by another region
 	Warnings []string `json:"warnings,omitzero"` // work that is suspended or omitted, and selectors with an empty value
+	Hints    []string `json:"hints,omitzero"`    // the warnings without commands and flags; absent: they have none
 }

@@ -257,6 +257,7 @@ type HostUpdates struct {
 type UpdatePlan struct {
 	Nodes    []NodeUpdatePlan `json:"nodes"`             // in order
 	Problems []string         `json:"problems,omitzero"` // each of them prevents the update
+	Hints    []string         `json:"hints,omitzero"`    // the problems without commands and flags; absent: they have none
 	Notes    []string         `json:"notes,omitzero"`
 }
 

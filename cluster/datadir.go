@@ -19,6 +19,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/journal"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/diskreserve"
 )
 
@@ -184,7 +185,7 @@ func (d *dataDir) identity() (Identity, error) {
 	id := file.Identity
 	if errors.Is(err, fs.ErrNotExist) {
 		return id, api.Errorf(api.CodeNotFound, "the data directory %s does not belong to a cluster", d.path).
-			Do("create a cluster with debvisor init, or join one with debvisor join TOKEN@HOST")
+			Do("create a cluster[[ with %s]], or join one[[ with %s]]", cmdline.New("init"), cmdline.New("join TOKEN@HOST"))
 	}
 	return id, err
 }
@@ -194,7 +195,7 @@ func (d *dataDir) vacant() error {
 	for _, name := range []string{fileIdentity, fileStable, fileLogBolt, dirLogWAL, dirSnapshots, fileJournal} {
 		if d.exists(name) {
 			return api.Errorf(api.CodeConflict, "the data directory %s already contains a node (%s)", d.path, name).
-				Do("start it with debvisor agent, or reset it with debvisor reset, which keeps its volumes")
+				Do("start it[[ with %s]], or reset it[[ with %s]], which keeps its volumes", cmdline.New("agent"), cmdline.New("reset"))
 		}
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // sealFactors is the name of the sealed keys that seal what users share with
@@ -117,7 +118,7 @@ func (s *Server) OpenFactor(user, keyID string, sealed []byte) ([]byte, error) {
 	key, ok := ring.find(keyID)
 	if !ok {
 		return nil, api.Errorf(api.CodeUnavailable, "the encryption key for this user's MFA is missing").On(api.KindFactor, user).
-			Do("ask an administrator to run: debvisor mfa reset %s", user)
+			Do("ask an administrator to [[run: %s|reset your MFA]]", cmdline.New("mfa reset %s", user))
 	}
 	secret, err := unwrap(key, sealed, s.factorContext(user))
 	if err != nil {

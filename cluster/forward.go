@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // authorize decides whether the node that forwards an entry may propose it.
@@ -74,7 +75,7 @@ func (s *Server) proven(e *fsm.Entry, from Peer, secret string) error {
 		if vote, _ := s.votes(from.ID); !vote {
 			return api.Errorf(api.CodeUnavailable, "a change authenticated by certificate was sent through node %s, which is not a voter",
 				from.Name).
-				Do("send it to a voter (debvisor node list -o wide), or sign in")
+				Do("send it to a voter[[ (%s)]], or sign in", cmdline.New("node list -o wide"))
 		}
 	} else if key := fsm.APIKeys.Get(view, e.Auth.Key); key != nil && key.Modified == e.Auth.Revision {
 		fits = key.OpenedBy(hash, s.Time())

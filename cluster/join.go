@@ -20,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Limits of joining.
@@ -384,7 +385,8 @@ func (s *Server) knownToken(in *rpc.Joining, secret []byte) error {
 	if s.state.Remembers(joinRequestID(secret, in)) {
 		return nil
 	}
-	return api.Errorf(api.CodeForbidden, "the join token is unknown or was already used").Do("create a new one: debvisor node token")
+	return api.Errorf(api.CodeForbidden, "the join token is unknown or was already used").
+		Do("create a new one[[: %s]]", cmdline.New("node token"))
 }
 
 // joinRequestID binds the use of a token to one node and its key, so that a

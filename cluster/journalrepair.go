@@ -11,6 +11,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/journal"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/diskreserve"
 )
 
@@ -140,11 +141,12 @@ func (s *Server) reportDamage() error {
 	if problem == "" {
 		return nil
 	}
-	command := "debvisor audit repair " + s.identity.Name
+	command := cmdline.New("audit repair %s", s.identity.Name)
 	if lossy {
-		command += " --accept-loss"
+		command = command.With("--accept-loss")
 	}
-	return api.Errorf(api.CodeConflict, "the audit log has damage: %s", problem).Do("check the node's disk, then run: %s", command)
+	return api.Errorf(api.CodeConflict, "the audit log has damage: %s", problem).
+		Do("check the node's disk, then [[run: %s|repair the audit log]]", command)
 }
 
 // RepairJournal acknowledges the damage of this node's audit log. If its file has damaged records, it sets the file aside, and
@@ -158,7 +160,8 @@ func (s *Server) RepairJournal(acceptLoss bool) (string, error) {
 	}
 	if lossy && !acceptLoss {
 		return "", api.Errorf(api.CodeConflict, "no other node can supply the audit log's damaged records: %s", problem).
-			Do("to export the older records and continue after the damage, run: debvisor audit repair %s --accept-loss", s.identity.Name)
+			Do("[[to export the older records and continue after the damage, run: %s]]",
+				cmdline.New("audit repair %s --accept-loss", s.identity.Name))
 	}
 	if s.journal.DamagedThrough() > 0 {
 		if err := s.journal.SetAside(); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -275,7 +276,7 @@ func (s *Server) await(ctx context.Context, f raft.Future) error {
 
 func errNoLeader(format string, args ...any) *api.Error {
 	return api.Errorf(api.CodeNoLeader, format, args...).
-		Do("retry shortly; if this persists, check that a majority of the voters is running: debvisor cluster status")
+		Do("retry shortly; if this persists, check that a majority of the voters is running[[: %s]]", cmdline.New("cluster status"))
 }
 
 // lostLeadership reports whether err says that this node does not lead, so

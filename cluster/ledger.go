@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/ledger"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -43,7 +44,7 @@ func (s *Server) Checkpoint(ctx context.Context) error {
 		return err
 	}
 	if hash != view.Chain() {
-		return api.Errorf(api.CodeInternal, "this node's audit log does not match its state").Do("run: debvisor audit verify")
+		return api.Errorf(api.CodeInternal, "this node's audit log does not match its state").Do("[[run: %s]]", cmdline.New("audit verify"))
 	}
 	signer, err := s.signer()
 	if err != nil {

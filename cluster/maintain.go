@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/cluster/journal"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -173,7 +174,7 @@ func (s *Server) VerifyJournal(ctx context.Context, progress func(records uint64
 	if at != view.Chain() {
 		return out, api.Errorf(api.CodeInternal,
 			"the audit log is truncated: it ends at index %d, but the state at index %d expects a later record", out.Last, view.Index()).
-			Do("compare with another node's audit log: debvisor audit verify")
+			Do("compare with another node's audit log[[: %s]]", cmdline.New("audit verify"))
 	}
 	return out, nil
 }

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Safe encrypts keys with one that never leaves it. Calls block until there is an
@@ -27,7 +28,7 @@ type lockedFile struct {
 
 // errLocked is the answer to whoever would change the seal keys meanwhile.
 var errLocked = api.Errorf(api.CodeUnavailable, "this node's seal keys are locked, because Vault has not decrypted them").
-	Do("check the seal block in the node's agent.hcl; see: debvisor integration status")
+	Do("check the seal block in the node's agent.hcl[[; see: %s]]", cmdline.New("integration status"))
 
 // write stores the keys: in the open where no safe is named, else locked, or not
 // at all. The caller holds mu.

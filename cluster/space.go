@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/diskreserve"
 )
 
@@ -46,7 +47,7 @@ func (s *Server) writeReason() string {
 
 func (s *Server) errFull() error {
 	return api.Errorf(api.CodeUnavailable, "the data directory of %s is full: no space left on device", s.identity.Name).
-		Do("free space on its disk, e.g. with debvisor trash purge; the node resumes automatically")
+		Do("free space on its disk, e.g. [[with %s|by emptying the trash]]; the node resumes automatically", cmdline.New("trash purge"))
 }
 
 // openReserve makes room for a start on a full disk. watchSpace allocates the reserve, after the log has its space.

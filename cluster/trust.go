@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -69,8 +70,8 @@ func (s *Server) openTrust() error {
 func errBeforeCA(ca *x509.Certificate, now time.Time) error {
 	return api.Errorf(api.CodeUnavailable, "this host's clock shows %s, but the cluster's CA certificate is not valid before %s",
 		now.UTC().Format(time.RFC3339), ca.NotBefore.UTC().Format(time.RFC3339)).
-		Do("correct the clock, then restart the node; if the clock is right, it was ahead when the cluster was created: " +
-			"wait until that time, or run debvisor reset and create the cluster again")
+		Do("correct the clock, then restart the node; if the clock is right, it was ahead when the cluster was created: wait until that "+
+			"time, or [[run %s|reset the node]] and create the cluster again", cmdline.New("reset"))
 }
 
 // signForNewAddress lets clients reach a voter that has moved, before it has found the others. The validity stays the same

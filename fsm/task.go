@@ -275,6 +275,8 @@ func taskError(err *api.Error, version uint32) *api.Error {
 	out := *err
 	out.Override = nil
 	out.Command = nil
+	out.Hint = ""
+	out.MessageHint = ""
 	if version < Version5 {
 		out.Objects = nil
 	}

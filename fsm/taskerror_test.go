@@ -14,8 +14,9 @@ func TestAReportForAnOlderClusterHasOnlyTheTextsOfItsError(t *testing.T) {
 	report := func(detail *api.Error) fsm.TaskReport {
 		return fsm.TaskReport{Name: "task", Error: &api.Error{Details: []*api.Error{detail}}}
 	}
-	texts := api.Invalid("mac", "is taken").Do("see: debvisor vm list")
-	full := api.Invalid("mac", "is taken").Do("see: %s", cmdline.New("vm list")).Naming(api.KindVM, "default/db").Unless("force", "wait")
+	texts := api.Invalid("mac", "is taken").Do("wait; see: debvisor vm list")
+	full := api.Invalid("mac", "is taken").Do("wait[[; see: %s]]", cmdline.New("vm list")).
+		Naming(api.KindVM, "default/db").Unless("force", "wait")
 	for _, command := range []fsm.Command[fsm.TaskReport]{fsm.FinishTask, fsm.ReleaseTask} {
 		entry := command.Entry(report(full))
 		if got := entry.ForVersion(fsm.Version5 - 1).Body; !bytes.Equal(got, command.Entry(report(texts)).Body) {

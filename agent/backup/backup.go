@@ -20,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
@@ -450,8 +451,8 @@ func (c Config) verify(ctx context.Context, t agent.Task) error {
 	}
 	if check.Gone || check.Damage != "" {
 		return api.Errorf(api.CodeConflict, "is damaged: %s", cmp.Or(check.Damage, "its manifest is missing")).
-			Do("back up the VM to upload the bad blocks again, or run: debvisor backup restore %s --salvage --name NEW%s",
-				b.Name, tenantOption(b.Tenant))
+			Do("back up the VM to upload the bad blocks again[[, or run: %s]]",
+				cmdline.New("backup restore %s --salvage --name NEW", b.Name).In(b.Tenant))
 	}
 	t.Amend(func(task *api.Task) { task.Step = "checked " + api.FormatSize(b.DataBytes) })
 	return nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/backup/lib/clusterbackup"
 	"github.com/debvisor/debvisor/plugins/backupstore"
@@ -129,7 +130,7 @@ func (m *maintenance) clusterDamageError() error {
 		text = "the store is read-only, so it gets no new one"
 	}
 	return api.Errorf(api.CodeConflict, "damaged cluster backups: %d; %s", m.clusterDamaged, text).
-		Do("check the store's disks, then run: debvisor backup-store gc %s", m.store.Name)
+		Do("check the store's disks[[, then run: %s]]", cmdline.New("backup-store gc %s", m.store.Name))
 }
 
 // pruneClusterBackups deletes only this cluster's backups. One without an ID is its own if the store was never taken over.

@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
@@ -180,5 +181,5 @@ func (m *maintenance) reportBlockers(ctx context.Context, tenant string, failure
 		step = "the cluster does not list them, so move these files out of the store: " + listed(files)
 	}
 	return api.Errorf(api.CodeConflict, "garbage collection is blocked by backups with an unreadable manifest or tree (%d in tenant %s)",
-		len(blocked.Backups), tenant).Do("%s; then run: debvisor backup-store gc %s", step, m.store.Name)
+		len(blocked.Backups), tenant).Do("%s[[; then run: %s]]", step, cmdline.New("backup-store gc %s", m.store.Name))
 }

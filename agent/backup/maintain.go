@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
@@ -77,7 +78,7 @@ func (c Config) maintain(ctx context.Context, t agent.Task) (err error) {
 	}
 	if m.args.Scrub && len(m.badPacks) > 0 && m.damaged == 0 {
 		return api.Errorf(api.CodeConflict, "no backup is damaged, but the store has bad packs: %s", strings.Join(m.badPacks, ", ")).
-			Do("to remove them, run: debvisor backup-store gc %s", name)
+			Do("[[to remove them, run: %s]]", cmdline.New("backup-store gc %s", name))
 	}
 	if m.args.Scrub && m.damaged > 0 && m.damaged == m.clusterDamaged {
 		return m.clusterDamageError()
@@ -410,7 +411,7 @@ func (m *maintenance) sweep(ctx context.Context) error {
 		if m.gc.FreedBytes == freed {
 			return api.Errorf(api.CodeLimit, "is full: deleted %s, but there is no room to repack %s of partly used packs",
 				api.FormatSize(freed), api.FormatSize(m.gc.StuckBytes)).
-				Do("add 20 MiB of space or delete more backups, then run: debvisor backup-store gc %s", m.store.Name)
+				Do("add 20 MiB of space or delete more backups[[, then run: %s]]", cmdline.New("backup-store gc %s", m.store.Name))
 		}
 	}
 }

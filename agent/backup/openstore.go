@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
@@ -36,7 +37,8 @@ func (m *maintenance) openStore(ctx context.Context) error {
 	}
 	if info.ID != m.state.StoreID || info.Epoch != m.state.Epoch {
 		return api.Errorf(api.CodeConflict, "its location holds a different store, or another cluster has taken it over").
-			Do("check its url; to take it back, run: debvisor backup-store attach %s --recovery-key FILE --take-over", m.store.Name)
+			Do("check its url[[; to take it back, run: %s]]",
+				cmdline.New("backup-store attach %s --recovery-key FILE --take-over", m.store.Name))
 	}
 	if err := m.expireLocks(ctx); err != nil {
 		return err
@@ -62,10 +64,11 @@ func (m *maintenance) create(ctx context.Context) error {
 		return err
 	case err == nil && info.ID != m.state.StoreID:
 		return api.Errorf(api.CodeConflict, "this location already holds another backup store (ID %s)", info.ID).
-			Do("choose an empty location, or run: debvisor backup-store attach %s --recovery-key FILE --take-over", m.store.Name)
+			Do("choose an empty location[[, or run: %s]]",
+				cmdline.New("backup-store attach %s --recovery-key FILE --take-over", m.store.Name))
 	case len(m.store.RecoveryKeys) == 0:
 		return api.Invalid("recovery_keys", "a new store needs recovery_keys").
-			Do("set them, or open an existing store with: debvisor backup-store attach %s --recovery-key FILE", m.store.Name)
+			Do("set them, or open an existing store[[ with: %s]]", cmdline.New("backup-store attach %s --recovery-key FILE", m.store.Name))
 	}
 	if problem, unsafe := m.checkLocation(); unsafe {
 		return api.Invalid("url", "%s", problem).Do("use a permanent directory on a mounted disk or share")

@@ -19,6 +19,7 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -271,12 +272,12 @@ func (l *loop) resolve(ctx context.Context, view *fsm.View, s *api.HostState, re
 			continue
 		}
 		if secret := fsm.FindSecret(view, key); secret == nil || secret.ValueRevision() != content.Secrets[key] {
-			command := "host-config promote " + s.Config
+			command := cmdline.PromoteHostConfig(s.Config)
 			if len(content.Interfaces) > 0 {
-				command = "host-network retry " + s.Node
+				command = cmdline.New("host-network retry %s", s.Node)
 			}
 			return v, api.Errorf(api.CodeGone, "secret %s has changed since version %d was created", key, s.Wanted).
-				Do("roll out its current value: debvisor %s", command)
+				Do("roll out its current value[[: %s]]", command)
 		}
 		if v.Secrets[secretID(content, key)], err = l.Secret(ctx, s.Config, key); err != nil {
 			return v, fmt.Errorf("read secret %s: %w", key, err)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Check refuses a VM whose firmware or CPU model cannot run the image on its boot disk. A VM with an ISO may be about to replace
@@ -16,7 +17,8 @@ func (e Entry) Check(vm *api.VM) *api.Error {
 	}
 	if firmware := cmp.Or(vm.Firmware, "bios"); e.Firmware != "" && firmware != e.Firmware && vm.Boot == nil {
 		return api.Invalid("firmware", "is %s, but the image %s boots only with %s", firmware, e.Name, e.Firmware).
-			Do("set the firmware to %s, or import the publisher's %s build with: debvisor image create NAME --url URL", e.Firmware, firmware)
+			Do("set the firmware to %s, or import the publisher's %s build[[ with: %s]]", e.Firmware, firmware,
+				cmdline.New("image create NAME --url URL"))
 	}
 	if level := levelOf(vm.CPUModel); level != "" && level < e.CPULevel {
 		return api.Invalid("cpu_model", "is %s, but the image %s needs %s", vm.CPUModel, e.Name, e.CPULevel).

@@ -103,7 +103,8 @@ func detailed(e *api.Error) *status.Status {
 
 func errorDetail(e *api.Error) *debvisorv1.Error {
 	out := &debvisorv1.Error{Code: string(e.Code), Message: e.Message, Kind: e.Kind, Key: e.Key, Field: e.Field, Allowed: e.Allowed,
-		Next: e.Next, RetryAfter: int32(min(e.RetryAfter, 1<<30)), RequestId: e.RequestID, Objects: e.Objects}
+		Next: e.Next, RetryAfter: int32(min(e.RetryAfter, 1<<30)), RequestId: e.RequestID, Objects: e.Objects,
+		Hint: e.Hint, MessageHint: e.MessageHint}
 	if c := e.Command; c != nil {
 		out.Command = &debvisorv1.AdviceParts{Words: c.Words, Tenant: c.Tenant}
 	}

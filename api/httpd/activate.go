@@ -5,6 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 func (s *Server) registeredOtherRelease(m api.Member) bool {
@@ -37,7 +38,7 @@ func (x *exchange) activation(version uint32) (fsm.VersionActivate, error) {
 		return in, err
 	}
 	if status.Leader == "" { // only the leader knows which nodes are online
-		return in, api.Errorf(api.CodeNoLeader, "the cluster has no leader").Do("check the nodes: debvisor cluster status")
+		return in, api.Errorf(api.CodeNoLeader, "the cluster has no leader").Do("check the nodes[[: %s]]", cmdline.New("cluster status"))
 	}
 	var behind []int
 	for i, m := range status.Members {
@@ -48,7 +49,7 @@ func (x *exchange) activation(version uint32) (fsm.VersionActivate, error) {
 	x.addRunningReleases(status)
 	if blockers := status.UpgradeBlockers(version); len(blockers) > 0 {
 		return in, api.Errorf(api.CodeConflict, "cannot activate cluster version %d: %s", version, strings.Join(blockers, "; ")).
-			Do("upgrade, start or remove these nodes, then check: debvisor upgrade status")
+			Do("upgrade, start or remove these nodes[[, then check: %s]]", cmdline.New("upgrade status"))
 	}
 	if len(behind) == 0 || version < fsm.Version6 {
 		return in, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -68,7 +69,7 @@ func (x *exchange) apply(in *clusterCreateInput) error {
 	}
 	if len(x.renamed) > 0 {
 		return api.Errorf(api.CodeLimit, "an apply that is too large to be atomic cannot include renames").
-			Do("rename first, with debvisor vm rename or debvisor vm disk rename, and apply again")
+			Do("rename first[[, with %s or %s]], and apply again", cmdline.New("vm rename"), cmdline.New("vm disk rename"))
 	}
 	return x.applyParts(in.Plan, split(&body))
 }

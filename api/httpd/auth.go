@@ -11,6 +11,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -161,7 +162,8 @@ func (x *exchange) authenticate() (err error) {
 func (x *exchange) unknownCredential() error {
 	if x.s.cfg.LeaderContact() > StaleLimit {
 		return api.Errorf(api.CodeUnavailable, "this node has lost contact with the leader and cannot verify the key").
-			Do("use another node, or try again in a moment; to manage its VMs without a leader, run on the node: debvisor local vm list")
+			Do("use another node, or try again in a moment[[; to manage its VMs without a leader, run on the node: %s]]",
+				cmdline.New("local vm list"))
 	}
 	return badKey()
 }

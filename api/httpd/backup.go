@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/backup"
@@ -106,7 +107,7 @@ func (x *exchange) backUpVM(in *vmInput) error {
 	}
 	if vm := fsm.VMs.Get(view, api.Key(x.tenant, in.Name)); vm != nil && fsm.LostWithHost(view, vm) {
 		return api.Errorf(api.CodeConflict, "disk %s is lost, or its node is unreachable", fsm.UnreachableDisk(view, vm)).
-			On(api.KindVM, api.Key(x.tenant, in.Name)).Do("see: debvisor why vm/%s", in.Name)
+			On(api.KindVM, api.Key(x.tenant, in.Name)).Do("[[see: %s]]", cmdline.New("why vm/%s", in.Name))
 	}
 	if vm := fsm.VMs.Get(view, api.Key(x.tenant, in.Name)); vm != nil && body.Safety && fsm.LostInLiveHost(view, vm) {
 		return api.Errorf(api.CodeConflict, "has a disk that cannot be read").On(api.KindVM, api.Key(x.tenant, in.Name))
@@ -182,6 +183,7 @@ func (x *exchange) restoreBackup(in *backupInput) error {
 	x.notes = append(warnings, plannote.About(notes, api.KindBackup, plan.Backup)...)
 	return x.change(in.Plan, fsm.RestoreBackup.Entry(plan), func(fsm.Outcome) error {
 		done := api.Restored{Notes: plannote.Lines(x.notes), Volumes: []string{}}
+		done.Hints = cmdline.Hints(done.Notes)
 		if plan.Volume != nil {
 			done.Volumes = append(done.Volumes, plan.Volume.Name)
 		} else if done.VM = fsm.VMs.Get(x.s.cfg.Cluster.State().Read(), api.Key(x.tenant, plan.VM.Name)); done.VM != nil {

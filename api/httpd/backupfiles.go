@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // BackupFiles reads files from the disks of backups.
@@ -52,12 +53,13 @@ func (x *exchange) withBackupFiles(name string, use func(*api.Backup) error) err
 		return err
 	}
 	if b.State != api.BackupReady {
-		return api.Errorf(api.CodeConflict, "is %s, not ready", b.State).On(api.KindBackup, key).Do("run: debvisor backup list")
+		return api.Errorf(api.CodeConflict, "is %s, not ready", b.State).On(api.KindBackup, key).
+			Do("[[run: %s]]", cmdline.New("backup list"))
 	}
 	if self := fsm.Nodes.Get(view, x.s.cfg.Node); x.s.cfg.BackupFiles == nil || self != nil && self.Witness ||
 		x.s.cfg.Votes != nil && !x.s.cfg.Votes(x.s.cfg.Node) {
 		return api.Errorf(api.CodeUnavailable, "node %s cannot read files from backups: it is a non-voter or a witness", x.s.cfg.Node).
-			Do("send the request to a voter that is not a witness, with --addr; see: debvisor node list")
+			Do("send the request to a voter that is not a witness[[, with --addr; see: %s]]", cmdline.New("node list"))
 	}
 	x.leaveSlot()
 	leave, err := x.s.streams.enter()

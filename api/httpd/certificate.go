@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const signTimeout = 10 * time.Second // for the CA to sign
@@ -90,7 +91,7 @@ func (x *exchange) certified() (known bool, refused error) {
 func badCertificate(serial string) *api.Error {
 	return api.Errorf(api.CodeUnauthenticated, "the certificate is revoked or expired, or its user may not sign in").
 		On(api.KindCertificate, serial).
-		Do("create a new one: debvisor certificate create --out FILE")
+		Do("create a new one[[: %s]]", cmdline.New("certificate create --out FILE"))
 }
 
 // principalOfCertificate is the user of a certificate that is good now and here.
@@ -111,7 +112,8 @@ func (x *exchange) principalOfCertificate(view *fsm.View, c *api.Certificate) (p
 
 func (x *exchange) ownCertificate(in *WriteOptions) error {
 	if x.who.auth.Key != "" {
-		return api.Errorf(api.CodeInvalid, "this requires a user, but the request used an API key").Do("sign in first: debvisor login")
+		return api.Errorf(api.CodeInvalid, "this requires a user, but the request used an API key").
+			Do("sign in first[[: %s]]", cmdline.New("login"))
 	}
 	return x.issueCertificate(in.Plan, x.who.name)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // consoleBytesMax is the longest message of a console's client.
@@ -45,7 +46,7 @@ func (x *exchange) placedVM(name string) (*api.VM, *api.Instance, error) {
 	instance := fsm.Instances.Get(view, vm.ID)
 	if instance == nil || instance.Owner == "" {
 		return nil, nil, api.Errorf(api.CodeConflict, "has no console, because it is not placed on a node").On(api.KindVM, key).
-			Do("see why: debvisor why vm/%s", name)
+			Do("[[see why: %s]]", cmdline.New("why vm/%s", name))
 	}
 	return vm, instance, nil
 }
@@ -69,7 +70,7 @@ func (r serviceRequest) OpenConsole(vm, kind string) error {
 func (x *exchange) openConsole(name string, o ConsoleOptions, protocols ...string) error {
 	if !upgrade(x.r) {
 		return withStatus(http.StatusUpgradeRequired, api.Errorf(api.CodeInvalid, "this route requires a WebSocket").
-			Do("use: debvisor vm console NAME"))
+			Do("[[use: %s]]", cmdline.New("vm console NAME")))
 	}
 	if err := x.checkOrigin(); err != nil {
 		return err

@@ -69,7 +69,7 @@ func admitCustomBaseline(x *exchange, key string) error {
 	if active := x.s.cfg.Cluster.State().Read().ClusterVersion(); active < fsm.VersionCustomBaselines {
 		return api.Errorf(api.CodeConflict, "a baseline of a custom metric needs cluster version %d, but version %d is active",
 			fsm.VersionCustomBaselines, active).
-			Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
+			Do("upgrade every node, then [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 	}
 	return checkCustomMetric(x.visibleSeries(), key)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Proof is what a user who is signed in shows once more, and for what: one of
@@ -71,7 +72,7 @@ func (s *Server) registerFactors() error {
 
 // mustEnrol is what somebody gets who has to have a second factor and has none.
 func mustEnrol() *api.Error {
-	return api.Errorf(api.CodeForbidden, "your account requires MFA").Do("enable it first: debvisor mfa enable")
+	return api.Errorf(api.CodeForbidden, "your account requires MFA").Do("enable it first[[: %s]]", cmdline.New("mfa enable"))
 }
 
 // prove lets the leader check what the caller shows. When it returns, this node
@@ -171,7 +172,7 @@ func (x *exchange) giveCodes(in *WriteOptions, what string, planned func(fsm.Fac
 	if err != nil && x.wasCarriedOut(what) {
 		return api.Errorf(api.CodeConflict, "this request was already processed, and its recovery codes are shown only once").
 			On(api.KindFactor, x.who.name).
-			Do("generate new ones with your next TOTP code: debvisor mfa codes")
+			Do("generate new ones with your next TOTP code[[: %s]]", cmdline.New("mfa codes"))
 	}
 	if err != nil {
 		return err

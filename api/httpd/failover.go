@@ -87,7 +87,8 @@ func (x *exchange) mayRecover(name string, planOnly bool) (string, error) {
 	key := api.Key(x.tenant, name)
 	plan := fsm.RecoveryPlans.Get(view, key)
 	if plan == nil {
-		return "", api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRecoveryPlan, key).Do("see: debvisor replication status")
+		return "", api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRecoveryPlan, key).
+			Do("[[see: %s]]", cmdline.New("replication status"))
 	}
 	if !planOnly {
 		return key, plans.MayRun(caller{x}, view, plan)
@@ -144,7 +145,7 @@ func (x *exchange) failoverArgs(name string, planOnly bool) (key string, args ap
 		err = api.Invalid("vms", "has %d entries", len(*args.VMs)).Allow("1 to %d names; omit it for all VMs", api.PlanVMsMax)
 	case (args.Keep || args.VMs != nil) && x.s.cfg.Cluster.State().Read().ClusterVersion() < fsm.VersionPartialFailover:
 		err = api.Errorf(api.CodeConflict, "choosing VMs and keeping a test need cluster version %d", fsm.VersionPartialFailover).
-			Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
+			Do("upgrade every node, then [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 	default:
 		if key, err = x.mayRecover(name, planOnly); err == nil && x.s.cfg.Recovery == nil {
 			err = noRecovery()

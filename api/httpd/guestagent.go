@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Guests asks the agents inside guests, on whichever node they run.
@@ -99,7 +100,7 @@ func (x *exchange) guest(view *fsm.View, name string, request api.GuestRequest) 
 	instance := fsm.Instances.Get(view, vm.ID)
 	if instance == nil || instance.Owner == "" {
 		return api.GuestAnswer{}, api.Errorf(api.CodeConflict, "is not placed on a node").On(api.KindVM, key).
-			Do("see why: debvisor why vm/%s", name)
+			Do("[[see why: %s]]", cmdline.New("why vm/%s", name))
 	}
 	if x.s.cfg.Guests == nil {
 		return api.GuestAnswer{}, api.Errorf(api.CodeUnavailable, "this node cannot reach guest agents")

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/hostconfig"
 )
 
@@ -78,7 +79,7 @@ func (x *exchange) diffHostConfig(in *hostDiffInput) error {
 	for _, number := range []uint64{out.To, out.From} {
 		if fsm.HostContentOf(view, in.Name, number) == nil {
 			return api.Errorf(api.CodeNotFound, "has no version %d", number).On(api.KindHostConfig, in.Name).
-				Do("see: debvisor host-config versions %s", in.Name)
+				Do("[[see: %s]]", cmdline.New("host-config versions %s", in.Name))
 		}
 	}
 	out.Parts = hostconfig.Diff(fsm.HostContentOf(view, in.Name, out.From), fsm.HostContentOf(view, in.Name, out.To))

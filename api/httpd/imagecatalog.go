@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // A new disk or volume may name a catalog image that its tenant does not have. The import is a separate entry before the
@@ -141,7 +142,8 @@ func (x *exchange) importEntry(n imageName) (fsm.Entry, error) {
 		return x.allowedAs(verb, api.KindImage, n.tenant, n.name, &draft{makes: true})
 	}); err != nil {
 		if e, ok := errors.AsType[*api.Error](err); ok {
-			_ = e.Do("ask an administrator to import it from the catalog: debvisor image create %s --tenant %s", n.name, n.tenant)
+			_ = e.Do("ask an administrator to import it from the catalog[[: %s]]",
+				cmdline.New("image create %s --tenant %s", n.name, n.tenant))
 		}
 		return fsm.Entry{}, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	jobs "github.com/debvisor/debvisor/internal/service/job"
 )
@@ -93,7 +94,8 @@ func (x *exchange) freshJob(name string) (*fsm.View, *api.Job, error) {
 	}
 	job := fsm.Jobs.Get(view, api.Key(x.tenant, name))
 	if job == nil {
-		return nil, nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindJob, api.Key(x.tenant, name)).Do("see: debvisor job list")
+		return nil, nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindJob, api.Key(x.tenant, name)).
+			Do("[[see: %s]]", cmdline.New("job list"))
 	}
 	return view, job, nil
 }
@@ -202,7 +204,8 @@ func (x *exchange) freshRun(name string, number int) (*fsm.View, *api.JobRun, er
 	}
 	run, err := x.runOf(view, job, number)
 	if err == nil && run == nil {
-		err = api.Errorf(api.CodeNotFound, "has no such run").On(api.KindJob, api.Key(x.tenant, name)).Do("see: debvisor job history %s", name)
+		err = api.Errorf(api.CodeNotFound, "has no such run").On(api.KindJob, api.Key(x.tenant, name)).
+			Do("[[see: %s]]", cmdline.New("job history %s", name))
 	}
 	return view, run, err
 }

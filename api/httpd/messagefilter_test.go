@@ -2,7 +2,9 @@ package httpd_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -45,6 +47,26 @@ func TestARefusalNamesOnlyVisibleObjects(t *testing.T) {
 			if got := denied(409, r.method, r.path+query, r.body, "If-Match", "*"); bytes.Contains(got.body, []byte("merger")) {
 				t.Errorf("%v%s: %s", r, query, got.body)
 			}
+		}
+	}
+}
+
+func TestARefusalHasItsCommandAsData(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	s.want(201, "PUT", "/v1/vms/off", `{"cpus":1,"memory_bytes":134217728,"power":"off"}`)
+	statuses := map[string]int{"/v1/vms/off/pause": 409, "/v1/jobs/none/execute": 404}
+	for path, want := range map[string]api.Error{
+		"/v1/vms/off/pause":     {Next: "start it: debvisor vm start off", Hint: "start it"}, // stored by Apply
+		"/v1/jobs/none/execute": {Next: "see: debvisor job list"},
+	} {
+		var got api.Error
+		if err := json.Unmarshal(s.want(statuses[path], "POST", path, "").body, &got); err != nil {
+			t.Fatal(err)
+		}
+		if got.Next != want.Next || got.Hint != want.Hint || got.Command == nil || !strings.HasSuffix(got.Next, " "+
+			strings.Join(got.Command.Words, " ")) {
+			t.Errorf("%s: next %q, hint %q, command %v", path, got.Next, got.Hint, got.Command)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -168,7 +169,7 @@ func (x *exchange) checkUnheard(in *namedInput) error {
 	refusal := api.Errorf(api.CodeConflict, "is powered on: node %s still receives packets from its supervisor, "+
 		"so its VMs may be running", by).On(api.KindNode, in.Name)
 	if n := fsm.Nodes.Get(x.s.cfg.Cluster.State().Read(), in.Name); n != nil && n.Unmanaged() {
-		return refusal.Do("start its agent, power the host off, or run: debvisor node failover %s", in.Name)
+		return refusal.Do("start its agent, power the host off, or [[run: %s|fail it over]]", cmdline.New("node failover %s", in.Name))
 	}
 	return refusal.Do("start its agent, or power the host off first")
 }

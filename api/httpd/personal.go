@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api/personal"
 	"github.com/debvisor/debvisor/cluster/privacy"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
@@ -88,7 +89,7 @@ func (x *exchange) forgetUser(in *namedInput) error {
 		return report(fsm.Outcome{})
 	case len(steps) == 0:
 		return api.Errorf(api.CodeNotFound, "does not exist, and nothing else can be erased").On(api.KindUser, in.Name).
-			Do("list the retained data: debvisor user export %s", in.Name)
+			Do("list the retained data[[: %s]]", cmdline.New("user export %s", in.Name))
 	}
 	for _, step := range steps {
 		if err := x.orPlan(authz.Verb(step.Verb), func(v authz.Verb) error { return x.allowed(v, step.Kind, "", step.Name) }); err != nil {

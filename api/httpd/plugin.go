@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 func (s *Server) registerPlugins() error {
@@ -48,7 +49,8 @@ func (x *exchange) testPlugin(in *namedInput) error {
 		return refusal
 	}
 	if n := fsm.Nodes.Get(view, args.Node); !p.RunsOn(n) || n.Lease != api.NodeLive {
-		return api.Invalid("node", "%q is not a reachable node of this plugin", bounded(args.Node)).Do("see: debvisor plugin show %s", p.Name)
+		return api.Invalid("node", "%q is not a reachable node of this plugin", bounded(args.Node)).
+			Do("[[see: %s]]", cmdline.New("plugin show %s", p.Name))
 	}
 	return x.submitTask(in.Plan, api.TaskPluginTest, api.KindPlugin, in.Name, args)
 }

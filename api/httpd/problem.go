@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/advicetenant"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Problem is an error as RFC 9457 has it, with the fields of api.Error.
@@ -36,6 +38,9 @@ type Problem struct {
 	Objects  []string      `json:"objects,omitzero" doc:"KIND/KEY of other objects that the texts name"`
 
 	Command *api.AdviceParts `json:"command,omitzero" doc:"the command in the next step, if it is known as data"`
+
+	Hint        string `json:"hint,omitzero" doc:"the next step without commands and flags; absent if it has none, or is only a command"`
+	MessageHint string `json:"message_hint,omitzero" doc:"the message and the accepted values without commands and flags, if they have any"`
 
 	RetryAfter int `json:"retry_after,omitzero" doc:"seconds to wait before retrying"`
 }
@@ -86,9 +91,27 @@ func problemOf(err error, requestID string) *Problem {
 	}
 	detail := e.Display()
 	e = e.Reworded()
+	addHints(e)
 	return &Problem{Type: "urn:debvisor:error:" + string(e.Code), Title: http.StatusText(status), Status: status, Detail: detail,
 		Code: e.Code, Message: e.Message, Kind: e.Kind, Key: e.Key, Field: e.Field, Allowed: e.Allowed, Next: e.Next,
-		Details: e.Details, RequestID: requestID, RetryAfter: e.RetryAfter, Override: e.Override, Objects: e.Objects, Command: e.Command}
+		Details: e.Details, RequestID: requestID, RetryAfter: e.RetryAfter, Override: e.Override, Objects: e.Objects, Command: e.Command,
+		Hint: e.Hint, MessageHint: e.MessageHint}
+}
+
+// addHints completes a refusal that is only text, as those of Apply are.
+func addHints(e *api.Error) {
+	if e.Hint == "" {
+		step := cmdline.Stored(e.Next)
+		e.Hint = step.Hint
+		e.Command = cmp.Or(e.Command, step.Command)
+	}
+	e.MessageHint = cmdline.Stored((&api.Error{Message: e.Message, Allowed: e.Allowed}).Error()).Hint
+	if sizes, ok := strings.CutSuffix(e.Allowed, "; a number without a unit means bytes"); ok { // a form has a menu of units
+		e.MessageHint = "Enter " + sizes + "."
+	}
+	for _, detail := range e.Details {
+		addHints(detail)
+	}
 }
 
 // fail answers with a problem. Once an answer has begun, it breaks the
@@ -116,6 +139,9 @@ func (x *exchange) fail(err error) {
 	p := problemOf(err, x.requestID)
 	p.Next = advicetenant.Add(p.Next, x.tenant)
 	p.Detail = advicetenant.Add(p.Detail, x.tenant)
+	if p.Command != nil && p.Command.Tenant == "" && api.CheckName("tenant", x.tenant) == nil {
+		p.Command = cmdline.Command{Words: p.Command.Words}.In(x.tenant).Parts()
+	}
 	x.problem(p)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/peering"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	regions "github.com/debvisor/debvisor/internal/service/region"
 )
 
@@ -155,7 +156,7 @@ func askRegion[T any](x *exchange, name string, ask func(Regions, context.Contex
 	region := fsm.Regions.Get(view, name)
 	switch {
 	case region == nil:
-		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRegion, name).Do("see: debvisor region list")
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRegion, name).Do("[[see: %s]]", cmdline.New("region list"))
 	case region.ClusterID != "" && x.who.region != nil:
 		return regions.NotTransitive()
 	case x.s.cfg.Regions == nil:

@@ -17,6 +17,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/peering"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // This file passes a user's request on to a peer. regionuser.go is the other end.
@@ -225,5 +226,5 @@ func (x *exchange) peerFailure(peer *api.Region, err error, changes bool) error 
 		return api.Errorf(api.CodeUnknown, "did not respond, and the outcome of the change is unknown").On(api.KindRegion, peer.Name).
 			Do("retry with Idempotency-Key: %s", x.requestID)
 	}
-	return api.Errorf(api.CodeUnavailable, "is unreachable").On(api.KindRegion, peer.Name).Do("see: debvisor region health")
+	return api.Errorf(api.CodeUnavailable, "is unreachable").On(api.KindRegion, peer.Name).Do("[[see: %s]]", cmdline.New("region health"))
 }

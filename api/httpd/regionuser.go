@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	regions "github.com/debvisor/debvisor/internal/service/region"
 )
 
@@ -88,7 +89,7 @@ func (x *exchange) peerPrincipal(view *fsm.View) (principal, error) {
 	tenants, common := fsm.CommonTenants(user.Tenants, peer.Tenants)
 	if !peer.Allows(api.AllowView, "") || !common {
 		return principal{}, api.Errorf(api.CodeForbidden, "the other region does not allow this one to view it, or none of your tenants").
-			Do("change that there: debvisor region update %s --allow view --tenants NAME", peer.Name)
+			Do("change that there[[: %s]]", cmdline.New("region update %s --allow view --tenants NAME", peer.Name))
 	}
 	if !peer.Allows(api.AllowOperate, "") {
 		user.Role = api.RoleViewer

@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api/authn"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -157,7 +158,7 @@ func (x *exchange) mayOnlyChoose() error {
 	case !x.who.first:
 		return mustEnrol()
 	}
-	return api.Errorf(api.CodeForbidden, "your password is temporary").Do("change it first: debvisor password")
+	return api.Errorf(api.CodeForbidden, "your password is temporary").Do("change it first[[: %s]]", cmdline.New("password"))
 }
 
 // heedCookie refuses what a foreign page made the browser send: changes without

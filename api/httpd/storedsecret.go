@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/secret"
 )
 
@@ -139,12 +140,12 @@ func (x *exchange) revealSecret(in *snapshotsInput) error {
 	}
 	if x.s.cfg.Secrets == nil {
 		return api.Errorf(api.CodeUnavailable, "this node cannot decrypt secrets").
-			Do("send the request to a voter; see: debvisor node list -o wide")
+			Do("send the request to a voter[[; see: %s]]", cmdline.New("node list -o wide"))
 	}
 	value, version, err := x.s.cfg.Secrets.Open(key)
 	if api.CodeOf(err) == api.CodeUnavailable && api.AsError(err).Kind != api.KindNode { // a locked node says why
 		return api.Errorf(api.CodeUnavailable, "this node does not have the key that decrypts secrets").On(api.KindSecret, key).
-			Do("send the request to a voter; see: debvisor node list -o wide")
+			Do("send the request to a voter[[; see: %s]]", cmdline.New("node list -o wide"))
 	}
 	if err != nil {
 		return err

@@ -20,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/api/telemetry"
 	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -180,7 +181,7 @@ func (x *exchange) showTrace(in *traceInput) error {
 	found := x.s.cfg.Telemetry.Trace(x.ctx(), id)
 	if len(found.Spans) == 0 && len(found.Silent) == 0 {
 		return api.Errorf(api.CodeNotFound, "no node has trace %s: it was not kept, or newer traces replaced it", id).
-			Do("see: debvisor trace list")
+			Do("[[see: %s]]", cmdline.New("trace list"))
 	}
 	return x.answer(http.StatusOK, found)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -54,7 +55,8 @@ func (x *exchange) trashItem(name string, verbs ...authz.Verb) (*api.TrashItem, 
 	}
 	item := fsm.Trash.Get(view, api.Key(x.tenant, name))
 	if item == nil {
-		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTrash, api.Key(x.tenant, name)).Do("see: debvisor trash list")
+		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTrash, api.Key(x.tenant, name)).
+			Do("[[see: %s]]", cmdline.New("trash list"))
 	}
 	return item, x.mayAs(item.Kind, item.Of, item.Labels, verbs...)
 }

@@ -80,7 +80,7 @@ func (x *exchange) drill(in *vmInput) error {
 	if err := fsm.DrillObstacle(view, vm); err != nil {
 		i := fsm.Instances.Get(view, vm.ID)
 		if i != nil && i.State == api.InstanceRunning && vm.Standby == nil && fsm.StandbyUnfit(view, vm) == nil {
-			err = err.Do("move its disks to a shared pool, or add a standby: %s", cmdline.New("vm set %s --standby-rpo 1m", vm.Name).For(vm))
+			err = err.Do("move its disks to a shared pool, or add a standby[[: %s]]", cmdline.New("vm set %s --standby-rpo 1m", vm.Name).For(vm))
 		}
 		return err.OnMissing(api.KindVM, key)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/trash"
 	"github.com/debvisor/debvisor/internal/service/update"
@@ -58,6 +59,7 @@ func (x *exchange) why(in *PastInput) error {
 		out.Summary += service.WarningText(caller{x}, view, out.Kind, res.object(view, key))
 		out.Conditions = x.conditionsOf(view, out.Kind, key)
 	}
+	out.Hint = cmdline.Stored(out.Summary).Hint
 	slices.SortStableFunc(s.facts, func(a, b api.Fact) int { return cmp.Compare(a.Index, b.Index) })
 	if over := len(s.facts) - whyFactsMax; over > 0 {
 		s.facts = s.facts[over:]
@@ -279,6 +281,8 @@ func (s *story) instance(r *api.Record, c *api.Change) {
 		s.add(r, "a pause was requested %s", service.ByText(r))
 	case is.ReportedAt.Equal(was.ReportedAt) && (is.Pause == nil && was.Pause != nil || is.Resuming && !was.Resuming):
 		s.add(r, "a resume was requested %s", service.ByText(r))
+	case is.Owner == "" && (is.State != was.State || is.Reason != was.Reason):
+		s.add(r, "the VM is %s on no node%s", is.State, service.ReasonText(is.Reason))
 	case is.State != was.State || is.Reason != was.Reason:
 		s.add(r, "%s reports %s%s", is.Owner, is.State, service.ReasonText(is.Reason))
 	}

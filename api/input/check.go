@@ -34,7 +34,7 @@ func Check(o api.Object, c Cluster) error {
 			}
 			return api.Errorf(api.CodeUnavailable, "this value needs cluster version %d, but version %d is active",
 				needed, c.Version).At(err.Field).
-				Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
+				Do("upgrade every node, then [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 		}
 	}
 	found := findProblems(o, c)

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // recordCursor moves over all records as a bbolt cursor moves over bucketRecords. The compressed records come first.
@@ -123,7 +124,7 @@ func (c *recordCursor) enter(key, block []byte) bool {
 	if err := c.block.load(c.codecs, key, block); err != nil {
 		last := binary.BigEndian.Uint64(key)
 		cause := api.Errorf(api.CodeInternal, "the audit log is damaged in the block that ends at index %d: %v", last, err).
-			Do("compare with another node's audit log: debvisor audit verify --addr NODE")
+			Do("compare with another node's audit log[[: %s]]", cmdline.New("audit verify --addr NODE"))
 		c.err = damageError{cause, last}
 		return false
 	}

@@ -26,6 +26,7 @@ import (
 	bbolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Limits of the journal.
@@ -281,7 +282,7 @@ func (j *Journal) link(previous, next position, canonical []byte) error {
 
 func brokenAt(index uint64) *api.Error {
 	return api.Errorf(api.CodeInternal, "the audit log's hash chain is broken at index %d", index).
-		Do("compare with another node's audit log: debvisor audit verify")
+		Do("compare with another node's audit log[[: %s]]", cmdline.New("audit verify"))
 }
 
 // Append queues records in the order of the log. It waits while the queue is

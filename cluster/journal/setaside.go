@@ -14,6 +14,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/atomicfile"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // incidentSuffix names the file that holds the Incident, beside the journal's file.
@@ -160,7 +161,7 @@ func (j *Journal) replaceFile(damage error) error {
 		j.mu.Lock()
 	}
 	if j.closed || j.failure != nil || len(j.gaps) > 0 && j.gaps[len(j.gaps)-1].through > j.stored.index {
-		return api.Errorf(api.CodeUnavailable, "the audit log is incomplete or not writable").Do("see: debvisor health")
+		return api.Errorf(api.CodeUnavailable, "the audit log is incomplete or not writable").Do("[[see: %s]]", cmdline.New("health"))
 	}
 	j.writing.Lock()
 	defer j.writing.Unlock()

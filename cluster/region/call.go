@@ -16,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -136,7 +137,7 @@ func without(addresses []string, address string) []string {
 }
 
 func (t target) unavailable(format string, args ...any) error {
-	return api.Errorf(api.CodeUnavailable, format, args...).On(api.KindRegion, t.name).Do("see: debvisor region health")
+	return api.Errorf(api.CodeUnavailable, format, args...).On(api.KindRegion, t.name).Do("[[see: %s]]", cmdline.New("region health"))
 }
 
 // noLeaderError marks a call that reached a region in which no node leads.

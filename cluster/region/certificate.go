@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/nodecall"
 )
 
@@ -33,7 +34,7 @@ func (l *Link) votes() bool { return l.server.Member(l.server.Self().ID).Voter }
 func (c *Caller) certificate(ctx context.Context) (*tls.Certificate, error) {
 	if c.plan == "" && !c.link.votes() {
 		return nil, api.Errorf(api.CodeUnavailable, "node %s is not a voter, and only voters call other regions", c.link.server.Self().Name).
-			Do("send the request to a voter: debvisor node list -o wide")
+			Do("send the request to a voter[[: %s]]", cmdline.New("node list -o wide"))
 	}
 	usable := func(cert *tls.Certificate) bool {
 		return cert != nil && time.Until(cert.Leaf.NotAfter) > expiryMargin && time.Since(cert.Leaf.NotBefore) >= 0

@@ -16,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/api/peering"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -66,7 +67,8 @@ func parseToken(text string) (t token, err error) {
 	raw, err := base64.RawURLEncoding.DecodeString(encoded)
 	if !ok || err != nil || len(text) > tokenLengthMax || json.Unmarshal(raw, &t) != nil || !api.IsUUID(t.ClusterID) ||
 		api.CheckName("region", t.Region) != nil || len(t.Addresses) == 0 || len(t.Addresses) > api.RegionAddressesMax {
-		return t, api.Invalid("token", "is not a complete region token").Do("create one in the other region: debvisor region invite")
+		return t, api.Invalid("token", "is not a complete region token").
+			Do("create one in the other region[[: %s]]", cmdline.New("region invite"))
 	}
 	return t, nil
 }
@@ -79,7 +81,8 @@ func (l *Link) Pair(ctx context.Context, in peering.Pairing, plan bool) (entry f
 		return entry, out, err
 	}
 	if t.ClusterID == l.server.ClusterID() {
-		return entry, out, api.Invalid("token", "is from this cluster").Do("run debvisor region add in the other region")
+		return entry, out, api.Invalid("token", "is from this cluster").
+			Do("[[run %s|enter it]] in the other region", cmdline.New("region add"))
 	}
 	peer := api.Region{Meta: api.Meta{Name: cmp.Or(in.As, t.Region)}, ClusterID: t.ClusterID, Addresses: t.Addresses, CA: "unknown",
 		Allow: in.Allow, Tenants: in.Tenants}
@@ -112,7 +115,7 @@ func (l *Link) Pair(ctx context.Context, in peering.Pairing, plan bool) (entry f
 func (l *Link) sameKey(clusterID, caKey string) error {
 	if known := fsm.RegionOf(l.view(), clusterID); known != nil && cluster.CAKey(known.CA) != caKey {
 		return api.Errorf(api.CodeConflict, "has the same cluster ID with another CA key").On(api.KindRegion, known.Name).
-			Do("remove it first: debvisor region remove %s", known.Name)
+			Do("remove it first[[: %s]]", cmdline.New("region remove %s", known.Name))
 	}
 	return nil
 }
@@ -134,7 +137,7 @@ func (l *Link) servePair(c *cluster.RegionConn) Handler {
 		invite := fsm.RegionInvites.Get(view, in.Invite)
 		if invite == nil || invite.Hash != hashOf(in.Secret) || !l.server.Time().Before(invite.Expires) {
 			return nil, nil, api.Invalid("token", "was already used, has expired, or is not from that region").
-				Do("create another one there: debvisor region invite")
+				Do("create another one there[[: %s]]", cmdline.New("region invite"))
 		}
 		peer := api.Region{Meta: api.Meta{Name: freeName(view, in.Self.Name)}, ClusterID: c.ClusterID, CA: c.CA,
 			Addresses: in.Self.Addresses, Location: in.Self.Location}

@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api/peering"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/panics"
 )
 
@@ -260,7 +261,7 @@ func (l *Link) serveStats(_ context.Context, from Peer, _ json.RawMessage) (any,
 // refuse is the error for a peer that lacks a permission.
 func refuse(peer *api.Region, what string) error {
 	return api.Errorf(api.CodeForbidden, "the other region does not allow this one to %s", what).
-		Do("add %s there: debvisor region update %s --allow PERMISSIONS", what, peer.Name)
+		Do("add %s there[[: %s]]", what, cmdline.New("region update %s --allow PERMISSIONS", peer.Name))
 }
 
 func count(view *fsm.View, reader *api.Region) peering.RegionStats {

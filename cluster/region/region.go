@@ -22,6 +22,7 @@ import (
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/nodecall"
 )
@@ -272,7 +273,7 @@ func (l *Link) admit(c *conn, in *request) (Handler, Peer, error) {
 		return l.servePair(c.RegionConn), from, nil
 	case from.Region == nil:
 		return nil, from, api.Errorf(api.CodeForbidden, "the other region does not have this one as a peer").
-			Do("pair them again with debvisor region invite, or run debvisor region remove")
+			Do("pair them again[[ with %s]], or [[run %s|remove the region]]", cmdline.New("region invite"), cmdline.New("region remove"))
 	case c.Plan != "" && !s.forHosts:
 		return nil, from, api.Errorf(api.CodeForbidden, "a host certificate does not grant access to service %.64q", in.Service)
 	case !known:

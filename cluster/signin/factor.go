@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authn"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Sealer seals the secrets of second factors, bound to their users, and opens
@@ -144,7 +145,8 @@ func (d *Desk) checkCode(f *api.Factor, a *Attempt) (*fsm.FactorUse, error) {
 // enable makes a secret, which counts once it is confirmed.
 func (d *Desk) enable(ctx context.Context, view *fsm.View, p *Proof) (*Proven, error) {
 	if fsm.FactorOf(view, p.User) != nil {
-		return nil, api.Errorf(api.CodeConflict, "is already enabled").On(api.KindFactor, p.User).Do("disable it first: debvisor mfa disable")
+		return nil, api.Errorf(api.CodeConflict, "is already enabled").On(api.KindFactor, p.User).
+			Do("disable it first[[: %s]]", cmdline.New("mfa disable"))
 	}
 	made, err := authn.NewFactor(issuer(view), p.User)
 	if err != nil {
@@ -173,7 +175,8 @@ func (d *Desk) withCode(ctx context.Context, view *fsm.View, a *Attempt, p *Proo
 		if f != nil && f.Confirmed {
 			word = "is already enabled"
 		}
-		return nil, api.Errorf(api.CodeConflict, "%s", word).On(api.KindFactor, p.User).Do("check your MFA status: debvisor whoami")
+		return nil, api.Errorf(api.CodeConflict, "%s", word).On(api.KindFactor, p.User).
+			Do("check your MFA status[[: %s]]", cmdline.New("whoami"))
 	}
 	use, err := d.checkCode(f, a)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -63,7 +64,8 @@ func (d *Desk) Federate(ctx context.Context, a Federated) (*Session, string, err
 	s, err := d.enterAs(ctx, &a, provider, who, name)
 	if taken, ok := errors.AsType[*api.Error](err); ok && taken.Code == api.CodeConflict && taken.Kind == api.KindUser {
 		err = api.Errorf(api.CodeConflict, "the name belongs to another account").On(api.KindUser, name).
-			Do("ask an administrator to run: debvisor oidc set %s --suffix-taken-names", provider.Name)
+			Do("ask an administrator to [[run: %s|let the provider add a suffix to names that are taken]]",
+				cmdline.New("oidc set %s --suffix-taken-names", provider.Name))
 	}
 	return s, name, err
 }

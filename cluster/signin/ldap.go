@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/ldap/lib/directory"
 )
 
@@ -38,7 +39,7 @@ func (d *Desk) signInLDAP(ctx context.Context, a Attempt) (*Session, error) {
 	}
 	if errors.Is(err, directory.ErrRejected) {
 		err = api.Errorf(api.CodeUnauthenticated, "incorrect username or password").On(api.KindLDAP, provider).
-			Do("check both, or ask an administrator to run: debvisor ldap test %s USER", provider)
+			Do("check both, or ask an administrator to [[run: %s|test the directory]]", cmdline.New("ldap test %s USER", provider))
 	}
 	if err != nil {
 		return nil, err
@@ -83,7 +84,7 @@ func (d *Desk) authenticate(c *directory.Conn, login string, a *Attempt, in *fsm
 	}
 	if m.Grant < 0 {
 		return api.Errorf(api.CodeForbidden, "has no grant for any of your groups").On(api.KindLDAP, in.Provider).
-			Do("ask an administrator to run: debvisor ldap test %s USER", in.Provider)
+			Do("ask an administrator to [[run: %s|test the directory]]", cmdline.New("ldap test %s USER", in.Provider))
 	}
 	in.Factor, err = d.checkFactor(view, a)
 	if err != nil {
@@ -153,7 +154,7 @@ func (d *Desk) useDirectory(ctx context.Context, name string, a *Attempt, use fu
 	}
 	d.log.Warn("LDAP sign-in failed", "provider", name, "request", a.RequestID, "error", err)
 	return api.Errorf(api.CodeUnavailable, "the directory is unreachable or misconfigured").On(api.KindLDAP, name).
-		Do("retry, or ask an administrator to run: debvisor ldap test %s USER", name)
+		Do("retry, or ask an administrator to [[run: %s|test the directory]]", cmdline.New("ldap test %s USER", name))
 }
 
 // inFlight counts the running attempts for each key, and gives them a common lock. The zero value is ready for use.

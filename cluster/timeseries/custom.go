@@ -18,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins/history"
 )
 
@@ -209,7 +210,7 @@ func admit(have map[string]*total, changes []change, quota int) error {
 	}
 	if count > quota {
 		return api.Errorf(api.CodeLimit, "the tenant would have %d custom series; the limit custom_series is %d", count, quota).
-			Do("use fewer label values, or delete a metric with debvisor metric delete")
+			Do("use fewer label values, or delete a metric[[ with %s]]", cmdline.New("metric delete"))
 	}
 	return nil
 }
@@ -309,7 +310,7 @@ func (s *Service) MetricType(ctx context.Context, tenant, metric string, labels 
 	case len(found) == 0 && len(r.missing) > 0:
 		return "", api.Errorf(api.CodeConflict, "was not found, but %s did not answer", strings.Join(r.missing, ", ")).On("metric", metric)
 	case len(found) == 0:
-		return "", api.Errorf(api.CodeNotFound, "does not exist").On("metric", metric).Do("run: debvisor metric list")
+		return "", api.Errorf(api.CodeNotFound, "does not exist").On("metric", metric).Do("[[run: %s]]", cmdline.New("metric list"))
 	case found[0].Kind == history.Counter:
 		return series.Counter, nil
 	}
@@ -340,7 +341,7 @@ func (s *Service) Delete(ctx context.Context, tenant, metric string) error {
 		}
 	}
 	if len(r.missing) == 0 && len(in.Names) == 0 {
-		return api.Errorf(api.CodeNotFound, "does not exist").On("metric", metric).Do("run: debvisor metric list")
+		return api.Errorf(api.CodeNotFound, "does not exist").On("metric", metric).Do("[[run: %s]]", cmdline.New("metric list"))
 	}
 	for pass := 0; pass < 2 && len(r.missing) == 0 && err == nil; pass++ { // the second removes copies that were in flight
 		r.missing, err = s.callAll(ctx, &request{Delete: in}, nil, func(*reply) error { return nil })

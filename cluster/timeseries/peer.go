@@ -19,6 +19,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/service/history/lib/querylimit"
 	"github.com/debvisor/debvisor/plugins/history"
@@ -161,7 +162,8 @@ func (s *Service) call(ctx context.Context, node string, in *request, receive fu
 	if node == s.config.Node {
 		return s.handle(ctx, in, receive)
 	}
-	unreachable := api.Errorf(api.CodeUnavailable, "node %s did not respond", node).Do("check that it is running: debvisor cluster status")
+	unreachable := api.Errorf(api.CodeUnavailable, "node %s did not respond", node).
+		Do("check that it is running[[: %s]]", cmdline.New("cluster status"))
 	if until, ok := s.silent.Load(node); ok && in.Read != nil && time.Now().Before(until.(time.Time)) {
 		return unreachable
 	}

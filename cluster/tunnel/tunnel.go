@@ -21,6 +21,7 @@ import (
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Limits of tunnels: byte streams between two nodes, each for one service.
@@ -203,7 +204,7 @@ func (t *Tunnels) Dial(ctx context.Context, node, service string, argument any) 
 	conn, err := t.reach(ctx, to)
 	if err != nil {
 		return nil, api.Errorf(api.CodeUnavailable, "node %s is unreachable: %v", node, err).
-			Do("check that it is running: debvisor cluster status")
+			Do("check that it is running[[: %s]]", cmdline.New("cluster status"))
 	}
 	if err := in.begin(ctx, conn); err != nil {
 		_ = conn.Close()

@@ -2,7 +2,6 @@ package service
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -41,9 +40,10 @@ func (c *Condition) See(format string, args ...any) *Condition {
 }
 
 // Manually says in full sentences what a person does, before the repair if there is one. Alerts carry the text outside
-// the cluster, so it quotes no errors or output.
+// the cluster, so it quotes no errors or output. The format has the marks of api.Error.Do.
 func (c *Condition) Manually(format string, args ...any) *Condition {
-	c.advice.Manual = fmt.Sprintf(format, args...)
+	c.manual = cmdline.Sprintf(format, args...)
+	c.advice.Manual = c.manual.Text
 	c.Advice.Manual = c.advice.Manual
 	return c
 }
@@ -59,8 +59,8 @@ func OwnStep(next, general string) string {
 
 // StartLostAgent is the manual step for a node that LostWhileOn reports. It has no command, because a host that is on refuses that.
 func (c *Condition) StartLostAgent(node string) *Condition {
-	return c.Manually("Start the agent on node %[1]s (systemctl start debvisor). "+
-		"If it cannot start, power the host off, and only then run: debvisor node confirm-off %[1]s.", node)
+	return c.Manually("Start the agent on node %s (systemctl start debvisor). If it cannot start, power the host off, and only then "+
+		"[[run: %s|confirm that on the overview]].", node, cmdline.New("node confirm-off %s", node))
 }
 
 // Instead replaces all earlier advice, unless the new one is empty. Its command has its own tenant.

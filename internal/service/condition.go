@@ -48,7 +48,8 @@ type Condition struct {
 	// Object has the ID and the labels of the condition's object.
 	Object *api.Meta
 
-	advice      Advice // Next and Advice are derived from it
+	advice      Advice          // Next and Advice are derived from it
+	manual      cmdline.Message // the last manual step that Manually has formatted
 	defaultNext bool
 }
 

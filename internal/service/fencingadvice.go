@@ -35,7 +35,7 @@ func (r *Report) AdviseSetUp(c *Condition, nodes ...string) {
 		}
 	}
 	if len(manual) > 0 {
-		c.Manually("%s", strings.TrimSpace(c.Advice.Manual+" "+r.manualSetUp(manual)+": "+command))
+		c.Manually("%s:[[ %s]]", strings.TrimSpace(c.Advice.Manual+" "+r.manualSetUp(manual)), cmdline.Parse(command))
 	}
 }
 

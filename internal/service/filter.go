@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Filter reports whether a reader may see an object; Caller.Sees is one. It judges a message by the objects that the message
@@ -45,6 +46,8 @@ func (sees Filter) Refusal(e *api.Error) *api.Error {
 	out.Next = "ask an administrator"
 	out.Objects = nil
 	out.Command = nil
+	out.Hint = ""
+	out.MessageHint = ""
 	if slices.Contains(e.Objects, e.Kind+"/"+e.Key) {
 		out.Kind = ""
 		out.Key = ""
@@ -67,6 +70,18 @@ func unnamed(kind string) string {
 // ShownTo returns a condition that is visible to a reader, without any advice that names a hidden object. The user of a tenant is
 // not told to repair a node, a pool or the cluster.
 func (c *Condition) ShownTo(reader Caller) *Condition {
+	shown := *c.advisedFor(reader)
+	manual := shown.manual
+	if manual.Hint == "" || manual.Text != shown.Advice.Manual {
+		manual = cmdline.Stored(shown.Advice.Manual)
+	}
+	shown.Advice.Hint = manual.Hint
+	shown.Advice.ManualCommand = manual.Command
+	shown.Hint = cmdline.Stored(shown.Reason).Hint // it may quote the report of a node
+	return &shown
+}
+
+func (c *Condition) advisedFor(reader Caller) *Condition {
 	shown := *c
 	advised := c.Advised()
 	if advised.Key != "" && !reader.Sees(advised.Kind, advised.Key) {

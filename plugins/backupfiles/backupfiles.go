@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -65,7 +66,8 @@ func (p *Pool) Read(ctx context.Context, b Backup, file string, begin func(name 
 	if file, err = cleanPath(file); err != nil {
 		return err
 	} else if file == "/" {
-		return api.Invalid("path", "does not specify a file system").Do("list the file systems with: debvisor backup files NAME")
+		return api.Invalid("path", "does not specify a file system").
+			Do("list the file systems[[ with: %s]]", cmdline.New("backup files NAME"))
 	}
 	return p.with(ctx, b, func(m *machine, port *port) error {
 		found, err := m.list(ctx, port, "stat", file)
@@ -116,7 +118,8 @@ func (p *Pool) with(ctx context.Context, b Backup, use func(*machine, *port) err
 		}
 		m.ports <- port
 		if err != nil && cause != nil {
-			return api.Errorf(api.CodeConflict, "cannot read the backup from its store: %v", *cause).Do("run: debvisor backup verify NAME")
+			return api.Errorf(api.CodeConflict, "cannot read the backup from its store: %v", *cause).
+				Do("[[run: %s]]", cmdline.New("backup verify NAME"))
 		}
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Limits of what the VM sends and is sent.
@@ -60,7 +61,7 @@ func cleanPath(p string) (string, error) {
 
 func badAnswer(problem string) error {
 	return api.Errorf(api.CodeConflict, "the VM that reads the backup sent %s", problem).
-		Do("choose a smaller directory, or restore the whole disk with: debvisor backup restore NAME --disk DISK")
+		Do("choose a smaller directory, or restore the whole disk[[ with: %s]]", cmdline.New("backup restore NAME --disk DISK"))
 }
 
 // ask sends a request, and copies up to limit bytes to w, until the marker end.
@@ -115,7 +116,7 @@ func (p *port) ask(ctx context.Context, verb, file, end string, w io.Writer, lim
 			api.CleanText(cmp.Or(message, "exit status "+status), api.TextLengthMax))
 	case status == statusNotFound:
 		return api.Errorf(api.CodeNotFound, "the backup has no file %q", file).
-			Do("list its directory with: debvisor backup files NAME PATH")
+			Do("list its directory[[ with: %s]]", cmdline.New("backup files NAME PATH"))
 	default:
 		return api.Errorf(api.CodeConflict, "cannot read %q: %s", file, api.CleanText(message, api.TextLengthMax))
 	}

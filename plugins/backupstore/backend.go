@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -119,7 +120,7 @@ func objectTooLarge(name string) error {
 
 func storeFull(where string, cause error) error {
 	return api.Errorf(api.CodeLimit, "the backup store at %s is full: %v", where, cause).
-		Do("add space, or delete backups and run: debvisor backup-store gc")
+		Do("add space, or delete backups[[ and run: %s]]", cmdline.New("backup-store gc"))
 }
 
 func storeSlow(where string, timeout time.Duration) error {

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/lib/progress"
 )
@@ -162,7 +163,7 @@ func (r *Repo) checkStore(ctx context.Context) error {
 	}
 	if !slices.ContainsFunc(files, func(f keyFile) bool { return len(f.Checks) >= len(r.cfg.Keys.Data) }) {
 		return api.Errorf(api.CodeConflict, "the backup store has no key file for key generation %d, so new backups could not be recovered",
-			r.generation()).Do("run: debvisor backup-store rotate-key %s", r.cfg.StoreName)
+			r.generation()).Do("[[run: %s]]", cmdline.New("backup-store rotate-key %s", r.cfg.StoreName))
 	}
 	for _, name := range r.checkNames() {
 		if slices.Contains(recorded, name) {
@@ -245,7 +246,8 @@ func (r *Repo) lockEnd() time.Time { return lockEnd(r.cfg.Now(), r.cfg.Lock) }
 func (r *Repo) writable() error {
 	if r.cfg.Epoch == 0 {
 		return api.Errorf(api.CodeForbidden, "the backup store is attached read-only").
-			Do("to write to it, run: debvisor backup-store attach %s --recovery-key FILE --take-over", r.cfg.StoreName)
+			Do("to write to it, [[run: %s|attach it with its recovery key]]",
+				cmdline.New("backup-store attach %s --recovery-key FILE --take-over", r.cfg.StoreName))
 	}
 	return nil
 }
@@ -266,7 +268,8 @@ func (r *Repo) compareEpoch(stored uint64) error {
 	if stored != r.cfg.Epoch {
 		return api.Errorf(api.CodeConflict, "another cluster has taken over the backup store (writer epoch %d, expected %d)",
 			stored, r.cfg.Epoch).
-			Do("to take it back, run: debvisor backup-store attach %s --recovery-key FILE --take-over", r.cfg.StoreName)
+			Do("to take it back, [[run: %s|attach it with its recovery key]]",
+				cmdline.New("backup-store attach %s --recovery-key FILE --take-over", r.cfg.StoreName))
 	}
 	return nil
 }

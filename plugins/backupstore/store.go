@@ -19,6 +19,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // FormatVersion is the version of the format that this package writes, and the newest that it reads.
@@ -120,7 +121,7 @@ func Init(ctx context.Context, b Backend, id string, keys api.BackupKeyring, rec
 	}
 	if config.ID != id {
 		return api.Errorf(api.CodeConflict, "this location already holds another backup store (ID %s)", config.ID).
-			Do("choose an empty location, or run: debvisor backup-store attach NAME --url URL --recovery-key FILE")
+			Do("choose an empty location[[, or run: %s]]", cmdline.New("backup-store attach NAME --url URL --recovery-key FILE"))
 	}
 	if lock > 0 {
 		if err := b.Retain(ctx, configName, until); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -64,7 +65,7 @@ func (h *Hypervisor) findForeign(ctx context.Context, c *conn, domain string) (*
 	f := &found{}
 	missing := func() error {
 		return api.Errorf(api.CodeNotFound, "domain %q does not exist on this node", api.CleanText(domain, api.NameLengthMax)).
-			Do("run: debvisor node domains NODE")
+			Do("[[run: %s]]", cmdline.New("node domains NODE"))
 	}
 	err := c.call(ctx, func(l *libvirt.Libvirt) (err error) {
 		if id, e := uuid.Parse(domain); e == nil {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // A guest that was adopted runs as others started it until its next start: its
@@ -22,7 +23,7 @@ func (f *found) adopted() bool { return f.executing() && f.mark != nil && f.mark
 // debvisor.
 func (f *found) untilRestart(format string, args ...any) error {
 	return api.Errorf(api.CodeConflict, "the VM has not been restarted since it was adopted: "+format, args...).On(api.KindVM, f.xml.Name).
-		Do("restart it once to enable all features: debvisor vm restart NAME")
+		Do("restart it once to enable all features[[: %s]]", cmdline.New("vm restart NAME"))
 }
 
 // portsXML are the places of a definition where a guest may have a serial port.

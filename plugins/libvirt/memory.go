@@ -18,6 +18,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/writeback"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -58,7 +59,7 @@ func (h *Hypervisor) CheckSavedMemory(spec plugins.SnapshotSpec) error {
 	size, err := h.memorySize(spec.DomainID, spec.ID)
 	if err == nil && size == 0 {
 		err = api.Errorf(api.CodeNotFound, "its saved memory is not on this node").On(api.KindSnapshot, spec.ID).
-			Do("clone its disks instead: debvisor vm clone VM NAME --snapshot SNAPSHOT")
+			Do("clone its disks instead[[: %s]]", cmdline.New("vm clone VM NAME --snapshot SNAPSHOT"))
 	}
 	return err
 }

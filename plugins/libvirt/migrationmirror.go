@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/progress"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
@@ -178,7 +179,7 @@ func (m *mirrors) connect(ctx context.Context, d *sentDisk, prepared message) er
 	d.relay = nbd.NewRelay(ctx, target)
 	if target.Size() != d.drive.sizeBytes {
 		return api.Errorf(api.CodeConflict, "it has %d bytes, and its copy has %d", d.drive.sizeBytes, target.Size()).
-			Do("if it was resized outside debvisor, record its size with: debvisor vm disk resize VM DISK --size SIZE")
+			Do("if it was resized outside debvisor, record its size[[ with: %s]]", cmdline.New("vm disk resize VM DISK --size SIZE"))
 	}
 	data, known := prepared.DeviceData[d.Source.Path]
 	if !known {

@@ -14,6 +14,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -191,7 +192,7 @@ func requestXenShutdown(ctx context.Context, c *conn, f *found) error {
 		return nil
 	}
 	if err != nil && ctx.Err() == nil {
-		return api.Errorf(api.CodeUnavailable, "cannot ask the guest to shut down: %v", err).Do("check: debvisor doctor")
+		return api.Errorf(api.CodeUnavailable, "cannot ask the guest to shut down: %v", err).Do("[[check: %s]]", cmdline.New("doctor"))
 	}
 	return nil
 }

@@ -44,7 +44,8 @@ func stepOf(result, format string, args ...any) api.TestStep {
 
 func failedStep(err error) api.TestStep {
 	problem := api.AsError(err)
-	return api.TestStep{Result: api.LDAPStepFailed, Detail: problem.Message, Next: problem.Next}
+	return api.TestStep{Result: api.LDAPStepFailed, Detail: problem.Message, Next: problem.Next, Hint: problem.Hint,
+		Command: problem.Command}
 }
 
 func (r *Relying) testDiscovery(ctx context.Context, p *api.OIDCProvider) api.TestStep {

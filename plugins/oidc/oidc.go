@@ -21,6 +21,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/outbound"
 )
@@ -167,7 +168,7 @@ func (r *Relying) settleWith(ctx context.Context, p *api.OIDCProvider, secret st
 func (r *Relying) Begin(ctx context.Context, p *api.OIDCProvider) (*plugins.OIDCBegun, error) {
 	if p.RedirectURL == "" {
 		return nil, api.Errorf(api.CodeConflict, "has no redirect_url, which browser sign-in requires").On(api.KindOIDC, p.Name).
-			Do("set it, or sign in with: debvisor login --oidc %s", p.Name)
+			Do("set it[[, or sign in with: %s]]", cmdline.New("login --oidc %s", p.Name))
 	}
 	ctx, cancel := r.within(ctx)
 	defer cancel()
@@ -381,7 +382,11 @@ func unavailable(p *api.OIDCProvider, what string, err error) error {
 		endpoint := api.CleanText(outbound.Endpoint(cmp.Or(to, &url.URL{})), causeLengthMax)
 		cause := outbound.Explain(err, endpoint)
 		problem.Message += ": " + endpoint + ": " + cause.Message
-		problem.Next = cmp.Or(cause.Next, problem.Next)
+		if cause.Next != "" {
+			problem.Next = cause.Next
+			problem.Hint = cause.Hint
+			problem.Command = cause.Command
+		}
 	case errors.As(err, &mismatch):
 		problem.Message += ": it calls itself " + api.CleanText(mismatch.Discovered, causeLengthMax)
 		problem.Next = "set issuer to exactly that URL"

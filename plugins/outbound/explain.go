@@ -26,7 +26,7 @@ func (g *guard) adviseAddress(e *api.Error, ip netip.Addr) *api.Error {
 	if g.Destinations == nil || g.endpoint == "" || neverAllowed(ip) != "" {
 		return e.Do("use a public address, or add its network to outbound_allow in the nodes' configuration")
 	}
-	return e.Do("allow it with outbound_allow in each agent.hcl, or as an admin with: %s", createCommand(g.endpoint))
+	return e.Do("allow it with outbound_allow in each agent.hcl, or as an admin create a destination[[: %s]]", createCommand(g.endpoint))
 }
 
 func (g *guard) adviseHTTP(e *api.Error) *api.Error {
@@ -37,7 +37,8 @@ func (g *guard) adviseHTTP(e *api.Error) *api.Error {
 	case g.allowed:
 		return e.Do("use https, or set allow_http in the destination")
 	}
-	return e.Do("use https, set outbound_http in each agent.hcl, or run: %s", createCommand(g.endpoint).With("--allow-http"))
+	return e.Do("use https, set outbound_http in each agent.hcl, or create a destination[[: %s]]",
+		createCommand(g.endpoint).With("--allow-http"))
 }
 
 // Explain returns the cause of a failed connection with the next step, and without the URL, which may hold a token.
@@ -55,7 +56,7 @@ func Explain(err error, endpoint string) *api.Error {
 	case unknownCA && endpoint == "":
 		return cause.Do("add its CA to outbound_ca in each agent.hcl")
 	case unknownCA:
-		return cause.Do("add its CA with --ca-file, to the object if that has the flag or else to the destination for %s; "+
+		return cause.Do("add its CA[[ with --ca-file,]] to the object[[ if that has the flag]] or else to the destination for %s; "+
 			"or add it to outbound_ca in each agent.hcl", endpoint).
 			Unless("ca", "add its CA to the object, to the destination for "+endpoint+", or to outbound_ca in each agent.hcl")
 	case errors.As(err, new(x509.HostnameError)):
@@ -79,7 +80,8 @@ func (c Config) Probe(ctx context.Context, address string) (steps []api.TestStep
 	}
 	fail := func(name string, err error) ([]api.TestStep, bool) {
 		cause := Explain(err, endpoint)
-		failed := api.TestStep{Name: name, Result: api.LDAPStepFailed, Detail: cause.Message, Next: cause.Next}
+		failed := api.TestStep{Name: name, Result: api.LDAPStepFailed, Detail: cause.Message, Next: cause.Next,
+			Hint: cause.Hint, Command: cause.Command}
 		return append(steps, failed), false
 	}
 	u, err := url.Parse(address)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -104,7 +105,7 @@ func (h *Hypervisor) ForeignGuest(ctx context.Context, domain string) (plugins.F
 		return g, api.Errorf(api.CodeConflict, "domain %s is already managed by debvisor", domain)
 	}
 	return g, api.Errorf(api.CodeNotFound, "domain %q does not exist on this node", api.CleanText(domain, api.NameLengthMax)).
-		Do("run: debvisor node domains NODE")
+		Do("[[run: %s]]", cmdline.New("node domains NODE"))
 }
 
 func describeForeign(d api.ForeignDomain) plugins.ForeignGuest {

@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/timing"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -213,7 +214,7 @@ const resetAsked = 50
 func (p Power) reset(ctx context.Context, o Task, board plugins.Board) error {
 	unsure := func(why string) error {
 		return api.Errorf(api.CodeConflict, "may have been reset: %s", why).On(api.KindNode, o.Row().Object).
-			Do("check the host; if it was not reset, run: debvisor node power %s reset", o.Row().Object)
+			Do("check the host[[; if it was not reset, run: %s]]", cmdline.New("node power %s reset", o.Row().Object))
 	}
 	if o.Row().Percent >= resetAsked {
 		return unsure("the reset was sent to the BMC, but its result could not be recorded")

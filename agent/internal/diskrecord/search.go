@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -70,7 +71,8 @@ func (k *Keeper) CheckListed(ctx context.Context, volumeID string) error {
 		}
 		if len(unlisted) > 0 {
 			return api.Errorf(api.CodeConflict, "holds snapshots that the restored cluster does not list yet, and a move would drop them").
-				On(api.KindVolume, api.Key(v.Tenant, v.Name)).Do("attach it to a VM if it has none, and follow: debvisor health")
+				On(api.KindVolume, api.Key(v.Tenant, v.Name)).
+				Do("attach it to a VM if it has none[[, and follow: %s]]", cmdline.New("health"))
 		}
 	}
 	return nil

@@ -67,7 +67,7 @@ func ErrorOf(err error) *api.Error {
 func apiError(e *debvisorv1.Error) *api.Error {
 	out := &api.Error{Code: api.Code(e.GetCode()), Message: e.GetMessage(), Kind: e.GetKind(), Key: e.GetKey(), Field: e.GetField(),
 		Allowed: e.GetAllowed(), Next: e.GetNext(), RetryAfter: int(e.GetRetryAfter()), RequestID: e.GetRequestId(),
-		Objects: e.GetObjects()}
+		Objects: e.GetObjects(), Hint: e.GetHint(), MessageHint: e.GetMessageHint()}
 	if c := e.GetCommand(); c != nil {
 		out.Command = &api.AdviceParts{Words: c.GetWords(), Tenant: c.GetTenant()}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
@@ -18,7 +19,7 @@ const askLimit = 10 * time.Second
 
 // addNotes extends a preview, which may come from a region with an older release.
 func addNotes(p *api.FailoverPreview, notes ...api.Note) {
-	p.NoteDetails = append(plannote.OfPreview(p), notes...)
+	p.NoteDetails = append(plannote.OfPreview(p), plannote.WithHints(notes)...)
 	p.Notes = plannote.Lines(p.NoteDetails)
 }
 
@@ -294,7 +295,8 @@ func (s *Service) Preview(ctx context.Context, key string, args api.FailoverArgs
 	view := s.State.Read()
 	rep, plan := fsm.Replications.Get(view, key), fsm.RecoveryPlans.Get(view, key)
 	if plan == nil {
-		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRecoveryPlan, key).Do("see: debvisor replication status")
+		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRecoveryPlan, key).
+			Do("[[see: %s]]", cmdline.New("replication status"))
 	}
 	targets, refusal := candidates(view, rep, plan, args)
 	if refusal != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
@@ -100,7 +101,7 @@ func (s *Service) ensureStore(ctx context.Context, peer *api.Region) error {
 	have := fsm.BackupStores.Get(s.State.Read(), name)
 	if have != nil && peer.Store == "" && have.Labels[api.LabelFromRegion] != peer.ClusterID { // e.g. of a former peer with that name
 		return api.Errorf(api.CodeConflict, "was not created for region %s", peer.Name).On(api.KindBackupStore, name).
-			Do("name a store for it at the target: debvisor region update %s --store NAME", peer.Name)
+			Do("name a store for it at the target[[: %s]]", cmdline.New("region update %s --store NAME", peer.Name))
 	}
 	if have == nil {
 		_, recipient := backupstore.NewRecoveryKey() // nobody keeps its private half; users can add a key of their own

@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // settleTime is how long a failover lets nodes repeat failed work before it does without a VM, or uses an older point.
@@ -194,7 +195,7 @@ func (s *Service) requirePeerVersion(ctx context.Context, region, what string) e
 	}
 	if answer.Version < fsm.VersionPartialFailover {
 		return api.Errorf(api.CodeConflict, "%s needs cluster version %d in region %s", what, fsm.VersionPartialFailover, region).
-			Do("upgrade every node there, then run: debvisor upgrade activate")
+			Do("upgrade every node there, then [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 	}
 	return nil
 }

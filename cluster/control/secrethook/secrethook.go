@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Config is what the service is made of.
@@ -55,7 +56,7 @@ func (c Config) tellHook(ctx context.Context, task *api.Task, _ func(int, string
 	}
 	if len(key) < api.HookSecretValueMin {
 		return api.Invalid("sign_with", "has a value of %d bytes", len(key)).Allow("at least %d", api.HookSecretValueMin).
-			Do("generate one: debvisor secret rotate %s", api.WrittenSecret(hook.SignWith))
+			Do("generate one[[: %s]]", cmdline.New("secret rotate %s", api.WrittenSecret(hook.SignWith)))
 	}
 	body, err := json.Marshal(hookMessage{ID: task.Name, Event: "secret.rotated", Time: task.CreatedAt, Hook: hook.Name, Tenant: hook.Tenant,
 		Secret: api.WrittenSecret(args.Secret), Version: args.Version})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/backoff"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 var (
@@ -112,7 +113,7 @@ func CatchError(ctx context.Context, err *error) {
 
 // failure omits the value of the panic, which may quote a secret.
 func failure() error {
-	return api.Errorf(api.CodeInternal, "internal error: a service panicked").Do("see: debvisor health")
+	return api.Errorf(api.CodeInternal, "internal error: a service panicked").Do("[[see: %s]]", cmdline.New("health"))
 }
 
 // fatal is a panic that this package does not contain.

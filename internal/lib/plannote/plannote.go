@@ -2,7 +2,7 @@
 package plannote
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
@@ -28,9 +28,10 @@ const (
 	WritesLost       = "writes_lost"
 )
 
-// Info returns a note that only the plan shows.
+// Info returns a note that only the plan shows. Its format has the marks of api.Error.Do.
 func Info(code, format string, args ...any) api.Note {
-	return api.Note{Severity: api.SeverityInfo, Code: code, Text: fmt.Sprintf(format, args...)}
+	m := cmdline.Sprintf(format, args...)
+	return api.Note{Severity: api.SeverityInfo, Code: code, Text: m.Text, Hint: m.Hint, Command: m.Command}
 }
 
 // Infos returns one such note for each text.
@@ -43,12 +44,14 @@ func Infos(code string, texts []string) (notes []api.Note) {
 
 // Warning returns a note that the command itself shows too.
 func Warning(code, format string, args ...any) api.Note {
-	return api.Note{Severity: api.SeverityWarning, Code: code, Text: fmt.Sprintf(format, args...)}
+	note := Info(code, format, args...)
+	note.Severity = api.SeverityWarning
+	return note
 }
 
 // Advise ends the text of a note with a command, after a lead such as "; run: ". The text before that becomes the hint.
 func Advise(note api.Note, lead string, command cmdline.Command) api.Note {
-	note.Hint = note.Text
+	note.Hint = cmp.Or(note.Hint, note.Text)
 	note.Text += lead + command.String()
 	note.Command = command.Parts()
 	return note
@@ -62,9 +65,22 @@ func About(notes []api.Note, kind, key string) (about []api.Note) {
 	return about
 }
 
+// WithHints returns copies of notes in which those that quote a stored text have a hint too.
+func WithHints(notes []api.Note) []api.Note {
+	notes = slices.Clone(notes)
+	for i, note := range notes {
+		if note.Hint == "" {
+			stored := cmdline.Stored(note.Text)
+			notes[i].Hint = stored.Hint
+			notes[i].Command = cmp.Or(note.Command, stored.Command)
+		}
+	}
+	return notes
+}
+
 // Add appends notes to a plan.
 func Add(plan *api.Plan, notes ...api.Note) {
-	plan.NoteDetails = append(plan.NoteDetails, notes...)
+	plan.NoteDetails = append(plan.NoteDetails, WithHints(notes)...)
 	plan.Notes = append(plan.Notes, Lines(notes)...)
 }
 

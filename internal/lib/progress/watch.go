@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // StallLimit is how long a copy may make no progress. It exceeds the retries of a backup store, whose errors say more.
@@ -172,7 +173,7 @@ func (w *watch) stall(limit time.Duration) error {
 		name = p.name
 	}
 	return stallError{api.Errorf(api.CodeUnavailable, "made no progress for %s while %s", api.TimeSpan(limit), name).
-		Do("check the storage and the network of the nodes involved: debvisor health")}
+		Do("check the storage and the network of the nodes involved[[: %s]]", cmdline.New("health"))}
 }
 
 // reporter limits the number of reports, and computes their rates.

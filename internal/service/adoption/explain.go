@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -60,8 +61,8 @@ func (n notes) adoption(in fsm.DiskAdoption) {
 		return
 	}
 	if in.KeepRestored {
-		n.warn("vm %s does not get the disks that it had at %s; they stay in their pools, see: debvisor vm copies --unowned",
-			record.Definition.VM.Name, service.TimeText(record.Time))
+		n.warn("vm %s does not get the disks that it had at %s; they stay in their pools[[, see: %s]]", record.Definition.VM.Name,
+			service.TimeText(record.Time), cmdline.New("vm copies --unowned"))
 		return
 	}
 	if record.Inferred {

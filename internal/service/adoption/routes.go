@@ -60,7 +60,7 @@ func begin(r service.Request, body any) (*fsm.View, error) {
 	if view.ClusterVersion() < fsm.VersionDiskRecords {
 		return nil, api.Errorf(api.CodeConflict, "this needs cluster version %d, but version %d is active", fsm.VersionDiskRecords,
 			view.ClusterVersion()).
-			Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
+			Do("upgrade every node, then [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 	}
 	return view, nil
 }
@@ -85,7 +85,7 @@ func adoptDisks(r service.Request, in *vmInput) error {
 	}
 	if record == nil {
 		return api.Errorf(api.CodeNotFound, "no node reports newer disks for it").On(api.KindVM, api.Key(r.Tenant(), in.Name)).
-			Do("join the node that has them, or see: debvisor vm copies --unowned")
+			Do("join the node that has them[[, or see: %s]]", cmdline.New("vm copies --unowned"))
 	}
 	if record.Foreign && !args.KeepRestored && !args.FormerHostsOff {
 		return api.Errorf(api.CodeConflict, "belongs to another cluster, which may still run it").

@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -53,11 +54,11 @@ func (n notes) unrecorded() {
 		n.vms = usersOf(found)
 		exists := func(key string) bool { return fsm.VMs.Get(n.Before, key) != nil }
 		if len(n.vms) > 0 && !slices.ContainsFunc(n.vms, exists) {
-			n.add("the unknown volume %s may belong to vm %s, which the restored cluster lacks; afterward see: debvisor health",
-				found.ID, strings.Join(n.vms, " or "))
+			n.add("the unknown volume %s may belong to vm %s, which the restored cluster lacks[[; afterward see: %s]]", found.ID,
+				strings.Join(n.vms, " or "), cmdline.New("health"))
 		} else if len(n.vms) > 0 {
-			n.warn("the unknown volume %s in pool %s may be a newer disk of vm %s; stop that VM first, and afterward see: debvisor health",
-				found.ID, found.Pool, strings.Join(n.vms, " or "))
+			n.warn("the unknown volume %s in pool %s may be a newer disk of vm %s; stop that VM first[[, and afterward see: %s]]", found.ID,
+				found.Pool, strings.Join(n.vms, " or "), cmdline.New("health"))
 		} else if !fsm.PoolUnsearched(n.Before, found.Pool) {
 			n.warn("the unknown volume %s on node %s may be a newer disk of a VM (%s); attach every backup store first, which may name it",
 				found.ID, found.Node, describe(n.Before, found))

@@ -111,7 +111,7 @@ func (n notes) confirmation() {
 				"powered off, or two guests write to one disk", pool.Name)
 		} else if pool.SeenByAll() && n.Before.ClusterVersion() < fsm.Version5 {
 			n.warn("VMs start from the shared pool %s, perhaps with outdated disks or TPM state; first power off the missing hosts, "+
-				"attach every backup store, and run: debvisor upgrade activate", pool.Name)
+				"attach every backup store, and [[run: %s|activate the upgrade]]", pool.Name, cmdline.New("upgrade activate"))
 		}
 	}
 	n.waitingChanges()

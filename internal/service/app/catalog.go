@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/app/lib/appcatalog"
 )
@@ -88,7 +89,7 @@ func signedCatalog(r service.Request, name string) (*api.AppCatalog, error) {
 	catalog := fsm.Catalogs.Get(view, name)
 	if catalog == nil {
 		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindCatalog, name).
-			Do("trust its publisher first: debvisor catalog create %s --keys PUBLIC_KEY", name)
+			Do("trust its publisher first[[: %s]]", cmdline.New("catalog create %s --keys PUBLIC_KEY", name))
 	}
 	return catalog, nil
 }
@@ -160,7 +161,7 @@ func updateCatalog(r service.Request, in *catalogInput) error {
 	from, ok := service.Backend[Downloader](r)
 	if catalog.URL == "" || !ok {
 		return api.Errorf(api.CodeConflict, "has no url to download from").On(api.KindCatalog, in.Name).
-			Do("import its index: debvisor catalog import %s index.json", in.Name)
+			Do("import its index[[: %s]]", cmdline.New("catalog import %s index.json", in.Name))
 	}
 	verified, err := Download(r.Context(), from, r.ReadAvailable(), catalog, r.Now())
 	if err == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -106,7 +107,7 @@ func (p *planner) imageName(wanted *api.Image) (string, error) {
 		}
 	}
 	return "", api.Errorf(api.CodeConflict, "image %s exists with another content or address than the app declares", unique).
-		Do("delete it: debvisor image delete %s", unique)
+		Do("delete it[[: %s]]", cmdline.New("image delete %s", unique))
 }
 
 func stored(view *fsm.View, image *api.Image) bool {
@@ -182,7 +183,7 @@ func (p *planner) source(name string) (*api.Image, error) {
 	}
 	if image == nil || image.URL == "" {
 		return nil, api.Errorf(api.CodeConflict, "the app needs image %s, which has no url", name).
-			Do("upload it: debvisor image create %s --file FILE%s", name, service.TenantFlag(p.tenant))
+			Do("upload it[[: %s]]", cmdline.New("image create %s --file FILE", name).In(p.tenant))
 	}
 	return image, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/app/lib/appcatalog"
 )
@@ -45,7 +46,7 @@ func (o offers) find(catalog, name, version string) (*api.CatalogApp, error) {
 		at := slices.IndexFunc(all, func(a api.CatalogApp) bool { return a.Version == version })
 		if at < 0 {
 			return nil, api.Errorf(api.CodeNotFound, "%s/%s has no version %s", catalog, name, version).
-				Do("list the versions: debvisor app show %s/%s", catalog, name)
+				Do("list the versions[[: %s]]", cmdline.New("app show %s/%s", catalog, name))
 		}
 		return &all[at], nil
 	}

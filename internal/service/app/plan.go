@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/app/lib/appcatalog"
@@ -65,13 +66,13 @@ func (p *planner) plan(name string) error {
 	switch action := p.request.Action; {
 	case action == api.AppActionInstall && p.installed != nil:
 		return api.Errorf(api.CodeConflict, "is already installed").On(api.KindApp, key).
-			Do("choose another name, or run: debvisor app upgrade %s", name)
+			Do("choose another name, or [[run: %s|upgrade that app]]", cmdline.New("app upgrade %s", name))
 	case action == api.AppActionInstall:
 		return p.install(name)
 	case action != api.AppActionUpgrade && action != api.AppActionRemove:
 		return api.Invalid("action", "is %q", api.CleanText(action, api.NameLengthMax)).Allow("install, upgrade or remove")
 	case p.installed == nil || !p.caller.Sees(api.KindApp, key):
-		return api.Errorf(api.CodeNotFound, "is not installed").On(api.KindApp, key).Do("see: debvisor app list")
+		return api.Errorf(api.CodeNotFound, "is not installed").On(api.KindApp, key).Do("[[see: %s]]", cmdline.New("app list"))
 	}
 	p.next = api.App{Meta: p.installed.Meta, Catalog: p.installed.Catalog, App: p.installed.App, Version: p.installed.Version}
 	if cmp.Or(p.request.Catalog, p.next.Catalog) != p.next.Catalog || cmp.Or(p.request.App, p.next.App) != p.next.App {
@@ -283,7 +284,8 @@ func (p *planner) volume(former, wanted, current *api.Volume) (*api.Volume, erro
 		p.note("volume %s is kept with its data", current.Name)
 	}
 	if former != nil && wanted.Pool != former.Pool && wanted.Pool != current.Pool {
-		p.warn("volume %s stays in pool %s; move it with: debvisor volume move %[1]s --pool %[3]s", current.Name, current.Pool, wanted.Pool)
+		p.warn("volume %s stays in pool %s; move it[[ with: %s]]", current.Name, current.Pool,
+			cmdline.New("volume move %s --pool %s", current.Name, wanted.Pool))
 	}
 	if former != nil && wanted.SizeBytes < former.SizeBytes {
 		p.warn("volume %s cannot shrink, and keeps its size", current.Name)

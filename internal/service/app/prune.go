@@ -6,7 +6,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // prune deletes the objects that the next version does not declare. It keeps volumes, and whatever other objects still use.
@@ -32,8 +32,8 @@ func (p *planner) prune() {
 			p.note("%s %s is kept, because other objects use it", record.Kind, name)
 		default:
 			if p.request.Action == api.AppActionRemove {
-				p.note("a VM in the trash needs %s %s; to bring it back: debvisor revert %[1]s/%[2]s --to %[3]d%[4]s", record.Kind, name,
-					o.Head().Modified, service.TenantFlag(p.tenant))
+				p.note("a VM in the trash needs %s %s[[; to bring it back: %s]]", record.Kind, name,
+					cmdline.New("revert %s/%s --to %d", record.Kind, name, o.Head().Modified).In(p.tenant))
 			}
 			p.differences = append(p.differences, deletion)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/assistant/chat"
 	"github.com/debvisor/debvisor/internal/service/diagnosis"
@@ -68,7 +69,7 @@ func consult(r service.Request, view *fsm.View, d *api.Diagnosis, request api.Mo
 	settings := fsm.Monitoring(view).Assistant
 	if settings == nil {
 		return api.Errorf(api.CodeNotFound, "no language model is configured").
-			Do("an admin can add one: debvisor system config --assistant-url URL --assistant-model NAME")
+			Do("an admin can add one[[: %s]]", cmdline.New("system config --assistant-url URL --assistant-model NAME"))
 	}
 	d.Model.Model = settings.Model
 	var vm *api.VM

@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -39,7 +40,7 @@ func repair(r service.Request, in *repairInput) error {
 		return err
 	}
 	if fsm.Nodes.Get(r.ReadAvailable(), in.Name) == nil {
-		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindNode, in.Name).Do("see: debvisor node list")
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindNode, in.Name).Do("[[see: %s]]", cmdline.New("node list"))
 	}
 	repairer, ok := service.Backend[Repairer](r)
 	if !ok {

@@ -6,6 +6,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -72,7 +73,8 @@ func keepRecoveredDisks(view *fsm.View, was, vm *api.VM) error {
 		if v := fsm.LostForm(view, was, d); v != nil {
 			return api.Errorf(api.CodeConflict, "disk %s holds recovered data in volume %s, and can take this form from cluster version %d",
 				d.Name, v.Name, fsm.VersionDeclaredForm).On(api.KindVM, api.Key(vm.Tenant, vm.Name)).
-				Do("run debvisor upgrade activate and apply again, or describe the disk with only volume = %q", v.Name)
+				Do("[[run %s|activate the upgrade]] and apply again, or describe the disk with only volume = %q",
+					cmdline.New("upgrade activate"), v.Name)
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -104,8 +105,9 @@ func warnOfLongEntry(plan *service.Plan) {
 	const harmless = 10 * fsm.BackupSweepRows
 	removed := fsm.Backups.Len(plan.Before) - fsm.Backups.Len(plan.After)
 	if removed > harmless && plan.Before.ClusterVersion() < fsm.Version5 {
-		plan.Add(plannote.Warning("long_entry", "removing %d backups at once can pause or stop VMs with HA; "+
-			"first finish the upgrade: debvisor upgrade activate", removed))
+		plan.Add(plannote.Warning("long_entry",
+			"removing %d backups at once can pause or stop VMs with HA; first finish the upgrade[[: %s]]", removed,
+			cmdline.New("upgrade activate")))
 	}
 }
 

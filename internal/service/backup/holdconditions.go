@@ -91,8 +91,9 @@ func judgeIncidents(r *service.Report) {
 			c.Repair(cmdline.New("backup hold %s", i.vm.Name))
 			c.Fail("the files of vm %s may have been encrypted: after backup %s, %s; that backup is kept until %s",
 				c.Key(), b.Name, b.Anomaly.Reason, b.Anomaly.Until.UTC().Format(time.RFC3339))
-			c.Manually("This is only a hint; new media files or archives look the same. Check the guest. If it is healthy, run instead: "+
-				"debvisor backup release --vm %s", i.vm.Name+service.TenantFlag(i.vm.Tenant))
+			c.Manually("This is only a hint; new media files or archives look the same. Check the guest. If it is healthy, [[run "+
+				"instead: %s|release its backups instead.]]",
+				cmdline.New("backup release --vm %s", i.vm.Name).In(i.vm.Tenant))
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -23,7 +24,7 @@ func admitStore(_ service.Caller, view *fsm.View, _, after api.Object) error {
 	case store.Lock == 0 || !store.Directory():
 	case view.ClusterVersion() < fsm.Version5:
 		return api.Invalid("lock_ns", "needs cluster version %d for a directory or share", fsm.Version5).
-			Do("finish the upgrade: debvisor upgrade activate")
+			Do("finish the upgrade[[: %s]]", cmdline.New("upgrade activate"))
 	case store.ForStandbys():
 		return api.Invalid("lock_ns", "cannot be set on a store for standbys, whose points replace each other")
 	}
@@ -120,7 +121,7 @@ func (in UnlockRequest) Entries(view *fsm.View) (keys []string, entries []fsm.En
 		entries = append(entries, fsm.UnlockBackups.Entry(fsm.BackupUnlock{Store: in.Store, Keys: true}))
 	}
 	if len(entries) == 0 {
-		return nil, nil, api.Errorf(api.CodeNotFound, "no locked backup matches").Do("see: debvisor backup list -o wide")
+		return nil, nil, api.Errorf(api.CodeNotFound, "no locked backup matches").Do("[[see: %s]]", cmdline.New("backup list -o wide"))
 	}
 	return keys, entries, nil
 }

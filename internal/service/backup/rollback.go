@@ -35,8 +35,9 @@ func rollbackNotes(view *fsm.View, t *api.Task) []api.Note {
 		return nil
 	}
 	slices.Sort(lost)
-	labels := cmdline.Quote(lost...)
-	warning := plannote.Warning("labels_lost", "vm %s loses the labels %s; to keep them, then run: debvisor vm label %[1]s %[2]s",
-		vm.Name, labels)
+	keep := cmdline.New("vm label %s", vm.Name)
+	keep.Words = append(keep.Words, lost...)
+	warning := plannote.Warning("labels_lost", "vm %s loses the labels %s[[; to keep them, then run: %s]]", vm.Name,
+		cmdline.Quote(lost...), keep)
 	return []api.Note{warning.On(api.KindVM, t.Object)}
 }

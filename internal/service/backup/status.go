@@ -4,6 +4,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -42,5 +43,6 @@ func Status(c service.Caller, view *fsm.View, includes func(tenant string) bool)
 			}
 		}
 	}
+	status.Hints = cmdline.Hints(status.Warnings)
 	return status
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -19,7 +20,7 @@ func CheckMaintenance(view *fsm.View, args *api.MaintainArgs) error {
 	}
 	if args.ClusterBackup && view.ClusterVersion() < 4 {
 		return api.Invalid("cluster_backup", "needs cluster version 4").
-			Do("finish the upgrade, or write a file with: debvisor cluster backup --out FILE")
+			Do("finish the upgrade, or write a file[[ with: %s]]", cmdline.New("cluster backup --out FILE"))
 	}
 	return args.Validate()
 }

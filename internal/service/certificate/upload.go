@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/certificate/lib/tlspair"
 )
@@ -101,7 +102,7 @@ func judgeUploaded(r *service.Report) {
 		return
 	}
 	c := r.Check(r.Cluster(), api.EventCertificateExpiring).See("certificate show %s", cert.Name)
-	c.Manually("Upload a renewed certificate: debvisor certificate upload FILE...")
+	c.Manually("Upload a renewed certificate[[: %s|.]]", cmdline.New("certificate upload FILE..."))
 	switch left, end := cert.NotAfter.Sub(r.Now), service.TimeText(cert.NotAfter); {
 	case left < 0:
 		c.Fail("the uploaded certificate for %s expired at %s", service.FirstOf(cert.Names), end)

@@ -99,8 +99,8 @@ func (r *recovery) checkKeptDisks() error {
 			}
 			refusal := r.refuse("is needed, because disk %s is readable, but lacks writes that %s has", disk, c).At("from")
 			refusal.Details = []*api.Error{
-				api.Errorf(api.CodeConflict, "take all disks from that copy").Do("run: %s --all-disks", r.commandFor(c)),
-				api.Errorf(api.CodeConflict, "keep disk %s as it is now", disk).Do("run: %s", r.commandFor(c)),
+				api.Errorf(api.CodeConflict, "take all disks from that copy").Do("[[run: %s]]", r.commandFor(c).With("--all-disks")),
+				api.Errorf(api.CodeConflict, "keep disk %s as it is now", disk).Do("[[run: %s]]", r.commandFor(c)),
 			}
 			return refusal
 		}
@@ -126,7 +126,7 @@ func (r *recovery) checkVM() error {
 	}
 	if node := unfencedNode(r.view, r.vm); node != "" {
 		return r.refuse("may still be running on node %s, which is unreachable", node).
-			Do("start that node, or make sure that it is powered off and run: %s", cmdline.New("node confirm-off %s", node))
+			Do("start that node, or make sure that it is powered off and [[run: %s|confirm that on the overview]]", cmdline.New("node confirm-off %s", node))
 	}
 	for _, d := range r.lost {
 		if beingSearched(r.view, d) {
@@ -136,10 +136,11 @@ func (r *recovery) checkVM() error {
 	}
 	if r.stillRunning() {
 		return r.refuse("is still running, so it may still be able to use disk %s (%s)", r.lost[0].Name(), r.lost[0].Reason).
-			Do("check that in the guest, and if it cannot, first run: %s", command("vm stop", r.vm, ""))
+			Do("check that in the guest, and if it cannot, first [[run: %s|shut down the VM]]", command("vm stop", r.vm, ""))
 	}
 	if len(r.lost) == 0 && r.vm.Protected && r.args.From != "" {
-		return r.refuse("is protected, so its healthy disks cannot be replaced").Do("first run: %s", command("vm unprotect", r.vm, ""))
+		return r.refuse("is protected, so its healthy disks cannot be replaced").
+			Do("first [[run: %s|unprotect the VM]]", command("vm unprotect", r.vm, ""))
 	}
 	if len(r.lost) > 0 || len(r.replaced) > 0 && r.args.From != "" {
 		return nil
@@ -147,7 +148,8 @@ func (r *recovery) checkVM() error {
 	if err := fsm.StartRefusal(r.view, r.vm); err != nil {
 		return err
 	}
-	return r.refuse("has no lost disk").Do("to replace healthy disks, add --from COPY --all-disks; see: %s", command("vm copies", r.vm, "")).
+	return r.refuse("has no lost disk").
+		Do("[[to replace healthy disks, add --from COPY --all-disks; see: %s]]", command("vm copies", r.vm, "")).
 		Unless("all_disks", "to replace healthy disks, choose a copy and replace all disks")
 }
 
@@ -174,7 +176,8 @@ func (r *recovery) checkStoresListed() error {
 	for _, store := range inventory.StoresToAttach(r.view) {
 		if open(r.caller, r.view, &api.Backup{Meta: api.Meta{Tenant: r.vm.Tenant}, Store: store}).StoreProblem == "" {
 			return r.refuse("may have newer backups in store %s than the restored cluster knows", store).
-				Do("first run: debvisor backup-store attach %s --recovery-key FILE --take-over; or choose a copy with --from", store)
+				Do("first [[run: %s|attach its backup store]]; or choose a copy[[ with --from]]",
+					cmdline.New("backup-store attach %s --recovery-key FILE --take-over", store))
 		}
 	}
 	return nil
@@ -200,11 +203,11 @@ func (r *recovery) useRequested() error {
 	at := slices.IndexFunc(r.copies, r.isRequested)
 	if at < 0 {
 		return api.Invalid("from", "%q is not a standby, backup, region or set-aside volume of vm %s",
-			api.CleanText(r.args.From, api.TextLengthMax), r.vm.Name).Do("see: %s", command("vm copies", r.vm, ""))
+			api.CleanText(r.args.From, api.TextLengthMax), r.vm.Name).Do("[[see: %s]]", command("vm copies", r.vm, ""))
 	}
 	wanted := r.copies[at]
 	if problem := r.problem(wanted); problem != "" {
-		return r.refuse("cannot be recovered from %s: %s", wanted, problem).Do("see: %s", command("vm copies", r.vm, ""))
+		return r.refuse("cannot be recovered from %s: %s", wanted, problem).Do("[[see: %s]]", command("vm copies", r.vm, ""))
 	}
 	if obstacle, next := r.obstacle(wanted); obstacle != "" {
 		return r.refuse("cannot be recovered from %s: %s", wanted, obstacle).Do("%s", next)
@@ -219,7 +222,7 @@ func (r *recovery) useRequested() error {
 	}
 	if len(r.sources) == 0 {
 		return api.Invalid("from", "%s does not hold %s", wanted, disksText(diskNames(r.replaced))).
-			Do("see: %s", command("vm copies", r.vm, ""))
+			Do("[[see: %s]]", command("vm copies", r.vm, ""))
 	}
 	r.keepHealthyWithoutSource()
 	return nil
@@ -336,10 +339,10 @@ func (r *recovery) obstacle(c *inventory.Copy) (obstacle, next string) {
 	case c.Kind == api.CopyRegion && c.Remote == nil && !r.stateOnly:
 		return r.regionObstacle(c)
 	case c.Reserved:
-		return "node " + c.Node + " has yet to save it in its store", "wait for that, and run again: " + command("vm recover", r.vm, "")
+		return "node " + c.Node + " has yet to save it in its store", "wait for that, and run again: " + command("vm recover", r.vm, "").String()
 	case c.Stored == nil && slices.ContainsFunc(r.kept, elsewhere):
 		return "it is on another node than the healthy disks, so these would be replaced too",
-			"run: " + command("vm recover", r.vm, " --from "+c.ID+" --all-disks")
+			"run: " + command("vm recover", r.vm, "").With("--from %s --all-disks", c.ID).String()
 	}
 	return "", ""
 }
@@ -370,22 +373,22 @@ func (r *recovery) ask(disk string, choices []*inventory.Copy, older *inventory.
 			text = c.Origin + "; " + text
 		}
 		choice := api.Errorf(api.CodeConflict, "%s: %s", c.Dated(), text)
-		choice.Next = cmp.Or(next, "run: "+r.commandFor(c))
+		choice.Next = cmp.Or(next, "run: "+r.commandFor(c).String())
 		refusal.Details = append(refusal.Details, choice)
 	}
 	return refusal
 }
 
 // commandFor repeats the request with a chosen copy.
-func (r *recovery) commandFor(c *inventory.Copy) string {
-	options := " --from " + c.ID
+func (r *recovery) commandFor(c *inventory.Copy) cmdline.Command {
+	again := command("vm recover", r.vm, "").With("--from %s", c.ID)
 	if r.args.AllDisks {
-		options += " --all-disks"
+		again = again.With("--all-disks")
 	}
 	if r.args.Pool != "" {
-		options += " --pool " + r.args.Pool
+		again = again.With("--pool %s", r.args.Pool)
 	}
-	return command("vm recover", r.vm, options)
+	return again
 }
 
 func (r *recovery) noCopy() error {

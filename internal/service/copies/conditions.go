@@ -177,8 +177,8 @@ func judgeBackups(r *service.Report) {
 		}
 		r.Check(&b.Meta, api.EventWritesLeftBehind).
 			Fail("backup %s has writes that vm %s has continued without%s", api.Key(b.Tenant, b.Name), b.VM, others).
-			Manually("To copy what you need, run: debvisor backup restore %s --name NEW --no-network%s. Then keep the backup, or delete it.",
-				b.Name, service.TenantFlag(b.Tenant)).
+			Manually("To copy what you need, [[run: %s|restore it as a new VM without a network]]. Then keep the backup, or delete it.",
+				cmdline.New("backup restore %s --name NEW --no-network", b.Name).In(b.Tenant)).
 			Do("backup keep %s", b.Name)
 	}
 }

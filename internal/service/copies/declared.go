@@ -34,7 +34,7 @@ func (r *recovery) recreateDeclared(request service.Request) error {
 		}
 		if obstacle != "" && r.args.From == "" {
 			return r.refuse("is needed, because disk %s has no usable copy, and %s", d.Name, obstacle).At("from").
-				Do("repair that; or to continue with a blank disk, run: %s", r.commandFor(r.used()[0])).
+				Do("repair that[[; or to continue with a blank disk, run: %s]]", r.commandFor(r.used()[0])).
 				Unless("from", "repair that, or choose a copy to continue with a blank disk")
 		}
 	}

@@ -17,7 +17,7 @@ import (
 const codeNewerCopy = "newer_copy"
 
 func warning(code string, vm *api.VM, format string, args ...any) api.Note {
-	return plannote.Warning(code, "vm %s %s", vm.Name, fmt.Sprintf(format, args...)).On(api.KindVM, keyOf(vm))
+	return plannote.Warning(code, "vm %s "+format, append([]any{vm.Name}, args...)...).On(api.KindVM, keyOf(vm))
 }
 
 // notes says which copies a recovery uses, and what it loses.
@@ -36,8 +36,8 @@ func (r *recovery) notes() (notes []api.Note) {
 		for _, part := range c.Parts {
 			if part.Disk == "" && c.Kind == api.CopyBackup && r.wholeBackup() == nil {
 				notes = append(notes, plannote.Info("recovery",
-					"%s also holds disk %s, which the VM does not have; for its data, run: debvisor backup restore %s --disk "+
-						"%[2]s%[4]s", c, part.Name, c.Name(), service.TenantFlag(c.Tenant)).On(api.KindVM, keyOf(r.vm)))
+					"%s also holds disk %s, which the VM does not have[[; for its data, run: %s]]", c, part.Name,
+					cmdline.New("backup restore %s --disk %s", c.Name(), part.Name).In(c.Tenant)).On(api.KindVM, keyOf(r.vm)))
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
@@ -62,7 +63,7 @@ func CheckRestore(c service.Caller, view *fsm.View, plan *fsm.BackupRestore) (wa
 		}
 		if problem != "" {
 			return nil, api.Errorf(api.CodeConflict, "cannot be read, so nothing was replaced: %s", problem).On(api.KindBackup, plan.Backup).
-				Do("for other copies, see: %s", command("vm copies", plan.VM, ""))
+				Do("[[for other copies, see: %s]]", command("vm copies", plan.VM, ""))
 		}
 	}
 	vm := fsm.VMOfBackup(view, b)
@@ -89,10 +90,9 @@ func replacedWarnings(known *inventory.Inventory, vm *api.VM, form *fsm.RestoreF
 				"also loses the newer data of its healthy disk %s; to keep that, run instead: %s",
 				d.Name(), command("vm recover", vm, "")))
 		case form.Volumes[at].KeepAs == "":
-			warnings = append(warnings, warning("writes_lost", vm,
-				"has newer data on disk %s if that returns, but before cluster version %d it "+
-					"expires in the trash; to keep it, then run: debvisor trash restore volume/%s --as NAME%s", d.Name(), fsm.VersionDiskRecovery,
-				form.Volumes[at].Volume.Name, service.TenantFlag(vm.Tenant)))
+			warnings = append(warnings, warning("writes_lost", vm, "has newer data on disk %s if that returns, but before cluster "+
+				"version %d it expires in the trash[[; to keep it, then run: %s]]", d.Name(), fsm.VersionDiskRecovery,
+				cmdline.New("trash restore volume/%s --as NAME", form.Volumes[at].Volume.Name).In(vm.Tenant)))
 		}
 	}
 	return warnings

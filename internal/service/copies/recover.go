@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
@@ -24,11 +25,12 @@ func recoverVM(request service.Request, in *recoverInput) error {
 	vm := fsm.VMs.Get(view, api.Key(request.Tenant(), in.Name))
 	if vm == nil {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindVM, api.Key(request.Tenant(), in.Name)).
-			Do("a deleted VM returns with trash restore or backup restore; see: debvisor vm copies --unowned%s",
-				service.TenantFlag(request.Tenant()))
+			Do("a deleted VM returns [[with trash restore or backup restore; see: %s|from the trash or from a backup]]",
+				cmdline.New("vm copies --unowned").In(request.Tenant()))
 	}
 	if args.Pool != "" && fsm.Pools.Get(view, args.Pool) == nil {
-		return api.Invalid("pool", "pool %q does not exist", api.CleanText(args.Pool, api.NameLengthMax)).Do("see: debvisor pool list")
+		return api.Invalid("pool", "pool %q does not exist", api.CleanText(args.Pool, api.NameLengthMax)).
+			Do("[[see: %s]]", cmdline.New("pool list"))
 	}
 	r, err := choose(request, view, vm, args)
 	if err != nil {
@@ -127,7 +129,8 @@ func (r *recovery) restoreDisks(request service.Request, options service.WriteOp
 	if r.view.ClusterVersion() < fsm.VersionDiskRecovery {
 		return r.refuse("would get %s from %s, which needs cluster version %d", disksText(r.disksFrom(r.used()[0])), r.used()[0],
 			fsm.VersionDiskRecovery).
-			Do("run debvisor upgrade activate, or take all disks from one standby or backup with --all-disks --from COPY").
+			Do("[[run %s|activate the upgrade]], or take all disks from one standby or backup[[ with --all-disks --from COPY]]",
+				cmdline.New("upgrade activate")).
 			Unless("all_disks", "activate the upgrade, or take all disks from one standby or backup")
 	}
 	if err := service.RequireAll(request, r.permissions(options.Plan)); err != nil {

@@ -48,7 +48,7 @@ func (r *recovery) regionObstacle(c *inventory.Copy) (obstacle, next string) {
 	if slices.ContainsFunc(fsm.PlanVMs(r.view, fsm.ReplicationOf(r.view, r.vm.ID)), healthy) {
 		return obstacle + "; a forced failover would roll back the healthy VMs of plan " + c.Object.Name,
 			"finish the upgrade of both regions, or repair the store in region " + c.Name() + ", and run again: " +
-				command("vm recover", r.vm, "")
+				command("vm recover", r.vm, "").String()
 	}
 	return obstacle, "to move the plan with all its disks, run in region " + c.Name() + ": debvisor failover execute " + c.Object.Name +
 		" --force" + service.TenantFlag(c.Tenant)

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
@@ -86,6 +87,7 @@ func listCopies(r service.Request, in *vmInput) error {
 		note := warning("copies_on_one_node", vm, "has its disks and all copies that a recovery would use on node %s", host)
 		list.Notes = append(list.Notes, note.String())
 	}
+	list.Hints = cmdline.Hints(list.Notes)
 	return r.Answer(list)
 }
 
@@ -133,7 +135,7 @@ func listLost(r service.Request, _ *listInput) error {
 		return err
 	}
 	if r.Tenant() != "*" && fsm.Tenants.Get(view, r.Tenant()) == nil {
-		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, r.Tenant()).Do("see: debvisor tenant list")
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, r.Tenant()).Do("[[see: %s]]", cmdline.New("tenant list"))
 	}
 	known := inventory.New(view, r.Now())
 	list := api.LostVMs{Items: []api.LostVM{}}
@@ -152,6 +154,7 @@ func listLost(r service.Request, _ *listInput) error {
 		list.Notes = append(list.Notes, fmt.Sprintf("VMs of other tenants have lost disks too (%d); to include them, add --all-tenants",
 			elsewhere))
 	}
+	list.Hints = cmdline.Hints(list.Notes)
 	return r.Answer(list)
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
@@ -31,8 +32,8 @@ func Visible(c service.Caller, copies []*inventory.Copy) []*inventory.Copy {
 }
 
 // command is a command line about a VM. options start with a space.
-func command(verb string, vm *api.VM, options string) string {
-	return "debvisor " + verb + " " + vm.Name + options + service.TenantFlag(vm.Tenant)
+func command(verb string, vm *api.VM, options string) cmdline.Command {
+	return cmdline.New(verb+" %s"+options, vm.Name).For(vm)
 }
 
 func diskNames(disks []*inventory.Copy) (names []string) {

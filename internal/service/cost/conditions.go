@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api/cost"
 	"github.com/debvisor/debvisor/cluster/billing"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -59,7 +60,7 @@ func judgeThresholds(r *service.Report, b *api.Budget, observed time.Time, basis
 		}
 		c := r.Check(&b.Meta, api.EventBudgetReached).With("basis", basis).With("percent", strconv.Itoa(threshold))
 		c.Fail("%s has reached %d%% of budget %s: %s", subject, threshold, key, amounts).At(observed)
-		c.Manually("Reduce the largest costs (debvisor cost report --by vm), or decide on a higher budget.")
+		c.Manually("Reduce the largest costs[[ (%s)]], or decide on a higher budget.", cmdline.New("cost report --by vm"))
 		c.Do("budget set %s --month AMOUNT", b.Name)
 		if threshold < reached {
 			c.Because(api.KindBudget, b.Name)

@@ -60,18 +60,18 @@ func (q *inquiry) conditionFact(s *subject, c *service.Condition) api.DiagnosisF
 	for _, named := range c.Names {
 		f.Sources = append(f.Sources, q.lookup(named.Kind, named.Key).source(""))
 	}
-	if c.State == api.ConditionFailing && mayQuote(s, c.Code, c.Reason) {
+	if c.State == api.ConditionFailing && mayQuote(s, c.Code, c.Labels) {
 		f.Redacted = fmt.Sprintf("%s: %s", s, api.LookupConditionCode(c.Code).Description)
 	}
 	return f
 }
 
 // mayQuote reports whether a reason may quote the output of a command, or name a user who no longer exists.
-func mayQuote(s *subject, code, reason string) bool {
+func mayQuote(s *subject, code string, labels map[string]string) bool {
 	if j, ok := s.object.(*api.Job); ok && j.Work().Plugin() != "" {
 		return true
 	}
-	return code == api.EventBackupFailed && strings.Contains(reason, "test") ||
+	return code == api.EventBackupFailed && labels["check"] == api.CheckRestoreTest ||
 		slices.Contains([]string{api.EventOwnerMissing, api.EventHostConfigFailed, api.EventPluginFailed, api.EventFailoverFailed}, code)
 }
 
@@ -188,7 +188,7 @@ func (q *inquiry) addAlert(conditions []*service.Condition) {
 		state = "resolved at " + service.TimeText(a.ResolvedAt)
 	}
 	f := about(api.FactFailure, q.lookup(api.KindAlert, a.Name), "alert %s %s", a.Rule, state)
-	if mayQuote(q.main, a.Labels["event"], a.Summary) {
+	if mayQuote(q.main, a.Labels["event"], a.Labels) {
 		f.Redacted = f.Text
 	}
 	f.Text += ": " + a.Summary

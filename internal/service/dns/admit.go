@@ -83,7 +83,7 @@ func checkGrant(c service.Caller, view *fsm.View, z *api.DNSZone) error {
 	return api.Errorf(api.CodeForbidden, "%s is outside the dns_domains of tenant %s", z.Domain, z.Tenant).
 		On(api.KindDNSZone, api.Key(z.Tenant, z.Name)).At("domain").
 		Allow("%s", cmp.Or(service.FirstOf(tenant.DNSDomains), "none yet")).
-		Do("ask an administrator to add it: %s", cmdline.New("tenant set %s --dns-domains DOMAINS", z.Tenant))
+		Do("ask an administrator to add it[[: %s]]", cmdline.New("tenant set %s --dns-domains DOMAINS", z.Tenant))
 }
 
 // checkPublished keeps a user from learning the names and addresses of hidden VMs and forwards through a zone.

@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -50,7 +51,8 @@ func readZone(r service.Request, name string) (*fsm.View, *api.DNSZone, error) {
 	key := api.Key(r.Tenant(), name)
 	z := fsm.DNSZones.Get(view, key)
 	if z == nil {
-		return nil, nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindDNSZone, key).Do("see: debvisor dns zone list")
+		return nil, nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindDNSZone, key).
+			Do("[[see: %s]]", cmdline.New("dns zone list"))
 	}
 	return view, z, nil
 }
@@ -63,7 +65,7 @@ func listRecords(r service.Request, in *ZoneInput) error {
 	for record := range fsm.DNSRecordsOf(view, z) {
 		if !r.Decide(authz.Read, api.KindDNSRecord, &record.Meta).Allowed { // a partial export would pass for a whole one
 			return api.Errorf(api.CodeForbidden, "has records that you may not read").On(api.KindDNSZone, api.Key(z.Tenant, z.Name)).
-				Do("list the others: debvisor dns record list")
+				Do("list the others[[: %s]]", cmdline.New("dns record list"))
 		}
 	}
 	content := fsm.DNSContentOf(view, z)

@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -90,7 +91,8 @@ func (in *statusInput) zones(r service.Request, view *fsm.View) (zones []*api.DN
 		}
 	}
 	if in.Zone != "" && len(zones) == 0 {
-		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindDNSZone, prefix+in.Zone).Do("see debvisor dns zone list")
+		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindDNSZone, prefix+in.Zone).
+			Do("[[see %s]]", cmdline.New("dns zone list"))
 	}
 	return zones, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -104,8 +105,8 @@ func judgeAPIAddress(r *service.Report) {
 		host := r.Hosts[m.Name]
 		if report := host.APIAddress; (m.Voter || m.Leader) && !r.Down(m.Name) && report.Address == address && report.Problem != "" {
 			c.Fail("%s cannot hold the cluster address: %s", m.Name, report.Problem).At(host.At)
-			c.Manually("Give %s an interface that is up, in the subnet of the cluster address. "+
-				"If the cluster has moved to another subnet, run: debvisor cluster set --api-address ADDRESS", m.Name)
+			c.Manually("Give %s an interface that is up, in the subnet of the cluster address. If the cluster has moved to another "+
+				"subnet, [[run: %s|change the cluster address.]]", m.Name, cmdline.New("cluster set --api-address ADDRESS"))
 			return
 		}
 	}

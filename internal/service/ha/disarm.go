@@ -14,7 +14,7 @@ func warnOfResets(plan *service.Plan) {
 	}
 	for i := range fsm.Instances.All(plan.After) {
 		if i.Guard == api.HALease && i.Owner != "" && i.State != api.InstanceStopped {
-			plan.Add(plannote.Warning("watchdog_reset", "the watchdogs stay armed: if the storage of a VM with ha = lease hangs while its "+
+			plan.Add(plannote.Warning("watchdog_reset", "the watchdogs stay armed: if the storage of a VM with watchdog HA hangs while its "+
 				"host is cut off, the host can reset, with all its VMs; before such work, shut those VMs down, "+
 				"or keep a fallback link up").On(api.KindConfig, api.ConfigName))
 			return

@@ -87,7 +87,7 @@ func delay(view *fsm.View, vm *api.VM) (note api.Note, ok bool) {
 	if i == nil || i.Owner == "" || cmp.Or(i.Guard, api.HANone) == mode(vm) {
 		return note, false
 	}
-	text := "gets ha = " + mode(vm) + " only "
+	text := map[string]string{api.HANone: "loses HA", api.HALease: "gets watchdog HA", api.HAStorage: "gets storage HA"}[mode(vm)] + " only "
 	ofLease := i.Guard == api.HALease || vm.HA == api.HALease
 	switch {
 	case ofLease && view.ClusterVersion() < fsm.VersionGuardAtStart:
@@ -114,8 +114,8 @@ func obstacles(view *fsm.View, vm *api.VM) (notes []api.Note) {
 				notes = append(notes, plannote.Advise(note, ": ", cmdline.New("volume move %s --pool POOL", d.Volume).For(vm)))
 				continue
 			}
-			note = plannote.Advise(note, " (debvisor volume move), or add a standby: ", cmdline.AddStandby(vm.Name).For(vm))
-			note.Hint += ", or add a standby"
+			note = plannote.Warning(note.Code, "%s[[ (%s)]], or add a standby[[: %s]]", note.Text, cmdline.New("volume move"),
+				cmdline.AddStandby(vm.Name).For(vm))
 			notes = append(notes, note)
 		}
 	}
@@ -123,7 +123,7 @@ func obstacles(view *fsm.View, vm *api.VM) (notes []api.Note) {
 		notes = append(notes, notReady("would not fail over safely: "+unsafe))
 	}
 	if vm.Placement.Node != "" {
-		notes = append(notes, notReady(cannot+"placement.node ties it to "+vm.Placement.Node))
+		notes = append(notes, notReady(cannot+"it is pinned to node "+vm.Placement.Node))
 	}
 	notes = append(notes, nodeObstacles(view, vm)...)
 	if state := api.Reword(vm.HostState()); state != "" && view.ClusterVersion() < fsm.VersionFirmware {
@@ -165,7 +165,7 @@ func nodeObstacles(view *fsm.View, vm *api.VM) []api.Note {
 	case vm.HA == api.HALease:
 		return []api.Note{noWatchdog()}
 	}
-	return []api.Note{notReady(cannot + "ha = storage needs at least one disk, and all disks in pools that can fence its node")}
+	return []api.Note{notReady(cannot + "storage HA needs at least one disk, and all disks in pools that can fence its node")}
 }
 
 func noWatchdog() api.Note {

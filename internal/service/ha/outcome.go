@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -61,8 +62,9 @@ func judgeFailovers(r *service.Report) {
 		if node.Lease == api.NodeLive {
 			c.Manually("Check the restarted guests. Node %s is back, so this ends automatically.", node.Name).See("vm list --all-tenants")
 		} else {
-			c.Manually("Check the restarted guests. Bring node %[1]s back: power it on, and start its agent. If it is permanently lost, "+
-				"recover the VMs that are still down, and then run: debvisor node remove %[1]s", node.Name).See("why node/%s", node.Name)
+			c.Manually("Check the restarted guests. Bring node %s back: power it on, and start its agent. If it is permanently lost, "+
+				"recover the VMs that are still down, and then [[run: %s|remove the node.]]", node.Name,
+				cmdline.New("node remove %s", node.Name)).See("why node/%s", node.Name)
 		}
 		c.Fail("failover from node %s: %s", node.Name, text)
 	}

@@ -16,7 +16,7 @@ func judgeResets(r *service.Report) {
 	for vm := range r.VMs() {
 		if mode(vm) == api.HALease && usesSharedPool(r.View, vm) {
 			c := r.Check(r.Cluster(), notSetUpFallbackLink)
-			c.Missing("there is no fallback link, and VMs with ha = lease use network storage: if it hangs together with " +
+			c.Missing("there is no fallback link, and VMs with watchdog HA use network storage: if it hangs together with " +
 				"the cluster network, e.g. while a switch restarts, their hosts can reset with all their VMs")
 			c.Do("cluster set --fallback-network SUBNET")
 			return

@@ -72,7 +72,7 @@ func failUnusable(view *fsm.View, c *service.Condition, host *service.FencingRep
 	var risk string
 	for i := range fsm.Instances.By(view, "owner", c.Name) {
 		if fsm.EffectiveGuard(view, i) == api.HALease && i.State != api.InstanceStopped {
-			risk = ", so its VMs with ha = lease could run twice if its supervisor hangs"
+			risk = ", so its VMs with watchdog HA could run twice if its supervisor hangs"
 		}
 	}
 	c.Fail("node %s has no working watchdog%s: %s", c.Name, risk, host.Problem)

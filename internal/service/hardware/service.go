@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -44,7 +45,7 @@ func show(r service.Request, in *nodeInput) error {
 	health := healthOf(r.Evidence(r.Context(), view), in.Name)
 	if health == nil {
 		return api.Errorf(api.CodeUnavailable, "has not reported on its hardware").On(api.KindNode, in.Name).
-			Do("see: debvisor health node/%s", in.Name)
+			Do("[[see: %s]]", cmdline.New("health node/%s", in.Name))
 	}
 	for i := range health.Components {
 		c := &health.Components[i]

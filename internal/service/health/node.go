@@ -26,10 +26,10 @@ func judgeCluster(r *service.Report) {
 	c := r.Check(r.Cluster(), api.EventQuorumLost).See("doctor")
 	if r.Status.Leader == "" {
 		c.Fail("the cluster has no leader, so changes, failover, backups and jobs have stopped")
-		c.Manually("Start a majority of the voters, and repair the network between them. " +
-			"If their addresses have changed, read debvisor local set-address --help. " +
-			"Until then, debvisor local vm starts and stops the VMs of the node that it runs on. " +
-			"Only if those voters are destroyed, read debvisor recover --help.")
+		c.Manually("Start a majority of the voters, and repair the network between them.[[ "+
+			"If their addresses have changed, read %s. Until then, %s starts and stops the VMs of the node that it runs on. "+
+			"Only if those voters are destroyed, read %s.]]",
+			cmdline.New("local set-address --help"), cmdline.New("local vm"), cmdline.New("recover --help"))
 	} else {
 		c.OK("the leader of the cluster is %s", r.Status.Leader)
 	}
@@ -149,7 +149,7 @@ func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 		c.See("node log %s", node.Name)
 	case !node.Witness && !node.Hypervisor.Healthy && node.Hypervisor.Reason != "":
 		c.Fail("the hypervisor of node %s is unavailable: %s", node.Name, node.Hypervisor.Reason)
-		c.Manually("Start or repair libvirt on node %s; debvisor doctor, run there, checks it.", node.Name)
+		c.Manually("Start or repair libvirt on node %s[[; %s, run there, checks it]].", node.Name, cmdline.New("doctor"))
 	case r.Hosts[node.Name].RulesProblem != "":
 		c.Fail("the firewalls of the VMs on node %s are outdated: %s", node.Name, r.Hosts[node.Name].RulesProblem)
 		c.Manually("Install or repair nftables on node %s. If groups are too large, use cidrs in their place.", node.Name)

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -70,7 +71,7 @@ func (in *listInput) key(r service.Request, view *fsm.View) (string, error) {
 		return "", api.Errorf(api.CodeForbidden, "is not one of your tenants").On(api.KindTenant, in.Tenant)
 	}
 	if in.Kind+in.Name != "" && !r.Services().Judges(in.Kind) {
-		return "", api.Invalid("kind", "%q is not a kind with conditions", in.Kind).Do("see: debvisor health --all")
+		return "", api.Invalid("kind", "%q is not a kind with conditions", in.Kind).Do("[[see: %s]]", cmdline.New("health --all"))
 	}
 	kind, stored := api.LookupKind(in.Kind)
 	if in.Name == "" || !stored {

@@ -2,11 +2,11 @@ package hostnetwork
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/hostconfig"
@@ -27,7 +27,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 			continue
 		}
 		warn := func(format string, args ...any) {
-			plan.Add(plannote.Warning("host_network", "%s %s: %s", api.KindHostNetwork, node, fmt.Sprintf(format, args...)).
+			plan.Add(plannote.Warning("host_network", "%s %s: "+format, append([]any{api.KindHostNetwork, node}, args...)...).
 				On(api.KindHostNetwork, node))
 		}
 		if len(c.After) == 0 {
@@ -64,11 +64,11 @@ func previewHostNetwork(caller service.Caller, plan *service.Plan, n *api.HostNe
 		}
 	}
 	if preview.LeasedVMs > 0 {
-		warn(`a cut link freezes the VMs with ha = "lease" (%d on this node), and they may fail over; drain it first: debvisor node drain %s`,
-			preview.LeasedVMs, n.Name)
+		warn("a cut link freezes the VMs with watchdog HA (%d on this node), and they may fail over; drain it first[[: %s]]",
+			preview.LeasedVMs, cmdline.New("node drain %s", n.Name))
 	}
 	if within := api.TimeSpan(n.Content().Watch); fsm.IsOnlyVoter(plan.After, n.Name) {
-		warn("the change reverts after %s unless you confirm it: debvisor host-network confirm %s", within, n.Name)
+		warn("the change reverts after %s unless you confirm it[[: %s]]", within, cmdline.New("host-network confirm %s", n.Name))
 	} else {
 		warn("the change reverts after %s unless the node reaches the cluster", within)
 	}

@@ -102,8 +102,8 @@ func (h *history) judgeResult(r *service.Report) {
 }
 
 func (h *history) adviseRun(c *service.Condition) {
-	c.Manually("Fix the cause (debvisor job logs %s%s), and make sure that the job is safe to repeat.", h.job.Name,
-		service.TenantFlag(h.job.Tenant))
+	c.Manually("Fix the cause[[ (%s)]], and make sure that the job is safe to repeat.",
+		cmdline.New("job logs %s", h.job.Name).In(h.job.Tenant))
 	c.Repair(cmdline.ExecuteJob(h.job.Name))
 	if h.failure != nil && h.failure.Targets > 1 { // the others have done their work
 		c.Do("job retry %s --run %d", h.job.Name, h.failure.Number)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -67,7 +68,7 @@ func warnAboutSnapshots(plan *service.Plan, job *api.Job) {
 		return
 	}
 	plan.Add(plannote.Warning("snapshots_unpruned",
-		"job %s never prunes its snapshots, so it fails once a VM has %d; a snapshot schedule prunes: debvisor vm set VM "+
-			"--snapshot-every 24h --snapshot-keep-daily 7%s", api.Key(job.Tenant, job.Name), api.SnapshotsPerVMMax,
-		service.TenantFlag(job.Tenant)).On(api.KindJob, api.Key(job.Tenant, job.Name)))
+		"job %s never prunes its snapshots, so it fails once a VM has %d; a snapshot schedule prunes[[: %s]]",
+		api.Key(job.Tenant, job.Name), api.SnapshotsPerVMMax,
+		cmdline.New("vm set VM --snapshot-every 24h --snapshot-keep-daily 7").In(job.Tenant)).On(api.KindJob, api.Key(job.Tenant, job.Name)))
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/ldap/lib/directory"
 )
@@ -82,7 +83,7 @@ func test(r service.Request, in *testInput) error {
 		return err
 	}
 	if fsm.LDAPProviders.Get(view, in.Name) == nil {
-		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindLDAP, in.Name).Do("see: debvisor ldap list")
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindLDAP, in.Name).Do("[[see: %s]]", cmdline.New("ldap list"))
 	}
 	tester, ok := service.Backend[Tester](r)
 	if !ok {

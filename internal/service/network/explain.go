@@ -28,7 +28,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	var names, keys []string
 	for _, key := range slices.Sorted(maps.Keys(targets)) {
 		vm := fsm.VMs.Get(plan.Before, key)
-		if vm != nil && leavesGateway(plan.Before, vm, targets[key]) && c.Sees(api.KindVM, key) {
+		if vm != nil && hasLiveHost(plan, vm) && leavesGateway(plan.Before, vm, targets[key]) && c.Sees(api.KindVM, key) {
 			names = append(names, vm.Name)
 			keys = append(keys, key)
 		}
@@ -135,4 +135,14 @@ func leavesGateway(view *fsm.View, vm *api.VM, target string) bool {
 		n := fsm.Networks.Get(view, api.Key(vm.Tenant, nic.Network))
 		return n != nil && n.Driver == api.NetworkNAT
 	})
+}
+
+// hasLiveHost is false for a VM that fails over, whose connections are lost already.
+func hasLiveHost(plan *service.Plan, vm *api.VM) bool {
+	i := fsm.Instances.Get(plan.Before, vm.ID)
+	if i == nil {
+		return false
+	}
+	node := fsm.Nodes.Get(plan.After, i.Owner)
+	return node != nil && node.Lease == api.NodeLive
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -43,7 +44,7 @@ func check(r service.Request, in *checkInput) error {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindNetwork, key)
 	case !n.Local():
 		return api.Errorf(api.CodeInvalid, "has driver %s, so your switches carry its traffic", n.Driver).On(api.KindNetwork, key).
-			Do("check a nat or isolated network, or see the problems in: debvisor network list")
+			Do("check a nat or isolated network[[, or see the problems in: %s]]", cmdline.New("network list"))
 	case !n.SpansCluster():
 		return r.Answer(checkNodeSpan(view, n))
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -34,7 +35,7 @@ func test(r service.Request, in *testInput) error {
 	}
 	provider := fsm.OIDCProviders.Get(view, in.Name)
 	if provider == nil {
-		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindOIDC, in.Name).Do("see: debvisor oidc list")
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindOIDC, in.Name).Do("[[see: %s]]", cmdline.New("oidc list"))
 	}
 	tester, ok := service.Backend[Tester](r)
 	if !ok {

@@ -72,6 +72,7 @@ func list(r service.Request, in *listInput) error {
 			continue
 		}
 		item := api.OwnedObject{Kind: kind.Name, Tenant: head.Tenant, Name: head.Name, Warnings: service.Warnings(r, view, kind.Name, o)}
+		item.Hints = cmdline.Hints(item.Warnings)
 		if owner := fsm.OwnerOf(view, kind.Name, kind.Key(head.Tenant, head.Name)); owner != nil {
 			item.Owner = owner.Principal
 		}
@@ -92,13 +93,13 @@ func take(r service.Request, in *takeInput) error {
 	if view.ClusterVersion() < fsm.Owners.Since() && kind.Name != api.KindJob {
 		return api.Errorf(api.CodeUnavailable, "owners need cluster version %d, but version %d is active", fsm.Owners.Since(),
 			view.ClusterVersion()).
-			Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
+			Do("upgrade every node, then [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 	}
 	table := tables()[kind.Name]
 	key := kind.Key(r.Tenant(), in.Name)
 	o := table.Object(view, key)
 	if o == nil {
-		return api.Errorf(api.CodeNotFound, "does not exist").On(kind.Name, key).Do("see: debvisor owner list")
+		return api.Errorf(api.CodeNotFound, "does not exist").On(kind.Name, key).Do("[[see: %s]]", cmdline.New("owner list"))
 	}
 	entry, err := table.PutObject(o)
 	if err != nil {

@@ -24,7 +24,7 @@ func judgeSetUp(r *service.Report) {
 	for node := range fsm.Nodes.All(r.View) {
 		if hasWatchdog(node) {
 			r.Check(r.Cluster(), notSetUp).Repair(cmdline.EnablePeerLeases()).
-				Missing("peer leases are off, so a failed agent or a stalled system disk stops VMs with ha = lease")
+				Missing("peer leases are off, so a failed agent or a stalled system disk stops VMs with watchdog HA")
 			return
 		}
 	}

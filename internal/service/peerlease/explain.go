@@ -13,7 +13,7 @@ import (
 
 const noteCode = "peer_leases"
 
-const withoutPeerLeases = "without peer leases, VMs with ha = lease freeze when their agent, the leader or " +
+const withoutPeerLeases = "without peer leases, VMs with watchdog HA freeze when their agent, the leader or " +
 	"the system disks stall for a few seconds, and are killed if their agent stays away"
 
 func planNotes(c service.Caller, plan *service.Plan) error {

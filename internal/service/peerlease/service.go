@@ -40,7 +40,7 @@ func checkVersion(view *fsm.View) error {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "peer leases need cluster version %d, but version %d is active", fsm.Version6, view.ClusterVersion()).
-		Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
+		Do("upgrade every node, then [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 }
 
 type failOverInput struct {

@@ -153,7 +153,7 @@ func shutdownNotes(status api.ShutdownStatus) (notes []api.Note) {
 		notes = append(notes, plannote.Info("cluster_shutdown", "then these hosts power off: %s", nameList(off)))
 	}
 	notes = append(notes, plannote.Info("cluster_shutdown",
-		"the VMs start again when the hosts boot, or after: debvisor cluster resume"))
+		"the VMs start again when the hosts boot, or [[after: %s|when you resume the cluster]]", cmdline.New("cluster resume")))
 	for _, warning := range status.Warnings {
 		notes = append(notes, plannote.Warning("cluster_shutdown", "%s", warning))
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -99,7 +100,7 @@ func admit(r service.Request, verb authz.Verb, powersOff bool) error {
 		return err
 	}
 	if err := service.CheckTargets(r, hosts...); err != nil {
-		return api.AsError(err).Do("to stop only the guests, run: debvisor cluster shutdown --keep-hosts")
+		return api.AsError(err).Do("[[to stop only the guests, run: %s]]", cmdline.New("cluster shutdown --keep-hosts"))
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/backup"
 	"github.com/debvisor/debvisor/internal/service/region"
@@ -73,7 +74,8 @@ func admitVM(_ service.Caller, view *fsm.View, before, after api.Object) error {
 			if v := fsm.Volumes.Get(view, api.Key(was.Tenant, old.Volume)); v != nil && v.Restored() {
 				return api.Errorf(api.CodeConflict, "disk %s has its data in volume %s since a failover, and volume %s has other data",
 					d.Name, old.Volume, d.Volume).At("disks").
-					Do("write volume = %q in the file; to replace the disk, first run: debvisor vm disk detach %s %s", old.Volume, was.Name, d.Name)
+					Do("write volume = %q in the file[[; to replace the disk, first run: %s]]", old.Volume,
+						cmdline.New("vm disk detach %s %s", was.Name, d.Name))
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -42,7 +43,7 @@ func readPlan(r service.Request, name string) (*fsm.View, fsm.PlanKey, error) {
 	}
 	if fsm.RecoveryPlans.Get(view, key.Plan) == nil {
 		return nil, key, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRecoveryPlan, key.Plan).
-			Do("see: debvisor replication status")
+			Do("[[see: %s]]", cmdline.New("replication status"))
 	}
 	return view, key, nil
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -16,8 +17,8 @@ func judgeRegions(r *service.Report) {
 		switch {
 		case region.State == api.RegionUnreachable:
 			c.Fail("region %s is unreachable%s", region.Name, service.ReasonText(region.Reason))
-			c.Manually("Start the nodes of region %s, or repair the network between the regions. "+
-				"If their addresses have changed, run: debvisor region update %[1]s --addresses HOST:PORT", region.Name)
+			c.Manually("Start the nodes of region %s, or repair the network between the regions. If their addresses have changed, [[run: "+
+				"%s|update the region.]]", region.Name, cmdline.New("region update %s --addresses HOST:PORT", region.Name))
 		case r.Status.Leader == "":
 			c.Unknown("region %s is not checked without a leader", region.Name).Because(authz.KindCluster, r.Cluster().Name)
 		case region.State == "" || region.State == api.RegionUnknown:

@@ -72,10 +72,12 @@ func (c *comparison) newFailure(was, is *service.Condition) bool {
 // addFailure includes a command that repairs the condition, because the reader may want the change anyway.
 func (c *comparison) addFailure(is *service.Condition) {
 	text := "after this change, " + is.Reason + " (" + is.Code + ")"
+	repair := api.Note{Hint: "after this change, " + cmp.Or(is.Hint, is.Reason)}
 	if is.Advice.Command != "" && is.Advice.Manual == "" {
-		c.repairs[len(c.risks)] = api.Note{Hint: text, Command: is.Advice.Parts}
+		repair.Command = is.Advice.Parts
 		text += "; to repair that, run: " + is.Advice.Command
 	}
+	c.repairs[len(c.risks)] = repair
 	c.risks = append(c.risks, api.Risk{Kind: is.Kind, Key: is.Key(), Condition: is.Code, Text: text})
 }
 

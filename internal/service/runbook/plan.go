@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -241,9 +242,11 @@ func (pl *planner) describe(step *api.ProposalStep) error {
 	for i, c := range step.Changes {
 		switch {
 		case slices.Contains(confidentialFields, c.Path[0]):
-			return api.Errorf(api.CodeConflict, "a step cannot change %s", c.Path[0]).Do("use: debvisor revert KIND/NAME --to INDEX")
+			return api.Errorf(api.CodeConflict, "a step cannot change %s", c.Path[0]).
+				Do("[[use: %s]]", cmdline.New("revert KIND/NAME --to INDEX"))
 		case c.Path[0] == disksField && (len(c.Path) == 1 || c.Path[2] == "volume"):
-			return api.Errorf(api.CodeConflict, "a step cannot attach, detach or replace a disk").Do("use: debvisor revert KIND/NAME --to INDEX")
+			return api.Errorf(api.CodeConflict, "a step cannot attach, detach or replace a disk").
+				Do("[[use: %s]]", cmdline.New("revert KIND/NAME --to INDEX"))
 		case step.Verb == api.VerbStart:
 			step.Changes[i].Permanent = true
 		case c.Path[0] == "memory_bytes" && pl.proposal.Verify.Otherwise == api.OtherwiseUndo:

@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/diagnosis"
 	"github.com/debvisor/debvisor/internal/service/runbook/builtin"
@@ -93,7 +94,7 @@ func subjectOf(c service.Caller, view *fsm.View, kind, key string) (subject, err
 		return subject{}, api.Errorf(api.CodeConflict, "has resolved").On(kind, key)
 	case a.Kind == api.KindAlert || fsm.ObjectOf(view, a.Kind, a.Object) == nil:
 		return subject{}, api.Errorf(api.CodeInvalid, "is not about an object that a step could act on").On(kind, key).
-			Do("see: debvisor diagnose alert/%s", key)
+			Do("[[see: %s]]", cmdline.New("diagnose alert/%s", key))
 	}
 	s, err := subjectOf(c, view, a.Kind, a.Object)
 	s.alert = a
@@ -123,7 +124,7 @@ func runbookTarget(c service.Caller, view *fsm.View, book *api.Runbook, t api.Pr
 	if t.Kind == "" && t.Name == "" {
 		if len(alerts) != 1 {
 			return subject{}, api.Errorf(api.CodeInvalid, "matches %d firing alerts", len(alerts)).On(api.KindRunbook, book.Name).
-				Do("name an object or an alert: debvisor runbook run %s KIND/NAME", book.Name)
+				Do("name an object or an alert[[: %s]]", cmdline.New("runbook run %s KIND/NAME", book.Name))
 		}
 		return subjectOf(c, view, api.KindAlert, alerts[0].Name)
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/runbook/builtin"
@@ -72,7 +73,7 @@ func planRunbook(r service.Request, view *fsm.View, name string) (*fsm.NewPropos
 	}
 	book := builtin.Get(view, name)
 	if book == nil || !r.Sees(api.KindRunbook, name) {
-		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRunbook, name).Do("see: debvisor runbook list")
+		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRunbook, name).Do("[[see: %s]]", cmdline.New("runbook list"))
 	}
 	s, err := runbookTarget(r, view, book, target)
 	if err != nil {
@@ -159,7 +160,8 @@ func load(r service.Request, name string) (*fsm.View, *api.Proposal, error) {
 	}
 	p := fsm.Proposals.Get(view, name)
 	if p == nil {
-		return nil, nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindProposal, name).Do("see: debvisor proposal list")
+		return nil, nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindProposal, name).
+			Do("[[see: %s]]", cmdline.New("proposal list"))
 	}
 	return view, p, nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -101,8 +102,8 @@ func (p planner) checkReference(ctx context.Context, use fsm.SecretUse) {
 		return
 	}
 	if fsm.SecretStores.Get(p.Before, use.Store) != fsm.SecretStores.Get(p.After, use.Store) {
-		p.Add(plannote.Info("secret_unchecked",
-			"values in secret store %s can be checked only after it is saved: debvisor secret-store test %[1]s", use.Store))
+		p.Add(plannote.Info("secret_unchecked", "values in secret store %s can be checked only after it is saved[[: %s]]", use.Store,
+			cmdline.New("secret-store test %s", use.Store)))
 		return
 	}
 	problem, err := p.backend.CheckSecret(ctx, use.Key)

@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -164,7 +165,8 @@ func judgeRotations(r *service.Report) {
 		switch {
 		case s.RotationError != "":
 			c.Fail("secret %s was not rotated, and keeps its value: %s", name, s.RotationError).At(s.RotationSlot)
-			c.Manually("Fix the cause, and set the schedule again with debvisor secret schedule, which also makes you its owner.")
+			c.Manually("Fix the cause, and set the schedule again[[ with %s]], which also makes you its owner.",
+				cmdline.New("secret schedule"))
 		case next.IsZero() || r.Now.Sub(next) > rotationGrace:
 			c.Fail("the rotation of secret %s is overdue", name)
 			c.Manually("Check the log of the leader, and that it knows the time zone of the schedule.")

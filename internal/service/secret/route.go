@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -105,10 +106,10 @@ func testStore(r service.Request, in *testInput) error {
 	}
 	if fsm.SecretStores.Get(view, in.Name) == nil {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindSecretStore, in.Name).
-			Do("see: debvisor secret-store list")
+			Do("[[see: %s]]", cmdline.New("secret-store list"))
 	}
 	if body.Node != "" && fsm.Nodes.Get(view, body.Node) == nil {
-		return api.Invalid("node", "there is no node %.63q", body.Node).Do("see: debvisor node list")
+		return api.Invalid("node", "there is no node %.63q", body.Node).Do("[[see: %s]]", cmdline.New("node list"))
 	}
 	backend, ok := service.Backend[Backend](r)
 	if !ok {

@@ -6,6 +6,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -20,7 +21,7 @@ func listUnused(r service.Request, _ *unusedInput) error {
 	}
 	all := r.Tenant() == authz.Any
 	if !all && fsm.Tenants.Get(view, r.Tenant()) == nil {
-		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, r.Tenant()).Do("see: debvisor tenant list")
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, r.Tenant()).Do("[[see: %s]]", cmdline.New("tenant list"))
 	}
 	used := usedSecrets(view)
 	unused := []*api.Secret{}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -20,5 +21,6 @@ func admitVM(_ service.Caller, view *fsm.View, before, after api.Object) error {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "its standby holds the only complete copy of its disks").On(api.KindVM, keyOf(was)).At("standby").
-		Do("run debvisor upgrade activate, and then: debvisor vm recover %s%s", was.Name, service.TenantFlag(was.Tenant))
+		Do("[[run %s|activate the upgrade]], and then[[: %s| recover the VM]]", cmdline.New("upgrade activate"),
+			cmdline.New("vm recover %s", was.Name).In(was.Tenant))
 }

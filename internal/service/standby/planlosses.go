@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // releasedCopies says what becomes of the volumes that a plan takes from a standby.
@@ -39,8 +40,8 @@ func (n notes) endedSnapshots(vm *api.VM, s *api.LocalStandby) {
 		for _, snapshot := range holder.Snapshots {
 			names = append(names, snapshot.OwnName())
 		}
-		n.warn(vm, "loses snapshot %s with its former disks on node %s; a promotion back restores snapshots: debvisor standby promote %s",
-			strings.Join(names, ", "), holder.Node, vm.Name)
+		n.warn(vm, "loses snapshot %s with its former disks on node %s; a promotion back restores snapshots[[: %s]]",
+			strings.Join(names, ", "), holder.Node, cmdline.New("standby promote %s", vm.Name))
 	}
 }
 

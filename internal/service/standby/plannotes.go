@@ -53,11 +53,11 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 }
 
 func (n notes) say(vm *api.VM, format string, args ...any) {
-	n.Add(plannote.Info(plannote.Standby, "vm %s %s", vm.Name, fmt.Sprintf(format, args...)).On(api.KindVM, keyOf(vm)))
+	n.Add(plannote.Info(plannote.Standby, "vm %s "+format, append([]any{vm.Name}, args...)...).On(api.KindVM, keyOf(vm)))
 }
 
 func (n notes) warn(vm *api.VM, format string, args ...any) {
-	n.Add(plannote.Warning(plannote.Standby, "vm %s %s", vm.Name, fmt.Sprintf(format, args...)).On(api.KindVM, keyOf(vm)))
+	n.Add(plannote.Warning(plannote.Standby, "vm %s "+format, append([]any{vm.Name}, args...)...).On(api.KindVM, keyOf(vm)))
 }
 
 func (n notes) edit(vm *api.VM) {
@@ -237,6 +237,7 @@ func (n notes) failover(vm *api.VM, s *api.LocalStandby) {
 	n.Placements = slices.DeleteFunc(n.Placements, func(p api.PlannedPlacement) bool { return p.VM == keyOf(vm) })
 	n.warn(vm, "fails over to its standby on %s after its wait of %s, if that node has room, and loses %s", status.Node,
 		api.TimeSpan(status.Wait), lossText(*status.Loss))
-	n.say(vm, "waits for its own disks instead if you first run: debvisor vm stop %s --no-wait%s", vm.Name, service.TenantFlag(vm.Tenant))
+	n.say(vm, "waits for its own disks instead if you first [[run: %s|shut it down]]",
+		cmdline.New("vm stop %s --no-wait", vm.Name).In(vm.Tenant))
 	n.snapshots(vm)
 }

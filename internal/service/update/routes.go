@@ -85,7 +85,7 @@ func decode(r service.Request) (*api.UpdateArgs, *fsm.View, error) {
 	if args.Scope != "" && view.ClusterVersion() < fsm.Version6 {
 		return nil, nil, api.Errorf(api.CodeConflict, "this needs cluster version %d, but version %d is active; releases up to 1.2.0 "+
 			"can only update all packages", fsm.Version6, view.ClusterVersion()).
-			Do("upgrade every node with apt, then run: %s", cmdline.New("upgrade activate"))
+			Do("upgrade every node with apt, then [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 	}
 	return &args, view, nil
 }
@@ -102,7 +102,9 @@ func predict(r service.Caller, view *fsm.View, args *api.UpdateArgs) api.UpdateP
 	if !ok {
 		return api.UpdatePlan{Nodes: []api.NodeUpdatePlan{}}
 	}
-	return backend.PlanUpdate(view, args, func(vm string) bool { return r.Sees(api.KindVM, vm) })
+	plan := backend.PlanUpdate(view, args, func(vm string) bool { return r.Sees(api.KindVM, vm) })
+	plan.Hints = cmdline.Hints(plan.Problems)
+	return plan
 }
 
 // submission names the task after the request ID, which may be empty, so that a retry is the same entry.

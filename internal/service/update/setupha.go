@@ -51,7 +51,7 @@ func setUpHA(r service.Request, in *startInput) error {
 	}
 	if view.ClusterVersion() < fsm.Version6 {
 		return api.Errorf(api.CodeConflict, "this needs cluster version %d, but version %d is active", fsm.Version6, view.ClusterVersion()).
-			Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
+			Do("upgrade every node, then [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 	}
 	args := setUpArgs(r, view, asked)
 	name := submission(args, in.IdempotencyKey).Name
@@ -105,7 +105,7 @@ func noteVMs(c service.Caller, plan *service.Plan, args *api.UpdateArgs) {
 		}
 	}
 	if len(unprotected) > 0 {
-		plan.Add(plannote.Warning(setUpNote, "these running VMs with ha = lease are protected only after their next restart or "+
+		plan.Add(plannote.Warning(setUpNote, "these running VMs with watchdog HA are protected only after their next restart or "+
 			"migration: %s", service.FirstOf(unprotected)))
 	}
 }
@@ -122,11 +122,11 @@ func setUpNotes(view *fsm.View, node string, host *service.FencingReport) (notes
 	case host.Pending == "":
 		notes = append(notes, plannote.Info(setUpNote, "node %s is already set up", node))
 	case obstacle != "" && drains:
-		notes = append(notes, plannote.Warning(setUpNote, "node %s is skipped, because %s; drain it, and run there as root: %s", node,
-			obstacle, host.Command))
+		notes = append(notes, plannote.Warning(setUpNote, "node %s is skipped, because %s; drain it, and run there as root:[[ %s]]", node,
+			obstacle, cmdline.Parse(host.Command)))
 	case obstacle != "":
-		notes = append(notes, plannote.Warning(setUpNote, "node %s is skipped, because %s; run there as root: %s", node, obstacle,
-			host.Command))
+		notes = append(notes, plannote.Warning(setUpNote, "node %s is skipped, because %s; run there as root:[[ %s]]", node, obstacle,
+			cmdline.Parse(host.Command)))
 	case drains:
 		notes = append(notes, plannote.Info(setUpNote, "node %s will %s; it is drained for that, and its VMs migrate back afterward",
 			node, host.Pending))

@@ -34,7 +34,7 @@ func SSHTarget(view *fsm.View, vm *api.VM) (network *api.Network, address netip.
 	}
 	if network == nil {
 		return nil, address, api.Errorf(api.CodeConflict, "has no assigned address on a NAT or isolated network").
-			On(api.KindVM, api.Key(vm.Tenant, vm.Name)).Do("connect to its address directly; see: debvisor vm ip %s", vm.Name)
+			On(api.KindVM, api.Key(vm.Tenant, vm.Name)).Do("connect to its address directly[[; see: %s]]", cmdline.New("vm ip %s", vm.Name))
 	}
 	return network, address, nil
 }
@@ -69,7 +69,7 @@ func showSSHTarget(r service.Request, in *sshInput) error {
 	}
 	if view.ClusterVersion() < versionSSH {
 		return api.Errorf(api.CodeConflict, "SSH tunnels need cluster version %d", versionSSH).
-			Do("run: %s", cmdline.New("upgrade activate"))
+			Do("[[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 	}
 	network, address, err := SSHTarget(view, vm)
 	if err != nil {
@@ -88,7 +88,7 @@ func admitRole(_ service.Caller, view *fsm.View, _, after api.Object) error {
 		if slices.Contains(rule.Verbs, string(authz.SSH)) {
 			return api.Errorf(api.CodeUnavailable, "the verb ssh needs cluster version %d", fsm.Version5).
 				On(api.KindRole, role.Name).At(fmt.Sprintf("rules[%d].verbs", i)).
-				Do("upgrade every node, then run: %s", cmdline.New("upgrade activate"))
+				Do("upgrade every node, then [[run: %s|activate the upgrade]]", cmdline.New("upgrade activate"))
 		}
 	}
 	return nil

@@ -47,7 +47,7 @@ func (s *session) prepare() (err error) {
 	}
 	if view.ClusterVersion() < fsm.VersionImport {
 		return api.Errorf(api.CodeConflict, "importing into volumes needs cluster version %d", fsm.VersionImport).
-			Do("finish the upgrade: %s", cmdline.New("upgrade activate"))
+			Do("finish the upgrade[[: %s]]", cmdline.New("upgrade activate"))
 	}
 	if err := s.identify(); err != nil {
 		return err
@@ -89,7 +89,7 @@ func (s *session) admit(view *fsm.View) (err error) {
 	}
 	if pool := fsm.Pools.Get(view, s.plan.Pool); pool != nil && pool.SeenByAll() && s.plan.VM.Standby != nil {
 		s.plan.VM.Standby = nil
-		s.plan.Add(plannote.Info(plannote.Standby, "The VM gets no standby, because pool %s is shared.", pool.Name).
+		s.plan.Add(plannote.Info(plannote.Standby, "the VM gets no standby, because pool %s is shared", pool.Name).
 			On(api.KindPool, pool.Name))
 	}
 	s.key = api.Key(s.tenant, s.plan.VM.Name)
@@ -133,7 +133,7 @@ func (s *session) planResume(view *fsm.View, have *api.Meta) error {
 			Do("delete it and import again; if a guest has used it since, first copy its disks out of the pool")
 	default:
 		return api.Errorf(api.CodeConflict, "has an incomplete import, but the source files or the options have changed").On(s.kind, s.key).
-			Do("delete it first: debvisor %s delete %s%s", s.kind, have.Name, service.TenantFlag(s.tenant))
+			Do("delete it first[[: %s]]", cmdline.New("%s delete %s", s.kind, have.Name).In(s.tenant))
 	}
 	s.plan.Resumes = true
 	s.plan.Result, _ = s.stored(view)
@@ -187,7 +187,7 @@ func (s *session) place(view *fsm.View, vm api.VM) {
 	s.transfer.Target = cmp.Or(decision.Node, vm.Placement.Node)
 	if decision.Node == "" {
 		s.plan.Add(plannote.Warning("unplaced", "the VM could not start now: %s", s.whyUnplaced(decision)),
-			plannote.Info("unplaced", "Until it fits on the node with its disks, it cannot be backed up, exported or migrated either."))
+			plannote.Info("unplaced", "until it fits on the node with its disks, it cannot be backed up, exported or migrated either"))
 	}
 }
 
@@ -238,7 +238,7 @@ func (s *session) chooseTarget(view *fsm.View) error {
 	}
 	if most < 0 {
 		return api.Errorf(api.CodeUnavailable, "is not available on %s", cmp.Or(wanted, "any node")).On(api.KindPool, pool.Name).
-			Do("see: debvisor pool show %s", pool.Name)
+			Do("[[see: %s]]", cmdline.New("pool show %s", pool.Name))
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -20,8 +21,9 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 			continue
 		}
 		tenant, name := api.SplitKey(c.Key)
-		plan.Add(plannote.Warning("imported_secret", "secret %s is deleted too, and an export of its VM needs it; to keep it, first run: "+
-			"debvisor secret annotate %[1]s --description kept%s", name, service.TenantFlag(tenant)).On(api.KindSecret, c.Key))
+		plan.Add(plannote.Warning("imported_secret",
+			"secret %s is deleted too, and an export of its VM needs it[[; to keep it, first run: %s]]", name,
+			cmdline.New("secret annotate %s --description kept", name).In(tenant)).On(api.KindSecret, c.Key))
 	}
 	return nil
 }

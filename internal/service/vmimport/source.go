@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmexport"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
@@ -135,8 +136,8 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 	}
 	if len(vm.Disks) == 0 {
 		s.plan.Add(plannote.Warning("no_disk",
-			"the VM has no disk, so no data is imported; check the dropped items, or add a disk afterward with debvisor vm "+
-				"disk attach").On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
+			"the VM has no disk, so no data is imported; check the dropped items, or add a disk afterward[[ with %s]]",
+			cmdline.New("vm disk attach")).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 	}
 	seedID := cmp.Or(s.source.Hardware, &api.GuestHardware{}).SeedID
 	s.fitHardware(view)

@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -36,7 +37,7 @@ func (in *listInput) normalize(c service.Caller, view *fsm.View) error {
 		in.Tenant = ""
 	}
 	if in.Tenant != "" && (fsm.Tenants.Get(view, in.Tenant) == nil || c.TenantBound() && !mayList(c, in.Tenant)) {
-		return api.Errorf(api.CodeNotFound, "tenant %q does not exist", in.Tenant).Do("run: debvisor tenant list")
+		return api.Errorf(api.CodeNotFound, "tenant %q does not exist", in.Tenant).Do("[[run: %s]]", cmdline.New("tenant list"))
 	}
 	id := strings.ToUpper(strings.TrimSpace(in.CVE))
 	if in.CVE != "" && (!advisoryID.MatchString(id) || strings.HasPrefix(id, "CVE") && !cveID.MatchString(id)) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	matcher "github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
 
@@ -46,7 +47,8 @@ func (s *Scanner) currentScan(view *fsm.View, o Object) (storedScan, error) {
 	summary := o.summary(view)
 	scan, err := s.store.read(o)
 	if err != nil || summary == nil || summary.Basis != scan.Basis || scan.ScannedAt.IsZero() {
-		return scan, api.Errorf(api.CodeConflict, inventoryLost).Do("run: debvisor vuln scan %s/%s", o.Kind, o.name(view))
+		return scan, api.Errorf(api.CodeConflict, inventoryLost).
+			Do("[[run: %s|scan it again]]", cmdline.New("vuln scan %s/%s", o.Kind, o.name(view)))
 	}
 	return scan, nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	matcher "github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
@@ -46,7 +47,7 @@ func (in *objectInput) find(r service.Request) (*fsm.View, subject, error) {
 		s.ID = cmp.Or(fsm.Nodes.Get(view, s.name), &api.Node{}).ID
 	}
 	if s.ID == "" {
-		return nil, s, api.Errorf(api.CodeNotFound, "does not exist").On(s.Kind, s.key()).Do("run: debvisor %s list", s.Kind)
+		return nil, s, api.Errorf(api.CodeNotFound, "does not exist").On(s.Kind, s.key()).Do("[[run: %s]]", cmdline.New("%s list", s.Kind))
 	}
 	return view, s, nil
 }
@@ -55,7 +56,7 @@ func (in *objectInput) find(r service.Request) (*fsm.View, subject, error) {
 func reach(r service.Request, view *fsm.View, node string) (Nodes, error) {
 	nodes, ok := service.Backend[Nodes](r)
 	if !ok || !isLive(view, node) {
-		return nil, api.Errorf(api.CodeConflict, "node %s is unreachable", node).Do("run: debvisor node list")
+		return nil, api.Errorf(api.CodeConflict, "node %s is unreachable", node).Do("[[run: %s]]", cmdline.New("node list"))
 	}
 	return nodes, nil
 }
@@ -112,7 +113,7 @@ func serveSBOM(r service.Request, in *objectInput) error {
 	summary := s.summary(view)
 	if summary == nil || summary.Packages == 0 {
 		return api.Errorf(api.CodeConflict, "has no package inventory: %s", summary.Score(nil, r.Now()).Reason).On(s.Kind, s.key()).
-			Do("run: debvisor vuln scan %s/%s", s.Kind, s.name)
+			Do("[[run: %s|scan it]]", cmdline.New("vuln scan %s/%s", s.Kind, s.name))
 	}
 	nodes, err := reach(r, view, summary.Node)
 	if err != nil {
@@ -184,8 +185,8 @@ func (s subject) mayScan(c service.Caller) error {
 func (s subject) unscannable() error {
 	if s.Kind == api.KindVM {
 		return api.Errorf(api.CodeConflict, "cannot be scanned, because it is not running").On(s.Kind, s.key()).
-			Do("run: debvisor vm start %s", s.name)
+			Do("[[run: %s|start the VM]]", cmdline.New("vm start %s", s.name))
 	}
 	return api.Errorf(api.CodeConflict, "cannot be scanned, because no reachable node has a copy").On(s.Kind, s.key()).
-		Do("upload it, start a node that has it, or run: debvisor image fetch %s", s.name)
+		Do("upload it, start a node that has it[[, or run: %s]]", cmdline.New("image fetch %s", s.name))
 }

@@ -52,7 +52,11 @@ type Error struct {
 	// KIND/KEY of other objects that the texts name.
 	Objects []string `protobuf:"bytes,12,rep,name=objects,proto3" json:"objects,omitempty"`
 	// The command in the next step, if it is known as data.
-	Command       *AdviceParts `protobuf:"bytes,13,opt,name=command,proto3" json:"command,omitempty"`
+	Command *AdviceParts `protobuf:"bytes,13,opt,name=command,proto3" json:"command,omitempty"`
+	// The next step without commands and flags, if it is known as data.
+	Hint string `protobuf:"bytes,14,opt,name=hint,proto3" json:"hint,omitempty"`
+	// The message and the accepted values without commands and flags. Only the HTTP API derives it.
+	MessageHint   string `protobuf:"bytes,15,opt,name=message_hint,json=messageHint,proto3" json:"message_hint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -178,6 +182,20 @@ func (x *Error) GetCommand() *AdviceParts {
 	return nil
 }
 
+func (x *Error) GetHint() string {
+	if x != nil {
+		return x.Hint
+	}
+	return ""
+}
+
+func (x *Error) GetMessageHint() string {
+	if x != nil {
+		return x.MessageHint
+	}
+	return ""
+}
+
 // AdviceParts is an advised command before it is quoted for a shell.
 type AdviceParts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -292,7 +310,7 @@ var File_debvisor_v1_error_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_error_proto_rawDesc = "" +
 	"\n" +
-	"\x17debvisor/v1/error.proto\x12\vdebvisor.v1\"\x8e\x03\n" +
+	"\x17debvisor/v1/error.proto\x12\vdebvisor.v1\"\xc5\x03\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x12\n" +
@@ -309,7 +327,9 @@ const file_debvisor_v1_error_proto_rawDesc = "" +
 	" \x01(\tR\trequestId\x121\n" +
 	"\boverride\x18\v \x01(\v2\x15.debvisor.v1.OverrideR\boverride\x12\x18\n" +
 	"\aobjects\x18\f \x03(\tR\aobjects\x122\n" +
-	"\acommand\x18\r \x01(\v2\x18.debvisor.v1.AdvicePartsR\acommand\";\n" +
+	"\acommand\x18\r \x01(\v2\x18.debvisor.v1.AdvicePartsR\acommand\x12\x12\n" +
+	"\x04hint\x18\x0e \x01(\tR\x04hint\x12!\n" +
+	"\fmessage_hint\x18\x0f \x01(\tR\vmessageHint\";\n" +
 	"\vAdviceParts\x12\x14\n" +
 	"\x05words\x18\x01 \x03(\tR\x05words\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\"6\n" +

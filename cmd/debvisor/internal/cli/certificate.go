@@ -196,6 +196,10 @@ cannot be revoked; run "debvisor node renew" first.`,
 		Example: "  debvisor certificate revoke 5f0c1f0e6d0c4b0d9a3c1d2e3f405162",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeNames(n),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
+			if args[0] == api.CertificateUploaded {
+				return api.Errorf(api.CodeNotFound, "the cluster did not issue the uploaded certificate, and cannot revoke it").
+					Do("delete it instead: debvisor certificate delete uploaded")
+			}
 			var row *api.Certificate
 			planned, err := ch.do(a, func(o ...client.Option) (err error) {
 				row, err = c.RevokeCertificate(ctx, args[0], reason, o...)

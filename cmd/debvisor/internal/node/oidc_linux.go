@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/cluster/signin"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	oidcdaemon "github.com/debvisor/debvisor/internal/service/oidc/daemon"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -26,7 +27,7 @@ func (n *node) clientSecret(_ context.Context, p *api.OIDCProvider) (string, err
 		Reason: "for oidc_provider/" + p.Name, Code: api.CodeOf(err), Count: 1})
 	if api.CodeOf(err) == api.CodeUnavailable {
 		return "", api.Errorf(api.CodeUnavailable, "this node cannot decrypt its client secret").On(api.KindOIDC, p.Name).
-			Do("send the request to a voter: debvisor node list -o wide")
+			Do("send the request to a voter[[: %s]]", cmdline.New("node list -o wide"))
 	}
 	if err != nil {
 		return "", err

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/plugins/backupstore"
@@ -81,7 +82,8 @@ func (d *Daemon) readIdentity(ctx context.Context, view *fsm.View, name string) 
 		return nil, api.Errorf(api.CodeNotFound, "its location holds a different store").Do("check that the right share is mounted")
 	case state.Writable() && info.Epoch != state.Epoch:
 		return nil, api.Errorf(api.CodeConflict, "another cluster has taken it over").
-			Do("to take it back, run: debvisor backup-store attach %s --recovery-key FILE --take-over", name)
+			Do("to take it back, [[run: %s|attach it with its recovery key]]",
+				cmdline.New("backup-store attach %s --recovery-key FILE --take-over", name))
 	}
 	return backend, nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/hung"
 	"github.com/debvisor/debvisor/internal/lib/panics"
 	"github.com/debvisor/debvisor/internal/nodecall"
@@ -176,7 +177,7 @@ func (s *disks) check(ctx context.Context, q hardware.DiskQuery, found []hostdis
 	for _, serial := range q.Serials {
 		d, err := hostdisk.Find(found, serial)
 		if err != nil {
-			return api.AsError(err).Do("see: debvisor node disks %s", s.node.Name)
+			return api.AsError(err).Do("[[see: %s]]", cmdline.New("node disks %s", s.node.Name))
 		}
 		chosen = append(chosen, d)
 	}

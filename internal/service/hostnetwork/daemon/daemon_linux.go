@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/agent/hostconfig"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/httpd"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 )
@@ -90,7 +91,7 @@ func (d *service) answerHostNetwork(ctx context.Context, interfaces []api.HostIn
 	}
 	if d.host.Runner == nil {
 		return out, api.Errorf(api.CodeInvalid, "the node does not allow changes to its host").
-			Do("set host_commands = true in its configuration, or run there: debvisor host-network edit")
+			Do("set host_commands = true in its configuration[[, or run there: %s]]", cmdline.New("host-network edit"))
 	}
 	if err := (&api.HostNetwork{Meta: api.Meta{Name: name}, Interfaces: interfaces}).Validate(); err != nil {
 		return out, err

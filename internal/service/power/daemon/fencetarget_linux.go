@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/nodecall"
 )
 
@@ -64,7 +65,7 @@ func (f *fenceTarget) checkHost(ctx context.Context) error {
 		return f.refuse("may have unmanaged VMs, because they cannot be listed: %v", err)
 	}
 	if len(domains.Items) > 0 {
-		return f.refuse("has unmanaged VMs, and the test would reset it").Do("see: debvisor node domains %s", f.node.Name)
+		return f.refuse("has unmanaged VMs, and the test would reset it").Do("[[see: %s]]", cmdline.New("node domains %s", f.node.Name))
 	}
 	return nil
 }

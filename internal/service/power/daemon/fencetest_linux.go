@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/nodecall"
 )
 
@@ -42,7 +43,7 @@ func (p *power) CheckFenceTest(ctx context.Context, node string) error {
 	}
 	if remaining <= voters/2 {
 		return api.Errorf(api.CodeConflict, "is needed for quorum: only %d of %d voters would remain", remaining, voters).
-			On(api.KindNode, node).Do("see: debvisor cluster status")
+			On(api.KindNode, node).Do("[[see: %s]]", cmdline.New("cluster status"))
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()

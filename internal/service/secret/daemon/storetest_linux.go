@@ -107,7 +107,8 @@ func (t *storeTest) fail(name, prefix string, err error) {
 	cause := api.AsError(err)
 	t.OK = false
 	t.Steps = append(t.Steps, api.TestStep{Name: name, Result: api.LDAPStepFailed, Detail: prefix + cause.Message,
-		Next: cmp.Or(cause.Next, "correct that in Vault, or check the reference and the store's mount and prefix")})
+		Next: cmp.Or(cause.Next, "correct that in Vault, or check the reference and the store's mount and prefix"),
+		Hint: cause.Hint, Command: cause.Command})
 }
 
 func (t *storeTest) login(ctx context.Context) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/mounttable"
 	"github.com/debvisor/debvisor/internal/service/share/lib/netmount"
 )
@@ -94,7 +95,7 @@ func (m *Mounter) Check(s Spec) error {
 	case status.State != api.MountManual:
 		return err
 	case s.Kind == api.KindPool:
-		return err.Do("for the manual steps, run: debvisor pool mounts %s", s.Name)
+		return err.Do("[[for the manual steps, run: %s]]", cmdline.New("pool mounts %s", s.Name))
 	}
 	return err.Do("mount it by hand, or choose another node for the store with --node").
 		Unless("node", "mount it by hand, or choose another node for the store")

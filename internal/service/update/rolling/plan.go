@@ -105,7 +105,7 @@ func nodeNotes(view *fsm.View, args *api.UpdateArgs, node *api.Node) (notes []st
 		notes = append(notes, node.Name+" is drained first, because its VMs could fail over while its agent restarts")
 	}
 	if fsm.UpdateQuorumObstacle(view, node.Name, true) != nil {
-		notes = append(notes, "the cluster has no quorum while the agent of "+node.Name+" restarts; VMs with ha = lease may pause")
+		notes = append(notes, "the cluster has no quorum while the agent of "+node.Name+" restarts; VMs with watchdog HA may pause")
 	}
 	return notes
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/vuln/feed/update"
 	"github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
@@ -73,7 +74,8 @@ func activate(r service.Request, in *changeInput) error {
 func readUpload(r service.Request, view *fsm.View, name string) (*fsm.VulnFeedChange, error) {
 	image := fsm.Images.Get(view, api.Key(api.DefaultTenant, name))
 	if image == nil || !vuln.IsFeedImage(image) {
-		return nil, api.Invalid("image", "%.63q is not an uploaded vulnerability feed", name).Do("run: debvisor vuln feed import FILE")
+		return nil, api.Invalid("image", "%.63q is not an uploaded vulnerability feed", name).
+			Do("[[run: %s]]", cmdline.New("vuln feed import FILE"))
 	}
 	backend, ok := service.Backend[Backend](r)
 	if !ok {

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Header carries the checksums of the whole file in a request that sends a part of it (RFC 9530).
@@ -67,5 +68,5 @@ func (s Sums) Compare(image *api.Image) (same bool, err error) {
 	want := digests[0]
 	return false, api.Invalid("file", "checksum mismatch: got %x, expected %s", s[want.Algorithm], want.Hex).
 		On(api.KindImage, api.Key(image.Tenant, image.Name)).
-		Do("the content of an image cannot change; create another one: debvisor image create NAME --file FILE")
+		Do("the content of an image cannot change; create another one[[: %s]]", cmdline.New("image create NAME --file FILE"))
 }

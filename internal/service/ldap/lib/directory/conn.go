@@ -21,6 +21,7 @@ import (
 	"github.com/go-ldap/ldap/v3"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 const (
@@ -55,7 +56,9 @@ func (t Trace) Add(name, result, format string, args ...any) {
 // Fail reports a failed step, and how to fix it.
 func (t Trace) Fail(name string, err error, next string) {
 	if t != nil {
-		t(api.LDAPStep{Name: name, Result: api.LDAPStepFailed, Detail: api.CleanText(err.Error(), api.TextLengthMax), Next: next})
+		step := cmdline.Stored(next)
+		t(api.LDAPStep{Name: name, Result: api.LDAPStepFailed, Detail: api.CleanText(err.Error(), api.TextLengthMax), Next: next,
+			Hint: step.Hint, Command: step.Command})
 	}
 }
 

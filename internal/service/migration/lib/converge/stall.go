@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // The error of a stalled migration is a conflict with one of these fields of api.MigrateArgs.
@@ -75,7 +76,7 @@ func Explain(err error, vm *api.VM, args api.MigrateArgs, limit time.Duration) e
 	case !stall.Disks && seconds*1000 <= api.DowntimeLimitMSMax:
 		return e.Do("allow a longer pause than %v: %s --downtime-limit %ds", limit, migrate, seconds)
 	}
-	return e.Do("retry when the guest is less busy, or migrate it offline after: debvisor vm stop %s", name)
+	return e.Do("retry when the guest is less busy, or migrate it offline[[ after: %s]]", cmdline.New("vm stop %s", vm.Name).For(vm))
 }
 
 // Stalled reports whether the error of a task is from Explain. Another try would only slow the guest down again.

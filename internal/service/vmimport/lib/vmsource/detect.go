@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/lazy"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/disk"
 )
@@ -66,7 +67,8 @@ func (s *Source) read(name string, o Options) (err error) {
 
 func notAVM(name string) error {
 	return refuse(name, "is not an OVA, OVF or VMX file, nor a Proxmox VE backup or configuration").
-		Do("if it is a compressed OVA or a zip file, unpack it first; to import a disk, run debvisor volume import NAME --file FILE")
+		Do("if it is a compressed OVA or a zip file, unpack it first[[; to import a disk, run %s]]",
+			cmdline.New("volume import NAME --file FILE"))
 }
 
 func (s *Source) readText(f *File, o Options) error {

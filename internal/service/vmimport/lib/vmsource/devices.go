@@ -96,8 +96,8 @@ func (s *Source) finish() {
 	}
 	firmware := map[string]string{"": "BIOS", api.Off: "UEFI", api.On: "UEFI with Secure Boot"}[vm.SecureBoot]
 	s.Findings = slices.Insert(s.Findings, 0,
-		Finding{Kept, "CPUs and memory", fmt.Sprintf("%d vCPU, %s", vm.CPUs, api.FormatSize(vm.MemoryBytes))},
-		Finding{Kept, "firmware", firmware})
+		Finding{Outcome: Kept, Item: "CPUs and memory", Detail: fmt.Sprintf("%d vCPU, %s", vm.CPUs, api.FormatSize(vm.MemoryBytes))},
+		Finding{Outcome: Kept, Item: "firmware", Detail: firmware})
 	if lacksSMM && s.UEFIVariables != nil {
 		vm.SecureBoot = "" // off would set the variables aside
 		s.Note(Changed, "Secure Boot", "the keys stay, but only machine q35 guarantees that they are enforced")

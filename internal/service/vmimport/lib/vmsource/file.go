@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/disk"
 )
 
@@ -41,7 +42,7 @@ func (f *File) Reader() *io.SectionReader { return io.NewSectionReader(f, 0, f.S
 func (f *File) text() (string, error) {
 	if f.Size() > DescriptorBytesMax {
 		return "", refuse(f.Name, "is not an OVA, or a descriptor of at most %s", api.FormatSize(DescriptorBytesMax)).
-			Do("unpack a compressed OVA first; to import a disk, run debvisor volume import NAME --file FILE")
+			Do("unpack a compressed OVA first[[; to import a disk, run %s]]", cmdline.New("volume import NAME --file FILE"))
 	}
 	raw, err := f.head(DescriptorBytesMax)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // Values of ResourceType.
@@ -123,7 +124,7 @@ func (o *ovf) readDevices() error {
 		return refuse(o.descriptor.Name, "does not state the VM's memory").Do("export the VM again, or add an Item with ResourceType 4")
 	case len(disks) == 0 && !o.several && len(o.envelope.child("DiskSection").find("Disk")) > 0:
 		return refuse(o.descriptor.Name, "has disks, but attaches none to the VM").
-			Do("export the VM again, or import each disk with debvisor volume import NAME --file FILE")
+			Do("export the VM again, or import each disk[[ with %s]]", cmdline.New("volume import NAME --file FILE"))
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (s *Source) KeepSettings(try func(set func(*api.VM)) (refusal string)) {
 			continue
 		}
 		if refusal := try(o.set); refusal != "" {
-			s.Findings[at] = Finding{Dropped, o.finding.Item, api.CleanText(o.finding.Detail+": "+refusal, 255)}
+			s.Findings[at] = Finding{Outcome: Dropped, Item: o.finding.Item, Detail: api.CleanText(o.finding.Detail+": "+refusal, 255)}
 		}
 	}
 	s.settings = nil

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/disk"
 )
 
@@ -34,6 +35,7 @@ type Finding struct {
 	Outcome string `json:"outcome"`
 	Item    string `json:"item"`
 	Detail  string `json:"detail"`
+	Hint    string `json:"hint,omitzero"` // the detail without commands and flags; absent: it has none
 }
 
 // Network is what a NIC was connected to.
@@ -226,7 +228,8 @@ func about(file string, err error) error {
 
 // Note adds a finding.
 func (s *Source) Note(outcome, item, format string, args ...any) {
-	s.Findings = append(s.Findings, Finding{outcome, api.CleanText(item, 80), api.CleanText(fmt.Sprintf(format, args...), 255)})
+	detail := api.CleanText(fmt.Sprintf(format, args...), 255)
+	s.Findings = append(s.Findings, Finding{outcome, api.CleanText(item, 80), detail, cmdline.Stored(detail).Hint})
 }
 
 // Name turns text into the name of an object; it is empty if nothing is usable.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // The items of findings about what only cluster version 3 can store. Some are followed by the name of a device.
@@ -36,7 +37,7 @@ func (s *Source) ForVersion2() {
 	}
 	for i, f := range s.Findings {
 		if f.Outcome != Dropped && slices.ContainsFunc(lost, func(item string) bool { return strings.HasPrefix(f.Item, item) }) {
-			s.Findings[i] = Finding{Outcome: Dropped, Item: f.Item, Detail: reason}
+			s.Findings[i] = Finding{Outcome: Dropped, Item: f.Item, Detail: reason, Hint: cmdline.Stored(reason).Hint}
 		}
 	}
 	if !s.VM.Freezes() || len(s.VM.ExcludedDisks()) > 0 {

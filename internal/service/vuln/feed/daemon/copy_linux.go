@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service/vm/lib/spareimage"
 	"github.com/debvisor/debvisor/internal/service/vuln/lib/vuln"
 )
@@ -31,7 +32,7 @@ func (d *Daemon) Open(ctx context.Context) (*vuln.Feed, error) {
 		image := currentImage(d.view())
 		if image == nil {
 			return nil, api.Errorf(api.CodeNotFound, "the cluster has no vulnerability feed").
-				Do("run: debvisor vuln feed update; or offline: debvisor vuln feed import FILE")
+				Do("[[run: %s; or offline: %s|update the feed]]", cmdline.New("vuln feed update"), cmdline.New("vuln feed import FILE"))
 		}
 		feed, err := d.OpenFeedImage(ctx, image)
 		if err == nil || fsm.VulnFeedOf(d.view()).Image == image.Name {

@@ -140,7 +140,7 @@ type Plan struct {
 
 // Add appends notes.
 func (p *Plan) Add(notes ...api.Note) {
-	p.NoteDetails = append(p.NoteDetails, notes...)
+	p.NoteDetails = append(p.NoteDetails, plannote.WithHints(notes)...)
 	p.Notes = plannote.Lines(p.NoteDetails)
 }
 
