@@ -8,28 +8,30 @@
 </script>
 
 <script lang="ts">
+  import type { Objects } from '$/api/client'
+  import { shell } from '$/format'
   import type { Remedy } from '$/health/remedy'
   import Copy from '$/parts/Copy.svelte'
   import Details from '$/parts/Details.svelte'
   import Icon from '$/parts/Icon.svelte'
   import t from '$/texts/en/plans'
-  import { capitalized, plain, splitHostCommand, withoutCommands } from './wording'
+  import { capitalized, plain } from './wording'
 
   // A sentence of the server, followed by its action. A link opens a new tab, so that a form keeps its input.
-  let { text, original = text, fix, link }: { text: string; original?: string; fix?: Fix; link?: Remedy } = $props()
+  let { text, hint, command, fix, link }: { text: string; hint?: string; command?: Objects['AdviceParts']; fix?: Fix; link?: Remedy } = $props()
 
-  const { prose, command } = $derived(splitHostCommand(original))
+  const onHost = $derived(command?.words?.[0] === 'local' && ['debvisor', ...command.words].map(shell).join(' '))
 </script>
 
-{capitalized(plain(command ? prose : text))}
-{#if command}
-  <span class="command"><code>{command}</code><Copy text={command} /></span>
+{capitalized(plain(hint ?? text))}
+{#if onHost}
+  <span class="command"><code>{onHost}</code><Copy text={onHost} /></span>
 {:else if fix}
   <button type="button" onclick={fix.run}>{fix.label}</button>
 {:else if link}
   <a href={link.href} target="_blank">{link.label}<Icon name="outside" size={12} /><span class="unseen">{t.newTab}</span></a>
 {/if}
-{#if !fix && withoutCommands(prose) !== prose}<Details text={original} />{/if}
+{#if hint && !fix && !onHost}<Details {text} />{/if}
 
 <style>
   .command {

@@ -15,7 +15,7 @@ const keysOf = (note: Note, kind: string): string[] =>
 
 const isWarning = ({ severity, code }: Note): boolean => severity === 'warning' || code === 'unmovable' || code === 'manual_mount'
 
-const textsOf = (notes: Note[]): string[] => [...new Set(notes.map(({ text }) => text))]
+const textsOf = (notes: Note[]): string[] => [...new Set(notes.map(({ text, hint }) => hint ?? text))]
 
 export type Warning = Pick<Note, 'text' | 'hint' | 'command' | 'objects'>
 
@@ -24,8 +24,9 @@ export function warningsIn(plans: readonly Plan[] = []): Warning[] {
   const changed = new Set(plans.flatMap((plan) => plan.changes ?? []).map(({ kind, key }) => `${kind}/${key}`))
   const byText = new Map<string, Warning>()
   for (const note of notesIn(plans).filter(isWarning)) {
-    const text = note.code === 'manual_mount' ? t.manualMount(keysOf(note, 'node').join(', ')) : note.text.replace(` (${note.code})`, '')
-    byText.set(text, { ...note, text, objects: note.objects?.filter((object) => !changed.has(object)) })
+    const prose = note.code === 'manual_mount' ? t.manualMount(keysOf(note, 'node').join(', ')) : (note.hint ?? note.text)
+    const texts = note.command && note.code !== 'manual_mount' ? {} : { text: prose, hint: undefined }
+    byText.set(prose, { ...note, ...texts, objects: note.objects?.filter((object) => !changed.has(object)) })
   }
   return [...byText.values()]
 }

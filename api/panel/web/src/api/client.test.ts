@@ -14,12 +14,18 @@ it('shows the hint of an override, and not the flag', () => {
 
 it('names the object and the fields of an error in words, and keeps the original', () => {
   const refusal = { kind: 'vm', key: 'shop/a', field: 'disks[0].size_bytes', message: 'needs url_secret', next: 'retry with --force' }
-  const problem = new Problem(refusal)
-  expect(problem.message).toBe('VM shop/a: disk 1: size: needs URL secret')
+  const problem = new Problem({ ...refusal, hint: 'retry' })
+  expect(problem.message).toBe('VM shop/a: disk 1: size: needs URL secret; retry')
   expect(problem.original).toContain('--force')
 })
 
 it('words a quota from its code and field', () => {
   const problem = new Problem({ code: 'limit', kind: 'tenant', key: 'acme', field: 'quota.cpus', message: 'any words', allowed: '4' })
   expect(problem.message).toBe('Tenant acme has too little quota for CPUs. It may use 4')
+})
+
+it('omits a next step that is only a command', () => {
+  const refusal = { message: 'is full', next: 'see: debvisor pool list' }
+  expect(new Problem({ ...refusal, command: { words: ['pool', 'list'] } }).message).toBe('is full')
+  expect(new Problem(refusal).message).toBe('is full; see: debvisor pool list')
 })

@@ -1,6 +1,6 @@
 import createClient, { type Middleware } from 'openapi-fetch'
-import { plainError, verbatim } from '../act/wording'
 import { wordsOf } from '../parts/fields'
+import { plainError, verbatim } from '../parts/labels'
 import t from '../texts/en/problems'
 import { inRegion, region } from './region'
 import type { components, paths } from './schema'
@@ -11,19 +11,21 @@ export type ProblemBody = Objects['Problem']
 
 type Refusal = Partial<ProblemBody> & { message: string }
 
-const withAllowed = (message = '', allowed = ''): string => (allowed ? t.allowed(message, verbatim(allowed)) : message)
+const reasonOf = ({ message, allowed, message_hint }: Refusal): string =>
+  message_hint ?? (allowed ? t.allowed(message, verbatim(allowed)) : message)
 
-/** lineOf words a refusal from its code and fields, with the hint of its override in place of the advice for the CLI. */
-function lineOf({ code, kind, key, field, message, allowed, next, override }: Refusal): string {
+/** lineOf words a refusal from its code and fields, with its hint in place of the advice for the CLI. */
+function lineOf(refusal: Refusal): string {
+  const { code, kind, key, field, allowed } = refusal
   const object = kind && [wordsOf(kind), key?.replace(/^default\//, '')].filter(Boolean).join(' ')
   const resource = code === 'limit' && field?.startsWith('quota.') && field.slice('quota.'.length)
   const label = field && (t.fields[`${kind}.${field}`] ?? wordsOf(field))
-  const reason = [object, label, plainError(withAllowed(message, allowed))].filter(Boolean).join(': ')
+  const reason = [object, label, plainError(reasonOf(refusal))].filter(Boolean).join(': ')
   const text = resource && key && allowed ? t.quota(key, wordsOf(resource), allowed) : reason
-  return [text, stepOf({ next, override })].filter(Boolean).join(text.endsWith('.') ? ' ' : '; ')
+  return [text, stepOf(refusal)].filter(Boolean).join(text.endsWith('.') ? ' ' : '; ')
 }
 
-const stepOf = ({ next, override }: Partial<Refusal>): string => plainError(`; ${override?.hint ?? next ?? ''}`).replace(/^; /, '')
+const stepOf = ({ next = '', override, hint, command }: Refusal): string => plainError(override?.hint ?? hint ?? (command ? '' : next))
 
 /** Problem is an error that the API answered, or that kept it from answering. Its message is worded for the panel. */
 export class Problem extends Error {
@@ -51,7 +53,7 @@ export class Problem extends Error {
   get fields(): Record<string, string> {
     const found: Record<string, string> = {}
     for (const one of this.body.details?.length ? this.body.details : [this.body]) {
-      if (one?.field) found[one.field] = withAllowed(one.message, one.allowed)
+      if (one?.field) found[one.field] = reasonOf(one)
     }
     return found
   }

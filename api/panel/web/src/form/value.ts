@@ -1,9 +1,11 @@
 // Conversions between the JSON value of one field and what its input shows.
+import type { Objects } from '../api/client'
 import { parseBytes, shell } from '../format'
 import { localOf, mapOf, parseNumber, parseSpan } from '../parts/form'
 import form from '../texts/en/form'
 import t from '../texts/en/objects'
-import type { Field } from './schema'
+
+type Field = Omit<Objects['FieldSchema'], 'fields'>
 
 /** Typed is text that the user entered. A field that was never touched holds its JSON value instead, so it is saved exactly. */
 export class Typed {

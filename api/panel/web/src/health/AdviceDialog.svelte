@@ -1,5 +1,6 @@
 <script lang="ts">
   import Sentence from '$/act/Sentence.svelte'
+  import { linkOf } from '$/act/links'
   import { createHref, editHref, isWritable } from '$/form/href'
   import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
@@ -32,9 +33,10 @@
 </script>
 
 <Dialog title="{fromCondition(condition).title}: {nameOf(condition)}" {close}>
-  <p><Sentence text={condition.reason} /></p>
+  <p><Sentence text={condition.reason} hint={condition.hint} /></p>
   {#if advice?.manual}
-    <div class="step"><h3>{t.whatToDo}</h3><p><Sentence text={advice.manual} /></p></div>
+    {@const { manual: text, hint, manual_command: command } = advice}
+    <div class="step"><h3>{t.whatToDo}</h3><p><Sentence {text} {hint} {command} link={linkOf({ command })} /></p></div>
   {/if}
   {#if command}
     <details open={!!advice?.command && !remedy}>

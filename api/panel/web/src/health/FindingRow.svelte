@@ -50,8 +50,8 @@
   {#if open && only}
     {@const { advice, next, observed_at } = only.condition ?? {}}
     <div class="details" data-details>
-      <p><Sentence text={only.reason} /></p>
-      {#if advice?.manual}<p><Sentence text={advice.manual} /></p>{/if}
+      <p><Sentence text={only.condition?.reason ?? only.reason} hint={only.condition?.hint} /></p>
+      {#if advice?.manual}<p><Sentence text={advice.manual} hint={advice.hint} command={advice.manual_command} /></p>{/if}
       {#if next}<code class="soft">{next}</code>{/if}
       {#if observed_at}<small class="soft">{t.evidence} <Time at={observed_at} /></small>{/if}
     </div>

@@ -58,6 +58,6 @@ it('keeps the tenant of advice, and opens no dialog that would drop a flag', () 
 })
 
 it('leaves names and commands in a sentence as they are', () => {
-  expect(readable('vm default/web and vm shop/db: debvisor vm start web')).toBe('VM web and VM shop/db')
+  expect(readable('vm default/web and vm shop/db')).toBe('VM web and VM shop/db')
   expect(readable('node1 is unreachable')).toBe('node1 is unreachable')
 })

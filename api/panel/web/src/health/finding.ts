@@ -61,7 +61,7 @@ export function fromCondition(condition: Condition): Finding {
   const { kind, name, tenant, code, state, reason } = condition
   const words = code.replaceAll('_', ' ') // the code of a newer release
   const [topic, problem] = titles[code] ?? [words, words]
-  const common = { kind, name, tenant, reason, condition }
+  const common = { kind, name, tenant, reason: condition.hint ?? reason, condition }
   if (state === 'failing') return { ...common, level: levelOf(condition.severity), title: problem }
   if (state === 'ok') return { ...common, level: 'ok', title: topic }
   return { ...common, level: 'unknown', title: condition.not_set_up ? t.notSetUpOf(topic) : t.noResult(topic) }

@@ -1,5 +1,5 @@
 import type { Objects } from '../api/client'
-import { editHref, isWritable } from '../form/href'
+import { createHref, editHref, isWritable } from '../form/href'
 import texts from '../texts/en/health'
 
 const t = texts.remedies
@@ -59,7 +59,10 @@ const remedies: Record<string, (target: Target) => Remedy | false | ''> = {
   'backup hold': ({ name, tenant }) => name && { label: t.ransomware, href: `/ransomware?tenant=${tenant}&vm=${name}` },
   'backup-policy create': setUpBackups,
   'backup-store create': setUpBackups,
-  'destination create': () => ({ label: t.allow, href: '/destinations' }),
+  'destination create': ({ flags }) => ({
+    label: t.allow,
+    href: createHref('destination', { address: flags[1], allow_http: flags.includes('--allow-http') || undefined }),
+  }),
   'upgrade activate': () => ({ label: t.activate, href: '/cluster' }),
   'license install': () => ({ label: t.licenses, href: '/licenses' }),
 }
@@ -68,9 +71,10 @@ const remedies: Record<string, (target: Target) => Remedy | false | ''> = {
 export function remedyOf(command?: Objects['AdviceParts']): Remedy | undefined {
   const tenant = command?.tenant ?? 'default'
   const [noun = '', verb, ...flags] = command?.words ?? []
-  const name = flags[0]?.startsWith('-') ? '' : (flags.shift() ?? '')
+  const first = flags[0]?.startsWith('-') ? '' : (flags.shift() ?? '')
+  const name = /^[A-Z]/.test(first) ? '' : first // capitals stand for a value that only the user knows
   const make = remedies[`${noun} ${verb}`]
   if (make) return make({ name, tenant, flags }) || undefined
   const kind = noun.replaceAll('-', '_')
-  return verb === 'set' && isWritable(kind) && /^[a-z\d]/.test(name) ? { label: t.edit, href: editHref(kind, name, tenant) } : undefined
+  return verb === 'set' && isWritable(kind) && name ? { label: t.edit, href: editHref(kind, name, tenant) } : undefined
 }

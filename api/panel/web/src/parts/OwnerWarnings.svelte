@@ -17,7 +17,7 @@
   async function read(): Promise<void> {
     try {
       const found = await data(api.GET('/v1/owners', { params: { query: { kind, name, tenant } } }))
-      warnings = found?.[0]?.warnings ?? []
+      warnings = found?.[0]?.hints ?? found?.[0]?.warnings ?? []
       problem = undefined
     } catch (cause) {
       problem = problemOf(cause)

@@ -9,7 +9,7 @@
   // The button for a condition's advice. A manual step is always shown before anything can be changed.
   let { condition }: { condition: Condition } = $props()
 
-  const repair = $derived(dialogOf(condition))
+  const repair = $derived(remedyOf(condition.advice?.manual_command) ? undefined : dialogOf(condition)) // that step comes first
   const remedy = $derived(remedyOf(condition.advice?.parts))
   let explained = $state.raw<Condition>()
 

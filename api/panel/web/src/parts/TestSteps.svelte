@@ -1,5 +1,6 @@
 <script lang="ts">
   import Sentence from '$/act/Sentence.svelte'
+  import { linkOf } from '$/act/links'
   import type { Objects } from '$/api/client'
   import t from '$/texts/en/connection'
   import State from './State.svelte'
@@ -14,7 +15,10 @@
   {#each steps as step, i (i)}
     <li>
       <State tone={tones[step.result] ?? 'idle'} text={t.step(step.name, step.result)} />
-      <div>{step.detail}{#if step.next}<p class="soft"><Sentence text={step.next} /></p>{/if}</div>
+      <div>
+        {step.detail}
+        {#if step.next}<p class="soft"><Sentence text={step.next} hint={step.hint} link={linkOf({ command: step.command })} /></p>{/if}
+      </div>
     </li>
   {/each}
 </ol>

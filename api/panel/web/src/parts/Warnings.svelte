@@ -22,7 +22,7 @@
     {#each some as one, i (i)}
       {@const note: Warning = typeof one === 'string' ? { text: one } : one}
       {@const fix = note.command && fixes?.(note.command.words ?? [])}
-      <li><span><Icon name="warn" /></span><p><Sentence text={note.hint || note.text} original={note.text} {fix} link={linkOf(note)} /></p></li>
+      <li><span><Icon name="warn" /></span><p><Sentence text={note.text} hint={note.hint} command={note.command} {fix} link={linkOf(note)} /></p></li>
     {/each}
   </ul>
 {/snippet}

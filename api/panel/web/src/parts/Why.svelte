@@ -34,7 +34,7 @@
 
 {#if problem}<ProblemView {problem} retry={read} />{/if}
 {#if story}
-  <p class="summary">{readable(story.summary)}</p>
+  <p class="summary">{readable(story.hint ?? story.summary)}</p>
   {#if story.conditions?.length}<section><Conditions conditions={story.conditions} /></section>{/if}
   {#if story.decision?.candidates?.length}
     <details>

@@ -27,7 +27,7 @@ export function repairOf({ advice, name }: Condition): Act | undefined {
   if (body) change.body = JSON.parse(body)
   return {
     title: `${label}: ${name}`,
-    about: plain(advice.manual ?? ''),
+    about: plain(advice.hint ?? advice.manual ?? ''),
     verb: label,
     done: t.requested,
     steps: [{ name, change }],

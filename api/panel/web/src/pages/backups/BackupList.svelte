@@ -94,7 +94,7 @@
     {@render setUp('primary')}
   {/snippet}
   {#if problem}<ProblemView {problem} />{/if}
-  <Warnings warnings={status?.warnings ?? []} />
+  <Warnings warnings={status?.hints ?? status?.warnings ?? []} />
   {#if tab === 'all'}
     <Table name="backups" label={t.title} {rows} {columns} loaded={backups.loaded} {keyOf} href={(b) => `/backups/${keyOf(b)}`}>
       {#snippet empty()}<p>{t.none}</p>{@render setUp('plain')}{/snippet}

@@ -66,7 +66,7 @@
     if (left) return toast(t.abandoned(name), { bad: true })
     try {
       const { answer, index } = await send<Objects['Restored']>(request.change, { key: request.key })
-      started({ index, volumes: answer.volumes ?? [], notes: answer.notes ?? [] })
+      started({ index, volumes: answer.volumes ?? [], notes: answer.hints ?? answer.notes ?? [] })
     } catch (cause) {
       unanswered = problemOf(cause).code === 'unknown' ? request : undefined
       throw cause

@@ -54,7 +54,8 @@
     {/each}
   </p>
   <Card title={report.now.title}><Rows heads={t.controlHeads} rows={controls} empty="" /></Card>
-  <Card title={t.failed}><Rows heads={t.failedHeads} rows={failed} empty={t.noneFailed} /></Card>
+  <!-- A report is a stored document, so its remedies keep their commands. -->
+  <Card title={t.failed}><div data-details><Rows heads={t.failedHeads} rows={failed} empty={t.noneFailed} /></div></Card>
 {:else}
   <p class="soft" role="status">{t.loading}</p>
 {/if}

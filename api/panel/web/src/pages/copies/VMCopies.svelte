@@ -15,7 +15,7 @@
   const list = followCopies(() => `/v1/vms/${name}/copies?tenant=${tenant}`)
   const copies = $derived(list.now?.items ?? [])
   const lost = $derived(Boolean(list.now?.lost_disks?.length))
-  const notes = $derived((list.now?.notes ?? []).map((note) => note.replace(/^warning: vm/, 'VM')))
+  const notes = $derived(list.now?.hints ?? list.now?.notes ?? [])
   const refused = $derived(refusal('revert', 'vm', tenant, name))
 </script>
 

@@ -101,10 +101,10 @@ export async function recoverNewest(tenant: string, name: string, pools: string[
 type NamedVM = Pick<Objects['LostVM'], 'tenant' | 'vm'>
 
 /** recoverAll offers the given pools for the restored disks. */
-export function recoverAll({ items, notes }: { items: NamedVM[] | null; notes?: string[] | null }, pools: string[] = []): void {
+export function recoverAll({ items, notes, hints }: Omit<Objects['LostVMs'], 'items'> & { items: NamedVM[] | null }, pools: string[] = []): void {
   act({
     title: t.recoverMany,
-    about: [t.bringBack, t.recoverAbout, ...(notes ?? []).map((note) => plain(note))].join(' '),
+    about: [t.bringBack, t.recoverAbout, ...(hints ?? notes ?? []).map((note) => plain(note))].join(' '),
     verb: t.recover,
     done: t.recoverDone,
     danger: true,

@@ -53,7 +53,7 @@
       />
     </Card>
     <Card title={t.savings}>
-      <p class="soft"><Sentence text={t.savingsAbout} /></p>
+      <p class="soft"><Sentence text={t.savingsCommand} hint={t.savingsAbout} /></p>
       <Rows
         heads={t.findingHeads}
         rows={(findings.now ?? []).map((one) => cells(one.id, one.action, priced(one.saving, one.currency), one.evidence))}

@@ -77,7 +77,7 @@
       {#if findings.length}
         <h3><State {tone} text={t.outcomes[outcome]} /></h3>
         <ul aria-label={t.outcomes[outcome]}>
-          {#each findings as { item, detail }, i (i)}<li>{item}: <span class="soft"><Sentence text={detail} /></span></li>{/each}
+          {#each findings as { item, detail, hint }, i (i)}<li>{item}: <span class="soft"><Sentence text={detail} {hint} /></span></li>{/each}
         </ul>
       {/if}
     {/each}

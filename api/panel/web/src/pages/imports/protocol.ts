@@ -31,7 +31,7 @@ export interface Choices {
 
 export interface ImportPlan {
   vm: Objects['VM']
-  findings: { outcome: string; item: string; detail: string }[] | null
+  findings: { outcome: string; item: string; detail: string; hint?: string }[] | null
   note_details?: Objects['Note'][]
   node?: string
   pool: string

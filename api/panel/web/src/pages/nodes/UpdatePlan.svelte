@@ -30,7 +30,7 @@
   const args: Args = $derived({ ...selection, reboot, unmovable, check: check.trim() || undefined })
   const plan = $derived(planned?.args === args ? planned.plan : undefined)
   const order = $derived(plan?.nodes ?? [])
-  const problems = $derived((plan?.problems ?? []).map((text) => plain(text)))
+  const problems = $derived((plan?.hints ?? plan?.problems ?? []).map((text) => plain(text)))
   const staying = $derived(order.flatMap((one) => (one.unmovable ?? []).map((vm) => ({ ...vm, node: one.node }))))
   const cells = (...texts: (string | number | undefined)[]) => texts.map((text) => ({ text }))
   const rowOf = (one: Objects['NodeUpdatePlan'], i: number) =>

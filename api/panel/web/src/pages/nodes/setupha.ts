@@ -28,6 +28,6 @@ export function haSetup(unmovable = 'fail'): Act {
 /** dialogOf is repairOf, except that the setup of HA gets its own dialog. That keeps the manual step of a failure. */
 export function dialogOf(condition: Condition): Act | undefined {
   if (condition.advice?.action?.path !== path) return repairOf(condition)
-  const manual = condition.state === 'failing' && condition.advice.manual
+  const manual = condition.state === 'failing' && (condition.advice.hint ?? condition.advice.manual)
   return { ...haSetup(), about: manual ? plain(manual) : t.about }
 }
