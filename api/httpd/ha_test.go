@@ -16,7 +16,7 @@ func TestPlansWarnOfHAThatCannotWork(t *testing.T) {
 	s.joined("node2", "00000002-0000-4000-8000-000000000002")
 	mentions(t, s.want(200, "PUT", path+"&plan=true", with(`"ha":"lease"`)), "lose quorum")
 	s.joined("node3", "00000003-0000-4000-8000-000000000003")
-	mentions(t, s.want(200, "PUT", path+"&plan=true", with(`"ha":"lease","placement":{"node":"node1"}`)), "no watchdog", "placement.node")
+	mentions(t, s.want(200, "PUT", path+"&plan=true", with(`"ha":"lease","placement":{"node":"node1"}`)), "no watchdog", "pinned to node")
 	mentions(t, s.want(200, "PUT", path+"&plan=true", with(`"ha":"storage"`)), "can fence")
 
 	var vm api.VM

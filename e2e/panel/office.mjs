@@ -1,4 +1,5 @@
 // Servers on a private network: node office.mjs, with the settings that office_test.go gives it.
+import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
@@ -35,6 +36,14 @@ try {
   await click('The message arrived')
   await go(page, '/destinations')
   await shows(address, 'destinations')
+
+  // The condition of a blocked directory leads to its destination.
+  await go(page, '/')
+  await button(main.locator('li', { hasText: 'External service failed' }), 'How to fix').click()
+  const allow = page.getByRole('dialog').getByRole('link', { name: /^Allow the server/ })
+  await shows('create a destination', 'advice')
+  await go(page, await allow.getAttribute('href'))
+  assert.equal(await main.getByLabel(/^Address/).inputValue(), `${process.env.OFFICE_IP}:636`)
 
   await go(page, '/sso')
   await click('Test connection')
