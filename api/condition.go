@@ -26,6 +26,7 @@ type Condition struct {
 
 	ObservedAt time.Time `json:"observed_at,omitzero"` // time of the evidence; absent: there is none
 	CausedBy   string    `json:"caused_by,omitzero"`   // KIND/NAME of an object whose own condition explains this one
+	Cause      *int      `json:"cause,omitzero"`       // in /v1/conditions: index of the earlier item that explains this one
 	NotSetUp   bool      `json:"not_set_up,omitzero"`  // the state is unknown because a safeguard was never configured
 }
 

@@ -107,6 +107,11 @@ const (
 const (
 	NotSetUpBackups = "backups_not_set_up"
 	NotSetUpAlerts  = "alerts_not_set_up"
+
+	NotSetUpAccount  = "account_not_set_up"
+	NotSetUpNetwork  = "network_not_set_up"
+	NotSetUpStorage  = "storage_not_set_up"
+	NotSetUpFailover = "failover_not_set_up"
 )
 
 // ConditionCode describes a problem that conditions check for, with its built-in alert rule and its notification.

@@ -130,3 +130,17 @@ func TestAnIncidentNamesTheCopyOfTheLastRecovery(t *testing.T) {
 		}
 	}
 }
+
+func TestARecoveryIsNotFinishedWhileAVMWaitsForItsLocks(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node2", Epoch: w.epoch("node2")}))
+	i := w.webInstance()
+	w.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: i.Name, Gen: i.Gen, Node: "node3", Epoch: w.epoch("node3")}))
+	i = w.webInstance()
+	w.do(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: i.Name, Gen: i.Gen, Node: i.Owner, Epoch: i.OwnerEpoch,
+		State: api.InstanceStarting, DiskLocked: true}))
+	w.wantIncidents("root", "node node2: recover, default/web intact")
+	w.reportVM(web, api.InstanceRunning, "")
+	w.wantIncidents("root", "node node2: remove, default/web intact")
+}

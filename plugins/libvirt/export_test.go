@@ -52,7 +52,7 @@ func (h *Hypervisor) DoubtKVM(reason string, until time.Time) {
 
 // Seed builds the seed's image.
 func Seed(c *api.CloudInit, instanceID, vm string) ([]byte, error) {
-	return buildSeed(c, instanceID, vm)
+	return buildSeed(c, instanceID, vm, false)
 }
 
 // WindowsSeed builds the seed's image for Cloudbase-Init.

@@ -63,7 +63,7 @@ func buildSettingsISO(spec plugins.DomainSpec) ([]byte, error) {
 	case spec.Windows:
 		return buildWindowsSeed(seed, spec.SeedID, spec.Name)
 	default:
-		return buildSeed(seed, spec.SeedID, spec.Name)
+		return buildSeed(seed, spec.SeedID, spec.Name, spec.MemoryHotplug || spec.MostCPUs() > spec.CPUs)
 	}
 	environment := ovfEnvironmentXML{Namespace: ovfNamespace, Prefix: ovfNamespace, Platform: "debvisor"}
 	for _, p := range properties {

@@ -49,7 +49,7 @@ type seedWrite struct {
 // and, if given, network-config). instanceID is what makes cloud-init run
 // again when it changes; vm names the guest where no host name is set. Every
 // generated value goes through a YAML encoder, so none can add a key.
-func buildSeed(seed *api.CloudInit, instanceID, vm string) ([]byte, error) {
+func buildSeed(seed *api.CloudInit, instanceID, vm string, hotplug bool) ([]byte, error) {
 	hashed := *seed
 	hashed.Users = slices.Clone(seed.Users)
 	for i, u := range seed.Users {
@@ -62,7 +62,7 @@ func buildSeed(seed *api.CloudInit, instanceID, vm string) ([]byte, error) {
 		}
 		hashed.Users[i].PasswordHash = "$2y$" + strings.TrimPrefix(string(hash), "$2a$") // crypt(5) reads 8-bit characters by this name
 	}
-	files, err := seedFiles(&hashed, instanceID, vm)
+	files, err := seedFiles(&hashed, instanceID, vm, hotplug)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ type seedDocument struct {
 	content []byte
 }
 
-func seedFiles(seed *api.CloudInit, instanceID, vm string) ([]seedDocument, error) {
+func seedFiles(seed *api.CloudInit, instanceID, vm string, hotplug bool) ([]seedDocument, error) {
 	user := userData{Hostname: seedHostname(seed, vm), Packages: seed.Packages, WriteFiles: seedWrites(seed)}
 	user.RunCmd = slices.Concat(shellCommands(seed.Users), doasCommands(seed.Users), seed.Commands)
 	for _, u := range seed.Users {
@@ -110,7 +110,7 @@ func seedFiles(seed *api.CloudInit, instanceID, vm string) ([]seedDocument, erro
 		return nil, err
 	}
 	files, err := commonSeedFiles(seed, instanceID, vm)
-	return append(files, seedDocument{"user-data", userText}, seedDocument{"vendor-data", vendorData(seed)}), err
+	return append(files, seedDocument{"user-data", userText}, seedDocument{"vendor-data", vendorData(seed, hotplug)}), err
 }
 
 func seedHostname(seed *api.CloudInit, vm string) string {

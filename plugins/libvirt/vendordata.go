@@ -36,7 +36,14 @@ const useSearchDomain = `for lease in /run/systemd/netif/leases/*; do
 done
 `
 
-func vendorData(seed *api.CloudInit) []byte {
+// onlineHotplugged makes the guest use added CPUs and memory at once. Debian leaves both offline.
+const onlineHotplugged = `[ -d /etc/udev/rules.d ] && cat >/etc/udev/rules.d/80-debvisor-hotplug.rules <<'END'
+SUBSYSTEM=="cpu", ACTION=="add", TEST=="online", ATTR{online}=="0", ATTR{online}="1"
+SUBSYSTEM=="memory", ACTION=="add", TEST=="state", ATTR{state}=="offline", ATTR{state}="online"
+END
+`
+
+func vendorData(seed *api.CloudInit, hotplug bool) []byte {
 	script := firstBootOnly + "umask 022\nset --"
 	for _, u := range seed.Users {
 		script += " '" + strings.ReplaceAll(u.Name, "'", `'\''`) + "'"
@@ -44,6 +51,9 @@ func vendorData(seed *api.CloudInit) []byte {
 	script += "\n" + addClashingUsers
 	if seed.Network == "" {
 		script += useSearchDomain
+	}
+	if hotplug {
+		script += onlineHotplugged
 	}
 	return []byte(script + "exit 0\n")
 }

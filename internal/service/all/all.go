@@ -46,6 +46,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/runbook"
 	"github.com/debvisor/debvisor/internal/service/san"
 	"github.com/debvisor/debvisor/internal/service/secret"
+	"github.com/debvisor/debvisor/internal/service/setup"
 	"github.com/debvisor/debvisor/internal/service/share"
 	"github.com/debvisor/debvisor/internal/service/standby"
 	"github.com/debvisor/debvisor/internal/service/telemetry"
@@ -61,6 +62,7 @@ import (
 func Services() service.List {
 	return service.List{
 		health.Service(),
+		setup.Service(),
 		risk.Service(),
 		copies.Service(),
 		owner.Service(),

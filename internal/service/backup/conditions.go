@@ -101,7 +101,7 @@ func judgeVMs(r *service.Report) {
 type tally struct {
 	all, failing, unknown vmCount
 	inherited             fsm.BackupVerdict // a failure of one of the policy's stores
-	storeTrouble          bool              // one of them is not known to work
+	troubledStore         string            // one of them that is not known to work
 }
 
 // vmCount counts a VM once, however many of its verdicts follow each other.
@@ -126,7 +126,7 @@ func (t *tally) add(vm *api.VM, v fsm.BackupVerdict) {
 		t.unknown.add(vm)
 	}
 	if v.Cause != "" {
-		t.storeTrouble = true
+		t.troubledStore = v.Cause
 	}
 	if v.Inherited {
 		t.inherited = v
@@ -175,7 +175,7 @@ func judgePolicies(r *service.Report) {
 func (t *tally) rollUp(c *service.Condition, problem string) {
 	c.Reveals = api.KindBackup
 	c.See("backup status")
-	if !t.storeTrouble && t.failing.n+t.unknown.n > 0 {
+	if t.troubledStore == "" && t.failing.n+t.unknown.n > 0 {
 		c.With("check", "vms") // without a label, it would keep the alert about a repaired store firing
 	}
 	switch {
@@ -187,6 +187,9 @@ func (t *tally) rollUp(c *service.Condition, problem string) {
 		c.Superseded = true
 	case t.unknown.n > 0:
 		c.Unknown("backup policy %s: %d of %d VMs have no current result", c.Key(), t.unknown.n, t.all.n)
+		if t.troubledStore != "" {
+			c.Because(api.KindBackupStore, t.troubledStore)
+		}
 	default:
 		c.OK("backup policy %s: no VM has %s", c.Key(), problem)
 	}

@@ -15,13 +15,16 @@ type Locator interface {
 	HasStore(ctx context.Context, node, store string) (bool, error)
 }
 
-// storeNodeNotes names the node that gets the directory of a new store, if the user has chosen none.
+// storeNodeNotes names the node that gets the directory of a new store, unless the user has chosen it and it has no disks of VMs.
 func storeNodeNotes(plan *service.Plan, name string) []api.Note {
 	store := fsm.BackupStores.Get(plan.After, name)
-	if fsm.BackupStores.Get(plan.Before, name) != nil || !store.Directory() || store.Node != "" || store.NFS != "" || store.SMB != "" {
+	if fsm.BackupStores.Get(plan.Before, name) != nil || !store.Directory() || store.ForStandbys() || store.NFS != "" || store.SMB != "" {
 		return nil
 	}
 	node := fsm.BackupNode(plan.After, &api.Task{Object: name})
+	if store.Node != "" {
+		node = fsm.Nodes.Get(plan.After, store.Node)
+	}
 	if node == nil {
 		return nil
 	}
@@ -30,8 +33,11 @@ func storeNodeNotes(plan *service.Plan, name string) []api.Note {
 		if fsm.DiskNode(plan.After, vm) == node.Name {
 			note = plannote.Warning("copies_on_one_node", "%s, which also has the disks of VMs; unless the directory is on a share, "+
 				"losing that node would lose both", note.Text)
-			break
+			return []api.Note{note.On(api.KindBackupStore, store.Name)}
 		}
+	}
+	if store.Node != "" {
+		return nil
 	}
 	return []api.Note{note.On(api.KindBackupStore, store.Name)}
 }

@@ -40,6 +40,7 @@ type IncidentVM struct {
 	Uncopied []string      `json:"uncopied,omitzero" doc:"lost disks that have no usable copy, although others have one"`
 	Blocked  string        `json:"blocked,omitzero" doc:"why no node can start the VM, although it has its disks"`
 	Pinned   bool          `json:"pinned,omitzero" doc:"it is blocked by its pin to an unreachable node"`
+	Locked   bool          `json:"locked,omitzero" doc:"its start on another node waits until the storage drops the locks of its disks"`
 }
 
 // The outcomes of an IncidentVM.
@@ -158,6 +159,7 @@ func (o *outages) causeOf(stored *api.Replica) IncidentCause {
 }
 
 func (o *outages) add(vm *api.VM) {
+	i := cmp.Or(fsm.Instances.Get(o.view, vm.ID), &api.Instance{})
 	record := func(cause IncidentCause, row IncidentVM) {
 		row.Tenant = vm.Tenant
 		row.VM = vm.Name
@@ -166,9 +168,9 @@ func (o *outages) add(vm *api.VM) {
 			row.Blocked = api.Reword(place.Summary)
 			row.Pinned = PinnedToLostNode(o.view, vm)
 		}
+		row.Locked = i.DiskLocked && !row.MayRun
 		o.vms[cause] = append(o.vms[cause], row)
 	}
-	i := cmp.Or(fsm.Instances.Get(o.view, vm.ID), &api.Instance{})
 	left := cmp.Or(i.Recovery, i.Recovered, &api.Recovery{})
 	former, replaced := o.replaced[vm.ID]
 	switch {
@@ -268,7 +270,8 @@ func (o *outages) listed(cause IncidentCause) bool {
 
 func (o *outages) nextStep(cause IncidentCause) string {
 	unfinished := func(row IncidentVM) bool {
-		return row.Blocked != "" || row.Outcome != outcomeIntact && row.Outcome != outcomeRecovered && row.Outcome != outcomeNoCopy
+		settled := row.Outcome == outcomeIntact || row.Outcome == outcomeRecovered || row.Outcome == outcomeNoCopy
+		return !settled || row.Blocked != "" || row.Locked
 	}
 	switch {
 	case slices.ContainsFunc(o.vms[cause], func(row IncidentVM) bool { return row.MayRun }):

@@ -19,6 +19,9 @@ type defaultsInput struct {
 	ISO    bool   `query:"iso" doc:"an installation ISO is inserted"`
 
 	Hypervisor string `query:"hypervisor" maxLength:"63" doc:"hypervisor of the new VM; default: the cluster's"`
+
+	CPUs   int   `query:"cpus" minimum:"0" maximum:"1024" doc:"vCPUs from which the hot-plug limit follows; omitted: the default"`
+	Memory int64 `query:"memory_bytes" minimum:"0" maximum:"70368744177664" doc:"likewise for memory"`
 }
 
 func defaultsRoute() service.Route {
@@ -41,8 +44,11 @@ func serveDefaults(r service.Request, in *defaultsInput) error {
 	if seen {
 		entry, _ = catalog.Of(image)
 	}
-	defaults := vmdefaults.For(vmdefaults.Guest{OS: in.OS, Image: name, Catalog: entry, ISO: in.ISO,
-		Hypervisor: cmp.Or(in.Hypervisor, fsm.DefaultHypervisor(view))})
+	hypervisor := cmp.Or(in.Hypervisor, fsm.DefaultHypervisor(view))
+	defaults := vmdefaults.For(vmdefaults.Guest{OS: in.OS, Image: name, Catalog: entry, ISO: in.ISO, Hypervisor: hypervisor})
+	sized := api.VM{OS: in.OS, Hypervisor: hypervisor, CPUs: cmp.Or(in.CPUs, defaults.CPUs),
+		MemoryBytes: cmp.Or(in.Memory, defaults.MemoryBytes)}
+	defaults.Hotplug = vmdefaults.HotplugFor(sized, entry, smallestHost(view))
 	defaults.DefaultHypervisor = fsm.DefaultHypervisor(view)
 	if defaults.DiskBytes == 0 && image != nil && hasDiskQuota(view, r.Tenant()) && (image.Shared || seen) {
 		defaults.DiskBytes = (fsm.ImageDiskBytes(view, image) + api.GiB - 1) / api.GiB * api.GiB
@@ -54,6 +60,17 @@ func serveDefaults(r service.Request, in *defaultsInput) error {
 		defaults.Network = network.Name
 	}
 	return r.Answer(defaults)
+}
+
+// smallestHost ignores witnesses, and nodes that have not reported yet.
+func smallestHost(view *fsm.View) (least api.Capacity) {
+	for node := range fsm.Nodes.All(view) {
+		if has := node.Capacity; !node.Witness && has.CPUs > 0 {
+			least.CPUs = min(cmp.Or(least.CPUs, has.CPUs), has.CPUs)
+			least.MemoryBytes = min(cmp.Or(least.MemoryBytes, has.MemoryBytes), has.MemoryBytes)
+		}
+	}
+	return least
 }
 
 // hasDiskQuota reports whether the tenant's volumes must state their size.

@@ -47,6 +47,34 @@ type VMDefaults struct {
 	TPM         bool   `json:"tpm,omitzero" doc:"the operating system requires a TPM"`
 
 	DefaultHypervisor string `json:"default_hypervisor,omitzero" doc:"hypervisor of a VM that names none; omitted: kvm"`
+
+	Hotplug Hotplug `json:"hotplug,omitzero" doc:"only the panel uses it; omitted: the guest or its hypervisor has no hot-plug"`
+}
+
+// Hotplug holds the limits that let a running VM get more vCPUs and memory.
+type Hotplug struct {
+	CPUsMax   int   `json:"cpus_max,omitzero" doc:"omitted: the hosts have no more CPUs than the VM"`
+	MemoryMax int64 `json:"memory_max_bytes,omitzero" doc:"for the memory growth hotplug; omitted: the hosts have no more memory"`
+	Supported bool  `json:"supported,omitzero" doc:"the guest is known to use what is added"`
+}
+
+// hotplugFactor is how many times its first size a VM may grow to. A larger limit costs the guest memory.
+const hotplugFactor = 4
+
+// HotplugFor returns limits that fit into host, the smallest node.
+func HotplugFor(vm api.VM, image catalog.Entry, host api.Capacity) (h Hotplug) {
+	if strings.EqualFold(vm.OS, api.OSWindows) || !vm.Supports(api.CapHotplug) {
+		return h
+	}
+	if most := min(hotplugFactor*vm.CPUs, host.CPUs, api.GuestCPUsMax); most > vm.CPUs {
+		h.CPUsMax = most
+	}
+	if most := min(hotplugFactor*vm.MemoryBytes, host.MemoryBytes/api.GiB*api.GiB); most > vm.MemoryBytes {
+		h.MemoryMax = most
+	}
+	hasUdev := image.Name != "" && !strings.HasPrefix(image.Name, "alpine")
+	h.Supported = hasUdev && h != Hotplug{}
+	return h
 }
 
 // Guest describes the system of a new VM.

@@ -35,6 +35,7 @@
     done: (index: number, answer: unknown) => void // once it is carried out
     children: Snippet<[Problem | undefined]> // the fields
     side?: Snippet // below the plan
+    actions?: Snippet // beside the title
     warnings?: string[] // beside those of the plan
     fixes?: Fixes
     planner?: (change: Change) => Promise<Plan> // for a change that depends on what prepare stores
@@ -43,7 +44,7 @@
   }
   // A form that is a page: what would happen stands beside it while one types.
   let {
-    title, above, cancel, change, ready, validate, busy = $bindable(false), waits, fields, verb, command, done, children, side,
+    title, above, cancel, change, ready, validate, busy = $bindable(false), waits, fields, verb, command, done, children, side, actions,
     warnings: own = [], fixes, planner, prepare, unprepare,
   }: Props = $props()
 
@@ -213,7 +214,7 @@
   </div>
 {/snippet}
 
-{#if title}<Page {title} {above}>{@render sides()}</Page>{:else}{@render sides()}{/if}
+{#if title}<Page {title} {above} {actions}>{@render sides()}</Page>{:else}{@render sides()}{/if}
 
 <style>
   .sides {

@@ -10486,6 +10486,8 @@ export interface components {
         };
         Condition: {
             advice?: components["schemas"]["Advice"];
+            /** Format: int64 */
+            cause?: number | null;
             caused_by?: string;
             code: string;
             hint?: string;
@@ -12066,6 +12068,20 @@ export interface components {
             reported_at?: string;
             status?: components["schemas"]["PackageStatus"];
         };
+        Hotplug: {
+            /**
+             * Format: int64
+             * @description omitted: the hosts have no more CPUs than the VM
+             */
+            cpus_max?: number;
+            /**
+             * Format: int64
+             * @description for the memory growth hotplug; omitted: the hosts have no more memory
+             */
+            memory_max_bytes?: number;
+            /** @description the guest is known to use what is added */
+            supported?: boolean;
+        };
         HypervisorInfo: {
             acceleration?: string;
             architecture?: string;
@@ -12149,6 +12165,8 @@ export interface components {
              * @description the instant that the copy holds
              */
             copy_time?: string;
+            /** @description its start on another node waits until the storage drops the locks of its disks */
+            locked?: boolean;
             /**
              * Format: int64
              * @description the longest period of writes that the copy may lack; omitted: unknown
@@ -17219,6 +17237,8 @@ export interface components {
             disk_bytes?: number;
             /** @description firmware that the operating system implies */
             firmware?: string;
+            /** @description only the panel uses it; omitted: the guest or its hypervisor has no hot-plug */
+            hotplug?: components["schemas"]["Hotplug"];
             /**
              * Format: int64
              * @description memory size
@@ -42735,6 +42755,10 @@ export interface operations {
                 iso?: boolean;
                 /** @description hypervisor of the new VM; default: the cluster's */
                 hypervisor?: string;
+                /** @description vCPUs from which the hot-plug limit follows; omitted: the default */
+                cpus?: number;
+                /** @description likewise for memory */
+                memory_bytes?: number;
             };
             header?: never;
             path?: never;

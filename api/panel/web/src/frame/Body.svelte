@@ -4,6 +4,7 @@
   import Button from '$/parts/Button.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
+  import { focusPage } from '$/parts/modal'
   import { find } from '$/pages/registry'
   import { route } from '$/route.svelte'
   import t from '$/texts/en/panel'
@@ -20,7 +21,10 @@
     problem = undefined
     wanted?.().then(
       (module) => {
-        if (wanted === load) shown = { load: wanted, component: module.default }
+        if (wanted !== load) return
+        if (document.activeElement?.id === 'page') (document.activeElement as HTMLElement).blur() // or autofocus would not apply
+        if (shown) focusPage()
+        shown = { load: wanted, component: module.default }
       },
       (cause) => (problem = problemOf(cause)),
     )

@@ -2,6 +2,7 @@
   import { matchesOf } from '$/live/matches.svelte'
   import { type Kind, follow } from '$/live/store.svelte'
   import Icon from '$/parts/Icon.svelte'
+  import { focusPage } from '$/parts/modal'
   import { areas } from '$/pages/registry'
   import { route } from '$/route.svelte'
   import t from '$/texts/en/panel'
@@ -40,14 +41,11 @@
   const found = $derived(search(query, sources, fixed))
   const id = $props.id()
 
-  function shown(dialog: HTMLDialogElement): void {
-    dialog.showModal()
-  }
-
   function choose(entry: Entry | undefined): void {
     if (!entry) return
     close()
     entry.run()
+    focusPage()
   }
 
   function keys(event: KeyboardEvent): void {
@@ -63,7 +61,7 @@
 <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_noninteractive_element_interactions -->
 <dialog
   aria-label={t.search}
-  {@attach shown}
+  {@attach (dialog) => dialog.showModal()}
   onclose={close}
   onclick={(event) => {
     if (event.target === event.currentTarget) close()

@@ -10,7 +10,7 @@
   import { health } from './health.svelte'
 
   const attention = useAttention()
-  const verdict = $derived(verdictOf(attention.findings, health.status?.healthy ?? true, !attention.missing.length))
+  const verdict = $derived(verdictOf(attention.findings, health.status?.healthy ?? true, attention.setUp))
 </script>
 
 <div class="status" role="status">

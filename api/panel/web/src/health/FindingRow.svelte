@@ -8,7 +8,7 @@
   import { wordsOf } from '$/parts/fields'
   import t from '$/texts/en/health'
   import FindingRow from './FindingRow.svelte'
-  import { type Group, levels, nameOf, readable } from './finding'
+  import { type Group, causesOf, groupsOf, isProblem, levels, nameOf, readable } from './finding'
 
   let { group, own }: { group: Group; own: boolean } = $props()
 
@@ -17,7 +17,7 @@
   let open = $state(false)
   let shown = $state(pageSize)
 
-  const { level, title, findings } = $derived(group)
+  const { level, title, findings, effects } = $derived(group)
   const only = $derived(findings.length === 1 ? findings[0] : undefined)
   const names = $derived([...new Set(findings.map(nameOf))])
   const href = $derived(only && hrefOf(only.kind, only.name, only.tenant))
@@ -47,7 +47,12 @@
       <Button look="quiet" icon={open ? 'up' : 'down'} label={t.details(title)} aria-expanded={open} onclick={() => (open = !open)} />
     </div>
   </div>
-  {#if open && only}
+  {#if !open && !own && isProblem(group)}
+    <div class="text below soft">
+      {#if only?.name}<p>{readable(only.reason)}</p>{/if}
+      {#if effects.length}<p>{t.effects(effects.length)}</p>{/if}
+    </div>
+  {:else if open && only}
     {@const { advice, next, observed_at } = only.condition ?? {}}
     <div class="details" data-details>
       <p><Sentence text={only.condition?.reason ?? only.reason} hint={only.condition?.hint} /></p>
@@ -55,10 +60,15 @@
       {#if next}<code class="soft">{next}</code>{/if}
       {#if observed_at}<small class="soft">{t.evidence} <Time at={observed_at} /></small>{/if}
     </div>
+    {#if effects.length}
+      <ul aria-label={t.effects(effects.length)}>
+        {#each groupsOf(effects, false) as effect (effect.key)}<FindingRow group={effect} {own} />{/each}
+      </ul>
+    {/if}
   {:else if open}
     <ul>
       {#each findings.slice(0, shown) as finding, i (i)}
-        <FindingRow group={{ ...group, title: finding.title, findings: [finding] }} {own} />
+        <FindingRow group={{ ...group, title: finding.title, findings: [finding], effects: effects.filter((one) => causesOf(one).includes(finding)) }} {own} />
       {/each}
     </ul>
     {#if findings.length > shown}<Button look="quiet" onclick={() => (shown += pageSize)}>{t.more(findings.length - shown)}</Button>{/if}
@@ -93,12 +103,19 @@
   }
   .text p {
     font-size: var(--type-small);
-    white-space: nowrap;
-    text-overflow: ellipsis;
+  }
+  .text p:not(:has(a)) {
+    display: -webkit-box;
+    -webkit-box-orient: vertical;
+    -webkit-line-clamp: 2;
+    line-clamp: 2;
     overflow: hidden;
   }
   .text p:has(a)::first-letter {
     text-transform: uppercase;
+  }
+  .below:has(p) {
+    margin: -4px 0 7px calc(30px + var(--space-3));
   }
   .buttons {
     display: flex;

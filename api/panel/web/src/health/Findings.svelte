@@ -8,7 +8,7 @@
   let { findings, own = false, max = 6 }: { findings: readonly Finding[]; own?: boolean; max?: number } = $props()
 
   let unfolded = $state(false)
-  const groups = $derived(groupsOf(findings))
+  const groups = $derived(groupsOf(findings, !own))
   const shown = $derived(unfolded ? groups : groups.slice(0, max))
 </script>
 

@@ -2,7 +2,7 @@
   import t from '$/texts/en/health'
   import Findings from './Findings.svelte'
   import { useAttention } from './attention.svelte'
-  import { type Subject, isProblem, nameOf } from './finding'
+  import { type Subject, causesOf, isProblem, nameOf } from './finding'
 
   // The problems and alerts of an object and its parts, with their causes. Without any, there is no card.
   let { subjects }: { subjects: Subject[] } = $props()
@@ -12,8 +12,7 @@
   const findings = $derived.by(() => {
     const keys = new Set(subjects.map(keyOf))
     const own = attention.findings.filter((finding) => keys.has(keyOf(finding)))
-    const causes = new Set(own.map(({ condition }) => condition?.caused_by))
-    return [...attention.findings.filter((finding) => causes.has(keyOf(finding))), ...own].filter(isProblem)
+    return [...new Set([...own.flatMap(causesOf), ...own])].filter(isProblem)
   })
 </script>
 

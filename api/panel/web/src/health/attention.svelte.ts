@@ -3,8 +3,8 @@ import type { Problem } from '../api/client'
 import { health } from '../frame/health.svelte'
 import { followConditions } from '../live/conditions.svelte'
 import { follow, live } from '../live/store.svelte'
-import { withoutEffects } from '../parts/condition'
-import { type Finding, fromAlerts, fromCondition } from './finding'
+import { settings } from '../settings.svelte'
+import { type Finding, fromAlerts, fromConditions } from './finding'
 
 /** Attention follows everything that is not well, once for the header and all pages. */
 class Attention {
@@ -16,10 +16,17 @@ class Attention {
   readonly problem: Problem | undefined = $derived(this.conditions.problem)
   /** The conditions of safeguards that are not set up. */
   readonly missing = $derived((this.conditions.all ?? []).filter((condition) => condition.not_set_up))
-  readonly findings: Finding[] = $derived.by(() => {
-    const conditions = withoutEffects(this.conditions.all ?? []).filter((condition) => !condition.not_set_up)
-    return [...conditions.map(fromCondition), ...fromAlerts(this.alerts.items)]
-  })
+  readonly setUp = $derived(this.missing.every(({ code }) => this.skipped.includes(code)))
+  readonly findings: Finding[] = $derived([...fromConditions(this.conditions.all ?? []), ...fromAlerts(this.alerts.items)])
+
+  /** The codes that this person has taken off the checklist. They are stored like the hidden columns of a table. */
+  get skipped(): string[] {
+    return settings.columns.checklist ?? []
+  }
+
+  set skipped(codes: string[]) {
+    settings.columns.checklist = codes
+  }
 
   constructor() {
     $effect(() => live.onRecord(() => void this.changes++))

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import type { Objects } from '../api/client'
 import type { Condition } from '../parts/condition'
 import titles from '../texts/en/conditions'
-import { fromAlerts, fromCondition, groupsOf, readable } from './finding'
+import { fromAlerts, fromCondition, fromConditions, groupsOf, readable } from './finding'
 import { remedyOf } from './remedy'
 import { verdictOf } from './verdict'
 
@@ -19,21 +19,28 @@ it('has a short title for every code of the server', () => {
   expect(Object.values(titles).flat().filter((title) => title.length > 36)).toEqual([])
 })
 
-it('joins equal problems, and lists the worst and the causes first', () => {
-  const groups = groupsOf([
-    finding('job_failed', 'new', { state: 'unknown' }),
-    finding('job_overdue', 'new', { state: 'unknown' }),
-    finding('vm_down', 'web'),
-    finding('vm_down', 'db'),
-    finding('volume_lost', 'db-root', { severity: 'critical', caused_by: 'node/node2' }),
-    finding('node_down', 'node2', { severity: 'critical' }),
-  ])
-  expect(groups.map(({ findings }) => findings.map(({ name }) => name))).toEqual([['node2'], ['db-root'], ['web', 'db'], ['new']])
+const failing = (code: string, name: string, more: Partial<Condition> = {}): Condition =>
+  ({ kind: 'vm', name, code, state: 'failing', severity: 'warning', reason: 'why', ...more })
+const names = (findings: { name: string }[]) => findings.map(({ name }) => name).join(' ')
+const outage = fromConditions([
+  failing('node_unhealthy', 'node2'),
+  failing('vm_down', 'web'),
+  failing('vm_down', 'db'),
+  failing('backup_failed', 'nas', { cause: 0, severity: 'critical' }),
+  failing('backup_failed', 'shop', { cause: 3 }),
+  failing('job_failed', 'explained', { state: 'unknown', cause: 0 }),
+  failing('job_failed', 'new', { state: 'unknown' }),
+  failing('alerts_not_set_up', 'here', { state: 'unknown', not_set_up: true }),
+])
+
+it('lists each problem once, under its cause, which is as serious as its effects', () => {
+  const lines = groupsOf(outage).map(({ level, findings, effects }) => [level, names(findings), names(effects)])
+  expect(lines).toEqual([['critical', 'node2', 'nas shop'], ['warning', 'web db', ''], ['unknown', 'new', '']])
 })
 
-it('lists a VM that is down before other warnings', () => {
-  const groups = groupsOf([finding('job_failed', 'nightly'), finding('vm_down', 'db', { caused_by: 'node/node2' })])
-  expect(groups.map(({ findings }) => findings[0].name)).toEqual(['db', 'nightly'])
+it('lists an effect whose cause is shown elsewhere', () => {
+  const [first] = groupsOf(outage.slice(1))
+  expect([names(first!.findings), names(first!.effects)]).toEqual(['nas', 'shop'])
 })
 
 it('is green only if nothing is failing, firing, unknown or missing', () => {

@@ -29,6 +29,7 @@ export interface Finding extends Subject {
   title: string
   reason: string
   condition?: Condition
+  cause?: Finding // the server has found that it explains this one
   source?: Subject & { label: string } // the alert, proposal or task that has more to say
 }
 
@@ -38,6 +39,7 @@ export interface Group {
   level: Level
   title: string
   findings: [Finding, ...Finding[]]
+  effects: Finding[] // of these findings, which have no line of their own
 }
 
 const levelOf = (severity: string): Level => (severity === 'critical' || severity === 'warning' ? severity : 'notice')
@@ -57,15 +59,27 @@ export function nameOf({ name, tenant }: Subject): string {
 /** readable prepares a sentence of the server. */
 export const readable = (text: string): string => capitalized(plain(text))
 
+export const topicOf = ({ code }: Condition): string => titles[code]?.[0] ?? code.replaceAll('_', ' ')
+
 export function fromCondition(condition: Condition): Finding {
   const { kind, name, tenant, code, state, reason } = condition
   const words = code.replaceAll('_', ' ') // the code of a newer release
   const [topic, problem] = titles[code] ?? [words, words]
   const common = { kind, name, tenant, reason: condition.hint ?? reason, condition }
-  if (state === 'failing') return { ...common, level: levelOf(condition.severity), title: problem }
+  if (state === 'failing') return { ...common, level: levelOf(condition.severity), title: t.problemOf[`${kind} ${code}`] ?? problem }
   if (state === 'ok') return { ...common, level: 'ok', title: topic }
   return { ...common, level: 'unknown', title: condition.not_set_up ? t.notSetUpOf(topic) : t.noResult(topic) }
 }
+
+/** fromConditions keeps the server's order. It omits what is not set up, and what is unknown only because of a failure. */
+export function fromConditions(conditions: readonly Condition[]): Finding[] {
+  const all = conditions.map(fromCondition)
+  for (const finding of all) finding.cause = all[finding.condition?.cause ?? -1]
+  return all.filter((finding) => !finding.condition?.not_set_up && (isProblem(finding) || !causesOf(finding).some(isProblem)))
+}
+
+/** causesOf begins with the direct cause. */
+export const causesOf = ({ cause }: Finding): Finding[] => (cause ? [cause, ...causesOf(cause)] : [])
 
 /** titleOfAlert is the short title of its condition with the object, or else the summary that its rule gave it. */
 export function titleOfAlert({ labels, kind, object, summary }: Objects['Alert']): string {
@@ -85,31 +99,33 @@ export function fromAlerts(alerts: readonly Objects['Alert'][]): Finding[] {
   }))
 }
 
-/** groupsOf joins equal problems, and drops repetitions. The worst come first. */
-export function groupsOf(findings: readonly Finding[]): Group[] {
+/** groupsOf joins equal problems, drops repetitions, and with `fold` puts effects under their cause. The worst come first. */
+export function groupsOf(findings: readonly Finding[], fold = true): Group[] {
+  const order = Object.keys(levels)
+  const listed = new Set(fold ? findings : [])
+  const effects = new Map<Finding | undefined, Finding[]>()
+  for (const finding of findings) {
+    const root = causesOf(finding).findLast((cause) => listed.has(cause))
+    if (!effects.has(root)) effects.set(root, [])
+    effects.get(root)?.push(finding)
+  }
   const groups = new Map<string, Group>()
   const seen = new Set<string>()
-  for (const finding of findings) {
-    const { level, title, kind, reason } = finding
+  for (const finding of effects.get(undefined) ?? []) {
+    const { title, kind, reason } = finding
+    const own = effects.get(finding) ?? []
+    const level = own.reduce((worst, { level }) => (order.indexOf(level) < order.indexOf(worst) ? level : worst), finding.level)
     const key = isProblem(finding) ? `${level} ${title}` : level
     const identity = [key, kind, nameOf(finding), reason].join('\n')
     if (seen.has(identity)) continue
     seen.add(identity)
     const group = groups.get(key)
-    if (group) group.findings.push(finding)
-    else groups.set(key, { key, level, title, findings: [finding] })
+    if (group) {
+      group.findings.push(finding)
+      group.effects = group.effects.concat(own)
+    } else groups.set(key, { key, level, title, findings: [finding], effects: own })
   }
-  const order = Object.keys(levels)
-  return [...groups.values()].map(titled).sort((a, b) => order.indexOf(a.level) - order.indexOf(b.level) || rankOf(a) - rankOf(b))
-}
-
-const outages = ['node_unhealthy', 'vm_down']
-
-/** rankOf orders the groups of one level: outages, other causes, and then effects. */
-function rankOf({ findings }: Group): number {
-  const outage = outages.indexOf(findings[0].condition?.code ?? '')
-  if (outage >= 0) return outage
-  return outages.length + Number(findings.every(({ condition }) => condition?.caused_by))
+  return [...groups.values()].map(titled).sort((a, b) => order.indexOf(a.level) - order.indexOf(b.level))
 }
 
 function titled(group: Group): Group {

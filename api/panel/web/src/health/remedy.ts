@@ -40,8 +40,12 @@ const remedies: Record<string, (target: Target) => Remedy | false | ''> = {
       { label: t.adopt, run: async () => (await copies()).adoptDisks(tenant, name, flags.length > 0) },
     ),
   'vm copies': ({ name, tenant }) => (name ? { label: t.copies, href: `/vms/${tenant}/${name}/copies` } : unowned()),
-  'vm set': editVM,
+  'vm set': (vm) =>
+    vm.name === 'NAME' ? vm.flags[0] === '--ha' && { label: t.turnOnHA, run: async () => (await import('../pages/vms/ha')).turnOnHA() } : editVM(vm),
+  'node token': () => ({ label: t.addNode, href: '/nodes?add' }),
   'vm label': editVM,
+  'vm restart': (vm) => exactly(vm, { label: t.restart, run: async () => (await vms()).restartVMs([vm]) }),
+  'vm cdrom': ({ tenant, flags: [name] }) => !!name && { label: t.disks, href: `/vms/${tenant}/${name}/disks` },
   'volume adopt': unowned,
   'volume discard': unowned,
   'cluster confirm-restore': ({ flags }) =>
@@ -59,6 +63,7 @@ const remedies: Record<string, (target: Target) => Remedy | false | ''> = {
   'backup hold': ({ name, tenant }) => name && { label: t.ransomware, href: `/ransomware?tenant=${tenant}&vm=${name}` },
   'backup-policy create': setUpBackups,
   'backup-store create': setUpBackups,
+  'backup-store reset': ({ name }) => name && { label: t.openStore, href: `/backup-stores/${name}` },
   'destination create': ({ flags }) => ({
     label: t.allow,
     href: createHref('destination', { address: flags[1], allow_http: flags.includes('--allow-http') || undefined }),

@@ -14,9 +14,9 @@ export function verdictOf(findings: readonly Finding[], membersHealthy: boolean,
   const groups = groupsOf(findings)
   const problems = groups.filter(isProblem).flatMap((group) => group.findings)
   const worst = problems[0]
-  if (worst) {
+  if (worst && groups[0]) {
     const text = [worst.title, nameOf(worst)].filter(Boolean).join(': ')
-    return { level: worst.level, text, short: t.problems(problems.length), more: problems[1] && t.others(problems.length - 1) }
+    return { level: groups[0].level, text, short: t.problems(problems.length), more: problems[1] && t.others(problems.length - 1) }
   }
   if (!membersHealthy) return { level: 'warning', text: t.unhealthy, short: t.unhealthy }
   if (groups[0]) return { level: 'unknown', text: t.unchecked(groups[0].findings.length), short: t.levels.unknown }

@@ -2,6 +2,7 @@
   import type { Snippet } from 'svelte'
   import t from '$/texts/en/parts'
   import Button from './Button.svelte'
+  import { showModal } from './modal'
 
   interface Props {
     title: string
@@ -16,9 +17,10 @@
 
   const id = $props.id()
 
-  function shown(dialog: HTMLDialogElement): void {
-    dialog.showModal()
+  function shown(dialog: HTMLDialogElement): () => void {
+    const returnFocus = showModal(dialog)
     dialog.querySelector<HTMLElement>('.body :is(input, select, textarea)')?.focus()
+    return returnFocus
   }
 
   function click(event: MouseEvent): void {

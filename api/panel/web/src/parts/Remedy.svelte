@@ -1,4 +1,5 @@
 <script lang="ts">
+  import type { Snippet } from 'svelte'
   import { act } from '$/act/act.svelte'
   import { remedyOf } from '$/health/remedy'
   import { dialogOf } from '$/pages/nodes/setupha'
@@ -7,7 +8,7 @@
   import type { Condition } from './condition'
 
   // The button for a condition's advice. A manual step is always shown before anything can be changed.
-  let { condition }: { condition: Condition } = $props()
+  let { condition, children }: { condition: Condition; children?: Snippet } = $props() // children: if there is no such button
 
   const repair = $derived(remedyOf(condition.advice?.manual_command) ? undefined : dialogOf(condition)) // that step comes first
   const remedy = $derived(remedyOf(condition.advice?.parts))
@@ -24,6 +25,8 @@
   <Button href={remedy.href} onclick={remedy.run}>{remedy.label}</Button>
 {:else if condition.state === 'failing'}
   <Button onclick={() => (explained = condition)}>{t.howToFix}</Button>
+{:else}
+  {@render children?.()}
 {/if}
 {#if explained}
   {#await import('$/health/AdviceDialog.svelte') then { default: AdviceDialog }}

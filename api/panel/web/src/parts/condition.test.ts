@@ -1,15 +1,5 @@
 import { expect, it } from 'vitest'
-import { type Condition, repairOf, withoutEffects } from './condition'
-
-it('omits only what a listed failure explains', () => {
-  const all = [
-    { kind: 'node', name: 'node2', state: 'failing' },
-    { kind: 'vm', name: 'web', state: 'failing', caused_by: 'node/node2' },
-    { kind: 'pool', name: 'local', state: 'unknown', caused_by: 'node/node2' },
-    { kind: 'vm', name: 'db', state: 'unknown', caused_by: 'node/node3' },
-  ] as Condition[]
-  expect(withoutEffects(all).map(({ name }) => name)).toEqual(['node2', 'web', 'db'])
-})
+import { type Condition, repairOf } from './condition'
 
 it('offers a repair only for advice that is a request', () => {
   const advice = { manual: 'Free space.', command: 'debvisor backup create db --store vault --tenant shop' }

@@ -12,12 +12,6 @@ export function toneOfCondition(condition: Condition): Tone {
   return condition.not_set_up ? 'idle' : 'warn'
 }
 
-/** withoutEffects omits what is unknown only because of a failure in the same list. */
-export function withoutEffects(conditions: readonly Condition[]): Condition[] {
-  const failed = new Set(conditions.filter(({ state }) => state === 'failing').map(({ kind, name }) => `${kind}/${name}`))
-  return conditions.filter(({ state, caused_by }) => state !== 'unknown' || !failed.has(caused_by ?? ''))
-}
-
 /** repairOf is the dialog behind the button of a condition whose advice is an API request. */
 export function repairOf({ advice, name }: Condition): Act | undefined {
   if (!advice?.action) return undefined

@@ -43,6 +43,19 @@
       command: (_, { rewrite, recovery_key }) => (recovery_key ? undefined : ['backup-store', 'rotate-key', name, ...(rewrite ? ['--rewrite'] : [])]),
     })
   }
+
+  function reset(): void {
+    act({
+      title: `${texts.reset}: ${name}`,
+      about: texts.resetAbout,
+      verb: texts.reset,
+      done: `${name}: ${texts.wasReset}`,
+      danger: true,
+      confirm: name,
+      steps: [{ name, change: { method: 'POST', path: `/v1/backup_stores/${name}/reset` } }],
+      command: () => ['backup-store', 'reset', name],
+    })
+  }
 </script>
 
 <ObjectPage kind="backup_store" {name} {tab} above={{ title: t.title, href: '/backups/settings' }} object={stores.get(name)} list={stores} why>
@@ -53,6 +66,7 @@
     <Button icon="delete" {reason} onclick={() => maintain('gc', name)}>{t.verbs.gc}</Button>
     {#if takesBackups(store)}<Button {reason} onclick={() => maintain('cluster_backup', name)}>{t.verbs.cluster_backup}</Button>{/if}
     <Button icon="secret" {reason} onclick={rotate}>{texts.rotate}</Button>
+    {#if s?.outage}<Button icon="restart" reason={refusal('delete', 'backup_store', undefined, name)} onclick={reset}>{texts.reset}…</Button>{/if}
     <ObjectButtons kind="backup_store" object={store} then={() => route.go('/backups/settings')} />
   {/snippet}
   {#snippet children(store)}

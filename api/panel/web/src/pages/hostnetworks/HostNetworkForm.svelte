@@ -59,7 +59,7 @@
 
   function inputsOf(draft: Draft): Input[] {
     const isPort = drafts.some((other) => portsOf(other).includes(String(draft.name)))
-    const choices = [...new Set([...names, ...portsOf(draft)])].filter((one) => one !== draft.name)
+    const choices = [...new Set([...names, ...portsOf(draft), ...others.filter((link) => !link.type).map((link) => link.name)])].filter((one) => one !== draft.name)
     const extra = draft.ifupdown_options || host.now?.backend.startsWith('ifupdown') ? [ifupdownInput] : []
     return [...linkInputs(String(draft.type), choices), ...(isPort && !hasIP(draft) ? [] : ipInputs), ...extra]
   }
@@ -69,6 +69,11 @@
     if (names.includes(link.name)) return
     drafts.push(draftFor(link))
     others.filter((other) => lowerOf(link).includes(other.name) || lowerOf(other).includes(link.name)).forEach(manage)
+  }
+
+  /** manageLower declares the interfaces that the user has just chosen as ports or as the parent. */
+  function manageLower(draft: Draft): void {
+    others.filter((link) => portsOf(draft).includes(link.name) || draft.parent === link.name).forEach(manage)
   }
 
   function add(type: string): void {
@@ -91,6 +96,7 @@
       : { method: 'POST', path: '/v1/host_networks', body },
   )
   const invalid = $derived(drafts.length ? [whole, ...made].flatMap((one) => Object.values(one.errors))[0] : t.first)
+  const fields = $derived(drafts.flatMap((draft, i) => inputsOf(draft).map(({ field }) => `interfaces[${i}].${field}`)))
   const waits = $derived(outdated ? form.conflict.waits : invalid)
 </script>
 
@@ -101,7 +107,7 @@
   ready={!waits}
   {waits}
   bind:busy
-  fields={[]}
+  {fields}
   verb={t.apply}
   done={() => route.go(above.href)}
 >
@@ -116,7 +122,7 @@
         {#snippet more()}
           <Button look="quiet" icon="delete" label={t.remove(String(draft.name))} onclick={() => drafts.splice(i, 1)} />
         {/snippet}
-        <div class="fields">
+        <div class="fields" onchange={() => manageLower(draft)}>
           <Inputs inputs={inputsOf(draft)} bind:draft={drafts[i]!} errors={made[i]?.errors} {problem} within="interfaces[{i}]." />
         </div>
         {#if port && !hasIP(draft)}<Button icon="move" onclick={() => swapIP(draft, port)}>{t.takeIP(String(port.name))}</Button>{/if}

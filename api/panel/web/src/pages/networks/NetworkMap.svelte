@@ -20,7 +20,8 @@
   const plugs = $derived(plugsOf(vms.items, (id) => instances.get(id), settings.tenant))
   const picture = $derived(pictureOf(plugs, shown.map((network) => `${network.tenant}/${network.name}`), m.count))
 
-  const local = $derived(new Set(shown.filter(({ driver }) => driver === 'nat' || driver === 'isolated').map((n) => `${n.tenant}/${n.name}`)))
+  const split = $derived(shown.filter(({ driver, span }) => (driver === 'nat' || driver === 'isolated') && span !== 'cluster'))
+  const local = $derived(new Set(split.map((n) => `${n.tenant}/${n.name}`)))
 
   const rowsMax = 500
   const rows = $derived(

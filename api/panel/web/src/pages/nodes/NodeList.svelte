@@ -10,6 +10,7 @@
   import State from '$/parts/State.svelte'
   import Table from '$/parts/Table.svelte'
   import type { Column } from '$/parts/table'
+  import { route } from '$/route.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/nodes'
   import u from '$/texts/en/updates'
@@ -22,7 +23,7 @@
   const instances = follow('instance')
   const load = figures<{ items: Objects['NodeStats'][] }>(() => '/v1/stats/nodes')
   const updates = readUpdates()
-  let adding = $state(false)
+  let adding = $state(route.query.has('add'))
 
   interface Row {
     node: (typeof nodes.items)[number]

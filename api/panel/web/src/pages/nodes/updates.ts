@@ -42,7 +42,7 @@ export function progressOf({ progress }: Host, last?: Objects['RollingUpdate'], 
   const update = last?.task === progress.task ? last : tasks.find(({ name }) => name === progress.task)
   const words = setsUpHA(update?.args) ? haWords : wordsOf(progress.scope)
   if (progress.error) return { text: words.failed, tone: 'bad' }
-  if (progress.phase === 'done') return { text: words.finished(ago(progress.phase_at)), tone: 'good' }
+  if (progress.phase === 'done') return { text: words.finished(ago(progress.phase_at)), tone: progress.note ? 'warn' : 'good' }
   if (last && (last.task !== progress.task || last.state !== 'running')) return { text: t.notStarted, tone: 'idle' }
   return { text: words.phases[progress.phase] ?? progress.phase, tone: progress.phase === 'pending' ? 'idle' : 'busy' }
 }

@@ -34,6 +34,9 @@
     if (name) object ??= list.get(keyOf(kind, { name, tenant }))
   })
 
+  // A step of the setup checklist makes its pool or network the default for new VMs, and leads back to the checklist.
+  const setup = $derived(!name && route.query.has('setup'))
+  const asDefault = $derived(setup ? { extra: { labels: { default: 'true' } }, omit: ['labels'] } : {})
   const adjust = (body: Body): Body => (kind === 'vm' && object ? pinned(body as Objects['VM']) : body)
 
   function preset(): Body | undefined {
@@ -50,7 +53,7 @@
     const change = { kind, name, tenant, index } // Undo runs later, when the props belong to another page
     const changed = object && modified === index
     toast(object ? form.saved(name) : form.created(name), changed ? { undo: () => undo([change]) } : {})
-    route.go(hrefOf(kind, name, tenant) ?? above.href)
+    route.go(setup ? '/' : (hrefOf(kind, name, tenant) ?? above.href))
   }
 </script>
 
@@ -58,7 +61,7 @@
   {#if kind === 'pool' && !name}<p><a href="/storage/disks">{disks.formLink}</a></p>{/if}
   {#if kind === 'host_config' && preset()?.name === 'ssh'}<p>{hostConfigs.hardenSSHNote}</p>{/if}
   {#if !name || object || (singleton && list.loaded && !list.problem)}
-    <SchemaForm {kind} {object} {adjust} preset={preset()} cancel={name ? hrefOf(kind, name, tenant) : above.href} {done} />
+    <SchemaForm {kind} {object} {adjust} {...asDefault} preset={preset()} cancel={name ? hrefOf(kind, name, tenant) : above.href} {done} />
   {:else}
     <Missing loaded={list.loaded} problem={list.problem} />
   {/if}

@@ -51,7 +51,7 @@
   {:else}
     <p class="calm"><span><Icon name="check" size={28} /></span>{t.fine}</p>
   {/if}
-  <Checklist missing={attention.missing} />
+  <Checklist />
   {#if hasVMs}<p class="attacked soft">{t.attacked} <a href="/ransomware">{t.remedies.ransomware}</a></p>{/if}
 </Card>
 

@@ -1,61 +1,50 @@
 <script lang="ts">
-  import { act } from '$/act/act.svelte'
-  import { fromCondition, readable } from '$/health/finding'
+  import { useAttention } from '$/health/attention.svelte'
+  import { readable, topicOf } from '$/health/finding'
   import { follow } from '$/live/store.svelte'
-  import SetUpHA from '$/pages/nodes/SetUpHA.svelte'
   import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
-  import { type Condition, repairOf } from '$/parts/condition'
+  import Remedy from '$/parts/Remedy.svelte'
   import { refusal } from '$/session/can.svelte'
   import texts from '$/texts/en/health'
-  import ha from '$/texts/en/setupha'
-
-  /** missing are the conditions of safeguards that are not set up. */
-  let { missing }: { missing: readonly Condition[] } = $props()
+  import { stepsOf } from './checklist'
 
   const t = texts.checklist
-  const flows: Record<string, { title: string; action: string; href: string; kind: string }> = {
-    backups_not_set_up: { title: t.backups, action: t.setUpBackups, href: '/setup/backups', kind: 'backup_policy' },
-    alerts_not_set_up: { title: t.alerts, action: t.setUpAlerts, href: '/setup/alerts', kind: 'alert_route' },
-  }
-  const titles: Record<string, string> = { ha_not_set_up: ha.title, peer_leases_not_set_up: t.peerLeases }
-
+  const attention = useAttention()
   const vms = follow('vm')
-  const noVMs = $derived(vms.loaded && !vms.problem && !vms.items.length)
-  const codes = $derived([...new Set(missing.map(({ code }) => code))])
+  const all = $derived(stepsOf(attention.missing, vms.loaded && !vms.problem && !vms.items.length, topicOf))
+  const steps = $derived(all.filter(({ code }) => !attention.skipped.includes(code)))
 </script>
 
-{#if noVMs || codes.length}
+{#if steps.length}
   <h3 class="soft">{t.title}</h3>
-  <ul>
-    {#if noVMs}
-      <li>
-        <div><strong>{t.firstVM}</strong><p class="soft">{t.firstVMHint}</p></div>
-        <Button href="/import" reason={refusal('create', 'vm')}>{t.importVM}</Button>
-      </li>
-    {/if}
-    {#each codes as code (code)}
-      {@const flow = flows[code]}
-      {@const found = missing.filter((condition) => condition.code === code)}
-      {@const first = found[0]!}
-      {@const repair = code === 'peer_leases_not_set_up' ? repairOf(first) : undefined}
+  <ol>
+    {#each steps as { code, title, reason, more, condition, page }, at (code)}
       <li>
         <div>
-          <strong>{flow?.title ?? titles[code] ?? fromCondition(first).title}</strong>
-          <p class="soft">{readable(first.reason)} {found.length > 1 ? texts.others(found.length - 1) : ''}</p>
+          <strong>{title}</strong>
+          <p class="soft">{readable(reason)} {more ? texts.others(more) : ''}</p>
         </div>
-        {#if flow}
-          <Button href={flow.href} reason={refusal('create', flow.kind)}>{flow.action}</Button>
-        {:else if code === 'ha_not_set_up'}
-          <SetUpHA />
-        {:else if repair}
-          <Button reason={refusal('update', 'config')} onclick={() => act(repair)}>{repair.verb}</Button>
-        {:else}
-          <Button href={hrefOf(first.kind, first.name, first.tenant)}>{texts.open(first.name)}</Button>
-        {/if}
+        <span>
+          {#if page}
+            <Button look={at ? undefined : 'primary'} href={page.href} reason={refusal('create', page.kind)}>{page.action}</Button>
+          {:else if condition}
+            <Remedy {condition}>
+              <Button href={hrefOf(condition.kind, condition.name, condition.tenant)}>{texts.open(condition.name)}</Button>
+            </Remedy>
+          {/if}
+          {#if condition}
+            <Button look="quiet" icon="close" label={t.skip(title)} onclick={() => (attention.skipped = [...attention.skipped, code])} />
+          {:else}
+            <Button look="quiet" icon="upload" label={t.importVM} href="/import" reason={refusal('create', 'vm')} />
+          {/if}
+        </span>
       </li>
     {/each}
-  </ul>
+  </ol>
+{/if}
+{#if steps.length < all.length}
+  <Button look="quiet" onclick={() => (attention.skipped = [])}>{t.showSkipped(all.length - steps.length)}</Button>
 {/if}
 
 <style>
@@ -73,7 +62,20 @@
     border-top: 1px solid var(--line);
   }
   div {
-    flex: 1 1 140px;
+    flex: 1 1 180px;
+  }
+  ol {
+    margin: 0;
+    padding: 0;
+    list-style: none;
+  }
+  span {
+    display: flex;
+    gap: 2px;
+    margin-left: auto;
+  }
+  p::first-letter {
+    text-transform: uppercase;
   }
   strong {
     font-weight: 600;

@@ -58,7 +58,7 @@
   const targets = $derived(kind === 'node' ? [] : pools.items.map((one) => one.name).filter((other) => other !== name))
   const left = $derived(volumes?.items.filter((volume) => volume.pool === name) ?? [])
   const manages = $derived(!session.tenants.length && kind !== 'volume')
-  const waiting = $derived(having('recoverable', 'restoring').length > 0 || rows.some((row) => row.pinned))
+  const waiting = $derived(having('recoverable', 'restoring').length > 0 || rows.some((row) => row.pinned || row.locked))
   // A copy that stays unreachable must not keep the failed node in the cluster.
   const settled = $derived(step !== 'confirm' && !toStart.length && !waiting)
   // A pool cannot be removed while a VM still waits for its disk there, so its other volumes may as well stay.
@@ -79,6 +79,7 @@
   const reason = $derived(attention.findings.find((one) => one.kind === kind && one.name === name && one.level === 'critical')?.reason)
   const advice = $derived.by(() => {
     if (finished) return t.leftToAdmin
+    if (step === 'recover' && !lost.length && rows.some((row) => row.locked)) return t.locked
     if (!manages && kind === 'node' && step === 'confirm') return t.askToConfirm(name)
     return cause.node && step === 'replace' ? t.replaceDisk : t.advice[`${kind} ${step}`]
   })

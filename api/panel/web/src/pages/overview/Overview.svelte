@@ -93,6 +93,9 @@
     grid-template-columns: minmax(0, 1fr);
     gap: var(--space-4);
   }
+  .column {
+    align-content: start;
+  }
   @media (min-width: 1101px) {
     .grid {
       grid-template-columns: repeat(2, minmax(0, 1fr));

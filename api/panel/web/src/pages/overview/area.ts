@@ -11,6 +11,8 @@ export default {
   pages: [
     // Most come in here, so it is there with the first load, unlike all other pages.
     { path: '/', load: async () => ({ default: Overview }) },
+    { path: '/setup/network', load: () => import('./SetupChoice.svelte') },
+    { path: '/setup/storage', load: () => import('./SetupChoice.svelte') },
     { path: '/ransomware', load: () => import('../copies/RansomwarePage.svelte') },
   ],
 } satisfies Area

@@ -17,6 +17,7 @@
   import encryptionTexts from '$/texts/en/encryption'
   import t from '$/texts/en/storage'
   import trashTexts from '$/texts/en/trash'
+  import LockTest from './LockTest.svelte'
   import Mounts from './Mounts.svelte'
   import PoolGraph from './PoolGraph.svelte'
   import VolumeTable from './VolumeTable.svelte'
@@ -36,6 +37,7 @@
   const replicas = follow('replica')
   const trashed = $derived(replicas.items.reduce((sum, one) => sum + (one.trashed && one.pool === name ? (one.used_bytes ?? 0) : 0), 0))
   const p = t.pool
+  let testing = $state(false)
   const mount = $derived(space?.nodes.find((one) => one.status.mount)?.status.mount)
   const encryption = $derived.by(() => {
     if (pool?.declared_encrypted) return encryptionText('declared')
@@ -73,6 +75,9 @@
 >
   {#snippet state({ space })}<State tone={space.tone} text={space.worry || (space.nodes.length ? p.usable : p.waits)} />{/snippet}
   {#snippet actions()}
+    {#if mount}
+      <Button icon="check" reason={refusal('update', 'pool', '', name)} onclick={() => (testing = true)}>{t.lockTest.title}</Button>
+    {/if}
     <EditButton kind="pool" object={{ name }} />
     <Button icon="delete" reason={refusal('delete', 'pool', '', name)} onclick={remove}>{t.delete}</Button>
   {/snippet}
@@ -125,6 +130,7 @@
     {/if}
   {/snippet}
 </ObjectPage>
+{#if testing}<LockTest pool={name} close={() => (testing = false)} />{/if}
 
 <style>
   .sides {

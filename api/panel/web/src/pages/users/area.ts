@@ -13,6 +13,7 @@ export default {
   kind: 'user',
   pages: [
     { path: '/users', load: () => import('./UserList.svelte') },
+    { path: '/setup/account', load: () => import('./AccountSetup.svelte') },
     { path: '/users/:name/:tab?', load: () => import('./UserPage.svelte') },
   ],
   commands: [{ title: t.create, icon: 'plus', run: () => route.go('/new/user') }],

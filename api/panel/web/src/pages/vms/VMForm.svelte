@@ -5,6 +5,7 @@
   import { toast } from '$/act/act.svelte'
   import { undo } from '$/act/undo'
   import { type Change } from '$/api/client'
+  import { bytes } from '$/format'
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
   import { type Medium, omittedISOs, preselected } from '$/pages/images/media'
@@ -22,12 +23,13 @@
   import parts from '$/texts/en/parts'
   import plans from '$/texts/en/plans'
   import t, { form as f } from '$/texts/en/vms'
+  import CloneChoice from './CloneChoice.svelte'
   import VMFile from './VMFile.svelte'
   import VMSections from './VMSections.svelte'
-  import { type Defaults, type Setup, baseOf, defaultsPath, errorsOf, rebased, setupOf, warningsOf, withPassword, withSetup } from './draft'
+  import { type Defaults, type Setup, baseOf, defaultsPath, errorsOf, rebased, setupOf, warningsOf, withHotplug, withPassword, withSetup } from './draft'
   import { fixInForm } from './fixes'
   import { vmName } from './name'
-  import { edited, general, sectionsOf, startOf, userData, withoutHidden } from './settings'
+  import { edited, general, ha, sectionsOf, startOf, userData, withoutHidden } from './settings'
 
   const tenants = follow('tenant')
   const networks = follow('network')
@@ -43,8 +45,9 @@
   const usable = usableStorage(() => tenant)
   const namesOf = (items: { tenant?: string; name: string }[]): string[] => items.filter((one) => one.tenant === tenant).map((one) => one.name)
 
-  const essential = general.slice(0, 3)
-  const sections = $derived([{ title: f.about, inputs: general.slice(3) }, ...sectionsOf(nodes.items.map((node) => node.name))])
+  const essential = [...general.slice(0, 3), ha]
+  const advanced = $derived([{ title: f.about, inputs: general.slice(3) }, ...sectionsOf(nodes.items.map((node) => node.name))])
+  const sections = $derived(advanced.map(({ title, inputs }) => ({ title, inputs: inputs.filter((input) => input !== ha) })))
   const inputs = $derived([...essential, ...userData, ...sections.flatMap((section) => section.inputs)])
   const draftFor = (os: unknown, from: Defaults) => untrack(() => startOf(inputs, { ...from, os }))
   let defaults = $state.raw<Defaults>({})
@@ -76,11 +79,16 @@
   })
 
   const made = $derived(edited(inputs, draft, baseOf(start.os, defaults), start))
-  const vm = $derived(withSetup({ ...withoutHidden(made.object, draft), name, power: on ? undefined : 'off' }, setup, defaults.user))
+  const sized = polled<Defaults>(() => path && `${path}&cpus=${made.object.cpus}&memory_bytes=${made.object.memory_bytes}`, undefined, false)
+  let wantsHotplug = $state<boolean>()
+  const hotplug = $derived(!!defaults.hotplug && (wantsHotplug ?? !!defaults.hotplug.supported))
+  const machine = $derived(withHotplug(withoutHidden(made.object, draft), hotplug ? sized.now?.hotplug : undefined))
+  const vm = $derived(withSetup({ ...machine, name, power: on ? undefined : 'off' }, setup, defaults.user))
   const inFile = $derived(setup.source === 'image' && setup.password ? withPassword(vm, `${name.slice(0, 54)}-password`) : vm)
   const errors = $derived(errorsOf(setup, draft.os))
   const loaded = $derived(offers.loaded && networks.loaded && usable.loaded && !!(answer.now ?? answer.problem))
-  const waits = $derived(loaded ? Object.values({ ...errors, ...made.errors })[0] : parts.loading)
+  const measured = $derived(!hotplug || !!(sized.now ?? sized.problem))
+  const waits = $derived(loaded && measured ? Object.values({ ...errors, ...made.errors })[0] : parts.loading)
   const ready = $derived(loaded && !!name && !waits)
 
   const warnings = $derived(loaded ? warningsOf(vm, setup.password).filter((text) => !ready || text !== f.noNetwork) : []) // the plan has that one too
@@ -162,6 +170,7 @@
   verb={f.create}
   {done}
 >
+  {#snippet actions()}<CloneChoice {tenant} {name} />{/snippet}
   {#snippet children(problem)}
     <Card title={f.machine}>
       <div class="fields">
@@ -178,6 +187,15 @@
         </Field>
         <Inputs inputs={essential} bind:draft errors={made.errors} {problem} />
         <label class="tick"><input type="checkbox" bind:checked={on} />{f.power}</label>
+        {#if defaults.hotplug}
+          <label class="tick">
+            <input type="checkbox" bind:checked={() => hotplug, (value) => (wantsHotplug = value)} />
+            <span>
+              {f.hotplug}
+              {#if hotplug}<small class="soft">{f.hotplugLimits(vm.cpus_max ?? vm.cpus, bytes(vm.memory_max_bytes ?? vm.memory_bytes))}</small>{/if}
+            </span>
+          </label>
+        {/if}
       </div>
     </Card>
     <Card title={f.storage}>
@@ -242,6 +260,9 @@
 </PlannedForm>
 
 <style>
+  small {
+    display: block;
+  }
   .tick {
     display: flex;
     align-items: center;

@@ -8,16 +8,19 @@
   import { followStatus } from '$/pages/backups/status.svelte'
   import { clock, keyOf, lagOf, look as planLook, newestOf, stateOf } from '$/pages/recovery/recovery.svelte'
   import { encryptionText } from '$/pages/storage/encryption'
+  import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import Facts from '$/parts/Facts.svelte'
   import State from '$/parts/State.svelte'
   import Time from '$/parts/Time.svelte'
+  import { refusal } from '$/session/can.svelte'
   import encryptionTexts from '$/texts/en/encryption'
   import t from '$/texts/en/protection'
   import vmTexts, { one } from '$/texts/en/vms'
   import VMStandby from './VMStandby.svelte'
   import { type Fate, fateOf, fates } from './fate'
   import type { Guest } from './guest'
+  import { turnOnHA } from './ha'
   import type { Standby } from './standby'
 
   let { guest }: { guest: Guest } = $props()
@@ -52,6 +55,13 @@
 
   const unavailable = (problem: Problem): string => (problem.status === 403 ? t.forbidden : t.unknown)
 </script>
+
+{#snippet ha()}
+  {vmTexts.has[vm.ha || 'none']}
+  {#if (vm.ha || 'none') === 'none' && !refusal('update', 'vm', tenant, vm.name)}
+    <Button onclick={() => turnOnHA(vm)}>{t.turnOnHA}</Button>
+  {/if}
+{/snippet}
 
 {#snippet failover()}{#if fate}<State {...fateOf(fate)} long /><p class="soft">{readable(fate.reason ?? '')}</p>{/if}{/snippet}
 
@@ -103,7 +113,7 @@
 <Card title={t.title}>
   <Facts
     facts={[
-      { name: one.wanted, value: vmTexts.has[vm.ha || 'none'] },
+      { name: one.wanted, show: ha },
       { name: one.ifLost(host ?? ''), show: failover, hidden: !host || !fate },
       { name: t.backup, show: backupState },
       { name: t.lastBackup, show: lastBackup, hidden: !backup },

@@ -23,7 +23,7 @@ import { takeSnapshot } from './snapshot'
 type VM = Objects['VM']
 type Named = Pick<VM, 'name' | 'tenant'>
 
-function steps(vms: VM[], change: (vm: VM) => Step['change']): Step[] {
+function steps<T extends Named>(vms: T[], change: (vm: T) => Step['change']): Step[] {
   return vms.map((vm) => ({ name: vm.name, change: change(vm), undo: { kind: 'vm', name: vm.name, tenant: vm.tenant } }))
 }
 
@@ -48,7 +48,7 @@ export function stopVMs(vms: VM[], then?: () => void): void {
   open('stop', t.stop, vms, { done: t.stopped, choices: shutdownChoices, steps: steps(vms, (vm) => (chosen) => post(vm, 'stop', shutdownOf(chosen))) }, then)
 }
 
-export function restartVMs(vms: VM[], then?: () => void): void {
+export function restartVMs(vms: Named[], then?: () => void): void {
   open('restart', t.restart, vms, { done: t.restarted, choices: shutdownChoices, steps: steps(vms, (vm) => (chosen) => post(vm, 'restart', shutdownOf(chosen))) }, then)
 }
 

@@ -56,7 +56,7 @@ async function cloneFrom(taken: string, clone: Change, drop: Change): Promise<vo
 }
 
 /** cloneVM clones a VM. The disks of a running VM are copied from a snapshot: an existing one, or a temporary one. */
-export async function cloneVM(vm: VM): Promise<void> {
+export async function cloneVM(vm: VM, proposed = '', then?: () => void): Promise<void> {
   const query = { tenant: vm.tenant ?? 'default' }
   const path = `/v1/vms/${vm.name}`
   const temporary = await temporaryName()
@@ -77,7 +77,7 @@ export async function cloneVM(vm: VM): Promise<void> {
     done: ({ name }) => one.cloning(vm.name, vmName(name)),
     others: true,
     choices: [
-      { name: 'name', label: one.cloneName, value: `${vm.name}-copy` },
+      { name: 'name', label: one.cloneName, value: proposed || `${vm.name}-copy` },
       ...(names.length ? [{ name: 'snapshot', label: one.cloneFrom, value: '', options }] : []),
       { name: 'linked', label: one.linked, hint: one.linkedHint },
       ...(running ? [{ name: 'quiesce', label: snapshots.quiesce, hint: snapshots.quiesceHint }] : []),
@@ -95,6 +95,7 @@ export async function cloneVM(vm: VM): Promise<void> {
     ],
     then: ([answer], chosen) => {
       const task = needsSnapshot(chosen) ? taskIn(answer) : undefined
+      then?.()
       if (!task) return
       const drop: Change = { method: 'DELETE', path: `${path}/snapshots/${temporary}`, query }
       cloneFrom(task.name, clone(chosen, temporary), drop).catch((cause) => toast(`${chosen.name}: ${problemOf(cause).message}`, { bad: true }))

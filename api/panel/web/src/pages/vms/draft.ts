@@ -36,6 +36,13 @@ export function defaultsPath(tenant: string, os: string, source: Setup['source']
   return `/v1/vm-defaults?${query}`
 }
 
+/** withHotplug adds the server's limits, unless the user has chosen a setting that decides them or that excludes them. */
+export function withHotplug(vm: VM, limits?: Defaults['hotplug']): VM {
+  const own = vm.cpus_max || vm.memory_max_bytes || vm.memory_growth || vm.cpu_topology || vm.dedicated_cpus || vm.huge_pages
+  if (!limits || own) return vm
+  return { ...vm, cpus_max: limits.cpus_max, memory_max_bytes: limits.memory_max_bytes, memory_growth: limits.memory_max_bytes ? 'hotplug' : undefined }
+}
+
 /** baseOf is a new VM without devices. */
 export function baseOf(os: unknown, { cpus = 0, memory_bytes = 0, tpm, default_hypervisor }: Defaults): VM {
   return { name: '', os: os === 'windows' ? os : undefined, cpus, memory_bytes, tpm, default_hypervisor }

@@ -60,6 +60,8 @@ export const general = [
   input('protected', 'check'),
 ]
 
+export const ha = input('ha', 'choice', { options: Object.entries(t.has).map(([value, label]) => ({ value, label })) })
+
 export const userData = [
   long('cloud_init.user_data', verbatim),
   input('cloud_init.user_data_secret'),
@@ -161,7 +163,7 @@ export function sectionsOf(nodes: readonly string[]): Section[] {
       input('nested_virtualization', 'check'),
     ],
     placement: [
-      input('ha', 'choice', { options: Object.entries(t.has).map(([value, label]) => ({ value, label })) }),
+      ha,
       input('placement.node', 'choice', { options: [{ value: '', label: s.anywhere }, ...nodes.map((value) => ({ value }))] }),
       choice('placement.strategy', ['', 'spread', 'pack']),
       input('priority', 'number'),

@@ -1,5 +1,6 @@
 /** For each condition code: what is checked, and the title of the problem when the check fails. */
 export default {
+  account_not_set_up: ['Personal account', 'No personal account'],
   alerts_not_set_up: ['Alerts', 'Alerts are not set up'],
   api_address_failed: ['Cluster address', 'Cluster address at risk'],
   app_failing: ['App', 'App is failing'],
@@ -37,6 +38,7 @@ export default {
   dnssec_expiring: ['DNSSEC signatures', 'DNSSEC signatures expire'],
   failover_disabled: ['Automatic failover', 'Failover is disabled'],
   failover_failed: ['Region failover', 'Region failover failed'],
+  failover_not_set_up: ['High availability', 'No VM would fail over'],
   fallback_link_not_set_up: ['Fallback link', 'Fallback link is not set up'],
   firewall_unavailable: ['Firewall', 'Firewall cannot be applied'],
   forward_failed: ['Port forward', 'Port forward does not work'],
@@ -60,6 +62,8 @@ export default {
   overlay_broken: ['Overlay network', 'Overlay network broken'],
   owner_missing: ['Owner', 'Needs a new owner'],
   peer_lease_degraded: ['Peer lease', 'Peer lease degraded'],
+  network_not_set_up: ['Network', 'There is no network'],
+  storage_not_set_up: ['Storage', 'Storage is not set up'],
   peer_leases_not_set_up: ['Peer leases', 'Peer leases are off'],
   plugin_failed: ['Plugin', 'Plugin failed'],
   pool_filling: ['Pool space', 'Pool is filling up'],

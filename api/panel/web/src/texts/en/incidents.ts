@@ -29,6 +29,7 @@ export default {
   } as Record<string, string>,
   replaceDisk: 'Mount the disk again. If you have replaced it, create the file .debvisor-accept in the directory of the pool on that node.',
   askToConfirm: (node: string) => `Ask an administrator to bring ${node} back, or to confirm that it is off. You can then recover your VMs here.`,
+  locked: 'Its VMs start on other nodes as soon as the storage drops the locks of the failed one. That needs no action.',
   leftToAdmin: 'The rest of the repair is up to an administrator.',
   withoutCopy: (n: number) =>
     `There is no copy of ${vms(n)}. Keep the original disks, and do not delete ${n === 1 ? 'that VM' : 'those VMs'} while the disks may still return.`,

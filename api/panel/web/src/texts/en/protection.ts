@@ -1,4 +1,11 @@
 export default {
+  highAvailability: 'High availability',
+  turnOnHA: 'Turn on HA',
+  turnOnHAAbout: 'If its host fails, the VM restarts on another one. If its host is cut off from the others, the VM is frozen first.',
+  turnedOnHA: 'HA is on.',
+  vm: 'VM',
+  withStandby: 'Keep a standby copy on another host',
+  withStandbyHint: 'Needed if its disks are not in shared storage. A failover loses up to a minute of writes.',
   title: 'Protection',
   backup: 'Backups',
   lastBackup: 'Last backup',

@@ -1,6 +1,15 @@
 import areas from './areas'
 
 export default {
+  lockTest: {
+    title: 'Test fast failover',
+    about: 'Each node tests whether its file locks could be revoked if it failed. No VM is affected.',
+    running: 'Testing…',
+    heads: ['Node', 'After its failure', 'Reason'],
+    none: 'No node has this pool.',
+    fast: 'VMs start at once',
+    waits: 'VMs wait for the locks',
+  },
   title: areas.storage.title,
   pools: 'Pools',
   volumes: 'Volumes',

@@ -9,6 +9,9 @@ export default {
   rewrite: 'Also re-encrypt all existing data',
   newKey: 'New public recovery key',
   newKeyHint: 'Optional, from age-keygen. It replaces all recovery keys, so save its private key outside the cluster first.',
+  reset: 'Start afresh',
+  resetAbout: 'Only for a store whose data is permanently lost. The store starts empty at the same location, and keeps its settings and policies.',
+  wasReset: 'starting afresh',
 
   salvaged: 'Salvaged from a damaged backup',
   copied: 'Recovered from a copy',
