@@ -20,7 +20,7 @@ func TestHealthWorksWithoutAQuorumAndPutsCausesFirst(t *testing.T) {
 			got = append(got, c.Code+" "+c.Name)
 		}
 	}
-	want := []string{"quorum_lost here", "node_down node2", "node_down node3", "quorum_lost default", "vm_down web"}
+	want := []string{"quorum_lost here", "quorum_lost default", "node_down node2", "node_down node3", "vm_down web"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
