@@ -290,9 +290,15 @@ func (d *decoder) invalid(b *hclsyntax.Block, key string, err *api.Error) {
 		at := d.at(e.Field, b)
 		one := *e
 		one.Field, _ = inHCL(b.Type, e.Field)
+		if _, written := d.ranges[e.Field]; !written && slices.Contains(refusalsOfZero, e.Message) {
+			one.Message = "is missing"
+		}
 		d.problems.add(position(at), one.On(b.Type, key))
 	}
 }
+
+// refusalsOfZero are what Validate says about an omitted attribute, which it cannot tell from a zero.
+var refusalsOfZero = []string{"invalid value 0", "invalid value 0s", `invalid value ""`}
 
 // at finds where a field was written: itself, or the closest part of the
 // object around it.

@@ -53,6 +53,20 @@ func judgeMissing(r *service.Report, image *api.Image) {
 	}
 }
 
+// cordonAdvice names the nodes that take no copy because they are cordoned.
+func cordonAdvice(view *fsm.View, holder string) string {
+	var cordoned []string
+	for node := range fsm.Nodes.All(view) {
+		if node.Unschedulable && !node.Witness && node.Name != holder {
+			cordoned = append(cordoned, node.Name)
+		}
+	}
+	if len(cordoned) == 0 {
+		return ""
+	}
+	return ", is uncordoned (cordoned now: " + service.FirstOf(cordoned) + "),"
+}
+
 func onLiveNode(view *fsm.View, stored *api.Replica) bool {
 	n := fsm.Nodes.Get(view, stored.Node)
 	return n != nil && n.Lease == api.NodeLive
@@ -87,8 +101,8 @@ func judgeCopies(r *service.Report, image *api.Image, copies []*api.Replica) {
 		c.Fail("no running node has image %s; node %s has a copy, but is down", key, only.Node).Because(api.KindNode, only.Node)
 	case next == "":
 		c.Fail(text, key, only.Node, "no other running node has a copy or can take one")
-		c.Manually("Make sure that another node is up and not cordoned, and has %s free in the pool local. That pool must be "+
-			"encrypted if the image's pool is. Until then, keep a copy of your own.", api.FormatSize(2*image.SizeBytes))
+		c.Manually("Make sure that another node is up%s and has %s free in the pool local. That pool must be encrypted if the image's "+
+			"pool is. Until then, keep a copy of your own.", cordonAdvice(r.View, only.Node), api.FormatSize(2*image.SizeBytes))
 		c.See("image export %s --out FILE", image.Name)
 		if i := slices.IndexFunc(copies, func(stored *api.Replica) bool { return stored != only }); i >= 0 {
 			c.Because(api.KindNode, copies[i].Node)

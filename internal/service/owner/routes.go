@@ -51,6 +51,23 @@ func kindWithOwner(name string) (api.Kind, error) {
 	return kind, api.Invalid("kind", "%q is not a kind with owners", name).Allow("%s", strings.Join(allowed, ", "))
 }
 
+// rotationSchedules lists the secrets with a schedule. That has an owner, whereas the secret has none.
+func rotationSchedules(r service.Request, view *fsm.View, in *listInput) (items []api.OwnedObject) {
+	for s := range fsm.Secrets.All(view) {
+		owner := fsm.OwnerOf(view, api.KindSecret, api.Key(s.Tenant, s.Name))
+		selected := (in.Tenant == "" || in.Tenant == "*" || in.Tenant == s.Tenant) && (in.Name == "" || in.Name == s.Name)
+		if owner == nil || !selected || !r.Decide(authz.Read, api.KindSecret, &s.Meta).Allowed {
+			continue
+		}
+		item := api.OwnedObject{Kind: api.KindSecret, Tenant: s.Tenant, Name: s.Name, Owner: owner.Principal}
+		if now := service.OwnerOf(r, view, api.KindSecret, s); now != nil && now.Problem != nil {
+			item.Warnings = []string{api.AsError(now.Problem).Message + ": it is not rotated until its schedule is set again"}
+		}
+		items = append(items, item)
+	}
+	return items
+}
+
 func list(r service.Request, in *listInput) error {
 	only, err := kindWithOwner(in.Kind)
 	if err != nil && in.Kind != "" {
@@ -77,6 +94,9 @@ func list(r service.Request, in *listInput) error {
 			item.Owner = owner.Principal
 		}
 		items = append(items, item)
+	}
+	if in.Kind == "" {
+		items = append(items, rotationSchedules(r, view, in)...)
 	}
 	return r.Answer(items)
 }

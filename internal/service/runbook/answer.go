@@ -177,8 +177,8 @@ func (e *Engine) approvalReason(ctx context.Context, view *fsm.View, book *api.R
 	if reason := fsm.ApprovalReason(view, book, p, e.Now()); reason != "" {
 		return reason
 	}
-	if cordonsSecondNode(view, p) {
-		return "another node is already cordoned, or is about to be"
+	if other := otherCordonedNode(view, p); other != "" {
+		return "another node is already cordoned, or is about to be: " + other
 	}
 	row := fsm.OwnerOf(view, api.KindRunbook, book.Name)
 	owner := e.API.ActAs(ctx, view, api.RunAs{Principal: row.Principal, PrincipalID: row.PrincipalID})
@@ -192,18 +192,18 @@ func (e *Engine) approvalReason(ctx context.Context, view *fsm.View, book *api.R
 	return ""
 }
 
-// cordonsSecondNode keeps an alert that fires for every node from taking the whole cluster out of service.
-func cordonsSecondNode(view *fsm.View, p *api.Proposal) bool {
+// otherCordonedNode keeps an alert that fires for every node from taking the whole cluster out of service.
+func otherCordonedNode(view *fsm.View, p *api.Proposal) string {
 	cordons := func(s api.ProposalStep) bool { return s.Verb == api.VerbCordon || s.Verb == api.VerbDrain }
 	if !slices.ContainsFunc(p.Steps, cordons) {
-		return false
+		return ""
 	}
 	for node := range fsm.Nodes.All(view) {
 		other := fsm.ActiveProposal(view, node.ID)
 		soon := other != nil && other.State == api.ProposalRunning && slices.ContainsFunc(other.Steps, cordons)
 		if node.ID != p.ObjectID && !node.Witness && (node.Unschedulable || soon) {
-			return true
+			return node.Name
 		}
 	}
-	return false
+	return ""
 }

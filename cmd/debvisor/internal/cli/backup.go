@@ -116,11 +116,38 @@ func vmBackupCommand(a *app) *cobra.Command {
 	for _, sub := range cmd.Commands() {
 		if sub.Name() == "list" {
 			addVMFilter(a, n, sub)
+			showCurrentNames(a, n)
 		}
 	}
 	cmd.Short = "Manage VM backups and restore from them"
 	cmd.Long = "Backs up and restores VMs. For the state of the cluster itself, see\n\"debvisor cluster backup\"."
 	return cmd
+}
+
+// showCurrentNames makes the table name a renamed VM as it is called now. JSON keeps the name that the backup has stored.
+func showCurrentNames(a *app, n *noun[api.Backup]) {
+	list := n.list
+	n.list = func(ctx context.Context, c *client.Client, o client.ListOptions) (*client.List[api.Backup], error) {
+		backups, err := list(ctx, c, o)
+		if err != nil || a.structured() || len(backups.Items) == 0 {
+			return backups, err
+		}
+		scope := client.ListOptions{ReadOptions: o.ReadOptions, Tenant: o.Tenant, All: o.All}
+		vms, err := client.Resource[api.VM](c, api.KindVM).All(ctx, scope)
+		if err != nil {
+			return backups, nil //nolint:nilerr // the caller may read only backups
+		}
+		names := map[string]string{}
+		for _, vm := range vms.Items {
+			names[vm.ID] = vm.Name
+		}
+		for i := range backups.Items {
+			if b := &backups.Items[i]; names[b.VMID] != "" && names[b.VMID] != b.VM {
+				b.VM = names[b.VMID] + " (was " + b.VM + ")"
+			}
+		}
+		return backups, nil
+	}
 }
 
 // taskFlags are the flags of a command that starts a task and waits for it.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -93,6 +94,20 @@ func (a *app) checkFlag(cmd *cobra.Command, f *pflag.Flag) error {
 		a.notef("%s--%s is empty, which clears this filter, so everything matches", api.PlanWarning, f.Name)
 	}
 	return nil
+}
+
+// flagGroupError words cobra's refusal of a combination of flags.
+func flagGroupError(cmd *cobra.Command) error {
+	err := cmd.ValidateFlagGroups()
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		for _, group := range f.Annotations["cobra_annotation_mutually_exclusive"] {
+			given := slices.DeleteFunc(strings.Fields(group), func(name string) bool { return !cmd.Flags().Changed(name) })
+			if len(given) > 1 {
+				err = fmt.Errorf("--%s cannot be used together", strings.Join(given, " and --"))
+			}
+		}
+	})
+	return usage(cmd, "%w", err)
 }
 
 // emptyFlag refuses a filter without a value, as an unset shell variable leaves it.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -24,6 +25,8 @@ var topics = map[string]string{
 	"vzdump": "backup create", "host": "node", "status": "cluster status",
 	"launch": "vm create", "list": "vm list", "start": "vm start", "stop": "vm stop", "ssh": "vm ssh", "console": "vm console",
 	"snapshot": "vm snapshot", "disk": "vm disk and volume", "iso": "image create --file and vm create --cdrom", "import": "vm import",
+	"ls": "vm list, node list, or list of another kind", "get": showHint, "describe": showHint, "show": showHint, "inspect": showHint,
+	"logs": logHint, "log": logHint,
 	"migrate": "vm migrate", "quota": "tenant set and tenant usage", "project": "tenant", "template": "image create --from-vm",
 
 	"vm template": "image create NAME --from-vm VM", "vm resize": "vm disk resize VM DISK --size SIZE, and vm set --memory",
@@ -50,6 +53,28 @@ var flagHints = map[string]string{
 	"vm set --protection": "vm protect", "vm migrate --target": "--to", "backup-store create --dir": "--url",
 	"tenant create --quota-vms": "tenant set", "tenant create --quota-cpus": "tenant set", "tenant create --quota-memory": "tenant set",
 	"vm create --onboot": onBootHint, "vm set --onboot": onBootHint, "vm create --autostart": onBootHint, "vm set --autostart": onBootHint,
+}
+
+const (
+	showHint = "vm list, vm show NAME and why vm/NAME, or the same for another kind"
+	logHint  = "vm log NAME for a guest's console, node log NAME for a host, and audit list"
+)
+
+// verbHabits are verbs of other tools, with the subcommands of any kind that do the same.
+var verbHabits = map[string][]string{"get": {"show", "list"}, "describe": {"show"}, "inspect": {"show"}, "ls": {"list"}, "logs": {"log"}}
+
+// verbHint names the subcommands that a verb of another tool stands for.
+func verbHint(cmd *cobra.Command, verb string, subcommands []string) string {
+	var found []string
+	for _, sub := range verbHabits[verb] {
+		if slices.Contains(subcommands, sub) {
+			found = append(found, shortPath(cmd)+" "+sub)
+		}
+	}
+	if len(found) == 0 {
+		return ""
+	}
+	return "; see " + strings.Join(found, " and ")
 }
 
 const onBootHint = "vm start: a VM that is on starts again with its host"

@@ -22,7 +22,8 @@ const uploadTimeout = 12 * time.Hour
 type imageRow struct {
 	api.Image
 	Nodes     []string `json:"nodes"`
-	FileBytes int64    `json:"file_bytes,omitzero"` // as the nodes found it
+	FileBytes int64    `json:"file_bytes,omitzero"`        // as the nodes found it
+	Down      []string `json:"unreachable_nodes,omitzero"` // those of Nodes that are not live
 	borrowed  bool     // another tenant shares it
 }
 
@@ -55,7 +56,13 @@ func images() *noun[imageRow] {
 			case len(i.Nodes) == 0:
 				return "none (upload needed)"
 			}
-			return joinNames(i.Nodes)
+			names := slices.Clone(i.Nodes)
+			for at, node := range names {
+				if slices.Contains(i.Down, node) {
+					names[at] += " (unreachable)"
+				}
+			}
+			return joinNames(names)
 		}},
 		{title: "SHA256", value: func(_ *app, i *imageRow) string { return dash(i.SHA256) }},
 		{title: "SHARED", wide: true, value: func(_ *app, i *imageRow) string { return yesNo(i.Shared) }},
@@ -87,7 +94,7 @@ func listImages(ctx context.Context, c *client.Client, o client.ListOptions) (*c
 	}
 	out := &client.List[imageRow]{Index: list.Index}
 	for _, i := range list.Items {
-		out.Items = append(out.Items, imageRow{Image: i, Nodes: items(where[i.ID].nodes), FileBytes: where[i.ID].fileBytes})
+		out.Items = append(out.Items, *where[i.ID].row(&i))
 	}
 	return out, nil
 }
@@ -101,13 +108,18 @@ func getImage(ctx context.Context, c *client.Client, tenant, name string, o clie
 	if err != nil {
 		return nil, err
 	}
-	return &imageRow{Image: *image, Nodes: items(where[image.ID].nodes), FileBytes: where[image.ID].fileBytes}, nil
+	return where[image.ID].row(image), nil
 }
 
 // stored is which nodes hold an image, and how long its file is.
 type stored struct {
 	nodes     []string
+	down      []string
 	fileBytes int64
+}
+
+func (s stored) row(image *api.Image) *imageRow {
+	return &imageRow{Image: *image, Nodes: items(s.nodes), Down: s.down, FileBytes: s.fileBytes}
 }
 
 // imageNodes tells which nodes hold which image, by its ID.
@@ -116,10 +128,22 @@ func imageNodes(ctx context.Context, c *client.Client, o client.ReadOptions) (ma
 	if err != nil {
 		return nil, err
 	}
+	down := map[string]bool{}
+	if nodes, err := client.Resource[api.Node](c, api.KindNode).All(ctx, client.ListOptions{ReadOptions: o}); err == nil { // if permitted
+		for _, n := range nodes.Items {
+			down[n.Name] = n.Lease != api.NodeLive
+		}
+	}
 	where := map[string]stored{}
 	for _, r := range replicas.Items {
 		if r.Kind == api.KindImage && r.State == api.ReplicaReady && !slices.Contains(where[r.OfID].nodes, r.Node) {
-			where[r.OfID] = stored{append(where[r.OfID].nodes, r.Node), max(where[r.OfID].fileBytes, r.FileBytes)}
+			s := where[r.OfID]
+			s.nodes = append(s.nodes, r.Node)
+			s.fileBytes = max(s.fileBytes, r.FileBytes)
+			if down[r.Node] {
+				s.down = append(s.down, r.Node)
+			}
+			where[r.OfID] = s
 		}
 	}
 	return where, nil

@@ -44,10 +44,12 @@ func run(ctx context.Context, a *app, args []string) int {
 	cmd, err := root.ExecuteContextC(ctx)
 	if err != nil && strings.HasPrefix(err.Error(), "required flag(s)") {
 		err = usage(cmd, "%w", err) // cobra gives this error no type
+	} else if err != nil && cmd.ValidateFlagGroups() != nil {
+		err = flagGroupError(cmd)
 	}
 	a.command = cmd
 	if err == nil {
 		err = a.risks.refusal()
 	}
-	return a.finish(err)
+	return a.finish(a.suggestName(ctx, args, err))
 }

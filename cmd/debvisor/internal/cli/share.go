@@ -15,6 +15,8 @@ import (
 const (
 	mountWait = 3 * time.Minute // the first mount may install a package
 	mountPoll = 500 * time.Millisecond
+
+	poolCheckPolls = 6
 )
 
 func shareFlags(cmd *cobra.Command, nfs *string, options *[]string) {
@@ -77,6 +79,9 @@ func (a *app) showStoreMounts(ctx context.Context, c *client.Client, store *api.
 // awaitPool waits until every node has tried to mount a new pool, and fails if one of them could not.
 func (a *app) awaitPool(ctx context.Context, c *client.Client, pool *api.Pool) (any, error) {
 	if pool.NFS == "" {
+		if pool.Shared {
+			a.warnOfUnusablePool(ctx, c, pool.Name)
+		}
 		return pool, nil
 	}
 	mounts, err := awaitMounts(ctx, c, pool.Name)
@@ -94,6 +99,26 @@ func (a *app) awaitPool(ctx context.Context, c *client.Client, pool *api.Pool) (
 		}
 	}
 	return pool, nil
+}
+
+// warnOfUnusablePool waits briefly for the first nodes to check a new pool, because only they can see its directory.
+func (a *app) warnOfUnusablePool(ctx context.Context, c *client.Client, pool string) {
+	for range poolCheckPolls {
+		measured, err := measuredPools(ctx, c, client.ReadOptions{})
+		for _, m := range measured[pool] {
+			if m.Reason != "" {
+				a.notef("%s%s: %s", api.PlanWarning, clean(m.Node), clean(m.Reason))
+			}
+		}
+		if err != nil || len(measured[pool]) > 0 {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(mountPoll):
+		}
+	}
 }
 
 func awaitMounts(ctx context.Context, c *client.Client, pool string) ([]api.MountStatus, error) {

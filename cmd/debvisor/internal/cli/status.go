@@ -208,7 +208,7 @@ func unknownCommand(cmd *cobra.Command, name string) error {
 			names = append(names, sub.Aliases...)
 		}
 	}
-	hint := phrase.DidYouMean(name, names)
+	hint := cmp.Or(verbHint(cmd, name, names), phrase.DidYouMean(name, names))
 	if shortPath(cmd) == "vm snapshot" && (hint == "" || len(name) < 3) { // qm snapshot VM NAME
 		hint = "; to take a snapshot, run: debvisor vm snapshot create VM [NAME]"
 	}

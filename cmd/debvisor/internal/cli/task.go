@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,14 +35,33 @@ func tasks() *noun[api.Task] {
 		{title: "BY", wide: true, value: func(_ *app, t *api.Task) string { return dash(t.By) }},
 		{title: "DEADLINE", wide: true, value: func(a *app, t *api.Task) string { return until(a.now(), t.Deadline) }},
 	}, metaColumns(n.head))
+	n.details = failedAttempts
 	return n
+}
+
+// failedAttempts reads the errors of earlier attempts from the history, because a task keeps only its last one, until it succeeds.
+func failedAttempts(ctx context.Context, a *app, c *client.Client, t *api.Task, _ client.ReadOptions) (text string) {
+	if t.Attempt < 2 {
+		return ""
+	}
+	history, _ := c.History(ctx, api.KindTask, "", t.Name, t.Modified+1, recordsPageMax) // not everybody may read it
+	for _, item := range slices.Backward(history) {
+		var before, after api.Task
+		if json.Unmarshal(item.Before, &before) != nil || json.Unmarshal(item.After, &after) != nil {
+			continue
+		}
+		if before.State == api.TaskRunning && after.State == api.TaskPending && after.Error != nil {
+			text += wrap(clean(fmt.Sprintf("attempt %d failed: %v", before.Attempt, after.Error)), a.limit(), 2, 0) + "\n"
+		}
+	}
+	return text
 }
 
 // objectText names an object as commands take it: vm/web, or vm/shop/web of
 // another tenant than the default one.
 func objectText(kind, key string) string {
-	if kind == "" {
-		return ""
+	if kind == "" || key == "" {
+		return kind
 	}
 	return kind + "/" + strings.TrimPrefix(key, api.DefaultTenant+"/")
 }
@@ -49,12 +69,10 @@ func objectText(kind, key string) string {
 // taskState is the state of a task, and how far it is while it runs.
 func taskState(t *api.Task) string {
 	switch {
-	case retries(t) && t.State == api.TaskRunning:
-		return fmt.Sprintf("retrying %d %%", t.Percent)
-	case retries(t):
-		return "retrying"
 	case t.State == api.TaskRunning:
 		return fmt.Sprintf("%s %d %%", t.State, t.Percent)
+	case retries(t):
+		return "retrying"
 	}
 	return t.State
 }

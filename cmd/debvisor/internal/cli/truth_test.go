@@ -68,7 +68,7 @@ func TestTasksAreListedNewestFirstWithTheErrorOfARetry(t *testing.T) {
 	if want := []string{"NAME", "b", "c", "a"}; !slices.Equal(names, want) {
 		t.Errorf("got %v, want %v", names, want)
 	}
-	wantText(t, f.command(t, "task", "show", "a").out, "retrying", "copying", "attempt 2 failed: no route")
+	wantText(t, f.command(t, "task", "show", "a").out, "running", "copying", "attempt 2 failed: no route")
 }
 
 // journalOf serves an audit log with a record at every tenth index up to end, in pages as a node does.
