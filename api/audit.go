@@ -161,7 +161,8 @@ func (q *AuditQuery) Select(r Record) (_ Record, ok bool) {
 }
 
 func (q *AuditQuery) access(a *Access) bool {
-	return q.actor(a.By) && q.verb(a.Verb) && q.outcome(a.Code) && (q.Kind == "" || q.Kind == a.Kind) && (q.Object == "" || q.Object == a.Object) &&
+	verb := q.verb(a.Verb) || q.verb(a.Kind+"."+a.Action())
+	return q.actor(a.By) && verb && q.outcome(a.Code) && (q.Kind == "" || q.Kind == a.Kind) && (q.Object == "" || q.Object == a.Object) &&
 		(q.RequestID == "" || slices.Contains(a.Requests, q.RequestID)) && (q.Control == "" || slices.Contains(a.Controls(), q.Control))
 }
 

@@ -20,6 +20,9 @@ type HistoryItem struct {
 	// with parts=true: the changed parts, e.g. the records of a zone; before and after are omitted if only parts have changed
 	Parts     []Change `json:"parts,omitzero"`
 	PartsMore int      `json:"parts_more,omitzero"` // number of changed parts that are not listed
+
+	// the object that the request acted on: this one, or e.g. the VM with which a volume was deleted
+	Subject *Subject `json:"subject,omitzero"`
 }
 
 // Explanation tells in plain sentences why an object is as it is, oldest

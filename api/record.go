@@ -71,6 +71,10 @@ type Record struct {
 type TaggedRecord struct {
 	Record
 	Controls []string `json:"controls,omitzero"` // as CATALOGUE:NUMBER, in order
+
+	// the objects that it acted on, or one for each item of access; only in answers of the API
+	Subjects     []Subject `json:"subjects,omitzero"`
+	SubjectsMore int       `json:"subjects_more,omitzero"` // number of subjects that are not listed
 }
 
 // Tagged is the record with its controls.
@@ -252,6 +256,11 @@ type Plan struct {
 	Risks []Risk `json:"risks,omitzero"` // the protections that it ends, and the conditions that it makes fail
 
 	NoteDetails []Note `json:"note_details,omitzero"` // the notes as data, in the same order; absent up to release 1.1.0
+
+	Subjects []string `json:"subjects,omitzero"` // "kind/key" of the changes that the request asks for; the others follow from them
+
+	// IDs, MACs and addresses in the changes that are examples: the real run chooses them again
+	Provisional []string `json:"provisional,omitzero"`
 }
 
 // PlannedEffect is when an edit of a VM reaches its guest, which runs.

@@ -17,6 +17,7 @@ type AuditSearch struct {
 	From  uint64 // records after this index
 	Limit int    // of a page; 0: the server's default
 	Since string // a time (RFC 3339), or a duration before now as "2h"; empty: from the oldest
+	Name  string // of an object that was acted on, also a former or deleted one
 }
 
 // SearchAudit is a page of the records that were chosen, oldest first. It may
@@ -25,6 +26,9 @@ func (c *Client) SearchAudit(ctx context.Context, s AuditSearch) (*List[api.Tagg
 	q := url.Values{"from": {strconv.FormatUint(s.From, 10)}}
 	if s.Limit > 0 {
 		q.Set("limit", strconv.Itoa(s.Limit))
+	}
+	if s.Name != "" {
+		q.Set("name", s.Name)
 	}
 	for name, value := range map[string]string{"since": s.Since, "actor": s.Actor, "verb": s.Verb, "kind": s.Kind, "object": s.Object, "outcome": s.Outcome, "request_id": s.RequestID, "control": s.Control} {
 		if value != "" {

@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 // Limits of looking through the journal.
@@ -31,6 +32,7 @@ type auditInput struct {
 	Verb      string `query:"verb" maxLength:"63" doc:"only this verb or operation, e.g. console, put or vm.put"`
 	Kind      string `query:"kind" maxLength:"63" doc:"only records about objects of this kind"`
 	Object    string `query:"object" maxLength:"256" doc:"only records about the object with this key; requires kind"`
+	Name      string `query:"name" maxLength:"256" doc:"only actions on objects that have or had this name, also deleted ones"`
 	Outcome   string `query:"outcome" maxLength:"63" doc:"done, refused, or a code such as forbidden"`
 	RequestID string `query:"request_id" maxLength:"128" doc:"only records of this request ID"`
 	Control   string `query:"control" maxLength:"63" doc:"only evidence for this compliance control, e.g. pci-dss:10.2.1.5"`
@@ -99,9 +101,9 @@ func (x *exchange) audit(in *auditInput) error {
 	}
 	out := page[api.TaggedRecord]{Items: []api.TaggedRecord{}, Index: view.Index()}
 	if in.Summary {
-		err = summarizeAudit(x, &out, q, from, in.Limit)
+		err = summarizeAudit(x, &out, auditSearch{q, in.Name}, from, in.Limit)
 	} else {
-		err = x.scan(&out, q, from, in.Limit)
+		err = x.scan(&out, auditSearch{q, in.Name}, from, in.Limit)
 	}
 	if err != nil {
 		return err
@@ -123,38 +125,6 @@ func (x *exchange) since(view *fsm.View, text string) (uint64, error) {
 		return x.s.cfg.Journal.Floor(), nil
 	}
 	return index, err
-}
-
-// scan fills a page with the records after an index that the query chooses.
-func (x *exchange) scan(out *page[api.TaggedRecord], q api.AuditQuery, from uint64, limit int) error {
-	for looked := 0; from < out.Index; {
-		if looked >= AuditScanMax || len(out.Items) >= limit {
-			out.Next = strconv.FormatUint(from, 10)
-			return nil
-		}
-		want := HistoryMax
-		if !q.Any() {
-			want = limit - len(out.Items)
-		}
-		records, err := x.s.cfg.Journal.Range(x.ctx(), from, out.Index, want)
-		if err != nil {
-			return err
-		}
-		if len(records) == 0 {
-			return nil
-		}
-		for i := range records {
-			if len(out.Items) >= limit {
-				break
-			}
-			from = records[i].Index
-			looked++
-			if chosen, ok := q.Select(records[i]); ok {
-				out.Items = append(out.Items, x.s.showRecord(&chosen))
-			}
-		}
-	}
-	return nil
 }
 
 type exportInput struct {
@@ -215,7 +185,7 @@ func (x *exchange) auditRequest(*requestInput) error {
 			return err
 		}
 		for i := range records {
-			out.Items = append(out.Items, x.s.showRecord(&records[i]))
+			out.Items = append(out.Items, x.s.showRecord(&records[i], service.Subjects(&records[i])))
 		}
 	} else if out.Items, err = x.recordsOf(id); err != nil {
 		return err
@@ -236,7 +206,7 @@ func (x *exchange) recordsOf(id string) ([]api.TaggedRecord, error) {
 	q, out := api.AuditQuery{RequestID: id}, []api.TaggedRecord{}
 	for _, r := range slices.Backward(records) {
 		if chosen, ok := q.Select(r); ok {
-			out = append(out, x.s.showRecord(&chosen))
+			out = append(out, x.s.showRecord(&chosen, service.Subjects(&chosen)))
 		}
 	}
 	return out, nil

@@ -15,7 +15,7 @@ const (
 )
 
 // summarizeAudit fills a page with the newest changes that people made after an index.
-func summarizeAudit(x *exchange, out *page[api.TaggedRecord], q api.AuditQuery, from uint64, limit int) error {
+func summarizeAudit(x *exchange, out *page[api.TaggedRecord], q auditSearch, from uint64, limit int) error {
 	looked := 0
 	for to := out.Index; to > from && looked < summaryScanMax && out.Index-to < AuditScanMax; {
 		after := to - min(to-from, HistoryMax)
@@ -24,8 +24,10 @@ func summarizeAudit(x *exchange, out *page[api.TaggedRecord], q api.AuditQuery, 
 			return err
 		}
 		for _, record := range slices.Backward(records) {
-			if chosen, ok := q.Select(record); ok && byPerson(&chosen) {
-				shown := x.s.showRecord(&chosen)
+			if !byPerson(&record) {
+				continue
+			}
+			if shown, ok := q.choose(x.s, record); ok {
 				shown.Changes = shortenChanges(shown.Changes)
 				out.Items = append(out.Items, shown)
 			}

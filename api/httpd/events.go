@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 // eventBatchMax is how many records a stream looks at before it checks again
@@ -31,11 +32,11 @@ type eventInput struct {
 
 // event is a message of a WebSocket stream.
 type event struct {
-	Type   string      `json:"type"` // change, figures, beat or problem
-	Index  uint64      `json:"index,omitzero"`
-	Record *api.Record `json:"record,omitzero"`
-	Answer *figures    `json:"answer,omitzero"`
-	Error  *Problem    `json:"error,omitzero"`
+	Type   string            `json:"type"` // change, figures, beat or problem
+	Index  uint64            `json:"index,omitzero"`
+	Record *api.TaggedRecord `json:"record,omitzero"`
+	Answer *figures          `json:"answer,omitzero"`
+	Error  *Problem          `json:"error,omitzero"`
 }
 
 func (s *Server) registerEvents() error {
@@ -49,7 +50,7 @@ func (s *Server) registerEvents() error {
 
 // sink is where a stream goes.
 type sink interface {
-	change(index uint64, r *api.Record) error
+	change(index uint64, r *api.TaggedRecord) error
 	beat(index uint64) error
 	figures(f *figures) error
 	problem(p *Problem)
@@ -148,7 +149,7 @@ func (f *filter) goOn(view *fsm.View) error {
 
 // show is the part of a record that the filter selects and the caller may see;
 // nil when there is none.
-func (f *filter) show(r *api.Record) *api.Record {
+func (f *filter) show(r *api.Record) *api.TaggedRecord {
 	var changes []api.Change
 	for _, c := range r.Changes {
 		if len(f.kinds) > 0 && !slices.Contains(f.kinds, c.Kind) || !f.selects(&c, r.Index) {
@@ -161,7 +162,10 @@ func (f *filter) show(r *api.Record) *api.Record {
 	if len(changes) == 0 {
 		return nil
 	}
-	out := *r
+	out := api.TaggedRecord{Record: *r}
+	if isPrincipal(r.By) {
+		withSubjects(&out, service.VisibleSubjects(r, changes))
+	}
 	out.Changes, out.Access = changes, nil // whoever follows changes need not be an auditor
 	if f.x.bounded() {                     // nor know of others from where they came, and what was refused to them
 		out.Origin, out.Message, out.Digest = nil, "", ""
@@ -285,7 +289,7 @@ func (s *sseSink) write(format string, args ...any) error {
 	return s.flush.Flush()
 }
 
-func (s *sseSink) change(index uint64, r *api.Record) error {
+func (s *sseSink) change(index uint64, r *api.TaggedRecord) error {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -324,7 +328,7 @@ func (s *socketSink) write(e event) error {
 	return s.conn.Write(ctx, websocket.MessageText, body)
 }
 
-func (s *socketSink) change(index uint64, r *api.Record) error {
+func (s *socketSink) change(index uint64, r *api.TaggedRecord) error {
 	return s.write(event{Type: "change", Index: index, Record: r})
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -85,7 +86,8 @@ func (x *exchange) history(in *historyInput) error {
 		if c, ok := x.seenOf(&records[i], res.kind().Name, key); ok {
 			out.Items = append(out.Items, api.HistoryItem{Index: records[i].Index, Time: records[i].Time, Op: records[i].Op,
 				RequestID: records[i].RequestID, Action: c.Action(), Before: res.show(c.Before), After: res.show(c.After),
-				By: service.Requester(&records[i]), Through: service.ThroughText(&records[i], &c)})
+				By: service.Requester(&records[i]), Through: service.ThroughText(&records[i], &c),
+				Subject: subjectOfChange(x, &records[i], &c)})
 		}
 	}
 	if in.Parts {
@@ -102,6 +104,29 @@ func (x *exchange) history(in *historyInput) error {
 	}
 	x.index(view.Index())
 	return x.answer(http.StatusOK, out)
+}
+
+// subjectOfChange is the object on whose account a row changed, if the caller may read it.
+func subjectOfChange(x *exchange, r *api.Record, c *api.Change) *api.Subject {
+	subjects := service.Subjects(r)
+	_, name := api.SplitKey(c.Key)
+	own := func(s api.Subject) bool { return s.Kind == c.Kind && (s.Key == c.Key || s.FormerName == name) }
+	at := slices.IndexFunc(subjects, own)
+	if at < 0 && len(subjects) != 1 {
+		return nil
+	}
+	subject := &subjects[max(at, 0)]
+	tenant, _ := api.SplitKey(subject.Key)
+	keys := []string{subject.Key}
+	if subject.FormerName != "" {
+		keys = append(keys, api.Key(tenant, subject.FormerName))
+	}
+	for _, key := range keys {
+		if change := changeOf(r, subject.Kind, key); change == nil || !x.mayReadChange(change) {
+			return nil
+		}
+	}
+	return subject
 }
 
 // seenOf is the object's change in a record, as far as the caller may see it.

@@ -80,6 +80,9 @@ func (x *exchange) noteShown() {
 		a.Verb = string(authz.Console)
 	}
 	a.Rule, a.Reason = x.decision.Rule, x.decision.Reason
+	if a.Verb == string(authz.Console) && x.route.media == "image/png" {
+		a.Reason = api.ActionScreenshot
+	}
 	x.keep(a)
 }
 

@@ -249,8 +249,17 @@ func (s *Server) showChanges(changes []api.Change) []api.Change {
 
 // showRecord is a record as those may see it who may read the journal, with the controls
 // for which all of it is evidence.
-func (s *Server) showRecord(r *api.Record) api.TaggedRecord {
+func (s *Server) showRecord(r *api.Record, subjects []api.Subject) api.TaggedRecord {
 	out := r.Tagged()
 	out.Changes = s.showChanges(r.Changes)
+	withSubjects(&out, subjects)
 	return out
+}
+
+func withSubjects(r *api.TaggedRecord, subjects []api.Subject) {
+	r.Subjects = subjects
+	if r.Access == nil && len(subjects) > api.SubjectsMax {
+		r.Subjects = subjects[:api.SubjectsMax]
+		r.SubjectsMore = len(subjects) - api.SubjectsMax
+	}
 }

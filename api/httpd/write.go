@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -207,8 +208,20 @@ func (x *exchange) computePlan(more *api.Plan, entries ...fsm.Entry) (*api.Plan,
 		return nil, err
 	}
 	plan.Changes = x.s.showChanges(plan.Changes)
+	plan.Subjects = plannedSubjects(entries, plan.Changes)
 	x.index(plan.Index)
 	return plan, nil
+}
+
+func plannedSubjects(entries []fsm.Entry, changes []api.Change) (keys []string) {
+	record := api.Record{Op: "apply", Changes: changes}
+	if len(entries) > 0 && !slices.ContainsFunc(entries, func(e fsm.Entry) bool { return e.Op != entries[0].Op }) {
+		record.Op = entries[0].Op
+	}
+	for _, s := range service.Subjects(&record) {
+		keys = append(keys, s.Kind+"/"+s.Key)
+	}
+	return keys
 }
 
 // notePlan lets the services complete a plan that was computed on state, which must not change.

@@ -93,6 +93,20 @@ func TestRecordsSurviveAReopenAndVerify(t *testing.T) {
 	}
 }
 
+func TestASearchReadsOnePageAtATime(t *testing.T) {
+	t.Parallel()
+	j := open(t, filepath.Join(t.TempDir(), "journal.db"))
+	j.Append(chain(1500))
+	var after uint64
+	for _, want := range []struct{ found, searched uint64 }{{100, 2000}, {50, 3000}, {0, 4000}} {
+		found, searched, err := j.Search(t.Context(), "vm-3", after, 4000)
+		if err != nil || uint64(len(found)) != want.found || searched != want.searched {
+			t.Fatalf("after %d: %d records up to %d, %v", after, len(found), searched, err)
+		}
+		after = searched
+	}
+}
+
 func TestHistoryOfAnObjectIsExactAtEveryIndex(t *testing.T) {
 	t.Parallel()
 	j := open(t, filepath.Join(t.TempDir(), "journal.db"))

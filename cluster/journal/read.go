@@ -146,25 +146,40 @@ func (j *Journal) lacking(before uint64) (index uint64) {
 // them. Reading below Floor is CodeGone; what a gap lacks is CodeUnavailable,
 // and never passed over.
 func (j *Journal) Range(ctx context.Context, after, through uint64, limit int) (out []api.Record, err error) {
+	out, _, err = j.search(ctx, "", after, through, limit)
+	return out, err
+}
+
+// Search reads one page as Range does, but decodes only the records whose encoding contains a text. The next page begins after searched.
+func (j *Journal) Search(ctx context.Context, text string, after, through uint64) (found []api.Record, searched uint64, err error) {
+	return j.search(ctx, text, after, through, PageRecordsMax)
+}
+
+func (j *Journal) search(ctx context.Context, text string, after, through uint64, limit int) (out []api.Record, last uint64, err error) {
 	raw, _, err := j.Raw(ctx, after, through, limit)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	if from, end, missing := j.Gap(); missing && after < end && through > from {
 		raw = slices.DeleteFunc(raw, func(r Raw) bool { return r.Index > from })
 		if len(raw) == 0 {
-			return nil, fetching()
+			return nil, 0, fetching()
 		}
 	}
+	last = through
 	for i := range raw {
+		last = raw[i].Index
+		if !bytes.Contains(raw[i].Canonical, []byte(text)) {
+			continue
+		}
 		var r api.Record
 		if err := json.Unmarshal(raw[i].Canonical, &r); err != nil {
-			return nil, fmt.Errorf("audit log record %d: %w", raw[i].Index, err)
+			return nil, 0, fmt.Errorf("audit log record %d: %w", raw[i].Index, err)
 		}
 		r.Hash = raw[i].Hash
 		out = append(out, r)
 	}
-	return out, nil
+	return out, last, nil
 }
 
 // Raw is Range without decoding. more says that the answer was cut at limit or

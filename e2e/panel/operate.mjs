@@ -91,6 +91,10 @@ export async function tryOut(page) {
 export async function audit(page) {
   await go(page, '/audit?kind=vm&object=default/made-here&verb=vm.put')
   await page.locator('main td', { hasText: 'made-here' }).first().waitFor()
+  await go(page, '/audit')
+  await page.getByLabel('Object name').fill('made-here')
+  await page.getByLabel('Object name').press('Enter')
+  await page.locator('main td', { hasText: 'created VM made-here' }).first().waitFor()
   await go(page, '/audit/verify')
   await button(page, 'Verify now').click()
   await page.getByText(/^All [\d,]+ records are intact\.$/).waitFor()

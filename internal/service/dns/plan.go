@@ -127,12 +127,13 @@ func noteAutomaticRecords(c service.Caller, plan *service.Plan, domain string) {
 			if _, both := others[line]; both || !c.Sees(set.Kind, api.Key(z.Tenant, set.Name)) {
 				continue
 			}
-			lines = append(lines, line)
+			lines = append(lines, announcement(plan, z, line, set))
 			if fsm.DNSRecordAt(plan.After, z, set.Host, "A", "AAAA", "CNAME", "NS") != nil { // a stored record takes the name
 				newNote = plannote.Warning
 			}
 		}
 		slices.Sort(lines)
+		lines = slices.Compact(lines)
 		if len(lines) > 0 {
 			plan.Add(newNote("dns_automatic", "%s %s automatic DNS records: %s", domain, verb, service.FirstOf(lines)).
 				On(api.KindDNSZone, api.Key(z.Tenant, z.Name)))
@@ -140,6 +141,21 @@ func noteAutomaticRecords(c service.Caller, plan *service.Plan, domain string) {
 	}
 	note("loses", before, after)
 	note("gets", after, before)
+}
+
+// announcement omits an address that the real run chooses again, also as the name of a reverse record.
+func announcement(plan *service.Plan, z *api.DNSZone, line string, set api.DNSSet) string {
+	vm := fsm.VMs.Get(plan.After, api.Key(z.Tenant, set.Name))
+	provisional := func(value string) bool { return slices.Contains(plan.Provisional, value) }
+	switch {
+	case slices.ContainsFunc(set.Values, provisional):
+		return set.Host + " " + set.Type
+	case set.Type == "PTR" && vm != nil && slices.ContainsFunc(vm.NICs, func(n api.NIC) bool {
+		return slices.ContainsFunc(n.Addresses, provisional)
+	}):
+		return set.Type + " " + strings.Join(set.Values, " ")
+	}
+	return line
 }
 
 // automaticRecords has the sets by their text.

@@ -27,8 +27,12 @@ func auditListCommand(a *app) *cobra.Command {
 		Use: "list", Aliases: []string{"ls"}, Short: "List audit log records",
 		Long: `Lists audit log records, oldest first. The log records every change with its
 outcome, as well as denied requests and reads of sensitive data. --last N lists
-the newest N records, in the same order.`,
+the newest N records, in the same order.
+
+--name finds the actions on an object, including its tasks and refused requests,
+also after it was renamed or deleted.`,
 		Example: "  debvisor audit list --last 20\n  debvisor audit list --since 2h --actor ada\n" +
+			"  debvisor audit list --name payroll\n" +
 			"  debvisor audit list --outcome refused --watch\n  debvisor audit list --object vm/web --verb console",
 		Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -37,6 +41,8 @@ the newest N records, in the same order.`,
 				return usage(cmd, "--last and --limit cannot be used together")
 			case set("last") && f.last < 1:
 				return usage(cmd, "--last must be at least 1")
+			case set("name") && f.search.Name == "":
+				return emptyFlag(cmd, "name")
 			case f.search.Limit < 0:
 				return usage(cmd, "--limit must not be negative")
 			}
@@ -59,6 +65,7 @@ the newest N records, in the same order.`,
 	cmd.Flags().StringVar(&s.Actor, "actor", "", "filter by user or API key, e.g. user:ada, key:ci or ada")
 	cmd.Flags().StringVar(&s.Verb, "verb", "", "filter by verb or operation, e.g. console, put or vm.put")
 	cmd.Flags().StringVar(&f.about, "object", "", "filter by object, as KIND/NAME or KIND")
+	cmd.Flags().StringVar(&s.Name, "name", "", "filter by the current or a former name of an object")
 	cmd.Flags().StringVar(&s.Outcome, "outcome", "", "filter by outcome: done, refused, or an error code such as forbidden")
 	cmd.Flags().StringVar(&s.RequestID, "request", "", "filter by request ID")
 	cmd.Flags().StringVar(&s.Control, "control", "", "filter by compliance control, e.g. pci-dss:10.2.1.5")
@@ -147,49 +154,60 @@ func (a *app) showAudit(records []api.TaggedRecord, first, watch bool, footer st
 			}
 		}
 	case first:
-		a.printf("%s", a.auditTable(records)+footer)
+		a.printf("%s", a.auditTable(records, watch)+footer)
 	case len(records) > 0:
-		_, rows, _ := strings.Cut(a.auditTable(records), "\n")
+		_, rows, _ := strings.Cut(a.auditTable(records, watch), "\n")
 		a.printf("%s", rows)
 	}
 	return nil
 }
 
-func (a *app) auditTable(records []api.TaggedRecord) string {
-	t := table{titles: []string{"INDEX", "TIME", "OP", "BY", "OUTCOME"}, keep: []bool{true, true}}
-	row := func(index uint64, at time.Time, op, by, outcome string) {
-		// Of constant width as far as that goes: the rows of a watched list come
-		// one by one.
-		t.rows = append(t.rows, []string{fmt.Sprintf("%-6d", index), at.Local().Format(timeLayout), fmt.Sprintf("%-18s", op), fmt.Sprintf("%-14s", dash(by)), outcome})
+func (a *app) auditTable(records []api.TaggedRecord, watch bool) string {
+	t := table{titles: []string{"INDEX", "TIME", "OP", "BY", "OBJECT", "OUTCOME"}, keep: []bool{true, true, false, false, true}}
+	row := func(index uint64, at time.Time, op, by, object, outcome string) {
+		cells := []string{fmt.Sprint(index), at.Local().Format(timeLayout), op, dash(by), dash(object), outcome}
+		t.rows = append(t.rows, cells)
 	}
 	for i := range records {
 		r := &records[i]
 		if r.Access == nil {
-			row(r.Index, r.Time, r.Op, r.By, auditOutcome(r))
+			row(r.Index, r.Time, r.Op, r.By, subjectsText(r), auditOutcome(r))
 			continue
 		}
 		for j := range r.Access.Items {
 			d := &r.Access.Items[j]
-			row(r.Index, d.Time, d.Kind+"."+d.Verb, d.By, accessOutcome(d))
+			row(r.Index, d.Time, d.Kind+"."+d.Action(), d.By, objectText(d.Kind, d.Object), accessOutcome(d))
 		}
 		for _, s := range r.Access.Strangers {
-			row(r.Index, r.Time, s.Class, "unauthenticated", fmt.Sprintf("refused, %d times", s.Count))
+			row(r.Index, r.Time, s.Class, "unauthenticated", "", fmt.Sprintf("refused, %d times", s.Count))
 		}
 		if n := r.Access.Dropped; n > 0 {
-			row(r.Index, r.Time, "dropped", r.By, fmt.Sprintf("%d records over the limit", n))
+			row(r.Index, r.Time, "dropped", r.By, "", fmt.Sprintf("%d records over the limit", n))
+		}
+	}
+	for _, cells := range t.rows {
+		for i, width := range []int{6, 0, 18, 14, 20} {
+			if watch { // its rows come one by one
+				cells[i] = fmt.Sprintf("%-*s", width, cells[i])
+			}
 		}
 	}
 	return t.render(a.limit())
 }
 
+func subjectsText(r *api.TaggedRecord) string {
+	if len(r.Subjects) == 0 {
+		return ""
+	}
+	text := objectText(r.Subjects[0].Kind, r.Subjects[0].Key)
+	if others := len(r.Subjects) - 1 + r.SubjectsMore; others > 0 {
+		text += fmt.Sprintf(" +%d", others)
+	}
+	return text
+}
+
 func accessOutcome(d *api.Access) string {
-	out := "shown"
-	if d.Code != "" {
-		out = string(d.Code)
-	}
-	if d.Object != "" {
-		out += ": " + d.Object
-	}
+	out := cmp.Or(string(d.Code), "allowed")
 	if d.Count > 1 {
 		out += fmt.Sprintf(", %d times", d.Count)
 	}
@@ -197,13 +215,24 @@ func accessOutcome(d *api.Access) string {
 }
 
 func auditOutcome(r *api.TaggedRecord) string {
-	switch {
-	case r.Code != "":
+	if r.Code != "" {
+		if r.Message == "" || len(r.Subjects) > 0 {
+			return string(r.Code)
+		}
 		return string(r.Code) + ": " + r.Message
-	case len(r.Changes) == 1:
-		return "1 change"
 	}
-	return fmt.Sprintf("%d changes", len(r.Changes))
+	if len(r.Subjects) == 0 || r.Access != nil {
+		return api.OutcomeDone
+	}
+	switch s := r.Subjects[0]; {
+	case s.Task != "":
+		return "task " + s.Task
+	case s.FormerName != "":
+		return "renamed from " + s.FormerName
+	case s.Action != "":
+		return s.Action + "d"
+	}
+	return api.OutcomeDone
 }
 
 func auditShowCommand(a *app) *cobra.Command {
@@ -242,6 +271,11 @@ func originText(o *api.Origin) string {
 // showAuditRecord writes one record with all that it tells.
 func (a *app) showAuditRecord(r *api.TaggedRecord) {
 	a.say(2, fmt.Sprintf("record %d at %s: %s by %s, %s", r.Index, r.Time.Local().Format(timeLayout), r.Op, dash(r.By), auditOutcome(r)))
+	if r.Code != "" && len(r.Subjects) > 0 {
+		a.say(2, "refused at "+r.Message)
+	} else if object := subjectsText(r); object != "" && r.Access == nil {
+		a.say(2, "object "+object)
+	}
 	if r.RequestID != "" {
 		a.say(2, "request "+r.RequestID)
 	}
@@ -257,8 +291,8 @@ func (a *app) showAuditRecord(r *api.TaggedRecord) {
 	if r.Access != nil {
 		for i := range r.Access.Items {
 			d := &r.Access.Items[i]
-			a.say(2, fmt.Sprintf("%s: %s from %s requested %s %s, %s (%s)", d.Time.Local().Format(timeLayout), dash(d.By), dash(d.From), d.Verb,
-				d.Kind, accessOutcome(d), ruleText(d)))
+			a.say(2, fmt.Sprintf("%s: %s from %s requested %s %s, %s (%s)", d.Time.Local().Format(timeLayout), dash(d.By), dash(d.From),
+				d.Action(), strings.TrimSpace(d.Kind+" "+d.Object), accessOutcome(d), ruleText(d)))
 		}
 	}
 	a.say(2, "hash "+r.Hash.String())

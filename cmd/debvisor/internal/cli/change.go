@@ -102,8 +102,17 @@ func (a *app) showPlan(plan *api.Plan) error {
 		a.rehearsal.plans = append(a.rehearsal.plans, plan)
 		return nil
 	}
+	var pairs []string
+	for _, value := range plan.Provisional {
+		pairs = append(pairs, `"`+value+`"`, `"(chosen when applied)"`)
+	}
+	provisional := strings.NewReplacer(pairs...)
 	for i := range plan.Changes {
-		a.showChange(&plan.Changes[i])
+		change := plan.Changes[i]
+		if len(change.After) > 0 {
+			change.After = json.RawMessage(provisional.Replace(string(change.After)))
+		}
+		a.showChange(&change)
 	}
 	for _, e := range plan.Effects {
 		a.showEffect(&e)

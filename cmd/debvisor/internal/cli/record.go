@@ -262,8 +262,8 @@ func historyCommand(a *app) *cobra.Command {
 			}
 			t := table{titles: []string{"INDEX", "TIME", "ACTION", "BY", "CHANGES"}, keep: []bool{true, true, true}}
 			for _, h := range list {
-				t.rows = append(t.rows, []string{fmt.Sprint(h.Index), h.Time.Local().Format(timeLayout), h.Action, dash(h.By),
-					historyText(r.kind.Name, &h)})
+				t.rows = append(t.rows, []string{fmt.Sprint(h.Index), h.Time.Local().Format(timeLayout), historyAction(r, &h),
+					dash(h.By), historyCause(r, &h) + historyText(r.kind.Name, &h)})
 			}
 			a.printf("%s", t.render(a.limit()))
 			return nil
@@ -273,6 +273,27 @@ func historyCommand(a *app) *cobra.Command {
 	cmd.Flags().Uint64Var(&before, "before", 0, "show changes before this index")
 	cmd.Flags().BoolVar(&parts, "parts", false, "list the changes of parts, e.g. a zone's records, in JSON too")
 	return cmd
+}
+
+// historyAction tells a rename from the deletion and creation as which it is stored.
+func historyAction(r reference, h *api.HistoryItem) string {
+	if h.Action != "update" && h.Subject != nil && h.Subject.Kind == r.kind.Name && h.Subject.FormerName != "" {
+		return api.ActionRename
+	}
+	return h.Action
+}
+
+// historyCause names the object that the request acted on, unless that is obvious.
+func historyCause(r reference, h *api.HistoryItem) string {
+	switch s := h.Subject; {
+	case s == nil:
+		return ""
+	case s.FormerName != "":
+		return fmt.Sprintf("%s %s renamed to %s: ", s.Kind, s.FormerName, s.Name)
+	case s.Kind != r.kind.Name || s.Key != r.kind.Key(r.tenant, r.name):
+		return "with " + objectText(s.Kind, s.Key) + ": "
+	}
+	return ""
 }
 
 func historyText(kind string, h *api.HistoryItem) string {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // trashRow is an item of the trash with its stored copy.
@@ -44,6 +45,7 @@ func trash() *noun[trashRow] {
 	n.columns = []column[trashRow]{
 		{title: "OBJECT", value: func(_ *app, r *trashRow) string { return r.object() }},
 		{title: "DELETED", keep: true, value: func(a *app, r *trashRow) string { return age(a.now(), r.CreatedAt) + " ago" }},
+		{title: "BY", value: func(_ *app, r *trashRow) string { return dash(r.By) }},
 		{title: "EXPIRES IN", keep: true, value: func(a *app, r *trashRow) string { return age(r.Expires.Add(time.Second), a.now()) }},
 		{title: "USED", keep: true, value: stored(func(r *api.Replica) string {
 			if r.State != api.ReplicaReady {
@@ -54,7 +56,6 @@ func trash() *noun[trashRow] {
 		{title: "POOL", wide: true, value: stored(func(r *api.Replica) string { return r.Pool })},
 		{title: "NODE", wide: true, value: stored(func(r *api.Replica) string { return r.Node })},
 		{title: "FORCE STOPPED", wide: true, value: func(_ *app, r *trashRow) string { return yesNo(r.ForceStopped) }},
-		{title: "BY", wide: true, value: func(_ *app, r *trashRow) string { return dash(r.By) }},
 		{title: "ITEM", keep: true, value: func(_ *app, r *trashRow) string { return r.Name }},
 	}
 	return n
@@ -124,9 +125,7 @@ A VM that was on starts again once its old guest has stopped.`,
 			if err != nil || planned {
 				return err
 			}
-			for _, lost := range done.Lost {
-				a.notef("%s", clean(lost))
-			}
+			a.reportNotes(plannote.FromLines("not_restored", done.Lost))
 			name := cmp.Or(as, item.Of)
 			if item.ForceStopped {
 				a.notef("vm %s was force stopped when it was deleted, because it did not shut down in time", name)

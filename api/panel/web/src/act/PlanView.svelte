@@ -11,7 +11,7 @@
   import Moves from './Moves.svelte'
   import Sentence from './Sentence.svelte'
   import type { Plan } from './act.svelte'
-  import { movesIn, removalsIn, shortKey as short, warningsIn } from './plan'
+  import { movesIn, removalsIn, rowsIn, shortKey as short, warningsIn } from './plan'
   import { plain } from './wording'
 
   interface Props {
@@ -32,6 +32,7 @@
   const { gone, trashed } = $derived(removalsIn(plans ?? [], changes))
   const stored = $derived(changes.filter((change) => change.after && change.kind !== 'trash'))
   const kept = $derived(stored.filter((change) => !change.before || diff(change.before, change.after).length))
+  const { named, others } = $derived(rowsIn(plans ?? [], kept))
   const allNotes = $derived([...new Set((plans ?? []).flatMap((plan) => plan.notes ?? []))])
   const { moves, notes } = $derived(movesIn(plans ?? []))
   const warnings = $derived(warningsIn(plans))
@@ -48,6 +49,17 @@
 {#snippet objects(all: typeof changes)}
   {#each all.slice(0, shownMax) as change, i (i)}<li>{wordsOf(change.kind)} <strong>{short(change.key)}</strong></li>{/each}
   {#if all.length > shownMax}<li>{t.act.more(all.length - shownMax)}</li>{/if}
+{/snippet}
+
+{#snippet edits(all: typeof changes, unplanned: number)}
+  {#each all.slice(0, shownMax) as change, i (i)}
+    <li>
+      <p>{wordsOf(change.kind)} <strong>{short(change.key)}</strong> <span class="soft">{change.before ? t.act.update : t.act.create}</span></p>
+      {#if change.before}<Diff before={change.before} after={change.after} />{/if}
+    </li>
+  {/each}
+  {@const omitted = Math.max(0, all.length - shownMax) + unplanned}
+  {#if omitted}<li class="soft">{t.act.more(omitted)}</li>{/if}
 {/snippet}
 
 {#if !plans}
@@ -77,13 +89,6 @@
       {#if moves.length && plans.length > 1}<p class="soft">{texts.plannedSeparately}</p>{/if}
       <ul class="changes">
         {#each notes as note (note)}<li><Sentence text={note} /></li>{/each}
-        {#each kept.slice(0, shownMax) as change, i (i)}
-          <li>
-            <p>{wordsOf(change.kind)} <strong>{short(change.key)}</strong> <span class="soft">{change.before ? t.act.update : t.act.create}</span></p>
-            {#if change.before}<Diff before={change.before} after={change.after} />{/if}
-          </li>
-        {/each}
-        {#if kept.length + more > shownMax}<li class="soft">{t.act.more(Math.max(0, kept.length - shownMax) + more)}</li>{/if}
         {#each waiting as effect (effect.vm)}<li class="soft">{short(effect.vm)}: {effect.next_start?.map(wordsOf).join(', ')} {t.act.waits}</li>{/each}
         {#each moves.length ? [] : placements as placement (placement.vm)}
           <li>
@@ -91,7 +96,15 @@
             <p class="soft">{plain(placement.decision.summary ?? '')}</p>
           </li>
         {/each}
+        {@render edits(named, more)}
       </ul>
+      {#if others.length}
+        <!-- Open if the plan would show nothing else. -->
+        <details open={!named.length && !notes.length && !placements.length && !gone.length && !trashed.length}>
+          <summary>{texts.related(others.length)}</summary>
+          <ul class="changes">{@render edits(others, 0)}</ul>
+        </details>
+      {/if}
     </section>
   {/if}
   {#each plans.flatMap((plan) => plan.host_networks ?? []) as host (host.node)}
@@ -136,6 +149,11 @@
   .changes {
     display: grid;
     gap: var(--space-2);
+  }
+  summary {
+    color: var(--text-soft);
+    line-height: var(--control);
+    cursor: pointer;
   }
   li {
     overflow-wrap: anywhere;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import type { Objects } from '../api/client'
-import { movesIn, removalsIn, warningsIn } from './plan'
+import { movesIn, removalsIn, rowsIn, warningsIn } from './plan'
 
 it('lists first, and warns of, the VMs that a drain cannot move', () => {
   const plan = {
@@ -22,4 +22,15 @@ it('counts as lost whatever the plan does not move to the trash', () => {
   const changes = [{ kind: 'vm', key: 'default/a', before: {} }, { kind: 'volume', key: 'default/a', before: {} }]
   expect(removalsIn([{ index: 1, changes, trashed: ['vm/default/a'] }], changes)).toEqual({ trashed: [changes[0]], gone: [changes[1]] })
   expect(removalsIn([{ index: 1, changes }], changes).gone).toEqual(changes)
+})
+
+it('folds the rows that the user did not name, and masks provisional values', () => {
+  const changes = [
+    { kind: 'volume', key: 'default/root', before: {}, after: { owner_vm: 'new-id' } },
+    { kind: 'vm', key: 'default/web', before: {}, after: { power: 'on' } },
+  ]
+  const { named, others } = rowsIn([{ index: 1, changes, subjects: ['vm/default/web'], provisional: ['new-id'] }], changes)
+  expect(named).toEqual([changes[1]])
+  expect(others).toMatchObject([{ kind: 'volume', after: { owner_vm: 'chosen when applied' } }])
+  expect(rowsIn([{ index: 1, changes }], changes).named).toEqual(changes)
 })

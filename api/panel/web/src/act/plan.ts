@@ -2,6 +2,7 @@ import type { Objects } from '../api/client'
 import t from '../texts/en/plans'
 
 type Plan = Objects['Plan']
+type Change = Objects['Change']
 type Note = Objects['Note']
 
 export const shortKey = (key: string): string => key.replace(/^default\//, '')
@@ -68,4 +69,14 @@ export function removalsIn(plans: readonly Plan[], changes: readonly Objects['Ch
     return kept.has(`vm/${tenant}/${vm}`)
   })
   return { trashed, gone: removed.filter((change) => !trashed.includes(change)) }
+}
+
+/** rowsIn separates the rows that the user asked for from those that follow, and masks the values that the real run chooses again. */
+export function rowsIn(plans: readonly Plan[], changes: readonly Change[]): Record<'named' | 'others', Change[]> {
+  const subjects = new Set(plans.flatMap((plan) => plan.subjects ?? []))
+  const provisional = new Set<unknown>(plans.flatMap((plan) => plan.provisional ?? []))
+  const mask = (_: string, value: unknown): unknown => (provisional.has(value) ? t.provisional : value)
+  const masked = changes.map((change) => (change.before ? { ...change, after: JSON.parse(JSON.stringify(change.after, mask)) } : change))
+  const isNamed = ({ kind, key }: Change): boolean => !subjects.size || subjects.has(`${kind}/${key}`) // older regions send no subjects
+  return { named: masked.filter(isNamed), others: masked.filter((change) => !isNamed(change)) }
 }

@@ -11782,6 +11782,7 @@ export interface components {
             /** Format: int64 */
             parts_more?: number;
             request_id?: string;
+            subject?: components["schemas"]["Subject"];
             through?: string;
             /** Format: date-time */
             time: string;
@@ -14938,10 +14939,12 @@ export interface components {
             note_details?: components["schemas"]["Note"][] | null;
             notes?: string[] | null;
             placements?: components["schemas"]["PlannedPlacement"][] | null;
+            provisional?: string[] | null;
             revisions?: {
                 [key: string]: number;
             };
             risks?: components["schemas"]["Risk"][] | null;
+            subjects?: string[] | null;
             trashed?: string[] | null;
         };
         PlanRequest: {
@@ -16716,6 +16719,14 @@ export interface components {
             /** Format: int64 */
             count: number;
         };
+        Subject: {
+            action?: string;
+            former_name?: string;
+            key?: string;
+            kind: string;
+            name?: string;
+            task?: string;
+        };
         Survival: {
             down?: string[] | null;
             known: boolean;
@@ -16770,6 +16781,9 @@ export interface components {
             op: string;
             origin?: components["schemas"]["Origin"];
             request_id?: string;
+            subjects?: components["schemas"]["Subject"][] | null;
+            /** Format: int64 */
+            subjects_more?: number;
             /** Format: int64 */
             term: number;
             /** Format: date-time */
@@ -19560,6 +19574,8 @@ export interface operations {
                 kind?: string;
                 /** @description only records about the object with this key; requires kind */
                 object?: string;
+                /** @description only actions on objects that have or had this name, also deleted ones */
+                name?: string;
                 /** @description done, refused, or a code such as forbidden */
                 outcome?: string;
                 /** @description only records of this request ID */

@@ -45,6 +45,14 @@
     })
   })
 
+  function titleOf({ action, subject }: Objects['HistoryItem']): string {
+    const title = t.history.actions[action] ?? action
+    if (!subject?.name) return title
+    if (subject.former_name) return t.history.renamed(wordsOf(subject.kind), subject.former_name, subject.name)
+    const own = subject.kind === kind && subject.key?.split('/').pop() === name
+    return own ? title : t.history.along(title, wordsOf(subject.kind), subject.name)
+  }
+
   function revert(item: Objects['HistoryItem']): void {
     goBack([{ kind, name, tenant, to: item.index }], { title: t.history.revertTitle(name), about: t.history.revertAbout(moment(item.time)), verb: t.history.revert, done: t.history.reverted(name) })
   }
@@ -56,7 +64,7 @@
   {#each items as item, i (item.index)}
     <li>
       <div class="head">
-        <strong>{t.history.actions[item.action] ?? item.action}</strong>
+        <strong>{titleOf(item)}</strong>
         <span class="soft"><Time at={item.time} />{item.by ? ` ${t.history.by} ${actorOf(item.by)}` : ''}</span>
         <span class="faint number">{t.history.index(item.index)}</span>
         <span class="space"></span>

@@ -14,7 +14,8 @@
   import type { Column } from '$/parts/table'
   import { route } from '$/route.svelte'
   import t from '$/texts/en/audit'
-  import { type Line, askedOf, controls, isRoutine, linesOf, toneOf } from './journal'
+  import parts from '$/texts/en/parts'
+  import { type Line, askedOf, controls, entriesOf, isRoutine, toneOf } from './journal'
 
   const keptMax = 5000 // lines; the newest stay
   const page = 1000
@@ -23,11 +24,12 @@
 
   const options = (texts: Record<string, string>): { value: string; label: string }[] => Object.entries(texts).map(([value, label]) => ({ value, label }))
   const inputs: Input[] = [
+    { field: 'name', label: t.name, hint: t.nameHint },
     { field: 'since', label: t.since, type: 'choice', options: options(t.sinces) },
     { field: 'actor', label: t.actor, hint: t.actorHint },
     { field: 'verb', label: t.verb, hint: t.verbHint },
     { field: 'kind', label: t.kind, suggest: ['vm', 'user', 'role', 'api_key', 'secret', 'tenant', 'config', 'node', 'network', 'image', 'volume', 'session'] },
-    { field: 'object', label: t.object, shown: (draft) => !!draft.kind },
+    { field: 'object', label: t.object, shown: (draft) => !!draft.kind && !!asked.object },
     { field: 'outcome', label: t.outcome, type: 'choice', options: options(t.outcomes) },
     { field: 'control', label: t.control, hint: t.controlHint, suggest: controls },
     { field: 'internal', label: t.internal, type: 'choice', options: options(t.internals) },
@@ -53,8 +55,8 @@
     const routine = query.internal === 'yes' || Object.keys(filter).length > 0 // a search finds everything
     try {
       for (let more = true; more && !stop.aborted; ) {
-        const answer: Objects['PageTaggedRecord'] = await data(api.GET('/v1/audit', { params: { query: { ...filter, limit: page, ...(last ? { from: last } : { since: query.since }) } }, signal: stop }))
-        const found = (answer.items ?? []).flatMap(linesOf).filter((line) => routine || !isRoutine(line))
+        const answer: Objects['PageTaggedRecord'] = await data(api.GET('/v1/audit', { params: { query: { ...filter, limit: page, ...(last ? { from: last } : { since: query.since || undefined }) } }, signal: stop }))
+        const found = (answer.items ?? []).flatMap(entriesOf).filter((line) => routine || !isRoutine(line))
         cut ||= lines.length + found.length > keptMax
         if (found.length) lines = [...found.reverse(), ...lines].slice(0, keptMax)
         last = answer.next ? Number(answer.next) : answer.index
@@ -90,22 +92,26 @@
 
   function search(event: SubmitEvent): void {
     event.preventDefault()
-    const query = new URLSearchParams(Object.entries($state.snapshot(draft)).filter((pair): pair is [string, string] => typeof pair[1] === 'string' && pair[1] !== '' && !(pair[0] === 'object' && !draft.kind)))
+    const query = new URLSearchParams(Object.entries($state.snapshot(draft)).filter((pair): pair is [string, string] => typeof pair[1] === 'string' && (pair[1] !== '' || pair[0] === 'since') && !(pair[0] === 'object' && !draft.kind)))
     route.go(`/audit?${query}`)
   }
 
-  const when: Column<Line> = { id: 'time', title: t.time, value: (line) => line.time, cell: time, width: 215 }
-  const who: Column<Line> = { id: 'by', title: t.actor, value: (line) => line.by, width: 170 }
-  const what: Column<Line> = { id: 'what', title: t.what, value: (line) => line.what, width: 190 }
+  const when: Column<Line> = { id: 'time', title: t.time, value: (line) => line.time, cell: time, width: 200, minor: true }
+  const who: Column<Line> = { id: 'by', title: t.actor, value: (line) => line.by || parts.cluster, width: 150, minor: true }
+  const what: Column<Line> = { id: 'what', title: t.what, value: ({ action }) => `${action.did} ${action.name} ${action.detail ?? ''}`, cell: action }
   const columns = $derived<Column<Line>[]>([
-    ...(narrow ? [what, who, when] : [when, who, what]), // on a phone the first one has the most room
-    { id: 'on', title: t.on, value: (line) => line.on, minor: true },
+    ...(narrow ? [what, who, when] : [when, who, what]), // the first one is the link
+    { id: 'op', title: t.op, value: (line) => line.op, width: 170, minor: true, hidden: true },
     { id: 'outcome', title: t.outcome, value: (line) => line.outcome, cell: outcome, width: 130, minor: true },
     { id: 'from', title: t.from, value: (line) => line.from, width: 150, minor: true },
   ])
 </script>
 
-{#snippet time(line: Line)}{#if narrow}<Time at={line.time} />{:else}{moment(line.time)}{/if}{/snippet}
+{#snippet time(line: Line)}{moment(line.time)}{/snippet}
+{#snippet action(line: Line)}
+  <span class:narrow>{line.action.did} <strong>{line.action.name}</strong> {line.action.detail ?? ''}</span>
+  {#if narrow}<small class="narrow soft">{line.by || parts.cluster} · <Time at={line.time} /> · {line.outcome}</small>{/if}
+{/snippet}
 {#snippet outcome(line: Line)}<State tone={toneOf(line.outcome)} text={line.outcome} />{/snippet}
 
 <Page title={t.title} base="/audit" tabs={[{ id: '', title: t.records }, { id: 'verify', title: t.verify }]} fill>
@@ -133,6 +139,12 @@
     grid-template-columns: repeat(auto-fill, minmax(min(100%, 150px), 1fr));
     align-items: start;
     gap: var(--space-3);
+  }
+  .narrow {
+    display: block;
+    line-height: 17px;
+    text-overflow: ellipsis;
+    overflow: hidden;
   }
   .buttons {
     display: flex;

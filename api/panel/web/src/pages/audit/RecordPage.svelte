@@ -10,6 +10,7 @@
   import State from '$/parts/State.svelte'
   import { wordsOf } from '$/parts/fields'
   import t from '$/texts/en/audit'
+  import { sentenceOf } from '../overview/change'
   import { hrefOf } from '../registry'
   import { toneOf } from './journal'
 
@@ -39,6 +40,7 @@
   {#if problem}<ProblemView {problem} />{/if}
   {#if records && !records.length}<p class="soft">{t.missing}</p>{/if}
   {#each records ?? [] as record (record.index)}
+    {@const said = sentenceOf(record)}
     {#snippet outcome()}<State tone={toneOf(record.code ?? 'done')} text={record.code ?? 'done'} />{record.message ? `: ${record.message}` : ''}{/snippet}
     {#snippet request()}<code>{record.request_id}</code><Copy text={record.request_id ?? ''} />{/snippet}
     {#snippet hash()}<code>{record.hash}</code>{/snippet}
@@ -46,6 +48,7 @@
       <Facts
         facts={[
           { name: t.time, value: moment(record.time) },
+          { name: t.what, value: [said.did, said.name, said.detail].join(' '), hidden: !!record.access },
           { name: t.op, value: record.op },
           { name: t.by, value: record.by, hidden: !record.by },
           { name: t.from, value: record.origin?.from, hidden: !record.origin?.from },
@@ -63,7 +66,7 @@
         <ul>
           {#each record.access.items ?? [] as access, i (i)}
             <li>
-              <p><State tone={toneOf(access.code ?? 'done')} text={access.code ?? 'done'} /> <strong>{access.by || t.strangers}</strong> {access.verb} {access.kind} {access.object ?? ''}{access.count > 1 ? ` × ${access.count}` : ''}</p>
+              <p><State tone={toneOf(access.code ?? 'done')} text={access.code ?? 'done'} /> <strong>{access.by || t.strangers}</strong> {record.subjects?.[i]?.action ?? access.verb} {access.kind} {access.object ?? ''}{access.count > 1 ? ` × ${access.count}` : ''}</p>
               <p class="soft">{[moment(access.time), access.from, access.roles?.join(', '), access.rule ?? access.reason].filter(Boolean).join(' · ')}</p>
             </li>
           {/each}

@@ -1,15 +1,16 @@
 import { expect, it } from 'vitest'
-import { askedOf, linesOf } from './journal'
+import { askedOf, entriesOf } from './journal'
 
 const record = { index: 7, term: 1, time: '2026-01-01T00:00:00Z', hash: '' }
 
 it('tells of a change in one line, and of refused requests in one each', () => {
-  const changes = ['a', 'b', 'c', 'd'].map((key) => ({ kind: 'vm', key }))
-  expect(linesOf({ ...record, op: 'vm.put', by: 'user:ada', changes })).toMatchObject([{ key: '7', what: 'vm.put', on: 'VM a, VM b, VM c, +1', outcome: 'done' }])
+  const subjects = [{ kind: 'vm', key: 'default/a', name: 'a', action: 'delete' }]
+  expect(entriesOf({ ...record, op: 'vm.delete', by: 'user:ada', subjects })).toMatchObject([{ action: { did: 'deleted VM', name: 'a' } }])
   const items = [{ time: record.time, by: 'user:eve', verb: 'create', kind: 'tenant', requests: ['r'], count: 3, code: 'forbidden' }]
-  expect(linesOf({ ...record, op: 'audit.note', access: { node: 'n', items, strangers: [{ class: 'password', count: 2 }] } })).toMatchObject([
-    { what: 'tenant.create × 3', outcome: 'forbidden' },
-    { what: 'password × 2', by: 'unauthenticated clients' },
+  const access = { node: 'n', items, strangers: [{ class: 'password', count: 2 }] }
+  expect(entriesOf({ ...record, op: 'access.note', access })).toMatchObject([
+    { action: { did: 'tried to create tenant', detail: '× 3' }, outcome: 'forbidden' },
+    { action: { did: 'password', detail: '× 2' }, by: 'unauthenticated clients' },
   ])
 })
 

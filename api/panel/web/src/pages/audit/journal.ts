@@ -1,7 +1,7 @@
 import type { Objects } from '../../api/client'
-import { wordsOf } from '../../parts/fields'
 import type { Tone } from '../../parts/tone'
 import t from '../../texts/en/audit'
+import { type Sentence, requestSentence, sentenceOf } from '../overview/change'
 
 type Record_ = Objects['TaggedRecord']
 
@@ -11,36 +11,34 @@ export interface Line {
   index: number
   time: string
   by: string
-  what: string
-  on: string
+  op: string
+  action: Sentence
   outcome: string
   from: string
 }
 
 /** askedOf is what of an address the journal is asked for. It is a text: it stays the same where another part of the address changes. */
 export function askedOf(address: URLSearchParams, fields: readonly string[]): string {
-  return new URLSearchParams(fields.map((field) => [field, address.get(field) ?? (field === 'since' ? '24h' : '')])).toString()
+  return new URLSearchParams(fields.map((field) => [field, address.get(field) ?? (field === 'since' && !address.get('name') ? '24h' : '')])).toString()
 }
 
-/** linesOf are the lines of a record, of which one can tell of many requests. */
-export function linesOf(record: Record_): Line[] {
-  const { index, time } = record
-  const told = (record.access?.items ?? []).map((access, i) => ({
-    key: `${index}.${i}`,
-    index,
-    time: access.time,
-    by: access.by || t.strangers,
-    what: `${access.kind}.${access.verb}${access.count > 1 ? ` × ${access.count}` : ''}`,
-    on: access.object ?? '',
-    outcome: access.code ?? 'done',
-    from: access.from ?? '',
-  }))
-  const strangers = (record.access?.strangers ?? []).map((some) => ({ key: `${index}.${some.class}`, index, time, by: t.strangers, what: `${some.class} × ${some.count}`, on: '', outcome: 'refused', from: '' }))
-  if (record.access) return [...told, ...strangers]
-  const changes = record.changes ?? []
-  const on = changes.slice(0, 3).map(({ kind, key }) => `${wordsOf(kind)} ${key}`)
-  if (changes.length > on.length) on.push(`+${changes.length - on.length}`)
-  return [{ key: String(index), index, time, by: record.by ?? '', what: record.op, on: on.join(', '), outcome: record.code ?? 'done', from: record.origin?.from ?? '' }]
+/** entriesOf lists the actions in a record, which can hold many requests. */
+export function entriesOf(record: Record_): Line[] {
+  const { index, time, access } = record
+  if (!access) {
+    const { by = '', op, code = 'done' } = record
+    return [{ key: String(index), index, time, by, op, action: sentenceOf(record), outcome: code, from: record.origin?.from ?? '' }]
+  }
+  const requests = (access.items ?? []).map(({ time, by, kind, verb, object, code, count, from = '' }, i): Line => {
+    const subject = record.subjects?.[i] ?? { kind, name: object, action: verb }
+    const action = { ...requestSentence(subject, !!code), detail: count > 1 ? `× ${count}` : undefined }
+    return { key: `${index}.${i}`, index, time, by: by || t.strangers, op: `${kind}.${subject.action}`, action, outcome: code ?? 'done', from }
+  })
+  const strangers = (access.strangers ?? []).map((some): Line => {
+    const action = { did: some.class, name: '', detail: `× ${some.count}` }
+    return { key: `${index}.${some.class}`, index, time, by: t.strangers, op: '', action, outcome: 'refused', from: '' }
+  })
+  return [...requests, ...strangers]
 }
 
 /** isRoutine reports whether a line is the cluster's own successful work, such as a node's report. */

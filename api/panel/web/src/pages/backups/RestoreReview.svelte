@@ -88,10 +88,23 @@
   {:else if plan.problem}
     <ProblemView problem={plan.problem} />
   {:else}
-    <Card><PlanView plans={plan.answer && [plan.answer]} /></Card>
+    <Card><div class="plan"><PlanView plans={plan.answer && [plan.answer]} /></div></Card>
   {/if}
   <Card><div class="flow-fields"><Inputs {inputs} bind:draft /></div></Card>
-  <div class="flow-buttons">
+  <div class="flow-buttons bar">
     <Button look="danger" {reason} busy={!plan.answer && !reason} onclick={() => work.run(restore)}>{t.confirm}</Button>
   </div>
 {/if}
+
+<style>
+  .plan {
+    display: grid;
+    gap: var(--space-3);
+  }
+  .bar {
+    position: sticky;
+    bottom: 0;
+    padding: var(--space-2) 0;
+    background: var(--page);
+  }
+</style>

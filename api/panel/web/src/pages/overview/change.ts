@@ -4,6 +4,7 @@ import t from '../../texts/en/changes'
 import { titleOf } from '../tasks/title'
 
 type AuditRecord = Objects['TaggedRecord']
+type Subject = Objects['Subject']
 type Row = Record<string, unknown>
 
 interface Change {
@@ -22,47 +23,6 @@ export interface Sentence {
 
 const fieldsMax = 3
 const bookkeeping = ['modified', 'modified_at', 'owner', 'owner_id']
-const sideEffect = /^(replica|instance|trash|task|snapshot|session|replication|config_version|host_rollout|job_run)$|_state$/
-
-/** Operations whose name does not start with the kind that they are about. */
-const aboutVMs = /^(backup\.restore|trash\.restore|import\..*)$/
-
-const rowOf = (change: Change): Row => change.after ?? change.before ?? {}
-const lastPart = (key: string): string => key.slice(key.lastIndexOf('/') + 1)
-
-function nameOf(change: Change): string {
-  const name = lastPart(change.key)
-  if (change.kind === 'instance') return lastPart(String(rowOf(change).vm ?? name))
-  if (change.kind === 'secret') return name.replaceAll('.', '/')
-  if (change.kind === 'trash' || change.kind === 'job_run') return name.replace(/\..*/, '')
-  return name
-}
-
-/** joinRenames turns the deletion and the creation of one ID into one change. */
-function joinRenames(changes: Change[]): Change[] {
-  const idOf = (change: Change): string => `${change.kind}/${String(rowOf(change).id ?? change.key)}`
-  const joined = new Map<string, Change>()
-  for (const change of changes) {
-    const other = joined.get(idOf(change))
-    const newest = change.after || !other ? change : other
-    joined.set(idOf(change), { ...newest, before: other?.before ?? change.before })
-  }
-  return [...joined.values()]
-}
-
-/** subjectsOf picks the objects that the user meant from all rows that an operation wrote. */
-function subjectsOf(op: string, changes: Change[]): Change[] {
-  const kind = aboutVMs.test(op) ? 'vm' : op.split('.')[0]
-  const named = changes.filter((change) => change.kind === kind)
-  if (named.length) return named
-  const apps = changes.filter((change) => change.kind === 'app')
-  if (op === 'apply' && apps.length) return apps
-  const vms = changes.filter((change) => change.kind === 'vm')
-  const vmIDs = new Set(vms.map((vm) => rowOf(vm).id))
-  const others = changes.filter((change) => change.kind !== 'vm' && !sideEffect.test(change.kind) && !vmIDs.has(rowOf(change).owner_vm))
-  const meant = [...vms, ...others]
-  return meant.length ? meant : changes.slice(0, 1)
-}
 
 function changedFields(before: Row, after: Row): string[] {
   const differs = (field: string): boolean => JSON.stringify(before[field]) !== JSON.stringify(after[field])
@@ -70,36 +30,57 @@ function changedFields(before: Row, after: Row): string[] {
 }
 
 function isClone({ kind, after }: Change): boolean {
-  if (kind === 'vm') return !!(after as Objects['VM']).disks?.some((disk) => disk.source)
+  if (kind === 'vm') return !!(after as Objects['VM'] | undefined)?.disks?.some((disk) => disk.source)
   return kind === 'volume' && !!after?.source
 }
 
-function describe(op: string, change: Change): Omit<Sentence, 'name'> {
+function describe(op: string, subject: Subject, change: Change = subject as Change): Omit<Sentence, 'name'> {
   const { before, after } = change
-  const kind = wordsOf(change.kind)
+  const kind = wordsOf(subject.kind)
   const phrase = t.operations[op]
-  if (op === 'backup.restore' && before) return { did: t.restoredInPlace }
+  if (op === 'backup.restore' && subject.action !== 'create') return { did: t.restoredInPlace }
   if (phrase) return { did: phrase }
   if (op === 'trash.restore') return { did: t.untrashed(kind) }
-  if (!after) return { did: t.deleted(kind) }
-  if (!before) return { did: isClone(change) ? t.cloned(kind) : t.created(kind) }
-  if (before.name !== after.name) return { did: t.renamed(kind, String(before.name)) }
+  if (!subject.action) return { did: t.ran(op, kind) }
+  if (subject.action === 'delete') return { did: t.deleted(kind) }
+  if (subject.action === 'create') return { did: isClone(change) ? t.cloned(kind) : t.created(kind) }
+  if (subject.former_name) return { did: t.renamed(kind, subject.former_name) }
+  if (!before || !after) return { did: t.changed(kind) }
   if (op === 'vm.power') return { did: after.power === 'off' ? t.stopped : t.started }
   if (op === 'node.schedule') return { did: after.unschedulable ? t.cordoned : t.uncordoned }
   const fields = changedFields(before, after).map(wordsOf)
   return { did: t.changed(kind), detail: fields.length && fields.length <= fieldsMax ? t.fields(fields) : undefined }
 }
 
-function describeTask(op: string, task: Objects['Task']): Sentence {
-  const what = titleOf(task)
-  return { did: op === 'task.cancel' ? t.canceled(what) : t.requested(what), name: lastPart(task.object ?? '') || t.cluster }
+function describeTask({ op, changes }: AuditRecord, subject: Subject): Sentence {
+  const task = changes?.find(({ kind }) => kind === 'task')?.after as Objects['Task'] | undefined
+  const what = titleOf({ ...task, verb: subject.task } as Objects['Task'])
+  const did = op === 'task.submit' ? t.requested(what) : op === 'task.cancel' ? t.canceled(what) : t.worked(what)
+  return { did, name: nameOf(subject) || t.cluster }
 }
 
-/** sentenceOf says what the user did, and omits the rows that the cluster changed as a consequence. */
+/** nameOf includes the tenant, unless that is the default one. */
+export function nameOf({ key = '', name = '' }: Subject): string {
+  return key.includes('/') && !key.startsWith('default/') ? `${key.split('/')[0]}/${name}` : name
+}
+
+/** sentenceOf puts the first subject of a record into words. A region with release 1.2.0 or older sends none. */
 export function sentenceOf(record: AuditRecord): Sentence {
-  const [subject, ...others] = subjectsOf(record.op, joinRenames((record.changes ?? []) as Change[]))
-  if (!subject) return { did: record.op, name: '' }
-  if (subject.kind === 'task') return describeTask(record.op, rowOf(subject) as Objects['Task'])
-  const { did, detail } = describe(record.op, subject)
-  return { did, name: nameOf(subject), detail: record.op === 'apply' && others.length ? t.others(others.length) : detail }
+  const [subject, ...others] = record.subjects ?? []
+  if (!subject) return { did: record.code ? t.tried(record.op) : record.op, name: '' }
+  const name = nameOf(subject)
+  if (record.code) return { did: t.triedOn(t.attempts[record.op.split('.').pop()!] ?? t.run(record.op), wordsOf(subject.kind)), name }
+  if (subject.task) return describeTask(record, subject)
+  const change = record.changes?.find(({ kind, key }) => kind === subject.kind && key === subject.key)
+  const { did, detail } = describe(record.op, subject, change as Change | undefined)
+  const more = others.length + (record.subjects_more ?? 0)
+  return { did, name, detail: more ? t.others(more) : detail }
+}
+
+/** requestSentence is sentenceOf for a request that was refused, or that read something sensitive. */
+export function requestSentence(subject: Subject, refused: boolean): Sentence {
+  const { action = '' } = subject
+  const kind = wordsOf(subject.kind)
+  const did = refused ? t.triedOn(t.attempts[action] ?? t.run(action), kind) : `${t.reads[action] ?? t.used(action)} ${kind}`
+  return { did, name: nameOf(subject) }
 }

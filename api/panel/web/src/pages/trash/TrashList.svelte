@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { MediaQuery } from 'svelte/reactivity'
   import type { Objects } from '$/api/client'
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
@@ -7,6 +8,7 @@
   import ProblemView from '$/parts/ProblemView.svelte'
   import Table from '$/parts/Table.svelte'
   import Time from '$/parts/Time.svelte'
+  import { actorOf } from '$/parts/actor'
   import type { Column } from '$/parts/table'
   import { refusal } from '$/session/can.svelte'
   import { settings } from '$/settings.svelte'
@@ -15,6 +17,7 @@
 
   type Item = Objects['TrashItem']
 
+  const phone = new MediaQuery('max-width: 720px')
   const trash = follow('trash')
   const replicas = follow('replica')
   const used = $derived(new Map(replicas.items.filter((one) => one.trashed).map((one) => [one.of_id, one.used_bytes])))
@@ -27,10 +30,10 @@
     { id: 'kind', title: t.kind, value: (item) => t.kinds[item.kind], width: 90, minor: true },
     { id: 'tenant', title: t.tenant, value: (item) => item.tenant, width: 110, minor: true },
     { id: 'deleted', title: t.deleted, value: (item) => item.created_at, cell: deleted, width: 120, minor: true },
+    { id: 'by', title: t.by, value: (item) => actorOf(item.by), width: 130 },
     { id: 'expires', title: t.expires, value: (item) => item.expires, cell: expires, width: 190, minor: true },
     { id: 'used', title: t.used, value: (item) => used.get(item.of_id), cell: size, width: 90, end: true, minor: true },
     { id: 'pool', title: t.pool, value: (item) => item.volume?.pool, width: 110, minor: true, hidden: true },
-    { id: 'by', title: t.by, value: (item) => item.by, width: 130, minor: true, hidden: true },
     { id: 'actions', title: t.actions, value: () => '', cell: actions, width: 240, end: true },
   ]
 </script>
@@ -41,9 +44,11 @@
 {#snippet actions(item: Item)}
   {@const may = (verb: string) => refusal(verb, 'trash', item.tenant)}
   <Button look="quiet" icon="history" label={t.restoreTitle(item.of)} reason={may('update')} onclick={() => restore(item)}>
-    {t.restore}
+    {phone.current ? '' : t.restore}
   </Button>
-  <Button look="quiet" icon="delete" label={t.purgeTitle(item.of)} reason={may('delete')} onclick={() => purge(item)}>{t.purge}</Button>
+  <Button look="quiet" icon="delete" label={t.purgeTitle(item.of)} reason={may('delete')} onclick={() => purge(item)}>
+    {phone.current ? '' : t.purge}
+  </Button>
 {/snippet}
 
 <Page title={t.title} fill>

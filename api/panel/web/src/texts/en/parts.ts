@@ -109,6 +109,8 @@ export default {
     title: 'History',
     withDiagnosis: 'History and diagnosis',
     changes: 'Changes',
+    renamed: (kind: string, from: string, to: string) => `Renamed ${kind} ${from} to ${to}`,
+    along: (action: string, kind: string, name: string) => `${action} with ${kind} ${name}`,
     moreParts: (n: number) => `and ${n} more`,
     none: 'No recorded changes.',
     revert: 'Revert to this version',

@@ -3,6 +3,8 @@ import { plural } from '../../format'
 /** Texts of plans and their warnings. */
 export default {
   warnings: (n: number) => plural(n, 'warning'),
+  related: (n: number) => plural(n, 'related change'),
+  provisional: 'chosen when applied',
   trashed: 'This moves to the trash',
   trashedHint: 'You can restore it from there until it expires, or until its pool runs full.',
   plannedSeparately: 'Each VM is planned on its own, so the nodes may differ when all of them are placed.',
