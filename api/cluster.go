@@ -1,5 +1,7 @@
 package api
 
+import "time"
+
 // ClusterStatus is how the cluster looks from the node that was asked.
 type ClusterStatus struct {
 	ClusterID      string     `json:"cluster_id"`
@@ -15,6 +17,8 @@ type ClusterStatus struct {
 	Survival       []Survival `json:"survival,omitzero"` // what the loss of any one node, and of any two, would do; empty: not computed yet
 
 	Protection *Protection `json:"protection,omitzero"` // VMs that high availability covers; nil: not computed yet, or an older release
+
+	StateTime time.Time `json:"state_time,omitzero"` // without a leader: time of the last change that the answering node knows
 
 	Attention     []Attention `json:"attention,omitzero"`      // what somebody should look at, the most urgent first, as far as the caller may see it
 	AttentionMore int         `json:"attention_more,omitzero"` // how many others there are
@@ -43,7 +47,7 @@ type Allocation struct {
 	StorageUsedBytes int64 `json:"storage_used_bytes"`
 	VMs              int   `json:"vms"`
 	VMsRunning       int   `json:"vms_running"`
-	VMsUnknown       int   `json:"vms_unknown,omitzero"` // on unreachable nodes; not counted as running
+	VMsUnknown       int   `json:"vms_unknown,omitzero"` // on unreachable nodes, or all without a leader; not counted as running
 }
 
 // Member is one node as seen by the node that was asked.
@@ -54,7 +58,7 @@ type Member struct {
 	Voter          bool   `json:"voter"`
 	Witness        bool   `json:"witness,omitzero"`
 	Leader         bool   `json:"leader"`
-	Lease          string `json:"lease,omitzero"` // NodeLive or NodeFenced
+	Lease          string `json:"lease,omitzero"` // NodeLive or NodeFenced; empty without a leader
 	Version        string `json:"version,omitzero"`
 	ClusterVersion uint32 `json:"cluster_version,omitzero"` // highest that its binary understands
 	Healthy        bool   `json:"healthy"`

@@ -169,4 +169,7 @@ type SignInWays struct {
 	Providers []string `json:"providers"` // of OpenID Connect, by name
 
 	LDAP []string `json:"ldap,omitzero"` // names of the LDAP providers
+
+	NoQuorum bool `json:"no_quorum,omitzero"` // the node has no leader, so only API keys and existing sessions work
+	NoState  bool `json:"no_state,omitzero"`  // it also started without a saved state, so it knows no key either
 }

@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -50,7 +51,8 @@ func (s *Server) registerFates() error {
 			if in.VM != "" {
 				only = api.Key(x.tenant, in.VM)
 			}
-			all, err := s.cfg.Fates(view, FateQuery{VM: only, Lost: slices.DeleteFunc(strings.Split(in.Lost, ","), func(n string) bool { return n == "" }), Confirmed: in.Confirmed})
+			lost := slices.DeleteFunc(strings.Split(in.Lost, ","), func(n string) bool { return n == "" })
+			all, err := s.cfg.Fates(view, FateQuery{VM: only, Lost: lost, Confirmed: in.Confirmed})
 			if err != nil {
 				return err
 			}
@@ -61,7 +63,31 @@ func (s *Server) registerFates() error {
 					out.Items = append(out.Items, f)
 				}
 			}
+			status, err := s.members(x.ctx())
+			if err != nil {
+				return err
+			}
+			withoutQuorum(out.Items, status.Members, lost)
 			x.index(out.Index)
 			return x.answer(http.StatusOK, out)
 		})
+}
+
+// withoutQuorum corrects the fates of VMs whose loss of hosts would also cost the quorum. Empty lost: each loses its own host.
+func withoutQuorum(fates []api.Fate, members []api.Member, lost []string) {
+	for i, f := range fates {
+		voters, left := 0, 0
+		for _, m := range members {
+			if m.Voter {
+				voters++
+			}
+			if m.Voter && !m.Silent && m.Name != f.From && !slices.Contains(lost, m.Name) {
+				left++
+			}
+		}
+		if f.Survives && voters > 0 && left <= voters/2 {
+			fates[i] = api.Fate{VM: f.VM, From: f.From,
+				Reason: fmt.Sprintf("the cluster would lose quorum: only %d of %d voters would remain reachable", left, voters)}
+		}
+	}
 }

@@ -117,6 +117,8 @@ func (x *exchange) provider(name string) (*api.OIDCProvider, error) {
 // signInWays tells strangers the names of the providers, and nothing else of them.
 func (x *exchange) signInWays(*noInput) error {
 	out := api.SignInWays{Passwords: x.s.cfg.SignIn != nil, Providers: []string{}}
+	out.NoQuorum = x.s.cutOff() != nil
+	out.NoState = out.NoQuorum && x.s.cfg.Cluster.State().Index() == 0
 	for p := range fsm.OIDCProviders.All(x.s.cfg.Cluster.State().Read()) {
 		out.Providers = append(out.Providers, p.Name)
 	}

@@ -57,7 +57,7 @@ func (x *exchange) overview(s *api.ClusterStatus) {
 	failing, allocation, guests := x.s.overlook.of(x.s, s)
 	s.Allocation = allocation
 	for i := range s.Members {
-		if m := &s.Members[i]; m.Unreachable() {
+		if m := &s.Members[i]; m.Unreachable() || s.Leader == "" {
 			s.Allocation.VMsRunning -= guests[m.Name].running
 			s.Allocation.VMsUnknown += guests[m.Name].all
 		}
@@ -93,7 +93,7 @@ func attentionOf(c *service.Condition) api.Attention {
 
 // thinReserves warns of what the loss of one node would do.
 func thinReserves(s *api.ClusterStatus) (out []api.Attention) {
-	if len(s.Members) < 2 || len(s.Survival) == 0 {
+	if len(s.Members) < 2 || len(s.Survival) == 0 || s.Leader == "" {
 		return out
 	}
 	warn := func(text, next string) {

@@ -33,6 +33,9 @@ func (x *exchange) barrier(o ReadOptions) (*fsm.View, error) {
 	if x.asOf != nil {
 		return x.asOf, nil
 	}
+	if o.MinIndex == 0 && o.Index == 0 && x.takesLastKnown() {
+		return x.lastKnown()
+	}
 	state := x.s.cfg.Cluster.State()
 	if o.Stale {
 		if err := x.s.cutOff(); err != nil {

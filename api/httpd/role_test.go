@@ -263,7 +263,7 @@ func TestEveryRouteAsksTheRoles(t *testing.T) {
 	// Either of two permissions shows a custom metric, so its handler asks the roles.
 	self = append(self, "GET /v1/metrics/{name}/history")
 	s.want(403, "GET", "/v1/metrics/queue/history", "", "Authorization", "Bearer "+made.Key)
-	self = append(self, "GET /v1/conditions") // it asks the roles about each object
+	self = append(self, "GET /v1/conditions", "GET /v1/quorum") // they ask the roles about each object
 	s.want(403, "GET", "/v1/conditions", "", "Authorization", "Bearer "+made.Key)
 	self = append(self, "GET /v1/dns/status") // the same
 	s.want(403, "GET", "/v1/dns/status", "", "Authorization", "Bearer "+made.Key)

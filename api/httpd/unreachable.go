@@ -37,7 +37,7 @@ func (x *exchange) unreachableNodes(*unreachableInput) error {
 	}
 	view, out := x.s.cfg.Cluster.State().Read(), unreachableList{Nodes: []string{}}
 	for _, m := range status.Members {
-		if !m.Unreachable() {
+		if !m.Unreachable() && status.Leader != "" { // without a leader, no node can report
 			continue
 		}
 		for i := range fsm.Instances.By(view, "owner", m.Name) {

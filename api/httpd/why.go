@@ -422,6 +422,9 @@ func (s *story) unheard(vm *api.VM, host string) string {
 	if err != nil {
 		return ""
 	}
+	if status.Leader == "" {
+		return "; this is the last report before the cluster lost its leader"
+	}
 	at := slices.IndexFunc(status.Members, func(m api.Member) bool { return m.Name == host })
 	if at < 0 || !status.Members[at].Unreachable() {
 		return ""

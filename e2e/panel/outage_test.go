@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
@@ -56,6 +57,22 @@ func TestOutageOfAPinnedVMIsRepairedFromTheOverview(t *testing.T) {
 		return r.Status == 0, r.String()
 	})
 	browse(t, c, "outage.mjs", shots(t, "outage-pinned"), "PANEL_OUTAGE=pinned")
+}
+
+func TestANewTabExplainsALostQuorum(t *testing.T) {
+	t.Parallel()
+	c := startWithVault(t, 3)
+	for vm, node := range map[string]string{"web": "node1", "db": "node2", "mail": "node3"} {
+		c.Must("vm", "create", vm, "--disk", "4MiB", "--node", node)
+		c.Must("backup", "create", vm, "--store", "vault")
+	}
+	c.Node("node3").Kill()
+	c.Node("node2").Stop() // the script lets it continue
+	harness.Until(t, time.Minute, "node1 has no leader", func() (bool, string) {
+		status, err := c.Node("node1").Status(10 * time.Second)
+		return err == nil && status.Leader == "", "it has one"
+	})
+	browse(t, c, "quorum.mjs", shots(t, "quorum"), "PANEL_STOPPED="+strconv.Itoa(c.Node("node2").PID()))
 }
 
 func TestOutageOfANASIsRepairedFromTheOverview(t *testing.T) {

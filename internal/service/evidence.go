@@ -154,7 +154,7 @@ func (e *Evidence) reachability() map[string]string {
 		}
 		_, answered := e.Hosts[m.Name]
 		leads := m.Leader || m.Name == e.Status.Leader
-		expired := node.Lease == api.NodeFenced && node.Epoch > 0 && !node.Witness
+		expired := node.Lease == api.NodeFenced && node.Epoch > 0 && !node.Witness && e.Status.Leader != ""
 		switch {
 		case m.Silent || expired && !leads:
 			states[m.Name] = api.ConditionFailing

@@ -27,6 +27,10 @@ func Service() service.Service {
 				Right:       authz.Right{Verb: authz.Read, Kind: authz.KindCluster, Scope: authz.ScopeSelf},
 				Summary:     "List what is failing, unknown or not set up, worst first",
 				Description: "Works without a quorum. Only objects that the caller may read are listed."}, list),
+			service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/quorum", Answer: api.Quorum{},
+				Right:       authz.Right{Verb: authz.Read, Kind: authz.KindCluster, Scope: authz.ScopeSelf},
+				Summary:     "Explain a loss of quorum as this node sees it",
+				Description: "Names the nodes that do not answer, the real state of this node's VMs, and the ways out."}, showQuorum),
 		},
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 const (
 	startGrace    = time.Minute      // for which a VM that is starting is unknown, not failing
+	creationGrace = 6 * time.Hour    // the same while one of its volumes is being created, e.g. as a full clone
 	snapshotGrace = 15 * time.Minute // for a scheduled snapshot to finish
 )
 
@@ -56,13 +57,16 @@ func judgeRunning(r *service.Report, vm *api.VM, i *api.Instance) {
 		c.Fail("vm %s should be running, but its node %s is unreachable", i.VM, i.Owner).Because(api.KindNode, i.Owner)
 	case i.Owner != "" && !r.Reachable(i.Owner):
 		c.Unreported(i.Owner)
+	case i.Owner != "" && r.Status.Leader == "":
+		c.Unknown("vm %s was last reported as %s; nodes cannot report without a leader", i.VM, i.State)
+		c.Because(authz.KindCluster, r.Cluster().Name)
 	case i.State == api.InstanceRunning && hypervisorLost(r.View, i.Owner):
 		c.Unknown("vm %s: the hypervisor of node %s is unavailable", i.VM, i.Owner).Because(api.KindNode, i.Owner)
 	case i.State == api.InstanceRunning:
 		c.OK("vm %s is running on %s", i.VM, i.Owner)
 	case i.Pause != nil:
 		c.OK("vm %s was paused by a user", i.VM)
-	case starting(vm, i, r.Now) && !r.Alerting(c) && !i.Stranded():
+	case (starting(vm, i, r.Now) || awaitsVolume(r, vm, i)) && !r.Alerting(c) && !i.Stranded():
 		c.Unknown("vm %s should be running but is still %s%s", i.VM, i.State, service.ReasonText(i.Reason))
 		c.Waiting = true
 	default:
@@ -95,6 +99,25 @@ func starting(vm *api.VM, i *api.Instance, now time.Time) bool {
 		return false
 	}
 	return now.Sub(vm.ModifiedAt) < startGrace || now.Sub(i.ModifiedAt) < startGrace
+}
+
+// awaitsVolume reports whether a VM cannot start yet only because a reachable node is still creating one of its volumes.
+func awaitsVolume(r *service.Report, vm *api.VM, i *api.Instance) bool {
+	if i.Owner == "" || i.Recovery != nil || i.State == api.InstanceFailed {
+		return false
+	}
+	for _, disk := range vm.Disks {
+		volume := fsm.Volumes.Get(r.View, api.Key(vm.Tenant, disk.Volume))
+		if volume == nil {
+			continue
+		}
+		for replica := range fsm.Replicas.By(r.View, "of_id", volume.ID) {
+			if replica.State == api.ReplicaPending && r.Reachable(replica.Node) && r.Now.Sub(replica.ModifiedAt) < creationGrace {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // failover is what the loss of a node would do, as debvisor simulate shows it.

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -86,22 +89,34 @@ func (a *app) showStatus(ctx context.Context, c *client.Client, s *api.ClusterSt
 		quorum = "no leader"
 	}
 	a.say(2, "quorum: "+quorum)
+	if !s.StateTime.IsZero() {
+		a.say(2, "last known state: "+age(a.now(), s.StateTime)+" old")
+	}
 	if s.Protection != nil {
-		a.say(2, "HA protection: "+s.Protection.Text())
+		a.say(2, "HA protection: "+protectionText(s))
 		a.say(2, "spare capacity: "+api.CapacityText(s.Survival))
+	} else if s.Leader == "" {
+		a.say(2, "HA protection: none; no VM fails over without quorum")
 	} else if len(s.Survival) > 0 {
 		a.say(2, "HA protection and spare capacity: unknown")
 	}
+	advised := map[string]bool{}
 	for _, n := range s.Attention {
+		if advised[n.Next] {
+			n.Next = ""
+		}
+		advised[n.Next] = true
 		a.say(2, n.Level+": "+withNext(n.Text, n.Next))
 	}
 	if s.AttentionMore > 0 {
 		a.printf("  and %d more\n", s.AttentionMore)
 	}
-	if n := s.Allocation.VMsUnknown; n > 0 {
+	if s.Leader == "" {
+		a.showOwnGuests(ctx, c, s.Allocation.VMsUnknown)
+	} else if n := s.Allocation.VMsUnknown; n > 0 {
 		a.printf("VMs in an unknown state, on unreachable nodes: %d\n", n)
 	}
-	if all := s.Allocation; all.CPUs > 0 {
+	if all := s.Allocation; all.CPUs > 0 && s.Leader != "" {
 		a.say(2, fmt.Sprintf("%d of %d VMs running; allocated: %d of %d CPUs, %s of %s memory; used: %s of %s storage", all.VMsRunning, all.VMs,
 			all.CPUsGiven, all.CPUs,
 			api.FormatSize(all.MemoryGivenBytes), api.FormatSize(all.MemoryBytes), api.FormatSize(all.StorageUsedBytes), api.FormatSize(all.StorageBytes)))
@@ -120,8 +135,37 @@ func (a *app) showStatus(ctx context.Context, c *client.Client, s *api.ClusterSt
 		}
 		t.rows = append(t.rows, row)
 	}
-	a.printf("%s", t.render(a.limit())+a.simulated(ctx, c))
+	a.printf("%s", t.render(a.limit()))
+	if s.Leader != "" { // the request would be retried until its timeout
+		a.printf("%s", a.simulated(ctx, c))
+	}
 	return nil
+}
+
+func protectionText(s *api.ClusterStatus) string {
+	if s.Protection.Protected > 0 && len(s.Survival) > 0 && !s.Survival[0].Quorum {
+		return s.Protection.Text() + "; but no VM fails over if the failure costs the quorum"
+	}
+	return s.Protection.Text()
+}
+
+// showOwnGuests counts the VMs of the answering node by their real states. Without a leader, nothing is known about the others.
+func (a *app) showOwnGuests(ctx context.Context, c *client.Client, placed int) {
+	if q, err := c.Quorum(ctx); err == nil && len(q.Guests) > 0 { // an older release lacks the route
+		counts := map[string]int{}
+		for _, guest := range q.Guests {
+			counts[guest.State]++
+		}
+		var parts []string
+		for _, state := range slices.Sorted(maps.Keys(counts)) {
+			parts = append(parts, fmt.Sprintf("%d %s", counts[state], state))
+		}
+		a.say(2, fmt.Sprintf("VMs on %s, by its hypervisor: %s", q.Node, strings.Join(parts, ", ")))
+		placed -= len(q.Guests)
+	}
+	if placed > 0 {
+		a.printf("VMs in an unknown state: %d\n", placed)
+	}
 }
 
 func roleText(m *api.Member) string {

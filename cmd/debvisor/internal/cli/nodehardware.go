@@ -36,6 +36,9 @@ func nodeDetails(ctx context.Context, a *app, c *client.Client, node *api.Node, 
 	if node.Lease == api.NodeLive && node.Absence != nil { // a request for its hardware would be retried until the timeout
 		return "\nits agent is away; see: debvisor health node/" + clean(node.Name) + "\n"
 	}
+	if unreachable, err := unreachableNodes(ctx, c, "*", o); err == nil && unreachable[node.Name] {
+		return "\nit is unreachable; see: debvisor health node/" + clean(node.Name) + "\n"
+	}
 	health, err := c.HardwareHealth(ctx, node.Name)
 	if err != nil && api.CodeOf(err) != api.CodeNotFound {
 		return "\nhardware health is unknown: " + clean(err.Error()) + "\n"

@@ -67,6 +67,7 @@ type node struct {
 	http     *http.Server
 	survival survival
 	fates    fates
+	probes   probes
 	audit    *audit.Keeper
 	auditor  atomic.Pointer[audit.Keeper] // the same, for calls of other nodes
 	desk     atomic.Pointer[signin.Desk]  // nil while the node starts

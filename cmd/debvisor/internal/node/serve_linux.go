@@ -64,7 +64,7 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		pages.Nodes = func() []string { return httpd.NodeOrigins(n.server.State().Read()) }
 		cfg.Panel = pages
 	}
-	cfg.Backends = append(cfg.Backends, n.panics, forwarder{n})
+	cfg.Backends = append(cfg.Backends, n.panics, forwarder{n}, quorumSource{n})
 	n.services.ConfigureAPI(&cfg)
 	s, err := httpd.New(cfg)
 	if err != nil {

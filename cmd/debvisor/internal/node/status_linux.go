@@ -31,6 +31,10 @@ var membersCall = nodecall.New[nodecall.None, *api.ClusterStatus]("members", nod
 // knows when it last heard of whom, or else as this node does.
 func (n *node) clusterStatus(ctx context.Context) (*api.ClusterStatus, error) {
 	status := n.memberStatus(ctx)
+	if status.Leader == "" { // nothing fails over, whatever a simulation says
+		status.Survival = withReachableVoters(quorumAlone(n.server.State().Read()), status)
+		return status, nil
+	}
 	catchUp, cancel := context.WithTimeout(ctx, askLeaderFor)
 	defer cancel()
 	_ = n.server.State().Wait(catchUp, status.Index) // an older state is better than none
@@ -53,7 +57,11 @@ func (n *node) memberStatus(ctx context.Context) *api.ClusterStatus {
 			return status
 		}
 	}
-	return n.localMembers()
+	status := n.localMembers()
+	if status.Leader == "" {
+		n.judgeWithoutLeader(ctx, status)
+	}
+	return status
 }
 
 func (n *node) askStatus(ctx context.Context, leader cluster.Peer) (*api.ClusterStatus, error) {

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { type Snippet, tick } from 'svelte'
+  import { type Snippet, tick, untrack } from 'svelte'
   import { type Change, type Problem, problemOf, send } from '$/api/client'
   import { live } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
@@ -73,6 +73,7 @@
   const away = $derived(live.link === 'offline') // it is planned once the node is back
   $effect(() => {
     const wanted = change
+    void live.returns // a plan that failed for lack of a leader works now
     if (busy || away) return
     if (!ready) {
       plan = undefined
@@ -96,6 +97,11 @@
       current = false
       clearTimeout(timer)
     }
+  })
+
+  $effect(() => {
+    void live.returns
+    if (untrack(() => ['unavailable', 'no_leader'].includes(failure?.problem.code ?? ''))) failure = undefined
   })
 
   let tried = { text: '', key: '' } // what is sent again as it was happens once

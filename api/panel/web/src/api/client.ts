@@ -73,8 +73,12 @@ export const credentials = {
   lost: () => {},
 }
 
+/** The headers of every read: a node without quorum answers from its last known state, where the route allows it. */
+export const lastKnown = { 'X-Debvisor-Last-Known': 'true' }
+
 const carry: Middleware = {
   async onRequest({ request }) {
+    if (request.method === 'GET') for (const [name, value] of Object.entries(lastKnown)) request.headers.set(name, value)
     if (request.method !== 'GET' && credentials.csrf) request.headers.set('X-CSRF-Token', credentials.csrf)
     if (!region) return request
     const { method, headers, signal, url } = request

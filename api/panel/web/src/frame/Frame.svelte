@@ -2,13 +2,14 @@
   import { untrack } from 'svelte'
   import { MediaQuery } from 'svelte/reactivity'
   import { provideAttention } from '$/health/attention.svelte'
+  import { followQuorum } from '$/live/quorum.svelte'
   import { follow, live } from '$/live/store.svelte'
   import { unresolved } from '$/live/tasks'
   import Button from '$/parts/Button.svelte'
   import Icon from '$/parts/Icon.svelte'
   import Menu from '$/parts/Menu.svelte'
   import { route } from '$/route.svelte'
-  import { keep, seek } from '$/session/passage'
+  import { filling, keep, seek } from '$/session/passage'
   import { session } from '$/session/session.svelte'
   import { type Settings, settings } from '$/settings.svelte'
   import t from '$/texts/en/panel'
@@ -34,6 +35,7 @@
   let searching = $state(false)
   let open = $state(false) // the navigation, on a phone
 
+  followQuorum()
   $effect(() => health.watch())
   $effect(() => untrack(keepPreferences))
   $effect(() => {
@@ -41,7 +43,20 @@
     open = false
   })
   $effect(() => {
-    if (live.link === 'live') void health.ask()
+    if (live.link === 'live' || live.link === 'read-only') void health.ask()
+  })
+
+  // A page that was opened without quorum may have failed reads of its own, so it is opened again, unless it holds the user's input.
+  let opening = $state(0)
+  let degraded = false
+  $effect(() => {
+    void route.path
+    degraded = untrack(() => live.link !== 'live')
+  })
+  $effect(() => {
+    if (live.link !== 'live') return
+    if (degraded && live.returns && !filling()) untrack(() => opening++)
+    degraded = false
   })
 
   const served = $derived(live.link === 'live' || live.link === 'connecting')
@@ -99,7 +114,7 @@
     </header>
     {#if phone.current && (region || settings.tenant)}<p class="within soft">{t.within(region, settings.tenant)}</p>{/if}
     {#if live.link === 'read-only' || live.link === 'offline'}<Cut />{/if}
-    <main id="page" tabindex="-1"><Body /></main>
+    <main id="page" tabindex="-1">{#key opening}<Body />{/key}</main>
   </div>
 </div>
 {#key contextMenu.open}{#if contextMenu.open}<ContextMenu menu={contextMenu.open} />{/if}{/key}

@@ -20,6 +20,11 @@ export function unreachableOf(status: Status | undefined): ReadonlySet<string> {
 /** factsOf reports quorum, HA protection and spare capacity separately: none of them implies another. */
 export function factsOf(status: Status | undefined): Fact[] {
   if (!status) return []
+  if (!status.leader) {
+    const unknown = (name: string): Fact => ({ name, tone: 'idle', text: t.unknown, more: '' })
+    const failover: Fact = { name: t.protection, tone: 'bad', text: t.noFailover, more: '' }
+    return [{ name: t.quorum, tone: 'bad', text: t.lost, more: '' }, failover, unknown(t.capacity)]
+  }
   const [one, two] = status.survival ?? []
   const quorum = (of: Objects['Survival']): string => t.ifFail(of.quorum ? t.kept : t.lost, of.nodes)
   const facts: Fact[] = [{ name: t.quorum, tone: one?.quorum ? 'good' : 'warn', text: one ? quorum(one) : t.alone, more: two ? quorum(two) : '' }]
@@ -29,9 +34,10 @@ export function factsOf(status: Status | undefined): Fact[] {
   const room = (of: Objects['Survival']): string => t.ifFail(!of.known ? t.unknown : short(of) ? t.noRoom(short(of)) : t.enough, of.nodes)
   const standbys = ha.standbys && t.standbys(ha.standbys, (ha.loss_ns ?? 0) / 1e9)
   const bound = [standbys, ha.local_disks && t.localDisks(ha.local_disks), ha.restricted && t.restricted(ha.restricted)].filter(Boolean).join(', ')
+  const covered: Tone = ha.protected < ha.vms || !one?.quorum ? 'warn' : 'good'
   return [
     ...facts,
-    { name: t.protection, tone: !ha.protected ? 'idle' : ha.protected < ha.vms ? 'warn' : 'good', text: t.protected(ha.protected, ha.vms), more: bound },
+    { name: t.protection, tone: !ha.protected ? 'idle' : covered, text: t.protected(ha.protected, ha.vms), more: bound },
     { name: t.capacity, tone: !one?.known ? 'idle' : short(one) ? 'warn' : 'good', text: one ? room(one) : t.alone, more: two ? room(two) : '' },
   ]
 }

@@ -5,6 +5,7 @@ import { type Message, parser } from './stream'
 
 const retryMin = 500
 const retryMax = 15_000
+const quorumRetryMax = 4_000 // somebody is waiting for the quorum to return
 const shrinkAfter = 10_000 // ms that it goes on to bring what nobody wants any more
 const kindsMax = 32 // in the filter of a stream
 export const figuresMax = 8 // that a stream brings
@@ -121,7 +122,7 @@ export class Feed {
       this.course.link = problem.status === 0 ? 'offline' : problem.code === 'unavailable' || problem.code === 'no_leader' ? 'read-only' : 'reconnecting'
       this.tell(false)
       const early = await event('online', this.retry * (0.75 + Math.random() / 2))
-      this.retry = early ? retryMin : Math.min(this.retry * 2, retryMax)
+      this.retry = early ? retryMin : Math.min(this.retry * 2, this.course.link === 'read-only' ? quorumRetryMax : retryMax)
     }
   }
 

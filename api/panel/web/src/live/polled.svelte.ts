@@ -1,13 +1,14 @@
-import { type Problem, credentials, problemOf, readProblem } from '../api/client'
+import { type Problem, credentials, lastKnown, problemOf, readProblem } from '../api/client'
 import { inRegion } from '../api/region'
 import { noteTime } from '../clock'
 import type { Figures } from './figures.svelte'
+import { live } from './store.svelte'
 
 const againAfter = 60_000 // ms
 
 async function read<T>(path: string, signal: AbortSignal): Promise<{ now?: T; problem?: Problem }> {
   try {
-    const response = await fetch(inRegion(path), { signal })
+    const response = await fetch(inRegion(path), { signal, headers: lastKnown })
     if (response.status === 401) credentials.lost()
     if (!response.ok) return { problem: await readProblem(response) }
     noteTime(response)
@@ -46,6 +47,7 @@ export function polled<T>(path: () => string | undefined, revision?: () => unkno
   $effect(() => {
     const from = path()
     revision?.()
+    void live.returns
     if (from !== running?.from) stop()
     if (!from) return
     void ask(from)

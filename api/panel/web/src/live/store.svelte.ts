@@ -1,4 +1,4 @@
-import { Problem, credentials, problemOf, readProblem } from '../api/client'
+import { Problem, credentials, lastKnown, problemOf, readProblem } from '../api/client'
 import { inRegion, region } from '../api/region'
 import { type Kinds, kinds } from '../api/kinds'
 import { noteTime } from '../clock'
@@ -42,6 +42,7 @@ export class List<K extends Kind> {
   readonly rows: Rows<Kinds[K] & Row>
   readAt = 0 // index of the last complete read
   reading = 0 // at the same time
+  provisional = false // it was read without a stream, perhaps from an old state
   users = 0
   timer: ReturnType<typeof setTimeout> | undefined
   private painting: ReturnType<typeof setTimeout> | undefined
@@ -90,7 +91,7 @@ export class List<K extends Kind> {
     query.set('limit', String(pageSize))
     if (after) query.set('after', after)
     if (!query.has('tenant') && (kinds[this.kind].tenantScope || owned.has(this.kind))) query.set('tenant', '*')
-    const response = await fetch(inRegion(`${pathOf(this.kind)}?${query}`))
+    const response = await fetch(inRegion(`${pathOf(this.kind)}?${query}`), { headers: lastKnown })
     if (response.status !== 400 || !this.query) return response
     this.query = '' // a region with an older release refuses the parameters
     return this.fetchPage(after)
@@ -150,6 +151,8 @@ interface Answer {
 /** Live is what this tab hears of the event stream that the tabs of the browser share, and the lists that it feeds. */
 class Live {
   link = $state<Link>('connecting')
+  /** Grows whenever the stream is back after a break. */
+  returns = $state(0)
   /** Paths of figures that the stream brings. */
   private brought = $state.raw<string[]>([])
   /** Why the caller may not see a kind; nothing: they may. */
@@ -251,6 +254,7 @@ class Live {
     this.lists.clear()
     this.answers.clear()
     this.index = 0
+    this.returns = 0
     this.link = 'connecting'
   }
 
@@ -309,15 +313,29 @@ class Live {
 
   /** follow reads the lists that the stream does not complete by itself. */
   private follow(course: Course): void {
+    if (course.link === 'live' && this.link !== 'live' && this.link !== 'connecting') this.returns++
     this.link = course.link
     this.brought = course.figures
     this.kinds = course.open ? course.kinds : []
     if (course.link !== 'live' && course.hidden && !document.hidden) this.tabs?.take()
+    if (course.link !== 'live' && course.link !== 'connecting') return this.readWithoutStream()
     if (this.misses()) return
     const anew = course.fresh || !this.index
     if (anew) this.index = course.index
     else if (course.index > this.index) return this.missed()
-    for (const list of this.lists.values()) if (anew || (!list.reading && (!list.loaded || list.problem))) void list.read()
+    for (const list of this.lists.values()) {
+      if (anew || list.provisional || (!list.reading && (!list.loaded || list.problem))) void list.read()
+      list.provisional = false
+    }
+  }
+
+  /** readWithoutStream gives every list an answer or a problem, so that no page waits for a stream that may not come. */
+  private readWithoutStream(): void {
+    for (const list of this.lists.values()) {
+      if (list.reading || (list.loaded && !list.problem)) continue
+      list.provisional = true
+      void list.read()
+    }
   }
 
   /** missed has the stream begin again where this tab has heard everything. */

@@ -7,6 +7,7 @@
   import { session } from './session.svelte'
 
   const lastProvider = 'debvisor.ldap'
+  const quorumCheckEvery = 5_000 // ms
 
   let ways = $state.raw<Objects['SignInWays'] | undefined>()
   let withKey = $state(false)
@@ -19,14 +20,20 @@
   let busy = $state(false)
   let problem = $state.raw<Problem | undefined>()
 
-  data(api.GET('/v1/oidc')).then(
-    (answer) => {
-      ways = answer
-      // A local password goes to a directory only if the user has chosen one.
-      ldap = answer.ldap?.find((name) => name === localStorage.getItem(lastProvider)) ?? ''
-    },
-    () => {}, // signing in will say what is wrong
-  )
+  async function readWays(): Promise<void> {
+    const answer = await data(api.GET('/v1/oidc')).catch(() => undefined) // signing in will say what is wrong
+    if (!answer) return
+    // A local password goes to a directory only if the user has chosen one.
+    if (!ways) ldap = answer.ldap?.find((name) => name === localStorage.getItem(lastProvider)) ?? ''
+    ways = answer
+  }
+
+  void readWays()
+  $effect(() => {
+    if (!ways?.no_quorum) return
+    const timer = setInterval(() => void readWays(), quorumCheckEvery)
+    return () => clearInterval(timer)
+  })
 
   function focus(element: HTMLElement): void {
     element.focus()
@@ -46,6 +53,7 @@
       if (!withKey && ways?.ldap) localStorage.setItem(lastProvider, ldap)
     } catch (cause) {
       problem = problemOf(cause)
+      if (problem.status === 503) void readWays()
       if (problem.body.field === 'code') {
         const asked = wantsCode
         wantsCode = true
@@ -58,6 +66,17 @@
 </script>
 
 {#if session.ended}<p class="soft" role="status">{t.ended}</p>{/if}
+{#if ways?.no_quorum}
+  <div class="outage" role="status">
+    <strong>{t.noQuorum.title}</strong>
+    {#if ways.no_state}
+      <p>{t.noQuorum.noState} <code>debvisor local vm list</code></p>
+    {:else}
+      <p>{t.noQuorum.useKey} <code>/root/admin.key</code></p>
+    {/if}
+    <p>{t.noQuorum.wayOut}</p>
+  </div>
+{/if}
 {#if problem}<ProblemView {problem} />{/if}
 <form onsubmit={submit}>
   {#if withKey}
@@ -93,3 +112,13 @@
   <Button onclick={() => leaveFor(provider)}>{t.with(provider)}</Button>
 {/each}
 <Button look="quiet" onclick={() => (withKey = !withKey)}>{withKey ? t.usePassword : t.useKey}</Button>
+
+<style>
+  .outage {
+    display: grid;
+    gap: var(--space-2);
+    padding: var(--space-3) var(--space-4);
+    border-radius: var(--radius);
+    background: var(--warn-soft);
+  }
+</style>

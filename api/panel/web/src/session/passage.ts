@@ -36,7 +36,7 @@ export function drop(): void {
 }
 
 /** serves reports whether a node is there, and hears from the others. */
-async function serves(origin: string): Promise<boolean> {
+export async function serves(origin: string): Promise<boolean> {
   try {
     return (await fetch(`${origin}/health/ready`, { signal: AbortSignal.timeout(answerWithin) })).ok
   } catch {
@@ -45,7 +45,7 @@ async function serves(origin: string): Promise<boolean> {
 }
 
 /** filling: what somebody has typed into a form would be lost; they go when they want to. */
-const filling = () => !!document.querySelector('[data-draft], dialog[open]')
+export const filling = () => !!document.querySelector('[data-draft], dialog[open]')
 
 /** seek looks for a node that serves while this one does not, and goes there. */
 export function seek(): () => void {

@@ -87,6 +87,7 @@ class Session {
     } catch (cause) {
       const problem = problemOf(cause)
       if (problem.status === 401) this.leave()
+      else if (this.step !== 'in' && problem.status === 503) this.step = 'sign-in' // that page explains a lost quorum
       else if (this.step !== 'in') {
         this.problem = problem
         this.step = 'unreachable'

@@ -9,6 +9,7 @@
   import { can } from '$/session/can.svelte'
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/cluster'
+  import quorum from '$/texts/en/quorum'
   import { hrefOf } from '../registry'
   import { activate } from './activate'
 
@@ -40,7 +41,8 @@
     </Card>
     <Card>
       <ul>
-        {#each status.survival ?? [] as one (one.nodes)}
+        {#if !status.leader}<li><a href="/"><State tone="bad" text={quorum.title} /></a></li>{/if}
+        {#each (status.leader && status.survival) || [] as one (one.nodes)}
           <li><State tone={one.quorum ? 'good' : 'warn'} text="{t.survives(one.nodes)}: {one.quorum ? t.survivesYes : t.survivesNo}" long /></li>
         {/each}
         {#each status.warnings ?? [] as warning (warning)}<li><State tone="warn" text={warning} long /></li>{/each}

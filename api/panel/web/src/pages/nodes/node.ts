@@ -18,6 +18,8 @@ export function absenceOf(node: Node): string | undefined {
 }
 
 export function stateOf(node: Node): { tone: Tone; text: string; title?: string } {
+  if (unreachable.outage?.missing?.some(({ name }) => name === node.name)) return { tone: 'bad', text: t.states.unreachable }
+  if (unreachable.outage) return { tone: 'warn', text: t.states.noQuorum }
   if (node.lease !== 'live') return { tone: 'bad', text: node.lost ? t.states.unreachable : t.states.fenced }
   if (isUnmanaged(node)) return { tone: 'bad', text: t.states.unmanaged, title: absenceOf(node) }
   if (unreachable.nodes.has(node.name)) return { tone: 'bad', text: t.states.unreachable }

@@ -32,13 +32,16 @@
     try {
       add(await newest())
       note = t.changesNone
-    } catch {
-      note = t.changesHidden // not everybody may read the audit log
+    } catch (cause) {
+      note = problemOf(cause).code === 'forbidden' ? t.changesHidden : t.changesUnavailable
     }
   }
 
   $effect(() => live.onRecord((record) => add([record])))
-  $effect(() => void read())
+  $effect(() => {
+    void live.returns
+    void read()
+  })
 </script>
 
 <Card title={t.changes}>

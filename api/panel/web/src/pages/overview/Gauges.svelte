@@ -1,5 +1,6 @@
 <script lang="ts">
   import { bytes, number } from '$/format'
+  import { unreachable } from '$/frame/unreachable.svelte'
   import { followStatus } from '$/pages/backups/status.svelte'
   import texts from '$/texts/en/overview'
   import Gauge from './Gauge.svelte'
@@ -30,7 +31,7 @@
     label={t.memory}
     href="/nodes"
     share={shareOf(load?.memory, load?.memoryTotal)}
-    text={load ? sizes(load.memory, load.memoryTotal) : t.loading}
+    text={load ? sizes(load.memory, load.memoryTotal) : whole && unreachable.outage ? t.unknown : t.loading}
     note={partial ?? (whole && t.allocated(bytes(whole.memoryUsed)))}
   />
   <Gauge

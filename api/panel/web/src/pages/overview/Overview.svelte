@@ -2,6 +2,8 @@
   import type { Objects } from '$/api/client'
   import { health } from '$/frame/health.svelte'
   import { factsOf } from '$/frame/resilience'
+  import { unreachable } from '$/frame/unreachable.svelte'
+  import type { Finding } from '$/health/finding'
   import { figures } from '$/live/figures.svelte'
   import { follow } from '$/live/store.svelte'
   import { unresolved } from '$/live/tasks'
@@ -26,6 +28,7 @@
   import { capacity, loadOf } from './summary'
 
   const tasksMax = 8
+  const quorumCodes = ['quorum_lost', 'node_down', 'vm_down']
   const nodes = follow('node')
   const instances = follow('instance')
   const vms = follow('vm')
@@ -39,6 +42,9 @@
   const load = $derived(loadOf((stats.now?.items ?? []).filter(({ node }) => nodes.get(node)?.lease === 'live' && !nodes.get(node)?.witness)))
   const loaded = $derived(nodes.loaded && pools.loaded && guests.loaded)
   const whole = $derived(loaded ? capacity(nodes.items, pools.items, vms.items, instances.items) : undefined)
+  // The steps of an incident need a quorum, so its card gives way to that of the quorum.
+  const covered = (finding: Finding): boolean =>
+    unreachable.outage?.lost ? quorumCodes.includes(finding.condition?.code ?? '') : incidents.covers(finding)
   const running = $derived(tasks.items.filter((task) => !ended(task)).sort((a, b) => (b.created ?? 0) - (a.created ?? 0)))
   const states = $derived([...new Set(guests.items.map((guest) => stateOf(guest)))].sort())
 </script>
@@ -56,13 +62,17 @@
     <Button icon="plus" look="primary" href="/vms/new" reason={refusal('create', 'vm')}>{areas.vms.create}</Button>
   {/snippet}
 
-  {#if incidents.seen}
+  {#if unreachable.outage?.lost}
+    {#await import('./QuorumCard.svelte') then { default: QuorumCard }}
+      {#if unreachable.outage}<QuorumCard quorum={unreachable.outage} />{/if}
+    {/await}
+  {:else if incidents.seen}
     {#await import('./IncidentCards.svelte') then { default: IncidentCards }}<IncidentCards {incidents} />{/await}
   {/if}
   {#if seesCluster}<Gauges {whole} {load} />{/if}
 
   <div class="grid">
-    <Attention covered={incidents.covers} hasVMs={vms.items.length > 0} />
+    <Attention {covered} hasVMs={vms.items.length > 0} />
     {#each session.tenants as tenant (tenant)}<TenantUsage name={tenant} title={tenant} />{/each}
     {#if seesCluster}
       <div class="column">

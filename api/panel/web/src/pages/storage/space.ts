@@ -1,4 +1,5 @@
 import type { Objects } from '../../api/client'
+import { unreachable } from '../../frame/unreachable.svelte'
 import type { Condition } from '../../parts/condition'
 import type { Tone } from '../../parts/tone'
 import t from '../../texts/en/resilience'
@@ -21,7 +22,7 @@ export function worryOf(status: Objects['PoolStatus']): string {
 
 /** spaceOf is how full a pool is. One that is shared is the same on every node, and counts once. */
 export function spaceOf(pool: Pool, nodes: readonly Node[]): Space {
-  const space: Space = { total: 0, free: 0, nodes: [], tone: 'good', worry: '' }
+  const space: Space = { total: 0, free: 0, nodes: [], tone: unreachable.outage ? 'idle' : 'good', worry: '' }
   for (const node of nodes) {
     const reported = node.pools?.find((one) => one.pool === pool.name)
     if (!reported) continue

@@ -38,6 +38,7 @@ export class Guests {
 
 /** stateOf is the state of a guest in one word, as the filter takes it. */
 export function stateOf({ vm, instance }: Guest, silent = unreachable.nodes): string {
+  if (unreachable.guests && instance?.owner) return unreachable.guests.get(`${vm.tenant}/${vm.name}`) ?? 'unknown'
   if (silent.has(instance?.owner ?? '')) return 'unknown'
   if (instance?.migration) return 'migrating'
   if (instance?.reason === 'its import is incomplete') return 'incomplete'
@@ -57,8 +58,9 @@ export function labelsOf(vm: VM): string[] {
   return Object.entries(vm.labels ?? {}).map(([key, value]) => `${key}=${value}`)
 }
 
-export function toneOf(guest: Guest): Tone {
+export const toneOf = (guest: Guest): Tone => toneOfState(stateOf(guest))
+
+export function toneOfState(state: string): Tone {
   const tones: Record<string, Tone> = { running: 'good', starting: 'busy', assigned: 'busy', migrating: 'busy', pending: 'warn', paused: 'warn', failed: 'bad', down: 'bad' }
-  const state = stateOf(guest)
   return ['unknown', 'incomplete'].includes(state) ? 'warn' : (tones[state] ?? 'idle')
 }

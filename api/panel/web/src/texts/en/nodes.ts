@@ -46,6 +46,7 @@ export default {
     live: 'Online',
     unreachable: 'Unreachable',
     unmanaged: 'Unmanaged',
+    noQuorum: 'No quorum',
     fenced: 'Offline',
     maintenance: 'Maintenance',
     closed: 'Cordoned',

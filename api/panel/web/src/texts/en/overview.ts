@@ -41,6 +41,7 @@ export default {
   tasks: 'Running tasks',
   tasksNone: 'No running tasks.',
   changes: 'Recent changes',
+  changesUnavailable: 'The audit log is unavailable at the moment.',
   changesHidden: 'The audit log is not available to you. The History tab of an object lists its changes.',
   changesNone: 'No recent changes.',
 }

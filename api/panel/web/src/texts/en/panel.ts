@@ -46,12 +46,12 @@ export default {
     connecting: 'Connecting to the event stream.',
     live: 'The page is up to date and shows changes as they happen.',
     reconnecting: 'The event stream was interrupted. The data may be a few seconds old.',
-    'read-only':
-      'A majority of the voters is unreachable. ' +
-      'VMs keep running and the last known state is shown, but nothing can be changed until the nodes are back.',
+    'read-only': 'This node has no quorum, so nothing can be changed until the nodes are back.',
     offline:
       'Showing the last known state. The panel retries automatically, and switches to another node unless you are filling in a form.',
   },
+  lastKnown: 'Last known state:',
+  wayOut: 'See what to do',
   elsewhere: 'Switch to',
   arrived: (host: string) => `The previous node is unavailable. You are now connected to ${host}.`,
   notFound: 'Page not found',

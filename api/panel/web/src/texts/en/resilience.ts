@@ -8,6 +8,7 @@ export default {
   offline: 'the node is offline',
   kept: 'kept',
   lost: 'lost',
+  noFailover: 'no failover without quorum',
   alone: 'single node',
   enough: 'enough',
   unknown: 'unknown',

@@ -2,6 +2,14 @@
 export default {
   title: 'Sign in',
   ended: 'Your session has ended. Sign in again to continue.',
+  noQuorum: {
+    title: 'This node has no quorum',
+    useKey:
+      'Sign in with an API key: passwords and SSO do not work, because the cluster cannot store a new session. ' +
+      'The first admin key is on the first host, usually in',
+    noState: 'It has started without a saved state, so it cannot check any password or API key yet. To see its VMs, run on the host:',
+    wayOut: 'Start the other hosts, or try the panel of another node. Signing in works again once a majority of the voters is back.',
+  },
   provider: 'Sign in with',
   local: 'Local account',
   directory: (name: string) => `${name} (LDAP)`,

@@ -1,0 +1,15 @@
+export default {
+  title: 'Quorum lost',
+  voters: (reachable: number, all: number, node: string) => `From ${node}, ${reachable} of ${all} voters can be reached.`,
+  effect: 'Changes, failover, backups and jobs have stopped until a majority of the voters is back.',
+  missing: 'Unreachable nodes',
+  more: (n: number) => `and ${n} more`,
+  guests: (node: string) => `VMs on this host (${node})`,
+  guestsNone: 'None.',
+  guestsUnknown: (reason: string) => `Unknown: ${reason}.`,
+  others: 'The state of VMs on other hosts is unknown.',
+  steps: 'What to do',
+  askAdministrator: 'Ask an administrator to bring the missing nodes back. This page then recovers automatically.',
+  recovery: 'If the missing voters are destroyed',
+  recoveryRisk: 'These steps rebuild the cluster around one voter, which may lack the latest changes. They cannot be undone.',
+}
