@@ -124,14 +124,15 @@ func filterTask(x *exchange, t *api.Task) *api.Task {
 		return t
 	}
 	shown := *t
-	shown.Error = service.Filter(x.stillSees).Refusal(t.Error)
+	shown.Error = withHints(service.Filter(x.stillSees).Refusal(t.Error))
 	return &shown
 }
 
 // filterRow removes the names of hidden objects from a row that the caller may read: a task, or a former state of a forward.
+// The error of a task also gets its hints.
 func filterRow(x *exchange, kind string, row json.RawMessage) json.RawMessage {
 	switch {
-	case kind == api.KindTask && bytes.Contains(row, []byte(`"objects":`)):
+	case kind == api.KindTask && bytes.Contains(row, []byte(`"error":{`)):
 		return editRow(row, func(t *api.Task) { t.Error = filterTask(x, t).Error })
 	case kind == api.KindForward && x.namedHiddenVM(x.s.resources[kind].kind(), row):
 		return editRow(row, func(f *api.Forward) { f.VM = "" })

@@ -90,16 +90,16 @@ func problemOf(err error, requestID string) *Problem {
 		status, e = s.status, s.err
 	}
 	detail := e.Display()
-	e = e.Reworded()
-	addHints(e)
+	e = withHints(e.Reworded())
 	return &Problem{Type: "urn:debvisor:error:" + string(e.Code), Title: http.StatusText(status), Status: status, Detail: detail,
 		Code: e.Code, Message: e.Message, Kind: e.Kind, Key: e.Key, Field: e.Field, Allowed: e.Allowed, Next: e.Next,
 		Details: e.Details, RequestID: requestID, RetryAfter: e.RetryAfter, Override: e.Override, Objects: e.Objects, Command: e.Command,
 		Hint: e.Hint, MessageHint: e.MessageHint}
 }
 
-// addHints completes a refusal that is only text, as those of Apply are.
-func addHints(e *api.Error) {
+// withHints completes a copy of an error that is only text, as those of Apply and of tasks are.
+func withHints(stored *api.Error) *api.Error {
+	e := *stored
 	if e.Hint == "" {
 		step := cmdline.Stored(e.Next)
 		e.Hint = step.Hint
@@ -109,9 +109,11 @@ func addHints(e *api.Error) {
 	if sizes, ok := strings.CutSuffix(e.Allowed, "; a number without a unit means bytes"); ok { // a form has a menu of units
 		e.MessageHint = "Enter " + sizes + "."
 	}
-	for _, detail := range e.Details {
-		addHints(detail)
+	e.Details = nil
+	for _, detail := range stored.Details {
+		e.Details = append(e.Details, withHints(detail))
 	}
+	return &e
 }
 
 // fail answers with a problem. Once an answer has begun, it breaks the

@@ -237,7 +237,7 @@
       {#each tasks as task (task.name)}
         <div class="task">
           <span>{task.object?.split('/').pop()}</span>
-          <span class="soft">{task.error ? plainError(task.error.message) : task.state === 'cancelled' ? task.state : (task.step ?? task.state)}</span>
+          <span class="soft">{task.error ? plainError(task.error.message_hint ?? task.error.message) : task.state === 'cancelled' ? task.state : (task.step ?? task.state)}</span>
           <progress max="100" value={task.state === 'done' ? 100 : (task.percent ?? 0)} aria-label={task.object}></progress>
         </div>
       {/each}

@@ -80,6 +80,6 @@ export function verdicts(kind: string, source: () => unknown): (object: Named) =
 
 /** reasonsOf joins the reasons of the conditions that are not ok. */
 export function reasonsOf(conditions: Condition[]): string {
-  const reasons = conditions.filter((one) => one.state !== 'ok').map((one) => one.reason)
+  const reasons = conditions.filter((one) => one.state !== 'ok').map((one) => one.hint ?? one.reason)
   return [...new Set(reasons)].join(' · ')
 }

@@ -91,7 +91,7 @@
   {:else if step === 'test'}
     {@const accepted = saved.accepted === receiver.modified && !failure}
     <p role="status">{accepted ? t.accepted(receiver.name) : t.testAbout(receiver.name)}</p>
-    <Warnings warnings={failure && !test.problem ? [failure.reason] : []} />
+    <Warnings warnings={failure && !test.problem ? [failure.hint ?? failure.reason] : []} />
     <div class="flow-buttons">
       <Button look={accepted ? 'plain' : 'primary'} busy={test.busy} onclick={() => test.run(sendTest)}>{texts.test}</Button>
       {#if accepted}<Button look="primary" onclick={() => (saved.arrived = saved.accepted)}>{t.arrived}</Button>{/if}

@@ -19,7 +19,7 @@
       <a href="/tasks/{task.name}">{titleOf(task)}{#if object && task.object}<strong> {task.object.split('/').pop()}</strong>{/if}</a>
       <span class="soft" title={task.error?.message}>
         {#if retries(task)}{t.retrying}: {noteOf(task)}
-        {:else if ended(task)}{task.error ? plainError(task.error.message) : t.states[task.state]}
+        {:else if ended(task)}{task.error ? plainError(task.error.message_hint ?? task.error.message) : t.states[task.state]}
         {:else}{task.step || t.states[task.state]}{/if}
       </span>
       {#if ended(task)}
