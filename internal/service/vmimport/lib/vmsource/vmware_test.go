@@ -100,8 +100,8 @@ func TestUnknownPartsOfAnOVFAreListed(t *testing.T) {
 		"<Info>Disks", `<Disk ovf:diskId="spare"/><Info>`,
 	}, "a.cert")
 	must(t, err)
-	found(t, s, "NewSection", "net0 not used: Connection.speed, Limit}", "guestinfo.new",
-		"dropped disk spare", "files not used: a.cert}", "activation")
+	found(t, s, "NewSection", "net0 not used: Connection.speed, Limit }", "guestinfo.new",
+		"dropped disk spare", "files not used: a.cert }", "activation")
 	hidesSecrets(t, s.Findings)
 }
 

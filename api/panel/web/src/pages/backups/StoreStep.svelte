@@ -4,6 +4,7 @@
   import { Work } from '$/flow/flow.svelte'
   import SchemaForm from '$/form/SchemaForm.svelte'
   import type { Overrides } from '$/form/tailor'
+  import { followConditions } from '$/live/conditions.svelte'
   import { follow } from '$/live/store.svelte'
   import Mounts from '$/pages/storage/Mounts.svelte'
   import Button from '$/parts/Button.svelte'
@@ -24,6 +25,8 @@
 
   const t = texts.store
   const states = follow('backup_store_state')
+  const health = followConditions({ kind: 'backup_store' }, () => verdict?.error)
+  const failure = $derived(store && health.of(store)?.find(({ code, state }) => code === 'backup_failed' && state === 'failing'))
   const work = new Work()
   const record = $derived(store && states.get(store.name))
   const disposable = $derived(record && !record.generation && store?.recovery_keys?.includes(publicKey))
@@ -71,7 +74,7 @@
 {#if store}
   {@const source = store.nfs ?? store.smb}
   <p role="status">{store.name}: <State {...look(verdict?.state ?? 'opening')} /></p>
-  {#if verdict?.error}<ProblemView problem={new Problem({ code: 'failed', message: verdict.error })} />{/if}
+  {#if failure}<ProblemView problem={new Problem({ code: 'failed', message: failure.reason, message_hint: failure.hint })} />{/if}
   {#if source}<Mounts path="/v1/backup_stores/{store.name}" {source} />{/if}
   {#if work.problem}<ProblemView problem={work.problem} />{/if}
   <div class="flow-buttons">
