@@ -37,7 +37,7 @@ export function factsOf(status: Status | undefined): Fact[] {
   const covered: Tone = ha.protected < ha.vms || !one?.quorum ? 'warn' : 'good'
   return [
     ...facts,
-    { name: t.protection, tone: !ha.protected ? 'idle' : covered, text: t.protected(ha.protected, ha.vms), more: bound },
+    { name: t.protection, tone: !ha.vms ? 'idle' : covered, text: t.protected(ha.protected, ha.vms), more: bound },
     { name: t.capacity, tone: !one?.known ? 'idle' : short(one) ? 'warn' : 'good', text: one ? room(one) : t.alone, more: two ? room(two) : '' },
   ]
 }

@@ -41,7 +41,7 @@ const remedies: Record<string, (target: Target) => Remedy | false | ''> = {
     ),
   'vm copies': ({ name, tenant }) => (name ? { label: t.copies, href: `/vms/${tenant}/${name}/copies` } : unowned()),
   'vm set': (vm) =>
-    vm.name === 'NAME' ? vm.flags[0] === '--ha' && { label: t.turnOnHA, run: async () => (await import('../pages/vms/ha')).turnOnHA() } : editVM(vm),
+    editVM(vm) || (vm.flags[0] === '--ha' && { label: t.turnOnHA, run: async () => (await import('../pages/vms/ha')).turnOnHA() }),
   'node token': () => ({ label: t.addNode, href: '/nodes?add' }),
   'vm label': editVM,
   'vm restart': (vm) => exactly(vm, { label: t.restart, run: async () => (await vms()).restartVMs([vm]) }),

@@ -2,7 +2,7 @@
   import { useAttention } from '$/health/attention.svelte'
   import { readable, topicOf } from '$/health/finding'
   import { follow } from '$/live/store.svelte'
-  import { hrefOf } from '$/pages/registry'
+  import SetUpHA from '$/pages/nodes/SetUpHA.svelte'
   import Button from '$/parts/Button.svelte'
   import Remedy from '$/parts/Remedy.svelte'
   import { refusal } from '$/session/can.svelte'
@@ -28,10 +28,10 @@
         <span>
           {#if page}
             <Button look={at ? undefined : 'primary'} href={page.href} reason={refusal('create', page.kind)}>{page.action}</Button>
+          {:else if code === 'ha_not_set_up'}
+            <SetUpHA />
           {:else if condition}
-            <Remedy {condition}>
-              <Button href={hrefOf(condition.kind, condition.name, condition.tenant)}>{texts.open(condition.name)}</Button>
-            </Remedy>
+            <Remedy {condition}><Button href="/cluster/settings">{t.openSettings}</Button></Remedy>
           {/if}
           {#if condition}
             <Button look="quiet" icon="close" label={t.skip(title)} onclick={() => (attention.skipped = [...attention.skipped, code])} />

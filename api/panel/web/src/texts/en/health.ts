@@ -69,6 +69,7 @@ export default {
     firstVMHint: 'Create one, or import it from Proxmox or VMware',
     createVM: 'Create VM',
     importVM: 'Import VM',
+    openSettings: 'Open settings',
     createAccount: 'Create account',
     setUpNetwork: 'Set up network',
     setUpStorage: 'Set up storage',
