@@ -129,7 +129,7 @@
   {#if reading && !lines.length}<p class="soft" role="status">{t.looking(number(lines.length))}</p>{/if}
   {#if cut}<p class="soft">{t.cut(number(keptMax))}</p>{/if}
   <Table name="audit" label={t.title} rows={lines} {columns} order="-time" loaded={!reading || lines.length > 0} keyOf={(line) => line.key} href={(line) => `/audit/${line.index}`}>
-    {#snippet empty()}<p>{t.none}</p>{/snippet}
+    {#snippet empty()}{#if !problem}<p>{t.none}</p>{/if}{/snippet}
   </Table>
 </Page>
 

@@ -49,7 +49,7 @@
         rows={(analysis.now?.changes ?? []).map((one) =>
           cells(one.object, money(one.previous), money(one.forecast), money(one.change, one.currency, true), one.why),
         )}
-        empty={t.noChanges}
+        empty={problem ? '' : t.noChanges}
       />
     </Card>
     <Card title={t.savings}>
@@ -57,7 +57,7 @@
       <Rows
         heads={t.findingHeads}
         rows={(findings.now ?? []).map((one) => cells(one.id, one.action, priced(one.saving, one.currency), one.evidence))}
-        empty={t.noFindings}
+        empty={problem ? '' : t.noFindings}
       />
     </Card>
   {:else if tab === 'prices'}

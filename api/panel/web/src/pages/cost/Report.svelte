@@ -58,7 +58,7 @@
       ...lines.slice(0, linesMax).map((one) => row(lineName(by, one.key), one)),
       ...(report.now?.totals ?? []).map((one) => row(t.total, one)),
     ]}
-    empty={t.noUse}
+    empty={report.problem ? '' : t.noUse}
   />
   {#if lines.length > linesMax}<p class="soft">{t.more(lines.length - linesMax)}</p>{/if}
 </Card>
