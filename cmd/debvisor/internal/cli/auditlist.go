@@ -163,7 +163,7 @@ func (a *app) showAudit(records []api.TaggedRecord, first, watch bool, footer st
 }
 
 func (a *app) auditTable(records []api.TaggedRecord, watch bool) string {
-	t := table{titles: []string{"INDEX", "TIME", "OP", "BY", "OBJECT", "OUTCOME"}, keep: []bool{true, true, false, false, true}}
+	t := table{titles: []string{"INDEX", "TIME", "OP", "BY", "OBJECT", "OUTCOME"}, keep: []bool{true, true}}
 	row := func(index uint64, at time.Time, op, by, object, outcome string) {
 		cells := []string{fmt.Sprint(index), at.Local().Format(timeLayout), op, dash(by), dash(object), outcome}
 		t.rows = append(t.rows, cells)

@@ -134,8 +134,11 @@ func showCurrentNames(a *app, n *noun[api.Backup]) {
 		}
 		scope := client.ListOptions{ReadOptions: o.ReadOptions, Tenant: o.Tenant, All: o.All}
 		vms, err := client.Resource[api.VM](c, api.KindVM).All(ctx, scope)
+		if isHiddenFromCaller(err) {
+			return backups, nil
+		}
 		if err != nil {
-			return backups, nil //nolint:nilerr // the caller may read only backups
+			return nil, err
 		}
 		names := map[string]string{}
 		for _, vm := range vms.Items {

@@ -111,6 +111,10 @@ func getImage(ctx context.Context, c *client.Client, tenant, name string, o clie
 	return where[image.ID].row(image), nil
 }
 
+func isHiddenFromCaller(err error) bool {
+	return api.CodeOf(err) == api.CodeForbidden || api.CodeOf(err) == api.CodeNotFound
+}
+
 // stored is which nodes hold an image, and how long its file is.
 type stored struct {
 	nodes     []string
@@ -129,7 +133,11 @@ func imageNodes(ctx context.Context, c *client.Client, o client.ReadOptions) (ma
 		return nil, err
 	}
 	down := map[string]bool{}
-	if nodes, err := client.Resource[api.Node](c, api.KindNode).All(ctx, client.ListOptions{ReadOptions: o}); err == nil { // if permitted
+	nodes, err := client.Resource[api.Node](c, api.KindNode).All(ctx, client.ListOptions{ReadOptions: o})
+	if err != nil && !isHiddenFromCaller(err) {
+		return nil, err
+	}
+	if err == nil {
 		for _, n := range nodes.Items {
 			down[n.Name] = n.Lease != api.NodeLive
 		}
