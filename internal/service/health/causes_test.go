@@ -15,7 +15,7 @@ func TestAVMIsListedBelowTheDeviceThatItDependsOn(t *testing.T) {
 	}
 	all := []api.Condition{failing(api.KindNode, "node1", "sda", ""), failing(api.KindNode, "node1", "sdb", ""),
 		failing(api.KindVM, "db", "sdb", "node/node1")}
-	if got := arrange(all)[2].Cause; got == nil || *got != 1 {
+	if got := Arrange(all)[2].Cause; got == nil || *got != 1 {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -54,7 +54,7 @@ func TestTheMostSeriousCauseComesFirst(t *testing.T) {
 func expect(t *testing.T, all []api.Condition, want ...string) {
 	t.Helper()
 	var got []string
-	sorted := arrange(all)
+	sorted := Arrange(all)
 	for _, c := range sorted {
 		line := c.Code + " " + c.Name
 		if c.Cause != nil {

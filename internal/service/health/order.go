@@ -41,9 +41,9 @@ func stateOrder(c *api.Condition) int {
 	return 3
 }
 
-// arrange links each condition to its cause, and sorts by state. Within a state, causes come before their effects, and a cause is as
+// Arrange links each condition to its cause, and sorts by state. Within a state, causes come before their effects, and a cause is as
 // serious as its worst effect.
-func arrange(conditions []api.Condition) []api.Condition {
+func Arrange(conditions []api.Condition) []api.Condition {
 	type entry struct {
 		*api.Condition
 		causes []*api.Condition

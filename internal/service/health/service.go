@@ -63,7 +63,7 @@ func list(r service.Request, in *listInput) error {
 			items = append(items, c.ShownTo(r).Condition)
 		}
 	}
-	return r.Answer(arrange(items))
+	return r.Answer(Arrange(items))
 }
 
 // key is that of the one object that is asked about, or empty. A mistyped name is an error, since an empty list means that all is well.

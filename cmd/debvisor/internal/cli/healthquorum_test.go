@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service/health"
 )
 
 func TestALostQuorumIsNotBuriedByItsConsequences(t *testing.T) {
@@ -21,7 +22,7 @@ func TestALostQuorumIsNotBuriedByItsConsequences(t *testing.T) {
 			api.Condition{Kind: api.KindNode, Name: name, Code: api.EventClockWrong, State: api.ConditionUnknown, CausedBy: "node/" + name})
 	}
 	var out strings.Builder
-	(&app{out: &out, now: time.Now}).printHealth(conditions, false)
+	(&app{out: &out, now: time.Now}).printHealth(health.Arrange(conditions), false)
 	if strings.Count(out.String(), "FAILING") != 2 || strings.Contains(out.String(), "UNKNOWN") {
 		t.Error(out.String())
 	}
@@ -48,7 +49,7 @@ func TestHealthHasOneEntryForEachCause(t *testing.T) {
 		failing(api.KindPool, "", "b", api.EventPoolFull, "pool/a"),
 	}
 	var out strings.Builder
-	(&app{out: &out, now: time.Now}).printHealth(conditions, false)
+	(&app{out: &out, now: time.Now}).printHealth(health.Arrange(conditions), false)
 	entries := strings.Split(strings.TrimSpace(out.String()), "\n\n")
 	if len(entries) != 5 {
 		t.Fatalf("want the certificate, the node, the VM with a hidden cause and both pools, got:\n%s", &out)
