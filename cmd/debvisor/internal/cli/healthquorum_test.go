@@ -34,7 +34,8 @@ func TestALostQuorumIsNotBuriedByItsConsequences(t *testing.T) {
 func TestHealthHasOneEntryForEachCause(t *testing.T) {
 	t.Parallel()
 	failing := func(kind, tenant, name, code, cause string) api.Condition {
-		return api.Condition{Kind: kind, Tenant: tenant, Name: name, Code: code, State: api.ConditionFailing, CausedBy: cause}
+		return api.Condition{Kind: kind, Tenant: tenant, Name: name, Code: code, State: api.ConditionFailing, CausedBy: cause,
+			Severity: api.LookupConditionCode(code).Severity}
 	}
 	vm := failing(api.KindVM, "shop", "db", api.EventVMDown, "node/n3")
 	vm.Next = "debvisor vm recover db"
@@ -55,8 +56,8 @@ func TestHealthHasOneEntryForEachCause(t *testing.T) {
 		t.Fatalf("want the certificate, the node, the VM with a hidden cause and both pools, got:\n%s", &out)
 	}
 	for _, want := range []string{api.EventNodeDown, api.EventVMDown, api.EventAppFailing, vm.Advice.Manual, vm.Next} {
-		if !strings.Contains(entries[1], want) {
-			t.Errorf("want %q, got:\n%s", want, entries[1])
+		if !strings.Contains(entries[0], want) {
+			t.Errorf("want %q, got:\n%s", want, entries[0])
 		}
 	}
 }
