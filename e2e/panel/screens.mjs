@@ -160,9 +160,16 @@ async function followAdvice() {
   await main.getByText(/from a backup, without the writes/).waitFor()
 }
 
+/** skipSetup skips the steps that this cluster lacks: an account, shared storage and HA. */
+async function skipSetup() {
+  await go(page, '/')
+  for (const step of ['Personal account', 'Storage', 'High availability']) await button(main, `Skip “${step}”`).click()
+  await header('good').waitFor()
+}
+
 const steps = {
   empty: [() => header('busy').waitFor(), tour],
-  healthy: [actOnMany, keepTarget, useTree, useTimeline, loadSlowly, () => header('good').waitFor(), tour],
+  healthy: [actOnMany, keepTarget, useTree, useTimeline, loadSlowly, skipSetup, tour],
   failing: [() => header('bad').getByText('Node unreachable: node3').waitFor(), tour, followAdvice],
 }
 

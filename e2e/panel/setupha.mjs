@@ -20,7 +20,7 @@ const edit = (path, change) =>
 
 const reason = 'these nodes have a watchdog for automatic failover, but do not use it: node1, node2, node3'
 const offer = { kind: 'cluster', name: 'default', code: 'ha_not_set_up', state: 'unknown', severity: 'info', not_set_up: true, reason }
-await edit('/v1/conditions', (all) => [...all, offer])
+await edit('/v1/conditions', (all) => all.map((one) => (one.code === 'failover_not_set_up' ? offer : one)))
 await signInWithKey(page)
 await page.evaluate(readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8'))
 const faults = watch(page)

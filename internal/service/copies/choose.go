@@ -126,7 +126,8 @@ func (r *recovery) checkVM() error {
 	}
 	if node := unfencedNode(r.view, r.vm); node != "" {
 		return r.refuse("may still be running on node %s, which is unreachable", node).
-			Do("start that node, or make sure that it is powered off and [[run: %s|confirm that on the overview]]", cmdline.New("node confirm-off %s", node))
+			Do("start that node, or make sure that it is powered off and [[run: %s|confirm that on the overview]]",
+				cmdline.New("node confirm-off %s", node))
 	}
 	for _, d := range r.lost {
 		if beingSearched(r.view, d) {

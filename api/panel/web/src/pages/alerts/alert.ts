@@ -17,7 +17,7 @@ export const toneOf = (alert: Alert): Tone =>
 /** objectCell links to the object with a key such as default/web. */
 export function objectCell(kind = '', key = ''): { text: string; href?: string } {
   const [name = '', tenant] = key.split('/').reverse()
-  return { text: `${kind} ${key}`.trim(), href: kind ? hrefOf(kind, name, tenant) : undefined }
+  return { text: `${kind.replaceAll('_', ' ')} ${key}`.trim(), href: kind ? hrefOf(kind, name, tenant) : undefined }
 }
 
 export function conditionOf(rule: Objects['AlertRule']): string {
