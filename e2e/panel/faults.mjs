@@ -54,3 +54,10 @@ export async function inspect(page, faults, name) {
     await page.screenshot({ path: `${name}.${colorScheme}.png`, fullPage: true })
   }
 }
+
+/** belowButtons runs in the page. A field that is scrolled under a form's bar of buttons is no neighbor of those. */
+export function belowButtons(selectors) {
+  const bar = document.querySelector('form .bar')
+  const isBelow = (field) => !bar.contains(field) && field.getBoundingClientRect().bottom > bar.getBoundingClientRect().top
+  return !!bar && selectors.every((selector) => isBelow(document.querySelector(selector)))
+}

@@ -94,7 +94,7 @@ export async function audit(page) {
   await go(page, '/audit')
   await page.getByLabel('Object name').fill('made-here')
   await page.getByLabel('Object name').press('Enter')
-  await page.locator('main td', { hasText: 'created VM made-here' }).first().waitFor()
+  await page.locator('main td', { hasText: 'stopped VM made-here' }).first().waitFor()
   await go(page, '/audit/verify')
   await button(page, 'Verify now').click()
   await page.getByText(/^All [\d,]+ records are intact\.$/).waitFor()

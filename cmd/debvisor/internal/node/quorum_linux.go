@@ -150,7 +150,7 @@ func guestNote(state, power string, i *api.Instance) string {
 	leased := i != nil && i.Guard == api.HALease
 	switch {
 	case state == api.InstanceRunning && leased:
-		return "HA: it runs only while this host's lease lasts, which needs peer leases from a majority of the voters' hosts"
+		return "HA: it keeps running while most voters' hosts are on and renew this host's lease, and freezes within seconds otherwise"
 	case state == api.InstanceRunning:
 		return "keeps running without quorum"
 	case power == api.PowerOff:

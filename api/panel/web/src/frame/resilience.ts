@@ -35,9 +35,10 @@ export function factsOf(status: Status | undefined): Fact[] {
   const standbys = ha.standbys && t.standbys(ha.standbys, (ha.loss_ns ?? 0) / 1e9)
   const bound = [standbys, ha.local_disks && t.localDisks(ha.local_disks), ha.restricted && t.restricted(ha.restricted)].filter(Boolean).join(', ')
   const covered: Tone = ha.protected < ha.vms || !one?.quorum ? 'warn' : 'good'
+  const inVain = ha.protected > 0 && !!one && !one.quorum
   return [
     ...facts,
-    { name: t.protection, tone: !ha.vms ? 'idle' : covered, text: t.protected(ha.protected, ha.vms), more: bound },
+    { name: t.protection, tone: !ha.vms ? 'idle' : covered, text: inVain ? t.costsQuorum : t.protected(ha.protected, ha.vms), more: bound },
     { name: t.capacity, tone: !one?.known ? 'idle' : short(one) ? 'warn' : 'good', text: one ? room(one) : t.alone, more: two ? room(two) : '' },
   ]
 }

@@ -22,7 +22,7 @@
   const cause = $derived.by(() => {
     const [kind = '', ...key] = condition.caused_by?.split('/') ?? []
     const { name, tenant } = subjectOf(kind, key.join('/'))
-    return { name, tenant, href: hrefOf(kind, name, tenant) }
+    return { kind, name, tenant, href: hrefOf(kind, name, tenant) }
   })
 
   function follow({ href, run }: Partial<Remedy>): void {
@@ -45,14 +45,14 @@
     </details>
   {/if}
   {#snippet footer()}
-    {#if page && page !== route.path}<Button onclick={() => follow({ href: page })}>{t.open(name)}</Button>{/if}
+    {#if page && page !== route.path}<Button onclick={() => follow({ href: page })}>{t.open(name, kind)}</Button>{/if}
     {#if advice?.parts?.words?.includes('STORE')}
       <Button onclick={() => follow({ href: createHref('backup_store') })}>{t.addStore}</Button>
     {/if}
     {#if remedy}
       <Button onclick={() => follow(remedy)}>{remedy.label}</Button>
     {:else if cause.href && cause.href !== page && (cause.tenant || !session.tenants.length)}
-      <Button onclick={() => follow(cause)}>{t.open(cause.name)}</Button>
+      <Button onclick={() => follow(cause)}>{t.open(cause.name, cause.kind)}</Button>
     {:else if isWritable(kind)}
       <Button onclick={() => follow({ href: editHref(kind, name, tenant) })}>{t.remedies.edit}</Button>
     {/if}

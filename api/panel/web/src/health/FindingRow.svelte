@@ -8,11 +8,12 @@
   import { wordsOf } from '$/parts/fields'
   import t from '$/texts/en/health'
   import FindingRow from './FindingRow.svelte'
-  import { type Group, causesOf, groupsOf, isProblem, levels, nameOf, readable } from './finding'
+  import { type Group, causesOf, groupsOf, levels, nameOf, readable } from './finding'
 
   let { group, own }: { group: Group; own: boolean } = $props()
 
   const namesMax = 3
+  const reasonsMax = 2 // of checks without a result, whose common title says nothing
   const pageSize = 20
   let open = $state(false)
   let shown = $state(pageSize)
@@ -47,9 +48,13 @@
       <Button look="quiet" icon={open ? 'up' : 'down'} label={t.details(title)} aria-expanded={open} onclick={() => (open = !open)} />
     </div>
   </div>
-  {#if !open && !own && isProblem(group)}
+  {#if !open && !own && level !== 'ok'}
     <div class="text below soft">
-      {#if only?.name}<p>{readable(only.reason)}</p>{/if}
+      {#if only?.name}
+        <p>{readable(only.reason)}</p>
+      {:else if !only && level === 'unknown'}
+        {#each findings.slice(-reasonsMax) as { reason }, i (i)}<p>{readable(reason)}</p>{/each}
+      {/if}
       {#if effects.length}<p>{t.effects(effects.length)}</p>{/if}
     </div>
   {:else if open && only}

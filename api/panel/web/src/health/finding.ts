@@ -83,7 +83,7 @@ export const causesOf = ({ cause }: Finding): Finding[] => (cause ? [cause, ...c
 
 /** titleOfAlert is the short title of its condition with the object, or else the summary that its rule gave it. */
 export function titleOfAlert({ labels, kind, object, summary }: Objects['Alert']): string {
-  const title = titles[labels?.event ?? '']?.[1]
+  const title = t.problemOf[`${kind} ${labels?.event}`] ?? titles[labels?.event ?? '']?.[1]
   return title && object ? `${title}: ${nameOf(subjectOf(kind, object))}` : readable(summary)
 }
 

@@ -63,7 +63,6 @@ const remedies: Record<string, (target: Target) => Remedy | false | ''> = {
   'backup hold': ({ name, tenant }) => name && { label: t.ransomware, href: `/ransomware?tenant=${tenant}&vm=${name}` },
   'backup-policy create': setUpBackups,
   'backup-store create': setUpBackups,
-  'backup-store reset': ({ name }) => name && { label: t.openStore, href: `/backup-stores/${name}` },
   'destination create': ({ flags }) => ({
     label: t.allow,
     href: createHref('destination', { address: flags[1], allow_http: flags.includes('--allow-http') || undefined }),

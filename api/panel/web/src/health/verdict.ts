@@ -19,7 +19,7 @@ export function verdictOf(findings: readonly Finding[], membersHealthy: boolean,
     return { level: groups[0].level, text, short: t.problems(problems.length), more: problems[1] && t.others(problems.length - 1) }
   }
   if (!membersHealthy) return { level: 'warning', text: t.unhealthy, short: t.unhealthy }
-  if (groups[0]) return { level: 'unknown', text: t.unchecked(groups[0].findings.length), short: t.levels.unknown }
+  if (groups[0]) return { level: 'unknown', text: t.unchecked(groups[0].findings.length), short: t.uncheckedShort(groups[0].findings.length) }
   if (!setUp) return { level: 'notice', text: t.setupIncomplete, short: t.setupIncomplete }
   return { level: 'ok', text: t.healthy, short: t.healthy }
 }

@@ -2,6 +2,7 @@ import { SvelteMap } from 'svelte/reactivity'
 import { api, data } from '../api/client'
 import { region } from '../api/region'
 import { live } from '../live/store.svelte'
+import t from '../texts/en/session'
 import { session } from './session.svelte'
 
 export interface Answer {
@@ -10,6 +11,7 @@ export interface Answer {
 }
 
 const unknown: Answer = { allowed: true, reason: '' } // the API decides in any case
+const looking = ['read', 'list', 'console'] // all other verbs need a quorum
 
 const answers = new SvelteMap<string, Answer & { round: number }>()
 let round = $state(0) // grows when rights may have changed
@@ -19,6 +21,7 @@ let round = $state(0) // grows when rights may have changed
  * answered it says yes. A change of roles or of the caller's rights asks anew.
  */
 export function can(verb: string, kind: string, tenant = session.tenants[0] ?? '', name = ''): Answer {
+  if (live.link === 'read-only' && !looking.includes(verb)) return { allowed: false, reason: t.needsQuorum }
   if (session.admin && !region) return unknown
   const question = { verb, kind, tenant, name }
   const known = answers.get(keyOf(question))

@@ -107,7 +107,7 @@
     </Card>
   {:else}
     <Table name="alerts" label={t.title} {rows} {columns} loaded={alerts.loaded} keyOf={(one) => one.name} href={(one) => `/alert/${one.name}`}>
-      {#snippet empty()}<p>{tab ? t.noneResolved : t.noneFiring}</p>{/snippet}
+      {#snippet empty()}<p>{tab ? t.noneResolved : status.now?.stale ? t.noneKnown : t.noneFiring}</p>{/snippet}
     </Table>
   {/if}
 </Page>

@@ -39,7 +39,7 @@
     href="/storage"
     share={shareOf(whole?.storageUsed, whole?.storage)}
     text={whole ? sizes(whole.storageUsed, whole.storage) : t.loading}
-    note={whole && t.free(bytes(whole.storage - whole.storageUsed))}
+    note={whole && (unreachable.outage ? t.lastKnown : t.free(bytes(whole.storage - whole.storageUsed)))}
   />
   {#if coverage?.all}
     <Gauge

@@ -45,7 +45,8 @@
     if (row.blocked) return { tone: 'bad', text: row.pinned ? t.pinned : t.blocked(row.blocked) }
     if (row.may_run && vm.power !== 'off') return { tone: 'warn', text: t.waits }
     const guest = { vm, instance: instances.get(vm.id ?? '') }
-    return { tone: toneOf(guest), text: `${text}, ${stateText(guest).toLowerCase()}` }
+    const moved = row.outcome === 'intact' && guest.instance?.recovered && guest.instance.owner
+    return { tone: toneOf(guest), text: `${text}, ${stateText(guest).toLowerCase()}${moved ? t.restartedOn(moved) : ''}` }
   }
 
   function unpin({ tenant, vm }: Row): void {

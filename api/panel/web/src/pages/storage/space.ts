@@ -45,6 +45,7 @@ export function spaceOf(pool: Pool, nodes: readonly Node[]): Space {
   // What all nodes say alike needs no name of one.
   const [first, ...others] = space.nodes.map(({ status }) => worryOf(status))
   if (first && others.every((other) => other === first)) space.worry = first
+  if (unreachable.outage) space.worry ||= t.withoutQuorum
   if (!space.nodes.length) space.tone = 'idle'
   space.nodes.sort((a, b) => a.node.localeCompare(b.node, 'en', { numeric: true }))
   return space

@@ -4,6 +4,7 @@
   import { tenantFlag } from '$/act/flags'
   import type { Objects } from '$/api/client'
   import { moment } from '$/format'
+  import { unreachable } from '$/frame/unreachable.svelte'
   import { figures } from '$/live/figures.svelte'
   import { follow } from '$/live/store.svelte'
   import Card from '$/parts/Card.svelte'
@@ -38,6 +39,7 @@
       .sort((a, b) => (b.created ?? 0) - (a.created ?? 0))
       .slice(0, tasksMax),
   )
+  const outage = $derived(unreachable.outage?.guests?.find(({ tenant, name }) => tenant === vm.tenant && name === vm.name))
   const labels = $derived(labelsOf(vm))
   const listWith = (label: string): void => route.go(`/vms?${new URLSearchParams({ q: `"${label}"` })}`)
   const runs = $derived(instance?.state === 'running' && stateOf(guest) !== 'unknown')
@@ -50,6 +52,7 @@
   <ul class="changes soft">{#each reports as report, i (i)}<li>{pendingText(report)}</li>{/each}</ul>
 {/snippet}
 
+{#if outage?.note}<Card><State tone={outage.state === 'running' ? 'idle' : 'warn'} text={outage.note} long /></Card>{/if}
 {#if instance?.pause || instance?.reason || instance?.migration || instance?.migration_note || instance?.pending?.length || instance?.drift?.length}
   <Card>
     <ul class="notes">

@@ -58,6 +58,7 @@
 
 {#snippet ha()}
   {vmTexts.has[vm.ha || 'none']}
+  {#if (vm.ha || 'none') === 'none' && guest.instance?.guard}<p class="soft">{t.stillGuarded}</p>{/if}
   {#if (vm.ha || 'none') === 'none' && !refusal('update', 'vm', tenant, vm.name)}
     <Button onclick={() => turnOnHA(vm)}>{t.turnOnHA}</Button>
   {/if}

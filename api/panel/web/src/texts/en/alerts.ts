@@ -19,6 +19,7 @@ export default {
   actions: 'Actions',
   acked: 'acknowledged',
   muted: 'muted',
+  noneKnown: 'Without quorum, it is unknown which alerts would fire.',
   noneFiring: 'No alert is firing.',
   noneResolved: 'No alert has been resolved.',
   stale: 'The cluster has no leader, so alerts are not up to date.',

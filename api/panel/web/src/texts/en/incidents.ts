@@ -58,6 +58,7 @@ export default {
     recovered: 'Recovered',
   } as Record<string, string>,
   count: (outcome: string, n: number) => `${outcome}: ${n}`,
+  restartedOn: (node: string) => `: restarted on ${node}`,
   waits: 'Restarts once the node is known to be off',
   blocked: (why: string) => `Cannot start: ${why}`,
   pinned: 'Cannot start, because it is pinned to this node',

@@ -14,6 +14,7 @@ export default {
     allocated: (size: string) => `${size} allocated`,
     measured: (n: number, all: number) => `${n} of ${all} nodes measured`,
     free: (size: string) => `${size} free`,
+    lastKnown: 'last known',
     uncovered: (n: number, state: string) => `${n} ${state}`,
     allCovered: 'All protected',
     noDisks: 'No VM has disks',

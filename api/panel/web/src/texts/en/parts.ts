@@ -18,7 +18,7 @@ export default {
     conflict: 'Not possible right now',
     limit: 'Limit reached',
     unauthenticated: 'Not signed in',
-    no_leader: 'The cluster has no leader',
+    no_leader: 'Unavailable without quorum',
     unknown: 'Outcome unknown',
     gone: 'No longer available',
     internal: 'Internal error',

@@ -3,6 +3,7 @@ export default {
   turnOnHA: 'Turn on HA',
   turnOnHAAbout: 'If its host fails, the VM restarts on another one. If its host is cut off from the others, the VM is frozen first.',
   turnedOnHA: 'HA is on.',
+  stillGuarded: 'It stays protected until its next restart or migration.',
   vm: 'VM',
   withStandby: 'Keep a standby copy on another host',
   withStandbyHint: 'Needed if its disks are not in shared storage. A failover loses up to a minute of writes.',

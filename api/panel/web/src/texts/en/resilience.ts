@@ -9,6 +9,8 @@ export default {
   kept: 'kept',
   lost: 'lost',
   noFailover: 'no failover without quorum',
+  costsQuorum: 'no failover, because a failure would cost the quorum',
+  withoutQuorum: 'Unknown without quorum',
   alone: 'single node',
   enough: 'enough',
   unknown: 'unknown',

@@ -1,5 +1,6 @@
 /** What somebody reads who signs in. */
 export default {
+  needsQuorum: 'Nothing can be changed without quorum',
   title: 'Sign in',
   ended: 'Your session has ended. Sign in again to continue.',
   noQuorum: {

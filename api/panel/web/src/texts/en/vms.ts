@@ -235,7 +235,7 @@ export const form = {
   savedAs: (name: string) => `Saved as ${name}`,
   notASize: 'Enter a size, e.g. 2 GiB',
   clone: 'Clone an existing VM',
-  cloneAbout: 'The new VM gets the settings of this VM, and a copy of its disks.',
+  cloneAbout: 'The new VM gets a copy of this VM’s disks, and its settings, including high availability.',
   cloneSource: 'VM to clone',
   cloneNext: 'Continue',
   hotplug: 'Allow adding CPUs and RAM while it runs',
