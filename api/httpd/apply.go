@@ -69,7 +69,8 @@ func (x *exchange) apply(in *clusterCreateInput) error {
 	}
 	if len(x.renamed) > 0 {
 		return api.Errorf(api.CodeLimit, "an apply that is too large to be atomic cannot include renames").
-			Do("rename first[[, with %s or %s]], and apply again", cmdline.New("vm rename"), cmdline.New("vm disk rename"))
+			Do("rename first[[, with %s or %s]], and apply again", cmdline.New("vm rename NAME NEW-NAME"),
+				cmdline.New("vm disk rename VM DISK NEW-NAME"))
 	}
 	return x.applyParts(in.Plan, split(&body))
 }

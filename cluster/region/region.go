@@ -273,7 +273,8 @@ func (l *Link) admit(c *conn, in *request) (Handler, Peer, error) {
 		return l.servePair(c.RegionConn), from, nil
 	case from.Region == nil:
 		return nil, from, api.Errorf(api.CodeForbidden, "the other region does not have this one as a peer").
-			Do("pair them again[[ with %s]], or [[run %s|remove the region]]", cmdline.New("region invite"), cmdline.New("region remove"))
+			Do("pair them again[[ with %s]], or [[run %s|remove the region]]", cmdline.New("region invite"),
+				cmdline.New("region remove NAME"))
 	case c.Plan != "" && !s.forHosts:
 		return nil, from, api.Errorf(api.CodeForbidden, "a host certificate does not grant access to service %.64q", in.Service)
 	case !known:

@@ -210,7 +210,7 @@ func admit(have map[string]*total, changes []change, quota int) error {
 	}
 	if count > quota {
 		return api.Errorf(api.CodeLimit, "the tenant would have %d custom series; the limit custom_series is %d", count, quota).
-			Do("use fewer label values, or delete a metric[[ with %s]]", cmdline.New("metric delete"))
+			Do("use fewer label values, or delete a metric[[ with %s]]", cmdline.New("metric delete NAME"))
 	}
 	return nil
 }

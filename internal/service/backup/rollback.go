@@ -35,8 +35,8 @@ func rollbackNotes(view *fsm.View, t *api.Task) []api.Note {
 		return nil
 	}
 	slices.Sort(lost)
-	keep := cmdline.New("vm label %s", vm.Name)
-	keep.Words = append(keep.Words, lost...)
+	keep := cmdline.New("vm label %s %s", vm.Name, lost[0])
+	keep.Words = append(keep.Words, lost[1:]...)
 	warning := plannote.Warning("labels_lost", "vm %s loses the labels %s[[; to keep them, then run: %s]]", vm.Name,
 		cmdline.Quote(lost...), keep)
 	return []api.Note{warning.On(api.KindVM, t.Object)}

@@ -114,7 +114,8 @@ func obstacles(view *fsm.View, vm *api.VM) (notes []api.Note) {
 				notes = append(notes, plannote.Advise(note, ": ", cmdline.New("volume move %s --pool POOL", d.Volume).For(vm)))
 				continue
 			}
-			note = plannote.Warning(note.Code, "%s[[ (%s)]], or add a standby[[: %s]]", note.Text, cmdline.New("volume move"),
+			note = plannote.Warning(note.Code, "%s[[ (%s)]], or add a standby[[: %s]]", note.Text,
+				cmdline.New("volume move NAME --pool POOL"),
 				cmdline.AddStandby(vm.Name).For(vm))
 			notes = append(notes, note)
 		}

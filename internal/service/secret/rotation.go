@@ -166,7 +166,7 @@ func judgeRotations(r *service.Report) {
 		case s.RotationError != "":
 			c.Fail("secret %s was not rotated, and keeps its value: %s", name, s.RotationError).At(s.RotationSlot)
 			c.Manually("Fix the cause, and set the schedule again[[ with %s]], which also makes you its owner.",
-				cmdline.New("secret schedule"))
+				cmdline.New("secret schedule NAME --cron SCHEDULE"))
 		case next.IsZero() || r.Now.Sub(next) > rotationGrace:
 			c.Fail("the rotation of secret %s is overdue", name)
 			c.Manually("Check the log of the leader, and that it knows the time zone of the schedule.")

@@ -137,7 +137,7 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 	if len(vm.Disks) == 0 {
 		s.plan.Add(plannote.Warning("no_disk",
 			"the VM has no disk, so no data is imported; check the dropped items, or add a disk afterward[[ with %s]]",
-			cmdline.New("vm disk attach")).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
+			cmdline.New("vm disk attach %s DISK --size SIZE", vm.Name).For(vm)).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 	}
 	seedID := cmp.Or(s.source.Hardware, &api.GuestHardware{}).SeedID
 	s.fitHardware(view)

@@ -70,9 +70,9 @@
   <div class="outage" role="status">
     <strong>{t.noQuorum.title}</strong>
     {#if ways.no_state}
-      <p>{t.noQuorum.noState} <code>debvisor local vm list</code></p>
+      <p>{t.noQuorum.noState} <code>{t.noQuorum.localCommand}</code></p>
     {:else}
-      <p>{t.noQuorum.useKey} <code>/root/admin.key</code></p>
+      <p>{t.noQuorum.useKey} <code>{t.noQuorum.keyFile}</code></p>
     {/if}
     <p>{t.noQuorum.wayOut}</p>
   </div>

@@ -8,6 +8,8 @@ export default {
     useKey:
       'Sign in with an API key: passwords and SSO do not work, because the cluster cannot store a new session. ' +
       'The first admin key is on the first host, usually in',
+    keyFile: '/root/admin.key',
+    localCommand: 'debvisor local vm list',
     noState: 'It has started without a saved state, so it cannot check any password or API key yet. To see its VMs, run on the host:',
     wayOut: 'Start the other hosts, or try the panel of another node. Signing in works again once a majority of the voters is back.',
   },
