@@ -805,7 +805,11 @@ type Plan struct {
 	// The protections that it ends, and the conditions that it makes fail.
 	Risks []*Risk `protobuf:"bytes,9,rep,name=risks,proto3" json:"risks,omitempty"`
 	// The notes as data, in the same order.
-	NoteDetails   []*Note `protobuf:"bytes,10,rep,name=note_details,json=noteDetails,proto3" json:"note_details,omitempty"`
+	NoteDetails []*Note `protobuf:"bytes,10,rep,name=note_details,json=noteDetails,proto3" json:"note_details,omitempty"`
+	// "kind/key" of the changes that the request asks for; the others follow from them.
+	Subjects []string `protobuf:"bytes,11,rep,name=subjects,proto3" json:"subjects,omitempty"`
+	// IDs, MACs and addresses in the changes that are examples: the real run chooses them again.
+	Provisional   []string `protobuf:"bytes,12,rep,name=provisional,proto3" json:"provisional,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -906,6 +910,20 @@ func (x *Plan) GetRisks() []*Risk {
 func (x *Plan) GetNoteDetails() []*Note {
 	if x != nil {
 		return x.NoteDetails
+	}
+	return nil
+}
+
+func (x *Plan) GetSubjects() []string {
+	if x != nil {
+		return x.Subjects
+	}
+	return nil
+}
+
+func (x *Plan) GetProvisional() []string {
+	if x != nil {
+		return x.Provisional
 	}
 	return nil
 }
@@ -1924,7 +1942,7 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04fits\x18\x02 \x01(\bR\x04fits\x12\x14\n" +
 	"\x05score\x18\x03 \x01(\x01R\x05score\x12\x18\n" +
-	"\areasons\x18\x04 \x03(\tR\areasons\"\xfd\x03\n" +
+	"\areasons\x18\x04 \x03(\tR\areasons\"\xbb\x04\n" +
 	"\x04Plan\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12-\n" +
 	"\achanges\x18\x02 \x03(\v2\x13.debvisor.v1.ChangeR\achanges\x12=\n" +
@@ -1938,7 +1956,9 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\x05costs\x18\b \x03(\v2\x18.debvisor.v1.PlannedCostR\x05costs\x12'\n" +
 	"\x05risks\x18\t \x03(\v2\x11.debvisor.v1.RiskR\x05risks\x124\n" +
 	"\fnote_details\x18\n" +
-	" \x03(\v2\x11.debvisor.v1.NoteR\vnoteDetails\x1a<\n" +
+	" \x03(\v2\x11.debvisor.v1.NoteR\vnoteDetails\x12\x1a\n" +
+	"\bsubjects\x18\v \x03(\tR\bsubjects\x12 \n" +
+	"\vprovisional\x18\f \x03(\tR\vprovisional\x1a<\n" +
 	"\x0eRevisionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xac\x01\n" +
