@@ -30,7 +30,7 @@ func TestANewTenantCreatesBacksUpAndRestoresAVM(t *testing.T) {
 		u.must(create + " --request-id create-acme-once")
 	}
 	u.must("tenant create branch --parent acme --subnet auto")
-	u.says("vm create till --tenant branch --disk 16MiB --plan", "fast", "10.216.1.")
+	u.says("vm create till --tenant branch --disk 16MiB --plan -o json", "fast", "10.216.1.")
 	u.says("tenant create office --bridge br0 --vlan 7 --plan", "network office/default")
 	if plan := u.planOf("tenant create typo --default-pool fsat"); !hasNote(&plan, "default_pool_missing") {
 		t.Errorf("no warning of the missing pool: %v", plan.Notes)
