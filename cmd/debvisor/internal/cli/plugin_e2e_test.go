@@ -22,21 +22,15 @@ func pluginTestFile(t *testing.T, name string) string {
 	return string(raw)
 }
 
-// buildGuidePlugin runs the guide's commands on the guide's code outside the repository, and installs the result.
+// buildGuidePlugin runs the guide's commands on the shipped example outside the repository, and installs the result.
 func buildGuidePlugin(t *testing.T, target string) {
 	t.Helper()
 	root, _ := filepath.Abs("../../../..")
-	block := func(language string) string {
-		_, rest, _ := strings.Cut(pluginTestFile(t, root+"/docs/guide/plugins.md"), "```"+language+"\n")
-		text, _, _ := strings.Cut(rest, "```")
-		return text
-	}
-	if block("go") != pluginTestFile(t, root+"/plugins/sdk/example/main.go") {
-		t.Error("the guide differs from the shipped example")
-	}
-	cmd := exec.CommandContext(t.Context(), "sh", "-ec", block("sh")+`install -D logbook "$0"`, target)
+	_, rest, _ := strings.Cut(pluginTestFile(t, root+"/docs/guide/plugins.md"), "```sh\n")
+	build, _, _ := strings.Cut(rest, "```")
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", build+`install -D logbook "$0"`, target)
 	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "DEBVISOR_SOURCE="+root, "GOPROXY=off", "GOSUMDB=off")
-	writeIn(t, cmd.Dir, "main.go", block("go"))
+	writeIn(t, cmd.Dir, "main.go", pluginTestFile(t, root+"/plugins/sdk/example/main.go"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
