@@ -1,9 +1,9 @@
 # A VM that configures itself at its first start. It needs a cloud image with cloud-init.
-#   debvisor apply -f docs/examples/cloud-init.hcl
+#   debvisor apply -f cloud-init.hcl
 
 variable "image" {
   type    = string
-  default = "debian"
+  default = "debian-13"
 }
 
 network "office" {
@@ -12,11 +12,11 @@ network "office" {
 
 vm "shop" {
   cpus   = 1
-  memory = "256MiB"
+  memory = "1GiB"
 
   disk "root" {
     image = var.image
-    size  = "1GiB"
+    size  = "10GiB"
   }
 
   nic {

@@ -1,12 +1,12 @@
 # A small shop: three web servers that never share a node, a database with a
-# separate volume, and a network between them. It expects an image "debian".
-#   debvisor apply -f docs/examples/shop.hcl --var web_memory=1GiB
+# separate volume, and a network between them.
+#   debvisor apply -f shop.hcl --var web_memory=2GiB
 
 set = "shop" # objects are labeled managed-by=shop, which --prune uses
 
 variable "web_memory" {
   type        = string
-  default     = "512MiB"
+  default     = "1GiB"
   description = "memory of each web server"
 }
 
@@ -45,8 +45,8 @@ vm "web" {
   memory   = var.web_memory
 
   disk "root" {
-    image = "debian"
-    size  = "4GiB"
+    image = "debian-13"
+    size  = "10GiB"
   }
 
   nic { network = "lan" }
@@ -86,8 +86,8 @@ vm "db" {
   priority = 100 # placed before the web servers when capacity is short
 
   disk "root" {
-    image = "debian"
-    size  = "4GiB"
+    image = "debian-13"
+    size  = "10GiB"
   }
 
   disk "orders" {

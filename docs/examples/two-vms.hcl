@@ -10,9 +10,12 @@ vm "peer" {
   for_each = ["a", "b"] # peer-a and peer-b
   labels   = { app = "peers" }
   cpus     = 1
-  memory   = "128MiB"
+  memory   = "1GiB"
 
-  disk "root" { image = "tiny" }
+  disk "root" {
+    image = "debian-13"
+    size  = "10GiB"
+  }
   nic { network = "inside" }
   placement { anti_affinity = { app = "peers" } }
 }

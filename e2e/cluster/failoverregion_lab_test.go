@@ -38,7 +38,7 @@ func TestARealGuestFailsOverAndBack(t *testing.T) {
 		t.Logf("%s to %s: RTO %v; %+v", run.Mode, run.To, run.Took, run.Steps)
 	}
 	pairDCs(t, east.Cluster, west.Cluster)
-	east.Must("apply", "-f", example)
+	east.Must("apply", "-f", firstVM(t))
 	east.booted(t)
 	east.write(1)
 	east.Must("vm", "replicate", "web", "--to", "west")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
+	"github.com/debvisor/debvisor/e2e/examples"
 	"github.com/debvisor/debvisor/plugins/sim"
 )
 
@@ -61,6 +62,9 @@ func runGuides(t *testing.T, docs string, exceptions []guideException) {
 			if name == "adopt" || name == "foreign" {
 				haveGuestsOfOthers(t, c.Nodes[0])
 			}
+			if name == "windows" {
+				haveISOs(t, folder)
+			}
 			session := readmeShell(t, c, folder)
 			for _, command := range commands {
 				command, status := wantedStatus(command)
@@ -69,6 +73,9 @@ func runGuides(t *testing.T, docs string, exceptions []guideException) {
 						t.Logf("%s exits with status %d: %s", command, e.status, e.reason)
 						status = e.status
 					}
+				}
+				if docs == filepath.Join(harness.Root(t), "docs") { // the guides of earlier releases were written for this cluster
+					command = onTestCluster(command, docs, folder)
 				}
 				if r := session(command); r.Status != status {
 					t.Errorf("$ %s\n%s%sexit status %d, want %d", command, r.Stdout, r.Stderr, r.Status, status)
@@ -81,7 +88,26 @@ func runGuides(t *testing.T, docs string, exceptions []guideException) {
 	}
 }
 
-// guideFolder holds the examples where a checkout has them, and nothing else.
+// onTestCluster adapts a command for a packaged cluster to the test's image and folders. Plans keep the catalog's image, because
+// they download nothing.
+func onTestCluster(command, docs, folder string) string {
+	if !strings.Contains(command, "--plan") {
+		command = examples.Tiny(command)
+	}
+	return strings.NewReplacer(examples.Installed, docs, " /srv/", " "+folder+"/").Replace(command)
+}
+
+// haveISOs puts empty files where the reader has downloaded the installer of Windows and its drivers.
+func haveISOs(t *testing.T, folder string) {
+	t.Helper()
+	for _, name := range []string{"win11.iso", "virtio-win.iso"} {
+		if err := os.WriteFile(filepath.Join(folder, name), make([]byte, api.MiB), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// guideFolder holds the examples where the guides of earlier releases expect them, and nothing else.
 func guideFolder(t *testing.T, docs string) string {
 	folder := t.TempDir()
 	if err := os.Symlink(docs, filepath.Join(folder, "docs")); err != nil {

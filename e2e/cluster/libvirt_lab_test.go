@@ -15,7 +15,7 @@ func TestRealGuest(t *testing.T) {
 	c := g.Cluster
 	foreign := g.defineForeign()
 
-	r := c.Must("apply", "-f", example)
+	r := c.Must("apply", "-f", firstVM(t))
 	contains(t, r, "vm web is running on node")
 	g.vm = waitRunning(t, g.conn, "web", time.Minute)
 	t.Logf("applied in %v, on %s with %s", r.Took.Round(time.Millisecond), g.vm.Owner, g.vm.Acceleration)

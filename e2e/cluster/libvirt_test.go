@@ -232,7 +232,7 @@ func (g *guests) deleted(t *testing.T) {
 	i := g.owner()
 	id := uuid.MustParse(g.vm.Name)
 	daemon := g.daemon(i)
-	g.Must("destroy", "-f", example, "--yes")
+	g.Must("destroy", "-f", firstVM(t), "--yes")
 	took := harness.Until(t, 30*time.Second, "the guest and its domain are gone", func() (bool, string) {
 		_, err := daemon.DomainLookupByUUID(libvirt.UUID(id))
 		return err != nil && g.qemu() == 0, fmt.Sprintf("domain %v, process %d", err, g.qemu())

@@ -34,7 +34,8 @@ func TestCloudInitSetsARealGuestUp(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	booting := strings.Replace(string(example), "vm \"shop\" {", "vm \"web\" {\n  boot {\n    kernel = \"vmlinuz\"\n    initrd = \"initrd\"\n    args = \""+lab.KernelArgs+"\"\n  }", 1)
+	small := strings.NewReplacer(`"debian-13"`, `"debian"`, `"10GiB"`, `"1GiB"`, `"1GiB"`, `"256MiB"`).Replace(string(example))
+	booting := strings.Replace(small, "vm \"shop\" {", "vm \"web\" {\n  boot {\n    kernel = \"vmlinuz\"\n    initrd = \"initrd\"\n    args = \""+lab.KernelArgs+"\"\n  }", 1)
 	if err := os.WriteFile(file, []byte(booting), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -103,7 +103,7 @@ func TestARealGuestRunsWhileItIsRestored(t *testing.T) {
 	t.Parallel()
 	g := &restoredLive{backedUp: &backedUp{guests: startGuests(t), store: filepath.Join(t.TempDir(), "store"),
 		key: filepath.Join(t.TempDir(), "key")}}
-	g.Must("apply", "-f", example)
+	g.Must("apply", "-f", firstVM(t))
 	g.Must("backup-store", "create", "vault", "--url", g.store, "--recovery-key-out", g.key)
 	g.booted(t)
 	g.vm = waitRunning(t, g.conn, "web", time.Minute)

@@ -2,17 +2,16 @@ package cluster_test
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
+	"github.com/debvisor/debvisor/e2e/examples"
 	"github.com/debvisor/debvisor/e2e/lab"
 )
-
-// example is the smallest file that the manual applies.
-const example = "docs/examples/first-vm.hcl"
 
 // binaryOnHost is where a lab.Host has the binary under test.
 const binaryOnHost = "/usr/bin/debvisor"
@@ -24,6 +23,16 @@ func TestMain(m *testing.M) {
 		}
 	}
 	os.Exit(harness.Main(m))
+}
+
+// firstVM returns a copy of the smallest file that the manual applies, with the image tiny.
+func firstVM(t *testing.T) string {
+	t.Helper()
+	file, err := examples.WriteTiny(filepath.Join(harness.Root(t), "docs/examples/first-vm.hcl"), t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return file
 }
 
 // tenants is the access to tenants, the simplest kind.

@@ -85,7 +85,7 @@ func statusNamesLeaderAndMembers(t *testing.T, c *harness.Cluster) {
 }
 
 func planChangesNothing(t *testing.T, c *harness.Cluster) {
-	r := c.Must("plan", "-f", example)
+	r := c.Must("plan", "-f", firstVM(t))
 	contains(t, r, "web", "on node")
 	contains(t, c.Wants(3, "vm", "show", "web"), "web")
 	contains(t, c.Must("vm", "create", "planned", "--plan"), "planned")
@@ -93,7 +93,7 @@ func planChangesNothing(t *testing.T, c *harness.Cluster) {
 }
 
 func applyRunsTheVM(t *testing.T, c *harness.Cluster) {
-	r := c.Must("apply", "-f", example)
+	r := c.Must("apply", "-f", firstVM(t))
 	t.Logf("applied in %v", r.Took.Round(time.Millisecond))
 	contains(t, r, "vm web is running on node", "simulated")
 	var row struct {
@@ -108,7 +108,7 @@ func applyRunsTheVM(t *testing.T, c *harness.Cluster) {
 
 func secondApplyChangesNothing(t *testing.T, c *harness.Cluster) {
 	before := c.Must("vm", "show", "web", "-o", "json")
-	r := c.Must("apply", "-f", example, "-o", "json")
+	r := c.Must("apply", "-f", firstVM(t), "-o", "json")
 	var out struct {
 		Changed *int `json:"changed"`
 	}
@@ -116,7 +116,7 @@ func secondApplyChangesNothing(t *testing.T, c *harness.Cluster) {
 	if out.Changed == nil || *out.Changed != 0 {
 		t.Errorf("second apply changed something: %v", r)
 	}
-	contains(t, c.Must("apply", "-f", example), "nothing to do")
+	contains(t, c.Must("apply", "-f", firstVM(t)), "nothing to do")
 	var was, is struct {
 		Modified uint64 `json:"modified"`
 	}
@@ -138,7 +138,7 @@ func memoryOfAnObject(t *testing.T, c *harness.Cluster) {
 	created := strconv.FormatUint(items[0].Index, 10)
 
 	changed := filepath.Join(t.TempDir(), "first-vm.hcl")
-	raw, err := os.ReadFile(filepath.Join(harness.Root(t), example))
+	raw, err := os.ReadFile(firstVM(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -257,15 +257,15 @@ func otherCA(t *testing.T) string {
 }
 
 func destroyRemovesEverything(t *testing.T, c *harness.Cluster) {
-	contains(t, c.Must("destroy", "-f", example, "--plan"), "web")
+	contains(t, c.Must("destroy", "-f", firstVM(t), "--plan"), "web")
 	c.Must("vm", "show", "web")
-	c.Must("destroy", "-f", example, "--yes")
+	c.Must("destroy", "-f", firstVM(t), "--yes")
 	c.Wants(3, "vm", "show", "web")
 	harness.Until(t, 20*time.Second, "the VM's volume and instance are gone", func() (bool, string) {
 		volumes, instance := c.Must("volume", "list", "-o", "json"), instanceOf(t, c.Client(5*time.Second), "web")
 		return strings.TrimSpace(volumes.Stdout) == "[]" && instance == nil, fmt.Sprint(volumes.Stdout, instance)
 	})
-	contains(t, c.Must("destroy", "-f", example, "--yes"), "nothing to do")
+	contains(t, c.Must("destroy", "-f", firstVM(t), "--yes"), "nothing to do")
 
 	// A pool can only go after the volumes in it have.
 	file := filepath.Join(t.TempDir(), "stored.hcl")

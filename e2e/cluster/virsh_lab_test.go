@@ -75,7 +75,7 @@ func (g *backedUp) overlay(name string) {
 func TestDisksThatVirshChangesLoseNoWrites(t *testing.T) {
 	t.Parallel()
 	g := &backedUp{guests: startGuestsOn(t, 2), store: filepath.Join(t.TempDir(), "store"), key: filepath.Join(t.TempDir(), "key")}
-	g.Must("apply", "-f", example)
+	g.Must("apply", "-f", firstVM(t))
 	g.Must("backup-store", "create", "vault", "--url", g.store, "--recovery-key-out", g.key)
 	g.vm = waitRunning(t, g.conn, "web", time.Minute)
 	g.booted(t)

@@ -51,7 +51,7 @@ func (g *backedUp) backUp(incremental bool) (b api.Backup) {
 func TestARealGuestIsBackedUpAndRestored(t *testing.T) {
 	t.Parallel()
 	g := &backedUp{guests: startGuests(t), store: filepath.Join(t.TempDir(), "store"), key: filepath.Join(t.TempDir(), "key")}
-	g.Must("apply", "-f", example)
+	g.Must("apply", "-f", firstVM(t))
 	g.Must("backup-store", "create", "vault", "--url", g.store, "--recovery-key-out", g.key)
 	g.booted(t)
 	g.write(1)

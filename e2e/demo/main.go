@@ -1,9 +1,9 @@
 // Command demo shows debvisor at work on one Linux machine, as root: it starts
 // three isolated libvirt daemons and a cluster of three nodes over them,
-// applies docs/examples/first-vm.hcl, waits until the guest has booted, shows
-// its console, lets two guests on different nodes ping each other, and says what
-// to try next. Every command is printed before it runs. With -sim it needs
-// no root, and the VMs are simulated.
+// applies docs/examples/first-vm.hcl with a tiny image, waits until the guest
+// has booted, shows its console, lets two guests on different nodes ping each
+// other, and says what to try next. Every command is printed before it runs.
+// With -sim it needs no root, and the VMs are simulated.
 //
 // On a terminal it then keeps the cluster until Ctrl-C; elsewhere, or with
 // DEMO_EXIT=1, it ends. Either way it takes down and removes what it made.
@@ -27,6 +27,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/e2e/examples"
 	"github.com/debvisor/debvisor/e2e/internal/budget"
 	"github.com/debvisor/debvisor/e2e/lab"
 	"github.com/debvisor/debvisor/e2e/lint"
@@ -206,10 +207,15 @@ func claim(dir string) error {
 
 // show is the demo itself: plan, apply, the running guest, its console.
 func (c *clusterProcess) show(ctx context.Context) error {
+	file, err := examples.WriteTiny(example, c.dir)
+	if err != nil {
+		return err
+	}
+	say("The VM is that of %s, with a tiny image in place of Debian's", example)
 	for _, args := range [][]string{
 		{"cluster", "status"},
-		{"plan", "-f", example},
-		{"apply", "-f", example},
+		{"plan", "-f", file},
+		{"apply", "-f", file},
 	} {
 		if err := c.command(ctx, args...); err != nil {
 			return err

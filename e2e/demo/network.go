@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/e2e/examples"
 	"github.com/debvisor/debvisor/e2e/lab"
 )
 
@@ -20,7 +21,11 @@ const networkExample = "docs/examples/two-vms.hcl"
 // showNetwork starts two guests on different nodes, which ping each other by name.
 func (c *clusterProcess) showNetwork(ctx context.Context) error {
 	say("Starting two more guests on different nodes, with one network")
-	if err := c.command(ctx, "apply", "-f", networkExample); err != nil {
+	file, err := examples.WriteTiny(networkExample, c.dir)
+	if err != nil {
+		return err
+	}
+	if err := c.command(ctx, "apply", "-f", file); err != nil {
 		return err
 	}
 	peers := []string{"peer-a", "peer-b"}

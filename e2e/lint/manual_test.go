@@ -92,3 +92,27 @@ func TestAdministratorsFindTheirWords(t *testing.T) {
 		}
 	}
 }
+
+// The tests substitute their image and folders (e2e/examples), so that a reader can run each example on a packaged cluster.
+func TestExamplesNeedNoTestClusterOrCheckout(t *testing.T) {
+	t.Parallel()
+	texts, root := manual(t), os.DirFS(repositoryRoot(t))
+	files, err := fs.Glob(root, "docs/examples/*.hcl")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("docs/examples has the files %v: %v", files, err)
+	}
+	for _, name := range files {
+		raw, err := fs.ReadFile(root, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		texts[name] = string(raw)
+	}
+	forAdministrators := regexp.MustCompile(`^docs/(guide/|runbooks/|examples/|(tutorial|hcl|concepts|protection)\.md)`)
+	onlyInTests := regexp.MustCompile(`--image tiny|"tiny"|GUEST-READY|\$PWD|[ =]docs/examples|bin/debvisor |[a-z]\.(test|invalid)\b`)
+	for name, text := range texts {
+		if found := onlyInTests.FindString(text); found != "" && forAdministrators.MatchString(name) {
+			t.Errorf("%s has %q, which a packaged cluster lacks: use debian-13, /srv or /usr/share/doc/debvisor/docs", name, found)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
+	"github.com/debvisor/debvisor/e2e/examples"
 )
 
 // blocksOf are the examples in HCL of a page.
@@ -33,6 +34,16 @@ func blocksOf(t *testing.T, page string) []string {
 		out = append(out, block)
 	}
 	return out
+}
+
+// firstVM returns a copy of the smallest file that the manual applies, with the image tiny.
+func firstVM(t *testing.T) string {
+	t.Helper()
+	file, err := examples.WriteTiny("../../../../docs/examples/first-vm.hcl", t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return file
 }
 
 func guides(t *testing.T) []string {
@@ -118,7 +129,7 @@ network "granted" {
 firewall "web" {}
 
 image "granted" {
-  for_each = { tiny = "raw", debian = "qcow2", vmlinuz = "raw", initrd = "raw", installer = "raw", win11 = "raw", virtio-win = "raw",
+  for_each = { golden = "raw", debian = "qcow2", vmlinuz = "raw", initrd = "raw", installer = "raw", win11 = "raw", virtio-win = "raw",
     win2025 = "raw" }
   name     = each.key
   format   = each.value
@@ -155,6 +166,12 @@ func (u *user) plansExamples(t *testing.T) {
 			} else {
 				t.Errorf("%s:\n%s\nstatus %d: %s", page, block, got.status, got.err)
 			}
+		}
+	}
+	files, _ := filepath.Glob("../../../../docs/examples/*-vm*.hcl")
+	for _, file := range append(files, "../../../../docs/examples/cloud-init.hcl") { // as written, with the catalog's image
+		if got := u.run(t, "plan", "--tenant", "examples", "-f", file); got.status != statusDone {
+			t.Errorf("%s: status %d: %s", file, got.status, got.err)
 		}
 	}
 	if planned < 25 {

@@ -108,7 +108,7 @@ func TestAFileBecomesARunningVM(t *testing.T) {
 			t.Fatalf("debvisor %s: status %d, want %q in:\n%s%s", strings.Join(args, " "), status, want, out, errOut)
 		}
 	}
-	const file = "../../../../docs/examples/first-vm.hcl"
+	file := firstVM(t)
 	must("1 to create", "plan", "-f", file)
 	must("vm web is running on node1", "apply", "-f", file)
 	must("nothing to do", "apply", "-f", file)
