@@ -5,72 +5,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 
-# Builds, linters and tests share these settings, so that the dependencies are compiled once.
-# VCS stamping is off: git refuses to answer in a checkout that belongs to another user.
-export CGO_ENABLED := 0
-export GOFLAGS := $(strip $(GOFLAGS) $(filter-out $(GOFLAGS),-trimpath -buildvcs=false))
-
-# Binaries that are shipped or measured are fully optimized, as is any target with OPTIMIZE=1.
-export OPTIMIZE := $(or $(OPTIMIZE),$(filter deb iso release image image-scan bench bench-compare,$(MAKECMDGOALS)))
-
-# All builds hash long type names in the symbols of generic functions, which makes the binary smaller.
-SHORT_NAMES := -d=maxshapelen=64
-
-# Without OPTIMIZE, Go code is compiled without debug information and inlining, which is much quicker (docs/building.md).
-# The packages in which tests and linters spend their time keep inlining. A GOFLAGS that has -gcflags is left as it is.
-QUICK := -dwarf=false $(SHORT_NAMES)
-INLINED := std golang.org/x/crypto/... golang.org/x/tools/... honnef.co/... github.com/klauspost/... \
-  github.com/hashicorp/go-immutable-radix/... github.com/coder/websocket
-ifeq ($(OPTIMIZE)$(findstring -gcflags,$(GOFLAGS)),)
-GOFLAGS += '-gcflags=all=-l $(QUICK)' $(foreach pattern,$(INLINED),'-gcflags=$(pattern)=$(QUICK)')
-else ifeq ($(findstring -gcflags,$(GOFLAGS)),)
-GOFLAGS += -gcflags=all=$(SHORT_NAMES)
-endif
-
-# The compiler, the linker and vet collect garbage less often. This does not change their output.
-ifeq ($(findstring -toolexec,$(GOFLAGS)),)
-GOFLAGS += '-toolexec=env GOGC=400 GOMEMLIMIT=3GiB'
-endif
-
-BUILD := go build -ldflags '-s -w'
-
-# errcheck and the line limit apply only to lines that are newer than this release.
-LINT_SINCE := 5d6e580
-
-# Runs tiers of tests (docs/testing.md). RUN=pattern and PKG=path select some of them. They count
-# only on the command line, so that a variable in the environment cannot narrow the gate.
-RUN :=
-PKG :=
-PROGRESS := e2e/setup/progress.sh
-TIER = $(PROGRESS) testing build/tier -run '$(value RUN)' -pkg '$(PKG)' $(if $(FRESH),-fresh) -gotestsum build/gotestsum
-
-# A target compares the time since then with its budget (e2e/internal/budget).
-export BUDGET_START := $(or $(BUDGET_START),$(shell date +%s))
-
-# The HashiCorp Vault that tests ask, where the machine has none of its own.
-VAULT := 1.21.4
-
-# The S3 server of the tests, where the machine has none of its own.
-SEAWEEDFS := 4.18
-
-# The OpenTofu that tests the provider.
-OPENTOFU := 1.11.5
-
-# How long each fuzz target runs, and each of the three parts of the soak that have real processes, as
-# Go writes durations; how many hours the simulation of failover lasts; how many seeds run in virtual time.
-FUZZTIME ?= 1m
-SOAKTIME ?= 1h
-SOAKHOURS ?= 1000
-SOAKSEEDS ?= 200
-
-# As root on Linux the tests that boot real guests can run, so skipping them
-# is a failure there.
-ifeq ($(shell uname -s)-$(shell id -u),Linux-0)
-export DEBVISOR_REQUIRE_LIBVIRT ?= 1
-endif
-
-.PHONY: help panel build build-clients deb demo unit test check test-all race e2e lab lint lint-go gosec holes vulncheck fmt bench fuzz soak prove lifecycle
-.PHONY: generate guest setup setup-test setup-check setup-race setup-e2e setup-lab setup-zfs setup-browser setup-vault setup-s3 setup-bench check-go clean build/tier
+include packaging/compiler.mk
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 24
@@ -122,6 +57,22 @@ DEB_VERSION = $(shell packaging/version.sh)
 deb: build-with-panel ## build the Debian packages in build/; DEB_ARCH=amd64 builds only that one
 	rm -f $(DEB_ARCH:%=build/debvisor_*_%.deb)
 	packaging/build.sh build '$(DEB_VERSION)' $(DEB_ARCH)
+
+# Runs tiers of tests (docs/testing.md). RUN=pattern and PKG=path select some of them. They count
+# only on the command line, so that a variable in the environment cannot narrow the gate.
+RUN :=
+PKG :=
+PROGRESS := e2e/setup/progress.sh
+TIER = $(PROGRESS) testing build/tier -run '$(value RUN)' -pkg '$(PKG)' $(if $(FRESH),-fresh) -gotestsum build/gotestsum
+
+# A target compares the time since then with its budget (e2e/internal/budget).
+export BUDGET_START := $(or $(BUDGET_START),$(shell date +%s))
+
+# As root on Linux the tests that boot real guests can run, so skipping them
+# is a failure there.
+ifeq ($(shell uname -s)-$(shell id -u),Linux-0)
+export DEBVISOR_REQUIRE_LIBVIRT ?= 1
+endif
 
 # make demo and make test first say what they will install. Without root or sudo, they omit the steps that need it.
 HAS_ROOT = $(shell e2e/setup/root.sh echo yes 2>/dev/null)
@@ -219,6 +170,9 @@ test-all: setup-lab setup-iso setup-zfs setup-race setup-browser setup-vault set
 
 lint: lint-go check-panel scripts ## run the Go linters, the panel's type check and shellcheck
 
+# errcheck and the line limit apply only to lines that are newer than this release.
+LINT_SINCE := 5d6e580
+
 # The tag planted is limited to its own package, because it would recompile everything that imports it.
 VET := go vet -vettool=$(CURDIR)/build/vettool -json
 lint-go: check-go
@@ -271,6 +225,13 @@ fmt: ## format the Go files
 bench: setup setup-bench setup-browser setup-tofu build guest ## measure, side by side with bare Raft and with etcd; BENCH takes flags
 	go build -o build/bench ./e2e/bench
 	build/bench $(BENCH)
+
+# How long each fuzz target runs, and each of the three parts of the soak that have real processes, as
+# Go writes durations; how many hours the simulation of failover lasts; how many seeds run in virtual time.
+FUZZTIME ?= 1m
+SOAKTIME ?= 1h
+SOAKHOURS ?= 1000
+SOAKSEEDS ?= 200
 
 fuzz: check-go ## run every fuzz target for FUZZTIME (1m)
 	e2e/setup/fuzz.sh $(FUZZTIME)
@@ -339,12 +300,18 @@ setup-zfs: setup-lab
 setup-browser: check-go
 	e2e/setup/install.sh e2e/setup/browser-packages.txt
 
+# The HashiCorp Vault that tests ask, where the machine has none of its own.
+VAULT := 1.21.4
 setup-vault:
 	e2e/setup/vault.sh $(VAULT)
 
+# The S3 server of the tests, where the machine has none of its own.
+SEAWEEDFS := 4.18
 setup-s3:
 	e2e/setup/seaweedfs.sh $(SEAWEEDFS)
 
+# The OpenTofu that tests the provider.
+OPENTOFU := 1.11.5
 setup-tofu:
 	e2e/setup/opentofu.sh $(OPENTOFU)
 
@@ -359,9 +326,12 @@ check-go:
 	@[[ "$$(go env GOVERSION)" =~ ^go1\.(2[1-9]|[3-9][0-9]) || "$$(go env GOVERSION)" == devel* ]] || \
 	  { echo "make: $$(go env GOVERSION) is too old; install Go 1.26, or any from 1.21 on, which fetches 1.26 by itself"; exit 1; }
 
-# go tool would ignore the flags above, and so compile the standard library again.
+# go tool would ignore the flags of compiler.mk, and so compile the standard library again.
 build/tier: check-go
 	@go build -modfile=e2e/tools/go.mod -o build/gotestsum gotest.tools/gotestsum
 	@go build -o $@ ./e2e/tier
+
+.PHONY: help panel build build-clients deb demo unit test check test-all race e2e lab lint lint-go gosec holes vulncheck fmt bench fuzz soak prove lifecycle
+.PHONY: generate guest setup setup-test setup-check setup-race setup-e2e setup-lab setup-zfs setup-browser setup-vault setup-s3 setup-bench check-go clean build/tier
 
 include packaging/release.mk
