@@ -75,3 +75,5 @@ setup-iso: check-go
 
 setup-release: setup-jq setup-iso
 	$(if $(GPG_KEY),e2e/setup/install.sh <(printf '%s\n' gpg gpg-agent apt-utils))
+
+include packaging/manual.mk
