@@ -133,9 +133,12 @@ func (s *Server) registerHealth() error {
 			}))
 }
 
-// servePanel serves what is not the API: the panel, or a page that says how to
-// get it.
+// servePanel serves what is not the API: the manual, and the panel or a page that says how to get it.
 func (s *Server) servePanel(w http.ResponseWriter, r *http.Request) {
+	if s.cfg.Manual != nil && strings.HasPrefix(r.URL.Path+"/", "/manual/") {
+		s.cfg.Manual.ServeHTTP(w, r)
+		return
+	}
 	if s.cfg.Panel != nil {
 		s.cfg.Panel.ServeHTTP(w, r)
 		return
@@ -147,6 +150,7 @@ func (s *Server) servePanel(w http.ResponseWriter, r *http.Request) {
 	}
 	_, _ = w.Write([]byte("<!doctype html><title>debvisor</title><h1>debvisor</h1>" +
 		"<p>This binary was built without the panel. Build it with <code>make build</code>, with Node installed.</p>" +
+		`<p>The manual is at <a href="/manual/">/manual/</a>, and in the directory <code>docs</code> of the source code.</p>` +
 		"<p>The API is at <code>/v1</code>; <code>/v1/openapi.json</code> describes it.</p>\n"))
 }
 

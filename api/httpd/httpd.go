@@ -199,6 +199,8 @@ type Config struct {
 	// HCL writes an object as a file declares it; nil: nobody can.
 	HCL   func(kind string, o api.Object) ([]byte, error)
 	Panel http.Handler // nil: a page that says how to build it
+	// Manual serves /manual and everything below it, without authentication; nil: Panel does.
+	Manual http.Handler
 	// LeaderContact is the time since this node last knew the leader's state to
 	// be its own; nil: always now.
 	LeaderContact func() time.Duration

@@ -19,6 +19,7 @@ import (
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/journal"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/manual"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -57,9 +58,11 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		Version:           n.process.Version,
 		Shutdown:          n.stopping,
 		Logger:            n.logger.Named("http"),
+		Manual:            manual.Site{Dir: n.process.Env(manual.DirEnv)},
 	}
 	if disabled(n.config.WebPanel) {
 		cfg.Panel = addonDisabled("The web panel", "WEB_PANEL")
+		cfg.Manual = nil
 	} else if pages != nil {
 		pages.Nodes = func() []string { return httpd.NodeOrigins(n.server.State().Read()) }
 		cfg.Panel = pages
