@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# build.sh DIR VERSION ARCH...: builds DIR/debvisor_VERSION_ARCH.deb. make deb runs it after make build.
+# build.sh DIR VERSION ARCH...: builds DIR/debvisor_VERSION_ARCH.deb. make deb runs it after make build and make manual.
 set -euo pipefail
 umask 022
 out=$1
@@ -7,11 +7,16 @@ export DEB_VERSION=$2 DEB_ARCH
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
 export SOURCE_DATE_EPOCH
 
+if [ ! -e build/manual/contents.json ]; then
+  echo "package: build/manual is missing or incomplete; run make manual" >&2
+  exit 1
+fi
+
 stage=build/package
 share=$stage/usr/share
 rm -rf "$stage"
 trap 'rm -rf "$stage"' EXIT
-mkdir -p "$stage/usr/bin" "$share"/{man/man1,doc/debvisor,bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
+mkdir -p "$stage/usr/bin" "$share"/{debvisor,man/man1,doc/debvisor,bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
 
 bin/debvisor completion bash >"$share/bash-completion/completions/debvisor"
 bin/debvisor completion zsh >"$share/zsh/vendor-completions/_debvisor"
@@ -28,7 +33,9 @@ CHANGELOG
 gzip -9n "$share"/man/man1/* "$share/doc/debvisor/changelog"
 
 # The manual is not compressed, so that its links work and grep finds its text.
-cp -r --no-preserve=mode README.md SECURITY.md CONTRIBUTING.md docs "$share/doc/debvisor"
+cp -r --no-preserve=mode build/manual-markdown/. "$share/doc/debvisor"
+# Nodes serve the site, and Debian's policy lets administrators delete /usr/share/doc.
+cp -r --no-preserve=mode build/manual "$share/debvisor"
 
 # Each architecture embeds its own supervisor. An overlay leaves the one in the source tree as it is.
 printf '{"Replace": {"cmd/debvisor/internal/cli/embedded/supervisor.gz": "%s"}}\n' "$stage/supervisor.gz" >"$stage/overlay.json"

@@ -65,6 +65,7 @@ contents:
   - { src: packaging/guests-may-fail-over, dst: /usr/libexec/debvisor/guests-may-fail-over }
   - { src: packaging/guests-skip-at-boot, dst: /usr/libexec/debvisor/guests-skip-at-boot }
   - { src: packaging/ansible-inventory, dst: /usr/share/debvisor/ansible-inventory }
+  - { src: ../../debvisor/manual, dst: /usr/share/doc/debvisor/html, type: symlink }
   - { src: packaging/copyright, dst: /usr/share/doc/debvisor/copyright }
   - { src: packaging/lintian-overrides, dst: /usr/share/lintian/overrides/debvisor }
 scripts:

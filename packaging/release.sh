@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# release.sh LAST_RELEASE OS/ARCH...: builds the release of HEAD in build/release. make release runs it after make build.
+# release.sh LAST_RELEASE OS/ARCH...: builds the release of HEAD in build/release. make release runs it after make build and make manual.
 set -euo pipefail
 export LC_ALL=C
 if [ -n "$(git status --porcelain)" ]; then
@@ -20,6 +20,9 @@ sbom() {
   local dir
   dir=$(mktemp -dp "$work")
   git archive "$1" go.mod go.sum api/panel/web/package-lock.json | tar -xC "$dir"
+  if [ -n "$(git ls-tree "$1" packaging/manual)" ]; then # not in 1.2.0
+    git archive "$1" packaging/manual/package-lock.json | tar -xC "$dir"
+  fi
   # The libraries that the panel bundles are development dependencies to npm.
   SYFT_JAVASCRIPT_INCLUDE_DEV_DEPENDENCIES=true SYFT_GOLANG_USE_PACKAGES_LIB=false SYFT_GOLANG_SEARCH_LOCAL_MOD_CACHE_LICENSES=false \
     SYFT_FILE_METADATA_SELECTION=none SYFT_CHECK_FOR_APP_UPDATE=false \
@@ -33,6 +36,9 @@ sbom HEAD | tee "$out/sbom.cdx.json" | components >"$work/new"
 diff --unified=0 --label "$last" --label "$version" "$work/old" "$work/new" >"$out/sbom.diff" || [ $? = 1 ]
 printf '# debvisor %s\n\nChanges since %s:\n\n' "$version" "$last" >"$out/NOTES.md"
 git log --no-merges --reverse --abbrev=12 --format='- %s (%h)' "$last..HEAD" >>"$out/NOTES.md"
+
+tar -C build --sort=name --mtime="@$(git log -1 --format=%ct)" --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX -c manual |
+  gzip -9n >"${prefix/debvisor_/debvisor-manual_}.tar.gz"
 
 packages=()
 for platform in "${@:2}"; do

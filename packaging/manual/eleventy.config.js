@@ -104,7 +104,7 @@ export default function (config) {
 
   config.on('eleventy.after', async ({ results }) => {
     const pages = new Map(results.map(({ outputPath, content }) => [path.relative(site, outputPath), content]).sort())
-    checkLinks(site, pages)
+    checkLinks(site, pages, new Map([...files.keys()].map((file) => [pageOf(file), file])))
     await writeSearchIndex(pages)
     for (const [file, content] of files) write(`build/manual-markdown/${file}`, content)
     write(`${site}/contents.json`, JSON.stringify(contents())) // last: a node serves only a site that has it

@@ -8,6 +8,13 @@ export const isImage = (file) => /\.(png|svg)$/.test(file)
 export const isExternal = (href) => /^([a-z]+:|\/\/)/i.test(href)
 const inDocs = (file) => `${file}/`.startsWith('docs/')
 
+/** failOn ends the build if there are dead links. Eleventy would print an exception four times, with its stack. */
+export function failOn(dead) {
+  if (!dead.length) return
+  console.error(`manual: these links are dead:\n  ${dead.join('\n  ')}`)
+  process.exit(1)
+}
+
 /** resolve returns the path in the repository that a link in a file leads to, and its anchor with the "#". */
 export function resolve(from, href) {
   const [target, anchor] = href.split('#')
@@ -44,7 +51,7 @@ export function collect() {
     }
     files.set(from, text)
   }
-  if (dead.length) throw new Error(`dead links:\n${dead.join('\n')}`)
+  failOn(dead)
   const directories = all.filter((name) => statSync(name).isDirectory() && !files.has(`${name}/README.md`)).sort()
   return { files, directories }
 }
