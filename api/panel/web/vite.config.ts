@@ -81,6 +81,6 @@ export default defineConfig({
       },
     },
   },
-  server: node ? { proxy: { '^/(v1|ofrep)': { target: `https://${node}`, secure: false, changeOrigin: true, ws: true, headers: { origin: `https://${node}` } } } } : {},
+  server: node ? { proxy: { '^/(v1|ofrep|manual/)': { target: `https://${node}`, secure: false, changeOrigin: true, ws: true, headers: { origin: `https://${node}` } } } } : {},
   test: { include: ['src/**/*.test.ts'], environment: 'node' },
 })

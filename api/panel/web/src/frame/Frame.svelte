@@ -5,6 +5,7 @@
   import { followQuorum } from '$/live/quorum.svelte'
   import { follow, live } from '$/live/store.svelte'
   import { unresolved } from '$/live/tasks'
+  import { manual } from '$/manual/manual.svelte'
   import Button from '$/parts/Button.svelte'
   import Icon from '$/parts/Icon.svelte'
   import Menu from '$/parts/Menu.svelte'
@@ -36,6 +37,9 @@
   let open = $state(false) // the navigation, on a phone
 
   followQuorum()
+  $effect(() => {
+    if (live.link !== 'offline') void untrack(() => manual.load())
+  })
   $effect(() => health.watch())
   $effect(() => untrack(keepPreferences))
   $effect(() => {

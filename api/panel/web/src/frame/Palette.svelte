@@ -1,6 +1,7 @@
 <script lang="ts">
   import { matchesOf } from '$/live/matches.svelte'
   import { type Kind, follow } from '$/live/store.svelte'
+  import { manual } from '$/manual/manual.svelte'
   import Icon from '$/parts/Icon.svelte'
   import { focusPage } from '$/parts/modal'
   import { areas } from '$/pages/registry'
@@ -38,7 +39,12 @@
       }),
     })),
   )
-  const found = $derived(search(query, sources, fixed))
+  const guides = $derived(
+    (manual.current?.search(query) ?? []).map(({ title, about = '', href }): Entry => (
+      { group: t.searchManual, title, about, icon: 'book', run: () => void open(href, '_blank', 'noopener') }
+    )),
+  )
+  const found = $derived([...search(query, sources, fixed), ...guides])
   const id = $props.id()
 
   function choose(entry: Entry | undefined): void {

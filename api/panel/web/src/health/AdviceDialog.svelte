@@ -2,6 +2,8 @@
   import Sentence from '$/act/Sentence.svelte'
   import { linkOf } from '$/act/links'
   import { createHref, editHref, isWritable } from '$/form/href'
+  import GuideLink from '$/manual/GuideLink.svelte'
+  import { manual } from '$/manual/manual.svelte'
   import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
   import Copy from '$/parts/Copy.svelte'
@@ -44,6 +46,7 @@
       <code>{command}</code><Copy text={command} />
     </details>
   {/if}
+  <GuideLink guide={manual.current?.ofCondition(condition.code)} />
   {#snippet footer()}
     {#if page && page !== route.path}<Button onclick={() => follow({ href: page })}>{t.open(name, kind)}</Button>{/if}
     {#if advice?.parts?.words?.includes('STORE')}

@@ -1,5 +1,7 @@
 <script lang="ts">
   import Sentence from '$/act/Sentence.svelte'
+  import GuideLink from '$/manual/GuideLink.svelte'
+  import { manual } from '$/manual/manual.svelte'
   import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
   import Icon from '$/parts/Icon.svelte'
@@ -63,6 +65,7 @@
       <p><Sentence text={only.condition?.reason ?? only.reason} hint={only.condition?.hint} /></p>
       {#if advice?.manual}<p><Sentence text={advice.manual} hint={advice.hint} command={advice.manual_command} /></p>{/if}
       {#if next}<code class="soft">{next}</code>{/if}
+      {#if only.condition}<GuideLink guide={manual.current?.ofCondition(only.condition.code)} />{/if}
       {#if observed_at}<small class="soft">{t.evidence} <Time at={observed_at} /></small>{/if}
     </div>
     {#if effects.length}

@@ -1,5 +1,8 @@
 <script lang="ts">
   import type { Snippet } from 'svelte'
+  import GuideLink from '$/manual/GuideLink.svelte'
+  import { manual } from '$/manual/manual.svelte'
+  import { route } from '$/route.svelte'
   import Icon from './Icon.svelte'
   import PageTabs, { type Tab } from './PageTabs.svelte'
 
@@ -25,6 +28,7 @@
       {#if above}<a class="above" href={above.href}>{above.title}<Icon name="right" size={12} /></a>{/if}
       <h1>{title}</h1>
       {@render state?.()}
+      <GuideLink guide={manual.current?.ofPage(route.path)} short />
     </div>
     {#if actions}<div class="actions">{@render actions()}</div>{/if}
     {#if about}<div class="about soft">{@render about()}</div>{/if}

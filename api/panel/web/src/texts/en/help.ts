@@ -1,8 +1,11 @@
 export default {
-  manual: 'Every host has the manual, with the recovery runbooks, in /usr/share/doc/debvisor/docs. Start with README.md.',
+  manual: 'Every node serves the manual, with the recovery runbooks. It needs no sign-in, quorum or internet access.',
+  noManual: 'The manual is not installed on this node. The Debian package includes it, and the source code has it in the directory docs.',
+  open: 'Open the manual',
+  search: 'Search the full text of the manual',
   topics: {
     Shortcuts: {
-      'Ctrl+K': 'Find an object or a page, or run an action such as “migrate web”.',
+      'Ctrl+K': 'Find an object, a page or a guide, or run an action such as “migrate web”.',
       '/': 'Filter the list.',
       'Arrow keys, Enter': 'Move through a list or the tree, and open a row.',
       Space: 'Select a row, to act on several VMs at once.',

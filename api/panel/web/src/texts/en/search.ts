@@ -9,6 +9,7 @@ export default {
   '/boards': 'ipmi redfish idrac ilo power',
   '/cluster': 'quorum join certificate settings ha fencing watchdog',
   '/cost': 'billing budget price chargeback',
+  '/help': 'manual documentation docs guide shortcuts',
   '/host-networks': 'bond lacp bridge vlan interfaces mtu wifi',
   '/host-configs': 'rollout packages sysctl',
   '/images': 'iso template cdrom cd-rom cloud catalog qcow2 installer',
