@@ -16,6 +16,12 @@ linters:
       exclude-functions: [fmt.Fprint, fmt.Fprintf, fmt.Fprintln]
     lll:
       line-length: 140
+  exclusions:
+    rules:
+      # problems.add has already recorded the error that it returns. Allow and Do may continue that call on the next line.
+      - linters: [errcheck]
+        path: ^api/[^/]+\.go$
+        source: ^\s*(p\.add|Allow|Do)\(
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

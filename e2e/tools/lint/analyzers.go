@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"go/ast"
 	"go/token"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/tools/go/analysis/passes/inline"
 	"golang.org/x/tools/go/analysis/suite/vet"
 	"golang.org/x/tools/go/packages"
+	"golang.org/x/tools/go/types/typeutil"
 	"honnef.co/go/tools/simple"
 	"honnef.co/go/tools/staticcheck"
 	"honnef.co/go/tools/stylecheck"
@@ -19,7 +21,10 @@ import (
 )
 
 // These settings match .golangci.yml.
-const columnsMax = 140
+const (
+	columnsMax = 140
+	addProblem = "(*github.com/debvisor/debvisor/api.problems).add" // it has already recorded the error that it returns
+)
 
 var (
 	disabledChecks  = []string{"ST1000", "ST1003", "ST1016", "ST1020", "ST1021", "ST1022", "ST1023", "scannererr"}
@@ -60,10 +65,39 @@ func findUncheckedErrors(pass *analysis.Pass) (any, error) {
 		Symbols:          slices.Concat(errcheck.DefaultExcludedSymbols, uncheckedIsFine),
 	}}
 	result := checker.CheckPackage(&packages.Package{Fset: pass.Fset, Syntax: pass.Files, Types: pass.Pkg, TypesInfo: pass.TypesInfo})
+	recorded := recordedProblems(pass)
 	for _, call := range result.Unique().UncheckedErrors {
-		pass.Reportf(posOf(pass, call.Pos), "the error of %s is not checked", cmp.Or(call.SelectorName, call.FuncName, "this call"))
+		if pos := posOf(pass, call.Pos); !recorded[pos] {
+			pass.Reportf(pos, "the error of %s is not checked", cmp.Or(call.SelectorName, call.FuncName, "this call"))
+		}
 	}
 	return nil, nil
+}
+
+// recordedProblems returns the positions at which errcheck reports p.add(...) and chains such as p.add(...).Allow(...).
+// Excluding Allow itself would also hide an error that was built and never returned.
+func recordedProblems(pass *analysis.Pass) map[token.Pos]bool {
+	positions := map[token.Pos]bool{}
+	for _, file := range pass.Files {
+		for node := range ast.Preorder(file) {
+			if call, ok := node.(*ast.CallExpr); ok && beginsWithAdd(pass, call) {
+				positions[call.Lparen] = true
+			}
+		}
+	}
+	return positions
+}
+
+func beginsWithAdd(pass *analysis.Pass, call *ast.CallExpr) bool {
+	if callee := typeutil.StaticCallee(pass.TypesInfo, call); callee != nil && callee.FullName() == addProblem {
+		return true
+	}
+	method, ok := call.Fun.(*ast.SelectorExpr)
+	if !ok {
+		return false
+	}
+	receiver, ok := method.X.(*ast.CallExpr)
+	return ok && beginsWithAdd(pass, receiver)
 }
 
 func findLongLines(pass *analysis.Pass) (any, error) {
