@@ -223,6 +223,8 @@ func FirewallsOf(r Reader, vm *api.VM, list []api.Firewall) []api.Firewall {
 
 // TryArrival creates a peer's VMs in a throw-away copy of the state, and returns that copy. They are off, and have their
 // standby volumes where those exist. A failover would be refused for the same reasons.
+//
+// Deprecated: Use [FSM.TryEachArrival], which goes on after a VM is refused.
 func (f *FSM) TryArrival(region string, in Arrivals) (view *View, notes []string, err *api.Error) {
 	note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
 	view, err = f.try(func(tx *Tx) *api.Error {

@@ -10,6 +10,8 @@ import (
 )
 
 // StoreStatus sums up a store.
+//
+// Deprecated: Use [Protection.Store], which also returns the verdict.
 func StoreStatus(r Reader, state *api.BackupStoreState, now time.Time) api.StoreBackupStatus {
 	s, _ := NewProtection(r, now).Store(state)
 	return s

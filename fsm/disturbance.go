@@ -28,7 +28,7 @@ func (d Disturbance) Obstacle(r Reader) *api.Error {
 	case d.config != "" && heldByUpdate(r, d.Node):
 		reason = hostUpdating
 	default:
-		return d.quorumObstacle(r)
+		return d.QuorumObstacle(r)
 	}
 	return api.Errorf(api.CodeConflict, "%s", reason).On(api.KindNode, d.Node)
 }
@@ -54,8 +54,8 @@ func heldByUpdate(r Reader, node string) bool {
 	return u != nil && !slices.Contains([]string{api.UpdatePending, api.UpdateRefill, api.UpdateSync}, u.Phase)
 }
 
-// quorumObstacle refuses to disturb a voter that the quorum needs. A cluster of one node has no quorum to protect.
-func (d Disturbance) quorumObstacle(r Reader) *api.Error {
+// QuorumObstacle refuses to disturb a voter that the quorum needs. A cluster of one node has no quorum to protect.
+func (d Disturbance) QuorumObstacle(r Reader) *api.Error {
 	if n := Nodes.Get(r, d.Node); n == nil || !n.Voter || Nodes.Len(r) == 1 {
 		return nil
 	}

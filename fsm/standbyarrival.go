@@ -133,7 +133,8 @@ func requestHostState(tx *Tx, s *api.Standby, b *api.Backup) *api.Error {
 	return nil
 }
 
-// TryEachArrival is TryArrival for each VM on its own. refused says, by ID, why a VM could not be created.
+// TryEachArrival creates a peer's VMs in a throw-away copy of the state, each on its own, and returns that copy. They are off, and
+// have their standby volumes where those exist. refused says, by ID, why a VM could not be created.
 func (f *FSM) TryEachArrival(region string, in Arrivals) (view *View, notes []string, refused map[string]string, err *api.Error) {
 	note := func(format string, args ...any) { notes = including(notes, fmt.Sprintf(format, args...)) }
 	refused = map[string]string{}

@@ -176,8 +176,10 @@ func failUpdate(tx *Tx, u *api.NodeUpdate, reason string) {
 
 // UpdateQuorumObstacle says why the cluster cannot do without a node now; nil: it can. silent names further voters that are
 // known to be unreachable. A cluster of one node has no quorum to protect.
+//
+// Deprecated: Use [Disturbance.QuorumObstacle].
 func UpdateQuorumObstacle(r Reader, node string, reboots bool, silent ...string) *api.Error {
-	return Disturbance{Node: node, Reboots: reboots, Silent: silent}.quorumObstacle(r)
+	return Disturbance{Node: node, Reboots: reboots, Silent: silent}.QuorumObstacle(r)
 }
 
 // PackageReport is the body of host_packages.report.

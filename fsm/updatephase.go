@@ -139,7 +139,7 @@ func disruptionObstacle(tx *Tx, u *api.NodeUpdate, claimed bool) *api.Error {
 	}
 	d := Disturbance{Node: u.Name, Reboots: u.Phase == api.UpdateReboot, claimed: claimed}
 	if tx.ClusterVersion() < versionDisturbance {
-		return d.quorumObstacle(tx)
+		return d.QuorumObstacle(tx)
 	}
 	return d.Obstacle(tx)
 }

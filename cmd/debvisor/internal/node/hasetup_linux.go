@@ -183,7 +183,8 @@ func (n *node) checkRestart(ctx context.Context) error {
 	if status.Leader == "" || !leased {
 		return nil
 	}
-	if obstacle := fsm.UpdateQuorumObstacle(view, n.server.Self().Name, false, silent...); obstacle != nil {
+	restart := fsm.Disturbance{Node: n.server.Self().Name, Silent: silent}
+	if obstacle := restart.QuorumObstacle(view); obstacle != nil {
 		return api.Errorf(api.CodeConflict, "a restart of this host's services would freeze HA VMs: %s", obstacle.Message).
 			Do("first bring the other voters back")
 	}

@@ -104,7 +104,7 @@ func nodeNotes(view *fsm.View, args *api.UpdateArgs, node *api.Node) (notes []st
 	if fsm.GuestsMayFailOver(view, node.Name) {
 		notes = append(notes, node.Name+" is drained first, because its VMs could fail over while its agent restarts")
 	}
-	if fsm.UpdateQuorumObstacle(view, node.Name, true) != nil {
+	if (fsm.Disturbance{Node: node.Name, Reboots: true}).QuorumObstacle(view) != nil {
 		notes = append(notes, "the cluster has no quorum while the agent of "+node.Name+" restarts; VMs with watchdog HA may pause")
 	}
 	return notes
