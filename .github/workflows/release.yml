@@ -17,6 +17,7 @@ jobs:
         env: { PRIVATE_KEY: "${{ secrets.GPG_PRIVATE_KEY }}" }
       - run: make release GPG_KEY="${GPG_KEY:?}"
         env: { GPG_KEY: "${{ vars.GPG_KEY }}" }
+      - run: sudo packaging/smoke-test.sh build/release/debvisor_*_amd64.deb # a failure leaves no attestation and no draft
       - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
         with: { subject-checksums: build/release/SHA256SUMS }
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes-file build/release/NOTES.md build/release/*
