@@ -62,7 +62,11 @@ func (d *BackupDefinition) AllDisks() []Disk {
 
 // ForVersion returns the definition without the fields that a cluster of that version cannot store.
 func (d *BackupDefinition) ForVersion(version uint32) *BackupDefinition {
-	if d == nil || version >= 5 {
+	if d == nil || version >= 6 {
+		return d
+	}
+	d = d.withoutSettingsOfVersion6()
+	if version == 5 {
 		return d
 	}
 	d = d.withoutSettingsOfVersion5()
@@ -113,6 +117,20 @@ func (d *BackupDefinition) ForVersion(version uint32) *BackupDefinition {
 		old.VM.Disks[i].WWN = ""
 	}
 	return old
+}
+
+func (d *BackupDefinition) withoutSettingsOfVersion6() *BackupDefinition {
+	old := *d
+	if d.Hardware != nil {
+		old.Hardware = new(*d.Hardware)
+		old.Hardware.SeedID = ""
+		old.Hardware.FirstBoot = false
+	}
+	if d.VM.CloudInit != nil {
+		old.VM.CloudInit = new(*d.VM.CloudInit)
+		old.VM.CloudInit.UserDataType = ""
+	}
+	return &old
 }
 
 func (d *BackupDefinition) withoutSettingsOfVersion5() *BackupDefinition {

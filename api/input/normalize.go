@@ -132,7 +132,7 @@ func normalizeForwardPorts(ports []string) {
 
 func normalizeVM(vm *api.VM) {
 	lower(&vm.Power, &vm.MemoryGrowth, &vm.Machine, &vm.Firmware, &vm.RNG, &vm.Graphics, &vm.Video, &vm.HA, &vm.Placement.Strategy)
-	lower(&vm.SCSIController, &vm.SMBIOS.UUID, &vm.Hypervisor, &vm.XenMode, &vm.GenerationID)
+	lower(&vm.SCSIController, &vm.SMBIOS.UUID, &vm.Hypervisor, &vm.XenMode, &vm.GenerationID, &vm.Freeze)
 	vm.HugePages = hugePageSize(vm.HugePages)
 	if vm.Restart != nil {
 		lower(&vm.Restart.Then)

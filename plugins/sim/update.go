@@ -74,9 +74,35 @@ func (r *record) updated(spec plugins.DomainSpec, booted bool) *record {
 	now.SCSIController = have.SCSIController
 	now.SMBIOS = have.SMBIOS
 	now.OVFProperties = have.OVFProperties
+	now.HardwareVersion = have.HardwareVersion
+	now.OneSocket = have.OneSocket
+	keepDeviceSettings(&now, have, wait)
 	now.Layout = layoutOf(now)
 	out.Spec = now
 	return out
+}
+
+// keepDeviceSettings leaves drives and NICs the bus, slot and boot order that they were started with.
+func keepDeviceSettings(now *plugins.DomainSpec, have plugins.DomainSpec, wait func(string, ...any)) {
+	now.CDROMs = slices.Clone(now.CDROMs)
+	for i, drive := range now.CDROMs {
+		if at := slices.IndexFunc(have.CDROMs, func(c plugins.CDROMSpec) bool { return c.Name == drive.Name }); at >= 0 {
+			now.CDROMs[i].Bus = have.CDROMs[at].Bus
+			now.CDROMs[i].BootOrder = have.CDROMs[at].BootOrder
+		}
+	}
+	now.NICs = slices.Clone(now.NICs)
+	for i, nic := range now.NICs {
+		at := slices.IndexFunc(have.NICs, func(n plugins.NICSpec) bool { return n.MAC == nic.MAC })
+		if at < 0 {
+			continue
+		}
+		if nic.PCISlot != 0 && nic.PCISlot != have.NICs[at].PCISlot {
+			wait("nics.%s.pci_slot: changed; applied at the next start", nic.MAC)
+		}
+		now.NICs[i].PCISlot = have.NICs[at].PCISlot
+		now.NICs[i].BootOrder = have.NICs[at].BootOrder
+	}
 }
 
 // keepDisks leaves the guest what it cannot give away now: the disk that it

@@ -1,0 +1,92 @@
+package vmfields_test
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/input"
+	"github.com/debvisor/debvisor/e2e/vmfields"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmexport"
+)
+
+const (
+	// Apply refuses to change these while the VM runs.
+	onlyWhileStopped vmfields.List = "devices dedicated_cpus huge_pages hypervisor"
+
+	// These say how the cluster treats the VM, and are no part of its virtual hardware.
+	notHardware vmfields.List = `id name tenant labels created modified created_at modified_at description power default_hypervisor
+		placement priority ha group restart standby shutdown_timeout_ns protected snapshots freeze exclude_from_backup
+		disks.exclude_from_backup`
+
+	// These describe the volume of a disk, and not how the guest uses it.
+	ofTheVolume vmfields.List = "disks.pool disks.image disks.source disks.clone disks.snapshot disks.size_bytes"
+)
+
+func TestEveryVMFieldIsInTheListsOfFields(t *testing.T) {
+	t.Parallel()
+	t.Run("EffectOn", checkEffects)
+	t.Run("ForVersion", checkVersions)
+	t.Run("Normalize", checkNormalization)
+	t.Run("PortableDisk", checkExport)
+}
+
+func checkEffects(t *testing.T) {
+	const withoutEffect = onlyWhileStopped + " " + notHardware + " " + ofTheVolume
+	fields := vmfields.Of[api.VM](t)
+	withoutEffect.Check(t, fields)
+	for _, f := range fields {
+		switch reported, declared := f.HasEffect(), withoutEffect.Has(f); {
+		case !reported && !declared:
+			t.Errorf("%s: add it to VM.EffectOn in api/effect.go, or to a list at the top of this test", f.Path)
+		case reported && declared:
+			t.Errorf("%s: VM.EffectOn reports it, so remove it from the list at the top of this test", f.Path)
+		}
+	}
+}
+
+func checkVersions(t *testing.T) {
+	const firstWithBackups = 2
+	fields := vmfields.Of[api.BackupDefinition](t)
+	for version := uint32(firstWithBackups); version <= fsm.VersionMax; version++ {
+		original := vmfields.Filled[api.BackupDefinition](t)
+		old := original.ForVersion(version)
+		if !reflect.DeepEqual(original, vmfields.Filled[api.BackupDefinition](t)) {
+			t.Errorf("ForVersion(%d) changes the definition that it was given", version)
+		}
+		for _, f := range fields {
+			switch kept := !f.In(old).IsZero(); {
+			case kept && f.Since > version:
+				t.Errorf("%s needs cluster version %d: clear it for version %d in api/backupdefinition.go", f.Path, f.Since, version)
+			case !kept && f.Since <= version:
+				t.Errorf("%s: ForVersion(%d) drops it, although that version can store it", f.Path, version)
+			}
+		}
+	}
+}
+
+func checkNormalization(t *testing.T) {
+	for _, f := range vmfields.Of[api.VM](t) {
+		for _, choice := range f.Choices {
+			var vm api.VM
+			f.Set(&vm, strings.ToUpper(choice))
+			input.Normalize(&vm)
+			if got := f.In(&vm).String(); got != choice {
+				t.Errorf("%s: %q does not become %q; add it to normalizeVM in api/input/normalize.go", f.Path, got, choice)
+			}
+		}
+	}
+}
+
+func checkExport(t *testing.T) {
+	const replacedByTheImage = ofTheVolume + " disks.volume"
+	vm := vmfields.Filled[api.VM](t)
+	vm.Disks[0] = vmexport.PortableDisk(&vm.Disks[0], "image")
+	for _, f := range vmfields.Of[api.VM](t) {
+		if f.In(vm).IsZero() && !replacedByTheImage.Has(f) {
+			t.Errorf("%s: an export loses it; add it to PortableDisk in internal/service/vmimport/lib/vmexport", f.Path)
+		}
+	}
+}
