@@ -12,7 +12,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { fetch-depth: 0, persist-credentials: false }
       - uses: ./.github/actions/setup
-      - run: make panel # npm runs before the signing key is on the disk
+      - run: make panel manual # npm runs before the signing key is on the disk
       - run: gpg --batch --import <<<"$PRIVATE_KEY"
         env: { PRIVATE_KEY: "${{ secrets.GPG_PRIVATE_KEY }}" }
       - run: make release GPG_KEY="${GPG_KEY:?}"
