@@ -71,11 +71,11 @@ async function followLinks() {
   const advice = page.getByRole('link', { name: /^Guide: High availability/ })
   await advice.waitFor()
   await look(page, 'panel-condition')
-  await button(page.locator('main li', { hasText: 'Failover is disabled' }), 'How to fix').click()
+  await button(page.locator('main li', { hasText: 'All copies are on one host' }), 'How to fix').click()
   const inDialog = page.getByRole('dialog').getByRole('link', { name: /^Guide:/ })
   await inDialog.waitFor()
   await look(page, 'panel-how-to-fix')
-  await follow(() => inDialog.click(), 'guide/high-availability.html#maintenance', 'High availability')
+  await follow(() => inDialog.click(), 'reference/recovery.html#copies-on-one-host', 'Recovery reference')
   await page.keyboard.press('Escape')
 }
 

@@ -21,7 +21,10 @@ func TestThePanelLeadsToTheManualAndItsSearch(t *testing.T) {
 	}
 	served := filepath.Join(t.TempDir(), "manual")
 	c := harness.Start(t, harness.Options{Nodes: 1, Program: []string{"env", "DEBVISOR_MANUAL_DIR=" + served, harness.Binary(t)}})
-	c.Must("vm", "create", "web", "--cpus", "1", "--memory", "64MiB", "--wait")
+	store := filepath.Join(t.TempDir(), "vault")
+	c.Must("backup-store", "create", "vault", "--url", store, "--node", "node1", "--recovery-key-out", store+".key")
+	c.Must("vm", "create", "web", "--disk", "4MiB", "--wait")
+	c.Must("backup", "create", "web", "--store", "vault")
 	c.Must("cluster", "disarm", "a new switch")
 	browse(t, c, "guides.mjs", shots(t, "guides"), "MANUAL_BUILT="+built, "MANUAL_SERVED="+served)
 }

@@ -68,6 +68,7 @@ async function followProgress() {
 try {
   await skipHosts()
   await go(page, '/nodes/node2')
+  await main.getByRole('heading', { name: 'node2', level: 1 }).waitFor() // the overview has such a button too
   await button(main, 'Set up HA').scrollIntoViewIfNeeded()
   await inspect('node')
   await followProgress()

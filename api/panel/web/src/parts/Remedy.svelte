@@ -3,6 +3,7 @@
   import { act } from '$/act/act.svelte'
   import { remedyOf } from '$/health/remedy'
   import { dialogOf } from '$/pages/nodes/setupha'
+  import { withoutQuorum } from '$/session/can.svelte'
   import t from '$/texts/en/health'
   import Button from './Button.svelte'
   import type { Condition } from './condition'
@@ -20,7 +21,7 @@
 </script>
 
 {#if repair}
-  <Button onclick={() => act(repair)}>{repair.verb}</Button>
+  <Button reason={withoutQuorum()} onclick={() => act(repair)}>{repair.verb}</Button>
 {:else if remedy && !condition.advice?.manual}
   <Button href={remedy.href} onclick={remedy.run}>{remedy.label}</Button>
 {:else if condition.state === 'failing'}

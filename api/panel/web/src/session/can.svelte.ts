@@ -16,12 +16,16 @@ const looking = ['read', 'list', 'console'] // all other verbs need a quorum
 const answers = new SvelteMap<string, Answer & { round: number }>()
 let round = $state(0) // grows when rights may have changed
 
+/** withoutQuorum says why nothing can be changed now; nothing while the cluster has a quorum. */
+export const withoutQuorum = (): string | undefined => (live.link === 'read-only' ? t.needsQuorum : undefined)
+
 /**
  * can tells whether the caller may do something, and why not. Until the API has
  * answered it says yes. A change of roles or of the caller's rights asks anew.
  */
 export function can(verb: string, kind: string, tenant = session.tenants[0] ?? '', name = ''): Answer {
-  if (live.link === 'read-only' && !looking.includes(verb)) return { allowed: false, reason: t.needsQuorum }
+  const reason = looking.includes(verb) ? undefined : withoutQuorum()
+  if (reason) return { allowed: false, reason }
   if (session.admin && !region) return unknown
   const question = { verb, kind, tenant, name }
   const known = answers.get(keyOf(question))

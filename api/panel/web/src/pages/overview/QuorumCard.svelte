@@ -1,5 +1,7 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
+  import GuideLink from '$/manual/GuideLink.svelte'
+  import { manual } from '$/manual/manual.svelte'
   import { toneOfState } from '$/pages/vms/guest'
   import Card from '$/parts/Card.svelte'
   import Copy from '$/parts/Copy.svelte'
@@ -67,6 +69,7 @@
           {@render list(recovery)}
         </details>
       {/if}
+      <GuideLink guide={manual.current?.ofCondition('quorum_lost')} />
     </div>
   </div>
 </Card>
