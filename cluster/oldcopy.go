@@ -175,8 +175,9 @@ func (s *Server) askOldCopy(ctx context.Context, asked *clients, id string, last
 		return false, nil //nolint:nilerr // as above
 	}
 	s.clocks.note(id, status.Time)
-	if status.CallerSeen <= last {
-		return true, s.refuseTwin(ctx, status.CallerAddress)
+	// A copy of a running node soon falls behind, and the advice for an old copy would remove that healthy node.
+	if err := s.refuseTwin(ctx, status.CallerAddress); err != nil || status.CallerSeen <= last {
+		return true, err
 	}
 	return true, &api.Error{Code: api.CodeConflict,
 		Message: fmt.Sprintf("the data in %s is an old copy: its log ends at index %d, but %s has seen this node at index %d",

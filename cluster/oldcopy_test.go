@@ -22,6 +22,16 @@ func TestACopyOfANodeThatRunsIsRefused(t *testing.T) {
 	}
 	n.restart()
 	c.ready(n)
+	c.must(n, tenant("since"))
+	reached := n.State().Index()
+	c.eventually("the leader knows that the copy is outdated too", func() bool {
+		for _, h := range c.waitLeader().Health() {
+			if h.ID == n.Self().ID {
+				return h.Applied >= reached
+			}
+		}
+		return false
+	})
 	own, runs := copied.cfg.Advertise, "is already running at "+n.cfg.Advertise
 	for _, copied.cfg.Advertise = range []string{n.cfg.Advertise, own} { // the setting may have been copied too
 		if err := refusesToStart(t, copied, "a copy"); api.CodeOf(err) != api.CodeConflict || !strings.Contains(err.Error(), runs) {
