@@ -2,7 +2,10 @@ module github.com/debvisor/debvisor
 
 go 1.26.8
 
-ignore ./api/panel/web/node_modules
+ignore (
+	./api/panel/web/node_modules
+	./build // the manual has copies of the source files that it links to
+)
 
 require (
 	aead.dev/minisign v0.3.0

@@ -43,8 +43,8 @@ func TestDemoBootsAGuestAndCleansUp(t *testing.T) {
 	if err != nil {
 		t.Fatalf("demo: %v\n%s", err, out)
 	}
-	for _, want := range []string{"GUEST-READY", "bin/debvisor apply -f " + dir + "/first-vm.hcl", "PING peer-a", "PING peer-b",
-		"Taking everything down"} {
+	for _, want := range []string{"GUEST-READY", "bin/debvisor apply -f " + dir + "/cluster/first-vm.hcl", "PING peer-a",
+		"PING peer-b", "Taking everything down"} {
 		if !strings.Contains(string(out), want) {
 			t.Errorf("the demo does not show %q\n%s", want, out)
 		}
