@@ -61,7 +61,8 @@ printf '#!/bin/sh\necho tank; echo tank/vms\n' >/usr/local/bin/zfs; chmod +x /us
 		has(c.Must("pool", "show", "zfs").Stdout, "tank/vms")
 		has(c.Must("vm", "create", "db", "--disk", "1GiB", "--plan", "-o", "json").Stdout, `"pool": "zfs"`)
 		c.Must("vm", "create", "web")
-		enabled := map[string]string{"/": "text/html", "/manual/": "debvisor manual", "/metrics": "# HELP", "/debvisor.v1.NodeService/ListNodes": "node1"}
+		enabled := map[string]string{"/": "text/html", "/manual/": "debvisor manual", "/metrics": "# HELP",
+			"/debvisor.v1.NodeService/ListNodes": "node1"}
 		for path := range enabled {
 			has(addonAnswer(t, c, path), "is disabled on this node")
 		}

@@ -35,7 +35,8 @@ func TestCloudInitSetsARealGuestUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	small := strings.NewReplacer(`"debian-13"`, `"debian"`, `"10GiB"`, `"1GiB"`, `"1GiB"`, `"256MiB"`).Replace(string(example))
-	booting := strings.Replace(small, "vm \"shop\" {", "vm \"web\" {\n  boot {\n    kernel = \"vmlinuz\"\n    initrd = \"initrd\"\n    args = \""+lab.KernelArgs+"\"\n  }", 1)
+	boot := "\n  boot {\n    kernel = \"vmlinuz\"\n    initrd = \"initrd\"\n    args = \"" + lab.KernelArgs + "\"\n  }"
+	booting := strings.Replace(small, `vm "shop" {`, `vm "web" {`+boot, 1)
 	if err := os.WriteFile(file, []byte(booting), 0o600); err != nil {
 		t.Fatal(err)
 	}
