@@ -150,6 +150,7 @@ var reflecting = map[string]string{
 	"api/httpd":                    "the schema of an input is that of its Go type",
 	"e2e/gen":                      "it writes down the fields of the objects",
 	"e2e/openapi":                  "it names the type of each kind",
+	"e2e/vmfields":                 "it walks every field of a VM",
 	"internal/lib/redact/field.go": "privacy is declared in the tags of fields",
 	"internal/lib/reference":       "references are declared in the tags of fields",
 	"api/spec/derive.go":           "the block of a kind follows from its Go type",

@@ -27,7 +27,7 @@ func reading() map[string]string {
 		"events": "--after 1 --limit 1", "mfa list": "", "mfa show": "eve", "firewall list": "", "firewall show": "fw", "history": "vm/web",
 		"image list": "", "network check": "private",
 		"image show": "tiny", "key list": "", "key show": "admin", "network list": "", "oidc list": "", "oidc show": "corp", "network show": "lan", "notifications list": "", "node domains": "node1", "node list": "",
-		"node show": "node1", "node stats": "node1", "plan": "-f FIRSTVM", "pool list": "", "pool show": "local",
+		"node show": "node1", "node stats": "node1", "plan": "-f EXAMPLE_VM", "pool list": "", "pool show": "local",
 		"secret unused": "",
 
 		"pool stats": "local", "preferences show": "", "secret list": "", "secret show": "db/root", "secret get": "db/root", "secret-store list": "", "secret-hook list": "", "secret-hook show": "told", "secret-store show": "vault", "role list": "", "role show": "night", "session list": "", "session show": "SESSION", "simulate": "--kill node1", "drill": "", "task list": "", "task show": "TASK", "task wait": "TASK", "tenant list": "",
@@ -47,7 +47,7 @@ func changing() map[string]string {
 	return map[string]string{
 		"apply": "-f FILE", "balance": "--run", "certificate create": "ada --out CERTFILE", "certificate revoke": "CERTIFICATE",
 		"cluster activate": "--to 99", "cluster arm": "", "cluster disarm": "maintenance",
-		"destroy": "-f FIRSTVM", "mfa reset": "eve", "firewall create": "other",
+		"destroy": "-f EXAMPLE_VM", "mfa reset": "eve", "firewall create": "other",
 		"firewall delete": "fw", "image create": "new --file PICTURE --format raw", "image delete": "spare", "image fetch": "far", "key create": "new --role viewer",
 		"key delete": "ci", "key rotate": "ci", "key set": "ci --role viewer --tenant-only default", "network create": "dmz --bridge br7", "network delete": "spare", "notifications read": "", "oidc delete": "corp", "node confirm-off": "node1",
 		"node cordon": "node1", "node drain": "node1", "node renew": "node1", "node power": "node2 off", "bmc delete": "node2",
@@ -248,7 +248,7 @@ func (u *user) furnish() {
 	u.words = []string{"CERTIFICATE", certificate.Name, "CERTFILE", filepath.Join(dir, "more.pem"), "CASES", file("cases.hcl", "case \"night\" {\n  key = \"ci\"\n  verb = \"restart\"\n  kind = \"vm\"\n  expect = \"deny\"\n}\n"), "FILE", more, "PASSWORD", password, "SESSION", sessions[0].Name, "PICTURE", picture, "SECRET", file("secret", "canary horse"), "EXPORT", filepath.Join(dir, "export"), "TASK", restart.Task.Name,
 		"ROLE", file("watched.hcl", strings.Replace(nightRole, "night", "watched", 1)), "LAST", string(mustJSON(u.t, history[0].Index)),
 		"FIRST", string(mustJSON(u.t, history[len(history)-1].Index))}
-	u.words = append(u.words, "FIRSTVM", firstVM(u.t))
+	u.words = append(u.words, "EXAMPLE_VM", firstVM(u.t))
 }
 
 // refused is a change that ada, a viewer, asks for.

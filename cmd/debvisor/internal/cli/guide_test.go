@@ -170,7 +170,12 @@ func (u *user) plansExamples(t *testing.T) {
 	}
 	files, _ := filepath.Glob("../../../../docs/examples/*-vm*.hcl")
 	for _, file := range append(files, "../../../../docs/examples/cloud-init.hcl") { // as written, with the catalog's image
-		if got := u.run(t, "plan", "--tenant", "examples", "-f", file); got.status != statusDone {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		copied := writeIn(t, dir, "example.hcl", strings.ReplaceAll(string(text), `"default"`, `"examples"`))
+		if got := u.run(t, "plan", "--tenant", "examples", "-f", copied); got.status != statusDone {
 			t.Errorf("%s: status %d: %s", file, got.status, got.err)
 		}
 	}
