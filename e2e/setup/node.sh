@@ -5,11 +5,11 @@
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 
-version=24.21.0 # of npm's package "node"
+version=26.15.1 # of npm's package "node"
 
 enough() {
   command -v node >/dev/null && command -v npm >/dev/null &&
-    node -e 'const [a, b] = process.versions.node.split(".").map(Number); process.exit(a > 22 || (a === 22 && b >= 12) || (a === 20 && b >= 19) ? 0 : 1)'
+    node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)'
 }
 
 export PATH="$root/build/node/node_modules/node/bin:$PATH"

@@ -180,7 +180,7 @@
     {#if stage === 'asking'}
       {#each choices as choice (choice.name)}
         {#if Array.isArray(choice.value)}
-          {@const { name, label, hint, options } = choice}
+          {const { name, label, hint, options } = $derived(choice)}
           <Inputs inputs={[{ field: name, type: 'some', label, hint, options }]} bind:draft={chosen} problem={marked} />
         {:else if typeof choice.value === 'string'}
           <Field label={choice.label} hint={choice.hint} field={choice.name} problem={marked}>
@@ -190,7 +190,7 @@
                   {#each choice.options as option (option.value)}<option value={option.value}>{option.label ?? option.value}</option>{/each}
                 </select>
               {:else if choice.size}
-                {@const { name, label } = choice}
+                {const { name, label } = $derived(choice)}
                 <Amount {label} {attributes} bind:value={() => String(chosen[name]), (text) => enter(name, text)} />
               {:else}
                 <input {...attributes} autocomplete="off" spellcheck="false" bind:value={chosen[choice.name]} oninput={type} />
@@ -222,7 +222,7 @@
         <StepRows {rows} {overrides} />
         {#if skipped}<p>{problem ? t.act.nonePossible : ''} <Button icon="restart" onclick={() => attempt++}>{t.act.checkAgain}</Button></p>{/if}
         {#if !problem}
-          {@const more = Math.max(0, possible.length - awaitedMax)}
+          {const more = $derived(Math.max(0, possible.length - awaitedMax))}
           <PlanView plans={plans?.slice(0, awaitedMax)} effect={act.effect} lost={act.lost ?? []} {more} warned />
         {/if}
       {:else}

@@ -58,7 +58,7 @@
       {#if change.before}<Diff before={change.before} after={change.after} />{/if}
     </li>
   {/each}
-  {@const omitted = Math.max(0, all.length - shownMax) + unplanned}
+  {const omitted = $derived(Math.max(0, all.length - shownMax) + unplanned)}
   {#if omitted}<li class="soft">{t.act.more(omitted)}</li>{/if}
 {/snippet}
 

@@ -25,13 +25,13 @@
 
 <p class="counts" role="status">
   {#each states as one (one)}
-    {@const count = rows.filter((row) => row.state === one).length}
+    {const count = $derived(rows.filter((row) => row.state === one).length)}
     {#if count}<State tone={tones[one]} text="{count} {t.rows[one].toLowerCase()}" />{/if}
   {/each}
 </p>
 <ul aria-label={t.objects}>
   {#each sorted.slice(0, shown) as row (row.step)}
-    {@const problem = row.problem ?? (row.task?.error && new Problem(row.task.error))}
+    {const problem = $derived(row.problem ?? (row.task?.error && new Problem(row.task.error)))}
     <li>
       <strong>{row.step.name}</strong>
       <State tone={tones[row.state]} text={t.rows[row.state]} />

@@ -21,7 +21,7 @@
 
 <div class="toasts" role="status" aria-live="polite" bind:offsetHeight={height}>
   {#each acting.toasts as one (one.id)}
-    <div class="toast" class:bad={one.bad}>
+    <div class={['toast', { bad: one.bad }]}>
       <span>{one.text}</span>
       {#if one.undo}<Button look="quiet" onclick={() => undo(one)}>{t.act.undo}</Button>{/if}
       <Button look="quiet" icon="close" label={t.close} onclick={() => dismiss(one.id)} />

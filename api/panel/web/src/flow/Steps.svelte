@@ -10,7 +10,7 @@
 
 <ol aria-label={t.steps}>
   {#each Object.values(steps) as name, i (name)}
-    <li class:complete={i < position} aria-current={i === position ? 'step' : undefined}>
+    <li class={{ complete: i < position }} aria-current={i === position ? 'step' : undefined}>
       <span class="mark" aria-hidden="true">{#if i < position}<Icon name="check" size={14} />{:else}{i + 1}{/if}</span>
       {name}
       {#if i < position}<span class="unseen">{t.completed}</span>{/if}

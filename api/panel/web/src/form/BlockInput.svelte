@@ -51,7 +51,7 @@
 
 {#snippet buttons(name: string, item: Draft, i: number)}
   {#if ordered}
-    <span class:first={!i}>
+    <span class={{ first: !i }}>
       <Button look="quiet" icon="up" label={t.up(name)} onclick={() => splice(i - 1, 2, item, ...items.slice(i - 1, i))} />
     </span>
   {/if}
@@ -59,8 +59,7 @@
 {/snippet}
 
 <fieldset
-  class:required={field.required && field.list}
-  class:table={columns}
+  class={{ required: field.required && field.list, table: columns }}
   style:--columns={widths}
   data-field={place.path}
   bind:this={root}
@@ -79,9 +78,9 @@
     <div class="heads" aria-hidden="true">{#each columns as column, i (i)}<span>{headOf(column)}</span>{/each}</div>
   {/if}
   {#each items as item, i (i)}
-    {@const name = `${itemOf(field)} ${i + 1}`}
-    {@const path = `${place.path}[${i}]`}
-    {@const shared = { fields, draft: item, place: { ...place, path }, set: (next: Draft) => splice(i, 1, next) }}
+    {const name = $derived(`${itemOf(field)} ${i + 1}`)}
+    {const path = $derived(`${place.path}[${i}]`)}
+    {const shared = $derived({ fields, draft: item, place: { ...place, path }, set: (next: Draft) => splice(i, 1, next) })}
     {#if columns}
       <BlockRow {...shared} {name} {columns}>{@render buttons(name, item, i)}</BlockRow>
     {:else}

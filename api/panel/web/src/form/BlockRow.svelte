@@ -35,9 +35,9 @@
 
 <fieldset aria-label={capital(name)}>
   {#each columns as column, i (i)}
-    <div class="cell" class:long={column[0]?.multiline}>
+    <div class={['cell', { long: column[0]?.multiline }]}>
       {#each column.filter((one) => isActive(one, fields, draft)) as field (field.name)}
-        {@const setValue = (value: unknown) => set(withValue(draft, field.name, value))}
+        {const setValue = $derived((value: unknown) => set(withValue(draft, field.name, value)))}
         <ValueInput {field} value={draft[field.name]} place={{ ...place, path: pathOf(field) }} set={setValue} compact />
       {/each}
     </div>

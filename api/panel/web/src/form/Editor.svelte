@@ -163,6 +163,6 @@
 </PlannedForm>
 
 {#if secret}
-  {@const inputs = inputsOf([secret.tenant], secret.tenant)}
+  {const inputs = $derived(inputsOf([secret.tenant], secret.tenant))}
   <FormDialog title={secrets.create} {inputs} make={storeSecret} close={() => (secret = undefined)} />
 {/if}

@@ -62,9 +62,9 @@
   <div class="grid">
     <!-- A group is keyed by its title, so that its select keeps the focus when the choice changes. -->
     {#each shown as field (leads(field) ? field.one_of : field.name)}
-      {@const alternatives = leads(field) ? alternativesOf(field, fields, draft) : []}
-      {@const Input = inputOf(field)}
-      {@const implied = alternatives.length > 1 && field.type === 'boolean'}
+      {const alternatives = $derived(leads(field) ? alternativesOf(field, fields, draft) : [])}
+      {const Input = $derived(inputOf(field))}
+      {const implied = $derived(alternatives.length > 1 && field.type === 'boolean')}
       {#if alternatives.length > 1}
         <div class="choice">
           <Labeled label={field.one_of ?? ''} {...implied ? { hint: helpOf(field), error: place.errors[pathOf(field)] } : {}}>
@@ -88,7 +88,7 @@
 {/snippet}
 
 {#snippet fold(section: string | undefined)}
-  {@const shown = folded.filter((field) => field.section === section)}
+  {const shown = $derived(folded.filter((field) => field.section === section))}
   <Fold
     title={section ?? (place.path ? t.more : t.advanced)}
     about={shown.map(labelOf).join(', ')}

@@ -33,7 +33,7 @@
   {:else}
     <WithSchema {kind}>
       {#snippet children(schema)}
-        {@const columns = columnsOf(schema, list.items)}
+        {const columns = $derived(columnsOf(schema, list.items))}
         <Rows
           label={title}
           heads={[...columns.map((column) => column.title), '']}

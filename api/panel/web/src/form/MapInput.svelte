@@ -41,11 +41,11 @@
   <datalist id="{id}-{name}">{#each [...new Set(values)].sort() as one (one)}<option value={one}></option>{/each}</datalist>
 {/snippet}
 
-<fieldset class:required={field.required} data-field={place.path} bind:this={root}>
+<fieldset class={{ required: field.required }} data-field={place.path} bind:this={root}>
   <legend>{label}</legend>
   {#each pairs as [key, text], i (i)}
-    {@const setKey = (next: string) => replace(i, [next, text])}
-    {@const setText = (next: string) => replace(i, [key, next])}
+    {const setKey = $derived((next: string) => replace(i, [next, text]))}
+    {const setText = $derived((next: string) => replace(i, [key, next]))}
     <div class="pair">
       <input {...shared} aria-label={t.keyOf(label, i + 1)} placeholder={t.key} list="{id}-keys" bind:value={() => key, setKey} />
       <span class="soft" aria-hidden="true">=</span>
@@ -61,7 +61,7 @@
   {@render options('keys', keys)}
   <p>
     <Button icon="plus" label={t.addTo(label)} onclick={add}>{t.addEntry}</Button>
-    <small id={about} class:bad={error} aria-live="polite">
+    <small id={about} class={{ bad: error }} aria-live="polite">
       {error ?? (field.selects && filled.length ? t.matches(matching.length, names.join(', ')) : helpOf(field))}
     </small>
   </p>

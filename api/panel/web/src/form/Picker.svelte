@@ -93,7 +93,7 @@
 {#if field.list && picked.length}
   <ul>
     {#each picked as one, i (i)}
-      {@const title = titleOf(field, one)}
+      {const title = $derived(titleOf(field, one))}
       <li><button type="button" aria-label={t.remove(title)} onclick={() => remove(i)}>{title}<Icon name="close" size={12} /></button></li>
     {/each}
   </ul>

@@ -26,8 +26,8 @@
 </script>
 
 {#snippet cell(row: Stored)}
-  {@const conditions = conditionsOf(row)}
-  {@const worst = conditions[0]}
+  {const conditions = $derived(conditionsOf(row))}
+  {const worst = $derived(conditions[0])}
   {#if worst}
     <span title={reasonsOf(conditions)}><State tone={toneOfCondition(worst)} text={health.states[worst.state] ?? worst.state} /></span>
   {/if}

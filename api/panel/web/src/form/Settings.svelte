@@ -21,7 +21,7 @@
 {#snippet facts(fields: Field[], block: Body)}
   <dl>
     {#each setIn(fields, block) as field (field.name)}
-      {@const values = [block[field.name]].flat()}
+      {const values = $derived([block[field.name]].flat())}
       {#if !isSet(block[field.name])}
         <dt>{labelOf(field)}</dt>
         <dd class="soft">{defaultOf(field)}</dd>
@@ -31,7 +31,7 @@
           <dd class="nested">{@render facts(field.fields ?? [], inner as Body)}</dd>
         {/each}
       {:else if field.refers && field.type === 'text'}
-        {@const tenant = String(block.secret_tenant ?? block.tenant ?? object.tenant ?? 'default')}
+        {const tenant = $derived(String(block.secret_tenant ?? block.tenant ?? object.tenant ?? 'default'))}
         <dt>{labelOf(field)}</dt>
         <dd>{#each values as name, i (i)}<a href={hrefOf(field.refers, String(name), tenant)}>{name}</a>{/each}</dd>
       {:else}

@@ -48,8 +48,8 @@
   </Labeled>
 {/snippet}
 
-<fieldset class:required={field.required} data-field={place.path}>
-  <legend class:unseen={field.required}>{labelOf(field)}</legend>
+<fieldset class={{ required: field.required }} data-field={place.path}>
+  <legend class={{ unseen: field.required }}>{labelOf(field)}</legend>
   {@render input('server', t.server, t.serverHint)}
   {@render input('path', t[protocol].label, t[protocol].hint)}
 </fieldset>

@@ -31,7 +31,7 @@
 </script>
 
 {#if vms().length}
-  <fieldset class:required={field.required} data-field={place.path} aria-describedby={id}>
+  <fieldset class={{ required: field.required }} data-field={place.path} aria-describedby={id}>
     <legend>{labelOf(field)}</legend>
     <div>
       <input type="search" aria-label={t.filter} placeholder={t.filter} aria-invalid={!!error} bind:value={filter} onkeydown={ignoreEnter} />
@@ -46,7 +46,7 @@
       {/each}
     </ul>
     {#if matching.length > shown.length}<small>{t.more(matching.length - shown.length)}</small>{/if}
-    <small {id} class:bad={error} aria-live="polite">{error ?? `${t.count(picked.length, names.length)} ${helpOf(field) ?? ''}`}</small>
+    <small {id} class={{ bad: error }} aria-live="polite">{error ?? `${t.count(picked.length, names.length)} ${helpOf(field) ?? ''}`}</small>
   </fieldset>
 {:else}
   <ValueInput {field} {value} {place} {set} />

@@ -53,21 +53,21 @@
     />
     <div>
       <label for={id}>{label}</label>
-      <small id="{id}-about" class:bad={error}>{error ?? hint}</small>
+      <small id="{id}-about" class={{ bad: error }}>{error ?? hint}</small>
     </div>
   </div>
 {:else}
-  <div class:wide={multiline || field.type === 'command'} class:required={field.required && !locked} data-field={place.path}>
+  <div class={{ wide: multiline || field.type === 'command', required: field.required && !locked }} data-field={place.path}>
     <Labeled {label} {hint} {error}>
       {#snippet children(labeled)}
-        {@const attributes = { ...labeled, 'aria-required': field.required }}
-        {@const plain = { ...attributes, placeholder, autocapitalize: 'off', spellcheck: false } as const}
+        {const attributes = $derived({ ...labeled, 'aria-required': field.required })}
+        {const plain = $derived({ ...attributes, placeholder, autocapitalize: 'off', spellcheck: false } as const)}
         {#if locked}
           <input {...labeled} readonly value={display(field, value)} />
         {:else if field.enum || field.refers || field.suggested}
           <Picker {field} {value} {place} {set} {attributes} />
         {:else if multiline}
-          <textarea {...plain} class:sensitive={field.sensitive} {rows} bind:value={() => text, setText}></textarea>
+          <textarea {...plain} class={{ sensitive: field.sensitive }} {rows} bind:value={() => text, setText}></textarea>
         {:else if unit}
           <div class="amount">
             <input {...plain} inputmode="decimal" autocomplete="off" bind:value={() => text, setText} />

@@ -44,6 +44,6 @@
     <p><Button href="/">{t.home}</Button></p>
   </Page>
 {:else if shown}
-  {@const Current = shown.component}
+  {const Current = $derived(shown.component)}
   {#key shown.component}{#key identity}<Current {...names} />{/key}{/key}
 {/if}

@@ -86,7 +86,7 @@
 <svelte:window onkeydown={keys} />
 
 <a class="skip" href="#page" onclick={(event) => { event.preventDefault(); document.getElementById('page')?.focus() }}>{t.skip}</a>
-<div class="frame" class:open>
+<div class={['frame', { open }]}>
   <aside>
     <div class="pages">
       <a class="name" href="/" aria-label={t.name}><img src="/icon.svg" alt="" width="20" height="20" /><span>{t.name}</span></a>

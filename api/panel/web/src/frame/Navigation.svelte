@@ -31,9 +31,9 @@
 
 <nav aria-label={t.navigation}>
   {#each sections as section (section)}
-    {@const members = areas.filter((one) => one.section === section && !one.unlisted && isAllowed(one))}
-    {@const heading = headings[section]}
-    {@const below = members.flatMap((one) => [one, ...(one.links ?? []).filter(isAllowed)]).slice(heading ? 0 : 1)}
+    {const members = $derived(areas.filter((one) => one.section === section && !one.unlisted && isAllowed(one)))}
+    {const heading = $derived(headings[section])}
+    {const below = $derived(members.flatMap((one) => [one, ...(one.links ?? []).filter(isAllowed)]).slice(heading ? 0 : 1))}
     {#if section === 'security'}<hr />{/if}
     {#if heading && below.length}
       <button aria-expanded={open === section} onclick={() => toggle(section)}>

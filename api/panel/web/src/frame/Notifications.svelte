@@ -35,7 +35,7 @@
       <div class="notes" {@attach looked}>
         {#if running}<a class="item" href="/tasks" onclick={close}><State tone="busy" text={t.runningTasks(running)} /></a>{/if}
         {#each notices.items as notice, i (i)}
-          <a class="note" class:unread={notice.unread} href={hrefTo(notice)} onclick={close}>
+          <a class={['note', { unread: notice.unread }]} href={hrefTo(notice)} onclick={close}>
             <State tone={tones[notice.level] ?? 'idle'} text="" />
             <span>{notice.text}{#if notice.next}<small class="soft">{notice.next}</small>{/if}<small class="soft"><Time at={notice.time} /></small></span>
           </a>
@@ -45,7 +45,7 @@
       </div>
     {/snippet}
   </Menu>
-  {#if notices.unread || running}<i class:unread={notices.unread}></i>{/if}
+  {#if notices.unread || running}<i class={{ unread: notices.unread }}></i>{/if}
 </span>
 
 <style>

@@ -130,16 +130,15 @@
   >
     <div role="none" style:height="{lines.length * height}px" style:padding-top="{part.from * height}px">
       {#each lines.slice(part.from, part.to) as line, i (keyOf(line))}
-        {@const { group, guest } = line}
-        {@const pool = pools.get(line.pool ?? '')}
-        {@const leaf = guest ?? pool}
-        {@const at = part.from + i}
+        {const { group, guest } = $derived(line)}
+        {const pool = $derived(pools.get(line.pool ?? ''))}
+        {const leaf = $derived(guest ?? pool)}
+        {const at = $derived(part.from + i)}
         <!-- svelte-ignore a11y_click_events_have_key_events, a11y_interactive_supports_focus -->
         <div
           id="{id}-{at}"
           role="treeitem"
-          class:leaf
-          class:active={at === active}
+          class={{ leaf, active: at === active }}
           style:height="{height}px"
           aria-level={leaf ? 2 : 1}
           aria-posinset={line.position}
@@ -154,12 +153,12 @@
             <span class="text" title="{guest.vm.tenant}/{guest.vm.name}: {stateText(guest)}">{guest.vm.name}</span>
             <span class="unseen">{stateText(guest)}</span>
           {:else if pool}
-            {@const { tone, total, free, worry } = spaceOf(pool, nodes.items)}
+            {const { tone, total, free, worry } = $derived(spaceOf(pool, nodes.items))}
             {@render symbol('storage', tone)}
             <span class="text" title={worry || pool.name}>{pool.name}</span>
             {#if total}<small class="soft number">{percent(total - free, total)}</small>{/if}
           {:else}
-            {@const node = nodeOf(group)}
+            {const node = $derived(nodeOf(group))}
             <span class="toggle" style:width="{height}px"><Icon name={isOpen(group) ? 'down' : 'right'} size={12} /></span>
             {#if node}{@render symbol('node', nodeState(node).tone, nodeState(node).text)}{:else if by !== 'node'}<Icon name={by} />{/if}
             <strong class="text" title={group.name}>{group.name || t.rest[by]}</strong>

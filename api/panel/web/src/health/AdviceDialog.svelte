@@ -37,8 +37,8 @@
 <Dialog title="{fromCondition(condition).title}: {nameOf(condition)}" {close}>
   <p><Sentence text={condition.reason} hint={condition.hint} /></p>
   {#if advice?.manual}
-    {@const { manual: text, hint, manual_command: command } = advice}
-    <div class="step"><h3>{t.whatToDo}</h3><p><Sentence {text} {hint} {command} link={linkOf({ command })} /></p></div>
+    {const { hint, manual_command: command } = $derived(advice)}
+    <div class="step"><h3>{t.whatToDo}</h3><p><Sentence text={advice.manual} {hint} {command} link={linkOf({ command })} /></p></div>
   {/if}
   {#if command}
     <details open={!!advice?.command && !remedy}>

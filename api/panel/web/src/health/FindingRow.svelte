@@ -60,7 +60,7 @@
       {#if effects.length}<p>{t.effects(effects.length)}</p>{/if}
     </div>
   {:else if open && only}
-    {@const { advice, next, observed_at } = only.condition ?? {}}
+    {const { advice, next, observed_at } = $derived({ ...only.condition })}
     <div class="details" data-details>
       <p><Sentence text={only.condition?.reason ?? only.reason} hint={only.condition?.hint} /></p>
       {#if advice?.manual}<p><Sentence text={advice.manual} hint={advice.hint} command={advice.manual_command} /></p>{/if}

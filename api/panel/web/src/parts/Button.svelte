@@ -29,9 +29,9 @@
 {/snippet}
 
 {#if href && !reason}
-  <a class="button {look}" class:square={!children} {href} {download} aria-label={label} title={label}>{@render inside()}</a>
+  <a class={['button', look, { square: !children }]} {href} {download} aria-label={label} title={label}>{@render inside()}</a>
 {:else}
-  <button {...rest} {type} class="button {look}" class:square={!children} class:busy aria-label={label} aria-disabled={reason || busy ? 'true' : undefined} title={reason || label} onclick={click}>
+  <button {...rest} {type} class={['button', look, { square: !children, busy }]} aria-label={label} aria-disabled={reason || busy ? 'true' : undefined} title={reason || label} onclick={click}>
     {@render inside()}
     {#if reason}<span class="unseen">{reason}</span>{/if}
   </button>

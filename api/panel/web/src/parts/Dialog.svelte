@@ -40,7 +40,7 @@
 
 <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_noninteractive_element_interactions -->
 <dialog
-  class:wide
+  class={{ wide }}
   aria-labelledby={id}
   {@attach shown}
   onclick={click}

@@ -17,7 +17,7 @@
   const wrong = $derived(error || plainError(problem?.fields[field ?? ''] ?? ''))
 </script>
 
-<div class="field" class:wrong>
+<div class={['field', { wrong }]}>
   <label for={id}>{label}</label>
   {@render children({ id, 'aria-describedby': wrong || hint ? `${id}-about` : undefined, 'aria-invalid': wrong ? 'true' : undefined })}
   {#if wrong || hint}<p id="{id}-about">{wrong || hint}</p>{/if}

@@ -6,7 +6,7 @@
 
 {#each parts as { name, lines } (name)}
   <h3>{name}</h3>
-  <pre>{#each lines ?? [] as line, i (i)}<span class:added={line[0] === '+'} class:removed={line[0] === '-'}>{line}</span>{/each}</pre>
+  <pre>{#each lines ?? [] as line, i (i)}<span class={{ added: line[0] === '+', removed: line[0] === '-' }}>{line}</span>{/each}</pre>
 {/each}
 
 <style>

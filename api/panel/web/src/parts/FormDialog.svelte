@@ -71,7 +71,7 @@
 </script>
 
 <Dialog {title} {close} {wide} firm>
-  <form id="{id}-form" class:wide onsubmit={submit}>
+  <form id="{id}-form" class={{ wide }} onsubmit={submit}>
     {#if about}<p class="soft">{about}</p>{/if}
     {#if was && from && outdated && !acting.act}
       <Conflict base={was} mine={bodyOf(inputs, $state.snapshot(draft), was).body} theirs={from} {rebase} />

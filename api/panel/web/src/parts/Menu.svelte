@@ -56,7 +56,7 @@
     <Button {look} {icon} {label} {tabindex} aria-expanded={open} onclick={() => (open = !open)} />
   {/if}
   {#if open}
-    <div class="panel popup" class:end role="group" aria-label={label} tabindex="-1" {@attach float}>{@render children(() => (open = false))}</div>
+    <div class={['panel popup', { end }]} role="group" aria-label={label} tabindex="-1" {@attach float}>{@render children(() => (open = false))}</div>
   {/if}
 </div>
 

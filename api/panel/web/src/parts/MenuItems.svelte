@@ -11,10 +11,9 @@
 </script>
 
 {#each items as item (item.title)}
-  {@const reason = item.refusal?.()}
+  {const reason = $derived(item.refusal?.())}
   <button
-    class="item"
-    class:danger={item.danger}
+    class={['item', { danger: item.danger }]}
     {role}
     aria-disabled={reason ? 'true' : undefined}
     title={reason}

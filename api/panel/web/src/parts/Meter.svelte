@@ -14,7 +14,7 @@
 <div class="meter">
   {#if !bare}<div class="words"><span>{label}</span><span class="number soft">{text}</span></div>{/if}
   <div class="track" role="meter" title={bare ? text : undefined} aria-label={label} aria-valuemin="0" aria-valuemax="100" aria-valuenow={Math.round(share * 100)} aria-valuetext={text}>
-    <div class="bar" class:warn={!calm && share > 0.8} class:bad={!calm && share > 0.95} style:width="{share * 100}%"></div>
+    <div class={['bar', { warn: !calm && share > 0.8, bad: !calm && share > 0.95 }]} style:width="{share * 100}%"></div>
   </div>
 </div>
 

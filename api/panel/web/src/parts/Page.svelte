@@ -22,7 +22,7 @@
 
 <svelte:head><title>{title} · debvisor</title></svelte:head>
 
-<div class="page" class:fill>
+<div class={['page', { fill }]}>
   <header>
     <div class="title">
       {#if above}<a class="above" href={above.href}>{above.title}<Icon name="right" size={12} /></a>{/if}

@@ -23,7 +23,7 @@
   <!-- svelte-ignore a11y_no_noninteractive_tabindex -->
   <div class="scroll" role="region" aria-label={label ?? heads[0]} tabindex="0">
     <table>
-      <thead><tr>{#each heads as head (head)}{#if head}<th scope="col">{head}</th>{:else}<td class:acts={rows[0]?.at(-1)?.acts}></td>{/if}{/each}</tr></thead>
+      <thead><tr>{#each heads as head (head)}{#if head}<th scope="col">{head}</th>{:else}<td class={{ acts: rows[0]?.at(-1)?.acts }}></td>{/if}{/each}</tr></thead>
       <tbody>
         {#each rows as row, i (i)}
           <tr>

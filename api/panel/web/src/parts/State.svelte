@@ -5,7 +5,7 @@
   let { tone, text, title, long = false }: { tone: Tone; text: string; title?: string; long?: boolean } = $props()
 </script>
 
-<span class="state {tone}" class:long {title}><i></i>{text}</span>
+<span class={['state', tone, { long }]} {title}><i></i>{text}</span>
 
 <style>
   .state {

@@ -181,7 +181,7 @@
             <th class="box"><input type="checkbox" aria-label={t.table.selectAll} checked={all} indeterminate={!all && chosen.length > 0} onchange={() => toggleAll(found, selected, keyOf)} /></th>
           {/if}
           {#each shownColumns as column (column.id)}
-            <th class:end={column.end} aria-sort={sortedBy === column ? (down ? 'descending' : 'ascending') : undefined}>
+            <th class={{ end: column.end }} aria-sort={sortedBy === column ? (down ? 'descending' : 'ascending') : undefined}>
               <button type="button" onclick={() => sort(column)}>{column.title}{#if sortedBy === column}<Icon name={down ? 'down' : 'up'} size={12} />{/if}</button>
             </th>
           {/each}
@@ -192,15 +192,14 @@
         {#if part.from > 0}<tr class="gap" aria-hidden="true" style:height="{part.from * rowHeight}px"></tr>{/if}
         <!-- A line stays with its object, so that the focus and a click never pass to another one when the list changes. -->
         {#each lines as { id, row }, i (id)}
-          {@const at = part.from + i}
-          {@const key = keyOf(row)}
+          {const at = $derived(part.from + i)}
+          {const key = $derived(keyOf(row))}
           <!-- svelte-ignore a11y_click_events_have_key_events -->
           <tr
             data-at={at}
             aria-rowindex={at + 2}
             tabindex={at === reached(active, part) ? 0 : -1}
-            class:open={href}
-            class:selected={selected.has(key)}
+            class={{ open: href, selected: selected.has(key) }}
             onfocus={() => (active = at)}
             onclick={(event) => open(event, row)}
             oncontextmenu={(event) => showMenu(event, row)}
@@ -209,7 +208,7 @@
               <td class="box"><input type="checkbox" tabindex="-1" aria-label={t.table.select(String(columns[0]?.value(row)))} checked={selected.has(key)} onchange={() => toggle(row)} /></td>
             {/if}
             {#each shownColumns as column, c (column.id)}
-              <td class:end={column.end} class:number={column.end}>
+              <td class={{ end: column.end, number: column.end }}>
                 {#if c === 0 && href}<a href={href(row)} tabindex="-1" aria-label={spokenName(row)}>{#if column.cell}{@render column.cell(row)}{:else}{@render text(column.value(row))}{/if}</a>{:else if column.cell}{@render column.cell(row)}{:else}{@render text(column.value(row))}{/if}
               </td>
             {/each}

@@ -20,8 +20,8 @@
 {#snippet list(some: typeof warnings)}
   <ul>
     {#each some as one, i (i)}
-      {@const note: Warning = typeof one === 'string' ? { text: one } : one}
-      {@const fix = note.command && fixes?.(note.command.words ?? [])}
+      {const note: Warning = $derived(typeof one === 'string' ? { text: one } : one)}
+      {const fix = $derived(note.command && fixes?.(note.command.words ?? []))}
       <li><span><Icon name="warn" /></span><p><Sentence text={note.text} hint={note.hint} command={note.command} {fix} link={linkOf(note)} /></p></li>
     {/each}
   </ul>

@@ -28,7 +28,7 @@
     <Button icon="bell" reason={refusal('create', 'silence')} onclick={() => silence(alert)}>{t.silence}</Button>
   {/snippet}
   {#snippet children(alert)}
-    {@const object = objectCell(alert.kind, alert.object)}
+    {const object = $derived(objectCell(alert.kind, alert.object))}
     {#snippet link()}<a href={object.href}>{object.text}</a>{/snippet}
     <Diagnosis kind="alert" {name} revision={alert.state} />
     <Card>

@@ -77,19 +77,19 @@
     <div class="flow-fields"><Select label={t.type} options={t.types} bind:value={saved.type} /></div>
     <p class="soft">{t.hints[saved.type]}</p>
     {#key saved.type}
-      {@const overrides = { url: { required: saved.type !== 'pagerduty', help: undefined } }}
+      {const overrides = $derived({ url: { required: saved.type !== 'pagerduty', help: undefined } })}
       <SchemaForm kind="receiver" only={fieldsOf(saved.type)} {overrides} extra={{ type: saved.type }} verb={t.create} done={({ name }) => use(name)} />
     {/key}
   {:else if editing}
     <SchemaForm kind="receiver" object={receiver} only={fieldsOf(receiver.type)} done={({ name }) => use(name)} />
     <div class="flow-buttons"><Button onclick={() => (editing = false)}>{flow.back}</Button></div>
   {:else if allowing}
-    {@const preset = { name: receiver.name, address: endpointOf(receiver.url), allow_http: receiver.url?.startsWith('http:') || undefined }}
+    {const preset = $derived({ name: receiver.name, address: endpointOf(receiver.url), allow_http: receiver.url?.startsWith('http:') || undefined })}
     <p class="soft">{destinations.about}</p>
     <SchemaForm kind="destination" {preset} verb={destinations.save} done={() => use(saved.receiver)} />
     <div class="flow-buttons"><Button onclick={() => (allowing = false)}>{flow.back}</Button></div>
   {:else if step === 'test'}
-    {@const accepted = saved.accepted === receiver.modified && !failure}
+    {const accepted = $derived(saved.accepted === receiver.modified && !failure)}
     <p role="status">{accepted ? t.accepted(receiver.name) : t.testAbout(receiver.name)}</p>
     <Warnings warnings={failure && !test.problem ? [failure.hint ?? failure.reason] : []} />
     <div class="flow-buttons">

@@ -43,7 +43,7 @@
   {#snippet state()}{#if status}<State {...stateOf(status)} />{/if}{/snippet}
   {#snippet about()}{status?.available ? t.available(status.available) : ''}{/snippet}
   {#snippet actions(app)}
-    {@const reason = app.upgrade ? t.upgrading : refusal('update', 'app', tenant, name)}
+    {const reason = $derived(app.upgrade ? t.upgrading : refusal('update', 'app', tenant, name))}
     <Button icon="upload" look={status?.available ? 'primary' : 'plain'} href="/apps/{tenant}/{name}/upgrade" {reason}>{t.verbs.upgrade}</Button>
     <Button icon="delete" href="/apps/{tenant}/{name}/remove" reason={refusal('delete', 'app', tenant, name)}>{t.verbs.remove}</Button>
   {/snippet}

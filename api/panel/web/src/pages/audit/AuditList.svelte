@@ -109,7 +109,7 @@
 
 {#snippet time(line: Line)}{moment(line.time)}{/snippet}
 {#snippet action(line: Line)}
-  <span class:narrow>{line.action.did} <strong>{line.action.name}</strong> {line.action.detail ?? ''}</span>
+  <span class={{ narrow }}>{line.action.did} <strong>{line.action.name}</strong> {line.action.detail ?? ''}</span>
   {#if narrow}<small class="narrow soft">{line.by || parts.cluster} · <Time at={line.time} /> · {line.outcome}</small>{/if}
 {/snippet}
 {#snippet outcome(line: Line)}<State tone={toneOf(line.outcome)} text={line.outcome} />{/snippet}

@@ -40,7 +40,7 @@
   {#if problem}<ProblemView {problem} />{/if}
   {#if records && !records.length}<p class="soft">{t.missing}</p>{/if}
   {#each records ?? [] as record (record.index)}
-    {@const said = sentenceOf(record)}
+    {const said = $derived(sentenceOf(record))}
     {#snippet outcome()}<State tone={toneOf(record.code ?? 'done')} text={record.code ?? 'done'} />{record.message ? `: ${record.message}` : ''}{/snippet}
     {#snippet request()}<code>{record.request_id}</code><Copy text={record.request_id ?? ''} />{/snippet}
     {#snippet hash()}<code>{record.hash}</code>{/snippet}

@@ -33,11 +33,11 @@
     <p class="soft">{t.filesAbout}</p>
     <Button icon="search" {busy} onclick={() => open('/')}>{t.browse}</Button>
   {:else}
-    {@const parent = listing.path.replace(/\/[^/]*$/, '') || '/'}
+    {const parent = $derived(listing.path.replace(/\/[^/]*$/, '') || '/')}
     {#if listing.path !== '/'}<Button look="quiet" icon="up" {busy} onclick={() => open(parent)}>{t.parent}</Button>{/if}
     <ul>
       {#each listing.files ?? [] as file, i (i)}
-        {@const folder = file.type === 'directory'}
+        {const folder = $derived(file.type === 'directory')}
         <li>
           {#if folder}
             <Button look="quiet" icon="right" {busy} onclick={() => open(join(file.name))}>{file.name}</Button>

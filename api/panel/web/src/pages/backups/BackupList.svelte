@@ -86,7 +86,7 @@
 >
   {#snippet actions()}
     {#if tab === 'all'}
-      {@const reason = refusal('restore', 'backup', target)}
+      {const reason = $derived(refusal('restore', 'backup', target))}
       <input type="text" aria-label={t.labelFilter} title={t.labelFilter} placeholder={t.labelExample} bind:value={label} />
       <Button icon="history" {reason} onclick={() => restoreMany(target, label.trim(), false)}>{t.restoreMissing}</Button>
       <Button icon="history" {reason} onclick={() => restoreMany(target, label.trim(), true)}>{t.restoreLost}</Button>

@@ -28,13 +28,13 @@
 <ObjectPage kind="backup" {name} {tenant} {tab} {above} object={backup} list={backups} tabs={[{ id: 'files', title: t.files }]} why fixed>
   {#snippet state(b)}<State {...look(stateOf(b))} />{/snippet}
   {#snippet actions(b)}
-    {@const vm = takenNameOf(b, vms.items)}
+    {const vm = $derived(takenNameOf(b, vms.items))}
     <Button icon="history" reason={reason('restore')} onclick={() => restore(b, vm)}>{t.restore}</Button>
     {#if vm}<Button href={restoreInPlace({ tenant, name: vm }, name)} reason={reason('restore')}>{areas.backups.restore}</Button>{/if}
     <Button icon="play" reason={reason('restore')} onclick={() => perform('test', b)}>{t.verbs.test}</Button>
     <Button icon="check" reason={reason('verify')} onclick={() => perform('verify', b)}>{t.verbs.verify}</Button>
     <Button reason={reason('restore')} onclick={() => copy(b, defaultFirst(usable.stores))}>{t.copy}</Button>
-    {@const kept = b.held_at ? b.also_kept : b.kept}
+    {const kept = $derived(b.held_at ? b.also_kept : b.kept)}
     <Button reason={reason('delete')} onclick={() => (kept ? perform('release', b) : keep(b))}>{kept ? t.verbs.release : t.keep}</Button>
     <Button icon="delete" reason={refusal('delete', 'backup', tenant, name)} onclick={() => perform('delete', b)}>{t.verbs.delete}</Button>
   {/snippet}

@@ -90,7 +90,7 @@
         ]}
       />
     </Card>
-    {@const source = store.nfs ?? store.smb}
+    {const source = $derived(store.nfs ?? store.smb)}
     {#if source}<Mounts path="/v1/backup_stores/{name}" {source} />{/if}
   {/snippet}
 </ObjectPage>

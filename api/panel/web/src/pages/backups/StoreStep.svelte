@@ -72,7 +72,7 @@
 </script>
 
 {#if store}
-  {@const source = store.nfs ?? store.smb}
+  {const source = $derived(store.nfs ?? store.smb)}
   <p role="status">{store.name}: <State {...look(verdict?.state ?? 'opening')} /></p>
   {#if failure}<ProblemView problem={new Problem({ code: 'failed', message: failure.reason, message_hint: failure.hint })} />{/if}
   {#if source}<Mounts path="/v1/backup_stores/{store.name}" {source} />{/if}

@@ -58,7 +58,7 @@
         </thead>
         <tbody>
           {#each members as member (member.id)}
-            {@const href = hrefOf('node', member.name)}
+            {const href = $derived(hrefOf('node', member.name))}
             <tr>
               <th scope="row">{#if href}<a {href}>{member.name}</a>{:else}{member.name}{/if}</th>
               <td>{part(member)}</td>

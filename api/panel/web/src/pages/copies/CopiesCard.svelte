@@ -33,7 +33,7 @@
 </script>
 
 {#snippet action(copy: Copy)}
-  {@const unusable = copy.state === 'reachable' ? undefined : (copy.reason ?? stateOf(copy).text)}
+  {const unusable = $derived(copy.state === 'reachable' ? undefined : (copy.reason ?? stateOf(copy).text))}
   {#if copy.kind === 'snapshot'}
     <Button reason={unusable ?? may('revert')} onclick={() => revertSnapshot(vm, nameOf(copy))}>{snapshots.revert}</Button>
   {:else if copy.kind === 'backup' && !lost}
@@ -64,7 +64,7 @@
       {#snippet children(selected)}
         <ul>
           {#each unfolded ? selected : selected.slice(0, listedMax) as copy (copy.id)}
-            {@const href = hrefOf(copy)}
+            {const href = $derived(hrefOf(copy))}
             <li>
               <div>
                 {#if href}<a {href}>{titleOf(copy)}</a>{:else}{titleOf(copy)}{/if}

@@ -106,8 +106,8 @@
     <p>{t.none(name)}</p>
     <div class="flow-buttons"><Button href="{hrefOf(vm)}/snapshots">{t.snapshots}</Button></div>
   {:else if step === 'choose'}
-    {@const reason = testVM ? t.deleteFirst : backup ? undefined : t.chooseFirst}
-    {@const tested = saved.tested === backup?.name}
+    {const reason = $derived(testVM ? t.deleteFirst : backup ? undefined : t.chooseFirst)}
+    {const tested = $derived(saved.tested === backup?.name)}
     <p>{t.choose}</p>
     <Card>
       <Select

@@ -14,6 +14,6 @@
 </script>
 
 {#if lost.now?.items?.length}
-  {@const vms = lost.now}
+  {const vms = $derived(lost.now)}
   <Button icon="history" onclick={() => recoverAll(vms)}>{t.recoverAll(lost.now.items.length)}</Button>
 {/if}

@@ -36,8 +36,8 @@
     <span class="soft">{texts.kinds[kind] ?? kind}</span>
     <div class="lane">
       {#each marks as mark (mark.copies[0].id)}
-        {@const [first, ...others] = mark.copies}
-        {@const label = t.mark([titleOf(first), timeOf(first), stateOf(first).text, retentionOf(first)].filter(Boolean).join(', '), others.length)}
+        {const [first, ...others] = $derived(mark.copies)}
+        {const label = $derived(t.mark([titleOf(first), timeOf(first), stateOf(first).text, retentionOf(first)].filter(Boolean).join(', '), others.length))}
         <button
           style:left={leftOf(mark.slot)}
           data-tone={toneOf(mark)}
@@ -46,7 +46,7 @@
           title={label}
           onclick={() => (picked = first.id)}
         >
-          <i class:many={others.length}>{others.length ? mark.copies.length : ''}</i>
+          <i class={{ many: others.length }}>{others.length ? mark.copies.length : ''}</i>
           {#if mark.copies.some(retentionOf)}<span class="lock"><Icon name="secret" size={11} /></span>{/if}
         </button>
       {/each}

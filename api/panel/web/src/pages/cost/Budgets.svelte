@@ -25,7 +25,7 @@
     <CreateButton kind="budget" look="plain" />
   {/snippet}
   {#each status.now ?? [] as one (`${one.tenant}/${one.name}`)}
-    {@const budget = budgets.items.find(({ tenant, name }) => tenant === one.tenant && name === one.name)}
+    {const budget = $derived(budgets.items.find(({ tenant, name }) => tenant === one.tenant && name === one.name))}
     <div>
       <Meter
         label="{one.tenant}/{one.name}"

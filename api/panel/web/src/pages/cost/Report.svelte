@@ -39,7 +39,7 @@
   <p><CreateButton kind="price_book" look="plain" /></p>
 {/if}
 {#each (report.now?.totals ?? []).flatMap((total) => total.currency ?? []) as currency (currency)}
-  {@const { times, values } = chartOf(currency)}
+  {const { times, values } = $derived(chartOf(currency))}
   <Card><Chart title={t.chart} {times} series={[{ label: currency, values }]} format={(value) => money(value)} top={0.05} /></Card>
 {/each}
 <Card title={t.tabs.report}>

@@ -47,7 +47,7 @@
     loaded={!!content.now}
   >
     {#snippet actions(row, tabindex)}
-      {@const object = row.kind === 'dns_record' && stored.get(row.name ?? '')}
+      {const object = $derived(row.kind === 'dns_record' && stored.get(row.name ?? ''))}
       {#if object}<RowButtons kind="dns_record" {object} {tabindex} />{/if}
     {/snippet}
   </Table>

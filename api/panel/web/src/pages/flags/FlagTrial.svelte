@@ -51,7 +51,7 @@
     <div aria-live="polite">
       {#if answer?.problem}<ProblemView problem={answer.problem} />{/if}
       {#if answer?.result}
-        {@const { value, variant, reason, metadata } = answer.result}
+        {const { value, variant, reason, metadata } = $derived(answer.result)}
         <Facts
           facts={[
             { name: t.value, value: value === undefined ? t.codeDefault : JSON.stringify(value) },

@@ -117,7 +117,7 @@
       <Conflict base={before ?? { name }} mine={$state.snapshot(body)} theirs={current} rebase={(merged) => load({ ...merged, name })} />
     {/if}
     {#each drafts as draft, i (draft)}
-      {@const port = drafts.find((other) => portsOf(draft).includes(String(other.name)) && hasIP(other))}
+      {const port = $derived(drafts.find((other) => portsOf(draft).includes(String(other.name)) && hasIP(other)))}
       <Card title={String(draft.name)}>
         {#snippet more()}
           <Button look="quiet" icon="delete" label={t.remove(String(draft.name))} onclick={() => drafts.splice(i, 1)} />
@@ -139,7 +139,7 @@
     {/if}
   {/snippet}
   {#snippet side()}
-    {@const node = nodes.get(name)}
+    {const node = $derived(nodes.get(name))}
     {#if node && !waits}<Button icon="move" onclick={() => drain(node)}>{t.drain}</Button>{/if}
   {/snippet}
 </PlannedForm>

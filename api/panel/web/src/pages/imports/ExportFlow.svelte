@@ -104,8 +104,8 @@
       <Card>
         <ul aria-label={texts.files}>
           {#each manifest.images ?? [] as { name: image, file, size_bytes } (file)}
-            {@const href = inRegion(`/v1/images/${image}/content?tenant=${tenant}`)}
-            {@const disk = manifest.vm.disks?.find((one) => one.image === image)}
+            {const href = $derived(inRegion(`/v1/images/${image}/content?tenant=${tenant}`))}
+            {const disk = $derived(manifest.vm.disks?.find((one) => one.image === image))}
             <li>
               <a {href} download={file} onclick={() => saved.fetched.push(file)}>{file}</a>
               <span class="soft">{t.file(disk?.name, bytes(size_bytes))}</span>
@@ -124,10 +124,10 @@
       </div>
       {#if copies.length}<p role="status">{t.leftovers(copies.length)}</p>{/if}
     {/if}
-    {@const busy = work.busy || !!task}
+    {const busy = $derived(work.busy || !!task)}
     <div class="flow-buttons">
       {#if manifest}
-        {@const reason = files.every((file) => saved.fetched.includes(file)) ? undefined : t.downloadFirst}
+        {const reason = $derived(files.every((file) => saved.fetched.includes(file)) ? undefined : t.downloadFirst)}
         <Button look="primary" {busy} {reason} onclick={() => work.run(() => cleanUp(true))}>{t.finish}</Button>
       {:else}
         <Button look="primary" {busy} reason={refusal('create', 'image', tenant)} onclick={() => work.run(copyDisks)}>{t.copy}</Button>

@@ -75,7 +75,7 @@
     <p>{t.done(source.vm.name)}</p>
     <div class="flow-buttons"><Button look="primary" href={hrefOf(source.vm)}>{flow.openVM}</Button></div>
   {:else if source.started}
-    {@const { done_bytes: sent = 0, total_bytes: total = 0 } = source.progress ?? {}}
+    {const { done_bytes: sent = 0, total_bytes: total = 0 } = $derived({ ...source.progress })}
     {#if source.transfer.problem && !source.paused}<ProblemView problem={source.transfer.problem} />{/if}
     <Card><Meter calm label={t.transferred} used={sent} whole={total} text={total ? t.progress(bytes(sent), bytes(total)) : ''} /></Card>
     <p role="status">{source.transfer.busy ? t.keepOpen : t.stopped}</p>

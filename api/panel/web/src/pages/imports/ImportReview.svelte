@@ -73,7 +73,7 @@
     <p>{plan.resumes ? t.resumes(plan.vm.name) : t.creates(plan.vm.name, plan.vm.cpus, bytes(plan.vm.memory_bytes))}</p>
     {#if plan.node}<p>{t.location(plan.pool, plan.node)}</p>{/if}
     {#each outcomes as { outcome, tone } (outcome)}
-      {@const findings = plan.findings?.filter((finding) => finding.outcome === outcome) ?? []}
+      {const findings = $derived(plan.findings?.filter((finding) => finding.outcome === outcome) ?? [])}
       {#if findings.length}
         <h3><State {tone} text={t.outcomes[outcome]} /></h3>
         <ul aria-label={t.outcomes[outcome]}>

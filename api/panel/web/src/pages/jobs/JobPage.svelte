@@ -65,7 +65,7 @@
   {#snippet state(job)}<State {...lookOf(job)} />{/snippet}
   {#snippet about(job)}{job.description ?? ''}{/snippet}
   {#snippet actions(job)}
-    {@const toggle = job.disabled ? 'enable' : 'disable'}
+    {const toggle = $derived(job.disabled ? 'enable' : 'disable')}
     <Button icon="play" reason={refusal('execute', 'job', tenant, name)} onclick={() => perform('execute', job)}>{t.verbs.execute}</Button>
     {#if hasActiveRuns(record)}
       <Button icon="stop" reason={refusal('stop', 'job', tenant, name)} onclick={() => perform('cancel', job)}>{t.verbs.cancel}</Button>
@@ -75,8 +75,8 @@
     <Button icon="delete" reason={refusal('delete', 'job', tenant, name)} onclick={() => perform('delete', job)}>{t.verbs.delete}</Button>
   {/snippet}
   {#snippet children(job)}
-    {@const s = status?.stats}
-    {@const worst = conditions.of(job)?.[0]}
+    {const s = $derived(status?.stats)}
+    {const worst = $derived(conditions.of(job)?.[0])}
     {#if problem}<ProblemView {problem} />{/if}
     <Card>
       <Facts

@@ -53,7 +53,7 @@
       <text class="name" x={node.from + node.width / 2} y={top + box + 20} text-anchor="middle">{node.name || m.off}</text>
     {/each}
     {#each picture.networks as network, i (network)}
-      {@const href = hrefOfKey('network', network)}
+      {const href = $derived(hrefOfKey('network', network))}
       {#each local.has(network) ? groups : [{ from: left - 8, width: width - left }] as part (part.from)}
         <line class="network series{i % 4}" x1={part.from} x2={part.from + part.width} y1={yOf(network)} y2={yOf(network)} />
       {/each}
@@ -61,14 +61,14 @@
     {/each}
     {#each groups as node (node.name)}
       {#each node.columns as column (column.key)}
-        {@const plugged = lines(column)}
-        {@const href = column.vm && hrefOf('vm', column.vm.name, column.vm.tenant)}
+        {const plugged = $derived(lines(column))}
+        {const href = $derived(column.vm && hrefOf('vm', column.vm.name, column.vm.tenant))}
         {#if plugged.length}<line class="wire" x1={column.x} x2={column.x} y1={Math.min(...plugged.map(yOf))} y2={top} />{/if}
         {#each plugged as network (network)}
           <circle class="series{picture.networks.indexOf(network) % 4}" cx={column.x} cy={yOf(network)} r="5" />
         {/each}
         <a {href} aria-label={m.of(column.label, plugged.map(short).join(', '))} onclick={(event) => follow(event, href)}>
-          <rect class="vm" class:off={!node.name} x={column.x - 13} y={top} width="26" height={box} rx="5" />
+          <rect class={['vm', { off: !node.name }]} x={column.x - 13} y={top} width="26" height={box} rx="5" />
           <text transform="translate({column.x + 4} {top + box - 8}) rotate(-90)">{column.label.slice(0, 15)}</text>
         </a>
       {/each}

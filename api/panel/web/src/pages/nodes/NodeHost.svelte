@@ -23,7 +23,7 @@
 {:else if system.now && devices}
   <Card title={t.nics}><Rows heads={t.nicHeads} rows={(system.now.nics ?? []).map(nic)} empty={t.none} /></Card>
 {:else if system.now}
-  {@const { os, kernel, cpu_model, booted_at, load } = system.now}
+  {const { os, kernel, cpu_model, booted_at, load } = $derived(system.now)}
   <Card title={t.title}>
     <Facts
       facts={[

@@ -30,7 +30,7 @@
   {#if cursors.length}<Button onclick={() => cursors.pop()}>{t.newer}</Button>{/if}
   {#if older}<Button onclick={() => cursors.push(older)}>{t.older}</Button>{/if}
 </div>
-<pre>{#each lines as line, i (i)}<span class:warning={line.priority <= priorityWarning}>{timeOf(line)} {textOf(line)}</span>{/each}</pre>
+<pre>{#each lines as line, i (i)}<span class={{ warning: line.priority <= priorityWarning }}>{timeOf(line)} {textOf(line)}</span>{/each}</pre>
 
 <style>
   .pages {

@@ -58,7 +58,7 @@
 {#snippet state({ node }: Row)}<State {...stateOf(node)} />{/snippet}
 {#snippet cpu(row: Row)}{#if row.cpu !== undefined}{@render share(t.cpu, row.cpu, 100, percent(row.cpu, 100))}{/if}{/snippet}
 {#snippet memory(row: Row)}
-  {@const whole = row.node.capacity?.memory_bytes ?? 0}
+  {const whole = $derived(row.node.capacity?.memory_bytes ?? 0)}
   {#if row.memory !== undefined}{@render share(t.memory, row.memory, whole, t.of(bytes(row.memory), bytes(whole)))}{/if}
 {/snippet}
 {#snippet share(label: string, used: number, whole: number, text: string)}

@@ -136,8 +136,8 @@
         <Card title={t.pools}>
           <ul class="pools">
             {#each node.pools ?? [] as pool (pool.pool)}
-              {@const total = pool.total_bytes ?? 0}
-              {@const used = total - (pool.free_bytes ?? 0)}
+              {const total = $derived(pool.total_bytes ?? 0)}
+              {const used = $derived(total - (pool.free_bytes ?? 0))}
               <li><Ref kind="pool" key={pool.pool} /><Meter bare label={pool.pool} {used} whole={total} text={t.of(bytes(used), bytes(total))} /><span class="soft">{pool.reason || pool.warning || t.of(bytes(used), bytes(total))}</span></li>
             {/each}
           </ul>

@@ -44,7 +44,7 @@
       <Rows heads={t.heads} {rows} empty={t.none} />
     </Card>
     {#if last?.state === 'running'}
-      {@const percent = tasks.get(last.task)?.percent ?? 0}
+      {const percent = $derived(tasks.get(last.task)?.percent ?? 0)}
       <Card title={ofHA ? ha.running : (upgrade.scopes[last.args.scope ?? '']?.running ?? t.running)}>
         {#snippet more()}<a href="/tasks/{last.task}">{t.task}</a>{/snippet}
         <Meter calm label={status.now.step ?? t.progress} used={percent} whole={100} text="{percent} %" />

@@ -75,7 +75,7 @@ echo "deb [signed-by=/etc/apt/keyrings/debvisor.asc] $url stable main" >/etc/apt
   {#if status.now}
     <Warnings {warnings} />
     {#if last && running}
-      {@const percent = tasks.get(last.task)?.percent ?? 0}
+      {const percent = $derived(tasks.get(last.task)?.percent ?? 0)}
       <Card title={t.scopes[last.args.scope ?? '']?.running ?? updates.running}>
         {#snippet more()}<a href="/tasks/{last.task}">{updates.task}</a>{/snippet}
         <Meter calm label={status.now.step ?? updates.progress} used={percent} whole={100} text="{percent} %" />

@@ -48,7 +48,7 @@
   {#if !changes.length || note === t.changesHidden}<p class="soft">{note}</p>{/if}
   <ul>
     {#each changes as record (record.index)}
-      {@const change = sentenceOf(record)}
+      {const change = $derived(sentenceOf(record))}
       <li>
         <span class="soft"><Time at={record.time} /></span>
         <a href="/audit/{record.index}">{actorOf(record.by)} {change.did} <strong>{change.name}</strong> {change.detail ?? ''}</a>

@@ -18,7 +18,7 @@
 <a {href} data-tone={tone ?? fullness}>
   <div class="ring" role={share === undefined ? 'img' : 'meter'} aria-label={label} aria-valuenow={share && percent}>
     <svg viewBox="0 0 36 36" aria-hidden="true">
-      <circle cx="18" cy="18" r="16" class:empty={share === 0 && tone} />
+      <circle cx="18" cy="18" r="16" class={{ empty: share === 0 && tone }} />
       {#if percent}<circle class="used" cx="18" cy="18" r="16" pathLength="100" stroke-dasharray="{percent} 100" />{/if}
     </svg>
     <span class="number">{share === undefined ? '–' : `${percent}%`}</span>

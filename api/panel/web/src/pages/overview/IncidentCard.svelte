@@ -111,7 +111,7 @@
       {/if}
       {#if toStart.length}<Button look="primary" icon="play" onclick={() => startVMs(toStart)}>{t.start(toStart.length)}</Button>{/if}
       {#if removable}
-        {@const button = { look: lost.length || node ? 'plain' : lookAt('remove'), reason: refusal('delete', kind, '', name) } as const}
+        {const button = $derived({ look: lost.length || node ? 'plain' : lookAt('remove'), reason: refusal('delete', kind, '', name) } as const)}
         {#if node}
           <Button {...button} onclick={() => remove(node, () => onRemoved?.(cause), rows.length > 0 && !lost.length)}>{t.removeNode}</Button>
         {:else if pool && left.length}

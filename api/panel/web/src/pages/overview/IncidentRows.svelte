@@ -65,7 +65,7 @@
 {#if rows.length > pageSize || filter}
   <div class="summary">
     {#each Object.entries(t.outcomes) as [outcome, text] (outcome)}
-      {@const count = rows.filter((row) => row.outcome === outcome).length}
+      {const count = $derived(rows.filter((row) => row.outcome === outcome).length)}
       {#if count}<State tone={tones[outcome] ?? 'bad'} text={t.count(text, count)} />{/if}
     {/each}
     <input class="plain" type="search" aria-label={t.filter} placeholder={t.filter} bind:value={filter} />
@@ -75,7 +75,7 @@
   <thead><tr>{#each Object.values(t.heads) as head (head)}<th scope="col">{head}</th>{/each}<td></td></tr></thead>
   <tbody>
     {#each listed.slice(0, shown) as row (labelOf(row))}
-      {@const vm = vms.get(`${row.tenant}/${row.vm}`)}
+      {const vm = $derived(vms.get(`${row.tenant}/${row.vm}`))}
       <tr>
         <th scope="row"><a href="/vms/{row.tenant}/{row.vm}">{labelOf(row)}</a></th>
         <td data-head={t.heads.copy}>

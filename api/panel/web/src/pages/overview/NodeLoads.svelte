@@ -22,7 +22,7 @@
 </script>
 
 {#snippet bar(label: string, used: number, whole: number)}
-  {@const text = percent(used, whole)}
+  {const text = $derived(percent(used, whole))}
   <td><div><Meter bare {label} {used} {whole} {text} /><small class="number soft">{text}</small></div></td>
 {/snippet}
 
@@ -33,8 +33,8 @@
       <thead><tr><td></td><th>{t.measures.cpu}</th><th>{t.measures.memory}</th><th class="count">{t.vmsHead}</th></tr></thead>
       <tbody>
         {#each shown as { node, vms } (node.name)}
-          {@const state = stateOf(node)}
-          {@const measured = load?.nodes.get(node.name)}
+          {const state = $derived(stateOf(node))}
+          {const measured = $derived(load?.nodes.get(node.name))}
           <tr oncontextmenu={(event) => openMenu(event, node.name, nodeMenu(node))}>
             <th scope="row"><a href="/nodes/{node.name}"><State tone={state.tone} text={node.name} title={state.text} /></a></th>
             {#if measured && state.tone !== 'bad'}

@@ -52,7 +52,7 @@
 <Page title={t.title}>
   {#snippet state()}
     {#each states as one (one)}
-      {@const members = guests.items.filter((guest) => stateOf(guest) === one)}
+      {const members = $derived(guests.items.filter((guest) => stateOf(guest) === one))}
       {#if members[0]}
         <a class="soft" href="/vms?q=state:{one}"><State tone={toneOf(members[0])} text={t.count(members.length, stateText(members[0]))} /></a>
       {/if}

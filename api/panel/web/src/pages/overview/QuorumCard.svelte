@@ -46,7 +46,7 @@
       <h3>{t.guests(quorum.node)}</h3>
       <ul>
         {#each groups as guests, i (i)}
-          {@const { state = '', note = '' } = guests[0] ?? {}}
+          {const { state = '', note = '' } = $derived({ ...guests[0] })}
           <li>
             <State tone={toneOfState(state)} text="{states[state] ?? state}:" />
             {#each guests.slice(0, shownMax) as { tenant, name } (`${tenant}/${name}`)}<a href="/vms/{tenant}/{name}">{name}</a>{' '}{/each}

@@ -54,8 +54,8 @@
     <ProblemView problem={plugins.problem} retry={() => plugins.read()} />
   {:else if plugins.loaded && nodes.loaded}
     {#each plugins.items as plugin (plugin.name)}
-      {@const rows = nodes.items.filter((node) => runsOn(plugin, node)).map((node) => row(plugin, node))}
-      {@const toggle = plugin.enabled ? 'disable' : 'enable'}
+      {const rows = $derived(nodes.items.filter((node) => runsOn(plugin, node)).map((node) => row(plugin, node)))}
+      {const toggle = $derived(plugin.enabled ? 'disable' : 'enable')}
       <Card title={plugin.name}>
         {#snippet more()}
           <span>

@@ -39,8 +39,8 @@
   {#snippet about()}{plan?.description ?? ''}{/snippet}
   {#snippet actions(rep)}
     {#if plan}
-      {@const owns = rep.role === 'owner'}
-      {@const move = owns === !!rep.home ? 'execute' : 'back'}
+      {const owns = $derived(rep.role === 'owner')}
+      {const move = $derived(owns === !!rep.home ? 'execute' : 'back')}
       {#if owns}<Button icon="restart" reason={forbidden} onclick={() => perform('sync', rep)}>{t.verbs.sync}</Button>{/if}
       {#if owns && rep.waiting?.length}<Button icon="play" {reason} onclick={() => retry(rep)}>{t.verbs.retry}</Button>{/if}
       {#if kept}

@@ -105,7 +105,7 @@
 
 {#snippet status(one: Region)}<State tone={tones[one.state ?? ''] ?? 'idle'} text={one.state ?? t.local} title={one.reason} />{/snippet}
 {#snippet latency(one: Region)}
-  {@const seconds = health[one.name]?.latency_seconds}
+  {const seconds = $derived(health[one.name]?.latency_seconds)}
   {seconds ? `${(seconds * 1000).toFixed(1)} ms` : ''}
 {/snippet}
 {#snippet buttons(one: Region)}

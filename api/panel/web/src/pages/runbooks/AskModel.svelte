@@ -45,7 +45,7 @@
       <p class="soft">{t.prompt(diagnosis.model.url ?? '')}</p>
       <pre>{diagnosis.model.prompt}</pre>
     {:else if diagnosis?.model}
-      {@const { model, summary, cites, error, proposal } = diagnosis.model}
+      {const { model, summary, cites, error, proposal } = $derived(diagnosis.model)}
       {#if summary}<GeneratedText author={model} text={summary} />{/if}
       {#if cites?.length}
         <FactList facts={(diagnosis.facts ?? []).filter((fact) => cites.includes(fact.number))} subject={diagnosis.key} {cites} />

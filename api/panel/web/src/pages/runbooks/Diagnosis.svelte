@@ -49,7 +49,7 @@
 </Card>
 
 {#if diagnosis?.runbook}
-  {@const href = hrefOf('runbook', diagnosis.runbook)}
+  {const href = $derived(hrefOf('runbook', diagnosis.runbook))}
   <Card title={t.runbook(diagnosis.runbook)}>
     {#snippet more()}<a {href}>{t.openRunbook}</a>{/snippet}
     <Advice text={diagnosis.advice ?? t.noAdvice} />

@@ -21,8 +21,8 @@
 
 <ol>
   {#each unfolded ? facts : folded as fact (fact.number)}
-    {@const source = fact.sources?.[0]}
-    {@const link = source?.key && source.key !== subject ? objectCell(source.kind, source.key) : undefined}
+    {const source = $derived(fact.sources?.[0])}
+    {const link = $derived(source?.key && source.key !== subject ? objectCell(source.kind, source.key) : undefined)}
     <li>
       <span class="type">
         <span class="soft number">{fact.number}.</span>

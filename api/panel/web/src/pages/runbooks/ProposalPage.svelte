@@ -50,7 +50,7 @@
     {#if current?.can_undo}<Button icon="history" reason={denied} onclick={() => undo(proposal)}>{t.undo.verb}</Button>{/if}
     {#if isActive(proposal)}<Button icon="close" reason={denied} onclick={() => reject(proposal)}>{t.reject.verb}</Button>{/if}
     {#if proposal.state === 'pending'}
-      {@const reason = denied ?? (current ? current.obstacle : t.loading)}
+      {const reason = $derived(denied ?? (current ? current.obstacle : t.loading))}
       <Button icon="check" look="primary" {reason} onclick={() => approve(proposal)}>{t.approve.verb}</Button>
     {/if}
   {/snippet}
@@ -62,7 +62,7 @@
     {#if current?.obstacle}<Warnings warnings={[current.obstacle]} />{/if}
     <Card title={t.steps}><StepList {proposal} plans={current?.plans} /></Card>
     {#if detail}
-      {@const cites = detail.cites ?? []}
+      {const cites = $derived(detail.cites ?? [])}
       {#if detail.summary}
         <Card title={t.explanation}><GeneratedText author={detail.model ?? actorOf(detail.by)} text={detail.summary} {cites} /></Card>
       {/if}

@@ -37,13 +37,13 @@
 
 <ObjectPage {kind} {name} {tab} {above} object={runbook} {list} state={mode} history={custom} why={custom}>
   {#snippet actions(runbook)}
-    {@const reason = runObstacle(runbook) ?? refusal('create', 'proposal')}
+    {const reason = $derived(runObstacle(runbook) ?? refusal('create', 'proposal'))}
     <Button icon="play" {reason} onclick={() => (running = true)}>{t.run.open}</Button>
     {#if custom}<ObjectButtons {kind} object={runbook} />
     {:else}<CreateButton {kind} preset={definitionOf(runbook)} label={t.override} look="plain" />{/if}
   {/snippet}
   {#snippet children(runbook)}
-    {@const object = definitionOf(runbook)}
+    {const object = $derived(definitionOf(runbook))}
     {#if runbook.suspended}<Warnings warnings={[t.suspended(runbook.suspended)]} />{/if}
     {#if custom}<ObjectStatus {kind} {object} />{/if}
     <ProposalCard title={t.proposals} filter={(proposal) => proposal.runbook === name} />

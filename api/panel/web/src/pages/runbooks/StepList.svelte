@@ -13,7 +13,7 @@
 
 <ol>
   {#each proposal.steps ?? [] as step, i (step.name)}
-    {@const planned = plans?.find((one) => one.step === step.name)}
+    {const planned = $derived(plans?.find((one) => one.step === step.name))}
     <li>
       <div class="line">
         <span class="summary"><strong>{i + 1}. {step.name}:</strong> {step.summary}</span>

@@ -36,7 +36,7 @@
     <Button icon="edit" reason={update.allowed ? undefined : update.reason} onclick={() => (open = 'put')}>{t.put}</Button>
     <Button reason={update.allowed ? undefined : update.reason} onclick={() => (open = 'describe')}>{t.describe}</Button>
     <Button icon="restart" reason={update.allowed ? undefined : update.reason} onclick={() => rotateSecret(secret)}>{t.rotate}</Button>
-    {@const unfit = secret.generated ? undefined : t.notGenerated}
+    {const unfit = $derived(secret.generated ? undefined : t.notGenerated)}
     <Button reason={update.allowed ? unfit : update.reason} onclick={() => (open = 'schedule')}>{t.schedule}</Button>
     <Button icon="delete" reason={remove.allowed ? undefined : remove.reason} onclick={() => deleteSecrets([secret], () => route.go('/secrets'))}>{t.delete}</Button>
   {/snippet}
@@ -58,7 +58,7 @@
 
 {#if open === 'put' && secret}<FormDialog title={t.putTitle(name)} about={t.putAbout} inputs={[valueInput]} from={secret} make={(body, was) => putSecret(was ?? secret, body)} {close} />{/if}
 {#if open === 'describe' && secret}
-  {@const inputs = [{ field: 'description', label: t.description, value: secret.description ?? '' }]}
+  {const inputs = $derived([{ field: 'description', label: t.description, value: secret.description ?? '' }])}
   <FormDialog title={t.describe} {inputs} from={secret} make={(body, was) => describeSecret(was ?? secret, body)} {close} />
 {/if}
 {#if open === 'schedule' && secret}<Rotation {secret} {close} />{/if}

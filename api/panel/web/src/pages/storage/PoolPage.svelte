@@ -90,8 +90,8 @@
           <div class="meters">
             {#if space.nodes.length > 1 && !pool.shared && !pool.san}<Meter label={p.full} used={space.total - space.free} whole={space.total} text={p.of(bytes(space.total - space.free), bytes(space.total))} />{/if}
             {#each space.nodes as one (one.node)}
-              {@const total = one.status.total_bytes ?? 0}
-              {@const used = total - (one.status.free_bytes ?? 0)}
+              {const total = $derived(one.status.total_bytes ?? 0)}
+              {const used = $derived(total - (one.status.free_bytes ?? 0))}
               <div>
                 <Meter label={one.node} {used} whole={total} text={p.of(bytes(used), bytes(total))} />
                 {#if worryOf(one.status)}<p class="worry"><State tone={one.status.reason ? 'bad' : 'warn'} text={worryOf(one.status)} long /></p>{/if}

@@ -47,7 +47,7 @@
   ]
 </script>
 
-{#snippet user(volume: Volume)}{@const vm = copies.userOf(volume)}{#if vm && volume.standby_of}<a href="/vms/{volume.tenant}/{vm}">{vm} {standbyTexts.mark}</a>{:else if vm}<Ref kind="vm" key="{volume.tenant}/{vm}" />{:else}<span class="faint">{v.nobody}</span>{/if}{/snippet}
+{#snippet user(volume: Volume)}{const vm = $derived(copies.userOf(volume))}{#if vm && volume.standby_of}<a href="/vms/{volume.tenant}/{vm}">{vm} {standbyTexts.mark}</a>{:else if vm}<Ref kind="vm" key="{volume.tenant}/{vm}" />{:else}<span class="faint">{v.nobody}</span>{/if}{/snippet}
 {#snippet size(volume: Volume)}{bytes(copies.sizeOf(volume))}{/snippet}
 {#snippet pool(volume: Volume)}<Ref kind="pool" key={volume.pool} />{/snippet}
 

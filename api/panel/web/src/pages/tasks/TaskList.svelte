@@ -38,7 +38,7 @@
   <State tone={toneOf(task)} text={task.state === 'running' && task.percent ? `${stateOf(task)} ${task.percent} %` : stateOf(task)} />
 {/snippet}
 {#snippet step(task: Task)}<span class="soft" title={task.error?.message}>{noteOf(task)}</span>{/snippet}
-{#snippet took(task: Task)}{@const seconds = secondsOf(task)}{seconds === undefined ? '' : duration(seconds)}{/snippet}
+{#snippet took(task: Task)}{const seconds = $derived(secondsOf(task))}{seconds === undefined ? '' : duration(seconds)}{/snippet}
 {#snippet asked(task: Task)}<Time at={task.created_at} />{/snippet}
 
 <Page title={t.title} fill>
@@ -46,7 +46,7 @@
   <Table name="tasks" label={t.title} {rows} {columns} {textOf} order="-asked" loaded={tasks.loaded} keyOf={(task) => task.name} href={(task) => `/tasks/${task.name}`}>
     {#snippet empty()}<p>{t.none}</p>{/snippet}
     {#snippet bulk(chosen, clear)}
-      {@const open = chosen.filter((task) => !ended(task))}
+      {const open = $derived(chosen.filter((task) => !ended(task)))}
       <Button icon="close" reason={open.length ? refusal('cancel', 'task') : t.ended_} onclick={() => cancelTasks(open, clear)}>{t.cancelMany(Math.max(1, open.length))}</Button>
     {/snippet}
   </Table>

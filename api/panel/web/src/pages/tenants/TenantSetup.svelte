@@ -87,6 +87,6 @@
 </PlannedForm>
 
 {#if account}
-  {@const { user, password, next } = account}
+  {const { user, password, next } = $derived(account)}
   <ShownOnce title={t.setup.password(user)} about={users.passwordAbout} text={password} close={() => route.go(next)} />
 {/if}

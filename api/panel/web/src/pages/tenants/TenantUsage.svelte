@@ -46,7 +46,7 @@
   {#if usage}
     <div class="meters">
       {#each Object.entries(t.resources) as [resource, label] (resource)}
-        {@const most = bound(resource)}
+        {const most = $derived(bound(resource))}
         {#if most !== undefined}
           <Meter {label} used={most ? used(resource) : used(resource) ? 1 : 0} whole={most || 1} text="{amount(resource, used(resource))} / {amount(resource, most)}" />
         {:else}

@@ -42,7 +42,7 @@
 {#snippet expires(item: Item)}{moment(item.expires)}{/snippet}
 {#snippet size(item: Item)}{item.volume ? bytes(used.get(item.of_id) ?? 0) : ''}{/snippet}
 {#snippet actions(item: Item)}
-  {@const may = (verb: string) => refusal(verb, 'trash', item.tenant)}
+  {const may = $derived((verb: string) => refusal(verb, 'trash', item.tenant))}
   <Button look="quiet" icon="history" label={t.restoreTitle(item.of)} reason={may('update')} onclick={() => restore(item)}>
     {phone.current ? '' : t.restore}
   </Button>

@@ -31,7 +31,8 @@
 
 <svelte:document onfullscreenchange={() => (full = !!document.fullscreenElement)} />
 
-<div class="frame" class:full onkeydowncapture={keys} role="group" aria-label={t.label}>
+<!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
+<div class={['frame', { full }]} onkeydowncapture={keys} role="group" aria-label={t.label}>
   <div class="bar">
     <span role="status"><State tone={link === 'open' ? 'good' : link === 'connecting' ? 'busy' : 'idle'} text={t[link]} /></span>
     {#if link === 'closed'}<Button onclick={again}>{t.again}</Button>{/if}

@@ -9,7 +9,7 @@
   let { labels, filter, max }: Props = $props()
 </script>
 
-<span class="labels" class:row={max}>
+<span class={['labels', { row: max }]}>
   {#each labels.slice(0, max) as label, i (i)}
     <button type="button" tabindex={max ? -1 : 0} title={t.filterBy(label)} onclick={() => filter(label)}>{label}</button>
   {/each}

@@ -146,7 +146,7 @@
       <select {...attributes} value={setup[field]} onchange={(event) => (picked[field] = event.currentTarget.value)}>
         <option value="">{field === 'drivers' ? f.none : f.choose}</option>
         {#each Object.entries(f.origins) as [origin, label] (origin)}
-          {@const group = offers.all.filter((offer) => offer.origin === origin && offer.medium === medium)}
+          {const group = $derived(offers.all.filter((offer) => offer.origin === origin && offer.medium === medium))}
           {#if group.length}
             <optgroup {label}>{#each group as offer (offer.name)}<option value={offer.name}>{offer.label}</option>{/each}</optgroup>
           {/if}

@@ -88,19 +88,19 @@
   {#if share === undefined}
     <span class="soft">{whole}</span>
   {:else}
-    {@const text = t.usageOf(percent(share, 1), whole)}
+    {const text = $derived(t.usageOf(percent(share, 1), whole))}
     <span class="small number">{text}</span><Meter {label} used={share} whole={1} {text} bare calm />
   {/if}
 {/snippet}
 {#snippet cpuUsage(guest: Guest)}
-  {@const share = cpuShare(guest)}
+  {const share = $derived(cpuShare(guest))}
   {@render gauge(t.cpuUsage, share, share === undefined ? t.cpuCount(guest.vm.cpus) : String(usageOf(guest)?.cpus))}
 {/snippet}
 {#snippet memoryUsage(guest: Guest)}
   {@render gauge(t.memoryUsage, memoryShare(guest), bytes(usageOf(guest)?.now.memory_bytes || guest.vm.memory_bytes))}
 {/snippet}
 {#snippet addresses(guest: Guest)}
-  {@const text = addressesOf(guest)}
+  {const text = $derived(addressesOf(guest))}
   <span class="small" title={text}>{text}</span>
 {/snippet}
 {#snippet labels({ vm }: Guest)}<Labels labels={labelsOf(vm)} max={width < 1800 ? 2 : 4} {filter} />{/snippet}
@@ -117,9 +117,9 @@
   {#if tooMany}<p class="soft">{t.usageOff(number(usageMax))}</p>{/if}
   <Table name="vms" label={t.title} {rows} {columns} {textOf} {keyOf} loaded={guests.loaded} menu={vmMenu} {bulkMenu} href={({ vm }) => hrefOf(vm)}>
     {#snippet actions(guest, tabindex)}
-      {@const { name, tenant, id } = guest.vm}
-      {@const power = powerActions(guest)[0]}
-      {@const refused = refusal(power.verb, 'vm', tenant, name)}
+      {const { name, tenant, id } = $derived(guest.vm)}
+      {const power = $derived(powerActions(guest)[0])}
+      {const refused = $derived(refusal(power.verb, 'vm', tenant, name))}
       <!-- Plain elements, because every keystroke in the filter updates all rows. -->
       <a class="action" title={one.tabs.console} aria-label="{one.tabs.console} {name}" href="{hrefOf(guest.vm)}/console" {tabindex}>
         <Icon name="console" />

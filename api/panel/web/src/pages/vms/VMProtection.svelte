@@ -82,8 +82,8 @@
 
 {#snippet replicationState()}
   {#if replication}
-    {@const lag = lagOf(replication, time.now)}
-    {@const verdict = stateOf(replication, conditionsOf(replication))}
+    {const lag = $derived(lagOf(replication, time.now))}
+    {const verdict = $derived(stateOf(replication, conditionsOf(replication)))}
     {#if verdict === 'ok' && (newestOf(replication)?.vms ?? 0) < (replication.vms?.length ?? 0)}
       <State tone="warn" text={t.incomplete} long />
     {:else}
@@ -100,8 +100,8 @@
 
 {#snippet encryptionState()}
   {#if encryption.now}
-    {@const { state, parts } = encryption.now}
-    {@const weakest = (parts ?? []).filter((part) => part.state === state)}
+    {const { state, parts } = $derived(encryption.now)}
+    {const weakest = $derived((parts ?? []).filter((part) => part.state === state))}
     {encryptionText(state)}
     {#if weakest.length < (parts?.length ?? 0)}
       <p class="soft">{weakest.map((part) => encryptionTexts.part(part.name, part.pool, part.node)).join(', ')}</p>

@@ -32,7 +32,7 @@
     {#snippet synced()}<Time at={standby.synced_at} />{t.sent(bytes(standby.sent_bytes ?? 0))}{/snippet}
     {#snippet promoted()}
       {#if standby.promoted}
-        {@const { at, from, to, loss_ns } = standby.promoted}
+        {const { at, from, to, loss_ns } = $derived(standby.promoted)}
         <Time {at} />{t.moved(from, to)}{loss_ns ? t.losing(span(loss_ns)) : ''}
       {/if}
     {/snippet}

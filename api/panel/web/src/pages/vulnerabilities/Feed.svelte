@@ -28,7 +28,7 @@
 </script>
 
 {#if status.now}
-  {@const { feed, auto_update, next_update, task, warnings } = status.now}
+  {const { feed, auto_update, next_update, task, warnings } = $derived(status.now)}
   <Warnings warnings={warnings ?? []} />
   <Card>
     <Facts

@@ -77,7 +77,7 @@
 </div>
 {#if problem}<ProblemView {problem} />{/if}
 {#if report}
-  {@const { counts, omitted = 0 } = report}
+  {const { counts, omitted = 0 } = $derived(report)}
   <Warnings warnings={report.warnings ?? []} />
   <Card>
     <Facts
@@ -98,7 +98,7 @@
     <Card title={t.upgrades}><Rows label={t.upgrades} heads={t.upgradeHeads} rows={report.upgrades.map(upgradeCells)} empty="" /></Card>
   {/if}
   {#if report.findings?.length}
-    {@const rows = matching.slice(0, findingsMax).map(findingCells)}
+    {const rows = $derived(matching.slice(0, findingsMax).map(findingCells))}
     <Card title={t.findings}>
       {#snippet more()}<input class="plain" aria-label={t.filter} placeholder={t.filter} bind:value={filter} />{/snippet}
       <Rows label={t.findings} heads={t.findingHeads} {rows} empty={t.noMatch} />
