@@ -32,7 +32,7 @@ vsphere: check-go ## build bin/debvisor-vsphere, which reads vCenter and ESXi fo
 WEB := api/panel/web
 panel: ## build the web panel, which bin/debvisor embeds
 	@if e2e/setup/node.sh true; then $(MAKE) api/panel/dist/index.html.gz; \
-	  else echo "make: building without the panel: it needs Node 20.19 or newer, with npm"; fi
+	  else echo "make: building without the panel: it needs Node 26 or newer, with npm"; fi
 
 WEB_SOURCES := $(WEB)/node_modules/.package-lock.json $(shell find $(WEB) -path $(WEB)/node_modules -prune -o -type f -print)
 api/panel/dist/index.html.gz: $(WEB_SOURCES)
@@ -322,9 +322,9 @@ clean: ## remove what was built
 	rm -rf bin build
 
 check-go:
-	@go version >/dev/null || { echo "make: Go is missing; install Go 1.26 from https://go.dev/dl"; exit 1; }
+	@go version >/dev/null || { echo "make: Go is missing; install Go 1.27 from https://go.dev/dl"; exit 1; }
 	@[[ "$$(go env GOVERSION)" =~ ^go1\.(2[1-9]|[3-9][0-9]) || "$$(go env GOVERSION)" == devel* ]] || \
-	  { echo "make: $$(go env GOVERSION) is too old; install Go 1.26, or any from 1.21 on, which fetches 1.26 by itself"; exit 1; }
+	  { echo "make: $$(go env GOVERSION) is too old; install Go 1.27, or any from 1.21 on, which fetches 1.27 by itself"; exit 1; }
 
 # go tool would ignore the flags of compiler.mk, and so compile the standard library again.
 build/tier: check-go

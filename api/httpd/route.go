@@ -185,6 +185,9 @@ func (s *Server) humaConfig() huma.Config {
 			Components: &huma.Components{
 				Schemas:         huma.NewMapRegistry("#/components/schemas/", huma.DefaultSchemaNamer),
 				SecuritySchemes: map[string]*huma.SecurityScheme{"key": {Type: "http", Scheme: "bearer", Description: "an API key"}},
+				// huma omits a schema that nothing refers to, but generated clients have a type for this one.
+				Responses: map[string]*huma.Response{"Unused": {Description: "No route sends this. It is kept for generated clients.",
+					Content: map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{Ref: "#/components/schemas/ErrorModel"}}}}},
 			},
 		},
 		Formats:                      map[string]huma.Format{"application/json": jsonOrPage(), "json": jsonOrPage()},

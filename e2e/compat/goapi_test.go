@@ -55,7 +55,7 @@ func TestIncompatibleGoChangesAreDetected(t *testing.T) {
 		check(t, os.MkdirAll(filepath.Dir(name), 0o700))
 		check(t, os.WriteFile(name, []byte(text), 0o600))
 	}
-	write("go.mod", "module "+lint.Module+"\n\ngo 1.26\n")
+	write("go.mod", "module "+lint.Module+"\n\ngo 1.27\n")
 	write("fsm/x.go", "package fsm\nconst VersionMax = 2\ntype Config struct{ Gone int }\nfunc Open(int) {}")
 	write("gone/x.go", "package gone")
 	write("internal/x/x.go", "package x\nfunc Gone() {}")

@@ -49,7 +49,7 @@ func lintModule(t *testing.T, files fstest.MapFS) []finding {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	t.Chdir(t.TempDir())
-	files["go.mod"] = &fstest.MapFile{Data: []byte("module " + lint.Module + "\ngo 1.26.0\n")}
+	files["go.mod"] = &fstest.MapFile{Data: []byte("module " + lint.Module + "\ngo 1.27.0\n")}
 	if err := os.CopyFS(".", files); err != nil {
 		t.Fatal(err)
 	}

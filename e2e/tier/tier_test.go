@@ -189,7 +189,7 @@ func plant(t *testing.T, files map[string]string) string {
 			t.Fatal(err)
 		}
 	}
-	write("go.mod", "module "+lint.Module+"\n\ngo 1.26\n")
+	write("go.mod", "module "+lint.Module+"\n\ngo 1.27\n")
 	for name, text := range files {
 		constraint, body, _ := strings.Cut(text, "\n")
 		if constraint != "" {

@@ -66,7 +66,7 @@ func shortHelp(root *cobra.Command, width int) string {
 			fmt.Fprintf(&b, "  %-14s %s\n", name, subcommand(root, name).Short)
 		}
 	}
-	b.WriteString("\nFlags:\n" + root.PersistentFlags().FlagUsagesWrapped(width))
+	b.WriteString("\nFlags:\n" + flagHelp(root.PersistentFlags(), width))
 	return b.String() + shortHelpFoot
 }
 

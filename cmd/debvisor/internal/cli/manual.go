@@ -66,7 +66,7 @@ func manualOptions(title string, flags *pflag.FlagSet) string {
 		}
 		var single pflag.FlagSet
 		single.AddFlag(f)
-		form, description, _ := strings.Cut(strings.TrimSpace(single.FlagUsages()), "   ")
+		form, description, _ := strings.Cut(strings.TrimSpace(flagHelp(&single, 0)), "   ")
 		fmt.Fprintf(&b, ".TP\n\\fB%s\\fP\n\\&%s\n", escape(form), escape(strings.TrimSpace(description)))
 	})
 	return b.String()

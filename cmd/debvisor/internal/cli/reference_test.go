@@ -69,7 +69,7 @@ func writeReference(b *strings.Builder, cmd *cobra.Command) {
 		}
 	})
 	if flags.HasAvailableFlags() {
-		fmt.Fprintf(b, "\nFlags:\n%s", flags.FlagUsagesWrapped(130))
+		fmt.Fprintf(b, "\nFlags:\n%s", flagHelp(flags, 130))
 	}
 	b.WriteString("```\n")
 	for _, sub := range cmd.Commands() {

@@ -192,8 +192,10 @@ func finishRoot(a *app, root *cobra.Command) {
 // wrapUsage changes cobra's usage template so that it wraps the flags, and breaks its last sentence
 // where a long command path would push that past 80 columns.
 func wrapUsage(template string, width int) string {
+	addFlagHelp()
 	return strings.NewReplacer(
-		".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", width),
+		".LocalFlags.FlagUsages", fmt.Sprintf("flagHelp .LocalFlags %d", width),
+		".InheritedFlags.FlagUsages", fmt.Sprintf("flagHelp .InheritedFlags %d", width),
 		"information about a command", "information{{if gt (len .CommandPath) 19}}\n{{else}} {{end}}about a command",
 	).Replace(template)
 }
