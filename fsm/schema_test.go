@@ -18,6 +18,9 @@ const newestFrozen = 5
 
 var freezeSchema = flag.Bool("freeze", false, "write the schema of a frozen cluster version that has none")
 
+// aliases gives types the names that the frozen lists use; reflection reports the type behind an alias.
+var aliases = strings.NewReplacer("uint8", "byte", "jsontext.Value", "json.RawMessage")
+
 // storedAt lists the tables, commands, task verbs and fields that may be stored at a cluster version.
 func storedAt(version uint32) []string {
 	var out []string
@@ -32,7 +35,7 @@ func storedAt(version uint32) []string {
 		}
 		walkFields(body, seen, func(owner reflect.Type, f field) bool {
 			if f.since <= version {
-				out = append(out, fmt.Sprintf("field %s.%s %s", owner, f.name, strings.ReplaceAll(f.typ.String(), "uint8", "byte")))
+				out = append(out, fmt.Sprintf("field %s.%s %s", owner, f.name, aliases.Replace(f.typ.String())))
 			}
 			return f.since <= version
 		})

@@ -140,7 +140,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuse(w, err)
 		return
 	}
-	m := s.methods[r.URL.Path]
+	m := s.methods[r.URL.EscapedPath()] // as grpc finds it
 	if m == nil || m.right.Scope != authz.ScopePublic && nameless(r) {
 		if err := s.admit(r); err != nil { // nothing that strangers send is read
 			refuse(w, err)

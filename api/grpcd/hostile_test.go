@@ -307,7 +307,7 @@ func TestPagesAndStrangeRequestsAreNoCalls(t *testing.T) {
 			t.Errorf("%s without a good key: got %v", path, got)
 		}
 	}
-	// A path that means a method after decoding is that method, with its right.
+	// A path that means a method only after decoding is none, and needs a key too.
 	if got := s.raw(make([]byte, 5), "/debvisor.v1.NodeService%2FListNodes", "Authorization", "Bearer x"); got != codes.Unauthenticated {
 		t.Errorf("an escaped path: got %v", got)
 	}

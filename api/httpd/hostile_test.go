@@ -99,7 +99,7 @@ func TestFloodsOfHeadersTakeLittle(t *testing.T) {
 	const callers, bound, spare = 200, 64 << 20, 1 << 10
 	const begin = "GET /v1/vms HTTP/1.1\r\nHost: a\r\n"
 	long, many := strings.Builder{}, strings.Builder{} // a few long ones take what they are, many short ones much more
-	for n := 0; many.Len() < httpd.HeaderBytesMax-len(begin)-spare; n++ {
+	for n := range http.DefaultMaxHeaderValueCount - 1 {
 		fmt.Fprintf(&many, "X%x:\r\n", n)
 	}
 	for long.Len() < httpd.HeaderBytesMax-len(begin)-4*spare {

@@ -36,7 +36,7 @@ import (
 
 // Limits of the API.
 const (
-	HeaderBytesMax      = 32 << 10         // request line and headers
+	HeaderBytesMax      = 32 << 10         // request line and headers; net/http also limits them to 500 values
 	HeaderTimeout       = 10 * time.Second // until the headers have arrived
 	StrangersBytesMax   = 64 << 20         // what all connections take over which no good credential has come yet
 	FrameBytesMax       = 16 << 10         // of HTTP/2, for which room is made as soon as one is announced

@@ -25,7 +25,7 @@ func ParseCloudInit(file File) (*api.CloudInit, error) {
 	if body := p.read(file); body != nil {
 		const name = "cloud_init"
 		d, t := &decoder{parser: p, ranges: map[string]hcl.Range{}}, tree{}
-		whole := &block{name: "a file of " + name, blocks: []block{*kindBlocks[api.KindVM].block(name)}}
+		whole := &block{name: "a file of " + name, blocks: []block{*kindBlocks()[api.KindVM].block(name)}}
 		d.body(body, whole, name+".", t)
 		switch {
 		case d.failed:

@@ -76,7 +76,7 @@ func (p *parser) object(b *hclsyntax.Block, of *each) {
 	if !d.fits(b) {
 		return
 	}
-	schema := kindBlocks[b.Type]
+	schema := kindBlocks()[b.Type]
 	t := tree{"name": d.label(b, "name", "name")}
 	kind, _ := api.LookupKind(b.Type)
 	if kind.TenantScope {

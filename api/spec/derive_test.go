@@ -42,7 +42,7 @@ func TestABlockFollowsFromItsStruct(t *testing.T) {
 
 func TestMergeLeavesTheDesiredObjectOfEveryKindAlone(t *testing.T) {
 	t.Parallel()
-	for kind := range kindBlocks {
+	for kind := range kindBlocks() {
 		desired, current := NewObject(kind), NewObject(kind)
 		current.Head().Modified = 7
 		if merged := Merge(desired, current); merged.Head().Modified != 7 || desired.Head().Modified != 0 {

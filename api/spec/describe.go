@@ -15,7 +15,7 @@ type Field struct {
 // Fields lists the fields of a kind in the order of a file; nil if files cannot declare the kind. An attribute that takes
 // either a value or secret("NAME") is two fields with one HCL name.
 func Fields(kind string) []Field {
-	if b := kindBlocks[kind]; b != nil {
+	if b := kindBlocks()[kind]; b != nil {
 		return b.fields()
 	}
 	return nil

@@ -20,10 +20,10 @@ type Attribute struct {
 
 // Attributes lists the attributes and nested blocks of a kind; nil if no file can declare the kind.
 func Attributes(kind string) []Attribute {
-	if kindBlocks[kind] == nil {
+	if kindBlocks()[kind] == nil {
 		return nil
 	}
-	return attributesOf(kindBlocks[kind], "", "")
+	return attributesOf(kindBlocks()[kind], "", "")
 }
 
 func attributesOf(b *block, path, field string) (all []Attribute) {

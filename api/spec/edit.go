@@ -50,10 +50,10 @@ var syntaxes = map[shape]string{
 
 // Settings lists the settings of a kind, without its tenant and labels.
 func Settings(kind string) []Setting {
-	if kindBlocks[kind] == nil {
+	if kindBlocks()[kind] == nil {
 		return nil
 	}
-	return slices.DeleteFunc(settingsOf(kindBlocks[kind], "", nil), func(s Setting) bool { return s.Path == "tenant" || s.Path == "labels" })
+	return slices.DeleteFunc(settingsOf(kindBlocks()[kind], "", nil), func(s Setting) bool { return s.Path == "tenant" || s.Path == "labels" })
 }
 
 func settingsOf(b *block, prefix string, fields []string) (out []Setting) {

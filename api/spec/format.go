@@ -17,7 +17,7 @@ import (
 // without what only the kernel writes. Texts come back in Unicode normal form
 // C, as HCL has them. The error names a kind that no file declares.
 func Format(kind string, o api.Object) ([]byte, error) {
-	schema := kindBlocks[kind]
+	schema := kindBlocks()[kind]
 	if schema == nil {
 		return nil, api.Errorf(api.CodeInvalid, "%s objects cannot be rendered as HCL", kind)
 	}

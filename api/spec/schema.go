@@ -2,6 +2,7 @@ package spec
 
 import (
 	"strings"
+	"sync"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/redact"
@@ -88,7 +89,10 @@ func (b *block) names() []string {
 }
 
 // kindBlocks describes every kind that a file may declare.
-var kindBlocks = withDerived(map[string]*block{
+var kindBlocks = sync.OnceValue(func() map[string]*block { return withDerived(writtenBlocks) })
+
+// writtenBlocks are the blocks that do not follow from a Go type.
+var writtenBlocks = map[string]*block{
 	api.KindConfig: kindBlock(api.KindConfig,
 		attribute{name: "cpu_overcommit", shape: float},
 		attribute{name: "memory_overcommit", shape: float},
@@ -174,7 +178,7 @@ var kindBlocks = withDerived(map[string]*block{
 		attribute{name: "protected", shape: boolean},
 		attribute{name: "node"}),
 	api.KindVM: vmBlock(),
-})
+}
 
 // kindBlock starts the description of a kind with what all objects have.
 func kindBlock(kind string, attrs ...attribute) *block {
@@ -332,7 +336,7 @@ func NewObject(kind string) api.Object {
 // "disks[0].size_bytes" becomes "disk[0].size". It also returns the field's
 // shape.
 func inHCL(kind, path string) (string, shape) {
-	b := kindBlocks[kind]
+	b := kindBlocks()[kind]
 	var out []string
 	for b != nil && path != "" {
 		step, rest, _ := strings.Cut(path, ".")

@@ -123,7 +123,7 @@ func (p *parser) sort(body *hclsyntax.Body) {
 			if p.moved = append(p.moved, b); len(p.moved) == MovesMax+1 {
 				p.problems.limit(position(b.TypeRange), "more than %d moved blocks (MovesMax)", MovesMax)
 			}
-		case kindBlocks[b.Type] != nil:
+		case kindBlocks()[b.Type] != nil:
 			p.blocks = append(p.blocks, b)
 		default:
 			known := []string{"variable", "locals", "moved", "output"}

@@ -34,7 +34,7 @@ type ValueField struct {
 
 // ValueFields lists the attributes of a kind; nil if files cannot declare the kind.
 func ValueFields(kind string) []ValueField {
-	if b := kindBlocks[kind]; b != nil {
+	if b := kindBlocks()[kind]; b != nil {
 		return b.valueFields()
 	}
 	return nil

@@ -20,6 +20,9 @@ import (
 // newOnly are the linters that do not judge old code.
 var newOnly = []string{"errcheck", "lll"}
 
+// accepted matches the findings that never count. The recovery keys of backup stores are X25519 keys, which is a released format.
+var accepted = regexp.MustCompile(`age\.\w*X25519\w* is deprecated`)
+
 type position struct {
 	Filename string
 	Line     int
@@ -64,7 +67,9 @@ func judge(revision, report string) ([]finding, error) {
 	} else if isNew, err = newLines(revision); err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(all, func(f finding) bool { return slices.Contains(newOnly, f.FromLinter) && !isNew(f.Pos) }), nil
+	return slices.DeleteFunc(all, func(f finding) bool {
+		return accepted.MatchString(f.Text) || slices.Contains(newOnly, f.FromLinter) && !isNew(f.Pos)
+	}), nil
 }
 
 var hunkHeader = regexp.MustCompile(`^@@ -\S+ \+(\d+)`)

@@ -2,10 +2,10 @@ package cmdline
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // Message is a text for a terminal, with what a client that has its own controls shows instead.
@@ -26,19 +26,19 @@ func Sprintf(format string, args ...any) Message {
 
 // Parse reverses String.
 func Parse(line string) (c Command) {
-	words := shellWord.FindAllString(strings.TrimPrefix(line, "debvisor "), -1)
+	words := shellWord().FindAllString(strings.TrimPrefix(line, "debvisor "), -1)
 	for i := 0; i < len(words); i++ {
 		if words[i] == "--tenant" && i+1 < len(words) {
 			i++
 			c = c.In(words[i])
 			continue
 		}
-		c.Words = append(c.Words, shellQuotes.ReplaceAllString(words[i], "$1$2"))
+		c.Words = append(c.Words, shellQuotes().ReplaceAllString(words[i], "$1$2"))
 	}
 	return c
 }
 
 var (
-	shellWord   = regexp.MustCompile(`(?:'[^']*'|\\'|[^ '])+`)
-	shellQuotes = regexp.MustCompile(`'([^']*)'|\\(')`)
+	shellWord   = lazy.Regexp(`(?:'[^']*'|\\'|[^ '])+`)
+	shellQuotes = lazy.Regexp(`'([^']*)'|\\(')`)
 )

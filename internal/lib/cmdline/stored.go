@@ -7,32 +7,33 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // The grammar of the texts that Apply and the reports of nodes store. A new message uses marks instead, and adds nothing here.
 var (
-	storedClause  = regexp.MustCompile(`(?s)(?:"[^"]*"|.)*?(?:\. |; |$)`)
-	storedCommand = regexp.MustCompile(`(?:: |\b(?:run|with|see|use) )(debvisor [a-z].*|(?:systemctl|virsh|qemu-|dracut|[vl][gv]c)[^:]* --.*)`)
-	storedWhole   = regexp.MustCompile(`: (debvisor [a-z][^;,()"]*?)(?:[;,)]|\. |\.?$)`)
-	storedAside   = regexp.MustCompile(` \((?:[^()]*: )?(?:debvisor |--)[a-z][^()]*\)`)
-	storedFlag    = regexp.MustCompile(`"[^"]*"|(?:^|[ (])--[a-z][a-z\d-]*`)
+	storedClause  = lazy.Regexp(`(?s)(?:"[^"]*"|.)*?(?:\. |; |$)`)
+	storedCommand = lazy.Regexp(`(?:: |\b(?:run|with|see|use) )(debvisor [a-z].*|(?:systemctl|virsh|qemu-|dracut|[vl][gv]c)[^:]* --.*)`)
+	storedWhole   = lazy.Regexp(`: (debvisor [a-z][^;,()"]*?)(?:[;,)]|\. |\.?$)`)
+	storedAside   = lazy.Regexp(` \((?:[^()]*: )?(?:debvisor |--)[a-z][^()]*\)`)
+	storedFlag    = lazy.Regexp(`"[^"]*"|(?:^|[ (])--[a-z][a-z\d-]*`)
 	// storedTail is the end of a clause that only introduces a command or a flag.
-	storedTail = regexp.MustCompile(`,? (?:and then|and|or|then) (?:run|see)$|(\b(?:choose|name) .*) with --[a-z-]+(?: [A-Z=]+)?$`)
+	storedTail = lazy.Regexp(`,? (?:and then|and|or|then) (?:run|see)$|(\b(?:choose|name) .*) with --[a-z-]+(?: [A-Z=]+)?$`)
 	// storedLead is a clause that says nothing without its command.
-	storedLead = regexp.MustCompile(`(?i)\b(?:run|see|use|with|of|after|again|instead|why)$|^(?:to|if|for) [^,]*$`)
+	storedLead = lazy.Regexp(`(?i)\b(?:run|see|use|with|of|after|again|instead|why)$|^(?:to|if|for) [^,]*$`)
 )
 
 // storedPhrases put the commands that are often asked for into words.
 var storedPhrases = []struct {
-	stored *regexp.Regexp
+	stored func() *regexp.Regexp
 	words  string
 }{
-	{regexp.MustCompile(`\buse --unmovable shutdown\b`), "let them shut down and restart"},
-	{regexp.MustCompile(` with --[a-z-]+(?: [A-Z=]+)?: `), ": "},
-	{regexp.MustCompile(`\brun: debvisor vm stop .*`), "shut down the VM"},
-	{regexp.MustCompile(`\brun: debvisor vm (start|unprotect) .*`), "$1 the VM"},
-	{regexp.MustCompile(`\brun: debvisor node confirm-off .*`), "confirm that on the overview"},
-	{regexp.MustCompile(`\brun:? debvisor upgrade activate\b`), "activate the upgrade"},
+	{lazy.Regexp(`\buse --unmovable shutdown\b`), "let them shut down and restart"},
+	{lazy.Regexp(` with --[a-z-]+(?: [A-Z=]+)?: `), ": "},
+	{lazy.Regexp(`\brun: debvisor vm stop .*`), "shut down the VM"},
+	{lazy.Regexp(`\brun: debvisor vm (start|unprotect) .*`), "$1 the VM"},
+	{lazy.Regexp(`\brun: debvisor node confirm-off .*`), "confirm that on the overview"},
+	{lazy.Regexp(`\brun:? debvisor upgrade activate\b`), "activate the upgrade"},
 }
 
 // Stored derives the hint and the command of a text that has lost them, or never had them: Apply and the reports of nodes store
@@ -42,11 +43,11 @@ func Stored(text string) Message {
 	if !strings.Contains(text, "debvisor ") && !strings.Contains(text, "--") {
 		return m
 	}
-	if found := storedWhole.FindStringSubmatch(text); found != nil {
+	if found := storedWhole().FindStringSubmatch(text); found != nil {
 		m.Command = Parse(found[1]).Parts()
 	}
 	var hint, separator string
-	for i, clause := range storedClause.FindAllString(text, -1) {
+	for i, clause := range storedClause().FindAllString(text, -1) {
 		body := strings.TrimRight(clause, ".; ")
 		end := clause[len(body):]
 		if prose := proseOf(body, i == 0 || separator != "; "); prose != "" {
@@ -76,23 +77,23 @@ func Hints(texts []string) (hints []string) {
 
 // proseOf keeps the part of a clause that makes sense without a terminal. A main clause names its flags in words.
 func proseOf(clause string, main bool) string {
-	clause = storedAside.ReplaceAllString(clause, "")
+	clause = storedAside().ReplaceAllString(clause, "")
 	for _, phrase := range storedPhrases {
-		clause = phrase.stored.ReplaceAllString(clause, phrase.words)
+		clause = phrase.stored().ReplaceAllString(clause, phrase.words)
 	}
-	command := storedCommand.FindStringSubmatchIndex(clause)
+	command := storedCommand().FindStringSubmatchIndex(clause)
 	if command != nil {
 		clause = strings.TrimRight(clause[:command[2]], ": ")
 	}
-	clause = storedTail.ReplaceAllString(clause, "$1")
-	worded := storedFlag.ReplaceAllStringFunc(clause, func(found string) string {
+	clause = storedTail().ReplaceAllString(clause, "$1")
+	worded := storedFlag().ReplaceAllStringFunc(clause, func(found string) string {
 		if strings.HasPrefix(found, `"`) { // the text of a user
 			return found
 		}
 		before, flag, _ := strings.Cut(found, "--")
 		return before + "“" + strings.ReplaceAll(flag, "-", " ") + "”"
 	})
-	if command != nil && storedLead.MatchString(clause) || worded != clause && !main {
+	if command != nil && storedLead().MatchString(clause) || worded != clause && !main {
 		return ""
 	}
 	return worded

@@ -16,6 +16,7 @@ func TestPackagesDoLittleWorkAtTheStart(t *testing.T) {
 		packageBytesMax = 512 << 10
 		totalBytesMax   = 11 << 19
 		wordLists       = "github.com/trustelem/zxcvbn/frequency" // one slice of 94,000 strings
+		typeTable       = "encoding/gob"                          // the first to need the runtime's table of all types
 	)
 	status, _, trace := program(t, []string{"GODEBUG=inittrace=1"}, "version")
 	total := 0
@@ -26,7 +27,7 @@ func TestPackagesDoLittleWorkAtTheStart(t *testing.T) {
 			continue
 		}
 		total += bytes
-		if bytes > packageBytesMax && name != wordLists {
+		if bytes > packageBytesMax && name != wordLists && name != typeTable {
 			t.Errorf("%s allocates %d bytes at the start; use lazy.Regexp or sync.OnceValue", name, bytes)
 		}
 	}
