@@ -55,9 +55,10 @@ func (m *meteredPipe) Read(p []byte) (int, error) {
 func TestAFloodOfStrangersPushesOnlyItselfOut(t *testing.T) {
 	const callers, begin = 400, "GET /v1/vms HTTP/1.1\r\nHost: a\r\n"
 	var headers strings.Builder
-	for n := 0; headers.Len() < httpd.HeaderBytesMax-100; n++ {
+	for n := range http.DefaultMaxHeaderValueCount - 1 {
 		fmt.Fprintf(&headers, "%x:\n", n)
 	}
+	filler := strings.Repeat("x", httpd.HeaderBytesMax-100-headers.Len()) // a last line that has not ended
 	d, server := make(door), httpd.NewServer(newServer(t).api, nil)
 	server.ReadHeaderTimeout, server.IdleTimeout = time.Hour, time.Hour
 	t.Cleanup(func() { _ = server.Close() })
@@ -75,7 +76,7 @@ func TestAFloodOfStrangersPushesOnlyItselfOut(t *testing.T) {
 	served("who is known", known)
 	before := live()
 	for i := range callers {
-		_, _ = io.WriteString(d.dial(t, fmt.Sprintf("2001:db8::%x", i)), begin+headers.String())
+		_, _ = io.WriteString(d.dial(t, fmt.Sprintf("2001:db8::%x", i)), begin+headers.String()+filler)
 	}
 	if more := live() - before; more > httpd.StrangersBytesMax {
 		t.Errorf("%d strangers take %d MiB", callers, more>>20)

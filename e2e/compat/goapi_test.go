@@ -85,12 +85,20 @@ func onlyMovesInternalType(change string) bool {
 	return before != after && internalFolders.ReplaceAllString(before, "/internal/") == internalFolders.ReplaceAllString(after, "/internal/")
 }
 
+// onlyRenamesRawMessage reports whether two signatures differ only in json.RawMessage, which Go 1.27 has made an alias.
+func onlyRenamesRawMessage(change string) bool {
+	change = strings.ReplaceAll(change, "encoding/json/jsontext.Value", "encoding/json.RawMessage")
+	_, signatures, _ := strings.Cut(change, ": changed from ")
+	before, after, _ := strings.Cut(signatures, " to ")
+	return before == after && strings.Contains(before, "encoding/json.RawMessage")
+}
+
 // incompatible compares the module at root with a file that apidiff wrote, and omits the accepted changes.
 func (r release) incompatible(t *testing.T, frozen, root string) (changes []string) {
 	t.Helper()
 	for line := range strings.Lines(apidiff(t, root, "-incompatible", frozen)) {
 		change := strings.TrimPrefix(strings.TrimSpace(line), "- ")
-		if onlyMovesInternalType(change) {
+		if onlyMovesInternalType(change) || onlyRenamesRawMessage(change) {
 			continue
 		}
 		if !slices.ContainsFunc(accepted[r], func(prefix string) bool { return strings.HasPrefix(change, prefix) }) {

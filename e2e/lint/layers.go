@@ -64,7 +64,7 @@ var layers = []layer{
 	{"Domain", "api", "", "", "everything may import the domain, and Apply runs it"},
 	{"State", "fsm", "api ha/ownership ha/timing " + applyRules, "github.com/hashicorp/go-memdb",
 		"Apply is a function of the state and the entry"},
-	{"Helper", applyRules, "api", "", "Apply shares these rules"},
+	{"Helper", applyRules, "api internal/lib/lazy", "", "Apply shares these rules"},
 	{"Failover", "ha/ownership", "api", "", "Apply and the simulation share these rules"},
 	{"Failover", "ha/lease ha/recovery ha/supervisor ha/timing ha/watch internal/lib/peerlease", "", "",
 		"failover is decided by functions of events and times"},

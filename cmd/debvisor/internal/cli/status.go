@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -231,14 +230,29 @@ func flagError(cmd *cobra.Command, err error) error {
 			return usage(cmd, "%w; did you mean --%s?", err, near)
 		}
 	}
-	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok && errors.Is(err, strconv.ErrSyntax) {
-		want := map[string]string{"bool": "true or false", "float64": "a number"}[bad.GetFlag().Value.Type()]
-		return usage(cmd, "--%s: invalid value %q (allowed: %s)", bad.GetFlag().Name, bad.GetValue(), cmp.Or(want, "a whole number"))
-	}
-	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok && strings.HasPrefix(bad.Unwrap().Error(), "time: ") {
-		return usage(cmd, "--%s: invalid value %q (allowed: a duration, e.g. 90s, 5m or 2h)", bad.GetFlag().Name, bad.GetValue())
+	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+		if allowed := allowedValues(bad.GetFlag().Value.Type()); allowed != "" {
+			return usage(cmd, "--%s: invalid value %q (allowed: %s)", bad.GetFlag().Name, bad.GetValue(), allowed)
+		}
 	}
 	return usage(cmd, "%w", err)
+}
+
+// allowedValues describes the values of one of pflag's types. It is empty for a type that words its own errors.
+func allowedValues(flagType string) string {
+	switch strings.TrimSuffix(flagType, "Slice") {
+	case "bool":
+		return "true or false"
+	case "int", "int64":
+		return "a whole number"
+	case "uint", "uint32", "uint64":
+		return "a whole number, 0 or more"
+	case "float64":
+		return "a number"
+	case "duration":
+		return "a duration, e.g. 90s, 5m or 2h"
+	}
+	return ""
 }
 
 // requestNote names the request that failed, for the node's log.
