@@ -4,7 +4,7 @@
 import { createHash, generateKeyPairSync, sign } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { belowButtons, watch } from './faults.mjs'
+import { falseAlarms, watch } from './faults.mjs'
 import { fillForm } from './formsfill.mjs'
 import { byKeyboard } from './keyboard.mjs'
 import { audit, cancelMove, changeKey, declareBoard, emptyNode, letNodeJoin, narrowRole, seeFigures, seeWhy, tryOut } from './operate.mjs'
@@ -484,7 +484,7 @@ async function look(path) {
     await faults.painted()
     const found = await page.evaluate((values) => window.axe.run(document, { runOnly: values, resultTypes: ['violations'] }), rules)
     for (const { id, impact, help, nodes } of found.violations) {
-      if (id === 'target-size' && (await page.evaluate(belowButtons, nodes.map(({ target }) => target[0])))) continue
+      if (falseAlarms[id] && (await page.evaluate(falseAlarms[id], nodes.map(({ target }) => target[0])))) continue
       if (impact === 'serious' || impact === 'critical') faults.add(`${path} ${look}`, `${id}: ${help}: ${nodes.slice(0, 3).map((node) => `${node.html.slice(0, 160)} ${node.failureSummary?.split('\n')[1]?.trim() ?? ''}`).join(' | ')}`)
     }
     // After the rules, which take a while: a picture that is taken at once may show the colours from before.

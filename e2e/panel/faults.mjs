@@ -56,8 +56,16 @@ export async function inspect(page, faults, name) {
 }
 
 /** belowButtons runs in the page. A field that is scrolled under a form's bar of buttons is no neighbor of those. */
-export function belowButtons(selectors) {
+function belowButtons(selectors) {
   const bar = document.querySelector('form .bar')
   const isBelow = (field) => !bar.contains(field) && field.getBoundingClientRect().bottom > bar.getBoundingClientRect().top
   return !!bar && selectors.every((selector) => isBelow(document.querySelector(selector)))
 }
+
+/** namedByTheirText runs in the page. axe takes the two halves of a long name for separate words, although no gap is shown. */
+function namedByTheirText(selectors) {
+  return selectors.map((selector) => document.querySelector(selector)).every((link) => link.ariaLabel === link.textContent)
+}
+
+/** For some rules of axe, a function that says whether all the reported elements are in fact correct. */
+export const falseAlarms = { 'target-size': belowButtons, 'label-content-name-mismatch': namedByTheirText }
