@@ -36,7 +36,7 @@ const useSearchDomain = `for lease in /run/systemd/netif/leases/*; do
 done
 `
 
-// onlineHotplugged makes the guest use added CPUs and memory at once. Debian leaves both offline.
+// onlineHotplugged makes the guest use added CPUs and memory at once. A kernel may leave either offline.
 const onlineHotplugged = `[ -d /etc/udev/rules.d ] && cat >/etc/udev/rules.d/80-debvisor-hotplug.rules <<'END'
 SUBSYSTEM=="cpu", ACTION=="add", TEST=="online", ATTR{online}=="0", ATTR{online}="1"
 SUBSYSTEM=="memory", ACTION=="add", TEST=="state", ATTR{state}=="offline", ATTR{state}="online"
