@@ -192,8 +192,7 @@ func buildRelease(t *testing.T, commit string) string {
 		{"mv", partial, binary},
 	} {
 		cmd := exec.CommandContext(t.Context(), words[0], words[1:]...)
-		// The releases up to 1.2.0 were built with Go 1.26, and so with the former implementation of encoding/json.
-		cmd.Dir, cmd.Env = source, append(os.Environ(), "CGO_ENABLED=0", "GOEXPERIMENT=nojsonv2")
+		cmd.Dir, cmd.Env = source, append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v\n%s", words, err, out)
 		}
