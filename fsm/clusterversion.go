@@ -7,7 +7,7 @@ const (
 	VersionMax uint32 = Version6 // the highest that this binary understands
 )
 
-// Version6 is the cluster version of the release after 1.2.0. Its features have no constants of their own.
+// Version6 is the cluster version of release 1.3.0. Its features have no constants of their own.
 const Version6 = 6
 
 // Version5 is the cluster version of release 1.2.0. Its features have no constants of their own.
