@@ -35,10 +35,6 @@ func CheckUnattend(field string, file []byte) *Error {
 	if err != nil {
 		return Invalid(field, "is not a text file").Allow("XML in UTF-8 or UTF-16")
 	}
-	if !utf8.Valid(text) {
-		return Invalid(field, "is in a code page such as Windows-1252").Allow("XML in UTF-8 or UTF-16").
-			Do(`save it as UTF-8, and write encoding="utf-8" in its first line`)
-	}
 	d := xml.NewDecoder(bytes.NewReader(text))
 	d.CharsetReader = func(_ string, decoded io.Reader) (io.Reader, error) { return decoded, nil }
 	hasElement := false
@@ -48,11 +44,15 @@ func CheckUnattend(field string, file []byte) *Error {
 		_, closes := token.(xml.EndElement)
 		hasElement = hasElement || closes
 	}
-	if !errors.Is(err, io.EOF) || !hasElement {
-		line, _ := d.InputPos()
-		return Invalid(field, "is not well-formed XML at line %d", line)
+	if errors.Is(err, io.EOF) && hasElement {
+		return nil // the decoder accepts a code page in comments
 	}
-	return nil
+	if !utf8.Valid(text) {
+		return Invalid(field, "is in a code page such as Windows-1252").Allow("XML in UTF-8 or UTF-16").
+			Do(`save it as UTF-8, and write encoding="utf-8" in its first line`)
+	}
+	line, _ := d.InputPos()
+	return Invalid(field, "is not well-formed XML at line %d", line)
 }
 
 // ResolvedCloudInit is CloudInit.Resolved with the passwords and the answer file. It keeps the references to those, so that the seed's

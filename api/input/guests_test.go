@@ -114,6 +114,14 @@ func TestSecretsAreDecodedUnlessTheyAreRaw(t *testing.T) {
 	}
 }
 
+// Release 1.2.0 has stored such files, and each start of their VM checks them again.
+func TestAnAnswerFileMayHaveACodePageInItsComments(t *testing.T) {
+	t.Parallel()
+	if err := api.CheckUnattend("unattend", []byte("<a><!-- J\xf6rg --></a>")); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestAnAnswerFileInACodePageIsToldSo(t *testing.T) {
 	t.Parallel()
 	err := api.CheckUnattend("unattend", []byte(`<?xml version="1.0" encoding="windows-1252"?><a>J`+"\xf6rg</a>"))
