@@ -3,7 +3,9 @@ package httpd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -90,13 +92,34 @@ func (x *exchange) putSecret(in *putInput) error {
 	sealed.Tenant, sealed.Name, sealed.SizeBytes = x.tenant, in.Name, int64(len(body.Value))
 	sealed.Description, sealed.Labels, sealed.Revision, sealed.New, sealed.Known = body.Description, body.Labels, to.Revision, to.New, to.Known
 	sealed.Generated = body.Generate && x.s.cfg.Cluster.State().Read().ClusterVersion() >= fsm.Version6
-	entry := fsm.StoreSecret.Entry(sealed)
-	if body.Generate { // the value differs in every attempt, so a repeated request generates another one
-		entry.RequestID = x.requestID + "/" + HashSecret(string(sealed.Ciphertext))[:8]
+	answer := func(out fsm.Outcome) error { return x.stored(http.StatusOK, x.s.resources[api.KindSecret], key, out) }
+	if body.Generate && !in.Plan {
+		return x.storeGenerated(sealed, answer)
 	}
-	return x.change(in.Plan, entry, func(out fsm.Outcome) error {
-		return x.stored(http.StatusOK, x.s.resources[api.KindSecret], key, out)
-	})
+	return x.change(in.Plan, fsm.StoreSecret.Entry(sealed), answer)
+}
+
+// storeGenerated stores a generated value at most once. Each attempt has another value, so Apply takes a retry for a different
+// change with the same request ID. The ID therefore covers everything else in the request, and that refusal then means a retry.
+func (x *exchange) storeGenerated(sealed fsm.SecretStore, answer func(fsm.Outcome) error) error {
+	asked := fmt.Sprintf("%q %q %q %q %q %d", x.who.by, sealed.Tenant, sealed.Name, sealed.Description, sealed.Labels, sealed.Revision)
+	entry := fsm.StoreSecret.Entry(sealed)
+	entry.RequestID = x.requestID + "/" + HashSecret(asked)[:8]
+	refusal := x.change(false, entry, answer)
+	if refusal == nil || api.AsError(refusal).Field != "request_id" {
+		return refusal
+	}
+	view, err := x.barrier(ReadOptions{})
+	if err != nil {
+		return err
+	}
+	for attempt := range overtakenMax + 1 {
+		if x.s.cfg.Cluster.State().CarriedOut(entry.RequestID + strings.Repeat(overtakenID, attempt)) {
+			x.index(view.Index())
+			return answer(fsm.Outcome{})
+		}
+	}
+	return refusal
 }
 
 // maySeal asks for the right to give a secret a value. Where the request does not say

@@ -21,7 +21,7 @@ type vault struct {
 
 func (v *vault) Seal(_ context.Context, key, _ string, value []byte) (fsm.SecretStore, error) {
 	v.values[key], v.last = value, key
-	return fsm.SecretStore{Ciphertext: []byte("sealed"), DataKey: []byte("key"), KeyID: "k"}, nil
+	return fsm.SecretStore{Ciphertext: []byte("sealed" + httpd.HashSecret(string(value))), DataKey: []byte("key"), KeyID: "k"}, nil
 }
 
 func (v *vault) Open(key string) ([]byte, uint64, error) {
@@ -138,4 +138,26 @@ func (n *notebook) has(so func(api.Access) bool) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.ContainsFunc(n.accesses, so)
+}
+
+func TestARetryGeneratesNoFurtherValue(t *testing.T) {
+	t.Parallel()
+	s, _, _ := withVault(t)
+	generate := func(name, id string, wantVersion uint64) {
+		t.Helper()
+		var row api.Secret
+		s.want(200, "PUT", "/v1/secrets/"+name+"/value", `{"generate":true}`, "Idempotency-Key", id).into(t, &row)
+		if row.Version != wantVersion {
+			t.Errorf("secret %s has version %d after request %s, want %d", name, row.Version, id, wantVersion)
+		}
+	}
+	generate("token", "one", 1)
+	generate("token", "one", 1)
+	generate("token", "two", 2)
+	generate("other", "two", 1)
+
+	// A retry of a refused request must not look like a success.
+	refused := []string{"Idempotency-Key", "three", "If-None-Match", "*"}
+	s.want(409, "PUT", "/v1/secrets/token/value", `{"generate":true}`, refused...)
+	s.want(422, "PUT", "/v1/secrets/token/value", `{"generate":true}`, refused...)
 }

@@ -31,6 +31,13 @@ func TestAnEditIsRepeatedUnderItsRequestID(t *testing.T) {
 			t.Errorf("debvisor %s: status %d: %s%s", other, got.status, got.out, got.err)
 		}
 	}
+	u.must("secret put token --generate")
+	u.must("secret rotate token --request-id r")
+	rotated := u.must("secret get token").out
+	u.must("secret rotate token --request-id r")
+	if u.must("secret get token").out != rotated {
+		t.Error("the retry has rotated the secret again")
+	}
 	if out := u.must("key show ci").out; !strings.Contains(out, "developer") {
 		t.Errorf("the key has another role:\n%s", out)
 	}
