@@ -40,7 +40,17 @@ func (u *user) setsUpWindows() {
 	u.failsWith(1, create+settings+" --request-id used", "used") // refused only after its plan
 	u.saysWithout("secret list -o json", "[", "win-")
 
-	u.must(create + settings)
+	u.must("apply --yes -f " + file("role.hcl", `role "installer" {
+  rule {
+    verbs = ["create", "plan", "read", "list"]
+    kinds = ["vm", "instance", "volume"]
+  }
+  rule {
+    verbs = ["create", "reveal"]
+    kinds = ["secret"]
+  }
+}`))
+	u.withNewKey("installer --role installer").must(create + settings) // as in release 1.2.0, it needs no plan of secrets
 	var vm api.VM
 	decodeJSON(u.t, u.must("vm show win -o json"), &vm)
 	u.says("secret get "+vm.CloudInit.Users[0].PasswordSecret, "Winter-2027")

@@ -113,6 +113,10 @@ func (f *seedFlags) planSecrets(ctx context.Context, c *client.Client, vm *api.V
 	add("/v1/vms/"+vm.Name, vm)
 	plan, err := c.PlanTogether(ctx, requests)
 	if err != nil {
+		// A role may create secrets without the permission to plan them. The requests themselves then report what is wrong.
+		if _, refusal := c.PlanTogether(ctx, requests[:len(f.secrets)]); refusal != nil {
+			return nil //nolint:nilerr // see above
+		}
 		return err
 	}
 	for _, note := range plannote.Of(plan) {
