@@ -29,7 +29,9 @@ func buildGuidePlugin(t *testing.T, target string) {
 	_, rest, _ := strings.Cut(pluginTestFile(t, root+"/docs/guide/plugins.md"), "```sh\n")
 	build, _, _ := strings.Cut(rest, "```")
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", build+`install -D logbook "$0"`, target)
-	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "DEBVISOR_SOURCE="+root, "GOPROXY=off", "GOSUMDB=off")
+	cmd.Dir = t.TempDir()
+	// A new module reads go.mod files that the build of debvisor does not need, so it may have to download them.
+	cmd.Env = append(os.Environ(), "DEBVISOR_SOURCE="+root, "GOSUMDB=off")
 	writeIn(t, cmd.Dir, "main.go", pluginTestFile(t, root+"/plugins/sdk/example/main.go"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
