@@ -213,13 +213,15 @@ type BackupDefinition struct {
 }
 
 // Validate implements Object.
-func (d *BackupDefinition) Validate() error {
+func (d *BackupDefinition) Validate() error { return d.validateWith(problems{}) }
+
+func (d *BackupDefinition) validateWith(p problems) error {
 	if err := d.Hardware.Validate(); err != nil {
 		return err
 	}
 	vm := d.VM
 	vm.Disks = d.AllDisks()
-	return vm.Validate()
+	return vm.validateWith(p)
 }
 
 // BackupMetadata is what an encrypted manifest holds besides the disks. It is part of the format of stores.

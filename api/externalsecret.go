@@ -5,7 +5,7 @@ package api
 const VersionExternalSecrets = 4
 
 // secretUser is a kind that could refer only to the cluster's own secrets before VersionExternalSecrets, or that
-// cluster version 5 has relaxed.
+// a later cluster version has relaxed.
 type secretUser interface{ validateWith(p problems) error }
 
 func validateSecretsAt(o Object, clusterVersion uint32) error {

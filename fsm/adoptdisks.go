@@ -153,7 +153,7 @@ func adoptDisks(tx *Tx, in DiskAdoption) *api.Error {
 	if have == nil {
 		return bringBack(tx, vm, record, in.Firewalls)
 	}
-	if err := vm.Validate(); err != nil {
+	if err := validateDefinition(tx, &vm); err != nil {
 		return api.AsError(err).OnMissing(api.KindVM, keyOf(&vm.Meta))
 	}
 	VMs.put(tx, vm)

@@ -480,7 +480,7 @@ func putBackup(tx *Tx, b api.Backup, d *api.BackupDefinition) *api.Error {
 		vm.Meta, vm.Power = api.Meta{ID: vm.ID, Name: vm.Name, Tenant: vm.Tenant, Labels: vm.Labels}, ""
 		row := api.BackupDefinition{VM: vm, HardwareVersion: d.HardwareVersion, Volumes: d.Volumes, Firewalls: d.Firewalls,
 			Excluded: d.Excluded, Hardware: d.Hardware, RecordsForks: d.RecordsForks}
-		if err := row.Validate(); err != nil {
+		if err := validateDefinition(tx, &row); err != nil {
 			return api.AsError(err)
 		}
 		sum := sha256.Sum256(encodeArgs(row))

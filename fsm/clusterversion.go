@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/debvisor/debvisor/api"
+
 // Versions of the log's meaning. A new cluster starts at VersionMax; Propose
 // refuses what the replicated cluster version does not allow yet.
 const (
@@ -102,3 +104,9 @@ const (
 	// the file is missing, and ready again once a node has it.
 	VersionReclaim uint32 = 2
 )
+
+// validateDefinition checks a VM's definition that was recorded earlier or elsewhere, perhaps by a newer cluster. Unlike its
+// Validate, it refuses what an older node of this cluster would refuse. The rules of version 1 apply only to what users put.
+func validateDefinition(r Reader, definition api.Object) error {
+	return api.ValidateAt(definition, max(r.ClusterVersion(), 2))
+}

@@ -427,7 +427,7 @@ func checkArrivalID(r Reader, plan string, vm *api.VM) *api.Error {
 
 func checkClashes(r Reader, plan string, vm, sameName *api.VM, sameNameStandby *api.Standby) *api.Error {
 	tenant, _ := api.SplitKey(plan)
-	if err := api.ValidateAt(vm, max(r.ClusterVersion(), 2)); err != nil || vm.Tenant != tenant || !api.IsUUID(vm.ID) {
+	if err := validateDefinition(r, vm); err != nil || vm.Tenant != tenant || !api.IsUUID(vm.ID) {
 		return api.Invalid("vms", "the definition of a VM is not valid: %v", err)
 	}
 	rep := cmp.Or(Replications.Get(r, plan), &api.Replication{})

@@ -112,7 +112,7 @@ func pointReplicas(tx *Tx, v *api.Volume) {
 func restoreVM(tx *Tx, in VMRevert) *api.Error {
 	vm := in.VM
 	key := api.Key(vm.Tenant, vm.Name)
-	if err := vm.Validate(); err != nil {
+	if err := validateDefinition(tx, &vm); err != nil {
 		return api.AsError(err).OnMissing(api.KindVM, key)
 	}
 	have := VMs.Get(tx, key)
