@@ -78,7 +78,12 @@ func TestTheValuesOfSecretsAreNowhereButInTheSeed(t *testing.T) {
 	do(0, "secret", "put", "db/root", "--file", write("nohash", lost))
 	do(0, "vm", "stop", "db")
 	do(0, "vm", "start", "db", "--no-wait")
-	shows("a value that is no hash is refused", "db/root does not contain a password hash")
+	shows("a guest that has booted starts without a value that is no hash", `"running"`, "omits secret db/root")
+	do(0, "apply", "-f", write("new.hcl", strings.Replace(string(contentOf(t, file)), `vm "db"`, `vm "new"`, 1)), "--yes", "--no-wait")
+	harness.Until(t, 3*time.Minute, "a new guest refuses that value", func() (bool, string) {
+		out := do(0, "vm", "show", "new", "-o", "json")
+		return strings.Contains(out, "db/root does not contain a password hash"), out
+	})
 	do(0, "secret", "put", "db/root", "--file", write("hash", hash))
 	do(4, "secret", "delete", "db/root", "--yes")
 	do(0, "secret", "delete", "db/gone", "--yes")
