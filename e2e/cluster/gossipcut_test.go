@@ -46,6 +46,8 @@ func (s *supervised) gossipIsWrong(try int) bool {
 	moves, stays := s.runOn(s.Nodes[heard], fmt.Sprint("moves", try)), s.runOn(s.Nodes[unheard], fmt.Sprint("stays", try))
 	epoch, kept := s.node(heard).Epoch, s.node(unheard).Epoch
 
+	s.awaitGossip(heard)
+	s.awaitGossip(unheard)
 	began := time.Now()
 	s.misleadGossip(heard, unheard)
 	heal := sync.OnceFunc(func() { nft(s.t, "", "delete", "table", "bridge", "misled") })
@@ -80,6 +82,19 @@ func (s *supervised) gossipIsWrong(try int) bool {
 		s.t.Errorf("it was started once more when its former host was back: %+v after %+v", is, b)
 	}
 	return true
+}
+
+// awaitGossip waits until a machine gossips. A new node can join a round late, and needs a connection for that.
+func (s *supervised) awaitGossip(i int) {
+	s.t.Helper()
+	const script = "table bridge watched {\ncounter sent {}\nchain wires {\ntype filter hook forward priority 0\n" +
+		"iifname %s ip protocol udp counter name sent\n}\n}\n"
+	nft(s.t, fmt.Sprintf(script, cable(i)), "-f", "-")
+	defer nft(s.t, "", "delete", "table", "bridge", "watched")
+	harness.Until(s.t, time.Minute, s.Nodes[i].Name+" gossips", func() (bool, string) {
+		counter := nft(s.t, "", "list", "counter", "bridge", "watched", "sent")
+		return !strings.Contains(counter, "packets 0 "), counter
+	})
 }
 
 // misleadGossip lets one machine gossip and nothing else, and another one neither gossip nor open

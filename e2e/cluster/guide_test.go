@@ -65,6 +65,9 @@ func runGuides(t *testing.T, docs string, exceptions []guideException) {
 			if name == "windows" {
 				haveISOs(t, folder)
 			}
+			if name == "installer" {
+				saveAnswerFile(t, page, folder)
+			}
 			session := readmeShell(t, c, folder)
 			for _, command := range commands {
 				command, status := wantedStatus(command)
@@ -104,6 +107,16 @@ func haveISOs(t *testing.T, folder string) {
 		if err := os.WriteFile(filepath.Join(folder, name), make([]byte, api.MiB), 0o600); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// saveAnswerFile saves the page's example, as its reader does.
+func saveAnswerFile(t *testing.T, page, folder string) {
+	t.Helper()
+	_, rest, _ := strings.Cut(string(fileBytes(t, page)), "```hcl installer\n")
+	example, _, _ := strings.Cut(rest, "```")
+	if err := os.WriteFile(filepath.Join(folder, "install.hcl"), []byte(example), 0o600); err != nil {
+		t.Fatal(err)
 	}
 }
 
