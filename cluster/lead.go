@@ -181,6 +181,12 @@ func (s *Server) lead(ctx context.Context) {
 	if !noBarrier.planted() && !s.commitsInTime(ctx) {
 		return
 	}
+	// A restored or recovered state says that it is old only after this entry. Until then, no read or loop may take it for current.
+	for !s.commitPending(ctx) {
+		if !waitFor(ctx, leadRetry) {
+			return
+		}
+	}
 	if s.raft.State() != raft.Leader || s.raft.CurrentTerm() != term {
 		return // a later leadership has news of its own
 	}
@@ -192,11 +198,6 @@ func (s *Server) lead(ctx context.Context) {
 		e.leave()
 		s.logger.Info("this node is no longer the leader", "term", term)
 	}()
-	for !s.commitPending(ctx) {
-		if !waitFor(ctx, leadRetry) {
-			return
-		}
-	}
 	var loops sync.WaitGroup
 	loops.Go(func() { s.watchPeers(ctx) })
 	loops.Go(func() { s.tellCommits(ctx, term) })
