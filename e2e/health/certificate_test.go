@@ -15,7 +15,7 @@ func (w *world) renewNode3() {
 }
 
 func (w *world) uploadCertificate() {
-	w.do(fsm.UploadCertificate.Entry(fsm.UploadedCertificate{Names: []string{"www.test"}, NotAfter: w.now.Add(20 * day),
+	w.do(fsm.UploadCertificate.Entry(fsm.UploadedCertificate{Names: []string{"www.test"}, NotAfter: w.now.Add(23 * day),
 		Pair: fsm.Sealed{Ciphertext: []byte("sealed"), DataKey: []byte("key"), KeyID: "k1"}}))
 }
 
@@ -54,7 +54,7 @@ func certificatePromises() []promise {
 			onHost("for browsers", fixHost("Replace"), func(h *service.HostReport) { h.CertificateEnd = h.At.Add(10 * day) })}},
 		{kind: authz.KindCluster, name: "here", code: api.EventCertificateExpiring, setUp: (*world).uploadCertificate, faults: []fault{
 			{"expires soon", func(w *world) { w.pass(10*day, day) }, byHand("certificate upload", (*world).uploadCertificate)},
-			{"expired", func(w *world) { w.pass(21*day, day) }, byHand("certificate upload", (*world).uploadCertificate)}}},
+			{"expired", func(w *world) { w.pass(24*day, day) }, byHand("certificate upload", (*world).uploadCertificate)}}},
 		{kind: api.KindACMECertificate, name: "panel", code: api.EventCertificateFailed, faults: acme, setUp: func(w *world) {
 			w.must(fsm.ACMECertificates.Put(&api.ACMECertificate{Meta: named("panel"), Names: []string{"www.test"},
 				Directory: "https://ca.test/directory", AcceptTerms: true}))
