@@ -115,6 +115,9 @@ func (g *Generator) Next(view *fsm.View) fsm.Entry {
 	if next := nextOfHostNetwork(view); next != nil && g.chance(20) {
 		return g.make(view, next)
 	}
+	if next := nextOfRevocation(view); next != nil && g.chance(10) {
+		return g.make(view, next)
+	}
 	if hasActiveProposal(view) && g.chance(30) {
 		return g.make(view, (*Generator).continueProposal)
 	}

@@ -15,6 +15,21 @@ func (g *Generator) poolMount() api.PoolMount {
 		Heartbeat: g.chance(2)}
 }
 
+// nextOfRevocation is the next step for a node that is confirmed off, before it registers again or is removed; nil: there is none.
+func nextOfRevocation(view *fsm.View) func(*Generator) fsm.Entry {
+	for n := range fsm.Nodes.All(view) {
+		for _, r := range n.Revocations {
+			if r.EndedAt.IsZero() {
+				return (*Generator).endRevocation
+			}
+		}
+		if n.ConfirmedOff && n.PoolMount(fsm.DefaultPool).NFSClient != "" && len(n.Revocations) == 0 {
+			return (*Generator).beginRevocation
+		}
+	}
+	return nil
+}
+
 func (g *Generator) beginRevocation() fsm.Entry {
 	in := fsm.NodeRevocation{Node: g.node(), Pool: fsm.DefaultPool, Silent: g.chance(2)}
 	in.By, in.ByEpoch = g.liveNode()
