@@ -22,8 +22,9 @@ import (
 )
 
 const (
-	auditWriters = 8
-	freezeWait   = 10 * time.Second // after an event: two leases
+	auditWriters  = 8
+	freezeWait    = 10 * time.Second // after an event: two leases
+	agentsDownFor = 20 * time.Second // four leases
 )
 
 // agedCluster is a furnished cluster with a large audit log.
@@ -121,8 +122,38 @@ func upgraded(ctx context.Context, b *bench) error {
 	c.event("round of a standby", func() { c.cli("standby", "sync", "vm1", "--tenant", "t0") })
 	c.event("verification of the audit log", func() { c.cli("audit", "verify") })
 	c.restartAgents("kill and start", syscall.SIGKILL)
+	c.turnOnPeerLeases()
+	c.event(fmt.Sprint("all agents down for ", agentsDownFor), c.stopAllAgents)
 	c.reportGuests()
 	return c.err
+}
+
+// turnOnPeerLeases replaces the old supervisors, as cluster setup-ha does on hosts with systemd.
+func (c agedCluster) turnOnPeerLeases() {
+	c.event("peer leases with the old supervisors", func() { c.cli("cluster", "set", "--peer-leases") })
+	for _, name := range c.names {
+		c.event("drain and new supervisor of "+name, func() {
+			c.cli("node", "drain", name)
+			c.endAgent(name, syscall.SIGTERM)
+			c.endSupervisor(name)
+			c.boot(name)
+			c.cli("node", "uncordon", name)
+		})
+	}
+	sharedHosts{hosts: c.hosts, peerLeases: true}.awaitProtection()
+}
+
+func (c agedCluster) stopAllAgents() {
+	for _, name := range c.names {
+		c.endAgent(name, syscall.SIGKILL)
+	}
+	settle(c.ctx, agentsDownFor)
+	for _, name := range c.names {
+		c.agents[name] = c.spawn(name, "agent")
+	}
+	for _, name := range c.names {
+		c.awaitAgent(name)
+	}
 }
 
 // addOldNodes gives new nodes a copy of the audit log, which is quicker than letting them fetch it.

@@ -44,6 +44,8 @@ type hosts struct {
 	names  []string
 	agents map[string]*exec.Cmd
 	err    error
+
+	supervisors map[string]*exec.Cmd
 }
 
 // startHosts starts the first host.
@@ -53,6 +55,7 @@ func (b *bench) startHosts(ctx context.Context, name, binary string) *hosts {
 
 func (b *bench) startHostsWith(ctx context.Context, name, binary, config string) *hosts {
 	h := &hosts{ctx: ctx, subnet: fmt.Sprintf("127.%d.%d", 20+rand.IntN(200), rand.IntN(250)), agents: map[string]*exec.Cmd{}}
+	h.supervisors = map[string]*exec.Cmd{}
 	h.config = config
 	h.dir = filepath.Join(b.dir, name)
 	h.ca = h.path("node1", "data", "ca.pem")
@@ -157,13 +160,17 @@ func (h *hosts) spawn(name, role string) *exec.Cmd {
 }
 
 func (h *hosts) boot(name string) {
-	h.spawn(name, "supervisor")
+	h.supervisors[name] = h.spawn(name, "supervisor")
 	h.startAgent(name)
 }
 
-// startAgent waits until the node itself answers.
 func (h *hosts) startAgent(name string) {
 	h.agents[name] = h.spawn(name, "agent")
+	h.awaitAgent(name)
+}
+
+// awaitAgent waits until the node itself answers.
+func (h *hosts) awaitAgent(name string) {
 	own, err := client.New(client.Config{Addresses: []string{h.subnet + "." + strings.TrimPrefix(name, "node") + ":7443"},
 		CAFile: h.ca, Key: h.key})
 	if err != nil {
@@ -181,6 +188,13 @@ func (h *hosts) endAgent(name string, signal syscall.Signal) {
 	if h.err == nil {
 		h.check(h.agents[name].Process.Signal(signal))
 		_ = h.agents[name].Wait() // it reports the signal
+	}
+}
+
+func (h *hosts) endSupervisor(name string) {
+	if h.err == nil {
+		h.check(h.supervisors[name].Process.Signal(syscall.SIGTERM))
+		h.check(h.supervisors[name].Wait())
 	}
 }
 

@@ -23,7 +23,7 @@ func TestAptWorksOnDebian(t *testing.T) {
 	lab.Require(t)
 	const nextVersion = "1.0.0+test"
 	next := buildPackage(t, nextVersion)
-	released := buildReleasedPackage(t)
+	released := buildReleasedPackage(t, release3, "1.0.0")
 	guest := lab.CloudGuestFor(t)
 	h := stockHost{lab.StartStockContainer(t, packageRelations(t, next)), t}
 	in := &installation{t: t, first: h, second: h}
@@ -54,13 +54,13 @@ func TestAptWorksOnDebian(t *testing.T) {
 	h.must("debvisor audit verify; grep -q confirm-off /usr/share/doc/debvisor/docs/runbooks/node-lost.md")
 }
 
-// buildReleasedPackage packs release 1.0.0 with its own scripts and units, but without its panel.
-func buildReleasedPackage(t *testing.T) string {
+// buildReleasedPackage packs a release with its own scripts and units, but without its panel.
+func buildReleasedPackage(t *testing.T, commit, version string) string {
 	t.Helper()
-	source := checkOutRelease(t, release3, ".")
-	const script = `cd "$1"; install -D "$2" bin/debvisor; packaging/build.sh "$1" 1.0.0 "$3"`
-	hostCommand(t, "bash", "-ec", script, "bash", source, buildRelease(t, release3), runtime.GOARCH)
-	return filepath.Join(source, "debvisor_1.0.0_"+runtime.GOARCH+".deb")
+	source := checkOutRelease(t, commit, ".")
+	const script = `cd "$1"; install -D "$2" bin/debvisor; packaging/build.sh "$1" "$3" "$4"`
+	hostCommand(t, "bash", "-ec", script, "bash", source, buildRelease(t, commit), version, runtime.GOARCH)
+	return filepath.Join(source, "debvisor_"+version+"_"+runtime.GOARCH+".deb")
 }
 
 func startAptRepository(h stockHost) aptRepository {
