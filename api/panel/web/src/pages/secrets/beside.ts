@@ -1,6 +1,6 @@
 // A secret that a form stores together with the object that refers to it.
 import type { Plan } from '../../act/act.svelte'
-import { type Change, api, data, send } from '../../api/client'
+import { type Change, api, data, problemOf, send } from '../../api/client'
 import { encode } from './value'
 
 export interface NewSecret {
@@ -27,7 +27,7 @@ export function planBoth(secret: NewSecret, change: Change): Promise<Plan> {
 function mayPlan(secret: NewSecret): Promise<boolean> {
   return send(put(secret, secret.name), { plan: true }).then(
     () => true,
-    () => false,
+    (refusal) => problemOf(refusal).code !== 'forbidden',
   )
 }
 
