@@ -228,13 +228,7 @@ func (h *Hypervisor) PivotDisk(ctx context.Context, id string, from, to plugins.
 				return err
 			}
 		}
-		return h.remark(ctx, c, f, func(w *wanted) {
-			for i := range w.Disks {
-				if w.Disks[i].Dev == d.Target.Dev {
-					w.Disks[i].Path, w.Disks[i].Format = to.Path, to.Format
-				}
-			}
-		})
+		return h.recordMove(context.WithoutCancel(ctx), c, f, from, to)
 	}, from, to)
 }
 
@@ -268,29 +262,6 @@ func (h *Hypervisor) LastUsed(ctx context.Context, id string, one, other plugins
 		return plugins.MissingDisk(id)
 	})
 	return used, err
-}
-
-// remark changes what the mark of a guest wants, in its definition
-// too: what was changed on purpose is no drift.
-func (h *Hypervisor) remark(ctx context.Context, c *conn, f *found, edit func(*wanted)) error {
-	m := *f.mark
-	m.Wanted.Disks, m.Wanted.NICs = slices.Clone(m.Wanted.Disks), slices.Clone(m.Wanted.NICs)
-	edit(&m.Wanted)
-	if m.Hash = m.Wanted.hash(); m.Hash == f.mark.Hash {
-		return nil
-	}
-	text, err := m.element()
-	if err != nil {
-		return err
-	}
-	impact := libvirt.DomainAffectConfig
-	if f.executing() {
-		impact |= libvirt.DomainAffectLive
-	}
-	return c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error {
-		return l.DomainSetMetadata(f.handle, int32(libvirt.DomainMetadataElement), libvirt.OptString{text}, libvirt.OptString{"debvisor"},
-			libvirt.OptString{markName().Space}, impact)
-	})
 }
 
 // CancelCopy implements plugins.Disks.

@@ -158,15 +158,7 @@ func accelerationOf(virtType string) string {
 
 // definitionDrift looks at what the guest would be at its next start.
 func (h *Hypervisor) definitionDrift(ctx context.Context, c *conn, f *found) []string {
-	var text string
-	err := c.call(ctx, func(l *libvirt.Libvirt) (err error) {
-		text, err = l.DomainGetXMLDesc(f.handle, libvirt.DomainXMLInactive)
-		return err
-	})
-	if err != nil {
-		return nil
-	}
-	inactive, err := decodeDomain(text)
+	inactive, err := readDefinition(ctx, c, f.handle)
 	if err != nil {
 		return nil
 	}

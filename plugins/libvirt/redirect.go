@@ -41,9 +41,10 @@ func (h *Hypervisor) Redirects(ctx context.Context, id string) ([]api.Redirect, 
 	return found, f.executing(), nil
 }
 
-// redirects compares paths, because the drives of a definition may have other names than those of the running guest.
+// redirects lists the disks that the domain no longer uses. Each has the file that its drive has now, unless that file may belong to
+// another disk, because a merge would copy it over the volume.
 func (f *found) redirects() (out []api.Redirect) {
-	if f == nil {
+	if f == nil || !f.executing() && f.mark.outdates(f.xml) {
 		return nil
 	}
 	for _, want := range f.mark.Wanted.Disks {
@@ -52,7 +53,7 @@ func (f *found) redirects() (out []api.Redirect) {
 		}
 		r := api.Redirect{Domain: f.xml.Name, Target: want.Dev, Source: want.Path}
 		for _, x := range f.xml.Devices.Disks {
-			if x.Target.Dev == want.Dev && x.Source != nil && x.Driver != nil && x.ReadOnly == nil {
+			if x.Target.Dev == want.Dev && x.Source != nil && x.Driver != nil && x.ReadOnly == nil && !f.mark.wants(x.path()) {
 				r.File = cmp.Or(x.path(), x.volume(), x.Source.Name)
 				r.Format = x.Driver.Type
 			}
@@ -178,7 +179,6 @@ func (h *Hypervisor) forgetRedirect(ctx context.Context, f *found, r api.Redirec
 	if err != nil {
 		return err
 	}
-	return h.remark(ctx, c, f, func(w *wanted) {
-		w.Disks = slices.DeleteFunc(w.Disks, func(d wantedDisk) bool { return d.Path == r.Source })
-	})
+	disks := slices.DeleteFunc(slices.Clone(f.mark.Wanted.Disks), func(d wantedDisk) bool { return d.Path == r.Source })
+	return markDisks(ctx, c, f.handle, f.mark, disks, libvirt.DomainAffectConfig)
 }

@@ -117,7 +117,9 @@ func (u *update) run(ctx context.Context) error {
 	if u.f.mark == nil {
 		return api.Errorf(api.CodeConflict, "the domain lost debvisor's metadata during the update").On(api.KindVM, u.spec.Name)
 	}
-	text, err := u.build(u.f.xml.layout()).encode()
+	definition := u.build(u.f.xml.layout())
+	definition.keepDriveNames(u.f.xml)
+	text, err := definition.encode()
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,75 @@
+//go:build lab
+
+package libvirt_test
+
+import (
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/libvirt"
+)
+
+// A hot-plugged disk gets the next free name, whatever its place among the VM's disks.
+func TestADiskThatMovesAfterAHotPlugIsNotRedirected(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	m := newMachine(t)
+	h := m.open(t).(*libvirt.Hypervisor)
+	defer func() { _ = h.Close() }()
+	spec := m.still(t, "web", "root", "data", "plugged", "waiting", "copy")
+	root, data, plugged, waiting := spec.Disks[0], spec.Disks[1], spec.Disks[2], spec.Disks[3]
+	from, to := data.Source, spec.Disks[4].Source
+	waiting.Bus = "sata" // only the definition gets it
+
+	spec.Disks = []plugins.DiskSpec{root, data}
+	succeed(t, h.Start(ctx, spec))
+	defer func() { _, _ = h.Stop(ctx, spec.ID, 0) }()
+	spec.SpecRevision = 2
+	spec.Disks = []plugins.DiskSpec{root, plugged, data, waiting}
+	succeed(t, h.Update(ctx, spec))
+	checkMove(t, h, spec.ID, from, to)
+}
+
+// The guest has its file by another path than its definition has.
+func TestADiskThatMovesAfterAnAdoptionIsNotRedirected(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	h := m.open(t).(*libvirt.Hypervisor)
+	defer func() { _ = h.Close() }()
+	id, _ := m.makeForeign(t, "mail", "")
+	from := m.adoptForeign(t, h, id).Disks[0].Source
+	store, pool := m.storage(t)
+	c := m.client(t)
+	_, size, _, err := c.DomainGetBlockInfo(m.domain(t, c, id), "vda", 0)
+	succeed(t, err)
+	blank := plugins.VolumeSpec{ID: uuid.NewString(), Format: api.FormatQCOW2, SizeBytes: int64(size)}
+	to, err := store.CreateVolume(t.Context(), pool, blank)
+	succeed(t, err)
+	checkMove(t, h, id, from, to.Source)
+}
+
+// checkMove moves a disk of a running guest, and stops the guest.
+func checkMove(t *testing.T, h *libvirt.Hypervisor, id string, from, to plugins.Source) {
+	t.Helper()
+	ctx := t.Context()
+	succeed(t, h.CopyDisk(ctx, id, from, to))
+	awaitCopy(t, h, id, from, to)
+	succeed(t, h.PivotDisk(ctx, id, from, to))
+	if drift := oneDomain(t, h).Drift; len(drift) > 0 {
+		t.Errorf("the running guest has the drift %q", drift)
+	}
+
+	_, err := h.Stop(ctx, id, 0)
+	succeed(t, err)
+	redirects, _, err := h.Redirects(ctx, id)
+	succeed(t, err)
+	if drift := oneDomain(t, h).Drift; len(redirects) > 0 || len(drift) > 0 {
+		t.Errorf("the stopped guest has the redirects %+v and the drift %q", redirects, drift)
+	}
+	if last, err := h.LastUsed(ctx, id, from, to); err != nil || last != to {
+		t.Errorf("the guest last used %s (%v), want %s", last.Path, err, to.Path)
+	}
+}
