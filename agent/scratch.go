@@ -21,18 +21,23 @@ func scratchDir(a *Agent, view *fsm.View, disks []api.BackupDisk) string {
 	return spec.Path
 }
 
-// scratchPool omits the pools that are less encrypted than the data directory, unless the disks are there anyway.
+// scratchPool omits the pools that are less encrypted than a disk or the data directory, unless the disks are there anyway.
 func scratchPool(view *fsm.View, node *api.Node, disks []api.BackupDisk) (best *api.PoolStatus) {
 	if node == nil {
 		return nil
 	}
-	own := cmp.Or(node.Encryption.DataDirectory, api.EncryptionUnknown)
+	required := []string{cmp.Or(node.Encryption.DataDirectory, api.EncryptionUnknown)}
+	for _, d := range disks {
+		if pool := fsm.Pools.Get(view, d.Pool); pool != nil && pool.Encryption(node.Pools...) != api.EncryptionUnknown {
+			required = append(required, pool.Encryption(node.Pools...))
+		}
+	}
 	for _, status := range node.Pools {
 		pool := fsm.Pools.Get(view, status.Pool)
 		if pool == nil || !pool.Files() || pool.SeenByAll() || status.Reason != "" {
 			continue
 		}
-		weaker := api.WeakestEncryption(own, status.Encryption) != own
+		weaker := slices.ContainsFunc(required, func(state string) bool { return api.WeakestEncryption(state, status.Encryption) != state })
 		if weaker && slices.ContainsFunc(disks, func(d api.BackupDisk) bool { return d.Pool != pool.Name }) {
 			continue
 		}

@@ -36,7 +36,7 @@ func TestOldBlocksGoToTheRoomiestPoolThatExposesNothing(t *testing.T) {
 	}
 	for _, c := range []struct{ dataDirectory, diskPool, want string }{
 		{api.EncryptionPlain, "nas", "plain"}, {api.EncryptionVerified, "nas", "safe"}, {api.EncryptionVerified, "plain", "plain"},
-		{"", "nas", "safe"},
+		{"", "nas", "safe"}, {api.EncryptionPlain, "safe", "safe"},
 	} {
 		node.Encryption.DataDirectory = c.dataDirectory
 		if got := scratchPool(machine.FSM.Read(), node, []api.BackupDisk{{Pool: c.diskPool}}); got == nil || got.Pool != c.want {
