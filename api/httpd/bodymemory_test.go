@@ -1,3 +1,7 @@
+//go:build !race
+
+// The race detector changes what is allocated, e.g. it drops items of a sync.Pool.
+
 package httpd_test
 
 import (
