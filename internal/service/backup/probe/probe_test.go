@@ -3,6 +3,7 @@ package probe_test
 import (
 	"context"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,6 +21,7 @@ import (
 // leader probes the open store "vault".
 type leader struct {
 	*testing.T
+	log     sync.Mutex // the test and the prober both append
 	machine *fsmtest.Machine
 	prober  *probe.Prober
 	failure atomic.Pointer[api.Error]
@@ -57,6 +59,8 @@ func (l *leader) read(ctx context.Context, _ *fsm.View, _ string) (backupstore.B
 func (l *leader) State() *fsm.FSM { return l.machine.FSM }
 
 func (l *leader) Propose(_ context.Context, e fsm.Entry) (fsm.Outcome, error) {
+	l.log.Lock()
+	defer l.log.Unlock()
 	e.Time = time.Now()
 	e.By = "control"
 	out, _, err := l.machine.Append(e)
