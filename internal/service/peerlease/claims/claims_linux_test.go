@@ -78,6 +78,8 @@ func (r *rig) mustSpare(after time.Duration, want ...string) {
 	r.Helper()
 	<-time.After(after) // in virtual time
 	synctest.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if !slices.Equal(r.spared, want) {
 		r.Fatalf("spared VMs: got %v, want %v", r.spared, want)
 	}
