@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -89,11 +90,14 @@ func (s *snapshots) fire(ctx context.Context, view *fsm.View, vm *api.VM, now ti
 // of what it failed to take.
 func (s *snapshots) prune(ctx context.Context, view *fsm.View, vm *api.VM, now time.Time) {
 	bySlot := map[int64]*api.Snapshot{}
-	var slots []time.Time
+	var slots, missing []time.Time
 	var surplus []*api.Snapshot
 	for snap := range fsm.Snapshots.By(view, "vm_id", vm.ID) {
 		switch {
 		case snap.Why != api.SnapshotBySchedule || snap.Held:
+		case snap.State == api.SnapshotFailed && snap.Missing:
+			missing = append(missing, snap.Slot)
+			bySlot[snap.Slot.Unix()] = snap
 		case snap.State == api.SnapshotFailed:
 			surplus = append(surplus, snap)
 		case snap.State == api.SnapshotReady:
@@ -103,6 +107,12 @@ func (s *snapshots) prune(ctx context.Context, view *fsm.View, vm *api.VM, now t
 	}
 	for _, slot := range vm.Snapshots.Surplus(slots) {
 		surplus = append(surplus, bySlot[slot.Unix()])
+	}
+	// A snapshot that a disk has lost may return, so it lasts as long as it would have. It never takes the place of a good one.
+	for _, slot := range vm.Snapshots.Surplus(slices.Concat(slots, missing)) {
+		if snap := bySlot[slot.Unix()]; snap.Missing {
+			surplus = append(surplus, snap)
+		}
 	}
 	surplus = fsm.SpareLastAncestor(view, vm, surplus)
 	for _, snap := range surplus[:min(len(surplus), snapshotPrunesMax)] {

@@ -140,6 +140,38 @@ func TestSnapshotsOfPeopleAreNotPruned(t *testing.T) {
 	})
 }
 
+// Its other disks still have it, and the disk that lacks it may return.
+func TestAMissingSnapshotExpiresWithoutReplacingAGoodOne(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := threeNodesAt(t, fsm.Version6)
+		c.create("web", func(vm *api.VM) {
+			vm.Disks = []api.Disk{{Name: "root", SizeBytes: api.GiB}}
+			vm.Snapshots = &api.SnapshotSchedule{Every: 5 * time.Minute, KeepLast: 2}
+		})
+		l := lead(t, c, newControl(t, c, nil), 2)
+		defer l.stop()
+		expect := func(after time.Duration, minutes ...string) {
+			t.Helper()
+			l.run(after)
+			var want []string
+			for _, minute := range minutes {
+				want = append(want, "auto-20000101-00"+minute)
+			}
+			if got := c.taken("web"); !slices.Equal(got, want) {
+				t.Errorf("it has %v, want %v", got, want)
+			}
+		}
+		expect(11*time.Minute, "05", "10")
+		lost := fsm.Snapshots.Get(c.f.Read(), "default/"+api.SnapshotName("web", "auto-20000101-0010"))
+		i := c.instance("web")
+		c.do(fsm.CheckSnapshot.Entry(fsm.SnapshotCheck{Snapshot: "default/" + lost.Name, Revision: lost.Modified, Node: i.Owner,
+			Epoch: i.OwnerEpoch, Disk: "root"}))
+		expect(5*time.Minute, "05", "10", "15")
+		expect(5*time.Minute, "15", "20")
+	})
+}
+
 // TestSnapshotsThatACopyLeftGoAfterAWeek, and none that only looks like one.
 func TestSnapshotsThatACopyLeftGoAfterAWeek(t *testing.T) {
 	t.Parallel()
