@@ -49,11 +49,17 @@ func checkRedirects(ctx context.Context, a *Agent, s *sight) error {
 		if r == nil {
 			continue
 		}
-		found, err := redirectOf(ctx, a, s, hv, volume, seen)
+		current := seen
+		if !running && r.RedirectEndedBy != s.id && s.domain.SpecRevision < r.RedirectEndedIn {
+			current = nil // the volume has been attached to another VM since
+		}
+		found, err := redirectOf(ctx, a, s, hv, volume, current)
+		// The hypervisor no longer checks a drive that the guest was asked to release.
+		writesToVolume := running && !s.domain.Holding && slices.Contains(one.Volumes, volume.ID)
 		switch {
 		case err != nil:
 			return err
-		case found == nil && running && slices.Contains(one.Volumes, volume.ID): // the guest writes to the volume
+		case found == nil && writesToVolume:
 		case found == nil || found.File == "" || r.Redirect != nil && r.Redirect.File == found.File:
 			found = r.Redirect
 		}

@@ -183,3 +183,71 @@ func TestACaptureFailsAtOnceAfterARedirect(t *testing.T) {
 	h.untilState(id, api.InstanceStopped)
 	capture(api.InstanceStopped)
 }
+
+// withVolume is a VM whose disk outlasts a detach, and is not its boot disk.
+func withVolume(name string) api.VM {
+	v := vm(name)
+	v.Disks = []api.Disk{{Name: "data", Volume: "data"}, {Name: "root", SizeBytes: api.GiB, BootOrder: 1}}
+	return v
+}
+
+func detachVolume(v *api.VM) { v.Disks = v.Disks[1:] }
+
+func attachVolume(v *api.VM) { v.Disks = append(withVolume(v.Name).Disks[:1], v.Disks...) }
+
+func runRedirectedVolume(t *testing.T, boot time.Duration) (*host, string) {
+	h := one(t, func(h *host) {
+		h.timings.Resync = 50 * time.Millisecond
+		h.boot = boot
+	})
+	h.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.Version6}))
+	put(h, fsm.Volumes.Put, api.Volume{Meta: api.Meta{Name: "data", Tenant: api.DefaultTenant}, Pool: fsm.DefaultPool, SizeBytes: api.GiB})
+	id := h.run(withVolume("web"))
+	h.redirect(id, true)
+	h.untilRedirected(true)
+	return h, id
+}
+
+func TestARedirectThatAnotherVMHasEndedDoesNotReturn(t *testing.T) {
+	t.Parallel()
+	h, id := runRedirectedVolume(t, 0)
+	h.power("web", api.PowerOff)
+	h.untilState(id, api.InstanceStopped)
+	h.edit("web", detachVolume)
+
+	rescue := h.create(withVolume("rescue"))
+	h.untilReason(rescue, "redirected")
+	h.log.must(t, fsm.DecideRedirect.Entry(fsm.RedirectDecision{VM: "default/rescue", Disk: "data"}))
+	h.untilState(rescue, api.InstanceRunning)
+	h.power("rescue", api.PowerOff)
+	h.untilState(rescue, api.InstanceStopped)
+	h.edit("rescue", detachVolume)
+
+	h.edit("web", attachVolume)
+	h.power("web", api.PowerOn)
+	h.untilState(id, api.InstanceRunning)
+}
+
+func TestARedirectOutlastsADetachThatTheGuestHasNotCompleted(t *testing.T) {
+	t.Parallel()
+	h, id := runRedirectedVolume(t, time.Hour) // a booting guest releases no disk
+	pending := func(text string) func(*fsm.View) bool {
+		return func(*fsm.View) bool { return strings.Contains(strings.Join(h.instance(id).Pending, " "), text) }
+	}
+	h.edit("web", detachVolume)
+	h.until("the detach waits", pending("release"))
+	h.edit("web", attachVolume)
+	h.until("the attach waits", pending("redirected"))
+	h.untilRedirected(true)
+}
+
+func TestAVolumeWithARedirectDoesNotMove(t *testing.T) {
+	t.Parallel()
+	h, _ := runRedirectedVolume(t, 0)
+	put(h, fsm.Pools.Put, api.Pool{Meta: api.Meta{Name: "other"}, Driver: api.PoolDir, Path: t.TempDir()})
+	move := fsm.TaskSubmit{Name: "move", Verb: api.TaskMoveVolume, Kind: api.KindVolume, Object: "default/data"}
+	move.Args = []byte(`{"pool":"other"}`)
+	if _, err := h.log.apply(fsm.SubmitTask.Entry(move)); err == nil || !strings.Contains(err.Error(), "redirected") {
+		t.Errorf("the move was answered with %v", err)
+	}
+}

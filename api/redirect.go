@@ -16,6 +16,7 @@ type Redirect struct {
 	File    string `json:"file"`             // path that the guest writes to instead
 	Format  string `json:"format,omitzero"`  // of that file
 	Overlay bool   `json:"overlay,omitzero"` // the file has the volume in its backing chain
+	Base    string `json:"base,omitzero"`    // path of the volume in that chain, if it is not source, e.g. after an adoption
 
 	Decision string `json:"decision,omitzero"` // merge or discard, while the VM's node has yet to do it
 	Error    string `json:"error,omitzero"`    // why the last decision failed

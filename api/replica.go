@@ -42,6 +42,10 @@ type Replica struct {
 
 	Redirect   *Redirect `json:"redirect,omitzero" since:"6"`    // set while the newest writes to the volume are in another file
 	FoundBytes int64     `json:"found_bytes,omitzero" since:"6"` // virtual size of its file, if that differs from size_bytes
+
+	// ID of the VM through which the last redirect ended, and the log index of that; other VMs' older domains may still show it
+	RedirectEndedBy string `json:"redirect_ended_by,omitzero" since:"6"`
+	RedirectEndedIn uint64 `json:"redirect_ended_in,omitzero" since:"6"`
 }
 
 // ReplicaName is the name of the replica of an object on a node.

@@ -61,10 +61,14 @@ var ReportRedirect = transition("replica.redirect", Replicas, func(tx *Tx, in Re
 	if in.Redirect != nil {
 		found := *in.Redirect
 		found.Decision = ""
-		for _, text := range []*string{&found.Node, &found.Domain, &found.Target, &found.Source, &found.File, &found.Format, &found.Error} {
+		texts := []*string{&found.Node, &found.Domain, &found.Target, &found.Source, &found.File, &found.Format, &found.Base, &found.Error}
+		for _, text := range texts {
 			*text = api.CleanText(*text, api.TextLengthMax)
 		}
 		r.Redirect = &found
+	} else if have.Redirect != nil {
+		r.RedirectEndedBy = in.VM
+		r.RedirectEndedIn = tx.Index
 	}
 	return Replicas.put(tx, r), nil
 }).forAgents().from(Version6)

@@ -40,6 +40,9 @@ func submitMove(tx *Tx, t *api.Task) *api.Error {
 	if err := notMigrating(tx, v); err != nil {
 		return err
 	}
+	if redirect := VolumeRedirect(tx, v); redirect != nil {
+		return RedirectRefusal(v, redirect)
+	}
 	if clone := dependent(tx, v); clone != nil {
 		return api.Errorf(api.CodeConflict, "volume %s/%s is a clone that needs it where it is", clone.Tenant, clone.Name).
 			Do("move or delete that volume first").

@@ -36,7 +36,11 @@ func (h *Hypervisor) Redirects(ctx context.Context, id string) ([]api.Redirect, 
 	}
 	found := f.redirects()
 	for i, r := range found {
-		found[i].Overlay = isOverlay(ctx, r)
+		base := baseOf(ctx, r)
+		found[i].Overlay = base != ""
+		if base != r.Source {
+			found[i].Base = base
+		}
 	}
 	return found, f.executing(), nil
 }
@@ -63,24 +67,25 @@ func (f *found) redirects() (out []api.Redirect) {
 	return out
 }
 
-// isOverlay is false for a file that cannot be read.
-func isOverlay(ctx context.Context, r api.Redirect) bool {
+// baseOf is the path by which the backing chain of a file has the volume; empty: the file is no overlay of it, or cannot be read.
+// An adopted guest knows its volume by the path that it had before.
+func baseOf(ctx context.Context, r api.Redirect) string {
 	if r.Format != api.FormatQCOW2 || !filepath.IsAbs(r.File) {
-		return false
+		return ""
 	}
 	var chain []struct {
 		Backing string `json:"full-backing-filename"`
 	}
 	raw, err := images{}.run(ctx, "info", "--output=json", "--force-share", "--backing-chain", "-f", r.Format, r.File)
 	if err != nil || json.Unmarshal(raw, &chain) != nil {
-		return false
+		return ""
 	}
 	for _, image := range chain {
-		if image.Backing == r.Source {
-			return true
+		if image.Backing == r.Source || sameFile(image.Backing, r.Source) {
+			return image.Backing
 		}
 	}
-	return false
+	return ""
 }
 
 // writtenAt is zero for anything but a regular file.
@@ -106,7 +111,7 @@ func (h *Hypervisor) FindOverlay(ctx context.Context, disk plugins.Source) (newe
 	after := disk.Path
 	for _, entry := range entries {
 		r := api.Redirect{Source: disk.Path, File: dir + entry.Name(), Format: api.FormatQCOW2, Overlay: true}
-		if strings.HasPrefix(entry.Name(), prefix) && writtenAt(r.File).After(writtenAt(after)) && isOverlay(ctx, r) {
+		if strings.HasPrefix(entry.Name(), prefix) && writtenAt(r.File).After(writtenAt(after)) && baseOf(ctx, r) != "" {
 			newest = &r
 			after = r.File
 		}
@@ -144,7 +149,11 @@ func mergeRedirect(ctx context.Context, g *guestDisks, disk plugins.DiskSpec, r 
 		return fmt.Errorf("this node cannot read %s; copy it from node %s to the same path", r.File, r.Node)
 	}
 	defined := slices.ContainsFunc(g.f.redirects(), func(d api.Redirect) bool { return d.File == r.File })
-	if at := writtenAt(r.File); !defined && !at.IsZero() && writtenAt(disk.Source.Path).After(at) {
+	written := writtenAt(disk.Source.Path)
+	if written.IsZero() && g.f != nil && g.f.xml.uses(disk.Source) { // a device has no modification time
+		written = g.f.mark.startedAt()
+	}
+	if at := writtenAt(r.File); !defined && !at.IsZero() && written.After(at) {
 		return fmt.Errorf("the volume was written after %s, so a merge could undo newer writes; if that file has the data "+
 			"that you want, e.g. after an interrupted merge, run touch on it and merge again", r.File)
 	}
@@ -153,8 +162,8 @@ func mergeRedirect(ctx context.Context, g *guestDisks, disk plugins.DiskSpec, r 
 	}
 	r.Source = disk.Source.Path
 	args := []string{"convert", "-n", "-t", "writeback", "-f", r.Format, "--target-image-opts", r.File, diskio.SequentialOptions(disk.Source)}
-	if isOverlay(ctx, r) { // without -b, only the top of the chain would be committed
-		args = []string{"commit", "-q", "-t", "writeback", "-f", r.Format, "-b", r.Source, r.File}
+	if base := baseOf(ctx, r); base != "" { // without -b, only the top of the chain would be committed
+		args = []string{"commit", "-q", "-t", "writeback", "-f", r.Format, "-b", base, r.File}
 	}
 	_, err := images{}.run(ctx, args...)
 	return err

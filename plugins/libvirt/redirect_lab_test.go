@@ -3,8 +3,10 @@
 package libvirt_test
 
 import (
+	"os/exec"
 	"testing"
 
+	golibvirt "github.com/digitalocean/go-libvirt"
 	"github.com/google/uuid"
 
 	"github.com/debvisor/debvisor/api"
@@ -49,6 +51,34 @@ func TestADiskThatMovesAfterAnAdoptionIsNotRedirected(t *testing.T) {
 	to, err := store.CreateVolume(t.Context(), pool, blank)
 	succeed(t, err)
 	checkMove(t, h, id, from, to.Source)
+}
+
+// The overlay's backing file is the path that the guest had before, which is another link to the volume.
+func TestTheOverlayOfAnAdoptedGuestIsMerged(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	m := newMachine(t)
+	h := m.open(t).(*libvirt.Hypervisor)
+	defer func() { _ = h.Close() }()
+	id, original := m.makeForeign(t, "mail", "")
+	disk := m.adoptForeign(t, h, id).Disks[0]
+	c := m.client(t)
+	_, err := c.DomainSnapshotCreateXML(m.domain(t, c, id), "<domainsnapshot/>", uint32(golibvirt.DomainSnapshotCreateDiskOnly))
+	succeed(t, err)
+	found, _, err := h.Redirects(ctx, id)
+	if err != nil || len(found) != 1 || !found[0].Overlay || found[0].Base != original {
+		t.Fatalf("the redirects are %+v (%v), want an overlay of %s", found, err, original)
+	}
+
+	_, err = h.Stop(ctx, id, 0)
+	succeed(t, err)
+	overlay := found[0]
+	overlay.Decision = api.RedirectMerge
+	succeed(t, exec.CommandContext(ctx, "qemu-io", "-c", "write -P 7 0 512", overlay.File).Run())
+	succeed(t, h.EndRedirect(ctx, id, disk, overlay))
+	if out, err := exec.CommandContext(ctx, "qemu-io", "-c", "read -P 7 0 512", disk.Source.Path).CombinedOutput(); err != nil {
+		t.Errorf("the volume lacks the overlay's write: %v: %s", err, out)
+	}
 }
 
 // checkMove moves a disk of a running guest, and stops the guest.

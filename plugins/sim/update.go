@@ -49,6 +49,10 @@ func (r *record) updated(spec plugins.DomainSpec, booted bool) *record {
 			out.Pending = append(out.Pending, fmt.Sprintf(format, args...))
 		}
 	}
+	redirected := func(d plugins.DiskSpec) bool { return d.Source.Path == r.Redirect.Source }
+	if r.Redirect != nil && !slices.ContainsFunc(spec.Disks, redirected) {
+		out.Redirect = nil // like libvirt's adapter, even if the guest keeps the drive
+	}
 	now := spec
 	now.Name = have.Name
 	if api.Supports(have.Hypervisor, api.CapHotplug) {

@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -61,7 +62,7 @@ func adviseRedirect(c *service.Condition, vm *api.VM, i *api.Instance, disk stri
 	case i.Executing() && r.Overlay && r.Target != "":
 		c.Manually("On node %s, merge the overlay while the guest runs, and then remove each entry of virsh snapshot-list with "+
 			"virsh snapshot-delete --metadata. To merge it, run: virsh %s", r.Node,
-			cmdline.Quote("blockcommit", r.Domain, r.Target, "--base", r.Source, "--active", "--pivot", "--delete"))
+			cmdline.Quote("blockcommit", r.Domain, r.Target, "--base", cmp.Or(r.Base, r.Source), "--active", "--pivot", "--delete"))
 	case i.Executing():
 		c.Manually("Choose a time at which the guest may be off. Once it is, copy the file into the volume with: %s. %s", merge, discard)
 		c.Repair(cmdline.New("vm stop %s", vm.Name).LosingWrites())
