@@ -389,6 +389,10 @@ var RemoveNode = effect("node.remove", func(tx *Tx, in NodeRemove) *api.Error {
 	if err := checkLeftSANs(tx, in.Node); err != nil {
 		return err
 	}
+	if len(n.UnconfirmedWrites) > 0 && !n.ConfirmedOff {
+		return api.Errorf(api.CodeConflict, "has writes that its shared storage has not confirmed").On(api.KindNode, in.Node).
+			Do("reconnect it to the storage; if the machine is off, confirm that first: %s", cmdline.New("node confirm-off %s", in.Node))
+	}
 	if err := canDecideWithout(tx, n); err != nil {
 		return err
 	}

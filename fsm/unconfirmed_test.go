@@ -3,6 +3,7 @@ package fsm_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -74,6 +75,20 @@ func TestARestoreListsTheVolumesThatItTakesFromANode(t *testing.T) {
 			c.mustAnnounce(want...)
 		})
 	}
+}
+
+// Other nodes know only from its row which volumes they must not open.
+func TestANodeIsNotRemovedWhileItsWritesCanArrive(t *testing.T) {
+	t.Parallel()
+	c, ids := stoppedOnNFS(t, fsm.Version6)
+	c.addMember(2, "node2")
+	c.do(fsm.ReportWrites.Entry(fsm.NodeWrites{Node: "node2", Unconfirmed: []string{ids["spare"]}}))
+	remove := fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2", Force: true})
+	if err := c.propose(remove).Err; err == nil || !strings.Contains(err.Next, "confirm-off") {
+		t.Errorf("the removal was answered with %v", err)
+	}
+	c.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node2", Epoch: fsm.Nodes.Get(c.f.Read(), "node2").Epoch}))
+	c.do(remove)
 }
 
 func TestARestoreIsRefusedWhileItsVolumesDoNotFitTheList(t *testing.T) {
