@@ -90,6 +90,19 @@ func TestConfirmOffIsRefusedWhileTheSupervisorIsHeard(t *testing.T) {
 	})
 }
 
+// The runbook replaces a node whose agent cannot start, on a host that stays on.
+func TestConfirmOffIsAcceptedAfterAReset(t *testing.T) {
+	t.Parallel()
+	onPeerSite(t, [3]peerHost{}, func(t *testing.T, s *peerSite) {
+		leader, follower, _ := s.roles()
+		lost := s.record("reset", follower)
+		s.leaveUnmanaged(follower)
+		s.inside(follower, 0, "reset", "--yes", "--config", s.Nodes[follower].ConfigFile())
+		s.Must("node", "confirm-off", s.Nodes[follower].Name, "--yes", "--addr", s.Nodes[leader].Address)
+		failedOver(lost)
+	})
+}
+
 // The two other supervisors keep renewing each other's leases, although the recovered node has fenced them.
 func TestConfirmOffIsRefusedAfterARecovery(t *testing.T) {
 	t.Parallel()
