@@ -275,6 +275,7 @@ func AdviseRecovery(view *fsm.View, c *service.Condition, vm *api.VM) {
 			Command: cmdline.New("node confirm-off %s", node).LosingWrites()})
 		return
 	}
-	c.Manually("If the VM's node or storage can be brought back, do that instead of a recovery, because a copy lacks the newest writes.")
+	c.Manually("If the VM's node or storage can be brought back, do that instead of a recovery, because a copy lacks the newest writes. " +
+		"Otherwise accept that loss.")
 	c.Repair(cmdline.New("vm recover %s", vm.Name).For(vm).LosingWrites())
 }

@@ -100,7 +100,7 @@ func judgeContact(r *service.Report, node *api.Node, member api.Member) {
 		failForLease(c, member)
 	case r.Down(node.Name):
 		c.Fail("node %s is unreachable%s", node.Name, outageText(r, node, member))
-		c.Manually("Power on node %s, check its network, and start its agent: systemctl start debvisor", node.Name)
+		c.Manually("Power on node %s, check its network, and start its agent with systemctl start debvisor.", node.Name)
 	default:
 		c.Unknown("node %s has not been in contact recently", node.Name)
 	}
