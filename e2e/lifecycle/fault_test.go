@@ -93,7 +93,7 @@ func (w *world) loseQuorum() {
 	g.running = false
 	boot(r.others(host)...)
 	r.awaitNodes()
-	w.followAdvice(r, func() {
+	eventually(func() { // advice may edit the VM, and an edit overrides a local stop that the node has yet to submit
 		if vm := g.vm(); vm.On() {
 			fail("a local stop is forgotten", "vm %s is to be on", g.name)
 		}
