@@ -98,6 +98,7 @@ func TestConfirmOffIsAcceptedAfterAReset(t *testing.T) {
 		lost := s.record("reset", follower)
 		s.leaveUnmanaged(follower)
 		s.inside(follower, 0, "reset", "--yes", "--config", s.Nodes[follower].ConfigFile())
+		harness.Pause(s.times.Expiry) // the runbook shuts the guests down first; these end with their lease
 		s.Must("node", "confirm-off", s.Nodes[follower].Name, "--yes", "--addr", s.Nodes[leader].Address)
 		failedOver(lost)
 	})
