@@ -926,9 +926,12 @@ type Replica struct {
 	// Set while the newest writes to the volume are in another file.
 	Redirect *Redirect `protobuf:"bytes,26,opt,name=redirect,proto3" json:"redirect,omitempty"`
 	// The virtual size of its file, if that differs from size_bytes.
-	FoundBytes    int64 `protobuf:"varint,27,opt,name=found_bytes,json=foundBytes,proto3" json:"found_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FoundBytes int64 `protobuf:"varint,27,opt,name=found_bytes,json=foundBytes,proto3" json:"found_bytes,omitempty"`
+	// The ID of the VM through which the last redirect ended, and the log index of that.
+	RedirectEndedBy string `protobuf:"bytes,28,opt,name=redirect_ended_by,json=redirectEndedBy,proto3" json:"redirect_ended_by,omitempty"`
+	RedirectEndedIn uint64 `protobuf:"varint,29,opt,name=redirect_ended_in,json=redirectEndedIn,proto3" json:"redirect_ended_in,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Replica) Reset() {
@@ -1150,6 +1153,20 @@ func (x *Replica) GetFoundBytes() int64 {
 	return 0
 }
 
+func (x *Replica) GetRedirectEndedBy() string {
+	if x != nil {
+		return x.RedirectEndedBy
+	}
+	return ""
+}
+
+func (x *Replica) GetRedirectEndedIn() uint64 {
+	if x != nil {
+		return x.RedirectEndedIn
+	}
+	return 0
+}
+
 // Redirect records that a guest was made to write to another file instead of a volume.
 type Redirect struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1161,8 +1178,10 @@ type Redirect struct {
 	Format  string                 `protobuf:"bytes,6,opt,name=format,proto3" json:"format,omitempty"`
 	Overlay bool                   `protobuf:"varint,7,opt,name=overlay,proto3" json:"overlay,omitempty"`
 	// merge or discard, while the VM's node has yet to do it.
-	Decision      string `protobuf:"bytes,8,opt,name=decision,proto3" json:"decision,omitempty"`
-	Error         string `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
+	Decision string `protobuf:"bytes,8,opt,name=decision,proto3" json:"decision,omitempty"`
+	Error    string `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
+	// The path of the volume in the overlay's backing chain, if it is not source.
+	Base          string `protobuf:"bytes,10,opt,name=base,proto3" json:"base,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1256,6 +1275,13 @@ func (x *Redirect) GetDecision() string {
 func (x *Redirect) GetError() string {
 	if x != nil {
 		return x.Error
+	}
+	return ""
+}
+
+func (x *Redirect) GetBase() string {
+	if x != nil {
+		return x.Base
 	}
 	return ""
 }
@@ -3379,7 +3405,7 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\fVolumeImport\x12 \n" +
 	"\vfingerprint\x18\x01 \x01(\tR\vfingerprint\x12\x10\n" +
 	"\x03via\x18\x02 \x01(\tR\x03via\x12\x18\n" +
-	"\aattempt\x18\x03 \x01(\x04R\aattempt\"\x95\a\n" +
+	"\aattempt\x18\x03 \x01(\x04R\aattempt\"\xed\a\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3414,10 +3440,12 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x0erolled_back_at\x18\x19 \x01(\v2\x1a.google.protobuf.TimestampR\frolledBackAt\x121\n" +
 	"\bredirect\x18\x1a \x01(\v2\x15.debvisor.v1.RedirectR\bredirect\x12\x1f\n" +
 	"\vfound_bytes\x18\x1b \x01(\x03R\n" +
-	"foundBytes\x1a9\n" +
+	"foundBytes\x12*\n" +
+	"\x11redirect_ended_by\x18\x1c \x01(\tR\x0fredirectEndedBy\x12*\n" +
+	"\x11redirect_ended_in\x18\x1d \x01(\x04R\x0fredirectEndedIn\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xde\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf2\x01\n" +
 	"\bRedirect\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06domain\x18\x02 \x01(\tR\x06domain\x12\x16\n" +
@@ -3427,7 +3455,9 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x06format\x18\x06 \x01(\tR\x06format\x12\x18\n" +
 	"\aoverlay\x18\a \x01(\bR\aoverlay\x12\x1a\n" +
 	"\bdecision\x18\b \x01(\tR\bdecision\x12\x14\n" +
-	"\x05error\x18\t \x01(\tR\x05error\"\x93\x01\n" +
+	"\x05error\x18\t \x01(\tR\x05error\x12\x12\n" +
+	"\x04base\x18\n" +
+	" \x01(\tR\x04base\"\x93\x01\n" +
 	"\aSalvage\x12!\n" +
 	"\fcopied_bytes\x18\x01 \x01(\x03R\vcopiedBytes\x12!\n" +
 	"\fzeroed_bytes\x18\x02 \x01(\x03R\vzeroedBytes\x12.\n" +
