@@ -21,6 +21,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/journal"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/diskreserve"
+	"github.com/debvisor/debvisor/internal/lib/filelock"
 )
 
 // The files of a data directory.
@@ -108,12 +109,7 @@ func unusable(err error) *api.Error {
 		Next: cmp.Or(journal.DiskTrouble(err), "choose a directory that this user can write to")}
 }
 
-// close gives the lock back in so many words: a program that this process begins to start
-// just then has a copy of the descriptor for a moment, and would keep it.
-func (d *dataDir) close() {
-	_ = unix.Flock(int(d.lock.Fd()), unix.LOCK_UN)
-	_ = d.lock.Close()
-}
+func (d *dataDir) close() { _ = filelock.Release(d.lock) }
 
 func (d *dataDir) file(name string) string { return filepath.Join(d.path, name) }
 

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/debvisor/debvisor/internal/lib/filelock"
 )
 
 // Making notes, in files of a directory of this machine, which objects its processes are
@@ -45,7 +47,7 @@ func (m Making) Begin(object string) (done func(left bool), err error) {
 		if !left {
 			m.Forget(object)
 		}
-		_ = f.Close()
+		_ = filelock.Release(f)
 	}, nil
 }
 
@@ -79,6 +81,6 @@ func free(path string) bool {
 	if err != nil {
 		return false
 	}
-	defer func() { _ = f.Close() }()
+	defer func() { _ = filelock.Release(f) }()
 	return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil
 }

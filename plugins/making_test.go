@@ -4,7 +4,10 @@ package plugins_test
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,5 +58,34 @@ func TestWhatIsBeingMadeIsAbandonedOnceItsMakerHasLetGo(t *testing.T) {
 	}
 	if done(false); notes() != 0 {
 		t.Error("the note of what was made stays")
+	}
+}
+
+// Between fork and exec, a child process has a copy of every descriptor.
+func TestAStartingProcessHidesNothingThatIsAbandoned(t *testing.T) {
+	t.Parallel()
+	here := plugins.Making{Dir: t.TempDir()}
+	var children sync.WaitGroup
+	defer children.Wait()
+	var ended atomic.Bool
+	children.Go(func() {
+		defer ended.Store(true)
+		for range 50 {
+			if err := exec.Command("true").Run(); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	for !ended.Load() {
+		done, err := here.Begin("new")
+		if err != nil {
+			t.Fatal(err)
+		}
+		done(true)
+		for range 2 { // the first check locks the note too
+			if !here.Abandoned("new") {
+				t.Fatal("it is not abandoned")
+			}
+		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/filelock"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -61,7 +62,7 @@ func (r *request) serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = lock.Close() }()
+	defer func() { _ = filelock.Release(lock) }()
 	rec, err := r.load(r.ID)
 	if err != nil {
 		return err
@@ -85,7 +86,7 @@ func (r *request) serve(ctx context.Context) error {
 	return nil
 }
 
-// lock admits one helper at a time, until the returned directory is closed.
+// lock admits one helper at a time, until the returned directory is released.
 func (h Host) lock(how int) (*os.File, error) {
 	dir, err := os.Open(h.Dir)
 	if err != nil {

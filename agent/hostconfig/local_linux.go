@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/filelock"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -50,7 +51,7 @@ func (c *Config) StartLocal(ctx context.Context, n *api.HostNetwork, passphrases
 	for _, id := range ids {
 		_ = c.Runner.Forget(id)
 	}
-	if err := errors.Join(err, lock.Close()); err != nil {
+	if err := errors.Join(err, filelock.Release(lock)); err != nil {
 		return LocalChange{}, err
 	}
 	req := request{Op: opApply, ID: localID, Attempt: last.attempt + 1, Shown: []string{shown},
@@ -100,7 +101,7 @@ func (c *Config) FinishLocal(ctx context.Context, keep bool) (LocalChange, error
 	if err != nil {
 		return now, err
 	}
-	if err := errors.Join(lock.Close(), Recover(ctx, *c)); err != nil {
+	if err := errors.Join(filelock.Release(lock), Recover(ctx, *c)); err != nil {
 		return now, err
 	}
 	return c.LocalChange()

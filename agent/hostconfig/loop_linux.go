@@ -20,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/lib/filelock"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -75,7 +76,7 @@ func Recover(ctx context.Context, config Config) (err error) {
 	if busy != nil {
 		return nil //nolint:nilerr // there are no records, or a helper is alive and reverts by itself
 	}
-	_ = lock.Close()
+	_ = filelock.Release(lock)
 	for _, id := range config.recordIDs() {
 		if rec, failure := config.load(id); failure != nil || rec.Undo == nil {
 			err = errors.Join(err, failure)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/filelock"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/hostnet"
 )
@@ -77,7 +78,7 @@ func (r *request) excludeLocal() (unlock func(), err error) {
 		return func() {}, nil
 	}
 	lock, err := local.lockNetwork()
-	return func() { _ = lock.Close() }, err
+	return func() { _ = filelock.Release(lock) }, err
 }
 
 func (h Host) lockNetwork() (*os.File, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/filelock"
 )
 
 const (
@@ -35,7 +36,7 @@ func (p *pool) temporary(kind, format string, do func(temp string) error) error 
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }()
+	defer func() { _ = filelock.Release(f) }()
 	// It gets the name that removeLeftovers looks for once it is locked.
 	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if err == nil {
@@ -111,7 +112,7 @@ func (p *pool) removeAbandoned(name string, logger hclog.Logger) {
 	if err != nil {
 		return
 	}
-	defer func() { _ = f.Close() }()
+	defer func() { _ = filelock.Release(f) }()
 	if syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
 		return
 	}

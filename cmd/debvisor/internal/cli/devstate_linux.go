@@ -18,6 +18,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
+	"github.com/debvisor/debvisor/internal/lib/filelock"
 	"github.com/debvisor/debvisor/plugins/libvirt"
 )
 
@@ -88,12 +89,7 @@ func (d *dev) take() error {
 	return nil
 }
 
-// close gives the directory free, also where a process that is being started
-// right now still holds the file.
-func (d *dev) close() {
-	_ = unix.Flock(int(d.lock.Fd()), unix.LOCK_UN)
-	_ = d.lock.Close()
-}
+func (d *dev) close() { _ = filelock.Release(d.lock) }
 
 // prepare reads or makes the state, and the files of the nodes.
 func (d *dev) prepare() error {

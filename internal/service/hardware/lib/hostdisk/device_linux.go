@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/filelock"
 )
 
 const (
@@ -112,7 +113,7 @@ func (h Host) modify(ctx context.Context, d Disk, write func(*os.File, Disk) err
 	if err != nil {
 		return err
 	}
-	err = errors.Join(h.modifyOpen(ctx, f, d, write), f.Close())
+	err = errors.Join(h.modifyOpen(ctx, f, d, write), filelock.Release(f))
 	if err != nil {
 		return err
 	}
