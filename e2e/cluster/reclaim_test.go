@@ -5,6 +5,7 @@ package cluster_test
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -50,5 +51,52 @@ func TestRestoreKeepsLocalVolumes(t *testing.T) {
 	var vm struct{ Instance api.Instance }
 	if decode(t, c.Must("vm", "show", "db", "-o", "json"), &vm); vm.Instance.Owner != "node1" {
 		t.Errorf("the VM is on %q", vm.Instance.Owner)
+	}
+}
+
+// TestAReplacedNodeReturnsItsDisks follows the runbook, except that one VM is recovered from a backup and one from its standby.
+func TestAReplacedNodeReturnsItsDisks(t *testing.T) {
+	t.Parallel()
+	c, dir := startDC(t, "east", 3), t.TempDir()
+	c.do("backup-store create vault --node node1 --url " + dir + "/store --recovery-key-out " + dir + "/key")
+	vms := []string{"waits", "restored", "promoted"}
+	for _, vm := range vms {
+		c.do("vm create " + vm + " --memory 64MiB --disk 8MiB --node node2")
+		c.do("vm set " + vm + " --node=")
+		c.write(vm+"-root", "older")
+		c.do("backup create " + vm)
+	}
+	c.do("vm set promoted --standby-rpo 1h")
+	c.do("standby sync promoted")
+	for _, vm := range vms {
+		c.write(vm+"-root", "newer")
+	}
+
+	host := c.Node("node2")
+	c.lose(host)
+	c.do("vm stop promoted --no-wait")
+	c.do("reset --yes --data-dir " + host.DataDir())
+	c.do("node confirm-off node2 --yes")
+	contains(t, c.do("node remove node2 --force --yes --reason replaced"), "if its pools are intact")
+	for _, vm := range vms[1:] {
+		c.do("vm recover " + vm + " --yes")
+		c.holds(vm+"-root", "older")
+	}
+
+	c.Must(append([]string{"join", token(t, c.Cluster) + "@" + c.Nodes[0].Address}, place(host)...)...)
+	host.Start()
+	host.Ready(time.Minute)
+	waitRunning(t, c.conn, "waits", time.Minute)
+	c.holds("waits-root", "newer")
+	for vm, pattern := range map[string]string{"restored": `volume/\S+-before-restore`, "promoted": `backup/\S+-diverged-\S+`} {
+		var returned string
+		harness.Until(t, time.Minute, "the newer disk of "+vm+" is reported", func() (bool, string) {
+			health := c.Run("health").Stdout
+			returned = regexp.MustCompile(pattern).FindString(strings.ReplaceAll(health, "/default/", "/"))
+			return returned != "", health
+		})
+		c.do("vm stop " + vm)
+		c.do("vm recover " + vm + " --all-disks --yes --from " + returned)
+		c.holds(vm+"-root", "newer")
 	}
 }

@@ -50,7 +50,8 @@ func removalWarnings(c service.Caller, plan *service.Plan, before, after *invent
 	}
 	if len(withCopy) > 0 {
 		warnings = append(warnings, plannote.Warning("disks_stranded",
-			"these VMs cannot start without their disks on node %s: %s[[; to use their other copies, run: %s]]", node,
+			"these VMs cannot start without their disks on node %s: %s; if its pools are intact, let the host join again, which loses "+
+				"nothing[[; otherwise, to use older copies, run: %s]]", node,
 			service.FirstOf(withCopy), cmdline.New("vm recover --lost --all-tenants")).On(api.KindNode, node))
 	}
 	warnings = append(warnings, purgeAdvice(c, plan, node)...)
