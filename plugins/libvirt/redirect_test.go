@@ -1,10 +1,16 @@
 package libvirt
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/digitalocean/go-libvirt"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/plugins"
 )
 
 // A merge copies the file of a redirect over the volume, so it must never be the file of another disk.
@@ -48,5 +54,24 @@ func TestARedirectNeverNamesTheFileOfAnotherDisk(t *testing.T) {
 		if files != c.files {
 			t.Errorf("%s: the redirects name %q, want %q", name, files, c.files)
 		}
+	}
+}
+
+// A device has no modification time, so only the start of a guest on it shows that it has newer writes.
+func TestAnOlderFileIsNotMergedOverADeviceThatAGuestHasUsedSince(t *testing.T) {
+	t.Parallel()
+	overlay := filepath.Join(t.TempDir(), "overlay")
+	if err := os.WriteFile(overlay, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	disk := plugins.DiskSpec{Source: plugins.Source{Path: os.DevNull}}
+	drive := diskXML{Device: "disk", Driver: &diskDriverXML{}, Source: &diskSourceXML{Dev: os.DevNull}}
+	started := time.Now().Add(time.Hour).Format(time.RFC3339Nano)
+	f := &found{xml: &domainXML{}, mark: &mark{Started: started}, state: libvirt.DomainShutoff}
+	f.xml.Devices.Disks = []diskXML{drive}
+
+	err := mergeRedirect(t.Context(), &guestDisks{f: f}, disk, api.Redirect{File: overlay})
+	if err == nil || !strings.Contains(err.Error(), "could undo newer writes") {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }
