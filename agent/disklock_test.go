@@ -40,6 +40,49 @@ func (c countedStarts) Start(ctx context.Context, spec plugins.DomainSpec) error
 	return c.Hypervisor.Start(ctx, spec)
 }
 
+// redirector can be embedded without hiding its method Redirects.
+type redirector = plugins.Redirects
+
+// searchedPools fails a test that looks for overlays beside a locked disk. On NFS, that hangs until the server's lease has ended.
+type searchedPools struct {
+	plugins.Hypervisor
+	redirector
+	t        *testing.T
+	locks    *nfsLocks
+	searches *atomic.Int64
+}
+
+func (p searchedPools) FindOverlay(ctx context.Context, disk plugins.Source) (*api.Redirect, error) {
+	if p.locks.locked.Load() {
+		p.t.Error("the pool is searched while another host holds the disk")
+	}
+	p.searches.Add(1)
+	return p.redirector.FindOverlay(ctx, disk)
+}
+
+func TestAStartSearchesForOverlaysOnlyOnceItsDiskIsFree(t *testing.T) {
+	t.Parallel()
+	locks := &nfsLocks{}
+	locks.locked.Store(true)
+	var searches atomic.Int64
+	h := one(t, func(h *host) {
+		h.change = func(c *agent.Config) {
+			c.SharedLocks = locks
+			c.Hypervisor = searchedPools{c.Hypervisor, c.Hypervisor.(plugins.Redirects), t, locks, &searches}
+		}
+	})
+	put(h, fsm.Pools.Put, api.Pool{Meta: api.Meta{Name: "nfs"}, Driver: api.PoolDir, Path: t.TempDir(), Shared: true})
+	v := vm("db")
+	v.Disks[0].Pool = "nfs"
+	id := h.create(v)
+	h.until("it has tried several times", func(*fsm.View) bool { return locks.tries.Load() >= 3 })
+	locks.locked.Store(false)
+	h.untilState(id, api.InstanceRunning)
+	if searches.Load() == 0 {
+		t.Error("the pool was never searched")
+	}
+}
+
 func TestAFailoverWaitsForALockedDiskWithoutUsingRestartAttempts(t *testing.T) {
 	t.Parallel()
 	for _, foundBy := range []string{"the probe", "the hypervisor"} {

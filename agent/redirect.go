@@ -143,7 +143,7 @@ func redirectOf(ctx context.Context, a *Agent, s *sight, hv plugins.Redirects, v
 	if i := slices.IndexFunc(seen, func(r api.Redirect) bool { return r.Source == source.Path }); i >= 0 {
 		found = new(seen[i])
 	} else if err == nil && search {
-		found, err = hv.FindOverlay(ctx, source)
+		a.apart(func() { found, err = hv.FindOverlay(ctx, source) }) // on NFS, any file of a failed host can block it
 	}
 	if found != nil {
 		found.Node = a.config.Name

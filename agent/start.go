@@ -94,6 +94,9 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	if err := awaitTurn(ctx, a, s); err != nil {
 		return err
 	}
+	if err := awaitRedirects(ctx, a, s); err != nil { // it reads the pool, so the locks come first
+		return err
+	}
 	spec, volumes, err := a.resolveStart(ctx, s)
 	if err != nil {
 		return err
@@ -208,9 +211,6 @@ func (s *sight) startTimeout() time.Duration {
 // mayStart refuses what could make a guest run twice.
 func (a *Agent) mayStart(ctx context.Context, s *sight) error {
 	if err := a.settleGuard(ctx, s); err != nil {
-		return err
-	}
-	if err := awaitRedirects(ctx, a, s); err != nil {
 		return err
 	}
 	if why := a.diskRecords.Hold(s.id); why != "" {

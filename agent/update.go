@@ -61,6 +61,9 @@ func (a *Agent) tryUpdate(ctx context.Context, s *sight) error {
 	if err := a.mayStart(ctx, s); err != nil { // a disk that is plugged in is written to
 		return err
 	}
+	if err := awaitRedirects(ctx, a, s); err != nil {
+		return err
+	}
 	spec, volumes, err := a.resolve(ctx, s)
 	if err != nil {
 		return err

@@ -87,7 +87,8 @@ func (s *nfsSite) repair() {
 	for _, h := range s.hosts {
 		s.poll(h.name+" is ready", func() (bool, string) {
 			n := s.node(h)
-			return n.Lease == api.NodeLive && n.Hypervisor.Healthy && n.Failover != api.FailoverTimes{}, fmt.Sprintf("%+v", n)
+			member := n.Lease == api.NodeLive && n.Voter // a scenario may stop the other host at once
+			return member && n.Hypervisor.Healthy && n.Failover != api.FailoverTimes{}, fmt.Sprintf("%+v", n)
 		})
 	}
 	vms, err := client.Resource[api.VM](s.conn, api.KindVM).All(s.t.Context(), client.ListOptions{})
