@@ -217,6 +217,22 @@ func TestOnlyTheWriterOfAnotherHostLocksADisk(t *testing.T) {
 	}
 }
 
+// On the server, a delegation is a lease of the file.
+func TestADiskThatOpensOnlyForReadingIsLocked(t *testing.T) {
+	r := newRig(t)
+	r.release()
+	holder := must(os.Open(r.disk()))
+	defer func() { _ = holder.Close() }()
+	must(unix.FcntlInt(holder.Fd(), unix.F_SETLEASE, unix.F_RDLCK))
+	if !r.engine.Probe(r.pool, volume) {
+		t.Error("the disk counts as free, although QEMU could not open it")
+	}
+	must(unix.FcntlInt(holder.Fd(), unix.F_SETLEASE, unix.F_UNLCK))
+	if r.engine.Probe(r.pool, volume) {
+		t.Error("the disk stays locked")
+	}
+}
+
 func TestANodeReportsWhetherItsLocksCanBeRevoked(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

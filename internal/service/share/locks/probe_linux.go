@@ -111,6 +111,9 @@ func hasRemoteWriter(path string) bool {
 		for errors.Is(err, unix.EINTR) {
 			lock, err = testLock(path + "." + format)
 		}
+		if errors.Is(err, unix.EWOULDBLOCK) { // this host is the server, and has given out a delegation
+			return true
+		}
 		if err == nil {
 			// The kernel reports -1 for the locks of this host's own QEMU programs, which the agent ends itself.
 			return lock.Type != unix.F_UNLCK && lock.Pid != -1
@@ -119,9 +122,15 @@ func hasRemoteWriter(path string) bool {
 	return false
 }
 
+// testLock opens the file for writing, as QEMU will. Linux's server lets readers pass a dead host's delegation after 45 seconds,
+// while writers still wait.
 func testLock(path string) (unix.Flock_t, error) {
+	const flags = unix.O_NOFOLLOW | unix.O_NONBLOCK | unix.O_CLOEXEC
 	lock := unix.Flock_t{Type: unix.F_WRLCK, Start: qemuWriteByte, Len: 1}
-	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	fd, err := unix.Open(path, unix.O_RDWR|flags, 0)
+	if errors.Is(err, unix.EACCES) || errors.Is(err, unix.EPERM) || errors.Is(err, unix.EROFS) {
+		fd, err = unix.Open(path, unix.O_RDONLY|flags, 0)
+	}
 	if err != nil {
 		return lock, err
 	}
