@@ -28,6 +28,7 @@ func TestTwoHostsShareAnNFSServer(t *testing.T) {
 		s.scenario("UnsafeMounts", s.warnsOfUnsafeMounts)
 		s.scenario("PowerLossWaits", s.waitsForTheLeaseAfterAPowerLoss)
 		s.scenario("PowerLossRevokes", s.revokesLocksAfterAPowerLoss)
+		s.scenario("OldRecall", s.waitsForADelegationThatReadersPass)
 		s.scenario("WriteInFlight", s.dropsAWriteInFlight)
 		s.scenario("ClusterLinkLost", s.sparesAHostThatReachesTheServer)
 		s.scenario("LocksLost", s.recoversAVMThatLostItsLocks)
@@ -136,17 +137,21 @@ func (s *nfsSite) wantUnsafe(name string) {
 func (s *nfsSite) waitsForTheLeaseAfterAPowerLoss() {
 	s.setRevokeLocks("nas", false)
 	f := s.losesPower("slow", "nas")
-	if !slices.ContainsFunc(f.reports, waitsForALock) {
-		s.t.Errorf("the VM was never starting with a reason about its lock: %q", f.reports)
-	}
+	s.wantWaitForLock(f)
 	if attempts := s.revocations(f); len(attempts) > 0 {
 		s.t.Errorf("the locks were revoked without the option: %+v", attempts)
 	}
 	s.t.Logf("NOTE: power loss without --revoke-locks: %s", f)
 }
 
-func waitsForALock(r stateReport) bool {
-	return r.state == api.InstanceStarting && strings.Contains(r.reason, "lock")
+func (s *nfsSite) wantWaitForLock(f *nfsFailover) {
+	s.t.Helper()
+	waited := slices.ContainsFunc(f.reports, func(r stateReport) bool {
+		return r.state == api.InstanceStarting && strings.Contains(r.reason, "lock")
+	})
+	if !waited {
+		s.t.Errorf("the VM was never starting with a reason about its lock: %q", f.reports)
+	}
 }
 
 func (s *nfsSite) revokesLocksAfterAPowerLoss() {
@@ -176,6 +181,32 @@ func (s *nfsSite) losesPower(vm, pool string) *nfsFailover {
 	s.followFailover(f)
 	s.wantBlocks(vm, 0, acknowledged)
 	return f
+}
+
+// waitsForADelegationThatReadersPass has the server recall a write delegation before the host's power fails. Linux admits readers 45
+// seconds into a recall, which is before the failover begins, but QEMU would block until the server's lease ends.
+func (s *nfsSite) waitsForADelegationThatReadersPass() {
+	s.setRevokeLocks("nas", false)
+	f := &nfsFailover{vm: "recalled", from: s.hosts[0], to: s.hosts[1]}
+	s.whileAgentIsSuspended(f.to, func() {
+		s.createGuest(f.vm, f.from, "--pool nas --ha lease")
+		f.from.disconnect("storage")
+		f.to.run("head -c 1 /srv/nas/volumes/*.qcow2 >/dev/null 2>&1 &")
+	})
+	harness.Pause(5 * time.Second) // so that the recall is old enough when the node expires
+	s.cutOff(f, "cluster")
+	if !f.delegated {
+		s.t.Fatalf("%s has no write delegation", f.from.name)
+	}
+	acknowledged := s.lastNumber(f.from, f.vm)
+	f.from.cutPower()
+	s.followFailover(f)
+	s.wantBlocks(f.vm, 0, acknowledged)
+	s.wantWaitForLock(f)
+	if len(f.launches) != 1 {
+		s.t.Errorf("QEMU was launched %d times", len(f.launches))
+	}
+	s.t.Logf("NOTE: power loss during the recall of a delegation: %s", f)
 }
 
 // dropsAWriteInFlight cuts off a new VM while it still has a write delegation. Its locks are then local, so a killed QEMU exits at
