@@ -28,6 +28,8 @@ func TestABinaryFromGoInstallBootsAVMOnDebian(t *testing.T) {
 
 	h := stockHost{lab.StartStockContainer(t, packageRelations(t, buildPackage(t, newVersion))), t}
 	h.until("true")
+	h.must("apt-get update")
+	h.must("apt-get install --yes libvirt-daemon-system qemu-system-x86 qemu-utils nftables dnsmasq-base iproute2")
 	h.put(binary, "upload")
 	h.must("install upload /usr/bin/debvisor")
 	for _, file := range deploymentFile.FindAllStringSubmatch(readFile(t, filepath.Join(root, "packaging/nfpm.yaml")), -1) {
@@ -40,7 +42,11 @@ func TestABinaryFromGoInstallBootsAVMOnDebian(t *testing.T) {
 	h.must("debvisor init --name plain --default-network --key-file /root/admin.key </dev/null >printed")
 	h.must("grep -o 'export DEBVISOR_ADDR=.*' printed >session")
 	h.must("systemctl enable --now debvisor")
-	hasText(t, h.must("debvisor doctor --smoke"), "the guest wrote to its serial console")
+	report := h.must("debvisor doctor --smoke")
+	hasText(t, report, "the guest wrote to its serial console")
+	if strings.Contains(report, "simulated") {
+		t.Errorf("the guest was not a real one:\n%s", report)
+	}
 }
 
 // goInstall publishes HEAD in a module proxy made of files, installs the command from there, and returns the path of the binary.
