@@ -14,7 +14,7 @@ import (
 )
 
 // newestFrozen is the last cluster version whose format is final. An addition needs a higher VersionMax.
-const newestFrozen = 5
+const newestFrozen = 6
 
 var freezeSchema = flag.Bool("freeze", false, "write the schema of a frozen cluster version that has none")
 

@@ -10,7 +10,7 @@ import (
 func TestFrozenExportsAreImported(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
-	for _, version := range []string{"v1", "v3", "v4", "v5"} {
+	for _, version := range []string{"v1", "v3", "v4", "v5", "v6"} {
 		dir := t.TempDir()
 		archive := "e2e/compat/testdata/" + version + "/export.tar.gz"
 		if r := harness.RunProgram(t, nil, "tar", "--no-same-owner", "-xzf", archive, "-C", dir); r.Status != 0 {

@@ -172,6 +172,9 @@ func (r release) checkObjects(t *testing.T, v *fsm.View) {
 	if r >= version5 {
 		checkObjectsOfVersion5(t, v)
 	}
+	if r >= version6 {
+		checkObjectsOfVersion6(t, v)
+	}
 }
 
 func checkObjectsOfVersion4(t *testing.T, v *fsm.View) {
@@ -209,6 +212,33 @@ func checkObjectsOfVersion5(t *testing.T, v *fsm.View) {
 	}
 	if policy := fsm.BackupPolicies.Get(v, "default/watchful"); policy == nil || policy.AnomalyHold != thirtyDays {
 		t.Errorf("backup policy watchful is %+v", policy)
+	}
+}
+
+func checkObjectsOfVersion6(t *testing.T, v *fsm.View) {
+	t.Helper()
+	if config := fsm.Configs.Get(v, api.ConfigName); config == nil || !config.PeerLeases || config.UnmanagedLimit != 10*time.Minute {
+		t.Errorf("the cluster's configuration is %+v", config)
+	}
+	if pool := fsm.Pools.Get(v, "nas"); pool == nil || !pool.RevokeLocks {
+		t.Errorf("pool nas is %+v", pool)
+	}
+	if store := fsm.BackupStores.Get(v, "vault"); store == nil || store.ScrubEvery != "90d" {
+		t.Errorf("backup store vault is %+v", store)
+	}
+	quota := fsm.Tenants.Get(v, "office").Quota
+	if quota.Backups == nil || *quota.Backups != 100 || quota.BackupDataBytes == nil || *quota.BackupDataBytes != 1<<40 {
+		t.Errorf("the quota of tenant office is %+v", quota)
+	}
+	monthly := api.SecretRotation{Cron: "0 3 1 * *", TimeZone: "Europe/Berlin"}
+	if secret := fsm.Secrets.Get(v, "default/db.token"); secret == nil || !secret.Generated || secret.Rotation != monthly {
+		t.Errorf("secret db/token is %+v", secret)
+	}
+	if vm := fsm.VMs.Get(v, "default/flatcar"); vm == nil || vm.CloudInit == nil || vm.CloudInit.UserDataType != api.UserDataTypeIgnition {
+		t.Errorf("vm flatcar is %+v", vm)
+	}
+	if backup := fsm.Backups.Get(v, "default/ruined"); !backup.AlsoKept || backup.KeepNote != "evidence" {
+		t.Errorf("backup ruined is %+v", backup)
 	}
 }
 

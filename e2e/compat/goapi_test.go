@@ -19,6 +19,7 @@ const risingVersion = "./fsm.VersionMax: value changed"
 
 // accepted holds prefixes of the findings of apidiff that do not fail the test.
 var accepted = map[release][]string{
+	version6: {risingVersion},
 	version5: {risingVersion},
 	version4: {risingVersion},
 	version3: {risingVersion},

@@ -18,9 +18,9 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 // release is a cluster version whose data is frozen.
 type release uint32
 
-const version1, version2, version3, version4, version5 release = 1, 2, 3, 4, 5
+const version1, version2, version3, version4, version5, version6 release = 1, 2, 3, 4, 5, 6
 
-var releases = []release{version1, version2, version3, version4, version5}
+var releases = []release{version1, version2, version3, version4, version5, version6}
 
 // frozen returns the path of a file that the release wrote.
 func (r release) frozen(name string) string {

@@ -53,10 +53,19 @@ func (r release) checkStoreIsExtracted(t *testing.T) {
 }
 
 // A cluster that attaches a store knows only from these records which backups it must keep.
-func TestTheFrozenStoreOfVersion5KeepsItsLockAndHold(t *testing.T) {
+func TestAFrozenStoreKeepsItsLockAndHold(t *testing.T) {
+	t.Parallel()
+	for _, r := range releases {
+		if r >= version5 {
+			t.Run(fmt.Sprint("Version", r), r.checkLockAndHold)
+		}
+	}
+}
+
+func (r release) checkLockAndHold(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	version5.unpack(t, "store.tar.gz", dir)
+	r.unpack(t, "store.tar.gz", dir)
 	backend, err := backupstore.Connect(backupstore.Location{URL: filepath.Join(dir, "backups")})
 	check(t, err)
 	lock, err := backupstore.SavedLock(t.Context(), backend)
@@ -82,6 +91,9 @@ func TestTheFrozenStoreOfVersion5KeepsItsLockAndHold(t *testing.T) {
 		forks := hold.LaterForks.Of("root")
 		if !hold.Incident || hold.Note != "ransomware" || len(forks) != 1 || forks[0].Cause != api.ForkRollback {
 			t.Errorf("the hold is %+v, with the forks %+v", hold, forks)
+		}
+		if hold.AlsoKept != (r >= version6) {
+			t.Errorf("the hold is %+v; only from version 6 is its backup also kept", hold)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func (n stoppedNode) Log() hclog.Logger { return n.log }
 // Open skips a record that it cannot read, so a node that starts does not prove that its records survived an upgrade.
 func TestFrozenRecordsOpenWhole(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"v4", "v5"} {
+	for _, version := range []string{"v4", "v5", "v6"} {
 		t.Run(version, func(t *testing.T) { checkArchive(t, "../../../e2e/compat/testdata/"+version+"/data.tar.gz") })
 	}
 }

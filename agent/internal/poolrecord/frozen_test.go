@@ -17,6 +17,12 @@ import (
 // A shared pool outlives the release that wrote its records, and they may be all that is left of a VM's definition.
 func TestFrozenRecordsOpenWhole(t *testing.T) {
 	t.Parallel()
+	for _, version := range []string{"v5", "v6"} {
+		t.Run(version, func(t *testing.T) { checkArchive(t, "../../../e2e/compat/testdata/"+version+"/pool.tar.gz") })
+	}
+}
+
+func checkArchive(t *testing.T, archive string) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -24,7 +30,7 @@ func TestFrozenRecordsOpenWhole(t *testing.T) {
 		}
 	}
 	pool := plugins.PoolSpec{Path: t.TempDir()}
-	must(exec.Command("tar", "--no-same-owner", "-xzf", "../../../e2e/compat/testdata/v5/pool.tar.gz", "-C", pool.Path).Run())
+	must(exec.Command("tar", "--no-same-owner", "-xzf", archive, "-C", pool.Path).Run())
 	files, err := os.ReadDir(filepath.Join(pool.Path, "records"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("the pool has no records: %v", err)
