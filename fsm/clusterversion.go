@@ -6,8 +6,11 @@ import "github.com/debvisor/debvisor/api"
 // refuses what the replicated cluster version does not allow yet.
 const (
 	VersionMin uint32 = 1
-	VersionMax uint32 = Version6 // the highest that this binary understands
+	VersionMax uint32 = Version7 // the highest that this binary understands
 )
+
+// Version7 is the cluster version of the release after 1.3.0. Its features have no constants of their own.
+const Version7 = 7
 
 // Version6 is the cluster version of release 1.3.0. Its features have no constants of their own.
 const Version6 = 6
