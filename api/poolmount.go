@@ -12,9 +12,10 @@ type PoolMount struct {
 	LockTimeout time.Duration `json:"lock_timeout_ns,omitzero"`
 	Unsafe      string        `json:"unsafe,omitzero"` // why the mount can corrupt disks or block a failover; empty: it passes the checks
 
-	NFSClient      string `json:"nfs_client,omitzero"`      // identifier by which the NFS server knows the node
-	RevokeObstacle string `json:"revoke_obstacle,omitzero"` // why other nodes cannot revoke this node's locks; empty: they can
-	Heartbeat      bool   `json:"heartbeat,omitzero"`       // the node's heartbeat reaches the server; only with revoke_locks
+	NFSClient string `json:"nfs_client,omitzero"` // identifier by which the NFS server knows the node
+	// why other nodes cannot revoke this node's locks; empty: they can, or without revoke_locks it is unknown
+	RevokeObstacle string `json:"revoke_obstacle,omitzero"`
+	Heartbeat      bool   `json:"heartbeat,omitzero"` // the node's heartbeat reaches the server; only with revoke_locks
 }
 
 // LockRevocation is one node's attempt to end the state of a failed node on the NFS server of a pool.

@@ -25,9 +25,10 @@ func (c *Cluster) addLockWait(f *api.Fate, vm *api.VM, confirmed bool, pace Pace
 			continue
 		}
 		mount := from.PoolMount(pool.Name)
+		attempted := mount.NFSClient != "" && nfsrevoke.Obstacle(from, pool, confirmed, slices.Values(c.rows())) == ""
 		switch {
 		case mount.FileSystem == "" && !pace.MountsUnknown:
-		case mount.NFSClient != "" && nfsrevoke.Obstacle(from, pool, confirmed, slices.Values(c.rows())) == "":
+		case attempted && pool.RevokeLocks: // only then has the server confirmed that it would work
 			f.LockWait = max(f.LockWait, revocationTime)
 		case mount.LockTimeout == 0:
 			f.LockWaitUnknown = true
@@ -36,6 +37,9 @@ func (c *Cluster) addLockWait(f *api.Fate, vm *api.VM, confirmed bool, pace Pace
 			f.LockWait = mount.LockTimeout - f.Notice
 			if !f.LockWaitUnknown {
 				note = "; pool " + pool.Name + " keeps the locks of " + from.Name + " for " + api.TimeSpan(mount.LockTimeout)
+				if attempted {
+					note += ", unless its server lets them be revoked"
+				}
 			}
 		}
 	}

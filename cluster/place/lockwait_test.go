@@ -25,7 +25,8 @@ func TestFatesCountTheLocksOfALostHost(t *testing.T) {
 		"NFS":                      {mount: nfs, after: 91 * time.Second},
 		"NFS with a short lease":   {mount: api.PoolMount{FileSystem: "nfs4", LockTimeout: 15 * time.Second}, after: 21 * time.Second},
 		"NFS with revoke_locks":    {mount: nfs, revoke: true, after: 23500 * time.Millisecond},
-		"NFS after a confirmation": {mount: nfs, confirmed: true, after: 23500 * time.Millisecond},
+		"NFS after a confirmation": {mount: nfs, revoke: true, confirmed: true, after: 23500 * time.Millisecond},
+		"an unchecked NFS server":  {mount: nfs, confirmed: true, after: 91 * time.Second},
 		"NFS with Kerberos":        {mount: kerberos, revoke: true, after: 91 * time.Second},
 	} {
 		in := input()

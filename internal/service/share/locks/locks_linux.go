@@ -106,7 +106,7 @@ func (e *Engine) Describe(ctx context.Context, pool *api.Pool) (api.PoolMount, e
 	if client := mount.Client(); api.CleanText(client, api.NFSClientLengthMax) == client {
 		described.NFSClient = client
 	}
-	described.RevokeObstacle, err = e.obstacle(ctx, mount)
+	described.RevokeObstacle, err = e.obstacle(ctx, pool, mount)
 	if err != nil {
 		return described, err
 	}
@@ -117,7 +117,8 @@ func (e *Engine) Describe(ctx context.Context, pool *api.Pool) (api.PoolMount, e
 }
 
 // obstacle says why other nodes must not revoke this node's locks on a mount. An error means that the server has not answered.
-func (e *Engine) obstacle(ctx context.Context, mount netmount.Mount) (string, error) {
+// Without revoke_locks, the server is asked nothing until a node is confirmed off.
+func (e *Engine) obstacle(ctx context.Context, pool *api.Pool, mount netmount.Mount) (string, error) {
 	server, err := mount.Server()
 	if err != nil {
 		return err.Error(), nil
@@ -127,6 +128,9 @@ func (e *Engine) obstacle(ctx context.Context, mount netmount.Mount) (string, er
 	}
 	if present, drains := e.Supervisor(); present && !drains {
 		return "the node's supervisor is from an earlier release; drain the node, and restart debvisor-supervisor", nil
+	}
+	if !pool.RevokeLocks {
+		return "", nil
 	}
 	client := mount.Client()
 	key := server.Address + " " + client

@@ -258,3 +258,33 @@ func TestANodeReportsWhetherItsLocksCanBeRevoked(t *testing.T) {
 		t.Errorf("the control files are %v with the option, and %v without", kept, controlFiles())
 	}
 }
+
+func TestTheReportOfAMountNeverEndsTheNodesOwnLocks(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		rule                     nfs4test.Rule
+		option, asked, revocable bool
+	}{
+		"Linux":                      {nfs4test.Linux, true, true, true},
+		"FreeBSD":                    {nfs4test.FreeBSD, true, true, false},
+		"Linux without the option":   {rule: nfs4test.Linux},
+		"FreeBSD without the option": {rule: nfs4test.FreeBSD},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			r.server.Follow(c.rule)
+			if !c.option {
+				r.optOut()
+			}
+			mount := must(r.engine.Describe(t.Context(), r.pool))
+			named := r.server.Named()
+			if !r.server.Holds(survivor) || len(named) > 0 != c.asked || named[survivor] > 0 != c.revocable {
+				t.Errorf("the server got %v, and holds the node's state: %t", named, r.server.Holds(survivor))
+			}
+			if c.option && (mount.RevokeObstacle == "") != c.revocable || mount.Heartbeat != c.revocable {
+				t.Errorf("the node reports %+v", mount)
+			}
+		})
+	}
+}

@@ -1,7 +1,8 @@
 // Package nfs4 ends the state of a client on an NFS 4.1 or 4.2 server, as a reboot of that client would.
 //
 // A client that presents a known identifier with a new verifier has restarted. Once it creates a session, the server releases the locks
-// and delegations of its former self (RFC 8881, section 18.35.4, case 5).
+// and delegations of its former self (RFC 8881, section 18.35.4, case 5). Asking whether the server knows a client also needs a false
+// verifier. Linux refuses that request as the RFC demands, but FreeBSD takes it for a restart. A throw-away client therefore goes first.
 package nfs4
 
 import (
@@ -30,6 +31,8 @@ const (
 )
 
 const busyPause = 100 * time.Millisecond
+
+var errUnsafe = errors.New("the NFS server cannot confirm a client identifier without ending that client's locks; FreeBSD has this limit")
 
 // status is an nfsstat4 other than success.
 type status uint32
@@ -63,14 +66,14 @@ type Server struct {
 // client is a confirmed identifier.
 type client struct{ id, session []byte }
 
-// Recognize returns nil if the server has a client with that identifier whose state End may end. It changes nothing.
+// Recognize returns nil if the server has a client with that identifier whose state End may end. It leaves that client unchanged.
 func (s Server) Recognize(ctx context.Context, identifier string) error {
 	c, done, err := s.connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer done()
-	return c.recognize(identifier)
+	return c.recognize(ctx, identifier)
 }
 
 // End releases all locks and delegations of a client. Nothing more is sent once it has returned.
@@ -80,7 +83,7 @@ func (s Server) End(ctx context.Context, identifier string) error {
 		return err
 	}
 	defer done()
-	if err := c.recognize(identifier); err != nil {
+	if err := c.recognize(ctx, identifier); err != nil {
 		return err
 	}
 	restarted, err := c.register(ctx, identifier)
@@ -98,7 +101,7 @@ func (s Server) Test(ctx context.Context) error {
 		return err
 	}
 	defer done()
-	identifier := "debvisor selftest " + rand.Text()
+	identifier := throwAwayIdentifier()
 	victim, err := c.register(ctx, identifier)
 	if err != nil {
 		return err
@@ -107,7 +110,7 @@ func (s Server) Test(ctx context.Context) error {
 	if err := s.End(ctx, identifier); err != nil {
 		return err
 	}
-	_, err = c.call(opSequence, message(nil).fixed(victim.session).words(1, 0, 0, 0))
+	err = c.useSession(victim)
 	switch {
 	case errors.Is(err, errBadSession):
 		return nil
@@ -117,15 +120,46 @@ func (s Server) Test(ctx context.Context) error {
 	return err
 }
 
-// recognize asks to update the client with a wrong verifier, which the server refuses differently for each case (7 to 9).
-func (c *conn) recognize(identifier string) error {
-	_, err := c.exchangeID(identifier, flagUpdateConfirmed)
+func throwAwayIdentifier() string { return "debvisor selftest " + rand.Text() }
+
+// recognize sends the identifier only after a throw-away client has survived the same request. Both use one connection, and no
+// result is kept, because another server may take over the address.
+func (c *conn) recognize(ctx context.Context, identifier string) error {
+	trial := throwAwayIdentifier()
+	throwAway, err := c.register(ctx, trial)
+	if err != nil {
+		return err
+	}
+	defer c.destroy(throwAway)
+	if err := c.falseUpdate(trial); err != nil {
+		return err
+	}
+	switch err := c.useSession(throwAway); {
+	case errors.Is(err, errBadSession):
+		return errUnsafe
+	case err != nil:
+		return err
+	}
+	return c.falseUpdate(identifier)
+}
+
+// falseUpdate asks to update a client with a wrong verifier, which the server must refuse differently for each case (7 to 9).
+func (c *conn) falseUpdate(identifier string) error {
+	exchanged, err := c.exchangeID(identifier, flagUpdateConfirmed)
 	switch {
 	case errors.Is(err, errNotSame):
 		return nil
-	case err == nil:
-		return errors.New("the NFS server does not tell whether it knows a client")
+	case err != nil:
+		return err
+	case len(exchanged) >= clientIDBytes:
+		_, _ = c.call(opDestroyClientID, exchanged[:clientIDBytes]) // the record that has replaced the client's, which expires anyway
 	}
+	return errUnsafe
+}
+
+// useSession sends the first request of a client's session.
+func (c *conn) useSession(one client) error {
+	_, err := c.call(opSequence, message(nil).fixed(one.session).words(1, 0, 0, 0))
 	return err
 }
 

@@ -66,6 +66,29 @@ func TestARefusalIsAnErrorAndEndsNothing(t *testing.T) {
 	}
 }
 
+func TestOnlyAServerThatSparesAThrowAwayClientGetsALiveIdentifier(t *testing.T) {
+	t.Parallel()
+	for _, rule := range []nfs4test.Rule{nfs4test.FreeBSD, nfs4test.Deceptive} {
+		fake, server := start(t)
+		if err := server.Recognize(t.Context(), healthy); err != nil {
+			t.Fatal(err)
+		}
+		fake.Follow(rule) // another server has taken over the address
+		for name, err := range map[string]error{"Recognize": server.Recognize(t.Context(), healthy),
+			"End": server.End(t.Context(), failed), "Test": server.Test(t.Context())} {
+			if err == nil {
+				t.Errorf("rule %d: %s has succeeded", rule, name)
+			}
+		}
+		if named := fake.Named(); named[healthy] != 1 || named[failed] != 0 || !fake.Holds(healthy) || !fake.Holds(failed) {
+			t.Errorf("rule %d: the server got %v; held: %t and %t", rule, named, fake.Holds(healthy), fake.Holds(failed))
+		}
+		if left := fake.Records(); left != 0 {
+			t.Errorf("rule %d: %d throw-away clients are left", rule, left)
+		}
+	}
+}
+
 func FuzzReply(f *testing.F) {
 	f.Add([]byte("\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00\xff\xff\xff\xff"))
 	f.Add(append([]byte("\x00\x00\x00\x01"), make([]byte, 24)...))

@@ -1,10 +1,11 @@
-// Package nfs4test is an NFS 4.1 server that knows only clients and their sessions. It answers as Linux does.
+// Package nfs4test is an NFS 4.1 server that knows only clients and their sessions. It answers as Linux does, or as FreeBSD does.
 package nfs4test
 
 import (
 	"crypto/rand"
 	"encoding/binary"
 	"io"
+	"maps"
 	"net"
 	"sync"
 )
@@ -31,7 +32,19 @@ type Server struct {
 	pending   map[string]string // identifiers by client ID
 	refusals  map[uint32][]uint32
 	keepState bool
+	rule      Rule
+	named     map[string]int // how often each identifier was in an EXCHANGE_ID
 }
+
+// Rule is how a server treats an update of a known client with a false verifier.
+type Rule int
+
+// The rules.
+const (
+	Linux     Rule = iota // refuses it, and changes nothing
+	FreeBSD               // takes it for a restart, and ends the client's sessions at once (nfsrv_setclient)
+	Deceptive             // refuses it as Linux does, and ends the sessions anyway
+)
 
 // Start returns a server that knows the given clients.
 func Start(clients ...string) (*Server, error) {
@@ -39,7 +52,8 @@ func Start(clients ...string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{listener: listener, sessions: map[string]string{}, pending: map[string]string{}, refusals: map[uint32][]uint32{}}
+	s := &Server{listener: listener, sessions: map[string]string{}, pending: map[string]string{}, refusals: map[uint32][]uint32{},
+		named: map[string]int{}}
 	for _, client := range clients {
 		s.sessions[client] = original
 	}
@@ -68,6 +82,27 @@ func (s *Server) Holds(client string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sessions[client] == original
+}
+
+// Follow changes the server's rule.
+func (s *Server) Follow(rule Rule) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rule = rule
+}
+
+// Named returns how often each identifier was sent to the server.
+func (s *Server) Named() map[string]int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.named)
+}
+
+// Records counts the confirmed and unconfirmed clients that were not given to Start.
+func (s *Server) Records() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.pending)
 }
 
 // Refuse answers the next call of an operation with a status.
@@ -136,16 +171,24 @@ func (s *Server) do(op uint32, args []byte) (status uint32, result string) {
 			}
 		}
 		return badSession, ""
+	case 57: // DESTROY_CLIENTID
+		delete(s.pending, string(args[:8]))
 	}
 	return 0, ""
 }
 
 func (s *Server) exchange(identifier string, flags []byte) (status uint32, result string) {
+	s.named[identifier]++
 	switch update := flags[0]&0x40 != 0; {
 	case update && s.sessions[identifier] == "":
 		return noEntry, ""
-	case update:
+	case update && s.rule == Linux:
 		return notSame, ""
+	case update && s.rule == Deceptive:
+		delete(s.sessions, identifier)
+		return notSame, ""
+	case s.rule == FreeBSD:
+		delete(s.sessions, identifier)
 	}
 	id := rand.Text()[:8]
 	s.pending[id] = identifier
