@@ -31,6 +31,7 @@ const (
 	release3          = "9f101183" // 1.0.0, the first with a number and a compressed audit log
 	release4          = "efa79e1e" // 1.1.0
 	release5          = "18b6d09a" // 1.2.0
+	release6          = "8dd5ae01" // 1.3.0
 	writesPerSnapshot = 200
 	backupPassphrase  = "canary upgrade passphrase"
 )
@@ -68,6 +69,11 @@ func TestRollingUpgradeFromVersion4(t *testing.T) {
 func TestRollingUpgradeFromVersion5(t *testing.T) {
 	t.Parallel()
 	checkRollingUpgrade(t, release5, 5)
+}
+
+func TestRollingUpgradeFromVersion6(t *testing.T) {
+	t.Parallel()
+	checkRollingUpgrade(t, release6, 6)
 }
 
 func checkRollingUpgrade(t *testing.T, release string, version uint32) {
