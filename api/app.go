@@ -30,7 +30,7 @@ type App struct {
 	Catalog   string            `json:"catalog"`
 	App       string            `json:"app"`
 	Version   string            `json:"version"`
-	Variables map[string]string `json:"variables,omitzero" private:"secret"` // those that the user has set
+	Variables map[string]string `json:"variables,omitzero" private:"secret" hide:"all"` // those that the user has set
 	Outputs   []AppOutput       `json:"outputs,omitzero" private:"secret"`
 	Objects   []AppObject       `json:"objects,omitzero"`
 	HCL       string            `json:"hcl" private:"secret"` // of this version; an upgrade tells the user's edits from the publisher's by it
@@ -42,7 +42,7 @@ type App struct {
 // AppOutput is a value that an app shows after its installation.
 type AppOutput struct {
 	Name        string `json:"name"`
-	Value       string `json:"value"`
+	Value       string `json:"value" hide:"all"`
 	Description string `json:"description,omitzero"`
 }
 
@@ -113,8 +113,8 @@ type AppOffer struct {
 	Versions    []string `json:"versions"`             // that the tenant may install, newest first
 	Unavailable string   `json:"unavailable,omitzero"` // why the tenant may not install this version
 
-	Variables []AppVariable `json:"variables,omitzero"` // omitted in lists
-	HCL       string        `json:"hcl,omitzero"`       // omitted in lists
+	Variables []AppVariable `json:"variables,omitzero" hide:"all"` // omitted in lists
+	HCL       string        `json:"hcl,omitzero"`                  // omitted in lists
 }
 
 // AppVariable is a setting of an app. Values are text; lists and maps are written in HCL or JSON.

@@ -47,6 +47,11 @@ type ApplyPart struct {
 // PartName is the name of the task that carries out a part of a large apply.
 func PartName(set string, part int) string { return set + "-" + strconv.Itoa(part) }
 
+// ObjectList holds objects of one kind.
+type ObjectList struct {
+	Items []json.RawMessage `json:"items"`
+}
+
 // ShownSecret is a new secret. It is shown once.
 type ShownSecret struct {
 	Name  string `json:"name"`

@@ -59,4 +59,7 @@ type LedgerReport struct {
 	Covered     uint64   `json:"covered"` // the latest signatures of two nodes reach at least to here; of the only one, where there is one
 	CA          Hash     `json:"ca"`      // SHA-256 of the CA's certificate by which signatures were judged
 	CAGiven     bool     `json:"ca_given"`
+
+	Redacted     uint64 `json:"redacted"`               // number of records without their confidential values
+	LastRedacted uint64 `json:"last_redacted,omitzero"` // up to this index, the chain relies on the node that wrote the file
 }

@@ -18,12 +18,14 @@ type CloudInit struct {
 	Users    []CloudInitUser `json:"users,omitzero"`
 	Packages []string        `json:"packages,omitzero"`
 	Files    []CloudInitFile `json:"files,omitzero"`
-	Commands [][]string      `json:"commands,omitzero" private:"command"` // run at first boot, each an argument vector
+	Commands [][]string      `json:"commands,omitzero" private:"command" hide:"all"` // run at first boot, each an argument vector
 	// network-config document, as text; empty: DHCP by the image's default
-	Network string `json:"network,omitzero"`
+	Network string `json:"network,omitzero" hide:"all"`
 
-	UserData       string `json:"user_data,omitzero" since:"2" private:"credential"` // cloud-config, script, multipart file or Jinja template
-	UserDataSecret string `json:"user_data_secret,omitzero" since:"2"`               // name of the secret that holds it, instead of user_data
+	// cloud-config, script, multipart file or Jinja template
+	UserData string `json:"user_data,omitzero" since:"2" private:"credential" hide:"all"`
+	// name of the secret that holds it, instead of user_data
+	UserDataSecret string `json:"user_data_secret,omitzero" since:"2"`
 
 	// raw: the guest gets the user-data unchanged; ignition: it is an Ignition file; empty: it is for cloud-init
 	UserDataType string `json:"user_data_type,omitzero" since:"6"`
@@ -35,10 +37,11 @@ type CloudInit struct {
 
 // CloudInitUser is an account that cloud-init creates.
 type CloudInitUser struct {
-	Name         string   `json:"name"`
-	SSHKeys      []string `json:"ssh_keys,omitzero"`
-	Sudo         bool     `json:"sudo,omitzero"`                               // allow sudo without a password; Windows: join Administrators
-	PasswordHash string   `json:"password_hash,omitzero" private:"credential"` // crypt(5); never a password
+	Name    string   `json:"name"`
+	SSHKeys []string `json:"ssh_keys,omitzero"`
+	// allow sudo without a password; Windows: join Administrators
+	Sudo         bool   `json:"sudo,omitzero"`
+	PasswordHash string `json:"password_hash,omitzero" private:"credential" hide:"all"` // crypt(5); never a password
 
 	PasswordHashSecret string `json:"password_hash_secret,omitzero"` // name of the secret that holds the hash, instead of password_hash
 
@@ -51,7 +54,7 @@ type CloudInitUser struct {
 // CloudInitFile is a file that cloud-init writes.
 type CloudInitFile struct {
 	Path    string `json:"path"`
-	Content string `json:"content"`
+	Content string `json:"content" hide:"all"`
 	Mode    string `json:"mode,omitzero"` // octal, as "0644"
 
 	ContentSecret string `json:"content_secret,omitzero"` // name of the secret that holds the content, instead of content

@@ -35,7 +35,7 @@ var (
 // SMBIOS is the system information (DMI type 1) that the guest sees. A copy of the VM gets neither the UUID nor the serial number.
 type SMBIOS struct {
 	UUID         string `json:"uuid,omitzero"` // default: the VM's ID
-	Serial       string `json:"serial,omitzero"`
+	Serial       string `json:"serial,omitzero" hide:"all"`
 	Manufacturer string `json:"manufacturer,omitzero"`
 	Product      string `json:"product,omitzero"`
 	Version      string `json:"version,omitzero"`

@@ -70,20 +70,22 @@ type HostConfig struct {
 // HostFile is a regular file on a host.
 type HostFile struct {
 	Path          string `json:"path"`
-	Content       string `json:"content,omitzero" private:"secret"`
+	Content       string `json:"content,omitzero" private:"secret" hide:"all"`
 	ContentSecret string `json:"content_secret,omitzero"` // the secret whose value is the content
 	// octal; empty: 0600 for a secret, else unchanged, or 0644 for a new file
-	Mode     string   `json:"mode,omitzero"`
-	Validate []string `json:"validate,omitzero" private:"command"` // command that must accept the new file, whose path replaces %s
-	Restart  []string `json:"restart,omitzero"`                    // systemd units to restart when the file changes
+	Mode string `json:"mode,omitzero"`
+	// command that must accept the new file, whose path replaces %s
+	Validate []string `json:"validate,omitzero" private:"command" hide:"all"`
+	Restart  []string `json:"restart,omitzero"` // systemd units to restart when the file changes
 }
 
 // RolloutPolicy says how a version reaches the nodes.
 type RolloutPolicy struct {
-	Canary int           `json:"canaries,omitzero"`                // number of nodes that get it first; 0: one
-	Batch  string        `json:"batch,omitzero"`                   // number or percentage of nodes in each later batch; empty: 25%
-	Check  []string      `json:"check,omitzero" private:"command"` // command that must succeed on a node after the change
-	Watch  time.Duration `json:"watch_ns,omitzero"`                // how long the check must keep succeeding
+	Canary int `json:"canaries,omitzero"` // number of nodes that get it first; 0: one
+	// number or percentage of nodes in each later batch; empty: 25%
+	Batch string        `json:"batch,omitzero"`
+	Check []string      `json:"check,omitzero" private:"command" hide:"all"` // command that must succeed on a node after the change
+	Watch time.Duration `json:"watch_ns,omitzero"`                           // how long the check must keep succeeding
 }
 
 // BatchSize is the number of nodes in one batch, given their total; 0 if Batch is invalid.
@@ -104,7 +106,7 @@ type HostContent struct {
 	Packages     []string          `json:"packages,omitzero"`
 	Sysctl       map[string]string `json:"sysctl,omitzero"`
 	Files        []HostFile        `json:"files,omitzero"`
-	Check        []string          `json:"check,omitzero"`
+	Check        []string          `json:"check,omitzero" hide:"all"`
 	Watch        time.Duration     `json:"watch_ns,omitzero"`
 	SecretTenant string            `json:"secret_tenant,omitzero"`
 	Secrets      map[string]uint64 `json:"secrets,omitzero"`    // revision of each secret by its key; a node gets no other revision

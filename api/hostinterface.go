@@ -65,7 +65,7 @@ type HostInterface struct {
 	// options of a bond under the kernel's names, e.g. lacp_rate, miimon and primary
 	BondOptions map[string]string `json:"bond_options,omitzero" since:"3"`
 	// further lines for the interface's stanza, e.g. post-up commands; only with ifupdown and ifupdown2
-	IfupdownOptions []string `json:"ifupdown_options,omitzero" since:"3" private:"command"`
+	IfupdownOptions []string `json:"ifupdown_options,omitzero" since:"3" private:"command" hide:"all"`
 }
 
 // HostRoute is a static route of a host.

@@ -17,15 +17,15 @@ const (
 // against SHA256. Other nodes copy it from a peer when they need it; replica objects show where the copies are.
 type Image struct {
 	Meta
-	Format      string `json:"format"`              // qcow2 or raw; kernels and initial RAM disks are raw
-	SHA256      string `json:"sha256"`              // of the file, 64 hexadecimal digits
-	SizeBytes   int64  `json:"size_bytes,omitzero"` // size of the file; optional with a URL
-	URL         string `json:"url,omitzero"`        // HTTPS download URL; can be changed later
+	Format      string `json:"format"`                    // qcow2 or raw; kernels and initial RAM disks are raw
+	SHA256      string `json:"sha256"`                    // of the file, 64 hexadecimal digits
+	SizeBytes   int64  `json:"size_bytes,omitzero"`       // size of the file; optional with a URL
+	URL         string `json:"url,omitzero" hide:"query"` // HTTPS download URL; can be changed later
 	Description string `json:"description,omitzero"`
 
 	// SHA-256 or SHA-512 of the file as it is published, or the URL of a checksum file. The file is unpacked and converted
 	// unless format is raw. The import then fills in format, sha256 and size_bytes, which describe the stored file.
-	Checksum    string `json:"checksum,omitzero" since:"2"`
+	Checksum    string `json:"checksum,omitzero" since:"2" hide:"query"`
 	SourceBytes int64  `json:"source_bytes,omitzero" since:"2"` // length of the published file, with checksum; 0: any
 
 	Shared bool `json:"shared,omitzero" since:"2"` // every tenant may use the image by its name; only cluster admins can set this

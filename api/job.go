@@ -89,22 +89,24 @@ type JobRetry struct {
 
 // JobHost is a command on hosts. It needs the permission to execute host_command, and host_commands = true on the node.
 type JobHost struct {
-	Nodes      map[string]string `json:"nodes,omitzero"`                              // labels; empty: every node
-	On         string            `json:"on,omitzero"`                                 // one (default) or each
-	User       string            `json:"user,omitzero"`                               // default root
-	Command    []string          `json:"command" private:"command"`                   // program and arguments; no shell reads them
-	Env        map[string]string `json:"env,omitzero" hcl:"secrets" private:"secret"` // in files, a value may be secret("NAME")
-	EnvSecrets map[string]string `json:"env_secrets,omitzero" hcl:"-"`                // names of secrets, by variable
-	Parallel   int               `json:"parallel,omitzero"`                           // nodes at a time; default 10
+	Nodes map[string]string `json:"nodes,omitzero"` // labels; empty: every node
+	On    string            `json:"on,omitzero"`    // one (default) or each
+	User  string            `json:"user,omitzero"`  // default root
+	// program and arguments; no shell reads them
+	Command    []string          `json:"command" private:"command" hide:"all"`
+	Env        map[string]string `json:"env,omitzero" hcl:"secrets" private:"secret" hide:"all"` // in files, a value may be secret("NAME")
+	EnvSecrets map[string]string `json:"env_secrets,omitzero" hcl:"-"`                           // names of secrets, by variable
+	Parallel   int               `json:"parallel,omitzero"`                                      // nodes at a time; default 10
 }
 
 // JobGuest is a command in guests, run by their guest agents.
 type JobGuest struct {
-	VMs        map[string]string `json:"vms,omitzero"`                                // labels
-	Command    []string          `json:"command" private:"command"`                   // program and arguments; no shell reads them
-	Env        map[string]string `json:"env,omitzero" hcl:"secrets" private:"secret"` // in files, a value may be secret("NAME")
-	EnvSecrets map[string]string `json:"env_secrets,omitzero" hcl:"-"`                // names of secrets, by variable
-	Parallel   int               `json:"parallel,omitzero"`                           // VMs at a time; default 10
+	VMs map[string]string `json:"vms,omitzero"` // labels
+	// program and arguments; no shell reads them
+	Command    []string          `json:"command" private:"command" hide:"all"`
+	Env        map[string]string `json:"env,omitzero" hcl:"secrets" private:"secret" hide:"all"` // in files, a value may be secret("NAME")
+	EnvSecrets map[string]string `json:"env_secrets,omitzero" hcl:"-"`                           // names of secrets, by variable
+	Parallel   int               `json:"parallel,omitzero"`                                      // VMs at a time; default 10
 
 	VMNames []string `json:"vm_names,omitzero" refers:"vm" since:"4"` // names of VMs, instead of labels; they follow a rename
 	VMIDs   []string `json:"vm_ids,omitzero" hcl:"-" since:"4"`       // IDs of those VMs, including deleted ones; set by the cluster

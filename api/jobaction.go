@@ -20,12 +20,13 @@ const (
 
 // JobAction is a built-in action on VMs, a webhook call, or a plugin's action.
 type JobAction struct {
-	Verb     string            `json:"verb"`                            // start, stop, webhook, or a task verb such as snapshot or vm.restart
-	VMs      map[string]string `json:"vms,omitzero"`                    // labels; a webhook without them is called once
-	Args     map[string]string `json:"args,omitzero" private:"command"` // of the verb, e.g. quiesce = true
-	URL      string            `json:"url,omitzero"`                    // of a webhook; https
-	SignWith string            `json:"sign_with,omitzero" hcl:"secret"` // secret that signs the webhook's calls
-	Parallel int               `json:"parallel,omitzero"`               // VMs at a time; default 10
+	// start, stop, webhook, or a task verb such as snapshot or vm.restart
+	Verb     string            `json:"verb"`
+	VMs      map[string]string `json:"vms,omitzero"`                               // labels; a webhook without them is called once
+	Args     map[string]string `json:"args,omitzero" private:"command" hide:"all"` // of the verb, e.g. quiesce = true
+	URL      string            `json:"url,omitzero" hide:"path"`                   // of a webhook; https
+	SignWith string            `json:"sign_with,omitzero" hcl:"secret"`            // secret that signs the webhook's calls
+	Parallel int               `json:"parallel,omitzero"`                          // VMs at a time; default 10
 
 	Plugin string `json:"plugin,omitzero" refers:"plugin"` // provides the verb; needs the permission to execute this plugin
 

@@ -50,10 +50,11 @@ type Plugin struct {
 	Description string `json:"description,omitzero"`
 	Enabled     bool   `json:"enabled,omitzero"`
 	// allowed checksums of the file, e.g. one per architecture
-	SHA256          []string          `json:"sha256"`
-	Nodes           map[string]string `json:"nodes,omitzero"`                                   // labels; empty: every node
-	Settings        map[string]string `json:"settings,omitzero" hcl:"secrets" private:"secret"` // in files, a value may be secret("NAME")
-	SettingsSecrets map[string]string `json:"settings_secrets,omitzero" hcl:"-"`                // names of secrets, by setting
+	SHA256 []string          `json:"sha256"`
+	Nodes  map[string]string `json:"nodes,omitzero"` // labels; empty: every node
+	// in files, a value may be secret("NAME")
+	Settings        map[string]string `json:"settings,omitzero" hcl:"secrets" private:"secret" hide:"all"`
+	SettingsSecrets map[string]string `json:"settings_secrets,omitzero" hcl:"-"` // names of secrets, by setting
 	// interval of its metrics; default: none are collected
 	CollectEvery time.Duration `json:"collect_every_ns,omitzero"`
 }

@@ -37,7 +37,7 @@ type Receiver struct {
 	Type        string `json:"type"`                            // webhook, slack, teams, ntfy, pagerduty, alertmanager, mail or plugin
 	Plugin      string `json:"plugin,omitzero" refers:"plugin"` // delivers the messages of type plugin
 	// For mail: smtp://HOST:PORT (STARTTLS) or smtps://HOST:PORT. Optional for pagerduty.
-	URL       string `json:"url,omitzero"`
+	URL       string `json:"url,omitzero" hide:"path"`
 	URLSecret string `json:"url_secret,omitzero" hcl:"secret"` // secret that holds the URL, instead of url
 	// Signing key of a webhook, routing key of pagerduty, password of user, or else a bearer token.
 	Secret    string        `json:"secret,omitzero" hcl:"secret"`

@@ -105,7 +105,7 @@ func (s *BootStep) Port() int {
 
 // FailoverHook is called after a failover with the VMs' new addresses, e.g. to update DNS.
 type FailoverHook struct {
-	URL      string `json:"url"`                    // https
+	URL      string `json:"url" hide:"path"`        // https
 	SignWith string `json:"sign_with" hcl:"secret"` // secret of the tenant that signs the call
 }
 

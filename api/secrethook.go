@@ -39,7 +39,7 @@ type SecretHook struct {
 	Meta
 	// secret names, e.g. db/root or vault/db/root#password, or prefixes followed by "*"
 	Secrets  []string `json:"secrets" refers:"secret"`
-	URL      string   `json:"url,omitzero"`                    // HTTPS URL that receives a POST request
+	URL      string   `json:"url,omitzero" hide:"path"`        // HTTPS URL that receives a POST request
 	SignWith string   `json:"sign_with,omitzero" hcl:"secret"` // name of the tenant's secret that signs the requests
 	// restart running VMs that refer to the secret, so that their cloud-init seed has the new value
 	RestartVMs  bool   `json:"restart_vms,omitzero"`

@@ -34,13 +34,16 @@ const nodePlaceholder = "{node}"
 // key and certificate as files, and rotates them. Saving it needs the permission to execute host_command.
 type ServiceCertificate struct {
 	Meta
-	Names       []string          `json:"names"`                             // DNS names; {node} stands for the name of the node
-	Nodes       map[string]string `json:"nodes,omitzero"`                    // labels of the nodes; empty: all. Witnesses are never selected
-	Directory   string            `json:"directory"`                         // receives cert.pem, key.pem and ca.pem
-	Group       string            `json:"group,omitzero"`                    // group of the host that may read key.pem; empty: only root may
-	TTL         time.Duration     `json:"ttl_ns,omitzero"`                   // validity of each certificate; default: 30 days
-	Reload      []string          `json:"reload,omitzero" private:"command"` // command that runs as root after the files have changed
-	Description string            `json:"description,omitzero"`
+	Names []string `json:"names"` // DNS names; {node} stands for the name of the node
+	// labels of the nodes; empty: all. Witnesses are never selected
+	Nodes     map[string]string `json:"nodes,omitzero"`
+	Directory string            `json:"directory"` // receives cert.pem, key.pem and ca.pem
+	// group of the host that may read key.pem; empty: only root may
+	Group string        `json:"group,omitzero"`
+	TTL   time.Duration `json:"ttl_ns,omitzero"` // validity of each certificate; default: 30 days
+	// command that runs as root after the files have changed
+	Reload      []string `json:"reload,omitzero" private:"command" hide:"all"`
+	Description string   `json:"description,omitzero"`
 }
 
 // RequiredPermissions implements Actor.

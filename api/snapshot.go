@@ -49,7 +49,7 @@ type Snapshot struct {
 	SizeBytes    int64          `json:"size_bytes,omitzero"`    // size of the saved memory; disk usage is not included
 	Disks        []SnapshotDisk `json:"disks,omitzero"`
 	Definition   *VM            `json:"definition,omitzero" private:"secret"` // the VM at that time
-	Machine      string         `json:"machine,omitzero"`                     // with memory: the hypervisor's own description of the guest
+	Machine      string         `json:"machine,omitzero" hide:"all"`          // with memory: the hypervisor's own description of the guest
 
 	Hardware *GuestHardware `json:"hardware,omitzero" since:"4"` // hardware of the VM's instance at that time
 

@@ -119,9 +119,9 @@ type VM struct {
 
 // DirectBoot starts a kernel without a boot loader.
 type DirectBoot struct {
-	Kernel string `json:"kernel" refers:"image"`           // image name
-	Initrd string `json:"initrd,omitzero" refers:"image"`  // image name
-	Args   string `json:"args,omitzero" private:"command"` // kernel command line
+	Kernel string `json:"kernel" refers:"image"`                      // image name
+	Initrd string `json:"initrd,omitzero" refers:"image"`             // image name
+	Args   string `json:"args,omitzero" private:"command" hide:"all"` // kernel command line
 }
 
 // Placement restricts and orders the nodes on which a VM may run.

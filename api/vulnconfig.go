@@ -44,11 +44,13 @@ func VulnDistributions() []string {
 // VulnConfig holds the settings of vulnerability scanning, in its only row "cluster". Without the row, the defaults apply.
 type VulnConfig struct {
 	Meta
-	AutoUpdate    bool          `json:"auto_update,omitzero"`     // download the feeds regularly
-	UpdateEvery   time.Duration `json:"update_every_ns,omitzero"` // default 24h
-	Distributions []string      `json:"distributions,omitzero"`   // feeds to download: debian, ubuntu, almalinux, rocky, alpine; default: all
-	OSVURL        string        `json:"osv_url,omitzero"`         // mirror that serves ECOSYSTEM/all.zip; default: OSV's own server
-	KEVURL        string        `json:"kev_url,omitzero"`         // mirror of the list of exploited vulnerabilities; default: CISA's server
+	AutoUpdate  bool          `json:"auto_update,omitzero"`     // download the feeds regularly
+	UpdateEvery time.Duration `json:"update_every_ns,omitzero"` // default 24h
+	// feeds to download: debian, ubuntu, almalinux, rocky, alpine; default: all
+	Distributions []string `json:"distributions,omitzero"`
+	OSVURL        string   `json:"osv_url,omitzero"` // mirror that serves ECOSYSTEM/all.zip; default: OSV's own server
+	// mirror of the list of exploited vulnerabilities; default: CISA's server
+	KEVURL string `json:"kev_url,omitzero" hide:"query"`
 	// a host, or a VM without a rule with max_score, raises an alert above this score; default 8.9: critical or exploited
 	AlertAbove *float64        `json:"alert_above,omitzero"`
 	Accept     []VulnException `json:"accept,omitzero"` // exceptions for every image, VM and host

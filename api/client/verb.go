@@ -111,6 +111,12 @@ func (c *Client) Apply(ctx context.Context, in *api.Apply, options ...Option) (*
 	return result[api.Applied](ctx, c, &call{method: http.MethodPost, path: "/v1/apply", in: in}, options)
 }
 
+// Compare returns the stored objects that have the names of the given ones, which are of one kind. Of the confidential values
+// that the caller may not see, they have those that the given objects have too.
+func (c *Client) Compare(ctx context.Context, kind string, objects *api.ObjectList) (*api.ObjectList, error) {
+	return result[api.ObjectList](ctx, c, &call{method: http.MethodPost, path: "/v1/compare/" + url.PathEscape(kind), in: objects}, nil)
+}
+
 func objectPath(prefix, kind, name string) string {
 	return prefix + url.PathEscape(kind) + "/" + url.PathEscape(name)
 }

@@ -185,7 +185,7 @@ func (x *exchange) auditRequest(*requestInput) error {
 			return err
 		}
 		for i := range records {
-			out.Items = append(out.Items, x.s.showRecord(&records[i], service.Subjects(&records[i])))
+			out.Items = append(out.Items, x.showRecord(&records[i], service.Subjects(&records[i])))
 		}
 	} else if out.Items, err = x.recordsOf(id); err != nil {
 		return err
@@ -206,7 +206,7 @@ func (x *exchange) recordsOf(id string) ([]api.TaggedRecord, error) {
 	q, out := api.AuditQuery{RequestID: id}, []api.TaggedRecord{}
 	for _, r := range slices.Backward(records) {
 		if chosen, ok := q.Select(r); ok {
-			out = append(out, x.s.showRecord(&chosen, service.Subjects(&chosen)))
+			out = append(out, x.showRecord(&chosen, service.Subjects(&chosen)))
 		}
 	}
 	return out, nil

@@ -22,7 +22,7 @@ type auditSearch struct {
 }
 
 // choose returns the record as the search shows it.
-func (q auditSearch) choose(s *Server, record api.Record) (api.TaggedRecord, bool) {
+func (q auditSearch) choose(x *exchange, record api.Record) (api.TaggedRecord, bool) {
 	query := q.AuditQuery
 	if q.name != "" && q.Object == "" {
 		query.Kind = "" // it applies to the subject, which a task or a refusal does not change
@@ -48,7 +48,7 @@ func (q auditSearch) choose(s *Server, record api.Record) (api.TaggedRecord, boo
 		}
 		subjects[0], subjects[at] = subjects[at], subjects[0] // so that it shows among the many of an apply
 	}
-	return s.showRecord(&record, subjects), true
+	return x.showRecord(&record, subjects), true
 }
 
 func (q auditSearch) names(s api.Subject) bool {
@@ -85,7 +85,7 @@ func (x *exchange) scan(out *page[api.TaggedRecord], q auditSearch, from uint64,
 				break
 			}
 			from = record.Index
-			if shown, ok := q.choose(x.s, record); ok {
+			if shown, ok := q.choose(x, record); ok {
 				out.Items = append(out.Items, shown)
 			}
 		}

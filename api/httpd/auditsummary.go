@@ -27,7 +27,7 @@ func summarizeAudit(x *exchange, out *page[api.TaggedRecord], q auditSearch, fro
 			if !byPerson(&record) {
 				continue
 			}
-			if shown, ok := q.choose(x.s, record); ok {
+			if shown, ok := q.choose(x, record); ok {
 				shown.Changes = shortenChanges(shown.Changes)
 				out.Items = append(out.Items, shown)
 			}

@@ -170,7 +170,7 @@ func (s *story) elsewhere(key string) string {
 
 func (f facts) Add(r *api.Record, format string, args ...any) { f.s.add(r, format, args...) }
 
-func (f facts) AddChange(r *api.Record, c *api.Change) { f.s.change(r, f.s.x.s.resources[c.Kind], c) }
+func (f facts) AddChange(r *api.Record, c *api.Change) { f.s.change(r, c) }
 
 func (f facts) EachChange(kind, key string, visit func(*service.Story, *api.Record, *api.Change)) error {
 	_, err := f.s.tell(kind, key, func(r *api.Record, c *api.Change) { visit(f.s.forService(), r, c) })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/diagnosis"
 )
@@ -108,7 +109,8 @@ func describeChange(res resourceOf, r *api.Record, c *api.Change) diagnosis.Chan
 	if out.Action != "update" {
 		return out
 	}
-	out.Fields, _ = Fields(res.show(c.Before), res.show(c.After)) // stored rows are valid JSON
+	hidden := confidential.HideChange(*c)
+	out.Fields, _ = Fields(res.show(hidden.Before), res.show(hidden.After)) // stored rows are valid JSON
 	if c.Kind == api.KindNode {
 		was, is := service.Sides[api.Node](c)
 		out.Events = nodeDuty(&was, &is)

@@ -36,7 +36,7 @@ func (x *exchange) diff(in *diffInput) error {
 	if before == nil && after == nil {
 		return api.Errorf(api.CodeNotFound, "did not exist at either point in time (revisions %d and %d)", out.From, out.To).On(out.Kind, key)
 	}
-	if out.Fields, err = Fields(res.show(before), res.show(after)); err != nil {
+	if out.Fields, err = x.changedFields(api.Change{Kind: out.Kind, Key: key, Before: before, After: after}); err != nil {
 		return err
 	}
 	switch {

@@ -155,7 +155,7 @@ func (f *filter) show(r *api.Record) *api.TaggedRecord {
 		if len(f.kinds) > 0 && !slices.Contains(f.kinds, c.Kind) || !f.selects(&c, r.Index) {
 			continue
 		}
-		if c, ok := f.x.s.showChange(filterChange(f.x, c)); ok {
+		if c, ok := f.x.showChange(filterChange(f.x, c)); ok {
 			changes = append(changes, c)
 		}
 	}

@@ -3,7 +3,6 @@ package httpd
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"net"
 	"net/http"
@@ -62,6 +61,7 @@ type exchange struct {
 	copies bool      // it stores an object of a peer, with the label that says so
 
 	joint     *jointPlan // receives its entries in place of a plan of its own; it may be nil
+	outdated  bool       // it is answered from the last known state
 	inProcess bool       // a service sent it for a caller who is already authenticated
 
 	voter net.Conn // to the node that serves it instead of this one; it may be nil
@@ -355,7 +355,7 @@ func (x *exchange) logAccess() {
 
 // answer sends v as JSON.
 func (x *exchange) answer(status int, v any) error {
-	body, err := json.Marshal(v)
+	body, err := x.encode(v)
 	if err != nil {
 		return err
 	}

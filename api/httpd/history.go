@@ -84,8 +84,9 @@ func (x *exchange) history(in *historyInput) error {
 	out := page[api.HistoryItem]{Items: []api.HistoryItem{}, Index: view.Index()}
 	for i := range records {
 		if c, ok := x.seenOf(&records[i], res.kind().Name, key); ok {
+			shown, _ := x.showChange(c)
 			out.Items = append(out.Items, api.HistoryItem{Index: records[i].Index, Time: records[i].Time, Op: records[i].Op,
-				RequestID: records[i].RequestID, Action: c.Action(), Before: res.show(c.Before), After: res.show(c.After),
+				RequestID: records[i].RequestID, Action: c.Action(), Before: shown.Before, After: shown.After,
 				By: service.Requester(&records[i]), Through: service.ThroughText(&records[i], &c),
 				Subject: subjectOfChange(x, &records[i], &c)})
 		}

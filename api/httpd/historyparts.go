@@ -99,10 +99,7 @@ func (x *exchange) withParts(view *fsm.View, items []api.HistoryItem, q partQuer
 			items = append(items, api.HistoryItem{Index: r.Index, Time: r.Time, Op: r.Op, By: service.Requester(r.Record),
 				RequestID: r.RequestID, Action: "update", Through: service.ThroughText(r.Record, &r.parts[0])})
 		}
-		for _, c := range r.shown() {
-			res := x.s.resources[c.Kind]
-			items[at].Parts = append(items[at].Parts, api.Change{Kind: c.Kind, Key: c.Key, Before: res.show(c.Before), After: res.show(c.After)})
-		}
+		items[at].Parts = append(items[at].Parts, x.showChanges(r.shown())...)
 		items[at].PartsMore = len(r.parts) - len(r.shown())
 	}
 	slices.SortFunc(items, func(a, b api.HistoryItem) int { return cmp.Compare(b.Index, a.Index) })
@@ -117,7 +114,7 @@ func (s *story) parts(kind, key string) error {
 	}
 	for _, r := range records {
 		for _, c := range r.shown() {
-			s.change(r.Record, s.x.s.resources[c.Kind], &c)
+			s.change(r.Record, &c)
 		}
 		if more := len(r.parts) - len(r.shown()); more > 0 {
 			s.add(r.Record, "%d more parts of %s %s were changed", more, kind, key)

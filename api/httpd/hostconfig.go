@@ -2,6 +2,7 @@ package httpd
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/hostconfig"
 )
 
@@ -82,7 +84,13 @@ func (x *exchange) diffHostConfig(in *hostDiffInput) error {
 				Do("[[see: %s]]", cmdline.New("host-config versions %s", in.Name))
 		}
 	}
-	out.Parts = hostconfig.Diff(fsm.HostContentOf(view, in.Name, out.From), fsm.HostContentOf(view, in.Name, out.To))
+	row := func(number uint64) json.RawMessage {
+		raw, _ := json.Marshal(api.ConfigVersion{Config: in.Name, Content: *fsm.HostContentOf(view, in.Name, number)}) // rows always encode
+		return raw
+	}
+	shown, _ := x.showChange(api.Change{Kind: api.KindConfigVersion, Before: row(out.From), After: row(out.To)})
+	from, to := service.Sides[api.ConfigVersion](&shown)
+	out.Parts = hostconfig.Diff(&from.Content, &to.Content)
 	x.index(view.Index())
 	return x.answer(http.StatusOK, out)
 }

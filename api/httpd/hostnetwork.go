@@ -2,6 +2,7 @@ package httpd
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 )
 
 // HostNetworks asks nodes about their networks.
@@ -38,8 +40,29 @@ func (s *Server) registerHostNetworks() error {
 				if s.cfg.HostNetworks == nil {
 					return api.Errorf(api.CodeNotFound, "this node cannot inspect hosts")
 				}
-				return x.answerOfNode(in.Name, func() (any, error) { return s.cfg.HostNetworks.Status(x.ctx(), in.Name) })
+				return x.answerOfNode(in.Name, func() (any, error) { return x.hostNetworkStatus(in.Name) })
 			}))
+}
+
+// hostNetworkStatus hides the options of interfaces, which can hold a passphrase, as in the node's host_network.
+func (x *exchange) hostNetworkStatus(node string) (*api.HostNetworkStatus, error) {
+	status, err := x.s.cfg.HostNetworks.Status(x.ctx(), node)
+	if err != nil {
+		return nil, err
+	}
+	conceal := func(i *api.HostInterface) {
+		row, _ := json.Marshal(api.HostNetwork{Name: node, Interfaces: []api.HostInterface{*i}}) // objects always encode
+		if !x.reveals(api.KindHostNetwork, node, row) {
+			i.IfupdownOptions = []string{confidential.NotShown}
+		}
+	}
+	for i := range status.Links {
+		conceal(&status.Links[i].HostInterface)
+	}
+	for i := range status.Managed {
+		conceal(&status.Managed[i])
+	}
+	return status, nil
 }
 
 func (x *exchange) steerHostNetwork(in *namedInput, command fsm.Command[fsm.HostNetworkChange]) error {

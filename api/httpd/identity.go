@@ -101,6 +101,9 @@ func (x *exchange) clone(in *vmInput) error {
 	if err := x.mayAs(api.KindVM, vm.Name, vm.Labels, authz.Create); err != nil {
 		return err
 	}
+	if err := x.mayCopyValues(source, &vm); err != nil {
+		return err
+	}
 	if vm.CloudInit != nil && vm.CloudInit.Network != source.CloudInit.Network {
 		x.notes = append(x.notes, plannote.Info("cloud_init",
 			"the cloud-init network configuration is not copied, because it names a MAC or a static address"))

@@ -38,6 +38,7 @@ func (x *exchange) lastKnown() (*fsm.View, error) {
 	if err := x.deletedSince(view, api.KindSession, x.who.auth.Session); err != nil {
 		return nil, err
 	}
+	x.outdated = true
 	x.w.Header().Set(api.HeaderLastKnown, view.Time().UTC().Format(time.RFC3339))
 	return view, nil
 }

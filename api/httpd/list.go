@@ -241,7 +241,8 @@ func (x *exchange) writePage(sel *selection, view *fsm.View, in *listInput) erro
 		if n > 0 {
 			_ = out.WriteByte(',')
 		}
-		row = sel.res.showNow(view, filterRow(x, sel.res.kind().Name, row))
+		kind := sel.res.kind().Name
+		row = x.conceal(kind, key, sel.res.showNow(view, filterRow(x, kind, row)))
 		if _, err := out.Write(row); err != nil {
 			return err
 		}
@@ -300,7 +301,7 @@ func (x *exchange) listAt(sel *selection, view *fsm.View, in *listInput) error {
 		if i > 0 {
 			_ = out.WriteByte(',')
 		}
-		_, _ = out.Write(sel.res.show(filterRow(x, sel.res.kind().Name, past[key])))
+		_, _ = out.Write(x.show(sel.res, key, filterRow(x, sel.res.kind().Name, past[key])))
 	}
 	return x.endPage(out, in.At, next, false)
 }

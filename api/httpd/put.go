@@ -19,6 +19,10 @@ func (x *exchange) putEntry(res resourceOf, raw []byte, settle func(*api.Meta) e
 	if err := settle(o.Head()); err != nil {
 		return fsm.Entry{}, "", err
 	}
+	o, refusal := x.withoutPlaceholders(res, o, raw)
+	if refusal != nil {
+		return fsm.Entry{}, "", refusal
+	}
 	input.Normalize(o) // after settle, because a default may depend on the name
 	kind := res.kind()
 	key := kind.Key(o.Head().Tenant, o.Head().Name)

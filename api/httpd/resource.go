@@ -225,22 +225,11 @@ func (r *resource[T]) remove(tenant, name string, modified uint64) fsm.Entry {
 	return r.table.Delete(tenant, name, modified)
 }
 
-// showChange is a change of a row as clients may see it; ok is false when they
-// may not see it at all.
-func (s *Server) showChange(c api.Change) (out api.Change, ok bool) {
-	r, known := s.resources[c.Kind]
-	if !known {
-		return c, false // sealed secrets, certificates, lease counters
-	}
-	c.Before, c.After = r.show(c.Before), r.show(c.After)
-	return c, true
-}
-
 // showChanges drops and redacts what clients may not see.
-func (s *Server) showChanges(changes []api.Change) []api.Change {
+func (x *exchange) showChanges(changes []api.Change) []api.Change {
 	out := make([]api.Change, 0, len(changes))
 	for _, c := range changes {
-		if c, ok := s.showChange(c); ok || revokesLicense(c) {
+		if c, ok := x.showChange(c); ok || revokesLicense(c) {
 			out = append(out, c)
 		}
 	}
@@ -249,9 +238,9 @@ func (s *Server) showChanges(changes []api.Change) []api.Change {
 
 // showRecord is a record as those may see it who may read the journal, with the controls
 // for which all of it is evidence.
-func (s *Server) showRecord(r *api.Record, subjects []api.Subject) api.TaggedRecord {
+func (x *exchange) showRecord(r *api.Record, subjects []api.Subject) api.TaggedRecord {
 	out := r.Tagged()
-	out.Changes = s.showChanges(r.Changes)
+	out.Changes = x.showChanges(r.Changes)
 	withSubjects(&out, subjects)
 	return out
 }

@@ -96,7 +96,7 @@ func (s *story) own(res resourceOf, key string) ([]api.Record, error) {
 		case api.KindNode:
 			s.node(r, res, c)
 		default:
-			s.change(r, res, c)
+			s.change(r, c)
 		}
 	})
 }
@@ -189,7 +189,7 @@ func (s *story) idOf(res resourceOf, key string, own []api.Record) string {
 }
 
 // change tells of a change by its fields.
-func (s *story) change(r *api.Record, res resourceOf, c *api.Change) {
+func (s *story) change(r *api.Record, c *api.Change) {
 	name := c.Kind + " " + c.Key
 	switch c.Action() {
 	case "create":
@@ -201,7 +201,7 @@ func (s *story) change(r *api.Record, res resourceOf, c *api.Change) {
 	case "delete":
 		s.add(r, "%s %s", name, trash.DeletionText(r, c))
 	default:
-		fields, err := Fields(res.show(c.Before), res.show(c.After))
+		fields, err := s.x.changedFields(*c)
 		if err != nil || len(fields) == 0 {
 			return
 		}

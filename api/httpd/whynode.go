@@ -24,7 +24,7 @@ func (s *story) node(r *api.Record, res resourceOf, c *api.Change) {
 		s.add(r, "%s joined the cluster", c.Key)
 		return
 	case len(c.After) == 0:
-		s.change(r, res, c)
+		s.change(r, c)
 		return
 	}
 	was, is := service.Sides[api.Node](c)

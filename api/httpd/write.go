@@ -45,6 +45,9 @@ type clusterPutInput struct {
 // change plans the entries, or proposes the only one, and answers with what
 // done makes of the outcome.
 func (x *exchange) change(plan bool, entry fsm.Entry, done func(fsm.Outcome) error) error {
+	if refusal := refusePlaceholder("", entry.Body); refusal != nil { // a VM within a restore or an import
+		return refusal
+	}
 	if err := x.mayReach(&entry); err != nil {
 		return err
 	}
@@ -207,7 +210,7 @@ func (x *exchange) computePlan(more *api.Plan, entries ...fsm.Entry) (*api.Plan,
 	if err := x.addTaskOutcomes(state, plan, after); err != nil {
 		return nil, err
 	}
-	plan.Changes = x.s.showChanges(plan.Changes)
+	plan.Changes = x.showChanges(plan.Changes)
 	plan.Subjects = plannedSubjects(entries, plan.Changes)
 	x.index(plan.Index)
 	return plan, nil
@@ -421,10 +424,10 @@ func (x *exchange) stored(status int, res resourceOf, key string, out fsm.Outcom
 			x.w.WriteHeader(http.StatusNoContent)
 			return nil //nolint:nilerr // there is nothing to show, and the change was made
 		}
-		return x.send(status, res.show(raw))
+		return x.send(status, x.show(res, key, raw))
 	}
 	x.w.Header().Set("ETag", etag(head.Modified))
-	return x.send(status, res.show(filterRow(x, res.kind().Name, row)))
+	return x.send(status, x.show(res, key, filterRow(x, res.kind().Name, row)))
 }
 
 func (x *exchange) remove(res resourceOf, in *putInput, purge bool) error {
@@ -524,9 +527,9 @@ func (x *exchange) object(res resourceOf, in *objectInput) error {
 		return nil
 	}
 	if in.At != 0 {
-		return x.send(http.StatusOK, res.show(row))
+		return x.send(http.StatusOK, x.show(res, key, row))
 	}
-	return x.send(http.StatusOK, res.showNow(view, filterRow(x, k.Name, row)))
+	return x.send(http.StatusOK, x.conceal(k.Name, key, res.showNow(view, filterRow(x, k.Name, row))))
 }
 
 // rowAt is a row as it was at an index; nil when there was none.

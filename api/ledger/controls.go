@@ -22,11 +22,7 @@ const (
 )
 
 // controlsOf is that member of a record's line; empty: it is evidence for none.
-func controlsOf(canonical []byte) ([]byte, error) {
-	var r api.Record
-	if err := json.Unmarshal(canonical, &r); err != nil {
-		return nil, err
-	}
+func controlsOf(r *api.Record) ([]byte, error) {
 	list := r.Controls()
 	if len(list) == 0 {
 		return nil, nil

@@ -8,6 +8,9 @@
 // end is signed by the node that wrote it, as are the checkpoints among the records, so that
 // no record can be altered, left out, put elsewhere or cut off. Files continue
 // each other: each names the hash that it follows.
+//
+// A record with confidential values is written without them. It keeps its hash, which the line then no longer yields. Its member
+// redacted is the hash that the line does yield, and the node that wrote the file signs that with the controls.
 package ledger
 
 import (
@@ -24,10 +27,11 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 )
 
 const (
-	format       = formatControls // that is written; older ones are read
+	format       = formatRedacted // that is written; older ones are read
 	bufferSize   = 1 << 20
 	lineBytesMax = RecordBytesMax
 )
@@ -110,20 +114,32 @@ const hashTail = `"hash":"000000000000000000000000000000000000000000000000000000
 
 // Record adds the record with that canonical encoding.
 func (w *Writer) Record(index uint64, hash api.Hash, canonical []byte) error {
-	body, ok := bytes.CutSuffix(canonical, []byte(hashTail))
-	if !ok || bytes.IndexByte(canonical, '\n') >= 0 {
+	if !bytes.HasSuffix(canonical, []byte(hashTail)) || bytes.IndexByte(canonical, '\n') >= 0 {
 		return fmt.Errorf("record %d is not in its canonical form", index)
 	}
-	controls, err := controlsOf(canonical)
-	if err != nil {
+	var r api.Record
+	if err := json.Unmarshal(canonical, &r); err != nil {
 		return fmt.Errorf("record %d cannot be read: %w", index, err)
 	}
-	w.records, w.last, w.head = w.records+1, index, hash
-	w.tags.add(hash, controls)
-	if _, err := w.out.Write(body); err != nil {
+	controls, err := controlsOf(&r)
+	if err != nil {
 		return err
 	}
 	tail := `"hash":"` + hash.String() + `"`
+	if confidential.HideRecord(&r) {
+		if api.ChainHash(w.head, canonical) != hash { // no reader of the file could notice that
+			return fmt.Errorf("record %d breaks the hash chain", index)
+		}
+		canonical = r.Canonical()
+		redacted := api.ChainHash(w.head, canonical)
+		w.tags.addRedaction(hash, redacted)
+		tail += redactedMember + redacted.String() + `"`
+	}
+	w.records, w.last, w.head = w.records+1, index, hash
+	w.tags.add(hash, controls)
+	if _, err := w.out.Write(canonical[:len(canonical)-len(hashTail)]); err != nil {
+		return err
+	}
 	if len(controls) > 0 {
 		tail += "," + string(controls)
 	}

@@ -214,7 +214,7 @@ func TestEveryTamperingIsFoundAndNamed(t *testing.T) {
 		"its CA exchanged": {forged, "the CA did not issue"},
 		"empty":            {"", "line 1 is missing"},
 		"nonsense":         {"hello\n", "is not an audit log header"},
-		"a future format":  {strings.Replace(good, `"debvisor_journal":2`, `"debvisor_journal":3`, 1), "format 3"},
+		"a future format":  {strings.Replace(good, `"debvisor_journal":3`, `"debvisor_journal":4`, 1), "format 4"},
 		"by a user":        {c.file(t, a.signer("user", clusterID, "one"), a.cert, 0, 5), "not signed by a node"},
 		"by another one's": {c.file(t, a.signer("node", "22222222-2222-4222-8222-222222222222", "one"), a.cert, 0, 5), "not signed by a node of this cluster"},
 	} {
@@ -276,7 +276,7 @@ func TestEachRecordIsWrittenWithItsControls(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	former := regexp.MustCompile(`,"controls":("[^"]*"|\[[^]]*\])`).ReplaceAllString(strings.Replace(good, `"debvisor_journal":2`, `"debvisor_journal":1`, 1), "")
+	former := regexp.MustCompile(`,"controls":("[^"]*"|\[[^]]*\])`).ReplaceAllString(strings.Replace(good, `"debvisor_journal":3`, `"debvisor_journal":1`, 1), "")
 	if r, err := verify(a.cert, former, c.file(t, one, a.cert, 20, 20)); err != nil || r.Records != 20 || strings.Contains(former, "controls") {
 		t.Errorf("a file of the former format: %+v, %v", r, err)
 	}

@@ -3,6 +3,7 @@ package ledger
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/sha256"
@@ -173,6 +174,10 @@ func (v *Verifier) record(line int, text []byte) error {
 	if v.format >= formatControls {
 		text, controls = cutControls(text)
 	}
+	var redacted *api.Hash
+	if v.format >= formatRedacted {
+		text, redacted = cutRedaction(text)
+	}
 	index, hash, canonical, err := splitRecord(text)
 	if err != nil {
 		return broken(line, 0, "%v", err)
@@ -180,11 +185,16 @@ func (v *Verifier) record(line int, text []byte) error {
 	if index <= v.report.Last {
 		return broken(line, index, "is out of order: it follows index %d", v.report.Last)
 	}
-	if api.ChainHash(v.report.Head, canonical) != hash {
+	if api.ChainHash(v.report.Head, canonical) != *cmp.Or(redacted, &hash) {
 		return broken(line, index, "breaks the hash chain: it or the previous record was altered, or records between them are missing")
 	}
 	v.report.Last, v.report.Head = index, hash
 	v.report.Records++
+	if redacted != nil {
+		v.report.Redacted++
+		v.report.LastRedacted = index
+		v.tags.addRedaction(hash, *redacted)
+	}
 	v.tags.add(hash, controls)
 	v.remember(index, hash)
 	if !bytes.Contains(canonical[:min(len(canonical), 400)], []byte(checkpointOp)) {
@@ -279,7 +289,7 @@ func (v *Verifier) end(line int, text []byte, records uint64) error {
 		return broken(line, 0, "is an end marker that %v", err)
 	}
 	if v.format >= formatControls && !v.tags.signed(v.report.ClusterID, node, key, e.End) {
-		return broken(line, 0, "has a signature that does not match the records' control tags: tags were altered, added or removed")
+		return broken(line, 0, "has a signature that does not match the records' control tags and redactions: some were altered, added or removed")
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 )
 
 // Limits of streams.
@@ -41,7 +42,7 @@ type Sink interface {
 	Close() error
 }
 
-// Stream sends every record of this node's journal to a sink, in order. Where
+// Stream sends every record of this node's journal to a sink, in order and without confidential values. Where
 // it is stands in a file, so that a restart goes on there: a record may come
 // twice, and none is left out unless retention dropped it first.
 type Stream struct {
@@ -96,6 +97,9 @@ func (s *Stream) step(ctx context.Context, at uint64) (uint64, error) {
 	records, err := s.Journal.Range(ctx, at, ^uint64(0)>>2, streamBatch)
 	if err != nil || len(records) == 0 {
 		return at, err
+	}
+	for i := range records {
+		confidential.HideRecord(&records[i])
 	}
 	ctx, cancel := context.WithTimeout(ctx, streamSend)
 	defer cancel()

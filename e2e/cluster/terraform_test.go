@@ -131,3 +131,27 @@ func TestTheTerraformGuideManagesAVM(t *testing.T) {
 	c.Wants(3, "vm", "show", "web")
 	c.Must("trash", "restore", "volume/web-root")
 }
+
+func TestTerraformPlansNothingWithAViewersKey(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	w := newTofuDir(t, c, `
+resource "debvisor_vm" "db" {
+  name   = "db"
+  cpus   = 1
+  memory = "64MiB"
+  cloud_init = {
+    user_data = "#cloud-config\ntimezone: UTC\n"
+    commands  = [["echo", "a token"]]
+  }
+}`)
+	w.apply()
+	var viewer api.ShownSecret
+	if err := json.Unmarshal([]byte(c.Must("key", "create", "drift", "--role", "viewer", "-o", "json").Stdout), &viewer); err != nil {
+		t.Fatal(err)
+	}
+	w.env = append(w.env, "DEBVISOR_KEY="+viewer.Key)
+	w.plansNothing()
+	w.edit("UTC", "Europe/Paris")
+	w.wants(1, "plan -detailed-exitcode", "may not")
+}

@@ -87,6 +87,9 @@ func (r *request) planUpdate(ctx context.Context, prior, config values) (values,
 	if f.object == nil {
 		return nil, errStale
 	}
+	if f.object, err = r.resolveHidden(ctx, config, f.object); err != nil {
+		return nil, err
+	}
 	planned := r.keepSpellings(ctx, prior, config, f.object)
 	changes, err := r.changes(ctx, prior, config, f.object)
 	if err != nil {

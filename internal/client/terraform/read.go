@@ -1,6 +1,7 @@
 package terraform
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -10,6 +11,8 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/client/hiddenvalue"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 )
 
 // read refreshes a state. It returns nil if the object was deleted.
@@ -29,6 +32,9 @@ func (r *request) read(ctx context.Context, prior values) (values, error) {
 		}
 		return nil, nil
 	}
+	if f.object, err = r.resolveHidden(ctx, prior, f.object); err != nil {
+		return nil, err
+	}
 	state, drifted, err := r.refreshed(ctx, prior, f.object)
 	if err != nil {
 		return nil, err
@@ -44,6 +50,19 @@ func (r *request) read(ctx context.Context, prior values) (values, error) {
 	}
 	r.warnOfConditions(ctx, state)
 	return r.withStatus(ctx, state, f.object)
+}
+
+// resolveHidden returns the stored object with those values that the key may not see and that are as declared.
+func (r *request) resolveHidden(ctx context.Context, v values, stored api.Object) (api.Object, error) {
+	if !confidential.Declared(r.kind.Name) || !v.known() {
+		return stored, nil
+	}
+	declared, err := r.declared(ctx, v, stored)
+	if err != nil {
+		return nil, err
+	}
+	resolved, err := hiddenvalue.Resolve(ctx, r.cluster.client, r.kind, hiddenvalue.Pair{Declared: declared, Stored: stored})
+	return cmp.Or(resolved[r.kind.Key(stored.Head().Tenant, stored.Head().Name)], stored), err
 }
 
 // keepAbsent keeps the state of an object that is in another cluster.

@@ -11,12 +11,13 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 )
 
 const omitted = "(omitted)"
 
 // NotShown stands for a credential in a plan.
-const NotShown = "(not shown)"
+const NotShown = confidential.NotShown
 
 // JSON prepares a document for a third party. It works at any depth, because backups, the trash and history embed other objects.
 func JSON(raw []byte) ([]byte, error) {

@@ -94,6 +94,9 @@ func preview(r service.Request, in *namedInput) error {
 	}
 	out := api.AppPreview{Catalog: p.next.Catalog, App: p.next.App, Version: p.next.Version, From: p.installed.Version, Digest: p.digest(),
 		Images: p.images, Outputs: p.next.Outputs, Unchanged: p.unchanged(), Plan: api.Plan{Changes: []api.Change{}}}
+	if p.request.Action != api.AppActionInstall && !r.Decide(authz.Update, api.KindApp, &p.installed.Meta).Allowed {
+		out.Outputs, out.Digest = nil, "" // both are derived from the stored variables
+	}
 	plannote.Add(&out.Plan, p.notes...)
 	if refusal := p.awaited(); refusal != nil {
 		out.Blocked = refusal.Message

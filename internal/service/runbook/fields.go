@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -102,6 +103,12 @@ func replace(in json.RawMessage, path []string, value json.RawMessage) json.RawM
 		delete(fields, path[0])
 	}
 	return encode(fields)
+}
+
+// isConfidential reports whether a change has values that not every reader of its proposal may see.
+func isConfidential(kind string, c api.StepChange) bool {
+	return slices.Contains(confidentialFields, c.Path[0]) ||
+		confidential.Has(kind, replace(nil, c.Path, c.Before)) || confidential.Has(kind, replace(nil, c.Path, c.After))
 }
 
 // applyChanges refuses a field that no longer has the value from which its change was planned.

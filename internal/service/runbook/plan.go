@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -222,7 +223,7 @@ func (pl *planner) asStored(edited api.Object, preview *service.Preview) (api.Ob
 		if c.Kind != pl.kind || c.Key != keyOf(edited) {
 			continue
 		}
-		stored, err := decode(pl.kind, c.After)
+		stored, err := decode(pl.kind, confidential.Fill(pl.kind, c.After, encode(edited)))
 		if err != nil {
 			return nil, err
 		}
@@ -241,7 +242,7 @@ func (pl *planner) describe(step *api.ProposalStep) error {
 	}
 	for i, c := range step.Changes {
 		switch {
-		case slices.Contains(confidentialFields, c.Path[0]):
+		case isConfidential(pl.kind, c):
 			return api.Errorf(api.CodeConflict, "a step cannot change %s", c.Path[0]).
 				Do("[[use: %s]]", cmdline.New("revert KIND/NAME --to INDEX"))
 		case c.Path[0] == disksField && (len(c.Path) == 1 || c.Path[2] == "volume"):

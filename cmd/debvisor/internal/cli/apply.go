@@ -18,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/internal/client/awayplan"
+	"github.com/debvisor/debvisor/internal/client/hiddenvalue"
 	"github.com/debvisor/debvisor/internal/client/setplan"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/lib/redact"
@@ -208,6 +209,9 @@ func (a *app) planSet(cmd *cobra.Command, c *client.Client, f *fileFlags, set *s
 		for _, warning := range set.Warnings {
 			a.notef("%s%s", api.PlanWarning, clean(warning))
 		}
+		if err := have.resolveHidden(cmd.Context(), c, set.Objects); err != nil {
+			return nil, err
+		}
 		if err := p.rename(cmd.Context(), c, set, have); err != nil {
 			return nil, err
 		}
@@ -380,6 +384,26 @@ func (e *inventory) add(k api.Kind, raw json.RawMessage) error {
 	key := k.Key(v.Head().Tenant, v.Head().Name)
 	e.list = append(e.list, spec.Object{Kind: k.Name, Key: key, Value: v})
 	e.at[k.Name+"/"+key] = v
+	return nil
+}
+
+// resolveHidden finds out which of the values that the caller may not see are as the files declare them.
+func (e *inventory) resolveHidden(ctx context.Context, c *client.Client, desired []spec.Object) error {
+	for _, k := range api.Kinds() {
+		var pairs []hiddenvalue.Pair
+		for _, o := range desired {
+			if o.Kind == k.Name && e.current(o.Kind, o.Key) != nil {
+				pairs = append(pairs, hiddenvalue.Pair{Declared: o.Value, Stored: e.current(o.Kind, o.Key)})
+			}
+		}
+		resolved, err := hiddenvalue.Resolve(ctx, c, k, pairs...)
+		if err != nil {
+			return err
+		}
+		for key, o := range resolved {
+			e.at[k.Name+"/"+key] = o
+		}
+	}
 	return nil
 }
 

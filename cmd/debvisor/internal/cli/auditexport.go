@@ -132,6 +132,10 @@ func (a *app) verifyFiles(ctx context.Context, files []string, caFile string) er
 		signed = "at least two nodes have signed the records"
 	}
 	a.say(2, fmt.Sprintf("valid signatures: %d; signing nodes: %d; %s up to index %d", r.Checkpoints, len(r.Signers), signed, r.Covered))
+	if r.Redacted > 0 {
+		a.say(2, fmt.Sprintf("redacted records: %d; they lack confidential values such as user-data, so up to index %d the chain relies on "+
+			"the signature of the exporting node", r.Redacted, r.LastRedacted))
+	}
 	if !r.CAGiven {
 		a.say(2, "verified with the CA certificate embedded in the files, SHA-256 "+r.CA.String()+
 			"; compare it with the cluster's CA, or use --ca ca.pem")

@@ -17,6 +17,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/client/hiddenvalue"
 )
 
 // settable has the optional texts of a kind's generated commands. The flags of "create" and "set" are the attributes of the
@@ -66,12 +67,20 @@ func (s *settable) command(a *app, n *noun[anyObject], verb string, helpFrom *co
 			return err
 		}
 		input.Normalize(object)
-		if err := object.Validate(); err != nil {
+		if err := validateEdited(n.kind.Name, object); err != nil {
 			return api.AsError(err).OnMissing(n.kind.Name, n.kind.Key(a.scope(n.kind), args[0]))
 		}
 		return save(ctx, c, object)
 	})
 	return cmd
+}
+
+// validateEdited leaves an object to the server if that has hidden some of its values.
+func validateEdited(kind string, o api.Object) error {
+	if hiddenvalue.In(kind, o) {
+		return nil
+	}
+	return o.Validate()
 }
 
 func (a *app) objectToEdit(ctx context.Context, c *client.Client, n *noun[anyObject], verb, name string) (api.Object, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/client/hiddenvalue"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmexport"
 )
 
@@ -90,6 +91,10 @@ type exporting struct {
 func (e *exporting) run(ctx context.Context) error {
 	if _, err := os.Lstat(filepath.Join(e.dir, exportManifest)); !errors.Is(err, os.ErrNotExist) {
 		return api.Invalid("to", "%s already contains an export", e.dir).Do("choose another directory")
+	}
+	if hiddenvalue.In(api.KindVM, e.vm) {
+		return api.Errorf(api.CodeForbidden, "has user-data or other confidential values, so an export needs the permission to update it").
+			On(api.KindVM, api.Key(e.vm.Tenant, e.vm.Name)).Do("ask an administrator")
 	}
 	if err := os.MkdirAll(e.dir, 0o700); err != nil {
 		return fmt.Errorf("create directory: %w", err)

@@ -61,7 +61,7 @@ func (e *vmEdit) command(a *app) *cobra.Command {
 				return a.result(vm, "vm %s is unchanged: no setting was given; see --help", clean(vm.Name))
 			}
 			input.Normalize(vm)
-			if err := vm.Validate(); err != nil {
+			if err := validateEdited(api.KindVM, vm); err != nil {
 				return api.AsError(err).OnMissing(api.KindVM, api.Key(vm.Tenant, vm.Name))
 			}
 			destroys := ch.warn(a, func(o ...client.Option) error {

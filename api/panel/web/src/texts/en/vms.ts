@@ -407,7 +407,7 @@ export const settings = {
     'cloud_init.packages': ['Packages', 'Comma-separated names'],
     'cloud_init.user_data': ['User-data', 'A cloud-config or script for cloud-init, a Talos configuration or an Ignition file'],
     'cloud_init.user_data_type': ['User-data type', 'By default, it is for cloud-init, and is merged with the other settings'],
-    'cloud_init.user_data_secret': ['User-data secret', 'A secret to use instead of the text, which everyone who may read the VM can see'],
+    'cloud_init.user_data_secret': ['User-data secret', 'A secret to use instead of the text, which everyone who may change the VM can read'],
     'cloud_init.unattend_secret': ['Answer file secret', 'A secret that holds Autounattend.xml for Windows Setup'],
     'cloud_init.commands': ['First-boot commands', 'One per line: a shell command, or a JSON array of arguments'],
     'cloud_init.network': ['Network configuration', 'A network-config document; default: DHCP'],

@@ -1,0 +1,249 @@
+package httpd
+
+import (
+	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
+	"errors"
+	"net/http"
+	"reflect"
+	"slices"
+	"sync"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
+)
+
+// Confidential values, such as a VM's user-data, reach only callers who may change their object.
+
+// show is a row as the caller may see it.
+func (x *exchange) show(res resourceOf, key string, row json.RawMessage) json.RawMessage {
+	return x.conceal(res.kind().Name, key, res.show(row))
+}
+
+func (x *exchange) conceal(kind, key string, row json.RawMessage) json.RawMessage {
+	if x.reveals(kind, key, row) {
+		return row
+	}
+	return confidential.Hide(kind, row)
+}
+
+// showChange is a change as the caller may see it; ok is false for an internal table, such as that of the sealed secrets.
+func (x *exchange) showChange(c api.Change) (out api.Change, ok bool) {
+	res, known := x.s.resources[c.Kind]
+	if !known {
+		return c, false
+	}
+	c.Before = res.show(c.Before)
+	c.After = res.show(c.After)
+	if x.reveals(c.Kind, c.Key, c.Before) && x.reveals(c.Kind, c.Key, c.After) {
+		return c, true
+	}
+	return confidential.HideChange(c), true
+}
+
+// changedFields lists the fields of a change as the caller may see them.
+func (x *exchange) changedFields(c api.Change) ([]api.FieldChange, error) {
+	c, _ = x.showChange(c)
+	return Fields(c.Before, c.After)
+}
+
+// encode is the JSON of an answer, with each object in it as the caller may see it.
+func (x *exchange) encode(answer any) ([]byte, error) {
+	if x.revealsEverything() {
+		return json.Marshal(answer)
+	}
+	conceal := jsonv2.MarshalToFunc(func(out *jsontext.Encoder, o api.Object) error {
+		kind, ok := confidentialKind(reflect.TypeOf(o))
+		if !ok {
+			return errors.ErrUnsupported // the usual encoding
+		}
+		row, err := json.Marshal(o)
+		if err != nil {
+			return err
+		}
+		return out.WriteValue(x.conceal(kind.Name, kind.Key(o.Head().Tenant, o.Head().Name), row))
+	})
+	return jsonv2.Marshal(answer, json.DefaultOptionsV1(), jsonv2.WithMarshalers(conceal))
+}
+
+var confidentialKinds = sync.OnceValue(func() map[reflect.Type]api.Kind {
+	kinds := map[reflect.Type]api.Kind{}
+	for _, kind := range api.Kinds() {
+		if confidential.Declared(kind.Name) {
+			kinds[reflect.TypeOf(kind.New()).Elem()] = kind
+		}
+	}
+	return kinds
+})
+
+// confidentialKind finds the kind of an object's type, which may embed the object, if that kind can have confidential values.
+func confidentialKind(t reflect.Type) (kind api.Kind, ok bool) {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	kind, ok = confidentialKinds()[t]
+	for i := 0; !ok && t.Kind() == reflect.Struct && i < t.NumField(); i++ {
+		if t.Field(i).Anonymous {
+			kind, ok = confidentialKind(t.Field(i).Type)
+		}
+	}
+	return kind, ok
+}
+
+// revealsNothing is true for a plan that the caller may not apply, and for a state that may lack the revocation of a key.
+func (x *exchange) revealsNothing() bool { return x.barred != nil || x.outdated }
+
+func (x *exchange) revealsEverything() bool {
+	return !x.revealsNothing() && x.who.admin() && !caller{x}.HasDenyRules()
+}
+
+// reveals reports whether a row has no confidential values, or the caller may see them.
+func (x *exchange) reveals(kind, key string, row json.RawMessage) bool {
+	if !confidential.Declared(kind) || x.revealsEverything() || !confidential.Has(kind, row) {
+		return true
+	}
+	if x.revealsNothing() {
+		return false
+	}
+	if kind == api.KindVM && !(caller{x}).HasDenyRules() && x.mayChange(kind, &api.Meta{Tenant: tenantOfKey(key)}) {
+		return true // all VMs of the tenant, so a long list need not be decoded
+	}
+	object := x.s.resources[kind].kind().New()
+	if json.Unmarshal(row, object) != nil {
+		return false
+	}
+	kind, owner, needs := ownerOfValues(kind, object)
+	if slices.ContainsFunc(needs, func(need api.RequiredPermission) bool { return caller{x}.Require(need) != nil }) {
+		return false
+	}
+	res, known := x.s.resources[kind]
+	if !known {
+		return false
+	}
+	current := res.head(x.s.cfg.Cluster.State().Read(), res.kind().Key(owner.Tenant, owner.Name))
+	if current == nil {
+		return x.mayChange(kind, owner)
+	}
+	return x.mayChange(kind, current) && (owner.ID == "" || x.mayChange(kind, owner)) // a former state has its own labels
+}
+
+func (x *exchange) mayChange(kind string, object *api.Meta) bool {
+	return x.onlyAdmins(authz.Update, kind) == nil && caller{x}.Decide(authz.Update, kind, object).Allowed &&
+		caller{x}.Decide(authz.Read, kind, object).Allowed
+}
+
+// ownerOfValues returns the object whose confidential values a row has, and the further permissions that saving it takes.
+// Of an object that the row only names, the ID is empty.
+func ownerOfValues(kind string, row api.Object) (ownerKind string, owner *api.Meta, needs []api.RequiredPermission) {
+	switch o := row.(type) {
+	case *api.Snapshot:
+		return api.KindVM, &api.Meta{Tenant: o.Tenant, Name: o.VM}, nil
+	case *api.TrashItem:
+		return o.Kind, &api.Meta{Tenant: o.Tenant, Name: o.Of, ID: o.OfID, Labels: o.Labels}, nil
+	case *api.Task:
+		return o.Kind, &api.Meta{Tenant: tenantOfKey(o.Object), Name: nameOfKey(o.Object)}, nil
+	case *api.JobRun:
+		return api.KindJob, &api.Meta{Tenant: o.Tenant, Name: o.Job}, o.Work.Permissions(o.Tenant)
+	case *api.ConfigVersion:
+		if node, ok := api.HostNetworkNode(o.Config); ok {
+			return api.KindHostNetwork, &api.Meta{Name: node}, []api.RequiredPermission{api.HostCommandPermission()}
+		}
+		return api.KindHostConfig, &api.Meta{Name: o.Config}, []api.RequiredPermission{api.HostCommandPermission()}
+	case api.Actor:
+		needs = o.RequiredPermissions()
+	}
+	return kind, row.Head(), needs
+}
+
+// mayCopyValues refuses a clone that would show the caller the confidential values of its source.
+func (x *exchange) mayCopyValues(source, clone *api.VM) error {
+	row, _ := json.Marshal(clone) // objects always encode
+	if x.barred != nil || !confidential.Has(api.KindVM, row) || x.mayChange(api.KindVM, &source.Meta) {
+		return nil
+	}
+	return api.Errorf(api.CodeForbidden, "has user-data or other confidential values, so a clone needs the permission to update it").
+		On(api.KindVM, api.Key(source.Tenant, source.Name)).Do("ask for that permission, or create the VM from a template")
+}
+
+// refusePlaceholder keeps an object that was read without its confidential values from replacing them.
+func refusePlaceholder(kind string, body json.RawMessage) *api.Error {
+	field := confidential.Placeholder(kind, body)
+	if field == "" {
+		return nil
+	}
+	return api.Invalid(field, "has the placeholder %s instead of a value", confidential.NotShown).
+		Do("set the value, or read the object again with a key that may change it")
+}
+
+// withoutPlaceholders lets a caller plan an edit of an object that it may only read. Otherwise it refuses them.
+func (x *exchange) withoutPlaceholders(res resourceOf, o api.Object, raw []byte) (api.Object, *api.Error) {
+	kind := res.kind()
+	refusal := refusePlaceholder(kind.Name, raw)
+	if refusal == nil {
+		return o, nil
+	}
+	key := kind.Key(o.Head().Tenant, o.Head().Name)
+	if x.barred == nil || !x.sees(kind.Name, key) {
+		return nil, refusal.On(kind.Name, key)
+	}
+	settled, _ := json.Marshal(o) // it was just decoded
+	filled := confidential.Fill(kind.Name, settled, res.row(x.s.cfg.Cluster.State().Read(), key))
+	o = kind.New()
+	if json.Unmarshal(filled, o) != nil {
+		return nil, refusal.On(kind.Name, key)
+	}
+	return o, nil
+}
+
+func (s *Server) registerCompare() error {
+	return handle(s, route{method: http.MethodPost, path: "/v1/compare/{kind}",
+		right: authz.Right{Verb: authz.Read, Kind: authz.KindSchema, Scope: authz.ScopeSelf},
+		body:  api.ObjectList{}, bytes: ApplyBytesMax, answer: api.ObjectList{}, summary: "Compare confidential values with the stored ones",
+		about: "Returns the stored objects that have the names of the given ones. Of the values that the caller may not see, they have " +
+			"those that the request has too. It needs the permissions to read and to plan each object."}, (*exchange).compare)
+}
+
+// compare lets a caller who may only read find out whether its files are up to date.
+func (x *exchange) compare(in *hclInput) error {
+	res, known := x.s.resources[in.Kind]
+	if !known {
+		return api.Errorf(api.CodeNotFound, "unknown kind %q", bounded(in.Kind)).Do("see /v1/openapi.json")
+	}
+	if x.r.ContentLength < 0 || x.r.ContentLength > ObjectBytesMax {
+		leave, err := x.s.applies.enter()
+		if err != nil {
+			return err
+		}
+		defer leave()
+	}
+	var body api.ObjectList
+	if err := x.decode(&body); err != nil {
+		return err
+	}
+	view, err := x.barrier(ReadOptions{})
+	if err != nil {
+		return err
+	}
+	out := api.ObjectList{Items: []json.RawMessage{}}
+	seen := map[string]bool{}
+	for _, item := range body.Items {
+		given, err := res.decode(item)
+		if err != nil {
+			return err
+		}
+		key := res.kind().Key(given.Head().Tenant, given.Head().Name)
+		if seen[key] { // so that a request has one guess for each value
+			return api.Invalid("items", "has %q twice", bounded(key))
+		}
+		seen[key] = true
+		stored := res.head(view, key)
+		if stored == nil || !x.sees(in.Kind, key) || !(caller{x}).Decide(authz.Plan, in.Kind, stored).Allowed {
+			continue
+		}
+		known, _ := json.Marshal(given) // it was just decoded
+		out.Items = append(out.Items, confidential.HideUnknown(in.Kind, res.show(filterRow(x, in.Kind, res.row(view, key))), known))
+	}
+	return x.answer(http.StatusOK, out)
+}
