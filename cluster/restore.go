@@ -131,7 +131,7 @@ func (m *restoring) snapshot(r io.Reader) error {
 		return err
 	}
 	logger := hclog.NewNullLogger()
-	store, err := raft.NewFileSnapshotStoreWithLogger(m.dir.path, snapshotsKept, logger)
+	store, err := openSnapshotFiles(m.dir, logger)
 	if err != nil {
 		return fmt.Errorf("store snapshot: %w", err)
 	}

@@ -39,8 +39,16 @@ type snapshots struct {
 	repeats     int
 }
 
+// openSnapshotFiles creates the directory itself, because the library lets every user read what it creates.
+func openSnapshotFiles(d *dataDir, logger hclog.Logger) (*raft.FileSnapshotStore, error) {
+	if err := os.MkdirAll(d.file(dirSnapshots), dirMode); err != nil {
+		return nil, err
+	}
+	return raft.NewFileSnapshotStoreWithLogger(d.path, snapshotsKept, logger)
+}
+
 func openSnapshots(d *dataDir, logger hclog.Logger, fatal func(Fatal)) (*snapshots, error) {
-	files, err := raft.NewFileSnapshotStoreWithLogger(d.path, snapshotsKept, logger.Named("snapshot"))
+	files, err := openSnapshotFiles(d, logger.Named("snapshot"))
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}

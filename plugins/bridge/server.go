@@ -19,7 +19,7 @@ const (
 	hostsSuffix  = ".hosts"
 	namesSuffix  = ".names"
 	leaseSuffix  = ".leases"
-	pidSuffix    = ".pid"
+	pidSuffix    = ".pid" // only servers of release 1.3.0 and earlier have one
 )
 
 const (
@@ -65,7 +65,8 @@ func (s *server) start() error {
 }
 
 func (s *server) startLocked() error {
-	cmd := exec.Command(s.program, "--keep-in-foreground", s.mark(), "--pid-file="+s.path(pidSuffix), "--log-facility=-") // #nosec G204 -- dnsmasq, where it was found at the start
+	// Without a path, dnsmasq writes no PID file, which it would give to the user nobody.
+	cmd := exec.Command(s.program, "--keep-in-foreground", s.mark(), "--pid-file", "--log-facility=-") // #nosec G204 -- dnsmasq, where it was found at the start
 	cmd.Env = plugins.ProgramEnvironment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // a signal for the agent's terminal is not for it
 	said := &plugins.Beginning{Room: complaintMax}

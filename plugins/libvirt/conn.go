@@ -35,6 +35,8 @@ type conn struct {
 	patience time.Duration // with a call; 0: callTimeout
 
 	qemuUser atomic.Pointer[[2]int] // its UID and GID, which change only with a restart of the daemon; nil: unknown
+
+	dirsClosed atomic.Bool // see closeGuestDirs
 }
 
 // sharedConn is a connection that many callers use and that is dialed again when it breaks.

@@ -46,6 +46,7 @@ type Config struct {
 	LeaseDir    string   // in memory: where a supervisor finds guests under a lease; empty: none is started
 	QemuNBD     string   // path of qemu-nbd; empty: found in PATH
 	ScratchDir  string   // for the scratch files of captures; empty: StateDir, or the one that a capture offers
+	GuestDirs   []string // directories that Probe creates, and closes to all but their owner and QEMU's group
 	Logger      hclog.Logger
 
 	// Snapshots is what keeps snapshots of disks that are no files, by the kind of

@@ -83,6 +83,38 @@ func (h *Hypervisor) grantAccess(ctx context.Context, c *conn, sources ...plugin
 	return nil
 }
 
+// closeGuestDirs lets only QEMU's group pass through Config.GuestDirs. That also hides the files whose modes QEMU and libvirt choose,
+// and the images that guests share. It acts once for each connection, because the group can change with a restart of the daemon.
+func (h *Hypervisor) closeGuestDirs(ctx context.Context, c *conn) {
+	if len(h.config.GuestDirs) == 0 || c.dirsClosed.Load() {
+		return
+	}
+	gid, known := os.Getegid(), true // Xen's device model runs as root
+	if !h.isXen() {
+		_, gid, known = qemuUser(ctx, c)
+	}
+	if !known {
+		return
+	}
+	c.dirsClosed.Store(true)
+	for _, dir := range h.config.GuestDirs {
+		if err := admitOnly(dir, gid); err != nil {
+			h.config.Logger.Warn("cannot close a directory with files of VMs to other local users", "error", err)
+		}
+	}
+}
+
+// admitOnly changes the group first, so that running guests never lose their access.
+func admitOnly(dir string, gid int) error {
+	if err := os.MkdirAll(dir, 0o711); err != nil { // #nosec G301 -- QEMU, as another user, passes through
+		return err
+	}
+	if err := os.Chown(dir, -1, gid); err != nil {
+		return err
+	}
+	return os.Chmod(dir, 0o710) // #nosec G302 -- only QEMU's group passes through
+}
+
 // uses reports whether one of the domain's drives has the source.
 func (d *domainXML) uses(s plugins.Source) bool {
 	return slices.ContainsFunc(d.Devices.Disks, func(x diskXML) bool { return x.Source.is(s) })

@@ -44,6 +44,7 @@ func (h *Hypervisor) Probe(ctx context.Context) (plugins.Probe, error) {
 	if err != nil {
 		return plugins.Probe{}, err
 	}
+	h.closeGuestDirs(ctx, c)
 	accel, err := h.reportedAcceleration(ctx, c)
 	if err != nil {
 		return plugins.Probe{}, err

@@ -135,6 +135,9 @@ func openNode(process Process, config Config) (*node, error) {
 		process: process, config: config, logger: logger, levels: logger, tracer: trace.New(),
 		stopping: make(chan struct{}), fatal: make(chan cluster.Fatal, 1), panics: panics.New(logger),
 	}
+	if err := correctModes(config.DataDir); err != nil {
+		logger.Warn("cannot make the data directory private; other local users may be able to read the cluster's state", "error", err)
+	}
 	n.address = &hostaddress.Watcher{DataDir: config.DataDir, Advertised: config.Advertise, Overlay: config.OverlayAddress, Logger: logger}
 	safe, err := config.safe(n.secrets.destinations)
 	if err != nil {

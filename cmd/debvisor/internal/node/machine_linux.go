@@ -38,6 +38,7 @@ const (
 	fileHypervisor = "hypervisor" // holds the driver that guests of this node belong to
 	dirSimulator   = "sim"
 	DirNetworks    = "networks"
+	dirPools       = "pools"   // the pools that have no path
 	dirCeph        = "ceph"    // how RBD pools are reached
 	dirThin        = "thin"    // images on their way into pools of LVM
 	dirZFS         = "zfs"     // images on their way into pools of ZFS
@@ -277,6 +278,7 @@ func (n *node) openLibvirt() (*machine, error) {
 		Guard:  libvirt.GuardProgram(GuardWord),
 
 		ScratchDir: n.config.BackupScratchDir,
+		GuestDirs:  []string{filepath.Join(n.config.DataDir, DirDomains), filepath.Join(n.config.DataDir, dirPools)},
 	}
 	supervisor, err := n.superviseReal(&config)
 	if err != nil {
