@@ -101,6 +101,8 @@ type Config struct {
 	PrimaryLinkWorks func(context.Context) bool
 	// GuestDNS starts to answer a network's guests for their hosted zones, and returns where; nil: no zone is forwarded.
 	GuestDNS func(*fsm.View, *api.Network) plugins.DNSForwarding
+	// DNSListen is where this node serves the hosted zones, also to the guests of NAT networks.
+	DNSListen []netip.AddrPort
 
 	Foreign    plugins.Foreign           // nil: guests of others are not listed
 	Adopter    plugins.Adopter           // nil: guests of others are not adopted

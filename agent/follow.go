@@ -33,7 +33,7 @@ const (
 // the tables, so that its cost does not grow with the cluster.
 func (a *Agent) follow(ctx context.Context) error {
 	state := a.config.Cluster.State()
-	index := state.Index()
+	index, version := state.Index(), a.view().ClusterVersion()
 	a.addAll()
 	for {
 		advanced := state.Advanced()
@@ -51,6 +51,10 @@ func (a *Agent) follow(ctx context.Context) error {
 				a.addChanges(r.Changes)
 				index = r.Index
 			}
+		}
+		if now := a.view().ClusterVersion(); now != version { // an activation changes no row
+			version = now
+			a.queue.add(keyNetworks)
 		}
 		select {
 		case <-ctx.Done():
@@ -119,6 +123,7 @@ func (a *Agent) addChanges(changes []api.Change) {
 			}
 			a.addArriving(a.view())
 			wakeWaitingForWrites(a, c)
+			checkHostLimit(a)
 		case api.KindNetwork, api.KindFirewall, api.KindConfig: // which says what guests reach through their node
 			a.queue.add(keyNetworks)
 		case api.KindDNSZone:

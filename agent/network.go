@@ -33,8 +33,9 @@ type networks struct {
 	applied  uint64           // the last pass that succeeded; guarded by changing
 	overlay  *plugins.Overlay // of the last pass, if that succeeded; guarded by changing
 	nics     atomic.Pointer[nicCache]
-	mu       sync.Mutex        // guards below
-	problems map[string]string // by network: why this node cannot offer it
+	limit    atomic.Pointer[plugins.HostLimit] // of the last pass
+	mu       sync.Mutex                        // guards below
+	problems map[string]string                 // by network: why this node cannot offer it
 
 	tunnelErr error // why the overlay is incomplete
 	rulesErr  error // why the firewall rules are outdated
@@ -372,7 +373,8 @@ func (a *Agent) protect(ctx context.Context) error {
 
 // protection is what the rules are made from.
 func (a *Agent) protection(ctx context.Context, view *fsm.View) (plugins.Protection, error) {
-	p := plugins.Protection{NATAllow: parsePrefixes(fsm.Settings(view).NATAllow)}
+	p := plugins.Protection{NATAllow: parsePrefixes(fsm.Settings(view).NATAllow), HostLimit: hostLimit(view, a.config.DNSListen)}
+	a.networks.limit.Store(p.HostLimit)
 	nics := a.networks.nicsAt(view)
 	p.Ports = localPorts(a, view, nics)
 	addFirewalls(view, nics, &p)
@@ -385,7 +387,7 @@ func (a *Agent) protection(ctx context.Context, view *fsm.View) (plugins.Protect
 		for n := range fsm.Networks.By(view, "device", bridge) {
 			if n.Local() {
 				spec := a.servedSpec(view, n) // after a restart, this also resumes the answers to a running dnsmasq
-				spec.Hosts, spec.Revision = nil, 0
+				spec.Hosts, spec.Revision, spec.HostPorts = nil, 0, hostPorts(n)
 				p.Networks = append(p.Networks, spec)
 			}
 		}

@@ -23,6 +23,7 @@ const (
 	MTUMax            = 65535
 	SubnetsMax        = 2  // one of IPv4 and one of IPv6
 	RangesMax         = 8  // of addresses that may be given out
+	HostPortsMax      = 32 // ports and ranges
 	SubnetBitsMin     = 16 // of an IPv4 subnet: at most 65,534 addresses
 	SubnetBitsMax     = 30
 	SubnetBitsIPv6    = 64 // what router advertisements need (RFC 4862, section 5.5.3)
@@ -56,6 +57,8 @@ type Network struct {
 	Span string `json:"span,omitzero" since:"3"`
 	// for driver bridge: the VLANs that NICs may carry tagged, e.g. 10 and 20-29
 	VLANs []string `json:"vlans,omitzero" since:"3"`
+	// for nat: the ports of the nodes that VMs may reach besides DHCP and DNS, e.g. tcp/7443 and udp/5000-5010
+	HostPorts []string `json:"host_ports,omitzero" since:"7"`
 }
 
 // Device is the name of the bridge that interfaces plug into, on each node.
@@ -184,8 +187,25 @@ func (n *Network) Validate() error {
 	n.checkSpan(&p)
 	n.checkVLANs(&p)
 	n.checkSubnets(&p)
+	n.checkHostPorts(&p)
 	checkDescription(&p, n.Description)
 	return p.err()
+}
+
+func (n *Network) checkHostPorts(p *problems) {
+	if len(n.HostPorts) > 0 && n.Driver != NetworkNAT {
+		_ = p.add("host_ports", "needs the driver %s", NetworkNAT)
+	}
+	if len(n.HostPorts) > HostPortsMax {
+		p.add("host_ports", "has %d entries", len(n.HostPorts)).Allow("at most %d", HostPortsMax)
+		return
+	}
+	for i, text := range n.HostPorts {
+		if m, ok := ParsePortMapping(text); !ok || m.Target != 0 {
+			p.add(fmt.Sprintf("host_ports[%d]", i), "%q is not a protocol with a port or range", CleanText(text, NameLengthMax)).
+				Allow("tcp or udp, and 1 to 65535, e.g. tcp/7443 or udp/5000-5010")
+		}
+	}
 }
 
 func checkDevice(p *problems, field, name string) {

@@ -89,6 +89,8 @@ type NetworkSpec struct {
 	OverlayMTU int    `json:",omitzero"` // advertised to the guests of a network that spans the cluster; 0: it does not
 
 	DNS DNSForwarding `json:",omitzero"` // only on a private bridge with gateways
+
+	HostPorts []api.PortMapping `json:",omitzero"` // the exceptions to Protection.HostLimit; only with NAT
 }
 
 // DNSForwarding sends the guests' queries for some domains to a name server on this machine.
@@ -116,6 +118,14 @@ type Protection struct {
 	// NATAllow are networks that guests behind this machine's address reach although
 	// api.Specials has them: others there would take such a guest for this machine.
 	NATAllow []netip.Prefix
+
+	HostLimit *HostLimit `json:",omitzero"` // nil: guests of NAT networks reach every port of this machine
+}
+
+// HostLimit keeps the guests of NAT networks from the services of all nodes, except DHCP, DNS, ICMP and their network's HostPorts.
+type HostLimit struct {
+	DNS   []netip.AddrPort // where this machine serves the hosted zones; an unspecified address stands for all of its IP version
+	Nodes []netip.Addr     // of the cluster's nodes, which would take a guest for this machine
 }
 
 // Port is a tap device and what may pass it.

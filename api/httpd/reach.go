@@ -90,6 +90,9 @@ func (x *exchange) mayReachBy(op string, body []byte) error {
 // hosts themselves may be, to whoever does not look after the hosts. That goes for
 // each change of it, since its subnets say which addresses guests may have there.
 func (x *exchange) mayPlugIn(n *api.Network) error {
+	if err := x.mayOpenHostPorts(n); err != nil {
+		return err
+	}
 	if n.Bridge == "" {
 		return x.mayTake(n)
 	}

@@ -45,6 +45,17 @@ func (x *exchange) mayTake(n *api.Network) error {
 	return nil
 }
 
+// mayOpenHostPorts lets anyone who may change a network keep or close its open ports.
+func (x *exchange) mayOpenHostPorts(n *api.Network) error {
+	before := fsm.Networks.Get(x.s.cfg.Cluster.State().Read(), api.Key(n.Tenant, n.Name))
+	for i, port := range n.HostPorts {
+		if before == nil || !slices.Contains(before.HostPorts, port) {
+			return x.looksAfterHosts(fmt.Sprintf("host_ports[%d]", i), "opens a port of the nodes to VMs", "the ports that are already open")
+		}
+	}
+	return nil
+}
+
 func partOf(subnet, larger netip.Prefix) bool {
 	return larger.Bits() <= subnet.Bits() && larger.Contains(subnet.Addr())
 }

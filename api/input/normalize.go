@@ -297,6 +297,7 @@ func normalizeNetwork(o *api.Network) {
 	each(o.Subnets, canonicalPrefix)
 	each(o.Ranges, trimRange)
 	o.VLANs = guestVLANs(o.VLANs)
+	normalizeForwardPorts(o.HostPorts)
 }
 
 // publicKeyLine accepts the whole file minisign.pub, whose key follows a comment.

@@ -153,6 +153,7 @@ var writtenBlocks = map[string]*block{
 		attribute{name: "subnets", shape: texts},
 		attribute{name: "ranges", shape: texts},
 		attribute{name: "vlans", shape: texts},
+		attribute{name: "host_ports", shape: texts},
 		attribute{name: "anti_spoof"},
 		attribute{name: "uplink", shape: boolean},
 		attribute{name: "mtu", shape: integer},

@@ -254,6 +254,9 @@ func (g *Generator) network() api.Network {
 	if n.Local() && g.view.ClusterVersion() >= fsm.VersionOverlay {
 		n.Span = pick(g, "", api.SpanNode, api.SpanCluster, api.SpanCluster)
 	}
+	if n.Local() && g.view.ClusterVersion() >= fsm.Version7 {
+		n.HostPorts = pick(g, nil, nil, nil, []string{"tcp/7443", "udp/5000-5010"})
+	}
 	return n
 }
 

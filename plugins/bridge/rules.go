@@ -65,7 +65,7 @@ func ruleset(table string, p plugins.Protection, blocked bool) string {
 	if len(p.Networks) > 0 {
 		w := &writer{b: &b}
 		w.open("table inet %s", table)
-		w.routing(p.Networks, p.NATAllow)
+		w.routing(p.Networks, p.NATAllow, p.HostLimit)
 		w.shut()
 	}
 	(&writer{b: &b}).overlay(table, p)
@@ -395,7 +395,7 @@ func (w *writer) inward(allow []netip.Prefix) {
 }
 
 // routing writes what passes between private networks and the world.
-func (w *writer) routing(networks []plugins.NetworkSpec, allow []netip.Prefix) {
+func (w *writer) routing(networks []plugins.NetworkSpec, allow []netip.Prefix, limit *plugins.HostLimit) {
 	w.inward(allow)
 	w.open("chain forward")
 	w.line("type filter hook forward priority 0; policy accept;")
@@ -413,23 +413,15 @@ func (w *writer) routing(networks []plugins.NetworkSpec, allow []netip.Prefix) {
 		if !n.NAT {
 			continue
 		}
+		if limit != nil {
+			w.otherNodes(n, limit.Nodes)
+		}
 		w.line("iifname %q jump inward", n.Bridge)
 		w.line("oifname %q ct state established,related accept", n.Bridge)
 		w.line("oifname %q drop", n.Bridge)
 	}
 	w.shut()
-	w.open("chain input")
-	w.line("type filter hook input priority 0; policy accept;")
-	for _, n := range networks {
-		if !n.NAT {
-			w.line("iifname %q udp dport { 67, 547 } accept", n.Bridge)
-			w.gatewayDNS(n)
-			w.line("iifname %q meta l4proto { icmp, icmpv6 } accept", n.Bridge)
-			w.line("iifname %q ct state established,related accept", n.Bridge)
-			w.line("iifname %q drop", n.Bridge)
-		}
-	}
-	w.shut()
+	w.input(networks, limit)
 	w.open("chain outward")
 	w.line("type nat hook postrouting priority 100; policy accept;")
 	for _, n := range networks {
@@ -443,16 +435,6 @@ func (w *writer) routing(networks []plugins.NetworkSpec, allow []netip.Prefix) {
 		}
 	}
 	w.shut()
-}
-
-// gatewayDNS admits queries to the network's own server, but not to a resolver on another address of the host.
-func (w *writer) gatewayDNS(n plugins.NetworkSpec) {
-	if !servesDNS(n) {
-		return
-	}
-	for _, g := range n.Gateways {
-		w.line("iifname %q %s daddr %s meta l4proto { tcp, udp } th dport 53 accept", n.Bridge, familyOf(g.Addr()), g.Addr())
-	}
 }
 
 // checkProtection refuses what could mean something else to nft than it does
@@ -501,6 +483,11 @@ func checkProtection(p plugins.Protection) error {
 	for _, n := range p.Networks {
 		if err := checkPlainName(n.Bridge); err != nil {
 			return err
+		}
+		for _, m := range n.HostPorts {
+			if _, ok := api.ParsePortMapping(m.String()); !ok {
+				return api.Invalid("host_ports", "invalid value %q", m)
+			}
 		}
 	}
 	return nil

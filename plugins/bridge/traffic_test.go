@@ -112,8 +112,15 @@ func (s *station) listen(port int) { listenIn(s.t, s.path, port) }
 
 func listenIn(t testing.TB, path string, port int) {
 	t.Helper()
+	for _, network := range []string{"tcp4", "tcp6"} { // "tcp" omits IPv6 if Go's one probe for it ran in a namespace without ::1
+		listenOver(t, network, path, port)
+	}
+}
+
+func listenOver(t testing.TB, network, path string, port int) {
+	t.Helper()
 	check(t, in(t, path, func() error {
-		l, err := net.Listen("tcp", fmt.Sprintf(":%d", port))
+		l, err := net.Listen(network, fmt.Sprintf(":%d", port))
 		if err != nil {
 			return err
 		}

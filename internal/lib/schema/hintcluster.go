@@ -128,6 +128,7 @@ func networkHints() map[string]kindHints {
 				"uplink":     {label: "Require an uplink", when: "driver=bridge|vlan"},
 				"vlan":       {label: "VLAN ID", help: "1 to 4094", when: "driver=vlan", required: true},
 				"vlans":      {label: "Tagged VLANs", when: "driver=bridge"},
+				"host_ports": {label: "Open host ports", when: "driver=nat"},
 				"ranges":     {label: "Address ranges", when: "subnets=*"},
 				"anti_spoof": {label: "Anti-spoofing"},
 				"span": {when: "driver=nat|isolated", help: "a network that spans all nodes uses unencrypted VXLAN between them",

@@ -14,6 +14,7 @@ import (
 // planNotes warns of VMs that a plan separates, and of NAT connections that its migrations break.
 func planNotes(c service.Caller, plan *service.Plan) error {
 	noteKeptAddresses(c, plan)
+	noteClosedHostPorts(c, plan)
 	targets := plan.Targets()
 	for _, key := range affectedNetworks(plan, targets) {
 		n := fsm.Networks.Get(plan.After, key)
@@ -38,6 +39,21 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 			service.FirstOf(names)).On(api.KindVM, keys...))
 	}
 	return nil
+}
+
+// noteClosedHostPorts names each network that the activation of cluster version 7 changes.
+func noteClosedHostPorts(c service.Caller, plan *service.Plan) {
+	if plan.Before.ClusterVersion() >= fsm.Version7 || plan.After.ClusterVersion() < fsm.Version7 {
+		return
+	}
+	for n := range fsm.Networks.All(plan.After) {
+		if key := api.Key(n.Tenant, n.Name); n.Driver == api.NetworkNAT && c.Sees(api.KindNetwork, key) {
+			note := plannote.Warning("host_ports_closed", "VMs on network %s lose access to all ports of the nodes except DHCP, DNS and forwards",
+				key).On(api.KindNetwork, key)
+			plan.Add(plannote.Advise(note, "; if they need one, such as the API's, then run: ",
+				cmdline.New("network set %s --host-ports tcp/PORT", n.Name).In(n.Tenant)))
+		}
+	}
 }
 
 // noteKeptAddresses warns of a NIC that takes its address along from a private network. Apply checks that only against subnets.

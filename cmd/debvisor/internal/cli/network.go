@@ -31,6 +31,7 @@ func networks() *noun[networkRow] {
 		{title: "SUBNETS", value: func(_ *app, v *networkRow) string { return dash(strings.Join(v.Subnets, ",")) }},
 		{title: "SPAN", wide: true, value: func(_ *app, v *networkRow) string { return networkSpanText(&v.Network) }},
 		{title: "VLANS", wide: true, value: func(_ *app, v *networkRow) string { return dash(strings.Join(v.VLANs, ",")) }},
+		{title: "HOST_PORTS", wide: true, value: func(_ *app, v *networkRow) string { return dash(strings.Join(v.HostPorts, ",")) }},
 		{title: "RANGES", wide: true, value: func(_ *app, v *networkRow) string { return dash(strings.Join(v.Ranges, ",")) }},
 		{title: "ANTI_SPOOF", wide: true, value: func(_ *app, v *networkRow) string { return onOff(v.AntiSpoofing(&api.NIC{})) }},
 		{title: "DEVICE", wide: true, value: func(_ *app, v *networkRow) string { return v.Device() }},
@@ -177,6 +178,7 @@ func createNetworkCommand(a *app) *cobra.Command {
 			f.StringVar(&v.Bridge, "bridge", "", "bridge device on each node; required for the bridge and vlan drivers")
 			f.IntVar(&v.VLAN, "vlan", 0, "VLAN ID, 1 to 4094 (vlan driver)")
 			f.StringSliceVar(&v.VLANs, "vlans", nil, "VLANs that NICs may carry tagged, e.g. 10,20-29 (bridge driver)")
+			f.StringSliceVar(&v.HostPorts, "host-ports", nil, "ports of the nodes that VMs may reach, e.g. tcp/7443,udp/514 (nat driver)")
 			f.StringSliceVar(&v.Subnets, "subnet", nil, "subnet to assign addresses from, e.g. 10.80.0.0/24; repeat once to add an IPv6 subnet")
 			f.StringSliceVar(&v.Ranges, "range", nil, "address range to assign, e.g. 10.80.0.100-10.80.0.199 (default: the whole subnet)")
 			f.StringVar(&v.AntiSpoof, "anti-spoof", "", "anti-spoofing filter: on or off (default: on with a subnet or a bridge)")

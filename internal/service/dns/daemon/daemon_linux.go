@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/cluster/control"
@@ -102,6 +103,8 @@ func (d *Daemon) Service() daemon.Service {
 		Leader:  control.Service{Run: d.lead},
 		Loops:   []daemon.Loop{d.run},
 		Calls:   []nodecall.Handler{updateCall.Handle(d.serveUpdate), reportCall.Handle(d.serveReport)},
+
+		ConfigureAgent: func(c *agent.Config) { c.DNSListen = d.config.Listen },
 	}
 	if d.server != nil {
 		s.Collectors = []prometheus.Collector{daemon.GaugeFunc(d.gauges), newCounters(d)}

@@ -51,6 +51,7 @@ func TestAnAppStaysWithinItsInstallation(t *testing.T) {
 		vmWith(`labels = { managed-by = "other" }`),
 		vmWith(`cloud_init { user_data = secret(var.name) }`),
 		`network "n" {;driver = "bridge";bridge = "br0";}`,
+		`network "n" {;driver = "nat";subnets = ["10.80.0.0/24"];host_ports = ["tcp/22"];}`,
 		`image "i" {;shared = true;checksum = "`+hash+`";}`,
 		`image "i" {;url = "https://example.com/i";checksum = "https://example.com/SUMS";}`,
 	) {

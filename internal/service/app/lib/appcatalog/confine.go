@@ -34,6 +34,9 @@ func (in Installation) problemOf(set *spec.Set, o api.Object) string {
 		if !o.Local() || o.Bridge != "" {
 			return "can create only private networks, with the driver nat or isolated"
 		}
+		if len(o.HostPorts) > 0 {
+			return "cannot open ports of the nodes"
+		}
 	case *api.Image:
 		if o.Shared {
 			return "cannot share an image with other tenants"

@@ -44,6 +44,7 @@
             { name: n.vlan, value: network.vlan, hidden: !network.vlan },
             { name: n.subnets, value: network.subnets?.join(', '), hidden: !network.subnets?.length },
             { name: n.ranges, value: network.ranges?.join(', '), hidden: !network.ranges?.length },
+            { name: n.hostPorts, value: network.host_ports?.join(', '), hidden: !network.host_ports?.length },
             { name: n.antiSpoof, value: n.antiSpoofs.find(({ value }) => value === (network.anti_spoof ?? ''))?.label },
             { name: n.mtu, value: network.mtu, hidden: !network.mtu },
             { name: t.tenant, value: tenant, hidden: tenant === 'default' },

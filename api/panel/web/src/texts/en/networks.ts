@@ -18,6 +18,7 @@ export default {
     vlan: 'VLAN',
     subnets: 'Subnets',
     ranges: 'Address ranges',
+    hostPorts: 'Open host ports',
     antiSpoof: 'Anti-spoofing',
     antiSpoofs: [
       { value: '', label: 'Automatic (on with subnets or a bridge)' },
