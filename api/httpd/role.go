@@ -137,6 +137,16 @@ func (x *exchange) judge(r *rules, q *authz.Request) authz.Decision {
 	if r.denies && x.aboutHiddenVM(r, q) {
 		return authz.Decision{Reason: "it is about an object that you may not read"}
 	}
+	d := x.askRules(r, q)
+	if d.Allowed && q.Kind == api.KindSecret {
+		if reason := x.secretObstacle(r, q); reason != "" {
+			return authz.Decision{Reason: reason}
+		}
+	}
+	return d
+}
+
+func (x *exchange) askRules(r *rules, q *authz.Request) authz.Decision {
 	o := x.who.owner
 	if o == nil {
 		return r.Allow(q)
@@ -301,8 +311,12 @@ func (x *exchange) may(in api.Question) (*api.Permission, error) {
 			return nil, err
 		}
 	}
+	checkName := api.CheckName
+	if right.Kind == api.KindSecret {
+		in.Name, checkName = api.SecretName(in.Name), api.CheckSecretName
+	}
 	if in.Name != "" {
-		if err := api.CheckName("name", in.Name); err != nil {
+		if err := checkName("name", in.Name); err != nil {
 			return nil, err
 		}
 	}
