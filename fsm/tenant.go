@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 func checkTenant(tx *Tx, before, after *api.Tenant) *api.Error {
@@ -13,10 +14,28 @@ func checkTenant(tx *Tx, before, after *api.Tenant) *api.Error {
 	if before.Name == api.DefaultTenant {
 		return api.Errorf(api.CodeForbidden, "the default tenant cannot be deleted")
 	}
+	if err := checkNoRegionReaches(tx, before.Name); err != nil {
+		return err
+	}
 	JobUsages.delete(tx, before.Name)
 	purge(tx, slices.Collect(Trash.Prefix(tx, before.Name+"/"))...)
 	for _, app := range slices.Collect(Apps.Prefix(tx, before.Name+"/")) { // their objects still keep the tenant
 		Apps.delete(tx, keyOf(&app.Meta))
+	}
+	return nil
+}
+
+// checkNoRegionReaches keeps another region from reaching the next tenant with the name of a deleted one.
+func checkNoRegionReaches(tx *Tx, tenant string) *api.Error {
+	if tx.ClusterVersion() < Version7 {
+		return nil
+	}
+	for region := range Regions.All(tx) {
+		if slices.Contains(region.Tenants, tenant) {
+			return api.Errorf(api.CodeConflict, "is among the tenants that region %s may reach", region.Name).
+				Naming(api.KindRegion, region.Name).
+				Do("list the other tenants with %s, or remove the region", cmdline.New("region update %s --tenants TENANTS", region.Name))
+		}
 	}
 	return nil
 }

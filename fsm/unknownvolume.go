@@ -221,6 +221,9 @@ var AdoptVolume = effect("volume.adopt", func(tx *Tx, in UnknownChoice) *api.Err
 }).forUsers().from(VersionDiskRecords)
 
 func adoptSeparately(tx *Tx, in UnknownChoice, found api.UnknownVolume) (*api.Volume, *api.Error) {
+	if err := checkNamesake(tx, found, in.Tenant); err != nil {
+		return nil, err
+	}
 	v := foundVolume(tx, found, in.Tenant)
 	if item := first(Trash.By(tx, "of_id", found.ID)); item != nil && item.Volume != nil {
 		v = *item.Volume
@@ -253,10 +256,27 @@ func adoptSeparately(tx *Tx, in UnknownChoice, found api.UnknownVolume) (*api.Vo
 	return Volumes.Get(tx, keyOf(&adopted.Meta)), nil
 }
 
+// HasNamesake reports whether the tenant with the name in a record is younger than the record, and may thus be another customer.
+func HasNamesake(r Reader, record api.VolumeRecord) bool {
+	t := Tenants.Get(r, record.Tenant)
+	return r.ClusterVersion() >= Version7 && t != nil && t.Name != api.DefaultTenant && t.CreatedAt.After(record.Time)
+}
+
+// checkNamesake has the request choose the tenant of a volume whose own tenant has been replaced. A request always names at least
+// the default tenant, so that is no choice.
+func checkNamesake(r Reader, found api.UnknownVolume, chosen string) *api.Error {
+	known := first(Volumes.By(r, "id_of", found.ID)) != nil || first(Trash.By(r, "of_id", found.ID)) != nil
+	if known || chosen != api.DefaultTenant || !HasNamesake(r, found.Record) {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "volume %s belonged to an earlier tenant with the name %s", found.ID, found.Record.Tenant).
+		Do("choose the tenant that gets it, e.g. with --tenant %s", found.Record.Tenant).Unless("tenant", "choose the tenant that gets it")
+}
+
 // foundVolume describes a volume of which the state has nothing.
 func foundVolume(r Reader, found api.UnknownVolume, tenant string) api.Volume {
 	record := found.Record
-	if Tenants.Get(r, record.Tenant) != nil {
+	if Tenants.Get(r, record.Tenant) != nil && !HasNamesake(r, record) {
 		tenant = record.Tenant
 	}
 	v := api.Volume{Meta: api.Meta{ID: found.ID, Tenant: tenant, Name: cmp.Or(record.Name, fmt.Sprintf("adopted-%.8s", found.ID))},

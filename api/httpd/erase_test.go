@@ -2,6 +2,7 @@ package httpd_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -97,4 +98,31 @@ func TestATenantGoesWithItsClones(t *testing.T) {
 	if left := fsm.Volumes.Len(s.f.Read()); left > 0 {
 		t.Errorf("%d volumes are left", left)
 	}
+}
+
+func TestARegionDoesNotReachTheNamesakeOfAnErasedTenant(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	s.want(201, "PUT", "/v1/tenants/acme", `{}`)
+	s.do(fsm.AddRegion.Entry(api.Region{Meta: api.Meta{Name: "west"}, ClusterID: "22222222-2222-4222-8222-222222222222", CA: "ca",
+		Addresses: []string{"127.0.0.1:1"}, Allow: []string{api.AllowView}, Tenants: []string{"acme"}}))
+	if p := s.want(409, "POST", "/v1/tenants/acme/erase", "").problem(t); !strings.Contains(p.Message, "region west") {
+		t.Errorf("got %+v", p)
+	}
+}
+
+func TestAFoundVolumeGoesToANamesakeOnlyByChoice(t *testing.T) {
+	t.Parallel()
+	const id = "33333333-3333-4333-8333-333333333333"
+	s := newServer(t)
+	s.want(201, "PUT", "/v1/tenants/acme", `{}`)
+	s.want(201, "PUT", "/v1/tenants/archive", `{}`)
+	s.do(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: nodeID, Nonce: "n", Address: "127.0.0.1:7443"}))
+	record := api.VolumeRecord{Tenant: "acme", Name: "data", Pool: fsm.DefaultPool, Time: s.clock().Add(-oneDay).UTC()}
+	s.do(fsm.ReportPoolScan.Entry(fsm.PoolScanReport{Node: "node1", Epoch: 1, Pool: fsm.DefaultPool,
+		Volumes: []api.UnknownVolume{{ID: id, SizeBytes: api.GiB, Record: record}}}))
+	s.want(409, "POST", "/v1/unknown-volumes/"+id+"/adopt", `{}`)
+	s.want(409, "POST", "/v1/unknown-volumes/"+id+"/discard", `{}`)
+	s.want(200, "POST", "/v1/unknown-volumes/"+id+"/adopt?tenant=archive", `{}`)
+	s.want(200, "GET", "/v1/volumes/data?tenant=archive", "")
 }

@@ -198,6 +198,10 @@ func adviceForVolume(view fsm.Reader, found api.UnknownVolume) service.Advice {
 		advice.Manual = "The volume may have writes that the known one lacks. Continue only if nobody needs them."
 		advice.Command = advice.Command.LosingWrites()
 	}
+	if advice.Manual == "" && fsm.HasNamesake(view, found.Record) {
+		advice.Manual = "Tenant " + found.Record.Tenant + " is newer than the volume. Continue only if it is the same customer."
+		advice.Command = advice.Command.In(found.Record.Tenant)
+	}
 	return advice
 }
 

@@ -177,12 +177,14 @@ export function mergeWrites(tenant: string, vm: string, disk: string): void {
 /** settleUnknown adopts or discards a volume that the cluster does not know. */
 export function settleUnknown(copy: Copy, verb: 'adopt' | 'discard'): void {
   const id = nameOf(copy)
+  const tenant = (chosen: Chosen) => String(chosen.tenant ?? '').trim() || 'default'
   act({
     title: t[`${verb}Title`](id),
     verb: t[verb],
     done: t[`${verb}Done`],
     danger: verb === 'discard',
-    steps: [{ name: id, change: { method: 'POST', path: `/v1/unknown-volumes/${id}/${verb}`, body: {} } }],
-    command: () => ['volume', verb, id],
+    choices: [{ name: 'tenant', label: t.newTenant, hint: t.newTenantHint, value: '' }],
+    steps: [{ name: id, change: (chosen) => ({ method: 'POST', path: `/v1/unknown-volumes/${id}/${verb}`, query: { tenant: tenant(chosen) }, body: {} }) }],
+    command: (_, chosen) => ['volume', verb, id, ...tenantFlag(tenant(chosen))],
   })
 }

@@ -83,6 +83,8 @@ export default {
   adoptDisks: 'Adopt current disks',
   adoptTitle: (name: string) => `Adopt ${name}`,
   adoptDisksTitle: (vm: string) => `Give ${vm} its current disks`,
+  newTenant: 'Tenant',
+  newTenantHint: 'Only needed if the former tenant of the volume no longer exists, or was created again.',
   adoptDone: 'adopted',
   merge: 'Repair disk',
   mergeTitle: (vm: string, disk: string) => `Merge the redirected writes of disk ${disk} of ${vm}`,
