@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -94,7 +95,12 @@ type Backup struct {
 
 	// uploaded to a locked bucket by attempts that failed; counted against the tenant's quota
 	AbandonedBytes int64 `json:"abandoned_bytes,omitzero" since:"6"`
+
+	FormerTenant string `json:"former_tenant,omitzero" since:"7"` // that created it, if it was assigned to a tenant with another name
 }
+
+// TenantInStore is the name under which the store keeps and encrypts the backup.
+func (b *Backup) TenantInStore() string { return cmp.Or(b.FormerTenant, b.Tenant) }
 
 // BackupHold is why retention must not delete a backup, or a recovery not choose it. The store records it, so that it outlasts the cluster.
 type BackupHold struct {
@@ -178,6 +184,9 @@ func (b *Backup) Validate() error {
 	var p problems
 	b.check(&p, true)
 	p.addErr(CheckName("vm", b.VM))
+	if b.FormerTenant != "" {
+		p.addErr(CheckName("former_tenant", b.FormerTenant))
+	}
 	if !IsUUID(b.VMID) || b.Manifest != "" && !IsUUID(b.Manifest) {
 		_ = p.add("manifest", "the IDs of the VM and the manifest must be UUIDs")
 	}
@@ -231,6 +240,8 @@ type BackupMetadata struct {
 	Secrets    map[string][]byte `json:"secrets,omitzero"`                     // that the VM refers to, by name
 	FullReadAt time.Time         `json:"full_read_at,omitzero"`                // when change tracking was last checked
 	Passphrase string            `json:"passphrase,omitzero" private:"secret"` // of a cluster backup, which has none of the above
+
+	TenantID string `json:"tenant_id,omitzero"` // in the cluster that wrote the backup; omitted up to release 1.3.0
 
 	// Only in recovery points.
 	SecretVersions map[string]uint64 `json:"secret_versions,omitzero"`

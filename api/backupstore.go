@@ -265,6 +265,8 @@ type MaintainArgs struct {
 	RecoveryKey string `json:"recovery_key,omitzero" since:"3"` // with rotate: public key that replaces all recovery keys
 
 	ClusterBackup bool `json:"cluster_backup,omitzero" since:"4"` // write a backup of the cluster's state now
+
+	Assign *AssignBackupsArgs `json:"assign,omitzero" since:"7"` // give unassigned backups to tenants
 }
 
 // Validate checks the arguments on their own.

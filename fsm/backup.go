@@ -23,6 +23,7 @@ var (
 		indexed("point", func(b *api.Backup) []string { return valueIf(b.Point != 0, pointKey(b.Tenant, b.Plan, b.Point)) }),
 		indexed("diverged", func(b *api.Backup) []string { return valueIf(b.Diverged, b.VMID) }),
 		indexed("incident", func(b *api.Backup) []string { return valueIf(!b.HeldAt.IsZero() || b.Anomaly != nil, b.VMID) }),
+		indexed("former_tenant", func(b *api.Backup) []string { return nameOrNone(b.FormerTenant) }),
 		indexed("task", func(b *api.Backup) []string { return nameOrNone(b.Task) }),
 		indexed("unsaved_hold", func(b *api.Backup) []string { return valueIf(hasUnsavedHold(b), b.Store) }),
 		indexed("damaged", func(b *api.Backup) []string { return valueIf(b.Damage != "", b.Store) }),
@@ -127,7 +128,8 @@ func submitCopy(tx *Tx, t *api.Task) *api.Error {
 		}
 	}
 	b := api.Backup{Meta: api.Meta{Tenant: from.Tenant, Labels: from.Labels}, VM: from.VM, VMID: from.VMID, Policy: from.Policy,
-		CopyOf: from.Name, BackupContent: from.BackupContent, Definition: from.Definition, Safety: from.Safety}
+		CopyOf: from.Name, BackupContent: from.BackupContent, Definition: from.Definition, Safety: from.Safety,
+		FormerTenant: from.FormerTenant}
 	if tx.ClusterVersion() >= VersionDeclaredForm {
 		b.Diverged = from.Diverged
 		b.Kept = from.Kept
@@ -345,6 +347,8 @@ type BackupWork struct {
 	AbandonedBytes int64 `json:"abandoned_bytes,omitzero" since:"6"` // that an attempt has uploaded before it failed
 
 	FoundMany []FoundBackup `json:"found_many,omitzero" since:"6"` // like Found; if one is refused, all are
+
+	Unassigned *api.UnassignedBackups `json:"unassigned,omitzero" since:"7"` // replaces the store's list
 }
 
 // FoundBackupsMax is the most backups in BackupWork.FoundMany.
@@ -397,7 +401,9 @@ var ReportBackupWork = effect("backup.report", func(tx *Tx, in BackupWork) *api.
 		return importBackup(tx, t.Object, *in.Found, in.Definition)
 	case len(in.FoundMany) > 0:
 		return importBackups(tx, t.Object, in.FoundMany)
-	case in.Secret != nil && maintainArgs(t).Attach:
+	case in.Unassigned != nil:
+		return noteUnassigned(tx, t.Object, *in.Unassigned)
+	case in.Secret != nil && (maintainArgs(t).Attach || maintainArgs(t).Assign != nil):
 		in.Secret.New = true
 		_, err := storeSecret(tx, *in.Secret)
 		return err
@@ -460,7 +466,7 @@ func importBackup(tx *Tx, store string, found api.Backup, definition *api.Backup
 	}
 	b := api.Backup{Meta: api.Meta{Tenant: found.Tenant, Name: freeBackupName(tx, found.Tenant, found.Name, ""),
 		Labels: found.Labels}, VM: found.VM, VMID: found.VMID, Store: store, Policy: found.Policy, State: api.BackupReady,
-		Plan: found.Plan, Safety: found.Safety, BackupContent: found.BackupContent,
+		Plan: found.Plan, Safety: found.Safety, BackupContent: found.BackupContent, FormerTenant: found.FormerTenant,
 		Damage: api.CleanText(found.Damage, api.TextLengthMax)}
 	addStoredForks(tx, &b, found.LaterForks)
 	return putBackup(tx, b, definition)

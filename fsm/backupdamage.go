@@ -27,7 +27,7 @@ var ReportBackupDamage = effect("backup.damage", func(tx *Tx, in DamageReport) *
 	}
 	return noteChecks(tx, in.Store, slices.DeleteFunc(in.Checked, func(c BackupCheck) bool {
 		b := BackupOfManifest(tx, in.Store, c.Manifest)
-		return b == nil || b.Tenant != in.Tenant || b.State != api.BackupReady
+		return b == nil || b.TenantInStore() != in.Tenant || b.State != api.BackupReady
 	}))
 }).forAgents().from(VersionStoreReports)
 

@@ -56,6 +56,7 @@ func checkBackupStore(tx *Tx, before, after *api.BackupStore) *api.Error {
 			return err
 		}
 		BackupStoreStates.delete(tx, before.Name)
+		storesTenants.delete(tx, before.Name)
 		SealedSecrets.delete(tx, KeyringSecret(before.Name))
 		SealedSecrets.delete(tx, RecoverySecret(before.Name))
 		return nil
@@ -187,6 +188,11 @@ func submitMaintenance(tx *Tx, t *api.Task) *api.Error {
 	}
 	if err := checkClusterBackup(tx, t, args); err != nil {
 		return err
+	}
+	if args.Assign != nil {
+		if err := beginAssignment(tx, t.Object, args.Assign); err != nil {
+			return err
+		}
 	}
 	if args.Attach && SealedSecrets.Get(tx, RecoverySecret(t.Object)) == nil {
 		return api.Invalid("attach", "needs a recovery key").Do("run: debvisor backup-store attach %s", t.Object)
@@ -398,7 +404,7 @@ func BackupNode(r Reader, t *api.Task) *api.Node {
 func BackupAccess(r Reader, node, store, tenant string) (allowed bool, maintenance *api.Task) {
 	n := Nodes.Get(r, node)
 	uses := func(b *api.Backup) {
-		allowed = allowed || b != nil && b.Store == store && (tenant == "" || tenant == b.Tenant)
+		allowed = allowed || b != nil && b.Store == store && (tenant == "" || tenant == b.TenantInStore())
 	}
 	for t := range Tasks.By(r, "running", node) {
 		switch {

@@ -163,6 +163,7 @@ func services() []service {
 		powerService(),
 		sanService(),
 		hostDiskService(),
+		backupAssignmentService(),
 	}
 }
 

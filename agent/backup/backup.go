@@ -381,6 +381,13 @@ func (w *writer) describe(ctx context.Context) (err error) {
 			}
 		}
 	}
+	return w.encodeMetadata()
+}
+
+func (w *writer) encodeMetadata() (err error) {
+	if tenant := fsm.Tenants.Get(w.node.State().Read(), w.meta.Backup.Tenant); tenant != nil {
+		w.meta.TenantID = tenant.ID
+	}
 	w.manifest.Metadata, err = json.Marshal(w.meta) // #nosec G117 -- the manifest is encrypted
 	return err
 }
@@ -391,13 +398,13 @@ func (c Config) copy(ctx context.Context, t agent.Task) (err error) {
 	if err := t.Args(&args); err != nil || row == nil {
 		return err
 	}
-	from, err := c.open(ctx, t.View(), original.Store, row.Tenant, 0)
+	from, err := c.open(ctx, t.View(), original.Store, row.TenantInStore(), 0)
 	if err != nil {
 		return err
 	}
 	defer closeRepo(t.Node, from)
 	defer c.recordDamage(ctx, from, original)
-	to, err := c.open(ctx, t.View(), row.Store, row.Tenant, args.Bandwidth)
+	to, err := c.open(ctx, t.View(), row.Store, row.TenantInStore(), args.Bandwidth)
 	if err != nil {
 		return err
 	}
@@ -433,7 +440,7 @@ func (c Config) copy(ctx context.Context, t agent.Task) (err error) {
 
 func (c Config) verify(ctx context.Context, t agent.Task) error {
 	b := fsm.Backups.Get(t.View(), t.Row().Object)
-	repo, err := c.open(ctx, t.View(), b.Store, b.Tenant, 0)
+	repo, err := c.open(ctx, t.View(), b.Store, b.TenantInStore(), 0)
 	if err != nil {
 		return err
 	}

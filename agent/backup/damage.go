@@ -49,7 +49,7 @@ func (c Config) mark(ctx context.Context, b *api.Backup, checks []fsm.BackupChec
 		return row == nil || check.Gone || (row.Damage == "") == (check.Damage == "")
 	})
 	for part := range slices.Chunk(checks, checksMax) {
-		c.Marks.Report(ctx, fsm.DamageReport{Store: b.Store, Tenant: b.Tenant, Checked: part})
+		c.Marks.Report(ctx, fsm.DamageReport{Store: b.Store, Tenant: b.TenantInStore(), Checked: part})
 	}
 }
 
@@ -87,7 +87,7 @@ func (c Config) siblings(b *api.Backup) []*api.Backup {
 		return nil
 	}
 	return slices.DeleteFunc(fsm.BackupsOf(c.Marks.View(), b.Tenant, b.VMID), func(other *api.Backup) bool {
-		return other.Store != b.Store || other.State != api.BackupReady
+		return other.Store != b.Store || other.State != api.BackupReady || other.FormerTenant != b.FormerTenant
 	})
 }
 

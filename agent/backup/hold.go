@@ -12,14 +12,15 @@ import (
 // saveHolds records in the store which backups are kept or diverged, and their later forks. It reads the store's holds first, so that
 // it overwrites none that the cluster does not know.
 func (m *maintenance) saveHolds(ctx context.Context, tenant string, repo *backupstore.Repo) error {
-	if !slices.ContainsFunc(fsm.UnsavedHolds(m.task.State().Read(), m.store.Name), func(b *api.Backup) bool { return b.Tenant == tenant }) {
+	here := func(b *api.Backup) bool { return b.TenantInStore() == tenant }
+	if !slices.ContainsFunc(fsm.UnsavedHolds(m.task.State().Read(), m.store.Name), here) {
 		return nil
 	}
 	if _, err := m.readHolds(ctx, repo); err != nil {
 		return err
 	}
 	for _, b := range fsm.UnsavedHolds(m.task.State().Read(), m.store.Name) {
-		if b.Tenant != tenant {
+		if !here(b) {
 			continue
 		}
 		if err := repo.SetHold(ctx, b.Manifest, b.Hold()); err != nil {

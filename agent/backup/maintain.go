@@ -35,7 +35,8 @@ type maintenance struct {
 
 	recipients  []string // the recovery keys that the cluster wants
 	wasWritable bool     // if not, no task of this cluster is about to report a manifest
-	newTenants  []string // tenants that are younger than a backup that they got
+
+	unassigned map[formerTenant]*unassignedGroup
 
 	addedLocks   map[string]time.Time      // of recovery points, by their manifest
 	holds        map[string]api.BackupHold // of one tenant, so that a discarded backup is never listed as the one to restore
@@ -123,7 +124,7 @@ func (m *maintenance) run(ctx context.Context) error {
 	}{
 		{writer && m.hasExpired(), "deleting expired backups", m.deleteBackups},
 		{collect && m.store.ForStandbys(), "deleting replaced points", m.eachTenant(m.deletePoints)},
-		{a.Daily || a.Attach || a.GC || a.Scrub, "listing backups", m.scan},
+		{a.Daily || a.Attach || a.GC || a.Scrub || a.Assign != nil, "listing backups", m.scan},
 		{writer && len(fsm.UnsavedHolds(m.task.View(), m.store.Name)) > 0, "marking kept backups", m.eachTenant(m.saveHolds)},
 		{writer && !a.Attach && fsm.HasUnsavedLock(m.task.View(), m.store.Name), "recording the lock", m.saveLock},
 		{writer && m.clusterBackupDue(), "backing up the cluster", m.backUpCluster},
@@ -181,9 +182,7 @@ func (m *maintenance) summary() string {
 	if m.lacksKeys {
 		parts = append(parts, api.PlanWarning+retiredKeyText)
 	}
-	if len(m.newTenants) > 0 {
-		parts = append(parts, api.PlanWarning+"these tenants can now read backups from before their creation: "+strings.Join(m.newTenants, " "))
-	}
+	parts = append(parts, m.unassignedSummary()...)
 	if len(m.damagedKeys) > 0 {
 		parts = append(parts, api.PlanWarning+m.damagedText()+"; "+damageRemedy)
 	}
@@ -215,8 +214,8 @@ func (m *maintenance) eachTenant(step tenantStep) func(context.Context) error {
 			return err
 		}
 		for b := range fsm.Backups.By(m.task.View(), "store", m.store.Name) {
-			if !slices.Contains(tenants, b.Tenant) {
-				tenants = append(tenants, b.Tenant)
+			if !slices.Contains(tenants, b.TenantInStore()) {
+				tenants = append(tenants, b.TenantInStore())
 			}
 		}
 		for _, tenant := range tenants {
@@ -247,7 +246,7 @@ func (m *maintenance) deleteBackups(ctx context.Context) (failed error) {
 	doomed := map[string][]*api.Backup{}
 	for b := range fsm.Backups.By(m.task.View(), "deleting", m.store.Name) {
 		if b.Reason == "" || m.args.Daily || m.args.GC {
-			doomed[b.Tenant] = append(doomed[b.Tenant], b)
+			doomed[b.TenantInStore()] = append(doomed[b.TenantInStore()], b)
 		}
 	}
 	for _, tenant := range slices.Sorted(maps.Keys(doomed)) {
@@ -294,28 +293,18 @@ func isLocked(err error) bool {
 	return ok
 }
 
-// readyBackups lists a tenant's backups in the store.
+// readyBackups lists the backups that the store keeps under a tenant's name.
 func (m *maintenance) readyBackups(view *fsm.View, tenant string) []*api.Backup {
-	return slices.DeleteFunc(slices.Collect(fsm.Backups.Prefix(view, tenant+"/")), func(b *api.Backup) bool {
-		return b.Store != m.store.Name || b.State != api.BackupReady
+	all := slices.AppendSeq(slices.Collect(fsm.Backups.Prefix(view, tenant+"/")), fsm.Backups.By(view, "former_tenant", tenant))
+	return slices.DeleteFunc(all, func(b *api.Backup) bool {
+		return b.Store != m.store.Name || b.State != api.BackupReady || b.TenantInStore() != tenant
 	})
-}
-
-// noteTenant records a tenant that may only share its name with the one that an attached backup belongs to.
-func (m *maintenance) noteTenant(b *api.Backup) {
-	tenant := fsm.Tenants.Get(m.task.View(), b.Tenant)
-	if !m.args.Attach || tenant == nil || b.Tenant == api.DefaultTenant || slices.Contains(m.newTenants, b.Tenant) {
-		return
-	}
-	if tenant.Created < m.task.Row().Created && tenant.CreatedAt.After(b.Time) {
-		m.newTenants = append(m.newTenants, b.Tenant)
-	}
 }
 
 // importSecret restores a secret that VMs in an attached store need and the cluster lacks.
 func (m *maintenance) importSecret(ctx context.Context, tenant, name string, value []byte) error {
 	key := api.Key(tenant, name)
-	if !m.args.Attach || m.secrets[key] || fsm.Secrets.Get(m.task.State().Read(), key) != nil {
+	if !m.args.Attach && m.args.Assign == nil || m.secrets[key] || fsm.Secrets.Get(m.task.State().Read(), key) != nil {
 		return nil
 	}
 	m.secrets[key] = true

@@ -14,7 +14,7 @@ import (
 // earlierBackups lists, newest first, the backups in the same store that have set a mark on the VM's disks.
 func earlierBackups(view *fsm.View, row *api.Backup) []*api.Backup {
 	return slices.DeleteFunc(fsm.BackupsOf(view, row.Tenant, row.VMID), func(b *api.Backup) bool {
-		return b.Store != row.Store || b.State != api.BackupReady || b.CopyOf != ""
+		return b.Store != row.Store || b.State != api.BackupReady || b.CopyOf != "" || b.FormerTenant != ""
 	})
 }
 

@@ -29,7 +29,7 @@ type manifestError struct{ error }
 func (e manifestError) Unwrap() error { return e.error }
 
 func (c Config) openBackup(ctx context.Context, view *fsm.View, b *api.Backup) (openedBackup, error) {
-	repo, err := c.open(ctx, view, b.Store, b.Tenant, 0)
+	repo, err := c.open(ctx, view, b.Store, b.TenantInStore(), 0)
 	c.noteUse(ctx, view, b.Store, err)
 	if err != nil {
 		return openedBackup{}, err

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 
 	"github.com/google/uuid"
@@ -117,8 +116,7 @@ func (w *writer) commitPoint(ctx context.Context, captured *agent.Captured) (err
 		return err
 	}
 	b.Duration = w.node.Now().Sub(began)
-	w.manifest.Metadata, err = json.Marshal(w.meta) // #nosec G117 -- it has no secrets
-	if err != nil {
+	if err := w.encodeMetadata(); err != nil {
 		return err
 	}
 	return w.repo.Commit(ctx, &w.manifest)

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -40,6 +39,7 @@ type unknownBackup struct {
 type foundBackup struct {
 	manifest  *backupstore.Manifest
 	meta      api.BackupMetadata
+	assigned  bool // it belongs to a tenant of this cluster
 	imported  bool
 	postponed bool
 }
@@ -54,9 +54,10 @@ func (m *maintenance) scan(ctx context.Context) (err error) {
 	}
 	damaged := map[string][]unknownBackup{}
 	postpone := func(b *api.Backup) {
-		damaged[b.Tenant] = append(damaged[b.Tenant], unknownBackup{id: b.Manifest, vmID: b.VMID, dataBytes: b.DataBytes})
+		damaged[b.TenantInStore()] = append(damaged[b.TenantInStore()], unknownBackup{id: b.Manifest, vmID: b.VMID, dataBytes: b.DataBytes})
 	}
 	older := map[string][]unknownBackup{}
+	m.unassigned = map[formerTenant]*unassignedGroup{}
 	first := m.eachTenant(func(ctx context.Context, tenant string, repo *backupstore.Repo) error {
 		unknown, err := m.findUnknown(ctx, tenant, repo)
 		if err != nil || tenant == api.BackupScopeCluster {
@@ -75,6 +76,11 @@ func (m *maintenance) scan(ctx context.Context) (err error) {
 		older[tenant] = rest
 		return nil
 	})(ctx)
+	reported := m.reportUnassigned(ctx, func(tenant string) bool {
+		_, read := older[tenant]
+		return read || first == nil
+	})
+	first = cmp.Or(first, reported)
 	for tenant, rest := range older {
 		err := m.inTenant(ctx, tenant, func(ctx context.Context, tenant string, repo *backupstore.Repo) error {
 			if err := m.importBackups(ctx, tenant, repo, rest, postpone); err != nil {
@@ -112,8 +118,16 @@ func (m *maintenance) findUnknown(ctx context.Context, tenant string, repo *back
 		return nil, err
 	}
 	err = m.readUnknown(ctx, tenant, repo, ids, func(found *foundBackup) {
+		if !found.assigned {
+			m.countUnassigned(&found.meta)
+			return
+		}
 		b := &found.meta.Backup
-		unknown = append(unknown, unknownBackup{b.Manifest, b.VMID, b.Time, b.DataBytes, slices.Collect(maps.Keys(found.meta.Secrets))})
+		var secrets []string
+		for name := range found.meta.Secrets {
+			secrets = append(secrets, api.Key(b.Tenant, name))
+		}
+		unknown = append(unknown, unknownBackup{b.Manifest, b.VMID, b.Time, b.DataBytes, secrets})
 	})
 	return unknown, err
 }
@@ -158,9 +172,10 @@ func (m *maintenance) readUnknown(ctx context.Context, tenant string, repo *back
 		meta.Backup.LockedUntil = cmp.Or(m.addedLocks[id], manifest.LockedUntil)
 		meta.Backup.Damage = ""
 		meta.Backup.LaterForks = m.holds[id].LaterForks
+		assigned := m.assign(&meta)
 		mu.Lock()
 		defer mu.Unlock()
-		visit(&foundBackup{manifest: manifest, meta: meta})
+		visit(&foundBackup{manifest: manifest, meta: meta, assigned: assigned})
 		return nil
 	})
 }
@@ -184,6 +199,7 @@ func (m *maintenance) importBackups(ctx context.Context, tenant string, repo *ba
 		if err := m.readUnknown(ctx, tenant, repo, ids, func(b *foundBackup) { batch = append(batch, b) }); err != nil {
 			return err
 		}
+		batch = slices.DeleteFunc(batch, func(b *foundBackup) bool { return !b.assigned })
 		if err := m.importBatch(ctx, tenant, repo, batch, postpone != nil); err != nil {
 			return err
 		}
@@ -252,10 +268,9 @@ func (m *maintenance) importBatch(ctx context.Context, tenant string, repo *back
 	for _, b := range batch {
 		if b.imported {
 			m.found++
-			m.noteTenant(&b.meta.Backup)
 		}
-		if b.imported || b.postponed && fsm.Tenants.Get(m.task.State().Read(), tenant) != nil {
-			if err := m.importSecrets(ctx, tenant, &b.meta); err != nil {
+		if b.imported || b.postponed {
+			if err := m.importSecrets(ctx, b.meta.Backup.Tenant, &b.meta); err != nil {
 				return err
 			}
 		}
@@ -312,7 +327,7 @@ func (m *maintenance) importSecrets(ctx context.Context, tenant string, meta *ap
 
 // resumeSecrets completes an attach that was interrupted between listing the newest backups and restoring their secrets.
 func (m *maintenance) resumeSecrets(ctx context.Context, tenant string, repo *backupstore.Repo, known []*api.Backup) error {
-	if !m.args.Attach {
+	if !m.args.Attach && m.args.Assign == nil {
 		return nil
 	}
 	slices.SortFunc(known, func(a, b *api.Backup) int { return b.Time.Compare(a.Time) })
@@ -320,7 +335,7 @@ func (m *maintenance) resumeSecrets(ctx context.Context, tenant string, repo *ba
 	for _, b := range known {
 		newest := !seen[b.VMID]
 		seen[b.VMID] = true
-		attached := b.Created > m.task.Row().Created || b.Time.Before(m.store.CreatedAt) && b.CopyOf == ""
+		attached := b.Created > m.task.Row().Created || m.args.Attach && b.Time.Before(m.store.CreatedAt) && b.CopyOf == ""
 		if !newest || !attached {
 			continue
 		}
@@ -328,7 +343,7 @@ func (m *maintenance) resumeSecrets(ctx context.Context, tenant string, repo *ba
 		if err := m.skipUnusable(ctx, tenant, b.Manifest, err); err != nil {
 			return err
 		}
-		if err := m.importSecrets(ctx, tenant, &meta); err != nil {
+		if err := m.importSecrets(ctx, b.Tenant, &meta); err != nil {
 			return err
 		}
 	}

@@ -96,6 +96,16 @@ func (c *Client) AttachBackupStore(ctx context.Context, name string, args api.At
 	return postIn[api.Action](ctx, c, "", "/v1/backup_stores/"+url.PathEscape(name)+"/attach", args, options)
 }
 
+// UnassignedBackups lists the backups in a store that belong to no tenant of the cluster.
+func (c *Client) UnassignedBackups(ctx context.Context, store string) (*api.UnassignedBackups, error) {
+	return read[api.UnassignedBackups](ctx, c, "/v1/backup_stores/"+url.PathEscape(store)+"/unassigned", nil)
+}
+
+// AssignBackups starts a task that gives unassigned backups to tenants.
+func (c *Client) AssignBackups(ctx context.Context, store string, args api.AssignBackupsArgs, options ...Option) (*api.Action, error) {
+	return postIn[api.Action](ctx, c, "", "/v1/backup_stores/"+url.PathEscape(store)+"/assign", args, options)
+}
+
 // ResetBackupStore replaces an unavailable store by an empty one with the same settings.
 func (c *Client) ResetBackupStore(ctx context.Context, name string, options ...Option) (*api.BackupStore, error) {
 	return postIn[api.BackupStore](ctx, c, "", "/v1/backup_stores/"+url.PathEscape(name)+"/reset", nil, options)

@@ -128,7 +128,8 @@ func TestALockedBucketOutlivesItsClusterAndAPlainDelete(t *testing.T) {
 	c = start()
 	c.Nodes[0].Configure(`outbound_allow = ["127.0.0.0/8"]`)
 	contains(t, c.Must("backup-store", "attach", "vault", "--url", url, "--credential", "s3", "--recovery-key", key, "--take-over"),
-		"backups found: 2")
+		"belong to no tenant of this cluster: 2")
+	contains(t, c.Must("backup-store", "assign", "vault", "--all"), "backups found: 2")
 	contains(t, c.Must("backup", "restore", "second", "--start"), "running")
 	c.Must("backup", "create", "web", "--name", "third")
 	id, secret, _ := strings.Cut(s3.Credential, ":")

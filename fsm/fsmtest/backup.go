@@ -136,6 +136,12 @@ func (g *Generator) backupWork() fsm.Entry {
 		in.Written = &found.BackupContent
 	case state != nil && !state.Writable():
 		in.Store = &fsm.StoreUpdate{StoreID: state.StoreID, Generation: 1, Epoch: 1, UsedBytes: api.MiB}
+	case state != nil && g.view.ClusterVersion() >= fsm.Version7 && len(fsm.UnassignedBackups(g.view, state.Name)) == 0 && g.chance(3):
+		in.Unassigned = &api.UnassignedBackups{Groups: []api.UnassignedGroup{{Tenant: "former", TenantID: g.uuid(8), Backups: 1,
+			VMCount: 1, VMs: []string{found.VM}, Oldest: found.Time, Newest: found.Time}}}
+	case state != nil && len(fsm.UnassignedBackups(g.view, state.Name)) > 0 && g.chance(4):
+		assign := &api.AssignBackupsArgs{From: "former", To: api.DefaultTenant}
+		return fsm.SubmitTask.Entry(fsm.MaintenanceTask(g.backupTask(), state.Name, api.MaintainArgs{Assign: assign}))
 	case state != nil && !g.chance(4):
 		in.Found = &found
 	default:

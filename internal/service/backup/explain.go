@@ -58,6 +58,8 @@ func presentStore(s *service.Story, key string) string {
 func planNotes(caller service.Caller, plan *service.Plan) error {
 	plan.Add(keyNotes(plan)...)
 	plan.Add(resetNotes(plan)...)
+	plan.Add(assignmentNotes(plan)...)
+	plan.HideWithRevisions(func(c api.Change) bool { return fsm.IsStoreBookkeeping(c.Kind) })
 	warnOfLongEntry(plan)
 	plan.Hide(func(c api.Change) bool {
 		return c.Kind == api.KindBackupStoreState || c.Kind == fsm.VolumeRestores.Kind() || c.Kind == fsm.BackupDefinitions.Kind()

@@ -35,6 +35,7 @@ func Newest(c service.Caller, view *fsm.View, tenant string, s api.BackupSelecti
 	}
 	if s.Lost || s.Missing {
 		out.Notes = append(out.Notes, copies.ReadOnlyStoreNotes(c, view)...)
+		out.Notes = append(out.Notes, unassignedNotes(c, view, tenant)...)
 	}
 	slices.SortFunc(out.VMs, func(a, b api.NewestBackup) int { return cmp.Or(priority[b.VM]-priority[a.VM], cmp.Compare(a.VM, b.VM)) })
 	return out

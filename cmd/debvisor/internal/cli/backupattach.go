@@ -20,7 +20,8 @@ func attachStoreCommand(a *app) *cobra.Command {
 	var keyFile string
 	cmd := &cobra.Command{Use: "attach NAME", Short: "Open an existing store with its recovery key",
 		Long: `Adds an existing store to this cluster and lists its backups, so that they can
-be restored. Each backup goes to the tenant with the name of its former one.
+be restored. Those of another cluster or of an erased tenant stay unassigned
+until you run "backup-store assign".
 The store is read-only, unless you give --take-over: then its former cluster can
 no longer write to it. If this cluster knows the store, give only the settings
 that have changed, e.g. --url after a cluster restore.`,

@@ -21,6 +21,7 @@ func TestAKeptBackupStaysKeptInAnotherCluster(t *testing.T) {
 
 	next := backupUser{userOfDev(t, t.TempDir()), u.dir, u.disk}
 	next.must("backup-store attach vault --take-over --url " + u.dir + "/vault --recovery-key " + u.dir + "/key")
+	next.must("backup-store assign vault --all")
 	next.must("backup prune --keep-last 1 --yes")
 	next.must("backup-store gc vault")
 	var first api.Backup

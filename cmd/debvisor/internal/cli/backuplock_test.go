@@ -115,6 +115,7 @@ func TestARetiredKeyRestoresItsBackupsAndWritesNone(t *testing.T) {
 	if got := next.must(attach); !strings.Contains(got.out+got.err, "was retired") {
 		t.Errorf("no warning in %+v", got)
 	}
+	next.must("backup-store assign vault --all")
 	next.must("backup restore first")
 	next.fails("backup create web")
 	u.must("backup create web --name third")

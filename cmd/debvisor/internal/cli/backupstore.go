@@ -133,7 +133,7 @@ func backupStoreCommand(a *app) *cobra.Command {
 		maintainCommand(a, "scrub", "Read and check all data in a store", api.MaintainArgs{Scrub: true}),
 		maintainCommand(a, "gc", "Free the space of deleted backups", api.MaintainArgs{GC: true}),
 		maintainCommand(a, "backup-cluster", "Back up the cluster's state to a store now", api.MaintainArgs{ClusterBackup: true}),
-		rotateStoreKeyCommand(a), resetStoreCommand(a), mountsCommand(a, n))
+		rotateStoreKeyCommand(a), resetStoreCommand(a), mountsCommand(a, n), unassignedBackupsCommand(a), assignBackupsCommand(a))
 	cmd.Short = "Manage the directories and S3 buckets that hold backups"
 	return cmd
 }

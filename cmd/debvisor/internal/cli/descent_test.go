@@ -66,6 +66,7 @@ func TestRecoveryAndRetentionFollowARollback(t *testing.T) {
 
 	other := userOfDev(t, t.TempDir())
 	other.must("backup-store attach near --url " + u.dir + "/near --recovery-key " + u.dir + "/near.key")
+	other.must("backup-store assign near --all")
 	other.descends(api.DescentDiscarded, "backup/friday")
 	other.descends(api.DescentAncestor, "backup/saturday", "backup/tuesday")
 	u.prunes("backup/friday", "backup/tuesday")
@@ -221,6 +222,7 @@ func TestAStoreLearnsOfARestoreWithoutAnotherBackup(t *testing.T) {
 
 	other := userOfDev(t, t.TempDir())
 	other.must("backup-store attach near --url " + u.dir + "/near --recovery-key " + u.dir + "/near.key")
+	other.must("backup-store assign near --all")
 	other.descends(api.DescentDiscarded, "backup/friday")
 	other.says("backup restore --vm db --plan", "using backup tuesday")
 

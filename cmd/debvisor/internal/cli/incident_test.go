@@ -55,6 +55,7 @@ func TestAHoldOutlastsItsCluster(t *testing.T) {
 	u.must("backup-store gc near")
 	next := backupUser{user: userOfDev(t, t.TempDir())}
 	next.must("backup-store attach near --take-over --url " + u.dir + "/near --recovery-key " + u.dir + "/near.key")
+	next.must("backup-store assign near --all")
 	next.must("backup delete later --yes")
 	next.exits(statusConflict, "backup delete tuesday --yes")
 	next.must(strings.TrimSuffix(next.adviceFor(api.EventCopiesHeld), " --plan"))
@@ -113,6 +114,7 @@ func TestAHoldIsIndependentOfTheMarkToKeepABackup(t *testing.T) {
 	u.must("backup-store gc near")
 	next := backupUser{user: userOfDev(t, t.TempDir())}
 	next.must("backup-store attach near --take-over --url " + u.dir + "/near --recovery-key " + u.dir + "/near.key")
+	next.must("backup-store assign near --all")
 	next.must("backup release --vm db")
 	next.exits(statusConflict, "backup delete tuesday --yes")
 	next.must("backup delete later --yes")

@@ -10,10 +10,11 @@
   import ObjectPage from '$/parts/ObjectPage.svelte'
   import State from '$/parts/State.svelte'
   import { route } from '$/route.svelte'
-  import { refusal } from '$/session/can.svelte'
+  import { can, refusal } from '$/session/can.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/backups'
   import texts from '$/texts/en/stores'
+  import Unassigned from './Unassigned.svelte'
   import { look, maintain, span, takesBackups } from './backup'
   import { followStatus } from './status.svelte'
 
@@ -25,6 +26,7 @@
   const verdict = $derived(verdicts.status?.stores?.find((store) => store.store === name))
   const error = $derived(verdict?.error ?? s?.error)
   const reason = $derived(refusal('update', 'backup_store', undefined, name))
+  const mayAssign = $derived(can('update', 'backup_store', undefined, name).allowed)
   const when = (at: string | undefined): string => (at ? moment(at) : t.never)
 
   function rotate(): void {
@@ -70,6 +72,7 @@
     <ObjectButtons kind="backup_store" object={store} then={() => route.go('/backups/settings')} />
   {/snippet}
   {#snippet children(store)}
+    {#if mayAssign}<Unassigned store={name} revision={s?.modified} />{/if}
     <Card>
       <Facts
         facts={[

@@ -13,6 +13,17 @@ export default {
   resetAbout: 'Only for a store whose data is permanently lost. The store starts empty at the same location, and keeps its settings and policies.',
   wasReset: 'starting afresh',
 
+  unassigned: 'Unassigned backups',
+  unassignedAbout: 'Another cluster or an erased tenant wrote these backups. Only cluster administrators see them, and no retention deletes them.',
+  group: (backups: number, vms: string[], count: number, newest: string) =>
+    `${backups === 1 ? '1 backup' : `${backups} backups`} of ${vms.join(', ')}${count > vms.length ? ` and ${count - vms.length} more` : ''}; newest: ${newest}`,
+  assign: 'Assign',
+  assigned: 'backups assigned',
+  assignTitle: (tenant: string) => `Assign the backups of ${tenant}`,
+  assignAbout: 'The users of the tenant can then restore these backups, and read the secrets that their VMs use.',
+  assignTo: 'Tenant',
+  assignToHint: 'A tenant with the former name is created if necessary. Any other tenant must exist.',
+
   salvaged: 'Salvaged from a damaged backup',
   copied: 'Recovered from a copy',
   zeroed: 'Replaced by zeros',
