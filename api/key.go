@@ -14,6 +14,9 @@ const (
 	KeyAddressesMax = 64
 	KeysPerOwnerMax = 64 // keys that belong to one user or service account
 
+	SignInInterval = 30 * 24 * time.Hour // after the last sign-in of an OIDC user, the user's keys are suspended
+	SignInWarning  = 7 * 24 * time.Hour  // before that, the user is notified
+
 	KeyDeliveredLifeMin = 24 * time.Hour // of one that gets new secrets by itself
 
 	KeyUseEvery  = 5 * time.Minute // between two reports of a key in constant use
@@ -54,6 +57,9 @@ type APIKey struct {
 	LastFrom string    `json:"last_from,omitzero"`
 
 	Rotated time.Time `json:"rotated,omitzero" since:"2"` // when the key last got a new secret
+
+	// The key is suspended from this time until its owner, an OIDC user, signs in again. A sign-in does not change its revision.
+	SignInDue time.Time `json:"sign_in_due,omitzero" since:"7"`
 }
 
 // Validate implements Object.

@@ -16,6 +16,7 @@ const (
 	NoticeJobMissed      = "job.missed"
 	NoticeBackupFailed   = "backup.failed"
 	NoticeKeyEnds        = "api_key.ends"
+	NoticeSignInDue      = "user.sign_in_due"
 	NoticeCertificateEnd = "certificate.ends"
 	NoticeRights         = "rights.changed"
 )

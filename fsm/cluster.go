@@ -137,7 +137,11 @@ var ActivateVersion = effect("cluster.activate", func(tx *Tx, in VersionActivate
 		Nodes.put(tx, upgraded)
 	}
 	recorded := tx.ClusterVersion() >= VersionDiskRecords
+	recordsSignIns := tx.ClusterVersion() >= Version7
 	tx.b.sys.ClusterVersion = in.Version
+	if !recordsSignIns {
+		recordSignIn(tx, signInsBegan)
+	}
 	if !recorded && in.Version >= VersionDiskRecords {
 		resumeMarkedRestore(tx)
 	}

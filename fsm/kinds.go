@@ -164,6 +164,7 @@ func services() []service {
 		sanService(),
 		hostDiskService(),
 		backupAssignmentService(),
+		signInService(),
 	}
 }
 

@@ -147,6 +147,7 @@ var FederateSession = transition("session.federate", Sessions, func(tx *Tx, in S
 		touchCertificates(tx, in.User)
 		touchKeys(tx, in.User)
 	}
+	recordSignIn(tx, in.User)
 	return openSession(tx, s)
 })
 

@@ -16,6 +16,7 @@ func checkUser(tx *Tx, before, after *api.User) *api.Error {
 		revokeCertificates(tx, before.Name, "the user was deleted")
 		Credentials.delete(tx, before.Name)
 		Factors.delete(tx, before.Name)
+		signIns.delete(tx, before.Name)
 		dropKeys(tx, before.Name)
 		dropOwn(tx, UserPrincipal(before.Name))
 		return nil

@@ -70,6 +70,9 @@ func (x *exchange) principalOfKey(view *fsm.View, key *api.APIKey, hash string) 
 	if user == nil || user.Disabled {
 		return principal{}, badKey()
 	}
+	if err := x.checkSignIn(view, user); err != nil {
+		return principal{}, err
+	}
 	if len(user.Addresses) > 0 && !within(x.peer(), user.Addresses) {
 		x.suspect = fsm.KeyPrincipal(key.Name)
 		return principal{}, api.Errorf(api.CodeForbidden, "the key's owner may not connect from this address").On(api.KindUser, user.Name)
@@ -85,6 +88,17 @@ func (x *exchange) principalOfKey(view *fsm.View, key *api.APIKey, hash string) 
 	}
 	p.tenants, p.owner = common, &owner{name: user.Name, roles: user.Roles}
 	return p, nil
+}
+
+// checkSignIn refuses the keys and certificates of an OIDC user who has not signed in for too long. user may be nil.
+func (x *exchange) checkSignIn(view *fsm.View, user *api.User) error {
+	if !fsm.SignInOverdue(view, user, x.now()) {
+		return nil
+	}
+	return api.Errorf(api.CodeUnauthenticated, "has not signed in for 30 days, so the user's API keys and certificates are suspended").
+		On(api.KindUser, user.Name).
+		Do("sign in with provider %s[[, in the panel or with: %s]]; for automation, use a key of a service account", user.Provider,
+			cmdline.New("login --oidc %s", user.Provider))
 }
 
 // admin reports whether no rule stands in the caller's way.
@@ -273,6 +287,7 @@ func (x *exchange) stillIn(view *fsm.View) error {
 		if c := fsm.Certificates.Get(view, auth.Certificate); c == nil || c.Modified != auth.Revision || !c.Good(x.now()) {
 			return badKey()
 		}
+		return x.checkSignIn(view, fsm.Users.Get(view, x.who.name))
 	case auth.Key != "":
 		key := fsm.APIKeys.Get(view, auth.Key)
 		if key == nil || !live(key, x.now()) || !key.OpenedBy(x.who.hash, x.now()) {
@@ -280,6 +295,9 @@ func (x *exchange) stillIn(view *fsm.View) error {
 		}
 		if key.Modified != auth.Revision {
 			return x.keyAsBefore(view, key)
+		}
+		if key.Owner != "" {
+			return x.checkSignIn(view, fsm.Users.Get(view, key.Owner))
 		}
 	}
 	return nil

@@ -100,6 +100,9 @@ func (x *exchange) principalOfCertificate(view *fsm.View, c *api.Certificate) (p
 	if c.Role != api.CertificateUser || !c.Good(x.now()) || user == nil || user.Disabled {
 		return principal{}, badCertificate(c.Name)
 	}
+	if err := x.checkSignIn(view, user); err != nil {
+		return principal{}, err
+	}
 	if len(user.Addresses) > 0 && !within(x.peer(), user.Addresses) {
 		return principal{}, api.Errorf(api.CodeForbidden, "the user may not connect from this address").On(api.KindUser, user.Name)
 	}

@@ -188,8 +188,9 @@ func (b *noticeBook) end(view *fsm.View) {
 	if len(b.changed) > 0 && !slices.ContainsFunc(b.changed, closed) {
 		return
 	}
-	b.changed = []<-chan struct{}{fsm.APIKeys.Watch(view), fsm.Certificates.Watch(view), fsm.RemovedNodes.Watch(view)}
-	b.ending = slices.Concat(endingKeys(view), endingCertificates(view))
+	b.changed = []<-chan struct{}{fsm.APIKeys.Watch(view), fsm.Certificates.Watch(view), fsm.RemovedNodes.Watch(view),
+		fsm.WatchSignIns(view)}
+	b.ending = slices.Concat(endingKeys(view), endingCertificates(view), dueSignIns(view))
 }
 
 func closed(c <-chan struct{}) bool {

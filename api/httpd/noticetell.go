@@ -11,6 +11,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // tell is what a change tells, and whom.
@@ -264,6 +265,33 @@ func endingKeys(view *fsm.View) (out []*told) {
 			n.Time = k.CreatedAt // one that was made for a few days
 		}
 		out = append(out, n)
+	}
+	return out
+}
+
+// dueSignIns warns the OIDC users who have keys or certificates before those are suspended.
+func dueSignIns(view *fsm.View) (out []*told) {
+	for user := range fsm.Users.All(view) {
+		due := fsm.SignInDue(view, user)
+		if due.IsZero() {
+			continue
+		}
+		warn := func(kind, name, word string) {
+			out = append(out, &told{to: fsm.UserPrincipal(user.Name), own: true, Notice: api.Notice{Time: due.Add(-api.SignInWarning),
+				Event: api.NoticeSignInDue, Level: api.NoticeWarning, Kind: kind, Object: name,
+				Text: fmt.Sprintf("%s %s is suspended from %s until you sign in again", word, name, due.UTC().Format(time.RFC3339)),
+				Next: fmt.Sprintf("sign in to the panel, or run: %s", cmdline.New("login --oidc %s", user.Provider))}})
+		}
+		for k := range fsm.APIKeys.By(view, "owner", user.Name) {
+			if live(k, due) {
+				warn(api.KindAPIKey, k.Name, "key")
+			}
+		}
+		for c := range fsm.Certificates.By(view, "subject", user.Name) {
+			if c.Role == api.CertificateUser && c.Good(due) {
+				warn(api.KindCertificate, c.Name, "certificate")
+			}
+		}
 	}
 	return out
 }

@@ -47,7 +47,7 @@ func principalOfOwner(view *fsm.View, row *api.Owner, now time.Time) (p principa
 	p, ok = principal{name: name, by: row.Principal, roles: []string{key.Role}, tenants: key.Tenants}, true
 	if key.Owner != "" {
 		user := fsm.Users.Get(view, key.Owner)
-		if user == nil || user.Disabled {
+		if user == nil || user.Disabled || fsm.SignInOverdue(view, user, now) {
 			return p, false
 		}
 		p.owner = &owner{name: user.Name, roles: user.Roles}

@@ -70,6 +70,7 @@ func resources() map[string]resourceOf {
 		if u := fsm.KeyUses.Get(view, k.Name); u != nil {
 			k.LastUsed, k.LastFrom = u.At, u.From
 		}
+		k.SignInDue = fsm.SignInDue(view, fsm.Users.Get(view, k.Owner))
 	}
 	tokens.hide = func(t *api.JoinToken) { t.Hash = "" }
 	instances, replicas, tasks := of[*api.Instance](fsm.Instances), of[*api.Replica](fsm.Replicas), of[*api.Task](fsm.Tasks)

@@ -36,6 +36,11 @@ func problemOf(view *fsm.View, row *api.Owner, current Caller, o api.Object) err
 		return api.Errorf(api.CodeForbidden, "its owner %s was deleted", row.Principal)
 	}
 	if current == nil {
+		if key := fsm.APIKeys.Get(view, strings.TrimPrefix(row.Principal, fsm.KeyPrincipal(""))); key != nil {
+			if user := fsm.Users.Get(view, key.Owner); fsm.SignInOverdue(view, user, view.Time()) {
+				return api.Errorf(api.CodeForbidden, "its owner %s is suspended until user %s signs in again", row.Principal, user.Name)
+			}
+		}
 		return api.Errorf(api.CodeForbidden, "its owner %s is disabled or has expired", row.Principal)
 	}
 	actor, ok := o.(api.Actor)

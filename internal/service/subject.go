@@ -123,7 +123,7 @@ func subjectOfRow(c *api.Change, f *rowFields) api.Subject {
 		return newSubject(f.Kind, api.Key(f.Tenant, f.Of), "")
 	case api.KindSession:
 		return newSubject(api.KindUser, f.User, "")
-	case "credential", api.KindFactor:
+	case "credential", "sign_in", api.KindFactor:
 		return newSubject(api.KindUser, c.Key, "")
 	case "key_use":
 		return newSubject(api.KindAPIKey, c.Key, "")

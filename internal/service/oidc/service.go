@@ -13,7 +13,9 @@ func Service() service.Service {
 }
 
 // planNotes only warns: to reorder the grants would give users roles that they do not have today.
-func planNotes(_ service.Caller, plan *service.Plan) error {
+func planNotes(c service.Caller, plan *service.Plan) error {
+	plan.HideWithRevisions(func(change api.Change) bool { return fsm.IsSignIn(change.Kind) })
+	noteActivation(c, plan)
 	for _, change := range plan.Changes {
 		if change.Kind != api.KindOIDC {
 			continue

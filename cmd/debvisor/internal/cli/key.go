@@ -26,6 +26,7 @@ func keys() *noun[api.APIKey] {
 			return cmp.Or(strings.Join(k.Addresses, ","), "everywhere")
 		}},
 		{title: "EXPIRES", value: func(a *app, k *api.APIKey) string { return ending(a.now(), k) }},
+		{title: "STATE", value: func(a *app, k *api.APIKey) string { return keyState(a.now(), k) }},
 		{title: "LAST USED", value: func(a *app, k *api.APIKey) string { return lastUse(a.now(), k) }},
 		{title: "STORED IN", wide: true, value: func(_ *app, k *api.APIKey) string { return dash(api.WrittenSecret(k.Into)) }},
 		{title: "RATE LIMIT", wide: true, value: func(_ *app, k *api.APIKey) string {
@@ -42,6 +43,19 @@ func ending(now time.Time, k *api.APIKey) string {
 		return until(now, k.Expires)
 	}
 	return until(now, k.Expires) + ", rotation due"
+}
+
+// keyState says whether a key works, and whether its owner has to sign in.
+func keyState(now time.Time, k *api.APIKey) string {
+	switch {
+	case !k.Expires.IsZero() && !now.Before(k.Expires):
+		return "expired"
+	case k.SignInDue.IsZero() || k.SignInDue.Sub(now) > api.SignInWarning:
+		return "active"
+	case now.Before(k.SignInDue):
+		return "sign-in due " + until(now, k.SignInDue)
+	}
+	return "suspended"
 }
 
 // lastUse is when and from where a key was used last.

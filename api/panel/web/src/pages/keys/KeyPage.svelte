@@ -34,6 +34,7 @@
 {#snippet owner()}{#if key?.owner}<a href="/users/{key.owner}">{key.owner}</a>{:else}{t.ownerCluster}{/if}{/snippet}
 {#snippet expires()}{#if key?.expires}<Time at={key.expires} />{:else}{access.never}{/if}{/snippet}
 {#snippet used()}{#if key?.last_used}<Time at={key.last_used} />, {key.last_from}{:else}{t.usedNever}{/if}{/snippet}
+{#snippet signIn()}<Time at={key?.sign_in_due} />. {t.signInHint}{/snippet}
 {#snippet previous()}<Time at={key?.previous_expires} />{/snippet}
 {#snippet made()}<Time at={key?.created_at} />{/snippet}
 
@@ -53,6 +54,7 @@
           { name: t.where, value: where(key.tenants, key.addresses) },
           { name: t.owner, show: owner },
           { name: t.expires, show: expires },
+          { name: t.signInDue, show: signIn, hidden: !key.sign_in_due },
           { name: t.used, show: used },
           { name: t.previous, show: previous, hidden: !key.previous_expires || new Date(key.previous_expires).getTime() < Date.now() },
           { name: t.made, show: made },

@@ -50,8 +50,13 @@ export function lifeOf(days: unknown, now = clusterNow()): { body: Body; flags: 
   return { body: { expires: new Date(now + Number(days) * day * 1000).toISOString() }, flags: ['--expires', `${Number(days) * 24}h`] }
 }
 
+const signInWarning = 7 * 24 * 3600_000 // ms
+
 export function stateOf(key: Key): { tone: Tone; text: string } {
   const end = ending(key.expires)
+  const signIn = key.sign_in_due ? new Date(key.sign_in_due).getTime() - clusterNow() : Infinity
+  if (end !== 'ended' && signIn <= 0) return { tone: 'bad', text: t.suspended }
+  if (end !== 'ended' && signIn < signInWarning) return { tone: 'warn', text: t.signInDue }
   if (end) return { tone: end === 'ended' ? 'bad' : 'warn', text: end === 'ended' ? access.ended : access.endsSoon }
   return { tone: 'good', text: t.good }
 }

@@ -43,6 +43,9 @@ export default {
   made: 'Created',
   state: 'State',
   good: 'Valid',
+  suspended: 'Suspended',
+  signInDue: 'Sign-in due',
+  signInHint: 'From then on, the key is suspended until its owner signs in with SSO again.',
   ending: (n: number) =>
     (n === 1 ? '1 key has expired or expires within two weeks.' : `${n} keys have expired or expire within two weeks.`),
   endingHint: 'Rotate the keys that are in use, and delete the others.',
