@@ -963,6 +963,23 @@ export interface paths {
         patch: operations["patch-backup_stores-name"];
         trace?: never;
     };
+    "/v1/backup_stores/{name}/assign": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Give the unassigned backups in a store to tenants */
+        post: operations["post-backup_stores-name-assign"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/backup_stores/{name}/attach": {
         parameters: {
             query?: never;
@@ -1031,6 +1048,26 @@ export interface paths {
          * @description The store must be unavailable. It keeps its settings, recovery keys and policies. The cluster forgets its backups, and deletes no data.
          */
         post: operations["post-backup_stores-name-reset"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/backup_stores/{name}/unassigned": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the backups in a store that belong to no tenant of this cluster
+         * @description They are grouped by their former tenant. Only for admins.
+         */
+        get: operations["get-backup_stores-name-unassigned"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -9257,6 +9294,8 @@ export interface components {
             role: string;
             /** Format: date-time */
             rotated?: string;
+            /** Format: date-time */
+            sign_in_due?: string;
             tenant?: string;
             tenants?: string[] | null;
             wanted?: boolean;
@@ -9730,6 +9769,13 @@ export interface components {
             /** Format: int64 */
             revision?: number;
         };
+        AssignBackupsArgs: {
+            all?: boolean;
+            from?: string;
+            from_id?: string;
+            to?: string;
+            vm?: string;
+        };
         Assistant: {
             model: string;
             secret?: string;
@@ -9786,6 +9832,7 @@ export interface components {
             /** Format: int64 */
             duration_ns?: number;
             excluded_disks?: string[] | null;
+            former_tenant?: string;
             full_read?: string;
             /** Format: date-time */
             held_at?: string;
@@ -12859,6 +12906,7 @@ export interface components {
             notes?: string[] | null;
         };
         MaintainArgs: {
+            assign?: components["schemas"]["AssignBackupsArgs"];
             attach?: boolean;
             cluster_backup?: boolean;
             daily?: boolean;
@@ -17081,6 +17129,22 @@ export interface components {
             slope_per_day: number;
             summary: string;
         };
+        UnassignedBackups: {
+            groups: components["schemas"]["UnassignedGroup"][] | null;
+        };
+        UnassignedGroup: {
+            /** Format: int64 */
+            backups: number;
+            /** Format: date-time */
+            newest: string;
+            /** Format: date-time */
+            oldest: string;
+            tenant: string;
+            tenant_id?: string;
+            /** Format: int64 */
+            vm_count: number;
+            vms: string[] | null;
+        };
         UnknownVolumeArgs: {
             name?: string;
             node?: string;
@@ -20571,6 +20635,49 @@ export interface operations {
             };
         };
     };
+    "post-backup_stores-name-assign": {
+        parameters: {
+            query?: {
+                /** @description dry run: return the planned changes without applying them */
+                plan?: boolean;
+            };
+            header?: {
+                /** @description request ID: a retry with the same ID returns the first response */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description name of the object */
+                name: string;
+            };
+            cookie?: never;
+        };
+        /** @description at most 16384 bytes */
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["AssignBackupsArgs"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Action"];
+                };
+            };
+            /** @description an error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "post-backup_stores-name-attach": {
         parameters: {
             query?: {
@@ -20714,6 +20821,38 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["BackupStore"];
+                };
+            };
+            /** @description an error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "get-backup_stores-name-unassigned": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description name of the backup store */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["UnassignedBackups"];
                 };
             };
             /** @description an error */
