@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
@@ -98,10 +97,15 @@ func (m *maintenance) reportUnassigned(ctx context.Context, read func(tenant str
 		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.TenantID, b.TenantID))
 	})
 	groups = groups[:min(len(groups), api.UnassignedGroupsMax)]
-	if view.ClusterVersion() < fsm.Version7 || len(groups)+len(before) == 0 || reflect.DeepEqual(groups, before) {
+	if view.ClusterVersion() < fsm.Version7 || slices.EqualFunc(groups, before, sameGroup) {
 		return nil
 	}
 	return m.report(ctx, fsm.BackupWork{Unassigned: &api.UnassignedBackups{Groups: groups}})
+}
+
+func sameGroup(a, b api.UnassignedGroup) bool {
+	return a.Tenant == b.Tenant && a.TenantID == b.TenantID && a.Backups == b.Backups && a.VMText() == b.VMText() &&
+		a.Oldest.Equal(b.Oldest) && a.Newest.Equal(b.Newest)
 }
 
 // unassignedSummary names no tenant, because every role may read the task.

@@ -79,8 +79,6 @@ func (s *Server) registerBackups() error {
 			right:   authz.Right{Verb: authz.List, Kind: api.KindBackup, Scope: authz.ScopeTenant},
 			summary: "Choose the newest usable backup of each selected VM"}, (*exchange).newestBackups),
 		handle(s, attach, (*exchange).attachStore),
-		handle(s, post(store+"/assign", api.KindBackupStore, authz.Update, api.AssignBackupsArgs{}, api.Action{},
-			"Give the unassigned backups in a store to tenants"), (*exchange).assignBackups),
 		handle(s, post(store+"/maintain", api.KindBackupStore, authz.Update, api.MaintainArgs{}, api.Action{},
 			"Scrub a backup store, collect its garbage, or rotate its keys"), func(x *exchange, in *namedInput) error {
 			var body api.MaintainArgs

@@ -114,14 +114,3 @@ func (x *exchange) mayCreateForm(view *fsm.View, form *fsm.RestoreForm, vm *api.
 	}
 	return nil
 }
-
-func (x *exchange) assignBackups(in *namedInput) error {
-	var body api.AssignBackupsArgs
-	if err := x.decode(&body); err != nil {
-		return err
-	}
-	if err := body.Validate(); err != nil {
-		return err
-	}
-	return x.submitTask(in.Plan, api.TaskMaintainStore, api.KindBackupStore, in.Name, api.MaintainArgs{Assign: &body})
-}

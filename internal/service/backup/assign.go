@@ -2,6 +2,8 @@ package backup
 
 import (
 	"cmp"
+	"crypto/rand"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -36,6 +38,34 @@ func listUnassigned(r service.Request, in *unassignedInput) error {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindBackupStore, in.Name)
 	}
 	return r.Answer(api.UnassignedBackups{Groups: append([]api.UnassignedGroup{}, fsm.UnassignedBackups(view, in.Name)...)})
+}
+
+type assignInput struct {
+	service.WriteOptions
+	Name string `path:"name" maxLength:"63" doc:"name of the backup store"`
+}
+
+func assignRoute() service.Route {
+	return service.Handle(service.Route{Method: http.MethodPost, Path: "/v1/backup_stores/{name}/assign", Change: true,
+		Body: api.AssignBackupsArgs{}, Answer: api.Action{},
+		Right:   authz.Right{Verb: authz.Update, Kind: api.KindBackupStore, Scope: authz.ScopeCluster},
+		Summary: "Give the unassigned backups in a store to tenants"}, assignBackups)
+}
+
+// assignBackups names its task after the request ID, which may be empty, so that a retry is the same entry.
+func assignBackups(r service.Request, in *assignInput) error {
+	var args api.AssignBackupsArgs
+	if err := r.Decode(&args); err != nil {
+		return err
+	}
+	if err := args.Validate(); err != nil {
+		return err
+	}
+	name := fmt.Sprintf("assign-%.6x", sha256.Sum256([]byte(cmp.Or(in.IdempotencyKey, rand.Text()))))
+	entry := fsm.SubmitTask.Entry(fsm.MaintenanceTask(name, in.Name, api.MaintainArgs{Assign: &args}))
+	return r.Change(in.WriteOptions, entry, func(fsm.Outcome) error {
+		return r.Answer(api.Action{Task: fsm.Tasks.Get(r.ReadAvailable(), name)})
+	})
 }
 
 // unassignedNotes shows an administrator the backups that a restore in a tenant may be missing.

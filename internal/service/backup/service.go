@@ -16,7 +16,7 @@ func Service() service.Service {
 		},
 		Admit:      map[string]service.Admit{api.KindBackupPolicy: admit, api.KindVM: admitVM, api.KindBackupStore: admitStore},
 		PlanNotes:  planNotes,
-		Routes:     append(routes(), resetRoute(), unassignedRoute()),
+		Routes:     append(routes(), resetRoute(), unassignedRoute(), assignRoute()),
 		Safeguards: safeguards,
 		Why: map[string]service.Why{
 			api.KindBackup:           {Summary: presentBackup},
