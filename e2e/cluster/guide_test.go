@@ -58,8 +58,8 @@ func runGuides(t *testing.T, docs string, exceptions []guideException) {
 				args = append(args, "--xen-nodes", "2")
 			}
 			c := harness.Start(t, harness.Options{Args: args})
-			folder := guideFolder(t, docs)
-			if name == "adopt" || name == "foreign" {
+			folder := t.TempDir()
+			if name == "adopt" {
 				haveGuestsOfOthers(t, c.Nodes[0])
 			}
 			if name == "windows" {
@@ -73,13 +73,11 @@ func runGuides(t *testing.T, docs string, exceptions []guideException) {
 				command, status := wantedStatus(command)
 				for _, e := range exceptions {
 					if e.page == name && e.command == command {
-						t.Logf("%s exits with status %d: %s", command, e.status, e.reason)
+						t.Logf("%s exits with status %d: %s", command, e.status, e.step)
 						status = e.status
 					}
 				}
-				if docs == filepath.Join(harness.Root(t), "docs") { // the guides of earlier releases were written for this cluster
-					command = onTestCluster(command, docs, folder)
-				}
+				command = onTestCluster(command, docs, folder)
 				if r := session(command); r.Status != status {
 					t.Errorf("$ %s\n%s%sexit status %d, want %d", command, r.Stdout, r.Stderr, r.Status, status)
 				}
@@ -118,15 +116,6 @@ func saveAnswerFile(t *testing.T, page, folder string) {
 	if err := os.WriteFile(filepath.Join(folder, "install.hcl"), []byte(example), 0o600); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// guideFolder holds the examples where the guides of earlier releases expect them, and nothing else.
-func guideFolder(t *testing.T, docs string) string {
-	folder := t.TempDir()
-	if err := os.Symlink(docs, filepath.Join(folder, "docs")); err != nil {
-		t.Fatal(err)
-	}
-	return folder
 }
 
 // haveGuestsOfOthers puts the guests on a node that the page on them is about.

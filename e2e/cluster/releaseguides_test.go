@@ -4,36 +4,47 @@ package cluster_test
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
 
-// guideException is a command in a released guide that now ends with another exit status. The upgrade guide lists each.
+// guideException is a command in a guide of 1.3.0 that now ends with another exit status.
 type guideException struct {
 	page, command string
 	status        int
-	reason        string
+	step          string // words of its entry under "Upgrade steps" in the changelog
 }
 
-var guideExceptions = map[string][]guideException{
-	"5d6e580": {
-		{"export", "debvisor image delete web-root --yes", 3, "an import creates no image for a disk, because that could lose data"},
-	},
-	"d94af1b2": nil,
-	release3:   nil,
-	release4:   nil,
-	release5:   nil,
-}
+var guideExceptions []guideException
 
-func TestTheGuidesOfEachReleaseStillWork(t *testing.T) {
+func TestTheReleasedGuidesStillWork(t *testing.T) {
 	t.Parallel()
-	for release, exceptions := range guideExceptions {
-		t.Run(release, func(t *testing.T) {
-			t.Parallel()
-			runGuides(t, filepath.Join(checkOutRelease(t, release, "docs"), "docs"), exceptions)
-		})
+	root, dir := harness.Root(t), t.TempDir()
+	if r := harness.RunProgram(t, nil, "tar", "-xzf", filepath.Join(root, "e2e/compat/testdata/v6/manual.tar.gz"), "-C", dir); r.Status != 0 {
+		t.Fatal(r)
 	}
+	steps := upgradeSteps(string(fileBytes(t, filepath.Join(root, "docs/changelog.md"))))
+	for _, e := range guideExceptions {
+		if e.step == "" || !strings.Contains(steps, e.step) {
+			t.Errorf("%s: the changelog has no upgrade step with the words %q", e.command, e.step)
+		}
+		if !strings.Contains(string(fileBytes(t, filepath.Join(dir, "docs/guide", e.page+".md"))), "$ "+e.command) {
+			t.Errorf("the guide %s does not show the exception %s", e.page, e.command)
+		}
+	}
+	runGuides(t, filepath.Join(dir, "docs"), guideExceptions)
+}
+
+// upgradeSteps returns the text of the changelog's sections of that name, on one line.
+func upgradeSteps(changelog string) string {
+	var words []string
+	for _, rest := range strings.Split(changelog, "\n### Upgrade steps\n")[1:] {
+		section, _, _ := strings.Cut(rest, "\n#")
+		words = append(words, strings.Fields(section)...)
+	}
+	return strings.Join(words, " ")
 }
 
 // checkOutRelease returns a temporary directory with one path of a commit.

@@ -1,4 +1,4 @@
-// Package compat_test checks that today's code still opens the data and offers the interfaces of released versions.
+// Package compat_test checks that today's code still opens the data of every release, and offers what the manual of 1.3.0 shows.
 package compat_test
 
 import (
