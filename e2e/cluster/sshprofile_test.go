@@ -123,7 +123,7 @@ func TestTheSSHProfileHardensARealSSHD(t *testing.T) {
 			wantLogin(t, want, "ada", ssh.Config{Ciphers: []string{"aes128-ctr"}}, key, password)
 			wantLogin(t, want, "ada", ssh.Config{KeyExchanges: []string{"ecdh-sha2-nistp256"}}, key, password)
 		}
-		plain, withCode := c.Must("host-config", "profile", "ssh").Stdout, c.Must("host-config", "profile", "ssh", "--totp").Stdout
+		plain, withCode := c.Must("host-config", "profile", "ssh", "--totp=false").Stdout, c.Must("host-config", "profile", "ssh").Stdout
 		rollOut(plain, "nobody could sign in over SSH (ada: no usable authorized key)")
 		weakLogins(true)
 		hostShell(t, authorizeAda)
