@@ -9,7 +9,8 @@ import (
 // KindAlertRoute is the kind of AlertRoute.
 const KindAlertRoute = "alert_route"
 
-var alertRouteKind = describe[AlertRoute](alertingKind(KindAlertRoute, "alert_routes")).filtersBy("matchers").selects("match").owned()
+var alertRouteKind = describe[AlertRoute](alertingKind(KindAlertRoute, "alert_routes")).
+	filtersBy("match", "matchers").selects("match").owned()
 
 // Limits of routes.
 const (
@@ -22,7 +23,7 @@ const (
 type AlertRoute struct {
 	Meta
 	Description string            `json:"description,omitzero"`
-	Match       map[string]string `json:"match,omitzero" refers:"@matchers"` // labels of alerts; empty: all alerts
+	Match       map[string]string `json:"match,omitzero" refers:"@matchers"` // labels of alerts; default: all alerts
 	// alerts that agree in these labels share a message; default: rule
 	GroupBy     []string          `json:"group_by,omitzero"`
 	GroupWait   *time.Duration    `json:"group_wait_ns,omitzero"`              // time to collect a group; default 10s

@@ -101,24 +101,26 @@ var descriptors = []descriptor{
 	describe[Tenant](Kind{Name: KindTenant, Plural: "tenants", UserEdits: true, Access: AccessSetting}),
 	budgetKind, licenseKind,
 	describe[Role](Kind{Name: KindRole, Plural: "roles", UserEdits: true, Access: AccessPublic &^ DevelopersRead}).
-		filtersBy("rules.names", "rules.labels", "rules.addresses"),
-	describe[User](Kind{Name: KindUser, Plural: "users", UserEdits: true, Access: AuditorsRead}),
+		filtersBy("tenants", "rules.names", "rules.labels", "rules.addresses", "rules.windows"),
+	describe[User](Kind{Name: KindUser, Plural: "users", UserEdits: true, Access: AuditorsRead}).filtersBy("tenants", "addresses"),
 	destinationKind,
 	describe[SecretStore](Kind{Name: KindSecretStore, Plural: "secret_stores", UserEdits: true, Access: AccessPublic}),
-	describe[OIDCProvider](Kind{Name: KindOIDC, Plural: "oidc_providers", UserEdits: true, Access: AccessPublic &^ OperatorsRead}),
+	describe[OIDCProvider](Kind{Name: KindOIDC, Plural: "oidc_providers", UserEdits: true, Access: AccessPublic &^ OperatorsRead}).
+		filtersBy("grants.tenants"),
 	ldapKind,
 	describe[Region](Kind{Name: KindRegion, Plural: "regions", Access: AccessInfrastructure}),
 	describe[Node](Kind{Name: KindNode, Plural: "nodes", Access: AccessInfrastructure}),
 	boardKind,
 	devicePoolKind, deviceInventoryKind,
-	describe[Pool](Kind{Name: KindPool, Plural: "pools", UserEdits: true, Access: AccessInfrastructure}),
-	describe[Network](Kind{Name: KindNetwork, Plural: "networks", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
+	describe[Pool](Kind{Name: KindPool, Plural: "pools", UserEdits: true, Access: AccessInfrastructure}).filtersBy("nodes"),
+	describe[Network](Kind{Name: KindNetwork, Plural: "networks", UserEdits: true, TenantScope: true, Access: AccessWorkload}).
+		filtersBy("ranges"),
 	describe[Firewall](Kind{Name: KindFirewall, Plural: "firewalls", UserEdits: true, TenantScope: true, Access: AccessWorkload}).
-		filtersBy("rules.cidrs", "rules.groups"),
+		filtersBy("rules.cidrs", "rules.groups", "rules.ports", "rules.icmp_types"),
 	describe[Image](Kind{Name: KindImage, Plural: "images", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
 	describe[Volume](Kind{Name: KindVolume, Plural: "volumes", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
 	describe[VM](Kind{Name: KindVM, Plural: "vms", UserEdits: true, TenantScope: true, Access: AccessWorkload}).
-		selects("placement.nodes", "placement.affinity", "placement.anti_affinity"),
+		filtersBy("placement.nodes").selects("placement.nodes", "placement.affinity", "placement.anti_affinity"),
 	forwardKind,
 	dnsZoneKind, dnsRecordKind,
 	flagKind,

@@ -46,8 +46,8 @@ type Firewall struct {
 type FirewallRule struct {
 	Direction string   `json:"direction"`           // ingress or egress
 	Protocol  string   `json:"protocol,omitzero"`   // any (default), tcp, udp, icmp or icmpv6
-	Ports     []string `json:"ports,omitzero"`      // TCP or UDP destination ports, e.g. 443 or 8000-8099; empty: all
-	ICMPTypes []string `json:"icmp_types,omitzero"` // ICMP types by number or name, e.g. echo-request; empty: all
+	Ports     []string `json:"ports,omitzero"`      // TCP or UDP destination ports, e.g. 443 or 8000-8099; default: all
+	ICMPTypes []string `json:"icmp_types,omitzero"` // ICMP types by number or name, e.g. echo-request; default: all
 	CIDRs     []string `json:"cidrs,omitzero"`      // remote networks; without cidrs and groups, any address matches
 	// firewall names; matches remote interfaces that have one of these firewalls
 	Groups      []string `json:"groups,omitzero" refers:"firewall"`

@@ -46,7 +46,7 @@ const hostConfigAccess = OperatorsRead | AuditorsRead | CustomRolesWrite
 var (
 	hostConfigKind = describe[HostConfig](
 		Kind{Name: KindHostConfig, Plural: "host_configs", UserEdits: true, Access: hostConfigAccess, Since: 2}).
-		selects("nodes").owned()
+		filtersBy("nodes").selects("nodes").owned()
 	configVersionKind = describe[ConfigVersion](Kind{Name: KindConfigVersion, Plural: "config_versions", Access: hostConfigAccess, Since: 2})
 	hostRolloutKind   = describe[HostRollout](Kind{Name: KindHostRollout, Plural: "host_rollouts", Access: hostConfigAccess, Since: 2})
 	hostStateKind     = describe[HostState](Kind{Name: KindHostState, Plural: "host_states", Access: hostConfigAccess, Since: 2})
@@ -56,7 +56,7 @@ var (
 // its content creates a version and rolls it out. Saving it needs the permission to execute host_command.
 type HostConfig struct {
 	Meta
-	// labels of the nodes; empty: all. Witnesses are never selected
+	// labels of the nodes; default: all. Witnesses are never selected
 	Nodes        map[string]string `json:"nodes,omitzero"`
 	Packages     []string          `json:"packages,omitzero"`                      // Debian packages to install
 	Sysctl       map[string]string `json:"sysctl,omitzero"`                        // set at once and at every boot

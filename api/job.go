@@ -13,7 +13,7 @@ const KindJob = "job"
 
 var jobKind = describe[Job](Kind{Name: KindJob, Plural: "jobs", UserEdits: true, TenantScope: true, Access: AccessWorkload, Since: 2},
 	TaskVerb{Name: TaskJobWebhook, Text: "the webhook call", Kind: KindJob, At: TaskAtLeader, Attempts: 1,
-		Args: (*JobWebhookArgs)(nil), SecretsOf: KindJob}).selects("host.nodes", "guest.vms", "action.vms").owned()
+		Args: (*JobWebhookArgs)(nil), SecretsOf: KindJob}).filtersBy("host.nodes").selects("host.nodes", "guest.vms", "action.vms").owned()
 
 // Limits of jobs.
 const (
@@ -89,7 +89,7 @@ type JobRetry struct {
 
 // JobHost is a command on hosts. It needs the permission to execute host_command, and host_commands = true on the node.
 type JobHost struct {
-	Nodes map[string]string `json:"nodes,omitzero"` // labels; empty: every node
+	Nodes map[string]string `json:"nodes,omitzero"` // labels; default: every node
 	On    string            `json:"on,omitzero"`    // one (default) or each
 	User  string            `json:"user,omitzero"`  // default root
 	// program and arguments; no shell reads them

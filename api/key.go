@@ -33,9 +33,9 @@ type APIKey struct {
 	Hash  string `json:"hash,omitzero" private:"secret"`
 	Owner string `json:"owner,omitzero"` // user or service account; empty: the cluster itself
 	Role  string `json:"role" refers:"role"`
-	// tenants in which the role applies; empty: all tenants and cluster-wide objects
+	// tenants in which the role applies; default: all tenants and cluster-wide objects
 	Tenants         []string  `json:"tenants,omitzero" refers:"tenant"`
-	Addresses       []string  `json:"addresses,omitzero"`                      // networks from which the key may be used; empty: any
+	Addresses       []string  `json:"addresses,omitzero"`                      // networks from which the key may be used; default: any
 	Expires         time.Time `json:"expires,omitzero"`                        // zero: never
 	PreviousHash    string    `json:"previous_hash,omitzero" private:"secret"` // of the secret before the last rotation
 	PreviousExpires time.Time `json:"previous_expires,omitzero"`               // when the previous secret expires

@@ -47,7 +47,7 @@ type Network struct {
 	VLAN   int    `json:"vlan,omitzero"` // VLAN ID for driver vlan: 1 to 4094
 	// at most one IPv4 and one IPv6 subnet, e.g. 10.80.0.0/24 and fd80::/64; required for nat
 	Subnets   []string `json:"subnets,omitzero"`
-	Ranges    []string `json:"ranges,omitzero"`     // address ranges to assign from, e.g. 10.80.0.100-10.80.0.199; empty: the whole subnets
+	Ranges    []string `json:"ranges,omitzero"`     // address ranges to assign from, e.g. 10.80.0.100-10.80.0.199; default: the whole subnets
 	AntiSpoof string   `json:"anti_spoof,omitzero"` // on or off; empty: on with subnets or a bridge, else off
 	// for bridge and vlan: place VMs only on nodes where the bridge exists and has an uplink port
 	Uplink      bool   `json:"uplink,omitzero"`

@@ -19,7 +19,7 @@ const TaskPluginTest = "plugin.test"
 var (
 	pluginKind = describe[Plugin](Kind{Name: KindPlugin, Plural: "plugins", UserEdits: true, Access: AccessPublic, Since: 2},
 		TaskVerb{Name: TaskPluginTest, Text: "the plugin test", Kind: KindPlugin, At: TaskAtNode, Attempts: 1, Deadline: 2 * time.Minute,
-			Args: (*PluginTestArgs)(nil)}).selects("nodes").owned()
+			Args: (*PluginTestArgs)(nil)}).filtersBy("nodes").selects("nodes").owned()
 	pluginStateKind = describe[PluginState](Kind{Name: KindPluginState, Plural: "plugin_states", Access: AccessPublic, Since: 2})
 )
 
@@ -51,7 +51,7 @@ type Plugin struct {
 	Enabled     bool   `json:"enabled,omitzero"`
 	// allowed checksums of the file, e.g. one per architecture
 	SHA256 []string          `json:"sha256"`
-	Nodes  map[string]string `json:"nodes,omitzero"` // labels; empty: every node
+	Nodes  map[string]string `json:"nodes,omitzero"` // labels; default: every node
 	// in files, a value may be secret("NAME")
 	Settings        map[string]string `json:"settings,omitzero" hcl:"secrets" private:"secret" hide:"all"`
 	SettingsSecrets map[string]string `json:"settings_secrets,omitzero" hcl:"-"` // names of secrets, by setting

@@ -19,7 +19,7 @@ type Pool struct {
 	Shared bool   `json:"shared,omitzero"` // every node sees the same files (NFS, cluster file system): path is a mount point, or has a file .debvisor-shared
 	// SCSI device behind a shared directory, the same on all nodes, used to fence failed hosts; unproven on hardware
 	Device       string   `json:"device,omitzero"`
-	Nodes        []string `json:"nodes,omitzero" refers:"node"` // names of the nodes that have it; empty: all
+	Nodes        []string `json:"nodes,omitzero" refers:"node"` // names of the nodes that have it; default: all
 	ReserveBytes int64    `json:"reserve_bytes,omitzero"`       // free space that new volumes must leave
 	Copies       int      `json:"copies,omitzero"`              // concurrent copies into the pool per node; 0 means 4
 	// highest ratio of total volume size to pool size; 0: limited only by free space

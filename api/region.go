@@ -48,7 +48,7 @@ type Region struct {
 	CA        string   `json:"ca,omitzero" since:"2"`         // its CA certificate, PEM; the key is what is trusted
 
 	Allow   []string `json:"allow,omitzero" since:"2"`                   // what the peer may do here: view, operate, replicate, witness
-	Tenants []string `json:"tenants,omitzero" since:"2" refers:"tenant"` // that it may reach; empty: all
+	Tenants []string `json:"tenants,omitzero" since:"2" refers:"tenant"` // that it may reach; default: all
 	Sync    []string `json:"sync,omitzero" since:"2"`                    // kinds of objects that are copied from the peer
 	// backup store for its recovery points; default: from-NAME, created when needed
 	Store string `json:"store,omitzero" since:"2" refers:"backup_store"`

@@ -40,7 +40,7 @@ const (
 type Role struct {
 	Meta
 	Description string `json:"description,omitzero"`
-	// tenants in which the role exists; the list can only be reduced; empty: cluster-wide
+	// tenants in which the role exists; the list can only be reduced; default: cluster-wide
 	Tenants  []string   `json:"tenants,omitzero" refers:"tenant"`
 	Inherits []string   `json:"inherits,omitzero" refers:"role"` // names of built-in or custom roles
 	Rules    []RoleRule `json:"rules,omitzero" refers:"@rules"`
@@ -58,7 +58,7 @@ type RoleRule struct {
 	Addresses []string          `json:"addresses,omitzero"`  // networks from which the request must come, e.g. 10.0.0.0/8
 	NotBefore time.Time         `json:"not_before,omitzero"` // start of the rule's validity
 	NotAfter  time.Time         `json:"not_after,omitzero"`  // end of the rule's validity
-	// weekly time windows in UTC in which the rule applies, e.g. Mon-Fri 08:00-18:00; empty: always
+	// weekly time windows in UTC in which the rule applies, e.g. Mon-Fri 08:00-18:00; default: always
 	Windows      []string `json:"windows,omitzero"`
 	SecondFactor string   `json:"second_factor,omitzero"` // whether the session used MFA: present or absent; empty: either
 }

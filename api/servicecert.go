@@ -15,7 +15,7 @@ const KindServiceCertificate = "service_certificate"
 
 var serviceCertificateKind = describe[ServiceCertificate](
 	Kind{Name: KindServiceCertificate, Plural: "service_certificates", UserEdits: true, Access: hostConfigAccess, Since: 2}).
-	selects("nodes").owned()
+	filtersBy("nodes").selects("nodes").owned()
 
 // CertificateService is the organizational unit in the subject of a service certificate.
 const CertificateService = "service"
@@ -35,7 +35,7 @@ const nodePlaceholder = "{node}"
 type ServiceCertificate struct {
 	Meta
 	Names []string `json:"names"` // DNS names; {node} stands for the name of the node
-	// labels of the nodes; empty: all. Witnesses are never selected
+	// labels of the nodes; default: all. Witnesses are never selected
 	Nodes     map[string]string `json:"nodes,omitzero"`
 	Directory string            `json:"directory"` // receives cert.pem, key.pem and ca.pem
 	// group of the host that may read key.pem; empty: only root may

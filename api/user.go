@@ -27,9 +27,9 @@ type User struct {
 	Meta
 	FullName string   `json:"full_name,omitzero"`
 	Roles    []string `json:"roles" refers:"role"`
-	// tenants in which the roles apply; empty: all tenants and cluster-wide objects
+	// tenants in which the roles apply; default: all tenants and cluster-wide objects
 	Tenants   []string `json:"tenants,omitzero" refers:"tenant"`
-	Addresses []string `json:"addresses,omitzero"` // networks from which the user may connect; empty: any
+	Addresses []string `json:"addresses,omitzero"` // networks from which the user may connect; default: any
 	Disabled  bool     `json:"disabled,omitzero"`  // may not sign in; sessions have ended
 
 	Service bool `json:"service,omitzero"` // a service account, which has no password, session, MFA or certificate; immutable

@@ -310,8 +310,8 @@ type NewKey struct {
 	Owner          string    `json:"owner,omitzero"`    // user or service account; empty: whoever makes it
 	NoOwner        bool      `json:"no_owner,omitzero"` // it belongs to the cluster itself
 	Role           string    `json:"role,omitzero"`
-	Tenants        []string  `json:"tenants,omitzero"`         // in which the role counts; empty: everywhere
-	Addresses      []string  `json:"addresses,omitzero"`       // networks from which it may be used; empty: from everywhere
+	Tenants        []string  `json:"tenants,omitzero"`         // in which the role counts; nil: everywhere
+	Addresses      []string  `json:"addresses,omitzero"`       // networks from which it may be used; nil: from everywhere
 	Expires        time.Time `json:"expires,omitzero"`         // zero: in 90 days
 	Forever        bool      `json:"forever,omitzero"`         // it does not expire
 	Into           string    `json:"into,omitzero"`            // secret of the cluster into which the key is put instead of being shown
@@ -324,9 +324,12 @@ type NewKey struct {
 // stays as it is.
 type KeyReach struct {
 	Role      string    `json:"role,omitzero"`
-	Tenants   *[]string `json:"tenants,omitzero"`   // in which the role counts; empty: everywhere
-	Addresses *[]string `json:"addresses,omitzero"` // networks from which it may be used; empty: from everywhere
+	Tenants   *[]string `json:"tenants,omitzero"`   // in which the role counts
+	Addresses *[]string `json:"addresses,omitzero"` // networks from which it may be used
 	Rate      *int      `json:"rate,omitzero"`      // requests a minute; 0: as the cluster's
+
+	AllTenants bool `json:"all_tenants,omitzero"` // remove the limit to tenants
+	AnyAddress bool `json:"any_address,omitzero"` // remove the limit to networks
 }
 
 // ChangeAPIKey changes what the revision modified of a key may do, and from where. It is

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/emptyfilter"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -46,6 +47,7 @@ func (x *exchange) checkFormer(res resourceOf, key string, past json.RawMessage,
 		return err
 	}
 	delete(o.Head().Labels, api.LabelFromRegion) // a copy may become a copy again
+	emptyfilter.Omit(o)
 	if err := x.checkInput(res, o, time.Time{}); err != nil {
 		return api.AsError(err).OnMissing(kind.Name, key)
 	}

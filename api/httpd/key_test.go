@@ -124,7 +124,7 @@ func TestAKeyIsNarrowedWhileItsSecretStays(t *testing.T) {
 	s.want(403, "GET", "/v1/nodes", "", "Authorization", ci)
 	s.want(200, "PUT", "/v1/api_keys/ci", `{"addresses":["192.0.2.0/24"]}`, s.keyAs("ci")...)
 	s.want(403, "GET", "/v1/networks?tenant=shop", "", "Authorization", ci)
-	s.want(200, "PUT", "/v1/api_keys/ci", `{"addresses":[],"tenants":[]}`, s.keyAs("ci")...)
+	s.want(200, "PUT", "/v1/api_keys/ci", `{"any_address":true,"all_tenants":true}`, s.keyAs("ci")...)
 	s.want(200, "GET", "/v1/nodes", "", "Authorization", ci)
 	s.want(400, "PUT", "/v1/api_keys/ci", `{"addresses":["here"]}`, s.keyAs("ci")...)
 	s.want(400, "PUT", "/v1/api_keys/ci", `{"role":"nobody"}`, s.keyAs("ci")...)
@@ -135,7 +135,7 @@ func TestAKeyIsNarrowedWhileItsSecretStays(t *testing.T) {
 	s.as("other", `"role":"keeper"`)
 	keeper(403, "PUT", "/v1/api_keys/ci", `{"role":"keeper"}`, s.keyAs("ci")...)                          // which may more
 	keeper(403, "PUT", "/v1/api_keys/other", `{"role":"admin"}`, s.keyAs("other")...)                     // as may become
-	keeper(403, "PUT", "/v1/api_keys/keeper", `{"addresses":[]}`, s.keyAs("keeper")...)                   // itself
+	keeper(403, "PUT", "/v1/api_keys/keeper", `{"any_address":true}`, s.keyAs("keeper")...)               // itself
 	keeper(200, "PUT", "/v1/api_keys/other", `{"addresses":["192.0.2.0/24"]}`, s.keyAs("other")...)       // as a new one could be
 	if a := s.call("PUT", "/v1/api_keys/root", `{"role":"viewer"}`, s.keyAs("root")...); a.status < 400 { // the last that opens everything
 		t.Errorf("the admin's key became less: %s", a.body)
@@ -150,7 +150,7 @@ func TestAKeyDoesNotFollowItsOwnerElsewhere(t *testing.T) {
 	s.want(201, "PUT", "/v1/users/bob", `{"roles":["viewer"],"tenants":["shop"]}`)
 	s.want(201, "POST", "/v1/api_keys", `{"name":"ci","role":"viewer","owner":"bob"}`)
 	var k api.APIKey
-	s.want(200, "PUT", "/v1/api_keys/ci", `{"tenants":[]}`, s.keyAs("ci")...).into(t, &k)
+	s.want(200, "PUT", "/v1/api_keys/ci", `{"all_tenants":true}`, s.keyAs("ci")...).into(t, &k)
 	if !slices.Equal(k.Tenants, []string{"shop"}) {
 		t.Errorf("it works in %v", k.Tenants)
 	}

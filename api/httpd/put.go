@@ -6,6 +6,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/emptyfilter"
 )
 
 // putEntry turns a request body into the entry that stores it, and returns the object's key. It decodes strictly,
@@ -24,6 +25,9 @@ func (x *exchange) putEntry(res resourceOf, raw []byte, settle func(*api.Meta) e
 		return fsm.Entry{}, "", refusal
 	}
 	input.Normalize(o) // after settle, because a default may depend on the name
+	if x.copies {
+		emptyfilter.Omit(o)
+	}
 	kind := res.kind()
 	key := kind.Key(o.Head().Tenant, o.Head().Name)
 	if refusal := api.RefuseAliasAsName(kind.Name, o.Head().Name); refusal != nil {

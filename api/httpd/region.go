@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api/peering"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/lib/emptyfilter"
 	regions "github.com/debvisor/debvisor/internal/service/region"
 )
 
@@ -99,6 +100,9 @@ func (x *exchange) inviteRegion(in *clusterCreateInput) error {
 	if err := x.decodeOptional(&body); err != nil {
 		return err
 	}
+	if err := emptyfilter.CheckList("tenants", body.Tenants); err != nil {
+		return err
+	}
 	if err := x.mayTrust(); err != nil {
 		return err
 	}
@@ -114,6 +118,9 @@ func (x *exchange) inviteRegion(in *clusterCreateInput) error {
 func (x *exchange) addRegion(in *clusterCreateInput) error {
 	var body peering.Pairing
 	if err := x.decode(&body); err != nil {
+		return err
+	}
+	if err := emptyfilter.CheckList("tenants", body.Tenants); err != nil {
 		return err
 	}
 	if err := x.mayTrust(); err != nil {
@@ -136,6 +143,11 @@ func (x *exchange) updateRegion(in *regionChangeInput) error {
 	}
 	res := x.s.resources[api.KindRegion]
 	if err := x.settle(res.kind(), in.Name, "", func(*api.Meta) error { return nil })(&body.Meta); err != nil {
+		return err
+	}
+	have := fsm.Regions.Get(x.s.cfg.Cluster.State().Read(), in.Name)
+	storedEmpty := have != nil && have.Tenants != nil && len(have.Tenants) == 0
+	if err := emptyfilter.CheckList("tenants", body.Tenants); err != nil && !storedEmpty {
 		return err
 	}
 	return x.change(in.Plan, fsm.UpdateRegion.Entry(body), func(out fsm.Outcome) error { return x.stored(http.StatusOK, res, in.Name, out) })

@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/emptyfilter"
 )
 
 type tokenBody struct {
@@ -45,10 +46,26 @@ type rotateBody struct {
 // keyReach is what may be changed of an API key; what is left out stays as it is.
 type keyReach struct {
 	Role      string    `json:"role,omitempty" maxLength:"63" doc:"a built-in or custom role"`
-	Tenants   *[]string `json:"tenants,omitempty" maxItems:"64" doc:"tenants in which the role applies; empty: cluster-wide"`
-	Addresses *[]string `json:"addresses,omitempty" maxItems:"64" doc:"networks from which the key may be used, e.g. 10.0.0.0/8; empty: any"`
+	Tenants   *[]string `json:"tenants,omitempty" maxItems:"64" doc:"tenants in which the role applies"`
+	Addresses *[]string `json:"addresses,omitempty" maxItems:"64" doc:"networks from which the key may be used, e.g. 10.0.0.0/8"`
 	Rate      *int      `json:"rate,omitempty" minimum:"0" doc:"requests per minute, if lower than the cluster's limit; 0: that limit"`
 	Modified  uint64    `json:"modified,omitempty" doc:"revision to update, unless If-Match is set"`
+
+	AllTenants bool `json:"all_tenants,omitempty" doc:"remove the limit to tenants; the key still has at most those of its owner"`
+	AnyAddress bool `json:"any_address,omitempty" doc:"remove the limit to networks"`
+}
+
+// keyFilter returns the new value of a key's list: nil if it is unchanged, and an empty list only if the field named by all is set.
+func keyFilter(field string, list *[]string, all string, cleared bool) (*[]string, error) {
+	switch {
+	case cleared && list != nil:
+		return nil, api.Invalid(field, "cannot be combined with %s", all)
+	case cleared:
+		return &[]string{}, nil
+	case list != nil && len(*list) == 0:
+		return nil, emptyfilter.Refusal(field).Do("add an entry; to match everything, omit this field and set %s to true", all)
+	}
+	return list, nil
 }
 
 type keyReachInput struct {
@@ -144,6 +161,9 @@ func (x *exchange) createKey(in *clusterCreateInput) error {
 		return err
 	}
 	if err := api.CheckName("name", body.Name); err != nil {
+		return err
+	}
+	if err := cmp.Or(emptyfilter.CheckList("tenants", body.Tenants), emptyfilter.CheckList("addresses", body.Addresses)); err != nil {
 		return err
 	}
 	if err := x.askFresh(func() error { return x.mayMake(body.Name, &draft{makes: true}) }); err != nil {
@@ -286,6 +306,12 @@ func (x *exchange) changeKey(in *keyReachInput) error {
 	}
 	if revision > have.Modified { // nobody can have seen it; what is allowed below is what Apply changes
 		return unchanged(api.KindAPIKey, &have.Meta, revision)
+	}
+	if body.Tenants, err = keyFilter("tenants", body.Tenants, "all_tenants", body.AllTenants); err != nil {
+		return err
+	}
+	if body.Addresses, err = keyFilter("addresses", body.Addresses, "any_address", body.AnyAddress); err != nil {
+		return err
 	}
 	if body.Addresses != nil {
 		if err := checkKeyNetworks(*body.Addresses, have.Addresses); err != nil {

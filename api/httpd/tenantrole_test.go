@@ -210,7 +210,7 @@ func TestARoleLeavesATenantThatNobodyHasItIn(t *testing.T) {
 	s.want(200, "PUT", "/v1/users/kim", fmt.Sprintf(`{"service":true,"roles":["both"],"tenants":["lab"],"modified":%d}`, modified(s, "kim")))
 	to(409, "both", `{"tenants":["lab"],"inherits":["viewer"]}`)
 	to(200, "heir", `{"tenants":["lab"],"inherits":["both"]}`)
-	to(400, "both", `{"tenants":[],"inherits":["viewer"]}`)
+	to(400, "both", `{"inherits":["viewer"]}`)
 	s.want(201, "PUT", "/v1/roles/wide", `{}`)
 	to(400, "wide", `{"tenants":["lab"]}`)
 	to(200, "both", `{"tenants":["lab"],"inherits":["viewer"]}`)

@@ -27,20 +27,20 @@ func TestRolesThatCannotBeReadCanBeRepaired(t *testing.T) {
 	t.Parallel()
 	// Its name is that of the first rule of a role called "night".
 	taken := authz.Rule{Name: "night-0", Effect: authz.Allow, Roles: []string{"none"}, Verbs: []authz.Verb{authz.Read}, Kinds: []string{api.KindVM}, Tenants: []string{authz.Any}}
-	for name, tenants := range map[string]string{"of a tenant": `["shop"]`, "of the cluster": `[]`} {
+	for name, tenants := range map[string]string{"of a tenant": `"tenants":["shop"],`, "of the cluster": ""} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newTenants(t, func(c *httpd.Config) { c.Rules = []authz.Rule{taken} })
 			deny := `"rules":[{"effect":"deny","verbs":["create"],"kinds":["network"]}]`
 			s.want(201, "PUT", "/v1/roles/wide", `{"inherits":["developer"]}`)
 			s.want(201, "PUT", "/v1/roles/base", `{`+deny+`}`)
-			s.want(201, "PUT", "/v1/roles/no-nets", `{"tenants":`+tenants+`,"inherits":["base"]}`)
+			s.want(201, "PUT", "/v1/roles/no-nets", `{`+tenants+`"inherits":["base"]}`)
 			s.want(201, "PUT", "/v1/users/kim", `{"service":true,"roles":["developer","no-nets"],"tenants":["shop"]}`)
 			s.want(201, "PUT", "/v1/users/lee", `{"service":true,"roles":["developer"],"tenants":["shop"]}`)
 			kim, lee := s.as("kim", `"role":"developer","owner":"kim"`), s.as("lee", `"role":"developer","owner":"lee"`)
 			kim(403, "POST", "/v1/networks?tenant=shop", `{"name":"own","driver":"isolated"}`)
 
-			s.want(201, "PUT", "/v1/roles/night", `{"tenants":`+tenants+`,"rules":[{"verbs":["read"],"kinds":["vm"]}]}`)
+			s.want(201, "PUT", "/v1/roles/night", `{`+tenants+`"rules":[{"verbs":["read"],"kinds":["vm"]}]}`)
 			kim(403, "POST", "/v1/networks?tenant=shop", `{"name":"own","driver":"isolated"}`)
 			lee(201, "POST", "/v1/networks?tenant=shop", `{"name":"own","driver":"isolated"}`)
 

@@ -11,12 +11,7 @@ import (
 func (f *findings) emptyFilters(o api.Object) {
 	counts := map[string]int{}
 	for _, filter := range emptyfilter.Find(o) {
-		if filter.Allowed {
-			continue
-		}
 		counts[filter.Path]++
-		err := api.Invalid(filter.Field, "is empty, which would match everything").
-			Do("add an entry or remove the rule; to match everything, omit this field")
-		f.add(err, "empty", filter.Path, strconv.Itoa(counts[filter.Path]))
+		f.add(emptyfilter.Refusal(filter.Field), "empty", filter.Path, strconv.Itoa(counts[filter.Path]))
 	}
 }

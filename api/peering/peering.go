@@ -10,7 +10,7 @@ func Prefix(region string) string { return "/v1/regions/" + region + "/api" }
 type Grant struct {
 	As      string   `json:"as,omitzero"`      // default: its own name
 	Allow   []string `json:"allow,omitzero"`   // view, operate, replicate, witness
-	Tenants []string `json:"tenants,omitzero"` // empty: all
+	Tenants []string `json:"tenants,omitzero"` // default: all
 }
 
 // Invitation holds a token that lets one other cluster become a peer. It is shown once.

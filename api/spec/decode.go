@@ -88,7 +88,6 @@ func (p *parser) object(b *hclsyntax.Block, of *each) {
 		return
 	}
 	input.Normalize(value)
-	d.warnOfEmptyFilters(b, value)
 	head := value.Head()
 	key := kind.Key(head.Tenant, head.Name)
 	if !p.mark(head, d.at("labels", b)) {
@@ -114,20 +113,6 @@ func (p *parser) object(b *hclsyntax.Block, of *each) {
 	at := position(b.DefRange())
 	p.seen[id] = at
 	p.objects = append(p.objects, Object{Kind: b.Type, Key: key, Value: value, At: at})
-}
-
-// warnOfEmptyFilters also warns of those that the server refuses, because it never sees an object that is unchanged.
-func (d *decoder) warnOfEmptyFilters(b *hclsyntax.Block, o api.Object) {
-	for _, filter := range emptyfilter.Find(o) {
-		if filter.Allowed {
-			filter.Omit()
-		}
-		name, _ := inHCL(b.Type, filter.Field)
-		if len(d.warnings) < ProblemsMax {
-			d.warnings = append(d.warnings, fmt.Sprintf("%s: %s of %s %q is empty, which matches everything",
-				position(d.at(filter.Field, b)), name, b.Type, o.Head().Name))
-		}
-	}
 }
 
 // mark labels the object with the name of its set.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/emptyfilter"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/zclconf/go-cty/cty"
@@ -21,6 +22,10 @@ func Format(kind string, o api.Object) ([]byte, error) {
 	if schema == nil {
 		return nil, api.Errorf(api.CodeInvalid, "%s objects cannot be rendered as HCL", kind)
 	}
+	o, err := withoutEmptyFilters(kind, o)
+	if err != nil {
+		return nil, err
+	}
 	t := treeOf(o)
 	head := o.Head()
 	if schema.attr("tenant") != nil && head.Tenant != "" {
@@ -30,6 +35,23 @@ func Format(kind string, o api.Object) ([]byte, error) {
 	body := file.Body().AppendNewBlock(kind, []string{head.Name}).Body()
 	writeBody(body, schema, t)
 	return hclwrite.Format(file.Bytes()), nil
+}
+
+// withoutEmptyFilters copies an object that was stored with an empty filter, which a file may not have.
+func withoutEmptyFilters(kind string, o api.Object) (api.Object, error) {
+	if len(emptyfilter.Find(o)) == 0 {
+		return o, nil
+	}
+	raw, err := json.Marshal(o)
+	if err != nil {
+		return nil, err
+	}
+	copied := NewObject(kind)
+	if err := json.Unmarshal(raw, copied); err != nil {
+		return nil, err
+	}
+	emptyfilter.Omit(copied)
+	return copied, nil
 }
 
 func writeBody(body *hclwrite.Body, schema *block, t tree) {

@@ -89,7 +89,6 @@ type Set struct {
 	Moves   []Move   // as written
 	Outputs []Output // as written
 
-	Warnings []string // about valid values that may not be what was meant; at most ProblemsMax
 }
 
 // Parse reads files that belong together. It reports all problems that it
@@ -126,7 +125,7 @@ func parse(files []File, o Options, stop <-chan struct{}) (*Set, error) {
 	if err := p.problems.err(); err != nil {
 		return nil, err
 	}
-	set := &Set{Name: p.set, Objects: sorted(p.objects), Moves: p.moves(), Outputs: outputs, Warnings: p.warnings}
+	set := &Set{Name: p.set, Objects: sorted(p.objects), Moves: p.moves(), Outputs: outputs}
 	if err := p.problems.err(); err != nil {
 		return nil, err
 	}
@@ -170,7 +169,6 @@ func sorted(objects []Object) []Object {
 type parser struct {
 	options   Options
 	problems  problems
-	warnings  []string
 	scope     *scope
 	variables []*hclsyntax.Block
 	blocks    []*hclsyntax.Block // of objects

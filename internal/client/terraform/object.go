@@ -79,9 +79,7 @@ func (r *request) declared(ctx context.Context, v values, stored api.Object) (ap
 	if err != nil {
 		return nil, err
 	}
-	for _, filter := range emptyfilter.Find(o) {
-		filter.Omit()
-	}
+	emptyfilter.Omit(o)
 	if record, ok := o.(*api.DNSRecord); ok && strings.HasSuffix(record.Host, ".") {
 		return o, r.resolveHost(ctx, record)
 	}

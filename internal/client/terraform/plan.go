@@ -169,12 +169,8 @@ func (r *request) checkConfig(config values) error {
 	if err != nil {
 		return err
 	}
-	for _, filter := range emptyfilter.Find(o) {
-		name := spec.AttributeName(r.kind.Name, filter.Field)
-		if !filter.Allowed {
-			return api.Invalid(filter.Field, "is empty, which would match everything").Do("add an entry, or omit the attribute")
-		}
-		r.diagnostics.warn(name+" of "+r.title(config)+" is empty", "An empty filter matches everything.")
+	if empty := emptyfilter.Find(o); len(empty) > 0 {
+		return emptyfilter.Refusal(empty[0].Field)
 	}
 	if refuseManaged(o) != nil {
 		return api.Invalid("labels", "%s names the set of HCL files that manages an object", api.ManagedLabel).

@@ -124,6 +124,7 @@ func TestAPlanRefusesAChangeThatWouldLoseARestriction(t *testing.T) {
 		"a valid rule":            {storedWeb, rule("cidrs", `["10.0.0.0/8"]`), false},
 		"a misspelled filter":     {storedWeb, rule("cidr", `["10.0.0.0/8"]`), true},
 		"an empty filter":         {storedWeb, rule("cidrs", `[]`), true},
+		"an empty list of ports":  {storedWeb, rule("ports", `[]`), true},
 		"a newer release's field": {strings.Replace(storedWeb, "}", `, "newer": true}`, 1), `"description": "new"`, true},
 	} {
 		p := connected(t, answer(http.StatusOK, c.stored))

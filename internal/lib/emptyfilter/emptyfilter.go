@@ -1,5 +1,5 @@
-// Package emptyfilter finds lists and maps that restrict a rule, but were written without entries. The cluster reads such a
-// filter as if it were omitted, so the rule applies to everything. A label without a value widens a selector in the same way.
+// Package emptyfilter finds lists and maps that restrict a rule, but were written without entries. A stored one counts as
+// omitted, so the rule applies to everything, and new ones are refused. A label without a value widens a selector in the same way.
 package emptyfilter
 
 import (
@@ -12,26 +12,10 @@ import (
 	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
-// allowed has the filters whose empty form a release has documented to mean all. A kind's descriptor names the others.
-var allowed = map[string][]string{
-	api.KindAlertRoute:         {"match"},
-	api.KindFirewall:           {"rules.ports", "rules.icmp_types"},
-	api.KindHostConfig:         {"nodes"},
-	api.KindJob:                {"host.nodes"},
-	api.KindNetwork:            {"ranges"},
-	api.KindOIDC:               {"grants.tenants"},
-	api.KindPlugin:             {"nodes"},
-	api.KindPool:               {"nodes"},
-	api.KindRole:               {"tenants", "rules.windows"},
-	api.KindServiceCertificate: {"nodes"},
-	api.KindUser:               {"tenants", "addresses"},
-	api.KindVM:                 {"placement.nodes"},
-}
-
 // filtersOf lists the JSON paths of a kind's filters, without list indexes.
 func filtersOf(name string) []string {
 	kind, _ := api.LookupKind(name)
-	return append(kind.Filters(), allowed[name]...)
+	return kind.Filters()
 }
 
 var listIndex = lazy.Regexp(`\[\d+\]`)
@@ -44,15 +28,31 @@ func IsFilter(kind, field string) bool {
 
 // Filter is a filter that is present and has no entries.
 type Filter struct {
-	Field   string // e.g. rules[0].users
-	Path    string // e.g. rules.users
-	Allowed bool   // the API promises that empty means all
+	Field string // e.g. rules[0].users
+	Path  string // e.g. rules.users
 
 	value reflect.Value
 }
 
-// Omit removes the filter from its object.
-func (f Filter) Omit() { f.value.SetZero() }
+// Refusal is the error for new input with an empty filter in this field.
+func Refusal(field string) *api.Error {
+	return api.Invalid(field, "is empty, which would match everything").Do("add an entry; to match everything, omit this field")
+}
+
+// CheckList refuses a filter of a request that is present and has no entries.
+func CheckList(field string, list []string) error {
+	if list != nil && len(list) == 0 {
+		return Refusal(field)
+	}
+	return nil
+}
+
+// Omit removes the empty filters of an object that is no new input, e.g. because it was stored earlier.
+func Omit(o api.Object) {
+	for _, filter := range Find(o) {
+		filter.value.SetZero()
+	}
+}
 
 // Find lists the empty filters of an object.
 func Find(o api.Object) (found []Filter) {
@@ -60,7 +60,7 @@ func Find(o api.Object) (found []Filter) {
 	for _, path := range filtersOf(kind) {
 		walk(reflect.ValueOf(o), path, "", func(field string, value reflect.Value) {
 			if !value.IsNil() && value.Len() == 0 {
-				found = append(found, Filter{field, path, slices.Contains(allowed[kind], path), value})
+				found = append(found, Filter{field, path, value})
 			}
 		})
 	}

@@ -39,8 +39,8 @@ func TestEveryListedFilterIsFoundUntilItIsOmitted(t *testing.T) {
 			if IsFilter(name, f.Field) {
 				paths = append(paths, f.Path)
 			}
-			f.Omit()
 		}
+		Omit(o)
 		if want := filtersOf(name); !slices.Equal(paths, want) || len(Find(o)) > 0 {
 			t.Errorf("%s: found %v and then %v, want %v and then nothing", name, paths, Find(o), want)
 		}

@@ -206,9 +206,6 @@ func (a *app) planSet(cmd *cobra.Command, c *client.Client, f *fileFlags, set *s
 		p.desired, p.Differences = nil, spec.Destroy(set.Objects, have.current)
 	} else {
 		p.Outputs = set.Outputs
-		for _, warning := range set.Warnings {
-			a.notef("%s%s", api.PlanWarning, clean(warning))
-		}
 		if err := have.resolveHidden(cmd.Context(), c, set.Objects); err != nil {
 			return nil, err
 		}

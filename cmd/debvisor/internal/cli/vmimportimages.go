@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/input"
+	"github.com/debvisor/debvisor/internal/lib/emptyfilter"
 	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource"
 )
 
@@ -144,6 +145,7 @@ func (im *importing) rehearse(ctx context.Context) error {
 		return err
 	}
 	input.Normalize(&im.in.VM)
+	emptyfilter.Omit(&im.in.VM) // an export has the VM as it was stored
 	blank := im.in.VM
 	blank.Disks = slices.Clone(blank.Disks)
 	for i := range blank.Disks {

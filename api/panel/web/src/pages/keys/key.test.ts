@@ -10,7 +10,7 @@ const { changeKey, stateOf } = await import('./key')
 
 it('changes the key as it was read, and empties what the form leaves out', () => {
   const { steps } = changeKey({ name: 'ci', role: 'viewer', tenants: ['shop'], modified: 7 }, { name: 'ci', role: 'operator', owner: 'ada' })
-  expect(steps[0]!.change).toEqual({ method: 'PUT', path: '/v1/api_keys/ci', ifMatch: '"7"', body: { role: 'operator', tenants: [], addresses: [] } })
+  expect(steps[0]!.change).toEqual({ method: 'PUT', path: '/v1/api_keys/ci', ifMatch: '"7"', body: { role: 'operator', all_tenants: true, any_address: true } })
 })
 
 it('shows that the owner of a key has to sign in', () => {

@@ -84,13 +84,20 @@ export function createKey({ life, owner, ...body }: Body, then: Shown): Act {
 }
 
 /** changeKey changes the key as it was read: what others change meanwhile is not overwritten. */
-export function changeKey({ name, modified }: Key, { role, tenants = [], addresses = [] }: Body): Act {
+export function changeKey({ name, modified }: Key, form: Body): Act {
+  const { role, tenants = [], addresses = [] } = form as Pick<Key, 'role' | 'tenants' | 'addresses'>
+  const body = {
+    role,
+    ...(tenants?.length ? { tenants } : { all_tenants: true }),
+    ...(addresses?.length ? { addresses } : { any_address: true }),
+  }
+  const filter = (flag: string, list: string[] | null): string[] => (list?.length ? [`--${flag}`, list.join()] : ['--clear-filter', flag])
   return {
     title: t.editTitle(name),
     verb: parts.save,
     done: t.changed(name),
-    steps: [{ name, change: { method: 'PUT', path: `/v1/api_keys/${name}`, ifMatch: `"${modified}"`, body: { role, tenants, addresses } } }],
-    command: () => ['key', 'set', name, '--role', String(role), '--tenant-only', (tenants as string[]).join(), '--from', (addresses as string[]).join()],
+    steps: [{ name, change: { method: 'PUT', path: `/v1/api_keys/${name}`, ifMatch: `"${modified}"`, body } }],
+    command: () => ['key', 'set', name, '--role', String(role), ...filter('tenant-only', tenants), ...filter('from', addresses)],
   }
 }
 
