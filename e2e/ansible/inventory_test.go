@@ -58,6 +58,10 @@ func TestAnsibleReads2000VMsWithoutAWarning(t *testing.T) {
 		createThousand(t, c, tenant, values)
 	}
 	control := newControlNode(t, c)
+	if got := control.run("ansible-inventory", "--list"); got.Status != 0 || strings.Contains(got.Stdout, "vm-0") {
+		t.Errorf("the packaged script lists other tenants than the default one: status %d: %s\n%.2000s", got.Status, got.Stderr, got.Stdout)
+	}
+	control.script = control.write("all-tenants", "#!/bin/sh\nexec debvisor inventory --all-tenants \"$@\"\n")
 	got := control.run("ansible-inventory", "--list")
 	if got.Status != 0 || got.Stderr != "" || strings.Contains(got.Stdout, "{{") {
 		t.Fatalf("status %d: %s\n%.2000s", got.Status, got.Stderr, got.Stdout)
@@ -72,7 +76,8 @@ func TestAnsibleReads2000VMsWithoutAWarning(t *testing.T) {
 		t.Errorf("got %d hosts, with %v", len(hosts), hosts["vm-0.1-shop"])
 	}
 	for name, want := range map[string]int{
-		"tenant_all": 1000, "tenant_1_shop": 1000, "state_running": 20, "no_address": 1980, "label_example__2ecom__2fnote_a_b": 250,
+		"tenant_all": 1000, "tenant_1_shop": 1000, "state_running": 20, "no_address": 1980,
+		"in_all_label_example__2ecom__2fnote_a_b": 125, "in_1__2dshop_label_example__2ecom__2fnote_a_b": 125,
 	} {
 		if len(groups[name].Hosts) != want {
 			t.Errorf("%s has %d hosts, want %d", name, len(groups[name].Hosts), want)

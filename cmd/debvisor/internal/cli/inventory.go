@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -44,11 +45,12 @@ type ansibleInventory struct {
 	hosts      map[string]ansibleHost
 	groups     map[string][]string
 	unroutable map[string][]string // hosts whose address is omitted, by reason
+	allTenants bool
 }
 
 // inventoryFlags are the flags of inventory.
 type inventoryFlags struct {
-	list       bool
+	list, all  bool
 	host, jump string
 	labels     []string
 }
@@ -58,15 +60,17 @@ func inventoryCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "inventory", Short: "Print the VMs as an Ansible inventory",
 		Long: `Prints the JSON of an Ansible inventory script. Hosts are named VM.TENANT and
-grouped by tenant, label, node and state. Without --tenant, the inventory has
-the VMs of every tenant that you may see. VMs on NAT and isolated networks are
-reached through the cluster, as with vm ssh.`,
+grouped by tenant, label, node and state. The inventory has the VMs of one
+tenant. With --all-tenants, the name of each label group includes its tenant,
+e.g. in_shop_label_env_prod. VMs on NAT and isolated networks are reached
+through the cluster, as with vm ssh.`,
 		Example: "  debvisor inventory --list --tenant shop -l env=prod\n  debvisor inventory --host web.shop\n" +
 			"  ansible -i /usr/share/debvisor/ansible-inventory state_running -m ping",
 		Args: exactly(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(a, cmd) },
 	}
 	s := cmd.Flags()
+	s.BoolVarP(&f.all, "all-tenants", "A", false, "list the VMs of all tenants, with separate label groups for each tenant")
 	s.StringVar(&f.host, "host", "", "print the variables of one host, named VM.TENANT")
 	s.StringVarP(&f.jump, "jump", "J", "", "jump host for NAT and isolated networks as [USER@]HOST[:PORT], or none; "+
 		nodePlaceholder+" stands for the name of the VM's node (default: through the cluster)")
@@ -79,8 +83,6 @@ func (f *inventoryFlags) check(a *app, cmd *cobra.Command) error {
 	switch {
 	case f.list == (f.host != ""):
 		return usage(cmd, "give either --list or --host VM.TENANT")
-	case cmd.Flags().Changed("tenant") && a.tenant == "":
-		return emptyFlag(cmd, "tenant")
 	case cmd.Flags().Changed("jump") && !sshJumpPattern().MatchString(strings.ReplaceAll(f.jump, nodePlaceholder, "node")):
 		return usage(cmd, "invalid --jump %q: expected [USER@]HOST[:PORT], or none", f.jump)
 	}
@@ -120,13 +122,12 @@ func (f *inventoryFlags) run(a *app, cmd *cobra.Command) error {
 
 // read applies --label and --host itself, because the VMs that they exclude can still make an address ambiguous.
 func (f *inventoryFlags) read(ctx context.Context, a *app, c *client.Client, selector map[string]string) (*ansibleInventory, error) {
-	scope := client.ListOptions{Tenant: a.tenant, All: a.tenant == ""}
-	rows, err := listVMs(ctx, c, scope)
+	scope, rows, err := f.listVMs(ctx, a, c)
 	if err != nil {
 		return nil, err
 	}
 	if len(rows.Items) == 0 && !scope.All { // the tenant may be misspelled
-		_, _, err := client.Resource[api.Tenant](c, api.KindTenant).Get(ctx, "", a.tenant, client.ReadOptions{})
+		_, _, err := client.Resource[api.Tenant](c, api.KindTenant).Get(ctx, "", scope.Tenant, client.ReadOptions{})
 		if err != nil && api.CodeOf(err) != api.CodeForbidden {
 			return nil, err
 		}
@@ -137,6 +138,7 @@ func (f *inventoryFlags) read(ctx context.Context, a *app, c *client.Client, sel
 	}
 	inventory := &ansibleInventory{
 		hosts: map[string]ansibleHost{}, groups: map[string][]string{noAddressGroup: {}}, unroutable: map[string][]string{},
+		allTenants: f.all,
 	}
 	for i := range rows.Items {
 		row := &rows.Items[i]
@@ -148,6 +150,21 @@ func (f *inventoryFlags) read(ctx context.Context, a *app, c *client.Client, sel
 		}
 	}
 	return inventory, nil
+}
+
+// listVMs reads the selected tenants. Without a flag, that is the tenant of --host, the default one, or the only one that the caller has.
+func (f *inventoryFlags) listVMs(ctx context.Context, a *app, c *client.Client) (client.ListOptions, *client.List[vmRow], error) {
+	_, ofHost, _ := strings.Cut(f.host, ".")
+	chosen := cmp.Or(a.tenant, ofHost)
+	scope := client.ListOptions{Tenant: cmp.Or(chosen, api.DefaultTenant), All: f.all}
+	rows, err := listVMs(ctx, c, scope)
+	if api.CodeOf(err) == api.CodeForbidden && chosen == "" && !f.all {
+		if me, whoErr := c.WhoAmI(ctx); whoErr == nil && len(me.Tenants) == 1 {
+			scope.Tenant = me.Tenants[0]
+			rows, err = listVMs(ctx, c, scope)
+		}
+	}
+	return scope, rows, err
 }
 
 func (v *ansibleInventory) add(a *app, row *vmRow, route guestRoute) error {
@@ -174,7 +191,11 @@ func (v *ansibleInventory) add(a *app, row *vmRow, route guestRoute) error {
 		groups = append(groups, noAddressGroup)
 	}
 	for key, value := range row.Labels {
-		groups = append(groups, labelGroup(key, value))
+		group := labelGroup(key, value)
+		if v.allTenants {
+			group = tenantPrefix(host.Tenant) + group
+		}
+		groups = append(groups, group)
 	}
 	for _, group := range groups {
 		v.groups[group] = append(v.groups[group], name)
@@ -228,6 +249,10 @@ func newAnsibleHost(row *vmRow, route guestRoute) (ansibleHost, error) {
 
 // nameGroup names the group of a DNS label. That has no underscore, so different names give different groups.
 func nameGroup(prefix, name string) string { return prefix + "_" + strings.ReplaceAll(name, "-", "_") }
+
+// tenantPrefix starts the label groups of a tenant. Hyphens are encoded as in a label's key, so the first single underscore ends the
+// tenant. No other group starts with "in_", so neither a tenant's name nor a label can imitate the group of another tenant.
+func tenantPrefix(tenant string) string { return "in_" + strings.ReplaceAll(tenant, "-", "__2d") + "_" }
 
 // labelGroup names the group of a label. The encoding is reversible, so different labels give different groups:
 // two underscores start a byte in hexadecimal, the first other underscore ends the key, and later ones are hyphens.

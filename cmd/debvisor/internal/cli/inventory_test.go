@@ -84,7 +84,7 @@ func TestInventoryLeadsToEachGuestOrNowhere(t *testing.T) {
 		{"no-nic", "n1", "", "", "198.18.1.6"}:                         {noAddressHost},
 	}
 	f := newFakeCluster(t, inventoryAnswers(slices.Collect(maps.Keys(want))...))
-	all := inventoryIn(t, f.command(t, "inventory", "--list"))
+	all := inventoryIn(t, f.command(t, "inventory", "--tenant", "shop", "--list"))
 	sockets := map[string]bool{}
 	for guest, route := range want {
 		name := guest.name + ".shop"
@@ -106,7 +106,7 @@ func TestInventoryLeadsToEachGuestOrNowhere(t *testing.T) {
 	if len(sockets) != len(want) {
 		t.Errorf("%d VMs share %d connections", len(want), len(sockets))
 	}
-	direct := inventoryIn(t, f.command(t, "inventory", "--list", "--jump", "none")).host("nat.shop")
+	direct := inventoryIn(t, f.command(t, "inventory", "--tenant", "shop", "--list", "--jump", "none")).host("nat.shop")
 	if direct.Host != "198.18.0.2" || strings.Contains(direct.SSHArgs, "ProxyJump") {
 		t.Errorf("--jump none: %+v", direct)
 	}
@@ -117,7 +117,7 @@ func TestInventoryUsesTheTunnelOfVMSSH(t *testing.T) {
 	f := newFakeCluster(t, inventoryAnswers(
 		inventoryGuest{"tunnel", "n1", "nat", "198.18.0.2", ""}, inventoryGuest{"tunnel-hidden-node", "n3", "nat", "198.18.0.3", ""},
 		inventoryGuest{"tunnel-here", "here", "nat", "198.18.0.4", ""}, inventoryGuest{"tunnel-bridged", "n1", "lan", "198.18.1.2", ""}))
-	all := inventoryIn(t, f.command(t, "inventory", "--list"))
+	all := inventoryIn(t, f.command(t, "inventory", "--tenant", "shop", "--list"))
 	for name, want := range map[string]bool{"tunnel": true, "tunnel-hidden-node": true, "tunnel-here": false, "tunnel-bridged": false} {
 		host := all.host(name + ".shop")
 		tunneled := strings.Contains(host.SSHArgs, " vm ssh "+name+" --stdio --tenant shop")
@@ -125,7 +125,7 @@ func TestInventoryUsesTheTunnelOfVMSSH(t *testing.T) {
 			t.Errorf("%s: got %+v", name, host)
 		}
 	}
-	jumped := inventoryIn(t, f.command(t, "inventory", "--list", "--jump", "{node}")).host("tunnel.shop")
+	jumped := inventoryIn(t, f.command(t, "inventory", "--tenant", "shop", "--list", "--jump", "{node}")).host("tunnel.shop")
 	if !strings.HasSuffix(jumped.SSHArgs, " ProxyJump=n1") || strings.Contains(jumped.SSHArgs, "ProxyCommand") {
 		t.Errorf("--jump: got %+v", jumped)
 	}
@@ -138,7 +138,7 @@ func TestInventoryHasNoFreeText(t *testing.T) {
 	vm.Labels = map[string]string{"note": text}
 	answers := inventoryAnswers()
 	answers["GET /v1/vms"] = list(vm)
-	got := newFakeCluster(t, answers).command(t, "inventory", "--list")
+	got := newFakeCluster(t, answers).command(t, "inventory", "--tenant", "shop", "--list")
 	if inventoryIn(t, got).names() != "web.shop" || strings.Contains(got.out, "{{") || strings.Contains(got.out, "-oX") {
 		t.Errorf("got %+v", got)
 	}
@@ -158,7 +158,7 @@ func TestInventoryPrintsNothingAfterAnError(t *testing.T) {
 		for i, answer := range bad {
 			answers := inventoryAnswers(inventoryGuest{"web", "n1", "nat", "198.18.0.2", ""})
 			answers["GET /v1/"+path] = answer
-			got := newFakeCluster(t, answers).command(t, "inventory", "--list")
+			got := newFakeCluster(t, answers).command(t, "inventory", "--tenant", "shop", "--list")
 			if got.status == statusDone || got.out != "" {
 				t.Errorf("%s, answer %d: got %+v", path, i, got)
 			}
@@ -183,7 +183,7 @@ func TestInventoryReadsEveryPage(t *testing.T) {
 	t.Parallel()
 	answers := inventoryAnswers()
 	answers["GET /v1/vms"] = twoVMPages(list(api.VM{Meta: meta("b", "shop")}))
-	if got := inventoryIn(t, newFakeCluster(t, answers).command(t, "inventory", "--list")).names(); got != "a.shop b.shop" {
+	if got := inventoryIn(t, newFakeCluster(t, answers).command(t, "inventory", "--tenant", "shop", "--list")).names(); got != "a.shop b.shop" {
 		t.Errorf("got %s", got)
 	}
 }
@@ -219,6 +219,26 @@ func TestInventoryGivesEachLabelItsOwnGroup(t *testing.T) {
 	}
 }
 
+func TestNoTenantCanNameTheLabelGroupOfAnother(t *testing.T) {
+	t.Parallel()
+	words := []string{"a", "2d", "label", "a-label", "label-a", "a-label-a", "a--label", "a-2d", "a--2d", "a--2da", "a-a", "in-a-label-a-a"}
+	owners := map[string]string{}
+	for _, tenant := range words {
+		groups := []string{nameGroup("tenant", tenant)}
+		for _, key := range words {
+			for _, value := range words {
+				groups = append(groups, tenantPrefix(tenant)+labelGroup(key, value))
+			}
+		}
+		for _, group := range groups {
+			if owner := owners[group]; owner != "" {
+				t.Fatalf("the tenants %s and %s both have the group %s", owner, tenant, group)
+			}
+			owners[group] = tenant
+		}
+	}
+}
+
 func TestInventoryOfACluster(t *testing.T) {
 	t.Parallel()
 	u := userOfDev(t, t.TempDir())
@@ -229,9 +249,22 @@ func TestInventoryOfACluster(t *testing.T) {
 	u.must("network create lan --tenant my-shop --driver nat --subnet 10.80.0.0/24")
 	u.must("vm create web --tenant my-shop --memory 64MiB --network lan -l env=prod")
 	u.must("vm create web --memory 64MiB --off")
-	all := inventoryIn(t, u.must("inventory --list"))
+	u.must("vm label web env=prod")
+	for flags, want := range map[string]string{"": "web.default", "--tenant my-shop": "web.my-shop"} {
+		one := inventoryIn(t, u.must("inventory --list "+flags))
+		if one.names() != want || !slices.Equal(one["label_env_prod"].Hosts, []string{want}) {
+			t.Errorf("with %q, the hosts are %s and env=prod has %v, want only %s", flags, one.names(), one["label_env_prod"].Hosts, want)
+		}
+	}
+	u.says("inventory --host web.my-shop", "my-shop")
+	u.failsWith(statusNotFound, "inventory --host web.my-shop --tenant default", "web.my-shop")
+	all := inventoryIn(t, u.must("inventory --list -A"))
+	if shared := all["label_env_prod"].Hosts; shared != nil {
+		t.Errorf("with -A, %v share a label group without a tenant", shared)
+	}
 	for group, want := range map[string]string{
-		"tenant_my_shop": "web.my-shop", "tenant_default": "web.default", "label_env_prod": "web.my-shop",
+		"tenant_my_shop": "web.my-shop", "tenant_default": "web.default",
+		"in_my__2dshop_label_env_prod": "web.my-shop", "in_default_label_env_prod": "web.default",
 		"state_running": "web.my-shop", "no_address": "web.default",
 	} {
 		if !slices.Equal(all[group].Hosts, []string{want}) {
@@ -240,7 +273,7 @@ func TestInventoryOfACluster(t *testing.T) {
 	}
 	web := all.host("web.my-shop")
 	u.says("vm ssh web --tenant my-shop --print", hostKeyOption(web.ID), "-- "+web.Host)
-	for filter, want := range map[string]string{"--tenant default": "web.default", "-l env=prod": "web.my-shop", "-l env=test": ""} {
+	for filter, want := range map[string]string{"-A -l env=prod": "web.default web.my-shop", "-l env=prod": "web.default", "-l env=test": ""} {
 		if got := inventoryIn(t, u.must("inventory --list "+filter)).names(); got != want {
 			t.Errorf("%s: got %q, want %q", filter, got, want)
 		}
