@@ -33,7 +33,7 @@ func TestAVMWithAStandbyIsExportedClonedRevertedAndErased(t *testing.T) {
 		}
 		run("apply -f", file)
 	}
-	run("tenant create shop")
+	c.Must("tenant", "create", "shop")
 	apply("standby {}")
 	run("standby sync db")
 	if text := run("volume list -o hcl") + run("backup-store list -o hcl"); text != "" {
@@ -55,5 +55,5 @@ func TestAVMWithAStandbyIsExportedClonedRevertedAndErased(t *testing.T) {
 	for _, name := range []string{"db", "twin", "third"} {
 		run("standby sync", name)
 	}
-	run("tenant erase shop --yes")
+	c.Must("tenant", "erase", "shop", "--yes")
 }

@@ -16,8 +16,6 @@ type Command struct {
 	Request api.AdviceAction // does the same; zero: there is no single request
 	Lossy   bool             // it can lose writes, and accepts --plan
 	VM      string           // key of a VM that it names, if that may differ from the object that it is advised for
-
-	clusterWide bool // the request takes no tenant
 }
 
 // New splits a format into words, and then fills in its verbs, each with one argument. So no value can become several words.
@@ -35,13 +33,13 @@ func (c Command) With(format string, args ...any) Command {
 	return c
 }
 
-// In sets the tenant of the command and of its request.
+// In sets the tenant of the command and of its request, unless the command takes none.
 func (c Command) In(tenant string) Command {
-	if tenant == api.DefaultTenant {
+	if tenant == api.DefaultTenant || !TakesTenant(c.Words) {
 		tenant = ""
 	}
 	c.Tenant = tenant
-	if c.Request.Path != "" && !c.clusterWide {
+	if c.Request.Path != "" {
 		c.Request.Tenant = tenant
 	}
 	return c

@@ -10,9 +10,7 @@ func (c Command) request(label, method, path, body string) Command {
 	return c
 }
 
-// maintain is advised for a tenant's VM too, but a store belongs to the cluster.
 func (c Command) maintain(label, store, body string) Command {
-	c.clusterWide = true
 	return c.request(label, "POST", "backup_stores/"+store+"/maintain", body)
 }
 

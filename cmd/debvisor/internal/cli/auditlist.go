@@ -88,6 +88,9 @@ func (a *app) auditAbout(cmd *cobra.Command, f *auditFlags) error {
 	default:
 		f.search.Kind = f.about
 	}
+	if tenant, _ := api.SplitKey(f.search.Object); a.tenant != "" && tenant != a.tenant {
+		return usage(cmd, "the audit log cannot be limited to a tenant; omit --tenant, or name one of its objects with --object KIND/NAME")
+	}
 	return nil
 }
 

@@ -37,7 +37,7 @@ func TestAQuotaLimitsBackupsCopiesAndSchedules(t *testing.T) {
 	says := func(command, text string) func() bool {
 		return func() bool { return strings.Contains(u.run(t, strings.Fields(command)...).out, text) }
 	}
-	u.eventually("the refusal raises an alert", says("alert list --tenant acme -o json", "backup quota of tenant group"))
+	u.eventually("the refusal raises an alert", says("alert list -o json", "backup quota of tenant group"))
 	kim.must("backup delete first-archive --tenant acme --yes")
 	u.eventually("the policy continues", says("backup list --tenant acme -o json", `"policy": "hourly"`))
 	kim.exits(statusError, "backup create db --tenant acme --store archive", "quota exceeded for backups")

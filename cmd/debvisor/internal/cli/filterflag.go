@@ -26,11 +26,63 @@ var contextFlags = []string{"cluster", "region", "tenant"}
 var filterFlags = strings.Fields("addresses fingerprint from kind limit match model node nodes port range selector tenant-only tenants vms")
 
 // narrowingFlags are the selector flags without which a command changes more objects.
-var narrowingFlags = []string{"backup prune --store", "backup restore --disk", "compliance fix --rule", "compliance fix --tenant",
-	"cost optimize --tenant", "backup copy --store", "backup exclude --disk", "backup restore --store"}
+var narrowingFlags = []string{"backup prune --store", "backup restore --disk", "compliance fix --rule", "backup copy --store",
+	"backup exclude --disk", "backup restore --store"}
 
-// editVerbs are the commands in which an empty filter flag removes a stored filter.
+// editVerbs are the commands that can remove a stored filter.
 var editVerbs = []string{"enable", "schedule", "set", "update"}
+
+const clearFilterFlag = "clear-filter"
+
+// filtersOf lists the filter flags of a command.
+func filtersOf(cmd *cobra.Command) []string {
+	return slices.DeleteFunc(slices.Clone(filterFlags), func(name string) bool {
+		f := cmd.Flags().Lookup(name)
+		if f == nil {
+			return true
+		}
+		_, isList := f.Value.(pflag.SliceValue)
+		return !isList
+	})
+}
+
+// offerClearFilter adds --clear-filter to the commands that edit a filter, because an empty value may come from an unset variable.
+func offerClearFilter(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		offerClearFilter(sub)
+	}
+	if !slices.Contains(editVerbs, cmd.Name()) {
+		return
+	}
+	if filters := filtersOf(cmd); len(filters) > 0 {
+		cmd.Flags().StringSlice(clearFilterFlag, nil, "remove the setting of this flag: "+strings.Join(filters, ", ")+"; may be repeated")
+	}
+}
+
+// clearFilters gives the flags that --clear-filter names an empty value.
+func clearFilters(cmd *cobra.Command) error {
+	names, _ := cmd.Flags().GetStringSlice(clearFilterFlag)
+	for _, name := range names {
+		if filters := filtersOf(cmd); !slices.Contains(filters, name) {
+			return usage(cmd, "--%s %q is unknown (allowed: %s)", clearFilterFlag, name, strings.Join(filters, ", "))
+		}
+		if cmd.Flags().Changed(name) {
+			return usage(cmd, "--%s and --%s %[1]s cannot be used together", name, clearFilterFlag)
+		}
+	}
+	for _, name := range names {
+		f := cmd.Flags().Lookup(name)
+		if err := cmd.Flags().Set(name, ""); err != nil {
+			return err
+		}
+		if list := f.Value.(pflag.SliceValue); len(list.GetSlice()) == 0 { // the server refuses an empty list, so make it nil
+			if err := list.Replace(nil); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
 
 // recordedValue remembers each text that a flag was given.
 type recordedValue struct {
@@ -65,11 +117,19 @@ func (a *app) guardFlags(root *cobra.Command, args []string) {
 				return err
 			}
 		}
+		if err := clearFilters(cmd); err != nil {
+			return err
+		}
 		return run(cmd, args)
 	}
 }
 
 func (a *app) checkFlag(cmd *cobra.Command, f *pflag.Flag) error {
+	if cmd.Root().PersistentFlags().Lookup(f.Name) == f {
+		if err := a.checkGlobalFlag(cmd, f); err != nil {
+			return err
+		}
+	}
 	switch v := f.Value.(type) {
 	case *recordedValue:
 		if v.Type() == "stringToString" {
@@ -91,7 +151,7 @@ func (a *app) checkFlag(cmd *cobra.Command, f *pflag.Flag) error {
 		if !slices.Contains(editVerbs, cmd.Name()) {
 			return emptyFlag(cmd, f.Name)
 		}
-		a.notef("%s--%s is empty, which clears this filter, so everything matches", api.PlanWarning, f.Name)
+		return usage(cmd, "--%s is empty; give it a value, or remove the setting with --%s %[1]s", f.Name, clearFilterFlag)
 	}
 	return nil
 }

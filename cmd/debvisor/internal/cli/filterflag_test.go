@@ -44,13 +44,38 @@ func TestAnEmptyOrRepeatedFilterWidensNothing(t *testing.T) {
 	}
 	u.failsWith(statusError, "firewall create f --ingress tcp/22@", "cidrs")
 	u.failsWith(statusError, "firewall create f --ingress tcp/", "ports")
-	if got := u.must("alert route set all --match="); !strings.Contains(got.err, "--match") {
-		t.Errorf("clearing a filter gave no warning: %+v", got)
-	}
+	checkClearingFilters(u)
 	if got := u.must("--tenant other vm list --tenant default"); !strings.Contains(got.err, "--tenant") {
 		t.Errorf("overriding the tenant gave no warning: %+v", got)
 	}
 	checkEmptyFiltersInFiles(u)
+}
+
+// checkClearingFilters removes filters with hand-written and generated commands.
+func checkClearingFilters(u *user) {
+	u.must("user create kim --role viewer --tenant-only default --from 192.0.2.0/24")
+	u.must("key create ci --role viewer --tenant-only default --from 192.0.2.0/24")
+	for _, c := range []struct{ noun, name, flag, field string }{
+		{"alert route", "all", "match", "match"},
+		{"user", "kim", "tenant-only", "tenants"}, {"user", "kim", "from", "addresses"},
+		{"key", "ci", "tenant-only", "tenants"}, {"key", "ci", "from", "addresses"},
+	} {
+		set := c.noun + " set " + c.name
+		isSet := func() bool {
+			var object map[string]any
+			decodeJSON(u.t, u.must(c.noun+" show "+c.name+" -o json"), &object)
+			list, isList := object[c.field].([]any)
+			return object[c.field] != nil && (!isList || len(list) > 0)
+		}
+		u.failsWith(statusUsage, set+" --"+c.flag+"=", "--clear-filter "+c.flag)
+		u.failsWith(statusUsage, set+" --"+c.flag+" a=b --clear-filter "+c.flag, "together")
+		u.failsWith(statusUsage, set+" --clear-filter role", c.flag)
+		before := isSet()
+		u.must(set + " --clear-filter " + c.flag)
+		if !before || isSet() {
+			u.t.Errorf("%s: %s is set before --clear-filter: %t, and after it: %t", set, c.field, before, isSet())
+		}
+	}
 }
 
 func checkEmptyFiltersInFiles(u *user) {
@@ -67,14 +92,14 @@ func checkEmptyFiltersInFiles(u *user) {
 		`alert_rule "a" {;metric = "vm_cpu_percent";above = 1;vms = {};}`:         "vms",
 		`compliance_rule "c" {;all_vms = true;require = ["ha"];tenants = EMPTY;}`: "tenants",
 		`device_pool "d" {;models = ["10de:27b8"];addresses = EMPTY;}`:            "addresses",
-		`user "u" {;roles = ["admin"];tenants = [""];}`:                           "tenants",
+		`user "u" {;roles = ["admin"];tenants = EMPTY;}`:                          "tenants",
 	} {
 		for _, empty := range []string{`[]`, `[""]`} {
 			u.failsWith(statusError, apply(strings.ReplaceAll(text, "EMPTY", empty)), field)
 		}
 	}
 	u.must(apply(`firewall "f" {;rule {;direction = "ingress";cidrs = ["10.0.0.0/8"];groups = [];};}`))
-	if got := u.must(apply(`user "u" {;roles = ["viewer"];tenants = [];}`)); !strings.Contains(got.err, "tenants") {
-		u.t.Errorf("a user of all tenants gave no warning: %+v", got)
-	}
+	u.failsWith(statusError, apply(`user "kim" {;roles = ["admin"];tenants = [];}`), "omit")
+	u.must(apply(`user "u" {;roles = ["viewer"];tenants = ["default"];}`))
+	u.failsWith(statusError, apply(`user "u" {;roles = ["viewer"];tenants = [];}`), "omit")
 }

@@ -42,6 +42,6 @@ func TestAJobEditChangesOnlyWhatWasGiven(t *testing.T) {
 	u.failsWith(statusUsage, "job schedule job0 --user app -- id", "--user")
 	u.failsWith(statusUsage, "job schedule job0 --nodes= -- id", "--nodes")
 	u.failsWith(statusUsage, "job schedule new --nodes= --on each -- id", "--nodes")
-	u.failsWith(statusError, "job schedule job0 --vms= -- id", "vms")
+	u.failsWith(statusUsage, "job schedule job0 --vms= -- id", "--vms")
 	u.failsWith(statusUsage, "job schedule job7 -- id", "--vms")
 }

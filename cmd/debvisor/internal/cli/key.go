@@ -110,10 +110,10 @@ func createKeyCommand(a *app) *cobra.Command {
 		Long: `Creates an API key with a custom role or one of the built-in roles:
   ` + strings.Join(api.BuiltInRoles(), ", ") + `
 
---tenant-only limits the role to the given tenants. The key belongs to you, or
-with --owner to another user or service account. The owner must have all of the
-key's permissions, and deleting the owner deletes the key. A key created with
-another key has the same owner.`,
+--tenant limits the role to one tenant, and --tenant-only to several. The key
+belongs to you, or with --owner to another user or service account. The owner
+must have all of the key's permissions, and deleting the owner deletes the key.
+A key created with another key has the same owner.`,
 		Example: "  debvisor key create deploy --owner ci-bot --role developer\n  debvisor key create ci --role developer --tenant-only shop --expires 720h\n  debvisor key create ci --role viewer -o json | jq -r .key > ci.key",
 		Args:    exactly("NAME"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -152,19 +152,21 @@ func setKeyCommand(a *app) *cobra.Command {
 		Use: "set NAME", Short: "Change an API key's role, tenants, networks or rate limit",
 		Long: `Changes an API key's role, tenants, allowed networks or rate limit. The change
 takes effect immediately, and the secret stays the same. You cannot grant more
-than you could to a new key. An empty --tenant-only or --from removes that
-restriction.`,
+than you could to a new key. --clear-filter tenant-only or --clear-filter from
+removes that restriction.`,
 		Example: "  debvisor key set ci --role viewer\n  debvisor key set ci --tenant-only shop --from 10.0.0.0/8",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(keys()),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			in := client.KeyReach{Role: role}
 			flags := cmd.Flags()
-			if flags.Changed("tenant-only") {
+			if len(tenantsOnly) > 0 {
 				in.Tenants = &tenantsOnly
 			}
-			if flags.Changed("from") {
+			if len(from) > 0 {
 				in.Addresses = &from
 			}
+			in.AllTenants = flags.Changed("tenant-only") && in.Tenants == nil
+			in.AnyAddress = flags.Changed("from") && in.Addresses == nil
 			if flags.Changed("rate") {
 				in.Rate = &rate
 			}

@@ -153,7 +153,8 @@ func updateRegionCommand(a *app) *cobra.Command {
 	var to api.Region
 	cmd := &cobra.Command{
 		Use: "update NAME", Aliases: []string{"set"}, Short: "Change the permissions or settings of a region",
-		Long:    "Changes the named settings. A list replaces the former one; \"\" clears it.",
+		Long: "Changes the named settings. A list replaces the former one; \"\" clears it.\n" +
+			"To give the peer all tenants, use --clear-filter tenants.",
 		Example: "  debvisor region update west --allow view,replicate --sync image,network",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(regions()),
 	}

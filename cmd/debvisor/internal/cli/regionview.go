@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,25 +17,6 @@ const (
 	regionListWait   = 2 * time.Second // for a region's part of a list
 	regionReportWait = 4 * time.Second // for a probe, which has a shorter timeout of its own
 )
-
-// checkRegion refuses --region for commands that would ignore it and act on this machine.
-func (a *app) checkRegion(cmd *cobra.Command) error {
-	if a.region == "" {
-		return nil
-	}
-	top := cmd
-	for top.HasParent() && top.Parent().HasParent() {
-		top = top.Parent()
-	}
-	name := strings.TrimPrefix(cmd.CommandPath(), "debvisor ")
-	if top.GroupID == groupNode || slices.Contains([]string{"login", "logout", "cluster restore"}, name) {
-		return usage(cmd, "this command acts on the local host and does not accept --region")
-	}
-	if err := api.CheckName("--region", a.region); err != nil {
-		return err
-	}
-	return nil
-}
 
 type regionAnswer[T any] struct {
 	region string

@@ -65,9 +65,6 @@ func buildRoot(a *app, only string) *cobra.Command {
 		Args:          cobra.ArbitraryArgs,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			a.risks.readFlags(cmd)
-			if err := a.checkRegion(cmd); err != nil {
-				return err
-			}
 			return a.checkFormat(cmd)
 		},
 	}
@@ -187,6 +184,7 @@ func finishRoot(a *app, root *cobra.Command) {
 	shortenHelp(a, root)
 	finishCommands(root)
 	acceptYes(a, root)
+	offerClearFilter(root)
 }
 
 // wrapUsage changes cobra's usage template so that it wraps the flags, and breaks its last sentence

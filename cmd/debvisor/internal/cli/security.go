@@ -36,11 +36,9 @@ SARIF 2.1.0.
 It exits with 1 if a check at or above --fail-on failed, and otherwise with 6 if
 such a check could not be judged.`,
 		Example: "  debvisor security scan\n  debvisor security scan --fail-on medium -o sarif --out scan.sarif",
-		// This replaces the root command's checks of --output and --region.
+		// This replaces the root command's check of --output.
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
-			case a.region != "":
-				return usage(cmd, "this command scans only the configured cluster and does not accept --region")
 			case !slices.Contains(thresholds, failOn):
 				return usage(cmd, "--fail-on %q is unknown (allowed: %s)", failOn, strings.Join(thresholds, ", "))
 			case !slices.Contains(outputs, a.format):

@@ -47,7 +47,7 @@ func (s *settable) command(a *app, n *noun[anyObject], verb string, helpFrom *co
 		example = s.set
 		cmd.Short = "Change the settings of " + s.what
 		cmd.Long = cmd.Short + ".\n\nOnly the given settings change. A list replaces the whole list, and an empty\n" +
-			"value restores the default."
+			"value restores the default. A filter is removed with --clear-filter."
 		cmd.ValidArgsFunction = a.completeArgs(n)
 	}
 	cmd.Example = "  debvisor " + s.noun + " " + verb + " " + cmp.Or(example, "NAME --label env=test --plan")

@@ -96,7 +96,13 @@ func taskNote(t *api.Task) string {
 }
 
 func taskCommand(a *app) *cobra.Command {
-	return tasks().command(a, waitTaskCommand(a), cancelTaskCommand(a))
+	n := tasks()
+	all := n.list
+	n.list = func(ctx context.Context, c *client.Client, o client.ListOptions) (*client.List[api.Task], error) {
+		o.Tenant = a.tenant
+		return all(ctx, c, o)
+	}
+	return n.command(a, waitTaskCommand(a), cancelTaskCommand(a))
 }
 
 func waitTaskCommand(a *app) *cobra.Command {
