@@ -38,7 +38,7 @@ const (
 	lockName   = ".lock"
 	lockEvery  = 20 * time.Millisecond // pace of waiting for another machine
 	dirMode    = fs.FileMode(0o711)    // QEMU may run as another user: it enters, it cannot list
-	imageMode  = fs.FileMode(0o644)    // shared by the guests cloned from it, written by none
+	imageMode  = fs.FileMode(0o644)    // only in a shared pool; see modeOf
 	volumeMode = fs.FileMode(0o600)    // libvirt hands it to QEMU's user
 	blockBytes = 512                   // of what stat counts
 	volumeHead = int64(1 * api.MiB)    // what a new thin volume takes at most
@@ -97,6 +97,7 @@ func (s *Storage) Status(ctx context.Context, pool plugins.PoolSpec) (api.PoolSt
 		return status, readOnly(pool)
 	}
 	s.cleanUp(p)
+	p.closeImages(s.logger)
 	status.TotalBytes, status.FreeBytes, err = p.measure()
 	return status, err
 }
@@ -329,7 +330,7 @@ func (p *pool) store(kind, id, format, doing string, fill func(temp string) erro
 		if err := fill(temp); err != nil {
 			return err
 		}
-		if err := p.root.Chmod(temp, modeOf(kind)); err != nil {
+		if err := p.root.Chmod(temp, p.modeOf(kind)); err != nil {
 			return err
 		}
 		return p.publish(temp, fileName(kind, id, format))
@@ -340,9 +341,10 @@ func (p *pool) store(kind, id, format, doing string, fill func(temp string) erro
 	return nil
 }
 
-// modeOf is the mode of the files of one kind.
-func modeOf(kind string) fs.FileMode {
-	if kind == api.KindImage {
+// modeOf is the mode of the files of one kind. A share may refuse to give a file to QEMU's user, so an image there stays readable
+// until the hypervisor adapter has done that.
+func (p *pool) modeOf(kind string) fs.FileMode {
+	if kind == api.KindImage && p.Shared {
 		return imageMode
 	}
 	return volumeMode

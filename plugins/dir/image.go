@@ -49,7 +49,7 @@ func (s *Storage) ImportImage(ctx context.Context, spec plugins.PoolSpec, image 
 
 // receive writes the temporary file of an image and judges it.
 func (s *Storage) receive(ctx context.Context, p *pool, name string, image plugins.ImageSpec, r io.Reader) error {
-	f, err := p.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_RDWR, imageMode)
+	f, err := p.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_RDWR, p.modeOf(api.KindImage))
 	if err != nil {
 		return err
 	}

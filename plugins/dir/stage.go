@@ -67,7 +67,7 @@ func (st *stage) free() (int64, error) {
 
 // publish makes a finished file the image.
 func (st *stage) publish(name, format string) (plugins.Stored, error) {
-	if err := st.pool.root.Chmod(name, imageMode); err != nil {
+	if err := st.pool.root.Chmod(name, st.pool.modeOf(api.KindImage)); err != nil {
 		return plugins.Stored{}, err
 	}
 	if err := st.pool.publish(name, fileName(api.KindImage, st.image.ID, format)); err != nil {

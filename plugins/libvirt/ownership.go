@@ -147,7 +147,7 @@ func chownChain(s plugins.Source, uid, gid int) error {
 	return fmt.Errorf("the disk has more than %d backing files", chainDepthMax)
 }
 
-// chownLayer sets the owner of one file of a chain, and returns the name of its backing file, if any.
+// chownLayer gives one file of a chain to a user alone, and returns the name of its backing file, if any.
 func chownLayer(root *os.Root, name string, readOnly bool, uid, gid int) (backing string, err error) {
 	f, err := root.Open(name) // an open file has fresh attributes on NFS
 	if err != nil {
@@ -159,11 +159,15 @@ func chownLayer(root *os.Root, name string, readOnly bool, uid, gid int) (backin
 		return "", err
 	}
 	stat, ok := info.Sys().(*syscall.Stat_t)
-	accessible := ok && int(stat.Uid) == uid || readOnly && info.Mode().Perm()&0o004 != 0
-	if !accessible {
-		if err := f.Chown(uid, gid); err != nil {
-			return "", err
-		}
+	if !ok || int(stat.Uid) != uid {
+		err = f.Chown(uid, gid)
+	}
+	public := info.Mode().Perm()&0o004 != 0
+	if err == nil && public { // QEMU's arguments will show the path of this image to every local user
+		err = f.Chmod(info.Mode().Perm() &^ 0o077)
+	}
+	if err != nil && !(readOnly && public && refusedByServer(err)) {
+		return "", err
 	}
 	// A pool names its files by format. The start of a raw disk is the guest's data, whatever it looks like.
 	if filepath.Ext(name) != "."+api.FormatQCOW2 {

@@ -62,7 +62,7 @@ func TestSharedDisksAndTheirBackingFilesGoToQEMU(t *testing.T) {
 		mode          os.FileMode
 		changed       bool
 	}{
-		{"clone.qcow2", "base.qcow2", 0o600, true}, {"base.qcow2", "image.raw", 0o600, true}, {"image.raw", "", 0o644, false},
+		{"clone.qcow2", "base.qcow2", 0o600, true}, {"base.qcow2", "image.raw", 0o600, true}, {"image.raw", "", 0o644, true},
 		{"guest.raw", "other.raw", 0o600, true}, {"other.raw", "", 0o600, false},
 		{"escape.qcow2", "../outside.raw", 0o600, true}, {"../outside.raw", "", 0o600, false},
 		{"loop.qcow2", "loop.qcow2", 0o600, true},
@@ -87,6 +87,9 @@ func TestSharedDisksAndTheirBackingFilesGoToQEMU(t *testing.T) {
 		}
 		if changed := info.Sys().(*syscall.Stat_t).Uid == qemu; changed != l.changed {
 			t.Errorf("%s belongs to QEMU: %v, want %v", l.name, changed, l.changed)
+		}
+		if info.Mode().Perm() != 0o600 {
+			t.Errorf("%s has the mode %v", l.name, info.Mode())
 		}
 	}
 }
