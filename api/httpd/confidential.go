@@ -5,7 +5,6 @@ import (
 	"encoding/json/jsontext"
 	jsonv2 "encoding/json/v2"
 	"errors"
-	"net/http"
 	"reflect"
 	"slices"
 	"sync"
@@ -195,55 +194,4 @@ func (x *exchange) withoutPlaceholders(res resourceOf, o api.Object, raw []byte)
 		return nil, refusal.On(kind.Name, key)
 	}
 	return o, nil
-}
-
-func (s *Server) registerCompare() error {
-	return handle(s, route{method: http.MethodPost, path: "/v1/compare/{kind}",
-		right: authz.Right{Verb: authz.Read, Kind: authz.KindSchema, Scope: authz.ScopeSelf},
-		body:  api.ObjectList{}, bytes: ApplyBytesMax, answer: api.ObjectList{}, summary: "Compare confidential values with the stored ones",
-		about: "Returns the stored objects that have the names of the given ones. Of the values that the caller may not see, they have " +
-			"those that the request has too. It needs the permissions to read and to plan each object."}, (*exchange).compare)
-}
-
-// compare lets a caller who may only read find out whether its files are up to date.
-func (x *exchange) compare(in *hclInput) error {
-	res, known := x.s.resources[in.Kind]
-	if !known {
-		return api.Errorf(api.CodeNotFound, "unknown kind %q", bounded(in.Kind)).Do("see /v1/openapi.json")
-	}
-	if x.r.ContentLength < 0 || x.r.ContentLength > ObjectBytesMax {
-		leave, err := x.s.applies.enter()
-		if err != nil {
-			return err
-		}
-		defer leave()
-	}
-	var body api.ObjectList
-	if err := x.decode(&body); err != nil {
-		return err
-	}
-	view, err := x.barrier(ReadOptions{})
-	if err != nil {
-		return err
-	}
-	out := api.ObjectList{Items: []json.RawMessage{}}
-	seen := map[string]bool{}
-	for _, item := range body.Items {
-		given, err := res.decode(item)
-		if err != nil {
-			return err
-		}
-		key := res.kind().Key(given.Head().Tenant, given.Head().Name)
-		if seen[key] { // so that a request has one guess for each value
-			return api.Invalid("items", "has %q twice", bounded(key))
-		}
-		seen[key] = true
-		stored := res.head(view, key)
-		if stored == nil || !x.sees(in.Kind, key) || !(caller{x}).Decide(authz.Plan, in.Kind, stored).Allowed {
-			continue
-		}
-		known, _ := json.Marshal(given) // it was just decoded
-		out.Items = append(out.Items, confidential.HideUnknown(in.Kind, res.show(filterRow(x, in.Kind, res.row(view, key))), known))
-	}
-	return x.answer(http.StatusOK, out)
 }

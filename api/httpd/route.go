@@ -157,7 +157,7 @@ func (s *Server) register() error {
 		s.registerTasks,
 		s.registerLicenses,
 		s.registerMoves, s.registerFates, s.registerUnreachable,
-		s.registerApply, s.registerHCL, s.registerCompare,
+		s.registerApply, s.registerHCL,
 		s.registerHistory,
 		s.registerEvents,
 		s.registerTemplates, s.registerForeign, s.registerAdoption, s.registerImages, s.registerNodeSystem,

@@ -152,6 +152,7 @@ var reflecting = map[string]string{
 	"e2e/openapi":                  "it names the type of each kind",
 	"e2e/vmfields":                 "it walks every field of a VM",
 	"internal/lib/redact/field.go": "privacy is declared in the tags of fields",
+	"internal/lib/confidential":    "confidential values are declared in the tags of fields",
 	"internal/lib/reference":       "references are declared in the tags of fields",
 	"api/spec/derive.go":           "the block of a kind follows from its Go type",
 	"api/spec/merge.go":            "it copies an object of any kind",

@@ -85,7 +85,7 @@ var layers = []layer{
 	{"HTTP", "api/httpd", basics + "fsm api/authn Engine Contract Service internal/service/all", anyLibrary,
 		"the HTTP API reaches the cluster through interfaces"},
 	{"GRPC", "api/grpcd", basics + "api/rpc/debvisor/...", anyLibrary, "gRPC reaches the cluster only through the HTTP handler"},
-	{"Client", "api/client/... internal/client/awayplan", basics + "api/client api/rpc/debvisor/...", anyLibrary,
+	{"Client", "api/client/... internal/client/awayplan internal/client/hiddenvalue", basics + "api/client api/rpc/debvisor/...", anyLibrary,
 		"a client brings no server with it"},
 	{"Server", "api/authn api/rpc", basics, anyLibrary, "passwords and messages between nodes are checked without a cluster"},
 	{"Vocabulary", "api/... internal/client/setplan internal/service/vm/vmdefaults " + libVocabulary,

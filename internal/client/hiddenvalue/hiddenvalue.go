@@ -11,6 +11,9 @@ import (
 	"github.com/debvisor/debvisor/internal/lib/confidential"
 )
 
+// requestBytes is the size at which a request is full. With one more object, it is still within the route's limit.
+const requestBytes = 1 << 20
+
 // In reports whether the cluster has hidden values of an object.
 func In(kind string, o api.Object) bool {
 	row, _ := json.Marshal(o) // objects always encode
@@ -26,32 +29,37 @@ func Resolve(ctx context.Context, c *client.Client, kind api.Kind, pairs ...Pair
 	if !confidential.Declared(kind.Name) {
 		return nil, nil
 	}
-	var given api.ObjectList
+	var requests []api.ObjectList
+	bytes := 0
 	revisions := map[string]uint64{}
 	for _, p := range pairs {
 		stored, _ := json.Marshal(p.Stored) // objects always encode
 		if confidential.Placeholder(kind.Name, stored) == "" {
 			continue
 		}
+		if len(requests) == 0 || bytes > requestBytes {
+			requests, bytes = append(requests, api.ObjectList{}), 0
+		}
 		declared, _ := json.Marshal(p.Declared)
-		given.Items = append(given.Items, confidential.Fill(kind.Name, stored, declared))
+		item, last := confidential.Fill(kind.Name, stored, declared), &requests[len(requests)-1]
+		last.Items = append(last.Items, item)
+		bytes += len(item)
 		revisions[keyOf(kind, p.Stored)] = p.Stored.Head().Modified
 	}
-	if len(given.Items) == 0 {
-		return nil, nil
-	}
-	compared, err := c.Compare(ctx, kind.Name, &given)
-	if err != nil {
-		return nil, fmt.Errorf("compare the confidential values of %s: %w", kind.Plural, err)
-	}
 	resolved := map[string]api.Object{}
-	for _, raw := range compared.Items {
-		o := kind.New()
-		if err := json.Unmarshal(raw, o); err != nil {
-			return nil, fmt.Errorf("decode %s: %w", kind.Name, err)
+	for _, request := range requests {
+		compared, err := c.Compare(ctx, kind.Name, &request)
+		if err != nil {
+			return nil, fmt.Errorf("compare the confidential values of %s: %w", kind.Plural, err)
 		}
-		if key := keyOf(kind, o); revisions[key] == o.Head().Modified {
-			resolved[key] = o
+		for _, raw := range compared.Items {
+			o := kind.New()
+			if err := json.Unmarshal(raw, o); err != nil {
+				return nil, fmt.Errorf("decode %s: %w", kind.Name, err)
+			}
+			if key := keyOf(kind, o); revisions[key] == o.Head().Modified {
+				resolved[key] = o
+			}
 		}
 	}
 	return resolved, nil

@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/balance"
 	"github.com/debvisor/debvisor/internal/service/bmc"
 	"github.com/debvisor/debvisor/internal/service/certificate"
+	"github.com/debvisor/debvisor/internal/service/compare"
 	"github.com/debvisor/debvisor/internal/service/compliance"
 	"github.com/debvisor/debvisor/internal/service/copies"
 	"github.com/debvisor/debvisor/internal/service/cost"
@@ -64,6 +65,7 @@ func Services() service.List {
 		health.Service(),
 		setup.Service(),
 		risk.Service(),
+		compare.Service(),
 		copies.Service(),
 		owner.Service(),
 		cost.Service(),
