@@ -67,7 +67,7 @@ type LDAPProvider struct {
 type LDAPGrant struct {
 	Group   string   `json:"group" hcl:"label"`                // DN of the group; "*" matches all users
 	Roles   []string `json:"roles" refers:"role"`              // roles of its members
-	Tenants []string `json:"tenants,omitzero" refers:"tenant"` // tenants in which the roles apply; default: all tenants and cluster-wide objects
+	Tenants []string `json:"tenants,omitzero" refers:"tenant"` // tenants in which the roles apply; default: all, and cluster-wide objects
 }
 
 // Credential is the key of the secret with the service account's password.

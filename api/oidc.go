@@ -39,7 +39,7 @@ type OIDCProvider struct {
 type OIDCGrant struct {
 	Group   string   `json:"group"` // group at the provider; "*" matches all of its users
 	Roles   []string `json:"roles" refers:"role"`
-	Tenants []string `json:"tenants,omitzero" refers:"tenant"` // tenants in which the roles apply; default: all tenants and cluster-wide objects
+	Tenants []string `json:"tenants,omitzero" refers:"tenant"` // tenants in which the roles apply; default: all, and cluster-wide objects
 }
 
 // Credential is the key of the secret that this cluster proves itself with;

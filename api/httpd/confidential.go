@@ -177,18 +177,25 @@ func refusePlaceholder(kind string, body json.RawMessage) *api.Error {
 }
 
 // withoutPlaceholders lets a caller plan an edit of an object that it may only read. Otherwise it refuses them.
-func (x *exchange) withoutPlaceholders(res resourceOf, o api.Object, raw []byte) (api.Object, *api.Error) {
+func (x *exchange) withoutPlaceholders(res resourceOf, o api.Object, raw []byte) (api.Object, error) {
 	kind := res.kind()
 	refusal := refusePlaceholder(kind.Name, raw)
 	if refusal == nil {
 		return o, nil
 	}
 	key := kind.Key(o.Head().Tenant, o.Head().Name)
-	if x.barred == nil || !x.sees(kind.Name, key) {
+	stored := res.row(x.s.cfg.Cluster.State().Read(), key)
+	if stored == nil || !x.sees(kind.Name, key) {
+		return nil, refusal.On(kind.Name, key)
+	}
+	if x.barred == nil {
+		if err := x.mayUse(res, stored); api.CodeOf(err) == api.CodeForbidden { // that is why the caller got placeholders
+			return nil, err
+		}
 		return nil, refusal.On(kind.Name, key)
 	}
 	settled, _ := json.Marshal(o) // it was just decoded
-	filled := confidential.Fill(kind.Name, settled, res.row(x.s.cfg.Cluster.State().Read(), key))
+	filled := confidential.Fill(kind.Name, settled, stored)
 	o = kind.New()
 	if json.Unmarshal(filled, o) != nil {
 		return nil, refusal.On(kind.Name, key)

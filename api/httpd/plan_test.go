@@ -31,6 +31,7 @@ func unplanned() map[string]string {
 		"POST /v1/can-i":                         "asks",
 		"POST /v1/oidc/{name}/device":            "signs in",
 		"POST /v1/hcl/{kind}":                    "changes nothing",
+		"POST /v1/compare/{kind}":                "changes nothing",
 		"POST /v1/session":                       "changes a cookie of the caller's browser, and nothing here",
 		"POST /v1/oidc/{name}/device/session":    "signs in",
 

@@ -20,9 +20,9 @@ func (x *exchange) putEntry(res resourceOf, raw []byte, settle func(*api.Meta) e
 	if err := settle(o.Head()); err != nil {
 		return fsm.Entry{}, "", err
 	}
-	o, refusal := x.withoutPlaceholders(res, o, raw)
-	if refusal != nil {
-		return fsm.Entry{}, "", refusal
+	o, err = x.withoutPlaceholders(res, o, raw)
+	if err != nil {
+		return fsm.Entry{}, "", err
 	}
 	input.Normalize(o) // after settle, because a default may depend on the name
 	if x.copies {

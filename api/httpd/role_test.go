@@ -274,6 +274,11 @@ func TestEveryRouteAsksTheRoles(t *testing.T) {
 	self = append(self, "POST /v1/plan") // each request in it asks the roles
 	s.want(403, "POST", "/v1/plan", `{"requests":[{"method":"POST","path":"/v1/vms","body":{"name":"x"}}]}`,
 		"Authorization", "Bearer "+made.Key)
+	self = append(self, "POST /v1/compare/{kind}") // it returns only the objects that the key may read
+	compared := s.want(200, "POST", "/v1/compare/vm", `{"items":[{"tenant":"default","name":"web"}]}`, "Authorization", "Bearer "+made.Key)
+	if string(compared.body) != `{"items":[]}` {
+		t.Errorf("a role without rights compares %s", compared.body)
+	}
 	asked := 0
 	err := s.api.Walk(func(method, path string) {
 		right, _ := s.api.Right(method, path)

@@ -276,7 +276,8 @@ func TestEachRecordIsWrittenWithItsControls(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	former := regexp.MustCompile(`,"controls":("[^"]*"|\[[^]]*\])`).ReplaceAllString(strings.Replace(good, `"debvisor_journal":3`, `"debvisor_journal":1`, 1), "")
+	former := strings.Replace(good, `"debvisor_journal":3`, `"debvisor_journal":1`, 1)
+	former = regexp.MustCompile(`,"controls":("[^"]*"|\[[^]]*\])`).ReplaceAllString(former, "")
 	if r, err := verify(a.cert, former, c.file(t, one, a.cert, 20, 20)); err != nil || r.Records != 20 || strings.Contains(former, "controls") {
 		t.Errorf("a file of the former format: %+v, %v", r, err)
 	}

@@ -289,7 +289,7 @@ func (v *Verifier) end(line int, text []byte, records uint64) error {
 		return broken(line, 0, "is an end marker that %v", err)
 	}
 	if v.format >= formatControls && !v.tags.signed(v.report.ClusterID, node, key, e.End) {
-		return broken(line, 0, "has a signature that does not match the records' control tags and redactions: some were altered, added or removed")
+		return broken(line, 0, "has a signature that does not match the records' control tags and redactions: some differ or are missing")
 	}
 	return nil
 }

@@ -61,7 +61,8 @@ func TestAClusterOfVersion6KeepsItsCredentialsAndHidesThem(t *testing.T) {
 		return r.Stdout
 	}
 	for _, command := range []string{
-		"tenant create acme", "secret put s3 --file DIR/s3", "secret put db/key --file DIR/key --tenant acme",
+		"tenant create acme", "network create nat --driver nat --subnet 10.80.0.0/24",
+		"secret put s3 --file DIR/s3", "secret put db/key --file DIR/key --tenant acme",
 		"backup-store create far --credential s3 --recovery-key-out DIR/far.key --url " + s3.Bucket("vms", false),
 		"apply -f DIR/shop.hcl --tenant acme", "vm snapshot create db monday --tenant acme",
 		"backup create db --name nightly --tenant acme", "audit export --out DIR/old.jsonl",
@@ -113,6 +114,10 @@ func TestAClusterOfVersion6KeepsItsCredentialsAndHidesThem(t *testing.T) {
 		u.start(n, false)
 	}
 	check("upgraded")
+	harness.Until(t, time.Minute, "the plan of the activation names the NAT network", func() (bool, string) {
+		r := run(current, u.Key(), "upgrade activate --plan")
+		return strings.Contains(r.Stdout+r.Stderr, "default/nat"), r.String()
+	})
 	u.activate(u.Nodes[0])
 	check("activated")
 }

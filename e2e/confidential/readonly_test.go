@@ -5,8 +5,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
 
 func TestCallersWhoMayNotChangeAVMStillWorkWithIt(t *testing.T) {
@@ -40,6 +42,12 @@ func TestCallersWhoMayNotChangeAVMStillWorkWithIt(t *testing.T) {
 		t.Errorf("got %v", r)
 	}
 
+	t.Log("an edit that lacks a permission is refused for that reason")
+	developer := s.newKey("developer", "--role developer")
+	if r := s.as(developer, "job disable host"); r.Status != 5 {
+		t.Errorf("got %v", r)
+	}
+
 	t.Log("a rule that protects one VM also protects its values, in the past and in its copies")
 	s.do("vm snapshot create db monday")
 	s.send(s.Key(), http.MethodPost, "/v1/roles", api.Role{Name: "careful", Inherits: []string{api.RoleDeveloper}, Rules: []api.RoleRule{
@@ -55,5 +63,32 @@ func TestCallersWhoMayNotChangeAVMStillWorkWithIt(t *testing.T) {
 	}
 	if a := s.send(careful.key, http.MethodGet, "/v1/vms", nil); !strings.Contains(a.body, "leak-developer-ovf") {
 		t.Errorf("the other VMs keep their values: %s", a.body)
+	}
+}
+
+func TestAHookDoesNotSignWithASecretThatItsOwnerHasLost(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	developer := s.newKey("developer", "--role developer")
+	if r := s.as(developer, "owner take secret_hook/notify --yes"); r.Status != 0 {
+		t.Fatal(r)
+	}
+	s.send(s.Key(), http.MethodPatch, "/v1/receivers/chat", map[string]string{"secret": api.SecretName("app/key")}).want(http.StatusOK)
+	s.do("secret put app/other --file %s", s.path("secret"))
+	s.do("secret rotate app/other --yes")
+	harness.Until(t, time.Minute, "the call is refused", func() (bool, string) {
+		tasks := s.send(s.Key(), http.MethodGet, "/v1/tasks?verb="+api.TaskSecretHook, nil).body
+		return strings.Contains(tasks, "may not reveal secret app/key"), tasks
+	})
+}
+
+func TestAKeyOfOneTenantCanFetchItself(t *testing.T) {
+	t.Parallel()
+	s := &site{Cluster: harness.Start(t, harness.Options{Nodes: 1}), t: t}
+	s.do("tenant create acme")
+	s.do("key create ci --role developer --tenant acme --into ci/key")
+	key := strings.TrimSpace(s.do("secret get ci/key --tenant acme").Stdout)
+	if r := s.as(key, "secret get ci/key --tenant acme"); r.Status != 0 {
+		t.Errorf("exit status %d: %s", r.Status, r.Stderr)
 	}
 }

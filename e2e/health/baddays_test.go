@@ -181,7 +181,7 @@ func TestAPossibleDiskIsAdoptedIntoTheTenantOfItsVM(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addTenantACME()
-	found := api.UnknownVolume{ID: uuid(900), SizeBytes: api.GiB, Record: api.VolumeRecord{Tenant: "acme", VM: "db"}}
+	found := api.UnknownVolume{ID: uuid(900), SizeBytes: api.GiB, Record: api.VolumeRecord{Tenant: "acme", VM: "db", Time: w.now}}
 	w.do(fsm.ReportPoolScan.Entry(fsm.PoolScanReport{Node: "node2", Epoch: 1, Pool: fsm.DefaultPool, Volumes: []api.UnknownVolume{found}}))
 	advised := func(c *service.Condition) bool {
 		return c.Advice.Command == "debvisor volume adopt "+found.ID+" --tenant acme"

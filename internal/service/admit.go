@@ -79,7 +79,16 @@ func permissions(table fsm.AnyTable, o api.Object) (needs []api.RequiredPermissi
 	if actor, ok := o.(api.Actor); ok {
 		needs = append(needs, actor.RequiredPermissions()...)
 	}
-	return needs
+	// A secret that the object already uses is refused for any of the other permissions, so those are named first.
+	var others, secrets []api.RequiredPermission
+	for _, need := range needs {
+		if need.Kind == api.KindSecret {
+			secrets = append(secrets, need)
+		} else {
+			others = append(others, need)
+		}
+	}
+	return append(others, secrets...)
 }
 
 // guarded reports whether a reference needs a permission. The caller's own tenants bound the references to tenants, and the API

@@ -66,7 +66,8 @@ func (s *server) start() error {
 
 func (s *server) startLocked() error {
 	// Without a path, dnsmasq writes no PID file, which it would give to the user nobody.
-	cmd := exec.Command(s.program, "--keep-in-foreground", s.mark(), "--pid-file", "--log-facility=-") // #nosec G204 -- dnsmasq, where it was found at the start
+	// #nosec G204 -- dnsmasq, where it was found at the start
+	cmd := exec.Command(s.program, "--keep-in-foreground", s.mark(), "--pid-file", "--log-facility=-")
 	cmd.Env = plugins.ProgramEnvironment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // a signal for the agent's terminal is not for it
 	said := &plugins.Beginning{Room: complaintMax}

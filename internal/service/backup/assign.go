@@ -101,10 +101,11 @@ func assignmentNotes(plan *service.Plan) (notes []api.Note) {
 
 func assignmentNote(before *fsm.View, args *api.AssignBackupsArgs, g api.UnassignedGroup) api.Note {
 	to := cmp.Or(args.To, g.Tenant)
-	backups := fmt.Sprintf("the backups of the former tenant %s from %s to %s (backups: %d; VMs: %s)", g.Tenant,
+	former := fmt.Sprintf("%s (ID: %s)", g.Tenant, cmp.Or(g.TenantID, "none")) // or the notes of two namesakes could be merged
+	backups := fmt.Sprintf("the backups of the former tenant %s from %s to %s (backups: %d; VMs: %s)", former,
 		g.Oldest.Format(time.DateOnly), g.Newest.Format(time.DateOnly), g.Backups, g.VMText())
 	if args.VM != "" {
-		backups = fmt.Sprintf("the backups of vm %s of the former tenant %s", args.VM, g.Tenant)
+		backups = fmt.Sprintf("the backups of vm %s of the former tenant %s", args.VM, former)
 	}
 	if fsm.Tenants.Get(before, to) == nil {
 		return plannote.Info("backup_assignment", "the new tenant %s gets %s", to, backups)

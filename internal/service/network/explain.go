@@ -48,7 +48,7 @@ func noteClosedHostPorts(c service.Caller, plan *service.Plan) {
 	}
 	for n := range fsm.Networks.All(plan.After) {
 		if key := api.Key(n.Tenant, n.Name); n.Driver == api.NetworkNAT && c.Sees(api.KindNetwork, key) {
-			note := plannote.Warning("host_ports_closed", "VMs on network %s lose access to all ports of the nodes except DHCP, DNS and forwards",
+			note := plannote.Warning("host_ports_closed", "VMs on network %s lose access to all ports of the nodes but DHCP, DNS, ICMP and forwards",
 				key).On(api.KindNetwork, key)
 			plan.Add(plannote.Advise(note, "; if they need one, such as the API's, then run: ",
 				cmdline.New("network set %s --host-ports tcp/PORT", n.Name).In(n.Tenant)))

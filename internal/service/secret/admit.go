@@ -66,7 +66,25 @@ func checkCall(authority service.Authority, view *fsm.View, task *api.Task) erro
 	if stored := fsm.Secrets.Get(view, api.Key(hook.Tenant, args.Secret)); stored != nil {
 		secret = &stored.Meta
 	}
+	if err := checkSigning(authority, view, hook); err != nil {
+		return err
+	}
 	return check(authority, view, hook, reporting(secret))
+}
+
+// checkSigning refuses to sign with a secret that has become protected, unless the hook's owner may reveal it.
+func checkSigning(authority service.Authority, view *fsm.View, hook *api.SecretHook) error {
+	owner := service.OwnerOf(authority, view, api.KindSecretHook, hook)
+	if owner == nil || hook.SignWith == "" || !protected(view, api.Key(hook.Tenant, hook.SignWith)) {
+		return nil
+	}
+	need := api.RequiredPermission{Verb: string(authz.Reveal), Kind: api.KindSecret, Tenant: hook.Tenant, Name: hook.SignWith}
+	if owner.Caller.Require(need) == nil {
+		return nil
+	}
+	return api.Errorf(api.CodeForbidden, "its owner %s may not reveal secret %s, which signs its calls", owner.Name,
+		api.WrittenSecret(hook.SignWith)).On(api.KindSecretHook, api.Key(hook.Tenant, hook.Name)).
+		Do("%s", service.TakeOverAdvice(api.KindSecretHook, hook))
 }
 
 // checkRestart permits a restart if the owner of any hook that asks for it may restart the VM.

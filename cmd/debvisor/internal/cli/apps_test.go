@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -37,5 +38,20 @@ func TestAnAppKeepsItsDataAndTheUsersEdits(t *testing.T) {
 	u.must(install)
 	if got := u.idOf("volume", "db-data"); got != data {
 		t.Errorf("the volume %s became %s", data, got)
+	}
+}
+
+func TestOnlyThoseWhoMayChangeAnAppSeeItsVariables(t *testing.T) {
+	t.Parallel()
+	u := userOfDev(t, t.TempDir())
+	u.must("image create debian-13 --format raw --file " + writeIn(t, t.TempDir(), "disk.raw", "debian-13"))
+	u.must("app install postgresql --name db --var memory=128MiB --var data_size=64MiB --var database=markerdb")
+	u.withNewKey("developer --role developer").says("app show db -o json", "markerdb")
+	viewer := u.withNewKey("viewer --role viewer")
+	viewer.says("app show db -o json", "(not shown)")
+	for _, command := range []string{"app show db", "app list", "history app/db", "app upgrade db --plan", "vm show db"} {
+		if _, got := viewer.runOnly(t, strings.Fields(command+" -o json")); strings.Contains(got.out+got.err, "markerdb") {
+			t.Errorf("%s shows a viewer the variable: %+v", command, got)
+		}
 	}
 }

@@ -183,7 +183,8 @@ func TestInventoryReadsEveryPage(t *testing.T) {
 	t.Parallel()
 	answers := inventoryAnswers()
 	answers["GET /v1/vms"] = twoVMPages(list(api.VM{Meta: meta("b", "shop")}))
-	if got := inventoryIn(t, newFakeCluster(t, answers).command(t, "inventory", "--tenant", "shop", "--list")).names(); got != "a.shop b.shop" {
+	ofShop := newFakeCluster(t, answers).command(t, "inventory", "--tenant", "shop", "--list")
+	if got := inventoryIn(t, ofShop).names(); got != "a.shop b.shop" {
 		t.Errorf("got %s", got)
 	}
 }

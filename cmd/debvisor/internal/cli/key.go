@@ -25,8 +25,7 @@ func keys() *noun[api.APIKey] {
 		{title: "ALLOWED FROM", wide: true, value: func(_ *app, k *api.APIKey) string {
 			return cmp.Or(strings.Join(k.Addresses, ","), "everywhere")
 		}},
-		{title: "EXPIRES", value: func(a *app, k *api.APIKey) string { return ending(a.now(), k) }},
-		{title: "STATE", value: func(a *app, k *api.APIKey) string { return keyState(a.now(), k) }},
+		{title: "EXPIRES", value: func(a *app, k *api.APIKey) string { return cmp.Or(signInState(a.now(), k), ending(a.now(), k)) }},
 		{title: "LAST USED", value: func(a *app, k *api.APIKey) string { return lastUse(a.now(), k) }},
 		{title: "STORED IN", wide: true, value: func(_ *app, k *api.APIKey) string { return dash(api.WrittenSecret(k.Into)) }},
 		{title: "RATE LIMIT", wide: true, value: func(_ *app, k *api.APIKey) string {
@@ -45,13 +44,13 @@ func ending(now time.Time, k *api.APIKey) string {
 	return until(now, k.Expires) + ", rotation due"
 }
 
-// keyState says whether a key works, and whether its owner has to sign in.
-func keyState(now time.Time, k *api.APIKey) string {
+// signInState says that a key ends earlier unless its owner signs in; empty: it does not.
+func signInState(now time.Time, k *api.APIKey) string {
 	switch {
-	case !k.Expires.IsZero() && !now.Before(k.Expires):
-		return "expired"
 	case k.SignInDue.IsZero() || k.SignInDue.Sub(now) > api.SignInWarning:
-		return "active"
+		return ""
+	case !k.Expires.IsZero() && (k.Expires.Before(k.SignInDue) || !now.Before(k.Expires)):
+		return ""
 	case now.Before(k.SignInDue):
 		return "sign-in due " + until(now, k.SignInDue)
 	}
@@ -118,6 +117,9 @@ A key created with another key has the same owner.`,
 		Args:    exactly("NAME"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			in.Name = args[0]
+			if in.Into != "" {
+				in.IntoTenant = cmp.Or(in.IntoTenant, a.tenant)
+			}
 			life.settle(ctx, a, &in)
 			return a.newSecret(&ch, "created", func(o ...client.Option) (*api.ShownSecret, error) { return c.CreateAPIKey(ctx, in, o...) })
 		}),
@@ -135,7 +137,7 @@ A key created with another key has the same owner.`,
 	_ = cmd.RegisterFlagCompletionFunc("tenant-only", a.completeNames(tenants()))
 	cmd.Flags().StringVar(&in.Into, "into", "", "store the key in this secret instead of showing it, and rotate it there "+
 		"automatically, e.g. ops/ci, or vault/ops/ci#key for an external secret store")
-	cmd.Flags().StringVar(&in.IntoTenant, "into-tenant", "", "tenant of the --into secret")
+	cmd.Flags().StringVar(&in.IntoTenant, "into-tenant", "", "tenant of the --into secret (default: that of --tenant, or default)")
 	_ = cmd.RegisterFlagCompletionFunc("into-tenant", a.completeNames(tenants()))
 	cmd.MarkFlagsMutuallyExclusive("into", "forever")
 	cmd.Flags().IntVar(&in.Rate, "rate", 0, "rate limit in requests per minute and node, if lower than the cluster's limit")

@@ -40,7 +40,8 @@ func TestAPluginIsDeclaredGuardedAndExplained(t *testing.T) {
 	u.says("plugin list", "1 failed")
 	u.says("why plugin/p", "failed on node1")
 	operator := u.withKeyOfRole("operator")
-	operator.says("plugin show p", "install", "api_url=x")
+	u.says("plugin show p", "api_url=x")
+	operator.says("plugin show p", "install", "api_url=(not shown)")
 	operator.refuses(map[string]string{"plugin disable p": "update", "plugin reload p": "update", "plugin test p": "update",
 		"job schedule k --plugin p --action a": "execute", "job execute j": "execute"})
 	u.must("plugin disable p")

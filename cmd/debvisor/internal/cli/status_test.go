@@ -207,7 +207,7 @@ func unplanned() map[string]string {
 func looking() []string {
 	return []string{"list", "show", "simulate", "status", "wait", "verify", "why", "history", "diff", "events", "plan", "doctor", "version", "stats", "top", "log", "console",
 		"copies", "catalog", "ip", "ssh", "profile", "check-ssh", "inventory", "mounts", "hardware", "encryption",
-		"features", "findings", "fingerprint", "report", "unused", "disks",
+		"features", "findings", "fingerprint", "report", "unused", "unassigned", "disks",
 		"health", "eval", "logs", "next", "graph", "versions", "drift", "files", "extract", "replay", "who", "analyze",
 		"report", "energy", "export", "pricing", "diagnose", "updates", "pprof", "support-bundle",
 		"screenshot", "info", "get", "domains", "usage", "can-i", "why-denied", "test", "whoami", "agent", "supervisor", "dev", "init", "join", "help", "bash", "zsh", "fish", "powershell"}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 func upgradeCommand(a *app) *cobra.Command {
@@ -157,12 +158,15 @@ release that supports it. Afterwards, older releases no longer start.`,
 				return report(u.Active, "Cluster version %d is already active, and no node supports a newer one.")
 			}
 			// The plan names the nodes that block it, before the user is asked.
-			if err := c.Activate(ctx, u.Newest, client.AsPlan(&api.Plan{})); err != nil {
+			var plan api.Plan
+			if err := c.Activate(ctx, u.Newest, client.AsPlan(&plan)); err != nil {
 				return err
 			}
 			if ch.plan {
-				return report(u.Active, "Cluster version %d would be activated. Nothing was changed.")
+				return a.showActivation(u, &plan)
 			}
+			a.reportWarnings(&plan)
+			ch.previewed = true
 			if !yes {
 				question := fmt.Sprintf("Activate cluster version %d? No node can go back to an older release afterwards.", u.Newest)
 				if ok, err := a.confirm(question, true); err != nil || !ok {
@@ -178,4 +182,13 @@ release that supports it. Afterwards, older releases no longer start.`,
 	ch.flags(cmd)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
+}
+
+// showActivation shows what the activation of the newest cluster version would change.
+func (a *app) showActivation(u api.UpgradeStatus, plan *api.Plan) error {
+	if !a.structured() {
+		a.showNotes("", plannote.Of(plan))
+	}
+	result := map[string]any{"cluster_version": u.Active, "newest": u.Newest, "notes": plan.Notes, "note_details": plan.NoteDetails}
+	return a.result(result, "Cluster version %d would be activated. Nothing was changed.", u.Newest)
 }
