@@ -181,7 +181,7 @@ func TestAPossibleDiskIsAdoptedIntoTheTenantOfItsVM(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addTenantACME()
-	found := api.UnknownVolume{ID: uuid(900), SizeBytes: api.GiB, Record: api.VolumeRecord{Tenant: "acme", VM: "db", Time: w.now}}
+	found := api.UnknownVolume{ID: uuid(900), SizeBytes: api.GiB, Record: api.VolumeRecord{Tenant: "acme", VM: "db"}}
 	w.do(fsm.ReportPoolScan.Entry(fsm.PoolScanReport{Node: "node2", Epoch: 1, Pool: fsm.DefaultPool, Volumes: []api.UnknownVolume{found}}))
 	advised := func(c *service.Condition) bool {
 		return c.Advice.Command == "debvisor volume adopt "+found.ID+" --tenant acme"
@@ -189,5 +189,5 @@ func TestAPossibleDiskIsAdoptedIntoTheTenantOfItsVM(t *testing.T) {
 	if !slices.ContainsFunc(w.conditions(), advised) {
 		t.Errorf("got %+v", w.conditions())
 	}
-	w.wantNote("POST unknown-volumes/"+found.ID+"/adopt {}", "keeps its present disk", true)
+	w.wantNote("POST unknown-volumes/"+found.ID+"/adopt?tenant=acme {}", "keeps its present disk", true)
 }
