@@ -27,7 +27,7 @@ func hasSeed(vm *api.VM) bool { return vm.CloudInit != nil || len(vm.OVFProperti
 // omittedVersion stands for the version of a secret that the seed omits.
 const omittedVersion = math.MaxUint64
 
-// deletedError is a waitingError for a secret that no longer exists.
+// deletedError is a waitingError for a secret that no longer exists, or is withheld from the VM.
 type deletedError struct{ waitingError }
 
 // Unwrap returns the waitingError.
@@ -95,6 +95,9 @@ func withField(err error) error {
 // secretValue is the value of a secret that a VM refers to, of the cluster or of
 // a store outside of it.
 func (a *Agent) secretValue(ctx context.Context, vm *api.VM, secret string) (plugins.SecretValue, error) {
+	if fsm.WithholdsSecret(a.view(), vm, secret) {
+		return plugins.SecretValue{}, &deletedError{waitingError{secretvalue.Withheld(secret)}}
+	}
 	if at, stored := api.AsStoredSecret(secret); stored {
 		return a.storedValue(ctx, vm, secret, at)
 	}
@@ -126,7 +129,7 @@ func (a *Agent) changedSecrets(s *sight) []string {
 			version, known = row.Version, true
 		}
 		if one.Secrets[name] == omittedVersion {
-			out = append(out, fmt.Sprintf("the cloud-init drive omits secret %s, which was invalid or deleted when the VM started",
+			out = append(out, fmt.Sprintf("the cloud-init drive omits secret %s, which was invalid, deleted or withheld when the VM started",
 				api.WrittenSecret(name)))
 		} else if known && version != one.Secrets[name] {
 			out = append(out, fmt.Sprintf("secret %s has changed; the cloud-init drive gets it at the next start", api.WrittenSecret(name)))

@@ -95,7 +95,8 @@ func (a *Agent) storedValue(ctx context.Context, vm *api.VM, secret string, at a
 	var value plugins.SecretValue
 	deleted := false
 	if err == nil {
-		value, err = store.store.Read(ctx, plugins.SecretPlace{Tenant: vm.Tenant, Path: at.Path, Field: at.Field, VM: vm.ID})
+		since := fsm.NamesakeDeletedAt(a.view(), vm.Tenant)
+		value, err = store.store.Read(ctx, plugins.SecretPlace{Tenant: vm.Tenant, Path: at.Path, Field: at.Field, VM: vm.ID, Since: since})
 		a.tellRead(vm, secret, err)
 		deleted = api.CodeOf(err) == api.CodeNotFound
 	}

@@ -22,7 +22,8 @@ type outside struct {
 	opened   int
 	closed   int
 	reads    int
-	proved   []string // what the agent proved itself with
+	since    time.Time // of the last read
+	proved   []string  // what the agent proved itself with
 	accesses []api.Access
 }
 
@@ -64,6 +65,7 @@ func (s *outsideStore) Read(ctx context.Context, at plugins.SecretPlace) (plugin
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reads++
+	s.since = at.Since
 	s.proved = append(s.proved, string(proof))
 	value, ok := s.values[at.Tenant+"/"+at.Path+"#"+at.Field]
 	if !ok && s.err == nil {

@@ -19,15 +19,15 @@ const CertificateNamesMax = 32
 // name CERTIFICATE.NODE.
 type CertificateState struct {
 	Meta
-	Certificate string          `json:"certificate"`         // name of the acme_certificate or service_certificate
-	Node        string          `json:"node,omitzero"`       // empty for an acme_certificate
-	Request     uint64          `json:"request"`             // changes with each edit, renewal and result; older reports are refused
-	Serial      string          `json:"serial,omitzero"`     // of the current certificate, in hexadecimal
-	NotAfter    time.Time       `json:"not_after,omitzero"`  // when the current certificate expires
-	RenewAt     time.Time       `json:"renew_at,omitzero"`   // time of the next attempt; empty: now
-	Failures    int             `json:"failures,omitzero"`   // consecutive failed attempts
-	Reason      string          `json:"reason,omitzero"`     // why the last attempt failed
-	Challenges  []ACMEChallenge `json:"challenges,omitzero"` // that the nodes answer now
+	Certificate string          `json:"certificate"`                   // name of the acme_certificate or service_certificate
+	Node        string          `json:"node,omitzero"`                 // empty for an acme_certificate
+	Request     uint64          `json:"request"`                       // changes with each edit, renewal and result; older reports are refused
+	Serial      string          `json:"serial,omitzero"`               // of the current certificate, in hexadecimal
+	NotAfter    time.Time       `json:"not_after,omitzero"`            // when the current certificate expires
+	RenewAt     time.Time       `json:"renew_at,omitzero"`             // time of the next attempt; empty: now
+	Failures    int             `json:"failures,omitzero"`             // consecutive failed attempts
+	Reason      string          `json:"reason,omitzero" hide:"output"` // why the last attempt failed
+	Challenges  []ACMEChallenge `json:"challenges,omitzero"`           // that the nodes answer now
 }
 
 // ACMEChallenge is a pending proof of control of a name. It is not secret.

@@ -35,13 +35,13 @@ const (
 // HostRollout is the progress of the host configuration of the same name.
 type HostRollout struct {
 	Meta
-	State     string   `json:"state"`              // running, complete, rolling_back or rolled_back
-	Paused    bool     `json:"paused,omitzero"`    // no further node changes, except to roll back
-	Latest    uint64   `json:"latest"`             // the newest version
-	Target    uint64   `json:"target"`             // the version that the nodes should have; 0: none
-	Completed []uint64 `json:"completed,omitzero"` // versions whose rollout completed, the most recent last
-	Reason    string   `json:"reason,omitzero"`    // why it was rolled back
-	Scan      uint64   `json:"scan,omitzero"`      // log index of the last request to check for drift
+	State     string   `json:"state"`                         // running, complete, rolling_back or rolled_back
+	Paused    bool     `json:"paused,omitzero"`               // no further node changes, except to roll back
+	Latest    uint64   `json:"latest"`                        // the newest version
+	Target    uint64   `json:"target"`                        // the version that the nodes should have; 0: none
+	Completed []uint64 `json:"completed,omitzero"`            // versions whose rollout completed, the most recent last
+	Reason    string   `json:"reason,omitzero" hide:"output"` // why it was rolled back
+	Scan      uint64   `json:"scan,omitzero"`                 // log index of the last request to check for drift
 }
 
 // Validate implements Object.
@@ -111,15 +111,15 @@ type HostState struct {
 	Meta              // Name is CONFIG.NODE
 	Config   string   `json:"config"`
 	Node     string   `json:"node"`
-	State    string   `json:"state"`             // pending, assigned, applying, watching, applied, failed, rolled_back or skipped
-	Version  uint64   `json:"version"`           // that the node has; 0: none
-	Wanted   uint64   `json:"wanted,omitzero"`   // version of the last assignment
-	Previous uint64   `json:"previous,omitzero"` // version before the rollout
-	Attempt  uint64   `json:"attempt,omitzero"`  // log index of the last assignment; reports about another one are refused
-	Rollback bool     `json:"rollback,omitzero"` // the node must return to its previous version
-	Reason   string   `json:"reason,omitzero"`   // what went wrong, or why the node waits
-	Drift    []string `json:"drift,omitzero"`    // how the host differs from its version
-	Scan     uint64   `json:"scan,omitzero"`     // the last request to check for drift that the node has answered
+	State    string   `json:"state"`                         // pending, assigned, applying, watching, applied, failed, rolled_back or skipped
+	Version  uint64   `json:"version"`                       // that the node has; 0: none
+	Wanted   uint64   `json:"wanted,omitzero"`               // version of the last assignment
+	Previous uint64   `json:"previous,omitzero"`             // version before the rollout
+	Attempt  uint64   `json:"attempt,omitzero"`              // log index of the last assignment; reports about another one are refused
+	Rollback bool     `json:"rollback,omitzero"`             // the node must return to its previous version
+	Reason   string   `json:"reason,omitzero" hide:"output"` // what went wrong, or why the node waits
+	Drift    []string `json:"drift,omitzero"`                // how the host differs from its version
+	Scan     uint64   `json:"scan,omitzero"`                 // the last request to check for drift that the node has answered
 }
 
 // Validate implements Object.

@@ -287,6 +287,9 @@ func (s *Server) openFor(node string, in *rpc.SecretWanted) (*rpc.SecretOpened, 
 	if vm == nil || vm.ID != in.VM || !slices.ContainsFunc(vm.SecretRefs(), func(r api.SecretRef) bool { return wanted(r, in) }) {
 		return nil, refused("the VM does not reference that secret")
 	}
+	if fsm.WithholdsSecret(view, vm, in.Secret) { // the node may not know yet
+		return nil, refused("the secret is withheld from the VM")
+	}
 	key, reason := api.Key(vm.Tenant, in.Secret), "for vm/"+row.VM
 	if in.Store != "" {
 		store := fsm.SecretStores.Get(view, in.Store)

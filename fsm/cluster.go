@@ -137,10 +137,11 @@ var ActivateVersion = effect("cluster.activate", func(tx *Tx, in VersionActivate
 		Nodes.put(tx, upgraded)
 	}
 	recorded := tx.ClusterVersion() >= VersionDiskRecords
-	recordsSignIns := tx.ClusterVersion() >= Version7
+	reaches7 := tx.ClusterVersion() < Version7 && in.Version >= Version7
 	tx.b.sys.ClusterVersion = in.Version
-	if !recordsSignIns {
+	if reaches7 {
 		recordSignIn(tx, signInsBegan)
+		withholdUncheckedSecrets(tx)
 	}
 	if !recorded && in.Version >= VersionDiskRecords {
 		resumeMarkedRestore(tx)

@@ -13,7 +13,7 @@ var ExternalSecrets = table[api.Secret]("external_secret", since[api.Secret](api
 
 func externalSecretService() service {
 	return service{
-		tables:      []anyTable{ExternalSecrets},
+		tables:      []anyTable{ExternalSecrets, WithheldSecrets, FormerTenants},
 		transitions: []erasable{RecordExternalSecret, MarkExternalSecret, ForgetExternalSecret},
 	}
 }

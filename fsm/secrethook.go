@@ -97,7 +97,7 @@ func referrers(r Reader, tenant, secret string) []*api.VM {
 		return slices.Collect(VMs.By(r, "secret", api.Key(tenant, secret)))
 	}
 	return slices.DeleteFunc(slices.Collect(VMs.By(r, "secret_store", at.Store)), func(vm *api.VM) bool {
-		return vm.Tenant != tenant || !slices.ContainsFunc(vm.SecretRefs(), func(r api.SecretRef) bool { return r.Secret == secret })
+		return vm.Tenant != tenant || !refersTo(vm, secret)
 	})
 }
 

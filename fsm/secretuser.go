@@ -13,28 +13,56 @@ type protectingField struct {
 	index string
 }
 
-var protectingFields = sync.OnceValue(func() (fields []protectingField) {
-	for _, table := range everything().tables {
+var protectingFields = sync.OnceValue(func() []protectingField { return protectingFieldsOf(everything().tables) })
+
+func protectingFieldsOf(tables []anyTable) (fields []protectingField) {
+	for _, table := range tables {
 		t := table.untyped()
-		kind, _ := api.LookupKind(t.kind)
 		for _, ref := range t.references {
-			if ref.kind == api.KindSecret && (!kind.TenantScope || kind.Access&api.DevelopersWrite == 0) {
+			if protects(t, ref) {
 				fields = append(fields, protectingField{t, ref.field})
 			}
 		}
 	}
 	return fields
-})
+}
+
+func protects(t *untypedTable, ref reference) bool {
+	if ref.kind != api.KindSecret {
+		return false
+	}
+	kind, _ := api.LookupKind(t.kind)
+	return !kind.TenantScope || kind.Access&api.DevelopersWrite == 0
+}
 
 // SecretProtectors yields, with their kinds, the objects whose permissions also apply to a secret: the API key that is stored in it,
 // and each object that uses it and is no workload of a tenant. In a secret store, they protect all fields of their path.
 func SecretProtectors(view *View, key string) iter.Seq2[string, api.Object] {
+	return protectorsAmong(view, protectingFields(), key)
+}
+
+// IsProtectedSecret reports whether SecretProtectors yields anything.
+func IsProtectedSecret(view *View, key string) bool { return yieldsAny(SecretProtectors(view, key)) }
+
+// protectedInApply is IsProtectedSecret for commands, on which protectingFields depends.
+func protectedInApply(tx *Tx, key string) bool {
+	return yieldsAny(protectorsAmong(tx, protectingFieldsOf(tx.b.registry.tables), key))
+}
+
+func yieldsAny(protectors iter.Seq2[string, api.Object]) bool {
+	for range protectors {
+		return true
+	}
+	return false
+}
+
+func protectorsAmong(view Reader, fields []protectingField, key string) iter.Seq2[string, api.Object] {
 	return func(yield func(string, api.Object) bool) {
 		suffix, values := "", []string{key}
 		if api.IsExternalSecret(key) {
 			suffix, values = "_prefix", externalPaths(view, key)
 		}
-		for _, f := range protectingFields() {
+		for _, f := range fields {
 			for _, value := range values {
 				rows := f.table.search(view, f.index+suffix, value)
 				for raw := rows.Next(); raw != nil; raw = rows.Next() {
@@ -48,7 +76,7 @@ func SecretProtectors(view *View, key string) iter.Seq2[string, api.Object] {
 }
 
 // externalPaths lists the beginnings of all keys that lead to the path of a key. Several stores can describe the same engine.
-func externalPaths(view *View, key string) (prefixes []string) {
+func externalPaths(view Reader, key string) (prefixes []string) {
 	tenant, at, _ := api.SplitExternalSecret(key)
 	named := SecretStores.Get(view, at.Store)
 	for s := range SecretStores.All(view) {
@@ -58,10 +86,4 @@ func externalPaths(view *View, key string) (prefixes []string) {
 		}
 	}
 	return prefixes
-}
-
-// VMsWithSecret lists the VMs that refer to a secret of the cluster or of a store.
-func VMsWithSecret(r Reader, key string) []*api.VM {
-	tenant, name := api.SplitKey(key)
-	return referrers(r, tenant, name)
 }

@@ -6,16 +6,17 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// signIn has the time of an OIDC user's last sign-in as its ModifiedAt. Its name is the user's.
-type signIn struct{ api.Meta }
+// mark is a row that has only its name and its times.
+type mark struct{ api.Meta }
 
 // Validate implements api.Object.
-func (*signIn) Validate() error { return nil }
+func (*mark) Validate() error { return nil }
 
 // signInsBegan names the row with the time since which sign-ins are recorded. No user can have this name.
 const signInsBegan = "_activation"
 
-var signIns = table[signIn]("sign_in", since[signIn](Version7))
+// signIns has the time of each OIDC user's last sign-in as its ModifiedAt.
+var signIns = table[mark]("sign_in", since[mark](Version7))
 
 func signInService() service { return service{tables: []anyTable{signIns}} }
 
@@ -24,7 +25,7 @@ func IsSignIn(kind string) bool { return kind == signIns.Kind() }
 
 func recordSignIn(tx *Tx, name string) {
 	if tx.ClusterVersion() >= Version7 {
-		signIns.put(tx, signIn{api.Meta{Name: name}})
+		signIns.put(tx, mark{api.Meta{Name: name}})
 	}
 }
 

@@ -36,6 +36,7 @@ func stages() []stage {
 		follower(followFirmware),
 		follower(followGuestHardware),
 		follower(followImportedSecrets),
+		follower(followProtectedSecrets),
 		follower(followDNS),
 		follower(followTenants),
 		follower(followScanned),

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"slices"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
@@ -18,11 +19,38 @@ func checkTenant(tx *Tx, before, after *api.Tenant) *api.Error {
 		return err
 	}
 	JobUsages.delete(tx, before.Name)
+	rememberTenant(tx, before.Name)
 	purge(tx, slices.Collect(Trash.Prefix(tx, before.Name+"/"))...)
 	for _, app := range slices.Collect(Apps.Prefix(tx, before.Name+"/")) { // their objects still keep the tenant
 		Apps.delete(tx, keyOf(&app.Meta))
 	}
 	return nil
+}
+
+// FormerTenants has the names of deleted tenants, for secret stores, which know a tenant only by its name.
+var FormerTenants = table[mark]("former_tenant", since[mark](Version7),
+	indexed("deleted", func(t *mark) []string { return moment(t.ModifiedAt) }))
+
+// formerTenantsMax bounds FormerTenants. The name that was deleted first is forgotten first.
+const formerTenantsMax = 50_000
+
+func rememberTenant(tx *Tx, name string) {
+	if tx.ClusterVersion() < Version7 {
+		return
+	}
+	FormerTenants.delete(tx, name)
+	if FormerTenants.Len(tx) >= formerTenantsMax {
+		FormerTenants.delete(tx, first(FormerTenants.Ordered(tx, "deleted")).Name)
+	}
+	FormerTenants.put(tx, mark{api.Meta{Name: name}})
+}
+
+// NamesakeDeletedAt is when the last tenant with this name was deleted; zero: never. What a secret store had by then was that tenant's.
+func NamesakeDeletedAt(r Reader, tenant string) time.Time {
+	if former := FormerTenants.Get(r, tenant); former != nil {
+		return former.ModifiedAt
+	}
+	return time.Time{}
 }
 
 // checkNoRegionReaches keeps another region from reaching the next tenant with the name of a deleted one.

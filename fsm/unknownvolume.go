@@ -259,7 +259,8 @@ func adoptSeparately(tx *Tx, in UnknownChoice, found api.UnknownVolume) (*api.Vo
 // HasNamesake reports whether the tenant with the name in a record is younger than the record, and may thus be another customer.
 func HasNamesake(r Reader, record api.VolumeRecord) bool {
 	t := Tenants.Get(r, record.Tenant)
-	return r.ClusterVersion() >= Version7 && t != nil && t.Name != api.DefaultTenant && t.CreatedAt.After(record.Time)
+	return r.ClusterVersion() >= Version7 && t != nil && t.Name != api.DefaultTenant &&
+		!record.Time.IsZero() && t.CreatedAt.After(record.Time) // an inferred record has no time
 }
 
 // checkNamesake has the request choose the tenant of a volume whose own tenant has been replaced. A request always names at least

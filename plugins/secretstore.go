@@ -1,6 +1,9 @@
 package plugins
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // SecretStore has the values of secrets: the cluster's own, which is sealed, or
 // one outside of it. It is safe for concurrent use. Each call blocks until there
@@ -27,6 +30,9 @@ type SecretPlace struct {
 	Path   string // as it is written, with "/"
 	Field  string // of several at the path; empty in the sealed store, whose values have none
 	VM     string // ID of the VM that needs the value
+
+	// Since is when an earlier tenant with that name was deleted. A value from before that counts as missing.
+	Since time.Time
 }
 
 // SecretValue is a value, and what tells it from the one before.

@@ -146,14 +146,25 @@ func ownerOfValues(kind string, row api.Object) (ownerKind string, owner *api.Me
 	case *api.JobRun:
 		return api.KindJob, &api.Meta{Tenant: o.Tenant, Name: o.Job}, o.Work.Permissions(o.Tenant)
 	case *api.ConfigVersion:
-		if node, ok := api.HostNetworkNode(o.Config); ok {
-			return api.KindHostNetwork, &api.Meta{Name: node}, []api.RequiredPermission{api.HostCommandPermission()}
-		}
-		return api.KindHostConfig, &api.Meta{Name: o.Config}, []api.RequiredPermission{api.HostCommandPermission()}
+		return ownerOnHosts(api.KindHostConfig, o.Config)
+	case *api.HostState:
+		return ownerOnHosts(api.KindHostConfig, o.Config)
+	case *api.HostRollout:
+		return ownerOnHosts(api.KindHostConfig, o.Name)
+	case *api.CertificateState:
+		return ownerOnHosts(o.CertificateKind(), o.Certificate)
 	case api.Actor:
 		needs = o.RequiredPermissions()
 	}
 	return kind, row.Head(), needs
+}
+
+// ownerOnHosts is ownerOfValues for an object that runs commands on hosts.
+func ownerOnHosts(kind, name string) (string, *api.Meta, []api.RequiredPermission) {
+	if node, ok := api.HostNetworkNode(name); ok {
+		kind, name = api.KindHostNetwork, node
+	}
+	return kind, &api.Meta{Name: name}, []api.RequiredPermission{api.HostCommandPermission()}
 }
 
 // mayCopyValues refuses a clone that would show the caller the confidential values of its source.

@@ -108,21 +108,42 @@ func TestAPathInASecretStoreIsProtectedUnderEveryName(t *testing.T) {
 	developer(201, "POST", "/v1/vms", vmWithSecret("reader", "vault/ops/chatter#url"))
 }
 
-func TestAPlanNamesTheVMsThatReceiveAProtectedSecret(t *testing.T) {
+func TestAVMLosesASecretThatBecomesProtected(t *testing.T) {
 	t.Parallel()
-	s, _, _ := withVault(t)
-	s.want(200, "PUT", "/v1/secrets/ops.chat/value", plantedBody)
-	s.as("dev", `"role":"developer"`)(201, "POST", "/v1/vms", vmWithSecret("early", "ops.chat"))
-	warns := func(path, body string) bool {
-		return strings.Contains(string(s.want(200, "PUT", path+"?plan=true", body).body), "vm early receives secret ops/chat")
-	}
-	const receiver = `{"type":"slack","url_secret":"ops.chat"}`
-	if warns("/v1/secrets/ops.chat/value", plantedBody) || !warns("/v1/receivers/chat", receiver) {
-		t.Error("only the plan that protects the secret must warn")
-	}
-	s.want(201, "PUT", "/v1/receivers/chat", receiver)
-	if !warns("/v1/secrets/ops.chat/value", plantedBody) {
-		t.Error("the plan of a new value does not warn")
+	for secret, protector := range map[string][2]string{
+		"ops.chat":           {"/v1/receivers/chat", `{"type":"slack","url_secret":"ops.chat"}`},
+		"vault/ops/chat#old": {"/v1/receivers/chat", `{"type":"slack","url_secret":"vault/ops/chat#url"}`},
+	} {
+		s, _, _ := withVault(t)
+		s.want(201, "PUT", "/v1/secret_stores/vault", `{"address":"https://vault.example","auth":{"method":"token","file":"token"}}`)
+		s.want(200, "PUT", "/v1/secrets/ops.chat/value", plantedBody)
+		developer := s.as("dev", `"role":"developer"`)
+		developer(201, "POST", "/v1/vms", vmWithSecret("early", secret))
+		expect := func(when, vm string, want bool) {
+			t.Helper()
+			view := s.f.Read()
+			if got := fsm.WithholdsSecret(view, fsm.VMs.Get(view, "default/"+vm), secret); got != want {
+				t.Errorf("%s, %s is withheld from %s: %v", when, secret, vm, got)
+			}
+		}
+		expect("at first", "early", false)
+		if plan := s.want(200, "PUT", protector[0]+"?plan=true", protector[1]); !strings.Contains(string(plan.body), "secret_withheld") {
+			t.Errorf("the plan does not name the VM: %s", plan.body)
+		}
+		s.want(201, "PUT", protector[0], protector[1])
+		expect("once it is protected", "early", true)
+		developer(200, "PATCH", "/v1/vms/early", `{"description":"edited"}`)
+		s.want(200, "PATCH", "/v1/vms/early", `{"description":"edited by an admin"}`)
+		expect("after edits", "early", true)
+
+		s.want(201, "POST", "/v1/vms", vmWithSecret("trusted", secret))
+		s.want(200, "PATCH", protector[0], `{"description":"edited"}`)
+		expect("when an admin adds it", "trusted", false)
+		files := fmt.Sprintf(`{"cloud_init":{"files":[{"path":"/x","content_secret":%q}]}}`, secret)
+		developer(200, "PATCH", "/v1/vms/early", `{"cloud_init":null}`)
+		developer(403, "PATCH", "/v1/vms/early", files)
+		s.want(200, "PATCH", "/v1/vms/early", files)
+		expect("when an admin adds it again", "early", false)
 	}
 }
 

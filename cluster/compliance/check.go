@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 )
 
 const (
@@ -194,7 +195,8 @@ func (e *evidence) certificates() api.ComplianceCheck {
 		t.add(current, api.KindNode, &n.Meta, "its certificate is overdue for renewal, or not yet on record")
 	}
 	for s := range fsm.CertificateStates.All(e.view) {
-		t.add(s.Failures == 0 && s.NotAfter.After(e.now), "certificate", &s.Meta, cmp.Or(s.Reason, "has expired or was not issued"))
+		reason := cmp.Or(confidential.WithoutOutput(s.Reason), "has expired or was not issued")
+		t.add(s.Failures == 0 && s.NotAfter.After(e.now), "certificate", &s.Meta, reason)
 	}
 	return t.result(checkCertificates, "TLS certificates", "are valid and renewed on time",
 		"Find out why the renewal fails: debvisor alert list")

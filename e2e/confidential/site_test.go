@@ -80,6 +80,14 @@ host_config "motd" {
   }
   rollout { check = ["/bin/true", "leak-admin-check"] }
 }
+host_config "failing" {
+  rollout { check = ["/bin/sh", "-c", "echo leak-admin-checkoutput; exit 1"] }
+}
+service_certificate "failing" {
+  names     = ["failing.example.net"]
+  directory = "/etc/failing"
+  reload    = ["/bin/sh", "-c", "echo leak-admin-reloadoutput; exit 1"]
+}
 service_certificate "web" {
   names     = ["web.example.net"]
   nodes     = { role = "none" }
@@ -105,7 +113,12 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	s := &site{Cluster: harness.Start(t, harness.Options{Nodes: 1}), t: t, dir: t.TempDir()}
-	s.Nodes[0].Configure(fmt.Sprintf("outbound_allow = [\"127.0.0.1/32\"]\naudit_stream \"file\" \"local\" { path = %q }\n", s.path("stream")))
+	s.check(os.Mkdir(s.path("root"), 0o700))
+	s.Nodes[0].Configure(fmt.Sprintf(`outbound_allow = ["127.0.0.1/32"]
+host_commands = true
+host_root = %q
+audit_stream "file" "local" { path = %q }
+`, s.path("root"), s.path("stream")))
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(s.read(s.CAFile())))
 	s.http = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true}}
@@ -138,6 +151,12 @@ func (s *site) use() {
 	s.do("secret put app/key --yes --file %s", s.write("secret", "leak-developer-secret-second"))
 	for _, command := range []string{"job run guest", "job run webhook", "job run host", "alert receiver test chat"} {
 		s.Run(strings.Fields(command)...) // they may fail
+	}
+	for _, states := range []string{"/v1/host_rollouts", "/v1/certificate_states"} {
+		harness.Until(s.t, time.Minute, "a command has failed with output", func() (bool, string) {
+			body := s.send(s.Key(), http.MethodGet, states, nil).body
+			return markerPattern.MatchString(body), body
+		})
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
 // leaseSeconds is how long a token is good for.
@@ -25,8 +26,9 @@ type Vault struct {
 
 	mu      sync.Mutex // guards the rest, of which the exported are for Set
 	values  map[string][]map[string]any
-	wrapped []any           // what its transit engine has encrypted
-	Tokens  map[string]bool // that are good
+	written map[string]time.Time // of the newest versions
+	wrapped []any                // what its transit engine has encrypted
+	Tokens  map[string]bool      // that are good
 	issued  int
 	renewed int
 	revoked int
@@ -46,7 +48,8 @@ func Start(t testing.TB) *Vault {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &Vault{ca: ca, values: map[string][]map[string]any{}, Tokens: map[string]bool{}, lease: leaseSeconds}
+	f := &Vault{ca: ca, values: map[string][]map[string]any{}, Tokens: map[string]bool{}, lease: leaseSeconds,
+		written: map[string]time.Time{}}
 	f.Server = httptest.NewTLSServer(http.HandlerFunc(f.serve))
 	t.Cleanup(f.Close)
 	return f
@@ -147,14 +150,14 @@ func (f *Vault) kv(w http.ResponseWriter, path string, body map[string]any) {
 			return
 		}
 		values, _ := body["data"].(map[string]any)
-		f.values[at] = append(versions, values)
+		f.add(at, values)
 		Answer(w, http.StatusOK, map[string]any{"data": map[string]any{"version": len(f.values[at])}})
 	case len(versions) == 0:
 		Answer(w, http.StatusNotFound, map[string]any{"errors": []string{}})
 	case !data:
 		Answer(w, http.StatusOK, map[string]any{"data": map[string]any{"current_version": len(versions)}})
 	default:
-		about := map[string]any{"version": len(versions), "deletion_time": "", "destroyed": false}
+		about := map[string]any{"version": len(versions), "deletion_time": "", "destroyed": false, "created_time": f.written[at]}
 		values := versions[len(versions)-1]
 		if values == nil {
 			Answer(w, http.StatusNotFound, map[string]any{"data": map[string]any{"data": nil, "metadata": about}})
@@ -176,7 +179,12 @@ func Answer(w http.ResponseWriter, status int, body any) {
 func (f *Vault) Put(at string, values map[string]any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.add(at, values)
+}
+
+func (f *Vault) add(at string, values map[string]any) {
 	f.values[at] = append(f.values[at], values)
+	f.written[at] = time.Now()
 }
 
 // Newest is what is at TENANT/PATH now, and how many versions there were.

@@ -189,5 +189,5 @@ func TestAPossibleDiskIsAdoptedIntoTheTenantOfItsVM(t *testing.T) {
 	if !slices.ContainsFunc(w.conditions(), advised) {
 		t.Errorf("got %+v", w.conditions())
 	}
-	w.wantNote("POST unknown-volumes/"+found.ID+"/adopt?tenant=acme {}", "keeps its present disk", true)
+	w.wantNote("POST unknown-volumes/"+found.ID+"/adopt {}", "keeps its present disk", true)
 }

@@ -68,5 +68,8 @@ func (s *Store) fields(ctx context.Context, at plugins.SecretPlace) (map[string]
 	if !ok || version < 1 {
 		return nil, 0, s.nonsense("a value without a version").Do("check that mount %s is a KV version 2 engine", s.row.MountPath())
 	}
+	if ofNamesake(about, at) { // a new version must not hand its fields over
+		fields = nil
+	}
 	return fields, uint64(version), nil
 }

@@ -114,6 +114,10 @@ func (s *Store) valueIn(data map[string]any, at plugins.SecretPlace) (plugins.Se
 		return plugins.SecretValue{}, s.nonsense("a value without a version").Do("check that mount %s is a KV version 2 engine",
 			s.row.MountPath())
 	}
+	if ofNamesake(about, at) {
+		return plugins.SecretValue{}, s.fail(api.CodeNotFound, "has only a value of an earlier tenant with the name %s at %s", at.Tenant, at.Path).
+			Do("store this tenant's value with: vault kv put %s/%s", s.row.MountPath(), s.row.PathOf(at.Tenant, at.Path))
+	}
 	switch value := fields[at.Field].(type) {
 	case nil:
 		return plugins.SecretValue{}, s.fail(api.CodeNotFound, "has no field %s at %s", at.Field, at.Path)
@@ -125,6 +129,13 @@ func (s *Store) valueIn(data map[string]any, at plugins.SecretPlace) (plugins.Se
 	}
 	return plugins.SecretValue{}, s.fail(api.CodeInvalid, "has a non-string value in field %s at %s", at.Field, at.Path).
 		Allow("a string; quote numbers")
+}
+
+// ofNamesake reports whether a version was stored for an earlier tenant, or does not say when it was stored.
+func ofNamesake(metadata map[string]any, at plugins.SecretPlace) bool {
+	text, _ := metadata["created_time"].(string)
+	created, _ := time.Parse(time.RFC3339Nano, text) // zero after an error
+	return !at.Since.IsZero() && !created.After(at.Since)
 }
 
 // Version implements plugins.SecretStore.

@@ -37,6 +37,38 @@ func TestTheContractOfSecretKeepers(t *testing.T) {
 	plugintest.SecretKeeper(t, open(t, fakevault.Start(t), options{}), place(), plugins.SecretPlace{Tenant: "forbidden", Path: "db/root", Field: "password"})
 }
 
+func TestATenantGetsNoValueOfItsNamesake(t *testing.T) {
+	t.Parallel()
+	f := fakevault.Start(t)
+	f.Put("acme/db/root", map[string]any{"password": value})
+	s := open(t, f, options{})
+	at := place()
+	at.Since = time.Now()
+	wantMissing := func() {
+		t.Helper()
+		if got, err := s.Read(t.Context(), at); api.CodeOf(err) != api.CodeNotFound || len(got.Value) > 0 {
+			t.Errorf("got %q, %v", got.Value, err)
+		}
+	}
+	wantMissing()
+
+	key := at
+	key.Field = "key"
+	held, err := s.Held(t.Context(), key)
+	if err == nil {
+		_, err = s.Put(t.Context(), key, plugins.SecretValue{Value: []byte("a key"), Version: held.Version})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantMissing()
+
+	f.Put("acme/db/root", map[string]any{"password": "its own"})
+	if got, err := s.Read(t.Context(), at); err != nil || string(got.Value) != "its own" {
+		t.Errorf("got %q, %v", got.Value, err)
+	}
+}
+
 func TestATokenIsRenewedReplacedAndRevoked(t *testing.T) {
 	t.Parallel()
 	f, c := fakevault.Start(t), newClock()

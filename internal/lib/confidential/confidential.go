@@ -2,9 +2,10 @@
 //
 // A field in package api declares that with a tag, which says how much is hidden:
 //
-//	hide:"all"    the text, the whole list, or each value of a map
-//	hide:"path"   all of a URL but its host, because webhooks have their tokens in the path
-//	hide:"query"  the user and the query of a URL, where signed downloads have their tokens
+//	hide:"all"     the text, the whole list, or each value of a map
+//	hide:"path"    all of a URL but its host, because webhooks have their tokens in the path
+//	hide:"query"   the user and the query of a URL, where signed downloads have their tokens
+//	hide:"output"  the output of a failed command in a reason, which can quote a confidential file
 //
 // All functions take the JSON of a row and its kind. A row without such values keeps its bytes.
 package confidential
@@ -19,6 +20,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
 // Placeholders of hidden values.
@@ -149,8 +151,8 @@ func (v value) hidden(placeholder string) []byte {
 		return []byte(strings.Repeat("[", depth) + `"` + placeholder + `"` + strings.Repeat("]", depth))
 	}
 	var text string
-	_ = json.Unmarshal(v.raw, &text) // only texts are declared as URLs
-	shown := hideURL(text, v.extent, placeholder)
+	_ = json.Unmarshal(v.raw, &text) // only texts are hidden in part
+	shown := hidePart(text, v.extent, placeholder)
 	if shown == text {
 		return v.raw
 	}
@@ -158,7 +160,16 @@ func (v value) hidden(placeholder string) []byte {
 	return raw
 }
 
-func hideURL(text, extent, placeholder string) string {
+var commandOutput = lazy.Regexp(
+	`(?s)((?:exit status|exited with status|exit code) -?\d+|signal: [a-z ()]+|timed out after \S+|context canceled): .*`)
+
+// WithoutOutput ends a message before the output of a failed command.
+func WithoutOutput(text string) string { return commandOutput().ReplaceAllString(text, "$1") }
+
+func hidePart(text, extent, placeholder string) string {
+	if extent == extentOutput {
+		return commandOutput().ReplaceAllString(text, "$1: "+placeholder)
+	}
 	u, err := url.Parse(text)
 	if err != nil {
 		return placeholder

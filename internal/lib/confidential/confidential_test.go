@@ -2,6 +2,7 @@ package confidential_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -36,7 +37,8 @@ func fill(v reflect.Value, text string, outer ...reflect.Type) {
 	case reflect.Struct:
 		for f, value := range v.Fields() {
 			if f.IsExported() {
-				fill(value, map[bool]string{true: marker, false: "plain"}[f.Tag.Get("hide") != ""], append(outer, v.Type())...)
+				texts := map[string]string{"": "plain", "output": "exit status 1: " + marker}
+				fill(value, cmp.Or(texts[f.Tag.Get("hide")], marker), append(outer, v.Type())...)
 			}
 		}
 	}
@@ -119,7 +121,7 @@ func TestPrivateFieldsAreHiddenOrHaveAReason(t *testing.T) {
 			if private != "" && private != "personal" && hide == "" && reasons[name] == "" {
 				t.Errorf("%s is private, and every reader gets it: add the tag hide", name)
 			}
-			if !slices.Contains([]string{"", "all", "path", "query"}, hide) {
+			if !slices.Contains([]string{"", "all", "path", "query", "output"}, hide) {
 				t.Errorf("%s has the unknown tag hide:%q", name, hide)
 			}
 			walk(f.Type)

@@ -14,8 +14,9 @@ import (
 
 // Values of the tag. Every other one counts as "query".
 const (
-	extentAll  = "all"
-	extentPath = "path"
+	extentAll    = "all"
+	extentPath   = "path"
+	extentOutput = "output"
 )
 
 // operationBody is the block in which an operation of an apply has its object.

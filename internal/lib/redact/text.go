@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 	"github.com/debvisor/debvisor/internal/lib/lazy"
 )
 
@@ -14,11 +15,10 @@ const textBytesMax = 2 << 10
 
 var (
 	// token matches the keys, sessions, tickets and tokens that debvisor issues, and private keys.
-	token         = lazy.Regexp(`(?s)(?:dv[kstr]_|debvisor1-|AGE-SECRET-KEY-)[\w-]{40,}|-----BEGIN [A-Z ]*PRIVATE KEY.*`)
-	commandOutput = lazy.Regexp(`(?s)((?:exit status|exited with status|exit code) -?\d+|signal: [a-z ()]+|timed out after \S+): .*`)
-	userInfo      = lazy.Regexp(`://[^\s"/]*@`)
-	webPath       = lazy.Regexp(`(?i)(https?://[^\s"/?#]*)[/?#][^\s"]*[^\s":,;]`)
-	anyPath       = lazy.Regexp(`(://[^\s"/?#]*)[/?#][^\s"]+`)
+	token    = lazy.Regexp(`(?s)(?:dv[kstr]_|debvisor1-|AGE-SECRET-KEY-)[\w-]{40,}|-----BEGIN [A-Z ]*PRIVATE KEY.*`)
+	userInfo = lazy.Regexp(`://[^\s"/]*@`)
+	webPath  = lazy.Regexp(`(?i)(https?://[^\s"/?#]*)[/?#][^\s"]*[^\s":,;]`)
+	anyPath  = lazy.Regexp(`(://[^\s"/?#]*)[/?#][^\s"]+`)
 )
 
 // privateValue matches from the name of a private field in a sentence to the end of the text.
@@ -49,7 +49,7 @@ func URLs(text string) string {
 // Reason prepares the reason of a failure for a notification or a prompt. Besides applying URLs, it removes tokens and the
 // output of a failed command, which can quote a confidential file.
 func Reason(text string) string {
-	text = commandOutput().ReplaceAllString(text, "$1")
+	text = confidential.WithoutOutput(text)
 	text = token().ReplaceAllString(text, omitted)
 	return URLs(text)
 }
@@ -57,7 +57,7 @@ func Reason(text string) string {
 // Text prepares any message or log line for a third party. Besides applying Reason, it removes the values of private fields and
 // the paths of all URLs, and shortens a long text.
 func Text(text string) string {
-	hadOutput := commandOutput().MatchString(text)
+	hadOutput := confidential.WithoutOutput(text) != text
 	text = Reason(text)
 	if hadOutput {
 		text += ": " + omitted

@@ -65,22 +65,22 @@ func judgeRenewals(r *service.Report, c *service.Condition, renew cmdline.Comman
 		c.Unknown("%s %s: no node has the labels that it selects", c.Kind, c.Name)
 		return
 	}
-	c.OK("%s %s: %s", c.Kind, c.Name, states[0].Summary(r.Now)).At(states[0].ModifiedAt)
+	c.OK("%s %s: %s", c.Kind, c.Name, summary(states[0], r.Now)).At(states[0].ModifiedAt)
 	for _, s := range states {
 		switch {
 		case s.Failures > 0 || s.Serial != "" && r.Now.After(s.NotAfter):
-			c.Fail("%s %s: %s", c.Kind, c.Name, s.Summary(r.Now)).At(s.ModifiedAt)
+			c.Fail("%s %s: %s", c.Kind, c.Name, summary(s, r.Now)).At(s.ModifiedAt)
 			c.Repair(renew)
 			if s.Failures > 0 {
 				c.Manually("Fix the cause of the last attempt's error.")
 			}
 			return
 		case r.Now.Sub(cmp.Or(s.RenewAt, s.ModifiedAt)) > issueGrace:
-			c.Fail("%s %s was not renewed on time: %s", c.Kind, c.Name, s.Summary(r.Now)).At(s.ModifiedAt)
+			c.Fail("%s %s was not renewed on time: %s", c.Kind, c.Name, summary(s, r.Now)).At(s.ModifiedAt)
 			c.Repair(renew)
 			return
 		case s.RenewAt.IsZero():
-			c.Unknown("%s %s: %s", c.Kind, c.Name, s.Summary(r.Now))
+			c.Unknown("%s %s: %s", c.Kind, c.Name, summary(s, r.Now))
 		}
 	}
 }

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -51,7 +53,12 @@ func renewal(s *service.Story, r *api.Record, c *api.Change) {
 func presentRenewals(s *service.Story, kind, name string) string {
 	var parts []string
 	for _, state := range certificateStates(s, kind, name) {
-		parts = append(parts, state.Summary(s.Caller.Now()))
+		parts = append(parts, summary(state, s.Caller.Now()))
 	}
 	return kind + " " + name + ": " + cmp.Or(strings.Join(parts, "; "), "no node has the labels that it selects")
+}
+
+// summary is for readers who may not change the certificate, so it omits what its reload command printed.
+func summary(s *api.CertificateState, now time.Time) string {
+	return confidential.WithoutOutput(s.Summary(now))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -65,7 +66,7 @@ func hostState(s *service.Story, r *api.Record, c *api.Change) {
 
 func presentHostConfig(s *service.Story, name string) string {
 	rollout, nodes := fsm.HostRollouts.Get(s.View, name), fsm.HostStatesOf(s.View, name)
-	text := fmt.Sprintf("host_config %s is %s", name, rollout.Summary(nodes))
+	text := fmt.Sprintf("host_config %s is %s", name, confidential.WithoutOutput(rollout.Summary(nodes)))
 	if len(nodes) == 0 {
 		text += "; no node has the labels that it selects"
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/hostconfig"
@@ -82,9 +83,10 @@ func presentHostNetwork(s *service.Story, node string) string {
 	case state == nil:
 		return text + " is not applied"
 	case state.State == api.HostFailed:
-		return text + " failed" + service.ReasonText(state.Reason)
+		return text + " failed" + service.ReasonText(confidential.WithoutOutput(state.Reason))
 	default:
-		return text + " is " + state.State + service.ReasonText(state.Reason) + service.ReasonText(strings.Join(state.Drift, "; "))
+		return text + " is " + state.State + service.ReasonText(confidential.WithoutOutput(state.Reason)) +
+			service.ReasonText(strings.Join(state.Drift, "; "))
 	}
 }
 

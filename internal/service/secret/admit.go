@@ -75,7 +75,7 @@ func checkCall(authority service.Authority, view *fsm.View, task *api.Task) erro
 // checkSigning refuses to sign with a secret that has become protected, unless the hook's owner may reveal it.
 func checkSigning(authority service.Authority, view *fsm.View, hook *api.SecretHook) error {
 	owner := service.OwnerOf(authority, view, api.KindSecretHook, hook)
-	if owner == nil || hook.SignWith == "" || !protected(view, api.Key(hook.Tenant, hook.SignWith)) {
+	if owner == nil || hook.SignWith == "" || !fsm.IsProtectedSecret(view, api.Key(hook.Tenant, hook.SignWith)) {
 		return nil
 	}
 	need := api.RequiredPermission{Verb: string(authz.Reveal), Kind: api.KindSecret, Tenant: hook.Tenant, Name: hook.SignWith}

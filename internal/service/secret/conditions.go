@@ -48,7 +48,7 @@ func judgeValues(r *service.Report, kind string) {
 	uses := service.Shared(r, func(r *service.Report) []fsm.SecretUse { return fsm.ExternalSecretUses(r.View) })
 	report := cmp.Or(r.Hosts[r.Status.Leader].Secrets, &service.SecretReport{})
 	for _, use := range uses {
-		if use.Kind != kind {
+		if use.Kind != kind || kind == api.KindVM && fsm.WithholdsSecret(r.View, fsm.VMs.Get(r.View, use.ObjectKey()), referenceOf(use)) {
 			continue
 		}
 		c := r.Check(use.Object, api.EventSecretUnavailable).With("secret", referenceOf(use))

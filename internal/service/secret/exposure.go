@@ -1,73 +1,51 @@
 package secret
 
 import (
-	"slices"
-
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/secret/lib/secretvalue"
 )
 
-// noteExposure names the VMs that pass a protected secret on to their guests, when a change protects the secret or replaces its value.
-// Someone with fewer permissions may have added the reference before the secret was protected.
-func (p planner) noteExposure() {
-	for _, key := range p.changedSecrets() {
-		if !protected(p.After, key) {
-			continue
-		}
-		_, name := api.SplitKey(key)
-		for _, vm := range fsm.VMsWithSecret(p.After, key) {
-			if p.caller.Decide(authz.Read, api.KindVM, &vm.Meta).Allowed {
-				p.Add(plannote.Warning("secret_exposed", "vm %s receives secret %s, so everyone who controls its guest can read it",
-					service.ShortKey(&vm.Meta), api.WrittenSecret(name)).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
-			}
-		}
-	}
-}
+const withheldAdvice = "Remove the secret from the VM. If its guest may have it, add it again with a key that may reveal it."
 
-// changedSecrets lists the secrets that the plan changes, or that gain a protecting object.
-func (p planner) changedSecrets() (keys []string) {
-	var tables []fsm.AnyTable
+// noteWithheld names the VMs that stop getting a secret.
+func (p planner) noteWithheld() {
+	p.HideWithRevisions(func(c api.Change) bool {
+		return c.Kind == fsm.WithheldSecrets.Kind() || c.Kind == fsm.FormerTenants.Kind()
+	})
 	for _, c := range p.Changes {
-		kind, _ := api.LookupKind(c.Kind)
-		if c.Kind == api.KindSecret {
-			keys = append(keys, c.Key)
-		} else if !kind.UserEdits && c.Kind != api.KindAPIKey || kind.Access&api.DevelopersWrite != 0 || len(c.After) == 0 {
+		if c.Kind != fsm.WithheldSecrets.Kind() || len(c.After) == 0 {
 			continue
 		}
-		if tables == nil {
-			tables = fsm.Tables()
-		}
-		table := tables[slices.IndexFunc(tables, func(t fsm.AnyTable) bool { return t.Kind() == c.Kind })]
-		if o := table.Object(p.After, c.Key); o != nil {
-			for _, r := range table.References(o) {
-				if r.Kind == api.KindSecret && !protected(p.Before, r.Key) {
-					keys = append(keys, r.Key)
-				}
-			}
+		vm, secret := fsm.WithheldReference(p.After, c.Key)
+		if p.caller.Decide(authz.Read, api.KindVM, &vm.Meta).Allowed {
+			p.Add(plannote.Warning("secret_withheld", "vm %s no longer gets secret %s, which becomes protected; its guest may know the "+
+				"present value, so rotate it", service.ShortKey(&vm.Meta), api.WrittenSecret(secret)).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 		}
 	}
-	return keys
 }
 
-func protected(view *fsm.View, key string) bool {
-	for range fsm.SecretProtectors(view, key) {
-		return true
+// judgeWithheld fails each VM that refers to a secret which its guest does not get.
+func judgeWithheld(r *service.Report) {
+	for row := range fsm.WithheldSecrets.All(r.View) {
+		vm, secret := fsm.WithheldReference(r.View, row.Name)
+		if fsm.WithholdsSecret(r.View, vm, secret) {
+			c := r.Check(&vm.Meta, api.EventSecretUnavailable).With("secret", api.WrittenSecret(secret)).At(row.ModifiedAt)
+			c.Fail("vm %s: %s", service.ShortKey(&vm.Meta), secretvalue.Withheld(secret))
+			c.Manually(withheldAdvice)
+		}
 	}
-	return false
 }
 
-// noteTenantPaths names what a deleted tenant leaves in secret stores, which know it only by name.
-func (p planner) noteTenantPaths() {
-	for _, c := range p.Changes {
-		if c.Kind != api.KindTenant || len(c.After) > 0 {
-			continue
-		}
-		for store := range fsm.SecretStores.All(p.After) {
-			p.Add(plannote.Warning("secret_exposed", "delete the values below %s/%s in secret store %s, or a new tenant with that name can "+
-				"read them", store.MountPath(), store.PathOf(c.Key, ""), store.Name).On(c.Kind, c.Key))
+// withheldFrom says which secret a VM does not get; empty: none.
+func withheldFrom(view *fsm.View, vm *api.VM) string {
+	for _, ref := range vm.SecretRefs() {
+		if fsm.WithholdsSecret(view, vm, ref.Secret) {
+			return secretvalue.Withheld(ref.Secret)
 		}
 	}
+	return ""
 }

@@ -32,8 +32,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	p.noteClusterShutdown(ctx)
 	p.noteDeletions()
 	p.noteRotations()
-	p.noteExposure()
-	p.noteTenantPaths()
+	p.noteWithheld()
 	p.checkSeeds(ctx)
 	had := map[[2]string]bool{} // by the ID of an object: its references and its dependencies
 	for _, use := range fsm.ExternalSecretUses(plan.Before) {

@@ -1,6 +1,7 @@
 package secret
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -18,6 +19,10 @@ func Service() service.Service {
 		}
 	}
 	judges[api.KindSecret] = judgeRotations
+	judges[api.KindVM] = func(r *service.Report) {
+		judgeWithheld(r)
+		judgeValues(r, api.KindVM)
+	}
 	judges[api.KindSecretHook] = func(r *service.Report) {
 		judgeHooks(r)
 		judgeValues(r, api.KindSecretHook)
@@ -48,7 +53,7 @@ type Backend interface {
 }
 
 // CheckVM returns an error unless the secrets that the start of a VM reads are available and valid. A guest that has booted
-// starts without those that are invalid or deleted.
+// starts without those that are invalid, deleted or withheld.
 func CheckVM(ctx context.Context, backend Backend, view *fsm.View, vm *api.VM) error {
 	booted := fsm.IgnoresSeedValues(view, vm)
 	for _, use := range fsm.ExternalSecretsOf(vm) {
@@ -65,6 +70,7 @@ func CheckVM(ctx context.Context, backend Backend, view *fsm.View, vm *api.VM) e
 		return nil
 	}
 	problem, err := backend.CheckValues(ctx, vm)
+	problem = cmp.Or(withheldFrom(view, vm), problem)
 	if err != nil || problem == "" {
 		return err
 	}

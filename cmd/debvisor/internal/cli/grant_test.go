@@ -65,11 +65,20 @@ func TestOnlyThoseWhoMayGrantASettingBringItBack(t *testing.T) {
 	u.must("vm snapshot revert shop good --yes")
 	expect("shop", 500, true)
 
+	awaitStopped := func() { // a restore in place needs that
+		u.eventually("the node reports the VM as stopped", func() bool {
+			var row struct{ Instance api.Instance }
+			decodeJSON(t, u.must("vm show shop -o json"), &row)
+			return row.Instance.State == api.InstanceStopped
+		})
+	}
 	u.must("vm delete shop --yes")
 	developer.says("trash restore vm/shop", warning)
 	expect("shop", 0, false)
+	awaitStopped()
 	developer.says("backup restore monday --replace --yes", warning)
 	expect("shop", 0, false)
+	awaitStopped()
 	u.must("backup restore monday --replace --yes")
 	expect("shop", 500, true)
 }

@@ -43,7 +43,7 @@ func (d *Daemon) serveCheck(ctx context.Context, _ nodecall.Caller, key string) 
 	d.resume()
 	_, err := d.read(ctx, key)
 	problem := problemOf(err)
-	store, _ := placeOf(key)
+	store, _ := d.placeOf(key)
 	problem.Deleted = api.CodeOf(err) == api.CodeNotFound && fsm.SecretStores.Get(d.node.Cluster.State().Read(), store) != nil
 	return problem, nil
 }

@@ -28,10 +28,10 @@ func (keyStores) New(name string) (key, hash string) {
 
 // Open implements control.KeyStores.
 func (s keyStores) Open(_ context.Context, key *api.APIKey) (control.KeyPlace, error) {
-	tenant, at, _ := key.Outside()
-	row := fsm.SecretStores.Get(s.d.node.Cluster.State().Read(), at.Store)
+	name, place := s.d.placeOf(key.Into)
+	row := fsm.SecretStores.Get(s.d.node.Cluster.State().Read(), name)
 	if row == nil {
-		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindSecretStore, at.Store)
+		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindSecretStore, name)
 	}
 	store, err := s.d.openVault(row, func(context.Context) ([]byte, error) {
 		return s.d.leaderCredential(row, api.KindAPIKey+"/"+key.Name)
@@ -39,7 +39,7 @@ func (s keyStores) Open(_ context.Context, key *api.APIKey) (control.KeyPlace, e
 	if err != nil {
 		return nil, err
 	}
-	return keyPlace{store: store, at: plugins.SecretPlace{Tenant: tenant, Path: at.Path, Field: at.Field}}, nil
+	return keyPlace{store: store, at: place}, nil
 }
 
 // leaderCredential is what the leader proves itself to a store with, for an object

@@ -50,7 +50,7 @@ func (d *Daemon) Resolve(key string) (*rpc.SecretOpened, error) {
 
 // read blames the store only for an outage, because the condition of an object reports a problem with its value.
 func (d *Daemon) read(ctx context.Context, key string) (plugins.SecretValue, error) {
-	name, place := placeOf(key)
+	name, place := d.placeOf(key)
 	store, err := d.shared(ctx, name)
 	if err != nil {
 		return plugins.SecretValue{}, err
@@ -62,9 +62,10 @@ func (d *Daemon) read(ctx context.Context, key string) (plugins.SecretValue, err
 	return value, err
 }
 
-func placeOf(key string) (store string, place plugins.SecretPlace) {
+func (d *Daemon) placeOf(key string) (store string, place plugins.SecretPlace) {
 	tenant, at, _ := api.SplitExternalSecret(key)
-	return at.Store, plugins.SecretPlace{Tenant: tenant, Path: at.Path, Field: at.Field}
+	since := fsm.NamesakeDeletedAt(d.node.Cluster.State().Read(), tenant)
+	return at.Store, plugins.SecretPlace{Tenant: tenant, Path: at.Path, Field: at.Field, Since: since}
 }
 
 func (d *Daemon) shared(ctx context.Context, name string) (sharedStore, error) {

@@ -56,7 +56,7 @@ func (d *Daemon) serveTest(ctx context.Context, _ nodecall.Caller, in testReques
 		return api.SecretStoreTest{}, err
 	}
 	defer func() { _ = store.Close(context.WithoutCancel(ctx)) }() // its token also expires
-	t := storeTest{store: store}
+	t := storeTest{daemon: d, store: store}
 	t.Node = d.node.Name
 	t.Steps, t.OK = rules.Probe(ctx, row.Address)
 	if t.OK {
@@ -88,7 +88,8 @@ func testedKeys(view *fsm.View, in testRequest) (keys []string) {
 
 type storeTest struct {
 	api.SecretStoreTest
-	store watchedStore
+	daemon *Daemon
+	store  watchedStore
 }
 
 func (t *storeTest) add(name, result, detail string) {
@@ -139,7 +140,7 @@ func (t *storeTest) readValues(ctx context.Context, keys []string) {
 	}
 	failures := map[string]error{}
 	for _, key := range keys {
-		_, place := placeOf(key)
+		_, place := t.daemon.placeOf(key)
 		path := t.store.row.MountPath() + "/" + t.store.row.PathOf(place.Tenant, place.Path) + "#" + place.Field
 		value, err := t.store.Store.Read(ctx, place)
 		if err == nil {

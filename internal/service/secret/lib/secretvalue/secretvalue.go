@@ -36,6 +36,11 @@ func IsWiFiPassphrase(text string) bool {
 	return len(text) >= 8 && len(text) <= 63 && !strings.ContainsAny(text, "\r\n\x00")
 }
 
+// Withheld says why a guest does not get a secret.
+func Withheld(secret string) string {
+	return "secret " + api.WrittenSecret(secret) + " is withheld, because it is protected, and nobody with its permissions has given it to the VM"
+}
+
 // Omit returns a copy of a VM whose seed does not refer to a secret. It covers every field that is named *_secret.
 func Omit(vm *api.VM, secret string) *api.VM {
 	raw, _ := json.Marshal(vm) // every VM can be encoded
