@@ -97,6 +97,8 @@ type Backup struct {
 	AbandonedBytes int64 `json:"abandoned_bytes,omitzero" since:"6"`
 
 	FormerTenant string `json:"former_tenant,omitzero" since:"7"` // that created it, if it was assigned to a tenant with another name
+
+	PolicyID string `json:"policy_id,omitzero" since:"7"` // of the policy that created it
 }
 
 // TenantInStore is the name under which the store keeps and encrypts the backup.

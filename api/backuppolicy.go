@@ -19,6 +19,7 @@ const (
 	BackupPoliciesMax  = 1000
 	BackupEveryMin     = time.Minute
 	BackupEveryMax     = 366 * 24 * time.Hour
+	AdoptedPoliciesMax = 16
 	BackupsKeptMax     = 1000 // by one rule of retention
 	BackupBandwidthMin = 64 * KiB
 )
@@ -38,7 +39,7 @@ type BackupPolicy struct {
 
 	Every     time.Duration `json:"every_ns,omitzero"`        // or cron
 	Cron      string        `json:"cron,omitzero"`            // five fields, or e.g. @daily
-	TimeZone  string        `json:"time_zone,omitzero"`       // of cron and window; default UTC
+	TimeZone  string        `json:"time_zone,omitzero"`       // of cron, window and the keep rules; default UTC
 	Window    string        `json:"window,omitzero"`          // backups start only in these hours, e.g. 22:00-06:00
 	Bandwidth int64         `json:"bandwidth_bytes,omitzero"` // per second and backup, to the store; default: no limit
 
@@ -55,6 +56,8 @@ type BackupPolicy struct {
 
 	// if a backup looks as if files were encrypted, keep the one before it for this long and raise an alert; default: off
 	AnomalyHold time.Duration `json:"anomaly_hold_ns,omitzero" since:"5"`
+
+	Adopts []string `json:"adopts,omitzero" since:"7"` // names of deleted policies whose backups its keep rules also apply to
 }
 
 // BackupTestRule says how often the newest backup of each VM is restored and booted.
@@ -63,7 +66,7 @@ type BackupTestRule struct {
 }
 
 // Retention says which backups of one VM in one store are kept. Each rule keeps the newest backup of its last N
-// periods that have one; periods are in UTC.
+// periods that have one. Periods are in the time zone of the backups' policy, or else in UTC.
 type Retention struct {
 	Last    int `json:"keep_last,omitzero"`
 	Hourly  int `json:"keep_hourly,omitzero"`
@@ -91,20 +94,20 @@ func (r Retention) Validate() error {
 // Expired lists the backups that no rule keeps. They are of one VM in one store, newest first. Only good backups count, so
 // the newest good one always stays. A damaged one expires once it is older than all that are kept. One whose files are only
 // missing may get them back, so it also stays for as long as it would if it were good.
-func (r Retention) Expired(backups []*Backup) (expired []*Backup) {
+func (r Retention) Expired(backups []*Backup, zone *time.Location) (expired []*Backup) {
 	missing := func(b *Backup) bool { return b.State == BackupReady && b.Damage == DamageMissingFiles }
-	expired = r.expired(backups, (*Backup).Good)
+	expired = r.expired(backups, zone, (*Backup).Good)
 	if !slices.ContainsFunc(expired, missing) {
 		return expired
 	}
-	anyway := r.expired(backups, func(b *Backup) bool { return b.Good() || missing(b) })
+	anyway := r.expired(backups, zone, func(b *Backup) bool { return b.Good() || missing(b) })
 	return slices.DeleteFunc(expired, func(b *Backup) bool { return missing(b) && !slices.Contains(anyway, b) })
 }
 
 // DamageMissingFiles is the damage that a check of a store finds, and clears, without reading any data.
 const DamageMissingFiles = "its manifest or some of its blocks are missing from the store"
 
-func (r Retention) expired(backups []*Backup, counts func(*Backup) bool) (expired []*Backup) {
+func (r Retention) expired(backups []*Backup, zone *time.Location, counts func(*Backup) bool) (expired []*Backup) {
 	if r == (Retention{}) {
 		return nil
 	}
@@ -112,11 +115,11 @@ func (r Retention) expired(backups []*Backup, counts func(*Backup) bool) (expire
 	for _, k := range r.keeps() {
 		last, left := "", k.count
 		for i, b := range backups {
-			if left <= 0 || !counts(b) || k.period != nil && k.period(b.Time.UTC()) == last {
+			if left <= 0 || !counts(b) || k.period != nil && k.period(b.Time.In(zone)) == last {
 				continue
 			}
 			if k.period != nil {
-				last = k.period(b.Time.UTC())
+				last = k.period(b.Time.In(zone))
 			}
 			kept[b], left, oldest = true, left-1, max(oldest, i)
 		}
@@ -231,6 +234,12 @@ func (b *BackupPolicy) Validate() error {
 		_ = p.add("window", "is %q", CleanText(b.Window, NameLengthMax)).Allow("two different times of day, e.g. 22:00-06:00")
 	}
 	checkBandwidth(&p, b.Bandwidth)
+	if len(b.Adopts) > AdoptedPoliciesMax {
+		_ = p.add("adopts", "has %d names", len(b.Adopts)).Allow("at most %d", AdoptedPoliciesMax)
+	}
+	for _, name := range b.Adopts {
+		p.addErr(CheckName("adopts", name))
+	}
 	if err := b.Retention().Validate(); err != nil {
 		p.addErr(AsError(err))
 	}

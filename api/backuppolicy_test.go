@@ -23,7 +23,7 @@ func TestRetentionNeverTakesTheNewestGoodBackup(t *testing.T) {
 			all = append(all, &api.Backup{State: state,
 				Damage: rapid.SampledFrom([]string{"", "", "bad"}).Draw(t, "damage"), BackupContent: api.BackupContent{Time: at}})
 		}
-		expired := keep.Expired(all)
+		expired := keep.Expired(all, time.UTC)
 		good := slices.DeleteFunc(slices.Clone(all), func(b *api.Backup) bool { return !b.Good() })
 		kept := slices.DeleteFunc(slices.Clone(good), func(b *api.Backup) bool { return slices.Contains(expired, b) })
 		if len(good) == 0 && len(expired) > 0 || len(good) > 0 && (len(kept) < min(len(good), keep.Last) || kept[0] != good[0]) {

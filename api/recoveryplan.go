@@ -59,9 +59,9 @@ type RecoveryPlan struct {
 	Keep      int           `json:"keep,omitzero"`            // newest recovery points to keep; default 12
 	Bandwidth int64         `json:"bandwidth_bytes,omitzero"` // per second and VM; default: no limit
 
-	// keep the newest point of each of the last N hours; default 24 if no keep rule is set
+	// keep the newest point of each of the last N hours; default 24
 	KeepHourly int `json:"keep_hourly,omitzero" since:"3"`
-	// keep the newest point of each of the last N days; default 7 if no keep rule is set
+	// keep the newest point of each of the last N days; default 7
 	KeepDaily   int `json:"keep_daily,omitzero" since:"3"`
 	KeepWeekly  int `json:"keep_weekly,omitzero" since:"3"`  // keep the newest point of each of the last N weeks
 	KeepMonthly int `json:"keep_monthly,omitzero" since:"3"` // keep the newest point of each of the last N months
@@ -125,13 +125,10 @@ func (p *RecoveryPlan) Thins() bool {
 	return cmp.Or(p.KeepHourly, p.KeepDaily, p.KeepWeekly, p.KeepMonthly) != 0
 }
 
-// Retention returns the plan's keep rules with their defaults. A target at cluster version 2 applies only Last.
+// Retention returns the plan's keep rules with their defaults, as a target at cluster version 7 applies them.
 func (p *RecoveryPlan) Retention() Retention {
-	if p.Keep == 0 && !p.Thins() {
-		return Retention{Last: PointsDefault, Hourly: HourlyPointsDefault, Daily: DailyPointsDefault}
-	}
-	return Retention{Last: cmp.Or(p.Keep, PointsDefault), Hourly: p.KeepHourly, Daily: p.KeepDaily, Weekly: p.KeepWeekly,
-		Monthly: p.KeepMonthly}
+	return Retention{Last: cmp.Or(p.Keep, PointsDefault), Hourly: cmp.Or(p.KeepHourly, HourlyPointsDefault),
+		Daily: cmp.Or(p.KeepDaily, DailyPointsDefault), Weekly: p.KeepWeekly, Monthly: p.KeepMonthly}
 }
 
 // Covers reports whether the plan selects a VM of its tenant.

@@ -51,3 +51,11 @@ func TestARecoveryPlanRefusesBadInput(t *testing.T) {
 		}
 	}
 }
+
+func TestEachKeepRuleOfAPlanHasItsOwnDefault(t *testing.T) {
+	t.Parallel()
+	plan := api.RecoveryPlan{KeepWeekly: 8}
+	if got, want := plan.Retention(), (api.Retention{Last: 12, Hourly: 24, Daily: 7, Weekly: 8}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}

@@ -3,6 +3,7 @@ package api_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -13,7 +14,7 @@ func TestRetentionKeepsBackupsWhoseFilesMayReturn(t *testing.T) {
 	for range 3 {
 		backups = append(backups, &api.Backup{State: api.BackupReady, Damage: api.DamageMissingFiles})
 	}
-	if got := (api.Retention{Last: 3}).Expired(backups); !slices.Equal(got, backups[3:]) {
+	if got := (api.Retention{Last: 3}).Expired(backups, time.UTC); !slices.Equal(got, backups[3:]) {
 		t.Errorf("%d backups expire, want only the fourth", len(got))
 	}
 }

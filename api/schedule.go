@@ -26,7 +26,7 @@ type SnapshotSchedule struct {
 	KeepWeekly  int           `json:"keep_weekly,omitzero"` // weeks begin on Monday
 	KeepMonthly int           `json:"keep_monthly,omitzero"`
 
-	TimeZone string `json:"time_zone,omitzero" since:"2"` // of Cron; default UTC
+	TimeZone string `json:"time_zone,omitzero" since:"2"` // of cron and the keep rules; default UTC
 }
 
 func (s *SnapshotSchedule) check(p *problems, field string) {
@@ -77,7 +77,8 @@ func (s *SnapshotSchedule) keeps() []keep {
 		return t.AddDate(0, 0, -((int(t.Weekday()) + 6) % 7)).Format(time.DateOnly)
 	}
 	return []keep{
-		{"keep_last", s.KeepLast, nil}, {"keep_hourly", s.KeepHourly, layout("2006-01-02 15")}, {"keep_daily", s.KeepDaily, layout(time.DateOnly)},
+		{"keep_last", s.KeepLast, nil}, {"keep_hourly", s.KeepHourly, layout("2006-01-02 15 -0700")},
+		{"keep_daily", s.KeepDaily, layout(time.DateOnly)},
 		{"keep_weekly", s.KeepWeekly, monday}, {"keep_monthly", s.KeepMonthly, layout("2006-01")},
 	}
 }
@@ -85,7 +86,7 @@ func (s *SnapshotSchedule) keeps() []keep {
 // Surplus lists which of the slots, in any order, the rules of retention do
 // not keep, oldest first. Each rule keeps on its own; a slot that one of them
 // keeps stays.
-func (s *SnapshotSchedule) Surplus(slots []time.Time) []time.Time {
+func (s *SnapshotSchedule) Surplus(slots []time.Time, zone *time.Location) []time.Time {
 	newest := slices.SortedFunc(slices.Values(slots), func(a, b time.Time) int { return b.Compare(a) })
 	kept := make([]bool, len(newest))
 	for _, k := range s.keeps() {
@@ -95,7 +96,7 @@ func (s *SnapshotSchedule) Surplus(slots []time.Time) []time.Time {
 				break
 			}
 			if k.period != nil {
-				p := k.period(t.UTC())
+				p := k.period(t.In(zone))
 				if p == last {
 					continue
 				}
@@ -112,6 +113,15 @@ func (s *SnapshotSchedule) Surplus(slots []time.Time) []time.Time {
 		}
 	}
 	return out
+}
+
+// Zone is the time zone of the keep rules, or UTC if this node does not know it. Apply must never call it.
+func (s *SnapshotSchedule) Zone() *time.Location {
+	zone, err := LoadZone("time_zone", s.TimeZone)
+	if err != nil {
+		return time.UTC
+	}
+	return zone
 }
 
 // Next is the first slot after t; zero: there is none within years.

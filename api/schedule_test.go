@@ -84,7 +84,7 @@ func TestRetentionKeepsTheNewestOfEachPeriod(t *testing.T) {
 		{"weekly", api.SnapshotSchedule{KeepWeekly: 3}, []string{"2026-11-15 23:00", "2026-11-22 23:00", "2026-11-24 23:00"}}, // Sundays
 		{"monthly", api.SnapshotSchedule{KeepMonthly: 5}, []string{"2026-10-31 23:00", "2026-11-24 23:00"}},
 	} {
-		surplus := c.schedule.Surplus(slots)
+		surplus := c.schedule.Surplus(slots, time.UTC)
 		var kept []string
 		for _, s := range slots {
 			if !slices.ContainsFunc(surplus, s.Equal) {
@@ -109,7 +109,7 @@ func TestRetentionHoldsForAnySlots(t *testing.T) {
 		for range dice.IntN(200) {
 			slots = append(slots, time.Unix(1_790_000_000+dice.Int64N(90*24*60)*60, 0))
 		}
-		surplus := s.Surplus(slots)
+		surplus := s.Surplus(slots, time.UTC)
 		gone := func(t time.Time) bool { return slices.ContainsFunc(surplus, t.Equal) }
 		kept := slices.DeleteFunc(slices.Clone(slots), gone)
 		if len(kept)+len(surplus) > len(slots) || most > 0 && len(slots) > 0 && len(kept) == 0 {
@@ -127,10 +127,10 @@ func TestRetentionHoldsForAnySlots(t *testing.T) {
 		}
 		shuffled := slices.Clone(slots)
 		dice.Shuffle(len(shuffled), func(i, j int) { shuffled[i], shuffled[j] = shuffled[j], shuffled[i] })
-		if again := s.Surplus(shuffled); !slices.EqualFunc(again, surplus, time.Time.Equal) {
+		if again := s.Surplus(shuffled, time.UTC); !slices.EqualFunc(again, surplus, time.Time.Equal) {
 			t.Errorf("seed %d: the order matters", seed)
 		}
-		if again := s.Surplus(kept); len(again) > 0 {
+		if again := s.Surplus(kept, time.UTC); len(again) > 0 {
 			t.Errorf("seed %d: pruning again takes %d", seed, len(again))
 		}
 	}
@@ -158,5 +158,19 @@ func TestBadSchedulesAreRefused(t *testing.T) {
 		if err := vm(s).Validate(); api.CodeOf(err) != api.CodeInvalid || !strings.Contains(err.Error(), "snapshots.") {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestSnapshotsAreCountedInTheSchedulesTimeZone(t *testing.T) {
+	t.Parallel()
+	s := api.SnapshotSchedule{Cron: "0 * * * *", TimeZone: "Europe/Berlin", KeepDaily: 2}
+	evening := time.Date(2026, 1, 1, 22, 0, 0, 0, time.UTC)
+	if got := s.Surplus([]time.Time{evening, evening.Add(time.Hour)}, s.Zone()); len(got) > 0 {
+		t.Errorf("the snapshot at midnight pushes out %v", got)
+	}
+	s.KeepDaily, s.KeepHourly = 0, 2
+	twice := time.Date(2026, 10, 25, 0, 0, 0, 0, time.UTC) // 02:00, and again an hour later
+	if got := s.Surplus([]time.Time{twice, twice.Add(time.Hour)}, s.Zone()); len(got) > 0 {
+		t.Errorf("the repeated hour pushes out %v", got)
 	}
 }

@@ -106,6 +106,9 @@ func submitBackup(tx *Tx, t *api.Task) *api.Error {
 	b := api.Backup{Meta: api.Meta{Tenant: vm.Tenant, Labels: vm.Labels}, VM: vm.Name, VMID: vm.ID, Policy: args.Policy,
 		Safety: args.Safety}
 	b.Time = tx.Time
+	if args.Policy != "" && tx.ClusterVersion() >= Version7 {
+		b.PolicyID = BackupPolicies.Get(tx, api.Key(vm.Tenant, args.Policy)).ID
+	}
 	if tx.ClusterVersion() >= Version6 {
 		b.ReservedBytes = backupReserve(tx, vm, args.Policy)
 	}
@@ -129,7 +132,7 @@ func submitCopy(tx *Tx, t *api.Task) *api.Error {
 	}
 	b := api.Backup{Meta: api.Meta{Tenant: from.Tenant, Labels: from.Labels}, VM: from.VM, VMID: from.VMID, Policy: from.Policy,
 		CopyOf: from.Name, BackupContent: from.BackupContent, Definition: from.Definition, Safety: from.Safety,
-		FormerTenant: from.FormerTenant}
+		FormerTenant: from.FormerTenant, PolicyID: from.PolicyID}
 	if tx.ClusterVersion() >= VersionDeclaredForm {
 		b.Diverged = from.Diverged
 		b.Kept = from.Kept

@@ -48,7 +48,7 @@ func expiredAmong(r Reader, backups iter.Seq[*api.Backup], keep api.Retention, n
 		}
 		seen[group] = true
 		stored, descent := retentionGroup(r, b)
-		expired := keep.Expired(slices.DeleteFunc(slices.Clone(stored), func(o *api.Backup) bool { return !selected(o) }))
+		expired := expiredByRules(r, keep, slices.DeleteFunc(slices.Clone(stored), func(o *api.Backup) bool { return !selected(o) }))
 		staying := slices.DeleteFunc(stored, func(o *api.Backup) bool { return slices.Contains(expired, o) })
 		for _, old := range expired {
 			if BackupHeld(r, old, now) != nil || len(DisksOnlyIn(old, staying)) > 0 || descent.lastAncestor(old, staying) {
@@ -114,7 +114,7 @@ func ExpiredOfVM(r Reader, p *api.BackupPolicy, vmID string, now time.Time) []st
 }
 
 func expiredByPolicy(r Reader, backups iter.Seq[*api.Backup], p *api.BackupPolicy, now time.Time) []string {
-	own := func(b *api.Backup) bool { return b.Tenant == p.Tenant && b.Policy == p.Name }
+	own := func(b *api.Backup) bool { return PolicyOfBackup(r, b) == p }
 	return slices.DeleteFunc(expiredAmong(r, backups, p.Retention(), now, own), func(key string) bool {
 		b := Backups.Get(r, key)
 		return p.Test != nil && b.Test != nil && !slices.ContainsFunc(BackupsOf(r, b.Tenant, b.VMID),

@@ -22,6 +22,8 @@ var (
 	BackupStoreStates = table[api.BackupStoreState](api.KindBackupStoreState)
 	// BackupPolicies is the table of api.BackupPolicy.
 	BackupPolicies = table[api.BackupPolicy](api.KindBackupPolicy,
+		indexed("adopts", func(p *api.BackupPolicy) []string { return keysIn(p.Tenant, p.Adopts) }),
+
 		indexed("named_vm", func(p *api.BackupPolicy) []string { return namedByPolicy(p).indexValues(p.Tenant) }),
 		refers("store", api.KindBackupStore, func(p *api.BackupPolicy) []string { return []string{p.Store} }),
 		refers("copy_to", api.KindBackupStore, func(p *api.BackupPolicy) []string { return nameOrNone(p.CopyTo) }))

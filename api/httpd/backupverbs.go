@@ -72,8 +72,8 @@ func (x *exchange) copyBackup(in *backupInput) error {
 		if err := x.mayAs(api.KindVM, b.VM, b.Labels, authz.Backup); err != nil {
 			return err
 		}
-		if policy := fsm.BackupPolicies.Get(view, api.Key(b.Tenant, b.Policy)); policy != nil {
-			x.notes = []api.Note{plannote.Info("backup_retention", "the keep rules of backup policy %s also apply to the copy", b.Policy).
+		if policy := fsm.PolicyOfBackup(view, b); policy != nil {
+			x.notes = []api.Note{plannote.Info("backup_retention", "the keep rules of backup policy %s also apply to the copy", policy.Name).
 				On(api.KindBackup, key)}
 			if err := backup.MayAddTo(caller{x}, view, policy, &api.VM{Meta: api.Meta{Tenant: b.Tenant, ID: b.VMID}}); err != nil {
 				return err

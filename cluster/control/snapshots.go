@@ -72,7 +72,7 @@ func (s *snapshots) look(ctx context.Context) {
 
 // fire asks for the snapshot of the last slot that has come. Those before it
 // that were missed are not made up for. A schedule begins with its first slot
-// after it was seen.
+// after it was seen. A slot passes without a snapshot if that would equal the last one, and so push out one that differs.
 func (s *snapshots) fire(ctx context.Context, view *fsm.View, vm *api.VM, now time.Time) {
 	i := fsm.Instances.Get(view, vm.ID)
 	slot := vm.Snapshots.Last(now)
@@ -80,7 +80,7 @@ func (s *snapshots) fire(ctx context.Context, view *fsm.View, vm *api.VM, now ti
 		return
 	}
 	in := fsm.SnapshotDue{VM: vm.ID, Slot: slot}
-	if !i.SnapshotSlot.IsZero() {
+	if !i.SnapshotSlot.IsZero() && fsm.UnchangedSince(view, vm) == nil {
 		in.Task, in.Name = fmt.Sprintf("snapshot-%s-%d", vm.ID[:8], slot.Unix()), api.SlotName(slot)
 	}
 	s.propose(ctx, "due "+vm.ID, now, fsm.DueSnapshot.Entry(in))
@@ -105,11 +105,11 @@ func (s *snapshots) prune(ctx context.Context, view *fsm.View, vm *api.VM, now t
 			bySlot[snap.Slot.Unix()] = snap
 		}
 	}
-	for _, slot := range vm.Snapshots.Surplus(slots) {
+	for _, slot := range surplusSlots(view, vm.Snapshots, slots) {
 		surplus = append(surplus, bySlot[slot.Unix()])
 	}
 	// A snapshot that a disk has lost may return, so it lasts as long as it would have. It never takes the place of a good one.
-	for _, slot := range vm.Snapshots.Surplus(slices.Concat(slots, missing)) {
+	for _, slot := range surplusSlots(view, vm.Snapshots, slices.Concat(slots, missing)) {
 		if snap := bySlot[slot.Unix()]; snap.Missing {
 			surplus = append(surplus, snap)
 		}
@@ -118,6 +118,13 @@ func (s *snapshots) prune(ctx context.Context, view *fsm.View, vm *api.VM, now t
 	for _, snap := range surplus[:min(len(surplus), snapshotPrunesMax)] {
 		s.remove(ctx, vm, snap.OwnName(), now)
 	}
+}
+
+func surplusSlots(view *fsm.View, schedule *api.SnapshotSchedule, slots []time.Time) []time.Time {
+	surplus := schedule.Surplus(slots, schedule.Zone())
+	return slices.DeleteFunc(surplus, func(slot time.Time) bool {
+		return fsm.CountedInUTC(view, slot) && !slices.ContainsFunc(schedule.Surplus(slots, time.UTC), slot.Equal)
+	})
 }
 
 // pruneCopies asks for the end of snapshots that were taken for a copy which ended

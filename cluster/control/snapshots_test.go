@@ -199,3 +199,31 @@ func TestSnapshotsThatACopyLeftGoAfterAWeek(t *testing.T) {
 		l.stop()
 	})
 }
+
+func TestAStoppedVMKeepsItsEarlierSnapshots(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		pass(time.Minute)
+		c := newCluster(t)
+		c.register(1, 8)
+		c.create("web", func(vm *api.VM) {
+			vm.Disks = []api.Disk{{Name: "root", SizeBytes: api.GiB}}
+			vm.Snapshots = &api.SnapshotSchedule{Every: 5 * time.Minute, KeepLast: 2}
+		})
+		l := lead(t, c, newControl(t, c, nil), 2)
+		defer l.stop()
+		after := func(state string, want ...string) {
+			t.Helper()
+			c.do(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: c.vm("web").ID, Gen: c.instance("web").Gen, Node: "node1",
+				Epoch: c.node(1).Epoch, State: state}))
+			l.run(20 * time.Minute)
+			if got := c.taken("web"); !slices.Equal(got, want) {
+				t.Errorf("while %s it has %v, want %v", state, got, want)
+			}
+		}
+		l.run(time.Minute)
+		after(api.InstanceRunning, "auto-20000101-0015", "auto-20000101-0020")
+		after(api.InstanceStopped, "auto-20000101-0020", "auto-20000101-0025")
+		after(api.InstanceRunning, "auto-20000101-0055", "auto-20000101-0100")
+	})
+}

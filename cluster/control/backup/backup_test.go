@@ -22,6 +22,8 @@ type world struct {
 	full  bool // the store refuses backups
 	begun int  // backups
 
+	stopped bool // the guests do not run, so a backup adds nothing
+
 	leader backup.Scheduler
 }
 
@@ -29,8 +31,12 @@ func uuid(n uint64) string { return fmt.Sprintf("%08d-0000-4000-8000-00000000000
 
 func newWorld(t *testing.T, vms int, p api.BackupPolicy) *world {
 	t.Parallel()
+	return newWorldAt(t, fsm.VersionMax, vms, p)
+}
+
+func newWorldAt(t *testing.T, version uint32, vms int, p api.BackupPolicy) *world {
 	w := &world{T: t, m: fsmtest.NewMachine(), now: time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)}
-	w.must(fsm.InitCluster.Entry(fsm.ClusterInit{ClusterID: uuid(0), Region: "here", Version: fsm.VersionMax,
+	w.must(fsm.InitCluster.Entry(fsm.ClusterInit{ClusterID: uuid(0), Region: "here", Version: version,
 		Node: fsm.NodeJoin{ID: uuid(1), Name: "node1", Address: "127.0.0.1:7443"},
 		Key:  fsm.KeyCreate{Name: "root", Hash: strings.Repeat("a1", 32), Role: api.RoleAdmin}}), nil)
 	w.must(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: uuid(1), Nonce: "n", Address: "127.0.0.1:7443", ClusterVersion: fsm.VersionMax}), nil)
@@ -87,7 +93,7 @@ func (w *world) start(t *api.Task) fsm.BackupWork {
 	work := fsm.BackupWork{Task: t.Name, Node: "node1", Epoch: w.epoch(), Attempt: t.Attempt + 1}
 	if b := fsm.BackupOfTask(w.view(), t); b != nil {
 		w.begun++
-		work.Written = &api.BackupContent{Manifest: uuid(w.view().Index()), Time: w.now}
+		work.Written = &api.BackupContent{Manifest: uuid(w.view().Index()), Time: w.now, Stopped: w.stopped}
 		work.Definition = &api.BackupDefinition{VM: *fsm.VMs.Get(w.view(), t.Object)}
 	} else if state := fsm.BackupStoreStates.Get(w.view(), "vault"); !state.Writable() {
 		work.Store = &fsm.StoreUpdate{StoreID: state.StoreID, Generation: 1, Epoch: 1}

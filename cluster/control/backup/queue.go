@@ -99,7 +99,7 @@ func (q *queues) note(view *fsm.View, c api.Change) {
 			}
 		}
 	case *api.Backup:
-		q.noteBackup(o)
+		q.noteBackup(view, o)
 		for vm := range fsm.VMs.By(view, fsm.IndexObjectID, o.VMID) {
 			q.noteVM(view, vm)
 		}
@@ -119,9 +119,9 @@ func (q *queues) noteVM(view *fsm.View, vm *api.VM) (covering []*policyQueues) {
 }
 
 // noteBackup also covers VMs that were deleted, or that their policy no longer selects.
-func (q *queues) noteBackup(b *api.Backup) {
-	if p := q.byKey[api.Key(b.Tenant, b.Policy)]; p != nil {
-		p.retention.push(b.VMID)
+func (q *queues) noteBackup(view *fsm.View, b *api.Backup) {
+	if p := fsm.PolicyOfBackup(view, b); p != nil && !p.Disabled {
+		q.byKey[api.Key(p.Tenant, p.Name)].retention.push(b.VMID)
 	}
 }
 
@@ -142,7 +142,7 @@ func (q *queues) survey(view *fsm.View, now time.Time) {
 		}
 	}
 	for b := range fsm.Backups.All(view) {
-		q.noteBackup(b)
+		q.noteBackup(view, b)
 	}
 	for _, p := range q.ordered {
 		p.beginSlot(view, now)

@@ -19,7 +19,7 @@ func targets(view *fsm.View, o api.Object) (all []service.Target) {
 		all = append(all, backingUp(view, p, vm))
 	}
 	for b := range fsm.Backups.Prefix(view, p.Tenant+"/") { // also of VMs that the policy does not cover now
-		if b.Policy == p.Name && b.State == api.BackupReady {
+		if (b.Policy == p.Name || slices.Contains(p.Adopts, b.Policy)) && b.State == api.BackupReady {
 			all = append(all, backupTargets(p, b)...)
 		}
 	}
@@ -92,7 +92,7 @@ func MayAddTo(c service.Caller, view *fsm.View, p *api.BackupPolicy, vm *api.VM)
 		return nil
 	}
 	for _, b := range fsm.BackupsOf(view, vm.Tenant, vm.ID) {
-		if b.Policy != p.Name {
+		if fsm.PolicyOfBackup(view, b) != p {
 			continue
 		}
 		if err := service.CheckTargets(c, deleting(b)); err != nil {

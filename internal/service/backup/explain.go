@@ -65,6 +65,9 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		return c.Kind == api.KindBackupStoreState || c.Kind == fsm.VolumeRestores.Kind() || c.Kind == fsm.BackupDefinitions.Kind()
 	})
 	for _, c := range plan.Changes {
+		if c.Kind == api.KindBackupPolicy {
+			plan.Add(orphanNotes(plan, c.Key)...)
+		}
 		switch b, p := fsm.Backups.Get(plan.After, c.Key), fsm.BackupPolicies.Get(plan.After, c.Key); {
 		case c.Kind == api.KindBackupStore && c.Action() == "delete" && !holdsOnlyPoints(plan.Before, c.Key):
 			plan.Add(plannote.Warning("backup_store_removal",
@@ -116,7 +119,7 @@ func warnOfLongEntry(plan *service.Plan) {
 // expiresOnRelease reports whether only the mark that a plan removes has kept a backup from its policy's retention.
 func expiresOnRelease(plan *service.Plan, b *api.Backup, now time.Time) bool {
 	key := api.Key(b.Tenant, b.Name)
-	was, p := fsm.Backups.Get(plan.Before, key), fsm.BackupPolicies.Get(plan.After, api.Key(b.Tenant, b.Policy))
+	was, p := fsm.Backups.Get(plan.Before, key), fsm.PolicyOfBackup(plan.After, b)
 	return was != nil && (was.Kept || was.Anomaly != nil) && p != nil && !p.Disabled &&
 		slices.Contains(fsm.ExpiredOfVM(plan.After, p, b.VMID, now), key)
 }

@@ -246,6 +246,8 @@ func judgeSnapshots(r *service.Report, vm *api.VM, i *api.Instance) {
 	switch due := vm.Snapshots.Last(r.Now.Add(-snapshotGrace)); {
 	case !newest.IsZero() && !newest.Before(due):
 		c.OK("vm %s has its scheduled snapshot of %s", i.VM, service.TimeText(newest)).At(newest)
+	case fsm.UnchangedSince(r.View, vm) != nil:
+		c.OK("vm %s has not run since its last scheduled snapshot", i.VM)
 	case due.After(vm.ModifiedAt) && due.After(i.AssignedAt) || r.Alerting(c):
 		c.Fail("vm %s has no snapshot for its scheduled time %s", i.VM, service.TimeText(due))
 		c.Manually("Fix what failed or held up its snapshot task, e.g. a full pool or quota. The next scheduled snapshot ends this.")

@@ -220,6 +220,7 @@ keep_daily keep one backup for each of the last N days
 keep_weekly keep one backup for each of the last N weeks
 keep_monthly keep one backup for each of the last N months
 keep_yearly keep one backup for each of the last N years
+adopts names of deleted policies whose backups the keep rules also apply to
 rpo maximum age of the newest backup (default: twice the interval)
 rto maximum duration of a restore test
 anomaly_hold if a backup looks encrypted, keep the one before it for this long and raise an alert, e.g. 14d
