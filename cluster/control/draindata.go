@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -40,9 +41,10 @@ func takesData(n *api.Node) bool {
 }
 
 // standbyMayLeave reports whether a standby has another node to try. Its controller knows whether the VM fits there.
+// One that holds snapshots stays, because they cannot move.
 func standbyMayLeave(view *fsm.View, s *api.LocalStandby) bool {
 	vm := fsm.VMOfStandby(view, s)
-	if why, _ := fsm.StandbySourceProblem(view, vm); why != "" || vm.Standby.Node == s.Node {
+	if why, _ := fsm.StandbySourceProblem(view, vm); why != "" || vm.Standby.Node == s.Node || len(s.Snapshots) > 0 {
 		return false
 	}
 	for n := range fsm.Nodes.All(view) {
@@ -144,7 +146,7 @@ func remainsOn(view *fsm.View, node string, now time.Time, leaving map[string]bo
 		case api.CopyDisk:
 			r.add("disks of VMs", vm)
 		case api.CopyStandby:
-			r.add("standbys of VMs", vm)
+			r.add("standbys of VMs", vm+standbySnapshots(view, vm))
 		case api.CopyBackup:
 			r.add("backup stores", c.Stored.Store)
 		case api.CopyTrash:
@@ -157,6 +159,22 @@ func remainsOn(view *fsm.View, node string, now time.Time, leaving map[string]bo
 	}
 	r.addOthers(view, node)
 	return r
+}
+
+// standbySnapshots continues the name of a VM with the snapshots that keep its standby in place.
+func standbySnapshots(view *fsm.View, key string) string {
+	vm := fsm.VMs.Get(view, key)
+	if vm == nil {
+		return ""
+	}
+	switch snapshots := cmp.Or(fsm.LocalStandbys.Get(view, vm.ID), &api.LocalStandby{}).Snapshots; len(snapshots) {
+	case 0:
+		return ""
+	case 1:
+		return " with snapshot " + snapshots[0].OwnName()
+	default:
+		return fmt.Sprintf(" with %d snapshots", len(snapshots))
+	}
 }
 
 // addOthers adds the data that the inventory does not list.

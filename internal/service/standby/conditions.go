@@ -50,7 +50,7 @@ func judgeReplication(r *service.Report, vm *api.VM, s *api.LocalStandby, status
 		c.Fail("%s is on node %s, which is unreachable", subject, status.Node).Because(api.KindNode, status.Node)
 	case r.Down(status.From):
 		c.Fail("%s gets no updates from node %s, which is unreachable", subject, status.From).Because(api.KindNode, status.From)
-	case draining(r.View, status.Node):
+	case draining(r.View, status.Node) && len(s.Snapshots) == 0:
 		c.Unknown("%s is waiting to be moved by the drain of node %s", subject, status.Node)
 	case status.State == api.StandbyReady:
 		c.Unreported(status.Node)

@@ -140,7 +140,7 @@ func (l *look) review(vm *api.VM, s *api.LocalStandby, urgent bool) bool {
 		return true
 	}
 	drained := len(l.activeTasks(api.KindNode, s.Node, api.TaskDrain)) > 0
-	if updating || len(l.placed) == placedMax || fsm.StandbyBeingWritten(s) || !drained && (len(s.Snapshots) > 0 || !l.safe()) {
+	if updating || len(l.placed) == placedMax || fsm.StandbyBeingWritten(s) || len(s.Snapshots) > 0 || !drained && !l.safe() {
 		return false
 	}
 	cordoned := fsm.Nodes.Get(l.view, s.Node).Unschedulable

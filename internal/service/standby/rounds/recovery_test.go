@@ -390,3 +390,16 @@ func TestFormerDisksWithAHeldSnapshotDoNotExpire(t *testing.T) {
 	kept := slices.Collect(fsm.Volumes.By(w.view(), fsm.IndexObjectID, id))
 	w.expect(len(kept) == 1 && kept[0].SetAside != nil, "the former disk is kept")
 }
+
+func TestADrainLeavesAStandbyThatHoldsSnapshots(t *testing.T) {
+	w := newWorld(t, 3)
+	w.addSnapshot()
+	w.task(api.TaskStandbyPromote, "", api.TaskDone)
+	w.pass(time.Minute)
+	w.is(api.StandbyReady, "n2", "n1")
+	w.must(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "drain", Verb: api.TaskDrain, Kind: api.KindNode, Object: "n1"}))
+	w.pass(time.Minute)
+	w.pass(time.Minute)
+	s := fsm.LocalStandbys.Get(w.view(), fsm.VMs.Get(w.view(), "default/db").ID)
+	w.expect(s.Node == "n1" && len(s.Snapshots) == 1, "the standby stays with its snapshot")
+}
