@@ -12,6 +12,7 @@ const (
 	SecretPartsMax   = 4        // of a name
 	SecretsTenantMax = 500      // of one tenant
 	SecretsMax       = 5000     // of a cluster
+	FormerValuesMax  = 500      // replaced or deleted values that one tenant keeps
 
 	secretKeyMax = 256 // bytes of a wrapped data key
 	secretHead   = 256 // bytes that sealing adds at most
@@ -95,6 +96,8 @@ type SealedSecret struct {
 	DataKey    []byte `json:"data_key"` // as ciphertext
 	KeyID      string `json:"key_id"`   // which of the cluster's keys opens the data key
 	Version    uint64 `json:"version"`  // of the value
+
+	Expires time.Time `json:"expires,omitzero" since:"7"` // of a former value
 }
 
 // Validate implements Object.

@@ -87,7 +87,7 @@ func (s *Server) sealValue(key rpc.SealKey, in *rpc.SecretSealing) (*rpc.SecretS
 
 // secretContext binds a sealed value to its cluster and secret.
 func (s *Server) secretContext(key string) []byte {
-	return []byte(s.identity.ClusterID + "/secret/" + key)
+	return []byte(s.identity.ClusterID + "/secret/" + fsm.SealedFor(key))
 }
 
 // Secret opens a secret, on a voter. Without the key it is CodeUnavailable.
@@ -394,7 +394,11 @@ func (s *Server) ResealSecrets(ctx context.Context) (int, error) {
 		if done == resealMax || ctx.Err() != nil {
 			break
 		}
-		if err := s.reseal(ctx, key, row); err != nil && api.CodeOf(err) != api.CodeConflict {
+		err := s.reseal(ctx, key, row)
+		if err != nil && !row.Expires.IsZero() { // a former value that cannot be decrypted must not block the others until it expires
+			continue
+		}
+		if err != nil && api.CodeOf(err) != api.CodeConflict {
 			return done, fmt.Errorf("reseal secret %s: %w", row.Name, err)
 		}
 		done++

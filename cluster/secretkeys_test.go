@@ -54,11 +54,6 @@ func TestVotersOpenSecretsAndARotationSealsThemAgain(t *testing.T) {
 	for range 3 {
 		c.secret(c.follower(), "db.root", "r3")
 	}
-	c.must(c.waitLeader(), fsm.StoreSecret.Entry(fsm.SecretStore{Tenant: api.DefaultTenant, Name: "moved", SizeBytes: 1, Ciphertext: first.Ciphertext, DataKey: first.DataKey, KeyID: first.KeyID}))
-	if opensSecret(c.waitLeader(), "default/moved") {
-		t.Error("the value of one secret opens as that of another")
-	}
-	c.must(c.waitLeader(), fsm.DropSecret.Entry(fsm.SecretDrop{Tenant: api.DefaultTenant, Name: "moved"}))
 	before := fsm.SealedSecrets.Get(c.waitLeader().State().Read(), key)
 	c.rotate()
 	c.eventually("every secret is sealed again", func() bool {
@@ -71,6 +66,18 @@ func TestVotersOpenSecretsAndARotationSealsThemAgain(t *testing.T) {
 		t.Errorf("%d more, %v", n, err)
 	}
 	c.eventually("every voter opens it as before", everywhere)
+	formers := slices.Collect(fsm.FormerValues(c.waitLeader().State().Read()))
+	for _, former := range formers {
+		if former.KeyID == before.KeyID || !opensSecret(c.waitLeader(), former.Name) {
+			t.Errorf("%s was not sealed again", former.Name)
+		}
+	}
+	current := fsm.SealedSecrets.Get(c.waitLeader().State().Read(), key)
+	c.must(c.waitLeader(), fsm.StoreSecret.Entry(fsm.SecretStore{Tenant: api.DefaultTenant, Name: "moved", SizeBytes: 1,
+		Ciphertext: current.Ciphertext, DataKey: current.DataKey, KeyID: current.KeyID}))
+	if opensSecret(c.waitLeader(), "default/moved") {
+		t.Error("the value of one secret opens as that of another")
+	}
 	// With the next rotation the former key is gone for good.
 	c.rotate()
 	c.must(c.waitLeader(), fsm.StoreSecret.Entry(fsm.SecretStore{Tenant: api.DefaultTenant, Name: "db.root", SizeBytes: 1, Ciphertext: before.Ciphertext, DataKey: before.DataKey, KeyID: before.KeyID}))

@@ -203,7 +203,7 @@ func transitions() []erasable {
 		SubmitTask, DispatchTask, ReportTask, AdvanceTask, ReleaseTask, FinishTask, CancelTask, ExpireTask, TrimTasks,
 		ReportSnapshot, RestoreSnapshot, ForgetSnapshot, DueSnapshot, NoteGuestCall,
 		NoteAccess, RecordCheckpoint,
-		StoreSecret, DescribeSecret, DropSecret, ResealSecret, ScheduleSecret, RotateSecret,
+		StoreSecret, DescribeSecret, DropSecret, ResealSecret, ScheduleSecret, RotateSecret, RevertSecret, ExpireSecrets,
 		SetPreferences,
 	}
 }

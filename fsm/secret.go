@@ -57,6 +57,9 @@ func storeSecret(tx *Tx, in SecretStore) (*api.Secret, *api.Error) {
 	if err := sealed.Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindSecret, key)
 	}
+	if have != nil {
+		keepFormerValue(tx, have)
+	}
 	SealedSecrets.put(tx, sealed)
 	if have != nil {
 		if err := followSecret(tx, in.Tenant, in.Name, s.Version, ""); err != nil {
@@ -125,7 +128,7 @@ type SecretDrop struct {
 	Revision uint64 `json:"revision,omitzero"` // 0: whatever is there
 }
 
-// DropSecret deletes a secret with its value.
+// DropSecret deletes a secret. Its value becomes a former one.
 var DropSecret = effect("secret.drop", func(tx *Tx, in SecretDrop) *api.Error {
 	key := api.Key(in.Tenant, in.Name)
 	have := Secrets.Get(tx, key)
@@ -138,6 +141,7 @@ var DropSecret = effect("secret.drop", func(tx *Tx, in SecretDrop) *api.Error {
 	if err := checkUnused(tx, api.KindSecret, key); err != nil {
 		return err.On(api.KindSecret, key)
 	}
+	keepFormerValue(tx, have)
 	Secrets.delete(tx, key)
 	SealedSecrets.delete(tx, key)
 	dropOwner(tx, api.KindSecret, key)

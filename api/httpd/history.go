@@ -57,7 +57,8 @@ func (s *Server) registerHistory() error {
 		handle(s, route{method: http.MethodPost, path: "/v1/revert/{kind}/{name}", right: authz.Right{Verb: authz.Update, Kind: authz.KindJournal, Scope: authz.ScopeTenant},
 			change: true, body: revertBody{}, bytes: VerbBytesMax, answer: api.Applied{}, summary: "Revert an object to its state at an index",
 			about: "The object is updated, recreated or deleted as needed. Deleted disks are restored with their data if they are still " +
-				"in the trash. To undo a single change, revert to the index before it and send its own index in If-Match."},
+				"in the trash. A secret gets its former value for as long as the trash would keep it, which also needs the permission to " +
+				"reveal it. To undo a single change, revert to the index before it and send its own index in If-Match."},
 			(*exchange).revert),
 		s.registerAudit(journal),
 		handle(s, route{method: http.MethodGet, path: "/v1/audit/verify", right: authz.Right{Verb: authz.Verify, Kind: authz.KindJournal, Scope: authz.ScopeCluster},

@@ -23,7 +23,7 @@ func (x *exchange) revert(in *revertInput) error {
 	}
 	res, key := x.past(&in.PastInput)
 	k := res.kind()
-	if !k.UserEdits {
+	if !k.UserEdits && k.Name != api.KindSecret {
 		return api.Errorf(api.CodeInvalid, "is managed by the cluster and cannot be reverted").On(k.Name, key).Allow("user-editable kinds")
 	}
 	if body.To == 0 {
@@ -42,6 +42,10 @@ func (x *exchange) revert(in *revertInput) error {
 	switch {
 	case past == nil && now == nil:
 		return api.Errorf(api.CodeNotFound, "does not exist and did not exist at index %d", body.To).On(k.Name, key)
+	case k.Name == api.KindSecret:
+		if entry, err = x.secretRevert(view, key, past); err != nil {
+			return err
+		}
 	case past == nil:
 		if err := x.allowed(authz.Delete, k.Name, x.tenant, in.Name); err != nil {
 			return err

@@ -1,7 +1,9 @@
 package httpd
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -191,6 +193,40 @@ func (x *exchange) dropSecret(in *putInput) error {
 		return err
 	}
 	return x.change(in.Plan, fsm.DropSecret.Entry(fsm.SecretDrop{Tenant: x.tenant, Name: in.Name, Revision: revision}), x.nothing)
+}
+
+// secretRevert is the entry that gives a secret the value that it had in a row of the past. That needs the permission to reveal
+// the secret both as it was and as it is, or a change of labels would open its former values.
+func (x *exchange) secretRevert(view *fsm.View, key string, past json.RawMessage) (fsm.Entry, error) {
+	var in fsm.SecretRevert
+	was, have := &in.Former, fsm.Secrets.Get(view, key)
+	if past == nil {
+		return fsm.Entry{}, api.Errorf(api.CodeConflict, "did not exist at that index").On(api.KindSecret, key).Do("delete it instead")
+	}
+	if err := json.Unmarshal(past, was); err != nil {
+		return fsm.Entry{}, err
+	}
+	if err := x.mayBringBack(was.Name, have != nil, past); err != nil {
+		return fsm.Entry{}, err
+	}
+	if have != nil {
+		in.Revision = have.Modified
+		if fsm.FormerValueKey(have) == fsm.FormerValueKey(was) { // it still has that value
+			return fsm.DescribeSecret.Entry(fsm.SecretDescription{Tenant: was.Tenant, Name: was.Name,
+				SecretMetadata: api.SecretMetadata{Description: was.Description, Labels: was.Labels, Modified: have.Modified}}), nil
+		}
+	}
+	for _, state := range []*api.Secret{was, cmp.Or(have, was)} {
+		if err := x.mayAs(api.KindSecret, was.Name, state.Labels, authz.Reveal); err != nil {
+			return fsm.Entry{}, err
+		}
+	}
+	if fsm.SealedSecrets.Get(view, fsm.FormerValueKey(was)) == nil {
+		return fsm.Entry{}, api.Errorf(api.CodeGone, "version %d of its value is not kept", was.Version).On(api.KindSecret, key).
+			Do("former values stay only as long as the trash does; store the value again[[: %s]]",
+				cmdline.New("secret put %s --file FILE", api.WrittenSecret(was.Name)).In(was.Tenant))
+	}
+	return fsm.RevertSecret.Entry(in), nil
 }
 
 // mayRefer refuses a VM that would show the caller, inside the guest, a secret

@@ -51,6 +51,14 @@ func secretMakers() map[string]func(*Generator) fsm.Entry {
 			}
 			return fsm.DropSecret.Entry(fsm.SecretDrop{Tenant: g.tenant(), Name: g.name("s", 3)})
 		},
+		fsm.RevertSecret.Op(): (*Generator).secretRevert,
+		fsm.ExpireSecrets.Op(): func(g *Generator) fsm.Entry {
+			var in fsm.SecretExpiry
+			for s := range fsm.SealedSecrets.All(g.view) {
+				in.Values = append(in.Values, s.Name)
+			}
+			return fsm.ExpireSecrets.Entry(in)
+		},
 		fsm.ResealSecret.Op(): func(g *Generator) fsm.Entry {
 			s := row(g, list(fsm.SealedSecrets, g.view))
 			if s == nil {
@@ -124,4 +132,15 @@ func (g *Generator) externalSecretUser() fsm.Entry {
 	entry, _ := fsm.SecretHooks.Put(&api.SecretHook{Meta: g.meta("hook", 4), Secrets: []string{"*"}, RestartVMs: true,
 		OneAtATime: g.chance(2), URL: "https://hooks.example/a", SignWith: store.Name + "/hooks#key"})
 	return entry
+}
+
+// secretRevert goes back one version, or first stores a value.
+func (g *Generator) secretRevert() fsm.Entry {
+	s := row(g, list(fsm.Secrets, g.view))
+	if s == nil || s.Version == 1 && !g.chance(4) {
+		return g.secret()
+	}
+	former := *s
+	former.Version--
+	return fsm.RevertSecret.Entry(fsm.SecretRevert{Former: former, Revision: g.revision(s.Modified)})
 }

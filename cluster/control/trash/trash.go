@@ -1,4 +1,4 @@
-// Package trash is the leader's loop that purges deleted VMs and volumes when they expire.
+// Package trash is the leader's loop that purges deleted VMs, volumes and former values of secrets when they expire.
 package trash
 
 import (
@@ -31,12 +31,27 @@ func expire(ctx context.Context, l control.Leader) error {
 		return err
 	}
 	view := l.State().Read()
+	if values := ExpiredValues(view, l.Now(view)); len(values) > 0 {
+		if _, err := l.Propose(ctx, fsm.ExpireSecrets.Entry(fsm.SecretExpiry{Values: values})); err != nil {
+			return err
+		}
+	}
 	keys := Due(view, l.Now(view), api.TrashItemsMax)
 	if len(keys) == 0 {
 		return nil
 	}
 	_, err := l.Propose(ctx, fsm.ExpireTrash.Entry(fsm.TrashPurge{Items: keys}))
 	return err
+}
+
+// ExpiredValues lists the keys of the former values of secrets whose time is over, as many as fit one entry.
+func ExpiredValues(view *fsm.View, now time.Time) (keys []string) {
+	for v := range fsm.FormerValues(view) {
+		if !v.Expires.After(now) && len(keys) < fsm.OperationsMax {
+			keys = append(keys, v.Name)
+		}
+	}
+	return keys
 }
 
 // Due lists the keys of the items that have expired, and of the oldest items of a tenant that has more than limit.

@@ -87,7 +87,6 @@ export function deleteSecrets(secrets: Secret[], then?: () => void): void {
     verb: t.delete,
     done: t.deleted(names),
     danger: true,
-    lost: [t.deleteLost],
     steps: secrets.map(({ name, tenant, modified }) => ({ name, change: { method: 'DELETE', path: `/v1/secrets/${name}`, query: keep(tenant), ifMatch: `"${modified}"` } })),
     command: (step) => ['secret', 'delete', step.name, ...where(secrets.find(({ name }) => name === step.name)?.tenant)],
     then,
