@@ -220,6 +220,8 @@ func (p *restorePlanner) volume() (*api.Volume, *api.Error) {
 var RestoreBackup = effect("backup.restore", restoreBackup).forUsers().from(2)
 
 func restoreBackup(tx *Tx, in BackupRestore) *api.Error {
+	tx.restoringBackup = true
+	defer func() { tx.restoringBackup = false }()
 	if tx.ClusterVersion() >= VersionDiskRecovery && in.Backup == "" && in.VM != nil && in.Form != nil {
 		return recoverDisks(tx, in)
 	}

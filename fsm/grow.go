@@ -58,12 +58,24 @@ func checkRoom(tx *Tx, pool, node string, bytes int64) *api.Error {
 		if s.Pool != pool || s.TotalBytes == 0 {
 			continue
 		}
-		if left := max(0, s.FreeBytes+TrashBytes(tx, p, node)-p.ReserveBytes); bytes > left {
+		trash := TrashBytes(tx, p, node)
+		left := max(0, s.FreeBytes+trash-p.ReserveBytes)
+		if free := max(0, s.FreeBytes-p.ReserveBytes); bytes > free && bytes <= left && !displacesTrash(tx) {
+			return api.Errorf(api.CodeLimit, "%s more are needed, but pool %s of node %s has %s above its reserve, and %s in the trash",
+				api.FormatSize(bytes), pool, node, api.FormatSize(free), api.FormatSize(trash)).
+				Do("wait until the trash expires, or purge it: debvisor trash purge KIND/NAME").At("size_bytes")
+		}
+		if bytes > left {
 			return api.Errorf(api.CodeLimit, "%s more are asked for, pool %s of node %s has %s above its reserve", api.FormatSize(bytes), pool, node,
 				api.FormatSize(left)).Allow("at most %s more", api.FormatSize(left)).Do("free space there, or move the volume to another pool").At("size_bytes")
 		}
 	}
 	return nil
+}
+
+// displacesTrash reports whether an entry may count the trash as free space. Only bringing data back is worth a purge.
+func displacesTrash(tx *Tx) bool {
+	return tx.ClusterVersion() < Version7 || tx.restoring || tx.restoringBackup || tx.failingOver
 }
 
 // checkOvercommit refuses what lets the sizes of a pool's volumes add up to more

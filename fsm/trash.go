@@ -128,6 +128,11 @@ func TrashedWith(r Reader, vm *api.TrashItem) []*api.TrashItem {
 	return slices.Collect(Trash.By(r, "with", api.Key(vm.Tenant, vm.Name)))
 }
 
+// TrashHeadroom is the free space of a pool below which its guests are about to pause, so that its trash is purged early.
+func TrashHeadroom(pool *api.Pool, totalBytes int64) int64 {
+	return pool.ReserveBytes + min(api.GiB, totalBytes/api.PercentMax)
+}
+
 // TrashBytes is the space that the trash takes in a pool: on one node, or on all if node is empty or the pool is shared.
 func TrashBytes(r Reader, pool *api.Pool, node string) (bytes int64) {
 	for item := range Trash.By(r, "pool", pool.Name) {

@@ -36,7 +36,8 @@ type Tx struct {
 
 	failingOver bool // a command of a recovery plan changes its VMs and standbys
 
-	restoring bool // a command puts a VM back to what it was at a snapshot
+	restoring       bool // a command puts a VM back to what it was at a snapshot
+	restoringBackup bool // a command creates the volumes of a restore
 
 	planning      bool // the state is a throw-away copy
 	assumeStopped bool // the change is for the time when the VMs have shut down

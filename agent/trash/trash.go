@@ -1,4 +1,4 @@
-// Package trash measures the deleted volumes of a node, and purges the oldest when their pool runs full.
+// Package trash measures the deleted volumes of a node, and purges the oldest when their pool is about to run out of space.
 package trash
 
 import (
@@ -13,11 +13,10 @@ import (
 )
 
 const (
-	interval      = 3 * time.Second
-	poolTimeout   = time.Minute
-	remeasure     = time.Minute  // a guest may write to a deleted volume until it has stopped
-	removalWait   = time.Minute  // for files that are being removed, before more are purged
-	headroomBytes = 64 * api.MiB // above the pool's reserve; a guest that paused for lack of space needs it to resume
+	interval    = 3 * time.Second
+	poolTimeout = time.Minute
+	remeasure   = time.Minute // a guest may write to a deleted volume until it has stopped
+	removalWait = time.Minute // for files that are being removed, before more are purged
 )
 
 // New returns the service.
@@ -143,27 +142,23 @@ func (l loop) removing(view *fsm.View, pool *api.Pool) bool {
 	return false
 }
 
-// shortfall is how many bytes must be freed so that the pool is below pool_full_percent, keeps its
-// reserve, and takes the volume or image that it has refused for lack of space.
+// shortfall is how many bytes must be freed so that the guests of a pool do not pause, and a restore gets the space that it lacks.
 func shortfall(view *fsm.View, node string, pool *api.Pool, s api.PoolStatus) int64 {
 	if s.TotalBytes <= 0 || s.Reason != "" {
 		return 0
 	}
-	wanted := min(headroomBytes, s.TotalBytes/api.PercentMax)
+	wanted := fsm.TrashHeadroom(pool, s.TotalBytes)
 	for r := range fsm.Replicas.By(view, "pool", pool.Name) {
-		if r.State != api.ReplicaFailed || !r.NoSpace || !sharesSpace(view, node, pool, r) {
+		if r.State != api.ReplicaFailed || !r.NoSpace || r.Kind != api.KindVolume || !sharesSpace(view, node, pool, r) {
 			continue
 		}
-		var size int64
-		if v := fsm.Volumes.Get(view, r.Of); v != nil && r.Kind == api.KindVolume {
-			size = v.SizeBytes
-		} else if image := fsm.Images.Get(view, r.Of); image != nil {
-			size = image.SizeBytes
+		v, restore := fsm.Volumes.Get(view, r.Of), fsm.VolumeRestores.Get(view, r.OfID)
+		if v == nil || restore == nil || restore.Update {
+			continue
 		}
-		if size <= s.FreeBytes+fsm.TrashBytes(view, pool, node)-pool.ReserveBytes { // otherwise purging would not help
-			wanted = max(wanted, size)
+		if needed := pool.ReserveBytes + v.SizeBytes; needed <= s.FreeBytes+fsm.TrashBytes(view, pool, node) { // else no purge helps
+			wanted = max(wanted, needed)
 		}
 	}
-	freeMin := s.TotalBytes / api.PercentMax * int64(api.PercentMax-fsm.Settings(view).PoolFullPercent)
-	return max(freeMin, pool.ReserveBytes+wanted) - s.FreeBytes
+	return wanted - s.FreeBytes
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/debvisor/debvisor/fsm/fsmtest"
 )
 
-func TestOnlyALackOfSpaceAsksForSpace(t *testing.T) {
+func TestTheTrashIsPurgedOnlyWhenGuestsAreAboutToRunOutOfSpace(t *testing.T) {
 	m := fsmtest.NewMachine()
 	apply := func(e fsm.Entry, err error) {
 		t.Helper()
@@ -32,14 +32,13 @@ func TestOnlyALackOfSpaceAsksForSpace(t *testing.T) {
 	apply(fsm.Images.Put(&api.Image{Meta: api.Meta{Tenant: "default", Name: "reserve"}, Format: api.FormatRaw, SHA256: hash, SizeBytes: size}))
 
 	view := m.FSM.Read()
-	status := api.PoolStatus{TotalBytes: 10 * api.GiB, FreeBytes: 8 * api.GiB}
-	for _, noSpace := range []bool{false, true, false} {
-		apply(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindImage, OfID: fsm.Images.Get(view, "default/reserve").ID, Pool: "local",
-			Node: "n1", Epoch: fsm.Nodes.Get(view, "n1").Epoch, State: api.ReplicaFailed, Reason: "image/default/reserve: failed",
-			NoSpace: noSpace}), nil)
-		wanted := status.FreeBytes + shortfall(m.FSM.Read(), "n1", fsm.Pools.Get(view, "local"), status)
-		if (wanted >= size) != noSpace {
-			t.Errorf("with no_space %t, the pool is to have %d free bytes", noSpace, wanted)
+	apply(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindImage, OfID: fsm.Images.Get(view, "default/reserve").ID, Pool: "local",
+		Node: "n1", Epoch: fsm.Nodes.Get(view, "n1").Epoch, State: api.ReplicaFailed, Reason: "image/default/reserve: failed",
+		NoSpace: true}), nil)
+	for free, want := range map[int64]int64{api.TiB: 0, 2 * api.GiB: 0, 256 * api.MiB: 768 * api.MiB} {
+		status := api.PoolStatus{TotalBytes: 20 * api.TiB, FreeBytes: free}
+		if got := max(0, shortfall(m.FSM.Read(), "n1", fsm.Pools.Get(view, "local"), status)); got != want {
+			t.Errorf("with %d free bytes, %d are purged, want %d", free, got, want)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // filter is one condition that a node must meet.
@@ -327,7 +328,7 @@ func hasSpace(r *request, h *host) bool {
 		return true
 	}
 	for i := range r.pools {
-		if n := &r.pools[i]; n.bytes > 0 && poolUsable(n.pool, h) && r.c.left(h, n.pool) < n.bytes {
+		if n := &r.pools[i]; n.bytes > 0 && poolUsable(n.pool, h) && !r.hasRoom(h, n) {
 			return false
 		}
 	}
@@ -336,10 +337,22 @@ func hasSpace(r *request, h *host) bool {
 
 func whySpace(r *request, h *host) string {
 	return whyEach(r.pools, func(n *poolNeed) string {
-		free := r.c.left(h, n.pool)
-		if n.bytes <= 0 || !poolUsable(n.pool, h) || free >= n.bytes {
+		if n.bytes <= 0 || !poolUsable(n.pool, h) || r.hasRoom(h, n) {
 			return ""
 		}
-		return fmt.Sprintf("pool %s: %s needed, %s free above its reserve", n.pool.Name, api.FormatSize(n.bytes), api.FormatSize(free))
+		free := r.c.left(h, n.pool, 0)
+		why := fmt.Sprintf("pool %s: %s needed, %s free above its reserve", n.pool.Name, api.FormatSize(n.bytes), api.FormatSize(free))
+		if r.hasRoomWithoutTrash(h, n) {
+			why += fmt.Sprintf(", unless you purge the trash (%s)", cmdline.New("trash purge"))
+		}
+		return why
 	})
+}
+
+func (r *request) hasRoom(h *host, n *poolNeed) bool {
+	return r.c.left(h, n.pool, 0) >= n.bytes || r.c.trash.Restoring != nil && r.c.trash.Restoring(r.vm) && r.hasRoomWithoutTrash(h, n)
+}
+
+func (r *request) hasRoomWithoutTrash(h *host, n *poolNeed) bool {
+	return r.c.trash.Bytes != nil && r.c.left(h, n.pool, r.c.trash.Bytes(n.pool, h.row.Name)) >= n.bytes
 }

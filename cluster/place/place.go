@@ -61,6 +61,14 @@ type Input struct {
 
 	Standbys  map[string]*api.StandbyStatus // by ID of the VM
 	Instances map[string]*api.Instance      // by ID of the VM; only their CPUs and machine types are read
+
+	Trash Trash
+}
+
+// Trash tells placement about deleted volumes. They count as used space, except for a restore. Its zero value is an empty trash.
+type Trash struct {
+	Bytes     func(pool *api.Pool, node string) int64
+	Restoring func(vm *api.VM) bool
 }
 
 // Cluster is the picture that decisions are made on. It is not safe for use by
@@ -92,6 +100,7 @@ type Cluster struct {
 	dedicated  map[string]map[string]*api.DedicatedClaim
 	licenses   []*licenseUse
 	recovering map[string]bool
+	trash      Trash
 	witnessed  map[string]bool
 	standbys   map[string]*api.StandbyStatus
 	instances  map[string]*api.Instance
@@ -157,6 +166,7 @@ func New(in Input) *Cluster {
 		h.index = i
 	}
 	c.locate(in.Replicas)
+	c.trash = in.Trash
 	c.recovering, c.witnessed, c.devices = in.Recovering, in.Witnessed, in.Devices
 	c.dedicated = in.Dedicated
 	c.standbys = map[string]*api.StandbyStatus{}

@@ -143,8 +143,8 @@ func (c *Cluster) reserve(h *host, pool string, shared bool, bytes int64) {
 }
 
 // left is how many bytes of new disks the pool takes on h: what is free, less
-// what is promised and what the pool keeps for itself.
-func (c *Cluster) left(h *host, pool *api.Pool) int64 {
+// what is promised and what the pool keeps for itself. purged bytes count as free.
+func (c *Cluster) left(h *host, pool *api.Pool, purged int64) int64 {
 	s := h.pools[pool.Name]
 	if s == nil {
 		return 0
@@ -153,7 +153,7 @@ func (c *Cluster) left(h *host, pool *api.Pool) int64 {
 	if pool.SeenByAll() {
 		promised, virtual = c.shared[pool.Name], c.virtual[pool.Name]
 	}
-	left := s.free - promised - pool.ReserveBytes
+	left := s.free + purged - promised - pool.ReserveBytes
 	if pool.Overcommit > 0 {
 		// What is promised and not located yet is in promised alone; what is
 		// located and not made yet is in both, which errs on the safe side.

@@ -55,6 +55,13 @@ func judgeAccess(r *service.Report, pool *api.Pool, m measurement) {
 	}
 }
 
+// purgesSoon lets the alert precede an early purge of the trash, whatever the pool's reserve and pool_full_percent are.
+func purgesSoon(view *fsm.View, pool *api.Pool, m measurement) bool {
+	const marginPercent = 5
+	margin := m.TotalBytes / api.PercentMax * marginPercent
+	return m.TotalBytes > 0 && m.FreeBytes < fsm.TrashHeadroom(pool, m.TotalBytes)+margin && fsm.TrashBytes(view, pool, m.node) > 0
+}
+
 func judgeSpace(r *service.Report, pool *api.Pool, m measurement) {
 	judge := func(code string, limit int) *service.Condition {
 		c := r.Check(&pool.Meta, code).See("pool stats %s", pool.Name)
@@ -68,6 +75,10 @@ func judgeSpace(r *service.Report, pool *api.Pool, m measurement) {
 			return c.Unreported(m.node)
 		case !m.usable:
 			return c.Unknown("pool %s cannot be measured", name).Because(api.KindPool, pool.Name)
+		case code == api.EventPoolFull && purgesSoon(r.View, pool, m):
+			c.Manually("Add space to the pool, or restore what you still need from the trash and purge the rest.")
+			return c.Fail("pool %s is %d%% full, and purges its trash when less than %s are free", name, m.UsedPercent(),
+				api.FormatSize(fsm.TrashHeadroom(pool, m.TotalBytes)))
 		case r.Reached(c, m.UsedPercent(), limit):
 			c.Manually("Add space to the pool, move volumes to another one, or delete snapshots and images that you no longer need.")
 			return c.Fail("pool %s is %d%% full", name, m.UsedPercent())

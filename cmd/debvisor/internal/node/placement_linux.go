@@ -94,6 +94,11 @@ func objectsOf(view *fsm.View) place.Input {
 		Dedicated:  dedicatedIn(view),
 		Instances:  make(map[string]*api.Instance, fsm.Instances.Len(view)),
 
+		Trash: place.Trash{
+			Bytes:     func(pool *api.Pool, node string) int64 { return fsm.TrashBytes(view, pool, node) },
+			Restoring: func(vm *api.VM) bool { return fsm.Restoring(view, vm) },
+		},
+
 		LeaseAtMove: view.ClusterVersion() < fsm.VersionGuardAtStart,
 	}
 	for l := range fsm.SoftwareLicenses.All(view) {

@@ -2,7 +2,8 @@ import areas from './areas'
 
 export default {
   title: areas.trash.title,
-  about: 'Deleted VMs and volumes keep their data here until they expire. A pool that runs full purges its oldest items first.',
+  about: 'Deleted VMs and volumes keep their data here until they expire. ' +
+    'A pool that is about to run out of space purges its oldest items first.',
   none: 'The trash is empty.',
   name: 'Name',
   kind: 'Type',
