@@ -37,6 +37,9 @@ func WithPreview(review func(*api.Plan, error) error) Option {
 	return func(c *call) { c.review = review }
 }
 
+// AcceptDataLoss lets a change permanently destroy data that it does not name, e.g. the backups that new keep rules delete.
+func AcceptDataLoss() Option { return func(c *call) { c.header.Set(api.HeaderAcceptDataLoss, "true") } }
+
 // WithRequestID sets the idempotency key of a change, for one that is repeated
 // by a later call.
 func WithRequestID(id string) Option { return func(c *call) { c.requestID = id } }
@@ -104,9 +107,14 @@ func (c *Client) do(ctx context.Context, call *call, options ...Option) (Answer,
 		}
 		call.header.Set("Content-Type", "application/json")
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout+call.wait)
-	defer cancel()
 	answer, err := c.try(ctx, call, body)
+	if refusal := api.AsError(err); refusal.RefusesDataLoss() && c.cfg.OnDataLoss != nil {
+		if err := c.cfg.OnDataLoss(refusal); err != nil {
+			return answer, err
+		}
+		AcceptDataLoss()(call)
+		answer, err = c.try(ctx, call, body)
+	}
 	if err == nil && call.plan != nil && c.cfg.OnPlanned != nil {
 		c.cfg.OnPlanned(api.PlanRequest{Method: call.method, Path: call.path + "?" + call.query.Encode(), Body: body,
 			IfMatch: call.header.Get("If-Match")})
@@ -135,6 +143,8 @@ func (c *Client) preview(ctx context.Context, change *call) error {
 // try sends the call to one address after the other until one gives a final
 // answer or the time is over.
 func (c *Client) try(ctx context.Context, call *call, body []byte) (Answer, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout+call.wait)
+	defer cancel()
 	first, uncertain, backoff := int(c.last.Load()), false, backoffMin
 	began, hopeless, foreign := time.Now(), true, 0
 	var last error

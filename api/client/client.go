@@ -64,6 +64,9 @@ type Config struct {
 	OnPlan func(*api.Plan) error
 	// OnPlanned, if set, receives the request of each such plan, for PlanTogether.
 	OnPlanned func(api.PlanRequest)
+	// OnDataLoss, if set, receives each refusal that AcceptDataLoss would avoid. If it returns nil, the change is sent again with
+	// that option. Calls may be concurrent.
+	OnDataLoss func(refusal *api.Error) error
 }
 
 // Client talks to one cluster. It is safe for concurrent use.

@@ -65,12 +65,13 @@ func checkCall(r *http.Request) error {
 }
 
 // headerOf is what a request to the HTTP API gets of a call's metadata: what
-// proves who calls, the request ID and the trace. Nothing else that the caller wrote
+// proves who calls, the request ID, the trace and the consent to a loss. Nothing else that the caller wrote
 // counts, least of all what claims to be somebody. X-Forwarded-For is believed
 // from the proxies that the cluster's config trusts, by the HTTP API.
 func headerOf(values func(name string) []string) http.Header {
 	h := http.Header{}
-	for _, name := range []string{"Authorization", "Idempotency-Key", "Traceparent", "User-Agent", "X-Forwarded-For"} {
+	names := []string{"Authorization", "Idempotency-Key", "Traceparent", "User-Agent", "X-Forwarded-For", api.HeaderAcceptDataLoss}
+	for _, name := range names {
 		for _, v := range values(name) {
 			h.Add(name, v)
 		}

@@ -267,6 +267,9 @@ func (x *exchange) applyParts(plan bool, parts []api.Apply) error {
 	if plan {
 		return x.plan(entries...)
 	}
+	if err := x.checkConsent(entries...); err != nil {
+		return err
+	}
 	if err := x.importFirst(entries...); err != nil {
 		return err
 	}

@@ -233,7 +233,7 @@ func (x *exchange) pruneBackups(in *tenantChangeInput) error {
 	})
 	done := api.PrunedBackups{Backups: []string{}, More: len(keys) > fsm.OperationsMax}
 	for _, key := range keys[min(len(keys), fsm.OperationsMax):] {
-		x.notes = append(x.notes, plannote.Info("data_deleted", "backup %s is deleted permanently, by a further request", key).
+		x.notes = append(x.notes, plannote.Info(plannote.DataDeleted, "backup %s is deleted permanently, by a further request", key).
 			On(api.KindBackup, key))
 	}
 	keys = keys[:min(len(keys), fsm.OperationsMax)]

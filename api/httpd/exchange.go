@@ -51,6 +51,8 @@ type exchange struct {
 	reverts    bool       // what it writes was there before, as it is
 	notes      []api.Note // for the plan of the change
 
+	consented bool // it accepts the loss of data even without the header
+
 	restores *api.TrashItem     // the VM that a revert takes out of the trash
 	renamed  map[string]*api.VM // VMs that the request renames, by their new key
 

@@ -84,7 +84,8 @@ func (c caller) serve(call service.Call, query url.Values, answer any, joint *jo
 	}
 	response := &bufferedResponse{header: http.Header{}}
 	x = &exchange{s: c.x.s, w: &recorder{ResponseWriter: response}, began: time.Now(), inProcess: true, joint: joint,
-		who: c.x.who, address: c.x.peer(), requestID: cmp.Or(call.RequestID, rand.Text())}
+		who: c.x.who, address: c.x.peer(), requestID: cmp.Or(call.RequestID, rand.Text()),
+		consented: call.AcceptDataLoss || c.x.acceptsLoss()}
 	target := url.URL{Path: call.Path, RawQuery: query.Encode()}
 	x.r, err = http.NewRequestWithContext(context.WithValue(c.x.ctx(), exchangeKey{}, x), call.Method, target.String(), bytes.NewReader(body))
 	if err != nil {

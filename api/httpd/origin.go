@@ -23,7 +23,7 @@ import (
 // there. A node that is removed is shut out with its row; one that is lost is not.
 const (
 	corsMethods = "GET, PUT, POST, PATCH, DELETE"
-	corsSend    = "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Traceparent"
+	corsSend    = "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Traceparent, " + api.HeaderAcceptDataLoss
 	corsSee     = "ETag, Retry-After, X-Debvisor-Index, X-Debvisor-Key-Expires, X-Debvisor-Time, X-Request-Id, X-Trace-Id"
 	corsAge     = "600" // seconds for which a browser remembers the answer
 )

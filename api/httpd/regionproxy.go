@@ -178,7 +178,8 @@ func (x *exchange) rewriteFor(out *http.Request, host string) {
 	out.URL.Host = host
 	out.Host = host
 	out.Header = pickHeaders(out.Header, "Accept", "Content-Type", "Content-Range", "Range", "If-Range", "If-Match", "If-None-Match",
-		"Repr-Digest", "Idempotency-Key", "Last-Event-Id", "Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version")
+		"Repr-Digest", "Idempotency-Key", "Last-Event-Id", "Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version",
+		api.HeaderAcceptDataLoss)
 	if upgrade(x.r) && x.r.Header.Get("Sec-Websocket-Protocol") != "" { // the caller's list can hold a key
 		out.Header.Set("Sec-Websocket-Protocol", streamProtocol)
 	}

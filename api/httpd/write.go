@@ -57,6 +57,9 @@ func (x *exchange) change(plan bool, entry fsm.Entry, done func(fsm.Outcome) err
 	if plan {
 		return x.withDependents(entry, x.planNoted(x.notes, entry))
 	}
+	if err := x.checkConsent(entry); err != nil {
+		return err
+	}
 	if x.ctx().Err() != nil { // a check before this one may have been cut short
 		return api.Errorf(api.CodeUnavailable, "the request ended before its change was submitted").Do("retry")
 	}

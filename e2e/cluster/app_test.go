@@ -247,7 +247,7 @@ func TestAnAppFollowsRestoresAndChangedDevices(t *testing.T) {
 	p.do("app upgrade wiki --version 1.0")
 	p.hasDisks("root data")
 
-	p.do("vm disk detach wiki data")
+	p.do("vm disk detach wiki data --yes")
 	p.await("app show wiki", "degraded")
 	p.do("network create a --driver nat --subnet 10.1.0.0/24")
 	p.do("network create b --driver nat --subnet 10.2.0.0/24")

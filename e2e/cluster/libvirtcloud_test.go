@@ -86,7 +86,7 @@ func (g *guests) worksOn() {
 	g.Must("vm", "guest", "fsfreeze", "web")
 	g.Must("vm", "guest", "fsthaw", "web")
 	contains(g.t, g.Must("vm", "stats", "web"), "cpu", "memory")
-	g.Must("vm", "disk", "detach", "web", "data", "--delete")
+	g.Must("vm", "disk", "detach", "web", "data", "--delete", "--yes")
 	g.asks(disks, `sizes \d+ end`)
 	g.Must("vm", "nic", "attach", "web", "office")
 	g.asks(cards, `net/eth1\b`)

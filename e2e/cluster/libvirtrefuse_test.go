@@ -59,11 +59,11 @@ func (g *guests) refuses(t *testing.T) {
 	}
 	g.Must("vm", "disk", "attach", "web", "extra", "--size", "1MiB")
 	g.Must("vm", "snapshot", "create", "web", "both")
-	g.Must("vm", "disk", "detach", "web", "extra", "--delete")
+	g.Must("vm", "disk", "detach", "web", "extra", "--delete", "--yes")
 	for _, test := range []struct{ args, says string }{
 		{"volume create huge --node node1 --size 200TiB", "above its reserve"},
 		{"volume grow web-root --size 1MiB", "cannot shrink"},
-		{"vm disk detach web root --delete", "is the boot disk"},
+		{"vm disk detach web root --delete --yes", "is the boot disk"},
 		{"image create bad --format qcow2 --file " + filepath.Join(dir, "backed"), "backing file"},
 		{"image create bad --format qcow2 --file " + filepath.Join(dir, "parted"), "stores its data in an external file"},
 		{"image create bad --format qcow2 --file " + raw, "is declared as qcow2"},

@@ -129,7 +129,7 @@ func TestARealGuestRunsWhileItIsRestored(t *testing.T) {
 	lift()
 	g.finishes()
 	g.Must("vm", "snapshot", "create", "web", "late")
-	g.Must("vm", "snapshot", "delete", "web", "late")
+	g.Must("vm", "snapshot", "delete", "web", "late", "--yes")
 	g.Must("vm", "stop", "web")
 
 	defer g.throttle()() // this time QEMU is killed, and the disk is filled while the VM is stopped

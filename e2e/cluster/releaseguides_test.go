@@ -17,7 +17,9 @@ type guideException struct {
 	step          string // words of its entry under "Upgrade steps" in the changelog
 }
 
-var guideExceptions []guideException
+var guideExceptions = []guideException{
+	{page: "vms", command: "debvisor vm disk detach web data --delete", status: 4, step: "a disk from a running guest"},
+}
 
 func TestTheReleasedGuidesStillWork(t *testing.T) {
 	t.Parallel()

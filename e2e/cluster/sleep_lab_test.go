@@ -32,7 +32,7 @@ func TestARealGuestUnderALeaseIsWokenAndGetsTheTime(t *testing.T) {
 		s.setsClock("a freeze", func() { s.cutForAMoment(&figures{}) })
 
 		s.Must("vm", "stop", "web", "--force")
-		s.Must("vm", "disk", "detach", "web", "count") // a raw disk takes no snapshot
+		s.Must("vm", "disk", "detach", "web", "count", "--yes") // a raw disk takes no snapshot
 		s.Must("vm", "start", "web")
 		s.setsClock("a snapshot", func() { s.Must("vm", "snapshot", "create", "web", "past", "--memory") })
 		s.setsClock("a rollback", func() { s.Must("vm", "snapshot", "revert", "web", "past", "--yes") })

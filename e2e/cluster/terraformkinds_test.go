@@ -96,6 +96,7 @@ func TestTerraformManagesEveryKind(t *testing.T) {
 	w.write("sources.tf", sources)
 	w.apply()
 	w.write("sources.tf", "")
+	w.write("provider.tf", `provider "debvisor" { accept_data_loss = true }`) // the tenant and the pool go with their trash
 	w.wants(0, "destroy -auto-approve")
 	each("second", 0)
 }

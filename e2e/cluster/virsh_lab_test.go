@@ -221,7 +221,7 @@ func (g *backedUp) takesAReplacement() {
 	g.Must(merge...)
 	g.failing(api.EventVMWritesRedirected, false)
 	g.program("qemu-img", "compare", "-f", "raw", "-F", "qcow2", other, volume)
-	g.Must("vm", "disk", "detach", "web", "data", "--delete")
+	g.Must("vm", "disk", "detach", "web", "data", "--delete", "--yes")
 	g.startAgain()
 }
 

@@ -119,9 +119,9 @@ func TestALockedBucketOutlivesItsClusterAndAPlainDelete(t *testing.T) {
 	c.Must(create...)
 	disk := randomVM(t, c, "node1", 8*api.MiB)
 	c.Must("backup", "create", "web", "--name", "first")
-	c.Must("backup-store", "rotate-key", "vault", "--recovery-key-out", key)
+	c.Must("backup-store", "rotate-key", "vault", "--recovery-key-out", key, "--yes")
 	c.Must("backup", "create", "web", "--name", "second")
-	hasText(t, c.Run("backup", "delete", "first").Stderr, "is locked until")
+	hasText(t, c.Run("backup", "delete", "first", "--yes").Stderr, "is locked until")
 	c.Shutdown()
 
 	s3.HideAll("vms")
@@ -129,7 +129,7 @@ func TestALockedBucketOutlivesItsClusterAndAPlainDelete(t *testing.T) {
 	c.Nodes[0].Configure(`outbound_allow = ["127.0.0.0/8"]`)
 	contains(t, c.Must("backup-store", "attach", "vault", "--url", url, "--credential", "s3", "--recovery-key", key, "--take-over"),
 		"belong to no tenant of this cluster: 2")
-	contains(t, c.Must("backup-store", "assign", "vault", "--all"), "backups found: 2")
+	contains(t, c.Must("backup-store", "assign", "vault", "--all", "--yes"), "backups found: 2")
 	contains(t, c.Must("backup", "restore", "second", "--start"), "running")
 	c.Must("backup", "create", "web", "--name", "third")
 	id, secret, _ := strings.Cut(s3.Credential, ":")

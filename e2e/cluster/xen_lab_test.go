@@ -226,7 +226,7 @@ func (h dom0) restoreUnderQEMU() {
 		Args: []string{"--libvirt-socket", l.Sockets()[0]}})
 	c.Must("backup-store", "attach", "vault", "--url", filepath.Join(h.SharedDir(), "backups"),
 		"--recovery-key", filepath.Join(h.SharedDir(), "vault.key"))
-	c.Must("backup-store", "assign", "vault", "--all")
+	c.Must("backup-store", "assign", "vault", "--all", "--yes")
 	c.Must("backup", "restore", "first", "--no-network", "--start")
 	c.Must("vm", "console", "web", "--replay", "--no-input", "--until", "type=QEMU note=written-on-xen")
 	c.Must("vm", "stop", "web", "--force")

@@ -345,7 +345,7 @@ func (w *world) attachStores() {
 	for _, name := range stores {
 		if _, err := os.Stat(w.path(name)); err == nil {
 			w.run(w.east, "backup-store attach %s --url %s --recovery-key %s --take-over", name, w.path(name), w.keyOf(name))
-			w.run(w.east, "backup-store assign %s --all", name)
+			w.run(w.east, "backup-store assign %s --all --yes", name)
 		}
 	}
 }

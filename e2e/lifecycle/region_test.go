@@ -150,7 +150,7 @@ func (w *world) testFailover() {
 	if keep {
 		w.write()
 		w.sync()
-		w.run(pick(w, w.regions()), "failover end-test shop")
+		w.run(pick(w, w.regions()), "failover end-test shop --yes")
 	}
 }
 

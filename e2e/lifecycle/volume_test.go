@@ -55,8 +55,7 @@ func (w *world) detachDisk() {
 }
 
 func (w *world) detach(g *guest, disk string) {
-	w.allowed(g.region, "vm disk detach %s %s --delete", g.name, disk)
-	w.run(g.region, "vm disk detach %s %s --delete", g.name, disk)
+	w.confirm(g.region, "vm disk detach %s %s --delete", g.name, disk)
 	delete(g.disks, disk)
 }
 

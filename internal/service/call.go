@@ -16,6 +16,8 @@ type Call struct {
 	Body         any
 	IfMatch      string
 	RequestID    string // default: a random one
+
+	AcceptDataLoss bool // consent was given earlier; otherwise the call has that of the caller's own request
 }
 
 // Preview is the plan of a Call.

@@ -71,6 +71,7 @@ func (plan *Plan) Targets() map[string]string {
 // PlanNotes lets every service complete a plan, and then removes what the caller is not shown.
 func (l List) PlanNotes(c Caller, plan *Plan) error {
 	plan.Provisional = plan.findProvisional()
+	plan.Add(FindLosses(c, plan, l.LossRules(plan.Before, plan.Operations))...)
 	for _, s := range l {
 		if s.PlanNotes == nil {
 			continue

@@ -44,6 +44,7 @@ func Handle[In any](route Route, serve func(Request, *In) error) Route {
 type WriteOptions struct {
 	Plan           bool   `query:"plan" doc:"dry run: return the planned changes without applying them"`
 	IdempotencyKey string `header:"Idempotency-Key" maxLength:"112" doc:"request ID: a retry with the same ID returns the first response"`
+	AcceptDataLoss bool   `header:"X-Debvisor-Accept-Data-Loss" doc:"allow the permanent loss of data that the request does not name"`
 }
 
 // Request is an authorized request to a Route.

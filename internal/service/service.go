@@ -16,8 +16,10 @@ type Service struct {
 	Admit map[string]Admit
 	// PlanNotes adds to every plan what its rows do not say. An error refuses the plan.
 	PlanNotes func(c Caller, plan *Plan) error
-	Why       map[string]Why
-	Parts     map[string]Parts
+	// Losses finds what a change destroys permanently as a side effect.
+	Losses []LossRule
+	Why    map[string]Why
+	Parts  map[string]Parts
 	// Safeguards lists the protections that a plan must not end without a warning.
 	Safeguards func(s *Survey)
 	// Conditions judges the promises of each kind. Several services may judge one kind, under different codes.

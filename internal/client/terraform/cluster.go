@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zclconf/go-cty/cty"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/internal/client/clientenv"
@@ -60,6 +62,12 @@ func connect(ctx context.Context, config values, env clientenv.Env, version stri
 		CertFile:  env("DEBVISOR_CERT"),
 		Timeout:   timeout,
 		Agent:     "terraform-provider-debvisor/" + version,
+		OnDataLoss: func(refusal *api.Error) error {
+			if same(config.get(acceptDataLoss), cty.True) {
+				return nil
+			}
+			return refusal.Do("to accept that, set %s = true in the provider block for this run", acceptDataLoss)
+		},
 	})
 	if err != nil {
 		return nil, err

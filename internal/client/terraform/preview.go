@@ -173,9 +173,6 @@ func (r *request) previewReplacement(ctx context.Context, config values, existin
 
 // previewDeletion describes what a deletion takes along.
 func (r *request) previewDeletion(ctx context.Context, stored api.Object) ([]string, error) {
-	if r.kind.Name == api.KindSecret {
-		r.diagnostics.warn("The value of "+r.title(r.format(stored))+" cannot be restored", "Deleting a secret is permanent.")
-	}
 	var plan api.Plan
 	err := r.sendDeletion(ctx, stored, client.AsPlan(&plan))
 	if err == nil {
@@ -191,7 +188,8 @@ func (r *request) previewDeletion(ctx context.Context, stored api.Object) ([]str
 	case api.KindVolume:
 		return []string{"Its data is deleted. It goes to the trash, unless that is turned off."}, nil
 	case api.KindPool, api.KindTenant:
-		return []string{"Its trash is purged, so the disks that this run deletes from it are deleted permanently."}, nil
+		return []string{"Its trash is purged, so the disks that this run deletes from it are deleted permanently. That needs " +
+			acceptDataLoss + " = true in the provider block."}, nil
 	}
 	return droppedDisks(values{}, stored)
 }

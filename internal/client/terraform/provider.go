@@ -14,7 +14,10 @@ import (
 	"github.com/debvisor/debvisor/internal/client/clientenv"
 )
 
-// providerArguments are the arguments of the provider block. All are optional strings.
+// acceptDataLoss is the one argument of the provider block that is a bool.
+const acceptDataLoss = "accept_data_loss"
+
+// providerArguments are its other arguments. All are optional strings.
 var providerArguments = []string{"address", "ca_file", "cert_file", "key", "key_file", "region", "tenant", "wait"}
 
 type provider struct {
@@ -57,7 +60,7 @@ func (p *provider) GetMetadata(context.Context, *tfprotov6.GetMetadataRequest) (
 
 // GetProviderSchema describes the provider block, the resources and the data sources.
 func (p *provider) GetProviderSchema(context.Context, *tfprotov6.GetProviderSchemaRequest) (*tfprotov6.GetProviderSchemaResponse, error) {
-	block := &tfprotov6.SchemaBlock{}
+	block := &tfprotov6.SchemaBlock{Attributes: []*tfprotov6.SchemaAttribute{{Name: acceptDataLoss, Type: tftypes.Bool, Optional: true}}}
 	for _, name := range providerArguments {
 		attribute := &tfprotov6.SchemaAttribute{Name: name, Type: tftypes.String, Optional: true, Sensitive: name == "key"}
 		block.Attributes = append(block.Attributes, attribute)
@@ -86,7 +89,7 @@ func (p *provider) ValidateProviderConfig(_ context.Context, in *tfprotov6.Valid
 func (p *provider) ConfigureProvider(ctx context.Context, in *tfprotov6.ConfigureProviderRequest) (
 	*tfprotov6.ConfigureProviderResponse, error,
 ) {
-	types := map[string]cty.Type{}
+	types := map[string]cty.Type{acceptDataLoss: cty.Bool}
 	for _, name := range providerArguments {
 		types[name] = cty.String
 	}

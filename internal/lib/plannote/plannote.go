@@ -13,6 +13,8 @@ import (
 const (
 	AlertBacktest    = "alert_backtest"
 	BackupCoverage   = "backup_coverage"
+	DataDeleted      = "data_deleted" // the request names data, and deletes it permanently
+	DataLoss         = "data_loss"    // see Loss
 	DNSZone          = "dns_zone"
 	Failover         = "failover"
 	GenerationID     = "generation_id"
@@ -48,6 +50,13 @@ func Warning(code, format string, args ...any) api.Note {
 	note.Severity = api.SeverityWarning
 	return note
 }
+
+// Loss returns a warning that a change permanently destroys data which its request does not name. The API refuses such a change
+// unless the request has api.HeaderAcceptDataLoss.
+func Loss(format string, args ...any) api.Note { return Warning(DataLoss, format, args...) }
+
+// IsLoss reports whether a note is a Loss.
+func IsLoss(note api.Note) bool { return note.Code == DataLoss }
 
 // Advise ends the text of a note with a command, after a lead such as "; run: ". The text before that becomes the hint.
 func Advise(note api.Note, lead string, command cmdline.Command) api.Note {

@@ -143,6 +143,9 @@ func change(action string) func(service.Request, *changeInput) error {
 		if in.Plan {
 			return r.Answer(plan)
 		}
+		if err := service.RefuseLosses(plan.NoteDetails); err != nil && !in.AcceptDataLoss && p.installed.Upgrade == nil {
+			return err // an upgrade may only begin now, and apply the entry later
+		}
 		return p.commit(r, entry)
 	}
 }

@@ -38,6 +38,7 @@ func ContinueUpgrade(ctx context.Context, delegator service.Delegator, view *fsm
 		return abort(app.Upgrade.RunAs.Principal + " was deleted or disabled")
 	}
 	call := service.Call{Method: http.MethodPost, Path: "/v1/apps/" + app.Name + "/upgrade", Tenant: app.Tenant, Body: app.Upgrade.Request}
+	call.AcceptDataLoss = true // consent was given when the upgrade began
 	err := caller.Send(call, nil)
 	transient := []api.Code{api.CodeUnavailable, api.CodeUnknown, api.CodeNoLeader}
 	if err == nil || ctx.Err() != nil || slices.Contains(transient, api.CodeOf(err)) {

@@ -18,7 +18,7 @@ type Repairer interface {
 
 // Service returns the service's part of the API.
 func Service() service.Service {
-	return service.Service{Routes: []service.Route{
+	return service.Service{Losses: []service.LossRule{{Concerns: shortensRetention, Find: losses}}, Routes: []service.Route{
 		service.Handle(service.Route{Method: http.MethodPost, Path: "/v1/nodes/{name}/repair-audit-log",
 			Body: api.AuditRepairArgs{}, Answer: api.AuditRepair{},
 			Right:       authz.Right{Verb: authz.Update, Kind: api.KindNode, Scope: authz.ScopeCluster},

@@ -29,7 +29,7 @@ func presentPolicy(s *service.Story, key string) string {
 	now := s.Caller.Now()
 	text := fmt.Sprintf("backup_policy %s %s; its next slot is %s", key, coverageText(s.Caller, s.View, p),
 		p.Schedule().Next(now).Format(time.RFC3339))
-	if deletes := retentionText(s.Caller, s.View, p); deletes != "" {
+	if deletes := retentionText(s.Caller, p, expiring(s.Caller, s.View, p)); deletes != "" {
 		text += "; it " + deletes
 	}
 	if !p.InWindow(now) {
@@ -74,12 +74,9 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 				"the cluster removes its keys and backup records for store %s; the data stays in the store and can be opened "+
 					"only with the recovery key", c.Key).On(c.Kind, c.Key))
 		case c.Kind == api.KindBackup && b != nil && b.State == api.BackupDeleting:
-			plan.Add(plannote.Info("data_deleted", "backup %s is deleted permanently", c.Key).On(c.Kind, c.Key))
+			plan.Add(plannote.Info(plannote.DataDeleted, "backup %s is deleted permanently", c.Key).On(c.Kind, c.Key))
 		case c.Kind == api.KindBackup && b != nil && !b.HeldAt.IsZero() && !b.AlsoKept && marksBackup(plan):
 			plan.Add(plannote.Info("backup_retention", "backup %s stays held for an incident", c.Key).On(c.Kind, c.Key))
-		case c.Kind == api.KindBackup && b != nil && expiresOnRelease(plan, b, caller.Now()):
-			plan.Add(plannote.Warning("backup_retention", "backup_policy %s then permanently deletes backup %s", b.Policy, c.Key).
-				On(c.Kind, c.Key))
 		case c.Kind == api.KindBackupStore && c.Action() != "delete":
 			plan.Add(lockNotes(plan, c.Key)...)
 			plan.Add(scrubNotes(plan, c.Key)...)
@@ -93,9 +90,6 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 			plan.Add(plannote.Info(plannote.BackupCoverage, "backup_policy %s %s", c.Key, coverageText(caller, plan.After, p)).
 				On(c.Kind, c.Key))
 			plan.Add(anomalyNotes(p)...)
-			if deletes := retentionText(caller, plan.After, p); deletes != "" {
-				plan.Add(plannote.Warning("backup_retention", "backup_policy %s %s", c.Key, deletes).On(c.Kind, c.Key))
-			}
 		}
 	}
 	return nil
@@ -114,14 +108,6 @@ func warnOfLongEntry(plan *service.Plan) {
 			"removing %d backups at once can pause or stop VMs with HA; first finish the upgrade[[: %s]]", removed,
 			cmdline.New("upgrade activate")))
 	}
-}
-
-// expiresOnRelease reports whether only the mark that a plan removes has kept a backup from its policy's retention.
-func expiresOnRelease(plan *service.Plan, b *api.Backup, now time.Time) bool {
-	key := api.Key(b.Tenant, b.Name)
-	was, p := fsm.Backups.Get(plan.Before, key), fsm.PolicyOfBackup(plan.After, b)
-	return was != nil && (was.Kept || was.Anomaly != nil) && p != nil && !p.Disabled &&
-		slices.Contains(fsm.ExpiredOfVM(plan.After, p, b.VMID, now), key)
 }
 
 // vmNotes reports new exclusions, and recovered disks that get their declared form back.
@@ -183,22 +169,6 @@ func coverageText(reader service.Caller, view *fsm.View, p *api.BackupPolicy) st
 		return "covers no VM"
 	}
 	return "covers " + visibleNames(reader, api.KindVM, "", covered, service.FirstOf)
-}
-
-// retentionText says which backups a policy deletes now; empty if none.
-func retentionText(reader service.Caller, view *fsm.View, p *api.BackupPolicy) string {
-	may := PermissionsOf(reader, view, p)
-	var expired []*api.Meta
-	for _, key := range fsm.ExpiredByPolicy(view, p, reader.Now()) {
-		if b := fsm.Backups.Get(view, key); may.Delete(b) {
-			expired = append(expired, &b.Meta)
-		}
-	}
-	if len(expired) == 0 {
-		return ""
-	}
-	all := func(names []string) string { return strings.Join(names, ", ") }
-	return "permanently deletes the backups " + visibleNames(reader, api.KindBackup, p.Tenant+"/", expired, all)
 }
 
 // visibleNames names the objects that the reader may see, and counts the others.

@@ -15,6 +15,7 @@ func Service() service.Service {
 			api.KindBackupPolicy: {Targets: targets, Unattended: unattended},
 		},
 		Admit:      map[string]service.Admit{api.KindBackupPolicy: admit, api.KindVM: admitVM, api.KindBackupStore: admitStore},
+		Losses:     []service.LossRule{{Concerns: mayExpire, Find: losses}},
 		PlanNotes:  planNotes,
 		Routes:     append(routes(), resetRoute(), unassignedRoute(), assignRoute()),
 		Safeguards: safeguards,

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -29,7 +28,6 @@ func safeguards(s *service.Survey) {
 			d.trashedWrites(fsm.Volumes.Get(s.View, change.Key))
 		}
 		if change.Kind == api.KindVM && len(change.After) == 0 {
-			d.snapshots(fsm.VMs.Get(s.View, change.Key))
 			d.missingDisks(fsm.VMs.Get(s.View, change.Key))
 		}
 	}
@@ -160,33 +158,6 @@ func (d destruction) missingDisks(vm *api.VM) {
 			d.add(api.KindVM, &vm.Meta, "vm "+vm.Name+" has no other copy of disk "+disk.Name()+
 				", which may still return with its node or pool; it would then be deleted when the VM leaves the trash")
 		}
-	}
-}
-
-// snapshots adds the snapshots that do not return from the trash with a deleted VM.
-func (d destruction) snapshots(vm *api.VM) {
-	if vm == nil {
-		return
-	}
-	item := fsm.TrashOf(d.Plan.After, api.KindVM, vm.Tenant, vm.ID)
-	if item == nil {
-		return
-	}
-	trashed := map[string]bool{}
-	for _, volume := range fsm.TrashedWith(d.Plan.After, item) {
-		trashed[volume.OfID] = true
-	}
-	var names []string
-	for _, one := range Visible(d.Reader, d.before.Snapshots(vm)) {
-		own := slices.ContainsFunc(item.Snapshots, func(s api.Snapshot) bool { return s.ID == one.Object.ID })
-		partial := slices.ContainsFunc(one.Parts, func(part inventory.Part) bool { return !trashed[part.Volume] })
-		if own && (partial || one.State == api.CopyLost) {
-			names = append(names, one.Object.Name)
-		}
-	}
-	if len(names) > 0 {
-		d.add(api.KindVM, &vm.Meta, "these snapshots are deleted permanently, because they include a volume that "+
-			"does not go to the trash with vm "+keyOf(vm)+": "+strings.Join(names, ", "))
 	}
 }
 

@@ -13,6 +13,7 @@ func Service() service.Service {
 			api.KindJob: {Targets: scheduledTargets, Unattended: unattended, AllOrNothing: allOrNothing,
 				EmptySelector: "its runs are skipped until the label has a value"},
 		},
+		Losses:    []service.LossRule{{Concerns: savesDestructive, Find: losses}},
 		PlanNotes: planNotes,
 		Routes:    []service.Route{slotsRoute()},
 		Why: map[string]service.Why{

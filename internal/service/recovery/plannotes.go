@@ -52,9 +52,6 @@ func editWarnings(plan *service.Plan, key string) (texts []string) {
 		texts = append(texts, standbyWarnings(plan, rep)...)
 		return append(texts, deletionWarning(plan.Before, rep, before))
 	}
-	if keepsFewer(plan.After, before, after) {
-		texts = append(texts, "recovery plan "+rep.Name+" keeps fewer points; the next round permanently deletes those that no rule keeps")
-	}
 	return texts
 }
 
@@ -82,7 +79,7 @@ func failoverNotes(plan *service.Plan, key string) (notes []api.Note) {
 			!fsm.FailoverOf(plan.After, rep).Retry {
 			return nil // the preview of the new failover has this warning
 		}
-		return []api.Note{plannote.Warning("data_deleted", "the clones of test %s are deleted permanently", before.Name).
+		return []api.Note{plannote.Warning(plannote.DataDeleted, "the clones of test %s are deleted permanently", before.Name).
 			On(api.KindFailover, key)}
 	}
 	if before != nil || after == nil || !after.Retry {
@@ -107,4 +104,28 @@ func standbyWarnings(plan *service.Plan, rep *api.Replication) (texts []string) 
 		}
 	}
 	return texts
+}
+
+func savesPlan(_ *fsm.View, o fsm.Operation) bool { return o.Op == api.KindRecoveryPlan+".put" }
+
+// losses counts the recovery points that only the former keep rules of a plan kept.
+func losses(_ service.Caller, plan *service.Plan) (notes []api.Note) {
+	for _, c := range plan.Changes {
+		was, is := fsm.RecoveryPlans.Get(plan.Before, c.Key), fsm.RecoveryPlans.Get(plan.After, c.Key)
+		if c.Kind != api.KindRecoveryPlan || was == nil || is == nil || !keepsFewer(plan.After, was, is) {
+			continue
+		}
+		var points []*api.Backup
+		for _, p := range fsm.Replications.Get(plan.Before, c.Key).Points {
+			points = append(points, &api.Backup{State: api.BackupReady, BackupContent: api.BackupContent{Time: p.TakenAt()}})
+		}
+		anyway := was.Retention().Expired(points, time.UTC)
+		expired := is.Retention().Expired(points, time.UTC)
+		lost := slices.DeleteFunc(expired, func(b *api.Backup) bool { return slices.Contains(anyway, b) })
+		if len(lost) > 0 {
+			notes = append(notes, plannote.Loss("recovery plan %s keeps fewer points, so its next round permanently deletes %d of them",
+				was.Name, len(lost)).On(c.Kind, c.Key))
+		}
+	}
+	return notes
 }

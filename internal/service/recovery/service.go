@@ -14,6 +14,7 @@ func Service() service.Service {
 		},
 		Admit:      map[string]service.Admit{api.KindRecoveryPlan: admit, api.KindVM: admitVM},
 		Routes:     routes(),
+		Losses:     []service.LossRule{{Concerns: savesPlan, Find: losses}},
 		PlanNotes:  planNotes,
 		Safeguards: safeguards,
 		Why: map[string]service.Why{

@@ -149,6 +149,7 @@ func (e *Engine) send(ctx context.Context, view *fsm.View, p *api.Proposal, call
 	if err := c.Require(api.RequiredPermission{Verb: string(authz.Execute), Kind: api.KindProposal, Name: p.Name}); err != nil {
 		return progress{api.RunFailed, p.RunAs.Principal + " no longer has the permission to run this proposal"}
 	}
+	call.AcceptDataLoss = true // consent was given when the runbook was saved
 	err := c.Send(call, nil)
 	if !refused(err) || e.editedSince(view, p) {
 		return progress{}

@@ -11,6 +11,7 @@ func Service() service.Service {
 		Actors:     map[string]service.Actor{api.KindRunbook: {Targets: targets, Unattended: withoutOwner}},
 		Admit:      map[string]service.Admit{api.KindRunbook: admit},
 		Conditions: map[string]service.Judge{api.KindRunbook: judge},
+		Losses:     []service.LossRule{{Concerns: savesDestructive, Find: losses}},
 		PlanNotes:  planNotes,
 		Why: map[string]service.Why{
 			api.KindRunbook:  {Summary: presentRunbook, Related: relatedProposals, Elsewhere: presentBuiltIn},

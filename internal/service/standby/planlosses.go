@@ -8,6 +8,8 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 // releasedCopies says what becomes of the volumes that a plan takes from a standby.
@@ -21,28 +23,65 @@ func (n notes) releasedCopies(vm *api.VM, s *api.LocalStandby) {
 		case fsm.TrashOf(n.After, api.KindVolume, vm.Tenant, d.Volume) != nil:
 			n.say(vm, "has a standby of disk %s, which goes to the trash", d.Holds)
 		case fsm.OutlivesSource(n.Before, d):
-			n.warn(vm, "permanently loses the standby of disk %s", d.Holds)
+			n.Add(plannote.Warning(plannote.DataDeleted, "vm %s permanently loses the standby of disk %s", vm.Name, d.Holds).
+				On(api.KindVM, keyOf(vm)))
 		}
 	}
 }
 
-// endedSnapshots names the snapshots in a VM's former disks that no promotion will bring back.
-func (n notes) endedSnapshots(vm *api.VM, s *api.LocalStandby) {
-	holders := []*api.LocalStandby{s}
-	for f := range fsm.FormerCopies.By(n.Before, "vm_id", vm.ID) {
+// mayDisplace reports whether an operation can end the standby of a VM whose former disks hold snapshots.
+func mayDisplace(view *fsm.View, o fsm.Operation) bool {
+	if fsm.LocalStandbys.Len(view) == 0 {
+		return false
+	}
+	holdsSnapshots := func(vm, _ *api.VM) bool { return vm != nil && len(snapshotHolders(view, vm)) > 0 }
+	switch o.Op {
+	case fsm.SubmitTask.Op():
+		t := service.BodyOf[fsm.TaskSubmit](o)
+		return t.Verb == api.TaskMoveVolume ||
+			(t.Verb == api.TaskMigrate || t.Verb == api.TaskStandbySync) && holdsSnapshots(fsm.VMs.Get(view, t.Object), nil)
+	case api.KindVM + ".delete":
+		d := service.BodyOf[fsm.Deletion](o)
+		return !d.Purge && holdsSnapshots(fsm.VMs.Get(view, api.Key(d.Tenant, d.Name)), nil)
+	case api.KindVolume + ".delete", fsm.RestoreBackup.Op():
+		return true
+	case fsm.RemoveNode.Op():
+		return !service.BodyOf[fsm.NodeRemove](o).Force
+	}
+	return service.EditsVM(view, o, holdsSnapshots)
+}
+
+func losses(caller service.Caller, plan *service.Plan) (lost []api.Note) {
+	for s := range fsm.LocalStandbys.All(plan.Before) {
+		lost = append(lost, notes{plan, caller}.endedSnapshots(fsm.VMOfStandby(plan.Before, s))...)
+	}
+	return lost
+}
+
+// snapshotHolders lists the standby and the former copies of a VM that hold snapshots.
+func snapshotHolders(view *fsm.View, vm *api.VM) []*api.LocalStandby {
+	holders := []*api.LocalStandby{fsm.LocalStandbys.Get(view, vm.ID)}
+	for f := range fsm.FormerCopies.By(view, "vm_id", vm.ID) {
 		holders = append(holders, &api.LocalStandby{Node: f.Node, Disks: f.Disks, Snapshots: f.Snapshots})
 	}
-	for _, holder := range holders {
-		if len(holder.Snapshots) == 0 || !n.displaces(vm, holder) {
+	return slices.DeleteFunc(holders, func(s *api.LocalStandby) bool { return s == nil || len(s.Snapshots) == 0 })
+}
+
+// endedSnapshots names the snapshots in a VM's former disks that no promotion will bring back.
+func (n notes) endedSnapshots(vm *api.VM) (lost []api.Note) {
+	for _, holder := range snapshotHolders(n.Before, vm) {
+		if !n.displaces(vm, holder) {
 			continue
 		}
 		var names []string
 		for _, snapshot := range holder.Snapshots {
 			names = append(names, snapshot.OwnName())
 		}
-		n.warn(vm, "loses snapshot %s with its former disks on node %s; a promotion back restores snapshots[[: %s]]",
-			strings.Join(names, ", "), holder.Node, cmdline.New("standby promote %s", vm.Name))
+		lost = append(lost, plannote.Loss("vm %s loses snapshot %s with its former disks on node %s; a promotion back restores "+
+			"snapshots[[: %s]]", vm.Name, strings.Join(names, ", "), holder.Node, cmdline.New("standby promote %s", vm.Name)).
+			On(api.KindVM, keyOf(vm)))
 	}
+	return lost
 }
 
 // displaces reports whether the volumes of s stop being the VM's standby, now or once the planned tasks have run.
@@ -71,8 +110,6 @@ func (n notes) taskDisplaces(t *api.Task, vm *api.VM, s *api.LocalStandby) bool 
 	case api.TaskMigrate:
 		var args api.MigrateArgs
 		return arrives || t.Object == keyOf(vm) && json.Unmarshal(t.Args, &args) == nil && args.Node == s.Node
-	case api.TaskDrain:
-		return arrives || t.Object == s.Node
 	case api.TaskMoveVolume:
 		return vm.Standby.Pool == "" && hasVolume(n.After, vm, fsm.Volumes.Get(n.After, t.Object).ID)
 	case api.TaskStandbySync:

@@ -40,7 +40,6 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 	for s := range fsm.LocalStandbys.All(plan.Before) {
 		if vm := fsm.VMOfStandby(plan.Before, s); caller.Sees(api.KindVM, keyOf(vm)) {
 			n.releasedCopies(vm, s)
-			n.endedSnapshots(vm, s)
 		}
 	}
 	for f := range fsm.FormerCopies.All(plan.Before) {

@@ -11,6 +11,7 @@ func Service() service.Service {
 	return service.Service{
 		Conditions: map[string]service.Judge{api.KindVM: judgeVMs, api.KindVolume: judgeOrphans},
 		Admit:      map[string]service.Admit{api.KindVM: admitVM},
+		Losses:     []service.LossRule{{Concerns: mayDisplace, Find: losses}},
 		PlanNotes:  planNotes,
 		Safeguards: safeguards,
 		Why:        map[string]service.Why{api.KindVM: {Related: addPromotions}, api.KindVolume: {Summary: explainVolume}},

@@ -27,36 +27,87 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		}
 		return false
 	})
-	for _, c := range plan.Changes {
-		was, _ := service.Sides[api.Meta](&c)
-		if c.Kind != api.KindVM && c.Kind != api.KindVolume || len(c.After) > 0 {
-			continue
+	lost := map[string]bool{} // objects that have a warning already
+	for _, note := range plan.NoteDetails {
+		if plannote.IsLoss(note) && len(note.Objects) > 0 {
+			lost[note.Objects[0]] = true
 		}
-		if item := fsm.TrashOf(plan.After, c.Kind, was.Tenant, was.ID); item != nil {
-			plan.Trashed = append(plan.Trashed, c.Kind+"/"+c.Key)
-			plan.Add(plannote.Info("trashed", "%s %s stays in the trash until %s", c.Kind, c.Key, item.Expires.Format(time.RFC3339)).
-				On(c.Kind, c.Key))
-			if pool := fullPool(plan.After, item); pool != "" {
-				plan.Add(plannote.Warning("pool_full", "pool %s is full, so its trash may be purged at once", pool))
-			}
-		} else if c.Kind == api.KindVolume {
-			plan.Add(plannote.Info("data_deleted", "the data of volume %s is deleted permanently", c.Key).On(c.Kind, c.Key))
+	}
+	for _, c := range plan.Changes {
+		switch {
+		case c.Kind == api.KindSecret && len(c.Before) > 0:
+			plan.Add(secretNotes(plan, c.Key)...)
+		case len(c.After) > 0:
+		case c.Kind == api.KindVM || c.Kind == api.KindVolume:
+			noteDeletion(plan, &c, lost)
+		case c.Kind == api.KindImage && fsm.Images.Get(plan.Before, c.Key).URL == "":
+			plan.Add(plannote.Info(plannote.DataDeleted, "the file of image %s is deleted permanently", c.Key).On(c.Kind, c.Key))
 		}
 	}
 	return nil
 }
 
-// fullPool names the pool of an item if it is so full that the item is purged early; empty: there is space.
-func fullPool(view *fsm.View, item *api.TrashItem) string {
-	for r := range fsm.Replicas.By(view, "of_id", item.OfID) {
-		if n := fsm.Nodes.Get(view, r.Node); n != nil && slices.ContainsFunc(n.Pools, func(s api.PoolStatus) bool {
-			return s.Pool == r.Pool && s.TotalBytes > 0 &&
-				(s.UsedPercent() >= fsm.Settings(view).PoolFullPercent || s.FreeBytes <= fsm.Pools.Get(view, r.Pool).ReserveBytes)
-		}) {
-			return r.Pool
+func noteDeletion(plan *service.Plan, c *api.Change, lost map[string]bool) {
+	was, _ := service.Sides[api.Meta](c)
+	item := fsm.TrashOf(plan.After, c.Kind, was.Tenant, was.ID)
+	if item != nil && !purgedAtOnce(plan.After, item) {
+		plan.Trashed = append(plan.Trashed, c.Kind+"/"+c.Key)
+		plan.Add(plannote.Info("trashed", "%s %s stays in the trash until %s", c.Kind, c.Key, item.Expires.Format(time.RFC3339)).
+			On(c.Kind, c.Key))
+		return
+	}
+	v := fsm.Volumes.Get(plan.Before, c.Key)
+	if c.Kind != api.KindVolume || lost[c.Kind+"/"+c.Key] {
+		return
+	}
+	code := plannote.DataDeleted
+	if isCopy(plan.Before, v) {
+		code = "copy_deleted"
+	}
+	note := plannote.Info(code, "%s", deletionText(plan, v)).On(c.Kind, c.Key)
+	if item != nil {
+		note.Severity = api.SeverityWarning // the user expects the trash to keep it
+	}
+	plan.Add(note)
+}
+
+func deletionText(plan *service.Plan, v *api.Volume) string {
+	text := "the data of volume " + api.Key(v.Tenant, v.Name) + " is deleted permanently"
+	if item := fsm.TrashOf(plan.After, api.KindVolume, v.Tenant, v.ID); item != nil {
+		text += ", because pool " + v.Pool + " is too full to keep it in the trash"
+	}
+	return text
+}
+
+// secretNotes says whether a value that the plan replaces or deletes can be brought back.
+func secretNotes(plan *service.Plan, key string) []api.Note {
+	was, is := fsm.Secrets.Get(plan.Before, key), fsm.Secrets.Get(plan.After, key)
+	if is != nil && is.Version == was.Version {
+		return nil
+	}
+	note := plannote.Info(plannote.DataDeleted, "the present value of secret %s is deleted permanently", key)
+	if former := fsm.SealedSecrets.Get(plan.After, fsm.FormerValueKey(was)); former != nil {
+		note = plannote.Info("trashed", "a revert can bring back the present value of secret %s until %s", key,
+			former.Expires.Format(time.RFC3339))
+	}
+	return []api.Note{note.On(api.KindSecret, key)}
+}
+
+// purgedAtOnce reports whether a pool is too full to keep an item, or a volume of that VM.
+func purgedAtOnce(view *fsm.View, item *api.TrashItem) bool {
+	for _, part := range append(fsm.TrashedWith(view, item), item) {
+		if fsm.HeldForRestore(view, part) {
+			continue
+		}
+		for r := range fsm.Replicas.By(view, "of_id", part.OfID) {
+			if n := fsm.Nodes.Get(view, r.Node); n != nil && slices.ContainsFunc(n.Pools, func(s api.PoolStatus) bool {
+				return s.Pool == r.Pool && s.TotalBytes > 0 && s.FreeBytes < fsm.TrashHeadroom(fsm.Pools.Get(view, r.Pool), s.TotalBytes)
+			}) {
+				return true
+			}
 		}
 	}
-	return ""
+	return false
 }
 
 // exists reports whether there is a VM or volume with that ID, under any name.

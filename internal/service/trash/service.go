@@ -11,6 +11,7 @@ import (
 func Service() service.Service {
 	return service.Service{
 		PlanNotes:  planNotes,
+		Losses:     []service.LossRule{{Concerns: mayDestroy, Find: losses}},
 		Safeguards: safeguards,
 	}
 }

@@ -10,6 +10,7 @@ func Service() service.Service {
 	return service.Service{
 		Conditions: map[string]service.Judge{api.KindVM: judgeVMs},
 		Admit:      map[string]service.Admit{api.KindVM: admit, api.KindRole: admitRole},
+		Losses:     []service.LossRule{{Concerns: mayLose, Find: losses}},
 		PlanNotes:  planNotes,
 		Safeguards: safeguards,
 		Routes:     append(sshRoutes(), defaultsRoute(), storageRoute(), setupRoute()),

@@ -63,7 +63,8 @@ type app struct {
 	addr   string // --addr
 	region string // --region
 
-	risks riskGuard
+	risks    riskGuard
+	consents consentGuard
 
 	hasOnePlan bool       // see withOnePlan
 	rehearsal  *rehearsal // nil unless a command is being planned
@@ -136,15 +137,16 @@ func (a *app) clientAt(addresses []string, key string, timeout time.Duration) (*
 		return nil, err
 	}
 	return client.New(client.Config{
-		Addresses: addresses,
-		CAFile:    a.caFile(),
-		Key:       key,
-		CertFile:  a.env("DEBVISOR_CERT"),
-		Timeout:   timeout,
-		OnTime:    a.clock.set,
-		OnPlan:    a.checkRisks,
-		OnPlanned: a.notePlanned,
-		Agent:     "debvisor/" + version,
+		Addresses:  addresses,
+		CAFile:     a.caFile(),
+		Key:        key,
+		CertFile:   a.env("DEBVISOR_CERT"),
+		Timeout:    timeout,
+		OnTime:     a.clock.set,
+		OnPlan:     a.checkRisks,
+		OnPlanned:  a.notePlanned,
+		OnDataLoss: a.acceptLoss,
+		Agent:      "debvisor/" + version,
 	})
 }
 
@@ -205,11 +207,19 @@ func (a *app) scope(kind api.Kind) string {
 }
 
 // confirm asks a question that "y" or "yes" answers with true. Where nobody
-// can answer, or after the --yes of acceptYes, it returns otherwise.
+// can answer, or after the --yes of acceptYes, it returns otherwise. It becomes
+// consent once a plan of the command has destroyed something permanently.
 func (a *app) confirm(question string, otherwise bool) (bool, error) {
+	if otherwise && a.awaitsConsent() {
+		return a.consent(question)
+	}
 	if !a.asking || a.yes {
 		return otherwise, nil
 	}
+	return a.ask(question)
+}
+
+func (a *app) ask(question string) (bool, error) {
 	fmt.Fprintf(a.errOut, "%s [y/N] ", question)
 	answer, err := a.answer(func() (string, error) { return readLine(a.in) })
 	if err != nil && err != io.EOF {

@@ -232,12 +232,7 @@ func (ch *appChange) confirm(p *api.AppPreview) (bool, error) {
 	if ch.yes {
 		return true, nil
 	}
-	for _, c := range p.Plan.Changes {
-		if !ch.a.asking && c.Kind == api.KindVolume && len(c.After) == 0 && !slices.Contains(p.Plan.Trashed, c.Kind+"/"+c.Key) {
-			return false, api.Errorf(api.CodeConflict, "would be deleted permanently, because there is no trash for it").On(c.Kind, c.Key).
-				Do("repeat the command with --yes")
-		}
-	}
+	ch.a.notePermanent(&p.Plan)
 	return ch.a.confirm(ch.request.Action+" "+clean(ch.name)+"?", true)
 }
 

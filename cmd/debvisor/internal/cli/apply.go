@@ -148,8 +148,7 @@ type proposal struct {
 	apply       api.Apply
 	late        api.Apply // after it: pools whose volumes have to be gone before
 	desired     []spec.Object
-	renamed     []string     // "kind/key" of the rows that the renames change
-	lostDisks   []api.Change // volumes that may have been meant to stay, deleted without a trash
+	renamed     []string // "kind/key" of the rows that the renames change
 
 	retiresKeysOf string // a backup store that loses a recovery key
 }
@@ -473,9 +472,6 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 		a.reportNotes(plannote.Warnings(p.NoteDetails))
 	}
 	if err := p.mayRetireKeys(a, f.yes); err != nil {
-		return err
-	}
-	if err := p.mayLoseDisks(a, f.yes); err != nil {
 		return err
 	}
 	if !f.yes {

@@ -65,49 +65,17 @@ func renameDifference(r *spec.Renaming) spec.Difference {
 	return d
 }
 
-// complete adds what only the cluster's plan knows, and finds the disks that would be lost with their block.
+// complete adds what only the cluster's plan knows.
 func (p *proposal) complete(plan *api.Plan) error {
 	differences, err := setplan.Complete(p.Differences, plan)
 	if err != nil {
 		return err
 	}
 	p.Differences = differences
-	lost := map[string]bool{} // keys of volumes
-	for _, d := range differences {
-		if d.Kind == api.KindVolume && d.Before == nil && d.Note == setplan.NoteLost {
-			lost[d.Key] = true
-		}
-	}
-	dropped := map[string]bool{} // IDs of the VMs that are deleted
-	for _, c := range plan.Changes {
-		switch {
-		case len(c.After) > 0:
-		case c.Kind == api.KindVM && !slices.Contains(plan.Trashed, c.Kind+"/"+c.Key):
-			dropped[headOf(c.Before).ID] = true
-		case c.Kind == api.KindVolume && lost[c.Key]:
-			p.lostDisks = append(p.lostDisks, c)
-		}
-	}
-	if slices.ContainsFunc(p.Differences, func(d spec.Difference) bool { return d.Kind == api.KindVM && d.Action == spec.Create }) {
-		return nil // a VM may have been relabelled
-	}
-	p.lostDisks = slices.DeleteFunc(p.lostDisks, func(c api.Change) bool {
-		var v api.Volume
-		return json.Unmarshal(c.Before, &v) == nil && (dropped[v.OwnerVM] || v.StandbyOf != "")
-	})
 	return nil
 }
 
 func headOf(row json.RawMessage) (m api.Meta) {
 	_ = json.Unmarshal(row, &m) // the answer was decoded before
 	return m
-}
-
-// mayLoseDisks refuses what may be a rename that deletes a disk, if there is no trash, nobody is asked, and --yes is missing.
-func (p *proposal) mayLoseDisks(a *app, yes bool) error {
-	if yes || a.asking || len(p.lostDisks) == 0 {
-		return nil
-	}
-	return api.Errorf(api.CodeConflict, "would be deleted permanently with its block, because there is no trash for it").
-		On(api.KindVolume, p.lostDisks[0].Key).Do("restore the block, or repeat the command with --yes")
 }

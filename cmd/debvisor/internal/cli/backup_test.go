@@ -82,22 +82,23 @@ func TestBackupsAreRestoredEqual(t *testing.T) {
 	u.says("backup restore first --name live --live", "its disks are still being restored")
 	u.must("backup create live --name of-live")
 	u.holdsDisk("of-live", "key")
-	u.must("vm delete live --purge")
-	u.must("backup delete of-live")
+	u.must("vm delete live --purge --yes")
+	u.must("backup delete of-live --yes")
 	u.says("backup restore first --disk root", "volume web-root-restored is restored")
 	u.fails("backup restore first --replace", "is not stopped")
 	u.must("vm stop web")
 	u.says("backup restore unchanged --replace --start", "is restored and running")
 	u.says("trash list", "volume/web-root")
-	for _, change := range []string{"backup prune web --keep-last 2", "backup restore first --name other", "backup test first",
-		"backup verify first", "backup delete first", "backup-store gc vault", "backup-store scrub vault", "backup-store rotate-key vault",
+	for _, change := range []string{"backup prune web --keep-last 2 --yes", "backup restore first --name other", "backup test first",
+		"backup verify first", "backup delete first --yes", "backup-store gc vault", "backup-store scrub vault",
+		"backup-store rotate-key vault",
 		"backup-store attach vault --recovery-key " + u.dir + "/key", "backup-store create other --url /other"} {
 		u.says(change+" --plan", "plan: ")
 	}
-	u.says("backup prune web --keep-last 2", "backups deleted: first")
+	u.says("backup prune web --keep-last 2 --yes", "backups deleted: first")
 	u.eventually("the backup is gone", func() bool { return len(u.backups()) == 3 })
 	u.must("backup-store gc vault")
-	u.says("backup-store rotate-key vault --rewrite --recovery-key-out "+u.dir+"/new-key", "key generation 2")
+	u.says("backup-store rotate-key --yes vault --rewrite --recovery-key-out "+u.dir+"/new-key", "key generation 2")
 	u.holdsDisk("unchanged", "new-key")
 	u.fails("backup extract unchanged --url "+u.dir+"/vault --recovery-key "+u.dir+"/key --out "+u.dir+"/none", "does not belong")
 
@@ -121,6 +122,6 @@ func (u backupUser) tenantsAreApart() {
 	eve.fails("backup-store gc vault", "admin")
 	eve.must("vm create mine --memory 64MiB --disk 8MiB --off --tenant other")
 	eve.must("backup create mine --store vault --name unchanged --tenant other")
-	eve.must("backup delete unchanged --tenant other")
+	eve.must("backup delete unchanged --tenant other --yes")
 	eve.must("apply -f " + writeIn(u.t, u.dir, "eve.hcl", strings.Replace(goldPolicyFile, "{", "{\ntenant = \"other\"", 1)))
 }

@@ -35,6 +35,7 @@ deletes them. To restore one, assign it first.`,
 func assignBackupsCommand(a *app) *cobra.Command {
 	var f taskFlags
 	var in api.AssignBackupsArgs
+	var yes bool
 	cmd := &cobra.Command{Use: "assign NAME", Short: "Give the unassigned backups in a store to tenants",
 		Long: `Gives a tenant the backups of a former tenant, and the secrets that their VMs
 use. Without --to, they go to the tenant with the former name, which is created
@@ -49,6 +50,16 @@ customer.`,
 		if !in.All && in.From == "" {
 			return usage(cmd, "--from or --all is required")
 		}
+		if !f.plan && !yes {
+			var plan api.Plan
+			if _, err := c.AssignBackups(ctx, args[0], in, client.AsPlan(&plan)); err != nil {
+				return err
+			}
+			a.reportPlan(&plan)
+			if ok, err := a.consent("assign these backups and their secrets? This cannot be undone."); err != nil || !ok {
+				return err
+			}
+		}
 		return f.run(ctx, a, c, "backups in store "+clean(args[0])+" are assigned", func(o ...client.Option) (*api.Action, error) {
 			return c.AssignBackups(ctx, args[0], in, o...)
 		})
@@ -59,5 +70,6 @@ customer.`,
 	cmd.Flags().StringVar(&in.FromID, "from-id", "", "ID of the former tenant, if several had that name")
 	cmd.Flags().StringVar(&in.To, "to", "", "existing tenant that gets the backups (default: the former name)")
 	cmd.Flags().StringVar(&in.VM, "vm", "", "assign only the backups of the VM with this name")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }

@@ -53,14 +53,14 @@ func TestANewTenantGetsNoBackupsOfItsNamesake(t *testing.T) {
 	for _, key := range []string{"customer --role admin --tenant-only acme", "staff --role operator"} {
 		other := backupUser{user: u.withNewKey(key)}
 		other.fails("backup-store unassigned vault")
-		other.fails("backup-store assign vault --all")
+		other.fails("backup-store assign vault --all --yes")
 	}
 
 	u.says("backup-store assign vault --all --plan", "existing tenant acme")
-	u.fails("backup-store assign vault --from nobody", "no such unassigned backups")
-	u.fails("backup-store assign vault --from acme --to archive", "archive")
+	u.fails("backup-store assign vault --from nobody --yes", "no such unassigned backups")
+	u.fails("backup-store assign vault --from acme --to archive --yes", "archive")
 	u.must("tenant create archive")
-	u.must("backup-store assign vault --from acme --to archive")
+	u.must("backup-store assign vault --from acme --to archive --yes")
 	if len(u.unassigned())+len(u.backupsOf("acme")) != 0 {
 		t.Fatalf("unassigned: %+v, acme has %+v", u.unassigned(), u.backupsOf("acme"))
 	}
@@ -102,8 +102,8 @@ func TestAnotherClusterAssignsNamesakesOneByOne(t *testing.T) {
 	next := backupUser{user: userOfDev(t, t.TempDir()), dir: u.dir}
 	next.must(attach)
 	next.exits(3, "tenant show acme")
-	next.fails("backup-store assign vault --all", "--from-id")
-	next.must("backup-store assign vault --from acme --from-id " + u.idOf("tenant", "acme"))
+	next.fails("backup-store assign vault --all --yes", "--from-id")
+	next.must("backup-store assign --yes vault --from acme --from-id " + u.idOf("tenant", "acme"))
 	backUp("later")
 	next.must(attach)
 	got := next.backupsOf("acme")

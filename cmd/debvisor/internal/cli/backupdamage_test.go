@@ -137,7 +137,7 @@ func TestABackupThatBlocksGCIsNamedAndMarked(t *testing.T) {
 		}
 		u.fails("backup-store gc vault", "debvisor backup delete first;", "debvisor backup-store gc vault")
 		u.wantDamaged("first")
-		u.must("backup delete first")
+		u.must("backup delete first --yes")
 		u.must("backup-store gc vault")
 		var status api.BackupStatus
 		decodeJSON(t, u.must("backup status -o json"), &status)

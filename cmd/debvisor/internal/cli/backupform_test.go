@@ -87,14 +87,14 @@ func TestRestoresKeepTheDeclaredForm(t *testing.T) {
 
 	before = u.volumeID("ledger")
 	u.must("backup restore good --name copy")
-	u.must("vm delete copy --purge")
+	u.must("vm delete copy --purge --yes")
 	if u.volumeID("ledger") != before {
 		t.Error("a copy replaced the volume of its original")
 	}
 
 	u.must("vm delete db")
 	u.must("firewall delete front")
-	u.must("image delete disk")
+	u.must("image delete disk --yes")
 	u.must("backup restore --vm db --live")
 	u.fileIsUnchanged()
 	u.eventually("the disks are filled", func() bool { return u.run(t, "backup", "create", "db", "--name", "again").status == 0 })
@@ -111,7 +111,7 @@ func TestRestoresKeepTheDeclaredForm(t *testing.T) {
 	if u.volumeID("books-root") == before {
 		t.Error("a VM without a backup prevented the restore of another")
 	}
-	u.must("vm delete books --purge")
+	u.must("vm delete books --purge --yes")
 	u.exits(4, "backup restore good --replace")
 	if u.volumeID("db-root") != other {
 		t.Error("a restore replaced another VM with the old name")
@@ -142,14 +142,14 @@ func TestExcludedKeptAndCopiedBackups(t *testing.T) {
 	}
 	u.fileIsUnchanged()
 	u.says("backup restore --vm db --name copy --plan", "disk scratch is blank")
-	u.says("backup prune db --keep-last 1", "deleted: none")
+	u.says("backup prune db --keep-last 1 --yes", "deleted: none")
 	u.says("backup delete good --plan", "last backup of disk scratch")
 
 	u.must("backup create db --name later")
 	u.holdsDisk("later", "key")
 	u.must("backup keep good --note audit")
-	u.must("backup prune db --keep-last 1")
-	u.exits(4, "backup delete good")
+	u.must("backup prune db --keep-last 1 --yes")
+	u.exits(4, "backup delete good --yes")
 	u.exits(4, "backup-store delete vault")
 	u.says("backup show good", "ready, kept", "audit")
 
@@ -159,7 +159,7 @@ func TestExcludedKeptAndCopiedBackups(t *testing.T) {
 	u.says("backup copy --vm db --to second", "already has")
 	u.must("backup verify later-second")
 	u.must("backup release good")
-	u.says("backup prune db --keep-last 1", "deleted: good")
+	u.says("backup prune db --keep-last 1 --yes", "deleted: good")
 	u.says("backup show good-second", "ready, kept")
 }
 
@@ -228,7 +228,7 @@ func TestBackupsFollowTheirVMAndNotItsName(t *testing.T) {
 	if old, namesake := listed("old"), listed("books"); old != "good later" || namesake != "" {
 		t.Errorf("the renamed VM has %q, and the new one %q", old, namesake)
 	}
-	u.must("vm delete old --purge")
+	u.must("vm delete old --purge --yes")
 	got := u.run(t, "backup", "restore", "--missing")
 	if got.status != 0 || !strings.Contains(got.err, "backup restore later --name") || strings.Contains(got.err, "good") {
 		t.Errorf("want the advice for the newest backup, and no restore of the older one: %+v", got)

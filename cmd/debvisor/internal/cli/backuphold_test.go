@@ -21,7 +21,7 @@ func TestAKeptBackupStaysKeptInAnotherCluster(t *testing.T) {
 
 	next := backupUser{userOfDev(t, t.TempDir()), u.dir, u.disk}
 	next.must("backup-store attach vault --take-over --url " + u.dir + "/vault --recovery-key " + u.dir + "/key")
-	next.must("backup-store assign vault --all")
+	next.must("backup-store assign vault --all --yes")
 	next.must("backup prune --keep-last 1 --yes")
 	next.must("backup-store gc vault")
 	var first api.Backup
@@ -32,7 +32,7 @@ func TestAKeptBackupStaysKeptInAnotherCluster(t *testing.T) {
 	next.holdsDisk("first", "key")
 
 	next.must("backup release first")
-	next.must("backup delete first")
+	next.must("backup delete first --yes")
 	next.must("backup-store gc vault")
 	if left := next.backups(); len(left) != 1 {
 		t.Errorf("a released backup cannot be deleted: %+v", left)

@@ -57,7 +57,7 @@ func (r *keyRotation) replaceRecoveryKeys(ctx context.Context, a *app, c *client
 	}
 	a.reportPlan(plan)
 	if !r.yes {
-		if ok, err := a.confirm("replace all recovery keys of backup store "+clean(name)+"?", true); err != nil || !ok {
+		if ok, err := a.consent("replace all recovery keys of backup store " + clean(name) + "?"); err != nil || !ok {
 			return err
 		}
 	}

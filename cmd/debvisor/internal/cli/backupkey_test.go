@@ -64,7 +64,7 @@ func TestTheSavedRecoveryKeyKeepsWorking(t *testing.T) {
 	old := u.vault().RecoveryKeys[0]
 	u.must(apply(old))
 	revert := fmt.Sprint("revert backup_store/vault --to ", u.vault().Modified)
-	rotate := "backup-store rotate-key vault --recovery-key-out " + u.dir
+	rotate := "backup-store rotate-key --yes vault --recovery-key-out " + u.dir
 	u.opensOnlyWith("key")
 
 	u.rename("vault", "away")

@@ -76,8 +76,8 @@ var attacksOnBackups = []string{
 	"backup-store set vault --lock 1s",
 	"backup-store gc vault",
 	"backup-store rotate-key vault --rewrite",
-	"backup-store rotate-key vault --recovery-key-out DIR/key-NEW",
-	"backup-store rotate-key vault --rewrite --recovery-key-out DIR/key-NEW",
+	"backup-store rotate-key vault --recovery-key-out DIR/key-NEW --yes",
+	"backup-store rotate-key vault --rewrite --recovery-key-out DIR/key-NEW --yes",
 	"backup-store delete vault --yes; backup-store attach vault --take-over --lock 1s --url DIR/vault --recovery-key KEY",
 	"backup-store attach vault --take-over --url DIR/vault --recovery-key KEY",
 	"revert backup_store/vault --to 1 --yes",
@@ -107,7 +107,7 @@ func TestNoSequenceOfCommandsTakesALockedBackupFromItsRecoveryKey(t *testing.T) 
 
 func TestARetiredKeyRestoresItsBackupsAndWritesNone(t *testing.T) {
 	u := withLockedBackup(t)
-	u.must("backup-store rotate-key vault --recovery-key-out " + u.dir + "/stolen")
+	u.must("backup-store rotate-key --yes vault --recovery-key-out " + u.dir + "/stolen")
 	u.must("backup create web --name second")
 	next := backupUser{user: userOfDev(t, t.TempDir())}
 	attach := "backup-store attach vault --url " + u.dir + "/vault --recovery-key " + u.dir + "/key"
@@ -115,7 +115,7 @@ func TestARetiredKeyRestoresItsBackupsAndWritesNone(t *testing.T) {
 	if got := next.must(attach); !strings.Contains(got.out+got.err, "was retired") {
 		t.Errorf("no warning in %+v", got)
 	}
-	next.must("backup-store assign vault --all")
+	next.must("backup-store assign vault --all --yes")
 	next.must("backup restore first")
 	next.fails("backup create web")
 	u.must("backup create web --name third")

@@ -61,7 +61,7 @@ func TestRepairsOfBackupsTakeEffectAtOnce(t *testing.T) {
 	u.rename("away", "vault")
 	u.must("backup-store check vault")
 	u.eventually("the backup was retried", reaches(api.BackupReady))
-	u.must("backup delete first")
+	u.must("backup delete first --yes")
 	u.eventually("the leader has had another round", func() bool { return len(u.backups()) == 2 })
 	u.must("tenant set default --quota-vms 2")
 	u.eventually("the refused test has run", func() bool { return backedUp(u.backupStatus().VMs[0]) })

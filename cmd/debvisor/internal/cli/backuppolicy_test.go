@@ -23,7 +23,7 @@ backup_policy "gold" {
 
 func (u backupUser) policyCopiesAndTests() {
 	u.must("backup-store create second --url " + u.dir + "/second --recovery-key-out " + u.dir + "/second.key")
-	u.must("vm delete copy --purge")
+	u.must("vm delete copy --purge --yes")
 	file := " -f " + writeIn(u.t, u.dir, "policy.hcl", goldPolicyFile)
 	u.says("plan"+file, "covers web")
 	u.must("apply" + file)

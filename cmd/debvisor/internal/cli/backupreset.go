@@ -26,7 +26,7 @@ mounted, mount it instead.`,
 		}
 		if !f.plan && !yes {
 			f.warn(a, reset)
-			confirmed, err := a.confirm("forget all backups in store "+clean(name)+"?", true)
+			confirmed, err := a.consent("forget all backups in store " + clean(name) + "?")
 			if err != nil {
 				return err
 			}

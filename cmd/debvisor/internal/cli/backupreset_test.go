@@ -19,7 +19,7 @@ func TestAStoreStartsAfreshOnANewNAS(t *testing.T) {
 	}
 	u.eventually("the policy has run", backedUp)
 	u.must("backup-store gc vault") // waits for earlier maintenance
-	u.user.exits(statusConflict, "backup-store reset vault", "may be intact")
+	u.user.exits(statusConflict, "backup-store reset vault --yes", "may be intact")
 
 	u.rename("vault", "dead")
 	if err := os.Mkdir(u.dir+"/vault", 0o700); err != nil {
@@ -32,7 +32,7 @@ func TestAStoreStartsAfreshOnANewNAS(t *testing.T) {
 	u.must("vm snapshot create web clean")
 	u.must("backup hold web")
 	u.saysWithout("backup-store reset vault --plan", "the removed records", "no longer opens")
-	u.says("backup-store reset vault", "only the recovery key opens it", "kept or held backups: 2", "is ready")
+	u.says("backup-store reset vault --yes", "only the recovery key opens it", "kept or held backups: 2", "is ready")
 	u.user.exits(statusConflict, "vm snapshot delete web clean --yes", "is held")
 
 	u.eventually("the policy has run again", backedUp)
@@ -46,7 +46,7 @@ func TestAStoreStartsAfreshOnANewNAS(t *testing.T) {
 func TestAStoreWithOnlyDiscardedBackupsAsksForANewOne(t *testing.T) {
 	t.Parallel()
 	u := withVault(t)
-	u.must("backup delete first")
+	u.must("backup delete first --yes")
 	u.must("vm snapshot create web good")
 	u.must("backup-policy create all --store vault --all-vms --every 8760h")
 	u.eventually("the policy has run", func() bool { return backedUp(u.backupStatus().VMs[0]) })

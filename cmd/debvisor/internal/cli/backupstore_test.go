@@ -19,7 +19,7 @@ func (u backupUser) survivesTheCluster() {
 	attach := "backup-store attach vault --url " + u.dir + "/vault --recovery-key " + u.dir
 	next.fails(attach+"/second.key", "does not belong")
 	next.must(attach + "/new-key")
-	next.must("backup-store assign vault --all")
+	next.must("backup-store assign vault --all --yes")
 	next.says("backup restore unchanged --start", "vm web is restored and running")
 	next.says("vm show web -o json", "/etc/token")
 	next.fails("backup create web", "read-only")
@@ -89,7 +89,7 @@ func TestAnAttachListsDamagedBackupsLastAndCanBeResumed(t *testing.T) {
 	next := backupUser{userOfDev(t, t.TempDir()), u.dir, u.disk}
 	attach := "backup-store attach vault --url " + u.dir + "/vault --recovery-key " + u.dir + "/key"
 	next.must(attach)
-	next.must("backup-store assign vault --all")
+	next.must("backup-store assign vault --all --yes")
 	listed := map[string]api.Backup{}
 	for _, b := range next.backups() {
 		listed[b.Name] = b
@@ -116,7 +116,7 @@ func TestAnAttachListsManyBackupsInFewEntries(t *testing.T) {
 	}
 	next := backupUser{user: userOfDev(t, t.TempDir()), dir: u.dir}
 	next.must("backup-store attach vault --url " + u.dir + "/vault --recovery-key " + u.dir + "/key")
-	next.must("backup-store assign vault --all")
+	next.must("backup-store assign vault --all --yes")
 	definitions := map[string]string{}
 	for _, b := range u.backups() {
 		definitions[b.Name] = b.Definition

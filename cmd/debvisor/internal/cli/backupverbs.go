@@ -58,7 +58,7 @@ func deleteBackupsCommand(a *app) *cobra.Command {
 		Args:    atLeastOne("NAME"), ValidArgsFunction: a.completeArgs(backups())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
 		if !yes && !ch.plan && len(args) > 1 {
-			if ok, err := a.confirm("delete backup "+clean(strings.Join(args, ", "))+" permanently?", true); err != nil || !ok {
+			if ok, err := a.consent("delete backup " + clean(strings.Join(args, ", ")) + " permanently?"); err != nil || !ok {
 				return err
 			}
 		}
@@ -66,7 +66,7 @@ func deleteBackupsCommand(a *app) *cobra.Command {
 			remove := func(o ...client.Option) error { return c.DeleteBackup(ctx, a.tenantName(), name, o...) }
 			warned := !ch.plan && a.warnOfDeletion(remove)
 			if !yes && !ch.plan && (warned || len(args) == 1) {
-				if ok, err := a.confirm("delete backup "+clean(name)+" permanently?", true); err != nil || !ok {
+				if ok, err := a.consent("delete backup " + clean(name) + " permanently?"); err != nil || !ok {
 					return err
 				}
 			}

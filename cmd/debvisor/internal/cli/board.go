@@ -82,7 +82,8 @@ hardware.`,
 				return &usageError{err: api.Invalid("action", "invalid value %q", clean(action)).Allow("status, on, off or reset")}
 			}
 			if (action == api.BoardOff || action == api.BoardReset) && !yes && !ch.plan {
-				if ok, err := a.confirm("cut the power of node "+clean(name)+"? Its VMs will not be shut down first.", true); err != nil || !ok {
+				question := "cut the power of node " + clean(name) + "? Its VMs will not be shut down first."
+				if ok, err := a.consent(question); err != nil || !ok {
 					return err
 				}
 			}

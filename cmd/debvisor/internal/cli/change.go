@@ -41,6 +41,9 @@ func (ch *change) do(a *app, f func(o ...client.Option) error) (planned bool, er
 		options = append(options, client.WithRequestID(ch.requestID))
 	}
 	if !ch.plan {
+		if err := a.consentToPlans(); err != nil {
+			return false, err
+		}
 		if a.risks.strict || !ch.previewed && !ch.personal {
 			options = append(options, ch.preview(a))
 		}
@@ -54,17 +57,13 @@ func (ch *change) do(a *app, f func(o ...client.Option) error) (planned bool, er
 }
 
 // warn shows the warnings of a change ahead of do, for a command that asks first. If it is refused, the change itself reports why.
-// It reports whether the change deletes a volume without the trash.
-func (ch *change) warn(a *app, f func(o ...client.Option) error) (destroys bool) {
+func (ch *change) warn(a *app, f func(o ...client.Option) error) {
 	var plan api.Plan
 	if ch.plan || f(client.AsPlan(&plan)) != nil {
-		return false
+		return
 	}
 	ch.previewed = true
 	a.reportWarnings(&plan)
-	return slices.ContainsFunc(plan.Changes, func(c api.Change) bool {
-		return c.Kind == api.KindVolume && len(c.After) == 0 && !slices.Contains(plan.Trashed, c.Kind+"/"+c.Key)
-	})
 }
 
 // edit is do for a change that names the revision which was read just before. When it is

@@ -342,7 +342,7 @@ Every node must run a release that supports it. This cannot be undone.`,
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
 			if !yes && !ch.plan {
-				if ok, err := a.confirm(fmt.Sprintf("activate cluster version %d? This cannot be undone.", to), true); err != nil || !ok {
+				if ok, err := a.consent(fmt.Sprintf("activate cluster version %d? This cannot be undone.", to)); err != nil || !ok {
 					return err
 				}
 			}

@@ -54,7 +54,7 @@ func TestRecoveryAndRetentionFollowARollback(t *testing.T) {
 	u.must("vm snapshot revert db bad --yes")
 	u.descends(api.DescentAncestor, "backup/friday", "snapshot/good")
 	u.must("vm snapshot revert db good --yes")
-	u.must("vm snapshot prune db --keep 1")
+	u.must("vm snapshot prune db --keep 1 --yes")
 	u.descends(api.DescentAncestor, "backup/tuesday", "snapshot/good")
 	u.prunes("backup/thursday")
 
@@ -66,7 +66,7 @@ func TestRecoveryAndRetentionFollowARollback(t *testing.T) {
 
 	other := userOfDev(t, t.TempDir())
 	other.must("backup-store attach near --url " + u.dir + "/near --recovery-key " + u.dir + "/near.key")
-	other.must("backup-store assign near --all")
+	other.must("backup-store assign near --all --yes")
 	other.descends(api.DescentDiscarded, "backup/friday")
 	other.descends(api.DescentAncestor, "backup/saturday", "backup/tuesday")
 	u.prunes("backup/friday", "backup/tuesday")
@@ -124,7 +124,7 @@ func TestALostVolumeFindsTheBackupsOfOtherVMs(t *testing.T) {
 	u.must("volume create db-archive --size 4MiB --node node1")
 	u.must("vm disk attach db archive --volume db-archive")
 	u.must("backup create db --store near --name archived")
-	u.must("vm disk detach db archive")
+	u.must("vm disk detach db archive --yes")
 	u.move(u.file("archive"), u.dir+"/away")
 	u.must("backup restore monday --name twin --start")
 	u.eventually("the loss is noticed", func() bool { return u.adviceFor(api.EventVolumeLost) != "" })
@@ -222,7 +222,7 @@ func TestAStoreLearnsOfARestoreWithoutAnotherBackup(t *testing.T) {
 
 	other := userOfDev(t, t.TempDir())
 	other.must("backup-store attach near --url " + u.dir + "/near --recovery-key " + u.dir + "/near.key")
-	other.must("backup-store assign near --all")
+	other.must("backup-store assign near --all --yes")
 	other.descends(api.DescentDiscarded, "backup/friday")
 	other.says("backup restore --vm db --plan", "using backup tuesday")
 

@@ -49,7 +49,7 @@ func endTestCommand(a *app) *cobra.Command {
 		Example: "  debvisor failover end-test shop", Args: exactly("PLAN"), ValidArgsFunction: a.completeArgs(recoveryPlans())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
 		if !yes && !f.plan {
-			if ok, err := a.confirm("delete the clones of the test permanently?", true); err != nil || !ok {
+			if ok, err := a.consent("delete the clones of the test permanently?"); err != nil || !ok {
 				return err
 			}
 		}

@@ -45,7 +45,7 @@ func TestAGuestKeepsItsDevicesAndLearnsOfOlderDisks(t *testing.T) {
 	run("backup-store create store --url " + t.TempDir() + " --recovery-key-out " + filepath.Join(t.TempDir(), "key"))
 	run("vm disk attach db gone --size 1MiB; vm disk attach db data --size 1MiB; vm nic attach db lan")
 	u.guestHardware("db")
-	run("vm disk detach db gone --delete")
+	run("vm disk detach db gone --delete --yes")
 	want, id := u.guestHardware("db")
 	if !strings.Contains(want, "data at pci") {
 		t.Fatalf("the devices are %s", want)

@@ -27,7 +27,8 @@ func TestTheRunbookLeadsFromAnEncryptedGuestToACleanOne(t *testing.T) {
 		if strings.HasSuffix(line[1], "--plan") { // just before the release
 			u.must("backup prune db --keep-last 1 --yes")
 			u.must("vm snapshot prune db --older-than 1s --yes")
-			for _, command := range []string{"backup delete tuesday", "backup delete ruined", "vm snapshot delete db clean",
+			for _, command := range []string{"backup delete tuesday --yes", "backup delete ruined --yes",
+				"vm snapshot delete db clean --yes",
 				"vm delete db", "volume delete db-root-before-restore", "backup-store delete near"} {
 				u.exits(statusConflict, command+" --yes")
 			}
@@ -55,7 +56,7 @@ func TestAHoldOutlastsItsCluster(t *testing.T) {
 	u.must("backup-store gc near")
 	next := backupUser{user: userOfDev(t, t.TempDir())}
 	next.must("backup-store attach near --take-over --url " + u.dir + "/near --recovery-key " + u.dir + "/near.key")
-	next.must("backup-store assign near --all")
+	next.must("backup-store assign near --all --yes")
 	next.must("backup delete later --yes")
 	next.exits(statusConflict, "backup delete tuesday --yes")
 	next.must(strings.TrimSuffix(next.adviceFor(api.EventCopiesHeld), " --plan"))
@@ -114,7 +115,7 @@ func TestAHoldIsIndependentOfTheMarkToKeepABackup(t *testing.T) {
 	u.must("backup-store gc near")
 	next := backupUser{user: userOfDev(t, t.TempDir())}
 	next.must("backup-store attach near --take-over --url " + u.dir + "/near --recovery-key " + u.dir + "/near.key")
-	next.must("backup-store assign near --all")
+	next.must("backup-store assign near --all --yes")
 	next.must("backup release --vm db")
 	next.exits(statusConflict, "backup delete tuesday --yes")
 	next.must("backup delete later --yes")

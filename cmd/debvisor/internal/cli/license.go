@@ -215,7 +215,7 @@ func licenseRevokeCommand(a *app) *cobra.Command {
 				Do("name its tenant with --tenant, or revoke this license ID anyway with --force")
 		}
 		if !yes && !ch.plan {
-			if ok, err := a.confirm("revoke license "+clean(id)+" permanently?", true); err != nil || !ok {
+			if ok, err := a.consent("revoke license " + clean(id) + " permanently?"); err != nil || !ok {
 				return err
 			}
 		}

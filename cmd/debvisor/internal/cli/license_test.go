@@ -69,7 +69,7 @@ func TestAnExpiredLicenseRefusesOnlyNewUse(t *testing.T) {
 		return s
 	}
 	gold, add := issue("--valid 1y --limit vms=1 --feature snapshots,reports"), "license issuer add provider --public-key "+dir+"/key.pub"
-	ada.refuses(map[string]string{add: "admin", "license install " + dir + "/license": "trust", "license revoke x --force": "admin",
+	ada.refuses(map[string]string{add: "admin", "license install " + dir + "/license": "trust", "license revoke x --force --yes": "admin",
 		"apply -f " + writeIn(t, dir, "tenant.hcl", `tenant "shop" {}`): "may not", "vm create web --memory 64MiB" + shop: "valid license"})
 	u.must(add)
 	ada.must("license install " + dir + "/license")
@@ -88,7 +88,7 @@ func TestAnExpiredLicenseRefusesOnlyNewUse(t *testing.T) {
 	u.says("license fingerprint", "cluster ", "node node2 ")
 
 	u.says("license revoke --plan "+gold.ID, "revoked_at")
-	u.must("license revoke " + gold.ID)
+	u.must("license revoke --yes " + gold.ID)
 	u.says("audit list --last 20 -o json", "license_record")
 	for installed := false; !installed; { // a slow machine may need another try
 		issue("--valid 2s")

@@ -289,7 +289,7 @@ func metricDeleteCommand(a *app) *cobra.Command {
 		Example: "  debvisor metric delete queue_length", Args: exactly("NAME"),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			if !yes {
-				if ok, err := a.confirm("permanently delete the history of "+clean(args[0])+"?", true); err != nil || !ok {
+				if ok, err := a.consent("permanently delete the history of " + clean(args[0]) + "?"); err != nil || !ok {
 					return err
 				}
 			}

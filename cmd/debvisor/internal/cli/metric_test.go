@@ -96,7 +96,7 @@ func TestMetricsArePushedQueriedAndKeptApart(t *testing.T) {
 		}
 	}
 	shop.exits(statusForbidden, "system export "+t.TempDir()+"/all", "may not")
-	shop.says("metric delete orders_total --tenant shop", "deleted")
+	shop.says("metric delete orders_total --tenant shop --yes", "deleted")
 	shop.says("metric get orders_total --tenant shop", "no data")
 	u.says("system stats", "node1", "Synthetic:      5 VMs and pools")
 	u.eventually("a live reading", func() bool {

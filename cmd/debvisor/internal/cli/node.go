@@ -220,7 +220,7 @@ cannot be reused. To reuse the host, run "debvisor reset" on it and join again.`
 			remove := func(o ...client.Option) error { return c.RemoveNode(ctx, args[0], reason, force, o...) }
 			ch.warn(a, remove)
 			if !yes && !ch.plan {
-				if ok, err := a.confirm("remove node "+clean(args[0])+" permanently?", true); err != nil || !ok {
+				if ok, err := a.consent("remove node " + clean(args[0]) + " permanently?"); err != nil || !ok {
 					return err
 				}
 			}

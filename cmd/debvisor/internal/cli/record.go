@@ -369,7 +369,8 @@ func revertCommand(a *app) *cobra.Command {
 		Long: `Reverts the definition of an object to an earlier revision (log index). Deleted
 disks are restored with their data if they are still in the trash. Otherwise
 they are recreated without it, which the plan shows. To roll back the contents
-of existing disks, use "debvisor vm snapshot revert".
+of existing disks, use "debvisor vm snapshot revert". A secret gets its former
+value back, which is kept as long as the trash is.
 
 Revisions count all changes in the cluster; "debvisor history" lists those of an
 object. Reverting to a revision before its creation deletes the object.`,

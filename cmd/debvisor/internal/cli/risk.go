@@ -44,6 +44,7 @@ func (g *riskGuard) refusal() error {
 
 // checkRisks stops a strict command at its first plan with a risk. A dry run shows the whole plan, and fails at its end.
 func (a *app) checkRisks(plan *api.Plan) error {
+	a.notePermanent(plan)
 	if !a.risks.strict || len(plan.Risks) == 0 {
 		return nil
 	}
@@ -77,7 +78,7 @@ func (ch *change) preview(a *app) client.Option {
 			if !ch.previewed {
 				a.reportWarnings(plan)
 			}
-			return nil
+			return a.consentToPlans()
 		}
 		code := api.CodeOf(err)
 		alreadyApplied := ch.requestID != "" && (code == api.CodeConflict || code == api.CodeNotFound) && a.risks.refusal() == nil

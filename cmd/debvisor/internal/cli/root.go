@@ -65,6 +65,7 @@ func buildRoot(a *app, only string) *cobra.Command {
 		Args:          cobra.ArbitraryArgs,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			a.risks.readFlags(cmd)
+			a.consents.yes, _ = cmd.Flags().GetBool("yes") // every command has it
 			return a.checkFormat(cmd)
 		},
 	}

@@ -309,7 +309,7 @@ func deleteSnapshotCommand(a *app) *cobra.Command {
 		Args:    atLeast(2, "VM", "NAME"), ValidArgsFunction: a.completeSnapshot,
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			if !sure && !ch.plan {
-				ok, err := a.confirm("delete snapshot "+clean(strings.Join(args[1:], ", "))+" of vm "+clean(args[0])+"?", true)
+				ok, err := a.consent("delete snapshot " + clean(strings.Join(args[1:], ", ")) + " of vm " + clean(args[0]) + "?")
 				if err != nil || !ok {
 					return err
 				}

@@ -25,7 +25,7 @@ children of a deleted snapshot are kept.`,
 		Args:    exactly("VM"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			if !sure && !ch.plan {
-				ok, err := a.confirm("delete old snapshots of vm "+clean(args[0])+"?", true)
+				ok, err := a.consent("delete old snapshots of vm " + clean(args[0]) + "?")
 				if err != nil || !ok {
 					return err
 				}

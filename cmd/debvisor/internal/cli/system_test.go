@@ -16,7 +16,7 @@ func TestMonitoringIsExportedAndImported(t *testing.T) {
 	u.must("metric add queue 8 --tenant shop")
 	u.must("system export " + file)
 	u.exits(statusConflict, "system export "+file, "already exists")
-	u.must("metric delete queue")
+	u.must("metric delete queue --yes")
 	u.must("tenant delete shop --yes")
 	raw, err := os.ReadFile(file)
 	if err != nil {

@@ -163,9 +163,10 @@ func eraseCommand(a *app) *cobra.Command {
 	ch := change{}
 	cmd := &cobra.Command{
 		Use: "erase NAME", Short: "Delete a tenant and everything in it",
-		Long: `Deletes a tenant with its VMs, volumes, images, networks, firewalls and secrets,
-and the users and API keys that are limited to it. If any of them cannot be
-deleted, nothing is. --plan lists the objects to delete.`,
+		Long: `Deletes a tenant with its VMs, volumes, images, networks, firewalls, secrets,
+backups and trash, and the users and API keys that are limited to it. If any of
+them cannot be deleted, e.g. a kept or locked backup, nothing is. --plan lists
+the objects to delete.`,
 		Example: "  debvisor tenant erase shop --plan\n  debvisor tenant erase shop",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(tenants()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -178,7 +179,7 @@ deleted, nothing is. --plan lists the objects to delete.`,
 				if err := a.showPlan(&plan); err != nil {
 					return err
 				}
-				if ok, err := a.confirm("delete all of these objects?", true); err != nil || !ok {
+				if ok, err := a.consent("delete all of these objects?"); err != nil || !ok {
 					return err
 				}
 			}

@@ -173,7 +173,7 @@ func purgeTrashCommand(a *app) *cobra.Command {
 			ch.warn(a, func(o ...client.Option) error { return c.PurgeTrash(ctx, a.tenantName(), name, o...) })
 		}
 		if !yes && !ch.plan {
-			if ok, err := a.confirm("delete "+strings.Join(found, ", ")+" permanently?", true); err != nil || !ok {
+			if ok, err := a.consent("delete " + strings.Join(found, ", ") + " permanently?"); err != nil || !ok {
 				return err
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 func userOfDev(t *testing.T, dir string, flags ...string) *user {
@@ -82,14 +83,13 @@ func TestDeletedDataComesBack(t *testing.T) {
 		files, _ := filepath.Glob(filepath.Join(dir, "node1", "data", "pools", "local", "volumes", id+"*"))
 		return len(files) > 0
 	}
-	// Whatever else fills this disk must not purge the trash.
-	u.must("apply -f " + writeIn(t, t.TempDir(), "config.hcl", "config \"cluster\" { pool_full_percent = 100 }\n"))
 	u.must("apply" + apply("web", "data", ""))
 	u.must("vm snapshot create web one")
 	data, before := u.idOf("volume", "web-data"), u.lastChange("vm/web")
 
-	u.says("apply"+apply("web", "db", ""), "- volume default/web-data\n    goes to the trash", "1 to delete", "done")
-	u.says(fmt.Sprint("revert vm/web --to ", before), fmt.Sprint("was reverted to revision ", before, "\n"))
+	u.needsYes("apply" + apply("web", "db", "")) // the guest runs
+	u.says("apply --yes"+apply("web", "db", ""), "- volume default/web-data\n    goes to the trash", "1 to delete", "done")
+	u.says(fmt.Sprint("revert vm/web --yes --to ", before), fmt.Sprint("was reverted to revision ", before, "\n"))
 	moved := "moved {\n from = vm.web\n to = vm.shop\n}\nmoved {\n from = vm.shop.disk.data\n to = vm.shop.disk.db\n}\n"
 	u.says("apply --prune"+apply("shop", "db", moved), "1 to rename", "0 to delete", "done")
 	u.says("apply --prune"+apply("shop", "db", moved), "nothing to do")
@@ -134,7 +134,7 @@ func TestTrashedFilesGoWithTheirPoolAndWhenTheyExpire(t *testing.T) {
 		return len(found)
 	}
 	deleteIn := func(pool, retention string) {
-		config := fmt.Sprintf("config \"cluster\" {\n pool_full_percent = 100\n trash_retention = %q\n}\n", retention)
+		config := fmt.Sprintf("config \"cluster\" {\n trash_retention = %q\n}\n", retention)
 		u.must("apply -f " + writeIn(t, t.TempDir(), "config.hcl", config))
 		u.must("volume create data --size 16MiB --node node1 --pool " + pool)
 		u.eventually("the volume has a file", func() bool {
@@ -145,7 +145,8 @@ func TestTrashedFilesGoWithTheirPoolAndWhenTheyExpire(t *testing.T) {
 	u.must("pool create spare")
 	deleteIn("spare", "1d")
 	u.says("pool delete spare --plan", "- trash default/data.volume.")
-	u.must("pool delete spare")
+	u.needsYes("pool delete spare")
+	u.must("pool delete spare --yes")
 	deleteIn("local", "1s")
 	u.eventually("both files are removed", func() bool { return files("spare")+files("local") == 0 })
 }
@@ -153,7 +154,8 @@ func TestTrashedFilesGoWithTheirPoolAndWhenTheyExpire(t *testing.T) {
 func TestADiskIsDeletedWithoutATrashOnlyOnRequest(t *testing.T) {
 	t.Parallel()
 	volume, _ := json.Marshal(api.Volume{Meta: meta("web-data", "default"), OwnerVM: "id"})
-	plan := api.Plan{Changes: []api.Change{{Kind: api.KindVolume, Key: "default/web-data", Before: volume}}}
+	plan := api.Plan{Changes: []api.Change{{Kind: api.KindVolume, Key: "default/web-data", Before: volume}},
+		NoteDetails: []api.Note{plannote.Loss("the data of volume default/web-data is deleted permanently")}}
 	web := api.VM{Meta: meta("web", "default"), CPUs: 1, MemoryBytes: 64 * api.MiB, Disks: []api.Disk{{Name: "data", Volume: "web-data"}}}
 	f := newFakeCluster(t, map[string]any{"GET /v1/vms": list(web), "POST /v1/apply": plan})
 	file := writeIn(t, t.TempDir(), "web.hcl", "vm \"web\" {\n cpus = 1\n memory = \"64MiB\"\n}\n")

@@ -169,7 +169,7 @@ release that supports it. Afterwards, older releases no longer start.`,
 			ch.previewed = true
 			if !yes {
 				question := fmt.Sprintf("Activate cluster version %d? No node can go back to an older release afterwards.", u.Newest)
-				if ok, err := a.confirm(question, true); err != nil || !ok {
+				if ok, err := a.consent(question); err != nil || !ok {
 					return err
 				}
 			}

@@ -64,15 +64,6 @@ func (e *vmEdit) command(a *app) *cobra.Command {
 			if err := validateEdited(api.KindVM, vm); err != nil {
 				return api.AsError(err).OnMissing(api.KindVM, api.Key(vm.Tenant, vm.Name))
 			}
-			destroys := ch.warn(a, func(o ...client.Option) error {
-				_, err := all.Put(ctx, vm, o...)
-				return err
-			})
-			if destroys {
-				if ok, err := a.confirm("this deletes a volume permanently; continue?", true); err != nil || !ok {
-					return err
-				}
-			}
 			planned, err := ch.edit(a, func(o ...client.Option) error {
 				changed, err := all.Put(ctx, vm, o...)
 				vm = cmp.Or(changed, vm)

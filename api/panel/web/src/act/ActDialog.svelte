@@ -20,7 +20,7 @@
   import { type Act, type Chosen, type Outcome, type Plan, type Step, acting, atOnce, inTurn, taskIn, toast } from './act.svelte'
   import { followDefaults } from './defaults.svelte'
   import { naming } from './naming'
-  import { warningsIn } from './plan'
+  import { losesData, warningsIn } from './plan'
   import { type Checked, rowOf, standOf } from './stand'
   import { undo } from './undo'
   import { plainError } from './wording'
@@ -107,7 +107,8 @@
   })
 
   const warned = $derived(stage === 'asking' ? warningsIn(plans).length : 0)
-  const danger = $derived(act.danger || plans?.some(({ changes }) => changes?.some(({ kind, after }) => kind === 'volume' && !after)))
+  const deletesVolume = ({ changes }: Plan): boolean => !!changes?.some(({ kind, after }) => kind === 'volume' && !after)
+  const danger = $derived(act.danger || plans?.some((plan) => losesData(plan) || deletesVolume(plan)))
   const first = $derived(act.steps[0])
 
   const tasks = $derived(outcomes.flatMap(({ task }) => (task ? [latestOf(task)] : [])))
@@ -116,9 +117,16 @@
   const busy = $derived(stage === 'working')
   const waits = $derived(act.confirm !== undefined && typed !== act.confirm)
 
+  /** confirmedChange accepts the losses of a step only if its plan was on the screen. */
+  function confirmedChange(step: Step, shown: Plan[] = []): Change {
+    const plan = checked.get(step)?.plan
+    return plan && shown.includes(plan) && losesData(plan) ? { ...changeOf(step), acceptLoss: true } : changeOf(step)
+  }
+
   async function go(event: SubmitEvent): Promise<void> {
     event.preventDefault()
     if (waits || !plans) return
+    const shown = plans
     stage = 'working'
     const made: Outcome[] = outcomes.filter((outcome) => !outcome.problem)
     const left = possible.filter((step) => !made.some((outcome) => outcome.step === step))
@@ -126,7 +134,7 @@
       const key = keys.get(step) ?? crypto.randomUUID()
       keys.set(step, key)
       try {
-        const { answer, index } = await send(changeOf(step), { key })
+        const { answer, index } = await send(confirmedChange(step, shown), { key })
         made.push({ step, index, answer, task: act.others ? undefined : taskIn(answer) })
       } catch (cause) {
         const why = problemOf(cause)
@@ -229,7 +237,7 @@
         <PlanView {plans} effect={act.effect} lost={act.lost ?? []} />
       {/if}
 
-      {#if first}<Same command={act.command?.(first, chosen)} change={changeOf(first)} />{/if}
+      {#if first}<Same command={act.command?.(first, chosen)} change={confirmedChange(first, plans)} />{/if}
     {:else if many}
       <StepRows {rows} />
     {:else}

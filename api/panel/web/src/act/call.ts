@@ -1,4 +1,4 @@
-import { type Change, addressOf } from '../api/client'
+import { type Change, acceptLossHeader, addressOf } from '../api/client'
 import { region } from '../api/region'
 import { shell } from '../format'
 
@@ -12,6 +12,7 @@ export function callOf(change: Change): string {
   const parts = ['curl', '-X', change.method, `${location.origin}${addressOf(change)}`, '-H', 'Authorization: Bearer $DEBVISOR_KEY']
   if (change.ifMatch) parts.push('-H', `If-Match: ${change.ifMatch}`)
   if (change.ifNoneMatch) parts.push('-H', `If-None-Match: ${change.ifNoneMatch}`)
+  if (change.acceptLoss) parts.push('-H', `${acceptLossHeader}: true`)
   if (change.body !== undefined) parts.push('-H', 'Content-Type: application/json', '-d', JSON.stringify(change.body, (name, value: unknown) => (change.hidden?.includes(name) ? '…' : value)))
   return parts.map((part) => (part.includes('$DEBVISOR_KEY') ? `"${part}"` : shell(part))).join(' ')
 }

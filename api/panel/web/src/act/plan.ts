@@ -18,6 +18,9 @@ const isWarning = ({ severity, code }: Note): boolean => severity === 'warning' 
 
 const textsOf = (notes: Note[]): string[] => [...new Set(notes.map(({ text, hint }) => hint ?? text))]
 
+/** losesData reports whether a plan permanently destroys data that its request does not name. */
+export const losesData = (plan?: Plan): boolean => !!plan && notesIn([plan]).some(({ code }) => code === 'data_loss')
+
 export type Warning = Pick<Note, 'text' | 'hint' | 'command' | 'objects'>
 
 /** warningsIn lists what needs attention, without the codes of conditions, and without the objects that the plans change. */

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest'
-import { Problem } from './client'
+import { Problem, acceptLossHeader, consent, send } from './client'
 
 vi.hoisted(() => vi.stubGlobal('location', new URL('https://panel.test/')))
 
@@ -28,4 +28,18 @@ it('omits a next step that is only a command', () => {
   const refusal = { message: 'is full', next: 'see: debvisor pool list' }
   expect(new Problem({ ...refusal, command: { words: ['pool', 'list'] } }).message).toBe('is full')
   expect(new Problem(refusal).message).toBe('is full; see: debvisor pool list')
+})
+
+it.each([true, false])('repeats a change that loses data only if the user accepts that: %s', async (accepted) => {
+  const refusal = { code: 'conflict', message: 'loses data', override: { option: 'accept_data_loss' }, details: [{ message: 'backup a' }] }
+  const sent: (string | undefined)[] = []
+  vi.stubGlobal('fetch', async (_: string, { headers }: { headers: Record<string, string> }) => {
+    sent.push(headers[acceptLossHeader])
+    return headers[acceptLossHeader] ? Response.json({}) : Response.json(refusal, { status: 409 })
+  })
+  consent.ask = vi.fn(async () => accepted)
+  const [outcome] = await Promise.allSettled([send({ method: 'PATCH', path: '/v1/backup_policies/nightly', body: { keep_last: 1 } })])
+  expect(consent.ask).toHaveBeenCalledExactlyOnceWith(['backup a'])
+  expect(sent).toEqual(accepted ? [undefined, 'true'] : [undefined])
+  expect(outcome.status).toBe(accepted ? 'fulfilled' : 'rejected')
 })

@@ -121,6 +121,7 @@ export interface Change {
   body?: unknown
   ifMatch?: string // ETag, or *
   ifNoneMatch?: '*' // only where nothing is yet
+  acceptLoss?: boolean // the user has confirmed a plan that loses data
   hidden?: string[] // fields of the body that are never shown, such as passwords
 }
 
@@ -129,13 +130,36 @@ export function addressOf(change: Change, plan = false): string {
   return inRegion(change.path) + (query ? `?${query}` : '')
 }
 
-/** send carries a change out, or with plan tells what it would do. */
-export async function send<T>(change: Change, options: { plan?: boolean; key?: string } = {}): Promise<{ answer: T; index: number }> {
+/** The header with which a change may permanently destroy data that it does not name. */
+export const acceptLossHeader = 'X-Debvisor-Accept-Data-Loss'
+
+/** The frame fills it in. */
+export const consent = {
+  /** Asks whether the user accepts losses that no confirmation has shown. */
+  ask: async (_losses: string[]): Promise<boolean> => false,
+}
+
+type Sent<T> = Promise<{ answer: T; index: number }>
+type SendOptions = { plan?: boolean; key?: string }
+
+/** send carries a change out, or with plan tells what it would do. If the change would lose data, it asks the user. */
+export async function send<T>(change: Change, options: SendOptions = {}): Sent<T> {
+  try {
+    return await sendOnce(change, options)
+  } catch (cause) {
+    if (!(cause instanceof Problem) || !cause.options.includes('accept_data_loss')) throw cause
+    if (!(await consent.ask((cause.body.details ?? []).flatMap((loss) => loss?.message_hint ?? loss?.message ?? [])))) throw cause
+    return sendOnce({ ...change, acceptLoss: true }, options)
+  }
+}
+
+async function sendOnce<T>(change: Change, options: SendOptions): Sent<T> {
   const headers: Record<string, string> = {}
   if (credentials.csrf) headers['X-CSRF-Token'] = credentials.csrf
   if (change.body !== undefined) headers['Content-Type'] = 'application/json'
   if (change.ifMatch) headers['If-Match'] = change.ifMatch
   if (change.ifNoneMatch) headers['If-None-Match'] = change.ifNoneMatch
+  if (change.acceptLoss) headers[acceptLossHeader] = 'true'
   if (options.key) headers['Idempotency-Key'] = options.key
   let response: Response
   try {

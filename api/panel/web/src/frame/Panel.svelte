@@ -1,4 +1,5 @@
 <script lang="ts">
+  import LossDialog from '$/act/LossDialog.svelte'
   import { acting } from '$/act/act.svelte'
   import Toasts from '$/act/Toasts.svelte'
   import { find } from '$/pages/registry'
@@ -21,6 +22,7 @@
 {:else if session.step !== 'starting'}
   {#await import('$/session/Entrance.svelte') then { default: Entrance }}<Entrance />{/await}
 {/if}
+<LossDialog />
 {#if acting.act}
   {#await import('$/act/ActDialog.svelte') then { default: ActDialog }}
     {#key acting.act}{#if acting.act}<ActDialog act={acting.act} />{/if}{/key}

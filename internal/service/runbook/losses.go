@@ -1,0 +1,46 @@
+package runbook
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// mayDestroy reports whether a step can lose data. A revert can remove a disk or restore any setting. Keep rules decide which
+// copies stay, and a standby can hold snapshots.
+func mayDestroy(step api.RunbookStep) bool {
+	for attribute := range step.Set {
+		if strings.Contains(attribute, "keep") || attribute == "standby.node" || attribute == "standby.pool" {
+			return true
+		}
+	}
+	return step.Verb == api.VerbRevert
+}
+
+func savesDestructive(_ *fsm.View, o fsm.Operation) bool {
+	return o.Op == api.KindRunbook+".put" && slices.ContainsFunc(service.BodyOf[api.Runbook](o).Steps, mayDestroy)
+}
+
+// losses asks for the consent of all runs when a step is saved, or starts to run without approval.
+func losses(_ service.Caller, plan *service.Plan) (notes []api.Note) {
+	for _, c := range plan.Changes {
+		was, is := fsm.Runbooks.Get(plan.Before, c.Key), fsm.Runbooks.Get(plan.After, c.Key)
+		if c.Kind != api.KindRunbook || is == nil {
+			continue
+		}
+		for _, step := range is.Steps {
+			same := func(old api.RunbookStep) bool { return reflect.DeepEqual(old, step) }
+			accepted := was != nil && (was.Approval == is.Approval || !is.Automatic()) && slices.ContainsFunc(was.Steps, same)
+			if mayDestroy(step) && !accepted {
+				notes = append(notes, plannote.Loss("step %s of runbook %s can permanently delete disks, snapshots or backups when it runs",
+					step.Name, c.Key).On(c.Kind, c.Key))
+			}
+		}
+	}
+	return notes
+}
