@@ -101,6 +101,9 @@ func (t *untypedTable) holds(r Reader, kind, key string) *api.Error {
 		}
 		return api.Errorf(api.CodeConflict, "is used by %s %s", t.kind, t.keyOf(row)).Do("change or delete that %s first", t.kind)
 	}
+	if kind == api.KindTenant && t.kind == api.KindBackup && onlyDeletedBackups(r, key) {
+		return nil
+	}
 	if kind == api.KindTenant && t.tenantScope && t.kind != api.KindSnapshot { // snapshots go with their VM
 		if row := t.firstBy(r, indexID+"_prefix", key+"/"); row != nil {
 			return standard(row).Naming(t.kind, t.keyOf(row))

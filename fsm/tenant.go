@@ -9,6 +9,10 @@ import (
 )
 
 func checkTenant(tx *Tx, before, after *api.Tenant) *api.Error {
+	if before == nil && first(Backups.Prefix(tx, after.Name+"/")) != nil && tx.ClusterVersion() >= Version7 {
+		return api.Errorf(api.CodeConflict, "the backups of a deleted tenant with this name are still being removed from their store").
+			Do("wait until they are gone, or choose another name")
+	}
 	if after != nil {
 		return checkParent(tx, after)
 	}
@@ -21,6 +25,9 @@ func checkTenant(tx *Tx, before, after *api.Tenant) *api.Error {
 	JobUsages.delete(tx, before.Name)
 	rememberTenant(tx, before.Name)
 	purge(tx, slices.Collect(Trash.Prefix(tx, before.Name+"/"))...)
+	for _, former := range formerValuesOf(tx, before.Name) {
+		SealedSecrets.delete(tx, former.Name)
+	}
 	for _, app := range slices.Collect(Apps.Prefix(tx, before.Name+"/")) { // their objects still keep the tenant
 		Apps.delete(tx, keyOf(&app.Meta))
 	}
@@ -51,6 +58,16 @@ func NamesakeDeletedAt(r Reader, tenant string) time.Time {
 		return former.ModifiedAt
 	}
 	return time.Time{}
+}
+
+// onlyDeletedBackups reports whether all backups of a tenant are marked for deletion. Their stores remove them without the tenant.
+func onlyDeletedBackups(r Reader, tenant string) bool {
+	for b := range Backups.Prefix(r, tenant+"/") {
+		if b.State != api.BackupDeleting {
+			return false
+		}
+	}
+	return r.ClusterVersion() >= Version7
 }
 
 // checkNoRegionReaches keeps another region from reaching the next tenant with the name of a deleted one.

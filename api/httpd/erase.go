@@ -8,14 +8,21 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/dependents"
 )
+
+// erasedBackupsBytesMax bounds the names of the backups in the entry of an erasure. It is enough for about 4,000.
+const erasedBackupsBytesMax = fsm.EntrySizeMax / 2
 
 func (s *Server) registerErase() error {
 	return handle(s, route{method: http.MethodPost, path: "/v1/tenants/{name}/erase", right: authz.Right{Verb: authz.Delete, Kind: api.KindTenant, Scope: authz.ScopeCluster},
 		change: true, status: http.StatusNoContent, summary: "Delete a tenant and all its objects",
-		about: "The deletion is atomic, and fails if an object changes during the request. The plan lists the objects. Child tenants, " +
-			"OIDC and LDAP providers, and users, keys, roles and compliance rules that are shared with other tenants must be removed from " +
-			"the tenant first."},
+		about: "The deletion is atomic, and fails if an object changes during the request. The plan lists the objects. It also " +
+			"deletes the tenant's trash and backups, and fails if a backup is kept or locked. Child tenants, OIDC and LDAP providers, and " +
+			"users, keys, roles and compliance rules that are shared with other tenants must be removed from the tenant first."},
 		(*exchange).eraseTenant)
 }
 
@@ -31,7 +38,7 @@ func (x *exchange) eraseTenant(in *namedInput) error {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, in.Name)
 	}
 	e := &erasure{x: x, view: view, tenant: in.Name}
-	for _, add := range []func() error{e.objects, e.members, e.roles, e.secrets, e.complianceRules} {
+	for _, add := range []func() error{e.objects, e.backups, e.members, e.roles, e.secrets, e.complianceRules} {
 		if err := add(); err != nil {
 			return err
 		}
@@ -45,6 +52,7 @@ func (x *exchange) eraseTenant(in *namedInput) error {
 		return api.Errorf(api.CodeLimit, "has %d objects", n-1).On(api.KindTenant, in.Name).
 			Allow("at most %d at once", fsm.OperationsMax-1).Do("%s", next)
 	}
+	x.consented = true // the request names everything in the tenant
 	return x.change(in.Plan, fsm.ApplyMany.Entry(fsm.Operations{Operations: e.operations}), x.nothing)
 }
 
@@ -167,6 +175,46 @@ func (e *erasure) volume(v *api.Volume) error {
 		return err
 	}
 	return e.object(api.KindVolume, v.Name)
+}
+
+// backups follow the objects, because recovery plans and restores hold some.
+func (e *erasure) backups() error {
+	var keys, held []string
+	for b := range fsm.Backups.Prefix(e.view, e.tenant+"/") {
+		if b.State == api.BackupDeleting {
+			continue
+		}
+		if err := e.x.allowed(authz.Delete, api.KindBackup, e.tenant, b.Name); err != nil {
+			return err
+		}
+		keys = append(keys, api.Key(e.tenant, b.Name))
+		switch now := e.x.now(); {
+		case b.LockedUntil.After(now):
+			held = append(held, b.Name+" (locked until "+service.TimeText(b.LockedUntil)+")")
+		case b.Kept && b.State == api.BackupReady || b.Anomaly.Active(now):
+			held = append(held, b.Name+" (kept)")
+		}
+	}
+	switch {
+	case len(keys) == 0:
+		return nil
+	case len(held) > 0:
+		return api.Errorf(api.CodeConflict, "%d of its %d backups cannot be deleted: %s", len(held), len(keys), dependents.List(held)).
+			On(api.KindTenant, e.tenant).
+			Do("wait for the locks to expire, and release the kept backups[[: %s]]", cmdline.New("backup release NAME").In(e.tenant))
+	case e.view.ClusterVersion() < fsm.Version7:
+		return api.Errorf(api.CodeConflict, "still has %d backups", len(keys)).On(api.KindTenant, e.tenant).
+			Do("delete them first, or finish the upgrade[[: %s]]", cmdline.New("upgrade activate"))
+	case len(strings.Join(keys, `","`)) > erasedBackupsBytesMax:
+		return api.Errorf(api.CodeLimit, "has %d backups, which are too many for one change", len(keys)).On(api.KindTenant, e.tenant).
+			Do("prune them first[[: %s]]", cmdline.New("backup prune --keep-last 1").In(e.tenant))
+	}
+	for some := range slices.Chunk(keys, fsm.OperationsMax) {
+		e.add(fsm.DropBackups.Entry(fsm.BackupDrop{Backups: some}))
+	}
+	e.x.notes = append(e.x.notes, plannote.Warning(plannote.DataDeleted, "all backups of tenant %s are deleted permanently (%d)",
+		e.tenant, len(keys)).On(api.KindTenant, e.tenant))
+	return nil
 }
 
 // members are the users and keys that act in this tenant and nowhere else. Keys

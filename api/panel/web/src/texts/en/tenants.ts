@@ -11,7 +11,7 @@ export default {
   own: 'Custom prices',
   delete: 'Delete',
   erase: 'Delete with contents',
-  eraseAbout: 'Permanently deletes the tenant with its VMs, volumes, networks, policies, users and keys.',
+  eraseAbout: 'Permanently deletes the tenant with its VMs, volumes, backups, networks, policies, users and keys.',
   deleteTitle: (name: string) => `Delete ${name}`,
   deleted: (name: string) => `Deleted tenant ${name}.`,
   none: 'No tenants to show.',
