@@ -97,7 +97,8 @@ type SealedSecret struct {
 	KeyID      string `json:"key_id"`   // which of the cluster's keys opens the data key
 	Version    uint64 `json:"version"`  // of the value
 
-	Expires time.Time `json:"expires,omitzero" since:"7"` // of a former value
+	Expires   time.Time `json:"expires,omitzero" since:"7"`   // of a former value
+	Protected bool      `json:"protected,omitzero" since:"7"` // an object's permissions applied to a former value when it was replaced
 }
 
 // Validate implements Object.

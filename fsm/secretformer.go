@@ -46,6 +46,7 @@ func keepFormerValue(tx *Tx, s *api.Secret) {
 	config := settings(tx)
 	former := *present
 	former.Meta = api.Meta{Name: FormerValueKey(s)}
+	former.Protected = protectedInApply(tx, keyOf(&s.Meta))
 	former.Expires = tx.Time.Add(config.TrashFor())
 	SealedSecrets.put(tx, former)
 }

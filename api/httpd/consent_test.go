@@ -106,6 +106,20 @@ func TestAFormerValueIsAsProtectedAsItsSecret(t *testing.T) {
 	}
 }
 
+func TestOnlyAnAdminBringsBackAFormerCredential(t *testing.T) {
+	t.Parallel()
+	s := newDisks(t)
+	store := fsm.StoreSecret.Entry(fsm.SecretStore{Tenant: "default", Name: "bmc", SizeBytes: 1, Ciphertext: []byte("c"),
+		DataKey: []byte("d"), KeyID: "k1"})
+	s.do(store)
+	to := `{"to":` + u(s.f.Index()) + `}`
+	s.want(201, "PUT", "/v1/boards/node1", `{"driver":"ipmi","address":"192.0.2.1","user":"root","secret":"bmc"}`)
+	s.do(store)
+	s.want(204, "DELETE", "/v1/boards/node1", "", "If-Match", "*")
+	s.as("tenant-admin", `"role":"admin","tenants":["default"]`)(403, "POST", "/v1/revert/secret/bmc", to)
+	s.want(200, "POST", "/v1/revert/secret/bmc", to)
+}
+
 func TestFrequentRotationsDoNotPushOutTheFormerValueOfAnotherSecret(t *testing.T) {
 	t.Parallel()
 	s := newDisks(t)

@@ -221,7 +221,12 @@ func (x *exchange) secretRevert(view *fsm.View, key string, past json.RawMessage
 			return fsm.Entry{}, err
 		}
 	}
-	if fsm.SealedSecrets.Get(view, fsm.FormerValueKey(was)) == nil {
+	former := fsm.SealedSecrets.Get(view, fsm.FormerValueKey(was))
+	if former != nil && former.Protected && !fsm.IsProtectedSecret(view, key) && !x.who.admin() {
+		return fsm.Entry{}, api.Errorf(api.CodeForbidden, "version %d of its value was the credential of an object that no longer uses it",
+			was.Version).On(api.KindSecret, key).Do("ask a cluster admin to revert it")
+	}
+	if former == nil {
 		return fsm.Entry{}, api.Errorf(api.CodeGone, "version %d of its value is not kept", was.Version).On(api.KindSecret, key).
 			Do("former values stay only as long as the trash does; store the value again[[: %s]]",
 				cmdline.New("secret put %s --file FILE", api.WrittenSecret(was.Name)).In(was.Tenant))
