@@ -76,7 +76,8 @@ func (p *Pool) Read(ctx context.Context, b Backup, file string, begin func(name 
 		case err != nil:
 			return err
 		case found.Type == api.FileDirectory:
-			name += ".tar"
+			out := begin(name + ".tar")
+			return narrowModes(out, func(archive io.Writer) error { return port.ask(ctx, "read", file, m.end, archive, m.bytesMax) })
 		case found.Type == api.FileSymlink:
 			return api.Invalid("path", "is a symbolic link to %q", found.Files[0].Detail).Do("download its target or its directory")
 		case found.Type != api.FileRegular:

@@ -46,7 +46,8 @@ answer() {
   read)
     [ -d "$name" ] || exec dd if="$name" bs=64k status=none
     set -o pipefail
-    tar -cf - "$name" | dd bs=64k status=none
+    # GNU tar, because that of BusyBox stores no attributes. This VM does not know the guest's user names.
+    /opt/tar --create --file - --format pax --acls --xattrs --xattrs-include '*' --numeric-owner "$name" | dd bs=64k status=none
     ;;
   *)
     { problem=$(stat -c "$format" "$name" 2>&1 >&3); } 3>&1 ||

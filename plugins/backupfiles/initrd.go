@@ -189,7 +189,7 @@ func writeBootFiles(ctx context.Context, dir, settings, script string) error {
 	}
 	a.add("init", modeRegular, initScript)
 	a.add("etc/settings", modeRegular, []byte(settings))
-	for _, name := range []string{"busybox", "blkid", "lvm", "ntfs-3g"} {
+	for _, name := range []string{"busybox", "blkid", "tar", "lvm", "ntfs-3g"} {
 		if file := findProgram(name); file != "" && err == nil {
 			err = a.addProgram(ctx, file)
 		}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/lab"
 	"github.com/debvisor/debvisor/plugins/backupfiles"
@@ -64,4 +66,47 @@ func TestSingleFilesAreRestored(t *testing.T) {
 	u.fails("backup files first /root-1/link --out -", "symbolic link", "/etc")
 	u.fails("backup files first /root-1/link/settings", "leaves the file system")
 	u.holdsDisk("first", "key")
+}
+
+// attributes are as Linux stores them: an ACL that lets only the owner and user 1001 read and write, and CAP_NET_BIND_SERVICE.
+var attributes = map[string]string{
+	"system.posix_acl_access": "\x02\x00\x00\x00" + "\x01\x00\x06\x00\xff\xff\xff\xff" + "\x02\x00\x06\x00\xe9\x03\x00\x00" +
+		"\x04\x00\x00\x00\xff\xff\xff\xff" + "\x10\x00\x06\x00\xff\xff\xff\xff" + "\x20\x00\x00\x00\xff\xff\xff\xff",
+	"security.capability": "\x01\x00\x00\x02\x00\x04" + strings.Repeat("\x00", 14),
+	"user.origin":         "payroll",
+}
+
+func TestRestoredFilesKeepTheirAttributes(t *testing.T) {
+	lab.Require(t)
+	t.Setenv(backupfiles.KernelRootEnv, lab.KernelRoot(t))
+	u, dir := userOfDev(t, t.TempDir()), t.TempDir()
+	shell := func(script string) {
+		t.Helper()
+		command := exec.Command("sh", "-ec", script)
+		command.Dir = dir
+		if out, err := command.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", script, err, out)
+		}
+	}
+	shell("mkdir tree whole plain; echo salaries >tree/file; chown 1000:1000 tree/file")
+	for name, value := range attributes {
+		if err := unix.Setxattr(dir+"/tree/file", name, []byte(value), 0); err != nil {
+			t.Fatal(name, err)
+		}
+	}
+	shell("mkfs.ext4 -q -d tree disk.raw 8M")
+	u.must("image create disk --format raw --file " + dir + "/disk.raw")
+	u.must("vm create web --memory 64MiB --image disk")
+	u.must("backup-store create vault --url " + dir + "/vault --recovery-key-out " + dir + "/key")
+	u.must("backup create web --name first")
+	u.must("backup files first /root --out " + dir + "/root.tar")
+
+	shell("tar -C whole -xf root.tar --acls --xattrs --xattrs-include='*'; [ $(stat -c %a:%u whole/root/file) = 660:1000 ]")
+	for name, want := range attributes {
+		value := make([]byte, 256)
+		if n, err := unix.Getxattr(dir+"/whole/root/file", name, value); err != nil || string(value[:n]) != want {
+			t.Errorf("%s: got %q, %v", name, value[:max(n, 0)], err)
+		}
+	}
+	shell("tar -C plain -xf root.tar; [ $(stat -c %a plain/root/file) = 600 ]")
 }
