@@ -353,7 +353,7 @@ func (a *Agent) putBack(ctx context.Context, o *operation, row *api.Snapshot, sp
 			return api.Errorf(api.CodeConflict, "safety snapshot %s was deleted", safety)
 		case before.State == api.SnapshotCreating:
 			if err := a.keepState(ctx, o, before); err != nil {
-				return fmt.Errorf("take safety snapshot: %w", err)
+				return fmt.Errorf("take safety snapshot (--safety=false rolls back without one): %w", err)
 			}
 			return errAgain
 		}

@@ -58,6 +58,15 @@ type Snapshot struct {
 	Description string `json:"description,omitzero" since:"5"` // why it was taken
 
 	Missing bool `json:"missing,omitzero" since:"6"` // it has failed because a disk no longer has it
+
+	Expires time.Time `json:"expires,omitzero" since:"7"` // when a safety snapshot is deleted automatically, unless it is held
+	// disks that were detached by the rollback that took this safety snapshot; rolling back to it attaches them again as they are
+	Detached []SnapshotDisk `json:"detached,omitzero" since:"7"`
+}
+
+// Expired reports whether a safety snapshot is due for deletion.
+func (s *Snapshot) Expired(now time.Time) bool {
+	return !s.Expires.IsZero() && !s.Held && now.After(s.Expires)
 }
 
 // SnapshotDisk is one disk that a snapshot holds.

@@ -80,9 +80,9 @@ func outsideRanges(network *api.Network, ip netip.Addr) bool {
 	})
 }
 
-// rolledBackFor is rolledBack as a task asks for it.
+// rolledBackFor is RolledBack as a task asks for it.
 func rolledBackFor(r Reader, t *api.Task, vm *api.VM, s *api.Snapshot) api.VM {
-	after := rolledBack(r, vm, s)
+	after := RolledBack(r, vm, s)
 	var args api.SnapshotRevertArgs
 	if argsOf(t, &args) == nil && args.WithoutGrants {
 		after, _ = WithoutGrants(r, vm, &after, vm.ID)

@@ -105,6 +105,7 @@ func startAction(tx *Tx, run *api.JobRun, t *api.JobTarget) *api.Error {
 			name += "-" + t.ID[:8] // images of several VMs share the tenant's names
 		}
 		task.Kind, task.Object, task.Args = api.KindVM, VMs.key(vm), action.TaskArgs(name)
+		task = withJobSafety(tx, task, action, name)
 	}
 	if tx.counted(activeTasks) >= api.TasksActiveMax/2 { // failover needs tasks too
 		return api.Errorf(api.CodeLimit, "%d tasks are active, so jobs submit no more", tx.counted(activeTasks))

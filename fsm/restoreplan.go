@@ -178,7 +178,7 @@ func unmanaged(labels map[string]string) map[string]string {
 	return labels
 }
 
-// replace keeps the settings that decide how an existing VM is protected and where it runs.
+// replace plans the restore of an existing VM.
 func (p *restorePlanner) replace(vm, have *api.VM) *api.Error {
 	if !p.args.Replace {
 		return nameTaken(api.KindVM, vm.Tenant, vm.Name).Do("restore to a new VM with --name, or replace its disks with --replace").
@@ -192,15 +192,7 @@ func (p *restorePlanner) replace(vm, have *api.VM) *api.Error {
 	p.replaced = have
 	vm.ID = have.ID
 	vm.Modified = have.Modified
-	vm.Labels = have.Labels
-	vm.Protected = have.Protected
-	vm.HA = have.HA
-	vm.Standby = have.Standby
-	vm.GenerationID = have.GenerationID
-	vm.Snapshots = have.Snapshots
-	vm.Placement = have.Placement
-	keepBackupSettings(vm, have)
-	keepHypervisor(vm, have)
+	keepManagement(vm, have)
 	if have.On() && AwaitsRestore(p.r, have) {
 		vm.Power = api.PowerOn
 	}
@@ -336,13 +328,8 @@ func (p *restorePlanner) addresses(tenant string, n *api.NIC) {
 	n.Addresses = usable
 }
 
-// firewalls plans the missing firewalls of an interface. One that is filtered now keeps its current firewalls.
+// firewalls plans the missing firewalls of an interface.
 func (p *restorePlanner) firewalls(tenant string, n *api.NIC) {
-	for _, current := range cmp.Or(p.replaced, &api.VM{}).NICs {
-		if len(current.Firewalls) > 0 && (current.MAC == n.MAC || len(n.Firewalls) == 0 && current.Network == n.Network) {
-			n.Firewalls = current.Firewalls
-		}
-	}
 	var usable []string
 	for _, name := range n.Firewalls {
 		if p.provideFirewall(tenant, name) {

@@ -14,11 +14,11 @@ func RollbackObstacle(r Reader, vm *api.VM, s *api.Snapshot) *api.Error {
 	if err := savedStateObstacle(r, vm, s); err != nil {
 		return err
 	}
-	after := rolledBack(r, vm, s)
+	after := RolledBack(r, vm, s)
 	if err := missingReference(r, &after); err != nil {
 		return invalidDefinition(err)
 	}
-	return nil
+	return strandedDisk(r, vm, s)
 }
 
 // savedStateObstacle checks that the saved disks and memory fit the VM.
@@ -58,9 +58,21 @@ func invalidDefinition(err *api.Error) *api.Error {
 	return err
 }
 
-// rolledBack is the definition that a rollback stores: Restored, adapted to what has changed outside the VM.
-func rolledBack(r Reader, vm *api.VM, s *api.Snapshot) api.VM {
-	after := Restored(vm, s)
+// RolledBack is the definition that a rollback stores: that of the snapshot, adapted to what has changed outside the VM.
+func RolledBack(r Reader, vm *api.VM, s *api.Snapshot) api.VM {
+	after := *s.Definition
+	after.Meta = vm.Meta
+	after.Power = vm.Power
+	after.Devices = vm.Devices
+	if s.Memory {
+		after.Power = api.PowerOn
+	}
+	if r.ClusterVersion() >= Version7 {
+		keepManagement(&after, vm)
+	} else {
+		after.Labels = s.Definition.Labels
+		keepManagementOfVersion6(&after, vm)
+	}
 	after.Disks = slices.Clone(after.Disks)
 	if r.ClusterVersion() >= Version5 {
 		followKeptVolumes(r, &after, s)
@@ -72,12 +84,64 @@ func rolledBack(r Reader, vm *api.VM, s *api.Snapshot) api.VM {
 	return after
 }
 
-// followKeptVolumes names the volumes that an earlier rollback has renamed.
+// keepManagement gives a former definition of a VM the current settings that say who owns the VM, where it runs and how it is
+// protected. Rollbacks and restores in place take only disks and hardware back.
+//
+// Apply uses the result, so a change needs a new cluster version.
+func keepManagement(former, current *api.VM) {
+	keepManagementOfVersion6(former, current)
+	former.Labels = current.Labels
+	former.Description = current.Description
+	former.HA = current.HA
+	former.Priority = current.Priority
+	former.Group = current.Group
+	former.Restart = current.Restart
+	former.Placement = current.Placement
+	former.NICs = slices.Clone(former.NICs)
+	for i, at := range api.MatchNICs(former.NICs, current.NICs) {
+		nic := &former.NICs[i]
+		if at < 0 && len(nic.Firewalls) == 0 { // it was removed since, and must not become a way around the firewalls of the others
+			at = slices.IndexFunc(current.NICs, func(n api.NIC) bool { return n.Network == nic.Network && len(n.Firewalls) > 0 })
+			if at >= 0 {
+				nic.Firewalls = current.NICs[at].Firewalls
+			}
+		} else if at >= 0 {
+			keepFilters(nic, &current.NICs[at])
+		}
+	}
+}
+
+// keepFilters lets an interface that returns to another network keep its former filters there, unless it has firewalls now.
+func keepFilters(former, current *api.NIC) {
+	if former.Network == current.Network {
+		former.AntiSpoof = current.AntiSpoof
+	}
+	if former.Network == current.Network || len(current.Firewalls) > 0 {
+		former.Firewalls = current.Firewalls
+	}
+}
+
+func keepManagementOfVersion6(former, current *api.VM) {
+	former.Protected = current.Protected
+	former.Snapshots = current.Snapshots
+	former.Standby = current.Standby
+	former.GenerationID = current.GenerationID
+	former.ShutdownTimeout = current.ShutdownTimeout
+	keepBackupSettings(former, current)
+	keepHypervisor(former, current)
+}
+
+// followKeptVolumes names the volumes that an earlier rollback has renamed, and omits the detached disks that were deleted since.
 func followKeptVolumes(r Reader, after *api.VM, s *api.Snapshot) {
-	for _, held := range s.Disks {
+	for n, held := range slices.Concat(s.Disks, s.Detached) {
 		v := first(Volumes.By(r, IndexObjectID, held.VolumeID))
 		i := slices.IndexFunc(after.Disks, func(d api.Disk) bool { return d.Name == held.Name })
-		if v != nil && i >= 0 && v.OwnerVM == "" {
+		switch {
+		case i < 0:
+		case v == nil && n >= len(s.Disks):
+			after.Disks = slices.Delete(after.Disks, i, i+1)
+		case v == nil:
+		case v.OwnerVM == "", r.ClusterVersion() >= Version7 && v.Name != after.Disks[i].Volume:
 			describeAs(&after.Disks[i], api.Disk{Volume: v.Name})
 		}
 	}

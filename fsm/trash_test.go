@@ -264,7 +264,7 @@ func TestProtectionRefusesEveryDeletion(t *testing.T) {
 	b := newBin(t, api.HostClassD, func(web *api.VM) { web.Protected = true })
 	b.refused(b.remove(api.KindVM, "default/web"), "vm unprotect web")
 	b.refused(b.edit("web", func(web *api.VM) { web.Protected, web.Disks = false, web.Disks[:1] }), "protected")
-	if then := fsm.Restored(b.vm("web"), &api.Snapshot{Definition: &api.VM{}}); !then.Protected {
+	if then := fsm.RolledBack(b.f.Read(), b.vm("web"), &api.Snapshot{Definition: &api.VM{}}); !then.Protected {
 		t.Error("a rollback to a snapshot ends the protection")
 	}
 	b.must(b.edit("web", func(web *api.VM) { web.Protected = false }))

@@ -91,7 +91,7 @@ func makeSnapshot(tx *Tx, t *api.Task, vm *api.VM, own string, s api.Snapshot) *
 		return err
 	}
 	var err *api.Error
-	if s.Disks, err = snapshotDisks(tx, vm); err != nil {
+	if s.Disks, err = snapshotDisks(tx, vm, s.Detached); err != nil {
 		return err
 	}
 	if len(s.Disks) == 0 {
@@ -120,10 +120,10 @@ func snapshotPlace(tx *Tx, vm *api.VM) *api.Error {
 
 // snapshotDisks is the disks that a snapshot of the VM holds: those that the
 // guest may write to. It refuses what cannot be kept.
-func snapshotDisks(tx *Tx, vm *api.VM) ([]api.SnapshotDisk, *api.Error) {
+func snapshotDisks(tx *Tx, vm *api.VM, except []api.SnapshotDisk) ([]api.SnapshotDisk, *api.Error) {
 	var out []api.SnapshotDisk
 	for i, d := range vm.Disks {
-		if d.ReadOnly {
+		if d.ReadOnly || slices.ContainsFunc(except, func(e api.SnapshotDisk) bool { return e.Name == d.Name }) {
 			continue
 		}
 		at := fmt.Sprintf("disks[%d]", i)
@@ -203,25 +203,7 @@ func submitRevert(tx *Tx, t *api.Task) *api.Error {
 	if in.Safety == "" {
 		return nil
 	}
-	return makeSnapshot(tx, t, vm, in.Safety, api.Snapshot{Why: api.SnapshotBySafety})
-}
-
-// Restored is the VM as it was at the snapshot. Whether it runs, and how often
-// snapshots are taken, are no part of that.
-func Restored(vm *api.VM, s *api.Snapshot) api.VM {
-	after := *s.Definition
-	after.Meta = vm.Meta
-	after.Labels, after.Power, after.Snapshots = s.Definition.Labels, vm.Power, vm.Snapshots
-	after.Protected, after.Devices = vm.Protected, vm.Devices
-	keepBackupSettings(&after, vm)
-	keepHypervisor(&after, vm)
-	after.Standby = vm.Standby
-	after.GenerationID = vm.GenerationID
-	after.ShutdownTimeout = vm.ShutdownTimeout
-	if s.Memory {
-		after.Power = api.PowerOn
-	}
-	return after
+	return makeSnapshot(tx, t, vm, in.Safety, api.Snapshot{Why: api.SnapshotBySafety, Detached: detachedDisks(tx, vm, &after)})
 }
 
 // sameDisks refuses a revert that would leave some disk at another time than
@@ -252,14 +234,14 @@ func sameDisks(tx Reader, vm *api.VM, s *api.Snapshot) *api.Error {
 		}
 		delete(now, d.VolumeID)
 	}
-	after := rolledBack(tx, vm, s)
+	after := RolledBack(tx, vm, s)
 	for _, d := range vm.Disks {
 		v := Volumes.Get(tx, api.Key(vm.Tenant, d.Volume))
 		if v == nil || tx.ClusterVersion() >= Version5 && !hasVolume(&after, d.Volume) { // see keepingAddedDisks
 			continue
 		}
 		made := v.OwnerVM == vm.ID && !slices.ContainsFunc(s.Definition.Disks, func(then api.Disk) bool { return then.Volume == d.Volume })
-		if now[v.ID] == "" && !made {
+		if now[v.ID] == "" && !made || slices.ContainsFunc(s.Detached, func(then api.SnapshotDisk) bool { return then.VolumeID == v.ID }) {
 			continue
 		}
 		if tx.ClusterVersion() >= Version5 {
@@ -383,6 +365,9 @@ var ReportSnapshot = transition("snapshot.report", Snapshots, func(tx *Tx, in Sn
 	s.Memory, s.Quiesced, s.Reason = in.Memory, in.Quiesced, api.CleanText(in.Reason, api.TextLengthMax)
 	s.SizeBytes, s.Machine = in.SizeBytes, in.Machine
 	s.Hardware = Instances.Get(tx, s.VMID).Hardware
+	if config := settings(tx); s.Why == api.SnapshotBySafety && tx.ClusterVersion() >= Version7 {
+		s.Expires = tx.Time.Add(max(config.TrashFor(), api.TrashRetentionDefault))
+	}
 	if err := s.Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindSnapshot, in.Snapshot)
 	}
@@ -430,6 +415,7 @@ var RestoreSnapshot = transition("snapshot.restore", Snapshots, func(tx *Tx, in 
 	if err != nil {
 		return nil, err
 	}
+	reclaimDisks(tx, s)
 	rewindHardware(tx, vm, s.Hardware, s.Definition)
 	recordRollback(tx, s)
 	// From version 5, the audit record always has the task, which says who asked for the rollback.

@@ -20,10 +20,13 @@ func (c *Client) RestartVMWith(ctx context.Context, tenant, name string, how api
 		query: tenantQuery(tenant), in: how}, options)
 }
 
-// RevertSnapshotWith is RevertSnapshot with shutdown options.
-func (c *Client) RevertSnapshotWith(ctx context.Context, tenant, vm string, args api.SnapshotRevertArgs, options ...Option) (
+// RevertSnapshotWith is RevertSnapshot with shutdown options. If safety is false, no safety snapshot is taken.
+func (c *Client) RevertSnapshotWith(ctx context.Context, tenant, vm string, args api.SnapshotRevertArgs, safety bool, options ...Option) (
 	*api.Action, error) {
 	body := map[string]any{"safety": args.Safety}
+	if !safety {
+		body["no_safety"] = true
+	}
 	if args.Shutdown != (api.ShutdownOptions{}) { // an older server refuses the field
 		body["shutdown"] = args.Shutdown
 	}

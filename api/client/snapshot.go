@@ -26,7 +26,7 @@ func (c *Client) TakeSnapshot(ctx context.Context, tenant, vm string, args api.S
 }
 
 // RevertSnapshot puts the VM back to a snapshot, by the task in the answer.
-// Unless safety is empty, a snapshot of that name is taken before.
+// safety names the snapshot that is taken before; empty: the server chooses the name.
 func (c *Client) RevertSnapshot(ctx context.Context, tenant, vm, snapshot, safety string, options ...Option) (*api.Action, error) {
 	return result[api.Action](ctx, c, &call{method: http.MethodPost, path: snapshotsPath(vm) + "/" + url.PathEscape(snapshot) + "/revert",
 		query: tenantQuery(tenant), in: map[string]string{"safety": safety}}, options)

@@ -150,7 +150,7 @@ func (x *exchange) mayRestore(name, snapshot string, withoutGrants bool) error {
 	if vm == nil || s == nil || s.VMID != vm.ID || s.Definition == nil {
 		return nil
 	}
-	after := fsm.Restored(vm, s)
+	after := fsm.RolledBack(view, vm, s)
 	if withoutGrants {
 		limited := after
 		x.notes = service.LimitGrants(caller{x}, view, vm, &limited, vm.ID)

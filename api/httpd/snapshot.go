@@ -3,12 +3,14 @@ package httpd
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -23,7 +25,8 @@ type snapshotBody struct {
 
 // putBackBody asks for a revert.
 type putBackBody struct {
-	Safety string `json:"safety,omitempty" doc:"name of a disk snapshot to take before rolling back; default: none"`
+	Safety   string `json:"safety,omitempty" doc:"name of the safety snapshot that saves the current state; default: a generated name"`
+	NoSafety bool   `json:"no_safety,omitempty" doc:"take no safety snapshot, so that the data written since the snapshot is lost"`
 
 	Shutdown api.ShutdownOptions `json:"shutdown,omitempty" doc:"how a running guest is stopped"`
 }
@@ -54,9 +57,9 @@ func (s *Server) registerSnapshots() error {
 		handle(s, route{method: http.MethodPost, path: path, right: right(authz.Snapshot), change: true, body: snapshotBody{}, bytes: VerbBytesMax,
 			answer: api.Action{}, summary: "Take a snapshot of a VM"}, (*exchange).takeSnapshot),
 		handle(s, route{method: http.MethodPost, path: path + "/{snapshot}/revert", right: right(authz.Revert), change: true, body: putBackBody{}, bytes: VerbBytesMax,
-			answer: api.Action{}, summary: "Roll a VM back to a snapshot", about: "Restores the disks and the definition. If the " +
-				"snapshot includes memory, the guest resumes from that point. Data written since the snapshot is lost, unless safety names " +
-				"a snapshot to take first."},
+			answer: api.Action{}, summary: "Roll a VM back to a snapshot", about: "Restores the disks and the hardware. Labels, " +
+				"firewalls, HA and other protections stay. If the snapshot includes memory, the guest resumes from that point. A safety " +
+				"snapshot saves the current state first, and expires like the trash, but after at least 24 hours."},
 			(*exchange).revertSnapshot),
 		handle(s, route{method: http.MethodDelete, path: path + "/{snapshot}", right: right(authz.Snapshot), change: true, bytes: VerbBytesMax,
 			answer: api.Action{}, summary: "Delete a snapshot of a VM", about: "Child snapshots are kept."}, (*exchange).deleteSnapshot))
@@ -113,6 +116,9 @@ func (x *exchange) revertSnapshot(in *snapshotInput) error {
 	if err := api.CheckName("snapshot", in.Snapshot); err != nil {
 		return err
 	}
+	if body.NoSafety && body.Safety != "" {
+		return api.Invalid("no_safety", "cannot be combined with safety").Do("omit one of them")
+	}
 	version := x.s.cfg.Cluster.State().Read().ClusterVersion()
 	args := api.SnapshotRevertArgs{Name: in.Snapshot, Safety: body.Safety, Shutdown: body.Shutdown}
 	args.WithoutGrants = version >= fsm.Version6 && !service.MayGrant(caller{x})
@@ -122,7 +128,36 @@ func (x *exchange) revertSnapshot(in *snapshotInput) error {
 	if version < fsm.VersionGuestSettings {
 		args.Shutdown.Force = false // those versions always force
 	}
+	loss := fmt.Sprintf("vm %s permanently loses its current data, except what other snapshots and backups hold", in.Name)
+	key := api.Key(x.tenant, in.Name)
+	if body.NoSafety {
+		x.notes = append(x.notes, plannote.Info(plannote.DataDeleted, "%s", loss).On(api.KindVM, key))
+	} else if obstacle := x.addSafety(in.Name, &args); obstacle != nil {
+		x.notes = append(x.notes, plannote.Loss("%s, because no safety snapshot can be taken: %s", loss, obstacle.Message).On(api.KindVM, key))
+	}
 	return x.guestTask(in.Plan, in.Name, api.TaskSnapshotRevert, args)
+}
+
+// addSafety gives a rollback a safety snapshot if it names none. If only that would make the cluster refuse it, it returns why instead.
+func (x *exchange) addSafety(vm string, args *api.SnapshotRevertArgs) *api.Error {
+	if args.Safety != "" {
+		return nil
+	}
+	refusal := func(args api.SnapshotRevertArgs) error {
+		entry, err := x.guestTaskEntry(vm, api.TaskSnapshotRevert, args)
+		if err == nil {
+			_, _, err = x.s.cfg.Cluster.State().Plan([]fsm.Entry{entry})
+		}
+		return err
+	}
+	safe := *args
+	safe.Safety = x.derivedName("before-rollback") // the same in a retry
+	obstacle := refusal(safe)
+	if obstacle == nil || refusal(*args) != nil {
+		*args = safe
+		return nil
+	}
+	return api.AsError(obstacle).Reworded()
 }
 
 func (x *exchange) deleteSnapshot(in *snapshotInput) error {
@@ -135,14 +170,19 @@ func (x *exchange) deleteSnapshot(in *snapshotInput) error {
 	return x.guestTask(in.Plan, in.Name, api.TaskSnapshotDelete, api.SnapshotDeleteArgs{Name: in.Snapshot})
 }
 
+func (x *exchange) guestTaskEntry(vm, verb string, arguments any) (fsm.Entry, error) {
+	args, err := json.Marshal(arguments)
+	task := fsm.TaskSubmit{Name: x.derivedName("task"), Verb: verb, Kind: api.KindVM, Object: api.Key(x.tenant, vm), Args: args}
+	return fsm.SubmitTask.Entry(task), err
+}
+
 // guestTask submits a task about a VM, and answers with both.
 func (x *exchange) guestTask(plan bool, vm, verb string, arguments any) error {
-	args, err := json.Marshal(arguments)
+	entry, err := x.guestTaskEntry(vm, verb, arguments)
 	if err != nil {
 		return err
 	}
 	key := api.Key(x.tenant, vm)
-	entry := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: x.derivedName("task"), Verb: verb, Kind: api.KindVM, Object: key, Args: args})
 	return x.change(plan, entry, func(out fsm.Outcome) error {
 		view := x.s.cfg.Cluster.State().Read()
 		return x.answer(http.StatusOK, api.Action{VM: fsm.VMs.Get(view, key), Task: filterTask(x, fsm.Tasks.Get(view, out.Key))})

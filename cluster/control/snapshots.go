@@ -128,7 +128,7 @@ func surplusSlots(view *fsm.View, schedule *api.SnapshotSchedule, slots []time.T
 }
 
 // pruneCopies asks for the end of snapshots that were taken for a copy which ended
-// without deleting them. One that something is copied from is refused, and stays.
+// without deleting them, and of expired safety snapshots. One that something is copied from is refused, and stays.
 func (s *snapshots) pruneCopies(ctx context.Context, view *fsm.View, now time.Time) {
 	left := snapshotPrunesMax
 	for snap := range fsm.Snapshots.All(view) {
@@ -136,7 +136,8 @@ func (s *snapshots) pruneCopies(ctx context.Context, view *fsm.View, now time.Ti
 			return
 		}
 		settled := snap.State == api.SnapshotReady || snap.State == api.SnapshotFailed
-		if vm := fsm.VMs.Get(view, api.Key(snap.Tenant, snap.VM)); vm != nil && settled && snap.ForCopy() && now.Sub(snap.CreatedAt) > snapshotCopyMax {
+		abandoned := snap.ForCopy() && now.Sub(snap.CreatedAt) > snapshotCopyMax
+		if vm := fsm.VMs.Get(view, api.Key(snap.Tenant, snap.VM)); vm != nil && settled && (abandoned || snap.Expired(now)) {
 			s.remove(ctx, vm, snap.OwnName(), now)
 			left--
 		}

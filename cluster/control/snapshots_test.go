@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,6 +34,9 @@ func (c *cluster) snapshotNode() {
 		tenant, vm := api.SplitKey(task.Object)
 		report := fsm.SnapshotReport{Snapshot: api.Key(tenant, api.SnapshotName(vm, args.Name)), Task: task.Name, Node: task.Node, Epoch: task.Epoch,
 			Gen: c.instance(vm).Gen}
+		if task.Verb == api.TaskSnapshotRevert { // only its safety snapshot
+			report.Snapshot = api.Key(tenant, api.SnapshotName(vm, "safety"))
+		}
 		if task.Verb == api.TaskSnapshotDelete {
 			c.do(fsm.ForgetSnapshot.Entry(report))
 		} else {
@@ -226,4 +230,34 @@ func TestAStoppedVMKeepsItsEarlierSnapshots(t *testing.T) {
 		after(api.InstanceStopped, "auto-20000101-0020", "auto-20000101-0025")
 		after(api.InstanceRunning, "auto-20000101-0055", "auto-20000101-0100")
 	})
+}
+
+func TestSafetySnapshotsExpireUnlessAnEarlierVersionTookThem(t *testing.T) {
+	t.Parallel()
+	for version, want := range map[uint32][]string{fsm.Version6: {"old", "safety"}, fsm.Version7: {"old"}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			c.register(1, 8)
+			c.do(fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: version}))
+			c.create("web", func(vm *api.VM) { vm.Disks = []api.Disk{{Name: "root", SizeBytes: api.GiB}} })
+			l := lead(t, c, newControl(t, c, nil), 2)
+			l.run(20 * time.Second)
+			for _, task := range [][2]string{{api.TaskSnapshot, `{"name":"old"}`}, {api.TaskSnapshotRevert, `{"name":"old","safety":"safety"}`}} {
+				c.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: strings.ReplaceAll(task[0], ".", "-"), Verb: task[0], Kind: api.KindVM,
+					Object: "default/web", Args: []byte(task[1])}))
+				l.run(20 * time.Second)
+			}
+			for i, want := range [][]string{{"old", "safety"}, want} {
+				l.stop()
+				pass(23 * time.Hour)
+				c.register(1, 8)
+				l = lead(t, c, newControl(t, c, nil), uint64(3+i))
+				l.run(time.Minute)
+				if got := c.taken("web"); !slices.Equal(got, want) {
+					t.Errorf("version %d: after %d hours it has %v, want %v", version, 23*(i+1), got, want)
+				}
+			}
+			l.stop()
+		})
+	}
 }

@@ -175,7 +175,7 @@ func (g *counting) remembers(t *testing.T, other string) {
 	g.Must("vm", "snapshot", "create", "web", "s1", "--memory")
 	g.writesOn(t)
 	g.Must("vm", "migrate", "web", "--to", other)
-	g.Must("vm", "snapshot", "revert", "web", "s1", "--yes")
+	g.Must("vm", "snapshot", "revert", "web", "s1", "--safety=false", "--yes")
 	g.writesOn(t) // one that was started anew would not count
 	g.Must("vm", "snapshot", "delete", "web", "s1", "--yes")
 }

@@ -313,7 +313,7 @@ func (s *realHosts) keptAndMoved(vm, volume, pool, guard string) {
 	c := s.Client(10 * time.Second)
 	waitRunning(s.t, c, vm, time.Minute)
 	s.Must("vm", "snapshot", "create", vm, "kept", "--memory")
-	s.Must("vm", "snapshot", "revert", vm, "kept", "--yes")
+	s.Must("vm", "snapshot", "revert", vm, "kept", "--safety=false", "--yes")
 	s.Must("vm", "snapshot", "delete", vm, "kept", "--yes")
 	was := waitRunning(s.t, c, vm, time.Minute)
 	s.Must("volume", "move", volume, "--pool", pool)

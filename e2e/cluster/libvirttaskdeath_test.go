@@ -277,7 +277,7 @@ func (g *counting) putBack(t *testing.T) {
 	const look = "echo 3 >/proc/sys/vm/drop_caches; echo has-$(dd if=/dev/vda bs=512 skip=399999 count=1 2>/dev/null | head -c 5)-$(cat /tmp/thought)-"
 	g.interrupted(t, "node and leader", func(int) underway {
 		g.asksVM("web", "echo now >/tmp/thought; echo later | dd of=/dev/vda bs=512 seek=399999 conv=sync,fsync 2>/dev/null; "+look, "has-later-now-")
-		action, err := g.conn.RevertSnapshot(t.Context(), api.DefaultTenant, "web", "kept", "")
+		action, err := g.conn.RevertSnapshotWith(t.Context(), api.DefaultTenant, "web", api.SnapshotRevertArgs{Name: "kept"}, false)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -155,7 +155,7 @@ func (g *thinGuest) putBack() {
 	g.asks("echo then >/tmp/thought; "+fmt.Sprintf(put, "first")+"; "+look, "has-first-then")
 	g.Must("vm", "snapshot", "create", "web", "before", "--memory", "--timeout", thinPatience)
 	g.asks("echo now >/tmp/thought; "+fmt.Sprintf(put, "later")+"; "+look, "has-later-now")
-	g.Must("vm", "snapshot", "revert", "web", "before", "--yes", "--timeout", thinPatience)
+	g.Must("vm", "snapshot", "revert", "web", "before", "--safety=false", "--yes", "--timeout", thinPatience)
 	g.asks(look, "has-first-then")
 	g.Must("vm", "snapshot", "delete", "web", "before", "--yes")
 }

@@ -287,7 +287,7 @@ func TestRoundsFollowTheVM(t *testing.T) {
 		r.sync()
 		sendsLittle("a promotion")
 	}
-	r.Must("vm", "snapshot", "revert", "web", "early", "--yes")
+	r.Must("vm", "snapshot", "revert", "web", "early", "--safety=false", "--yes")
 	s := r.sync()
 	if !bytes.Equal(snapshot, r.read("web-root")) {
 		t.Error("the snapshot has not survived two promotions")

@@ -220,9 +220,6 @@ func (w *world) rollBackTo(g *guest, s snapshot) {
 		compare("a rollback changes an added disk", "disk "+name+" of vm "+g.name, g.region.readVolume(file.path), g.disks[name])
 		delete(w.inventory, item{g.region.name, "volume", file.id})
 	}
-	if w.warnedOf("tier=gold") {
-		w.run(g.region, "vm label %s tier=gold", g.name)
-	}
 	w.rewind(g, s.disks)
 	g.choseCopy(s.taken)
 }

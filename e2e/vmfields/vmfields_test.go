@@ -31,6 +31,7 @@ func TestEveryVMFieldIsInTheListsOfFields(t *testing.T) {
 	t.Run("ForVersion", checkVersions)
 	t.Run("Normalize", checkNormalization)
 	t.Run("PortableDisk", checkExport)
+	t.Run("RolledBack", checkRollback)
 }
 
 func checkEffects(t *testing.T) {
@@ -90,3 +91,19 @@ func checkExport(t *testing.T) {
 		}
 	}
 }
+
+func checkRollback(t *testing.T) {
+	const protections = notHardware + " nics.firewalls nics.anti_spoof"
+	vm := vmfields.Filled[api.VM](t)
+	then := &api.VM{Disks: []api.Disk{{Name: vm.Disks[0].Name}}, NICs: []api.NIC{{Network: vm.NICs[0].Network}}}
+	after := fsm.RolledBack(newestVersion{fsm.New().Read()}, vm, &api.Snapshot{Definition: then})
+	for _, f := range vmfields.Of[api.VM](t) {
+		if protections.Has(f) && !reflect.DeepEqual(f.In(&after).Interface(), f.In(vm).Interface()) {
+			t.Errorf("%s is no hardware, but a rollback changes it; add it to keepManagement in fsm/rollback.go", f.Path)
+		}
+	}
+}
+
+type newestVersion struct{ *fsm.View }
+
+func (newestVersion) ClusterVersion() uint32 { return fsm.VersionMax }

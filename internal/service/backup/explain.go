@@ -82,8 +82,6 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 			plan.Add(scrubNotes(plan, c.Key)...)
 			plan.Add(storeNodeNotes(plan, c.Key)...)
 			plan.Add(movedStoreNotes(caller, plan, c.Key)...)
-		case c.Kind == api.KindTask:
-			plan.Add(rollbackNotes(plan.After, fsm.Tasks.Get(plan.After, c.Key))...)
 		case c.Kind == api.KindVM:
 			plan.Add(vmNotes(plan, c.Key)...)
 		case c.Kind == api.KindBackupPolicy && p != nil && !p.Disabled:

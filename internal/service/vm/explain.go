@@ -19,6 +19,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 	noteRedirects(plan)
 	hideKeptHardware(plan)
 	noteCPUs(plan)
+	noteSafeRollbacks(caller, plan)
 	noteMissingPools(plan)
 	noteUnusedDefaultPool(caller, plan)
 	noteSystems(plan)

@@ -271,17 +271,6 @@ func TestTheNewestBackupAfterARestoreAndItsRevert(t *testing.T) {
 	}
 }
 
-func TestARollbackWarnsIfTheVMLeavesItsPolicy(t *testing.T) {
-	u := withLedger(t)
-	u.must("vm snapshot create db early")
-	u.must("vm label db backup=daily")
-	u.must("backup-policy create nightly --store vault --vms backup=daily --every 8000h")
-	got := u.run(t, "vm", "snapshot", "revert", "db", "early", "--yes")
-	if got.status != 0 || !strings.Contains(got.err, "by policy nightly") || !strings.Contains(got.err, "vm label db backup=daily") {
-		t.Errorf("got %+v", got)
-	}
-}
-
 func TestAStoppedVMFromTheTrashCanBeRolledBack(t *testing.T) {
 	t.Parallel()
 	u := backupUser{user: userOfDev(t, t.TempDir())}

@@ -25,6 +25,12 @@ func TestOnlyThoseWhoMayGrantASettingBringItBack(t *testing.T) {
 			t.Errorf("%s has the weight %d and the NIC %+v", name, vm.CPUWeight, nic)
 		}
 	}
+	regainedAllButSpoofing := func() { // going back ends no protection
+		t.Helper()
+		if vm := read("shop"); vm.CPUWeight != 500 || vm.NICs[0].MAC != mac || vm.NICs[0].AntiSpoof == api.SwitchOff {
+			t.Errorf("shop has the weight %d and the NIC %+v", vm.CPUWeight, vm.NICs[0])
+		}
+	}
 	declare := func(weight int, nic string) {
 		u.must("apply --yes -f " + writeIn(t, dir, "vm.hcl", fmt.Sprintf(`vm "shop" {
   cpus       = 1
@@ -63,7 +69,7 @@ func TestOnlyThoseWhoMayGrantASettingBringItBack(t *testing.T) {
 	developer.says(fmt.Sprintf("revert vm/shop --to %d --yes", granted), warning)
 	expect("shop", 200, false)
 	u.must("vm snapshot revert shop good --yes")
-	expect("shop", 500, true)
+	regainedAllButSpoofing()
 
 	awaitStopped := func() { // a restore in place needs that
 		u.eventually("the node reports the VM as stopped", func() bool {
@@ -80,5 +86,5 @@ func TestOnlyThoseWhoMayGrantASettingBringItBack(t *testing.T) {
 	expect("shop", 0, false)
 	awaitStopped()
 	u.must("backup restore monday --replace --yes")
-	expect("shop", 500, true)
+	regainedAllButSpoofing()
 }

@@ -44,6 +44,12 @@ func snapshotNoun(vm string) *noun[snapshotRow] {
 		}},
 		{title: "QUIESCED", value: func(_ *app, r *snapshotRow) string { return yes(r.Quiesced) }},
 		{title: "ORIGIN", value: func(_ *app, r *snapshotRow) string { return r.Why }},
+		{title: "EXPIRES", value: func(_ *app, r *snapshotRow) string {
+			if r.Expires.IsZero() || r.Held {
+				return "-"
+			}
+			return r.Expires.UTC().Format(time.RFC3339)
+		}},
 		{title: "BY", wide: true, value: func(_ *app, r *snapshotRow) string { return dash(r.By) }},
 		{title: "PARENT", wide: true, value: func(_ *app, r *snapshotRow) string { return dash(r.Parent) }},
 		{title: "DISKS", wide: true, value: func(_ *app, r *snapshotRow) string {
@@ -257,46 +263,56 @@ func revertSnapshotCommand(a *app) *cobra.Command {
 	var how api.ShutdownOptions
 	cmd := &cobra.Command{
 		Use: "revert VM NAME", Short: "Roll back a VM to a snapshot",
-		Long: `Rolls back a VM's disks and definition to a snapshot. A running VM is shut
-down first. If the snapshot includes RAM, the guest resumes from it;
-otherwise the VM boots if its power is set to on. Data written since the
-snapshot is lost, unless --safety saves it in another snapshot. Disks that were
-added since are detached and kept.`,
-		Example: "  debvisor vm snapshot revert web before-upgrade --plan\n  debvisor vm snapshot revert web before-upgrade --safety",
+		Long: `Rolls back a VM's disks and hardware to a snapshot. Its labels, firewalls, HA
+mode and other protections stay. A running VM is shut down first. If the
+snapshot includes RAM, the guest resumes from it; otherwise the VM boots if its
+power is set to on. Disks that were added since are detached and kept.
+
+A safety snapshot saves the current state first. Roll back to it to undo the
+rollback. It expires like the trash, but after at least 24 hours.`,
+		Example: "  debvisor vm snapshot revert web before-upgrade --plan\n  debvisor vm snapshot revert web before-upgrade",
 		Args:    exactly("VM", "NAME"), ValidArgsFunction: a.completeSnapshot,
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
-			ch.warn(a, func(o ...client.Option) error {
-				_, err := c.RevertSnapshot(ctx, a.tenantName(), args[0], args[1], "", o...)
+			var action *api.Action
+			revert := func(o ...client.Option) (err error) {
+				to := api.SnapshotRevertArgs{Name: args[1], Shutdown: how}
+				action, err = c.RevertSnapshotWith(ctx, a.tenantName(), args[0], to, safe, o...)
 				return err
-			})
+			}
+			ch.warn(a, revert)
 			if !sure && !ch.plan {
-				ok, err := a.confirm("roll back vm "+clean(args[0])+" to snapshot "+clean(args[1])+"? Data written since then will be lost.", true)
-				if err != nil || !ok {
+				ask := func(question string) (bool, error) { return a.confirm(question, true) }
+				if !safe { // also for a role that may not plan
+					ask = a.consent
+				}
+				if ok, err := ask("roll back vm " + clean(args[0]) + " to snapshot " + clean(args[1]) + "?"); err != nil || !ok {
 					return err
 				}
 			}
-			revert := api.SnapshotRevertArgs{Name: args[1], Shutdown: how}
-			if safe {
-				revert.Safety = "before-revert-" + a.now().UTC().Format("20060102-150405")
-			}
-			var action *api.Action
-			planned, err := ch.do(a, func(o ...client.Option) (err error) {
-				action, err = c.RevertSnapshotWith(ctx, a.tenantName(), args[0], revert, o...)
-				return err
-			})
+			planned, err := ch.do(a, revert)
 			if err != nil || planned {
 				return err
 			}
-			return a.settleSnapshot(ctx, c, w.covering(action.VM, how), action, "vm %s rolled back to snapshot %s", clean(args[0]), clean(args[1]))
+			return a.settleSnapshot(ctx, c, w.covering(action.VM, how), action, "vm %s rolled back to snapshot %s%s",
+				clean(args[0]), clean(args[1]), safetyText(action.Task))
 		}),
 	}
-	cmd.Flags().BoolVar(&safe, "safety", false, "take a snapshot of the disks before rolling back")
+	cmd.Flags().BoolVar(&safe, "safety", true, "save the current state in a safety snapshot first; =false loses it permanently")
 	cmd.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	ch.flags(cmd)
 	w.flags(cmd)
 	cmd.Flags().BoolVar(&how.Force, "force", false, forceHelp)
 	shutdownFlags(cmd, &how)
 	return cmd
+}
+
+// safetyText names the safety snapshot of a rollback, if it has one.
+func safetyText(task *api.Task) string {
+	var args api.SnapshotRevertArgs
+	if task == nil || json.Unmarshal(task.Args, &args) != nil || args.Safety == "" {
+		return ""
+	}
+	return "; its former state is in snapshot " + clean(args.Safety)
 }
 
 func deleteSnapshotCommand(a *app) *cobra.Command {

@@ -41,6 +41,7 @@
         {#if item.current}<span class="now">{words.now}</span>{/if}
         {#if item.held}<span class="now">{words.held}</span>{/if}
         <span class="soft"><Time at={item.taken_at ?? item.created_at} />{#if item.memory}, {words.withMemory}{/if}</span>
+        {#if item.expires && !item.held}<span class="soft">{words.expires} <Time at={item.expires} /></span>{/if}
         {#if item.state === 'ready' && item.reason}<span class="soft">{item.reason}</span>{/if}
         <span class="space"></span>
         <Button look="quiet" icon="history" reason={item.state === 'ready' ? undefined : words.notReady} onclick={() => revertSnapshot(vm, own(item))}>{words.revert}</Button>

@@ -42,10 +42,9 @@ export function revertSnapshot(vm: VM, name: string): void {
     verb: words.revert,
     done: words.reverted,
     danger: true,
-    lost: [words.revertLost],
-    choices: [{ name: 'safety', label: words.safety, value: `before-${proposed()}` }, ...shutdownChoices],
-    steps: [{ name: vm.name, change: (chosen) => ({ method: 'POST', path: `${path}/${name}/revert`, query, body: { safety: chosen.safety || undefined, shutdown: shutdownOf(chosen) } }) }],
-    command: (_, chosen) => ['vm', 'snapshot', 'revert', vm.name, name, ...(chosen.safety ? ['--safety'] : []), ...shutdownFlags(chosen), ...inTenant],
+    choices: [{ name: 'safety', label: words.safety, hint: words.safetyHint, value: true }, ...shutdownChoices],
+    steps: [{ name: vm.name, change: (chosen) => ({ method: 'POST', path: `${path}/${name}/revert`, query, body: { no_safety: !chosen.safety || undefined, shutdown: shutdownOf(chosen) } }) }],
+    command: (_, chosen) => ['vm', 'snapshot', 'revert', vm.name, name, ...(chosen.safety ? [] : ['--safety=false']), ...shutdownFlags(chosen), ...inTenant],
   })
 }
 

@@ -200,10 +200,13 @@ export const snapshots = {
   revert: 'Roll back',
   notReady: 'The snapshot is not ready.',
   states: { creating: 'Creating', deleting: 'Deleting', failed: 'Failed' } as Record<string, string>,
-  revertAbout: 'Restores the VM’s disks and configuration from the snapshot. Disks that were added since are detached and kept.',
-  revertLost: 'Data written to the disks since the snapshot, unless another snapshot contains it.',
+  revertAbout:
+    'Restores the VM’s disks and hardware from the snapshot. Labels, firewalls and HA stay as they are. ' +
+    'Disks that were added since are detached and kept.',
   reverted: 'Rollback started.',
-  safety: 'First save the current state as snapshot',
+  safety: 'Take a safety snapshot first',
+  safetyHint: 'Roll back to it to undo this rollback. It expires like the trash, but after at least 24 hours.',
+  expires: 'expires',
   delete: 'Delete',
   deleted: 'Deleting the snapshot.',
   withMemory: 'with RAM',
