@@ -76,6 +76,16 @@ func (a *Agent) loadFirmware(ctx context.Context, s *sight) (err error) {
 	return &waiting
 }
 
+// ExportFirmware returns the UEFI variables and TPM state of a VM that this node owns. snapshotID may be empty.
+func (a *Agent) ExportFirmware(ctx context.Context, vmID, snapshotID string) (api.FirmwareState, error) {
+	view := a.view()
+	vm, i := vmByID(view, vmID), fsm.Instances.Get(view, vmID)
+	if vm == nil || i == nil || i.Owner != a.config.Name {
+		return api.FirmwareState{}, api.Errorf(api.CodeUnavailable, "is not on node %s", a.config.Name).On(api.KindInstance, vmID).Do("retry")
+	}
+	return a.firmware.Export(ctx, vm, snapshotID)
+}
+
 // bareSpec describes a domain that only holds the firmware state until the VM starts.
 func (a *Agent) bareSpec(view *fsm.View, vm *api.VM, gen uint64) plugins.DomainSpec {
 	return plugins.DomainSpec{ID: vm.ID, Name: a.domainName(view, vm), ClusterID: fsm.Settings(view).ClusterID, Gen: gen,

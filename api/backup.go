@@ -294,8 +294,8 @@ type RestoreBackupArgs struct {
 	Salvage bool `json:"salvage,omitzero" since:"3"`
 	// kvm or xen; default: the VM's own, or kvm if no reachable node has that
 	Hypervisor string `json:"hypervisor,omitzero" since:"3"`
-	// omit the user-data, commands, files and packages of cloud-init, which would run again in a copy
-	SkipFirstBoot bool `json:"skip_first_boot,omitzero"`
+	// omit the user-data, commands, files and packages of cloud-init; default: true for a copy of a guest that has booted
+	SkipFirstBoot *bool `json:"skip_first_boot,omitzero"`
 }
 
 // KeepBackupArgs say why a backup is kept.

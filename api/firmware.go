@@ -10,6 +10,12 @@ const (
 	FirmwareTPM       = "tpm"
 )
 
+// FirmwareState is what a guest has stored outside its disks. The TPM state has the keys of the guest's disk encryption.
+type FirmwareState struct {
+	UEFI []byte `json:"uefi,omitzero"` // UEFI variables, as OVMF stores them
+	TPM  []byte `json:"tpm,omitzero"`  // permanent state of the TPM, as swtpm stores it
+}
+
 // FirmwareChunksMax limits a compressed part to this many sealed values of SecretValueMax bytes, which fit into one log entry.
 const FirmwareChunksMax = 5
 

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 )
 
@@ -29,9 +30,33 @@ func (v *VM) FirstBootWarning() string {
 		" again, on disks that already hold data"
 }
 
-// SkipFirstBoot removes the cloud-init settings that FirstBootWarning names, and the packages. Users, keys and networks stay.
-func (v *VM) SkipFirstBoot() {
-	if seed := v.CloudInit; seed != nil {
-		v.CloudInit = &CloudInit{Hostname: seed.Hostname, Users: seed.Users, Network: seed.Network, UnattendSecret: seed.UnattendSecret}
+// HasBooted reports whether a guest may have run from the VM's disks. Only evidence to the contrary makes it false, because a
+// wrong guess would let a copy format them. The instance may be nil.
+func (v *VM) HasBooted(i *Instance) bool {
+	h := i.KeptHardware()
+	if h.Layout.Machine != "" || h.SeedID != "" || h.FirstBoot || slices.ContainsFunc(v.Disks, func(d Disk) bool { return d.Source != "" }) {
+		return true
 	}
+	if i == nil || i.Gen == 0 {
+		return false
+	}
+	recordsLayout := i.HardwareVersion >= HardwareVersionStable && v.HypervisorType() == HypervisorKVM
+	return v.On() || !recordsLayout
+}
+
+// SkipFirstBoot removes from a copy the cloud-init settings that FirstBootWarning names, and the packages. Users, keys and networks
+// stay. Without a choice in skip, it does so if the guest has booted. It reports whether anything was removed.
+func (v *VM) SkipFirstBoot(skip *bool, booted bool) bool {
+	seed := v.CloudInit
+	if seed == nil || !*cmp.Or(skip, new(booted && seed.UserDataType != UserDataTypeIgnition)) {
+		return false
+	}
+	v.CloudInit = &CloudInit{Hostname: seed.Hostname, Users: seed.Users, Network: seed.Network, UnattendSecret: seed.UnattendSecret}
+	return !sameJSON(seed, v.CloudInit)
+}
+
+// FirstBootSkipped is the note for a copy from which SkipFirstBoot has removed something.
+func (v *VM) FirstBootSkipped() Note {
+	text := "vm " + v.Name + " does not get the user-data, commands, files and packages of cloud-init, so that they do not run again"
+	return Note{Severity: SeverityInfo, Code: "first_boot_skipped", Text: text + "; to run them, add --skip-first-boot=false", Hint: text}
 }

@@ -25,8 +25,8 @@ type CloneArgs struct {
 	Snapshot string `json:"snapshot,omitzero"` // copy the disks as they were at this snapshot; required if the source is on
 	Start    bool   `json:"start,omitzero"`    // start the new VM
 
-	// omit the user-data, commands, files and packages of cloud-init, which would run again in a copy
-	SkipFirstBoot bool `json:"skip_first_boot,omitzero"`
+	// omit the user-data, commands, files and packages of cloud-init; default: true for a copy of a guest that has booted
+	SkipFirstBoot *bool `json:"skip_first_boot,omitzero"`
 }
 
 // CloneAs returns a stopped copy of the VM whose disks are clones of this one's. See ForgetIdentity.
@@ -64,6 +64,11 @@ func (v *VM) ForgetIdentity() {
 	for i := range v.NICs {
 		v.NICs[i].MAC, v.NICs[i].Addresses = "", nil
 	}
+	v.ForgetSeedIdentity()
+}
+
+// ForgetSeedIdentity is the part of ForgetIdentity that concerns cloud-init.
+func (v *VM) ForgetSeedIdentity() {
 	if v.CloudInit == nil {
 		return
 	}

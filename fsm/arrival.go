@@ -352,6 +352,9 @@ func cloneVMForTest(tx *Tx, rep *api.Replication, plan *api.RecoveryPlan, b *api
 	vm.HA, vm.Group, vm.Snapshots, vm.Protected, vm.Placement = "", "", nil, false, api.Placement{Node: node}
 	vm.Devices = nil // a NIC or disk would break the isolation of the test
 	shareResources(&vm)
+	if tx.ClusterVersion() >= Version7 {
+		vm.SkipFirstBoot(nil, true)
+	}
 	for i := range vm.NICs {
 		if err := isolateNIC(tx, rep, &vm.NICs[i]); err != nil {
 			return err

@@ -125,15 +125,19 @@ func (p *restorePlanner) vm() (*api.VM, *api.Error) {
 	return &vm, p.interfaces(&vm)
 }
 
-// firstBoot warns if the guest gets another instance-id than it had.
+// firstBoot keeps cloud-init from running its commands again in a guest that gets another instance-id than it had.
 func (p *restorePlanner) firstBoot(vm *api.VM) {
-	if p.args.SkipFirstBoot {
-		vm.SkipFirstBoot()
+	if p.test && p.r.ClusterVersion() < Version7 {
+		return
 	}
 	renewed := p.copy || vm.ID != p.def.VM.ID && p.r.ClusterVersion() < Version6
-	if text := vm.FirstBootWarning(); text != "" && renewed {
-		p.details = append(p.details, api.Note{Severity: api.SeverityWarning, Code: "first_boot",
-			Text: text + "; to skip that, add --skip-first-boot", Hint: text + "; you can skip that"})
+	original := VMOfBackup(p.r, p.b) // a backup does not record whether its guest has booted
+	booted := original == nil || original.HasBooted(Instances.Get(p.r, original.ID))
+	if vm.SkipFirstBoot(p.args.SkipFirstBoot, renewed && booted) {
+		p.details = append(p.details, vm.FirstBootSkipped())
+	}
+	if text := vm.FirstBootWarning(); text != "" && renewed && booted {
+		p.details = append(p.details, api.Note{Severity: api.SeverityWarning, Code: "first_boot", Text: text})
 	}
 }
 
@@ -290,6 +294,12 @@ func (p *restorePlanner) interfaces(vm *api.VM) *api.Error {
 	if copied && vm.SMBIOS != vm.SMBIOS.ForCopy() {
 		vm.SMBIOS = vm.SMBIOS.ForCopy()
 		p.note("the SMBIOS UUID and serial number are not restored, because this is a copy of vm %s", p.b.VM)
+	}
+	if seed := vm.CloudInit; copied && seed != nil && !p.test {
+		vm.ForgetSeedIdentity()
+		if vm.CloudInit.Network != seed.Network {
+			p.note("the cloud-init network configuration is not restored, because it names a MAC or a static address of vm %s", p.b.VM)
+		}
 	}
 	for i := range vm.NICs {
 		n := &vm.NICs[i]

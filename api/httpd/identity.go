@@ -24,6 +24,7 @@ func (s *Server) registerIdentity() error {
 		"old name and to create the new one."
 	clone.body, clone.summary, clone.status = api.CloneArgs{}, "Clone a VM", http.StatusCreated
 	clone.about = "The clone gets its own ID, MACs, addresses and host name. " +
+		"If the source has booted, the clone does not run the commands of the first boot again. " +
 		"Needs the permissions to create it and to read the source's volumes."
 	return errors.Join(handle(s, rename, (*exchange).rename), handle(s, clone, (*exchange).clone))
 }
@@ -85,13 +86,18 @@ func (x *exchange) clone(in *vmInput) error {
 	for i := 0; i < len(vm.Disks) && body.Snapshot != ""; i++ {
 		vm.Disks[i].Snapshot = api.SnapshotName(source.Name, body.Snapshot)
 	}
-	if body.SkipFirstBoot {
-		vm.SkipFirstBoot()
+	copied, booted := vm, source.HasBooted(fsm.Instances.Get(view, source.ID))
+	skipped := vm.SkipFirstBoot(body.SkipFirstBoot, booted)
+	if !booted { // otherwise cloud-init has left the user-data on the disks
+		copied = vm
 	}
 	if body.Start {
 		vm.Power = api.PowerOn
 	}
 	x.notes = service.LimitGrants(caller{x}, view, nil, &vm, "")
+	if skipped {
+		x.notes = append(x.notes, vm.FirstBootSkipped().On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
+	}
 	if vm.CPUWeight > api.CPUWeightDefault { // not even an administrator's clone inherits it
 		vm.CPUWeight = 0
 	}
@@ -101,7 +107,7 @@ func (x *exchange) clone(in *vmInput) error {
 	if err := x.mayAs(api.KindVM, vm.Name, vm.Labels, authz.Create); err != nil {
 		return err
 	}
-	if err := x.mayCopyValues(source, &vm); err != nil {
+	if err := x.mayCopyValues(source, &copied); err != nil {
 		return err
 	}
 	if vm.CloudInit != nil && vm.CloudInit.Network != source.CloudInit.Network {

@@ -68,7 +68,7 @@ func throttled(d *api.Disk) bool {
 	return tooLow(d.ReadIOPSMax) || tooLow(d.WriteIOPSMax)
 }
 
-// noteFirstBoot warns if a new VM boots a clone, or a volume that was used before.
+// noteFirstBoot warns if a new VM was given commands for its first boot, and boots a volume that was used before, or a clone of one.
 func noteFirstBoot(plan *service.Plan, vm *api.VM) {
 	text := vm.FirstBootWarning()
 	if text == "" || vm.BootDisk() == nil {
@@ -77,8 +77,11 @@ func noteFirstBoot(plan *service.Plan, vm *api.VM) {
 	disk := vm.BootDisk()
 	note := plannote.Warning("first_boot", "%s", text).On(api.KindVM, api.Key(vm.Tenant, vm.Name))
 	if disk.Source != "" {
-		note.Hint = text + "; you can skip that when you clone a VM"
-		note.Text += "; vm clone skips that with --skip-first-boot"
+		for source := range fsm.VMs.By(plan.Before, "volume", api.Key(vm.Tenant, disk.Source)) {
+			if !source.HasBooted(fsm.Instances.Get(plan.Before, source.ID)) {
+				return
+			}
+		}
 		plan.Add(note)
 	} else if existing := fsm.Volumes.Get(plan.Before, api.Key(vm.Tenant, disk.Volume)); existing != nil {
 		for range fsm.Replicas.By(plan.Before, "of_id", existing.ID) { // otherwise it was only declared

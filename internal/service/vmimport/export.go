@@ -31,19 +31,31 @@ func exportRoute() service.Route {
 		Description: "Create the missing images, download all images of the manifest, and then delete those that you created."}, export)
 }
 
-func export(r service.Request, in *exportInput) error {
+func exportedVM(r service.Request, name string) (*fsm.View, *api.VM, error) {
 	view, err := r.Read()
+	if err != nil {
+		return nil, nil, err
+	}
+	key := api.Key(r.Tenant(), name)
+	vm := fsm.VMs.Get(view, key)
+	if vm == nil || !r.Sees(api.KindVM, key) {
+		return nil, nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindVM, key)
+	}
+	return view, vm, nil
+}
+
+func export(r service.Request, in *exportInput) error {
+	view, vm, err := exportedVM(r, in.Name)
 	if err != nil {
 		return err
 	}
-	key := api.Key(r.Tenant(), in.Name)
-	vm := fsm.VMs.Get(view, key)
-	if vm == nil || !r.Sees(api.KindVM, key) {
-		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindVM, key)
+	if err := mayExportFirmware(r, vm); err != nil { // before the disks are copied
+		return err
 	}
 	var status ExportStatus
 	manifest := &remote.Export{Version: vmexport.Version, VM: vmexport.Portable(vm), Images: []remote.ExportedFile{}}
 	manifest.Hardware = vmexport.PortableHardware(vm, fsm.Instances.Get(view, vm.ID))
+	manifest.NeverBooted = vmexport.NeverBooted(vm, fsm.Instances.Get(view, vm.ID))
 	var images []string
 	for i := range vm.Disks {
 		template := vmexport.Template(vm, vm.Disks[i].Name, in.Snapshot)
@@ -63,6 +75,9 @@ func export(r service.Request, in *exportInput) error {
 	}
 	if len(status.Missing) == 0 {
 		status.Manifest = manifest
+		if manifest.Firmware, err = exportFirmware(r, view, vm, in.Snapshot); err != nil {
+			return err
+		}
 	}
 	return r.Answer(status)
 }

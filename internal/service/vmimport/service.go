@@ -20,6 +20,8 @@ type Backend interface {
 	NodeName() string
 	// FillImport is agent.RunImport on the named node.
 	FillImport(ctx context.Context, node string, attempt fsm.ImportAttempt, restart bool, fill func(context.Context, Volumes) error) error
+	// ExportFirmware is agent.Agent.ExportFirmware on the named node.
+	ExportFirmware(ctx context.Context, node, vmID, snapshotID string) (api.FirmwareState, error)
 }
 
 // Volumes is an agent.Import, which may be on another node.
@@ -58,6 +60,7 @@ func Service() service.Service {
 			route(api.KindVM, "Import a VM from the client's files"),
 			route(api.KindVolume, "Import a disk file into a volume"),
 			exportRoute(),
+			firmwareRoute(),
 		},
 	}
 }

@@ -84,12 +84,9 @@ func (s *session) openExport() (*vmsource.Source, error) {
 		d.Image = ""
 		d.SizeBytes = max(d.SizeBytes, found.SizeBytes)
 	}
-	if vm.HostState() != "" {
-		source.Note(vmsource.Dropped, "firmware state", "an export has no UEFI variables, Secure Boot keys or TPM state, so the VM gets "+
-			"new ones; have the guest's recovery key ready, or move the VM with a backup")
-	}
 	source.VM = vm
 	source.Hardware = export.Hardware
+	importFirmware(source, export.Firmware)
 	return source, nil
 }
 
@@ -168,21 +165,21 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 // fitSeed lets a VM that continues keep its cloud-init instance-id, which is empty if the source does not record it.
 func (s *session) fitSeed(view *fsm.View, id string) {
 	vm := &s.source.VM
-	if s.files.Request.SkipFirstBoot {
-		vm.SkipFirstBoot()
-	}
-	if s.files.Request.NewMACs || view.ClusterVersion() < fsm.Version6 {
+	request := &s.files.Request
+	if request.NewMACs || view.ClusterVersion() < fsm.Version6 {
 		id = ""
+	}
+	repeats := id == "" && (request.Export == nil || !request.Export.NeverBooted)
+	if vm.SkipFirstBoot(request.SkipFirstBoot, repeats) {
+		s.plan.Add(vm.FirstBootSkipped().On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 	}
 	if s.source.Hardware != nil || id != "" {
 		hardware := *cmp.Or(s.source.Hardware, &api.GuestHardware{})
 		hardware.SeedID = id
 		s.source.Hardware = &hardware
 	}
-	if text := vm.FirstBootWarning(); text != "" && id == "" {
-		note := plannote.Warning("first_boot", "%s; to skip that, add --skip-first-boot", text)
-		note.Hint = text + "; you can skip that"
-		s.plan.Add(note.On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
+	if text := vm.FirstBootWarning(); text != "" && repeats {
+		s.plan.Add(plannote.Warning("first_boot", "%s", text).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 func TestAPlanFailsOverAndBack(t *testing.T) {
 	t.Parallel()
 	east, west := eastAndWest(t)
-	east.must("vm create web --memory 128MiB --disk 16MiB")
+	east.must("vm create web --memory 128MiB --disk 16MiB --user-data " + writeIn(t, t.TempDir(), "user-data", "#!/bin/sh\nmkfs /dev/vdb\n"))
 	east.must("vm replicate web --to west")
 	east.must("replication sync web") // the target learns of the plan with its first point
 	west.must("replication sync web")
@@ -25,6 +25,7 @@ func TestAPlanFailsOverAndBack(t *testing.T) {
 	east.refuses(map[string]string{"failover execute web --vms none --yes": "no vm none", "failover execute web --vms= --yes": "vms",
 		"failover retry web": "no VMs that wait", "failover retry web --vms=": "vms", "failover end-test web --yes": "no running test"})
 	east.says("failover test web --keep --yes", "step 1", "end-test web")
+	west.saysWithout("vm list -o json", api.LabelFailoverTest, "mkfs")
 	east.says("failover end-test web --yes", "is done: RPO")
 
 	devices, generation := east.guestHardware("web")

@@ -33,7 +33,7 @@ func (u *user) warns(args, code string, want bool) {
 	}
 }
 
-func TestOnlyACopyRepeatsItsFirstBoot(t *testing.T) {
+func TestNoCopyRepeatsItsFirstBoot(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	u := userOfDev(t, dir)
@@ -41,7 +41,7 @@ func TestOnlyACopyRepeatsItsFirstBoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	u.must("backup-store create vault --url " + dir + "/vault --recovery-key-out " + dir + "/key")
-	u.must("vm create db --memory 64MiB --disk 4MiB --user-data " + dir + "/user-data")
+	u.must("vm create db --memory 64MiB --disk 4MiB --hostname db --user-data " + dir + "/user-data")
 	original := u.seedOf("db")
 	continues := func(vm string, want bool) {
 		t.Helper()
@@ -61,17 +61,56 @@ func TestOnlyACopyRepeatsItsFirstBoot(t *testing.T) {
 		{"restored", "backup restore night --name restored"},
 		{"imported", "vm import " + dir + "/moved --new-macs --name imported"},
 	} {
-		u.says(copied.command+" --plan", "a new instance to cloud-init")
-		u.saysWithout(copied.command+" --skip-first-boot --plan", copied.name, "a new instance to cloud-init")
-		u.must(copied.command + " --skip-first-boot")
+		u.says(copied.command+" --skip-first-boot=false --plan", "a new instance to cloud-init")
+		u.saysWithout(copied.command+" --plan", "--skip-first-boot=false", "a new instance to cloud-init")
+		u.must(copied.command)
 		continues(copied.name, false)
-		u.saysWithout("vm show "+copied.name+" -o json", "cloud_init", "mkfs")
+		if seed := u.vmNamed(copied.name).CloudInit; seed.UserData != "" || seed.Hostname != "" {
+			t.Errorf("vm %s has %+v", copied.name, seed)
+		}
 	}
+	if text, err := os.ReadFile(dir + "/moved/vm.hcl"); err != nil || strings.Contains(string(text), "mkfs") {
+		t.Errorf("vm.hcl would format the exported disks: %s, %v", text, err)
+	}
+	var test api.Plan
+	decodeJSON(t, u.must("backup test night --plan -o json"), &test)
+	if i := slices.IndexFunc(test.Changes, func(c api.Change) bool { return c.Kind == api.KindVM }); i < 0 ||
+		strings.Contains(string(test.Changes[i].After), "user_data") {
+		t.Errorf("the VM of a restore test would run the user-data: %+v", test.Changes)
+	}
+	u.must("vm clone db wanted --skip-first-boot=false")
+	u.says("vm show wanted -o json", "mkfs")
 
 	u.must("vm delete db --yes") // the trash keeps its ID
 	u.warns("backup restore night", "first_boot", false)
 	u.must("backup restore night")
 	continues("db", true)
+	u.says("vm show db -o json", "mkfs")
+}
+
+func TestCopiesOfAGuestThatHasNeverBootedRunItsFirstBoot(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	u := userOfDev(t, dir)
+	u.must("backup-store create vault --url " + dir + "/vault --recovery-key-out " + dir + "/key")
+	u.must("apply -f " + writeIn(t, dir, "vm.hcl", `vm "template" {
+  cpus   = 1
+  memory = "64MiB"
+  power  = "off"
+  disk "root" { size = "1MiB" }
+  cloud_init { commands = [["mkfs.ext4", "/dev/vdb"]] }
+}`))
+	u.eventually("the VM has its disk", func() bool { return u.run(t, "backup", "create", "template", "--name", "new").status == 0 })
+	u.must("vm export template --out " + dir + "/export")
+	for name, command := range map[string]string{
+		"cloned":   "vm clone template cloned",
+		"restored": "backup restore new --name restored",
+		"imported": "vm import " + dir + "/export --new-macs --name imported",
+	} {
+		u.warns(command, "first_boot", false)
+		u.must(command)
+		u.says("vm show "+name+" -o json", "mkfs")
+	}
 }
 
 func TestChangesWithDelayedEffectsWarn(t *testing.T) {

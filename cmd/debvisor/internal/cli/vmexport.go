@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 
@@ -33,6 +35,9 @@ type exported struct {
 	Images  []exportedFile `json:"images"` // that it needs
 
 	Hardware *api.GuestHardware `json:"hardware,omitzero"`
+
+	NeverBooted bool               `json:"never_booted,omitzero"`
+	Firmware    *api.FirmwareState `json:"firmware,omitzero"`
 }
 
 // exportedFile is one image of an exported VM.
@@ -48,7 +53,8 @@ func exportVMCommand(a *app) *cobra.Command {
 	var dir, snapshot string
 	cmd := &cobra.Command{
 		Use: "export NAME --out DIR", Short: "Export a VM and its disks to a directory",
-		Long: `Exports a VM's definition, disks and boot images to a directory, with checksums.
+		Long: `Exports a VM's definition, disks, boot images, UEFI variables and TPM state to a
+directory. Keep it private: the TPM state unlocks the guest's encrypted disks.
 Use "debvisor vm import" to import it into any cluster. The disks of a running
 VM are copied from --snapshot or from a temporary snapshot. If the VM is stopped
 or --snapshot is given, running the command again resumes an interrupted export.`,
@@ -67,6 +73,7 @@ or --snapshot is given, running the command again resumes an interrupted export.
 			if err := e.run(cmd.Context()); err != nil {
 				return err
 			}
+			e.out.Firmware = nil // a secret, which only the file gets
 			return a.result(e.out, "vm %s was exported to %s", clean(vm.Name), dir)
 		},
 	}
@@ -109,6 +116,10 @@ func (e *exporting) run(ctx context.Context) error {
 		return err
 	}
 	e.out = exported{Version: exportVersion, VM: vmexport.Portable(e.vm), Hardware: vmexport.PortableHardware(e.vm, instance)}
+	e.out.NeverBooted = vmexport.NeverBooted(e.vm, instance)
+	if err := e.firmware(ctx); err != nil {
+		return err
+	}
 	for i := range e.out.VM.Disks {
 		if err := e.disk(ctx, &e.out.VM.Disks[i]); err != nil {
 			return fmt.Errorf("disk %s: %w", e.out.VM.Disks[i].Name, err)
@@ -141,6 +152,22 @@ func (e *exporting) run(ctx context.Context) error {
 	return os.Rename(path+partSuffix, path)
 }
 
+// firmware reads the UEFI variables and the TPM state, if the VM has either.
+func (e *exporting) firmware(ctx context.Context) error {
+	if e.vm.HostState() == "" {
+		return nil
+	}
+	e.out.Firmware = &api.FirmwareState{}
+	query := url.Values{"tenant": {e.vm.Tenant}}
+	if e.at.snapshot != "" {
+		query.Set("snapshot", e.at.snapshot)
+	}
+	if _, err := e.c.Call(ctx, http.MethodGet, "/v1/vms/"+e.vm.Name+"/firmware-state", query, nil, e.out.Firmware); err != nil {
+		return fmt.Errorf("read the UEFI variables and TPM state: %w", err)
+	}
+	return nil
+}
+
 const exportHCLHead = `# This file declares a new VM whose disks start from the exported files.
 # Do not apply it to the original VM or to an imported one.
 
@@ -148,7 +175,9 @@ const exportHCLHead = `# This file declares a new VM whose disks start from the 
 
 // hcl declares the VM and the images that it names.
 func (e *exported) hcl() ([]byte, error) {
-	text, err := spec.Format(api.KindVM, &e.VM)
+	vm := e.VM
+	vm.SkipFirstBoot(nil, !e.NeverBooted) // the new VM gets its own instance-id
+	text, err := spec.Format(api.KindVM, &vm)
 	if err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ import (
 
 // Limits of an exported VM that is read.
 const (
-	manifestBytesMax = 1 << 20
+	manifestBytesMax = 3 << 20 // with the firmware state; less than remote.MessageBytesMax
 	importFilesMax   = api.DisksMax + api.CDROMsMax + 2
 )
 
@@ -42,7 +42,7 @@ func (im *importing) runExport(ctx context.Context, dir string) (err error) {
 	}
 	files := &localfs.Source{Files: localfs.New()}
 	defer files.Close()
-	im.request.Export = &remote.Export{VM: im.in.VM, Hardware: im.in.Hardware}
+	im.request.Export = &remote.Export{VM: im.in.VM, Hardware: im.in.Hardware, NeverBooted: im.in.NeverBooted, Firmware: im.in.Firmware}
 	if err := files.AddDirectory(dir); err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (im *importing) runExport(ctx context.Context, dir string) (err error) {
 func (im *importing) planExport(ctx context.Context, files *localfs.Source, missing []exportedFile) error {
 	request := im.request
 	if len(missing) > 0 {
-		request.Export = &remote.Export{VM: im.in.VM, Hardware: im.in.Hardware, Images: request.Export.Images}
+		request.Export = new(*request.Export)
 		request.Export.VM.Boot = nil
 		request.Export.VM.CDROMs = nil
 	}

@@ -18,6 +18,10 @@ import (
 // Before cluster version 3, an import uploads each disk as an image, and the VM gets linked clones of them.
 
 func (im *importing) exportAsImages(ctx context.Context) error {
+	if im.in.Firmware != nil {
+		return api.Errorf(api.CodeConflict, "importing UEFI variables and TPM state needs cluster version 3").
+			Do("finish the upgrade first: debvisor upgrade activate")
+	}
 	im.settle()
 	if err := im.wantNewName(ctx); err != nil {
 		return err
@@ -113,8 +117,8 @@ func (im *importing) settle() {
 		vm.Disks[i].Pool = im.request.Pool
 	}
 	vm.Unmanage()
-	if im.request.SkipFirstBoot {
-		vm.SkipFirstBoot()
+	if vm.SkipFirstBoot(im.request.SkipFirstBoot, !im.in.NeverBooted) {
+		im.a.notef("%s", vm.FirstBootSkipped().Text)
 	}
 	if im.request.NewMACs {
 		vm.ForgetIdentity()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -295,12 +296,17 @@ type cloning struct {
 	how      cloneFlags
 	snapshot string
 	start    bool
-	skip     bool // the first boot
+	skip     *bool // the first boot
 }
 
-func firstBootFlag(cmd *cobra.Command, skip *bool) {
-	cmd.Flags().BoolVar(skip, "skip-first-boot", false,
-		"omit the user-data, commands, files and packages of cloud-init, which would run again in a copy")
+// firstBootFlag leaves skip nil unless the flag is given, so that the server decides.
+func firstBootFlag(cmd *cobra.Command, skip **bool) {
+	cmd.Flags().BoolFunc("skip-first-boot", "omit the user-data, commands, files and packages of cloud-init; =false runs them again "+
+		"(default: true for a copy of a guest that has booted)", func(text string) error {
+		value, err := strconv.ParseBool(text)
+		*skip = &value
+		return err
+	})
 }
 
 func (k *cloning) run(ctx context.Context, c *client.Client, args []string) error {
@@ -342,6 +348,9 @@ func (k *cloning) run(ctx context.Context, c *client.Client, args []string) erro
 	}
 	if made.CloudInit != nil && source.CloudInit != nil && made.CloudInit.Network != source.CloudInit.Network {
 		a.notef("the cloud-init network configuration was not copied: it names a MAC or a static address")
+	}
+	if source.FirstBootWarning() != "" && made.FirstBootWarning() == "" {
+		a.notef("%s", made.FirstBootSkipped().Text)
 	}
 	return a.afterClone(ctx, c, &k.w, made)
 }

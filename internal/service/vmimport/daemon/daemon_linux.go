@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/internal/service/vmimport"
+	"github.com/debvisor/debvisor/internal/service/vmimport/lib/vmsource/remote"
 )
 
 // fillCall is accepted only from the node that the user's import.begin or import.resume names.
@@ -21,10 +22,18 @@ type fillRequest struct {
 	Restart bool `json:"restart,omitzero"`
 }
 
+var firmwareCall = nodecall.New[firmwareRequest, api.FirmwareState]("export-firmware", nodecall.UsersOf(vmimport.FirmwarePath),
+	remote.MessageBytesMax)
+
+type firmwareRequest struct {
+	VM       string `json:"vm"`                // ID
+	Snapshot string `json:"snapshot,omitzero"` // ID
+}
+
 // New returns the service.
 func New(node daemon.Node) daemon.Service {
 	b := backend{node}
-	return daemon.Service{Backend: b, Calls: []nodecall.Handler{fillCall.Handle(b.accept)}}
+	return daemon.Service{Backend: b, Calls: []nodecall.Handler{fillCall.Handle(b.accept), firmwareCall.Handle(b.firmware)}}
 }
 
 // backend implements vmimport.Backend.
@@ -65,4 +74,15 @@ func (b backend) accept(ctx context.Context, from nodecall.Caller, in fillReques
 		}
 		sendOutcome(conn, err)
 	}, nil
+}
+
+func (b backend) ExportFirmware(ctx context.Context, node, vmID, snapshotID string) (api.FirmwareState, error) {
+	return firmwareCall.Ask(ctx, b.node.Calls, node, firmwareRequest{vmID, snapshotID})
+}
+
+func (b backend) firmware(ctx context.Context, _ nodecall.Caller, in firmwareRequest) (api.FirmwareState, error) {
+	if err := b.node.CatchUp(ctx); err != nil {
+		return api.FirmwareState{}, err
+	}
+	return b.node.Agent().ExportFirmware(ctx, in.VM, in.Snapshot)
 }

@@ -80,3 +80,6 @@ func PortableHardware(vm *api.VM, i *api.Instance) *api.GuestHardware {
 	}
 	return out
 }
+
+// NeverBooted reports whether cloud-init has yet to run in the VM's guest. The instance may be nil.
+func NeverBooted(vm *api.VM, i *api.Instance) bool { return vm.CloudInit != nil && !vm.HasBooted(i) }

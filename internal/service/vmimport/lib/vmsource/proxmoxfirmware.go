@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"maps"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/lib/uefivars"
@@ -19,29 +20,24 @@ const (
 // Firmware returns the parts api.FirmwareVariables and api.FirmwareTPM that the source has, as libvirt keeps them in its files.
 // Call it after Copy, or else it reads a whole backup.
 func (s *Source) Firmware(ctx context.Context) (map[string][]byte, error) {
-	parts := map[string][]byte{}
-	variables, err := readState(ctx, qmVariables, s.UEFIVariables)
+	state := s.ExportedFirmware
+	var err error
+	if s.UEFIVariables != nil {
+		state.UEFI, err = readState(ctx, qmVariables, s.UEFIVariables)
+	}
+	if s.TPMState != nil && err == nil {
+		state.TPM, err = readState(ctx, qmTPM, s.TPMState)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if variables != nil {
-		parts[api.FirmwareVariables] = variables
-	}
-	tpm, err := readState(ctx, qmTPM, s.TPMState)
-	if err != nil {
-		return nil, err
-	}
-	if tpm != nil {
-		parts[api.FirmwareTPM] = tpm
-	}
+	parts := map[string][]byte{api.FirmwareVariables: state.UEFI, api.FirmwareTPM: state.TPM}
+	maps.DeleteFunc(parts, func(_ string, content []byte) bool { return len(content) == 0 })
 	return parts, nil
 }
 
-// readState converts the volume of a device. It returns nil if there is none, or it was never written.
+// readState converts the volume of a device. It returns nil if that was never written.
 func readState(ctx context.Context, key string, f *File) ([]byte, error) {
-	if f == nil {
-		return nil, nil
-	}
 	volume, err := f.Bytes(ctx)
 	if err != nil || bytes.Count(volume, []byte{0}) == len(volume) {
 		return nil, err

@@ -73,6 +73,7 @@ type Source struct {
 
 	UEFIVariables, TPMState *File             // nil if the source has none; see File.Bytes
 	Passwords               map[string]string // the secret OVF properties by key, which are not in VM.OVFProperties
+	ExportedFirmware        api.FirmwareState // of a debvisor export, instead of UEFIVariables and TPMState
 
 	ExactNetworks bool // Connect does not fall back to the tenant's default network
 

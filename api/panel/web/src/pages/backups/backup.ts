@@ -75,8 +75,8 @@ export function takenNameOf(backup: Backup, vms: Objects['VM'][]): string | unde
 /** restore never replaces a VM: that needs a safety backup first, which RestoreFlow takes. */
 export function restore(backup: Backup, takenName: string | undefined, notes: string[] = []): void {
   const query = { tenant: backup.tenant ?? 'default' }
-  const body = ({ name, disk, start, no_network, salvage, skip }: Chosen) => ({
-    ...(disk ? { name, disk } : { name, start: !!start, no_network: !!no_network, skip_first_boot: skip || undefined }),
+  const body = ({ name, disk, start, no_network, salvage, repeat }: Chosen) => ({
+    ...(disk ? { name, disk } : { name, start: !!start, no_network: !!no_network, skip_first_boot: repeat ? false : undefined }),
     ...(salvage ? { salvage } : {}),
   })
   const disks = (backup.disks ?? []).map(({ name }) => ({ value: name, label: t.onlyDisk(name) }))
@@ -90,16 +90,16 @@ export function restore(backup: Backup, takenName: string | undefined, notes: st
       { name: 'name', label: t.newName, value: takenName ? `${takenName}-restored` : backup.vm },
       { name: 'start', label: t.start },
       { name: 'no_network', label: t.noNetwork },
-      { name: 'skip', label: vmTexts.skipFirstBoot, hint: vmTexts.skipFirstBootHint },
+      { name: 'repeat', label: vmTexts.repeatFirstBoot, hint: vmTexts.repeatFirstBootHint },
       { name: 'salvage', label: t.salvage, hint: t.salvageHint, value: !!backup.damage },
     ],
     check: async ({ salvage }) => {
       if (backup.damage && !salvage) throw new Problem({ code: 'invalid', message: t.needsSalvage })
     },
     steps: [{ name: backup.name, change: (chosen) => ({ method: 'POST', path: `/v1/backups/${backup.name}/restore`, query, body: body(chosen) }) }],
-    command: (_, { name, disk, start, no_network, salvage, skip }) => [
+    command: (_, { name, disk, start, no_network, salvage, repeat }) => [
       'backup', 'restore', backup.name, '--name', String(name),
-      ...(disk ? ['--disk', String(disk)] : flags({ start, 'no-network': no_network, 'skip-first-boot': skip })),
+      ...(disk ? ['--disk', String(disk)] : flags({ start, 'no-network': no_network, 'skip-first-boot=false': repeat })),
       ...(salvage ? ['--salvage'] : []),
       ...tenantFlag(backup.tenant),
     ],

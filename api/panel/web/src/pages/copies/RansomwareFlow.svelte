@@ -63,7 +63,7 @@
   function startTest(): void {
     const from = backup?.name ?? ''
     const path = `/v1/backups/${from}/restore`
-    const testCopy = { start: true, no_network: true, skip_first_boot: true }
+    const testCopy = { start: true, no_network: true }
     act({
       title: t.test,
       verb: t.test,

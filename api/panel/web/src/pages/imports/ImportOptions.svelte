@@ -65,8 +65,9 @@
     <Select
       label={t.firstBoot}
       hint={t.firstBootHint}
+      empty={t.automatic}
       options={t.firstBootOptions}
-      bind:value={() => (options.skip_first_boot ? 'skip' : 'keep'), (value) => (options.skip_first_boot = value === 'skip')}
+      bind:value={() => String(options.skip_first_boot ?? ''), (value) => (options.skip_first_boot = value ? value === 'true' : undefined)}
     />
     {#each choices.networks ?? [] as network (network)}
       <Select

@@ -5,7 +5,7 @@ import { route } from '../../route.svelte'
 import t from '../../texts/en/imports'
 import { type Choices, type Files, type ImportPlan, type Message, type Options, listOf, serve } from './protocol'
 
-const manifestBytesMax = 1 << 20
+const manifestBytesMax = 3 << 20
 
 /** Attempt is what the browser keeps of an unfinished import, which resumes only with the same options. */
 interface Attempt {

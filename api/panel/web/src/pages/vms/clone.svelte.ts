@@ -64,8 +64,8 @@ export async function cloneVM(vm: VM, proposed = '', then?: () => void): Promise
   const names = (listed?.items ?? []).filter(({ state }) => state === 'ready').map(({ name }) => name.slice(name.indexOf('.') + 1))
   const running = vm.power !== 'off' && !!vm.disks?.length
   const needsSnapshot = (chosen: Chosen): boolean => running && !chosen.snapshot
-  const clone = ({ name, linked, start, skip }: Chosen, snapshot: unknown): Change => {
-    const body = { name: vmName(name), clone: linked ? 'linked' : 'full', snapshot: snapshot || undefined, start, skip_first_boot: skip || undefined }
+  const clone = ({ name, linked, start, repeat }: Chosen, snapshot: unknown): Change => {
+    const body = { name: vmName(name), clone: linked ? 'linked' : 'full', snapshot: snapshot || undefined, start, skip_first_boot: repeat ? false : undefined }
     return { method: 'POST', path: `${path}/clone`, query, body }
   }
   const take = ({ quiesce }: Chosen): Change => ({ method: 'POST', path: `${path}/snapshots`, query, body: { name: temporary, quiesce } })
@@ -81,7 +81,7 @@ export async function cloneVM(vm: VM, proposed = '', then?: () => void): Promise
       ...(names.length ? [{ name: 'snapshot', label: one.cloneFrom, value: '', options }] : []),
       { name: 'linked', label: one.linked, hint: one.linkedHint },
       ...(running ? [{ name: 'quiesce', label: snapshots.quiesce, hint: snapshots.quiesceHint }] : []),
-      ...(vm.cloud_init ? [{ name: 'skip', label: one.skipFirstBoot, hint: one.skipFirstBootHint }] : []),
+      ...(vm.cloud_init ? [{ name: 'repeat', label: one.repeatFirstBoot, hint: one.repeatFirstBootHint }] : []),
       { name: 'start', label: one.cloneStart },
     ],
     check: async (chosen) => needsSnapshot(chosen) && send(take(chosen), { plan: true }),
@@ -90,8 +90,8 @@ export async function cloneVM(vm: VM, proposed = '', then?: () => void): Promise
       change: (chosen) => (needsSnapshot(chosen) ? take(chosen) : clone(chosen, chosen.snapshot)),
       planned: (chosen) => (needsSnapshot(chosen) ? clone(chosen, temporary) : undefined),
     }],
-    command: (_, { name, snapshot, linked, start, skip }) => [
-      'vm', 'clone', vm.name, vmName(name), ...flags({ snapshot, linked, start, 'skip-first-boot': skip }), ...tenantFlag(vm.tenant),
+    command: (_, { name, snapshot, linked, start, repeat }) => [
+      'vm', 'clone', vm.name, vmName(name), ...flags({ snapshot, linked, start, 'skip-first-boot=false': repeat }), ...tenantFlag(vm.tenant),
     ],
     then: ([answer], chosen) => {
       const task = needsSnapshot(chosen) ? taskIn(answer) : undefined

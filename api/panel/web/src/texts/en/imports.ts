@@ -28,8 +28,8 @@ export default {
   macsHint: 'A copy beside the original needs new ones',
   macOptions: { keep: 'Keep', new: 'Assign new ones, and a new UUID' },
   firstBoot: 'First-boot commands',
-  firstBootHint: 'cloud-init runs them again in a copy',
-  firstBootOptions: { keep: 'Keep', skip: 'Skip' },
+  firstBootHint: 'By default, a copy of a guest that has booted skips them',
+  firstBootOptions: { true: 'Skip', false: 'Run them again' },
   network: (name: string) => `Network for ${name}`,
   dropNIC: 'None: drop the NIC',
   disk: (device: string) => `File for disk ${device}`,
@@ -69,7 +69,7 @@ export default {
     steps: { copy: 'Copy disks', download: 'Download' },
     about:
       'The cluster copies each disk to a temporary image, which you then download. Any debvisor cluster can import the files. ' +
-      'Snapshots, UEFI variables and TPM state are not exported.',
+      'Keep them private: the manifest includes the UEFI variables and the TPM state. Snapshots are not exported.',
     source: 'Snapshot',
     sourceHint: 'A running VM is copied from a temporary, crash-consistent snapshot',
     current: 'None: the current disks',

@@ -86,8 +86,8 @@ export const one = {
   cloneFrom: 'Copy the disks from',
   cloneNow: 'Current state',
   cloneStart: 'Start the clone',
-  skipFirstBoot: 'Skip first-boot commands',
-  skipFirstBootHint: 'Omits the user-data, commands, files and packages of cloud-init, which would run again in a copy.',
+  repeatFirstBoot: 'Run first-boot commands again',
+  repeatFirstBootHint: 'Keeps the user-data, commands, files and packages of cloud-init. A command that formats a disk erases it.',
   cloneRunning:
     'The VM keeps running. Its current state is copied from a temporary snapshot, which is deleted afterward. ' +
     'Keep this tab open until the clone is ready.',

@@ -50,7 +50,7 @@ type Options struct {
 	Secrets    []string          `json:"secret_properties,omitempty"` // keys of properties to store as secrets, besides the passwords
 	Export     *Export           `json:"export,omitzero"`             // instead of Main
 
-	SkipFirstBoot bool `json:"skip_first_boot,omitzero"`
+	SkipFirstBoot *bool `json:"skip_first_boot,omitzero"` // default: true if a guest that has booted gets a new instance-id
 }
 
 // ForReaders returns the options that the readers take.
@@ -66,6 +66,9 @@ type Export struct {
 	Version int `json:"version,omitzero"`
 
 	Hardware *api.GuestHardware `json:"hardware,omitzero"`
+
+	NeverBooted bool               `json:"never_booted,omitzero"` // cloud-init has yet to run, so a copy keeps its commands
+	Firmware    *api.FirmwareState `json:"firmware,omitzero"`     // of a VM with UEFI or a TPM
 }
 
 // ExportedFile is one file of an Export.
