@@ -29,6 +29,7 @@ type decoder struct {
 	kind   string
 	each   *each
 	ranges map[string]hcl.Range // where each field of the tree was written, by its JSON path
+	named  []string             // JSON paths of the attributes and blocks that are written and not null
 	failed bool
 
 	spentBefore int64 // scope.spent at the start of the object
@@ -90,7 +91,7 @@ func (p *parser) object(b *hclsyntax.Block, of *each) {
 	input.Normalize(value)
 	head := value.Head()
 	key := kind.Key(head.Tenant, head.Name)
-	if !p.mark(head, d.at("labels", b)) {
+	if !IsSingleton(b.Type) && !p.mark(head, d.at("labels", b)) {
 		return
 	}
 	if refusal := api.RefuseAliasAsName(kind.Name, head.Name); refusal != nil {
@@ -112,7 +113,11 @@ func (p *parser) object(b *hclsyntax.Block, of *each) {
 	}
 	at := position(b.DefRange())
 	p.seen[id] = at
-	p.objects = append(p.objects, Object{Kind: b.Type, Key: key, Value: value, At: at})
+	o := Object{Kind: b.Type, Key: key, Value: value, At: at}
+	if IsSingleton(b.Type) {
+		o.Named = append(d.named, "name")
+	}
+	p.objects = append(p.objects, o)
 }
 
 // mark labels the object with the name of its set.
@@ -196,6 +201,7 @@ func (d *decoder) attribute(a *hclsyntax.Attribute, as *attribute, path string, 
 	if v.IsNull() {
 		return
 	}
+	d.named = append(d.named, path+as.json())
 	if v.Type().Equals(secretType) {
 		d.secret(a, as, v, path, t)
 		return
@@ -222,6 +228,7 @@ func (d *decoder) block(b *hclsyntax.Block, as *block, path string, t tree) {
 		return
 	}
 	inner, at := tree{}, path+as.field
+	d.named = append(d.named, at)
 	if as.many {
 		list, _ := t[as.field].([]any)
 		at = fmt.Sprintf("%s[%d]", at, len(list))

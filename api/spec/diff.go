@@ -65,6 +65,9 @@ func Diff(desired []Object, current func(kind, key string) api.Object) []Differe
 			out = append(out, d)
 			continue
 		}
+		if o.Named != nil {
+			o.Value = KeepOmitted(o.Value, before, o.Named)
+		}
 		d.Action, d.After = None, Merge(o.Value, before)
 		if d.Fields = updatedFields(before, d.After); len(d.Fields) > 0 {
 			d.Action = Update
@@ -75,8 +78,7 @@ func Diff(desired []Object, current func(kind, key string) api.Object) []Differe
 }
 
 // Prune returns what has to be deleted because it carries the set's name and
-// is no longer declared, users before what they use. The cluster's settings
-// are never deleted.
+// is no longer declared, users before what they use. Singletons are never deleted.
 func Prune(set string, desired []Object, existing []Object) []Difference {
 	if set == "" {
 		return nil
@@ -113,7 +115,7 @@ func deletions(gone []Object) []Difference {
 	}
 	var out []Difference
 	for _, o := range gone {
-		if o.Kind != api.KindConfig {
+		if !IsSingleton(o.Kind) {
 			out = append(out, Difference{Action: Delete, Kind: o.Kind, Key: o.Key, Before: o.Value})
 		}
 	}

@@ -80,6 +80,8 @@ type Object struct {
 	Key   string // tenant/name, or name
 	Value api.Object
 	At    Position // of its block; zero unless it comes from a file
+
+	Named []string // of a singleton's block: the fields of JSON that it sets; nil: the value is complete
 }
 
 // Set is what a set of files declares.
@@ -88,7 +90,7 @@ type Set struct {
 	Objects []Object // in the order in which they are applied: api.Kinds, then as written
 	Moves   []Move   // as written
 	Outputs []Output // as written
-
+	Named   bool     // a file has the attribute set
 }
 
 // Parse reads files that belong together. It reports all problems that it
@@ -125,7 +127,7 @@ func parse(files []File, o Options, stop <-chan struct{}) (*Set, error) {
 	if err := p.problems.err(); err != nil {
 		return nil, err
 	}
-	set := &Set{Name: p.set, Objects: sorted(p.objects), Moves: p.moves(), Outputs: outputs}
+	set := &Set{Name: p.set, Objects: sorted(p.objects), Moves: p.moves(), Outputs: outputs, Named: p.setBy != nil}
 	if err := p.problems.err(); err != nil {
 		return nil, err
 	}

@@ -81,7 +81,7 @@ func TestTerraformManagesEveryKind(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if len(list.Items) != want && (want != 0 || k.Name != api.KindConfig) {
+			if len(list.Items) != want && (want != 0 || k.Name != k.Plural) {
 				t.Errorf("%d %s have stage=%s, want %d; does everykind.tf have the kind?", len(list.Items), k.Plural, stage, want)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -109,7 +110,7 @@ func (g *guest) declarePool(disk, pool string) {
 // hcl declares the guest. The disk "root" comes from an image, and "data" is a separate volume. The text changes only when
 // the administrator has changed something that it says.
 func (g *guest) hcl() string {
-	text := fmt.Sprintf("vm %q {\n  cpus = 1\n  memory = \"128MiB\"\n", g.name)
+	text := fmt.Sprintf("set = %q\nvm %q {\n  cpus = 1\n  memory = \"128MiB\"\n", strings.TrimSuffix(g.file, ".hcl"), g.name)
 	if g.gold {
 		text += "  labels = { tier = \"gold\" }\n"
 	}

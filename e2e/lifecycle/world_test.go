@@ -65,7 +65,7 @@ func (w *world) createStore(name string) {
 	w.keyFile = w.path("vault.key")
 	store := get[api.BackupStore](w.east, "backup_stores/vault")
 	const text = "backup_store \"vault\" {\n  url = %q\n  node = \"node1\"\n  recovery_keys = %q\n}\n"
-	w.run(w.east, "apply --yes -f %s", w.save("stores.hcl", fmt.Sprintf(text, store.URL, store.RecoveryKeys)))
+	w.run(w.east, "apply --yes -f %s", w.save("stores.hcl", fmt.Sprintf("set = \"stores\"\n"+text, store.URL, store.RecoveryKeys)))
 }
 
 func (w *world) setUp(l layout) {

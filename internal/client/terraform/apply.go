@@ -46,7 +46,7 @@ func (r *request) operations(ctx context.Context, v values, stored api.Object) (
 func (r *request) create(ctx context.Context, planned values) (values, error) {
 	var existing found
 	var err error
-	if r.kind.Name == api.KindConfig {
+	if r.singleton() {
 		existing, err = r.cluster.get(ctx, r.kind.Name, r.key(planned))
 		if err != nil {
 			return nil, err
@@ -142,7 +142,7 @@ func (r *request) finish(ctx context.Context, planned values) (values, error) {
 }
 
 func (r *request) delete(ctx context.Context, prior values) error {
-	if r.kind.Name == api.KindConfig {
+	if r.singleton() {
 		return nil
 	}
 	deadline := time.Now().Add(releaseWait)

@@ -226,7 +226,7 @@ func (r *request) findToChange(ctx context.Context, state values) (found, error)
 	if f.elsewhere != "" || f.object == nil {
 		return f, nil
 	}
-	return f, refuseManaged(f.object)
+	return f, r.refuseManaged(f.object)
 }
 
 func errElsewhere(f found) error {

@@ -80,6 +80,9 @@ func (r *request) declared(ctx context.Context, v values, stored api.Object) (ap
 		return nil, err
 	}
 	emptyfilter.Omit(o)
+	if r.singleton() && stored != nil {
+		return spec.KeepOmitted(o, stored, r.namedFields(v)), nil
+	}
 	if record, ok := o.(*api.DNSRecord); ok && strings.HasSuffix(record.Host, ".") {
 		return o, r.resolveHost(ctx, record)
 	}
@@ -87,6 +90,16 @@ func (r *request) declared(ctx context.Context, v values, stored api.Object) (ap
 		keepSecret(o.(*api.Secret), secret)
 	}
 	return o, nil
+}
+
+// namedFields lists the fields of JSON that values set.
+func (r *resource) namedFields(v values) (named []string) {
+	for _, f := range r.fields {
+		if !v.get(r.nameOf(f)).IsNull() {
+			named = append(named, f.JSON)
+		}
+	}
+	return named
 }
 
 // resolveHost makes the absolute host of a record relative to its zone.
@@ -130,9 +143,9 @@ func (r *request) means(ctx context.Context, v values, stored api.Object) bool {
 }
 
 // refuseManaged refuses an object that debvisor apply manages.
-func refuseManaged(o api.Object) error {
+func (r *resource) refuseManaged(o api.Object) error {
 	set := o.Head().Labels[api.ManagedLabel]
-	if slices.Contains(ownLabels, strings.ToLower(set)) {
+	if r.singleton() || slices.Contains(ownLabels, strings.ToLower(set)) {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "its label %s=%s assigns it to a set of HCL files", api.ManagedLabel, set).

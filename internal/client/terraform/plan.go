@@ -50,10 +50,10 @@ func (r *request) planCreate(ctx context.Context, config values) (values, error)
 	if existing.object == nil {
 		return planned, r.previewChange(ctx, config, nil)
 	}
-	if err := refuseManaged(existing.object); err != nil {
+	if err := r.refuseManaged(existing.object); err != nil {
 		return nil, err
 	}
-	if r.kind.Name == api.KindConfig { // it always exists
+	if r.singleton() {
 		return planned, r.previewSettings(ctx, config, existing.object)
 	}
 	return planned, r.previewReplacement(ctx, config, existing.object)
@@ -172,7 +172,7 @@ func (r *request) checkConfig(config values) error {
 	if empty := emptyfilter.Find(o); len(empty) > 0 {
 		return emptyfilter.Refusal(empty[0].Field)
 	}
-	if refuseManaged(o) != nil {
+	if r.refuseManaged(o) != nil {
 		return api.Invalid("labels", "%s names the set of HCL files that manages an object", api.ManagedLabel).
 			Do(`use another label, or the value "terraform"`)
 	}
@@ -193,8 +193,8 @@ func (r *resource) refuseReplacement(prior, config values) error {
 }
 
 func (r *request) planDelete(ctx context.Context, prior values) error {
-	if r.kind.Name == api.KindConfig {
-		r.diagnostics.warn("The cluster keeps its settings", "They cannot be deleted, and are only removed from the state.")
+	if r.singleton() {
+		r.diagnostics.warn("The cluster keeps its settings", "They are only removed from the state.")
 		return nil
 	}
 	f, err := r.findToChange(ctx, prior)

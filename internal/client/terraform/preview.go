@@ -141,7 +141,7 @@ func (r *request) previewSettings(ctx context.Context, config values, stored api
 	for _, field := range r.diff(declared, stored).Fields {
 		lines = append(lines, spec.RenderField(r.kind.Name, spec.Update, field))
 	}
-	r.diagnostics.warn("This replaces the cluster's current settings", lines...)
+	r.diagnostics.warn("This changes the cluster's current settings", lines...)
 	return r.previewChange(ctx, config, stored)
 }
 

@@ -135,5 +135,5 @@ func (r *request) importObject(ctx context.Context, named values) (values, error
 	if vm, ok := stored.(*api.VM); ok {
 		state = r.withoutAssigned(ctx, state, vm)
 	}
-	return state, refuseManaged(stored)
+	return state, r.refuseManaged(stored)
 }

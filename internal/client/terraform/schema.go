@@ -58,7 +58,7 @@ func newResources() map[string]*resource {
 	return all
 }
 
-func (r *resource) singleton() bool { return r.kind.Name == r.kind.Plural }
+func (r *resource) singleton() bool { return spec.IsSingleton(r.kind.Name) }
 
 // holdsData reports whether replacing an object would delete disks.
 func (r *resource) holdsData() bool {

@@ -39,7 +39,7 @@ func (f *fileFlags) flags(cmd *cobra.Command, prune bool) {
 	f.variableFlags.flags(cmd)
 	s.StringVar(&f.set, "set", "", "name of the set that tracks the applied objects (default: the file name)")
 	if prune {
-		s.BoolVar(&f.prune, "prune", false, "delete objects of this set that the files no longer declare")
+		s.BoolVar(&f.prune, "prune", false, "delete objects of this set that the files no longer declare; needs a named set")
 	}
 	_ = cmd.MarkFlagRequired("file")
 	_ = cmd.MarkFlagFilename("file", "hcl")
@@ -189,6 +189,12 @@ func (a *app) planToApply(cmd *cobra.Command, c *client.Client, f *applyFlags, d
 }
 
 func (a *app) planSet(cmd *cobra.Command, c *client.Client, f *fileFlags, set *spec.Set, destroy bool) (*proposal, error) {
+	if err := f.checkSetName(set); err != nil {
+		return nil, err
+	}
+	if err := checkTenantLimits(set.Objects, a.tenant); err != nil && !destroy {
+		return nil, err
+	}
 	have, err := readExisting(cmd.Context(), c, set.Objects, f.prune)
 	if err != nil {
 		return nil, err
@@ -217,6 +223,9 @@ func (a *app) planSet(cmd *cobra.Command, c *client.Client, f *fileFlags, set *s
 		}
 		a.skipAway(away, p)
 		p.addNotes(healthWarnings(cmd.Context(), c, set.Objects, have)...)
+	}
+	if err := f.checkOwners(set, p.Differences); err != nil {
+		return nil, err
 	}
 	if err := p.reviewRecoveryKeys(cmd.Context(), a, c); err != nil {
 		return nil, err
@@ -278,7 +287,7 @@ func (a *app) readFiles(cmd *cobra.Command, f *fileFlags) (*spec.Set, error) {
 	}
 	o.Tenant = a.tenantName()
 	o.DNSDomain = a.dnsDomainLookup(cmd.Context())
-	o.Set = cmp.Or(f.set, spec.SetName(f.files[0]))
+	o.Set = cmp.Or(f.set, f.guessedSet())
 	var files []spec.File
 	for _, name := range f.files {
 		more, err := a.readFile(name)

@@ -116,7 +116,7 @@ func TestThePlanNamesEveryLostVolumeAndAddress(t *testing.T) {
 	for round := range 70 {
 		commanded := round > 0 && f.random.IntN(4) == 0 && u.run(t, f.command()...).status == statusDone
 		moved := round > 0 && f.change()
-		file := " --prune -f " + writeIn(t, dir, "drawn.hcl", f.String())
+		file := " --prune --set drawn -f " + writeIn(t, dir, "drawn.hcl", f.String())
 		before, plan := u.contents(), u.must("plan"+file).out
 		u.must("apply --no-wait" + file)
 		after := u.contents()

@@ -60,7 +60,7 @@ func (u backupUser) volumeID(name string) string {
 
 func (u backupUser) fileIsUnchanged() {
 	u.t.Helper()
-	u.says("plan --prune -f "+u.dir+"/db.hcl", "0 to create, 0 to update, 0 to delete")
+	u.says("plan --prune --set db -f "+u.dir+"/db.hcl", "0 to create, 0 to update, 0 to delete")
 }
 
 func (u backupUser) exits(status int, args string) {

@@ -181,7 +181,7 @@ func (u *user) prunesAsATenant() {
 		if err := os.WriteFile(file, fmt.Appendf(nil, `dns_zone %q { domain = "team.test" }`, name), 0o600); err != nil {
 			u.t.Fatal(err)
 		}
-		ada.must("apply --prune --yes --tenant team -f " + file)
+		ada.must("apply --prune --set team --yes --tenant team -f " + file)
 	}
 	ada.exits(statusNotFound, "dns zone show old --tenant team")
 }

@@ -94,7 +94,7 @@ func TestTheFilesOfAPlanLeaveAnUnrelatedVMAlone(t *testing.T) {
 		for _, set := range []string{"m", "own"} {
 			west.must("vm label mail managed-by=" + set)
 			west.says("plan --set "+set+" -f "+own, "1 unchanged")
-			west.says("apply --yes --prune -f "+whole, "mail is skipped", "nothing to do")
+			west.says("apply --yes --prune --set m -f "+whole, "mail is skipped", "nothing to do")
 			west.says("apply --yes -f "+withoutPlan, "mail is skipped", "nothing to do")
 		}
 	}

@@ -154,7 +154,7 @@ func (a *app) saver(cmd *cobra.Command, kind api.Kind) saveFunc {
 		if err != nil || planned {
 			return err
 		}
-		if set := row.Labels[api.ManagedLabel]; set != "" {
+		if set := row.Labels[api.ManagedLabel]; set != "" && !isSingleton(kind) {
 			a.notef("the files of set %s declare this object: change them too, or the next apply reverts this", clean(set))
 		}
 		subject := cmd.Parent().Name() + " " + clean(row.Name)

@@ -23,7 +23,7 @@ func (a *app) parseFiles(ctx context.Context, files []spec.File, o spec.Options)
 	}
 	if len(blank) > 0 && len(blank) == len(files) {
 		return nil, api.Errorf(api.CodeInvalid, "%s: the file is empty", blank[0]).
-			Do("to declare a set without objects, write: set = %q", o.Set)
+			Do("to declare a set without objects, write: set = \"NAME\"")
 	}
 	for _, name := range blank {
 		a.notef("%s is empty", name)

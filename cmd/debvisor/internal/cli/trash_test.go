@@ -76,7 +76,7 @@ func TestDeletedDataComesBack(t *testing.T) {
 	dir := t.TempDir()
 	u := userOfDev(t, dir)
 	apply := func(vm, disk, more string) string {
-		return " -f " + writeIn(t, t.TempDir(), "shop.hcl", fmt.Sprintf("vm %q {\n cpus = 1\n memory = \"64MiB\"\n"+
+		return " -f " + writeIn(t, t.TempDir(), "shop.hcl", fmt.Sprintf("set = \"shop\"\nvm %q {\n cpus = 1\n memory = \"64MiB\"\n"+
 			" disk \"root\" { image = \"tiny\" }\n disk %q { size = \"16MiB\" }\n}\n%s", vm, disk, more))
 	}
 	stored := func(id string) bool {

@@ -57,7 +57,7 @@ func TestFilesTakeVariablesAndObjectsReturnAsHCL(t *testing.T) {
 
 	exported := u.must("vm show db -o hcl").out + u.must("volume list -o hcl").out
 	u.says("vm list -o hcl -l "+api.ManagedLabel+"=shop", exported, `disk "d-b"`)
-	u.says("apply --prune -f "+writeIn(t, t.TempDir(), "shop.hcl", exported), "nothing to do")
+	u.says("apply --prune --set shop -f "+writeIn(t, t.TempDir(), "shop.hcl", exported), "nothing to do")
 	u.must("destroy" + files)
 	u.says("apply -f "+writeIn(t, t.TempDir(), "shop.hcl", exported), "1 changed")
 }
