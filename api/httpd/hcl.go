@@ -3,9 +3,12 @@ package httpd
 import (
 	"bytes"
 	"net/http"
+	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/vmdisks"
 )
 
 type hclInput struct {
@@ -55,6 +58,9 @@ func (x *exchange) hcl(in *hclInput) error {
 	if err != nil {
 		return err
 	}
+	if vm, ok := object.(*api.VM); ok {
+		showPresentDisks(x, vm)
+	}
 	select { // one at a time: the text is taken apart again to be put in order
 	case x.s.writer <- struct{}{}:
 		defer func() { <-x.s.writer }()
@@ -86,4 +92,24 @@ func sizeOfJSON(raw []byte) (parts, values int) {
 		}
 	}
 	return parts, values
+}
+
+// showPresentDisks gives the unedited disks of an existing VM the size and pool that their volumes have now.
+func showPresentDisks(x *exchange, draft *api.VM) {
+	view := x.s.cfg.Cluster.State().Read()
+	stored := fsm.VMs.Get(view, api.Key(draft.Tenant, draft.Name))
+	if stored == nil || stored.ID != draft.ID || !x.mayReadObject(api.KindVM, stored.Tenant, stored.Name) {
+		return
+	}
+	present := vmdisks.Present(stored, func(key string) *api.Volume {
+		if tenant, name := api.SplitKey(key); !x.mayReadObject(api.KindVolume, tenant, name) {
+			return nil
+		}
+		return fsm.Volumes.Get(view, key)
+	})
+	for i, d := range draft.Disks {
+		if at := slices.Index(stored.Disks, d); at >= 0 {
+			draft.Disks[i] = present.Disks[at]
+		}
+	}
 }

@@ -54,7 +54,9 @@ func planLines(plan *api.Plan) []string {
 		lines = append(lines, strings.TrimSuffix(fmt.Sprintf("Deletes %s %s: %s", d.Kind, d.Key, d.Note), ": "))
 	}
 	for _, note := range plannote.Of(plan) {
-		lines = append(lines, note.Text)
+		if note.Code != plannote.DeclaredInFiles {
+			lines = append(lines, note.Text)
+		}
 	}
 	for _, effect := range plan.Effects {
 		var names []string

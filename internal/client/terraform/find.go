@@ -16,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/internal/client/awayplan"
+	"github.com/debvisor/debvisor/internal/lib/vmdisks"
 )
 
 // found is the result of looking for an object. The zero value means that it does not exist.
@@ -23,6 +24,8 @@ type found struct {
 	object    api.Object
 	newer     bool   // it has fields that this release does not know
 	elsewhere string // why it is not in this cluster, although it was not deleted
+
+	outdated []string // how the volumes of a VM differ from the disks in the state
 }
 
 // get reads an object by its key.
@@ -66,6 +69,35 @@ func (c *cluster) get(ctx context.Context, kindName, key string) (found, error) 
 // find returns the object that a state means. A VM or volume is followed through a rename, a restore and a failover, and
 // another one with its name is not taken for it. Other kinds are definitions, which are followed by name.
 func (r *request) find(ctx context.Context, state values) (found, error) {
+	f, err := r.follow(ctx, state)
+	stored, isVM := f.object.(*api.VM)
+	if err != nil || !isVM {
+		return f, err
+	}
+	declared, err := r.parse(state)
+	if err != nil {
+		return f, err
+	}
+	present, err := r.presentDisks(ctx, stored)
+	if err != nil {
+		return f, err
+	}
+	f.object, f.outdated = vmdisks.Compare(declared.(*api.VM), stored, present)
+	return f, nil
+}
+
+// presentDisks is vmdisks.Present. A disk whose volume the key may not read stays as it is.
+func (r *request) presentDisks(ctx context.Context, vm *api.VM) (_ *api.VM, err error) {
+	present := vmdisks.Present(vm, func(key string) *api.Volume {
+		f, failure := r.cluster.get(ctx, api.KindVolume, key)
+		err = cmp.Or(err, unlessHidden(failure))
+		volume, _ := f.object.(*api.Volume)
+		return volume
+	})
+	return present, err
+}
+
+func (r *request) follow(ctx context.Context, state values) (found, error) {
 	named, err := r.cluster.get(ctx, r.kind.Name, r.key(state))
 	if err != nil {
 		return found{}, err

@@ -48,6 +48,7 @@ func (r *request) read(ctx context.Context, prior values) (values, error) {
 			return r.keepAbsent(prior, reason), nil
 		}
 	}
+	r.diagnostics.warn("A disk was resized or moved outside Terraform; update its configuration", f.outdated...)
 	r.warnOfConditions(ctx, state)
 	return r.withStatus(ctx, state, f.object)
 }
@@ -122,6 +123,11 @@ func (r *request) readByName(ctx context.Context, named values) (values, api.Obj
 	}
 	if f.object == nil {
 		return nil, nil, api.Errorf(api.CodeNotFound, "it does not exist, or you may not read it")
+	}
+	if vm, ok := f.object.(*api.VM); ok {
+		if f.object, err = r.presentDisks(ctx, vm); err != nil {
+			return nil, nil, err
+		}
 	}
 	state, err := r.withStatus(ctx, r.format(f.object).with("name", named.get("name")), f.object)
 	return state, f.object, err

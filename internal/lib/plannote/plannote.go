@@ -15,6 +15,7 @@ const (
 	BackupCoverage   = "backup_coverage"
 	DataDeleted      = "data_deleted" // the request names data, and deletes it permanently
 	DataLoss         = "data_loss"    // see Loss
+	DeclaredInFiles  = "declared_in_files"
 	DNSZone          = "dns_zone"
 	Failover         = "failover"
 	GenerationID     = "generation_id"

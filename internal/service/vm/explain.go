@@ -14,6 +14,7 @@ import (
 // planNotes notes why nobody could connect or log in to a new VM. An adopted or restored VM stays as it was.
 func planNotes(caller service.Caller, plan *service.Plan) error {
 	noteGuests(plan)
+	noteDeclared(plan)
 	noteGenerations(plan)
 	noteRollbacks(plan)
 	noteRedirects(plan)

@@ -210,16 +210,8 @@ func (a *app) planSet(cmd *cobra.Command, c *client.Client, f *fileFlags, set *s
 	if destroy {
 		p.desired, p.Differences = nil, spec.Destroy(set.Objects, have.current)
 	} else {
-		p.Outputs = set.Outputs
-		if err := have.resolveHidden(cmd.Context(), c, set.Objects); err != nil {
+		if err := p.compare(cmd.Context(), c, set, have, f.prune); err != nil {
 			return nil, err
-		}
-		if err := p.rename(cmd.Context(), c, set, have); err != nil {
-			return nil, err
-		}
-		p.Differences = append(p.Differences, spec.Diff(set.Objects, have.current)...)
-		if f.prune {
-			p.Differences = append(p.Differences, spec.Prune(set.Name, set.Objects, have.list)...)
 		}
 		a.skipAway(away, p)
 		p.addNotes(healthWarnings(cmd.Context(), c, set.Objects, have)...)
@@ -244,7 +236,7 @@ func (a *app) planSet(cmd *cobra.Command, c *client.Client, f *fileFlags, set *s
 	}
 	p.Risks = plan.Risks
 	p.Placements, p.Effects, p.Costs, p.Networks = plan.Placements, plan.Effects, plan.Costs, plan.HostNetworks
-	p.addNotes(plannote.Of(&plan)...)
+	p.addNotes(slices.DeleteFunc(plannote.Of(&plan), func(n api.Note) bool { return n.Code == plannote.DeclaredInFiles })...)
 	err = p.complete(&plan)
 	for _, d := range p.Differences {
 		if d.Action != spec.None {

@@ -13,6 +13,25 @@ import (
 	"github.com/debvisor/debvisor/internal/client/setplan"
 )
 
+// compare finds the differences between a set and the cluster.
+func (p *proposal) compare(ctx context.Context, c *client.Client, set *spec.Set, have *inventory, prune bool) error {
+	p.Outputs = set.Outputs
+	if err := have.resolveHidden(ctx, c, set.Objects); err != nil {
+		return err
+	}
+	if err := p.rename(ctx, c, set, have); err != nil {
+		return err
+	}
+	if err := p.compareDisks(ctx, c, set.Objects, have); err != nil {
+		return err
+	}
+	p.Differences = append(p.Differences, spec.Diff(set.Objects, have.current)...)
+	if prune {
+		p.Differences = append(p.Differences, spec.Prune(set.Name, set.Objects, have.list)...)
+	}
+	return nil
+}
+
 // rename plans the renames that moved blocks ask for, and changes the inventory to what it is after them.
 func (p *proposal) rename(ctx context.Context, c *client.Client, set *spec.Set, have *inventory) error {
 	renamings, err := set.Renamings(have.current)

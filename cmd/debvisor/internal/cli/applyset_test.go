@@ -19,6 +19,7 @@ func TestAFileChangesOnlyWhatItDeclaresAndOwns(t *testing.T) {
 	checkTenantFlag(u, file)
 	checkSingletons(u, file)
 	checkSets(u, file)
+	checkChangedDisks(u, file)
 }
 
 // fileFlag writes a file into a new directory, and returns the flag that names it.
@@ -91,4 +92,28 @@ func checkSets(u *user, file fileFlag) {
 	u.exits(statusError, "apply --prune --set lab"+empty, "--set")
 	u.must("firewall show shop")
 	u.says("apply --prune --yes"+empty, "1 to delete")
+}
+
+func checkChangedDisks(u *user, file fileFlag) {
+	db := file("db.hcl", "vm \"db\" {\n cpus = 1\n memory = \"64MiB\"\n disk \"root\" { size = \"4MiB\" }\n}\n")
+	u.must("apply" + db)
+	u.must("pool create fast")
+	u.must("vm disk resize db root --size 8MiB")
+	u.must("volume move db-root --pool fast")
+	u.says("plan"+db, "0 to update", "has 8 MiB", "in pool fast")
+	u.says("vm show db -o hcl", `"8MiB"`, `"fast"`)
+	exported := file("db.hcl", "%s", u.must("vm show db -o hcl").out)
+	if got := u.must("apply" + exported); got.out+got.err != "nothing to do\n" {
+		u.t.Errorf("the export is not the present state: %s%s", got.out, got.err)
+	}
+
+	const notice = "next apply reverts"
+	for command, want := range map[string]bool{"vm disk attach db data --size 4MiB": true, "vm label db a=b": true, "vm stop db": false} {
+		if got := u.must(command); strings.Contains(got.err, notice) != want {
+			u.t.Errorf("%s: %s", command, got.err)
+		}
+	}
+	if got := u.must("apply --yes" + exported); strings.Contains(got.out+got.err, notice) {
+		u.t.Errorf("the files warn of themselves: %s%s", got.out, got.err)
+	}
 }

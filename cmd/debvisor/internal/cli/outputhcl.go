@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -31,23 +32,23 @@ func offerHCL(a *app, n *noun[anyObject], cmd *cobra.Command) {
 		if a.format != formatHCL {
 			return run(cmd, args)
 		}
-		objects, err := selectForHCL(a, n, cmd, args)
+		o, err := hclListOptions(cmd, a.scope(n.kind))
 		if err != nil {
 			return err
 		}
-		return a.printHCL(n.kind, objects, cmd.Name() == "list")
+		c, err := a.client()
+		if err != nil {
+			return err
+		}
+		objects, err := selectForHCL(c, n, cmd, args, o)
+		if err != nil {
+			return err
+		}
+		return a.printHCL(cmd.Context(), n.kind, objects, newVolumeReader(c, o.ReadOptions), cmd.Name() == "list")
 	}
 }
 
-func selectForHCL(a *app, n *noun[anyObject], cmd *cobra.Command, args []string) ([]anyObject, error) {
-	o, err := hclListOptions(cmd, a.scope(n.kind))
-	if err != nil {
-		return nil, err
-	}
-	c, err := a.client()
-	if err != nil {
-		return nil, err
-	}
+func selectForHCL(c *client.Client, n *noun[anyObject], cmd *cobra.Command, args []string, o client.ListOptions) ([]anyObject, error) {
 	if isSingleton(n.kind) {
 		args = []string{api.ConfigName}
 	} else if cmd.Name() == "list" && len(args) > 0 {
@@ -92,7 +93,7 @@ func hclListOptions(cmd *cobra.Command, tenant string) (client.ListOptions, erro
 	return s.options(cmd, tenant)
 }
 
-func (a *app) printHCL(kind api.Kind, objects []anyObject, listed bool) error {
+func (a *app) printHCL(ctx context.Context, kind api.Kind, objects []anyObject, volumes *volumeReader, listed bool) error {
 	var blocks []string
 	for _, stored := range objects {
 		object, err := stored.typed(kind)
@@ -103,7 +104,11 @@ func (a *app) printHCL(kind api.Kind, objects []anyObject, listed bool) error {
 			continue
 		}
 		if vm, ok := object.(*api.VM); ok {
+			if vm, err = volumes.present(ctx, vm); err != nil {
+				return err
+			}
 			omitOwnVolumes(vm)
+			object = vm
 		}
 		text, err := spec.Format(kind.Name, object)
 		if err != nil {
