@@ -32,7 +32,7 @@ func followClusterShutdown(ctx context.Context, a *Agent, j job, s *sight, shutd
 	if err := a.noteRequestedEnd(s.id); err != nil {
 		a.log.Warn("cannot record the shutdown, so the VM may need a manual start", "vm", s.row.VM, "error", err)
 	}
-	request := a.newStopRequest(s, shutdown.BeganAt.String(), api.ShutdownOptions{})
+	request := a.newStopRequest(s, shutdown.BeganAt.String(), api.ShutdownOptions{}.Forcing())
 	if err := a.askToStop(ctx, j, s, request); err != nil {
 		return verdict{err: err}
 	}
@@ -58,6 +58,7 @@ func limitedByClusterShutdown(a *Agent, s *sight, r stopRequest, passed time.Dur
 		return r
 	}
 	left := max(0, shutdown.ForceAt.Sub(a.config.ClusterTime()))
+	r.noForce = false
 	r.grace = min(r.grace, (passed + left).Round(time.Second))
 	return r
 }

@@ -145,7 +145,7 @@ type host struct {
 	err      error         // that Run returned
 }
 
-// deafGuests makes guests ignore every request, as they do while they boot, and force stops them soon. Other tests keep a long
+// deafGuests makes guests ignore every request, as they do while they boot, and makes their shutdown time out soon. Other tests keep a long
 // grace period, so that the speed of the machine does not decide how a guest ends.
 func deafGuests(h *host) {
 	h.boot = time.Hour

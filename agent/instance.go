@@ -20,6 +20,7 @@ const (
 	unreachablePrefix = "the hypervisor cannot be reached: "
 	driftSelfOff      = "power: desired on, but the guest shut itself down; it stays off until you run: debvisor vm start NAME"
 	driftPaused       = "state: desired running, but paused outside debvisor; resume it with: debvisor vm resume NAME"
+	driftNotStopped   = "power: desired off, but the guest has not shut down; to cut its power, run: debvisor vm stop NAME --force"
 	reasonShutdown    = "shutdown" // as every hypervisor names a guest's own end
 	reasonUnknown     = "unknown"
 	reasonUser        = "user" // of a pause through libvirt, which the supervisor bypasses
@@ -142,7 +143,11 @@ func workOnGuest(ctx context.Context, a *Agent, j job, s *sight, waiting any) ve
 // settlePower starts, keeps or stops the guest.
 func (a *Agent) settlePower(ctx context.Context, j job, s *sight) verdict {
 	if !s.vm.On() {
-		return verdict{err: a.haltGuest(ctx, j, s), after: misplacedAgain(s)}
+		err := a.haltGuest(ctx, j, s)
+		if errors.Is(err, plugins.ErrStillRunning) {
+			return reportNotStopped(ctx, a, s)
+		}
+		return verdict{err: err, after: misplacedAgain(s)}
 	}
 	if t := fsm.ActiveShutdown(s.view, s.vm); t != nil && s.ask == nil {
 		return verdict{err: a.runShutdown(ctx, j, s, t)}

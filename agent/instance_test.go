@@ -254,17 +254,6 @@ func TestGuestsThatAreAskedToStopHoldUpNobody(t *testing.T) {
 	h.until("a deleted one is forced", func(v *fsm.View) bool { return fsm.Instances.Get(v, ids[6]) == nil })
 }
 
-func TestStopIsForcedWhenTheGuestDoesNotAnswer(t *testing.T) {
-	t.Parallel()
-	h := one(t, deafGuests)
-	id := h.run(vm("web"))
-	h.power("web", api.PowerOff)
-	h.untilState(id, api.InstanceStopped)
-	if d, _ := h.domain(id); d.Reason != "destroyed" {
-		t.Fatalf("it ended as %q, want destroyed", d.Reason)
-	}
-}
-
 func TestConsoleIsOfOwnGuestsOnly(t *testing.T) {
 	t.Parallel()
 	h := one(t)

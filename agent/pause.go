@@ -153,7 +153,7 @@ func (a *Agent) setPaused(ctx context.Context, s *sight, paused bool) error {
 	return a.settle(ctx, s.id)
 }
 
-// resumeForShutdown lets a guest that a user paused run, so that it can shut down. If it stays paused, it is force stopped.
+// resumeForShutdown lets a guest that a user paused run, so that it can shut down.
 func (a *Agent) resumeForShutdown(ctx context.Context, s *sight) {
 	ctx, cancel := context.WithTimeout(ctx, resumeWait)
 	defer cancel()

@@ -27,7 +27,7 @@ func TestAGuestWaitsForAVolumeThatAnotherGuestHasNotReleased(t *testing.T) {
 	if _, exists := h.domain(id); exists {
 		t.Fatal("two guests have the volume")
 	}
-	h.power("old", api.PowerOff)
+	h.task("stop", api.TaskStop, "old", "")
 	h.untilState(old, api.InstanceStopped)
 	h.edit("new", func(v *api.VM) { v.Description = "retry now" })
 	h.untilState(id, api.InstanceRunning)

@@ -31,7 +31,7 @@ func (a *Agent) newStopRequest(s *sight, by string, o api.ShutdownOptions) stopR
 	if o.Grace == 0 && vm != nil {
 		o.Grace = vm.OwnShutdownTimeout(s.row)
 	}
-	return stopRequest{by: by, grace: cmp.Or(o.Grace, a.config.Timings.StopGrace), noForce: o.NoForce}
+	return stopRequest{by: by, grace: cmp.Or(o.Grace, a.config.Timings.StopGrace), noForce: !o.ForcesAfterTimeout()}
 }
 
 // stopRequestOf is the request for a guest whose VM is off or was deleted.
@@ -39,12 +39,18 @@ func (a *Agent) stopRequestOf(s *sight) stopRequest {
 	switch {
 	case s.vm != nil && (len(a.tasksFor(s, api.TaskStop)) > 0 || hasPendingForceStop(s)):
 		return stopRequest{}
-	case s.ask != nil:
+	case s.ask != nil && s.vm != nil && s.domain.Gen == s.row.Gen:
 		return a.newStopRequest(s, s.ask.At.String(), s.ask.ShutdownOptions)
 	case s.row.Shutdown != nil:
-		return a.newStopRequest(s, "", *s.row.Shutdown)
+		return a.newStopRequest(s, "", s.row.Shutdown.Forcing())
 	case s.vm == nil && !inTrash(s.view, s.id): // none of its data is kept
 		return stopRequest{grace: a.config.Timings.DeleteGrace}
+	case s.vm == nil || fsm.ForcedOff(s.view, s.vm):
+		return a.newStopRequest(s, "", api.ShutdownOptions{}.Forcing())
+	}
+	if tasks := a.tasksFor(s, api.TaskShutdown); len(tasks) > 0 { // the power was set to off during the task
+		options, _ := fsm.ShutdownOf(s.view, tasks[0])
+		return a.newStopRequest(s, tasks[0].Name, options)
 	}
 	return a.newStopRequest(s, "", api.ShutdownOptions{})
 }
@@ -126,10 +132,14 @@ func (a *Agent) stopForTask(ctx context.Context, j job, s *sight, t *api.Task) (
 	r := a.newStopRequest(s, t.Name, options)
 	err = a.askToStop(ctx, j, s, r)
 	if errors.Is(err, plugins.ErrStillRunning) {
-		return api.Errorf(api.CodeConflict, "did not shut down within %s, and keeps running", api.TimeSpan(r.grace)).
-			On(api.KindVM, s.row.VM).Do("check its console, and retry with a longer --grace or without --no-force"), nil
+		return notStoppedError(s, r), nil
 	}
 	return nil, err
+}
+
+func notStoppedError(s *sight, r stopRequest) *api.Error {
+	return api.Errorf(api.CodeConflict, "did not shut down within %s, and keeps running", api.TimeSpan(r.grace)).
+		On(api.KindVM, s.row.VM).Do("check its console, and retry with a longer --grace; --force cuts its power")
 }
 
 // runShutdown takes the next step of a vm.shutdown task. The guest is not started while the task lasts.
@@ -193,6 +203,22 @@ func (a *Agent) noteRequestedEnd(id string) error {
 	return a.records.put(id, one)
 }
 
+// reportNotStopped reports a guest that keeps running although its VM's power is off. The next look asks it again.
+func reportNotStopped(ctx context.Context, a *Agent, s *sight) verdict {
+	s.guest.askedAt = time.Time{}
+	for _, t := range a.tasksFor(s, api.TaskShutdown) {
+		if err := a.finish(ctx, t, api.TaskFailed, notStoppedError(s, a.stopRequestOf(s))); err != nil {
+			return verdict{err: err}
+		}
+	}
+	if err := a.finishRestarts(ctx, s); err != nil {
+		return verdict{err: err}
+	}
+	r := a.runningReport(s)
+	r.Drift = append(r.Drift, driftNotStopped)
+	return verdict{err: a.report(ctx, s.row, r), after: a.config.Timings.StopGrace}
+}
+
 // noteLocalStop records the result of askToStop for a local request. One that may not force its guest is withdrawn.
 func (a *Agent) noteLocalStop(s *sight, result error) error {
 	if result == nil && s.guest.forced {
@@ -212,7 +238,7 @@ func (a *Agent) noteLocalStop(s *sight, result error) error {
 }
 
 // stopsLocally reports whether a local request with its own shutdown options is undecided. The cluster must not hear of it yet,
-// because a VM whose power is off is force stopped after its usual timeout.
+// because it would keep only the power, without those options.
 func (a *Agent) stopsLocally(id string, one ask) bool {
 	if !one.Custom() {
 		return false

@@ -2,6 +2,7 @@ package agent_test
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,7 +25,8 @@ func (g ignoringGuests) Stop(ctx context.Context, id string, grace time.Duration
 	return g.Hypervisor.Stop(ctx, id, 0)
 }
 
-func (g ignoringGuests) Shutdown(ctx context.Context, id string, _ time.Duration) (plugins.Ending, error) {
+func (g ignoringGuests) Shutdown(ctx context.Context, id string, grace time.Duration) (plugins.Ending, error) {
+	g.grace.CompareAndSwap(0, int64(grace))
 	return g.Hypervisor.Shutdown(ctx, id, 0)
 }
 
@@ -86,7 +88,7 @@ func TestEveryStopUsesTheShutdownTimeout(t *testing.T) {
 func TestAShutdownWithGraceEndsWithThePowerOff(t *testing.T) {
 	h, grace := withIgnoringGuests(t)
 	id := h.run(vm("web"))
-	h.task("t1", api.TaskShutdown, "web", `{"grace_ns":7200000000000}`)
+	h.task("t1", api.TaskShutdown, "web", `{"grace_ns":7200000000000,"no_force":false}`)
 	h.untilTask("t1", api.TaskDone)
 	h.untilState(id, api.InstanceStopped)
 	if got := time.Duration(grace.Load()).Round(time.Hour); got != 2*time.Hour || h.vm("web").On() {
@@ -94,22 +96,22 @@ func TestAShutdownWithGraceEndsWithThePowerOff(t *testing.T) {
 	}
 }
 
-func TestNoForceLeavesTheGuestRunningAcrossAnAgentRestart(t *testing.T) {
+func TestATimeoutLeavesTheGuestRunningAcrossAnAgentRestart(t *testing.T) {
 	h, _ := withIgnoringGuests(t)
 	id := h.run(vm("web"))
 	started := h.instance(id).StartedAt
 	h.task("snapshot", api.TaskSnapshot, "web", `{"name":"s"}`)
 	h.untilTask("snapshot", api.TaskDone)
-	h.task("stop", api.TaskShutdown, "web", `{"no_force":true}`)
+	h.task("stop", api.TaskShutdown, "web", "{}")
 	h.untilTask("stop", api.TaskFailed)
-	h.task("restart", api.TaskRestart, "web", `{"no_force":true}`)
+	h.task("restart", api.TaskRestart, "web", "")
 	h.untilTask("restart", api.TaskFailed)
 	h.task("revert", api.TaskSnapshotRevert, "web", `{"name":"s","shutdown":{"no_force":true}}`)
 	h.untilTask("revert", api.TaskFailed)
 
 	h.log.broken.Store(true)
 	index := h.log.f.Index()
-	if err := h.agent.AskShutdown(t.Context(), api.DefaultTenant, "web", api.ShutdownOptions{NoForce: true}); err != nil {
+	if err := h.agent.AskShutdown(t.Context(), api.DefaultTenant, "web", api.ShutdownOptions{NoForce: new(true)}); err != nil {
 		t.Fatal(err)
 	}
 	h.log.broken.Store(false)
@@ -122,6 +124,48 @@ func TestNoForceLeavesTheGuestRunningAcrossAnAgentRestart(t *testing.T) {
 	if d, _ := h.domain(id); d.State != api.InstanceRunning || !d.StartedAt.Equal(started) || !h.vm("web").On() {
 		t.Errorf("the power is %q, and the guest is %+v", h.vm("web").Power, d)
 	}
+}
+
+func TestAGuestThatIgnoresItsPowerRunsUntilSomethingMayForceIt(t *testing.T) {
+	t.Parallel()
+	for name, force := range map[string]func(h *host){
+		"force stop":       func(h *host) { h.task("t1", api.TaskStop, "web", "") },
+		"cluster shutdown": func(h *host) { h.log.must(h.t, fsm.ShutDownCluster.Entry(api.ClusterShutdownArgs{Within: time.Hour})) },
+		"deletion":         func(h *host) { h.drop("web") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, _ := withIgnoringGuests(t)
+			id := h.run(vm("web"))
+			h.power("web", api.PowerOff)
+			h.until("the node gives up", func(v *fsm.View) bool {
+				return strings.Contains(strings.Join(fsm.Instances.Get(v, id).Drift, " "), "--force")
+			})
+			if d, _ := h.domain(id); d.State != api.InstanceRunning || h.vm("web").On() {
+				t.Fatalf("the power is %q, and the guest is %+v", h.vm("web").Power, d)
+			}
+			force(h)
+			h.until("the guest has ended", func(v *fsm.View) bool { return !fsm.Instances.Get(v, id).Executing() })
+		})
+	}
+}
+
+func TestAShutdownFailsAlthoughThePowerWasSetToOffDuringIt(t *testing.T) {
+	t.Parallel()
+	h := one(t, func(h *host) { h.boot, h.timings.StopGrace = time.Hour, time.Hour })
+	h.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
+	h.run(vm("web"))
+	h.task("stop", api.TaskShutdown, "web", `{"grace_ns":1000000000}`)
+	h.power("web", api.PowerOff)
+	h.untilTask("stop", api.TaskFailed)
+}
+
+func TestARollbackForcesAGuestAfterItsTimeout(t *testing.T) {
+	h, _ := withIgnoringGuests(t)
+	h.run(vm("web"))
+	h.task("snapshot", api.TaskSnapshot, "web", `{"name":"s"}`)
+	h.untilTask("snapshot", api.TaskDone)
+	h.task("revert", api.TaskSnapshotRevert, "web", `{"name":"s"}`)
+	h.untilTask("revert", api.TaskDone)
 }
 
 func TestAClusterShutdownCutsALongTimeoutShortAndCountsNoRestart(t *testing.T) {

@@ -87,7 +87,7 @@ func TestADetachedVolumeIsKeptUntilTheGuestLetsGo(t *testing.T) {
 	if d, _ := h.domain(id); !d.Holding || h.volumeFile(data) == "" {
 		t.Fatalf("the volume was deleted below a guest that has it: %+v", d)
 	}
-	h.power("web", api.PowerOff)
+	h.task("stop", api.TaskStop, "web", "")
 	h.until("the volume is gone", func(v *fsm.View) bool {
 		i := fsm.Instances.Get(v, id)
 		return i.State == api.InstanceStopped && len(i.Pending) == 0

@@ -98,6 +98,7 @@ const (
 	EventVMWritesRedirected  = "vm_writes_redirected"
 	EventVMDisksDrifted      = "vm_disks_drifted"
 	EventWatchdogMismatch    = "watchdog_mismatch"
+	EventVMNotStopped        = "vm_not_stopped"
 	EventAddressMissing      = "address_missing"
 
 	EventSecretRotationFailed = "secret_rotation_failed"
@@ -129,6 +130,7 @@ var conditionCodes = []ConditionCode{
 	{EventQuorumLost, SeverityCritical, 30 * time.Second, 2, "", "The cluster has no leader."},
 	{EventNodeDown, SeverityCritical, 15 * time.Second, 2, NoticeNodeLost, "A node is unreachable."},
 	{EventVMDown, SeverityWarning, 5 * time.Minute, 2, "", "A VM should be running and is not."},
+	{EventVMNotStopped, SeverityWarning, time.Minute, 7, "", "A VM should be off, but its guest has not shut down."},
 	{EventPoolFilling, SeverityWarning, time.Minute, 2, NoticePoolFilling, "A pool has reached pool_warn_percent."},
 	{EventPoolFull, SeverityCritical, 0, 2, NoticePoolFilling, "A pool has reached pool_full_percent."},
 	{EventPoolUnavailable, SeverityCritical, 2 * time.Minute, 2, "", "A node cannot use a pool."},

@@ -5,39 +5,49 @@ import (
 	"time"
 )
 
-// How long a guest gets to shut down before it is force stopped.
+// How long a guest gets to shut down.
 const (
 	ShutdownTimeoutDefault = time.Minute
 	ShutdownTimeoutWindows = 10 * time.Minute // Windows installs updates while it shuts down
 	ShutdownTimeoutMax     = 6 * time.Hour
 )
 
-// ShutdownOptions say how one request stops a guest. By default the guest is asked to shut down, and is force stopped after the
-// VM's shutdown timeout.
+// ShutdownOptions say how one request stops a guest. By default the guest is asked to shut down, and gets the VM's shutdown
+// timeout for that.
 type ShutdownOptions struct {
-	Force   bool          `json:"force,omitzero" since:"3"`    // force stop the guest immediately
-	Grace   time.Duration `json:"grace_ns,omitzero" since:"3"` // replaces the VM's shutdown timeout
-	NoForce bool          `json:"no_force,omitzero" since:"3"` // after the timeout, fail and leave the guest running
+	Force bool          `json:"force,omitzero" since:"3"`    // force stop the guest immediately
+	Grace time.Duration `json:"grace_ns,omitzero" since:"3"` // replaces the VM's shutdown timeout
+	// after the timeout, true fails and leaves the guest running, and false force stops it; default: true, except for a rollback
+	NoForce *bool `json:"no_force,omitzero" since:"3"`
 }
 
 // newRestartArgs are the ShutdownOptions that a restart did not always have. Its force needs no cluster version.
 type newRestartArgs struct {
 	Grace   time.Duration `json:"grace_ns,omitzero" since:"3"`
-	NoForce bool          `json:"no_force,omitzero" since:"3"`
+	NoForce *bool         `json:"no_force,omitzero" since:"3"`
 }
 
 // Validate reports options that are out of bounds or contradict each other.
 func (o ShutdownOptions) Validate() error {
 	var p problems
 	checkShutdownTime(&p, "grace_ns", o.Grace)
-	if o.Force && o.Custom() {
+	if o.Force && (o.Grace != 0 || o.NoForce != nil && *o.NoForce) {
 		_ = p.add("force", "cannot be combined with grace_ns or no_force")
 	}
 	return p.err()
 }
 
 // Custom reports whether the options change the timeout, or what happens after it.
-func (o ShutdownOptions) Custom() bool { return o.Grace != 0 || o.NoForce }
+func (o ShutdownOptions) Custom() bool { return o.Grace != 0 || o.NoForce != nil }
+
+// ForcesAfterTimeout reports whether a guest that does not shut down in time is force stopped.
+func (o ShutdownOptions) ForcesAfterTimeout() bool { return o.NoForce != nil && !*o.NoForce }
+
+// Forcing returns the options for a request whose default is to force stop the guest after the timeout.
+func (o ShutdownOptions) Forcing() ShutdownOptions {
+	o.NoForce = cmp.Or(o.NoForce, new(false))
+	return o
+}
 
 // Timeout is how long the guest of a VM gets to shut down. The instance may be nil.
 func (o ShutdownOptions) Timeout(vm *VM, i *Instance) time.Duration {
@@ -50,15 +60,16 @@ func (o ShutdownOptions) Timeout(vm *VM, i *Instance) time.Duration {
 // Describe says what happens to the running guest of a VM, as a sentence for a plan.
 func (o ShutdownOptions) Describe(vm *VM, i *Instance) string {
 	asked := "vm " + vm.Name + " gets " + TimeSpan(o.Timeout(vm, i)) + " to shut down"
+	if o.Grace == 0 {
+		asked += " (shutdown_timeout)"
+	}
 	switch {
 	case o.Force:
 		return "vm " + vm.Name + " is force stopped immediately, and loses unwritten data"
-	case o.NoForce:
-		return asked + ", and keeps running if it does not"
-	case o.Grace == 0:
-		asked += " (shutdown_timeout)"
+	case o.ForcesAfterTimeout():
+		return asked + " before it is force stopped"
 	}
-	return asked + " before it is force stopped"
+	return asked + ", and keeps running if it does not"
 }
 
 // DescribePurge is ShutdownOptions.Describe for a VM that is deleted with all of its data.

@@ -81,7 +81,7 @@ type VM struct {
 	// names of the backup policies that skip this VM, or * for all
 	ExcludeFromBackup []string `json:"exclude_from_backup,omitzero" since:"3" refers:"backup_policy"`
 
-	// time that the guest gets to shut down before it is force stopped; default: 1 minute, or 10 for Windows from hardware version 3
+	// time that the guest gets to shut down; default: 1 minute, or 10 for Windows from hardware version 3
 	ShutdownTimeout time.Duration `json:"shutdown_timeout_ns,omitzero" since:"3"`
 	// version of the virtual hardware from the next start on, 1 to 4; default: the version that the VM was first started with
 	HardwareVersion int `json:"hardware_version,omitzero" since:"3"`

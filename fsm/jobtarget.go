@@ -83,6 +83,9 @@ func startAction(tx *Tx, run *api.JobRun, t *api.JobTarget) *api.Error {
 		return api.Errorf(api.CodeNotFound, "the VM was deleted")
 	}
 	task := TaskSubmit{Name: fmt.Sprintf("job-%s-%d", strings.ReplaceAll(t.ID, "-", "")[:16], t.Attempt), Verb: action.FullVerb()}
+	if task.Verb == api.ActionStop && tx.ClusterVersion() >= Version7 && StopsByTask(tx, vm) {
+		task.Verb = api.TaskShutdown
+	}
 	switch task.Verb {
 	case api.ActionStart, api.ActionStop:
 		power := map[string]string{api.ActionStart: api.PowerOn, api.ActionStop: api.PowerOff}[task.Verb]

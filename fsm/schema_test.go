@@ -21,6 +21,10 @@ var freezeSchema = flag.Bool("freeze", false, "write the schema of a frozen clus
 // aliases gives types the names that the frozen lists use; reflection reports the type behind an alias.
 var aliases = strings.NewReplacer("uint8", "byte", "jsontext.Value", "json.RawMessage")
 
+// optionalFlags have become pointers, to tell an explicit false from the default. Their JSON is the same, and no row has such a
+// false before cluster version 7.
+var optionalFlags = strings.NewReplacer(".no_force *bool", ".no_force bool", ".one_at_a_time *bool", ".one_at_a_time bool")
+
 // storedAt lists the tables, commands, task verbs and fields that may be stored at a cluster version.
 func storedAt(version uint32) []string {
 	var out []string
@@ -35,7 +39,7 @@ func storedAt(version uint32) []string {
 		}
 		walkFields(body, seen, func(owner reflect.Type, f field) bool {
 			if f.since <= version {
-				out = append(out, fmt.Sprintf("field %s.%s %s", owner, f.name, aliases.Replace(f.typ.String())))
+				out = append(out, optionalFlags.Replace(fmt.Sprintf("field %s.%s %s", owner, f.name, aliases.Replace(f.typ.String()))))
 			}
 			return f.since <= version
 		})

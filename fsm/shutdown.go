@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -17,10 +18,13 @@ func ShutdownOf(r Reader, t *api.Task) (options api.ShutdownOptions, stops bool)
 		options.Force = true
 	case api.TaskRestart, api.TaskShutdown:
 		_ = json.Unmarshal(t.Args, &options)
+		if strings.HasPrefix(t.Name, failoverStopPrefix) { // a failover stores no false
+			options = options.Forcing()
+		}
 	case api.TaskSnapshotRevert:
 		var args api.SnapshotRevertArgs
 		_ = json.Unmarshal(t.Args, &args)
-		options = args.Shutdown
+		options = args.Shutdown.Forcing()
 		options.Force = options.Force || r.ClusterVersion() < VersionGuestSettings
 	default:
 		return options, false
@@ -57,6 +61,52 @@ func submitShutdown(tx *Tx, t *api.Task) *api.Error {
 	}
 	cancelShutdown(tx, vm)
 	return nil
+}
+
+// StopsByTask reports whether a request to stop a VM is a vm.shutdown task, which can fail. Otherwise no node could run that task
+// now, or there is no guest to wait for, and the request sets the power to off.
+func StopsByTask(r Reader, vm *api.VM) bool {
+	if vm == nil || !vm.On() || r.ClusterVersion() < VersionGuestSettings {
+		return false
+	}
+	i := Instances.Get(r, vm.ID)
+	if !i.Executing() || i.Migration != nil {
+		return false
+	}
+	n := Nodes.Get(r, i.Owner)
+	return n != nil && n.Lease == api.NodeLive
+}
+
+// ForcedOff reports whether the guest of a VM whose power is off is force stopped after its timeout. That is the case if its
+// host is about to restart or power off, if another region has taken it over, in a drill, and in a failover that may force.
+func ForcedOff(r Reader, vm *api.VM) bool {
+	if i := Instances.Get(r, vm.ID); i != nil {
+		if u := NodeUpdates.Get(r, i.Owner); u != nil && u.Phase == api.UpdateShutdown && slices.Contains(u.Stopped, vm.ID) {
+			return true
+		}
+	}
+	if s := LocalStandbys.Get(r, vm.ID); s != nil && s.HaltedBy != "" {
+		if t := Tasks.Get(r, s.HaltedBy); t != nil && t.Drill != nil {
+			return true
+		}
+	}
+	if rep := ReplicationOf(r, vm.ID); rep != nil {
+		run := FailoverOf(r, rep)
+		failoverForces := run != nil && run.Shutdown.NoForce == nil && slices.Contains(rep.Stopped, vm.ID)
+		if failoverForces || rep.Role == api.RoleStandby {
+			return true
+		}
+	}
+	return ActiveClusterShutdown(r) != nil
+}
+
+// shutdownReportTime is how long a node may take to begin a shutdown and to report its end.
+const shutdownReportTime = 15 * time.Second
+
+// ShutdownOverdue reports whether a guest still runs although the VM's power has been off for longer than its shutdown timeout.
+func ShutdownOverdue(r Reader, vm *api.VM, now time.Time) bool {
+	i := Instances.Get(r, vm.ID)
+	return !vm.On() && i.Executing() && now.Sub(vm.ModifiedAt) > api.ShutdownOptions{}.Timeout(vm, i)+shutdownReportTime
 }
 
 // ActiveShutdown is the vm.shutdown task of a VM that has not ended; nil: there is none.
@@ -119,9 +169,11 @@ func noteForcedStop(tx *Tx, id string) {
 	}
 }
 
-// FailoverShutdownTask names the task that shuts a guest down for a failover with its own shutdown options.
+const failoverStopPrefix = "stop-"
+
+// FailoverShutdownTask names the task that shuts a guest down for a graceful failover.
 func FailoverShutdownTask(run *api.Failover, vm *api.VM) string {
-	return fmt.Sprintf("stop-%d-%s", run.Created, vm.ID)
+	return fmt.Sprintf("%s%d-%s", failoverStopPrefix, run.Created, vm.ID)
 }
 
 // shutDown begins to stop a VM for a graceful failover.

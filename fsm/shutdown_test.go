@@ -26,7 +26,7 @@ func TestAShutdownTaskOutlastsItsGraceAndYieldsToAStart(t *testing.T) {
 		t.Errorf("after a start: %+v", task)
 	}
 	east.do(fsm.PowerVM.Entry(fsm.VMPower{Tenant: "default", Name: "db", Power: api.PowerOff}))
-	east.refuses(taskOnDB("late", api.TaskShutdown, `{"no_force":true}`), "already shutting down")
+	east.refuses(taskOnDB("late", api.TaskShutdown, `{"no_force":true}`), "already set to power off")
 }
 
 func TestAFailoverWithoutForceLeavesThePowerOnUntilTheGuestIsOff(t *testing.T) {
@@ -34,7 +34,7 @@ func TestAFailoverWithoutForceLeavesThePowerOnUntilTheGuestIsOff(t *testing.T) {
 	east, _ := shopInTheEast(t)
 	begin := func() *api.Task {
 		east.do(fsm.BeginFailover.Entry(fsm.FailoverRequest{PlanKey: shop, Mode: api.FailoverGraceful, To: "west",
-			Shutdown: api.ShutdownOptions{NoForce: true}}))
+			Shutdown: api.ShutdownOptions{NoForce: new(true)}}))
 		east.do(east.step(""))
 		task := fsm.ActiveShutdown(east.f.Read(), east.db())
 		if task == nil || !east.db().On() || task.Name != fsm.FailoverShutdownTask(fsm.FailoverOf(east.f.Read(), east.rep()), east.db()) {
@@ -63,6 +63,30 @@ func TestOnlyNewWindowsVMsGetTenMinutes(t *testing.T) {
 		v := b.vm(name)
 		if got := (api.ShutdownOptions{}).Timeout(v, fsm.Instances.Get(b.f.Read(), v.ID)); got != want {
 			t.Errorf("%s gets %v", name, got)
+		}
+	}
+}
+
+func TestOnlyAFailoverThatMayForceDoesSo(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		options api.ShutdownOptions
+		forces  bool
+	}{{api.ShutdownOptions{NoForce: new(true)}, false}, {api.ShutdownOptions{}, true}, {api.ShutdownOptions{Grace: time.Hour}, true}} {
+		east, _ := shopInTheEast(t)
+		if fsm.ForcedOff(east.f.Read(), east.db()) {
+			t.Fatal("a VM is forced because it is in a plan")
+		}
+		east.do(fsm.BeginFailover.Entry(fsm.FailoverRequest{PlanKey: shop, Mode: api.FailoverGraceful, To: "west", Shutdown: c.options}))
+		east.do(east.step(""))
+		view := east.f.Read()
+		forces := fsm.ForcedOff(view, east.db())
+		if task := fsm.ActiveShutdown(view, east.db()); task != nil {
+			options, _ := fsm.ShutdownOf(view, task)
+			forces = options.ForcesAfterTimeout()
+		}
+		if forces != c.forces {
+			t.Errorf("%+v forces: %t", c.options, forces)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// StopVMWith is StopVM with shutdown options. Unless they are zero, the task in the answer stops the guest.
+// StopVMWith is StopVM with shutdown options.
 func (c *Client) StopVMWith(ctx context.Context, tenant, name string, how api.ShutdownOptions, options ...Option) (*api.Action, error) {
 	return result[api.Action](ctx, c, &call{method: http.MethodPost, path: "/v1/vms/" + url.PathEscape(name) + "/stop",
 		query: tenantQuery(tenant), in: how}, options)

@@ -46,8 +46,8 @@ func (c *Client) StartVM(ctx context.Context, tenant, name string, options ...Op
 	return c.power(ctx, tenant, name, "start", false, options)
 }
 
-// StopVM sets the VM's power to off: the guest is asked to shut down; with
-// force it is ended now, by the task in the answer.
+// StopVM asks the guest to shut down, or with force ends it now. If the answer has a task, wait for it: it fails if the guest
+// does not shut down in time. Otherwise the VM's power is off already.
 func (c *Client) StopVM(ctx context.Context, tenant, name string, force bool, options ...Option) (*api.Action, error) {
 	return c.power(ctx, tenant, name, "stop", force, options)
 }

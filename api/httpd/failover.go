@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -127,7 +128,11 @@ func (x *exchange) checkRecoveryPlan(in *RecoveryPlanInput) error {
 }
 
 func (x *exchange) failoverArgs(name string, planOnly bool) (key string, args api.FailoverArgs, err error) {
-	switch err = x.decodeOptional(&args); {
+	err = x.decodeOptional(&args)
+	if args.Test || args.Force {
+		args.Shutdown.NoForce = onlyTrue(args.Shutdown.NoForce)
+	}
+	switch {
 	case err != nil:
 	case args.Test && (args.Force || args.Back):
 		err = api.Invalid("test", "cannot be combined with force or back")
@@ -217,6 +222,10 @@ func (x *exchange) beginFailover(in *recoveryChangeInput) error {
 	}
 	request := fsm.FailoverRequest{PlanKey: fsm.PlanKey{Plan: key}, Mode: p.Mode, To: p.To, Point: args.Point, Reason: args.Reason,
 		VMs: args.VMs, Keep: args.Keep, Shutdown: args.Shutdown}
+	if p.Mode == api.FailoverGraceful && x.s.cfg.Cluster.State().Read().ClusterVersion() >= fsm.VersionGuestSettings {
+		request.Shutdown.NoForce = cmp.Or(request.Shutdown.NoForce, new(true))
+	}
+	request.Shutdown.NoForce = onlyTrue(request.Shutdown.NoForce) // a stored failover without it forces, in every release and region
 	return x.change(in.Plan, fsm.BeginFailover.Entry(request), func(out fsm.Outcome) error {
 		return x.stored(http.StatusOK, x.s.resources[api.KindFailover], out.Key, out)
 	})

@@ -79,7 +79,7 @@ func TestARefusedMigrationNamesEveryReason(t *testing.T) {
 			t.Errorf("%s: the first detail is %+v", path, d)
 		}
 	}
-	s.want(200, "POST", "/v1/vms/web/stop", "")
+	s.want(200, "POST", "/v1/vms/web/stop", `{"force":true}`)
 	p := s.want(409, "POST", "/v1/vms/web/migrate", "").problem(t)
 	if !strings.Contains(p.Detail, "is still shutting down on node1") || !strings.Contains(p.Detail, "none of 2 nodes takes it") ||
 		len(p.Details) != 3 {
@@ -183,7 +183,7 @@ func TestARepeatedRequestForAMigrationGetsTheFirstAnswer(t *testing.T) {
 	s, _ := moving(t)
 	var first, second api.Action
 	s.want(200, "POST", "/v1/vms/web/migrate", "", "Idempotency-Key", "once").into(t, &first)
-	s.want(200, "POST", "/v1/vms/web/stop", "")
+	s.want(200, "POST", "/v1/vms/web/stop", `{"force":true}`)
 	s.want(200, "POST", "/v1/vms/web/migrate", "", "Idempotency-Key", "once").into(t, &second)
 	if first.Task.Name != second.Task.Name {
 		t.Errorf("got tasks %s and %s", first.Task.Name, second.Task.Name)

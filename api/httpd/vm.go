@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
@@ -23,7 +24,7 @@ type vmInput struct {
 type forceBody struct {
 	Force   bool          `json:"force,omitempty" doc:"force stop the VM instead of shutting it down gracefully"`
 	Grace   time.Duration `json:"grace_ns,omitempty" doc:"time that the guest gets to shut down; default: the VM's shutdown timeout"`
-	NoForce bool          `json:"no_force,omitempty" doc:"after that time, fail and leave the guest running instead of force stopping it"`
+	NoForce *bool         `json:"no_force,omitempty" doc:"after that time, true (default) leaves the guest running; false force stops it"`
 }
 
 func (s *Server) registerVMs() error {
@@ -108,18 +109,21 @@ func (x *exchange) drill(in *vmInput) error {
 }
 
 // power sets what the user wants of the VM's power. A forced stop is a task,
-// whose entry sets the power as well. A stop with other options is a task that sets it at its end.
+// whose entry sets the power as well. A shutdown of a running guest is a task that sets it at its end.
 func (x *exchange) power(in *vmInput, power string) error {
 	var body forceBody
 	if err := x.decodeOptional(&body); err != nil {
 		return err
+	}
+	if body.Force || power == api.PowerOn {
+		body.NoForce = onlyTrue(body.NoForce)
 	}
 	custom := api.ShutdownOptions(body).Custom()
 	if custom && power == api.PowerOn {
 		return api.Errorf(api.CodeInvalid, "grace_ns and no_force are not valid for start").Allow("omit them")
 	}
 	if custom {
-		return x.vmTask(in, api.TaskShutdown, body)
+		return shutDown(x, in, body)
 	}
 	if body.Force && power == api.PowerOff {
 		return x.vmTask(in, api.TaskStop, body)
@@ -127,9 +131,42 @@ func (x *exchange) power(in *vmInput, power string) error {
 	if body.Force {
 		return api.Invalid("force", "is not valid for start").Allow("omit it")
 	}
+	if power == api.PowerOff {
+		view, err := x.barrier(ReadOptions{})
+		if err != nil {
+			return err
+		}
+		repeated := fsm.Tasks.Get(view, x.derivedName("task")) != nil
+		if repeated || fsm.StopsByTask(view, fsm.VMs.Get(view, api.Key(x.tenant, in.Name))) {
+			return shutDown(x, in, forceBody{NoForce: new(true)}) // explicit for the agents of older releases
+		}
+	}
 	return x.change(in.Plan, fsm.PowerVM.Entry(fsm.VMPower{Tenant: x.tenant, Name: in.Name, Power: power}), func(fsm.Outcome) error {
 		return x.answer(http.StatusOK, api.Action{VM: fsm.VMs.Get(x.s.cfg.Cluster.State().Read(), api.Key(x.tenant, in.Name))})
 	})
+}
+
+// shutDown submits a vm.shutdown task. Its plan also sets the power to off, to show the costs and risks of the outcome.
+func shutDown(x *exchange, in *vmInput, body forceBody) error {
+	if !in.Plan {
+		return x.vmTask(in, api.TaskShutdown, body)
+	}
+	args, err := json.Marshal(body)
+	if err != nil {
+		return err
+	}
+	key := api.Key(x.tenant, in.Name)
+	task := fsm.TaskSubmit{Name: x.derivedName("task"), Verb: api.TaskShutdown, Kind: api.KindVM, Object: key, Args: args}
+	off := fsm.VMPower{Tenant: x.tenant, Name: in.Name, Power: api.PowerOff}
+	return x.planNoted(x.notes, fsm.SubmitTask.Entry(task), fsm.PowerVM.Entry(off))
+}
+
+// onlyTrue omits a false, which some clients send with every request.
+func onlyTrue(b *bool) *bool {
+	if b != nil && *b {
+		return b
+	}
+	return nil
 }
 
 func (x *exchange) restart(in *vmInput) error {

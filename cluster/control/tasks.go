@@ -148,6 +148,9 @@ func slotsOf(task *api.Task, node string) string {
 	if task.Verb == api.TaskBackup || task.Kind == api.KindBackup || task.Kind == api.KindBackupStore {
 		return node + " backups"
 	}
+	if task.Verb == api.TaskShutdown { // it only waits, and must not keep other guests from stopping
+		return node + " " + task.Object
+	}
 	if task.Verb == api.TaskSecretRestart { // it can take hours
 		return node + " restarts"
 	}

@@ -54,7 +54,7 @@ func (s *nfsSite) keepsDataThroughItsLifecycle() {
 	s.awaitWrites("web", nfsRing)
 
 	s.do("vm set web --node " + to.name)
-	s.do("vm stop web")
+	s.do("vm stop web --no-force=false")
 	earlier := len(s.numbers("web"))
 	s.do("vm snapshot revert web first --yes")
 	s.do("vm start web")
@@ -62,7 +62,7 @@ func (s *nfsSite) keepsDataThroughItsLifecycle() {
 	if first := s.numbers("web")[earlier]; first > afterSnapshot+2 { // one block may have been written, but not yet printed
 		s.t.Errorf("the guest continues at block %d, but the snapshot ends before block %d", first, afterSnapshot+2)
 	}
-	s.do("vm stop web")
+	s.do("vm stop web --no-force=false")
 
 	s.do("backup restore full --name copy --start --yes")
 	s.wantBlocks("copy", 0, beforeBackup)

@@ -42,7 +42,7 @@ func TestLeasesOutlastCopiesOntoTheDiskOfTheLog(t *testing.T) {
 		s.copies("restore to a fast disk", "backup restore full --name other --pool fast --yes")
 		s.copies("live move", "volume move data-root --pool local")
 		s.copies("live move to a fast disk", "volume move data-root --pool fast")
-		s.do("vm stop data")
+		s.do("vm stop data --no-force=false")
 		s.copies("offline move", "volume move data-root --pool local")
 		s.copies("offline move to a fast disk", "volume move data-root --pool fast")
 		s.do("vm disk set data root --cache writeback")

@@ -18,11 +18,12 @@ func TestCallersWhoMayNotChangeAVMStillWorkWithIt(t *testing.T) {
 
 	t.Log("an unchanged file plans nothing, and a changed value is noticed")
 	vms, _, _ := strings.Cut(s.read(s.file), `host_config "motd"`) // viewers may not list the rest
-	if r := s.as(viewer, "plan -o json -f %s", s.write("same.hcl", vms)); r.Status != 0 || !strings.Contains(r.Stdout, `"changes": []`) {
+	const plan = "plan --set markers -o json -f %s"
+	if r := s.as(viewer, plan, s.write("same.hcl", vms)); r.Status != 0 || !strings.Contains(r.Stdout, `"changes": []`) {
 		t.Errorf("got %v", r)
 	}
 	changed := strings.Replace(vms, "leak-developer-file", "another", 1)
-	if r := s.as(viewer, "plan -o json -f %s", s.write("changed.hcl", changed)); strings.Contains(r.Stdout, `"changes": []`) {
+	if r := s.as(viewer, plan, s.write("changed.hcl", changed)); strings.Contains(r.Stdout, `"changes": []`) {
 		t.Errorf("got %v", r)
 	}
 

@@ -109,6 +109,7 @@ func vmPromises() []promise {
 		lostLocksPromise(),
 		redirectedPromise(),
 		driftedPromise(),
+		notStoppedPromise(),
 		{kind: authz.KindCluster, name: "here", code: api.EventFailoverDisabled, faults: []fault{disarmed("a new switch")}},
 		{kind: api.KindVM, name: "web", code: api.EventSnapshotOverdue,
 			setUp: func(w *world) {

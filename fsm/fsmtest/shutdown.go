@@ -11,6 +11,6 @@ import (
 func (g *Generator) shutdownTask(in *fsm.TaskSubmit) {
 	if in.Verb == api.TaskStop && g.view.ClusterVersion() >= fsm.VersionGuestSettings && g.chance(2) {
 		in.Verb = api.TaskShutdown
-		in.Args = raw(api.ShutdownOptions{Grace: pick(g, 0, time.Hour, -time.Second), NoForce: g.chance(2)})
+		in.Args = raw(api.ShutdownOptions{Grace: pick(g, 0, time.Hour, -time.Second), NoForce: pick(g, nil, new(true), new(false))})
 	}
 }

@@ -20,7 +20,8 @@ func (s step) stopped() (next fsm.FailoverAdvance) {
 				endings = append(endings, "vm "+vm.Name+": "+i.Reason)
 			}
 		case task != nil && task.Ended() && task.State != api.TaskDone:
-			return fsm.FailoverAdvance{Error: "vm " + vm.Name + " did not shut down, and keeps running; see: debvisor task show " + task.Name}
+			return fsm.FailoverAdvance{Error: "vm " + vm.Name + " did not shut down, and keeps running (task " + task.Name +
+				"); stop it with --force, or fail over with a longer --grace"}
 		case s.age > limit:
 			return fsm.FailoverAdvance{Error: "vm " + vm.Name + " was not confirmed to be off within " + api.TimeSpan(limit)}
 		case !next.Waiting:
@@ -39,7 +40,7 @@ func shutdownNote(o api.ShutdownOptions) string {
 	if o.Grace != 0 {
 		limit = api.TimeSpan(o.Grace)
 	}
-	if o.NoForce {
+	if !o.ForcesAfterTimeout() {
 		return "if a guest does not shut down within " + limit + ", it keeps running and the failover is aborted"
 	}
 	return "a guest that does not shut down within " + limit + " is force stopped"

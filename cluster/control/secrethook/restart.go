@@ -99,5 +99,5 @@ func restartedSince(view *fsm.View, vm *api.VM, task *api.Task) bool {
 
 func stoppedAt(vm *api.VM, reason string) error {
 	return api.Errorf(api.CodeConflict, "no further VM was restarted: vm %s: %s", vm.Name, reason).
-		Do("repair that, and store the secret again")
+		Do("repair that, or restart the VM with --force, and store the secret again")
 }

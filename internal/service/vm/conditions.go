@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/cluster/place"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/copies"
 	"github.com/debvisor/debvisor/internal/service/share"
@@ -29,6 +30,7 @@ func judgeVMs(r *service.Report) {
 			continue
 		}
 		judgeDisks(r, vm, i)
+		judgeStopped(r, vm, i)
 		if vm.On() {
 			judgeRunning(r, vm, i)
 			judgeLocks(r, vm, i)
@@ -85,6 +87,17 @@ func judgeRunning(r *service.Report, vm *api.VM, i *api.Instance) {
 			c.Superseded = true
 		}
 	}
+}
+
+// judgeStopped has a condition only for a guest that ignores the request to shut down.
+func judgeStopped(r *service.Report, vm *api.VM, i *api.Instance) {
+	if !fsm.ShutdownOverdue(r.View, vm, r.Now) || !r.Reachable(i.Owner) {
+		return
+	}
+	c := r.Check(&vm.Meta, api.EventVMNotStopped)
+	c.Fail("vm %s should be off, but has not shut down within %s", i.VM, api.TimeSpan(api.ShutdownOptions{}.Timeout(vm, i)))
+	c.Manually("Check its console, and shut it down from inside. A force stop loses what the guest has not written yet.")
+	c.Repair(cmdline.New("vm stop %s --force", vm.Name).LosingWrites())
 }
 
 func hypervisorLost(view *fsm.View, name string) bool {

@@ -32,7 +32,7 @@ func noteGuests(plan *service.Plan) {
 			noteHardware(plan, was, vm)
 			noteCloudInit(plan, was, vm)
 			if was.On() && !vm.On() && !byTask[c.Key] {
-				noteStop(plan, vm, api.ShutdownOptions{})
+				noteStop(plan, vm, api.ShutdownOptions{NoForce: new(!fsm.ForcedOff(plan.After, vm))})
 			}
 		}
 		if deleted {
@@ -55,7 +55,7 @@ func noteDeletion(plan *service.Plan, vm *api.VM) {
 	switch {
 	case !i.Executing():
 	case i.Shutdown != nil || fsm.TrashOf(plan.After, api.KindVM, vm.Tenant, vm.ID) != nil:
-		noteStop(plan, vm, api.ShutdownOptions{})
+		noteStop(plan, vm, api.ShutdownOptions{}.Forcing())
 	default:
 		plan.Add(plannote.Info(plannote.GuestShutdown, "%s", vm.DescribePurge()).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 	}

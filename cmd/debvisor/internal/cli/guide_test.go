@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -148,12 +149,13 @@ volume "orders" {
 // where nothing else is.
 func (u *user) plansExamples(t *testing.T) {
 	dir := t.TempDir()
-	u.must("apply --tenant examples -f " + writeIn(t, dir, "granted.hcl", takenForGranted))
+	u.must("apply --tenant examples -f " + writeIn(t, dir, "example.hcl", takenForGranted)) // the set of the examples
 	value := writeIn(t, dir, "value", "canary linden quarry")
 	for secret, tenant := range map[string]string{"ops/oidc": "examples", "hooks/key": "examples", "ops/vault": "ops", "boards/ops": "infra",
 		"db/dump": "examples", "dns/tsig": "infra", "llm/key": "default", "ldap": "default", "app1/password": "examples"} {
 		u.must("secret put " + secret + " --tenant " + tenant + " --file " + value)
 	}
+	grantsAccess := regexp.MustCompile(`(?m)^(user|role|oidc_provider|ldap_provider) "`) // --tenant refuses these
 	planned := 0
 	for _, page := range append(guides(t), "../../../../docs/hcl.md") {
 		for _, block := range blocksOf(t, page) {
@@ -161,7 +163,11 @@ func (u *user) plansExamples(t *testing.T) {
 				continue
 			}
 			block = strings.NewReplacer("node3", "node2", `"default"`, `"examples"`).Replace(block) // there are two nodes
-			if got := u.run(t, "plan", "--tenant", "examples", "-f", writeIn(t, dir, "example.hcl", block)); got.status == statusDone {
+			args := []string{"plan", "-f", writeIn(t, dir, "example.hcl", block)}
+			if !grantsAccess.MatchString(block) {
+				args = append(args, "--tenant", "examples")
+			}
+			if got := u.run(t, args...); got.status == statusDone {
 				planned++
 			} else {
 				t.Errorf("%s:\n%s\nstatus %d: %s", page, block, got.status, got.err)

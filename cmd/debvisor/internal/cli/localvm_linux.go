@@ -136,9 +136,9 @@ func (l *local) afterPower(cmd *cobra.Command, w *waiting, name, power string, h
 		switch {
 		case !w.wait:
 			return l.result(vm, "vm %s: power %s", clean(name), vm.Power)
-		case runs && how.NoForce && vm.Power == api.PowerOn:
+		case runs && power == api.PowerOff && vm.Power == api.PowerOn:
 			return api.Errorf(api.CodeConflict, "did not shut down in time, and keeps running").On(api.KindVM, api.Key(vm.Tenant, vm.Name)).
-				Do("check its console, and retry with a longer --grace or without --no-force")
+				Do("check its console, and retry with a longer --grace; --force cuts its power")
 		case !runs && power == api.PowerOff && vm.Note != "" && !how.Force:
 			return l.result(vm, "vm %s is %s: %s", clean(name), vm.State, clean(vm.Note))
 		case runs == (power == api.PowerOn):

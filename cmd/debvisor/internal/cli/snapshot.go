@@ -302,7 +302,7 @@ rollback. It expires like the trash, but after at least 24 hours.`,
 	ch.flags(cmd)
 	w.flags(cmd)
 	cmd.Flags().BoolVar(&how.Force, "force", false, forceHelp)
-	shutdownFlags(cmd, &how)
+	forcingShutdownFlags(cmd, &how)
 	return cmd
 }
 

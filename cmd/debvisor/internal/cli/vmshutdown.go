@@ -13,30 +13,52 @@ import (
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
-// shutdownHelp ends the help of every command that stops a guest.
-const shutdownHelp = `
+// One of these ends the help of every command that stops a guest.
+const (
+	shutdownHelp = `
+
+If a guest does not shut down within the VM's shutdown timeout, the command
+fails and the guest keeps running. The default is 1 minute, or 10 minutes for
+new Windows VMs. Use --grace for another timeout, and --no-force=false to force
+stop the guest after it.`
+
+	forcingShutdownHelp = `
 
 A guest that does not shut down within the VM's shutdown timeout is force
 stopped. The default is 1 minute, or 10 minutes for new Windows VMs. Use --grace
 for another timeout, and --no-force to fail and keep the guest running.`
+)
 
 const forceHelp = "do not wait for the guest to shut down; it loses unwritten data"
 
 // shutdownFlags adds --grace and --no-force to a command. Both exclude its --force, if it has one.
 func shutdownFlags(cmd *cobra.Command, o *api.ShutdownOptions) {
+	addShutdownFlags(cmd, o, shutdownHelp, true)
+}
+
+// forcingShutdownFlags is shutdownFlags for a command that discards the guest's state, and so force stops it by default.
+func forcingShutdownFlags(cmd *cobra.Command, o *api.ShutdownOptions) {
+	addShutdownFlags(cmd, o, forcingShutdownHelp, false)
+}
+
+func addShutdownFlags(cmd *cobra.Command, o *api.ShutdownOptions, help string, noForce bool) {
 	if cmd.Long == "" {
 		cmd.Long = cmd.Short + "."
 	}
-	cmd.Long += shutdownHelp
+	cmd.Long += help
 	flags := cmd.Flags()
 	flags.DurationVar(&o.Grace, "grace", 0, "time that the guest gets to shut down, e.g. 10m (default: the VM's shutdown timeout)")
-	flags.BoolVar(&o.NoForce, "no-force", false, "if the guest does not shut down in time, fail and keep it running")
+	flags.BoolVar(&noForce, "no-force", noForce, "if the guest does not shut down in time, fail and keep it running")
 	if timeout := flags.Lookup("timeout"); timeout != nil {
 		timeout.Usage += "; unless it is given, the shutdown timeout is added"
 	}
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if force, err := flags.GetBool("force"); err == nil && force && o.Custom() {
+		force, _ := flags.GetBool("force") // false for a command without the flag
+		if flags.Changed("no-force") && (noForce || !force) {
+			o.NoForce = &noForce
+		}
+		if force && o.Custom() {
 			return usage(cmd, "--force cannot be combined with --grace or --no-force")
 		}
 		if flags.Changed("grace") && (o.Grace == 0 || o.Validate() != nil) {
@@ -71,6 +93,7 @@ func deleteVMCommand(a *app, n *noun[vmRow]) *cobra.Command {
 		if !how.Custom() {
 			return false, nil
 		}
+		how := how.Forcing()
 		var planned api.Plan
 		if err := remove(client.AsPlan(&planned)); err != nil { // a VM that cannot be deleted is not stopped
 			return false, err
@@ -88,7 +111,7 @@ func deleteVMCommand(a *app, n *noun[vmRow]) *cobra.Command {
 		return true, a.showPlan(&planned)
 	}
 	cmd := trashingDelete(a, &own, " with their own disks and snapshots")
-	shutdownFlags(cmd, &how)
+	forcingShutdownFlags(cmd, &how)
 	cmd.Long += "\nIf none of its data is kept, as with --purge, the default timeout is 5 seconds."
 	return cmd
 }

@@ -13,7 +13,7 @@ import (
 func tuningFlags(cmd *cobra.Command, vm *api.VM) {
 	s := cmd.Flags()
 	s.DurationVar(&vm.ShutdownTimeout, "shutdown-timeout", 0,
-		"time that the guest gets to shut down before it is force stopped (default: 1m, or 10m for new Windows VMs)")
+		"time that the guest gets to shut down (default: 1m, or 10m for new Windows VMs)")
 	s.IntVar(&vm.HardwareVersion, "hardware-version", 0,
 		fmt.Sprintf("version of the virtual hardware, 1 to %d (default: the newest at the VM's first start)", api.HardwareVersionStable))
 	s.StringVar(&vm.HugePages, "huge-pages", "", "back the memory with the node's reserved huge pages: 2MiB, 1GiB or off (default)")

@@ -141,6 +141,9 @@ func patienceOf(row *vmRow) time.Duration {
 func notThere(name, tenant string, row *vmRow, reason string) error {
 	e := api.Errorf(api.CodeInternal, "is %s", stateText(row, reason)).On(api.KindVM, api.Key(tenant, name))
 	e.Next = fmt.Sprintf("for details, run: debvisor why vm/%s", name)
+	if !row.On() && row.Instance.Executing() {
+		e.Next = fmt.Sprintf("it has not shut down yet; to cut its power, run: debvisor vm stop %s --force", name)
+	}
 	return e
 }
 

@@ -178,6 +178,11 @@ func (a *attempt) promotion() Step {
 		halt := fsm.HaltForPromotion.Entry(fsm.PromotionHalt{VM: a.vm.ID, Task: a.task.Name})
 		return Step{Percent: 40, Text: "shutting down on node " + instance.Owner, Entry: &halt}
 	}
+	if s.HaltedBy == a.task.Name && a.task.Drill == nil && fsm.ShutdownOverdue(a.view, a.vm, a.now) {
+		step := a.failure("did not shut down in time, and keeps running")
+		step.Err.Next = "check its console, or stop it with --force; then promote the standby again"
+		return step
+	}
 	if instance.Owner != "" && !fsm.GuestOff(a.view, a.vm) {
 		return Step{Percent: 40, Text: "shutting down on node " + instance.Owner}
 	}

@@ -129,7 +129,7 @@ export function failOver(verb: 'test' | 'execute' | 'back' | 'force', rep: Repli
     choices.unshift(pointChoice(rep, t.newest))
   }
   const body = ({ to, point, reason, vms, keep, ...rest }: Chosen) => ({
-    shutdown: rest.grace || rest.no_force ? shutdownOf(rest) : undefined,
+    shutdown: rest.grace || rest.force_later ? shutdownOf(rest) : undefined,
     to: to || undefined, point: Number(point) || undefined, reason: reason || undefined, vms: namesOf(vms), keep: keep || undefined,
     ...(test ? { test } : back ? { back } : force ? { force, confirm: owner } : {}),
   })
@@ -144,7 +144,7 @@ export function failOver(verb: 'test' | 'execute' | 'back' | 'force', rep: Repli
     steps: [{ name, change: (chosen) => ({ method: 'POST', path: `/v1/recovery_plans/${name}/failover`, query: { tenant }, body: body(chosen) }) }],
     command: (_, chosen) => [
       'failover', ...(force ? ['execute', name, '--force'] : [verb, name]),
-      ...flagsOf({ ...chosen, grace: '', no_force: false }),
+      ...flagsOf({ ...chosen, grace: '', force_later: false }),
       ...shutdownFlags(chosen),
       ...tenantFlag(tenant),
     ],

@@ -17,7 +17,7 @@ import { cloneVM } from './clone.svelte'
 import { type Guest, hrefOf, stateOf } from './guest'
 import { supports } from './hypervisor'
 import { vmName } from './name'
-import { shutdownChoices, shutdownFlags, shutdownOf } from './shutdown'
+import { shutdownFlags, shutdownOf, stopChoices } from './shutdown'
 import { takeSnapshot } from './snapshot'
 
 type VM = Objects['VM']
@@ -45,11 +45,11 @@ export function startVMs(vms: VM[], then?: () => void): void {
 }
 
 export function stopVMs(vms: VM[], then?: () => void): void {
-  open('stop', t.stop, vms, { done: t.stopped, choices: shutdownChoices, steps: steps(vms, (vm) => (chosen) => post(vm, 'stop', shutdownOf(chosen))) }, then)
+  open('stop', t.stop, vms, { done: t.stopped, choices: stopChoices, steps: steps(vms, (vm) => (chosen) => post(vm, 'stop', shutdownOf(chosen))) }, then)
 }
 
 export function restartVMs(vms: Named[], then?: () => void): void {
-  open('restart', t.restart, vms, { done: t.restarted, choices: shutdownChoices, steps: steps(vms, (vm) => (chosen) => post(vm, 'restart', shutdownOf(chosen))) }, then)
+  open('restart', t.restart, vms, { done: t.restarted, choices: stopChoices, steps: steps(vms, (vm) => (chosen) => post(vm, 'restart', shutdownOf(chosen))) }, then)
 }
 
 export function pauseVMs(vms: VM[]): void {

@@ -96,6 +96,7 @@ export default {
   storage_degraded: ['Storage redundancy', 'Storage has lost redundancy'],
   update_failed: ['Update', 'Update stopped'],
   vm_disks_outdated: ['Disks after the restore', 'Newer disks exist'],
+  vm_not_stopped: ['Power state', 'VM has not shut down'],
   vm_down: ['Power state', 'VM down or unreachable'],
   vms_failed_over: ['Recent failovers', 'VMs lost their node'],
   volume_lost: ['Disk data', 'Disk lost or unreachable'],

@@ -50,6 +50,7 @@ export default {
   grace: 'Time to shut down',
   graceDefault: 'The VM’s shutdown timeout',
   minutes: (n: number) => (n === 1 ? '1 minute' : `${n} minutes`),
+  forceLater: 'Force stop the guest if it does not shut down in time',
   noForce: 'Keep the guest running if it does not shut down',
 }
 
@@ -374,7 +375,7 @@ export const settings = {
     nested_virtualization: ['Nested virtualization', 'Lets the guest run its own VMs'],
     hardware_version: ['Hardware version', '1 to 4. Default: the newest at the VM’s first start'],
     generation_id: ['Generation ID', 'Lets the guest detect a rollback. Default: on from hardware version 4'],
-    shutdown_timeout_ns: ['Shutdown timeout', 'The guest is force stopped after this time. Default: 1m, or 10m for new Windows VMs'],
+    shutdown_timeout_ns: ['Shutdown timeout', 'A shutdown fails after this time. Default: 1m, or 10m for new Windows VMs'],
     ha: ['High availability'],
     'placement.node': ['Node', 'Pins the VM to this node, so that it cannot fail over'],
     'placement.strategy': ['Strategy'],
