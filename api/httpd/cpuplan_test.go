@@ -8,7 +8,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 )
 
-func TestPlansWarnAboutNestingAndCPUVendors(t *testing.T) {
+func TestPlansWarnAboutNesting(t *testing.T) {
 	t.Parallel()
 	s, _ := moving(t)
 	const second = "00000002-0000-4000-8000-000000000000"
@@ -29,7 +29,6 @@ func TestPlansWarnAboutNestingAndCPUVendors(t *testing.T) {
 	report("node1", "AMD", "svm")
 	for vendor, extension := range map[string]string{"AMD": "svm", "Intel": "vmx"} {
 		report("node2", vendor, extension)
-		warns(vendor == "Intel", "vendors", "POST", "/v1/vms/web/migrate", `{"node":"node2"}`)
 		warns(vendor == "Intel", "EPT", "PUT", "/v1/vms/lab", with(`"nested_virtualization":true,"cpu_model":"x86-64-v2"`))
 		warns(false, "nested", "PUT", "/v1/vms/lab", with(`"nested_virtualization":true`))
 		warns(true, "timers", "PUT", "/v1/vms/lab", with(`"nested_virtualization":true,"os":"windows","hardware_version":3`))

@@ -26,7 +26,7 @@ func crowded(model string, b func(*api.Node)) (Input, *api.VM) {
 	return in, in.VMs[0].VM
 }
 
-func TestOnlyARequestMovesARunningGuestBetweenVendors(t *testing.T) {
+func TestARunningGuestNeverMovesBetweenVendors(t *testing.T) {
 	t.Parallel()
 	for vendor, moves := range map[string]bool{"AMD": true, "": true, "Intel": false} {
 		in, vm := crowded(api.CPULevel1, cpuOf(vendor))
@@ -36,7 +36,7 @@ func TestOnlyARequestMovesARunningGuestBetweenVendors(t *testing.T) {
 		if b := New(in).Balance(time.Time{}, 1); (len(b.Moves) > 0) != moves {
 			t.Errorf("a rebalance to %q: %+v", vendor, b)
 		}
-		if d := New(in).DecideMove(vm, Move{From: "a", To: "b"}, time.Time{}); d.Node != "b" {
+		if d := New(in).DecideMove(vm, Move{From: "a", To: "b"}, time.Time{}); (d.Node == "b") != moves {
 			t.Errorf("a request for %q: %+v", vendor, d)
 		}
 		vm.Power = api.PowerOff

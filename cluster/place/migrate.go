@@ -141,7 +141,7 @@ func (r *request) hostReasons(from, h *host, m Move) (out []string) {
 	if seesHostCPU && a.CPUModel != "" && b.CPUModel != "" { // nodes of older versions do not report it
 		differs("CPU model", a.CPUModel, b.CPUModel)
 	}
-	if m.To == "" && cpumodel.CrossesVendors(from.row, h.row) {
+	if cpumodel.CrossesVendors(from.row, h.row) {
 		out = append(out, fmt.Sprintf("CPU vendor: %s on %s, %s here, which can crash a running guest; stop the VM to move it",
 			a.CPUVendor, m.From, b.CPUVendor))
 	}

@@ -1,8 +1,6 @@
 package vm
 
 import (
-	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -10,47 +8,18 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
 	"github.com/debvisor/debvisor/internal/service"
-	"github.com/debvisor/debvisor/internal/service/vm/lib/cpumodel"
 )
 
-// noteCPUs warns about nesting that cannot work, and about live migrations between CPU vendors.
+// noteCPUs warns about nesting that cannot work.
 func noteCPUs(plan *service.Plan) {
 	for _, c := range plan.Changes {
-		warning := ""
-		key := c.Key
-		switch {
-		case c.Kind == api.KindTask && len(c.Before) == 0:
-			task := fsm.Tasks.Get(plan.After, c.Key)
-			warning = vendorWarning(plan.After, task)
-			key = cmp.Or(task, &api.Task{}).Object
-		case c.Kind == api.KindVM:
-			warning = nestingWarning(plan.After, c.Key)
-			if warning == nestingWarning(plan.Before, c.Key) {
-				continue
-			}
+		if c.Kind != api.KindVM {
+			continue
 		}
-		if warning != "" {
-			plan.Add(plannote.Warning("cpu", "%s", warning).On(api.KindVM, key))
+		if warning := nestingWarning(plan.After, c.Key); warning != "" && warning != nestingWarning(plan.Before, c.Key) {
+			plan.Add(plannote.Warning("cpu", "%s", warning).On(api.KindVM, c.Key))
 		}
 	}
-}
-
-func vendorWarning(view *fsm.View, task *api.Task) string {
-	var args api.MigrateArgs
-	if task == nil || task.Verb != api.TaskMigrate || json.Unmarshal(task.Args, &args) != nil {
-		return ""
-	}
-	vm := fsm.VMs.Get(view, task.Object)
-	if vm == nil || !fsm.Runnable(view, vm).On() {
-		return ""
-	}
-	from := fsm.Nodes.Get(view, fsm.MigrationSource(view, vm))
-	to := fsm.Nodes.Get(view, args.Node)
-	if !cpumodel.CrossesVendors(from, to) {
-		return ""
-	}
-	return fmt.Sprintf("vm %s migrates live between CPU vendors (%s to %s), which can crash the guest; to be safe, stop it first",
-		vm.Name, from.Hypervisor.CPUVendor, to.Hypervisor.CPUVendor)
 }
 
 func nestingWarning(view *fsm.View, key string) string {

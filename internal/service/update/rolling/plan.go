@@ -11,7 +11,6 @@ import (
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
-	"github.com/debvisor/debvisor/internal/service/vm/lib/cpumodel"
 )
 
 // Plan predicts an update. It names only the VMs whose keys are visible.
@@ -235,9 +234,6 @@ func moveObstacle(view *fsm.View, round control.Round, vm *api.VM, to string, no
 		return reasons[0].Reworded().Message
 	}
 	from := fsm.Instances.Get(view, vm.ID).Owner
-	if vm.On() && cpumodel.CrossesVendors(fsm.Nodes.Get(view, from), fsm.Nodes.Get(view, to)) { // placement allows that for a named node
-		return "it now runs on a CPU of another vendor"
-	}
 	decision := round.Move(vm, from, api.MigrateArgs{Node: to, CopyStorage: true}, now)
 	if decision.Node != "" {
 		return ""
