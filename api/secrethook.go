@@ -45,8 +45,8 @@ type SecretHook struct {
 	RestartVMs  bool   `json:"restart_vms,omitzero"`
 	Description string `json:"description,omitzero"`
 
-	// restart one VM at a time, and stop at the first one that does not run again
-	OneAtATime bool `json:"one_at_a_time,omitzero" since:"4"`
+	// restart one VM at a time, and stop at the first one that does not run again; default: true
+	OneAtATime *bool `json:"one_at_a_time,omitzero" since:"4"`
 	// with one_at_a_time, how long each restarted VM must run before the next one is restarted; default: 30s
 	Pause time.Duration `json:"pause_ns,omitzero" since:"4"`
 }
@@ -78,10 +78,11 @@ func (h *SecretHook) validateWith(p problems) error {
 	case h.SignWith != "":
 		p.addErr(p.checkSecret("sign_with", h.SignWith))
 	}
-	if h.OneAtATime && !h.RestartVMs {
+	rolling := h.OneAtATime != nil && *h.OneAtATime
+	if rolling && !h.RestartVMs {
 		_ = p.add("one_at_a_time", "needs restart_vms")
 	}
-	if h.Pause != 0 && !h.OneAtATime {
+	if h.Pause != 0 && !rolling {
 		_ = p.add("pause_ns", "needs one_at_a_time")
 	}
 	checkSpan(&p, "pause_ns", h.Pause, time.Second, HookPauseMax)

@@ -27,6 +27,9 @@ func checkSecretHook(tx *Tx, before, after *api.SecretHook) *api.Error {
 	if err := wantTenant(tx, after.Tenant); err != nil {
 		return err
 	}
+	if tx.ClusterVersion() < Version7 && !RestartsInTurn(tx, after) {
+		after.OneAtATime = nil // older releases store no false
+	}
 	if after.SignWith != "" && lacksSecret(tx, api.Key(after.Tenant, after.SignWith)) {
 		return missing("sign_with", api.KindSecret, api.WrittenSecret(after.SignWith)).Do("put one there first: debvisor secret put %s", api.WrittenSecret(after.SignWith))
 	}
@@ -34,6 +37,14 @@ func checkSecretHook(tx *Tx, before, after *api.SecretHook) *api.Error {
 		return api.Errorf(api.CodeLimit, "tenant %s has %d hooks", after.Tenant, api.SecretHooksMax).Allow("at most %d", api.SecretHooksMax)
 	}
 	return nil
+}
+
+// RestartsInTurn reports whether a hook restarts its VMs one at a time. That is the default from cluster version 7.
+func RestartsInTurn(r Reader, h *api.SecretHook) bool {
+	if h.OneAtATime == nil {
+		return h.RestartVMs && r.ClusterVersion() >= Version7
+	}
+	return *h.OneAtATime
 }
 
 func hooksOf(tx *Tx, tenant string) []*api.SecretHook {
@@ -56,7 +67,7 @@ func followSecret(tx *Tx, tenant, secret string, version uint64, fresh string) *
 			continue
 		}
 		restart = restart || h.RestartVMs
-		if h.OneAtATime && rolling == nil {
+		if RestartsInTurn(tx, h) && rolling == nil {
 			rolling = h
 		}
 		if h.URL != "" {

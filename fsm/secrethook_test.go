@@ -75,3 +75,24 @@ func TestHooksFollowInTheEntryOfTheValue(t *testing.T) {
 	}
 	do("secret hook told", fsm.DropSecret.Entry(fsm.SecretDrop{Tenant: api.DefaultTenant, Name: "hooks.key"}), nil)
 }
+
+func TestAHookRestartsInTurnUnlessItSaysOtherwise(t *testing.T) {
+	t.Parallel()
+	for want, setting := range map[string]*bool{api.TaskSecretRestart: nil, api.TaskRestart: new(false)} {
+		t.Run(want, func(t *testing.T) {
+			g := newRack(t)
+			store := fsm.SecretStore{Tenant: api.DefaultTenant, Name: "db", SizeBytes: 1, Ciphertext: []byte("c"),
+				DataKey: []byte("d"), KeyID: "k1"}
+			g.do(fsm.StoreSecret.Entry(store))
+			user := vm("user")
+			user.Disks, user.CloudInit = nil, &api.CloudInit{UserDataSecret: "db"}
+			put(g.cluster, fsm.VMs.Put, user)
+			put(g.cluster, fsm.SecretHooks.Put, api.SecretHook{Meta: api.Meta{Name: "all", Tenant: api.DefaultTenant},
+				Secrets: []string{"db"}, RestartVMs: true, OneAtATime: setting})
+			g.do(fsm.StoreSecret.Entry(store))
+			if tasks := slices.Collect(fsm.Tasks.All(g.f.Read())); len(tasks) != 1 || tasks[0].Verb != want {
+				t.Errorf("want one task %s, got %+v", want, tasks)
+			}
+		})
+	}
+}

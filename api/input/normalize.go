@@ -53,6 +53,10 @@ func Normalize(o api.Object) {
 			lower(&r.Effect, &r.SecondFactor)
 			Networks(r.Addresses)
 		}
+	case *api.SecretHook:
+		if o.Pause != 0 && o.RestartVMs {
+			o.OneAtATime = cmp.Or(o.OneAtATime, new(true))
+		}
 	case *api.User:
 		Networks(o.Addresses)
 	case *api.Config:

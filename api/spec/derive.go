@@ -98,7 +98,8 @@ func shapeOf(field string, t reflect.Type) shape {
 	return text
 }
 
-// keepSetZeros marks the numbers that are pointers in a value, because their 0 differs from an omitted value. t is its JSON.
+// keepSetZeros marks the numbers and booleans that are pointers in a value, because their zero differs from an omitted value.
+// t is its JSON.
 func keepSetZeros(of, t any) {
 	v := reflect.Indirect(reflect.ValueOf(of))
 	if list, ok := t.([]any); ok && v.Kind() == reflect.Slice && v.Len() == len(list) {
@@ -112,7 +113,7 @@ func keepSetZeros(of, t any) {
 	}
 	for f, value := range v.Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if f.Type.Kind() == reflect.Pointer && object[name] == json.Number("0") {
+		if f.Type.Kind() == reflect.Pointer && (object[name] == json.Number("0") || object[name] == false) {
 			object[name] = verbatim{object[name]}
 		} else if name != "" {
 			keepSetZeros(value.Interface(), object[name])

@@ -103,12 +103,12 @@ func TestTerraformEditsChangeOnlyWhatTheyName(t *testing.T) {
 	c.Must("secret-hook", "create", "all", "--secrets", "*", "--restart-vms")
 	w.edit(`value = "first"`, "value = \"first\"\n description = \"new\"")
 	w.apply(oneChange)
-	if tasks := c.Must("task", "list", "-o", "json").Stdout; strings.Contains(tasks, "vm.restart") {
+	if tasks := c.Must("task", "list", "-o", "json").Stdout; strings.Contains(tasks, ".restart") {
 		t.Errorf("a description has fired the hook: %s", tasks)
 	}
 	w.edit(`"first"`, `"second"`)
 	w.apply("restarts vm web")
-	if tasks := c.Must("task", "list", "-o", "json").Stdout; !strings.Contains(tasks, "vm.restart") {
+	if tasks := c.Must("task", "list", "-o", "json").Stdout; !strings.Contains(tasks, ".restart") {
 		t.Errorf("a value has not fired the hook: %s", tasks)
 	}
 

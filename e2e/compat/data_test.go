@@ -185,7 +185,7 @@ func checkObjectsOfVersion4(t *testing.T, v *fsm.View) {
 	if pool := fsm.Pools.Get(v, "san"); pool == nil || pool.SAN == nil || pool.SAN.VolumeGroup != "frozen" {
 		t.Errorf("pool san is %+v", pool)
 	}
-	if hook := fsm.SecretHooks.Get(v, "default/rolling"); hook == nil || !hook.OneAtATime {
+	if hook := fsm.SecretHooks.Get(v, "default/rolling"); hook == nil || hook.OneAtATime == nil || !*hook.OneAtATime {
 		t.Errorf("secret hook rolling is %+v", hook)
 	}
 	if policy := fsm.BackupPolicies.Get(v, "default/nightly"); policy == nil || !slices.Equal(policy.VMNames, []string{"web"}) {

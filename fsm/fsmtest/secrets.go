@@ -130,7 +130,7 @@ func (g *Generator) externalSecretUser() fsm.Entry {
 		return entry
 	}
 	entry, _ := fsm.SecretHooks.Put(&api.SecretHook{Meta: g.meta("hook", 4), Secrets: []string{"*"}, RestartVMs: true,
-		OneAtATime: g.chance(2), URL: "https://hooks.example/a", SignWith: store.Name + "/hooks#key"})
+		OneAtATime: pick(g, nil, new(true), new(false)), URL: "https://hooks.example/a", SignWith: store.Name + "/hooks#key"})
 	return entry
 }
 

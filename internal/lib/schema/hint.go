@@ -36,6 +36,7 @@ type hint struct {
 	oneOf       string
 	common      string // of a block, as in kindHints
 	suggested   string
+	byDefault   string // of a boolean: "true" if omitting it turns it on
 	titles      map[string]string
 	initial     any
 
@@ -125,6 +126,7 @@ func (h hint) apply(fields []FieldSchema, path string) error {
 	f.Help = cmp.Or(h.help, f.Help)
 	f.Refers = cmp.Or(h.namedAfter, f.Refers)
 	f.Selects = cmp.Or(h.selects, f.Selects)
+	f.Default = cmp.Or(h.byDefault, f.Default)
 	f.OneOf = cmp.Or(h.oneOf, f.OneOf)
 	f.Suggested = append(f.Suggested, strings.Fields(h.suggested)...)
 	f.Required = h.required || f.Required && !h.optional

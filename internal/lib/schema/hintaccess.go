@@ -77,7 +77,8 @@ func secretHints() map[string]kindHints {
 				"auth.secret auth.file": {oneOf: "Credential"},
 			}},
 		"secret_hook": {summary: "A secret hook calls a webhook or restarts VMs when a secret changes.",
-			fields: fieldHints{"sign_with": {label: "Signing key", when: "url=*"}}},
+			fields: fieldHints{"sign_with": {label: "Signing key", when: "url=*"},
+				"one_at_a_time": {byDefault: "true", when: "restart_vms=*"}}},
 		"acme_certificate": {summary: "An ACME certificate secures the panel and the API, e.g. with Let's Encrypt.",
 			common: "names directory email challenge dns accept_terms", fields: fieldHints{
 				"names":     {label: "DNS names"},

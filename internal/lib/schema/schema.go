@@ -57,7 +57,7 @@ type FieldSchema struct {
 	Enum      []string          `json:"enum,omitzero" doc:"all valid values"`
 	Suggested []string          `json:"suggested,omitzero" doc:"some valid values, or keys of a map"`
 	Titles    map[string]string `json:"titles,omitzero" doc:"display names of values"`
-	Default   string            `json:"default,omitzero" doc:"value of the enum that applies if the field is omitted"`
+	Default   string            `json:"default,omitzero" doc:"value of the enum or boolean that applies if the field is omitted"`
 	Initial   any               `json:"initial,omitzero" doc:"value that a form proposes for a new object"`
 	Refers    string            `json:"refers,omitzero" doc:"kind of the objects that the values name"`
 	Selects   string            `json:"selects,omitzero" doc:"kind of the objects that this map selects by their labels"`

@@ -21,7 +21,7 @@ func judgeHooks(r *service.Report) {
 				c.Manually("Repair the hook's endpoint. Then store the secret again, with the same value, which calls the hook.")
 			}
 		}
-		if last := lastTask(r.View, hook, api.TaskSecretRestart); last != nil && hook.OneAtATime {
+		if last := lastTask(r.View, hook, api.TaskSecretRestart); last != nil && fsm.RestartsInTurn(r.View, hook) {
 			c := r.Check(&hook.Meta, api.EventSecretHookFailed).With("part", "restart").At(last.ModifiedAt)
 			if last.State == api.TaskDone {
 				c.OK("the last rolling restart of secret hook %s succeeded", key)

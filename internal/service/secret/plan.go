@@ -33,6 +33,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	p.noteDeletions()
 	p.noteRotations()
 	p.noteWithheld()
+	p.noteRollingHooks()
 	p.checkSeeds(ctx)
 	had := map[[2]string]bool{} // by the ID of an object: its references and its dependencies
 	for _, use := range fsm.ExternalSecretUses(plan.Before) {

@@ -16,13 +16,15 @@ func secretHooks() *noun[api.SecretHook] {
 		{title: "SECRETS", value: func(_ *app, h *api.SecretHook) string { return strings.Join(h.Secrets, ",") }},
 		{title: "WEBHOOK", value: func(_ *app, h *api.SecretHook) string { return dash(h.URL) }},
 		{title: "RESTARTS VMS", value: func(_ *app, h *api.SecretHook) string {
-			if h.OneAtATime {
+			switch {
+			case !h.RestartVMs:
+				return "no"
+			case h.OneAtATime == nil:
+				return "yes"
+			case *h.OneAtATime:
 				return "one at a time"
 			}
-			if h.RestartVMs {
-				return "yes"
-			}
-			return "no"
+			return "all at once"
 		}},
 		{title: "SIGNED WITH", wide: true, value: func(_ *app, h *api.SecretHook) string { return dash(api.WrittenSecret(h.SignWith)) }},
 		{title: "DESCRIPTION", wide: true, value: func(_ *app, h *api.SecretHook) string { return dash(h.Description) }},

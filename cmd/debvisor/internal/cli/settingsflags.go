@@ -199,7 +199,7 @@ secrets names of the secrets to watch, or prefixes followed by *
 url HTTPS URL that receives a POST request when one changes
 sign_with:sign-with name of the secret that signs the requests
 restart_vms restart running VMs that use the secret
-one_at_a_time restart one VM at a time, and stop at the first failure
+one_at_a_time restart one VM at a time, and stop at the first failure (default: true)
 pause how long each VM must run before the next restarts (default 30s)`
 
 const backupPolicySettings = `

@@ -42,6 +42,7 @@
 </script>
 
 {#if field.type === 'boolean'}
+  {const usual = $derived(field.default === 'true')}
   <div class="check wide" data-field={place.path}>
     <input
       {id}
@@ -49,7 +50,7 @@
       disabled={locked}
       aria-invalid={!!error}
       aria-describedby="{id}-about"
-      bind:checked={() => value === true, (on) => set(on || undefined)}
+      bind:checked={() => (value ?? usual) === true, (on) => set(on === usual ? undefined : on)}
     />
     <div>
       <label for={id}>{label}</label>
