@@ -29,6 +29,9 @@ func checkVolume(tx *Tx, before, after *api.Volume) *api.Error {
 	if after.Restored() && tx.making {
 		return checkPoolSize(tx, pool, after.SizeBytes)
 	}
+	if err := UnsafeMountRefusal(tx, pool); err != nil && !tx.reviving && !tx.restoring {
+		return err
+	}
 	after.KeepRestored(&api.Volume{}) // a user may have copied the definition of a restored volume
 	recordOrigin(tx, after)
 	if after.Image != "" && ImageFor(tx, after.Tenant, after.Image) == nil {
@@ -63,6 +66,20 @@ func checkVolume(tx *Tx, before, after *api.Volume) *api.Error {
 		return err
 	}
 	wantReplica(tx, after, node.Name)
+	return nil
+}
+
+// UnsafeMountRefusal refuses new volumes in a shared pool that a node has mounted in a way that can corrupt them.
+func UnsafeMountRefusal(r Reader, pool *api.Pool) *api.Error {
+	if !pool.Shared || pool.Driver != api.PoolDir || r.ClusterVersion() < Version7 {
+		return nil
+	}
+	for n := range Nodes.All(r) {
+		if n.Lease == api.NodeLive && pool.On(n.Name) && n.PoolMount(pool.Name).Unsafe != "" {
+			return api.Errorf(api.CodeConflict, "pool %s accepts no new volumes, because a node has mounted it unsafely", pool.Name).
+				Do("choose another pool, or correct the mount; for the reason, run: debvisor health").At("pool")
+		}
+	}
 	return nil
 }
 

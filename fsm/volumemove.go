@@ -25,6 +25,9 @@ func submitMove(tx *Tx, t *api.Task) *api.Error {
 	if v.Pool == args.Pool {
 		return api.Errorf(api.CodeConflict, "lies in pool %s already", v.Pool)
 	}
+	if err := UnsafeMountRefusal(tx, pool); err != nil {
+		return err
+	}
 	if other := movedBy(tx, t.Object); other != nil {
 		return api.Errorf(api.CodeConflict, "is being moved by task %s", other.Name).Do("wait for it, or cancel it")
 	}

@@ -98,11 +98,9 @@ func (s *nfsSite) passesTheSelftest() {
 func (s *nfsSite) warnsOfUnsafeMounts() {
 	// Over NFS 3, QEMU cannot test the locks of a base image that it may only read, so that guest has an empty disk.
 	s.mountUnsafely("nfs3", "hard,vers=3")
-	s.do("vm create nfs3 --pool nfs3 --ha lease --memory 64MiB --disk 8MiB --network none --shutdown-timeout 1s")
 	s.wantUnsafe("nfs3")
 
 	s.mountUnsafely("soft", "soft")
-	s.createGuest("soft", s.hosts[0], "--pool soft --ha lease")
 	s.wantUnsafe("soft")
 }
 
@@ -113,7 +111,7 @@ func (s *nfsSite) mountUnsafely(pool, options string) {
 	hasText(s.t, s.do(fmt.Sprintf("pool create %s --path /srv/%[1]s --shared", pool)), "warning: ")
 }
 
-// wantUnsafe checks a pool and the running VM of the same name, and removes both.
+// wantUnsafe checks a pool, and removes it.
 func (s *nfsSite) wantUnsafe(name string) {
 	s.t.Helper()
 	for _, h := range s.hosts {
@@ -123,8 +121,8 @@ func (s *nfsSite) wantUnsafe(name string) {
 		})
 	}
 	s.awaitCondition(api.KindPool, name, api.EventPoolMountUnsafe, api.ConditionFailing)
-	s.t.Log(s.awaitCondition(api.KindVM, name, api.EventHANotReady, api.ConditionFailing).Reason)
-	s.do("vm delete " + name + " --purge --yes")
+	refused := harness.Run(s.t, s.Env, "volume", "create", name, "--pool", name, "--size", "8MiB")
+	hasText(s.t, refused.String(), "accepts no new volumes")
 	s.poll("the pool is empty and deleted", func() (bool, string) {
 		result := harness.Run(s.t, s.Env, "pool", "delete", name, "--yes")
 		return result.Status == 0, result.String()

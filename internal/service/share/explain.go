@@ -11,6 +11,7 @@ import (
 )
 
 func planNotes(c service.Caller, plan *service.Plan) error {
+	noteUnsafePools(c, plan)
 	for _, change := range plan.Changes {
 		if change.Kind != api.KindPool && change.Kind != api.KindBackupStore {
 			continue

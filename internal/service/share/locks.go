@@ -48,11 +48,24 @@ func lockNotes(c service.Caller, view *fsm.View, was, pool *api.Pool) (notes []a
 	nodes := nodesOf(c, view, pool)
 	for i, mount := range inspector.InspectMounts(c.Context(), pool.Path, nodes) {
 		if mount.Unsafe != "" {
-			return append(notes, plannote.Warning(api.EventPoolMountUnsafe, "on %s, %s; the pool works, but HA is unsafe there",
+			return append(notes, plannote.Warning(api.EventPoolMountUnsafe, "on %s, %s; the pool accepts no new volumes",
 				nodes[i], mount.Unsafe).On(api.KindPool, pool.Name).On(api.KindNode, nodes[i]))
 		}
 	}
 	return notes
+}
+
+// noteUnsafePools names the pools that accept no new volumes once an upgrade is activated.
+func noteUnsafePools(c service.Caller, plan *service.Plan) {
+	if plan.Before.ClusterVersion() >= fsm.Version7 || plan.After.ClusterVersion() < fsm.Version7 {
+		return
+	}
+	for pool := range fsm.Pools.All(plan.After) {
+		if fsm.UnsafeMountRefusal(plan.After, pool) != nil && c.Sees(api.KindPool, pool.Name) {
+			plan.Add(plannote.Warning(api.EventPoolMountUnsafe, "pool %s will accept no new volumes while a node has mounted it unsafely",
+				pool.Name).On(api.KindPool, pool.Name))
+		}
+	}
 }
 
 func lockTestRoute() service.Route {
