@@ -19,6 +19,7 @@ type Move struct {
 	CPUModel    string // that the guest runs with, which may be another one than it would get now; empty: that one
 	AddressBits int    // that the guest runs with; 0: the default
 	Standby     string // node whose standby can become the VM's disks; it is preferred, and needs no space
+	Snapshots   string // node whose standby holds snapshots that a full copy would destroy; it is used only if To names it
 }
 
 // DecideMove finds the best node for the running guest of vm to migrate to, or
@@ -104,6 +105,9 @@ func (r *request) copyPins(from string) {
 // moveReasons lists what keeps a guest of from from going on on h, beside what
 // keeps a VM from being placed there.
 func (r *request) moveReasons(from, h *host, m Move) []string {
+	if m.To == "" && h.row.Name == m.Snapshots {
+		return []string{"standby: a full copy would destroy the snapshots in the VM's standby on this node"}
+	}
 	if from == h {
 		return []string{"the VM is already on this node"}
 	}

@@ -102,14 +102,11 @@ func (n notes) displaces(before *api.VM, s *api.LocalStandby) bool {
 }
 
 func (n notes) taskDisplaces(t *api.Task, vm *api.VM, s *api.LocalStandby) bool {
-	arrives := slices.ContainsFunc(n.Placements, func(p api.PlannedPlacement) bool { return p.VM == keyOf(vm) && p.Decision.Node == s.Node })
-	if arrives && fsm.StandbyTargetOf(n.After, vm).Usable(s.Node) { // the snapshots return to the VM
-		return false
-	}
 	switch t.Verb {
-	case api.TaskMigrate:
+	case api.TaskMigrate: // placement never chooses such a node, and a migration onto the standby returns the snapshots to the VM
 		var args api.MigrateArgs
-		return arrives || t.Object == keyOf(vm) && json.Unmarshal(t.Args, &args) == nil && args.Node == s.Node
+		named := t.Object == keyOf(vm) && json.Unmarshal(t.Args, &args) == nil && args.Node == s.Node
+		return named && !fsm.StandbyTargetOf(n.After, vm).Usable(s.Node)
 	case api.TaskMoveVolume:
 		return vm.Standby.Pool == "" && hasVolume(n.After, vm, fsm.Volumes.Get(n.After, t.Object).ID)
 	case api.TaskStandbySync:

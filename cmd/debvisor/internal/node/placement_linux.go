@@ -61,6 +61,8 @@ func (r *placementRound) Move(vm *api.VM, from string, args api.MigrateArgs, now
 	}
 	if target := fsm.StandbyTargetOf(r.view, vm); target.Usable(target.Node) {
 		m.Standby = target.Node
+	} else if s := fsm.LocalStandbys.Get(r.view, vm.ID); s != nil && len(s.Snapshots) > 0 {
+		m.Snapshots = s.Node
 	}
 	d := r.cluster.DecideMove(fsm.Runnable(r.view, vm), m, now)
 	if d.Node != "" {

@@ -25,3 +25,13 @@ func TestOnlyARestoreCountsTheTrashAsFreeSpace(t *testing.T) {
 		t.Errorf("a new VM: %+v", d)
 	}
 }
+
+func TestAMigrationAvoidsAStandbyWithSnapshotsUnlessItsNodeIsNamed(t *testing.T) {
+	t.Parallel()
+	for to, want := range map[string]string{"": "", "n2": "n2"} {
+		d := place.New(input(node("n1"), node("n2"))).DecideMove(vm("db"), place.Move{From: "n1", To: to, Snapshots: "n2"}, time.Now())
+		if d.Node != want {
+			t.Errorf("to %q: %+v", to, d)
+		}
+	}
+}
