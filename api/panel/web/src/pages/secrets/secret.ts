@@ -35,7 +35,8 @@ export function createSecret({ name, tenant, description, value }: Body): Act {
 function put(secret: Secret, value?: string): Act['steps'] {
   const { name, tenant, description, labels, modified } = secret
   const content = value === undefined ? { generate: true } : { value: encode(value) }
-  return [{ name, change: { method: 'PUT', path: `/v1/secrets/${name}/value`, query: keep(tenant), ifMatch: `"${modified}"`, body: { description, labels, ...content }, hidden: ['value'] } }]
+  const request = { query: keep(tenant), ifMatch: `"${modified}"`, body: { description, labels, ...content }, hidden: ['value'] }
+  return [{ name, change: { method: 'PUT', path: `/v1/secrets/${name}/value`, ...request }, undo: { kind: 'secret', name, tenant } }]
 }
 
 export function putSecret(secret: Secret, body: Body): Act {
@@ -87,7 +88,11 @@ export function deleteSecrets(secrets: Secret[], then?: () => void): void {
     verb: t.delete,
     done: t.deleted(names),
     danger: true,
-    steps: secrets.map(({ name, tenant, modified }) => ({ name, change: { method: 'DELETE', path: `/v1/secrets/${name}`, query: keep(tenant), ifMatch: `"${modified}"` } })),
+    steps: secrets.map(({ name, tenant, modified }) => ({
+      name,
+      change: { method: 'DELETE', path: `/v1/secrets/${name}`, query: keep(tenant), ifMatch: `"${modified}"` },
+      undo: { kind: 'secret', name, tenant },
+    })),
     command: (step) => ['secret', 'delete', step.name, ...where(secrets.find(({ name }) => name === step.name)?.tenant)],
     then,
   })
