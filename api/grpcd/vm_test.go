@@ -59,3 +59,33 @@ func TestGetVMSaysWhereTheVMRuns(t *testing.T) {
 		t.Fatal(got.GetStatus(), err)
 	}
 }
+
+func TestMetadataAcceptsALossOfData(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	s.do(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: nodeID, PrevEpoch: 1, Address: "127.0.0.1:7443", ClusterVersion: 2}))
+	s.do(fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: 2})) // it has a trash
+	put(s.fake, fsm.VMs, api.VM{Meta: api.Meta{Name: "db", Tenant: "default"}, CPUs: 1, MemoryBytes: 128 * api.MiB,
+		Disks: []api.Disk{{Name: "data", Volume: "data"}}})
+	vm := fsm.VMs.Get(s.f.Read(), "default/db")
+	s.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: vm.ID, Node: "node1", Epoch: 2}))
+	s.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: fsm.Volumes.Get(s.f.Read(), "default/data").ID,
+		Node: "node1", Epoch: 2, Pool: "fast", State: api.ReplicaReady, SizeBytes: api.GiB}))
+	gen := fsm.Instances.Get(s.f.Read(), vm.ID).Gen
+	s.do(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: vm.ID, Gen: gen, Node: "node1", Epoch: 2, State: api.InstanceRunning}))
+	s.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "take", Verb: api.TaskSnapshot, Kind: api.KindVM, Object: "default/db",
+		Args: []byte(`{"name":"good"}`)}))
+	s.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: "take", Node: "node1", Epoch: 2}))
+	s.do(fsm.ReportSnapshot.Entry(fsm.SnapshotReport{Snapshot: "default/db.good", Task: "take", Node: "node1", Epoch: 2, Gen: gen}))
+	s.do(fsm.FinishTask.Entry(fsm.TaskReport{Name: "take", Node: "node1", Epoch: 2, Attempt: 1, State: api.TaskDone}))
+
+	// The snapshot includes a separate volume, so it cannot follow the VM to the trash.
+	vms, request := v1.NewVMServiceClient(s.root()), &v1.DeleteVMRequest{Name: "db", Revision: vm.Modified}
+	_, err := vms.DeleteVM(s.ctx(), request)
+	if refusal := wantCode(t, err, codes.FailedPrecondition); refusal.GetOverride().GetOption() != api.OptionAcceptDataLoss {
+		t.Fatal(err)
+	}
+	if _, err := vms.DeleteVM(s.ctx("x-debvisor-accept-data-loss", "true"), request); err != nil {
+		t.Fatal(err)
+	}
+}

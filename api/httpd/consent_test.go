@@ -35,6 +35,7 @@ func (s *server) withData(name string) {
 		s.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: fsm.Volumes.Get(s.f.Read(), "shop/"+name+disk).ID,
 			Node: "node1", Epoch: 1, Pool: "local", State: api.ReplicaReady, SizeBytes: api.GiB}))
 	}
+	s.want(200, "PATCH", "/v1/vms/"+name+"?tenant=shop", `{"power":"off"}`)
 }
 
 func TestADiskThatTheTrashDoesNotKeepNeedsConsentUnlessItIsNamed(t *testing.T) {
@@ -45,7 +46,7 @@ func TestADiskThatTheTrashDoesNotKeepNeedsConsentUnlessItIsNamed(t *testing.T) {
 	}
 	const onlyRoot = `"disks":[{"name":"root","size_bytes":1073741824}]`
 	s.want(200, "PATCH", "/v1/vms/kept?tenant=shop", "{"+onlyRoot+"}")
-	s.want(200, "PATCH", "/v1/configs/cluster", `{"trash_retention_ns":0}`)
+	s.want(200, "PATCH", "/v1/config/cluster", `{"trash_retention_ns":0}`)
 	s.needsConsent(t, 200, "PATCH", "/v1/vms/patched?tenant=shop", "{"+onlyRoot+"}")
 	revision := fsm.VMs.Get(s.f.Read(), "shop/applied").Modified
 	put := with(fmt.Sprintf(`"tenant":"shop","name":"applied","modified":%d,%s`, revision, onlyRoot))

@@ -58,23 +58,24 @@ func TestARevertTakesDisksOutOfTheTrash(t *testing.T) {
 	ci(201, "PUT", path, disk("data"))
 	to := `{"to":` + u(s.f.Index()) + `}`
 	s.place("shop/ci-a")
+	accept := func() []string { return []string{"If-Match", s.tagOf(path), api.HeaderAcceptDataLoss, "true"} } // the guest runs
 	id := volume().ID
 	for _, made := range []string{id, fsm.Volumes.Get(s.f.Read(), "shop/ci-a-root").ID} {
 		s.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: made, Node: "node1", Epoch: 1, Pool: "local",
 			State: api.ReplicaReady}))
 	}
 	for what, lose := range map[string]func(){
-		"relabelled": func() { ci(200, "PUT", path, disk("db"), "If-Match", s.tagOf(path)) },
+		"relabelled": func() { ci(200, "PUT", path, disk("db"), accept()...) },
 		"replaced": func() {
-			ci(200, "PUT", path, disk("db"), "If-Match", s.tagOf(path))
-			ci(200, "PUT", path, disk("data"), "If-Match", s.tagOf(path))
+			ci(200, "PUT", path, disk("db"), accept()...)
+			ci(200, "PUT", path, disk("data"), accept()...)
 		},
 		"renamed": func() { ci(200, "POST", "/v1/vms/ci-a/rename?tenant=shop", `{"disks":{"data":"db"}}`) },
 		"deleted": func() { ci(204, "DELETE", path, "", "If-Match", "*") },
 	} {
 		lose()
 		var done api.Applied
-		ci(200, "POST", "/v1/revert/vm/ci-a?tenant=shop", to).into(t, &done)
+		ci(200, "POST", "/v1/revert/vm/ci-a?tenant=shop", to, api.HeaderAcceptDataLoss, "true").into(t, &done)
 		if v := volume(); v == nil || v.ID != id || v.OwnerVM == "" || len(done.Lost) > 0 {
 			t.Fatalf("%s: got %+v, and lost %q", what, v, done.Lost)
 		}

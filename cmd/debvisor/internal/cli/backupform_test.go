@@ -215,7 +215,7 @@ func TestBackupsFollowTheirVMAndNotItsName(t *testing.T) {
 		return strings.Join(names, " ")
 	}
 	u.must("vm snapshot create db audit")
-	if got := u.run(t, "vm", "delete", "db"); got.status != 0 || !strings.Contains(got.err, "db.audit") {
+	if got := u.run(t, "vm", "delete", "db", "--yes"); got.status != 0 || !strings.Contains(got.err, "db.audit") {
 		t.Errorf("want a warning about the snapshot of the separate volume: %+v", got)
 	}
 	u.must("volume delete ledger")

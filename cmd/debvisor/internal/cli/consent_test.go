@@ -30,6 +30,7 @@ func (u *user) needsYes(args string) {
 
 func TestAScriptDestroysNothingWithoutYes(t *testing.T) {
 	u := withTwoDisks(t)
+	u.must("backup create db --store near --name wednesday")
 	u.must("vm create old --memory 64MiB --disk 4MiB")
 	u.must("vm delete old")
 	u.must("vm create idle --memory 64MiB --disk 4MiB")

@@ -24,7 +24,7 @@ func TestAHiddenVMIsNotNamedByOtherObjects(t *testing.T) {
 	u.must("forward create two --vm web --port tcp/20023:22")
 	u.must("vm restart web")
 	u.must("vm restart ledger")
-	u.must("job schedule undo --action snapshot.delete --arg name=absent --vms env=prod")
+	u.must("job schedule undo --action snapshot.delete --arg name=absent --vms env=prod --yes")
 	u.exits(statusError, "job execute undo --wait", "ledger")
 	u.says("job status undo", "ledger")
 	u.exits(statusConflict, "node drain node1", "ledger")

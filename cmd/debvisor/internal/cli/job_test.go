@@ -159,6 +159,6 @@ func (u *user) jobsActAsTheirOwner() {
 	ops.must("job disable mine") // it makes that key the owner
 	u.exits(statusError, "job execute mine --wait", "its owner key:careful lacks a permission", "careful-0")
 	u.must("vm snapshot create web old")
-	u.must("job schedule mine --action snapshot.revert --arg name=old --vms env=test")
+	u.must("job schedule mine --action snapshot.revert --arg name=old --vms env=test --yes")
 	u.must("job execute mine --wait")
 }

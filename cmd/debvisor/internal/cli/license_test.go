@@ -100,7 +100,7 @@ func TestAnExpiredLicenseRefusesOnlyNewUse(t *testing.T) {
 	u.eventually("the license expires", func() bool { return strings.Contains(u.must("license status -A").out, ": expired") })
 	ada.refuses(map[string]string{"vm snapshot create web second" + shop: "valid license", "vm set web --cpus 2" + shop: "valid license"})
 	for _, line := range []string{"vm export web --to " + dir + "/export", "backup create web --store vault --name b",
-		"vm snapshot revert web first --safety", "vm snapshot delete web first", "backup test b --plan", "vm restart web",
+		"vm snapshot revert web first --safety", "vm snapshot delete web first --yes", "backup test b --plan", "vm restart web",
 		"vm stop web --force", "vm start web", "vm screenshot web -f " + dir + "/web.png", "history vm/web",
 		"backup restore b --name copy", "vm migrate copy --copy-storage", "vm rename copy other", "vm delete web", "trash restore vm/web"} {
 		ada.must(line + shop)

@@ -193,7 +193,8 @@ func TestTheLossOfALastCopyIsARisk(t *testing.T) {
 	losesCopyOf("vm delete db --purge", api.KindVM)
 	u.must("vm delete db --plan --fail-on-risk")
 	u.must("vm snapshot create db one")
-	losesCopyOf("vm delete db", api.KindVM) // the snapshot includes the separate volume
+	u.needsYes("vm delete db") // the snapshot includes the separate volume
+	u.user.exits(statusConflict, "vm delete db --yes --fail-on-risk", "db.one")
 	u.must("backup create db --name second")
 	u.must("backup delete good --yes --fail-on-risk")
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 const failOnRiskFlag = "fail-on-risk"
@@ -45,7 +47,7 @@ func (g *riskGuard) refusal() error {
 // checkRisks stops a strict command at its first plan with a risk. A dry run shows the whole plan, and fails at its end.
 func (a *app) checkRisks(plan *api.Plan) error {
 	a.notePermanent(plan)
-	if !a.risks.strict || len(plan.Risks) == 0 {
+	if !a.risks.strict || len(plan.Risks) == 0 && !slices.ContainsFunc(plan.NoteDetails, plannote.IsLoss) {
 		return nil
 	}
 	if first := !a.risks.found.Swap(true); first && a.rehearsal != nil {
