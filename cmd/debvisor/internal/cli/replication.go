@@ -50,9 +50,9 @@ func (p *planFlags) flags(cmd *cobra.Command) {
 	f.StringVar(&p.bandwidth, "bandwidth", "", "send at most this much per second and VM, e.g. 50MiB")
 	f.IntVar(&p.given.Keep, "keep", 0, fmt.Sprintf("keep the last N recovery points (default %d)", api.PointsDefault))
 	f.IntVar(&p.given.KeepDaily, "keep-daily", 0,
-		fmt.Sprintf("keep the last N daily points (default %d if no keep rule is set)", api.DailyPointsDefault))
+		fmt.Sprintf("keep the last N daily points (default %d)", api.DailyPointsDefault))
 	f.IntVar(&p.given.KeepHourly, "keep-hourly", 0,
-		fmt.Sprintf("keep the last N hourly points (default %d if no keep rule is set)", api.HourlyPointsDefault))
+		fmt.Sprintf("keep the last N hourly points (default %d)", api.HourlyPointsDefault))
 	f.IntVar(&p.given.KeepMonthly, "keep-monthly", 0, "keep the last N monthly points")
 	f.IntVar(&p.given.KeepWeekly, "keep-weekly", 0, "keep the last N weekly points")
 	f.DurationVar(&p.given.MaxLoss, "max-loss", 0, "fail over automatically only if the newest point is younger (default: twice the RPO)")
