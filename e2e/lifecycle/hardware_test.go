@@ -46,7 +46,7 @@ func (w *world) removeNIC() {
 
 func (w *world) restart() {
 	if g := pick(w, w.guests, running); g != nil {
-		w.run(g.region, "vm restart %s %s", g.name, pick(w, []string{"--force", "--no-force"}))
+		w.run(g.region, "vm restart %s %s", g.name, pick(w, []string{"--force", ""}))
 	}
 }
 
