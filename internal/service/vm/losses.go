@@ -42,7 +42,8 @@ func hasGuest(view *fsm.View, vm *api.VM) bool {
 
 // unpluggedDisks lists the writable disks that leave a guest at once, and not at its next start.
 func unpluggedDisks(plan *service.Plan, was, is *api.VM) (names []string) {
-	if !hasGuest(plan.Before, was) || !is.On() {
+	shutsDownFirst := slices.ContainsFunc(plan.Operations, func(o fsm.Operation) bool { return o.Op == fsm.BeginAppUpgrade.Op() })
+	if !hasGuest(plan.Before, was) || !is.On() || shutsDownFirst {
 		return nil
 	}
 	kept := map[string]bool{}
