@@ -23,11 +23,8 @@ func (x *exchange) revert(in *revertInput) error {
 	}
 	res, key := x.past(&in.PastInput)
 	k := res.kind()
-	if !k.UserEdits && k.Name != api.KindSecret {
-		return api.Errorf(api.CodeInvalid, "is managed by the cluster and cannot be reverted").On(k.Name, key).Allow("user-editable kinds")
-	}
-	if body.To == 0 {
-		return api.Invalid("to", "is required").Allow("an index; see the object's history")
+	if err := body.check(k, key); err != nil {
+		return err
 	}
 	view, err := x.barrier(ReadOptions{})
 	if err != nil {
@@ -88,6 +85,16 @@ func (x *exchange) revert(in *revertInput) error {
 		lost := append(plannote.Lines(x.notes), notRestored(x.s.cfg.Cluster.State().Read(), x.restores)...)
 		return x.answer(http.StatusOK, api.Applied{Index: out.Index, Changed: 1, Lost: lost})
 	})
+}
+
+func (body revertBody) check(k api.Kind, key string) error {
+	if !k.UserEdits && k.Name != api.KindSecret {
+		return api.Errorf(api.CodeInvalid, "is managed by the cluster and cannot be reverted").On(k.Name, key).Allow("user-editable kinds")
+	}
+	if body.To == 0 {
+		return api.Invalid("to", "is required").Allow("an index; see the object's history")
+	}
+	return nil
 }
 
 // admitFormer checks the former row of an object, and returns it without the settings that the caller may not grant.

@@ -1,7 +1,8 @@
 package job
 
 import (
-	"reflect"
+	"maps"
+	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -31,7 +32,7 @@ func savesDestructive(_ *fsm.View, o fsm.Operation) bool {
 func losses(_ service.Caller, plan *service.Plan) (notes []api.Note) {
 	for _, c := range plan.Changes {
 		was, is := fsm.Jobs.Get(plan.Before, c.Key), fsm.Jobs.Get(plan.After, c.Key)
-		if c.Kind == api.KindJob && is != nil && destroys(is) != "" && (was == nil || !sameAction(was.Action, *is.Action)) {
+		if c.Kind == api.KindJob && is != nil && destroys(is) != "" && (was == nil || !sameAction(was.Action, is.Action)) {
 			notes = append(notes, plannote.Loss("the runs of job %s %s", c.Key, destroys(is)).On(c.Kind, c.Key))
 		}
 	}
@@ -39,10 +40,7 @@ func losses(_ service.Caller, plan *service.Plan) (notes []api.Note) {
 }
 
 // sameAction compares the verb, the arguments and the targets. was may be nil.
-func sameAction(was *api.JobAction, is api.JobAction) bool {
-	if was == nil {
-		return false
-	}
-	is.VMNames, is.Parallel = was.VMNames, was.Parallel // the IDs identify the VMs
-	return reflect.DeepEqual(*was, is)
+func sameAction(was, is *api.JobAction) bool {
+	return was != nil && was.FullVerb() == is.FullVerb() && maps.Equal(was.Args, is.Args) && maps.Equal(was.VMs, is.VMs) &&
+		slices.Equal(was.VMIDs, is.VMIDs)
 }

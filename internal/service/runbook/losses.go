@@ -1,7 +1,7 @@
 package runbook
 
 import (
-	"reflect"
+	"maps"
 	"slices"
 	"strings"
 
@@ -34,7 +34,7 @@ func losses(_ service.Caller, plan *service.Plan) (notes []api.Note) {
 			continue
 		}
 		for _, step := range is.Steps {
-			same := func(old api.RunbookStep) bool { return reflect.DeepEqual(old, step) }
+			same := func(old api.RunbookStep) bool { return old.Verb == step.Verb && maps.Equal(old.Set, step.Set) }
 			accepted := was != nil && (was.Approval == is.Approval || !is.Automatic()) && slices.ContainsFunc(was.Steps, same)
 			if mayDestroy(step) && !accepted {
 				notes = append(notes, plannote.Loss("step %s of runbook %s can permanently delete disks, snapshots or backups when it runs",

@@ -117,7 +117,7 @@ func (u backupUser) tenantsAreApart() {
 		u.t.Errorf("another tenant sees %s", got)
 	}
 	for _, verb := range []string{"show", "restore", "verify", "test", "delete", "files"} {
-		eve.fails("backup "+verb+" unchanged --tenant default", "does not exist")
+		eve.fails("backup "+verb+" unchanged --tenant default --yes", "does not exist")
 	}
 	eve.fails("backup-store gc vault", "admin")
 	eve.must("vm create mine --memory 64MiB --disk 8MiB --off --tenant other")

@@ -78,6 +78,13 @@ func pictureOf(view *fsm.View) place.Input {
 	return in
 }
 
+func trashIn(view *fsm.View) place.Trash {
+	return place.Trash{
+		Bytes:     func(pool *api.Pool, node string) int64 { return fsm.TrashBytes(view, pool, node) },
+		Restoring: func(vm *api.VM) bool { return fsm.Restoring(view, vm) },
+	}
+}
+
 // objectsOf is pictureOf without the standbys.
 func objectsOf(view *fsm.View) place.Input {
 	in := place.Input{
@@ -96,11 +103,7 @@ func objectsOf(view *fsm.View) place.Input {
 		Dedicated:  dedicatedIn(view),
 		Instances:  make(map[string]*api.Instance, fsm.Instances.Len(view)),
 
-		Trash: place.Trash{
-			Bytes:     func(pool *api.Pool, node string) int64 { return fsm.TrashBytes(view, pool, node) },
-			Restoring: func(vm *api.VM) bool { return fsm.Restoring(view, vm) },
-		},
-
+		Trash:       trashIn(view),
 		LeaseAtMove: view.ClusterVersion() < fsm.VersionGuardAtStart,
 	}
 	for l := range fsm.SoftwareLicenses.All(view) {
