@@ -64,7 +64,11 @@ type Snapshot struct {
 	Held        bool   `protobuf:"varint,28,opt,name=held,proto3" json:"held,omitempty"`
 	Description string `protobuf:"bytes,29,opt,name=description,proto3" json:"description,omitempty"`
 	// It has failed because a disk no longer has it.
-	Missing       bool `protobuf:"varint,30,opt,name=missing,proto3" json:"missing,omitempty"`
+	Missing bool `protobuf:"varint,30,opt,name=missing,proto3" json:"missing,omitempty"`
+	// When a safety snapshot is deleted automatically, unless it is held.
+	Expires *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=expires,proto3" json:"expires,omitempty"`
+	// Disks that a rollback to this safety snapshot attaches again as they are.
+	Detached      []*SnapshotDisk `protobuf:"bytes,32,rep,name=detached,proto3" json:"detached,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -307,6 +311,20 @@ func (x *Snapshot) GetMissing() bool {
 		return x.Missing
 	}
 	return false
+}
+
+func (x *Snapshot) GetExpires() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Expires
+	}
+	return nil
+}
+
+func (x *Snapshot) GetDetached() []*SnapshotDisk {
+	if x != nil {
+		return x.Detached
+	}
+	return nil
 }
 
 type SnapshotDisk struct {
@@ -1724,9 +1742,12 @@ type RevertSnapshotRequest struct {
 	Name   string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Name of the snapshot, without the VM's.
-	Snapshot      string `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
-	Safety        string `protobuf:"bytes,4,opt,name=safety,proto3" json:"safety,omitempty"`
-	Plan          bool   `protobuf:"varint,5,opt,name=plan,proto3" json:"plan,omitempty"`
+	Snapshot string `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// Name of the safety snapshot; default: a generated name.
+	Safety string `protobuf:"bytes,4,opt,name=safety,proto3" json:"safety,omitempty"`
+	Plan   bool   `protobuf:"varint,5,opt,name=plan,proto3" json:"plan,omitempty"`
+	// Take no safety snapshot, so that the data written since the snapshot is lost.
+	NoSafety      bool `protobuf:"varint,6,opt,name=no_safety,json=noSafety,proto3" json:"no_safety,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1792,6 +1813,13 @@ func (x *RevertSnapshotRequest) GetSafety() string {
 func (x *RevertSnapshotRequest) GetPlan() bool {
 	if x != nil {
 		return x.Plan
+	}
+	return false
+}
+
+func (x *RevertSnapshotRequest) GetNoSafety() bool {
+	if x != nil {
+		return x.NoSafety
 	}
 	return false
 }
@@ -3304,7 +3332,7 @@ var File_debvisor_v1_storage_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\n" +
-	"\x19debvisor/v1/storage.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8d\b\n" +
+	"\x19debvisor/v1/storage.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfa\b\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3341,7 +3369,9 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\bhardware\x18\x1b \x01(\v2\x17.google.protobuf.StructR\bhardware\x12\x12\n" +
 	"\x04held\x18\x1c \x01(\bR\x04held\x12 \n" +
 	"\vdescription\x18\x1d \x01(\tR\vdescription\x12\x18\n" +
-	"\amissing\x18\x1e \x01(\bR\amissing\x1a9\n" +
+	"\amissing\x18\x1e \x01(\bR\amissing\x124\n" +
+	"\aexpires\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\aexpires\x125\n" +
+	"\bdetached\x18  \x03(\v2\x19.debvisor.v1.SnapshotDiskR\bdetached\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"v\n" +
@@ -3485,13 +3515,14 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x04plan\x18\x04 \x01(\bR\x04plan\"f\n" +
 	"\x16CreateSnapshotResponse\x12%\n" +
 	"\x04task\x18\x01 \x01(\v2\x11.debvisor.v1.TaskR\x04task\x12%\n" +
-	"\x04plan\x18\x02 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"\x8b\x01\n" +
+	"\x04plan\x18\x02 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"\xa8\x01\n" +
 	"\x15RevertSnapshotRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
 	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12\x16\n" +
 	"\x06safety\x18\x04 \x01(\tR\x06safety\x12\x12\n" +
-	"\x04plan\x18\x05 \x01(\bR\x04plan\"f\n" +
+	"\x04plan\x18\x05 \x01(\bR\x04plan\x12\x1b\n" +
+	"\tno_safety\x18\x06 \x01(\bR\bnoSafety\"f\n" +
 	"\x16RevertSnapshotResponse\x12%\n" +
 	"\x04task\x18\x01 \x01(\v2\x11.debvisor.v1.TaskR\x04task\x12%\n" +
 	"\x04plan\x18\x02 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"s\n" +
@@ -3707,83 +3738,85 @@ var file_debvisor_v1_storage_proto_depIdxs = []int32{
 	1,  // 5: debvisor.v1.Snapshot.disks:type_name -> debvisor.v1.SnapshotDisk
 	45, // 6: debvisor.v1.Snapshot.definition:type_name -> google.protobuf.Struct
 	45, // 7: debvisor.v1.Snapshot.hardware:type_name -> google.protobuf.Struct
-	40, // 8: debvisor.v1.Volume.labels:type_name -> debvisor.v1.Volume.LabelsEntry
-	44, // 9: debvisor.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	44, // 10: debvisor.v1.Volume.modified_at:type_name -> google.protobuf.Timestamp
-	5,  // 11: debvisor.v1.Volume.import:type_name -> debvisor.v1.VolumeImport
-	4,  // 12: debvisor.v1.Volume.set_aside:type_name -> debvisor.v1.VolumeSetAside
-	3,  // 13: debvisor.v1.Volume.forks:type_name -> debvisor.v1.DiskFork
-	44, // 14: debvisor.v1.DiskFork.time:type_name -> google.protobuf.Timestamp
-	44, // 15: debvisor.v1.DiskFork.from:type_name -> google.protobuf.Timestamp
-	44, // 16: debvisor.v1.VolumeSetAside.time:type_name -> google.protobuf.Timestamp
-	41, // 17: debvisor.v1.Replica.labels:type_name -> debvisor.v1.Replica.LabelsEntry
-	44, // 18: debvisor.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	44, // 19: debvisor.v1.Replica.modified_at:type_name -> google.protobuf.Timestamp
-	8,  // 20: debvisor.v1.Replica.salvage:type_name -> debvisor.v1.Salvage
-	44, // 21: debvisor.v1.Replica.rolled_back_at:type_name -> google.protobuf.Timestamp
-	7,  // 22: debvisor.v1.Replica.redirect:type_name -> debvisor.v1.Redirect
-	9,  // 23: debvisor.v1.Salvage.zeroed:type_name -> debvisor.v1.ByteRange
-	0,  // 24: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
-	10, // 25: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
-	46, // 26: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
-	47, // 27: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	46, // 28: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
-	47, // 29: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	46, // 30: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
-	47, // 31: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	46, // 32: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
-	47, // 33: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 34: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	2,  // 35: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
-	2,  // 36: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 37: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	47, // 38: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 39: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 40: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	47, // 41: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	47, // 42: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	46, // 43: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
-	47, // 44: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	42, // 45: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
-	46, // 46: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
-	47, // 47: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	43, // 48: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
-	2,  // 49: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
-	47, // 50: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	6,  // 51: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
-	11, // 52: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
-	13, // 53: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
-	15, // 54: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
-	17, // 55: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
-	19, // 56: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
-	21, // 57: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
-	23, // 58: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
-	25, // 59: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
-	27, // 60: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
-	29, // 61: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
-	31, // 62: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
-	33, // 63: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
-	35, // 64: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
-	37, // 65: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
-	12, // 66: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
-	14, // 67: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
-	16, // 68: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
-	18, // 69: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
-	20, // 70: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
-	22, // 71: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
-	24, // 72: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
-	26, // 73: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
-	28, // 74: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
-	30, // 75: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
-	32, // 76: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
-	34, // 77: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
-	36, // 78: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
-	38, // 79: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
-	66, // [66:80] is the sub-list for method output_type
-	52, // [52:66] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	44, // 8: debvisor.v1.Snapshot.expires:type_name -> google.protobuf.Timestamp
+	1,  // 9: debvisor.v1.Snapshot.detached:type_name -> debvisor.v1.SnapshotDisk
+	40, // 10: debvisor.v1.Volume.labels:type_name -> debvisor.v1.Volume.LabelsEntry
+	44, // 11: debvisor.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	44, // 12: debvisor.v1.Volume.modified_at:type_name -> google.protobuf.Timestamp
+	5,  // 13: debvisor.v1.Volume.import:type_name -> debvisor.v1.VolumeImport
+	4,  // 14: debvisor.v1.Volume.set_aside:type_name -> debvisor.v1.VolumeSetAside
+	3,  // 15: debvisor.v1.Volume.forks:type_name -> debvisor.v1.DiskFork
+	44, // 16: debvisor.v1.DiskFork.time:type_name -> google.protobuf.Timestamp
+	44, // 17: debvisor.v1.DiskFork.from:type_name -> google.protobuf.Timestamp
+	44, // 18: debvisor.v1.VolumeSetAside.time:type_name -> google.protobuf.Timestamp
+	41, // 19: debvisor.v1.Replica.labels:type_name -> debvisor.v1.Replica.LabelsEntry
+	44, // 20: debvisor.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	44, // 21: debvisor.v1.Replica.modified_at:type_name -> google.protobuf.Timestamp
+	8,  // 22: debvisor.v1.Replica.salvage:type_name -> debvisor.v1.Salvage
+	44, // 23: debvisor.v1.Replica.rolled_back_at:type_name -> google.protobuf.Timestamp
+	7,  // 24: debvisor.v1.Replica.redirect:type_name -> debvisor.v1.Redirect
+	9,  // 25: debvisor.v1.Salvage.zeroed:type_name -> debvisor.v1.ByteRange
+	0,  // 26: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
+	10, // 27: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
+	46, // 28: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
+	47, // 29: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	46, // 30: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
+	47, // 31: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	46, // 32: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
+	47, // 33: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	46, // 34: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
+	47, // 35: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 36: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	2,  // 37: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
+	2,  // 38: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 39: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	47, // 40: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 41: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 42: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	47, // 43: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	47, // 44: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	46, // 45: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
+	47, // 46: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	42, // 47: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
+	46, // 48: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
+	47, // 49: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	43, // 50: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
+	2,  // 51: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
+	47, // 52: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	6,  // 53: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
+	11, // 54: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
+	13, // 55: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
+	15, // 56: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
+	17, // 57: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
+	19, // 58: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
+	21, // 59: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
+	23, // 60: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
+	25, // 61: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
+	27, // 62: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
+	29, // 63: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
+	31, // 64: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
+	33, // 65: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
+	35, // 66: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
+	37, // 67: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
+	12, // 68: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
+	14, // 69: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
+	16, // 70: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
+	18, // 71: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
+	20, // 72: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
+	22, // 73: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
+	24, // 74: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
+	26, // 75: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
+	28, // 76: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
+	30, // 77: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
+	32, // 78: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
+	34, // 79: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
+	36, // 80: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
+	38, // 81: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
+	68, // [68:82] is the sub-list for method output_type
+	54, // [54:68] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_storage_proto_init() }

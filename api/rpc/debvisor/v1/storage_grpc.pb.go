@@ -47,8 +47,8 @@ type StorageServiceClient interface {
 	ListSnapshots(ctx context.Context, in *ListSnapshotsRequest, opts ...grpc.CallOption) (*ListSnapshotsResponse, error)
 	// CreateSnapshot takes a snapshot of a VM.
 	CreateSnapshot(ctx context.Context, in *CreateSnapshotRequest, opts ...grpc.CallOption) (*CreateSnapshotResponse, error)
-	// RevertSnapshot rolls a VM back to a snapshot. Later writes are lost, unless safety names a snapshot
-	// to take first.
+	// RevertSnapshot rolls a VM's disks and hardware back to a snapshot. A safety snapshot saves the current
+	// state first.
 	RevertSnapshot(ctx context.Context, in *RevertSnapshotRequest, opts ...grpc.CallOption) (*RevertSnapshotResponse, error)
 	// DeleteSnapshot deletes a snapshot, and keeps its descendants.
 	DeleteSnapshot(ctx context.Context, in *DeleteSnapshotRequest, opts ...grpc.CallOption) (*DeleteSnapshotResponse, error)
@@ -232,8 +232,8 @@ type StorageServiceServer interface {
 	ListSnapshots(context.Context, *ListSnapshotsRequest) (*ListSnapshotsResponse, error)
 	// CreateSnapshot takes a snapshot of a VM.
 	CreateSnapshot(context.Context, *CreateSnapshotRequest) (*CreateSnapshotResponse, error)
-	// RevertSnapshot rolls a VM back to a snapshot. Later writes are lost, unless safety names a snapshot
-	// to take first.
+	// RevertSnapshot rolls a VM's disks and hardware back to a snapshot. A safety snapshot saves the current
+	// state first.
 	RevertSnapshot(context.Context, *RevertSnapshotRequest) (*RevertSnapshotResponse, error)
 	// DeleteSnapshot deletes a snapshot, and keeps its descendants.
 	DeleteSnapshot(context.Context, *DeleteSnapshotRequest) (*DeleteSnapshotResponse, error)

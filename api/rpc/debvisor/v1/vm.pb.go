@@ -2250,8 +2250,8 @@ type StopVMRequest struct {
 	Plan  bool `protobuf:"varint,4,opt,name=plan,proto3" json:"plan,omitempty"`
 	// The time that the guest gets to shut down; default: the VM's shutdown timeout.
 	GraceNs int64 `protobuf:"varint,5,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
-	// After that time, fail and leave the guest running instead of force stopping it.
-	NoForce       bool `protobuf:"varint,6,opt,name=no_force,json=noForce,proto3" json:"no_force,omitempty"`
+	// After that time, true (the default) fails and leaves the guest running, and false force stops it.
+	NoForce       *bool `protobuf:"varint,6,opt,name=no_force,json=noForce,proto3,oneof" json:"no_force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2322,8 +2322,8 @@ func (x *StopVMRequest) GetGraceNs() int64 {
 }
 
 func (x *StopVMRequest) GetNoForce() bool {
-	if x != nil {
-		return x.NoForce
+	if x != nil && x.NoForce != nil {
+		return *x.NoForce
 	}
 	return false
 }
@@ -2331,7 +2331,7 @@ func (x *StopVMRequest) GetNoForce() bool {
 type StopVMResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Vm    *VM                    `protobuf:"bytes,1,opt,name=vm,proto3" json:"vm,omitempty"`
-	// The task of a stop with force, grace_ns or no_force.
+	// The task that stops the guest. It is absent if the request has only set the power to off.
 	Task          *Task `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
 	Plan          *Plan `protobuf:"bytes,3,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2905,14 +2905,15 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\x04plan\x18\x03 \x01(\bR\x04plan\"Y\n" +
 	"\x0fStartVMResponse\x12\x1f\n" +
 	"\x02vm\x18\x01 \x01(\v2\x0f.debvisor.v1.VMR\x02vm\x12%\n" +
-	"\x04plan\x18\x02 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"\x9b\x01\n" +
+	"\x04plan\x18\x02 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"\xad\x01\n" +
 	"\rStopVMRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12\x12\n" +
 	"\x04plan\x18\x04 \x01(\bR\x04plan\x12\x19\n" +
-	"\bgrace_ns\x18\x05 \x01(\x03R\agraceNs\x12\x19\n" +
-	"\bno_force\x18\x06 \x01(\bR\anoForce\"\x7f\n" +
+	"\bgrace_ns\x18\x05 \x01(\x03R\agraceNs\x12\x1e\n" +
+	"\bno_force\x18\x06 \x01(\bH\x00R\anoForce\x88\x01\x01B\v\n" +
+	"\t_no_force\"\x7f\n" +
 	"\x0eStopVMResponse\x12\x1f\n" +
 	"\x02vm\x18\x01 \x01(\v2\x0f.debvisor.v1.VMR\x02vm\x12%\n" +
 	"\x04task\x18\x02 \x01(\v2\x11.debvisor.v1.TaskR\x04task\x12%\n" +
@@ -3064,6 +3065,7 @@ func file_debvisor_v1_vm_proto_init() {
 	file_debvisor_v1_method_proto_init()
 	file_debvisor_v1_task_proto_init()
 	file_debvisor_v1_vm_proto_msgTypes[1].OneofWrappers = []any{}
+	file_debvisor_v1_vm_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
