@@ -73,7 +73,8 @@ func (g *riskGuard) skipRepeatedConditions(plan *api.Plan) {
 	}
 }
 
-// preview shows the warnings of a change just before it is sent. If there is no plan, the change itself reports why.
+// preview shows the warnings of a change just before it is sent. If its plan is refused, the change itself reports why. If
+// there is no answer, it is sent only with --yes, because it may be permanent.
 func (ch *change) preview(a *app) client.Option {
 	return client.WithPreview(func(plan *api.Plan, err error) error {
 		if err == nil {
@@ -84,7 +85,8 @@ func (ch *change) preview(a *app) client.Option {
 		}
 		code := api.CodeOf(err)
 		alreadyApplied := ch.requestID != "" && (code == api.CodeConflict || code == api.CodeNotFound) && a.risks.refusal() == nil
-		if a.risks.strict && !alreadyApplied {
+		mayStillWork := slices.Contains([]api.Code{api.CodeUnavailable, api.CodeNoLeader, api.CodeInternal, api.CodeLimit}, code)
+		if a.risks.strict && !alreadyApplied || mayStillWork && !a.consents.yes {
 			return err
 		}
 		return nil
