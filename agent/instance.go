@@ -20,7 +20,7 @@ const (
 	unreachablePrefix = "the hypervisor cannot be reached: "
 	driftSelfOff      = "power: desired on, but the guest shut itself down; it stays off until you run: debvisor vm start NAME"
 	driftPaused       = "state: desired running, but paused outside debvisor; resume it with: debvisor vm resume NAME"
-	driftNotStopped   = "power: desired off, but the guest has not shut down; to cut its power, run: debvisor vm stop NAME --force"
+	driftNotStopped   = "power: desired off, but the guest has not shut down"
 	reasonShutdown    = "shutdown" // as every hypervisor names a guest's own end
 	reasonUnknown     = "unknown"
 	reasonUser        = "user" // of a pause through libvirt, which the supervisor bypasses

@@ -19,7 +19,7 @@ func WithholdsSecret(view *View, vm *api.VM, secret string) bool {
 // WithheldReference returns the VM and the secret of a row of WithheldSecrets.
 func WithheldReference(r Reader, key string) (vm *api.VM, secret string) {
 	id, secret := api.SplitKey(key)
-	return first(VMs.By(r, "id_of", id)), secret
+	return first(VMs.By(r, IndexObjectID, id)), secret
 }
 
 // followProtectedSecrets runs after every accepted entry.
@@ -61,7 +61,7 @@ func followProtectedSecrets(tx *Tx) {
 // followReferences forgets the references that a VM has lost. The API checks those that a user adds, but nobody has checked one
 // that comes with a rollback or from another region.
 func followReferences(tx *Tx, vmID string, isNew func(*api.VM, string) bool) {
-	vm := first(VMs.By(tx, "id_of", vmID))
+	vm := first(VMs.By(tx, IndexObjectID, vmID))
 	for _, row := range slices.Collect(WithheldSecrets.Prefix(tx, vmID+"/")) {
 		if _, secret := api.SplitKey(row.Name); vm == nil || !refersTo(vm, secret) {
 			WithheldSecrets.delete(tx, row.Name)

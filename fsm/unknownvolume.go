@@ -15,7 +15,7 @@ func RecordOfVolume(r Reader, v *api.Volume, stored *api.Replica) api.VolumeReco
 		Unreliable: v.StandbyOf != "" || !filled(r, v, stored)}
 	vm := first(VMs.By(r, "volume", keyOf(&v.Meta)))
 	if v.StandbyOf != "" {
-		vm = first(VMs.By(r, "id_of", v.StandbyOf))
+		vm = first(VMs.By(r, IndexObjectID, v.StandbyOf))
 	}
 	if vm == nil {
 		return record
@@ -54,7 +54,7 @@ func IsUnknown(r Reader, found api.UnknownVolume) bool {
 			return false
 		}
 	}
-	v := first(Volumes.By(r, "id_of", found.ID))
+	v := first(Volumes.By(r, IndexObjectID, found.ID))
 	return v == nil || movedBy(r, keyOf(&v.Meta)) == nil
 }
 
@@ -63,7 +63,7 @@ func Superseded(r Reader, found api.UnknownVolume) bool {
 	if record := OpenRecordWith(r, found.ID); record != nil && record.Nodes[found.ID] == found.Node && found.Record.Pool != "" {
 		return false
 	}
-	v := first(Volumes.By(r, "id_of", found.ID))
+	v := first(Volumes.By(r, IndexObjectID, found.ID))
 	for stored := range Replicas.By(r, "of_id", found.ID) {
 		if stored.State == api.ReplicaLost || stored.From != "" || stored.Delete && stored.Node != found.Node {
 			continue
@@ -232,7 +232,7 @@ func adoptSeparately(tx *Tx, in UnknownChoice, found api.UnknownVolume) (*api.Vo
 		v.Name = cmp.Or(found.Record.Name, v.Name)
 	}
 	v.Name = cmp.Or(in.Name, freeVolumeName(tx, v.Tenant, v.Name))
-	if have := first(Volumes.By(tx, "id_of", found.ID)); have != nil {
+	if have := first(Volumes.By(tx, IndexObjectID, found.ID)); have != nil {
 		if in.Name != "" && in.Name != have.Name {
 			return nil, api.Invalid("name", "the cluster knows this volume as %s", have.Name).Do("omit --as")
 		}
@@ -266,7 +266,7 @@ func HasNamesake(r Reader, record api.VolumeRecord) bool {
 // checkNamesake has the request choose the tenant of a volume whose own tenant has been replaced. A request always names at least
 // the default tenant, so that is no choice.
 func checkNamesake(r Reader, found api.UnknownVolume, chosen string) *api.Error {
-	known := first(Volumes.By(r, "id_of", found.ID)) != nil || first(Trash.By(r, "of_id", found.ID)) != nil
+	known := first(Volumes.By(r, IndexObjectID, found.ID)) != nil || first(Trash.By(r, "of_id", found.ID)) != nil
 	if known || chosen != api.DefaultTenant || !HasNamesake(r, found.Record) {
 		return nil
 	}
@@ -310,10 +310,10 @@ func putAdopted(tx *Tx, v api.Volume) (*api.Volume, *api.Error) {
 	if holder := Volumes.Get(tx, keyOf(&v.Meta)); holder != nil && holder.ID != v.ID {
 		return nil, nameTaken(api.KindVolume, v.Tenant, v.Name)
 	}
-	have := first(Volumes.By(tx, "id_of", v.ID))
+	have := first(Volumes.By(tx, IndexObjectID, v.ID))
 	item := first(Trash.By(tx, "of_id", v.ID))
 	foreign := have != nil && have.Tenant != v.Tenant || item != nil && (item.Tenant != v.Tenant || item.Volume == nil)
-	if foreign || first(Images.By(tx, "id_of", v.ID)) != nil {
+	if foreign || first(Images.By(tx, IndexObjectID, v.ID)) != nil {
 		return nil, api.Errorf(api.CodeConflict, "another object has the ID %s", v.ID)
 	}
 	if item != nil {
@@ -358,7 +358,7 @@ var DiscardVolume = effect("volume.discard", func(tx *Tx, in UnknownChoice) *api
 		trimScans(tx)
 		return nil
 	}
-	if have := first(Volumes.By(tx, "id_of", found.ID)); have != nil {
+	if have := first(Volumes.By(tx, IndexObjectID, found.ID)); have != nil {
 		return api.Errorf(api.CodeConflict, "may have its only or newest copy in pool %s on node %s", found.Pool, found.Node).
 			On(api.KindVolume, keyOf(&have.Meta)).Do("adopt it with: debvisor volume adopt %s; then delete the volume", found.ID)
 	}

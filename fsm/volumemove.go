@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"strings"
 
@@ -25,13 +26,10 @@ func submitMove(tx *Tx, t *api.Task) *api.Error {
 	if v.Pool == args.Pool {
 		return api.Errorf(api.CodeConflict, "lies in pool %s already", v.Pool)
 	}
-	if err := UnsafeMountRefusal(tx, pool); err != nil {
-		return err
-	}
 	if other := movedBy(tx, t.Object); other != nil {
 		return api.Errorf(api.CodeConflict, "is being moved by task %s", other.Name).Do("wait for it, or cancel it")
 	}
-	if err := volumeComplete(tx, v); err != nil {
+	if err := cmp.Or(UnsafeMountRefusal(tx, pool), volumeComplete(tx, v)); err != nil {
 		return err
 	}
 	if err := poolRefusal(first(VMs.By(tx, "volume", t.Object)), pool); err != nil {

@@ -54,9 +54,7 @@ func Normalize(o api.Object) {
 			Networks(r.Addresses)
 		}
 	case *api.SecretHook:
-		if o.Pause != 0 && o.RestartVMs {
-			o.OneAtATime = cmp.Or(o.OneAtATime, new(true))
-		}
+		normalizeSecretHook(o)
 	case *api.User:
 		Networks(o.Addresses)
 	case *api.Config:
@@ -88,6 +86,12 @@ func Normalize(o api.Object) {
 		o.CA = strings.TrimPrefix(o.CA, api.ByteOrderMark)
 	case *api.SecretStore:
 		o.CA = strings.TrimPrefix(o.CA, api.ByteOrderMark)
+	}
+}
+
+func normalizeSecretHook(o *api.SecretHook) {
+	if o.Pause != 0 && o.RestartVMs {
+		o.OneAtATime = cmp.Or(o.OneAtATime, new(true))
 	}
 }
 

@@ -156,6 +156,7 @@ var reflecting = map[string]string{
 	"internal/lib/reference":       "references are declared in the tags of fields",
 	"api/spec/derive.go":           "the block of a kind follows from its Go type",
 	"api/spec/merge.go":            "it copies an object of any kind",
+	"api/spec/singleton.go":        "it copies the named settings of any singleton",
 	"api/spec/secret.go":           "the values of HCL take a type of Go for what is no text",
 	"internal/lib/emptyfilter":     "the API and the HCL reader share one table of fields, named as in JSON",
 	"plugins/libvirt/domainxml.go": "what was written is compared with what reads back, whatever fields it has",

@@ -1,8 +1,9 @@
 package vm
 
 import (
+	"bytes"
+	"encoding/json"
 	"maps"
-	"reflect"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -33,5 +34,7 @@ func edited(was, vm api.VM) bool {
 	relabeled := !maps.Equal(was.Labels, vm.Labels)
 	was.Meta = vm.Meta
 	was.Power = vm.Power
-	return relabeled || !reflect.DeepEqual(was, vm)
+	before, _ := json.Marshal(was) // rows always encode
+	after, _ := json.Marshal(vm)
+	return relabeled || !bytes.Equal(before, after)
 }
