@@ -32,7 +32,11 @@ func checkTenantFlag(u *user, file fileFlag) {
 		fmt.Sprintf(ada, ""),
 		fmt.Sprintf(ada, `tenants = ["acme", "default"]`),
 		`role "helpers" { inherits = ["viewer"] }`,
-		"oidc \"corp\" {\n issuer = \"https://id.example\"\n client_id = \"a\"\n grant \"staff\" { roles = [\"viewer\"] }\n}",
+		`oidc_provider "corp" {
+			issuer    = "https://id.example"
+			client_id = "a"
+			grant "staff" { roles = ["viewer"] }
+		}`,
 	} {
 		for _, verb := range []string{"plan", "apply"} {
 			u.exits(statusError, verb+" --tenant acme"+file("access.hcl", "%s", block), `tenants = ["acme"]`)
@@ -107,7 +111,7 @@ func checkChangedDisks(u *user, file fileFlag) {
 		u.t.Errorf("the export is not the present state: %s%s", got.out, got.err)
 	}
 
-	const notice = "next apply reverts"
+	const notice = "the files of set db"
 	for command, want := range map[string]bool{"vm disk attach db data --size 4MiB": true, "vm label db a=b": true, "vm stop db": false} {
 		if got := u.must(command); strings.Contains(got.err, notice) != want {
 			u.t.Errorf("%s: %s", command, got.err)
