@@ -40,7 +40,10 @@ func restoringOnNode1(former string) func(*world) {
 func adoptionPromises() []promise {
 	adopt := run("volume adopt " + uuid(900))
 	confirm := agreeing("Confirm only if the missing ones are lost").run("cluster confirm-restore")
-	stopped := func(w *world) { w.reportVM(web, api.InstanceStopped, "") }
+	stopped := func(w *world) {
+		w.editWeb(func(vm *api.VM) { vm.Power = api.PowerOff })
+		w.reportVM(web, api.InstanceStopped, "")
+	}
 	return []promise{
 		{kind: "cluster", name: "here", code: api.EventRestoreUnconfirmed, lossOnly: true,
 			setUp: func(w *world) { w.do(fsm.VMs.Delete(api.DefaultTenant, "web", fsm.VMs.Get(w.view(), web).Modified)) },
@@ -58,7 +61,6 @@ func adoptionPromises() []promise {
 		{kind: api.KindVM, name: "web", code: api.EventVMDisksOutdated, lossOnly: true, setUp: (*world).addDiskToWeb, faults: []fault{
 			{"running", (*world).findNewerDisk, run("vm stop web").then(stopped).next(run("vm adopt-disks web"))},
 			{"stopped", func(w *world) {
-				w.editWeb(func(vm *api.VM) { vm.Power = api.PowerOff })
 				stopped(w)
 				w.findNewerDisk()
 			}, run("vm adopt-disks web")},

@@ -20,6 +20,6 @@ func notStoppedPromise() promise {
 		w.reportVM(web, api.InstanceRunning, "")
 	}
 	return promise{kind: api.KindVM, name: "web", code: api.EventVMNotStopped, lossOnly: true, faults: []fault{
-		{"running", ignored(api.InstanceRunning), byHand("shut it down from inside", ended)},
+		{"running", ignored(api.InstanceRunning), agreeing("from inside").run("vm stop web --force").then(ended)},
 		{"paused", ignored(api.InstancePaused), agreeing("force stop").run("vm stop web --force").then(ended)}}}
 }
