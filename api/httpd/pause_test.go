@@ -29,7 +29,7 @@ func TestPauseAndResume(t *testing.T) {
 			t.Errorf("%s answers %+v, paused: %t", verb, act, paused())
 		}
 	}
-	_ = s.want(200, "POST", "/v1/vms/web/stop", "")
+	_ = s.want(200, "POST", "/v1/vms/web/stop", `{"force":true}`)
 	if p := s.want(409, "POST", "/v1/vms/web/resume", "").problem(t); p.Next != "start it: debvisor vm start web" {
 		t.Errorf("the resume of a stopped VM: %+v", p)
 	}
