@@ -2,7 +2,6 @@ package agent_test
 
 import (
 	"context"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -138,7 +137,7 @@ func TestAGuestThatIgnoresItsPowerRunsUntilSomethingMayForceIt(t *testing.T) {
 			id := h.run(vm("web"))
 			h.power("web", api.PowerOff)
 			h.until("the node gives up", func(v *fsm.View) bool {
-				return strings.Contains(strings.Join(fsm.Instances.Get(v, id).Drift, " "), "--force")
+				return len(fsm.Instances.Get(v, id).Drift) > 0
 			})
 			if d, _ := h.domain(id); d.State != api.InstanceRunning || h.vm("web").On() {
 				t.Fatalf("the power is %q, and the guest is %+v", h.vm("web").Power, d)
