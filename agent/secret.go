@@ -131,6 +131,8 @@ func (a *Agent) changedSecrets(s *sight) []string {
 		if one.Secrets[name] == omittedVersion {
 			out = append(out, fmt.Sprintf("the cloud-init drive omits secret %s, which was invalid, deleted or withheld when the VM started",
 				api.WrittenSecret(name)))
+		} else if fsm.WithholdsSecret(s.view, s.vm, name) {
+			out = append(out, fmt.Sprintf("secret %s is withheld; the cloud-init drive loses it at the next start", api.WrittenSecret(name)))
 		} else if known && version != one.Secrets[name] {
 			out = append(out, fmt.Sprintf("secret %s has changed; the cloud-init drive gets it at the next start", api.WrittenSecret(name)))
 		}

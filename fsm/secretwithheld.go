@@ -8,7 +8,7 @@ import (
 )
 
 // WithheldSecrets has the references of VMs that nobody with the permissions of the secret's protectors has added: the secret
-// became protected later, or the cluster added the reference. A row is named VM_ID/SECRET, and lasts as long as the reference.
+// became protected later, or the reference came with a copy of the VM. A row is named VM_ID/SECRET, and lasts as long as the reference.
 var WithheldSecrets = table[mark]("withheld_secret", since[mark](Version7))
 
 // WithholdsSecret reports whether the guest of a VM must not get a secret that the VM refers to.
@@ -23,9 +23,9 @@ func WithheldReference(r Reader, key string) (vm *api.VM, secret string) {
 }
 
 // followProtectedSecrets runs after every accepted entry.
-func followProtectedSecrets(tx *Tx) {
+func followProtectedSecrets(tx *Tx, cmd *anyCommand) *api.Error {
 	if tx.ClusterVersion() < Version7 {
-		return
+		return nil
 	}
 	var gained []string
 	var changed []*api.VM
@@ -48,7 +48,7 @@ func followProtectedSecrets(tx *Tx) {
 		return vm.Modified == tx.Index && (former[vm.ID] == nil || !refersTo(former[vm.ID], secret))
 	}
 	for _, vm := range changed {
-		followReferences(tx, vm.ID, isNew)
+		followReferences(tx, vm.ID, cmd.op, isNew)
 	}
 	for _, key := range gained {
 		tenant, _ := api.SplitKey(key)
@@ -56,18 +56,20 @@ func followProtectedSecrets(tx *Tx) {
 			withhold(tx, vm, func(secret string) bool { return !isNew(vm, secret) && sameSecret(tx, api.Key(tenant, secret), key) })
 		}
 	}
+	return nil
 }
 
-// followReferences forgets the references that a VM has lost. The API checks those that a user adds, but nobody has checked one
-// that comes with a rollback or from another region.
-func followReferences(tx *Tx, vmID string, isNew func(*api.VM, string) bool) {
+// followReferences forgets the references that a VM has lost. Only a user who writes a reference grants it. Whoever restores a VM,
+// rolls it back or fails it over may not know what it refers to.
+func followReferences(tx *Tx, vmID, op string, isNew func(*api.VM, string) bool) {
 	vm := first(VMs.By(tx, IndexObjectID, vmID))
 	for _, row := range slices.Collect(WithheldSecrets.Prefix(tx, vmID+"/")) {
 		if _, secret := api.SplitKey(row.Name); vm == nil || !refersTo(vm, secret) {
 			WithheldSecrets.delete(tx, row.Name)
 		}
 	}
-	if vm != nil && PrincipalID(tx, tx.By) == "" {
+	written := (op == api.KindVM+".put" || op == opApply) && PrincipalID(tx, tx.By) != ""
+	if vm != nil && !written {
 		withhold(tx, vm, func(secret string) bool { return isNew(vm, secret) && protectedInApply(tx, api.Key(vm.Tenant, secret)) })
 	}
 }

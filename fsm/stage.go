@@ -36,7 +36,7 @@ func stages() []stage {
 		follower(followFirmware),
 		follower(followGuestHardware),
 		follower(followImportedSecrets),
-		follower(followProtectedSecrets),
+		{run: followProtectedSecrets},
 		follower(followDNS),
 		follower(followTenants),
 		follower(followScanned),

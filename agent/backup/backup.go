@@ -21,6 +21,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/service/secret/lib/secretvalue"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
@@ -367,11 +368,15 @@ func (w *writer) whyFull(parent *backupstore.Disk, view plugins.DiskView, full b
 	return view.Untracked()
 }
 
-// describe fills in the manifest's metadata, with the secrets that the VM uses.
+// describe fills in the manifest's metadata, with the secrets that the VM uses. A copy does not refer to one that is withheld.
 func (w *writer) describe(ctx context.Context) (err error) {
 	vm := &w.meta.Definition.VM
 	w.meta.Secrets, w.meta.SecretVersions = map[string][]byte{}, map[string]uint64{}
 	for _, ref := range vm.SecretRefs() {
+		if fsm.WithholdsSecret(w.node.State().Read(), vm, ref.Secret) {
+			*vm = *secretvalue.Omit(vm, ref.Secret)
+			continue
+		}
 		if _, external := api.AsStoredSecret(ref.Secret); !external && w.meta.Secrets[ref.Secret] == nil {
 			if s := fsm.Secrets.Get(w.node.State().Read(), api.Key(vm.Tenant, ref.Secret)); s != nil { // first, so that it is never too new
 				w.meta.SecretVersions[ref.Secret] = s.Version

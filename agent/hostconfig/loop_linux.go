@@ -20,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
+	"github.com/debvisor/debvisor/internal/lib/confidential"
 	"github.com/debvisor/debvisor/internal/lib/filelock"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -188,7 +189,7 @@ func (l *loop) report(ctx context.Context, s *api.HostState, in fsm.HostReport) 
 }
 
 func (l *loop) fail(ctx context.Context, s *api.HostState, version uint64, reason string) error {
-	l.node.Log().Warn("a host configuration failed", "host_config", s.Config, "version", s.Wanted, "reason", reason)
+	l.node.Log().Warn("a host configuration failed", "host_config", s.Config, "version", s.Wanted, "reason", confidential.WithoutOutput(reason))
 	return l.report(ctx, s, fsm.HostReport{State: api.HostFailed, Version: version, Reason: api.CleanText(reason, api.TextLengthMax)})
 }
 

@@ -173,7 +173,10 @@ func (f facts) Add(r *api.Record, format string, args ...any) { f.s.add(r, forma
 func (f facts) AddChange(r *api.Record, c *api.Change) { f.s.change(r, c) }
 
 func (f facts) EachChange(kind, key string, visit func(*service.Story, *api.Record, *api.Change)) error {
-	_, err := f.s.tell(kind, key, func(r *api.Record, c *api.Change) { visit(f.s.forService(), r, c) })
+	_, err := f.s.tell(kind, key, func(r *api.Record, c *api.Change) {
+		shown, _ := f.s.x.showChange(*c)
+		visit(f.s.forService(), r, &shown)
+	})
 	return err
 }
 

@@ -144,6 +144,12 @@ func TestAVMLosesASecretThatBecomesProtected(t *testing.T) {
 		developer(403, "PATCH", "/v1/vms/early", files)
 		s.want(200, "PATCH", "/v1/vms/early", files)
 		expect("when an admin adds it again", "early", false)
+
+		s.want(204, "DELETE", "/v1/vms/early", "", "If-Match", "*")
+		for item := range fsm.Trash.All(s.f.Read()) {
+			s.want(200, "POST", "/v1/trash/"+item.Name+"/restore", "{}")
+		}
+		expect("when an admin restores it", "early", true)
 	}
 }
 

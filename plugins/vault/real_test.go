@@ -65,6 +65,24 @@ func TestARealVaultKeepsTheContract(t *testing.T) {
 	})
 }
 
+func TestARealVaultTellsWhenAValueWasStored(t *testing.T) {
+	t.Parallel()
+	v := realvault.Start(t)
+	v.KV()
+	role, secret := v.AppRole("node", policy)
+	s := openReal(t, v, api.SecretStoreAuth{Method: api.StoreAuthAppRole, Role: role}, secret)
+	v.Put("acme/db/root", map[string]any{"password": "of the namesake"})
+	at := place()
+	at.Since = time.Now()
+	if _, err := s.Read(t.Context(), at); api.CodeOf(err) != api.CodeNotFound {
+		t.Errorf("the earlier value: %v", err)
+	}
+	v.Put("acme/db/root", map[string]any{"password": "its own"})
+	if got, err := s.Read(t.Context(), at); err != nil || string(got.Value) != "its own" {
+		t.Errorf("got %q, %v", got.Value, err)
+	}
+}
+
 // TestARealVaultTakesKeys with what the guide says that the role needs.
 func TestARealVaultTakesKeys(t *testing.T) {
 	t.Parallel()

@@ -9,7 +9,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/secret/lib/secretvalue"
 )
 
-const withheldAdvice = "Remove the secret from the VM. If its guest may have it, add it again with a key that may reveal it."
+const withheldAdvice = "Remove the secret from the VM's cloud-init settings. If its guest may have it, an administrator can then add it again."
 
 // noteWithheld names the VMs that stop getting a secret.
 func (p planner) noteWithheld() {
@@ -22,8 +22,8 @@ func (p planner) noteWithheld() {
 		}
 		vm, secret := fsm.WithheldReference(p.After, c.Key)
 		if p.caller.Decide(authz.Read, api.KindVM, &vm.Meta).Allowed {
-			p.Add(plannote.Warning("secret_withheld", "vm %s no longer gets secret %s, which becomes protected; its guest may know the "+
-				"present value, so rotate it", service.ShortKey(&vm.Meta), api.WrittenSecret(secret)).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
+			p.Add(plannote.Warning("secret_withheld", "vm %s does not get the protected secret %s, but its guest may know a value that "+
+				"it got before", service.ShortKey(&vm.Meta), api.WrittenSecret(secret)).On(api.KindVM, api.Key(vm.Tenant, vm.Name)))
 		}
 	}
 }

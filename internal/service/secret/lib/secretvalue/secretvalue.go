@@ -38,7 +38,7 @@ func IsWiFiPassphrase(text string) bool {
 
 // Withheld says why a guest does not get a secret.
 func Withheld(secret string) string {
-	return "secret " + api.WrittenSecret(secret) + " is withheld, because it is protected, and nobody with its permissions has given it to the VM"
+	return "secret " + api.WrittenSecret(secret) + " is withheld, because it was not yet protected when the VM got it, or the VM was restored"
 }
 
 // Omit returns a copy of a VM whose seed does not refer to a secret. It covers every field that is named *_secret.
