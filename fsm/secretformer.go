@@ -34,10 +34,16 @@ func formerValuesOf(r Reader, tenant string) []*api.SealedSecret {
 	return slices.Collect(SealedSecrets.Prefix(r, formerValues+tenant+"/"))
 }
 
+// KeepsFormerValues reports whether a secret's value can be brought back after it is replaced.
+func KeepsFormerValues(r Reader) bool {
+	config := settings(r)
+	return r.ClusterVersion() >= Version7 && config.TrashFor() > 0
+}
+
 // keepFormerValue keeps the present value of a secret for as long as the trash keeps a VM.
 func keepFormerValue(tx *Tx, s *api.Secret) {
 	present := SealedSecrets.Get(tx, keyOf(&s.Meta))
-	if tx.ClusterVersion() < Version7 || !trashing(tx) || present == nil {
+	if !KeepsFormerValues(tx) || tx.purging || present == nil {
 		return
 	}
 	if all := formerValuesOf(tx, s.Tenant); len(all) >= api.FormerValuesMax {

@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // This file is how API keys get to programs without anybody seeing them: each
@@ -62,6 +63,14 @@ func (x *exchange) intoSecret(body *keyBody) (string, error) {
 		return "", err
 	}
 	return api.Key(tenant, name), x.allowed(authz.Update, api.KindSecret, tenant, name)
+}
+
+// noteReplacedValue declares the loss of a secret's value, which a new key replaces in a later entry.
+func (x *exchange) noteReplacedValue(key string) {
+	view := x.s.cfg.Cluster.State().Read()
+	if fsm.Secrets.Get(view, key) != nil && !fsm.KeepsFormerValues(view) {
+		x.notes = append(x.notes, plannote.Loss("the present value of secret %s is deleted permanently", key).On(api.KindSecret, key))
+	}
 }
 
 // deliverFirst puts a key that was just made where it belongs. The leader does it

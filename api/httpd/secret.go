@@ -190,6 +190,7 @@ func (x *exchange) createKey(in *clusterCreateInput) error {
 	if err != nil {
 		return err
 	}
+	x.noteReplacedValue(into)
 	secret, hash := NewSecret()
 	entry := fsm.CreateKey.Entry(fsm.KeyCreate{Name: body.Name, Hash: hash, Owner: owner, Role: body.Role, Tenants: body.Tenants, Addresses: body.Addresses, Expires: expires, Rate: body.Rate, Into: into})
 	entry.RequestID = x.requestID + "/" + hash[:8]

@@ -70,9 +70,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		}
 		switch b, p := fsm.Backups.Get(plan.After, c.Key), fsm.BackupPolicies.Get(plan.After, c.Key); {
 		case c.Kind == api.KindBackupStore && c.Action() == "delete" && !holdsOnlyPoints(plan.Before, c.Key):
-			plan.Add(plannote.Warning("backup_store_removal",
-				"the cluster removes its keys and backup records for store %s; the data stays in the store and can be opened "+
-					"only with the recovery key", c.Key).On(c.Kind, c.Key))
+			plan.Add(removalNote(plan, c.Key))
 		case c.Kind == api.KindBackup && b != nil && b.State == api.BackupDeleting:
 			plan.Add(plannote.Info(plannote.DataDeleted, "backup %s is deleted permanently", c.Key).On(c.Kind, c.Key))
 		case c.Kind == api.KindBackup && b != nil && !b.HeldAt.IsZero() && !b.AlsoKept && marksBackup(plan):
@@ -91,6 +89,17 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		}
 	}
 	return nil
+}
+
+// removalNote needs consent for a store with backups, because no revert brings its keys back.
+func removalNote(plan *service.Plan, store string) api.Note {
+	code := "backup_store_removal"
+	for range fsm.Backups.By(plan.Before, "store", store) {
+		code = plannote.DataDeleted
+		break
+	}
+	return plannote.Warning(code, "the cluster removes its keys and backup records for store %s; the data stays in the store and can be "+
+		"opened only with the recovery key", store).On(api.KindBackupStore, store)
 }
 
 func marksBackup(plan *service.Plan) bool {
