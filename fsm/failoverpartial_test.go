@@ -131,16 +131,17 @@ func TestOnlyTheConfirmedOwnerStartsAWaitingVM(t *testing.T) {
 	}
 }
 
-func TestPointsAreThinnedOverDaysUnlessOnlyKeepIsSet(t *testing.T) {
+func TestPointsAreThinnedByEachRuleOrItsDefault(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
 	for _, c := range []struct {
-		keep, daily, pointsMax int
-		reach                  time.Duration
-	}{{0, 0, 31, 5 * day}, {3, 0, 3, 0}, {1, 4, 4, 2 * day}} {
+		keep, hourly, daily, pointsMax int
+		reach                          time.Duration
+	}{{3, 0, 0, 31, 5 * day}, {3, 1, 1, 3, 0}, {1, 1, 4, 4, 2 * day}} {
 		east, west := shopInTheEast(t)
 		plan := *fsm.RecoveryPlans.Get(east.f.Read(), shop.Plan)
 		plan.Keep = c.keep
+		plan.KeepHourly = c.hourly
 		plan.KeepDaily = c.daily
 		put(east.cluster, fsm.RecoveryPlans.Put, plan)
 		west.receive(api.GiB, "db")

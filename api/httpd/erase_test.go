@@ -77,7 +77,7 @@ func TestATenantGoesWithItsClones(t *testing.T) {
 	s.want(201, "POST", "/v1/vms?tenant=shop", vmBody("off"))
 	s.runOn("shop/off")
 	copied("off-root")
-	s.want(200, "POST", "/v1/vms/off/stop?tenant=shop", `{}`)
+	s.want(200, "PATCH", "/v1/vms/off?tenant=shop", `{"power":"off"}`)
 	off := fsm.VMs.Get(s.f.Read(), "shop/off")
 	s.do(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: off.ID, Gen: fsm.Instances.Get(s.f.Read(), off.ID).Gen, Node: "node1", Epoch: 1, State: api.InstanceStopped}))
 	volume("zoo", `{"pool":"local","source":"off-root","clone":"linked"}`)

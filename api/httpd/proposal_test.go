@@ -86,7 +86,7 @@ func TestOnlyAClearConditionOnFreshDataIsASuccess(t *testing.T) {
 	for name, event := range map[string]func(r *remedy){
 		"resolved by hand":    func(r *remedy) { resolveByHand(r); r.usage = 99 },
 		"the rule is deleted": func(r *remedy) { r.want(204, "DELETE", "/v1/alert_rules/busy", "", "If-Match", "*") },
-		"the VM is stopped":   func(r *remedy) { r.want(200, "POST", "/v1/vms/db/stop", "") },
+		"the VM is stopped":   func(r *remedy) { r.want(200, "PATCH", "/v1/vms/db", `{"power":"off"}`) },
 		"the data is old":     func(r *remedy) { r.measuredAt = r.clock().Add(-time.Minute) },
 		"it comes back":       func(r *remedy) { r.settle(10 * time.Second); r.usage = 99 },
 	} {

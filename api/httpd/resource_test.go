@@ -179,9 +179,11 @@ func TestVerbsReachTheirObjects(t *testing.T) {
 	s.runOn("default/web")
 	var act api.Action
 	s.want(200, "POST", "/v1/vms/web/stop", "").into(t, &act)
-	if act.VM == nil || act.VM.Power != api.PowerOff || act.Task != nil {
+	if act.VM == nil || act.Task == nil || act.Task.Verb != api.TaskShutdown {
 		t.Fatalf("got %+v", act)
 	}
+	s.want(200, "POST", "/v1/tasks/"+act.Task.Name+"/cancel", "")
+	s.want(200, "PATCH", "/v1/vms/web", `{"power":"off"}`)
 	s.want(409, "POST", "/v1/vms/web/restart", `{"force":true}`)
 	s.want(200, "POST", "/v1/vms/web/start", `{}`)
 	s.want(400, "POST", "/v1/vms/web/start", `{"force":true}`)

@@ -83,8 +83,10 @@ func TestTheValueOfASecretIsShownWhereItIsAskedForAndNowhereElse(t *testing.T) {
 	s.want(404, "DELETE", "/v1/secrets/nowhere", "")
 	s.want(204, "DELETE", "/v1/secrets/db.root", "")
 	s.want(404, "GET", "/v1/secrets/db.root/value", "")
-	if n := fsm.SealedSecrets.Len(s.f.Read()); n != 0 {
-		t.Errorf("%d sealed values are left", n)
+	for sealed := range fsm.SealedSecrets.All(s.f.Read()) {
+		if sealed.Expires.IsZero() {
+			t.Errorf("the sealed value %s is left, and never expires", sealed.Name)
+		}
 	}
 }
 

@@ -109,7 +109,7 @@ func TestDocumentedRoutesExist(t *testing.T) {
 
 var (
 	referenceEntry = regexp.MustCompile("(?m)^## (.+)$|^\\| `([^`]+)`")
-	protoEntry     = regexp.MustCompile(`(?m)^(?:message|enum|service) (\w+)|^ +(rpc .*\)|[\w<>,. ]+ = \d+)`)
+	protoEntry     = regexp.MustCompile(`(?m)^(?:message|enum|service) (\w+)|^ +(?:optional )?(rpc .*\)|[\w<>,. ]+ = \d+)`)
 )
 
 // entries returns each entry of a text with the heading above it. The first group of the pattern is a heading, the second an entry.

@@ -9,7 +9,7 @@ import (
 )
 
 func incidentPromises() []promise {
-	release := func(w *world) { w.cli("backup", "release", "--vm", "db") }
+	release := func(w *world) { w.cli("backup", "release", "--vm", "db", "--yes") }
 	holdFor := func(span time.Duration) func(*world) {
 		return func(w *world) {
 			w.call("root", http.MethodPost, "/v1/backup_hold", `{"vm": "db"}`)

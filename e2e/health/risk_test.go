@@ -267,12 +267,12 @@ func protectionsIn(plan *api.Plan) (all []string) {
 	return slices.Compact(all)
 }
 
-func TestARollbackNamesWhatItsOlderLabelsEnd(t *testing.T) {
+func TestARollbackToOlderLabelsEndsNoProtection(t *testing.T) {
 	t.Parallel()
 	w := protectedWorld(t, 0)
 	snapshot := slices.Collect(fsm.Snapshots.All(w.view()))[0]
 	plan := w.planned("root", "POST vms/web/snapshots/"+snapshot.OwnName()+"/revert {}")
-	if plan == nil || !slices.Equal(protectionsIn(plan), []string{api.RiskBackups, api.RiskReplication}) {
+	if plan == nil || len(protectionsIn(plan)) > 0 {
 		t.Errorf("got %+v", plan)
 	}
 }

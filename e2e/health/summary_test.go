@@ -34,6 +34,7 @@ func summaryPromises() []promise {
 				w.startVM(api.VM{Meta: owned("mail")})
 				w.failOver(web, "default/mail")
 				w.editWeb(func(vm *api.VM) { vm.Power = api.PowerOff })
+				w.reportVM(web, api.InstanceStopped, "")
 			}, bringBack},
 		}},
 	}

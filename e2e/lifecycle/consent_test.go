@@ -41,7 +41,7 @@ func (r *region) recoverable() (all map[item]string, known bool) {
 	}
 	all = map[item]string{}
 	addSnapshot := func(s api.Snapshot) {
-		if s.State == api.SnapshotReady && strings.HasPrefix(s.OwnName(), "snap") {
+		if s.State != api.SnapshotDeleting && strings.HasPrefix(s.OwnName(), "snap") {
 			all[item{r.name, "snapshot", s.OwnName()}] = s.Name
 		}
 	}

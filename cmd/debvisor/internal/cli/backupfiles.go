@@ -21,8 +21,8 @@ func backupFilesCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "files NAME [PATH]", Short: "List or download single files in a backup",
 		Long: `Lists a directory in a backup. Without PATH, it lists the file systems of the
 backup's disks. With --out, it downloads a file, or a directory as a tar
-archive with its ACLs and extended attributes. To restore them, unpack it as root
-with: tar -xf FILE --acls --xattrs --xattrs-include='*'
+archive with its ACLs and extended attributes. To restore them, unpack it as
+root with: tar -xf FILE --acls --xattrs --xattrs-include='*'
 
 The first request starts a temporary VM, so it takes longer.`,
 		Example: "  debvisor backup files nightly /root-1/etc\n  debvisor backup files nightly /root-1/etc/fstab --out fstab",

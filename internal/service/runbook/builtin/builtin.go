@@ -60,6 +60,7 @@ var builtins = []struct{ rule, command, advice string }{
 	{"address-missing", "health node/NAME", "Give the host its address back, or run debvisor local set-address on it."},
 	{"watchdog-mismatch", "health node/NAME", "Make the node's watchdog usable if the condition says so. Then repeat the setup of HA."},
 	{"vm-locks-lost", "health vm/NAME", "Force a restart of the VM. Resuming it does not help, and its guest cannot shut down."},
+	{"vm-not-stopped", "health vm/NAME", "Shut the guest down from its console. Force the stop only if it may lose its unsaved writes."},
 	{"vm-writes-redirected", "health vm/NAME", "Merge the file that the condition names into the volume. Do not delete it before that."},
 	{"vm-disks-drifted", "health vm/NAME", "Record the disk's new size, or undo the change that was made with virsh."},
 	{"vms-failed-over", "health node/NAME", "Check the restarted guests, and recover the VMs that are down. Repair or remove the node."},
