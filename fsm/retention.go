@@ -81,7 +81,8 @@ func UnchangedSince(r Reader, vm *api.VM) *api.Snapshot {
 		return nil
 	}
 	for s := range Snapshots.By(r, "vm_id", vm.ID) {
-		if s.Current && s.Why == api.SnapshotBySchedule && s.State == api.SnapshotReady && s.CreatedAt.After(i.ReportedAt) && hasDisksOf(r, s, vm) {
+		scheduled := s.Why == api.SnapshotBySchedule && s.State == api.SnapshotReady
+		if scheduled && s.Current && s.CreatedAt.After(i.ReportedAt) && hasDisksOf(r, s, vm) {
 			return s
 		}
 	}

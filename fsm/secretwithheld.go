@@ -106,7 +106,8 @@ func newlyProtected(tx *Tx, c change) (keys []string) {
 }
 
 func sameSecret(r Reader, a, b string) bool {
-	return a == b || api.IsExternalSecret(a) && slices.ContainsFunc(externalPaths(r, a), func(p string) bool { return strings.HasPrefix(b, p) })
+	begins := func(prefix string) bool { return strings.HasPrefix(b, prefix) }
+	return a == b || api.IsExternalSecret(a) && slices.ContainsFunc(externalPaths(r, a), begins)
 }
 
 func refersTo(vm *api.VM, secret string) bool {

@@ -189,7 +189,8 @@ func (l *loop) report(ctx context.Context, s *api.HostState, in fsm.HostReport) 
 }
 
 func (l *loop) fail(ctx context.Context, s *api.HostState, version uint64, reason string) error {
-	l.node.Log().Warn("a host configuration failed", "host_config", s.Config, "version", s.Wanted, "reason", confidential.WithoutOutput(reason))
+	l.node.Log().Warn("a host configuration failed", "host_config", s.Config, "version", s.Wanted,
+		"reason", confidential.WithoutOutput(reason))
 	return l.report(ctx, s, fsm.HostReport{State: api.HostFailed, Version: version, Reason: api.CleanText(reason, api.TextLengthMax)})
 }
 

@@ -115,7 +115,7 @@ func (s *Store) valueIn(data map[string]any, at plugins.SecretPlace) (plugins.Se
 			s.row.MountPath())
 	}
 	if ofNamesake(about, at) {
-		return plugins.SecretValue{}, s.fail(api.CodeNotFound, "has only a value of an earlier tenant with the name %s at %s", at.Tenant, at.Path).
+		return plugins.SecretValue{}, s.fail(api.CodeNotFound, "has only an earlier tenant's value at %s", at.Path).
 			Do("store this tenant's value with: vault kv put %s/%s", s.row.MountPath(), s.row.PathOf(at.Tenant, at.Path))
 	}
 	switch value := fields[at.Field].(type) {

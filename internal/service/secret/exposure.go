@@ -9,7 +9,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/secret/lib/secretvalue"
 )
 
-const withheldAdvice = "Remove the secret from the VM's cloud-init settings. If its guest may have it, an administrator can then add it again."
+const withheldAdvice = "Remove the secret from the VM's settings. If its guest may have it, an administrator can add it again."
 
 // noteWithheld names the VMs that stop getting a secret.
 func (p planner) noteWithheld() {
