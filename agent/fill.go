@@ -189,7 +189,8 @@ func (a *Agent) restoreHostState(ctx context.Context, row *api.VolumeRestore, vo
 	if err != nil || state == nil {
 		return err
 	}
-	return a.firmware.Restore(ctx, vm, volume.ID, func() error {
-		return a.config.HostStates.ReceiveHostState(ctx, a.bareSpec(view, vm, instance.Gen), bytes.NewReader(state))
+	spec := a.bareSpec(view, vm, instance.Gen)
+	return a.firmware.Restore(ctx, vm, spec, volume.ID, func() error {
+		return a.config.HostStates.ReceiveHostState(ctx, spec, bytes.NewReader(state))
 	})
 }

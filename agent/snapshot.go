@@ -42,6 +42,7 @@ func (o *operation) snapshotRow(own string) *api.Snapshot {
 // out where partly is set.
 func (a *Agent) snapshotSpec(ctx context.Context, o *operation, s *api.Snapshot, partly bool) (plugins.SnapshotSpec, error) {
 	spec := plugins.SnapshotSpec{ID: s.ID, DomainID: s.VMID, Memory: s.Memory, Machine: s.Machine}
+	spec.TPM = o.vm.TPM && o.view.ClusterVersion() >= fsm.Version7 // an earlier release refuses a VM that arrives with it
 	for _, d := range s.Disks {
 		disk, err := a.snapshotDisk(ctx, o.view, s.VMID, d)
 		if err != nil && partly && api.CodeOf(err) == api.CodeNotFound {

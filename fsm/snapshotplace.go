@@ -10,8 +10,8 @@ import (
 // The memory lies in the first disk that is a file, if all are: else it
 // is with the hypervisor of the VM's node, and migrates with the VM.
 
-// memoryApart reports whether the memory of a snapshot is not within its disks.
-func memoryApart(r Reader, s *api.Snapshot) bool {
+// MemoryApart reports whether the memory of a snapshot is not within its disks.
+func MemoryApart(r Reader, s *api.Snapshot) bool {
 	if !s.Memory {
 		return false
 	}
@@ -45,7 +45,7 @@ func boundSnapshots(r Reader, vm *api.VM) []*api.Error {
 // SnapshotsBesideDisks reports whether the VM's node keeps something of its snapshots that is in
 // no disk: memory, or the variables of a firmware.
 func SnapshotsBesideDisks(r Reader, vm *api.VM) bool {
-	return slices.ContainsFunc(snapshotsOf(r, vm.ID), func(s *api.Snapshot) bool { return vm.Firmware == "uefi" || memoryApart(r, s) })
+	return slices.ContainsFunc(snapshotsOf(r, vm.ID), func(s *api.Snapshot) bool { return vm.HostState() != "" || MemoryApart(r, s) })
 }
 
 // HoldsSnapshots reports whether a snapshot lies within the volume.
@@ -55,7 +55,7 @@ func HoldsSnapshots(r Reader, v *api.Volume) bool { return snapshotWithin(r, v) 
 // with it. Their disks can still be gone back to.
 func loseMemory(tx *Tx, vmID, node string) {
 	for _, s := range snapshotsOf(tx, vmID) {
-		if !memoryApart(tx, s) {
+		if !MemoryApart(tx, s) {
 			continue
 		}
 		after := *s

@@ -71,7 +71,7 @@ func putReturned(tx *Tx, s api.Snapshot) *api.Error {
 	if !exists(s.Parent) {
 		s.Parent = ""
 	}
-	if memoryApart(tx, &s) {
+	if MemoryApart(tx, &s) {
 		s.Memory = false
 		s.Machine = ""
 		s.SizeBytes = 0

@@ -48,6 +48,7 @@ type SnapshotSpec struct {
 	DomainID string // UUID of the guest
 	Disks    []DiskSpec
 	Memory   bool   // with the guest's memory
+	TPM      bool   // Snapshot: with the guest's TPM state, which RevertSnapshot then puts back
 	Machine  string // StartSnapshot: what Snapshot returned
 }
 

@@ -68,11 +68,7 @@ func (h *Hypervisor) ReadFirmware(_ context.Context, id, snapshot string) (plugi
 	if len(variables.Content) > 0 && !h.isTemplate(variables.Content) {
 		state[api.FirmwareVariables] = variables
 	}
-	dir, err := h.knownTPMDir()
-	if err != nil {
-		return nil, fmt.Errorf("find the TPM state: %w", err)
-	}
-	tpm, err := readStable(filepath.Join(dir, id), tpmFile)
+	tpm, err := h.readTPM(id, snapshot)
 	if err != nil {
 		return nil, fmt.Errorf("read the TPM state: %w", err)
 	}

@@ -29,8 +29,11 @@ const (
 
 var _ plugins.HostStates = (*Hypervisor)(nil)
 
-// ofFirmware reports whether a file of a guest has its variables, or those of a snapshot.
+// ofFirmware reports whether a file of a guest has its variables, or the variables or the TPM state of a snapshot.
 func ofFirmware(name string) bool {
+	if snapshot, ok := strings.CutPrefix(name, keptTPMPrefix); ok {
+		return plugins.CheckSnapshotName(snapshot) == nil
+	}
 	snapshot := strings.TrimSuffix(strings.TrimPrefix(name, variablesPrefix), variablesSuffix)
 	return name == nvramFile || name == keptVariables(snapshot) && plugins.CheckSnapshotName(snapshot) == nil
 }

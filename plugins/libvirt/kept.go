@@ -25,7 +25,7 @@ const tpmDir = "/var/lib/libvirt/swtpm"
 const (
 	keptDir      = "set-aside"
 	keptAt       = "2006-01-02T15-04-05.000Z"
-	keptFilesMax = 2 * api.SnapshotsPerVMMax // of one guest; swtpm has one or two, the firmware one for each snapshot
+	keptFilesMax = 3 * api.SnapshotsPerVMMax // of one guest; swtpm has one or two, and each snapshot up to two
 	keptTimesMax = 8                         // of one guest: the first, and the last ones
 )
 
@@ -66,7 +66,7 @@ func (h *Hypervisor) setAside(id string) error {
 	if err != nil {
 		return fmt.Errorf("archive TPM and UEFI state: %w", err)
 	}
-	h.config.Logger.Warn("VM returned to this node; archived its old TPM and UEFI state", "id", id, "dir", dir)
+	h.config.Logger.Warn("archived the TPM and UEFI state of a VM before replacing it", "id", id, "dir", dir)
 	return nil
 }
 

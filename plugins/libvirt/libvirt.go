@@ -137,14 +137,16 @@ func Open(config Config) (*Hypervisor, error) {
 		config.Logger.Warn("data_dir is too long for Unix sockets, so live migrations, live restores, standby rounds and backups of "+
 			"running VMs will fail; move it to a shorter path", "excess_bytes", excess)
 	}
-	disks := plugins.SnapshotKinds{plugins.SourceFile: images{}, sourceVariables: variables{}}
+	disks := plugins.SnapshotKinds{plugins.SourceFile: images{}}
 	maps.Copy(disks, config.Snapshots)
-	return &Hypervisor{
+	h := &Hypervisor{
 		still: map[string]struct{}{}, disks: disks, config: config, locks: locks{held: map[string]*lock{}},
 		ours: map[string]int{}, mute: map[string]muted{}, lines: map[string]*serialLine{}, linesEnded: map[string]time.Time{},
 		agentLocks: locks{held: map[string]*lock{}},
 		agentConn:  sharedConn{timeout: agentCallTimeout},
-	}, nil
+	}
+	disks[sourceVariables] = variables{h}
+	return h, nil
 }
 
 // Close implements plugins.Hypervisor. Consoles and event channels end.

@@ -70,7 +70,7 @@ func (h *Hypervisor) Snapshot(ctx context.Context, spec plugins.SnapshotSpec) (t
 		if err != nil {
 			return err
 		}
-		return h.snapVariables(ctx, spec.DomainID, spec.ID)
+		return h.snapVariables(ctx, spec)
 	})
 	return taken, err
 }

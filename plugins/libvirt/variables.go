@@ -20,7 +20,7 @@ import (
 // variablesMax bounds the file of a firmware's variables; OVMF's has 528 KiB.
 const variablesMax = 64 << 20
 
-// The variables of a guest's firmware are kept like one more disk of it, whose
+// The variables of a guest's firmware and its TPM state are kept like one more disk of it, whose
 // source is the guest's directory: so a revert puts them back with the disks, or
 // neither, whatever interrupts it.
 const sourceVariables = "variables"
@@ -32,7 +32,7 @@ const (
 )
 
 // variables reaches the variables of guests' firmware.
-type variables struct{}
+type variables struct{ h *Hypervisor }
 
 var _ plugins.DiskSnapshots = variables{}
 
@@ -59,7 +59,12 @@ func (variables) SnapshotNames(_ context.Context, disk plugins.DiskSpec) ([]stri
 
 // TakeDisk implements plugins.DiskSnapshots. That there are no variables is kept as
 // an empty file.
-func (variables) TakeDisk(_ context.Context, disk plugins.DiskSpec, name string) error {
+func (v variables) TakeDisk(_ context.Context, disk plugins.DiskSpec, name string) error {
+	if uuid.Validate(name) != nil { // the state before a revert; snapVariables decides for a snapshot
+		if _, err := v.h.keepTPM(disk, name); err != nil {
+			return err
+		}
+	}
 	return inVariables(disk, func(dir *os.Root) error {
 		raw, err := readVariables(dir, nvramFile)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -70,7 +75,10 @@ func (variables) TakeDisk(_ context.Context, disk plugins.DiskSpec, name string)
 }
 
 // ApplyDisk implements plugins.DiskSnapshots. What was not kept leaves them as they are.
-func (variables) ApplyDisk(_ context.Context, disk plugins.DiskSpec, name string) error {
+func (v variables) ApplyDisk(_ context.Context, disk plugins.DiskSpec, name string) error {
+	if err := v.h.applyTPM(disk, name); err != nil {
+		return err
+	}
 	return inVariables(disk, func(dir *os.Root) error {
 		raw, err := readVariables(dir, keptVariables(name))
 		switch {
@@ -87,7 +95,12 @@ func (variables) ApplyDisk(_ context.Context, disk plugins.DiskSpec, name string
 
 // DropDisk implements plugins.DiskSnapshots.
 func (variables) DropDisk(_ context.Context, disk plugins.DiskSpec, name string) error {
-	return inVariables(disk, func(dir *os.Root) error { return removeFile(dir, keptVariables(name)) })
+	return inVariables(disk, func(dir *os.Root) error {
+		if err := removeFile(dir, keptTPM(name)); err != nil {
+			return err
+		}
+		return removeFile(dir, keptVariables(name))
+	})
 }
 
 // inVariables works in the directory of a guest; without one there is nothing to do.
@@ -125,18 +138,24 @@ func removeFile(dir *os.Root, name string) error {
 	return plugins.SyncFolder(dir)
 }
 
-// snapVariables keeps the variables of a guest's firmware for a snapshot. A guest
+// snapVariables keeps the variables of a guest's firmware and its TPM state for a snapshot. A guest
 // without any, and one whose snapshot has them, is no error.
-func (h *Hypervisor) snapVariables(ctx context.Context, id, snapshot string) error {
-	disk := h.variablesOf(id)
+func (h *Hypervisor) snapVariables(ctx context.Context, spec plugins.SnapshotSpec) error {
+	disk := h.variablesOf(spec.DomainID)
 	names, err := h.disks.SnapshotNames(ctx, disk)
-	if err != nil || slices.Contains(names, snapshot) {
+	if err != nil || slices.Contains(names, spec.ID) {
 		return err
 	}
-	if _, err := os.Stat(filepath.Join(disk.Source.Path, nvramFile)); errors.Is(err, fs.ErrNotExist) {
+	hasTPM := false
+	if spec.TPM {
+		if hasTPM, err = h.keepTPM(disk, spec.ID); err != nil {
+			return err
+		}
+	}
+	if _, err := os.Stat(filepath.Join(disk.Source.Path, nvramFile)); errors.Is(err, fs.ErrNotExist) && !hasTPM {
 		return nil
 	}
-	return h.disks.TakeDisk(ctx, disk, snapshot)
+	return h.disks.TakeDisk(ctx, disk, spec.ID)
 }
 
 // revertible is what a revert to the snapshot puts back: its disks, and the

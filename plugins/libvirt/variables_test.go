@@ -106,3 +106,57 @@ func TestSnapshotsKeepTheVariablesOfUEFI(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestASnapshotKeepsTheTPMStateAlsoOnAnotherNode(t *testing.T) {
+	t.Parallel()
+	machines := twoMachines(t)
+	spec := machines[0].still(t, "sealed", "root")
+	spec.TPM = true
+	from, to := machines[0].opened(t), machines[1].opened(t)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	stateOn := func(h *libvirt.Hypervisor, snapshot string) []byte {
+		state, err := h.ReadFirmware(t.Context(), spec.ID, snapshot)
+		must(err)
+		return state[api.FirmwareTPM].Content
+	}
+	take := func(h *libvirt.Hypervisor) plugins.SnapshotSpec {
+		s := plugins.SnapshotSpec{ID: uuid.NewString(), DomainID: spec.ID, Disks: spec.Disks, TPM: true}
+		_, err := h.Snapshot(t.Context(), s)
+		must(err)
+		return s
+	}
+	must(from.Start(t.Context(), spec))
+	old := take(from)
+	keys := stateOn(from, old.ID)
+	_, err := from.Stop(t.Context(), spec.ID, 0)
+	must(err)
+	cleared := changed(t, filepath.Join(machines[0].node.Dir, "lib", "swtpm", spec.ID, "tpm2", "tpm2-00.permall"), keys, 1)
+
+	var sent bytes.Buffer
+	must(from.SendHostState(t.Context(), spec.ID, &sent))
+	spec.Gen++
+	must(to.ReceiveHostState(t.Context(), spec, &sent))
+	safety := take(to)
+	for _, step := range []struct {
+		to   plugins.SnapshotSpec
+		want []byte
+	}{{old, keys}, {safety, cleared}, {old, keys}} {
+		if must(to.RevertSnapshot(t.Context(), step.to)); !bytes.Equal(stateOn(to, ""), step.want) {
+			t.Fatal("the rollback has left another TPM state")
+		}
+	}
+	must(to.Start(t.Context(), spec))
+	if same := alike(stateOn(to, ""), keys); same < len(keys)*9/10 {
+		t.Errorf("the guest's TPM is like that of the snapshot in %d of %d bytes", same, len(keys))
+	}
+	must(to.DeleteSnapshot(t.Context(), old))
+	must(to.DeleteSnapshot(t.Context(), safety))
+	if left, _ := filepath.Glob(filepath.Join(machines[1].config.StateDir, spec.ID, "tpm-*")); len(left) > 0 {
+		t.Errorf("the deleted snapshots have left %q", left)
+	}
+}

@@ -102,15 +102,8 @@ func (k *Keeper) Load(ctx context.Context, vm *api.VM, spec plugins.DomainSpec) 
 	if loaded {
 		return k.save(ctx, g, vm, row, fsm.FirmwareSave{Gen: spec.Gen})
 	}
-	replaced, err := k.merge(ctx, vm, row, state)
-	if err != nil {
+	if err := k.loadCopy(ctx, vm, spec, row, state); err != nil {
 		return err
-	}
-	if replaced {
-		k.Logger.Info("loading UEFI variables and TPM state from the cluster", "id", vm.ID, "saved_by", row.Node, "warning", row.Error)
-		if err := k.Store.WriteFirmware(ctx, spec, state); err != nil {
-			return err
-		}
 	}
 	if row.Node == k.Node {
 		return nil
@@ -118,6 +111,16 @@ func (k *Keeper) Load(ctx context.Context, vm *api.VM, spec plugins.DomainSpec) 
 	// Before the guest runs, so that the copy never replaces what it writes here.
 	_, err = k.Propose(ctx, fsm.SaveFirmware.Entry(fsm.FirmwareSave{VM: vm.ID, Node: k.Node, Gen: spec.Gen, Revision: row.Modified}))
 	return err
+}
+
+// loadCopy replaces this node's files, which hold state, where the cluster's copy is newer.
+func (k *Keeper) loadCopy(ctx context.Context, vm *api.VM, spec plugins.DomainSpec, row *api.FirmwareCopy, state plugins.Firmware) error {
+	replaced, err := k.merge(ctx, vm, row, state)
+	if err != nil || !replaced {
+		return err
+	}
+	k.Logger.Info("loading UEFI variables and TPM state from the cluster", "id", vm.ID, "saved_by", row.Node, "warning", row.Error)
+	return k.Store.WriteFirmware(ctx, spec, state)
 }
 
 // merge replaces the parts of the local state that are missing or older than the copy.
@@ -142,14 +145,22 @@ func (k *Keeper) isCurrent(row *api.FirmwareCopy, part string, local plugins.Fir
 	return row.Node == k.Node || row.Rewound && local.ChangedAt.After(row.Parts[part].SavedAt)
 }
 
-// Restore calls write, which replaces the VM's files while one of its volumes is being restored, and saves the result.
-func (k *Keeper) Restore(ctx context.Context, vm *api.VM, volumeID string, write func() error) error {
+// Restore calls write, which replaces the VM's files while one of its volumes is being restored, and saves the result. A node
+// archives the files that it replaces, so it first gets those that only the cluster has.
+func (k *Keeper) Restore(ctx context.Context, vm *api.VM, spec plugins.DomainSpec, volumeID string, write func() error) error {
 	if !k.active(k.View()) {
 		return write()
 	}
 	g := k.guest(vm.ID)
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	state, err := k.Store.ReadFirmware(ctx, vm.ID, "")
+	if err != nil {
+		return err
+	}
+	if err := k.loadCopy(ctx, vm, spec, k.copyOf(vm), state); err != nil { // a state that no VM can start with must not block its recovery
+		k.Logger.Warn("cannot archive the UEFI variables and TPM state that a restore replaces", "id", vm.ID, "error", err)
+	}
 	if err := write(); err != nil {
 		return err
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 )
 
-// Export returns the newest state of a VM that this node owns. With the ID of a snapshot, the UEFI variables are those of that time,
-// if this node has them.
+// Export returns the newest state of a VM that this node owns. With the ID of a snapshot, it is the state of that time, if this
+// node has it.
 func (k *Keeper) Export(ctx context.Context, vm *api.VM, snapshotID string) (api.FirmwareState, error) {
 	var none api.FirmwareState
 	if k.Store == nil {
