@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -16,6 +17,9 @@ import (
 // reassignedGens is how much a generation grows with one assignment. After more than that, another node may have run the VM.
 const reassignedGens = 2
 
+// lastLookTimeout limits how long recordRedirects delays a stop.
+const lastLookTimeout = 2 * time.Second
+
 // followRedirects keeps the cluster informed. Its failure holds up nothing else, because each use of the disks checks again.
 func followRedirects(ctx context.Context, a *Agent, s *sight) {
 	one, _ := a.records.find(s.id)
@@ -25,6 +29,19 @@ func followRedirects(ctx context.Context, a *Agent, s *sight) {
 	}
 	if err := checkRedirects(ctx, a, s); err != nil {
 		a.log.Debug("the disks of a VM have drifted", "vm", s.row.VM, "id", s.id, "error", err)
+	}
+}
+
+// recordRedirects looks at a guest that is about to be stopped, because its end can take the evidence along. A failure holds up no stop.
+func recordRedirects(ctx context.Context, a *Agent, s *sight) {
+	hv, ok := optional[plugins.Redirects](&a.config)
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastLookTimeout)
+	defer cancel()
+	if _, _, err := seenRedirects(ctx, a, s, hv); err != nil {
+		a.log.Debug("cannot see where a VM writes", "id", s.id, "error", err)
 	}
 }
 

@@ -251,3 +251,30 @@ func TestAVolumeWithARedirectDoesNotMove(t *testing.T) {
 		t.Errorf("the move was answered with %v", err)
 	}
 }
+
+// eventless is a hypervisor that reports no change by itself, like libvirt after an external snapshot.
+type eventless struct {
+	plugins.Hypervisor
+	redirector
+}
+
+func (eventless) Events(ctx context.Context) (<-chan plugins.Event, error) {
+	none := make(chan plugins.Event)
+	context.AfterFunc(ctx, func() { close(none) })
+	return none, nil
+}
+
+func TestAStopFindsARedirectThatEndsWithTheGuest(t *testing.T) {
+	t.Parallel()
+	h := one(t, func(h *host) {
+		h.timings.Resync = time.Hour
+		h.change = func(c *agent.Config) { c.Hypervisor = eventless{c.Hypervisor, c.Hypervisor.(plugins.Redirects)} }
+	})
+	h.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.Version6}))
+	id := h.run(vm("web"))
+	h.redirect(id, false)
+	h.power("web", api.PowerOff)
+	h.untilState(id, api.InstanceStopped)
+	h.power("web", api.PowerOn)
+	h.untilReason(id, "redirected")
+}

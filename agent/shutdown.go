@@ -72,6 +72,7 @@ func (a *Agent) askToStop(ctx context.Context, j job, s *sight, r stopRequest) e
 	if s.guest.askedAt.IsZero() || s.guest.askedBy != r.by {
 		s.guest.askedAt = now
 		s.guest.askedBy = r.by
+		recordRedirects(ctx, a, s)
 	}
 	r = limitedByClusterShutdown(a, s, r, now.Sub(s.guest.askedAt))
 	left := max(0, r.grace-now.Sub(s.guest.askedAt))

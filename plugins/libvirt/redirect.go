@@ -97,7 +97,8 @@ func writtenAt(path string) time.Time {
 	return info.ModTime()
 }
 
-// FindOverlay implements plugins.Redirects. By default, libvirt names an overlay like the disk, with another extension.
+// FindOverlay implements plugins.Redirects. By default, libvirt names an overlay like the disk, with another extension. Only the
+// files that are named after another volume are skipped, because a linked clone has the disk as its base too.
 func (h *Hypervisor) FindOverlay(ctx context.Context, disk plugins.Source) (newest *api.Redirect, _ error) {
 	if !disk.File() {
 		return nil, nil
@@ -111,7 +112,9 @@ func (h *Hypervisor) FindOverlay(ctx context.Context, disk plugins.Source) (newe
 	after := disk.Path
 	for _, entry := range entries {
 		r := api.Redirect{Source: disk.Path, File: dir + entry.Name(), Format: api.FormatQCOW2, Overlay: true}
-		if strings.HasPrefix(entry.Name(), prefix) && writtenAt(r.File).After(writtenAt(after)) && baseOf(ctx, r) != "" {
+		stem, _, _ := strings.Cut(entry.Name(), ".")
+		candidate := strings.HasPrefix(entry.Name(), prefix) || stem != "" && plugins.CheckID(stem) != nil
+		if candidate && writtenAt(r.File).After(writtenAt(after)) && baseOf(ctx, r) != "" {
 			newest = &r
 			after = r.File
 		}

@@ -3,8 +3,11 @@
 package libvirt_test
 
 import (
+	"os"
 	"os/exec"
+	"path/filepath"
 	"testing"
+	"time"
 
 	golibvirt "github.com/digitalocean/go-libvirt"
 	"github.com/google/uuid"
@@ -101,5 +104,27 @@ func checkMove(t *testing.T, h *libvirt.Hypervisor, id string, from, to plugins.
 	}
 	if last, err := h.LastUsed(ctx, id, from, to); err != nil || last != to {
 		t.Errorf("the guest last used %s (%v), want %s", last.Path, err, to.Path)
+	}
+}
+
+func TestAnOverlayIsFoundUnderAnyNameExceptThatOfAVolume(t *testing.T) {
+	t.Parallel()
+	h, dir := newMachine(t).opened(t), t.TempDir()
+	disk := plugins.Source{Path: filepath.Join(dir, uuid.NewString()+".qcow2"), Format: api.FormatQCOW2}
+	for i, name := range []string{filepath.Base(disk.Path), "before-update.img", uuid.NewString() + ".qcow2"} {
+		path := filepath.Join(dir, name)
+		args := []string{"create", "-f", "qcow2", path, "1M"}
+		if i > 0 {
+			args = append(args, "-F", "qcow2", "-b", disk.Path)
+		}
+		if out, err := exec.CommandContext(t.Context(), "qemu-img", args...).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		if err := os.Chtimes(path, time.Time{}, time.Now().Add(time.Duration(i)*time.Second)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if found, err := h.FindOverlay(t.Context(), disk); err != nil || found == nil || filepath.Base(found.File) != "before-update.img" {
+		t.Errorf("found %+v, %v", found, err)
 	}
 }
