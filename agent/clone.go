@@ -197,7 +197,7 @@ func (a *Agent) takeCopy(ctx context.Context, r *api.Replica, volume *api.Volume
 // That nobody hears it stops nothing.
 func (a *Agent) tellReplica(ctx context.Context, r *api.Replica, text string) {
 	epoch := a.epoch()
-	if now := fsm.Replicas.Get(a.view(), r.Name); now == nil || now.State != api.ReplicaPending || epoch == 0 {
+	if now := fsm.Replicas.Get(a.view(), r.Name); now == nil || now.State != api.ReplicaPending || now.Reason == text || epoch == 0 {
 		return
 	}
 	_, err := a.propose(ctx, fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: r.Kind, OfID: r.OfID, Node: a.config.Name, Epoch: epoch, Pool: r.Pool,

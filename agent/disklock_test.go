@@ -144,3 +144,40 @@ func TestAFailoverWaitsForALockedDiskWithoutUsingRestartAttempts(t *testing.T) {
 		})
 	}
 }
+
+// softMount describes every shared pool as unsafe until it is remounted.
+type softMount struct {
+	nfsLocks
+	remounted atomic.Bool
+}
+
+func (m *softMount) Describe(ctx context.Context, pool *api.Pool) (api.PoolMount, error) {
+	mount, err := m.nfsLocks.Describe(ctx, pool)
+	if !m.remounted.Load() {
+		mount.Unsafe = "soft"
+	}
+	return mount, err
+}
+
+func TestAVolumeThatWasDeclaredWithItsPoolWaitsForASafeMount(t *testing.T) {
+	t.Parallel()
+	mount := &softMount{}
+	mount.remounted.Store(true)
+	h := one(t, func(h *host) {
+		h.timings.Resync = 50 * time.Millisecond
+		h.timings.Measure = 20 * time.Millisecond
+		h.change = func(c *agent.Config) { c.SharedLocks = mount }
+	})
+	h.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
+	put(h, fsm.Pools.Put, api.Pool{Meta: api.Meta{Name: "nfs"}, Driver: api.PoolDir, Path: t.TempDir(), Shared: true})
+	v := vm("db")
+	v.Disks[0].Pool = "nfs"
+	put(h, fsm.VMs.Put, v)
+	mount.remounted.Store(false)
+	h.until("the mount is reported", func(v *fsm.View) bool { return fsm.UnsafeMountRefusal(v, fsm.Pools.Get(v, "nfs")) != nil })
+	id := h.vm("db").ID
+	h.assign(id)
+	h.untilReason(id, "unsafely")
+	mount.remounted.Store(true)
+	h.untilState(id, api.InstanceRunning)
+}

@@ -143,6 +143,9 @@ func (a *Agent) makeVolume(ctx context.Context, view *fsm.View, r *api.Replica) 
 		return plugins.Stored{}, err
 	}
 	restore := fsm.VolumeRestores.Get(view, volume.ID)
+	if err := fsm.UnsafeMountRefusal(view, fsm.Pools.Get(view, volume.Pool)); err != nil && restore == nil {
+		return plugins.Stored{}, err // it was declared before any node had reported the mount
+	}
 	if restore != nil && restore.Update {
 		stored, err := a.findStored(ctx, view, volume)
 		if err != nil {
