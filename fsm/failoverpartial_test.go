@@ -173,3 +173,25 @@ func TestFieldsOfANewerPeerAreDropped(t *testing.T) {
 		t.Errorf("%+v has become %+v", sent, got)
 	}
 }
+
+func TestIdenticalPointsOfAStoppedVMPushOutNoOthers(t *testing.T) {
+	t.Parallel()
+	east, west := shopInTheEast(t)
+	plan := *fsm.RecoveryPlans.Get(east.f.Read(), shop.Plan)
+	plan.Keep = 3
+	plan.KeepHourly = 1
+	plan.KeepDaily = 1
+	put(east.cluster, fsm.RecoveryPlans.Put, plan)
+	west.receive(api.GiB, "db")
+	healthy := west.rep().Points[0].Number
+	for range 20 {
+		west.now = west.now.Add(time.Hour)
+		receipt := west.expect(api.GiB, "db")
+		receipt.VMs[0].Backup.Stopped = true
+		west.do(fsm.AcceptPoint.Entry(receipt))
+	}
+	kept := fsm.PointBackups(west.f.Read(), west.rep(), healthy)
+	if points := west.rep().Points; len(points) != 4 || points[3].Number != healthy || len(kept) != 1 || !kept[0].Good() {
+		t.Errorf("the points are %+v, and the first one has the backups %+v", points, kept)
+	}
+}

@@ -19,11 +19,7 @@ func thinPoints(tx *Tx, rep *api.Replication) {
 	}
 	newest := PointBackups(tx, rep, rep.Points[0].Number)
 	used := cmp.Or(UsedPoint(tx, rep), &api.RecoveryPoint{}).Number
-	var points []*api.Backup
-	for _, p := range rep.Points {
-		points = append(points, &api.Backup{State: api.BackupReady, Point: p.Number, BackupContent: api.BackupContent{Time: p.TakenAt()}})
-	}
-	expired := rules.Expired(points, time.UTC)
+	expired := ExpiredPoints(tx, rep, rules)
 	rep.Points = slices.DeleteFunc(rep.Points, func(p api.RecoveryPoint) bool {
 		one := first(Backups.By(tx, "point", pointKey(rep.Tenant, rep.Name, p.Number)))
 		replaced := one == nil || one.Store != newest[0].Store // a listed point would keep the former store from being deleted
@@ -35,7 +31,7 @@ func thinPoints(tx *Tx, rep *api.Replication) {
 		backups := BackupsOf(tx, rep.Tenant, current.VMID)
 		descent := NewDescent(tx, nil, backups)
 		backups = slices.DeleteFunc(backups, func(b *api.Backup) bool { return b.Plan != rep.Name || descent.awaitsDecision(b) })
-		for _, row := range rules.Expired(backups, time.UTC) {
+		for _, row := range expiredOfPlan(tx, rules, backups) {
 			if BackupHeld(tx, row, tx.Time) == nil {
 				b := *row
 				b.State = api.BackupDeleting
@@ -43,4 +39,26 @@ func thinPoints(tx *Tx, rep *api.Replication) {
 			}
 		}
 	}
+}
+
+// ExpiredPoints applies keep rules to the points of a plan. It returns one backup for each point, which sums up its VMs.
+func ExpiredPoints(r Reader, rep *api.Replication, rules api.Retention) []*api.Backup {
+	var points []*api.Backup
+	for _, p := range rep.Points {
+		sum := api.BackupContent{Time: p.TakenAt(), Stopped: true}
+		for b := range Backups.By(r, "point", pointKey(rep.Tenant, rep.Name, p.Number)) {
+			sum.Stopped = sum.Stopped && b.Stopped
+			sum.DataBytes += b.DataBytes
+			sum.NewBytes += b.NewBytes
+		}
+		points = append(points, &api.Backup{State: api.BackupReady, Point: p.Number, BackupContent: sum})
+	}
+	return expiredOfPlan(r, rules, points)
+}
+
+func expiredOfPlan(r Reader, rules api.Retention, backups []*api.Backup) []*api.Backup {
+	if r.ClusterVersion() < Version7 {
+		return rules.Expired(backups, time.UTC)
+	}
+	return expiredDespiteRepeats(rules, backups, time.UTC)
 }

@@ -41,16 +41,23 @@ func expiredByRules(r Reader, keep api.Retention, backups []*api.Backup) []*api.
 			break
 		}
 	}
-	expired := keep.Expired(backups, zone)
-	if different := withoutRepeats(backups); len(different) < len(backups) {
-		anyway := keep.Expired(different, zone)
-		expired = slices.DeleteFunc(expired, func(b *api.Backup) bool { return slices.Contains(different, b) && !slices.Contains(anyway, b) })
-	}
+	expired := expiredDespiteRepeats(keep, backups, zone)
 	if zone != time.UTC {
 		anyway := keep.Expired(backups, time.UTC)
 		expired = slices.DeleteFunc(expired, func(b *api.Backup) bool { return CountedInUTC(r, b.Time) && !slices.Contains(anyway, b) })
 	}
 	return expired
+}
+
+// expiredDespiteRepeats is Retention.Expired, except that identical backups push out no different one.
+func expiredDespiteRepeats(keep api.Retention, backups []*api.Backup, zone *time.Location) []*api.Backup {
+	expired := keep.Expired(backups, zone)
+	different := withoutRepeats(backups)
+	if len(different) == len(backups) {
+		return expired
+	}
+	anyway := keep.Expired(different, zone)
+	return slices.DeleteFunc(expired, func(b *api.Backup) bool { return slices.Contains(different, b) && !slices.Contains(anyway, b) })
 }
 
 // withoutRepeats omits each backup of a stopped VM to which the next one has added nothing.

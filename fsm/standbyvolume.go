@@ -178,9 +178,17 @@ func (tx *Tx) attempt(change func(*Tx) *api.Error) *api.Error {
 	return change(tx)
 }
 
-// releaseVolume moves a volume that has left its standby to the trash. A separate volume of this region stays.
+// releaseVolume moves a volume that has left its standby to the trash. A separate volume of this region stays. So does one with
+// snapshots, which the other region cannot know of when it removes the VM or the disk.
 func releaseVolume(tx *Tx, s *api.Standby, v *api.Volume) {
-	if v.OwnerVM != "" || !hasVolume(s.Former, v.Name) {
+	holds := func(snapshot api.Snapshot) bool {
+		return slices.ContainsFunc(snapshot.Disks, func(d api.SnapshotDisk) bool { return d.VolumeID == v.ID })
+	}
+	switch {
+	case v.OwnerVM == "" && hasVolume(s.Former, v.Name):
+	case tx.ClusterVersion() >= Version7 && slices.ContainsFunc(s.Snapshots, holds):
+		keepSeparately(tx, v)
+	default:
 		discardVolume(tx, v, false)
 	}
 }
@@ -266,6 +274,22 @@ func ReservedNames(r Reader, rep *api.Replication) api.ReservedNames {
 		for _, vm := range PlanVMs(r, rep) {
 			add(vm)
 		}
+	}
+	return names
+}
+
+// NodeMayReturn reports whether a node is down, but still a member.
+func NodeMayReturn(r Reader, node string) bool {
+	return Nodes.Get(r, node) != nil && !nodeIsLive(r, node)
+}
+
+// StrandedSnapshots names the snapshots that a standby has on a node that is down. Writing it again elsewhere loses them. s may be nil.
+func StrandedSnapshots(r Reader, s *api.Standby) (names []string) {
+	if s == nil || s.Stale || StandbyUnusable(r, s) == "" || !NodeMayReturn(r, StandbyNode(r, s)) {
+		return nil
+	}
+	for _, snapshot := range s.Snapshots {
+		names = append(names, snapshot.Name)
 	}
 	return names
 }

@@ -53,7 +53,7 @@ func TestAFailoverBeginsOnlyAfterItsPreview(t *testing.T) {
 			t.Errorf("%s: %d %s, want %q", body, got.status, got.body, want)
 		}
 	}
-	if got := s.want(200, "POST", planPath+"/failover?plan=true", `{}`); !strings.Contains(string(got.body), "no data is lost") {
+	if got := s.want(200, "POST", planPath+"/failover?plan=true", `{}`); !strings.Contains(string(got.body), "no writes are lost") {
 		t.Errorf("the plan lacks the preview: %s", got.body)
 	}
 	var first, again api.Failover

@@ -3,10 +3,12 @@ package recovery
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/plannote"
 )
 
 // Newest is the point that the lag is measured by: a standby's own, or that of the owner's slowest target; nil: there is none.
@@ -131,11 +133,20 @@ func Stake(p *api.FailoverPreview) string {
 	case p.Mode == api.FailoverTest:
 		return "The test starts isolated clones; the VMs in region " + p.From + " keep running."
 	case p.Mode == api.FailoverGraceful:
-		return "The VMs are shut down in region " + p.From + " first; no data is lost."
+		return "The VMs are shut down in region " + p.From + " first; no writes are lost."
 	case p.Point == 0:
 		return "The VMs start from the disks that they last had in region " + p.To + "; all later writes are lost."
 	}
 	return fmt.Sprintf("The VMs start from recovery point %d; the writes of the last %s are lost.", p.Point, Span(p.AtStake))
+}
+
+// StrandedLoss is the loss of snapshots whose nodes are down when their VMs fail back; nil if there are none.
+func StrandedLoss(snapshots []string) []api.Note {
+	if len(snapshots) == 0 {
+		return nil
+	}
+	return []api.Note{plannote.Loss("these snapshots are deleted, because their nodes at the target are down: %s",
+		strings.Join(slices.Sorted(slices.Values(snapshots)), ", "))}
 }
 
 // KeepWarning is shown wherever a plan can be kept without its peers.

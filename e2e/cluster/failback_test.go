@@ -4,6 +4,7 @@ package cluster_test
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -70,10 +71,43 @@ func TestOnlyAFailbackThatNamesThemDeletesTheSnapshotsOnADeadHost(t *testing.T) 
 				return strings.Contains(status, "snapshots"), status
 			})
 			hasText(t, west.do("failover back shop --plan").Stdout, "fine.audit")
+			_, err := west.conn.Call(t.Context(), http.MethodPost, "/v1/recovery_plans/shop/failover", nil, struct{}{}, new(any))
+			if err == nil || !api.AsError(err).RefusesDataLoss() {
+				t.Fatalf("a failback without consent ended with %v", err)
+			}
 			west.do("failover back shop --yes")
 			east.runs("fine", "stuck")
 		})
 	}
+}
+
+func TestAWaitingVMKeepsItsSnapshotsUntilARetryAcceptsTheirLoss(t *testing.T) {
+	t.Parallel()
+	east, west, _ := shopOnTwoHosts(t)
+	east.do("vm snapshot create fine audit")
+	east.do("failover execute shop --yes")
+	west.syncTo(east)
+	east.runs() // the test's clones have ended
+	west.do("failover back shop --yes --vms stuck")
+	east.lose(east.Node("node2"))
+	hasText(t, east.fails("failover retry shop").Stderr, "fine.audit", "--yes")
+	east.do("failover retry shop --yes")
+	east.runs("fine", "stuck")
+}
+
+func TestTheSnapshotsThatAVMLeftAtHomeOutlastItsPlan(t *testing.T) {
+	t.Parallel()
+	east, west, _ := shopOnTwoHosts(t)
+	east.do("vm snapshot create fine audit")
+	east.do("failover execute shop --yes")
+	west.syncTo(east)
+	hasText(t, east.fails("replication delete shop").Stderr, "audit", "--yes")
+	west.apply("recovery_plan \"shop\" {\n vms = [\"stuck\"]\n to = [\"east\"]\n}")
+	west.do("replication sync shop")
+	harness.Until(t, time.Minute, "the former disk is kept", func() (bool, string) {
+		listed := east.do("volume list").Stdout
+		return strings.Contains(listed, "fine-root-kept"), listed
+	})
 }
 
 func TestAFailbackKeepsTheDisksThatADeadHostCouldNotSave(t *testing.T) {

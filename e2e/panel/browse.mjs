@@ -99,7 +99,7 @@ async function useRecovery() {
   await row('/recovery/default/shop').getByText('OK', { exact: true }).waitFor()
   await go('/recovery/default/shop')
   await button(page, 'Fail over').click()
-  await page.getByRole('dialog').getByText('no data is lost').waitFor()
+  await page.getByRole('dialog').getByText('no writes are lost').waitFor()
   await page.keyboard.press('Escape')
   await button(page, 'Test').click()
   await page.getByRole('dialog').getByText('isolated clones').waitFor()

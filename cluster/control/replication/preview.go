@@ -107,7 +107,7 @@ func (s *Service) fitPoint(view *fsm.View, rep *api.Replication, q Question) (ou
 				"or first run: debvisor upgrade activate", newer[0].Name, point.Number)
 		}
 	}
-	addNotes(&out, snapshotWarnings(view, rep, q.Mode)...)
+	addNotes(&out, snapshotLosses(view, rep, q.Mode)...)
 	out.Point = point.Number
 	out.PointAt = point.TakenAt()
 	out.AtStake = max(out.AtStake, s.clusterTime().Sub(out.PointAt)).Round(time.Second)
@@ -159,7 +159,7 @@ func (s *Service) Fit(ctx context.Context, peer *api.Region, in Question) (out a
 	chosen.VMs = slices.DeleteFunc(slices.Clone(chosen.VMs), func(vm fsm.ReceivedVM) bool { return !run.Chooses(vm.Definition.VM.Name) })
 	out = s.fit(peer.Name, chosen)
 	noteChoice(&out, run, in.Arrivals.VMs)
-	addNotes(&out, snapshotWarnings(view, rep, run.Mode)...)
+	addNotes(&out, snapshotLosses(view, rep, run.Mode)...)
 	if rep != nil && rep.Point(0) != nil {
 		out.Point, out.PointAt = rep.Point(0).Number, rep.Point(0).Time
 	}
@@ -183,7 +183,7 @@ func (s *Service) askOwner(ctx context.Context, view *fsm.View, rep *api.Replica
 	q.Handover = true
 	out := api.FailoverPreview{VMs: []api.PreviewedVM{}}
 	if err := s.call(ctx, rep.OwnerRegion, ServiceFit, q, &out); err != nil {
-		addNotes(&out, snapshotWarnings(view, rep, q.Mode)...)
+		addNotes(&out, snapshotLosses(view, rep, q.Mode)...)
 		note := warningNote("the VMs were not checked, because this region has not received them yet")
 		note.Hint = note.Text + "; to check them, plan the failover in region " + rep.OwnerRegion
 		note.Text += "; to check them, use --plan in region " + rep.OwnerRegion
@@ -350,7 +350,7 @@ func explainPreview(view *fsm.View, rep *api.Replication, p *api.FailoverPreview
 		addNotes(p, warningNote("the whole plan moves, so the VMs that were not chosen are shut down too"))
 	}
 	if run := fsm.FailoverOf(view, rep); run.Held() && p.Mode != api.FailoverTest {
-		addNotes(p, warningNote("the clones of test %s are deleted permanently", run.Name))
+		addNotes(p, plannote.Loss("the clones of test %s are deleted permanently", run.Name))
 	}
 	for _, w := range rep.Waiting {
 		if p.Mode != api.FailoverTest {

@@ -16,7 +16,7 @@ import (
 func (l *look) updateStandbys(rep *api.Replication) {
 	run := fsm.FailoverOf(l.view, rep)
 	urgent := run.Running() && !run.Held() || rep.Active()
-	failingOver := run.Running() && run.Mode != api.FailoverTest || rep.Active()
+	failingOver := run.Running() && run.Mode != api.FailoverTest
 	if len(rep.Awaited) > 0 && !run.Running() {
 		return
 	}
@@ -27,7 +27,7 @@ func (l *look) updateStandbys(rep *api.Replication) {
 		next := fsm.NextStandbyWork(l.view, b)
 		s := fsm.Standbys.Get(l.view, b.VMID)
 		patient := next == fsm.StandbyBuild && s != nil && !s.Stale && !urgent && !l.longGone(fsm.StandbyNode(l.view, s))
-		keepsSnapshots := !failingOver && len(standbySnapshots(l.view, s)) > 0
+		keepsSnapshots := !failingOver && len(fsm.StrandedSnapshots(l.view, s)) > 0
 		if next != fsm.StandbyWait && !patient && !keepsSnapshots {
 			work[api.Key(b.Tenant, b.Name)] = next
 		} else {
@@ -117,7 +117,7 @@ func (s *Service) standbyFailure(view *fsm.View, rep *api.Replication, b *api.Ba
 	needsStore := true
 	if standby := fsm.Standbys.Get(view, b.VMID); standby != nil {
 		unusable := fsm.StandbyUnusable(view, standby)
-		if run := fsm.FailoverOf(view, rep); run.Running() && run.Mode == api.FailoverTest && len(standbySnapshots(view, standby)) > 0 {
+		if run := fsm.FailoverOf(view, rep); run.Running() && run.Mode == api.FailoverTest && len(fsm.StrandedSnapshots(view, standby)) > 0 {
 			return unusable + snapshotAdvice
 		}
 		if unusable != "" {

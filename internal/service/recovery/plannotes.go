@@ -105,27 +105,3 @@ func standbyWarnings(plan *service.Plan, rep *api.Replication) (texts []string) 
 	}
 	return texts
 }
-
-func savesPlan(_ *fsm.View, o fsm.Operation) bool { return o.Op == api.KindRecoveryPlan+".put" }
-
-// losses counts the recovery points that only the former keep rules of a plan kept.
-func losses(_ service.Caller, plan *service.Plan) (notes []api.Note) {
-	for _, c := range plan.Changes {
-		was, is := fsm.RecoveryPlans.Get(plan.Before, c.Key), fsm.RecoveryPlans.Get(plan.After, c.Key)
-		if c.Kind != api.KindRecoveryPlan || was == nil || is == nil || !keepsFewer(plan.After, was, is) {
-			continue
-		}
-		var points []*api.Backup
-		for _, p := range fsm.Replications.Get(plan.Before, c.Key).Points {
-			points = append(points, &api.Backup{State: api.BackupReady, BackupContent: api.BackupContent{Time: p.TakenAt()}})
-		}
-		anyway := was.Retention().Expired(points, time.UTC)
-		expired := is.Retention().Expired(points, time.UTC)
-		lost := slices.DeleteFunc(expired, func(b *api.Backup) bool { return slices.Contains(anyway, b) })
-		if len(lost) > 0 {
-			notes = append(notes, plannote.Loss("recovery plan %s keeps fewer points, so its next round permanently deletes %d of them",
-				was.Name, len(lost)).On(c.Kind, c.Key))
-		}
-	}
-	return notes
-}

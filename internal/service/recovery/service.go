@@ -14,7 +14,7 @@ func Service() service.Service {
 		},
 		Admit:      map[string]service.Admit{api.KindRecoveryPlan: admit, api.KindVM: admitVM},
 		Routes:     routes(),
-		Losses:     []service.LossRule{{Concerns: savesPlan, Find: losses}},
+		Losses:     []service.LossRule{{Concerns: savesPlan, Find: lostPoints}, {Concerns: mayEndStandbys, Find: lostSnapshots}},
 		PlanNotes:  planNotes,
 		Safeguards: safeguards,
 		Why: map[string]service.Why{

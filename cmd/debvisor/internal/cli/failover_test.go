@@ -18,7 +18,7 @@ func TestAPlanFailsOverAndBack(t *testing.T) {
 	east.must("vm replicate web --to west")
 	east.must("replication sync web") // the target learns of the plan with its first point
 	west.must("replication sync web")
-	east.says("failover execute web --to west --plan", "graceful failover", "node1", "no data is lost")
+	east.says("failover execute web --to west --plan", "graceful failover", "node1", "no writes are lost")
 	east.says("failover execute web --force --plan", "two regions", "recovery point")
 	east.refuses(map[string]string{"failover execute web": "--yes", "failover execute web --force": "--yes", "failover keep web": "--yes",
 		"failover execute web --point 1 --yes": "only for forced", "failover history none": "does not exist"})
