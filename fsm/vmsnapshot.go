@@ -222,6 +222,9 @@ func sameDisks(tx Reader, vm *api.VM, s *api.Snapshot) *api.Error {
 	for _, d := range s.Disks {
 		v := first(Volumes.By(tx, "id_of", d.VolumeID))
 		switch {
+		case v == nil && tx.ClusterVersion() >= Version7 && TrashOf(tx, api.KindVolume, s.Tenant, d.VolumeID) != nil:
+			return api.Errorf(api.CodeConflict, "disk %s (volume %s) is in the trash", d.Name, d.Volume).
+				Do("revert the change that deleted or replaced it; see: debvisor history vm/%s", s.VM)
 		case v == nil:
 			return api.Errorf(api.CodeConflict, "disk %s (volume %s) was deleted since", d.Name, d.Volume).Do("the snapshot can only be deleted")
 		case read[d.VolumeID]:

@@ -11,19 +11,33 @@ import (
 	"github.com/debvisor/debvisor/internal/service/copies/inventory"
 )
 
-// trashesSnapshots reports whether an operation moves a VM with snapshots to the trash.
-func trashesSnapshots(view *fsm.View, o fsm.Operation) bool {
-	if o.Op != api.KindVM+".delete" {
+// mayEndSnapshots reports whether an operation can move a VM with snapshots to the trash, or delete a volume that holds some.
+func mayEndSnapshots(view *fsm.View, o fsm.Operation) bool {
+	if fsm.Snapshots.Len(view) == 0 {
 		return false
 	}
-	d := service.BodyOf[fsm.Deletion](o)
-	vm := fsm.VMs.Get(view, api.Key(d.Tenant, d.Name))
-	return vm != nil && !d.Purge && len(slices.Collect(fsm.Snapshots.By(view, "vm_id", vm.ID))) > 0
+	hasSnapshots := func(vm *api.VM) bool {
+		return vm != nil && len(slices.Collect(fsm.Snapshots.By(view, "vm_id", vm.ID))) > 0
+	}
+	switch o.Op {
+	case api.KindVM + ".delete":
+		d := service.BodyOf[fsm.Deletion](o)
+		return !d.Purge && hasSnapshots(fsm.VMs.Get(view, api.Key(d.Tenant, d.Name)))
+	case api.KindVolume + ".delete", fsm.RestoreBackup.Op(), fsm.RevertVM.Op():
+		return true
+	}
+	return service.EditsVM(view, o, func(was, is *api.VM) bool { return service.DropsDisk(was, is) && hasSnapshots(was) })
 }
 
-// losses names the snapshots that do not return from the trash with a deleted VM.
+// losses names the snapshots that do not return from the trash with a deleted VM, and those that lose one of their disks.
 func losses(c service.Caller, plan *service.Plan) (notes []api.Note) {
 	copies := inventory.New(plan.Before, c.Now())
+	for _, vm := range vmsWithDeletedVolumes(plan) {
+		if keys := brokenSnapshots(plan, copies, vm); len(keys) > 0 {
+			notes = append(notes, plannote.Loss("vm %s loses these snapshots, because a disk that they include is deleted or replaced: %s",
+				keyOf(vm), strings.Join(keys, ", ")).On(api.KindVM, keyOf(vm)).On(api.KindSnapshot, keys...))
+		}
+	}
 	for _, change := range plan.Changes {
 		vm := fsm.VMs.Get(plan.Before, change.Key)
 		if change.Kind != api.KindVM || vm == nil || len(change.After) > 0 {
@@ -55,4 +69,40 @@ func strandedSnapshots(after *fsm.View, copies *inventory.Inventory, vm *api.VM)
 		}
 	}
 	return keys
+}
+
+// vmsWithDeletedVolumes lists the VMs that stay, and have a snapshot in a volume that does not.
+func vmsWithDeletedVolumes(plan *service.Plan) (vms []*api.VM) {
+	for _, change := range plan.Changes {
+		v := fsm.Volumes.Get(plan.Before, change.Key)
+		if change.Kind != api.KindVolume || v == nil || hasVolume(plan.After, v.ID) {
+			continue
+		}
+		for _, s := range fsm.SnapshotsIn(plan.Before, v) {
+			vm := fsm.VMs.Get(plan.Before, api.Key(s.Tenant, s.VM))
+			if vm != nil && service.VMIn(plan.After, vm) != nil && !slices.Contains(vms, vm) {
+				vms = append(vms, vm)
+			}
+		}
+	}
+	return vms
+}
+
+// brokenSnapshots lists the snapshots of a VM that had all their volumes, and no longer do.
+func brokenSnapshots(plan *service.Plan, copies *inventory.Inventory, vm *api.VM) (keys []string) {
+	whole := func(view *fsm.View, one *inventory.Copy) bool {
+		return !slices.ContainsFunc(one.Parts, func(part inventory.Part) bool { return !hasVolume(view, part.Volume) })
+	}
+	for _, one := range copies.Snapshots(vm) {
+		key := api.Key(vm.Tenant, one.Object.Name)
+		s := fsm.Snapshots.Get(plan.Before, key) // the standby service answers for those in former disks
+		if s != nil && !s.ForCopy() && one.MayExist() && whole(plan.Before, one) && !whole(plan.After, one) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+func hasVolume(view *fsm.View, id string) bool {
+	return len(slices.Collect(fsm.Volumes.By(view, fsm.IndexObjectID, id))) > 0
 }

@@ -15,7 +15,7 @@ func Service() service.Service {
 	return service.Service{
 		Conditions: map[string]service.Judge{api.KindVM: judgeVMs, api.KindVolume: judgeVolumes, api.KindBackup: judgeBackups},
 		Advise:     adviseNode,
-		Losses:     []service.LossRule{{Concerns: trashesSnapshots, Find: losses}},
+		Losses:     []service.LossRule{{Concerns: mayEndSnapshots, Find: losses}},
 		PlanNotes:  planNotes,
 		Safeguards: safeguards,
 		Routes:     routes(),

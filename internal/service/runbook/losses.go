@@ -11,11 +11,12 @@ import (
 	"github.com/debvisor/debvisor/internal/service"
 )
 
-// mayDestroy reports whether a step can lose data. A revert can remove a disk or restore any setting. Keep rules decide which
-// copies stay, and a standby can hold snapshots.
+// mayDestroy reports whether a step can lose data. A revert can remove a disk or restore any setting. Keep rules and their time
+// zone decide which copies stay, a reserve displaces the trash, and a standby can hold snapshots.
 func mayDestroy(step api.RunbookStep) bool {
 	for attribute := range step.Set {
-		if strings.Contains(attribute, "keep") || attribute == "standby.node" || attribute == "standby.pool" {
+		named := func(part string) bool { return strings.Contains(attribute, part) }
+		if slices.ContainsFunc([]string{"keep", "time_zone", "adopts", "reserve", "retention", "standby.node", "standby.pool"}, named) {
 			return true
 		}
 	}

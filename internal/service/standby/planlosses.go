@@ -29,7 +29,7 @@ func (n notes) releasedCopies(vm *api.VM, s *api.LocalStandby) {
 	}
 }
 
-// mayDisplace reports whether an operation can end the standby of a VM whose former disks hold snapshots.
+// mayDisplace reports whether an operation can end the snapshots in the disks that a VM has left, or is about to leave.
 func mayDisplace(view *fsm.View, o fsm.Operation) bool {
 	if fsm.LocalStandbys.Len(view) == 0 {
 		return false
@@ -38,7 +38,7 @@ func mayDisplace(view *fsm.View, o fsm.Operation) bool {
 	switch o.Op {
 	case fsm.SubmitTask.Op():
 		t := service.BodyOf[fsm.TaskSubmit](o)
-		return t.Verb == api.TaskMoveVolume ||
+		return t.Verb == api.TaskMoveVolume || t.Verb == api.TaskStandbyPromote ||
 			(t.Verb == api.TaskMigrate || t.Verb == api.TaskStandbySync) && holdsSnapshots(fsm.VMs.Get(view, t.Object), nil)
 	case api.KindVM + ".delete":
 		d := service.BodyOf[fsm.Deletion](o)
@@ -55,7 +55,25 @@ func losses(caller service.Caller, plan *service.Plan) (lost []api.Note) {
 	for s := range fsm.LocalStandbys.All(plan.Before) {
 		lost = append(lost, notes{plan, caller}.endedSnapshots(fsm.VMOfStandby(plan.Before, s))...)
 	}
+	for _, c := range plan.Changes {
+		if t := fsm.Tasks.Get(plan.After, c.Key); c.Kind == api.KindTask && len(c.Before) == 0 && t.Verb == api.TaskStandbyPromote {
+			lost = append(lost, abandonedSnapshots(plan.After, fsm.VMs.Get(plan.After, t.Object))...)
+		}
+	}
 	return lost
+}
+
+// abandonedSnapshots names what no promotion back returns of a VM's snapshots, even if its lost disks are found again.
+func abandonedSnapshots(view *fsm.View, vm *api.VM) (lost []api.Note) {
+	for snapshot := range fsm.Snapshots.By(view, "vm_id", vm.ID) {
+		switch {
+		case lostDisks(view, vm):
+			lost = append(lost, plannote.Loss("vm %s loses snapshot %s with its former disks", vm.Name, snapshot.OwnName()))
+		case fsm.MemoryApart(view, snapshot):
+			lost = append(lost, plannote.Loss("vm %s loses the saved memory of snapshot %s", vm.Name, snapshot.OwnName()))
+		}
+	}
+	return plannote.About(lost, api.KindVM, keyOf(vm))
 }
 
 // snapshotHolders lists the standby and the former copies of a VM that hold snapshots.

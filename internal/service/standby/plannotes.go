@@ -167,21 +167,16 @@ func (n notes) promotion(vm *api.VM, s *api.LocalStandby, acceptLoss bool) {
 	default:
 		n.loss(vm, s, "")
 	}
-	n.snapshots(vm)
+	n.leftSnapshots(vm)
 }
 
-func (n notes) snapshots(vm *api.VM) {
+func (n notes) leftSnapshots(vm *api.VM) {
+	if lostDisks(n.After, vm) {
+		return
+	}
 	from := fsm.DiskNode(n.After, vm)
 	for snapshot := range fsm.Snapshots.By(n.After, "vm_id", vm.ID) {
-		if lostDisks(n.After, vm) {
-			n.warn(vm, "loses snapshot %s with its former disks", snapshot.OwnName())
-			continue
-		}
-		memory := ""
-		if snapshot.Memory {
-			memory = ", without its saved memory"
-		}
-		n.warn(vm, "leaves snapshot %s on %s; it returns with a promotion back%s", snapshot.OwnName(), from, memory)
+		n.warn(vm, "leaves snapshot %s on %s; it returns with a promotion back", snapshot.OwnName(), from)
 	}
 }
 
@@ -238,5 +233,9 @@ func (n notes) failover(vm *api.VM, s *api.LocalStandby) {
 		api.TimeSpan(status.Wait), lossText(*status.Loss))
 	n.say(vm, "waits for its own disks instead if you first [[run: %s|shut it down]]",
 		cmdline.New("vm stop %s --no-wait", vm.Name).In(vm.Tenant))
-	n.snapshots(vm)
+	n.leftSnapshots(vm)
+	for _, note := range abandonedSnapshots(n.After, vm) { // a failover needs no consent
+		note.Code = plannote.Standby
+		n.Add(note)
+	}
 }

@@ -96,12 +96,13 @@ func secretNotes(plan *service.Plan, key string) []api.Note {
 // purgedAtOnce reports whether a pool is too full to keep an item, or a volume of that VM.
 func purgedAtOnce(view *fsm.View, item *api.TrashItem) bool {
 	for _, part := range append(fsm.TrashedWith(view, item), item) {
-		if fsm.HeldForRestore(view, part) {
-			continue
-		}
 		for r := range fsm.Replicas.By(view, "of_id", part.OfID) {
+			var restored int64
+			if fsm.HeldForRestore(view, part) { // only until its successor has taken about as much space again
+				restored = r.UsedBytes
+			}
 			if n := fsm.Nodes.Get(view, r.Node); n != nil && slices.ContainsFunc(n.Pools, func(s api.PoolStatus) bool {
-				return s.Pool == r.Pool && s.TotalBytes > 0 && s.FreeBytes < fsm.TrashHeadroom(fsm.Pools.Get(view, r.Pool), s.TotalBytes)
+				return s.Pool == r.Pool && s.TotalBytes > 0 && s.FreeBytes-restored < fsm.TrashHeadroom(fsm.Pools.Get(view, r.Pool), s.TotalBytes)
 			}) {
 				return true
 			}

@@ -12,6 +12,12 @@ func mayDestroy(view *fsm.View, o fsm.Operation) bool {
 	switch o.Op {
 	case api.KindPool + ".delete", api.KindTenant + ".delete", fsm.PurgeTrash.Op():
 		return fsm.Trash.Len(view) > 0
+	case api.KindPool + ".put":
+		return fsm.Trash.Len(view) > 0 && service.BodyOf[api.Pool](o).ReserveBytes > 0
+	case fsm.RestoreBackup.Op():
+		return true
+	case api.KindVM + ".delete":
+		return fsm.VolumeRestores.Len(view) > 0
 	case fsm.RemoveNode.Op(): // force accepts the loss of everything on the node
 		return fsm.Trash.Len(view) > 0 && !service.BodyOf[fsm.NodeRemove](o).Force
 	}
@@ -22,23 +28,40 @@ func mayDestroy(view *fsm.View, o fsm.Operation) bool {
 func losses(_ service.Caller, plan *service.Plan) (notes []api.Note) {
 	named := namedBy(plan.Operations)
 	for _, c := range plan.Changes {
-		if len(c.After) > 0 || len(c.Before) == 0 || named[c.Kind+"/"+c.Key] {
+		if len(c.Before) == 0 || named[c.Kind+"/"+c.Key] {
 			continue
 		}
 		switch c.Kind {
+		case api.KindPool:
+			notes = append(notes, crowdedOut(plan, c.Key)...)
 		case api.KindVolume:
-			if v := fsm.Volumes.Get(plan.Before, c.Key); destroysVolume(plan, v) {
+			if v := fsm.Volumes.Get(plan.Before, c.Key); v != nil && destroysVolume(plan, v) { // nil: its new name
 				notes = append(notes, plannote.Loss("%s", deletionText(plan, v)).On(c.Kind, c.Key))
 			}
 		case api.KindTrash:
 			item := fsm.Trash.Get(plan.Before, c.Key)
-			if !named[c.Kind+"/"+api.Key(item.Tenant, item.With)] && destroysItem(plan, item) {
+			if item != nil && !named[c.Kind+"/"+api.Key(item.Tenant, item.With)] && destroysItem(plan, item) {
 				notes = append(notes, plannote.Loss("deleted %s %s is purged from the trash, and cannot be restored", item.Kind,
 					api.Key(item.Tenant, item.Of)).On(c.Kind, c.Key))
 			}
 		}
 	}
 	return notes
+}
+
+// crowdedOut counts the deleted volumes that a pool's new reserve leaves no room for.
+func crowdedOut(plan *service.Plan, pool string) []api.Note {
+	count := 0
+	for item := range fsm.Trash.By(plan.After, "pool", pool) {
+		if purgedAtOnce(plan.After, item) && !purgedAtOnce(plan.Before, item) {
+			count++
+		}
+	}
+	if count == 0 {
+		return nil
+	}
+	return []api.Note{plannote.Loss("pool %s has too little free space for that reserve, so it purges its oldest deleted volumes (up to %d)",
+		pool, count).On(api.KindPool, pool)}
 }
 
 // namedBy returns "kind/key" of the volumes and items that operations delete by name.
@@ -58,10 +81,14 @@ func namedBy(operations []fsm.Operation) map[string]bool {
 	return named
 }
 
-// destroysVolume reports whether a deleted volume loses its data. The disks of a VM are named with it.
+// destroysVolume reports whether a deleted or replaced volume loses its data. The disks of a VM are named with it, except those
+// that bypass the trash because they are still being restored.
 func destroysVolume(plan *service.Plan, v *api.Volume) bool {
 	withItsVM := v.OwnerVM != "" && exists(plan.Before, api.KindVM, v.OwnerVM) && !exists(plan.After, api.KindVM, v.OwnerVM)
-	if withItsVM || isCopy(plan.Before, v) || exists(plan.After, api.KindVolume, v.ID) || !hasData(plan.Before, v.ID) {
+	if withItsVM && !fsm.RestoresLive(plan.Before, v.ID) || isCopy(plan.Before, v) {
+		return false
+	}
+	if exists(plan.After, api.KindVolume, v.ID) || !hasData(plan.Before, v.ID) {
 		return false
 	}
 	item := fsm.TrashOf(plan.After, api.KindVolume, v.Tenant, v.ID)
@@ -91,7 +118,10 @@ func hasData(view *fsm.View, id string) bool {
 	return false
 }
 
-// isCopy reports whether a volume is only filled from elsewhere: by a standby's rounds, a restore or an import.
+// isCopy reports whether a volume is only filled from elsewhere: by a standby's rounds, a restore or an import. During a live
+// restore, its guest writes to it too.
 func isCopy(view *fsm.View, v *api.Volume) bool {
-	return v.StandbyOf != "" || v.Import != nil || fsm.VolumeRestores.Get(view, v.ID) != nil
+	restoring := fsm.VolumeRestores.Get(view, v.ID) != nil
+	written := fsm.RestoresLive(view, v.ID) && hasData(view, v.ID)
+	return v.StandbyOf != "" || v.Import != nil || restoring && !written
 }

@@ -25,7 +25,7 @@ func noteReserves(plan *service.Plan) {
 		}
 		if len(nodes) > 0 {
 			plan.Add(plannote.Warning("pool_full", "pool %s has less free space than its reserve on %s, so it takes no new volume "+
-				"there, and its trash is purged", pool.Name, service.FirstOf(nodes)).On(c.Kind, c.Key))
+				"there", pool.Name, service.FirstOf(nodes)).On(c.Kind, c.Key))
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -176,6 +177,9 @@ func (r *restoring) prepare(ctx context.Context, a *app, c *client.Client, name 
 		}
 	}
 	a.reportWarnings(&plan)
+	if err := a.consentToPlans(); err != nil {
+		return false, err
+	}
 	if vm == "" || r.noSafety {
 		return true, nil
 	}
@@ -190,7 +194,8 @@ func (r *restoring) saveCurrent(ctx context.Context, a *app, c *client.Client, v
 		a.notef("the current state of vm %s was saved in backup %s", vm, safety.Name)
 		return true, nil
 	}
-	if ctx.Err() != nil || api.CodeOf(err) == api.CodeForbidden || !keepsForm(plan) && len(plan.Trashed) == 0 {
+	interrupted := ctx.Err() != nil || errors.Is(err, errTaskCanceled) || api.AsError(err).Kind == api.KindTask
+	if interrupted || api.CodeOf(err) == api.CodeForbidden || !keepsForm(plan) && len(plan.Trashed) == 0 {
 		return false, fmt.Errorf("nothing was restored, because the safety backup failed (skip it with --no-safety-backup): %w", err)
 	}
 	a.notef("%sthe safety backup of vm %s is skipped: %s", api.PlanWarning, vm, clean(err.Error()))

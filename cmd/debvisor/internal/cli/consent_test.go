@@ -115,3 +115,18 @@ func TestARevertBringsBackTheValueOfASecret(t *testing.T) {
 		return strings.Contains(got.err, "is not kept")
 	})
 }
+
+func TestARestoreInPlaceKeepsSnapshotsUntilItsDisksLeaveTheTrash(t *testing.T) {
+	u := withTwoDisks(t)
+	u.must("vm stop db --force")
+	u.must("vm snapshot create db audit")
+	var before api.VM
+	decodeJSON(t, u.must("vm show db -o json"), &before)
+	u.needsYes("backup restore monday --replace")
+	u.must("backup restore monday --replace --yes")
+	if got := u.run(t, "vm", "snapshot", "revert", "db", "audit"); !strings.Contains(got.err, "is in the trash") {
+		t.Errorf("a rollback after the restore: %+v", got)
+	}
+	u.must(fmt.Sprint("revert vm/db --yes --to ", before.Modified))
+	u.must("vm snapshot revert db audit")
+}

@@ -49,7 +49,7 @@ func TestTheSnapshotsOfReplacedDisksAreNotReady(t *testing.T) {
 	u.must("vm snapshot create web old")
 	u.says("vm snapshot list web", api.SnapshotReady)
 	u.must("vm stop web")
-	u.must("backup restore first --replace")
+	u.must("backup restore first --replace --yes")
 	for _, args := range []string{"vm snapshot list web", "vm snapshot show web old"} {
 		if out := u.must(args + " -o json").out; !strings.Contains(out, `"`+api.SnapshotFailed+`"`) {
 			t.Errorf("%s: %s", args, out)

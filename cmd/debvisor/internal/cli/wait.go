@@ -198,7 +198,9 @@ func (a *app) waitTask(ctx context.Context, c *client.Client, name string) (*api
 		}
 		return task, fmt.Errorf("task %s: %w", task.Name, failure)
 	case api.TaskCancelled:
-		return task, fmt.Errorf("task %s was canceled", task.Name)
+		return task, fmt.Errorf("task %s %w", task.Name, errTaskCanceled)
 	}
 	return task, nil
 }
+
+var errTaskCanceled = errors.New("was canceled")
