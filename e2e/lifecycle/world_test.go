@@ -150,7 +150,7 @@ func (w *world) note(format string, args ...any) {
 func (w *world) try(r *region, format string, args ...any) harness.Result {
 	line := fmt.Sprintf(format, args...)
 	w.note("%s$ debvisor %s", r.name, line)
-	return r.Run(strings.Fields(line)...)
+	return w.runAskingLast(r, strings.Fields(line))
 }
 
 // run runs a command that must succeed, and returns its output.
