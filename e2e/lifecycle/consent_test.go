@@ -45,10 +45,13 @@ func (r *region) recoverable() (all map[item]string, known bool) {
 			all[item{r.name, "snapshot", s.OwnName()}] = s.Name
 		}
 	}
-	for _, v := range list[api.Volume](r, "volumes") { // before the trash, to which a running task may move them
+	addVolume := func(v api.Volume) {
 		for id := range strings.FieldsSeq(v.ID + " " + v.Continues) {
 			all[item{r.name, "volume", id}] = v.Name
 		}
+	}
+	for _, v := range list[api.Volume](r, "volumes") { // before the trash, to which a running task may move them
+		addVolume(v)
 	}
 	for _, s := range list[api.Snapshot](r, "snapshots") {
 		addSnapshot(s)
@@ -64,7 +67,7 @@ func (r *region) recoverable() (all map[item]string, known bool) {
 	}
 	for _, deleted := range list[api.TrashItem](r, "trash") {
 		if deleted.Volume != nil {
-			all[item{r.name, "volume", deleted.OfID}] = deleted.Of
+			addVolume(*deleted.Volume)
 		}
 		for _, s := range deleted.Snapshots {
 			addSnapshot(s)

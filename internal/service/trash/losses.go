@@ -1,6 +1,8 @@
 package trash
 
 import (
+	"slices"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/plannote"
@@ -85,7 +87,7 @@ func namedBy(operations []fsm.Operation) map[string]bool {
 // that bypass the trash because they are still being restored.
 func destroysVolume(plan *service.Plan, v *api.Volume) bool {
 	withItsVM := v.OwnerVM != "" && exists(plan.Before, api.KindVM, v.OwnerVM) && !exists(plan.After, api.KindVM, v.OwnerVM)
-	if withItsVM && !fsm.RestoresLive(plan.Before, v.ID) || isCopy(plan.Before, v) {
+	if withItsVM && fsm.VolumeRestores.Get(plan.Before, v.ID) == nil || isCopy(plan.Before, v) {
 		return false
 	}
 	if exists(plan.After, api.KindVolume, v.ID) || !hasData(plan.Before, v.ID) {
@@ -119,9 +121,10 @@ func hasData(view *fsm.View, id string) bool {
 }
 
 // isCopy reports whether a volume is only filled from elsewhere: by a standby's rounds, a restore or an import. During a live
-// restore, its guest writes to it too.
+// restore, its guest writes to it too, and one that a restore only updates has data of its own.
 func isCopy(view *fsm.View, v *api.Volume) bool {
-	restoring := fsm.VolumeRestores.Get(view, v.ID) != nil
-	written := fsm.RestoresLive(view, v.ID) && hasData(view, v.ID)
-	return v.StandbyOf != "" || v.Import != nil || restoring && !written
+	restore := fsm.VolumeRestores.Get(view, v.ID)
+	unfilled := restore != nil && !restore.Update && !(restore.Live && hasData(view, v.ID))
+	staged := restore != nil && len(slices.Collect(fsm.Standbys.By(view, "volume", api.Key(v.Tenant, v.Name)))) > 0
+	return v.StandbyOf != "" || v.Import != nil || unfilled || staged
 }
