@@ -172,6 +172,7 @@ func TestVaultServesEveryKindThatTakesASecret(t *testing.T) {
 	values[api.KindBackupStore] = "canary-value-of-backup_store:secret"
 	values[api.KindDNSZone] = base64.StdEncoding.EncodeToString([]byte("0123456789abcdef0123456789abcdef"))
 	s.vault.Put("default/all", values)
+	s.vault.Put("default/guest", values) // a path with credentials of the cluster is withheld from a VM that is created with them
 	text := strings.ReplaceAll(string(contentOf(t, "testdata/everysecret.hcl")),
 		"SERVER", s.outside.Listener.Addr().String())
 	text = strings.ReplaceAll(text, "FINGERPRINT", fmt.Sprintf("%x", sha256.Sum256(s.outside.Certificate().Raw)))
@@ -207,6 +208,7 @@ func TestVaultServesEveryKindThatTakesASecret(t *testing.T) {
 	s.says(0, "secret-store test vault", "has version 2")
 	s.receives("/hook")
 	s.vault.Do("DELETE", "secret/data/debvisor/default/all", nil)
+	s.vault.Do("DELETE", "secret/data/debvisor/default/guest", nil)
 	s.says(1, "secret-store test vault", "was deleted")
 	for kind := range values {
 		s.await(kind, api.EventSecretUnavailable, api.ConditionFailing, "deleted")

@@ -129,7 +129,7 @@ func TestALockedBucketOutlivesItsClusterAndAPlainDelete(t *testing.T) {
 	c.Nodes[0].Configure(`outbound_allow = ["127.0.0.0/8"]`)
 	contains(t, c.Must("backup-store", "attach", "vault", "--url", url, "--credential", "s3", "--recovery-key", key, "--take-over"),
 		"belong to no tenant of this cluster: 2")
-	contains(t, c.Must("backup-store", "assign", "vault", "--all", "--yes"), "backups found: 2")
+	hasText(t, c.Must("backup-store", "assign", "vault", "--all", "--yes").Stderr, "backups: 2")
 	contains(t, c.Must("backup", "restore", "second", "--start"), "running")
 	c.Must("backup", "create", "web", "--name", "third")
 	id, secret, _ := strings.Cut(s3.Credential, ":")

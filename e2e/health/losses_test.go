@@ -25,22 +25,21 @@ func TestASideEffectThatDestroysDataNeedsConsent(t *testing.T) {
 	const onlyRoot = `{"disks":[{"name":"root","size_bytes":1073741824}]}`
 	post, patch := http.MethodPost, http.MethodPatch
 	for name, c := range map[string]losing{
-		"a restore in place":                   {backedUpWeb, post, restorePath, replace, ""},
-		"a restore in place of snapshots":      {inOrder(backedUpWeb, snapshotOfWeb), post, restorePath, replace, "web.before"},
-		"a restore in place without room":      {inOrder(backedUpWeb, freeOnNode2(3*api.GiB/2)), post, restorePath, replace, "too full"},
-		"a restore in place with room":         {inOrder(backedUpWeb, freeOnNode2(3*api.GiB)), post, restorePath, replace, ""},
-		"deleting a VM that is restored live":  {restoredWeb(`"live":true`), http.MethodDelete, "/v1/vms/copy", "", "copy-root"},
-		"deleting a VM that is being restored": {restoredWeb(`"start":true`), http.MethodDelete, "/v1/vms/copy", "", ""},
-		"removing a disk of a snapshot":        {inOrder(twoDisks, snapshotOfWeb), patch, "/v1/vms/web", onlyRoot, "web.before"},
-		"removing a disk":                      {twoDisks, patch, "/v1/vms/web", onlyRoot, ""},
-		"a reserve that displaces the trash":   {trashedDisk, patch, "/v1/pools/local", `{"reserve_bytes":53687091200}`, "purges"},
-		"a reserve that leaves the trash":      {trashedDisk, patch, "/v1/pools/local", `{"reserve_bytes":1073741824}`, ""},
-		"a promotion from a lost disk":         {inOrder(standbyAndSnapshot, loseRoot), post, promotePath, `{"accept_loss":true}`, "snapshot before"},
-		"a recovery from a standby":            {inOrder(standbyAndSnapshot, loseRoot), post, "/v1/vms/web/recover", `{}`, "snapshot before"},
-		"a promotion that can be undone":       {standbyAndSnapshot, post, promotePath, `{}`, ""},
-		"fewer scheduled snapshots":            {threeScheduled, patch, "/v1/vms/web", `{"snapshots":{"keep_last":1}}`, "keep rules"},
-		"more scheduled snapshots":             {threeScheduled, patch, "/v1/vms/web", `{"snapshots":{"keep_last":20}}`, ""},
-		"a shorter audit log":                  {aged, patch, "/v1/config/cluster", `{"journal_retention_ns":172800000000000}`, "audit log"},
+		"a restore in place":                  {backedUpWeb, post, restorePath, replace, ""},
+		"a restore in place of snapshots":     {inOrder(backedUpWeb, snapshotOfWeb), post, restorePath, replace, "web.before"},
+		"a restore in place without room":     {inOrder(backedUpWeb, freeOnNode2(3*api.GiB/2)), post, restorePath, replace, "too full"},
+		"a restore in place with room":        {inOrder(backedUpWeb, freeOnNode2(3*api.GiB)), post, restorePath, replace, ""},
+		"removing a dead node with snapshots": {leftOnNode2, http.MethodDelete, "/v1/nodes/node2?force=true", "", "snapshot before"},
+		"removing a disk of a snapshot":       {inOrder(twoDisks, snapshotOfWeb), patch, "/v1/vms/web", onlyRoot, "web.before"},
+		"removing a disk":                     {twoDisks, patch, "/v1/vms/web", onlyRoot, ""},
+		"a reserve that displaces the trash":  {trashedDisk, patch, "/v1/pools/local", `{"reserve_bytes":53687091200}`, "purges"},
+		"a reserve that leaves the trash":     {trashedDisk, patch, "/v1/pools/local", `{"reserve_bytes":1073741824}`, ""},
+		"a promotion from a lost disk":        {inOrder(standbyAndSnapshot, loseRoot), post, promotePath, `{"accept_loss":true}`, "snapshot before"},
+		"a recovery from a standby":           {inOrder(standbyAndSnapshot, loseRoot), post, "/v1/vms/web/recover", `{}`, "snapshot before"},
+		"a promotion that can be undone":      {standbyAndSnapshot, post, promotePath, `{}`, ""},
+		"fewer scheduled snapshots":           {threeScheduled, patch, "/v1/vms/web", `{"snapshots":{"keep_last":1}}`, "keep rules"},
+		"more scheduled snapshots":            {threeScheduled, patch, "/v1/vms/web", `{"snapshots":{"keep_last":20}}`, ""},
+		"a shorter audit log":                 {aged, patch, "/v1/config/cluster", `{"journal_retention_ns":172800000000000}`, "audit log"},
 		"a runbook that sets a time zone": {inOrder(), http.MethodPut, "/v1/runbooks/zone",
 			`{"match":{"event":"vm_down"},"steps":[{"name":"s","set":{"snapshots.time_zone":"Asia/Tokyo"}}]}`, "runbook zone"},
 	} {
@@ -53,11 +52,40 @@ func TestASideEffectThatDestroysDataNeedsConsent(t *testing.T) {
 	}
 }
 
+func TestDeletingAVMIsPermanentOnceItsGuestCanWriteDuringARestore(t *testing.T) {
+	t.Parallel()
+	for option, want := range map[string]bool{`"live":true`: true, `"start":true`: false} {
+		w := newWorld(t)
+		restoredWeb(option)(w)
+		plan := string(w.call("root", http.MethodDelete, "/v1/vms/copy?plan=true", ""))
+		if strings.Contains(plan, plannote.DataDeleted) != want {
+			t.Errorf("with %s, the plan is %s", option, plan)
+		}
+	}
+}
+
+func TestARecoveryFromAStandbyDoesNotClaimToLoseIt(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.addStandby()
+	loseRoot(w)
+	w.editWeb(func(vm *api.VM) { vm.Disks = append(vm.Disks, api.Disk{Name: "data", SizeBytes: api.GiB}) })
+	w.reportVolume("web-data", api.ReplicaReady)
+	plan := string(w.call("root", http.MethodPost, "/v1/vms/web/recover?plan=true", `{}`))
+	if !strings.Contains(plan, "gets disk root from the standby") || strings.Contains(plan, "the last usable copy") {
+		t.Errorf("the plan is %s", plan)
+	}
+}
+
 const promotePath = "/v1/vms/web/standby/promote"
 
 func (w *world) wantLoss(c losing) {
+	path := c.path + "?plan=true"
+	if strings.Contains(c.path, "?") {
+		path = c.path + "&plan=true"
+	}
 	var plan api.Plan
-	if err := json.Unmarshal(w.call("root", c.method, c.path+"?plan=true", c.body), &plan); err != nil {
+	if err := json.Unmarshal(w.call("root", c.method, path, c.body), &plan); err != nil {
 		w.Fatal(err)
 	}
 	named := func(n api.Note) bool { return plannote.IsLoss(n) && strings.Contains(n.Text, c.loss) }
@@ -140,6 +168,11 @@ func trashedDisk(w *world) {
 func standbyAndSnapshot(w *world) {
 	w.addStandby()
 	snapshotOfWeb(w)
+}
+
+func leftOnNode2(w *world) {
+	standbyAndSnapshot(w)
+	w.failOverToStandby()
 }
 
 func loseRoot(w *world) {

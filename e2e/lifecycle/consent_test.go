@@ -46,6 +46,9 @@ func (r *region) recoverable() (all map[item]string, known bool) {
 		}
 	}
 	addVolume := func(v api.Volume) {
+		if v.StandbyOf != "" || v.Import != nil { // a round or the import fills it again
+			return
+		}
 		for id := range strings.FieldsSeq(v.ID + " " + v.Continues) {
 			all[item{r.name, "volume", id}] = v.Name
 		}

@@ -5,7 +5,7 @@ vm "db" {
   memory = "64MiB"
   labels = { app = "db" }
   cloud_init {
-    file "/key" { content = secret("vault/all#vm") }
+    file "/key" { content = secret("vault/guest#vm") }
   }
 }
 

@@ -12,16 +12,12 @@ import (
 // mayDestroy reports whether an operation can delete a volume, or purge an item, that it does not name.
 func mayDestroy(view *fsm.View, o fsm.Operation) bool {
 	switch o.Op {
-	case api.KindPool + ".delete", api.KindTenant + ".delete", fsm.PurgeTrash.Op():
+	case api.KindPool + ".delete", api.KindTenant + ".delete", fsm.PurgeTrash.Op(), fsm.RemoveNode.Op():
 		return fsm.Trash.Len(view) > 0
 	case api.KindPool + ".put":
 		return fsm.Trash.Len(view) > 0 && service.BodyOf[api.Pool](o).ReserveBytes > 0
 	case fsm.RestoreBackup.Op():
 		return true
-	case api.KindVM + ".delete":
-		return fsm.VolumeRestores.Len(view) > 0
-	case fsm.RemoveNode.Op(): // force accepts the loss of everything on the node
-		return fsm.Trash.Len(view) > 0 && !service.BodyOf[fsm.NodeRemove](o).Force
 	}
 	return service.EditsVM(view, o, service.DropsDisk)
 }
@@ -83,14 +79,10 @@ func namedBy(operations []fsm.Operation) map[string]bool {
 	return named
 }
 
-// destroysVolume reports whether a deleted or replaced volume loses its data. The disks of a VM are named with it, except those
-// that bypass the trash because they are still being restored.
+// destroysVolume reports whether a deleted or replaced volume loses its data. The disks of a VM are named with it.
 func destroysVolume(plan *service.Plan, v *api.Volume) bool {
 	withItsVM := v.OwnerVM != "" && exists(plan.Before, api.KindVM, v.OwnerVM) && !exists(plan.After, api.KindVM, v.OwnerVM)
-	if withItsVM && fsm.VolumeRestores.Get(plan.Before, v.ID) == nil || isCopy(plan.Before, v) {
-		return false
-	}
-	if exists(plan.After, api.KindVolume, v.ID) || !hasData(plan.Before, v.ID) {
+	if withItsVM || isCopy(plan.Before, v) || exists(plan.After, api.KindVolume, v.ID) || !hasData(plan.Before, v.ID) {
 		return false
 	}
 	item := fsm.TrashOf(plan.After, api.KindVolume, v.Tenant, v.ID)

@@ -148,7 +148,8 @@ func (o ownNames) names(ctx context.Context, c *client.Client, tenant func(api.K
 // settleSnapshot waits for the task of a verb, if that was asked for.
 func (a *app) settleSnapshot(ctx context.Context, c *client.Client, w *waiting, action *api.Action, format string, args ...any) error {
 	if !w.wait {
-		format = strings.NewReplacer(" created", " is being created", " deleted", " is being deleted").Replace(format)
+		format = strings.NewReplacer(" created", " is being created", " deleted", " is being deleted",
+			" rolled back", " is being rolled back").Replace(format)
 		return a.result(action, "task %s: "+format, append([]any{action.Task.Name}, args...)...)
 	}
 	task, err := w.task(ctx, a, c, action.Task)
@@ -312,7 +313,7 @@ func safetyText(task *api.Task) string {
 	if task == nil || json.Unmarshal(task.Args, &args) != nil || args.Safety == "" {
 		return ""
 	}
-	return "; its former state is in snapshot " + clean(args.Safety)
+	return "; to undo that, use snapshot " + clean(args.Safety)
 }
 
 func deleteSnapshotCommand(a *app) *cobra.Command {

@@ -142,6 +142,12 @@ func (in *Inventory) Holds(c *Copy, part Part) bool {
 	case api.CopyBackup:
 		b := fsm.Backups.Get(in.view, api.Key(c.Tenant, c.Name()))
 		return b != nil && b.State == api.BackupReady
+	case api.CopyStandby: // a recovery turns its round into a backup
+		if c.Stored != nil {
+			if b := fsm.BackupOfManifest(in.view, c.Stored.Store, c.Stored.Manifest); b != nil && b.Good() {
+				return true
+			}
+		}
 	}
 	stored := in.Replica(part.Volume)
 	return stored != nil && stored.State != api.ReplicaLost
