@@ -111,7 +111,7 @@ func TestAFullCopyToTheStandbyNodeKeepsItsSnapshotsInTheTrash(t *testing.T) {
 		t.Errorf("the plan does not name the snapshot: %s", plan)
 	}
 	former := r.volumeID("web-root-standby")
-	r.Must(migrate...)
+	r.Must(append(migrate, "--yes")...)
 	r.Must("standby", "sync", "web")
 	r.trashItem(former)
 }

@@ -23,7 +23,7 @@ func TestTheSecurityScanJudgesARealSSHD(t *testing.T) {
 			}
 		}
 		want("failed", 1)
-		hostShell(t, authorizeAda+`; printf %s "$1" >/run/ssh.hcl`, c.Must("host-config", "profile", "ssh").Stdout)
+		hostShell(t, authorizeAda+`; printf %s "$1" >/run/ssh.hcl`, c.Must("host-config", "profile", "ssh", "--totp=false").Stdout)
 		c.Must("apply", "-f", "/run/ssh.hcl")
 		c.Must("host-config", "status", "ssh", "--wait")
 		want("passed", 0)

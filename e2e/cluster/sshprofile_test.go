@@ -152,7 +152,7 @@ chown ada .google_authenticator; head -1 .google_authenticator`)
 
 func TestTheSSHLockoutCheckAgreesWithSSHD(t *testing.T) {
 	onSSHHost(t, func(t *testing.T, key ssh.AuthMethod) {
-		_, dropIn, _ := strings.Cut(harness.Run(t, nil, "host-config", "profile", "ssh").Stdout, "<<-EOT")
+		_, dropIn, _ := strings.Cut(harness.Run(t, nil, "host-config", "profile", "ssh", "--totp=false").Stdout, "<<-EOT")
 		dropIn, _, _ = strings.Cut(dropIn, "EOT")
 		hostShell(t, authorizeAda+`; echo "$1" >/run/new; tar -cPf /run/stock.tar /etc/{ssh,passwd,shadow} /run/ada`, dropIn)
 		check := func(change, refusal string) {

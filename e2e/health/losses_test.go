@@ -36,6 +36,7 @@ func TestASideEffectThatDestroysDataNeedsConsent(t *testing.T) {
 		"a reserve that leaves the trash":     {trashedDisk, patch, "/v1/pools/local", `{"reserve_bytes":1073741824}`, ""},
 		"a promotion from a lost disk":        {inOrder(standbyAndSnapshot, loseRoot), post, promotePath, `{"accept_loss":true}`, "snapshot before"},
 		"a recovery from a standby":           {inOrder(standbyAndSnapshot, loseRoot), post, "/v1/vms/web/recover", `{}`, "snapshot before"},
+		"a promotion with a detached disk":    {standbyAndDetachedDisk, post, promotePath, `{}`, "snapshot before"},
 		"a promotion that can be undone":      {standbyAndSnapshot, post, promotePath, `{}`, ""},
 		"fewer scheduled snapshots":           {threeScheduled, patch, "/v1/vms/web", `{"snapshots":{"keep_last":1}}`, "keep rules"},
 		"more scheduled snapshots":            {threeScheduled, patch, "/v1/vms/web", `{"snapshots":{"keep_last":20}}`, ""},
@@ -168,6 +169,15 @@ func trashedDisk(w *world) {
 func standbyAndSnapshot(w *world) {
 	w.addStandby()
 	snapshotOfWeb(w)
+}
+
+func standbyAndDetachedDisk(w *world) {
+	w.addStandby()
+	w.must(fsm.Volumes.Put(&api.Volume{Meta: owned("data"), Pool: fsm.DefaultPool, SizeBytes: api.GiB}))
+	w.editWeb(func(vm *api.VM) { vm.Disks = append(slices.Clone(vm.Disks), api.Disk{Name: "data", Volume: "data"}) })
+	w.reportVolume("data", api.ReplicaReady)
+	snapshotOfWeb(w)
+	w.editWeb(func(vm *api.VM) { vm.Disks = vm.Disks[:1] })
 }
 
 func leftOnNode2(w *world) {

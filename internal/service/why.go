@@ -1,8 +1,10 @@
 package service
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -51,13 +53,16 @@ func Sides[T any](c *api.Change) (before, after T) {
 	return before, after
 }
 
-// Requester is the principal that asked for a change. A node records a rollback, but on behalf of the user of its task.
+// Requester is the principal that asked for a change. A node records a rollback or a shutdown, but on behalf of the user of
+// its task.
 func Requester(r *api.Record) string {
-	if r.Op != fsm.RestoreSnapshot.Op() {
+	editsVM := func(c api.Change) bool { return c.Kind == api.KindVM }
+	if r.Op != fsm.RestoreSnapshot.Op() && (r.Op != fsm.FinishTask.Op() || !slices.ContainsFunc(r.Changes, editsVM)) {
 		return r.By
 	}
 	for _, c := range r.Changes {
-		if _, task := Sides[api.Task](&c); c.Kind == api.KindTask && task.Verb == api.TaskSnapshotRevert {
+		_, task := Sides[api.Task](&c)
+		if c.Kind == api.KindTask && (task.Verb == api.TaskSnapshotRevert || task.Verb == api.TaskShutdown) {
 			return task.By
 		}
 	}
@@ -110,7 +115,7 @@ func proposalText(r *api.Record) string {
 	return "proposal " + name
 }
 
-// jobText finds the action that started with a change of its VM or task. One record can start the actions of several jobs.
+// jobText finds the action that started or ended with a change of its VM or task. One record can start the actions of several jobs.
 func jobText(r *api.Record, c *api.Change) string {
 	_, changed := Sides[api.Meta](c)
 	for _, other := range r.Changes {
@@ -119,8 +124,10 @@ func jobText(r *api.Record, c *api.Change) string {
 		}
 		was, is := Sides[api.JobTarget](&other)
 		concerned := c.Kind == api.KindTask && is.Task == c.Key || c.Kind == api.KindVM && is.VMID == changed.ID && is.Task == ""
-		if concerned && was.State != api.RunRunning && is.State == api.RunRunning {
-			job, number, _ := strings.Cut(is.Run, ".")
+		started := concerned && was.State != api.RunRunning && is.State == api.RunRunning
+		ended := c.Kind == api.KindVM && was.VMID == changed.ID && was.Task != "" && r.Op == fsm.FinishTask.Op()
+		if started || ended {
+			job, number, _ := strings.Cut(cmp.Or(is.Run, was.Run), ".")
 			return "job " + job + " (run " + number + ")"
 		}
 	}

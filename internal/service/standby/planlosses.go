@@ -65,13 +65,19 @@ func losses(caller service.Caller, plan *service.Plan) (lost []api.Note) {
 func abandonedSnapshots(view *fsm.View, vm *api.VM) (lost []api.Note) {
 	for snapshot := range fsm.Snapshots.By(view, "vm_id", vm.ID) {
 		switch {
-		case lostDisks(view, vm):
+		case !returnsWithPromotion(view, vm, snapshot):
 			lost = append(lost, plannote.Loss("vm %s loses snapshot %s with its former disks", vm.Name, snapshot.OwnName()))
 		case fsm.MemoryApart(view, snapshot):
 			lost = append(lost, plannote.Loss("vm %s loses the saved memory of snapshot %s", vm.Name, snapshot.OwnName()))
 		}
 	}
 	return plannote.About(lost, api.KindVM, keyOf(vm))
+}
+
+// returnsWithPromotion reports whether a snapshot is wholly in disks that become the VM's standby.
+func returnsWithPromotion(view *fsm.View, vm *api.VM, snapshot *api.Snapshot) bool {
+	detached := func(d api.SnapshotDisk) bool { return !hasVolume(view, vm, d.VolumeID) }
+	return !lostDisks(view, vm) && !slices.ContainsFunc(snapshot.Disks, detached)
 }
 
 // snapshotHolders lists the standby and the former copies of a VM that hold snapshots.

@@ -171,12 +171,11 @@ func (n notes) promotion(vm *api.VM, s *api.LocalStandby, acceptLoss bool) {
 }
 
 func (n notes) leftSnapshots(vm *api.VM) {
-	if lostDisks(n.After, vm) {
-		return
-	}
 	from := fsm.DiskNode(n.After, vm)
 	for snapshot := range fsm.Snapshots.By(n.After, "vm_id", vm.ID) {
-		n.warn(vm, "leaves snapshot %s on %s; it returns with a promotion back", snapshot.OwnName(), from)
+		if returnsWithPromotion(n.After, vm, snapshot) {
+			n.warn(vm, "leaves snapshot %s on %s; it returns with a promotion back", snapshot.OwnName(), from)
+		}
 	}
 }
 

@@ -130,3 +130,12 @@ func TestARestoreInPlaceKeepsSnapshotsUntilItsDisksLeaveTheTrash(t *testing.T) {
 	u.must(fmt.Sprint("revert vm/db --yes --to ", before.Modified))
 	u.must("vm snapshot revert db audit")
 }
+
+func TestTheHistoryNamesWhoShutAVMDown(t *testing.T) {
+	u := withTwoDisks(t)
+	u.must("vm stop db")
+	var history []api.HistoryItem
+	if decodeJSON(t, u.must("history vm/db -o json"), &history); history[0].By != "key:admin" {
+		t.Errorf("the last change is by %s", history[0].By)
+	}
+}
