@@ -23,6 +23,7 @@ func TestASideEffectThatDestroysDataNeedsConsent(t *testing.T) {
 	t.Parallel()
 	const replace, restorePath = `{"replace":true}`, "/v1/backups/vault/restore"
 	const onlyRoot = `{"disks":[{"name":"root","size_bytes":1073741824}]}`
+	const forced = `{"accept_loss":true}`
 	post, patch := http.MethodPost, http.MethodPatch
 	for name, c := range map[string]losing{
 		"a restore in place":                  {backedUpWeb, post, restorePath, replace, ""},
@@ -34,7 +35,7 @@ func TestASideEffectThatDestroysDataNeedsConsent(t *testing.T) {
 		"removing a disk":                     {twoDisks, patch, "/v1/vms/web", onlyRoot, ""},
 		"a reserve that displaces the trash":  {trashedDisk, patch, "/v1/pools/local", `{"reserve_bytes":53687091200}`, "purges"},
 		"a reserve that leaves the trash":     {trashedDisk, patch, "/v1/pools/local", `{"reserve_bytes":1073741824}`, ""},
-		"a promotion from a lost disk":        {inOrder(standbyAndSnapshot, loseRoot), post, promotePath, `{"accept_loss":true}`, "snapshot before"},
+		"a promotion from a lost disk":        {inOrder(standbyAndSnapshot, loseRoot), post, promotePath, forced, "snapshot before"},
 		"a recovery from a standby":           {inOrder(standbyAndSnapshot, loseRoot), post, "/v1/vms/web/recover", `{}`, "snapshot before"},
 		"a promotion with a detached disk":    {standbyAndDetachedDisk, post, promotePath, `{}`, "snapshot before"},
 		"a promotion that can be undone":      {standbyAndSnapshot, post, promotePath, `{}`, ""},

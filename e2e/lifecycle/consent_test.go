@@ -18,7 +18,14 @@ func (w *world) runAskingLast(r *region, words []string) harness.Result {
 	if len(without) == len(words) {
 		return r.Run(words...)
 	}
-	before, _ := r.recoverable()
+	before, known := r.recoverable()
+	if known {
+		for _, stored := range list[api.Replica](r, "replicas") {
+			if stored.From == "" && (stored.State == api.ReplicaPending || stored.State == api.ReplicaFailed) { // it was never filled
+				delete(before, item{r.name, "volume", stored.OfID})
+			}
+		}
+	}
 	result := r.Run(without...)
 	if after, known := r.recoverable(); known {
 		for was, name := range before {

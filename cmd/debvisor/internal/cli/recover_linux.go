@@ -48,7 +48,7 @@ To recover VMs that have lost their disks, use "debvisor vm recover" instead.`,
 				a.notef("node %s will continue as the only voter from term %d, index %d; changes stored only on the lost nodes will be lost",
 					found.Node, found.Term, found.Index)
 				a.notef("if a majority of the other voters ever starts with its old data, VMs will run twice")
-				if ok, err := a.confirm("are those nodes permanently lost, and does this node have the most recent log?", false); err != nil || !ok {
+				if ok, err := a.consent("are those nodes permanently lost, and does this node have the most recent log?"); err != nil || !ok {
 					return err
 				}
 			}
