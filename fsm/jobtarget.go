@@ -114,9 +114,17 @@ func startAction(tx *Tx, run *api.JobRun, t *api.JobTarget) *api.Error {
 		return api.Errorf(api.CodeLimit, "%d tasks are active, so jobs submit no more", tx.counted(activeTasks))
 	}
 	t.Task = task.Name
-	_, err := submitTask(tx, task)
+	submitted, err := submitTask(tx, task)
+	if err == nil && task.Verb == api.TaskShutdown && tx.ClusterVersion() >= Version7 { // a later entry sets the power
+		credited := *submitted
+		credited.By = ByJobRun + t.Run
+		Tasks.put(tx, credited)
+	}
 	return err
 }
+
+// ByJobRun precedes the key of a run in the By of its shutdown task.
+const ByJobRun = "job:"
 
 // dropJobTask deletes an ended task with the last reference to it. A frequent job would otherwise fill the task retention.
 func dropJobTask(tx *Tx, name string) {

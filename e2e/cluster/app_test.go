@@ -238,7 +238,7 @@ func TestAnAppFollowsRestoresAndChangedDevices(t *testing.T) {
 	p.write("wiki@1.0.1.hcl", with(`nic { network = "a" };disk "x" { size = "1MiB" }`))
 	p.write("wiki@1.0.2.hcl", with(`nic { network = "b" };nic { network = "a" }`))
 	p.release("1.1")
-	if r := p.Must("app", "upgrade", "wiki"); !strings.Contains(r.Stderr, "wiki.early") {
+	if r := p.Must("app", "upgrade", "wiki", "--yes"); !strings.Contains(r.Stderr, "wiki.early") {
 		t.Errorf("no warning names the snapshot: %v", r)
 	}
 	p.do("vm stop wiki")

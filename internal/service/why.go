@@ -1,7 +1,6 @@
 package service
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -124,14 +123,19 @@ func jobText(r *api.Record, c *api.Change) string {
 		}
 		was, is := Sides[api.JobTarget](&other)
 		concerned := c.Kind == api.KindTask && is.Task == c.Key || c.Kind == api.KindVM && is.VMID == changed.ID && is.Task == ""
-		started := concerned && was.State != api.RunRunning && is.State == api.RunRunning
-		ended := c.Kind == api.KindVM && was.VMID == changed.ID && was.Task != "" && r.Op == fsm.FinishTask.Op()
-		if started || ended {
-			job, number, _ := strings.Cut(cmp.Or(is.Run, was.Run), ".")
-			return "job " + job + " (run " + number + ")"
+		if concerned && was.State != api.RunRunning && is.State == api.RunRunning {
+			return runText(is.Run)
 		}
 	}
+	if run, ok := strings.CutPrefix(Requester(r), fsm.ByJobRun); ok {
+		return runText(run)
+	}
 	return ""
+}
+
+func runText(key string) string {
+	job, number, _ := strings.Cut(key, ".")
+	return "job " + job + " (run " + number + ")"
 }
 
 // ReasonText is a reason as the end of a sentence; empty if there is none.
