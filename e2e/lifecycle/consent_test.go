@@ -18,7 +18,7 @@ func (w *world) runAskingLast(r *region, words []string) harness.Result {
 	if len(without) == len(words) {
 		return r.Run(words...)
 	}
-	before, known := r.recoverable()
+	before, known := r.recoverable(false)
 	if known {
 		for _, stored := range list[api.Replica](r, "replicas") {
 			if stored.From == "" && (stored.State == api.ReplicaPending || stored.State == api.ReplicaFailed) { // it was never filled
@@ -27,7 +27,7 @@ func (w *world) runAskingLast(r *region, words []string) harness.Result {
 		}
 	}
 	result := r.Run(without...)
-	if after, known := r.recoverable(); known {
+	if after, known := r.recoverable(true); known {
 		for was, name := range before {
 			if after[was] == "" {
 				fail("data is gone permanently without consent", "%s %s in %s: %v", was.kind, name, r.name, result)
@@ -40,9 +40,9 @@ func (w *world) runAskingLast(r *region, words []string) harness.Result {
 	return result
 }
 
-// recoverable lists the volumes, and the snapshots and backups that users have taken, also in the trash. known is false if the
-// region has no leader.
-func (r *region) recoverable() (all map[item]string, known bool) {
+// recoverable lists the volumes, and the snapshots and backups that users have taken, also in the trash. withFormer adds the IDs
+// that volumes had before they moved. known is false if the region has no leader.
+func (r *region) recoverable(withFormer bool) (all map[item]string, known bool) {
 	if !r.hasQuorum() {
 		return nil, false
 	}
@@ -56,8 +56,11 @@ func (r *region) recoverable() (all map[item]string, known bool) {
 		if v.StandbyOf != "" || v.Import != nil { // a round or the import fills it again
 			return
 		}
-		for id := range strings.FieldsSeq(v.ID + " " + v.Continues) {
-			all[item{r.name, "volume", id}] = v.Name
+		all[item{r.name, "volume", v.ID}] = v.Name
+		for id := range strings.FieldsSeq(v.Continues) {
+			if withFormer {
+				all[item{r.name, "volume", id}] = v.Name
+			}
 		}
 	}
 	for _, v := range list[api.Volume](r, "volumes") { // before the trash, to which a running task may move them

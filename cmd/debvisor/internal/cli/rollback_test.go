@@ -64,7 +64,7 @@ func TestARollbackCanBeUndone(t *testing.T) {
 	u.must("vm set db --cpus 2")
 	before, data := u.vmNamed("db"), u.idOf("volume", "db-data")
 
-	u.says("vm snapshot revert db old", "former state is in snapshot before-rollback-")
+	u.says("vm snapshot revert db old", "use snapshot before-rollback-")
 	safety := u.safetySnapshots("db")[0]
 	if safety.Expires.Sub(safety.TakenAt) != api.TrashRetentionDefault || safety.Reason != "" {
 		t.Errorf("the safety snapshot is %+v", safety)
