@@ -197,11 +197,13 @@ func (a *Agent) takeCopy(ctx context.Context, r *api.Replica, volume *api.Volume
 // That nobody hears it stops nothing.
 func (a *Agent) tellReplica(ctx context.Context, r *api.Replica, text string) {
 	epoch := a.epoch()
-	if now := fsm.Replicas.Get(a.view(), r.Name); now == nil || now.State != api.ReplicaPending || now.Reason == text || epoch == 0 {
+	report := fsm.ReplicaReport{Kind: r.Kind, OfID: r.OfID, Node: a.config.Name, Epoch: epoch, Pool: r.Pool, State: api.ReplicaPending,
+		Reason: text}
+	now := fsm.Replicas.Get(a.view(), r.Name)
+	if now == nil || now.State != api.ReplicaPending || now.Reason == report.Reason || epoch == 0 {
 		return
 	}
-	_, err := a.propose(ctx, fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: r.Kind, OfID: r.OfID, Node: a.config.Name, Epoch: epoch, Pool: r.Pool,
-		State: api.ReplicaPending, Reason: text}))
+	_, err := a.propose(ctx, fsm.ReportReplica.Entry(report))
 	if err != nil && ctx.Err() == nil {
 		a.log.Debug("cannot record progress", "replica", r.Name, "error", err)
 	}

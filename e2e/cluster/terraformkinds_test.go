@@ -97,7 +97,7 @@ func TestTerraformManagesEveryKind(t *testing.T) {
 	w.apply()
 	w.write("sources.tf", "")
 	w.write("provider.tf", `provider "debvisor" { accept_data_loss = true }`) // the tenant and the pool go with their trash
-	w.wants(1, "destroy -auto-approve", "is used by monitoring_config") // the settings of the cluster stay
+	w.wants(1, "destroy -auto-approve", "is used by monitoring_config")       // the settings of the cluster stay
 	_, err = c.Client(time.Minute).Call(t.Context(), http.MethodPatch, "/v1/monitoring_config/cluster", nil,
 		map[string]any{"assistant": nil}, new(any))
 	if err != nil {

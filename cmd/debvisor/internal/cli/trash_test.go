@@ -120,7 +120,7 @@ func TestDeletedDataComesBack(t *testing.T) {
 	u.exits(statusConflict, "destroy"+apply("shop", "db", ""), "is protected")
 	u.must("vm unprotect shop")
 	u.must("vm delete shop")
-	u.must("apply -f " + writeIn(t, t.TempDir(), "pool.hcl", "pool \"local\" {\n driver = \"dir\"\n reserve = \"1000TiB\"\n}\n"))
+	u.must("apply --yes -f " + writeIn(t, t.TempDir(), "pool.hcl", "pool \"local\" {\n driver = \"dir\"\n reserve = \"1000TiB\"\n}\n"))
 	u.eventually("a full pool purges its trash", func() bool { return !stored(data) })
 	u.says("notifications list -o wide", "shop-db was purged from the trash early")
 }
