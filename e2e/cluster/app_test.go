@@ -260,7 +260,7 @@ func TestAnAppFollowsRestoresAndChangedDevices(t *testing.T) {
 	p.do("app upgrade wiki --version 1.0.1")
 	p.hasDisks("root data x")
 
-	p.do("app remove wiki")
+	p.do("app remove wiki --yes")
 	p.do("trash restore vm/wiki")
 	p.do("app install corp/wiki@1.0.1")
 	p.hasDisks("root data x")
