@@ -98,8 +98,8 @@ type Config struct {
 	// nodes that may hold the DNSSEC and TSIG keys of all zones, also while they are not voters
 	DNSNodes []string `json:"dns_nodes,omitzero" since:"3" refers:"node"`
 
-	// supervisors renew leases among themselves, so that HA VMs keep running while agents or system disks fail
-	PeerLeases bool `json:"peer_leases,omitzero" since:"6"`
+	// supervisors renew leases among themselves, so that HA VMs keep running while agents or system disks fail; default true
+	PeerLeases *bool `json:"peer_leases,omitzero" since:"6"`
 	// with peer leases, how long a node keeps its VMs while its agent is away; 0 means 5 minutes
 	UnmanagedLimit time.Duration `json:"unmanaged_limit_ns,omitzero" since:"6"`
 }

@@ -241,6 +241,9 @@ func checkConfig(tx *Tx, before, after *api.Config) *api.Error {
 	if after == nil {
 		return api.Errorf(api.CodeForbidden, "the cluster's settings cannot be deleted").Do("put them with the values you want")
 	}
+	if tx.ClusterVersion() < Version7 && after.PeerLeases != nil && !*after.PeerLeases {
+		after.PeerLeases = nil // as release 1.3.0 stores it
+	}
 	if before == nil {
 		return nil
 	}

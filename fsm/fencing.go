@@ -50,6 +50,34 @@ func voidWatchdog(tx *Tx, in WatchdogCorrection) (*api.Node, *api.Error) {
 	return Nodes.put(tx, n), nil
 }
 
+// NodeRetime is the body of node.retime.
+type NodeRetime struct {
+	Node     string            `json:"node"`
+	Epoch    uint64            `json:"epoch"`
+	Seq      uint64            `json:"seq"` // the time at which the node's supervisor said that these timings are enough for it
+	Failover api.FailoverTimes `json:"failover"`
+}
+
+// RetimeNode changes the timings of a node within its epoch. It is also a renewal, so it voids every expiry and consent that
+// was based on the former timings, and a later renewal voids it.
+var RetimeNode = transition("node.retime", Nodes, func(tx *Tx, in NodeRetime) (*api.Node, *api.Error) {
+	have, err := liveNode(tx, in.Node, in.Epoch)
+	if err != nil {
+		return nil, err
+	}
+	if have.Guard(api.HALease) == "" || in.Failover == (api.FailoverTimes{}) {
+		return nil, api.Errorf(api.CodeConflict, "can change its timings only with watchdog fencing").On(api.KindNode, in.Node)
+	}
+	n := *have
+	if n.Failover, err = failoverTimes(NodeRegister{Failover: in.Failover, HostClass: have.Class()}); err != nil {
+		return nil, err.On(api.KindNode, in.Node)
+	}
+	if err := renewLease(tx, in.Node, in.Seq); err != nil {
+		return nil, err
+	}
+	return Nodes.put(tx, n), nil
+}).forAgents().from(Version7)
+
 // EffectiveGuard is the guard on which a failover of an instance may rely. A lease does not count without a watchdog.
 func EffectiveGuard(r Reader, i *api.Instance) string {
 	if i.Guard != api.HALease || r.ClusterVersion() < Version6 {
@@ -80,9 +108,9 @@ type HASetup struct {
 
 // SetUpHA turns peer leases on, and starts the update that sets up fencing on the hosts.
 var SetUpHA = effect("cluster.setup_ha", func(tx *Tx, in HASetup) *api.Error {
-	if have := Configs.Get(tx, api.ConfigName); have != nil && !have.PeerLeases {
+	if have := Configs.Get(tx, api.ConfigName); have != nil && !PeerLeasesOn(tx) {
 		config := *have
-		config.PeerLeases = true
+		config.PeerLeases = new(true)
 		Configs.put(tx, config)
 	}
 	if len(in.Args.Nodes) == 0 {

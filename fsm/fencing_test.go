@@ -70,10 +70,10 @@ func TestTheSetupOfHAChangesEverythingOrNothing(t *testing.T) {
 		args := api.UpdateArgs{Nodes: nodes, Scope: api.UpdateScopeHA, Reboot: api.RebootNever}
 		return g.propose(fsm.SetUpHA.Entry(fsm.HASetup{Task: "setup", Args: args})).Err
 	}
-	if err := setUp("node9"); err == nil || fsm.Settings(g.f.Read()).PeerLeases {
+	if err := setUp("node9"); err == nil || fsm.PeerLeasesOn(g.f.Read()) {
 		t.Fatalf("with an unknown node: %v", err)
 	}
-	if err := setUp(); err != nil || !fsm.Settings(g.f.Read()).PeerLeases || fsm.LastUpdate(g.f.Read()) != nil {
+	if err := setUp(); err != nil || !fsm.PeerLeasesOn(g.f.Read()) || fsm.LastUpdate(g.f.Read()) != nil {
 		t.Fatalf("without nodes: %v", err)
 	}
 	if err := setUp("node2"); err != nil || fsm.ActiveUpdate(g.f.Read(), "node2") == nil || fsm.ActiveUpdate(g.f.Read(), "node1") != nil {

@@ -198,7 +198,7 @@ func transitions() []erasable {
 		ReportReplica, CheckReplica, SizeReplica, MoveVolume, ForgetReplica,
 		MakeImage, ImportImage, AdoptVM,
 		ReportFallback, BalanceInstance, BeginRevocation, EndRevocation, ReportWrites, ReportPeerLease, NoteAbsence, FailOverNode,
-		CorrectWatchdog, SetUpHA, HandOverReplicas, CheckSnapshot,
+		CorrectWatchdog, RetimeNode, SetUpHA, HandOverReplicas, CheckSnapshot,
 		ReportRedirect, DecideRedirect, MeasureReplicas,
 		SubmitTask, DispatchTask, ReportTask, AdvanceTask, ReleaseTask, FinishTask, CancelTask, ExpireTask, TrimTasks,
 		ReportSnapshot, RestoreSnapshot, ForgetSnapshot, DueSnapshot, NoteGuestCall,

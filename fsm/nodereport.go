@@ -29,6 +29,8 @@ type NodeReport struct {
 
 	// Version is the agent's release if it has changed. An agent that takes over VMs under a lease does not register.
 	Version string `json:"version,omitzero" since:"6"`
+	// Address is the node's address if it has changed, for the same reason.
+	Address string `json:"address,omitzero" since:"7"`
 }
 
 // PoolsPerNodeMax bounds what a node reports of its pools.
@@ -75,6 +77,12 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 	n.Resources = in.Resources
 	if in.Version != "" {
 		n.Version = api.CleanText(in.Version, api.NameLengthMax)
+	}
+	if in.Address != "" {
+		n.Address = in.Address
+		if err := n.Validate(); err != nil {
+			return nil, api.AsError(err).OnMissing(api.KindNode, n.Name)
+		}
 	}
 	n.MachineTypes = cleanNames(in.MachineTypes, api.MachineTypesMax)
 	n.MigrationBlocker = api.CleanText(in.MigrationBlocker, api.TextLengthMax)

@@ -28,18 +28,34 @@ var ReportPeerLease = transition("node.peer_lease", Nodes, func(tx *Tx, in PeerL
 		return nil, err.On(api.KindNode, in.Node)
 	}
 	if !slices.Equal(have.PeerLease.Guarantors, next.Guarantors) {
-		lease := Leases.Get(tx, in.Node)
-		if lease == nil || in.Seq <= lease.Seq {
-			return nil, errRenewedSince(in.Node)
+		if err := renewLease(tx, in.Node, in.Seq); err != nil {
+			return nil, err
 		}
-		renewed := *lease
-		renewed.Seq = in.Seq
-		Leases.put(tx, renewed)
 	}
 	n := *have
 	n.PeerLease = next
 	return Nodes.put(tx, n), nil
 }).forAgents().from(Version6)
+
+// renewLease fails if a later renewal has committed.
+func renewLease(tx *Tx, node string, seq uint64) *api.Error {
+	lease := Leases.Get(tx, node)
+	if lease == nil || seq <= lease.Seq {
+		return errRenewedSince(node)
+	}
+	renewed := *lease
+	renewed.Seq = seq
+	Leases.put(tx, renewed)
+	return nil
+}
+
+// PeerLeasesOn is the effective value of the setting peer_leases.
+func PeerLeasesOn(r Reader) bool {
+	if c := Configs.Get(r, api.ConfigName); c != nil && c.PeerLeases != nil {
+		return *c.PeerLeases
+	}
+	return r.ClusterVersion() >= Version7
+}
 
 func checkPeerLease(p api.PeerLease) (api.PeerLease, *api.Error) {
 	if p.Port < 0 || p.Port > math.MaxUint16 {

@@ -130,7 +130,7 @@ func disruptionObstacle(tx *Tx, u *api.NodeUpdate, claimed bool) *api.Error {
 		return updateConflict(u, "was uncordoned during the update")
 	}
 	for i := range Instances.By(tx, "owner", u.Name) {
-		if i.Executing() && (u.Scope != api.UpdateScopeDebvisor || !outlivesAgent(tx, i)) {
+		if i.Executing() && (u.Scope != api.UpdateScopeDebvisor || !outlivesAgent(tx, i) && !hasPeerLease(tx, u.Name)) {
 			return updateConflict(u, "still runs vm %s", i.VM).Naming(api.KindVM, i.VM)
 		}
 	}
@@ -144,10 +144,16 @@ func disruptionObstacle(tx *Tx, u *api.NodeUpdate, claimed bool) *api.Error {
 	return d.Obstacle(tx)
 }
 
-// outlivesAgent reports whether a guest keeps running however long its agent is down. The package's scripts use the same rule.
+// outlivesAgent reports whether a guest keeps running however long its agent is down.
 func outlivesAgent(r Reader, i *api.Instance) bool {
 	board := Boards.Get(r, i.Owner)
 	return i.Guard == "" && (board == nil || board.Manual)
+}
+
+// hasPeerLease reports whether the supervisors may keep a node's guests running while its agent restarts. Only the node knows
+// whether they do, so the leader asks it before it spares the node a drain.
+func hasPeerLease(tx *Tx, node string) bool {
+	return tx.ClusterVersion() >= Version7 && len(Nodes.Get(tx, node).PeerLease.Guarantors) > 0
 }
 
 // GuestsMayFailOver reports whether a slow restart of a node's agent could stop one of its guests.

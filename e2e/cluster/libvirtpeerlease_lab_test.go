@@ -75,7 +75,7 @@ func turnOnPeerLeases(t *testing.T, c *client.Client) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	config.PeerLeases = true
+	config.PeerLeases = new(true)
 	if _, err := configs.Put(t.Context(), config); err != nil {
 		t.Fatal(err)
 	}

@@ -173,7 +173,7 @@ func TestUnusedWatchdogsAreOfferedTogetherWithPeerLeases(t *testing.T) {
 				t.Errorf("health also has %+v", c)
 			}
 			test.advice.follow(w, haOffer)
-			if !fsm.Settings(w.view()).PeerLeases {
+			if !fsm.PeerLeasesOn(w.view()) {
 				t.Error("peer leases are still off")
 			}
 		})

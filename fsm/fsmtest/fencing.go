@@ -14,6 +14,14 @@ func (g *Generator) correctWatchdog() fsm.Entry {
 	return fsm.CorrectWatchdog.Entry(in)
 }
 
+func (g *Generator) retimeNode() fsm.Entry {
+	in := fsm.NodeRetime{Failover: api.FailoverTimes{Renew: time.Second, Lease: 8 * time.Second, Watchdog: 3 * time.Second}}
+	in.Failover.Expiry = pick[time.Duration](g, 9, 12, 30) * time.Second
+	in.Node, in.Epoch = g.liveNode()
+	in.Seq = g.leaseSeq(in.Node) + pick[uint64](g, 0, 1, 1)
+	return fsm.RetimeNode.Entry(in)
+}
+
 func (g *Generator) setUpHA() fsm.Entry {
 	in := fsm.HASetup{Task: pick(g, "setup-1", "setup-2"), Args: api.UpdateArgs{Scope: api.UpdateScopeHA, Reboot: api.RebootNever}}
 	if g.chance(2) {

@@ -106,6 +106,7 @@ func nodeMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.ReportPeerLease.Op():  (*Generator).reportPeerLease,
 		fsm.HandOverReplicas.Op(): func(g *Generator) fsm.Entry { return fsm.HandOverReplicas.Entry(fsm.HandOver{Node: g.node()}) },
 		fsm.CorrectWatchdog.Op():  (*Generator).correctWatchdog,
+		fsm.RetimeNode.Op():       (*Generator).retimeNode,
 		fsm.SetUpHA.Op():          (*Generator).setUpHA,
 		fsm.NoteAbsence.Op():      (*Generator).noteAbsence,
 		fsm.FailOverNode.Op():     (*Generator).failOverNode,

@@ -17,7 +17,7 @@ func judgeSetUp(r *service.Report) {
 	}
 	c := r.Check(r.Cluster(), notSetUpHA)
 	r.AdviseSetUp(c, unused...)
-	if !fsm.Settings(r.View).PeerLeases && r.View.ClusterVersion() >= fsm.Version6 {
+	if !fsm.PeerLeasesOn(r.View) && r.View.ClusterVersion() >= fsm.Version6 {
 		c.Repair(cmdline.SetUpHA()) // a host's own setup cannot turn peer leases on
 	}
 	c.Missing("these nodes have a watchdog for automatic failover, but do not use it: %s", service.FirstOf(unused))

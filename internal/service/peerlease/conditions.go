@@ -15,7 +15,7 @@ const notSetUp = "peer_leases_not_set_up"
 
 // judgeSetUp offers peer leases only where a watchdog proves that a supervisor runs, which it does not in debvisor dev.
 func judgeSetUp(r *service.Report) {
-	if fsm.Settings(r.View).PeerLeases || r.View.ClusterVersion() < fsm.Version6 || fsm.Nodes.Len(r.View) < 2 {
+	if fsm.PeerLeasesOn(r.View) || r.View.ClusterVersion() < fsm.Version6 || fsm.Nodes.Len(r.View) < 2 {
 		return
 	}
 	if len(r.UnusedWatchdogs()) > 0 { // the repair of ha_not_set_up turns them on
@@ -33,7 +33,7 @@ func judgeSetUp(r *service.Report) {
 func hasWatchdog(node *api.Node) bool { return node.Guard(api.HALease) != "" }
 
 func judgeNodes(r *service.Report) {
-	on := fsm.Settings(r.View).PeerLeases
+	on := fsm.PeerLeasesOn(r.View)
 	for node := range fsm.Nodes.All(r.View) {
 		if on || node.Absence != nil && !node.Lost { // a silent node keeps its guarantors when the setting is turned off
 			judgeAgent(r, node)

@@ -17,7 +17,7 @@ const withoutPeerLeases = "without peer leases, VMs with watchdog HA freeze when
 	"the system disks stall for a few seconds, and are killed if their agent stays away"
 
 func planNotes(c service.Caller, plan *service.Plan) error {
-	switch was, is := fsm.Settings(plan.Before).PeerLeases, fsm.Settings(plan.After).PeerLeases; {
+	switch was, is := fsm.PeerLeasesOn(plan.Before), fsm.PeerLeasesOn(plan.After); {
 	case is && !was:
 		noteTurningOn(plan)
 	case was && !is:

@@ -11,7 +11,7 @@ import (
 
 func safeguards(s *service.Survey) {
 	config := fsm.Settings(s.View)
-	if config.PeerLeases && slices.ContainsFunc(s.VMs, func(vm *api.VM) bool { return vm.HA == api.HALease }) {
+	if fsm.PeerLeasesOn(s.View) && slices.ContainsFunc(s.VMs, func(vm *api.VM) bool { return vm.HA == api.HALease }) {
 		s.Add(service.Safeguard{Type: api.RiskHA, Kind: api.KindConfig, Object: &config.Meta, Part: noteCode, Weaker: true,
 			Loss: lossOfPeerLeases})
 	}
@@ -24,7 +24,7 @@ func safeguards(s *service.Survey) {
 }
 
 func lossOfPeerLeases(after *fsm.View) string {
-	if fsm.Settings(after).PeerLeases { // only the VMs have changed
+	if fsm.PeerLeasesOn(after) { // only the VMs have changed
 		return ""
 	}
 	return withoutPeerLeases

@@ -29,7 +29,7 @@ func Service() service.Service {
 
 // admitSettings refuses with a conflict, because clients retry the general refusal of a field that is too new.
 func admitSettings(_ service.Caller, view *fsm.View, _, after api.Object) error {
-	if config := after.(*api.Config); config.PeerLeases || config.UnmanagedLimit != 0 {
+	if config := after.(*api.Config); config.PeerLeases != nil && *config.PeerLeases || config.UnmanagedLimit != 0 {
 		return checkVersion(view)
 	}
 	return nil
