@@ -98,7 +98,7 @@ func whileHeld(ctx context.Context, work func(ctx context.Context) error) error 
 func (a *Agent) guardWork(ctx context.Context, name string, epoch uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, guardTimeout)
 	defer cancel()
-	err := a.config.Supervisor.Guard(ctx, supervisor.Guard{Guest: supervisor.Guest{VM: name, Gen: 1}, Epoch: epoch, Watchdog: a.watchdogLatest()}, a.config.Cell, a.config.Cell)
+	err := a.config.Supervisor.Guard(ctx, a.guardFor(supervisor.Guest{VM: name, Gen: 1}, epoch), a.config.Cell, a.config.Cell)
 	if err != nil {
 		return api.Errorf(api.CodeUnavailable, "waiting for the supervisor: %s", printable(err.Error()))
 	}

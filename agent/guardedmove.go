@@ -104,7 +104,7 @@ func (a *Agent) guardArrival(ctx context.Context, s MigrationStream, o *offer, i
 	for _, f := range o.Files {
 		locked = locked || f.Kind == api.KindVolume && in.Files[f.Path].Image()
 	}
-	g := supervisor.Guard{Guest: supervisor.Guest{VM: s.VM, Gen: in.Gen, FileLocked: locked}, Epoch: epoch, Watchdog: a.watchdogLatest()}
+	g := a.guardFor(supervisor.Guest{VM: s.VM, Gen: in.Gen, FileLocked: locked}, epoch)
 	reach := a.config.Guarding.Reach(s.VM, in.Gen)
 	if err := a.config.Supervisor.Guard(within, g, reach.Monitor, reach.Cell); err != nil {
 		return api.Errorf(api.CodeUnavailable, "waiting for the supervisor on node %s: %s", a.config.Name, printable(err.Error())).

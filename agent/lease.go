@@ -67,6 +67,9 @@ func (a *Agent) keepLease(ctx context.Context) error {
 	if err := k.carryOut(effects); err != nil {
 		return err
 	}
+	if a.config.Supervisor != nil {
+		k.work.Go(func() { k.keepTimes(ctx) })
+	}
 	return k.run()
 }
 
@@ -162,7 +165,7 @@ func (k *keeper) carryOut(effects []lease.Effect) error {
 		case lease.Send:
 			k.send(effect)
 		case lease.Extend:
-			k.tell(supervisor.Lease(effect))
+			k.extend(effect)
 		case lease.KillGuests:
 			if err := k.killGuests(effect); err != nil {
 				return err
@@ -172,6 +175,17 @@ func (k *keeper) carryOut(effects []lease.Effect) error {
 		}
 	}
 	return nil
+}
+
+func (k *keeper) extend(e lease.Extend) {
+	s := k.a.config.Supervisor
+	if s == nil {
+		return
+	}
+	if status, _ := s.Status(); status.HandsOver {
+		s.Tell(k.a.registration())
+	}
+	s.Tell(supervisor.Lease(e))
 }
 
 func (k *keeper) tell(e supervisor.Event) {

@@ -16,8 +16,8 @@ import (
 // Supervisor is the process beside this one that freezes and kills guests when
 // the lease that they run under ends.
 type Supervisor interface {
-	// Tell hands an event over. Events arrive in their order; what is told while
-	// the supervisor cannot be reached is lost. It does not block.
+	// Tell hands an event over. Events arrive in their order. None is lost, unless the
+	// supervisor's guests are. It does not block.
 	Tell(e supervisor.Event)
 	// Guard asks for a guest to be guarded, and blocks until it is. A guard
 	// whose acceptance nobody waits for any more is given back.
@@ -265,7 +265,7 @@ func (a *Agent) startGuarded(ctx context.Context, s *sight, spec plugins.DomainS
 	if err := a.mayRun(s.row, s.row.Gen); err != nil { // which is on disk by now
 		return err
 	}
-	g := supervisor.Guard{Guest: supervisor.Guest{VM: s.id, Gen: s.row.Gen, FileLocked: fileLocked(spec)}, Epoch: s.row.OwnerEpoch, Watchdog: a.watchdogLatest()}
+	g := a.guardFor(supervisor.Guest{VM: s.id, Gen: s.row.Gen, FileLocked: fileLocked(spec)}, s.row.OwnerEpoch)
 	within, cancel := context.WithTimeout(ctx, guardTimeout)
 	defer cancel()
 	reach := a.config.Guarding.Reach(s.id, s.row.Gen)

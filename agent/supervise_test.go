@@ -48,6 +48,8 @@ func (d *dog) Timeout() time.Duration {
 	return timing.Default.Watchdog + d.late
 }
 
+func (d *dog) SetTimeout(time.Duration) error { return d.Pet() }
+
 func (d *dog) Pet() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -139,7 +141,7 @@ func (s *supervisedHost) supervise() {
 	deadline := time.Now().Add(patience)
 	for { // the lock of the one before goes with its last descriptor
 		process, err = supervise.New(supervise.Config{Dir: s.memory, Times: timing.Default, Cells: s.cells, Log: slog.New(slog.DiscardHandler),
-			Watchdog: func() (supervise.Watchdog, error) { return &s.dog, nil }, Barrier: s.barrier})
+			Watchdog: func(time.Duration) (supervise.Watchdog, error) { return &s.dog, nil }, Barrier: s.barrier})
 		if err == nil || time.Now().After(deadline) {
 			break
 		}

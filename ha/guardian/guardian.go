@@ -11,6 +11,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"os/signal"
 	"runtime/debug"
 	"strings"
 	"time"
@@ -73,18 +74,42 @@ func Main(ctx context.Context, args []string, out io.WriteCloser, errOut io.Writ
 	return Run(ctx, s, errOut)
 }
 
-// Run supervises the guests of this host until the context ends. It writes what happens
-// to log.
+// Run supervises the guests of this host until the context ends, or RestartSignal arrives.
+// It writes what happens to log.
 func Run(ctx context.Context, s Settings, log io.Writer) error {
 	debug.SetGCPercent(garbagePercent)
 	logger := slog.New(slog.NewTextHandler(supervise.Unblocking(log), &slog.HandlerOptions{Level: slog.LevelInfo}))
 	if err := supervise.Harden(); err != nil {
 		logger.Warn("cannot harden the supervisor against stalls; a long stall makes the watchdog reset the host", "error", err)
 	}
-	if s.PeersOnly {
-		return s.runPeersOnly(ctx, logger)
+	watchdog.KeepAcrossExec(false)
+	restart := make(chan os.Signal, 1)
+	signal.Notify(restart, RestartSignal)
+	defer signal.Stop(restart)
+	if running, ok := Running(s.Dir); ok && supervise.Armed(s.Dir) && s.withWatchdogOf(running) != s {
+		logger.Warn("the armed watchdog stays in use; for another one, drain the node and restart the supervisor")
+		s = s.withWatchdogOf(running)
 	}
-	supervisor, err := supervise.New(supervise.Config{Dir: s.Dir, Times: s.Times, Cells: cells{}, Log: logger, Watchdog: s.open,
+	run := s.runGuests
+	if s.PeersOnly {
+		run = s.runPeersOnly
+	}
+	err := run(ctx, restart, logger)
+	if errors.Is(err, supervise.ErrHandedOver) {
+		return nil
+	}
+	if ctx.Err() != nil && !supervise.Armed(s.Dir) {
+		err = errors.Join(err, s.forget())
+	}
+	return err
+}
+
+func (s Settings) runGuests(ctx context.Context, restart <-chan os.Signal, logger *slog.Logger) error {
+	times := s.Times
+	if s.Simulated != 0 {
+		times = times.Fit(s.Simulated)
+	}
+	supervisor, err := supervise.New(supervise.Config{Dir: s.Dir, Times: times, Cells: cells{}, Log: logger, Watchdog: s.open,
 		Barrier: writebarrier.Program()})
 	if err != nil {
 		return fmt.Errorf("start the supervisor: %w", err)
@@ -96,24 +121,25 @@ func Run(ctx context.Context, s Settings, log io.Writer) error {
 	}
 	logger.Info("supervising", "dir", s.Dir, "expiry", s.Times.Expiry)
 	defer s.startPeers(ctx, supervisor, logger)()
+	defer s.startHandOvers(ctx, restart, supervisor, logger)()
 	return supervisor.Run(ctx)
 }
 
 // open opens what resets this host, real or simulated. One that watches and cannot be
 // relied on comes with an error.
-func (s Settings) open() (supervise.Watchdog, error) {
+func (s Settings) open(timeout time.Duration) (supervise.Watchdog, error) {
 	if s.Simulated == 0 {
-		device, err := watchdog.Open(watchdog.Config{Device: s.Device, Identity: s.Identity, Soft: s.Soft, Timeout: s.Times.Watchdog})
+		device, err := watchdog.Open(watchdog.Config{Device: s.Device, Identity: s.Identity, Soft: s.Soft, Timeout: timeout})
 		if device == nil {
 			return nil, err // and no interface that holds nil
 		}
 		return device, err
 	}
-	dog, err := simdog.Open(s.Dir, s.Simulated, []string{"/proc/self/exe", WatchdogWord, s.Ends})
+	dog, err := simdog.Open(s.Dir, timeout, []string{"/proc/self/exe", WatchdogWord, s.Ends})
 	if err != nil {
 		return nil, err
 	}
-	return dog, nil
+	return dog, dog.SetTimeout(timeout)
 }
 
 // Watch is the watchdog of a simulated host: it ends what is in the group, if one is

@@ -176,7 +176,7 @@ func (w *world) bite(h *host, life int) {
 func (w *world) pet(h *host) {
 	w.petted(h)
 	h.watches = h.started.Watchdog
-	h.sup.Watched(h.watches)
+	h.sup.Watched(0, h.watches)
 	h.dog = h.local() + h.watches
 	next := bite{at: w.now + h.after(h.watches), serial: w.serial, life: h.qemu.life}
 	w.serial++

@@ -88,8 +88,12 @@ func (n *Node) Step(now time.Duration, e Event) []Effect {
 			n.phase = ending
 			return []Effect{KillGuests{n.epoch}}
 		}
-		if n.phase == renewing && e.Epoch == n.epoch && e.Lease > 0 {
+		if n.phase == renewing && e.Epoch == n.epoch && n.length == 0 {
 			n.length = e.Lease
+		}
+	case Obeyed:
+		if n.phase == renewing && e.Epoch == n.epoch && e.Length > 0 {
+			n.length = e.Length
 		}
 	case Outdated:
 		if n.phase == renewing {
@@ -165,6 +169,15 @@ type Row struct {
 	Live  bool
 	Lease time.Duration // that the epoch has registered
 }
+
+// Obeyed is how long the supervisor lets a lease of the epoch last. Unlike a row, which may be an old one, that is never longer
+// than the log counts on.
+type Obeyed struct {
+	Epoch  uint64
+	Length time.Duration
+}
+
+func (Obeyed) event() {}
 
 // Outdated says that the node should register anew although its epoch goes on, see
 // timing.Outdated; or that it is about to give that up by itself.

@@ -63,8 +63,7 @@ func Run(ctx context.Context, out io.WriteCloser, dir string, timeout time.Durat
 	if err != nil {
 		return fmt.Errorf("open the simulated watchdog: %w", err)
 	}
-	petted := boottime()
-	if err := writePet(pets, uint64(petted)); err != nil {
+	if err := writePet(pets, uint64(boottime())); err != nil {
 		return err
 	}
 	if err := os.WriteFile(filepath.Join(dir, watchdogNote), []byte(timeout.String()), 0o600); err != nil {
@@ -87,8 +86,7 @@ func Run(ctx context.Context, out io.WriteCloser, dir string, timeout time.Durat
 		if err != nil {
 			return err
 		}
-		petted = max(petted, time.Duration(pet))
-		if now >= petted+timeout {
+		if now >= time.Duration(pet)+timeout {
 			_ = writePet(pets, bitten)
 			bite(dir, end)
 			return nil
@@ -141,6 +139,7 @@ func bite(dir string, end func() (left bool)) {
 type Watchdog struct {
 	pets    *os.File
 	timeout time.Duration
+	longer  time.Duration // than the timeout of its process; pets are dated so much later
 }
 
 // Open opens the watchdog of the simulated host, which begins to watch
@@ -191,7 +190,13 @@ func startWatchdog(dir string, timeout time.Duration, program []string) error {
 func (w *Watchdog) Name() string { return "simulated" }
 
 // Timeout is how long after the last pet the host ends.
-func (w *Watchdog) Timeout() time.Duration { return w.timeout }
+func (w *Watchdog) Timeout() time.Duration { return w.timeout + w.longer }
+
+// SetTimeout changes the timeout, and pets the watchdog.
+func (w *Watchdog) SetTimeout(timeout time.Duration) error {
+	w.longer = timeout - w.timeout
+	return w.Pet()
+}
 
 // Pet puts the end of the host off. It fails when the watchdog has bitten: a host
 // that was reset has no watchdog before it opens it again.
@@ -207,5 +212,5 @@ func (w *Watchdog) Pet() error {
 	if before == bitten || stat.Nlink == 0 {
 		return errors.New("the simulated watchdog has fired")
 	}
-	return writePet(w.pets, uint64(boottime()))
+	return writePet(w.pets, uint64(max(0, boottime()+w.longer)))
 }

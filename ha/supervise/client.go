@@ -2,11 +2,14 @@ package supervise
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,32 +18,35 @@ import (
 
 const (
 	dialAgain  = 200 * time.Millisecond
-	messageMax = 4096 // that wait to be written
+	messageMax = 4 * guestsMax // that wait to be taken in
 )
 
 // Client is an agent's connection to the supervisor, made again when it breaks.
 type Client struct {
-	path string
+	path    string
+	session uint64
 
 	mu      sync.Mutex // guards below
 	line    *line      // nil: no connection
+	told    uint64
+	unseen  []message // that no supervisor has confirmed, in their order
 	changed chan struct{}
 }
 
 // line is one connection.
 type line struct {
 	conn    net.Conn
-	told    uint64
-	out     []message
-	waiting chan struct{} // holds a token while there is something to write
-	seen    uint64
+	written uint64                // the number of the last message that was handed to the writer
+	waiting chan struct{}         // holds a token while there is something to write
 	status  *supervisor.Status    // nil: the supervisor has not spoken yet
 	guards  map[key]chan<- answer // by those who wait
 	closed  chan struct{}         // when it has ended
 }
 
 // NewClient is a client of the supervisor in that socket. Run makes it work.
-func NewClient(path string) *Client { return &Client{path: path, changed: make(chan struct{})} }
+func NewClient(path string) *Client {
+	return &Client{path: path, session: rand.Uint64() | 1, changed: make(chan struct{})} // #nosec G404 -- it only has to differ
+}
 
 // Run keeps the connection until ctx ends; then it returns nil.
 func (c *Client) Run(ctx context.Context) error {
@@ -63,6 +69,7 @@ func (c *Client) serve(ctx context.Context, conn net.Conn) {
 	defer stop()
 	c.mu.Lock()
 	c.line = l
+	l.wake()
 	c.mu.Unlock()
 	var writer sync.WaitGroup
 	writer.Go(func() { c.write(l) })
@@ -78,6 +85,9 @@ func (c *Client) serve(ctx context.Context, conn net.Conn) {
 	_ = conn.Close()
 	c.mu.Lock()
 	c.line = nil
+	if l.status != nil && !l.status.HandsOver { // it would apply them twice, and its successor kills its guests
+		c.unseen = nil
+	}
 	close(l.closed)
 	c.broadcast()
 	c.mu.Unlock()
@@ -89,7 +99,7 @@ func (c *Client) serve(ctx context.Context, conn net.Conn) {
 func (c *Client) take(l *line, r reply) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l.seen = max(l.seen, r.Seen)
+	c.unseen = c.unseen[c.after(r.Seen):]
 	if r.Status != nil {
 		l.status = r.Status
 	}
@@ -98,11 +108,24 @@ func (c *Client) take(l *line, r reply) {
 		if waits := l.guards[k]; waits != nil {
 			delete(l.guards, k)
 			waits <- a // has room for one
-		} else if a.Accepted {
-			c.send(l, supervisor.Release{VM: a.VM, Gen: a.Gen}, nil)
+		} else {
+			c.giveBack(a)
 		}
 	}
 	c.broadcast()
+}
+
+// giveBack releases a guard that was accepted for a guest which will not be started. The caller holds c.mu.
+func (c *Client) giveBack(a answer) {
+	if a.Accepted && !a.Running {
+		c.send(supervisor.Release{VM: a.VM, Gen: a.Gen}, nil)
+	}
+}
+
+// after is the index of the first unseen message with a higher number. The caller holds c.mu.
+func (c *Client) after(n uint64) int {
+	i, _ := slices.BinarySearchFunc(c.unseen, n+1, func(m message, n uint64) int { return cmp.Compare(m.N, n) })
+	return i
 }
 
 func (c *Client) broadcast() {
@@ -111,21 +134,27 @@ func (c *Client) broadcast() {
 }
 
 // send queues a message. The caller holds c.mu.
-func (c *Client) send(l *line, e supervisor.Event, with func(*message)) {
+func (c *Client) send(e supervisor.Event, with func(*message)) {
 	m, ok := encode(e)
 	if !ok {
 		return
 	}
-	if len(l.out) == messageMax {
-		_ = l.conn.Close() // the supervisor reads nothing: begin anew
-		return
+	if len(c.unseen) == messageMax { // the supervisor has taken in nothing for far longer than its watchdog allows
+		c.unseen = nil
+		c.send(supervisor.Abandon{}, nil)
 	}
-	l.told++
-	m.N = l.told
+	c.told++
+	m.Session, m.N = c.session, c.told
 	if with != nil {
 		with(&m)
 	}
-	l.out = append(l.out, m)
+	c.unseen = append(c.unseen, m)
+	if c.line != nil {
+		c.line.wake()
+	}
+}
+
+func (l *line) wake() {
 	select {
 	case l.waiting <- struct{}{}:
 	default:
@@ -140,8 +169,8 @@ func (c *Client) write(l *line) {
 		case <-l.waiting:
 		}
 		c.mu.Lock()
-		out := l.out
-		l.out = nil
+		out := c.unseen[c.after(l.written):] // a queued message never changes
+		l.written = c.told
 		c.mu.Unlock()
 		for _, m := range out {
 			raw, err := json.Marshal(m)
@@ -157,14 +186,12 @@ func (c *Client) write(l *line) {
 	}
 }
 
-// Tell hands an event over. Events arrive in their order; what is told while
-// there is no connection is lost. It does not block.
+// Tell hands an event over. Events arrive once and in their order, also at the successor of a supervisor that hands over. It does
+// not block.
 func (c *Client) Tell(e supervisor.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.line != nil {
-		c.send(c.line, e, nil)
-	}
+	c.send(e, nil)
 }
 
 // Guard asks for a guest to be guarded, and blocks until it is: Accepted by a
@@ -179,7 +206,7 @@ func (c *Client) Guard(ctx context.Context, g supervisor.Guard, monitor, cell st
 		return errors.New("it is not responding")
 	}
 	l.guards[k] = answered
-	c.send(l, g, func(m *message) { m.Monitor, m.Cell = monitor, cell })
+	c.send(g, func(m *message) { m.Monitor, m.Cell = monitor, cell })
 	c.mu.Unlock()
 	select {
 	case a := <-answered:
@@ -195,9 +222,7 @@ func (c *Client) Guard(ctx context.Context, g supervisor.Guard, monitor, cell st
 		delete(l.guards, k)
 		select {
 		case a := <-answered: // it came in this moment
-			if a.Accepted {
-				c.send(l, supervisor.Release{VM: g.VM, Gen: g.Gen}, nil)
-			}
+			c.giveBack(a)
 		default:
 		}
 		return fmt.Errorf("it did not respond in time: %w", ctx.Err())
@@ -212,7 +237,7 @@ func (c *Client) Status() (status supervisor.Status, ok bool) {
 	if c.line == nil || c.line.status == nil {
 		return status, false
 	}
-	return *c.line.status, c.line.seen >= c.line.told
+	return *c.line.status, len(c.unseen) == 0
 }
 
 // Changed closes when Status may answer otherwise.

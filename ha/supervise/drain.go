@@ -12,7 +12,7 @@ import (
 const drainNotice = time.Second
 
 // noteFiles precedes an event that can end a guest, and reports whether the agent has listed files for it.
-func (p *Process) noteFiles(ctx context.Context, event supervisor.Event) error {
+func (p *Process) noteFiles(event supervisor.Event) {
 	var remote supervisor.Remote
 	switch e := event.(type) {
 	case supervisor.Gone:
@@ -20,13 +20,12 @@ func (p *Process) noteFiles(ctx context.Context, event supervisor.Event) error {
 	case supervisor.Release:
 		remote = supervisor.Remote(e)
 	default:
-		return nil
+		return
 	}
 	files, err := writebarrier.In(p.config.Dir).Read(remote.VM)
-	if p.config.Barrier == nil || err == nil && len(files) == 0 {
-		return nil
+	if p.config.Barrier != nil && (err != nil || len(files) > 0) {
+		p.step(remote)
 	}
-	return p.step(ctx, remote)
 }
 
 // drain reports Drained once no write of a guest can still arrive.

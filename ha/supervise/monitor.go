@@ -92,7 +92,7 @@ func (m *monitor) next(failed *order) (o order, ok, over bool) {
 }
 
 // run carries out orders until the guest is gone. done is called with each that the
-// guest has to confirm.
+// guest has confirmed.
 func (m *monitor) run(ctx context.Context, done func(order)) {
 	defer m.close()
 	var failed *order
@@ -121,9 +121,7 @@ func (m *monitor) run(ctx context.Context, done func(order)) {
 			continue
 		}
 		failed = nil
-		if o.want != goOn {
-			done(o)
-		}
+		done(o)
 	}
 }
 

@@ -37,7 +37,7 @@ func newSession(conn net.Conn) *session {
 // serve hands on what the agent says, until the connection ends.
 func (s *session) serve(ctx context.Context, in chan<- input) {
 	defer s.end()
-	if !ofOurs(s.conn) {
+	if !Trusted(s.conn) {
 		return
 	}
 	stop := context.AfterFunc(ctx, s.end)
@@ -64,9 +64,9 @@ func (s *session) serve(ctx context.Context, in chan<- input) {
 	}
 }
 
-// ofOurs reports whether the other end may say what becomes of guests: it runs as
+// Trusted reports whether the other end may say what becomes of guests: it runs as
 // the same user, or as root.
-func ofOurs(conn net.Conn) bool {
+func Trusted(conn net.Conn) bool {
 	u, ok := conn.(*net.UnixConn)
 	if !ok {
 		return false

@@ -1,9 +1,7 @@
 package supervise
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -23,16 +21,9 @@ func Guarded(dir string) (guests []supervisor.Leftover, ran bool, err error) {
 	if _, err := os.Stat(filepath.Join(dir, lockName)); errors.Is(err, fs.ErrNotExist) {
 		return nil, false, nil
 	}
-	path := filepath.Join(dir, leftoversName)
-	raw, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, true, nil
+	last, err := readSaved(dir)
+	for _, g := range last.Guests {
+		guests = append(guests, g.Leftover)
 	}
-	if err == nil {
-		err = json.Unmarshal(raw, &guests)
-	}
-	if err != nil {
-		return nil, true, fmt.Errorf("read supervised VMs from %s: %w", path, err)
-	}
-	return guests, true, nil
+	return guests, true, err
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/debvisor/debvisor/ha/supervise"
 )
@@ -22,7 +23,7 @@ func (d disarmable) Disarm() error { return d.disarm() }
 func (r *rig) stopWith(disarm func() error) error {
 	r.t.Helper()
 	config := r.config()
-	config.Watchdog = func() (supervise.Watchdog, error) { return disarmable{r, disarm}, nil }
+	config.Watchdog = func(time.Duration) (supervise.Watchdog, error) { return disarmable{r, disarm}, nil }
 	process, err := supervise.New(config)
 	if err != nil {
 		r.t.Fatal(err)

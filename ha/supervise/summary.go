@@ -14,7 +14,7 @@ type Summary struct {
 }
 
 func (p *Process) summarize(now time.Duration) {
-	p.summary.Store(&Summary{Epoch: p.core.Epoch(), NeedsAgent: p.ending || p.core.NeedsAgent(now), Guests: p.written})
+	p.summary.Store(&Summary{Epoch: p.core.Epoch(), NeedsAgent: p.ending || p.core.NeedsAgent(now), Guests: p.core.Guests()})
 }
 
 // Summary returns the state after the last event. Any goroutine may call it.

@@ -6,7 +6,6 @@ package supervise
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -31,6 +30,8 @@ type Watchdog interface {
 	// Timeout is how long after the last pet the host is reset, as it was read
 	// back from the device.
 	Timeout() time.Duration
+	// SetTimeout also pets it. The device may round the timeout.
+	SetTimeout(time.Duration) error
 	Pet() error
 }
 
@@ -56,10 +57,10 @@ type Cells interface {
 type Config struct {
 	Dir   string // in memory, so that a host that was reset has forgotten it
 	Times timing.Times
-	// Watchdog opens what resets the host. That pets it, so it is done once, and not
-	// before the guests of a former supervisor are gone. An error says why no VM may rely
-	// on it; one that watches all the same is returned beside it, and petted.
-	Watchdog func() (Watchdog, error)
+	// Watchdog opens what resets the host, with a timeout. That pets it, so it is done once, and only
+	// when a pet is safe. An error says why no VM may rely on it; one that watches all the same is
+	// returned beside it, and petted.
+	Watchdog func(timeout time.Duration) (Watchdog, error)
 	Cells    Cells
 	Log      *slog.Logger
 	// Barrier is the command line of the write barrier. Without one, a guest is gone with its last process.
@@ -70,9 +71,8 @@ const (
 	// SocketName is where in its directory a supervisor listens.
 	SocketName = "supervisor.sock"
 
-	notOpened     = "it will be opened once the previous supervisor's VMs have stopped"
-	leftoversName = "guests.json"
-	lockName      = "lock"
+	notOpened = "it will be opened once the previous supervisor's VMs have stopped"
+	lockName  = "lock"
 
 	tickEvery   = 250 * time.Millisecond
 	endWait     = 30 * time.Second       // for guests to be gone before an orderly end
@@ -83,6 +83,7 @@ const (
 	guestsMax   = 4096 // guarded at a time
 	reachMax    = 2 * guestsMax
 	inputsMax   = 1024 // that wait to be taken in
+	batchMax    = 64   // inputs whose state is saved together
 	fileModeDir = 0o700
 )
 
@@ -101,20 +102,20 @@ type key struct {
 	gen uint64
 }
 
-// kept is what a next process must know of a guest.
-type kept struct {
-	supervisor.Leftover
-	Monitor string `json:"monitor"`
-	Cell    string `json:"cell"`
-}
-
 // input is an event, and the session whose message brought it.
 type input struct {
-	event supervisor.Event
-	from  *session // nil: none
-	n     uint64   // of the message
-	reach *kept    // with a guard
-	hello bool     // the session has begun
+	event   supervisor.Event
+	from    *session // nil: none
+	message position
+	reach   *kept // with a guard
+	hello   bool  // the session has begun
+}
+
+// decision is an effect that waits until the state is saved.
+type decision struct {
+	effect  supervisor.Effect
+	at      time.Duration
+	routine bool // it is not logged
 }
 
 // Process supervises the guests of one host.
@@ -129,12 +130,18 @@ type Process struct {
 	reach    map[key]kept // of guests that are guarded, and of some that were
 	monitors map[key]*monitor
 	dying    map[key]bool // whose end is waited for
-	written  []supervisor.Leftover
+	saved    saved        // as it was last written
+	applied  position     // the agent's last message that was taken in
+	unsaid   uint64       // the number of the last one that the session has yet to hear of; 0: none
+	decided  []decision
+	batched  int      // inputs since the last flush
 	ending   bool     // in order: no guest is guarded any more
 	session  *session // nil: no agent
 	in       chan input
 	ended    chan key // whose end is waited for no more
 	failed   chan error
+	leave    chan *handOver
+	leaving  *handOver // nil: none waits
 	summary  atomic.Pointer[Summary]
 }
 
@@ -154,18 +161,17 @@ func New(config Config) (*Process, error) {
 		return nil, fmt.Errorf("open the supervisor's directory: %w", err)
 	}
 	p := &Process{config: config, root: root, problem: notOpened, reach: map[key]kept{}, monitors: map[key]*monitor{}, dying: map[key]bool{},
-		in: make(chan input, inputsMax), ended: make(chan key, guestsMax), failed: make(chan error, 1)}
+		in: make(chan input, inputsMax), ended: make(chan key, guestsMax), failed: make(chan error, 1), leave: make(chan *handOver)}
 	if err := p.lock(); err != nil {
 		return nil, errors.Join(err, root.Close())
 	}
-	left, err := p.leftovers()
-	if err != nil {
-		return nil, errors.Join(err, root.Close())
-	}
 	t := config.Times
-	p.core = supervisor.New(supervisor.Config{Lease: t.Lease, FreezeBefore: timing.FreezeBefore, ExpiryAfter: t.Expiry - t.Lease,
-		KillWait: killWait, KillAgain: killAgain}, left...)
-	p.written = p.core.Guests()
+	err = p.load(supervisor.Config{Lease: t.Lease, FreezeBefore: timing.FreezeBefore, ExpiryAfter: t.Expiry - t.Lease,
+		KillWait: killWait, KillAgain: killAgain, Watchdog: t.Watchdog, Started: Boottime()})
+	if err != nil {
+		p.close()
+		return nil, err
+	}
 	return p, nil
 }
 
@@ -196,30 +202,9 @@ func (p *Process) lock() error {
 	return nil
 }
 
-func (p *Process) leftovers() ([]supervisor.Leftover, error) {
-	raw, err := p.root.ReadFile(leftoversName)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	var all []kept
-	if err == nil {
-		err = json.Unmarshal(raw, &all)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the previous supervisor's VMs: %w", err)
-	}
-	out := make([]supervisor.Leftover, 0, len(all))
-	for _, k := range all {
-		out = append(out, k.Leftover)
-		p.reach[key{k.VM, k.Gen}] = k
-	}
-	return out, nil
-}
-
-// Run supervises until the context ends. Then it ends the guests that are left, which another
-// supervisor would not trust, and the host may take its time, as to shut down: nothing is
-// guarded there before another one has begun. An error leaves guests as they are: the
-// next supervisor ends them, or the watchdog bites.
+// Run supervises until the context ends. Then it ends the guests that are left, and the host may take its time, as to shut down:
+// nothing is guarded there before another supervisor has begun. An error leaves guests as they are: the next supervisor continues
+// with them, or the watchdog bites.
 func (p *Process) Run(until context.Context) error {
 	defer p.close()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(until))
@@ -229,16 +214,20 @@ func (p *Process) Run(until context.Context) error {
 		return err
 	}
 	defer func() { _ = listener.Close() }()
-	if err := p.step(ctx, supervisor.Tick{}); err != nil { // so that no agent is told of a watchdog that is yet to be opened
+	p.step(supervisor.Tick{})
+	if err := p.flush(ctx); err != nil { // so that no agent is told of a watchdog that is yet to be opened
 		return err
 	}
+	return p.loop(ctx, until.Done())
+}
+
+func (p *Process) loop(ctx context.Context, end <-chan struct{}) error {
 	ticker := time.NewTicker(tickEvery)
 	defer ticker.Stop()
 	due := time.NewTimer(0)
 	defer due.Stop()
-	end, late := until.Done(), (<-chan time.Time)(nil)
+	var late <-chan time.Time
 	for {
-		var err error
 		select {
 		case <-end:
 			end, late, p.ending = nil, time.After(endWait), true
@@ -247,22 +236,34 @@ func (p *Process) Run(until context.Context) error {
 			}
 		case <-late:
 			return fmt.Errorf("%d VMs did not stop; the watchdog will reset this host unless another supervisor starts", len(p.core.Guests()))
-		case err = <-p.failed:
+		case err := <-p.failed:
+			return err
 		case <-ticker.C:
-			err = p.step(ctx, supervisor.Tick{})
+			p.step(supervisor.Tick{})
 		case <-due.C:
-			err = p.step(ctx, supervisor.Tick{})
+			p.step(supervisor.Tick{})
 		case k := <-p.ended:
 			delete(p.dying, k)
+		case h := <-p.leave:
+			p.awaitHandOver(h)
 		case in := <-p.in:
-			err = p.take(ctx, in)
-		}
-		if err == nil && p.ending {
-			if err = p.endGuests(ctx); err == nil && len(p.core.Guests()) == 0 {
-				return p.rest()
+			if err := p.take(ctx, in); err != nil {
+				return err
+			}
+			if p.batched++; len(p.in) > 0 && p.batched < batchMax {
+				continue
 			}
 		}
-		if err != nil {
+		if p.ending {
+			p.endGuests()
+		}
+		if err := p.flush(ctx); err != nil {
+			return err
+		}
+		if p.ending && len(p.core.Guests()) == 0 {
+			return errors.Join(p.rest(), p.root.Remove(savedName))
+		}
+		if err := p.handOver(ctx); err != nil {
 			return err
 		}
 		now := Boottime()
@@ -281,16 +282,12 @@ func (p *Process) close() {
 
 // endGuests has all guests killed that have come into being. Of the others the agent
 // tells what becomes of them.
-func (p *Process) endGuests(ctx context.Context) error {
+func (p *Process) endGuests() {
 	for _, g := range p.core.Guests() {
-		if g.Unborn {
-			continue
-		}
-		if err := p.step(ctx, supervisor.Release{VM: g.VM, Gen: g.Gen}); err != nil {
-			return err
+		if !g.Unborn {
+			p.step(supervisor.Release{VM: g.VM, Gen: g.Gen})
 		}
 	}
-	return nil
 }
 
 // rest gives a host without guests the time to shut down.
@@ -306,6 +303,12 @@ func (p *Process) rest() error {
 
 // take takes in what came from outside.
 func (p *Process) take(ctx context.Context, in input) error {
+	g, guards := in.event.(supervisor.Guard)
+	if in.hello || guards { // earlier effects are for the former session, and for the former guest in that cell
+		if err := p.flush(ctx); err != nil {
+			return err
+		}
+	}
 	switch {
 	case in.hello:
 		if p.session != nil {
@@ -314,30 +317,39 @@ func (p *Process) take(ctx context.Context, in input) error {
 		p.session = in.from
 		p.session.say(p.status(), 0)
 		return nil
-	case in.from != nil && in.from != p.session:
+	case in.from == nil:
+		p.step(in.event)
+		return nil
+	case in.from != p.session:
 		return nil // it was replaced
 	}
-	if g, ok := in.event.(supervisor.Guard); ok {
-		if p.ending {
-			p.refuse(in, g, "the supervisor is stopping")
-			return nil
-		}
-		if len(p.core.Guests()) >= guestsMax {
-			p.refuse(in, g, fmt.Sprintf("the limit of %d supervised VMs is reached", guestsMax))
-			return nil
-		}
-		if err := p.makeRoom(g, *in.reach); err != nil {
-			p.refuse(in, g, "a previous instance of the VM has not stopped yet: "+err.Error())
+	p.unsaid = in.message.N
+	if p.applied.includes(in.message) {
+		return nil
+	}
+	p.applied = in.message
+	if guards {
+		if reason := p.refusal(g, *in.reach); reason != "" {
+			p.session.answer(answer{VM: g.VM, Gen: g.Gen, Reason: reason})
 			return nil
 		}
 	}
-	if err := p.step(ctx, in.event); err != nil {
-		return err
-	}
-	if in.from != nil {
-		p.session.say(p.status(), in.n)
-	}
+	p.step(in.event)
 	return nil
+}
+
+// refusal says why a guard is not even asked for; empty: it is.
+func (p *Process) refusal(g supervisor.Guard, reach kept) string {
+	if p.ending {
+		return "the supervisor is stopping"
+	}
+	if len(p.core.Guests()) >= guestsMax {
+		return fmt.Sprintf("the limit of %d supervised VMs is reached", guestsMax)
+	}
+	if err := p.makeRoom(g, reach); err != nil {
+		return "a previous instance of the VM has not stopped yet: " + err.Error()
+	}
+	return ""
 }
 
 // makeRoom forgets where an earlier run of the guest was: it may be started at the
@@ -348,18 +360,14 @@ func (p *Process) makeRoom(g supervisor.Guard, reach kept) error {
 	if slices.ContainsFunc(p.core.Guests(), func(have supervisor.Leftover) bool { return have.VM == g.VM }) {
 		return nil
 	}
-	if err := p.config.Cells.Clear(reach.Cell); err != nil {
-		return err
+	if !g.Running {
+		if err := p.config.Cells.Clear(reach.Cell); err != nil {
+			return err
+		}
 	}
 	p.prune()
 	p.reach[key{g.VM, g.Gen}] = reach
 	return nil
-}
-
-// refuse answers a guard that is not even asked for.
-func (p *Process) refuse(in input, g supervisor.Guard, reason string) {
-	p.session.answer(answer{VM: g.VM, Gen: g.Gen, Reason: reason})
-	p.session.say(p.status(), in.n)
 }
 
 // prune forgets where guests were that are gone.
@@ -376,155 +384,6 @@ func (p *Process) prune() {
 			delete(p.reach, k)
 		}
 	}
-}
-
-// step asks what is to be done, remembers what is guarded, and does it.
-func (p *Process) step(ctx context.Context, e supervisor.Event) error {
-	if err := p.noteFiles(ctx, e); err != nil {
-		return err
-	}
-	now := Boottime()
-	effects := p.core.Step(now, e)
-	changed, err := p.keep()
-	if err != nil {
-		return err
-	}
-	p.summarize(now)
-	_, routine := e.(supervisor.Stay) // it follows every round of a standby
-	for _, effect := range effects {
-		if resume, ok := effect.(supervisor.Resume); ok && !routine {
-			p.config.Log.Info("resuming VM", "vm", resume.VM, "gen", resume.Gen)
-		}
-		if err := p.carryOut(ctx, now, effect); err != nil {
-			return err
-		}
-	}
-	if !p.opened && p.core.Safe(Boottime()) {
-		p.open()
-		changed = true
-	}
-	if changed && p.session != nil {
-		p.session.say(p.status(), 0)
-	}
-	return nil
-}
-
-// open opens the watchdog. A supervisor that fails before, however often it is started
-// again, puts no reset off.
-func (p *Process) open() {
-	p.opened, p.problem = true, ""
-	w, err := p.config.Watchdog()
-	if err != nil {
-		p.problem = err.Error()
-		p.config.Log.Error("the watchdog is unusable; this node's VMs will not fail over", "petted", w != nil, "error", err)
-	} else {
-		p.config.Log.Info("watchdog armed", "name", w.Name(), "timeout", w.Timeout())
-		p.core.Watched(w.Timeout())
-	}
-	p.watchdog = w
-}
-
-// keep writes down what is guarded. Nothing that follows from it is done before.
-func (p *Process) keep() (changed bool, err error) {
-	guests := p.core.Guests()
-	if slices.Equal(guests, p.written) {
-		return false, nil
-	}
-	all := make([]kept, 0, len(guests))
-	here := map[key]bool{}
-	for _, g := range guests {
-		k := key{g.VM, g.Gen}
-		here[k] = true
-		one := p.reach[k]
-		one.Leftover = g
-		all = append(all, one)
-	}
-	for k, m := range p.monitors {
-		if !here[k] {
-			m.end()
-			delete(p.monitors, k)
-		}
-	}
-	raw, err := json.Marshal(all)
-	if err == nil {
-		err = p.root.WriteFile(leftoversName+".new", raw, 0o600)
-	}
-	if err == nil {
-		err = p.root.Rename(leftoversName+".new", leftoversName)
-	}
-	if err != nil {
-		return false, fmt.Errorf("save the list of supervised VMs: %w", err)
-	}
-	p.written = guests
-	return true, nil
-}
-
-func (p *Process) carryOut(ctx context.Context, decided time.Duration, effect supervisor.Effect) error {
-	switch e := effect.(type) {
-	case supervisor.Pet:
-		return p.pet(decided)
-	case supervisor.Accepted:
-		p.session.answer(answer{VM: e.VM, Gen: e.Gen, Accepted: true})
-	case supervisor.Refused:
-		p.session.answer(answer{VM: e.VM, Gen: e.Gen, Reason: e.Reason})
-	case supervisor.Freeze:
-		if slices.ContainsFunc(p.written, func(g supervisor.Leftover) bool { return g.VM == e.VM && g.Paused }) {
-			p.config.Log.Info("pausing VM for a user", "vm", e.VM, "gen", e.Gen)
-		} else {
-			p.config.Log.Warn("freezing VM: the lease is about to expire", "vm", e.VM, "gen", e.Gen)
-		}
-		p.monitor(ctx, key{e.VM, e.Gen}).do(order{want: freeze, try: e.Try})
-	case supervisor.Settle:
-		p.monitor(ctx, key{e.VM, e.Gen}).do(order{want: settle, try: e.Try})
-	case supervisor.Resume:
-		p.monitor(ctx, key{e.VM, e.Gen}).do(order{})
-	case supervisor.Kill:
-		p.kill(ctx, key{e.VM, e.Gen})
-	case supervisor.Drain:
-		go p.drain(ctx, key{e.VM, e.Gen})
-	}
-	return nil
-}
-
-// pet pets the watchdog, unless this process stood still since that was decided. A
-// supervisor without its watchdog ends: the next one opens it, and trusts no guest.
-func (p *Process) pet(decided time.Duration) error {
-	if p.watchdog == nil || Boottime()-decided > stalePet {
-		return nil
-	}
-	if err := p.watchdog.Pet(); err != nil {
-		return fmt.Errorf("send watchdog keepalive: %w", err)
-	}
-	return nil
-}
-
-func (p *Process) monitor(ctx context.Context, k key) *monitor {
-	m := p.monitors[k]
-	if m == nil {
-		m = newMonitor(p.reach[k].Monitor)
-		p.monitors[k] = m
-		go m.run(ctx, func(o order) {
-			in := input{event: supervisor.Frozen{VM: k.vm, Gen: k.gen, Try: o.try}}
-			if o.want == settle {
-				in.event = supervisor.Settled{VM: k.vm, Gen: k.gen, Try: o.try}
-			}
-			select {
-			case p.in <- in:
-			case <-ctx.Done():
-			}
-		})
-	}
-	return m
-}
-
-func (p *Process) status() supervisor.Status {
-	s := supervisor.Status{Epoch: p.core.Epoch(), Length: p.core.Length(), Guests: p.core.Guests(), Watchdog: supervisor.Watchdog{Problem: p.problem}, Ending: p.ending}
-	s.Limits, s.Pauses = true, true
-	s.Drains = p.config.Barrier != nil
-	if w := p.watchdog; w != nil && p.problem == "" {
-		s.Watchdog = supervisor.Watchdog{Name: w.Name(), Timeout: w.Timeout()}
-	}
-	return s
 }
 
 // listen takes agents one after the other: the last one counts.

@@ -101,7 +101,7 @@ type rig struct {
 	broken error // of the watchdog
 }
 
-func (r *rig) open() (supervise.Watchdog, error) {
+func (r *rig) open(time.Duration) (supervise.Watchdog, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.opens++
@@ -112,6 +112,8 @@ func (r *rig) opened() int { r.mu.Lock(); defer r.mu.Unlock(); return r.opens }
 
 func (r *rig) Name() string           { return "fake" }
 func (r *rig) Timeout() time.Duration { return 3 * time.Second }
+
+func (r *rig) SetTimeout(time.Duration) error { return r.Pet() }
 
 func (r *rig) Pet() error {
 	r.mu.Lock()

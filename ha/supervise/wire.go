@@ -12,7 +12,8 @@ const lineMax = 1 << 20 // bytes of a line: a status names all guests
 
 // message is a line of the agent.
 type message struct {
-	N       uint64            `json:"n"` // counts the messages of a connection
+	Session uint64            `json:"session,omitzero"` // random for each Client; 0: its messages are never sent again
+	N       uint64            `json:"n"`                // counts the messages of a session
 	Kind    string            `json:"kind"`
 	Guest   *supervisor.Guest `json:"guest,omitzero"`
 	Epoch   uint64            `json:"epoch,omitzero"`
@@ -23,6 +24,7 @@ type message struct {
 	Cell    string            `json:"cell,omitzero"`
 
 	Watchdog time.Duration `json:"watchdog,omitzero"`
+	Seq      uint64        `json:"seq,omitzero"`
 }
 
 // reply is a line of the supervisor.
@@ -37,6 +39,7 @@ type answer struct {
 	VM       string `json:"vm"`
 	Gen      uint64 `json:"gen"`
 	Accepted bool   `json:"accepted,omitzero"`
+	Running  bool   `json:"running,omitzero"` // the guest was already running, so a release would kill it
 	Reason   string `json:"reason,omitzero"`
 }
 
@@ -54,6 +57,10 @@ const (
 	kindLimit   = "limit"
 	kindUnlimit = "unlimit"
 	kindPause   = "pause"
+
+	kindRegistered = "registered"
+	kindDisown     = "disown"
+	kindAbandon    = "abandon"
 )
 
 // encode is the message of an event; false: an agent has nothing to do with it.
@@ -65,7 +72,13 @@ func encode(e supervisor.Event) (message, bool) {
 	case supervisor.Fenced:
 		return message{Kind: kindFenced, Epoch: e.Epoch}, true
 	case supervisor.Guard:
-		return message{Kind: kindGuard, Guest: &e.Guest, Epoch: e.Epoch, Watchdog: e.Watchdog}, true
+		return message{Kind: kindGuard, Guest: &e.Guest, Epoch: e.Epoch, Watchdog: e.Watchdog, Seq: e.Seq, Running: e.Running}, true
+	case supervisor.Registered:
+		return message{Kind: kindRegistered, Epoch: e.Epoch, Seq: e.Seq, Length: e.Lease, Watchdog: e.Watchdog}, true
+	case supervisor.Abandon:
+		return message{Kind: kindAbandon}, true
+	case supervisor.Disown:
+		return message{Kind: kindDisown, Guest: run(e.VM, e.Gen)}, true
 	case supervisor.Started:
 		return message{Kind: kindStarted, Guest: run(e.VM, e.Gen)}, true
 	case supervisor.Limit:
@@ -96,22 +109,26 @@ func decode(line []byte) (in input, err error) {
 	if err := json.Unmarshal(line, &m); err != nil {
 		return in, fmt.Errorf("invalid message: %w", err)
 	}
-	in.n = m.N
+	in.message = position{Session: m.Session, N: m.N}
 	if m.Guest == nil {
 		switch m.Kind {
 		case kindLease:
 			in.event = supervisor.Lease{Epoch: m.Epoch, End: m.End, Length: m.Length}
 		case kindFenced:
 			in.event = supervisor.Fenced{Epoch: m.Epoch}
+		case kindRegistered:
+			in.event = supervisor.Registered{Epoch: m.Epoch, Seq: m.Seq, Timings: supervisor.Timings{Lease: m.Length, Watchdog: m.Watchdog}}
+		case kindAbandon:
+			in.event = supervisor.Abandon{}
 		}
 	} else {
 		g := *m.Guest
 		switch m.Kind {
 		case kindGuard:
-			if m.Monitor == "" || m.Cell == "" || g.VM == "" {
+			if m.Monitor == "" && !g.KillOnly || m.Cell == "" || g.VM == "" {
 				return in, fmt.Errorf("the request to supervise %q has no monitor or cgroup", g.VM)
 			}
-			in.event = supervisor.Guard{Guest: g, Epoch: m.Epoch, Watchdog: m.Watchdog}
+			in.event = supervisor.Guard{Guest: g, Epoch: m.Epoch, Watchdog: m.Watchdog, Seq: m.Seq, Running: m.Running}
 			in.reach = &kept{Monitor: m.Monitor, Cell: m.Cell}
 		case kindStarted:
 			in.event = supervisor.Started{VM: g.VM, Gen: g.Gen}
@@ -127,6 +144,8 @@ func decode(line []byte) (in input, err error) {
 			in.event = supervisor.Locks{VM: g.VM, Gen: g.Gen}
 		case kindRelease:
 			in.event = supervisor.Release{VM: g.VM, Gen: g.Gen}
+		case kindDisown:
+			in.event = supervisor.Disown{VM: g.VM, Gen: g.Gen}
 		case kindLeave:
 			in.event = supervisor.Leave{VM: g.VM, Gen: g.Gen}
 		case kindStay:

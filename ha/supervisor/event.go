@@ -17,11 +17,25 @@ type Lease struct {
 
 // Promised says that a majority of the node's guarantors has extended the lease of an epoch. It never begins an epoch.
 type Promised struct {
-	Epoch uint64
-	End   time.Duration // on the host's clock
+	Epoch  uint64
+	End    time.Duration // on the host's clock
+	Length time.Duration // from when the request was sent
 }
 
 func (Promised) event() {}
+
+// Registered says which timings the log counts on, in a state whose last renewal of the epoch is Seq.
+type Registered struct {
+	Epoch, Seq uint64
+	Timings
+}
+
+func (Registered) event() {}
+
+// Abandon has all guests killed, because events of the agent were lost, or the watchdog was.
+type Abandon struct{}
+
+func (Abandon) event() {}
 
 // Spare keeps frozen guests that are FileLocked alive until End, because no other host needs their disks. Only the last one counts.
 type Spare struct {
@@ -41,7 +55,29 @@ type Guard struct {
 	// Watchdog is how long after the last pet the host is reset at the latest, as the epoch
 	// has registered; 0: nothing rests on that.
 	Watchdog time.Duration
+	// Seq is above the last renewal of the state from which Watchdog was read; 0: the agent never changes its timings.
+	Seq uint64
+	// Running says that the guest already executes, and that its cell is known. The log must not count on the lease before Accepted.
+	Running bool
 }
+
+// Disown ends the supervision of a guest that keeps running, because the log has stopped counting on the lease for it. It is
+// ignored while the guest is being frozen, resumed, moved or killed, or has a second deadline.
+type Disown struct {
+	VM  string
+	Gen uint64
+}
+
+func (Disown) event() {}
+
+// Resumed is the guest's own answer to a Resume of that try.
+type Resumed struct {
+	VM  string
+	Gen uint64
+	Try uint64
+}
+
+func (Resumed) event() {}
 
 // Started says that a guarded guest has come into being, paused.
 type Started struct {
@@ -201,6 +237,7 @@ type Settle struct {
 type Resume struct {
 	VM  string
 	Gen uint64
+	Try uint64
 }
 
 // Kill ends all processes of the guest without asking them.
@@ -219,6 +256,11 @@ func (Drain) effect() {}
 
 // Pet keeps the watchdog from resetting the host.
 type Pet struct{}
+
+// SetWatchdog is a Pet that also asks the watchdog for another timeout. Watched takes the result.
+type SetWatchdog struct{ Timeout time.Duration }
+
+func (SetWatchdog) effect() {}
 
 func (Accepted) effect() {}
 func (Refused) effect()  {}

@@ -39,7 +39,7 @@ func TestTheSecondDeadlineOfAGuest(t *testing.T) {
 		}),
 		"it stays paused if it arrives after the deadline": {
 			{0, lease(1, s(5)), ""},
-			{s(1), guard{web, 1, 0}, "accept web"},
+			{s(1), guard{Guest: web, Epoch: 1}, "accept web"},
 			{s(1), limit(0), ""},
 			{s(1.5), tick{}, "pet"},
 			{s(2), started{"web", 1}, ""},

@@ -45,7 +45,7 @@ func check(t *testing.T, seed uint64) {
 			e = l
 		case 3:
 			gen++
-			e = guard{guest{vm, gen, r.IntN(2) == 0}, a.epoch, 0}
+			e = guard{Guest: guest{VM: vm, Gen: gen, FileLocked: r.IntN(2) == 0}, Epoch: a.epoch}
 		case 4:
 			if g != nil {
 				e = started{vm, g.gen}

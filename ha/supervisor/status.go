@@ -12,6 +12,10 @@ type Status struct {
 	Limits   bool          `json:"limits,omitzero"` // it knows Limit and Unlimit; an older one ends the connection on them
 	Pauses   bool          `json:"pauses,omitzero"` // the same for UserPause
 	Drains   bool          `json:"drains,omitzero"` // a guest counts as gone only when none of its writes can still arrive
+
+	// HandsOver says that a successor continues with its guests. It then also knows Registered, Disown and running guests.
+	HandsOver bool  `json:"hands_over,omitzero"`
+	Needs     Needs `json:"needs,omitzero"`
 }
 
 // Watchdog is what resets the host unless it is petted.

@@ -26,6 +26,8 @@ type Config struct {
 	ExpiryAfter  time.Duration // the end of a lease, its host may have been fenced
 	KillWait     time.Duration // that a frozen guest may take to be gone once it was killed
 	KillAgain    time.Duration // between two attempts to kill
+	Watchdog     time.Duration // the timeout that the watchdog is asked for, once that is safe
+	Started      time.Duration // when this supervisor began
 }
 
 // Guest names one run of a VM under the lease.
@@ -33,6 +35,8 @@ type Guest struct {
 	VM         string `json:"vm"`
 	Gen        uint64 `json:"gen"`
 	FileLocked bool   `json:"file_locked,omitzero"` // its image is held by a lock of a file, which a new owner cannot break
+	// KillOnly says that it was started without a monitor for the supervisor, which can therefore neither freeze nor resume it.
+	KillOnly bool `json:"kill_only,omitzero"`
 }
 
 type state int
@@ -60,29 +64,34 @@ type Leftover struct {
 	Draining bool `json:"draining,omitzero"`
 }
 
+// guarded is saved as it is, for a successor: see State.
 type guarded struct {
 	Guest
-	epoch  uint64 // of the lease that covers it; 0: of a former supervisor
-	unborn bool   // it may come into being at any moment
-	state  state
-	job    bool          // a block job writes even while the guest is frozen
-	try    uint64        // of the last freeze or settle
-	done   bool          // while leaving: it has done all that it was told before
-	safe   bool          // while killing: it was confirmed frozen before
-	killed time.Duration // when that began
-	again  time.Duration // when it was last attempted
-	asked  bool          // while draining: Drain was asked for
-	remote bool          // see Remote
+	Epoch  uint64        `json:"epoch,omitzero"`  // of the lease that covers it; 0: of a former supervisor
+	Unborn bool          `json:"unborn,omitzero"` // it may come into being at any moment
+	State  state         `json:"state"`
+	Job    bool          `json:"job,omitzero"`    // a block job writes even while the guest is frozen
+	Try    uint64        `json:"try,omitzero"`    // of the last freeze or settle
+	Done   bool          `json:"done,omitzero"`   // while leaving: it has done all that it was told before
+	Safe   bool          `json:"safe,omitzero"`   // while killing: it was confirmed frozen before
+	Killed time.Duration `json:"killed,omitzero"` // when that began
+	Again  time.Duration `json:"-"`               // when it was last attempted
+	Asked  bool          `json:"-"`               // while draining: Drain was asked for
+	Remote bool          `json:"remote,omitzero"` // see Remote
 
-	paused bool // by a user
+	Resumes  uint64 `json:"resumes,omitzero"`  // counts the orders to go on
+	Resuming bool   `json:"resuming,omitzero"` // the guest has not confirmed the last one
+	Repeat   bool   `json:"-"`                 // a predecessor may not have carried out its last order
+
+	Paused bool `json:"paused,omitzero"` // by a user
 	// frozen for a user while the lease was valid. Someone may have resumed it since, e.g. with virsh, so it is frozen again
 	// before the lease ends.
-	unsure bool
+	Unsure bool `json:"unsure,omitzero"`
 
-	limited bool
-	limit   time.Duration // the second deadline
+	Limited bool          `json:"limited,omitzero"`
+	Limit   time.Duration `json:"limit,omitzero"` // the second deadline
 
-	spared time.Duration // see Spare
+	Spared time.Duration `json:"spared,omitzero"` // see Spare
 }
 
 // Supervisor guards the guests of one host. It is used by one goroutine.
@@ -90,12 +99,12 @@ type Supervisor struct {
 	config Config
 	epoch  uint64        // of the lease; 0: none yet
 	end    time.Duration // of the lease
-	length time.Duration // of one of this epoch, as the agent said
+	length time.Duration // of one of this epoch: at most what the log counts on, and what is configured
 	fenced bool          // the epoch has ended for good
 	guests []*guarded    // by VM and gen
 	lost   bool          // a guest was killed for its lease, and the agent has not renewed since
 
-	watchdog time.Duration // how long after the last pet it bites; 0: there is none that can be relied on
+	watchdog watchdog
 }
 
 // New makes a supervisor. leftovers are what an earlier supervisor guarded: what
@@ -104,17 +113,14 @@ type Supervisor struct {
 func New(config Config, leftovers ...Leftover) *Supervisor {
 	s := &Supervisor{config: config}
 	for _, l := range leftovers {
-		g := &guarded{Guest: l.Guest, unborn: l.Unborn, state: killing, again: -config.KillAgain}
+		g := &guarded{Guest: l.Guest, Unborn: l.Unborn, State: killing, Again: -config.KillAgain}
 		if l.Draining {
-			g.state = draining
+			g.State = draining
 		}
 		s.add(g)
 	}
 	return s
 }
-
-// Watched says that a watchdog watches now, which bites so long after the last pet.
-func (s *Supervisor) Watched(timeout time.Duration) { s.watchdog = timeout }
 
 // Epoch is that of the lease, or 0. It is 0 as well once the epoch has ended.
 func (s *Supervisor) Epoch() uint64 {
@@ -124,9 +130,8 @@ func (s *Supervisor) Epoch() uint64 {
 	return s.epoch
 }
 
-// Length is how long a lease of the epoch lasts from when its renewal was sent, as the
-// agent said: the next agent need not look it up before it extends the lease. 0: it did
-// not say.
+// Length is how long a lease of the epoch lasts from when its renewal was sent. The agent
+// goes by that too. 0: no agent has said what the epoch has registered.
 func (s *Supervisor) Length() time.Duration { return s.length }
 
 // End is when the lease ends.
@@ -137,8 +142,8 @@ func (s *Supervisor) End() time.Duration { return s.end }
 func (s *Supervisor) Guests() []Leftover {
 	out := slices.Grow([]Leftover(nil), len(s.guests))
 	for _, g := range s.guests {
-		out = append(out, Leftover{Guest: g.Guest, Unborn: g.unborn, Leaving: g.state == leaving && g.done, Limited: g.limited,
-			Paused: g.paused, Draining: g.state == draining})
+		out = append(out, Leftover{Guest: g.Guest, Unborn: g.Unborn, Leaving: g.State == leaving && g.Done, Limited: g.Limited,
+			Paused: g.Paused, Draining: g.State == draining})
 	}
 	return out
 }
@@ -159,21 +164,21 @@ func (s *Supervisor) Next(now time.Duration) (time.Duration, bool) {
 
 // endOf is when a guest must have stopped. The second deadline does not count before Started, because the guest is paused until then.
 func (s *Supervisor) endOf(g *guarded) time.Duration {
-	if g.limited && !g.unborn {
-		return min(s.end, g.limit)
+	if g.Limited && !g.Unborn {
+		return min(s.end, g.Limit)
 	}
 	return s.end
 }
 
 // unlockAt is when a frozen guest must give up its file locks, because it may have a new owner.
 func (s *Supervisor) unlockAt(g *guarded) time.Duration {
-	return max(s.end+s.config.ExpiryAfter, g.spared)
+	return max(s.end+s.config.ExpiryAfter, g.Spared)
 }
 
 // NeedsAgent reports whether a guest is down, or soon will be, unless the agent acts. Peer leases must not delay its failover.
 func (s *Supervisor) NeedsAgent(now time.Duration) bool {
 	return s.lost || slices.ContainsFunc(s.guests, func(g *guarded) bool {
-		return g.limited || g.state == leaving || !s.mayRun(now, g)
+		return g.Limited || g.State == leaving || !s.mayRun(now, g)
 	})
 }
 
@@ -188,9 +193,10 @@ func (s *Supervisor) Step(now time.Duration, e Event) []Effect {
 	out := s.take(now, e)
 	for _, g := range s.guests {
 		out = append(out, s.look(now, g)...)
+		out = append(out, s.repeat(now, g)...)
 	}
 	if _, tick := e.(Tick); tick && s.Safe(now) {
-		out = append(out, Pet{})
+		out = append(out, s.pet())
 	}
 	return out
 }
@@ -202,6 +208,8 @@ func (s *Supervisor) take(now time.Duration, e Event) []Effect {
 		s.extend(now, e)
 	case Promised, Spare:
 		s.takeFromPeers(now, e)
+	case Registered:
+		s.registered(e)
 	case Fenced:
 		if e.Epoch >= s.epoch {
 			s.epoch, s.fenced = e.Epoch, true
@@ -211,39 +219,43 @@ func (s *Supervisor) take(now time.Duration, e Event) []Effect {
 	case Started:
 		return s.started(e)
 	case Unpause:
-		if g := s.find(e.VM, e.Gen); g != nil && g.state == running && !g.paused && s.mayRun(now, g) {
-			return []Effect{Resume(e)}
+		if g := s.find(e.VM, e.Gen); g != nil && g.State == running && !g.Paused && s.mayRun(now, g) {
+			return g.resume()
 		}
 	case UserPause:
 		if g := s.find(e.VM, e.Gen); g != nil {
-			if e.Paused && g.unsure && g.state == frozen {
-				g.state = running // the agent has seen it run; look freezes it again
+			if e.Paused && g.Unsure && g.State == frozen {
+				g.State = running // the agent has seen it run; look freezes it again
 			}
-			g.paused = e.Paused
+			g.Paused = e.Paused
 		}
 	case Limit:
 		if g := s.find(e.VM, e.Gen); g != nil {
-			g.limited, g.limit = true, max(g.limit, e.End)
+			g.Limited, g.Limit = true, max(g.Limit, e.End)
 		}
 	case Unlimit:
 		if g := s.find(e.VM, e.Gen); g != nil {
-			g.limited, g.limit = false, 0
+			g.Limited, g.Limit = false, 0
 		}
-	case Remote, Release, Gone, Drained:
+	case Remote, Release, Gone, Drained, Disown, Abandon:
 		s.finish(now, e)
 	case Leave, Settled, Stay:
 		return s.move(now, e)
 	case Job:
 		if g := s.find(e.VM, e.Gen); g != nil {
-			g.job = e.Running
+			g.Job = e.Running
 		}
 	case Locks:
 		if g := s.find(e.VM, e.Gen); g != nil {
 			g.FileLocked = true
 		}
 	case Frozen:
-		if g := s.find(e.VM, e.Gen); g != nil && g.state == freezing && g.try == e.Try {
-			g.state = frozen
+		if g := s.find(e.VM, e.Gen); g != nil && g.State == freezing && g.Try == e.Try {
+			g.State = frozen
+		}
+	case Resumed:
+		if g := s.find(e.VM, e.Gen); g != nil && g.Resumes == e.Try {
+			g.Resuming = false
 		}
 	}
 	return nil
@@ -253,13 +265,13 @@ func (s *Supervisor) takeFromPeers(now time.Duration, e Event) {
 	switch e := e.(type) {
 	case Promised:
 		if e.Epoch == s.Epoch() {
-			s.end = max(s.end, min(e.End, now+s.config.Lease))
+			s.end = max(s.end, s.shortened(now, e.End, e.Length))
 		}
 	case Spare:
 		for _, g := range s.guests {
-			g.spared = 0
+			g.Spared = 0
 			if _, found := slices.BinarySearch(e.VMs, g.VM); found {
-				g.spared = e.End
+				g.Spared = e.End
 			}
 		}
 	}
@@ -270,30 +282,46 @@ func (s *Supervisor) finish(now time.Duration, e Event) {
 	switch e := e.(type) {
 	case Remote:
 		if g := s.find(e.VM, e.Gen); g != nil {
-			g.remote = true
+			g.Remote = true
 		}
 	case Release:
-		if g := s.find(e.VM, e.Gen); g != nil && g.unborn {
+		if g := s.find(e.VM, e.Gen); g != nil && g.Unborn {
 			s.exited(g) // the agent knows that nothing will come of it
 		} else if g != nil {
 			s.kill(now, g)
 		}
 	case Gone:
 		// An empty cgroup says nothing of a guest that has yet to come into being.
-		if g := s.find(e.VM, e.Gen); g != nil && (!g.unborn || e.Existed) {
+		if g := s.find(e.VM, e.Gen); g != nil && (!g.Unborn || e.Existed) {
 			s.exited(g)
 		}
 	case Drained:
-		if g := s.find(e.VM, e.Gen); g != nil && g.state == draining {
+		if g := s.find(e.VM, e.Gen); g != nil && g.State == draining {
 			s.drop(g)
+		}
+	case Disown:
+		if g := s.find(e.VM, e.Gen); g != nil && g.settled() && !g.Limited {
+			s.drop(g)
+		}
+	case Abandon:
+		for _, g := range s.guests {
+			s.kill(now, g)
 		}
 	}
 }
 
+// settled reports whether the guest needs no further order to be as its user wants it.
+func (g *guarded) settled() bool {
+	if g.Paused {
+		return g.State == frozen
+	}
+	return g.State == running && !g.Resuming
+}
+
 // exited forgets a guest without processes, unless it may have left a write behind. A freeze has flushed them all.
 func (s *Supervisor) exited(g *guarded) {
-	if g.state == draining || g.remote && !g.safe {
-		g.state = draining
+	if g.State == draining || g.Remote && !g.Safe {
+		g.State = draining
 		return
 	}
 	s.drop(g)
@@ -302,17 +330,21 @@ func (s *Supervisor) exited(g *guarded) {
 // extend takes in a lease. One that would last longer than any can is a fault
 // of who sends it, and believed for as long as one can last.
 func (s *Supervisor) extend(now time.Duration, e Lease) {
-	end := min(e.End, now+s.config.Lease)
 	s.lost = false
 	switch {
 	case e.Epoch > s.epoch:
 		for _, g := range s.guests { // they ran under a lease that is over
 			s.kill(now, g)
 		}
-		s.epoch, s.fenced, s.end, s.length = e.Epoch, false, end, e.Length
-	case e.Epoch == s.epoch && !s.fenced:
-		s.end, s.length = max(s.end, end), e.Length
+		s.epoch, s.fenced, s.end, s.length = e.Epoch, false, 0, 0
+		s.watchdog.allowed, s.watchdog.Excess = 0, 0
+	case e.Epoch < s.epoch || s.fenced:
+		return
 	}
+	if s.length == 0 {
+		s.length = min(e.Length, s.config.Lease)
+	}
+	s.end = max(s.end, s.shortened(now, e.End, e.Length))
 }
 
 func (s *Supervisor) guard(now time.Duration, e Guard) []Effect {
@@ -322,15 +354,21 @@ func (s *Supervisor) guard(now time.Duration, e Guard) []Effect {
 		return refuse("the epoch does not match the lease")
 	case s.end-now < s.config.FreezeBefore:
 		return refuse("the lease is about to expire")
-	case e.Watchdog > 0 && (s.watchdog == 0 || s.watchdog > e.Watchdog):
+	case e.Watchdog > 0 && (s.watchdog.Reset == 0 || s.watchdog.Reset > e.Watchdog):
 		return refuse("the watchdog is inactive, or its timeout is longer than this node registered")
+	case e.Seq != 0 && !s.sinceStart(e.Seq):
+		return refuse("the lease has not been renewed since the supervisor started")
 	}
 	for _, g := range s.guests {
 		if g.VM == e.VM {
 			return refuse("a previous instance of the VM has not stopped yet")
 		}
 	}
-	s.add(&guarded{Guest: e.Guest, epoch: e.Epoch, unborn: true})
+	g := &guarded{Guest: e.Guest, Epoch: e.Epoch, Unborn: true}
+	if e.Running {
+		g.Unborn, g.State = false, running
+	}
+	s.add(g)
 	return []Effect{Accepted{e.VM, e.Gen}}
 }
 
@@ -341,10 +379,10 @@ func (s *Supervisor) started(e Started) []Effect {
 	if g == nil {
 		return []Effect{Kill(e)}
 	}
-	g.unborn = false
-	switch g.state {
+	g.Unborn = false
+	switch g.State {
 	case starting:
-		g.state = frozen // it has not executed yet; look lets it go on
+		g.State = frozen // it has not executed yet; look lets it go on
 	case killing, draining:
 		return []Effect{Kill(e)}
 	}
@@ -357,19 +395,18 @@ func (s *Supervisor) move(now time.Duration, e Event) []Effect {
 	switch e := e.(type) {
 	case Leave:
 		if g := s.find(e.VM, e.Gen); g != nil && g.mayLeave() && s.mayRun(now, g) {
-			g.state, g.done = leaving, false
-			g.try++
-			return []Effect{Settle{g.VM, g.Gen, g.try}}
+			g.State, g.Resuming = leaving, false
+			return g.settle()
 		}
 	case Settled:
-		if g := s.find(e.VM, e.Gen); g != nil && g.state == leaving && g.try == e.Try {
-			g.done = true
+		if g := s.find(e.VM, e.Gen); g != nil && g.State == leaving && g.Try == e.Try {
+			g.Done = true
 		}
 	case Stay:
-		if g := s.find(e.VM, e.Gen); g != nil && g.state == leaving {
-			g.state = running // look freezes it if it is time
-			if s.mayRun(now, g) && !g.paused {
-				return []Effect{Resume(e)}
+		if g := s.find(e.VM, e.Gen); g != nil && g.State == leaving {
+			g.State = running // look freezes it if it is time
+			if s.mayRun(now, g) && !g.Paused {
+				return g.resume()
 			}
 		}
 	}
@@ -380,55 +417,79 @@ func (s *Supervisor) move(now time.Duration, e Event) []Effect {
 func (s *Supervisor) look(now time.Duration, g *guarded) []Effect {
 	over := s.fenced || now >= s.endOf(g)
 	switch {
-	case g.state == draining:
-		if g.asked {
+	case g.State == draining:
+		if g.Asked {
 			return nil
 		}
-		g.asked = true
+		g.Asked = true
 		return []Effect{Drain{g.VM, g.Gen}}
-	case g.state == killing:
-		if now < g.again+s.config.KillAgain {
+	case g.State == killing:
+		if now < g.Again+s.config.KillAgain {
 			return nil
 		}
-		g.again = now
+		g.Again = now
 		return []Effect{Kill{g.VM, g.Gen}}
 	case s.fenced, over && !g.quiet(), over && g.FileLocked && now >= s.unlockAt(g):
 		s.lost = true
 		s.kill(now, g)
-		g.again = now
+		g.Again = now
 		return []Effect{Kill{g.VM, g.Gen}}
-	case !s.mayRun(now, g) || g.paused:
-		early, halted := s.mayRun(now, g), g.state == frozen || g.state == freezing
-		g.unsure = g.unsure || early
-		if again := halted && g.unsure && !early; g.state != running && !again || g.job {
+	case g.KillOnly:
+	case !s.mayRun(now, g) || g.Paused:
+		early, halted := s.mayRun(now, g), g.State == frozen || g.State == freezing
+		g.Unsure = g.Unsure || early
+		if again := halted && g.Unsure && !early; g.State != running && !again || g.Job {
 			return nil
 		}
-		g.state, g.unsure = freezing, early
-		g.try++
-		return []Effect{Freeze{g.VM, g.Gen, g.try}}
-	case g.state == frozen || g.state == freezing:
+		g.Unsure = early
+		return g.freeze()
+	case g.State == frozen || g.State == freezing:
 		// What was frozen for the former end goes on; an answer to that freeze
 		// that is still on its way counts no more.
-		g.state, g.unsure = running, false
-		return []Effect{Resume{g.VM, g.Gen}}
+		g.State, g.Unsure = running, false
+		return g.resume()
 	}
 	return nil
 }
 
+func (g *guarded) freeze() []Effect {
+	g.State, g.Resuming, g.Repeat = freezing, false, false
+	g.Try++
+	return []Effect{Freeze{g.VM, g.Gen, g.Try}}
+}
+
+func (g *guarded) resume() []Effect {
+	if g.KillOnly {
+		return nil
+	}
+	g.Resuming, g.Repeat = true, false
+	g.Resumes++
+	return []Effect{Resume{g.VM, g.Gen, g.Resumes}}
+}
+
+func (g *guarded) settle() []Effect {
+	g.Done, g.Repeat = g.KillOnly, false
+	if g.Done {
+		return nil
+	}
+	g.Try++
+	return []Effect{Settle{g.VM, g.Gen, g.Try}}
+}
+
 // mayLeave reports whether the guest runs, or would without a user's pause. Snapshots and backups of a paused guest need that.
 func (g *guarded) mayLeave() bool {
-	return g.state == running || g.paused && (g.state == freezing || g.state == frozen)
+	return g.State == running || g.Paused && (g.State == freezing || g.State == frozen)
 }
 
 // quiet reports whether the guest neither executes nor writes.
-func (g *guarded) quiet() bool { return g.state == frozen && !g.job && !g.unsure }
+func (g *guarded) quiet() bool { return g.State == frozen && !g.Job && !g.Unsure }
 
 func (s *Supervisor) kill(now time.Duration, g *guarded) {
-	if g.state == killing || g.state == draining {
+	if g.State == killing || g.State == draining {
 		return
 	}
-	g.safe = g.quiet()
-	g.state, g.killed, g.again = killing, now, now-s.config.KillAgain
+	g.Safe = g.quiet()
+	g.State, g.Killed, g.Again = killing, now, now-s.config.KillAgain
 }
 
 // Safe reports whether the watchdog may be petted: every guest is covered by
@@ -436,8 +497,8 @@ func (s *Supervisor) kill(now time.Duration, g *guarded) {
 func (s *Supervisor) Safe(now time.Duration) bool {
 	valid := s.epoch != 0 && !s.fenced && now < s.end
 	return !slices.ContainsFunc(s.guests, func(g *guarded) bool {
-		covered := valid && g.epoch == s.epoch && now < s.endOf(g)
-		return !covered && !g.quiet() && !(g.state == killing && g.safe && now < g.killed+s.config.KillWait)
+		covered := valid && g.Epoch == s.epoch && now+s.watchdog.Excess < s.endOf(g)
+		return !covered && !g.quiet() && !(g.State == killing && g.Safe && now < g.Killed+s.config.KillWait)
 	})
 }
 

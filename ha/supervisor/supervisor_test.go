@@ -92,9 +92,9 @@ func TestAGuestNeedsTheWatchdogThatWasRegistered(t *testing.T) {
 		"none was registered":         {0, 0, "accept web"},
 	} {
 		sup := supervisor.New(config)
-		sup.Watched(c.watches)
+		sup.Watched(0, c.watches)
 		sup.Step(0, lease(1, s(5)))
-		if got := text(sup.Step(s(1), guard{guest{"web", 1, false}, 1, c.registered})); got != c.want {
+		if got := text(sup.Step(s(1), guard{Guest: guest{VM: "web", Gen: 1}, Epoch: 1, Watchdog: c.registered})); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -104,7 +104,7 @@ func TestAGuestNeedsTheWatchdogThatWasRegistered(t *testing.T) {
 func begin(g guest) []step {
 	return []step{
 		{0, lease(1, s(5)), ""},
-		{s(1), guard{g, 1, 0}, "accept web"},
+		{s(1), guard{Guest: g, Epoch: 1}, "accept web"},
 		{s(1.1), started{"web", 1}, "resume web"},
 	}
 }
@@ -185,7 +185,7 @@ func outages() map[string][]step {
 // ends is what becomes of it when it has to go.
 func ends() map[string][]step {
 	return map[string][]step{
-		"a locked image is let go when another host may want it": append(begin(guest{"web", 1, true}), []step{
+		"a locked image is let go when another host may want it": append(begin(guest{VM: "web", Gen: 1, FileLocked: true}), []step{
 			{s(4), tick{}, "freeze web 1, pet"},
 			{s(4.1), frozen{"web", 1, 1}, ""},
 			{s(8.9), tick{}, "pet"},
@@ -194,7 +194,7 @@ func ends() map[string][]step {
 			{s(9.6), gone{"web", 1, true}, ""},
 			{s(9.7), tick{}, "pet"},
 		}...),
-		"a frozen guest that cannot be killed resets the host": append(begin(guest{"web", 1, true}), []step{
+		"a frozen guest that cannot be killed resets the host": append(begin(guest{VM: "web", Gen: 1, FileLocked: true}), []step{
 			{s(4), tick{}, "freeze web 1, pet"},
 			{s(4.1), frozen{"web", 1, 1}, ""},
 			{s(9), tick{}, "kill web, pet"},
@@ -208,9 +208,9 @@ func ends() map[string][]step {
 			{s(20.1), lease(1, s(25)), ""},
 			{s(20.2), gone{"web", 1, true}, ""},
 			{s(20.3), tick{}, "pet"},
-			{s(20.4), guard{guest{"db", 2, false}, 1, 0}, "refuse db: the epoch does not match the lease"},
+			{s(20.4), guard{Guest: guest{VM: "db", Gen: 2}, Epoch: 1}, "refuse db: the epoch does not match the lease"},
 			{s(21), lease(2, s(26)), ""},
-			{s(21), guard{guest{"db", 2, false}, 2, 0}, "accept db"},
+			{s(21), guard{Guest: guest{VM: "db", Gen: 2}, Epoch: 2}, "accept db"},
 		}...),
 		"a running guest of an epoch that was fenced": append(begin(web), []step{
 			{s(3), fenced{1}, "kill web"}, {s(3.1), tick{}, ""},
@@ -223,11 +223,11 @@ func ends() map[string][]step {
 			{s(3.4), tick{}, "pet"},
 		}...),
 		"a lease of a former epoch is no lease": {
-			{0, lease(2, s(5)), ""}, {s(1), guard{web, 2, 0}, "accept web"}, {s(1), started{"web", 1}, "resume web"},
+			{0, lease(2, s(5)), ""}, {s(1), guard{Guest: web, Epoch: 2}, "accept web"}, {s(1), started{"web", 1}, "resume web"},
 			{s(3), lease(1, s(8)), ""}, {s(4), tick{}, "freeze web 1, pet"},
 		},
 		"a lease is believed for as long as one can last": {
-			{0, lease(1, s(500)), ""}, {0, guard{web, 1, 0}, "accept web"}, {0, started{"web", 1}, "resume web"}, {s(5), tick{}, "kill web"},
+			{0, lease(1, s(500)), ""}, {0, guard{Guest: web, Epoch: 1}, "accept web"}, {0, started{"web", 1}, "resume web"}, {s(5), tick{}, "kill web"},
 		},
 		"an older answer does not shorten a lease": append(begin(web), []step{{s(2), lease(1, s(3)), ""}, {s(3), tick{}, "pet"}}...),
 	}
@@ -238,30 +238,30 @@ const notThisEpoch = "refuse web: the epoch does not match the lease"
 // starts is which guests come under the lease at all.
 func starts() map[string][]step {
 	return map[string][]step{
-		"no guard without a lease":    {{0, guard{web, 0, 0}, notThisEpoch}, {0, guard{web, 1, 0}, notThisEpoch}},
-		"no guard of another epoch":   {{0, lease(2, s(5)), ""}, {0, guard{web, 1, 0}, notThisEpoch}, {0, guard{web, 3, 0}, notThisEpoch}},
-		"no guard in the last second": {{0, lease(1, s(5)), ""}, {s(4.1), guard{web, 1, 0}, "refuse web: the lease is about to expire"}},
+		"no guard without a lease":    {{0, guard{Guest: web, Epoch: 0}, notThisEpoch}, {0, guard{Guest: web, Epoch: 1}, notThisEpoch}},
+		"no guard of another epoch":   {{0, lease(2, s(5)), ""}, {0, guard{Guest: web, Epoch: 1}, notThisEpoch}, {0, guard{Guest: web, Epoch: 3}, notThisEpoch}},
+		"no guard in the last second": {{0, lease(1, s(5)), ""}, {s(4.1), guard{Guest: web, Epoch: 1}, "refuse web: the lease is about to expire"}},
 		"no guard beside an earlier run": append(begin(web), []step{
-			{s(2), guard{guest{"web", 2, false}, 1, 0}, "refuse web: a previous instance of the VM has not stopped yet"}}...),
+			{s(2), guard{Guest: guest{VM: "web", Gen: 2}, Epoch: 1}, "refuse web: a previous instance of the VM has not stopped yet"}}...),
 		"a guest that nobody guards does not run": {{0, lease(1, s(5)), ""}, {s(1), started{"web", 1}, "kill web"}},
 		"a start that stood still past the end does not run": {
-			{0, lease(1, s(5)), ""}, {s(1), guard{web, 1, 0}, "accept web"},
+			{0, lease(1, s(5)), ""}, {s(1), guard{Guest: web, Epoch: 1}, "accept web"},
 			{s(4), tick{}, "pet"}, {s(5), tick{}, "kill web"}, {s(5.1), gone{"web", 1, false}, ""}, {s(5.1), tick{}, ""},
 			{s(5.2), gone{"web", 1, true}, ""}, {s(5.3), tick{}, "pet"}, {s(30), started{"web", 1}, "kill web"},
 		},
 		"an empty cgroup is no proof that nothing will start": {
-			{0, lease(1, s(5)), ""}, {s(1), guard{web, 1, 0}, "accept web"}, {s(2), gone{"web", 1, false}, ""},
+			{0, lease(1, s(5)), ""}, {s(1), guard{Guest: web, Epoch: 1}, "accept web"}, {s(2), gone{"web", 1, false}, ""},
 			{s(2.1), started{"web", 1}, "resume web"},
 		},
 		"a start that was given up": {
-			{0, lease(1, s(5)), ""}, {s(1), guard{web, 1, 0}, "accept web"}, {s(2), release{"web", 1}, ""},
+			{0, lease(1, s(5)), ""}, {s(1), guard{Guest: web, Epoch: 1}, "accept web"}, {s(2), release{"web", 1}, ""},
 			{s(9), tick{}, "pet"},
 		},
 		"a guest that is not wanted is killed, and its host not reset for it": append(begin(web), []step{
 			{s(2), release{"web", 1}, "kill web"}, {s(2.5), tick{}, "pet"}, {s(4.9), tick{}, "kill web, pet"}, {s(5), tick{}, ""},
 		}...),
 		"a guest that started late stays frozen": {
-			{0, lease(1, s(5)), ""}, {s(3.9), guard{web, 1, 0}, "accept web"}, {s(4.1), started{"web", 1}, ""},
+			{0, lease(1, s(5)), ""}, {s(3.9), guard{Guest: web, Epoch: 1}, "accept web"}, {s(4.1), started{"web", 1}, ""},
 			{s(5), tick{}, "pet"}, {s(6), lease(1, s(10)), "resume web"},
 		},
 		"a guest that its disk stopped goes on, but not past its lease": append(begin(web), []step{
@@ -296,7 +296,7 @@ func moves() map[string][]step {
 		"it is the other host's: released":  leaving(step{s(3), release{"web", 1}, "kill web"}, step{s(3.1), stay{"web", 1}, ""}),
 		"it leaves when the epoch is over":  leaving(step{s(3), fenced{1}, "kill web"}),
 		"it was frozen, or is not there":    append(begin(web), step{s(4), leave{"web", 1}, "freeze web 1"}, step{s(4), leave{"web", 2}, ""}, step{s(4.1), stay{"web", 1}, ""}),
-		"it has not come into being so far": {{0, lease(1, s(5)), ""}, {s(1), guard{web, 1, 0}, "accept web"}, {s(1), leave{"web", 1}, ""}},
+		"it has not come into being so far": {{0, lease(1, s(5)), ""}, {s(1), guard{Guest: web, Epoch: 1}, "accept web"}, {s(1), leave{"web", 1}, ""}},
 	}
 }
 
@@ -322,7 +322,7 @@ func TestAGuestMayLeaveOnceNothingCanLetItGoOn(t *testing.T) {
 // until they are gone the watchdog is not petted.
 func TestANewSupervisorKnowsNothing(t *testing.T) {
 	t.Parallel()
-	sup := supervisor.New(config, leftover{Guest: guest{"web", 3, false}}, leftover{Guest: guest{"db", 1, false}, Leaving: true}, leftover{Guest: guest{"new", 2, false}, Unborn: true})
+	sup := supervisor.New(config, leftover{Guest: guest{VM: "web", Gen: 3}}, leftover{Guest: guest{VM: "db", Gen: 1}, Leaving: true}, leftover{Guest: guest{VM: "new", Gen: 2}, Unborn: true})
 	play(t, sup, []step{
 		{0, tick{}, "kill db, kill new, kill web"},
 		{s(0.5), lease(1, s(5)), ""},

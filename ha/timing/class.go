@@ -98,3 +98,6 @@ func Outdated(registered, now Standing) bool {
 	}
 	return registered.Renew != now.Renew || registered.Lease != now.Lease || registered.Watchdog != now.Watchdog || registered.Expiry != now.Expiry
 }
+
+// Retimable reports whether a node can get from one standing to the other within its epoch.
+func Retimable(registered, now Standing) bool { return guarded(registered.Class) && guarded(now.Class) }

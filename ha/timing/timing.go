@@ -160,6 +160,12 @@ func (t Times) Fit(reset time.Duration) Times {
 	return t
 }
 
+// Cover is Fit for a supervisor that may also let a lease last longer than t says.
+func (t Times) Cover(lease, reset time.Duration) Times {
+	t.Lease = max(t.Lease, lease)
+	return t.Fit(reset)
+}
+
 // roundUp makes a duration short to read without making it less.
 func roundUp(d time.Duration) time.Duration {
 	const step = 10 * time.Millisecond

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// Disarm stops the watchdog with a magic close. Call it only when no guest remains under the lease, and do not use the
-// Device afterwards. An error means that the watchdog stays armed, with the longest timeout that Rest could set.
+// Disarm stops and closes the watchdog. Call it only when no guest remains under the lease, and do not use the Device
+// after a success. An error means that the watchdog stays armed, with the longest timeout that Rest could set.
 func (w *Device) Disarm() error {
 	restErr := w.Rest() // in case it cannot be stopped
 	when := "when it expires"
@@ -26,13 +26,13 @@ func (w *Device) stop() error {
 	if nowayout(w.timer.sys) {
 		return errors.New("nowayout is set")
 	}
-	if err := w.driver.magicClose(); err != nil {
+	if err := w.driver.setEnabled(false); err != nil { // a magic close would wait for systemd's copy of the descriptor
 		return err
 	}
-	if active(w.timer.sys) { // close(2) succeeds even if the driver fails to stop the timer
-		return errors.New("it is still active after the magic close")
+	if active(w.timer.sys) {
+		return errors.New("it is still active")
 	}
-	return nil
+	return w.driver.Close()
 }
 
 // CheckDisarm returns an error if a watchdog of this host is active, can reset it, and cannot be disarmed. It opens no device.

@@ -17,7 +17,7 @@ type Driver struct {
 	Mute     error // it does not say what it is
 	Pings    int
 	Closed   bool
-	Disarmed bool // it received the magic character before it was closed
+	Disarmed bool // its timer was stopped
 
 	Pretimeout int   // seconds before the timeout
 	Stuck      bool  // the pretimeout cannot be changed
@@ -57,6 +57,8 @@ func (d *Driver) pretimeout() (int, error) { return d.Pretimeout, d.Hidden }
 func (d *Driver) timeout() (int, error) { return d.Seconds, nil }
 func (d *Driver) ping() error           { d.Pings++; return nil }
 
+func (d *Driver) setEnabled(on bool) error { d.Disarmed = !on; return nil }
+
 func (d *Driver) magicClose() error { d.Disarmed = true; return d.Close() }
 
 // CheckDisarmAt is CheckDisarm on a machine whose watchdogs are shown in sys.
@@ -81,7 +83,12 @@ var errTooLong = tooLong{}
 
 // OpenAt is Open on a machine whose watchdogs are shown in sys.
 func OpenAt(sys string, c Config, opens func(path string) (*Driver, error)) (*Device, error) {
-	return open(places{sys, "/dev", func(path string) (driver, error) {
+	return OpenHeld(sys, "", c, opens)
+}
+
+// OpenHeld is OpenAt in a process that has inherited a device.
+func OpenHeld(sys, held string, c Config, opens func(path string) (*Driver, error)) (*Device, error) {
+	return open(places{sys: sys, dev: "/dev", held: held, open: func(path string) (driver, error) {
 		d, err := opens(path)
 		if err != nil {
 			return nil, err

@@ -44,6 +44,7 @@ type driver interface {
 	setPretimeout(seconds int) error
 	pretimeout() (seconds int, err error)
 	ping() error
+	setEnabled(bool) error
 	magicClose() error
 	io.Closer
 }
@@ -52,6 +53,7 @@ type driver interface {
 type places struct {
 	sys, dev string
 	open     func(path string) (driver, error)
+	held     string // the device that a predecessor has left open; empty: none
 }
 
 // Device is an open watchdog.
@@ -59,19 +61,32 @@ type Device struct {
 	driver  driver
 	name    string
 	timer   timer
+	options uint32
 	timeout time.Duration
 }
 
 // Open opens the watchdog, which begins to watch. An error says why the host has
 // none that could be relied on. One that watches all the same is returned beside it:
 // it resets the host unless it is petted.
-func Open(c Config) (*Device, error) { return open(places{sysDir, devDir, openDevice}, c) }
+//
+// A device that this process has inherited is used whatever the Config names, because it watches already.
+func Open(c Config) (*Device, error) {
+	at := places{sys: sysDir, dev: devDir, open: openDevice}
+	if f := inherited(); f != nil {
+		at.held = f.Name()
+		at.open = func(string) (driver, error) { return file{f}, nil }
+	}
+	return open(at, c)
+}
 
 // Find tells which device Open would open, and opens none: once it is open it bites.
 func Find(c Config) (string, error) { return places{sys: sysDir, dev: devDir}.choose(c) }
 
 func open(at places, c Config) (*Device, error) {
 	path, err := at.choose(c)
+	if at.held != "" {
+		path, err = at.held, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +113,13 @@ func open(at places, c Config) (*Device, error) {
 	if identity == softName {
 		w.name += softSuffix
 	}
-	return w, w.set(c.Timeout, options)
+	w.options = options
+	if at.held != "" && !active(w.timer.sys) { // a keepalive does not start a timer that a predecessor has stopped
+		if err := d.setEnabled(true); err != nil {
+			return w, fmt.Errorf("start %s: %w", path, err)
+		}
+	}
+	return w, w.SetTimeout(c.Timeout)
 }
 
 func attribute(dir, name string) string {
@@ -109,15 +130,15 @@ func attribute(dir, name string) string {
 	return strings.TrimSpace(string(raw))
 }
 
-// set sets the timeout, and reads back what it became.
-func (w *Device) set(timeout time.Duration, options uint32) error {
+// SetTimeout sets the timeout, reads back what it became, and pets the watchdog.
+func (w *Device) SetTimeout(timeout time.Duration) error {
 	// One that cannot be set may have a good one by itself.
 	setErr := w.setTimeout(w.timer.seconds(timeout))
 	now, err := w.driver.timeout()
 	if err != nil || now <= 0 {
 		return fmt.Errorf("%s does not report its timeout: %w", w.name, cmp.Or(err, setErr, errors.New("it reports "+strconv.Itoa(now))))
 	}
-	if err := w.checkPretimeout(options); err != nil {
+	if err := w.checkPretimeout(w.options); err != nil {
 		return errors.Join(err, w.Rest()) // a long timeout keeps the pretimeout far from the last pet
 	}
 	w.timeout = w.timer.reset(now)
@@ -183,7 +204,22 @@ func openDevice(path string) (driver, error) {
 	if err != nil {
 		return nil, err
 	}
+	store(f)
 	return file{f}, nil
+}
+
+func (f file) setEnabled(on bool) error {
+	option := unix.WDIOS_DISABLECARD
+	if on {
+		option = unix.WDIOS_ENABLECARD
+	}
+	return unix.IoctlSetPointerInt(int(f.Fd()), unix.WDIOC_SETOPTIONS, option)
+}
+
+// Close also takes the device out of systemd's store.
+func (f file) Close() error {
+	unstore()
+	return f.File.Close()
 }
 
 func (f file) info() (options uint32, identity string, err error) {

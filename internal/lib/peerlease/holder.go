@@ -44,6 +44,28 @@ func (h *Holder) Suspend(now time.Duration) (seq uint64) {
 	return h.minSeq
 }
 
+// Held is what a Holder's successor needs to continue without an agent. It must be saved before the result of Suspend is used.
+type Held struct {
+	MinSeq     uint64        `json:"min_seq"`
+	Epoch      uint64        `json:"epoch"`
+	Length     time.Duration `json:"length"`
+	Guarantors []string      `json:"guarantors"`
+}
+
+// Held returns the state to save.
+func (h *Holder) Held() Held {
+	return Held{MinSeq: h.minSeq, Epoch: h.epoch, Length: h.length, Guarantors: h.set}
+}
+
+// Continue takes over from a predecessor. No other Holder of the node may have existed since that saved its state.
+func (h *Holder) Continue(from Held) {
+	h.minSeq, h.epoch, h.length, h.set = from.MinSeq, from.Epoch, from.Length, from.Guarantors
+	h.replies = make([]reply, len(h.set))
+}
+
+// Length is that of the leases whose ends Take returns.
+func (h *Holder) Length() time.Duration { return h.length }
+
 // Epoch is that of the lease for which Requests asks.
 func (h *Holder) Epoch() uint64 { return h.epoch }
 

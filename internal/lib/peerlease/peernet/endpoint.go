@@ -48,6 +48,8 @@ type Update struct {
 	NeedsAgent bool                        `json:"needs_agent,omitzero"`
 	// Arriving lists VMs that migrate here, or just have. One needs the agent until the supervisor has been told that it may run.
 	Arriving []string `json:"arriving,omitzero"`
+	// Durable lets the Endpoint save this for a successor. The agent promises that an Endpoint of its own knows the same Dir.
+	Durable bool `json:"durable,omitzero"`
 }
 
 // Response answers a Request.
@@ -72,6 +74,8 @@ type Guests interface {
 // Endpoint is a node's part in peer leases. A lock keeps a second one from taking part for the same node, so an agent without a
 // supervisor can use one to give its consent. The zero value is ready, and safe for concurrent use.
 type Endpoint struct {
+	// Dir is where the node's supervisor saves its part; empty: nowhere. An Endpoint that takes the lock in another way removes that.
+	Dir    string
 	guests Guests // nil: there are none
 
 	mu         sync.Mutex // guards below
@@ -83,6 +87,7 @@ type Endpoint struct {
 	update     Update
 	listen     netip.AddrPort
 	conn       *net.UDPConn
+	saved      []byte // as it was last written; nil: nothing is
 }
 
 // Close releases the lock and the port.
@@ -96,9 +101,10 @@ func (e *Endpoint) Handle(r Request) (out Response) {
 		return out
 	}
 	if r.Leave {
+		_ = Forget(e.Dir, e.id) // Leave reports it
 		r = Request{}
 	}
-	locked := e.become(r.ID)
+	locked := e.become(r.ID, Forget)
 	bound := e.bind(r.Listen)
 	if err := errors.Join(locked, bound); err != nil {
 		out.Error = err.Error()
@@ -119,6 +125,9 @@ func (e *Endpoint) Handle(r Request) (out Response) {
 	if r.Suspend {
 		out.Seq = e.peer.Suspend(now)
 	}
+	if err := e.save(); err != nil { // a successor would use the former guarantors
+		out.Seq = 0
+	}
 	if r.Spare != nil && e.guests != nil {
 		e.guests.Tell(*r.Spare)
 	}
@@ -131,7 +140,8 @@ func (e *Endpoint) Handle(r Request) (out Response) {
 }
 
 // become takes the node's lock. That is a name in the kernel, which does not depend on a directory that could be moved or emptied.
-func (e *Endpoint) become(id string) error {
+// It then calls first, and gives the lock up again if that fails.
+func (e *Endpoint) become(id string, first func(dir, id string) error) error {
 	if id != e.id && e.peer != nil {
 		e.peer = nil
 		e.update = Update{}
@@ -145,7 +155,10 @@ func (e *Endpoint) become(id string) error {
 	if err != nil {
 		return fmt.Errorf("another process takes part in peer leases for this node: %w", err)
 	}
-	e.lock = lock
+	if err := first(e.Dir, id); err != nil {
+		return errors.Join(err, lock.Close())
+	}
+	e.lock, e.saved = lock, nil
 	e.session = rand.Uint64() | 1                                   // #nosec G404 -- it only has to differ
 	e.peer = peerlease.New(id, supervise.Boottime(), rand.Uint64()) // #nosec G404 -- the same
 	return nil
@@ -208,7 +221,7 @@ func (e *Endpoint) takePacket(packet []byte) (reply []byte) {
 func (e *Endpoint) takeReply(m peerlease.Message) {
 	end := e.peer.Take(supervise.Boottime(), m)
 	if end != 0 && e.guests != nil {
-		e.guests.Tell(supervisor.Promised{Epoch: m.Epoch, End: end})
+		e.guests.Tell(supervisor.Promised{Epoch: m.Epoch, End: end, Length: e.peer.Length()})
 	}
 }
 

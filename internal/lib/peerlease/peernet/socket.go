@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 )
@@ -31,7 +32,8 @@ func Serve(parent context.Context, socket string, interval time.Duration, guests
 		return fmt.Errorf("create the socket for peer leases: %w", err)
 	}
 	ctx, fail := context.WithCancelCause(parent)
-	s := &server{endpoint: Endpoint{guests: guests}, fail: fail}
+	s := &server{endpoint: Endpoint{Dir: filepath.Dir(socket), guests: guests}, fail: fail}
+	s.endpoint.resume()
 	defer s.endpoint.Close()
 	defer s.running.Wait()
 	defer fail(nil)
@@ -40,10 +42,10 @@ func Serve(parent context.Context, socket string, interval time.Duration, guests
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
+		s.endpoint.ask()
 		select {
 		case <-ctx.Done():
 		case <-ticker.C:
-			s.endpoint.ask()
 		}
 	}
 	if parent.Err() != nil {
@@ -138,7 +140,10 @@ func (s *server) leave(number int) {
 }
 
 // Leave ends a node's part in peer leases until an agent asks for it again. It is no error if no supervisor is running.
-func Leave(socket, id string) error { return callOnce(socket, Request{ID: id, Leave: true}) }
+func Leave(socket, id string) error {
+	err := Forget(filepath.Dir(socket), id) // first, because a supervisor may be starting
+	return errors.Join(err, callOnce(socket, Request{ID: id, Leave: true}))
+}
 
 // RequireWatchdog ends a supervisor that was started without a watchdog in its configuration. It changes nothing in any other.
 func RequireWatchdog(socket string) {

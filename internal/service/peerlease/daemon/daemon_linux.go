@@ -56,6 +56,7 @@ func New(node daemon.Node, config Config) daemon.Service {
 	p := &peers{node: node, config: config}
 	p.warmup.begin()
 	p.link.socket = filepath.Join(config.RunDir, peernet.SocketName)
+	p.link.local.Dir = config.RunDir
 	leader := &expiry.Engine{Ask: p.askGuarantor}
 	lead := func(ctx context.Context, l control.Leader) error {
 		leader.Run(ctx, l)
@@ -80,7 +81,7 @@ func inUse(view *fsm.View) bool {
 			return true
 		}
 	}
-	return fsm.Settings(view).PeerLeases
+	return fsm.PeerLeasesOn(view)
 }
 
 // awaitUse reports false if ctx has ended.

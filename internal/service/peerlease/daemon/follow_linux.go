@@ -114,7 +114,7 @@ func (f *follower) update(ctx context.Context, view *fsm.View, self *api.Node) *
 	if secrets == nil {
 		return nil
 	}
-	u := &peernet.Update{Session: f.session, Addresses: map[string][]netip.AddrPort{}}
+	u := &peernet.Update{Session: f.session, Durable: true, Addresses: map[string][]netip.AddrPort{}}
 	f.noteNeeds(view, u)
 	for _, secret := range secrets {
 		u.Keys = append(u.Keys, peernet.DeriveKey(secret))
@@ -193,7 +193,7 @@ func (f *follower) noteNeeds(view *fsm.View, u *peernet.Update) {
 
 // wanted is what the node's row should say.
 func (f *follower) wanted(view *fsm.View, self *api.Node, out answer) api.PeerLease {
-	if !fsm.Settings(view).PeerLeases {
+	if !fsm.PeerLeasesOn(view) {
 		return api.PeerLease{}
 	}
 	wanted := api.PeerLease{Port: out.Port, Problem: f.problem(out), Detail: api.CleanText(out.Error, api.TextLengthMax)}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/netip"
 	"sync"
+	"time"
 
 	"github.com/debvisor/debvisor/internal/lib/peerlease/peernet"
 )
@@ -16,6 +17,7 @@ type link struct {
 	self   peernet.Request // what each request says of the node; without an ID, it takes no part
 	client *peernet.Client // nil: no connection
 	local  peernet.Endpoint
+	heard  time.Time // when a supervisor last took part
 }
 
 // answer is a response, and where it came from.
@@ -24,7 +26,13 @@ type answer struct {
 	fromSupervisor bool
 }
 
-var errNotInUse = errors.New("peer leases are not in use")
+// restartGrace is how long the agent leaves the node's lock to a supervisor that restarts, so that it continues with its guarantors.
+const restartGrace = 10 * time.Second
+
+var (
+	errNotInUse   = errors.New("peer leases are not in use")
+	errRestarting = errors.New("the supervisor may be restarting")
+)
 
 func (l *link) open(self peernet.Request) {
 	l.mu.Lock()
@@ -48,10 +56,16 @@ func (l *link) call(r peernet.Request) (answer, error) {
 	refusal := ""
 	if l.client != nil {
 		out, err := l.callSupervisor(r)
+		if out.Session != 0 {
+			l.heard = time.Now()
+		}
 		if err != nil || out.Session != 0 {
 			return answer{Response: out, fromSupervisor: true}, err
 		}
 		refusal = out.Error
+	}
+	if time.Since(l.heard) < restartGrace {
+		return answer{}, errRestarting
 	}
 	r.Listen = netip.AddrPort{}
 	r.Update = nil
