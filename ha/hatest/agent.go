@@ -21,7 +21,8 @@ type agent struct {
 	node    *lease.Node
 	open    *fsm.Entry // registration whose outcome is unknown
 	prev    uint64
-	synced  int // index that the replica must have reached before what it shows is acted upon; -1: unknown
+	lease   time.Duration // that it asks for
+	synced  int           // index that the replica must have reached before what it shows is acted upon; -1: unknown
 	tries   int
 	waiting []*guest  // asked the supervisor to guard them
 	told    []uint64  // by VM: gen that was reported as running
@@ -33,6 +34,9 @@ type agent struct {
 	standing timing.Standing // with the watchdog that was there when it was looked at
 
 	peers peerAgent
+
+	connected int       // the life of the supervisor that it talks to
+	unseen    []message // that no supervisor has confirmed
 }
 
 // startProcess starts server and agent of a host.
@@ -53,13 +57,11 @@ func (w *world) startProcess(h *host) {
 	if w.is("stamps of a new process are old") {
 		h.stamps.Note(h.local()-time.Hour, w.view(h).leases)
 	}
-	supervised, length := uint64(0), time.Duration(0)
-	if h.guardsA.alive {
-		supervised, length = h.sup.Epoch(), h.sup.Length()
-	}
+	supervised, length := h.supervised()
 	h.agent = &agent{synced: -1, told: make([]uint64, len(w.plan.VMs)), moves: make([]*move, len(w.plan.VMs)), asking: make([]*asking, len(w.hosts)), times: h.times}
 	node, effects := lease.New(supervised, length)
 	h.agent.node = node
+	w.connect(h)
 	w.agentDoes(h, effects)
 	w.adopt(h)
 	w.processOn(h)
@@ -68,6 +70,9 @@ func (w *world) startProcess(h *host) {
 
 // adopt settles what a former agent left, and guards whose guests have ended.
 func (w *world) adopt(h *host) {
+	if !h.heardAll() {
+		return
+	}
 	for _, l := range h.tmpfs {
 		g := lease.Guard{VM: l.VM, Gen: l.Gen, Unborn: l.Unborn}
 		found := h.presence(vmOf(l.VM), l.Gen)
@@ -114,6 +119,7 @@ func (w *world) processOn(h *host) {
 		w.leadOn(h, l)
 	}
 	w.agentLooks(h)
+	w.keepTimes(h)
 	if !h.isLeaving() && w.outdated(h) {
 		w.count("registers again with other times")
 		w.agentStep(h, lease.Outdated{})
@@ -124,7 +130,7 @@ func (w *world) processOn(h *host) {
 			under++
 		}
 	}
-	if lease.AllGone(h.guardsA.alive, h.guards(), under, len(h.starting)) || w.is("registers before its guests are gone") {
+	if lease.AllGone(h.heardAll(), h.guards(), under, len(h.starting)) || w.is("registers before its guests are gone") {
 		w.agentStep(h, lease.GuestsGone{})
 	}
 	w.reconcile(h)
@@ -147,31 +153,17 @@ func (w *world) agentLooks(h *host) {
 		}
 		return
 	}
-	long := row.times.Lease
-	if w.is("an agent goes by its new configuration") {
-		long = h.agent.times.Lease
-	}
-	w.agentStep(h, lease.Row{Epoch: row.epoch, Live: row.live, Lease: long})
-}
-
-// standing is what the agent would register now.
-func (w *world) standing(h *host) timing.Standing {
-	if s := h.agent.standing; s.Class != "" && s.Watchdog == h.watches {
-		return s
-	}
-	found := h.agent.times.Fit(h.watches)
-	class, _ := found.Class(timing.Host{Supervised: true, Watchdog: h.watches})
-	h.agent.standing = timing.Standing{Times: found, Class: api.ClassWithStorage(class, true)}
-	return h.agent.standing
+	w.agentStep(h, lease.Row{Epoch: row.epoch, Live: row.live, Lease: row.times.Lease})
 }
 
 // outdated reports whether the node should register again, and has no guest to lose.
 func (w *world) outdated(h *host) bool {
-	if !h.guardsA.alive || h.watches == 0 || len(h.tmpfs)+len(h.starting)+len(h.agent.waiting) > 0 {
+	if !h.heardAll() || !h.opened || len(h.tmpfs)+len(h.starting)+len(h.agent.waiting) > 0 {
 		return false
 	}
 	row, member := w.own(h)
-	return member && row.live && row.epoch == h.agent.node.Epoch() && timing.Outdated(row.standing(), w.standing(h))
+	return member && row.live && row.epoch == h.agent.node.Epoch() && timing.Outdated(row.standing(), w.standing(h)) &&
+		!w.mayRetime(h, row)
 }
 
 func (w *world) renewOn(h *host) {
@@ -198,6 +190,9 @@ func (w *world) agentDoes(h *host, effects []lease.Effect) {
 			if w.is("lease ends a second late") {
 				end += time.Second
 			}
+			if !h.old {
+				w.tell(h, w.registration(h))
+			}
 			w.tell(h, supervisor.Lease{Epoch: effect.Epoch, End: end, Length: effect.Length})
 		case lease.KillGuests:
 			if effect.Epoch > 0 {
@@ -207,11 +202,6 @@ func (w *world) agentDoes(h *host, effects []lease.Effect) {
 			w.register(h)
 		}
 	}
-}
-
-// tell sends the supervisor something over the pipe, in order.
-func (w *world) tell(h *host, e supervisor.Event) {
-	w.at(time.Millisecond, &h.guardsA, func() { w.supervise(h, e) })
 }
 
 func (w *world) leader(h *host) *host {
@@ -299,7 +289,7 @@ func (w *world) register(h *host) {
 		e := fsm.RegisterNode.Entry(fsm.NodeRegister{ID: h.id, PrevEpoch: a.prev, Nonce: fmt.Sprint(h.process.life, a.tries),
 			Address: "127.0.0.1:7443", HostClass: s.Class, Failover: api.FailoverTimes{Renew: s.Renew, Lease: s.Lease, Watchdog: s.Watchdog, Expiry: s.Expiry}})
 		e.RequestID = fmt.Sprintf("%s-%d-%d-%d", h, w.now, h.process.life, a.tries)
-		a.open = &e
+		a.open, a.lease = &e, s.Lease
 	}
 	open := a.open
 	w.ask(h, *open, func(out fsm.Outcome, index int) {
@@ -311,7 +301,7 @@ func (w *world) register(h *host) {
 			a.synced = index
 			w.trace("%s is registered at epoch %d", h, a.prev+1)
 			w.reportStorage(h, a.prev+1)
-			w.agentStep(h, lease.Registered{Epoch: a.prev + 1, Lease: a.times.Lease})
+			w.agentStep(h, lease.Registered{Epoch: a.prev + 1, Lease: a.lease})
 		}
 	})
 }
@@ -412,8 +402,14 @@ func (w *world) guardAndStart(h *host, g *guest, epoch uint64) {
 		return
 	}
 	h.agent.waiting = append(h.agent.waiting, g)
-	w.tell(h, supervisor.Guard{Guest: supervisor.Guest{VM: vmID(g.vm), Gen: g.gen, FileLocked: w.plan.VMs[g.vm].Locked}, Epoch: epoch, Watchdog: w.view(h).nodes[h.n].standing().WatchdogLatest()})
+	w.tell(h, w.guardFor(g, epoch))
 	w.at(2*time.Second, &h.process, func() { w.unwait(h, g) }) // the supervisor was not there
+}
+
+func (w *world) guardFor(g *guest, epoch uint64) supervisor.Guard {
+	guest := supervisor.Guest{VM: vmID(g.vm), Gen: g.gen, FileLocked: w.plan.VMs[g.vm].Locked}
+	r := w.registration(g.host)
+	return supervisor.Guard{Guest: guest, Epoch: epoch, Watchdog: r.Watchdog, Seq: r.Seq + 1}
 }
 
 func (w *world) unwait(h *host, g *guest) bool {

@@ -48,7 +48,7 @@ func Aim(mutant string, try uint64) (Plan, bool) {
 		}
 	case "an empty cgroup is proof":
 		p.Delay, p.Slow = 10*time.Millisecond, 900
-		add(0, FaultKillSup, host, time.Second)
+		add(0, FaultForget, host, time.Second)
 		add(time.Second+within(2*time.Second), FaultIsolate, host, 20*time.Second)
 	case "a guest leaves with an order to go on under way":
 		p.Delay = 10 * time.Millisecond
@@ -75,10 +75,10 @@ func Aim(mutant string, try uint64) (Plan, bool) {
 		add(400*time.Millisecond+within(800*time.Millisecond), FaultKill, host, time.Second)
 	case "the board of another machine is believed", "a board is believed at once":
 		aimAtBoards(&p, host, within, add)
-	case "all hosts are waited for alike", "an agent goes by its new configuration", "a watchdog that bites later will do":
+	case "all hosts are waited for alike", "a watchdog that bites later will do":
 		aimTimes(&p, host, within)
 	default:
-		if !aimAtPeers(&p, within, add) && !aimAtLeaves(&p, host, within, add) && !aimAtMoves(&p, within, add) {
+		if !aimAtHandOvers(&p, within, add) && !aimAtPeers(&p, within, add) && !aimAtLeaves(&p, host, within, add) && !aimAtMoves(&p, within, add) {
 			return Draw(try, 4*time.Minute), false
 		}
 	}
@@ -227,12 +227,8 @@ func aimTimes(p *Plan, host int, within func(time.Duration) time.Duration) {
 		p.Times = timing.Slow
 	} else {
 		p.Length, p.Heal = 2*time.Minute, 50*time.Second
-		other := 0 // a longer lease
-		if p.Mutant == "a watchdog that bites later will do" {
-			other = 1
-		}
-		p.Faults = append(p.Faults, Fault{At: aimedAt, Kind: FaultTimes, Host: host, Other: other, For: time.Second},
-			Fault{At: aimedAt + time.Second + within(time.Second), Kind: FaultKillSup, Host: host, For: time.Second},
+		p.Faults = append(p.Faults, Fault{At: aimedAt, Kind: FaultTimes, Host: host, Other: timesSlow, For: time.Second},
+			Fault{At: aimedAt + time.Second + within(time.Second), Kind: FaultForget, Host: host, For: time.Second},
 			Fault{At: aimedAt + 6*time.Second + within(2*time.Second), Kind: FaultKill, Host: host, For: time.Second})
 		cut += 10 * time.Second
 	}

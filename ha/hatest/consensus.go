@@ -263,7 +263,7 @@ func (w *world) applyEntry(e fsm.Entry) fsm.Outcome {
 	proposed := e
 	e = w.weaken(e)
 	out, last := w.give(e), w.log[len(w.log)-1]
-	w.judged = e.Op == fsm.ReportPeerLease.Op() // it may be a renewal
+	w.judged = e.Op == fsm.ReportPeerLease.Op() || e.Op == fsm.RetimeNode.Op() // it may be a renewal
 	next := w.look(last)
 	w.log = append(w.log, next)
 	if w.judged {
@@ -279,6 +279,11 @@ func (w *world) applyEntry(e fsm.Entry) fsm.Outcome {
 	}
 	w.judgeAssigned(proposed, out, last)
 	w.noteExpiry(e, out)
+	if e.Op == fsm.RetimeNode.Op() {
+		for _, h := range w.hosts {
+			w.judgeTimings(h)
+		}
+	}
 	w.restoreVotes(e)
 	if out.Err != nil {
 		w.count("refused " + e.Op)

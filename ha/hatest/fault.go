@@ -43,23 +43,25 @@ const (
 	FaultPauseSup   = "pause-supervisor" // the supervisor stands still
 	FaultKill       = "kill-process"     // server and agent die, and are started again
 	FaultKillSup    = "kill-supervisor"
-	FaultUnkillable = "unkillable"   // its guests cannot be killed
-	FaultSilent     = "silent"       // its guests do not answer
-	FaultJob        = "block-job"    // its guests have a block job
-	FaultMove       = "move"         // no fault: one of its guests moves to another host, which takes so long
-	FaultTimes      = "change-times" // no fault: its configuration names other times, for what is started from then on
-	FaultTwin       = "twin"         // an old copy of its disk is started elsewhere, and registers as it
-	FaultOff        = "switch-off"   // somebody switches the machine off, and its board says so
-	FaultBoard      = "wrong-board"  // the address of its board leads to that of the next host
-	FaultReplace    = "replace"      // no fault: an operator removes it, and another machine takes its name after so long
-	FaultStop       = "stop-agent"   // no fault: its agent is stopped in order, and started again after so long
-	FaultHalt       = "shut-down"    // no fault: the machine is shut down in order, and switched on again after so long
-	FaultDisarm     = "disarm"       // no fault: failover is switched off for so long, of all hosts
+	FaultDoomSup    = "doom-supervisor" // the supervisor dies in the middle of its next step that matters
+	FaultForget     = "lose-state"      // the supervisor dies, and the next one cannot use its state
+	FaultUnkillable = "unkillable"      // its guests cannot be killed
+	FaultSilent     = "silent"          // its guests do not answer
+	FaultJob        = "block-job"       // its guests have a block job
+	FaultMove       = "move"            // no fault: one of its guests moves to another host, which takes so long
+	FaultTimes      = "change-times"    // no fault: its configuration names other times, for what is started from then on
+	FaultTwin       = "twin"            // an old copy of its disk is started elsewhere, and registers as it
+	FaultOff        = "switch-off"      // somebody switches the machine off, and its board says so
+	FaultBoard      = "wrong-board"     // the address of its board leads to that of the next host
+	FaultReplace    = "replace"         // no fault: an operator removes it, and another machine takes its name after so long
+	FaultStop       = "stop-agent"      // no fault: its agent is stopped in order, and started again after so long
+	FaultHalt       = "shut-down"       // no fault: the machine is shut down in order, and switched on again after so long
+	FaultDisarm     = "disarm"          // no fault: failover is switched off for so long, of all hosts
 )
 
 // Kinds are all kinds of faults.
 func Kinds() []string {
-	return append(commonKinds(), FaultOff, FaultBoard, FaultReplace, FaultStop, FaultHalt, FaultDisarm)
+	return append(commonKinds(), FaultOff, FaultBoard, FaultReplace, FaultStop, FaultHalt, FaultDisarm, FaultDoomSup, FaultForget)
 }
 
 // commonKinds are those that any plan may have.
@@ -106,6 +108,7 @@ func Draw(seed uint64, length time.Duration) Plan {
 	drawStored(&p)
 	drawMembers(&p)
 	drawLeaves(&p)
+	drawHandOvers(&p)
 	sortFaults(&p)
 	return p
 }
@@ -310,7 +313,7 @@ func (w *world) strike(f Fault) {
 	w.count("fault " + f.Kind)
 	w.meet(f.Kind, h)
 	switch f.Kind {
-	case FaultPauseSup, FaultPauseHost, FaultKillSup, FaultUnkillable, FaultKill, FaultPause:
+	case FaultPauseSup, FaultPauseHost, FaultKillSup, FaultForget, FaultUnkillable, FaultKill, FaultPause:
 		h.troubled = max(h.troubled, w.now+f.For)
 	}
 	w.trace("fault: %s", f)
@@ -333,14 +336,8 @@ func (w *world) strike(f Fault) {
 		w.die(&h.process)
 		h.agent, h.server.lead = nil, nil
 		w.at(restartAfter, &h.qemu, func() { w.startProcess(h) })
-	case FaultKillSup:
-		w.die(&h.guardsA)
-		w.at(w.between(100*time.Millisecond, time.Second), &h.qemu, func() {
-			w.startSupervisor(h)
-			if h.process.alive && !h.process.still {
-				w.adopt(h)
-			}
-		})
+	case FaultKillSup, FaultDoomSup, FaultForget:
+		w.killSupervisor(h, f.Kind)
 	case FaultUnkillable:
 		h.killable = false
 		w.at(f.For, &h.qemu, func() { h.killable = true })
@@ -502,21 +499,27 @@ func (w *world) standHost(h *host, length time.Duration) {
 // guest stands still, and nobody begins one in a guest that does.
 func (w *world) jobs(h *host, length time.Duration) {
 	for _, g := range h.guests {
-		if g.paused || !g.lease || !h.guardsA.alive || h.guardsA.still {
+		if g.paused || !g.lease || h.agent == nil {
 			continue
 		}
-		w.tell(h, supervisor.Job{VM: vmID(g.vm), Gen: g.gen, Running: true})
-		w.at(5*time.Millisecond, &h.qemu, func() { g.job = g.exists && !g.paused })
-		w.at(length, &h.qemu, func() {
-			g.job = false
-			if !g.exists {
-				return // nobody tells of it, and another process may run the VM by now
-			}
-			if g.paused {
-				w.passive(g, 0)
-			}
-			w.tell(h, supervisor.Job{VM: vmID(g.vm), Gen: g.gen})
+		w.tellThen(h, supervisor.Job{VM: vmID(g.vm), Gen: g.gen, Running: true}, func() {
+			w.at(5*time.Millisecond, &h.qemu, func() { g.job = g.exists && !g.paused })
+			w.at(length, &h.qemu, func() { w.endJob(g) })
 		})
+	}
+}
+
+func (w *world) endJob(g *guest) {
+	h := g.host
+	g.job = false
+	if !g.exists {
+		return // nobody tells of it, and another process may run the VM by now
+	}
+	if g.paused {
+		w.passive(g, 0)
+	}
+	if h.agent != nil {
+		w.tell(h, supervisor.Job{VM: vmID(g.vm), Gen: g.gen})
 	}
 }
 

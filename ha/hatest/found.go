@@ -53,7 +53,7 @@ func (of shape) found() *world {
 		version = fsm.VersionLocalStandby
 	}
 	if of.peers {
-		version = fsm.Version6
+		version = fsm.Version7
 	}
 	w.setup(fsm.InitCluster.Entry(fsm.ClusterInit{
 		ClusterID: "11111111-1111-4111-8111-111111111111", Region: "here", Version: version,

@@ -40,15 +40,17 @@ type host struct {
 	times   timing.Times  // in its configuration
 	started timing.Times  // that its supervisor was started with
 	watches time.Duration // how long after the last pet its watchdog bites
+	opened  bool          // its supervisor has the watchdog
 
 	server   server
 	stamps   watch.Stamps
 	agent    *agent
 	sup      *supervisor.Supervisor
-	tmpfs    []supervisor.Leftover // what a next supervisor finds
-	dog      time.Duration         // when the watchdog bites, on the host's clock
-	bites    time.Duration         // when that is looked at next; 0: it has not been petted
-	last     bite                  // of the last pet, if that is to be looked at later
+	tmpfs    []supervisor.Leftover // the guests that a next supervisor finds
+	handOver handOver
+	dog      time.Duration // when the watchdog bites, on the host's clock
+	bites    time.Duration // when that is looked at next; 0: it has not been petted
+	last     bite          // of the last pet, if that is to be looked at later
 	guests   []*guest
 	starting []*guest      // being started by the hypervisor, whoever asked
 	accepted []uint64      // by VM: highest gen that was ever accepted; on disk
@@ -130,6 +132,7 @@ func (w *world) boot(h *host) {
 	h.killable, h.answers = true, true
 	h.dog, h.covered = -1, 0
 	h.tmpfs, h.guests, h.starting = nil, nil, nil
+	h.handOver, h.watches = handOver{}, 0
 	w.live(&h.qemu)
 	w.startSupervisor(h)
 	w.startProcess(h)
@@ -161,7 +164,7 @@ func (w *world) bite(h *host, life int) {
 		return
 	}
 	w.count("watchdog reset a host")
-	if w.now > h.troubled+h.started.Lease+2*h.watches {
+	if w.now > h.troubled+timing.Slow.Lease+2*h.watches {
 		w.broken("%s is reset although its guests could be frozen or killed", h)
 	}
 	w.crash(h, "reset by its watchdog")
@@ -172,11 +175,17 @@ func (w *world) bite(h *host, life int) {
 	})
 }
 
-// pet pets the watchdog, which bites as late as its supervisor was told when it opened it.
+// setWatchdog opens the watchdog or changes its timeout, which also pets it.
+func (w *world) setWatchdog(h *host, timeout time.Duration) {
+	h.watches, h.opened = timeout, true
+	h.sup.Watched(timeout, timeout)
+	w.judgeTimings(h)
+	w.pet(h)
+}
+
+// pet pets the watchdog.
 func (w *world) pet(h *host) {
 	w.petted(h)
-	h.watches = h.started.Watchdog
-	h.sup.Watched(0, h.watches)
 	h.dog = h.local() + h.watches
 	next := bite{at: w.now + h.after(h.watches), serial: w.serial, life: h.qemu.life}
 	w.serial++
@@ -209,81 +218,80 @@ func (w *world) unleash(h *host, b bite) {
 	})})
 }
 
-// startSupervisor starts one that knows what a former one wrote into memory.
-func (w *world) startSupervisor(h *host) {
-	t := h.times
-	h.started, h.watches = t, 0
-	left := h.tmpfs
-	if w.is("new supervisor knows of no guests") {
-		left = nil
-	}
-	h.sup = supervisor.New(supervisor.Config{Lease: t.Lease + w.late(), FreezeBefore: timing.FreezeBefore, ExpiryAfter: t.Expiry - t.Lease,
-		KillWait: 5 * time.Second, KillAgain: time.Second}, left...)
-	w.live(&h.guardsA)
-	w.superviseOn(h)
-	if w.plan.Peers {
-		h.peer = nil
-		w.askPeers(h)
-	}
-}
-
 func (w *world) superviseOn(h *host) {
 	w.supervise(h, supervisor.Tick{})
 	if w.is("the watchdog is always petted") {
-		w.pet(h)
+		w.setWatchdog(h, h.sup.Timeout())
 	}
 	w.later(h.after(tickEvery), &h.guardsA, (*supervisorGoesOn)(h))
 }
 
 // supervise gives the supervisor an event and carries out what follows.
 func (w *world) supervise(h *host, e supervisor.Event) {
-	if e = w.weakenEvent(h, e); e == nil {
+	if e = w.weakenEvent(h, e); e == nil || !h.guardsA.alive {
 		return
 	}
-	for _, effect := range h.sup.Step(h.local(), e) {
-		if effect = w.weakenEffect(h, effect); effect == nil {
-			continue
-		}
-		switch effect := effect.(type) {
-		case supervisor.Pet:
-			w.pet(h)
-		case supervisor.Accepted:
-			w.at(w.between(0, 2*time.Millisecond), &h.process, func() { w.accepted(h, vmOf(effect.VM), effect.Gen) })
-		case supervisor.Refused:
-			w.count("guard refused")
-			w.at(w.between(0, 2*time.Millisecond), &h.process, func() { w.refused(h, vmOf(effect.VM), effect.Gen) })
-		case supervisor.Freeze:
-			w.count("freeze")
-			if g := h.find(vmOf(effect.VM), effect.Gen); g != nil {
-				g.asked = effect.Try
-			}
-			w.monitor(h, effect.VM, effect.Gen, func(g *guest) {
-				w.pause(g)
-				w.at(w.between(0, 2*time.Millisecond), &h.guardsA, func() {
-					w.supervise(h, supervisor.Frozen(effect))
-				})
-			})
-		case supervisor.Settle:
-			w.monitor(h, effect.VM, effect.Gen, func(*guest) {
-				w.at(w.between(0, 2*time.Millisecond), &h.guardsA, func() { w.supervise(h, supervisor.Settled(effect)) })
-			})
-		case supervisor.Resume:
-			w.monitor(h, effect.VM, effect.Gen, func(g *guest) { w.resume(g) })
-		case supervisor.Drain:
-			w.drain(h, effect)
-		case supervisor.Kill:
-			w.count("kill")
-			w.at(w.between(time.Millisecond, 50*time.Millisecond), nil, func() { w.kill(h, vmOf(effect.VM), effect.Gen) })
+	effects, alive := w.stepAndSave(h, e)
+	for _, effect := range effects {
+		if effect = w.weakenEffect(h, effect); effect != nil {
+			w.carryOut(h, effect)
 		}
 	}
-	h.tmpfs = h.sup.Guests()
-	if h.watches == 0 && h.sup.Safe(h.local()) {
-		w.pet(h) // it opens the watchdog
+	if !alive {
+		w.supervisorDies(h, w.between(100*time.Millisecond, time.Second))
+		return
+	}
+	if !h.opened && h.sup.Safe(h.local()) {
+		w.setWatchdog(h, h.sup.Timeout())
 	}
 	if at, due := h.sup.Next(h.local()); due {
 		if _, tick := e.(supervisor.Tick); !tick {
 			w.at(h.after(at-h.local()), &h.guardsA, func() { w.supervise(h, supervisor.Tick{}) })
 		}
+	}
+}
+
+func (w *world) carryOut(h *host, effect supervisor.Effect) {
+	life := h.guardsA.life
+	confirm := func(e supervisor.Event) {
+		if h.guardsA.life == life {
+			w.at(w.between(0, 2*time.Millisecond), &h.guardsA, func() { w.supervise(h, e) })
+		}
+	}
+	switch effect := effect.(type) {
+	case supervisor.Pet:
+		if h.opened {
+			w.pet(h)
+		}
+	case supervisor.SetWatchdog:
+		w.count("watchdog changed its timeout")
+		w.setWatchdog(h, effect.Timeout)
+	case supervisor.Accepted:
+		w.at(w.between(0, 2*time.Millisecond), &h.process, func() { w.accepted(h, vmOf(effect.VM), effect.Gen) })
+	case supervisor.Refused:
+		w.count("guard refused")
+		w.at(w.between(0, 2*time.Millisecond), &h.process, func() { w.refused(h, vmOf(effect.VM), effect.Gen) })
+	case supervisor.Freeze:
+		w.count("freeze")
+		if g := h.find(vmOf(effect.VM), effect.Gen); g != nil {
+			g.asked = effect.Try
+		}
+		w.monitor(h, effect.VM, effect.Gen, func(g *guest) {
+			w.pause(g)
+			confirm(supervisor.Frozen(effect))
+		})
+	case supervisor.Settle:
+		w.monitor(h, effect.VM, effect.Gen, func(*guest) { confirm(supervisor.Settled(effect)) })
+	case supervisor.Resume:
+		w.monitor(h, effect.VM, effect.Gen, func(g *guest) {
+			w.resume(g)
+			confirm(supervisor.Resumed(effect))
+		})
+	case supervisor.Drain:
+		w.drain(h, effect)
+	case supervisor.Kill:
+		w.count("kill")
+		w.at(w.between(time.Millisecond, 50*time.Millisecond), nil, func() { w.kill(h, vmOf(effect.VM), effect.Gen) })
 	}
 }
 

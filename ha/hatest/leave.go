@@ -149,11 +149,11 @@ func (w *world) lookAround(l *leaving) {
 			}
 		}
 		w.at(time.Millisecond, &h.guardsA, func() {
-			guards := h.guards()
+			guards, heard := h.guards(), !l.dead() && h.heardAll()
 			w.at(time.Millisecond, &h.process, func() {
 				switch {
 				case l.looks != look, l.dead():
-				case opened && lease.AllGone(true, guards, under, starting):
+				case opened && lease.AllGone(heard, guards, under, starting):
 					l.looks++
 					w.endEpoch(l, ended)
 				default:
@@ -200,7 +200,7 @@ func (w *world) endEpoch(l *leaving, ended []string) {
 			return
 		}
 		w.at(time.Millisecond, &h.guardsA, func() {
-			if h.sup.Epoch() == l.epoch {
+			if epoch, _ := h.supervised(); epoch == l.epoch || l.dead() || !h.heardAll() {
 				return
 			}
 			w.at(time.Millisecond, &h.process, func() {

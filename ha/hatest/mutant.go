@@ -39,7 +39,6 @@ func Mutants() []string {
 		"stays before its hypervisor is done",
 		"an old replica is believed",
 		"all hosts are waited for alike",
-		"an agent goes by its new configuration",
 		"a watchdog that bites later will do",
 		"the board of another machine is believed",
 		"a board is believed at once",
@@ -61,7 +60,7 @@ func Mutants() []string {
 		"a late assignment counts",
 		"an assignment to an epoch that has ended counts",
 		mutantNoBarrier,
-	}, peerMutants()...)
+	}, slices.Concat(peerMutants(), handOverMutants())...)
 }
 
 func (w *world) is(mutant string) bool { return w.plan.Mutant == mutant }
@@ -109,6 +108,11 @@ func (w *world) weaken(e fsm.Entry) fsm.Entry {
 		if w.is("expire takes what nobody guards") {
 			edit(&in, func() {})
 			e = fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: in.Node, Epoch: in.Epoch, Seq: in.Seq})
+		}
+	case fsm.RetimeNode.Op():
+		var in fsm.NodeRetime
+		if w.is(mutantLateRetime) {
+			edit(&in, func() { in.Seq = max(in.Seq, last.nodes[hostOf(in.Node)].seq+1) })
 		}
 	case fsm.AssignInstance.Op():
 		var in fsm.Assignment

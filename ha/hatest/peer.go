@@ -42,6 +42,7 @@ func (w *world) withPeer(h *host, use func(p *peerlease.Peer), then func()) {
 	if !h.guardsA.alive || h.old {
 		if a.local == nil {
 			a.local = w.newPeer(h)
+			w.forgetPeer(h)
 		}
 		use(a.local)
 		then()
@@ -57,6 +58,7 @@ func (w *world) withPeer(h *host, use func(p *peerlease.Peer), then func()) {
 			h.peer = w.newPeer(h)
 		}
 		use(h.peer)
+		w.savePeer(h)
 		w.at(time.Millisecond, &h.process, then)
 	})
 }
@@ -171,7 +173,7 @@ func (w *world) spare(h *host) {
 			e.VMs = append(e.VMs, vmID(vm))
 		}
 	}
-	w.tell(h, e)
+	w.at(time.Millisecond, &h.guardsA, func() { w.supervise(h, e) })
 }
 
 // askPeers is what a supervisor does at each renewal.
@@ -233,7 +235,7 @@ func (w *world) takePacket(h *host, m peerlease.Message) {
 	if end > h.sup.End() && h.agent == nil {
 		w.count("peers renewed a lease without its agent")
 	}
-	w.supervise(h, supervisor.Promised{Epoch: m.Epoch, End: end})
+	w.supervise(h, supervisor.Promised{Epoch: m.Epoch, End: end, Length: h.peer.Length()})
 	w.judgeExpired(h)
 }
 

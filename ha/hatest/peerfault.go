@@ -56,7 +56,7 @@ func (w *world) disturbPeers(h *host, f Fault) {
 	case faultBlock:
 		h.blocked = min(w.now+f.For, w.plan.Heal)
 	case faultRelease:
-		w.strike(Fault{Kind: FaultKillSup, Host: h.n, For: time.Second})
+		w.strike(Fault{Kind: FaultForget, Host: h.n, For: time.Second})
 		h.old = !h.old
 	case faultVoter:
 		w.nonVoters[h.n] = !w.nonVoters[h.n]

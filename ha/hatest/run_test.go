@@ -149,6 +149,7 @@ func TestNoVMRunsTwice(t *testing.T) {
 		"freeze", "kill", "guard refused", "start given up", "slow start", "guest cannot be killed", "guest does not answer",
 		"image is held by another process", "watchdog reset a host", "storage shut a host out", "guest known to its storage",
 		"a name used again", "committed node.remove", "refused node.remove", "a board confirmed that a host is off", "a board switched a host off", "board of another machine refused",
+		"a supervisor continued", "a supervisor died in a step", "a message was sent again", "watchdog changed its timeout",
 		"committed node.release", "refused node.release", "guests of a stopped node left to its lease", "failover switched off", "renewals judged", "failover switched on again",
 	} {
 		if counts[what] == 0 {
@@ -248,7 +249,7 @@ func TestAHostRegistersAgainWhileItsSupervisorRefusesGuests(t *testing.T) {
 	const seeds, vms, changed = 40, 18, 20 * time.Second
 	meets(t, "guard refused", seeds, func(seed uint64) hatest.Plan {
 		p := hatest.Plan{Seed: seed, Hosts: 3, Times: timing.Fast, Length: 40 * time.Second, Heal: 30 * time.Second, Delay: 10 * time.Millisecond,
-			Faults: []hatest.Fault{{At: changed, Kind: hatest.FaultTimes}, {At: changed + time.Second, Kind: hatest.FaultKillSup}}}
+			Faults: []hatest.Fault{{At: changed, Kind: hatest.FaultTimes}, {At: changed + time.Second, Kind: hatest.FaultForget}}}
 		for n := range vms {
 			p.VMs = append(p.VMs, hatest.VM{Name: fmt.Sprint("vm", n+1), HA: api.HALease})
 		}

@@ -242,6 +242,7 @@ func (w *world) cover(before, after *state) {
 // petted says that the watchdog of a host was petted: nothing may execute under a
 // lease that is over.
 func (w *world) petted(h *host) {
+	w.judgeTimings(h)
 	for _, g := range h.guests {
 		if g.lease && (!g.paused || g.job) && h.local() >= h.covered {
 			w.broken("the watchdog of %s is petted while %s executes, and its lease is over for %s", h, w.plan.VMs[g.vm].Name, h.local()-h.covered)
