@@ -5,7 +5,10 @@
 // CLOCK_BOOTTIME. Nodes are named by their IDs, because a host that joins under an old name starts its epochs again.
 package peerlease
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // HeardWithin is how recent a message must be to show that two hosts reach each other. It spans two of the slowest renewals.
 const HeardWithin = 2500 * time.Millisecond
@@ -60,6 +63,17 @@ func New(id string, now time.Duration, salt uint64) *Peer {
 func (p *Peer) See(v View) {
 	p.Holder.see(v)
 	p.Guarantor.see(v.Guaranteed)
+}
+
+// Majority reports whether more than half of a set are among the others.
+func Majority(set, among []string) bool {
+	count := 0
+	for _, id := range set {
+		if slices.Contains(among, id) {
+			count++
+		}
+	}
+	return 2*count > len(set)
 }
 
 // seqAfter is higher than the sequence number of any renewal that this host has sent so far.

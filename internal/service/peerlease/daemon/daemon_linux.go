@@ -43,7 +43,8 @@ type Config struct {
 	Secrets func() [][]byte
 }
 
-type peers struct {
+// Daemon is the service on one node.
+type Daemon struct {
 	node       daemon.Node
 	config     Config
 	supervisor agent.Supervisor // nil: the node has no watchdog
@@ -51,28 +52,33 @@ type peers struct {
 	warmup     warmup
 }
 
-// New returns the service.
-func New(node daemon.Node, config Config) daemon.Service {
-	p := &peers{node: node, config: config}
-	p.warmup.begin()
-	p.link.socket = filepath.Join(config.RunDir, peernet.SocketName)
-	p.link.local.Dir = config.RunDir
-	leader := &expiry.Engine{Ask: p.askGuarantor}
+// New returns the daemon.
+func New(node daemon.Node, config Config) *Daemon {
+	d := &Daemon{node: node, config: config}
+	d.warmup.begin()
+	d.link.socket = filepath.Join(config.RunDir, peernet.SocketName)
+	d.link.local.Dir = config.RunDir
+	return d
+}
+
+// Service returns what the daemon adds to a node.
+func (d *Daemon) Service() daemon.Service {
+	leader := &expiry.Engine{Ask: d.askGuarantor}
 	lead := func(ctx context.Context, l control.Leader) error {
 		leader.Run(ctx, l)
 		return nil
 	}
 	return daemon.Service{
 		Fencing:        true,
-		Backend:        p,
-		Loops:          []daemon.Loop{p.run},
+		Backend:        d,
+		Loops:          []daemon.Loop{d.run},
 		Leader:         control.Service{Run: lead, Consents: leader.Consents},
-		Calls:          []nodecall.Handler{judgeCall.Handle(p.serveJudge), heardCall.Handle(p.serveHeard)},
-		ConfigureAgent: func(c *agent.Config) { p.supervisor = c.Supervisor },
+		Calls:          []nodecall.Handler{judgeCall.Handle(d.serveJudge), heardCall.Handle(d.serveHeard)},
+		ConfigureAgent: func(c *agent.Config) { d.supervisor = c.Supervisor },
 	}
 }
 
-func (p *peers) view() *fsm.View { return p.node.Cluster.State().Read() }
+func (d *Daemon) view() *fsm.View { return d.node.Cluster.State().Read() }
 
 // inUse is also true while nodes still give up their guarantors.
 func inUse(view *fsm.View) bool {
@@ -85,9 +91,9 @@ func inUse(view *fsm.View) bool {
 }
 
 // awaitUse reports false if ctx has ended.
-func (p *peers) awaitUse(ctx context.Context) bool {
-	for view := p.view(); ctx.Err() == nil; view = p.view() {
-		if self := fsm.Nodes.Get(view, p.node.Name); inUse(view) || self != nil && !self.PeerLease.Equal(&api.PeerLease{}) {
+func (d *Daemon) awaitUse(ctx context.Context) bool {
+	for view := d.view(); ctx.Err() == nil; view = d.view() {
+		if self := fsm.Nodes.Get(view, d.node.Name); inUse(view) || self != nil && !self.PeerLease.Equal(&api.PeerLease{}) {
 			return true
 		}
 		select {
@@ -99,47 +105,47 @@ func (p *peers) awaitUse(ctx context.Context) bool {
 	return false
 }
 
-func (p *peers) run(ctx context.Context) error {
-	if p.supervisor != nil {
-		peernet.RequireWatchdog(p.link.socket) // the agent cannot register before its unit has started it again
+func (d *Daemon) run(ctx context.Context) error {
+	if d.supervisor != nil {
+		peernet.RequireWatchdog(d.link.socket) // the agent cannot register before its unit has started it again
 	}
-	if !p.awaitUse(ctx) {
+	if !d.awaitUse(ctx) {
 		return nil
 	}
-	defer p.link.close()
+	defer d.link.close()
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	pools := &claims.Engine{Node: p.node.Name, State: p.view, LeaseLeft: p.node.Agent().LeaseLeft, Spare: p.spare}
+	pools := &claims.Engine{Node: d.node.Name, State: d.view, LeaseLeft: d.node.Agent().LeaseLeft, Spare: d.spare}
 	loops.Go(func() { pools.Claim(ctx) })
-	if p.supervisor != nil {
+	if d.supervisor != nil {
 		loops.Go(func() { pools.Watch(ctx) })
 	}
-	for p.awaitUse(ctx) {
-		(&follower{peers: p}).run(ctx)
+	for d.awaitUse(ctx) {
+		(&follower{Daemon: d}).run(ctx)
 	}
 	return nil
 }
 
-func (p *peers) spare(vms []string) {
+func (d *Daemon) spare(vms []string) {
 	request := peernet.Request{Spare: &supervisor.Spare{VMs: vms, End: supervise.Boottime() + spareFor}}
-	_, _ = p.link.call(request) // it is repeated
+	_, _ = d.link.call(request) // it is repeated
 }
 
-func (p *peers) judge(questions []peerlease.Question) []peerlease.Verdict {
-	out, _ := p.link.call(peernet.Request{Questions: questions}) // no verdict is no consent
+func (d *Daemon) judge(questions []peerlease.Question) []peerlease.Verdict {
+	out, _ := d.link.call(peernet.Request{Questions: questions}) // no verdict is no consent
 	return out.Verdicts
 }
 
-func (p *peers) serveJudge(_ context.Context, _ nodecall.Caller, id string, questions []peerlease.Question) []peerlease.Verdict {
-	if id != p.node.Cluster.Self().ID {
+func (d *Daemon) serveJudge(_ context.Context, _ nodecall.Caller, id string, questions []peerlease.Question) []peerlease.Verdict {
+	if id != d.node.Cluster.Self().ID {
 		return nil
 	}
-	return p.judge(questions)
+	return d.judge(questions)
 }
 
-func (p *peers) askGuarantor(ctx context.Context, id string, questions []peerlease.Question) ([]peerlease.Verdict, error) {
-	for n := range fsm.Nodes.By(p.view(), fsm.IndexObjectID, id) {
-		return judgeCall.Ask(ctx, p.node.Calls, n.Name, id, questions)
+func (d *Daemon) askGuarantor(ctx context.Context, id string, questions []peerlease.Question) ([]peerlease.Verdict, error) {
+	for n := range fsm.Nodes.By(d.view(), fsm.IndexObjectID, id) {
+		return judgeCall.Ask(ctx, d.node.Calls, n.Name, id, questions)
 	}
 	return nil, errors.New("the guarantor was removed")
 }

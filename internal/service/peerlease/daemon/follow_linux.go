@@ -24,7 +24,7 @@ const (
 
 // follower keeps the node's Endpoint and the node's row up to date with each other.
 type follower struct {
-	*peers
+	*Daemon
 	session   uint64               // of the Endpoint before the last read through the leader
 	reachable map[string]time.Time // by the ID of a guarantor: when it last made a promise, or could not be expected to
 	hosts     map[string]resolved  // by host name
@@ -50,6 +50,7 @@ func (f *follower) run(ctx context.Context) {
 	defer ticker.Stop()
 	for {
 		if unused := f.round(ctx); unused {
+			f.link.open(peernet.Request{}) // so that nothing makes the supervisor take part again
 			f.link.close()
 			_ = peernet.Leave(f.link.socket, f.node.Cluster.Self().ID) // otherwise it keeps answering, which does no harm
 			return

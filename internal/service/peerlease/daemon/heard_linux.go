@@ -60,28 +60,28 @@ func (w *warmup) over() bool {
 	return time.Now().After(w.end)
 }
 
-func (p *peers) serveHeard(_ context.Context, _ nodecall.Caller, id string) (hearing, error) {
-	tooEarly := !p.warmup.over()
-	verdicts := p.judge([]peerlease.Question{{Lease: peerlease.Lease{ID: id}}})
+func (d *Daemon) serveHeard(_ context.Context, _ nodecall.Caller, id string) (hearing, error) {
+	tooEarly := !d.warmup.over()
+	verdicts := d.judge([]peerlease.Question{{Lease: peerlease.Lease{ID: id}}})
 	return hearing{Heard: len(verdicts) == 1 && verdicts[0].Heard, TooEarly: tooEarly}, nil
 }
 
 // HeardBy returns a node that still receives requests from the supervisor of the named one, or "".
-func (p *peers) HeardBy(ctx context.Context, node string) string {
-	if p.awaitListener(ctx, node) == "" {
+func (d *Daemon) HeardBy(ctx context.Context, node string) string {
+	if d.awaitListener(ctx, node) == "" {
 		return ""
 	}
 	select { // it may have just been powered off
 	case <-ctx.Done():
 	case <-time.After(peerlease.HeardWithin):
 	}
-	return p.awaitListener(ctx, node)
+	return d.awaitListener(ctx, node)
 }
 
 // awaitListener asks again while a guarantor cannot tell yet.
-func (p *peers) awaitListener(ctx context.Context, node string) string {
+func (d *Daemon) awaitListener(ctx context.Context, node string) string {
 	for {
-		listener, tooEarly := p.findListener(ctx, node)
+		listener, tooEarly := d.findListener(ctx, node)
 		if listener != "" || !tooEarly {
 			return listener
 		}
@@ -93,8 +93,8 @@ func (p *peers) awaitListener(ctx context.Context, node string) string {
 	}
 }
 
-func (p *peers) findListener(ctx context.Context, node string) (listener string, tooEarly bool) {
-	view := p.view()
+func (d *Daemon) findListener(ctx context.Context, node string) (listener string, tooEarly bool) {
+	view := d.view()
 	target := fsm.Nodes.Get(view, node)
 	if target == nil {
 		return "", false
@@ -105,11 +105,11 @@ func (p *peers) findListener(ctx context.Context, node string) (listener string,
 	var mu sync.Mutex // guards the results
 	for _, id := range target.PeerLease.Guarantors {
 		for n := range fsm.Nodes.By(view, fsm.IndexObjectID, id) {
-			if n.Name == node || n.Lease != api.NodeLive && n.Name != p.node.Name { // this node may be about to register
+			if n.Name == node || n.Lease != api.NodeLive && n.Name != d.node.Name { // this node may be about to register
 				continue
 			}
 			calls.Go(func() {
-				answer, _ := heardCall.Ask(ctx, p.node.Calls, n.Name, target.ID) // a guarantor that does not respond hears nobody
+				answer, _ := heardCall.Ask(ctx, d.node.Calls, n.Name, target.ID) // a guarantor that does not respond hears nobody
 				mu.Lock()
 				defer mu.Unlock()
 				tooEarly = tooEarly || answer.TooEarly

@@ -15,6 +15,7 @@ type link struct {
 
 	mu     sync.Mutex      // guards below
 	self   peernet.Request // what each request says of the node; without an ID, it takes no part
+	closed peernet.Request // the same, after the agent's loop has ended
 	client *peernet.Client // nil: no connection
 	local  peernet.Endpoint
 	heard  time.Time // when a supervisor last took part
@@ -38,6 +39,26 @@ func (l *link) open(self peernet.Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.self = self
+}
+
+// promising lists the guarantors that have just made a promise to the supervisor. It also works after close.
+func (l *link) promising() []string {
+	out, err := l.call(peernet.Request{})
+	if !errors.Is(err, errNotInUse) {
+		return out.Promising
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed.ID == "" {
+		return nil
+	}
+	client, err := peernet.Dial(l.socket)
+	if err != nil {
+		return nil
+	}
+	defer client.Close()
+	response, _ := client.Call(l.closed) // no answer is no promise
+	return response.Promising
 }
 
 // call fails if a supervisor is there, but does not respond.
@@ -100,6 +121,7 @@ func (l *link) disconnect() {
 func (l *link) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.closed = l.self
 	l.self = peernet.Request{}
 	l.disconnect()
 	l.local.Close()
