@@ -28,6 +28,9 @@ type LocalVM struct {
 	// lease or its storage, or the node's BMC would switch the host off. An older agent does not send it, which
 	// reads as false. The package's scripts depend on it.
 	OutlivesAgent bool `json:"outlives_agent"`
+	// AgentNeeded says why the node's peer lease would not keep its guests running while the agent restarts; empty: it would.
+	// An older agent does not send it. The package's scripts depend on it too.
+	AgentNeeded *string `json:"agent_needed,omitzero"`
 
 	ShutdownTimeout time.Duration `json:"shutdown_timeout_ns,omitzero"` // 0: the default
 }

@@ -131,10 +131,12 @@ func (s *emulatedSite) await(line, pattern string) (out string) {
 }
 
 // assembleGuest builds testdata/numbered-blocks.s as the file "numbers". That guest checks each block before it overwrites it.
-func (s *emulatedSite) assembleGuest(ring, ticks int) {
-	source := filepath.Join(harness.Root(s.t), "e2e/cluster/testdata/numbered-blocks.s")
-	shellIn(s.t, s.Dir, fmt.Sprintf("as --defsym ring=%d --defsym ticks=%d -o numbers.o %s", ring, ticks, source))
-	shellIn(s.t, s.Dir, "ld -Ttext=0x7c00 -e 0x7c00 --oformat=binary -o numbers numbers.o")
+func (s *emulatedSite) assembleGuest(ring, ticks int) { assembleNumbers(s.t, s.Dir, ring, ticks) }
+
+func assembleNumbers(t *testing.T, dir string, ring, ticks int) {
+	source := filepath.Join(harness.Root(t), "e2e/cluster/testdata/numbered-blocks.s")
+	shellIn(t, dir, fmt.Sprintf("as --defsym ring=%d --defsym ticks=%d -o numbers.o %s", ring, ticks, source))
+	shellIn(t, dir, "ld -Ttext=0x7c00 -e 0x7c00 --oformat=binary -o numbers numbers.o")
 }
 
 // numbers returns what the guest has printed on its current host.

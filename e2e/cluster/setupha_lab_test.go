@@ -64,12 +64,7 @@ func TestHAIsSetUpLaterOnDebian(t *testing.T) {
 	hasText(t, offer.Advice.Command, "debvisor cluster setup-ha")
 
 	s.failOnEachHost()
-	out := s.first.must(setUpHA)
-	t.Log(out)
-	s.third.must("! systemctl is-active debvisor-supervisor")
-	_, command, _ := strings.Cut(out, "run there as root: ")
-	command, _, _ = strings.Cut(command, "\n")
-	t.Log(s.third.must(command))
+	t.Log(s.first.must(setUpHA)) // the third host has no watchdog, and its agent has started its supervisor
 	s.awaitIntelFencing()
 
 	services := onEach(hosts, servicePIDs)
@@ -80,7 +75,7 @@ func TestHAIsSetUpLaterOnDebian(t *testing.T) {
 	if now := onEach(hosts, qemuPID); now != guests {
 		t.Errorf("the guests were\n%s\nand are now\n%s", guests, now)
 	}
-	s.drainForNewTiming()
+	s.changeTiming()
 }
 
 func startSiteWithoutHA(t *testing.T) mixedSite {
@@ -122,7 +117,7 @@ func (s mixedSite) failOnEachHost() {
 		_, failure, _ := strings.Cut(out, "error: task ")
 		hasText(s.t, failure, "node/"+node, cause)
 	}
-	s.first.must("systemctl mask debvisor-supervisor")
+	s.first.must("systemctl mask --now debvisor-supervisor")
 	s.machine.must("echo RuntimeWatchdogSec=60 >>/etc/systemd/system.conf; systemctl daemon-reexec")
 	s.machine.until(watchdogArmed)
 	hasText(s.t, s.machine.must("! debvisor local setup-ha"), "RuntimeWatchdogSec=off")
@@ -132,8 +127,8 @@ func (s mixedSite) failOnEachHost() {
 	s.first.must("systemctl unmask debvisor-supervisor")
 }
 
-// drainForNewTiming gives the first node a watchdog that is slower than its timing, and a VM under its lease.
-func (s mixedSite) drainForNewTiming() {
+// changeTiming gives the first node a watchdog that is slower than its timing, and a VM under its lease.
+func (s mixedSite) changeTiming() {
 	s.first.must("debvisor vm stop on-node1 --force; debvisor vm delete on-node1 --yes") // it is pinned
 	for _, h := range []stockHost{s.first, s.third} {
 		h.must("mkdir -p /etc/debvisor; echo '" + stockWatchdog + "' >>/etc/debvisor/agent.hcl")
@@ -146,17 +141,15 @@ func (s mixedSite) drainForNewTiming() {
 	s.first.must("debvisor vm create web --memory 64MiB --disk 16MiB --pool nas --network none --ha lease")
 	s.first.must("debvisor vm list | grep '^web .*node1' || debvisor vm migrate web --to node1")
 	s.t.Log(s.awaitCondition(api.EventWatchdogMismatch, "node1", api.ConditionFailing).Reason)
-	hasText(s.t, s.first.must("! debvisor local setup-ha"), "debvisor node drain")
-	const startTime = "debvisor vm show web -o json | grep started_at"
-	started := s.first.must(startTime)
+	s.first.until("debvisor cluster setup-ha --plan | grep 'node1 will.*its VMs keep running'")
+	started := s.first.must(qemuPID)
 
 	s.t.Log(s.first.must(setUpHA))
 	s.awaitCondition(api.EventWatchdogMismatch, "node1", api.ConditionOK)
 	s.awaitNode(s.first, "is uncordoned", func(n api.Node) bool { return !n.Unschedulable })
 	s.first.until("debvisor vm list -o wide | grep '^web *running .* node1 .* yes'")
-	s.third.must("grep 'initiating migration' /var/log/libvirt/qemu/default.web.log")
-	if now := s.first.must(startTime); now != started {
-		s.t.Errorf("the VM was restarted: it had %s and has %s", started, now)
+	if now := s.first.must(qemuPID); now != started {
+		s.t.Errorf("the VM was restarted or migrated: it had the process %s and has %s", started, now)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/debvisor/debvisor/e2e/lab"
 )
 
-const packagedVersion = "1.2.1~test" // apt must take it for newer than the release
+const packagedVersion = "1.3.1~test" // apt must take it for newer than the release
 
 // furnishLastRelease gives the cluster a VM with HA, one with a standby, a snapshot, backups and a tenant.
 const furnishLastRelease = `debvisor pool create nas --path /nas/vms --shared
@@ -33,11 +33,11 @@ type releasedSite struct {
 	peers *stockPeers // reads the nodes
 }
 
-// TestAnHAGuestRunsThroughTheUpgradeBetweenReleases follows the upgrade guide, and then turns peer leases on.
+// TestAnHAGuestRunsThroughTheUpgradeBetweenReleases follows the upgrade guide, and then replaces the old supervisors.
 func TestAnHAGuestRunsThroughTheUpgradeBetweenReleases(t *testing.T) {
 	lab.Require(t)
 	deb := buildPackage(t, packagedVersion)
-	s := startReleasedSite(t, buildReleasedPackage(t, release5, "1.2.0"), packageRelations(t, deb))
+	s := startReleasedSite(t, buildReleasedPackage(t, release6, "1.3.0"), packageRelations(t, deb))
 	s.cli.must(furnishLastRelease)
 	s.cli.until("debvisor vm list -o wide | grep '^web *running .* yes'")
 	const startTime = "debvisor vm show web -o json | grep started_at"

@@ -58,34 +58,37 @@ func TestAClusterUpdatesItselfFromItsRepository(t *testing.T) {
 func (s *stockPeers) upgradeFromRepository(hosts []stockHost) {
 	cli := s.plain
 	hasText(s.t, s.shown("debvisor upgrade refresh"), nextVersion, "debvisor upgrade start")
-	cli.refuses("debvisor upgrade start", "leased")
-	s.shown("debvisor upgrade start --unmovable shutdown --plan")
+	cli.until("debvisor upgrade start --plan >plan && ! grep drained plan")
 	survivors := func() string {
-		return cli.must(qemuPID+"; "+supervisorPID) + s.guarded.must(supervisorPID) + s.witness.must(supervisorPID)
+		return cli.must(qemuPID+"; "+supervisorPID) + s.guarded.must(qemuPID+"; "+supervisorPID) + s.witness.must(supervisorPID)
 	}
 	before := survivors()
 
 	// A held package stops the upgrade at its node, whichever turn that has.
 	s.guarded.must("apt-mark hold debvisor")
-	cli.refuses("debvisor upgrade start --unmovable shutdown", "Held packages")
+	cli.refuses("debvisor upgrade start", "Held packages")
 	if n := s.node(s.guarded); n.Version != newVersion || n.Unschedulable {
 		s.t.Errorf("node1 runs %s, cordoned: %t", n.Version, n.Unschedulable)
 	}
 	s.guarded.must("apt-mark unhold debvisor")
 
-	// The package is already installed on node1, and has left the old agent running for its guest.
+	// Without peer leases, the package leaves the old agent running for its guest, and an upgrade would need a drain.
+	cli.must("debvisor cluster set --peer-leases=false --yes")
+	s.await(s.guarded, "has no guarantors", func(n api.Node) bool { return len(n.PeerLease.Guarantors) == 0 })
 	agent := s.guarded.must(agentPID)
-	hasText(s.t, s.guarded.must("apt-get install --yes debvisor"), "the old agent still runs")
+	hasText(s.t, s.guarded.must("apt-get install --yes debvisor"), "the old agent still runs", "peer leases are off")
 	hasText(s.t, s.guarded.must(agentPID), agent)
+	cli.refuses("debvisor upgrade start", "leased")
+	s.turnOn()
 
-	s.shown("debvisor upgrade start --unmovable shutdown")
+	s.shown("debvisor upgrade start")
 	for _, h := range hosts {
 		if n := s.node(h); n.Version != nextVersion || n.Unschedulable {
 			s.t.Errorf("%s runs %s, cordoned: %t", h.Name, n.Version, n.Unschedulable)
 		}
 	}
 	if after := survivors(); after != before {
-		s.t.Errorf("the ordinary guest and the supervisors were\n%s\nand are now\n%s", before, after)
+		s.t.Errorf("the guests and the supervisors were\n%s\nand are now\n%s", before, after)
 	}
 	cli.must("debvisor vm list | grep '^leased *running'")
 }

@@ -40,7 +40,8 @@ var _ supervise.Disarmer = (*watchdog.Device)(nil)
 
 // Settings are what the configuration says.
 type Settings struct {
-	Dir       string        `json:"dir"` // in memory
+	Dir       string        `json:"dir"`           // in memory
+	File      string        `json:"file,omitzero"` // that they were read from; empty: there was none
 	Times     timing.Times  `json:"times"`
 	Device    string        `json:"device,omitzero"`    // of the watchdog; empty: the first that there is
 	Soft      bool          `json:"soft,omitzero"`      // one that the kernel imitates will do

@@ -30,8 +30,11 @@ const (
 	reloadPoll     = 20 * time.Millisecond
 )
 
-// ErrCannotReload says that no supervisor is running, or one of release 1.3.0 or earlier.
-var ErrCannotReload = errors.New("no supervisor that can be reloaded is running")
+// Why a supervisor is not reloaded.
+var (
+	ErrCannotReload  = errors.New("no supervisor is running, or one of release 1.3.0 or earlier")
+	ErrOtherWatchdog = errors.New("the configuration names another watchdog than the one in use")
+)
 
 // reloadRequest comes with the descriptor of the program to execute. Without Argv, it only asks for a reply.
 type reloadRequest struct {
@@ -148,10 +151,10 @@ func (s Settings) CheckReload() error {
 		return err
 	}
 	if continues, _ := supervise.Continues(s.Dir); !continues { // Guarded has read the same file
-		return errors.New("the running supervisor is of a release that cannot hand its VMs over to this one")
+		return errors.New("the supervisor is of a release that cannot hand its VMs over to this one")
 	}
 	if running, ok := Running(s.Dir); ok && s.withWatchdogOf(running) != s {
-		return errors.New("the configuration names another watchdog than the one that protects its VMs")
+		return ErrOtherWatchdog
 	}
 	return nil
 }
@@ -177,7 +180,7 @@ func (s Settings) Reload(ctx context.Context, program *os.File, argv []string) e
 func callReload(ctx context.Context, dir string, request reloadRequest, rights []byte) (replied bool, err error) {
 	conn, err := net.DialUnix("unixpacket", nil, reloadAddress(dir))
 	if err != nil {
-		return false, errors.Join(ErrCannotReload, err)
+		return false, ErrCannotReload
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()

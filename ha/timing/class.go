@@ -50,7 +50,7 @@ func Advice(reset time.Duration) string {
 			break
 		}
 	}
-	return "set failover { " + setting + " } in the agent's configuration, drain the node, and restart debvisor-supervisor and debvisor"
+	return "set failover { " + setting + " } in the agent's configuration, and run: debvisor local setup-ha"
 }
 
 // watched names the watchdog that the class rests on.

@@ -55,7 +55,7 @@ func (r *Report) manualSetUp(nodes []string) string {
 	switch {
 	case len(nodes) > 1:
 		return "Run as root on these nodes, one at a time (" + FirstOf(nodes) + ")"
-	case fsm.RunsLeasedVMs(r.View, nodes[0]):
+	case r.Hosts[nodes[0]].Fencing.SetUpDrainReason(r.View, nodes[0]) != "":
 		return "Drain node " + nodes[0] + ", and uncordon it afterward. In between, run there as root"
 	}
 	return "Run as root on node " + nodes[0]

@@ -56,6 +56,9 @@ func judgeWatchdog(r *service.Report, c *service.Condition, node *api.Node, host
 	case host.Pretimeout > 0:
 		c.Fail("the watchdog of node %s (%s) has a pretimeout, which can halt the host %s before the reset", node.Name, host.Watchdog,
 			host.Pretimeout)
+	case host.OldSupervisor:
+		c.Fail("the supervisor of node %s is of release 1.3.0 or earlier, so its restart or crash kills the node's VMs with watchdog HA",
+			node.Name)
 	case host.UnknownDriver:
 		c.OK("the watchdog of node %s (%s) reports a reset after %s, but its driver is unknown; test it with: %s", node.Name, host.Watchdog,
 			host.Reset, cmdline.New("selftest --fence %s", node.Name))

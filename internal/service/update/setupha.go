@@ -19,7 +19,8 @@ func setUpRoute() service.Route {
 		Right: authz.Right{Verb: authz.Update, Kind: api.KindConfig, Scope: authz.ScopeCluster},
 		Body:  api.HASetupArgs{}, Answer: api.Action{}, Summary: "Set up HA on the hosts, and turn peer leases on",
 		Description: "Starts a rolling update with the scope ha on the hosts that need it and allow host commands, and needs the " +
-			"permissions of that update. The plan has the command for each other host."}, setUpHA)
+			"permissions of that update. The plan has the command for each other host. If one remains, the request or its task " +
+			"fails."}, setUpHA)
 }
 
 // setUpArgs selects the nodes that the cluster can set up. One at which the last setup has stopped may still be cordoned.
@@ -55,7 +56,7 @@ func setUpHA(r service.Request, in *startInput) error {
 	}
 	args := setUpArgs(r, view, asked)
 	name := submission(args, in.IdempotencyKey).Name
-	answer := func(fsm.Outcome) error { return r.Answer(api.Action{Task: fsm.Tasks.Get(r.ReadAvailable(), name)}) }
+	answer := func(fsm.Outcome) error { return answerSetUp(r, name) }
 	if len(args.Nodes) > 0 || fsm.Tasks.Get(view, name) != nil {
 		if err := permit(r, view, args); err != nil {
 			return err
@@ -68,6 +69,18 @@ func setUpHA(r service.Request, in *startInput) error {
 		return err
 	}
 	return r.Change(in.WriteOptions, fsm.SetUpHA.Entry(fsm.HASetup{Task: name, Args: *args}), answer)
+}
+
+// answerSetUp fails at once if there is no task that could fail for a skipped host.
+func answerSetUp(r service.Request, name string) error {
+	view := r.ReadAvailable()
+	task := fsm.Tasks.Get(view, name)
+	if task == nil {
+		if err := service.UnfinishedSetUp(view, r.Evidence(r.Context(), view).Hosts); err != nil {
+			return err
+		}
+	}
+	return r.Answer(api.Action{Task: task})
 }
 
 // planNotes says what the setup of HA does on each host, and what it leaves to root. It also describes reboots and upgrades.
@@ -90,23 +103,12 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	return nil
 }
 
-// noteVMs names the VMs that the setup shuts down, and those that it leaves unprotected.
+// noteVMs names the VMs that the setup shuts down.
 func noteVMs(c service.Caller, plan *service.Plan, args *api.UpdateArgs) {
 	for _, node := range predict(c, plan.Before, args).Nodes {
 		for _, vm := range node.Unmovable {
 			plan.Add(plannote.Warning(setUpNote, "vm %s on node %s will be shut down and restarted: %s", vm.VM, node.Node, vm.Reason))
 		}
-	}
-	var unprotected []string
-	for i := range fsm.Instances.All(plan.Before) {
-		vm := fsm.VMs.Get(plan.Before, i.VM)
-		if vm != nil && vm.HA == api.HALease && i.Executing() && i.Guard == "" && c.Sees(api.KindVM, i.VM) {
-			unprotected = append(unprotected, i.VM)
-		}
-	}
-	if len(unprotected) > 0 {
-		plan.Add(plannote.Warning(setUpNote, "these running VMs with watchdog HA are protected only after their next restart or "+
-			"migration: %s", service.FirstOf(unprotected)))
 	}
 }
 
@@ -114,22 +116,22 @@ func setUpNotes(view *fsm.View, node string, host *service.FencingReport) (notes
 	if host == nil {
 		return []api.Note{plannote.Warning(setUpNote, "node %s does not answer, and is skipped; repeat the setup when it is back", node)}
 	}
-	drains := fsm.RunsLeasedVMs(view, node)
+	drains := host.SetUpDrainReason(view, node)
 	obstacle := host.SetUpObstacle(view, node)
 	switch {
 	case host.Pending == "" && host.NoDevice:
 		notes = append(notes, plannote.Info(setUpNote, "node %s already runs its supervisor, without a watchdog", node))
 	case host.Pending == "":
 		notes = append(notes, plannote.Info(setUpNote, "node %s is already set up", node))
-	case obstacle != "" && drains:
-		notes = append(notes, plannote.Warning(setUpNote, "node %s is skipped, because %s; drain it, and run there as root:[[ %s]]", node,
-			obstacle, cmdline.Parse(host.Command)))
+	case obstacle != "" && drains != "":
+		notes = append(notes, plannote.Warning(setUpNote, "node %s is skipped, because %s; drain it (%s), and run there as root:[[ %s]]", node,
+			obstacle, drains, cmdline.Parse(host.Command)))
 	case obstacle != "":
 		notes = append(notes, plannote.Warning(setUpNote, "node %s is skipped, because %s; run there as root:[[ %s]]", node, obstacle,
 			cmdline.Parse(host.Command)))
-	case drains:
-		notes = append(notes, plannote.Info(setUpNote, "node %s will %s; it is drained for that, and its VMs migrate back afterward",
-			node, host.Pending))
+	case drains != "":
+		notes = append(notes, plannote.Info(setUpNote, "node %s will %s; it is drained for that, because %s, and its VMs migrate back "+
+			"afterward", node, host.Pending, drains))
 	default:
 		notes = append(notes, plannote.Info(setUpNote, "node %s will %s; its agent restarts, and its VMs keep running", node, host.Pending))
 	}

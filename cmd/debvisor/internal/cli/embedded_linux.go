@@ -51,29 +51,52 @@ func becomeSupervisor(s guardian.Settings, env []string) error {
 	return execEmbedded([]string{supervisorProgram, string(settings)}, env)
 }
 
-func execEmbedded(argv, env []string) error {
-	packed, err := embedded.ReadFile(embeddedSupervisor)
-	if errors.Is(err, fs.ErrNotExist) {
-		return errNotEmbedded
+// supervisorToExecute returns the program and the command line of a supervisor with these settings.
+func supervisorToExecute(s guardian.Settings) (program *os.File, argv []string, err error) {
+	settings, err := json.Marshal(s)
+	if err != nil {
+		return nil, nil, err
 	}
+	program, err = unpackEmbedded()
+	if errors.Is(err, errNotEmbedded) {
+		program, err = os.Open("/proc/self/exe")
+		return program, []string{"debvisor", "supervisor", "--config=" + s.File}, err
+	}
+	return program, []string{supervisorProgram, string(settings)}, err
+}
+
+func execEmbedded(argv, env []string) error {
+	program, err := unpackEmbedded()
 	if err != nil {
 		return err
 	}
+	defer func() { _ = program.Close() }()
+	return fmt.Errorf("start the supervisor: %w", unix.Exec(fmt.Sprintf("/proc/self/fd/%d", program.Fd()), argv, env))
+}
+
+// unpackEmbedded returns the supervisor's program as a file in memory.
+func unpackEmbedded() (*os.File, error) {
+	packed, err := embedded.ReadFile(embeddedSupervisor)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, errNotEmbedded
+	}
+	if err != nil {
+		return nil, err
+	}
 	program, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
-		return fmt.Errorf("unpack the supervisor: %w", err)
+		return nil, fmt.Errorf("unpack the supervisor: %w", err)
 	}
 	fd, err := unix.MemfdCreate(supervisorProgram, unix.MFD_CLOEXEC|unix.MFD_EXEC)
 	if errors.Is(err, unix.EINVAL) { // before Linux 6.3 all of them can be executed
 		fd, err = unix.MemfdCreate(supervisorProgram, unix.MFD_CLOEXEC)
 	}
 	if err != nil {
-		return fmt.Errorf("allocate memory for the supervisor: %w", err)
+		return nil, fmt.Errorf("allocate memory for the supervisor: %w", err)
 	}
 	f := os.NewFile(uintptr(fd), supervisorProgram)
-	defer func() { _ = f.Close() }()
 	if _, err := io.Copy(f, io.LimitReader(program, embeddedMax)); err != nil {
-		return fmt.Errorf("unpack the supervisor: %w", err)
+		return nil, errors.Join(fmt.Errorf("unpack the supervisor: %w", err), f.Close())
 	}
-	return fmt.Errorf("start the supervisor: %w", unix.Exec(fmt.Sprintf("/proc/self/fd/%d", fd), argv, env))
+	return f, nil
 }

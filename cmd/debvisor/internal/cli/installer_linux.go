@@ -122,7 +122,7 @@ func (a *app) startFirstTime(ctx context.Context, f *installer.FirstBoot, config
 		return "", err
 	}
 	if f.HA {
-		err = setup.setUpLater(ctx, false)
+		err = setup.setUpLater(ctx, false, func() error { return nil }) // no agent runs yet
 		if err != nil {
 			note = "HA is not set up: " + describe(err) + "; then run: debvisor local setup-ha"
 		}

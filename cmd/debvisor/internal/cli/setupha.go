@@ -19,13 +19,14 @@ type haSetup struct {
 func setUpHACommand(a *app) *cobra.Command {
 	s := &haSetup{nodeUpdate: nodeUpdate{a: a, done: "the setup is complete"}}
 	cmd := &cobra.Command{
-		Use: "setup-ha", Short: "Set up HA on all hosts, and turn peer leases on",
-		Long: `Turns peer leases on, and runs "debvisor local setup-ha" on each host that needs
-it, one at a time. VMs keep running. Only a node that already runs VMs under its
-lease is drained first, and gets them back afterward. The first failure stops
-the setup; repeat the command to resume.
+		Use: "setup-ha", Short: "Set up HA on all hosts",
+		Long: `Runs "debvisor local setup-ha" on each host that needs it, one at a time, and
+turns peer leases on if they are off. VMs keep running. A node is drained only
+for a reason that the plan names, and gets its VMs back afterward. The first
+failure stops the setup; repeat the command to resume.
 
-For a host without host_commands, it prints the command to run there.`,
+It skips a host without host_commands, prints the command to run there, and
+fails once the other hosts are set up.`,
 		Example: "  debvisor cluster setup-ha --plan\n  debvisor cluster setup-ha",
 		Args:    exactly(), RunE: a.with(s.run),
 	}
@@ -53,7 +54,7 @@ func (s *haSetup) run(ctx context.Context, c *client.Client, _ []string) error {
 	case err != nil || planned:
 		return err
 	case action.Task == nil:
-		return s.a.result(action, "peer leases are on, and no host was changed")
+		return s.a.result(action, "HA is already set up on every host")
 	case !s.w.wait:
 		return s.a.result(action.Task, "task %s", action.Task.Name)
 	}

@@ -15,10 +15,10 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
+	"github.com/debvisor/debvisor/ha/guardian"
 	"github.com/debvisor/debvisor/ha/supervise"
 	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/hcledit"
-	"github.com/debvisor/debvisor/internal/lib/peerlease/peernet"
 	"github.com/debvisor/debvisor/plugins"
 	hostrunner "github.com/debvisor/debvisor/plugins/runner"
 )
@@ -62,7 +62,7 @@ func (a *app) newHostSetup(file, dataDir string, witness bool) (s *hostSetup, er
 
 // checkWatchdogFree refuses a device that the supervisor could not open. It would start all the same, but without fencing.
 func (s *hostSetup) checkWatchdogFree() error {
-	if !s.units || s.ha.Device == "" {
+	if !s.units || s.ha.Device == "" || supervise.Armed(s.config.RunDir) {
 		return nil
 	}
 	holder := watchdogHolder("/proc", s.ha.Device)
@@ -76,8 +76,9 @@ func (s *hostSetup) checkWatchdogFree() error {
 	return err.Do("stop and disable that program, and repeat the command")
 }
 
-// watchdogHolder names the program, other than the supervisor, that has a device open. To open the device would arm it.
-func watchdogHolder(proc, device string) string {
+// watchdogHolder names the program that has a device open, unless the supervisor has: then systemd only keeps a copy for it. To
+// open the device would arm it.
+func watchdogHolder(proc, device string) (holder string) {
 	files, _ := filepath.Glob(filepath.Join(proc, "[0-9]*", "fd", "*")) // the pattern is valid
 	for _, file := range files {
 		target, _ := os.Readlink(file) // a process may end at any time
@@ -89,15 +90,16 @@ func watchdogHolder(proc, device string) string {
 		}
 		process := filepath.Dir(filepath.Dir(file))
 		group, _ := os.ReadFile(filepath.Join(process, "cgroup"))
-		if !strings.Contains(string(group), "/"+supervisorProgram+".service") {
-			name, _ := os.ReadFile(filepath.Join(process, "comm"))
-			return strings.TrimSpace(string(name))
+		if strings.Contains(string(group), "/"+supervisorProgram+".service") {
+			return ""
 		}
+		name, _ := os.ReadFile(filepath.Join(process, "comm"))
+		holder = strings.TrimSpace(string(name))
 	}
-	return ""
+	return holder
 }
 
-// apply writes the settings. It restarts both units in one job, so that the agent knows that it will return.
+// apply writes the settings, and has the services use them.
 func (s *hostSetup) apply(ctx context.Context) error {
 	if len(s.ha.Settings) > 0 {
 		if err := node.EditConfig(s.file, s.ha.Settings...); err != nil {
@@ -105,18 +107,43 @@ func (s *hostSetup) apply(ctx context.Context) error {
 		}
 		s.notef("updated %s", s.file)
 	}
-	if !s.units {
-		s.notef("start or restart both services, in this order:\n  %s\n  %s", cmdline.New("supervisor --config %s", s.file),
-			cmdline.New("agent --config %s", s.file))
+	agent := cmdline.New("agent --config %s", s.file)
+	steps := [][]string{{"enable", supervisorProgram, "debvisor"}, {"restart", "debvisor"}}
+	switch reloadable := guardian.Reloadable(s.config.RunDir); {
+	case reloadable:
+		if err := s.reloadSupervisor(ctx); err != nil {
+			return err
+		}
+		if !s.units {
+			s.notef("reloaded the supervisor; now start or restart the agent:\n  %s", agent)
+			return nil
+		}
+	case !s.units:
+		s.notef("start or restart both services, in this order:\n  %s\n  %s", cmdline.New("supervisor --config %s", s.file), agent)
 		return nil
+	default: // one of release 1.3.0 or earlier ignores the signal of a restart
+		steps = append([][]string{{"stop", supervisorProgram}, {"start", supervisorProgram}}, steps...)
 	}
-	for _, verb := range []string{"enable", "restart"} {
-		if _, err := plugins.RunProgram(ctx, systemctlTimeout, nil, "systemctl", verb, supervisorProgram, "debvisor"); err != nil {
-			return fmt.Errorf("%s the services: %w", verb, err)
+	for _, step := range steps {
+		if _, err := plugins.RunProgram(ctx, systemctlTimeout, nil, "systemctl", step...); err != nil {
+			return fmt.Errorf("%s the services: %w", step[0], err)
 		}
 	}
-	s.notef("started %s and debvisor", supervisorProgram)
+	s.notef("%s and debvisor run with these settings", supervisorProgram)
 	return nil
+}
+
+// reloadSupervisor reads the file again, because it may have been edited.
+func (s *hostSetup) reloadSupervisor(ctx context.Context) error {
+	edited, err := s.newHostSetup(s.file, "", s.config.Witness)
+	if err != nil {
+		return err
+	}
+	settings, err := edited.config.SupervisorSettings()
+	if err != nil {
+		return err
+	}
+	return reloadSupervisor(ctx, settings)
 }
 
 // summary says what the host does, after a lead such as "would". It also prints the warning.
@@ -136,11 +163,12 @@ func (l *local) setUpHACommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "setup-ha", Short: "Set up this host for HA",
 		Long: `Finds this host's watchdog, writes it and the fastest safe timing to the agent's
-configuration, and restarts the supervisor and the agent. Settings that work are
-kept. A witness, or a host without a watchdog, only takes part in peer leases.
+configuration, reloads the supervisor and restarts the agent. Settings that work
+are kept, so this also applies timeouts that you have edited. A witness, or a
+host without a watchdog, only takes part in peer leases.
 
-VMs keep running. A host that already runs VMs under its lease must be drained
-first. Set up one host at a time, or all with "debvisor cluster setup-ha".`,
+VMs keep running. If one could not, the command says why, and changes nothing.
+Set up one host at a time, or all with "debvisor cluster setup-ha".`,
 		Example: "  debvisor local setup-ha --plan\n  debvisor local setup-ha", Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var dataDir string
@@ -151,21 +179,24 @@ first. Set up one host at a time, or all with "debvisor cluster setup-ha".`,
 			if err != nil {
 				return err
 			}
-			conn, err := l.dial(cmd, node.LocalRestart, nil)
-			if api.CodeOf(err) == api.CodeConflict { // an agent that is down, or too old to answer, has no objection
+			return s.setUpLater(cmd.Context(), plan, func() error {
+				conn, err := l.dial(cmd, node.LocalRestart, nil)
+				if err == nil {
+					_ = conn.Close()
+				}
+				if api.CodeOf(err) != api.CodeConflict { // an agent that is down, or too old to answer, has no objection
+					return nil
+				}
 				return err
-			}
-			if err == nil {
-				_ = conn.Close()
-			}
-			return s.setUpLater(cmd.Context(), plan)
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&plan, "plan", false, "show what would change, and change nothing")
 	return cmd
 }
 
-func (s *hostSetup) setUpLater(ctx context.Context, plan bool) error {
+// setUpLater asks the running agent for its objection to a restart.
+func (s *hostSetup) setUpLater(ctx context.Context, plan bool, objection func() error) error {
 	if !fileExists(cluster.CAFile(s.config.DataDir)) {
 		return api.Errorf(api.CodeNotFound, "there is no node in %s, or you are not root", s.config.DataDir).
 			Do("for a new node, add --ha to debvisor init or debvisor join")
@@ -177,13 +208,23 @@ func (s *hostSetup) setUpLater(ctx context.Context, plan bool) error {
 	if err != nil {
 		return err
 	}
-	current := len(s.ha.Settings) == 0 && fileExists(filepath.Join(s.config.RunDir, peernet.SocketName))
-	switch {
-	case len(guests) > 0 && current:
+	settings, err := s.config.SupervisorSettings()
+	if err != nil {
+		return err
+	}
+	running, _ := guardian.Running(s.config.RunDir)
+	current := len(s.ha.Settings) == 0 && running == settings && guardian.Reloadable(s.config.RunDir)
+	if len(guests) > 0 {
+		if err := s.checkHandOver(settings); err != nil {
+			return api.Errorf(api.CodeConflict, "the VMs and disk operations under this host's lease (%d) would be killed, because %v",
+				len(guests), err).Do("first run: debvisor node drain NODE; if that has just finished, retry in a minute")
+		}
+	}
+	switch err := objection(); {
+	case err != nil && current && len(guests) > 0:
 		return s.report("is already set up to")
-	case len(guests) > 0:
-		return api.Errorf(api.CodeConflict, "a restart of the supervisor would kill the VMs and disk operations under this host's lease (%d)",
-			len(guests)).Do("first run: debvisor node drain NODE; if that has just finished, retry in a minute")
+	case err != nil:
+		return err
 	case plan && current:
 		return s.report("would only restart its services, and is already set up to")
 	case plan:
@@ -193,6 +234,13 @@ func (s *hostSetup) setUpLater(ctx context.Context, plan bool) error {
 		return err
 	}
 	return s.report("is set up to")
+}
+
+func (s *hostSetup) checkHandOver(settings guardian.Settings) error {
+	if s.ha.ChangesWatchdog() {
+		return guardian.ErrOtherWatchdog
+	}
+	return settings.CheckReload()
 }
 
 // setupFlags are the settings of the host that init and join offer.

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -9,17 +11,19 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 	"github.com/debvisor/debvisor/ha/guardian"
 	"github.com/debvisor/debvisor/ha/supervise"
 	"github.com/debvisor/debvisor/ha/watchdog"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 	"github.com/debvisor/debvisor/internal/lib/writebarrier"
 	"github.com/debvisor/debvisor/plugins/sim"
 )
 
 func supervisorCommand(a *app) *cobra.Command {
 	var file string
-	var checkStop bool
+	var checkStop, reload bool
 	flags := node.DefaultConfig()
 	cmd := &cobra.Command{
 		Use: "supervisor", Short: "Run the HA supervisor and watchdog on this host",
@@ -28,9 +32,10 @@ agent. When this node's lease is about to expire, it freezes the VMs under the
 lease and kills those that cannot be frozen. It feeds the host's watchdog only
 while no VM that could have failed over can still be running here.
 
-Start it before the agent; restarting the agent does not affect the VMs. It
-needs a directory on tmpfs, and root for real-time priority. The configuration
-file defaults to ` + configDefault + ` if it exists.
+A supervisor that is reloaded, crashes or gets SIGUSR1 leaves its VMs running
+for the next one, which must start before the watchdog fires. SIGTERM kills
+them. It needs a directory on tmpfs, and root for real-time priority. The
+configuration file defaults to ` + configDefault + ` if it exists.
 
 With peer leases, supervisors also renew each other's leases over UDP. Without a
 watchdog block in the configuration, as on a witness, the supervisor does only
@@ -42,15 +47,27 @@ that. Watchdog fencing is untested on real hardware.`,
 			if err == nil && checkStop {
 				return checkSupervisorStop(config.RunDir, watchdog.CheckDisarm)
 			}
-			if err != nil {
-				return &usageError{err: err}
+			var settings guardian.Settings
+			if err == nil {
+				settings, err = config.SupervisorSettings()
 			}
-			return a.runSupervisor(cmd.Context(), config)
+			if last, ok := node.LastSupervisorSettings(cmp.Or(file, configDefault)); err != nil && ok && !checkStop && !reload {
+				fmt.Fprintln(a.errOut, "warning: using the previous supervisor's settings, because the configuration is invalid:", err)
+				settings, err = last, nil
+			}
+			switch {
+			case err != nil:
+				return &usageError{err: err}
+			case reload:
+				return reloadSupervisor(cmd.Context(), settings)
+			}
+			return a.runSupervisor(cmd.Context(), settings)
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", "", "configuration file of the agent (default "+configDefault+", if it exists)")
 	cmd.Flags().StringVar(&flags.DataDir, "data-dir", flags.DataDir, "data directory of the node")
 	cmd.Flags().BoolVar(&checkStop, "check-stop", false, "fail if stopping the supervisor would kill VMs or reset the host")
+	cmd.Flags().BoolVar(&reload, "reload", false, "replace the running supervisor with this program and configuration; VMs keep running")
 	cmd.Flags().Lookup("check-stop").Hidden = true
 	_ = cmd.MarkFlagFilename("config", "hcl")
 	_ = cmd.MarkFlagDirname("data-dir")
@@ -77,21 +94,39 @@ func checkSupervisorStop(dir string, checkDisarm func() error) error {
 
 // runSupervisor becomes the supervisor. Where that is not possible the whole program does
 // its work, which is as safe and locks more memory.
-func (a *app) runSupervisor(ctx context.Context, config node.Config) error {
-	s, err := config.SupervisorSettings()
-	if err != nil {
-		return err
-	}
+func (a *app) runSupervisor(ctx context.Context, s guardian.Settings) error {
 	// A signal that is caught now would be lost in the exec. systemd would then follow up with SIGKILL, which leaves the
 	// watchdog armed.
 	signal.Reset(os.Interrupt, syscall.SIGTERM)
 	if ctx.Err() == nil {
-		err = becomeSupervisor(s, os.Environ())
+		err := becomeSupervisor(s, os.Environ())
 		fmt.Fprintln(a.errOut, "warning: the whole program is locked in memory:", err)
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	return guardian.Run(ctx, s, a.errOut)
+}
+
+// reloadSupervisor has the running supervisor execute this release's program. It changes nothing unless that can continue.
+func reloadSupervisor(ctx context.Context, s guardian.Settings) error {
+	if running, ok := guardian.Running(s.Dir); ok && running.File != "" && running.File != s.File {
+		return api.Errorf(api.CodeConflict, "the supervisor uses the configuration in %s", running.File).
+			Do("run: %s", cmdline.New("supervisor --reload --config %s", running.File))
+	}
+	if err := s.CheckReload(); err != nil {
+		return api.Errorf(api.CodeConflict, "the supervisor was not reloaded, because %v", err).
+			Do("drain the node, and then run: %s", cmdline.New("local setup-ha"))
+	}
+	program, argv, err := supervisorToExecute(s)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = program.Close() }()
+	err = s.Reload(ctx, program, argv)
+	if errors.Is(err, guardian.ErrCannotReload) {
+		return api.Errorf(api.CodeNotFound, "%v", err).Do("run: %s", cmdline.New("local setup-ha"))
+	}
+	return err
 }
 
 // writeBarrierCommand is a child process of the agent and the supervisor.

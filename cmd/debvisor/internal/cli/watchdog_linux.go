@@ -92,7 +92,7 @@ func checkFailover(c *node.Config, find func(watchdog.Config) (string, error)) c
 func checkWatchdogDevice(out check, name string, device watchdog.Properties, times timing.Times) check {
 	switch {
 	case device.Reset > times.WatchdogMax():
-		out.State, out.Next = checkWarning, "drain the node if it runs HA VMs, then run: debvisor local setup-ha"
+		out.State, out.Next = checkWarning, "run: debvisor local setup-ha"
 		out.Detail = fmt.Sprintf("%s needs up to %s to reset this host, and the settings say %s, so a safe failover takes %s",
 			name, device.Reset, times.Watchdog, times.Fit(device.Reset).Expiry)
 	case device.Nowayout:

@@ -86,7 +86,9 @@ type node struct {
 	previews  hostconfig.Previews
 
 	secrets lateSecrets
-	vaults  map[string]vault.Renewer // clients of the seal and pki blocks, by the name of the block
+
+	agentNeeded func() string            // why the guests would not outlive a stop of this agent; empty: they would
+	vaults      map[string]vault.Renewer // clients of the seal and pki blocks, by the name of the block
 
 	conditions daemon.Recent[[]*service.Condition] // that scrapes and alerts share
 }

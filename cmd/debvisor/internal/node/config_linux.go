@@ -84,7 +84,7 @@ type Config struct {
 	BackupCacheDir string `hcl:"backup_cache_dir,optional"`
 	// local directory for the blocks that guests overwrite during a backup; default: the roomiest local pool or the data directory
 	BackupScratchDir string `hcl:"backup_scratch_dir,optional"`
-	// whether HA VMs leave when the agent stops: auto (default: unless systemd restarts it), leave or stay
+	// whether HA VMs leave when the agent stops: auto (default: if the host shuts down, or they have no peer lease), leave or stay
 	OnStop string `hcl:"on_stop,optional"`
 	// encrypts this node's seal keys with Vault's transit engine; without it they are stored unencrypted
 	Seal *sealConfig `hcl:"seal,block"`

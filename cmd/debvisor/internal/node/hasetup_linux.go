@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/zclconf/go-cty/cty"
@@ -15,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/textfile"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/ha/guardian"
 	"github.com/debvisor/debvisor/ha/timing"
 	"github.com/debvisor/debvisor/ha/watchdog"
 	"github.com/debvisor/debvisor/internal/lib/atomicfile"
@@ -41,6 +43,11 @@ func (s HASetup) Action() string {
 		return "run the HA supervisor without a watchdog, which helps to keep the VMs of other hosts running"
 	}
 	return fmt.Sprintf("use the watchdog %s, with failover after %s", s.Watchdog, s.Expiry)
+}
+
+// ChangesWatchdog reports whether the host gets another device.
+func (s HASetup) ChangesWatchdog() bool {
+	return slices.ContainsFunc(s.Settings, func(one hcledit.Setting) bool { return one.Block == "watchdog" })
 }
 
 func (s *HASetup) set(block, name string, value any) {
@@ -157,6 +164,11 @@ func (n *node) setUpReport() service.FencingReport {
 		report.Pending = setup.Action()
 		report.Unused = !n.config.hasWatchdog() && !n.simulatedHost()
 	}
+	report.Exposure = n.exposure()
+	if setup.ChangesWatchdog() && n.config.hasWatchdog() {
+		report.Exposure = "it gets another watchdog"
+	}
+	report.KeepsVMs = report.Exposure == ""
 	switch {
 	case cmp.Or(n.config.file, ConfigDefault) != ConfigDefault:
 		report.Obstacle = "its agent does not use " + ConfigDefault
@@ -169,7 +181,21 @@ func (n *node) setUpReport() service.FencingReport {
 	return report
 }
 
-// checkRestart refuses a restart that would cost the quorum, and with it the leases of running VMs.
+// exposure says why a reload of the supervisor and a restart of the agent could harm this node's guests; empty: they do not.
+func (n *node) exposure() string {
+	if n.server.State().Read().ClusterVersion() < fsm.Version7 {
+		return "cluster version 7 is not active"
+	}
+	return n.agentNeeded()
+}
+
+// supervisorTimes returns the timings of the host's supervisor; false: none is running that can be reloaded.
+func (c *Config) supervisorTimes() (timing.Times, bool) {
+	running, ok := guardian.Running(c.RunDir)
+	return running.Times, ok && guardian.Reloadable(c.RunDir)
+}
+
+// checkRestart refuses a restart that would harm this node's VMs, or cost the quorum and with it the leases of running VMs.
 func (n *node) checkRestart(ctx context.Context) error {
 	status, view := n.memberStatus(ctx), n.server.State().Read()
 	var silent []string
@@ -183,10 +209,14 @@ func (n *node) checkRestart(ctx context.Context) error {
 	if status.Leader == "" || !leased {
 		return nil
 	}
-	restart := fsm.Disturbance{Node: n.server.Self().Name, Silent: silent}
-	if obstacle := restart.QuorumObstacle(view); obstacle != nil {
+	self := n.server.Self().Name
+	if obstacle := (fsm.Disturbance{Node: self, Silent: silent}).QuorumObstacle(view); obstacle != nil {
 		return api.Errorf(api.CodeConflict, "a restart of this host's services would freeze HA VMs: %s", obstacle.Message).
 			Do("first bring the other voters back")
+	}
+	if why := n.exposure(); why != "" && fsm.RunsLeasedVMs(view, self) {
+		return api.Errorf(api.CodeConflict, "a restart of this host's services could stop its HA VMs, because %s", why).
+			Do("first run: %s", cmdline.New("node drain %s", self))
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -9,12 +10,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/plugins"
 )
 
 // What on_stop says in the configuration of an agent.
 const (
-	onStopAuto  = "auto"  // leave unless systemd starts the agent again at once
+	onStopAuto  = "auto"  // leave if the host shuts down, or if systemd stops an agent that its guests need
 	onStopLeave = "leave" // always: guests under the lease are shut down, and start elsewhere
 	onStopStay  = "stay"  // never
 )
@@ -37,7 +39,12 @@ func (n *node) leave(ctx context.Context) {
 	if !why.leave || ctx.Err() != nil {
 		return
 	}
-	n.logger.Info("node is stopping; shutting down VMs", "all", why.all)
+	reason := why.reason(n.config.OnStop, n.agentNeeded)
+	if reason == "" && fsm.GuestsMayFailOver(n.server.State().Read(), n.server.Self().Name) {
+		n.logger.Info("the agent is stopping; VMs keep running under the peer lease, and those with HA fail over after unmanaged_limit")
+		return
+	}
+	n.logger.Info("node is stopping; shutting down VMs", "all", why.all, "reason", cmp.Or(reason, "none of them could fail over"))
 	limit := n.agent.LongestShutdown() + leaveTimeout
 	if err := notifySystemd(n.process.Env, fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", (limit+exitTimeout).Microseconds())); err != nil {
 		n.logger.Warn("systemd may end the agent before its VMs have shut down", "error", err)
@@ -47,6 +54,17 @@ func (n *node) leave(ctx context.Context) {
 	if err := n.agent.Leave(within, why.all); err != nil {
 		n.logger.Warn("this node's VMs can start on other nodes only after its lease expires", "error", err)
 	}
+}
+
+// reason says why the guests are shut down; empty: they would keep running without the agent.
+func (why stopped) reason(onStop string, agentNeeded func() string) string {
+	switch {
+	case why.all:
+		return "the host is shutting down"
+	case onStop == onStopLeave:
+		return "on_stop is leave"
+	}
+	return agentNeeded()
 }
 
 // overruled is what on_stop makes of it.

@@ -65,6 +65,10 @@ func (n *node) openLocal(ctx context.Context, _ net.Conn, in tunnel.Request) (fu
 	}
 	if in.Service == LocalList {
 		vms, err := n.agent.LocalVMs()
+		needed := n.agentNeeded()
+		for i := range vms {
+			vms[i].AgentNeeded = &needed
+		}
 		return nodecall.Reply(n.logger, vms), err
 	}
 	if in.Service == LocalUnlock {

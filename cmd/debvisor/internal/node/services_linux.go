@@ -14,7 +14,6 @@ import (
 	"github.com/debvisor/debvisor/cluster/region"
 	"github.com/debvisor/debvisor/ha/guardian"
 	"github.com/debvisor/debvisor/ha/watchdog"
-	"github.com/debvisor/debvisor/internal/lib/peerlease/peernet"
 	alertdaemon "github.com/debvisor/debvisor/internal/service/alert/daemon"
 	appdaemon "github.com/debvisor/debvisor/internal/service/app/daemon"
 	assistantdaemon "github.com/debvisor/debvisor/internal/service/assistant/daemon"
@@ -151,7 +150,7 @@ func (n *node) independentServices(self daemon.Node, simulated bool) daemon.Serv
 		licensedaemon.New(self),
 		migrationdaemon.New(self),
 		ownerdaemon.New(self),
-		peerleasedaemon.New(self, peerleasedaemon.Config{RunDir: n.config.RunDir, Port: n.config.PeerPort(), Secrets: n.gossip.lastKeys}).Service(),
+		n.newPeerLeases(self),
 		trashdaemon.New(self),
 	}
 }
@@ -173,9 +172,15 @@ func (n *node) newCeph(self daemon.Node) *hardwaredaemon.Ceph {
 	return hardwaredaemon.NewCeph(self, host, func() bool { return n.config.Hypervisor == HypervisorSim || n.machine.simulated() })
 }
 
+func (n *node) newPeerLeases(self daemon.Node) daemon.Service {
+	peers := peerleasedaemon.New(self, peerleasedaemon.Config{RunDir: n.config.RunDir, Port: n.config.PeerPort(), Secrets: n.gossip.lastKeys})
+	n.agentNeeded = peers.AgentNeeded
+	return peers.Service()
+}
+
 func (n *node) newFencing(self daemon.Node) *hadaemon.Daemon {
 	times, _, _ := n.config.Times() // Validate has checked them
-	return hadaemon.New(self, hadaemon.Config{Times: times, PeerSocket: filepath.Join(n.config.RunDir, peernet.SocketName),
+	return hadaemon.New(self, hadaemon.Config{Times: times, Supervisor: n.config.supervisorTimes,
 		Setup: n.setUpReport, Current: watchdog.Current, Propose: replica{n.server}.Propose})
 }
 

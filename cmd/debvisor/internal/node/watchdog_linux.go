@@ -63,9 +63,21 @@ func checkSimulated(field string, timeout time.Duration) error {
 	return nil
 }
 
+// LastSupervisorSettings are those of the last supervisor in the default run_dir, if it has read that file and has not stopped.
+func LastSupervisorSettings(file string) (guardian.Settings, bool) {
+	s, ok := guardian.Running(runDirDefault)
+	file, _ = filepath.Abs(file) // then it does not match
+	return s, ok && (s.File == file || s.File == "" && file == ConfigDefault)
+}
+
 // SupervisorSettings are what the supervisor is told.
 func (c *Config) SupervisorSettings() (s guardian.Settings, err error) {
 	s.Dir = c.RunDir
+	if c.file != "" {
+		if s.File, err = filepath.Abs(c.file); err != nil {
+			return s, err
+		}
+	}
 	if s.Times, _, err = c.Times(); err != nil {
 		return s, err
 	}

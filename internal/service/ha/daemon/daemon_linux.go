@@ -6,7 +6,6 @@ package daemon
 import (
 	"cmp"
 	"context"
-	"os"
 	"sync"
 	"time"
 
@@ -27,8 +26,9 @@ const (
 
 // Config holds the settings and dependencies of the service.
 type Config struct {
-	Times      timing.Times // as configured
-	PeerSocket string       // exists while a supervisor with peer leases runs
+	Times timing.Times // as configured
+	// Supervisor returns the timings of the supervisor; false: none is running that can be reloaded.
+	Supervisor func() (timing.Times, bool)
 	// Setup returns the part of a report that follows from the node's configuration.
 	Setup   func() service.FencingReport
 	Current func(device string) watchdog.Properties // watchdog.Current
@@ -81,6 +81,12 @@ func (s *checkedSupervisor) Status() (supervisor.Status, bool) {
 		status.Watchdog, _ = s.last()
 	}
 	return status, ok
+}
+
+// isOld reports whether the supervisor answers, and cannot hand its guests over.
+func (s *checkedSupervisor) isOld() bool {
+	status, _ := s.Supervisor.Status()
+	return status.Watchdog != supervisor.Watchdog{} && !status.HandsOver
 }
 
 // last returns the corrected watchdog of the last status.
@@ -162,8 +168,15 @@ func (d *Daemon) Report() *service.FencingReport {
 		_, self := d.self()
 		unfinished = neededRestart(&report, self)
 	}
-	if _, err := os.Stat(d.config.PeerSocket); err != nil {
+	switch times, current := d.config.Supervisor(); {
+	case !current:
 		unfinished = "start the supervisor of this release"
+		report.OldSupervisor = d.supervisor != nil && d.supervisor.isOld()
+	case times != d.config.Times && d.supervisor != nil:
+		unfinished = "give its supervisor and its agent the same timeouts"
+	}
+	if report.OldSupervisor {
+		report.KeepsVMs, report.Exposure = false, "its supervisor is of release 1.3.0 or earlier"
 	}
 	report.Pending = cmp.Or(report.Pending, unfinished)
 	return &report
@@ -174,7 +187,7 @@ func neededRestart(report *service.FencingReport, self *api.Node) string {
 	switch {
 	case report.NoDevice: // a restart would change nothing, and the setup would never reach the next host
 	case report.Pretimeout > 0, report.Reset > report.ResetAllowed:
-		return "restart the supervisor, which sets its watchdog correctly"
+		return "reload the supervisor, which sets its watchdog correctly"
 	case self != nil && self.Guard(api.HALease) == "":
 		return "restart the supervisor, because the node has no watchdog fencing" + service.ReasonText(self.HostClassText)
 	}

@@ -49,10 +49,10 @@ type updates struct {
 func New(node daemon.Node, config Config) daemon.Service {
 	d := &updates{node: node}
 	d.leader = rolling.Config{Placer: config.Placer, Leader: d.leaderName, Silent: d.silent, NetworkProblems: d.networkProblems,
-		StartProblem: d.startProblem, SetUpPending: d.setUpPending, AskCeph: config.AskCeph}
+		StartProblem: d.startProblem, SetUpPending: d.setUpPending, Hosts: d.hosts, AskCeph: config.AskCeph}
 	loop := func(ctx context.Context) error {
 		return host.Config{Node: node.Name, State: node.Cluster.State(), System: system(node, config), Log: node.Logger.Named("update"),
-			Propose: config.Propose, CatchUp: node.CatchUp, Unmanaged: d.unmanaged}.Run(ctx)
+			Propose: config.Propose, CatchUp: node.CatchUp, Unmanaged: d.unmanaged, DrainsForSetUp: d.drainsForSetUp}.Run(ctx)
 	}
 	return daemon.Service{
 		Leader:     control.Service{Tasks: map[string]control.Doer{api.TaskUpdate: d.leader.Run}},
@@ -122,8 +122,16 @@ func (d *updates) networkProblems(ctx context.Context, view *fsm.View) map[strin
 	return problems
 }
 
+func (d *updates) hosts(ctx context.Context, view *fsm.View) map[string]service.HostReport {
+	return d.node.API().Evidence(ctx, view).Hosts
+}
+
+func (d *updates) drainsForSetUp(ctx context.Context, view *fsm.View) bool {
+	return d.hosts(ctx, view)[d.node.Name].Fencing.SetUpDrainReason(view, d.node.Name) != ""
+}
+
 func (d *updates) setUpPending(ctx context.Context, view *fsm.View, node string) string {
-	if report := d.node.API().Evidence(ctx, view).Hosts[node].Fencing; report != nil {
+	if report := d.hosts(ctx, view)[node].Fencing; report != nil {
 		return report.Pending
 	}
 	return "answer"

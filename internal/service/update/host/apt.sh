@@ -15,23 +15,19 @@ upgrade() {
     -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold
 }
 
-# restart_agent PID replaces that agent, unless the package has. It never touches the supervisor, which still guards a VM for a
-# moment after it has migrated away.
+# restart_agent PID replaces that agent, unless the package has. A guest can need its agent for a moment after it has migrated.
 restart_agent() {
   [ -z "$(systemctl show -P Job debvisor.service)" ] && [ "$(systemctl show -P MainPID debvisor.service)" = "$1" ] || return 0
   if ! debvisor agent --check; then
     echo "E: the new release does not accept the agent's configuration, so the old agent still runs"
     return 1
   fi
-  for _ in $(seq 60); do
-    if debvisor supervisor --check-stop; then break; fi # it never agrees if the watchdog has nowayout
-    sleep 1
-  done
-  if /usr/libexec/debvisor/guests-may-fail-over; then
-    echo "E: the old agent still runs, to protect guests that could fail over"
-    return 1
+  if ! /usr/libexec/debvisor/guests-may-fail-over --restart 60; then
+    systemctl restart debvisor.service
+    return
   fi
-  systemctl restart debvisor.service
+  echo "E: the old agent still runs, to protect guests that could fail over"
+  return 1
 }
 
 # apt waits for the lock of dpkg, but not for those of its lists and downloads.

@@ -30,10 +30,10 @@ const (
 	tailBytesMax  = 8 << 10
 )
 
-// setUpScript first waits up to a minute for the supervisor, which still guards a VM for a moment after it has migrated away.
+// setUpScript first waits up to a minute for an old supervisor, which still guards a VM for a moment after it has migrated away.
 const setUpScript = `for _ in $(seq 60); do
-  "$0" supervisor --check-stop >/dev/null 2>&1
-  [ $? = 1 ] || break
+  "$0" local setup-ha --plan >/dev/null 2>&1
+  [ $? = 4 ] || break
   sleep 1
 done
 exec "$0" local setup-ha`

@@ -50,6 +50,8 @@ type Config struct {
 	CatchUp func(context.Context) error
 	// Unmanaged lists the running VMs that the cluster does not manage.
 	Unmanaged func(context.Context) ([]string, error)
+	// DrainsForSetUp reports whether the leader drains this node before the setup of HA.
+	DrainsForSetUp func(context.Context, *fsm.View) bool
 }
 
 type loop struct {
@@ -139,7 +141,7 @@ func (l *loop) work(ctx context.Context, u *api.NodeUpdate) error {
 		return errors.New(reason)
 	}
 	setsUpHA := args.Scope == api.UpdateScopeHA
-	if setsUpHA && u.Phase == api.UpdateDownload && fsm.RunsLeasedVMs(l.State.Read(), l.Node) {
+	if setsUpHA && u.Phase == api.UpdateDownload && l.DrainsForSetUp(ctx, l.State.Read()) {
 		return nil // the leader drains the node first
 	}
 	l.Log.Info("updating this host", "phase", u.Phase, "task", u.Task)

@@ -117,9 +117,9 @@ func (t *turn) needsDrain(ctx context.Context) bool {
 	case "":
 		return statusOf(t.view, t.node.Name).Pending > 0 || needsReboot(t.view, t.args, t.node.Name)
 	case api.UpdateScopeHA:
-		return fsm.RunsLeasedVMs(t.view, t.node.Name) && t.SetUpPending(ctx, t.view, t.node.Name) != ""
+		return t.drains(ctx, t.view, t.args).may(t.node.Name) && t.SetUpPending(ctx, t.view, t.node.Name) != ""
 	}
-	return mayDrain(t.view, t.args, t.node.Name)
+	return t.drains(ctx, t.view, t.args).may(t.node.Name)
 }
 
 // ifSafe takes a step once the other voters have just proven that they form a quorum.

@@ -2,6 +2,7 @@ package rolling
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,7 +19,8 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 	plan := api.UpdatePlan{Nodes: []api.NodeUpdatePlan{}}
 	var finished []string
 	simulated := false
-	var resumed string // a node that the last update has left cordoned, and that takes VMs again before the later ones are drained
+	drains := c.drains(context.Background(), view, args) // asking the hosts has its own time limit
+	var resumed string                                   // a node that the last update has left cordoned, and that takes VMs again before the later ones are drained
 	for _, node := range c.ordered(view) {
 		if !args.Selects(node.Name) {
 			continue
@@ -32,7 +34,7 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 		entry := api.NodeUpdatePlan{Node: node.Name, Leader: node.Name == c.Leader(), Pending: status.Pending,
 			Reboot: plannedReboot(view, args, node.Name)}
 		var guests guests
-		if mayDrain(view, args, node.Name) {
+		if drains.may(node.Name) {
 			guests = c.survey(view, node.Name, now)
 		}
 		if resumed != "" {
@@ -49,7 +51,7 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 			entry.Release = status.Release
 		}
 		plan.Nodes = append(plan.Nodes, entry)
-		plan.Notes = append(plan.Notes, nodeNotes(view, args, node)...)
+		plan.Notes = append(plan.Notes, nodeNotes(drains, node)...)
 		unsupported := cmp.Or(status.Unsupported, entry.Release.Problem)
 		for _, problem := range []string{unsupported, unavailable(view, node, args), unmovableProblem(args, entry.Unmovable)} {
 			if problem != "" {
@@ -90,7 +92,8 @@ func standbyNotes(view *fsm.View, args *api.UpdateArgs, now time.Time, visible f
 	return notes
 }
 
-func nodeNotes(view *fsm.View, args *api.UpdateArgs, node *api.Node) (notes []string) {
+func nodeNotes(d drains, node *api.Node) (notes []string) {
+	view, args := d.view, d.args
 	if devices := node.Encryption.Passphrase; len(devices) > 0 && args.Scope == api.UpdateScopeReboot {
 		notes = append(notes, node.Name+" may boot only after you type the passphrase of "+service.FirstOf(devices)+" on that host")
 	} else if len(devices) > 0 && args.Reboot != api.RebootNever {
@@ -100,8 +103,8 @@ func nodeNotes(view *fsm.View, args *api.UpdateArgs, node *api.Node) (notes []st
 	if args.Scope != api.UpdateScopeDebvisor || !needsRelease(view, node.Name) {
 		return notes
 	}
-	if fsm.GuestsMayFailOver(view, node.Name) {
-		notes = append(notes, node.Name+" is drained first, because its VMs could fail over while its agent restarts")
+	if why := d.reason(node.Name); why != "" {
+		notes = append(notes, node.Name+" is drained first, because its VMs could fail over while its agent restarts: "+why)
 	}
 	if (fsm.Disturbance{Node: node.Name, Reboots: true}).QuorumObstacle(view) != nil {
 		notes = append(notes, "the cluster has no quorum while the agent of "+node.Name+" restarts; VMs with watchdog HA may pause")

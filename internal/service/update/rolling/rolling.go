@@ -31,6 +31,8 @@ type Config struct {
 	StartProblem func(ctx context.Context, node, vmID string) string
 	// SetUpPending says what is left of the setup of HA on a node; empty: nothing.
 	SetUpPending func(ctx context.Context, view *fsm.View, node string) string
+	// Hosts asks all nodes about their hosts. It may be nil.
+	Hosts func(ctx context.Context, view *fsm.View) map[string]service.HostReport
 	// AskCeph asks about the Ceph daemons of a node.
 	AskCeph func(ctx context.Context, node string) service.CephVerdict
 }
@@ -119,7 +121,7 @@ func (c Config) Run(ctx context.Context, task *api.Task, report func(percent int
 				Do("fix the cause, then repeat the command to resume")
 		}
 		if step.Done {
-			return nil
+			return c.finish(ctx, view)
 		}
 		leader.Wait(ctx, pollMin, nil)
 		leader.Wait(ctx, pollMax, advanced)

@@ -3,20 +3,54 @@ package rolling
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
-// mayDrain reports whether the work of an update, if the host has any, needs an empty node.
-func mayDrain(view *fsm.View, args *api.UpdateArgs, node string) bool {
-	switch args.Scope {
+// drains tells which nodes an update drains. It asks the hosts at most once.
+type drains struct {
+	view  *fsm.View
+	args  *api.UpdateArgs
+	hosts func() map[string]service.HostReport
+}
+
+func (c Config) drains(ctx context.Context, view *fsm.View, args *api.UpdateArgs) drains {
+	return drains{view: view, args: args, hosts: sync.OnceValue(func() map[string]service.HostReport {
+		if c.Hosts == nil {
+			return nil
+		}
+		return c.Hosts(ctx, view)
+	})}
+}
+
+// reason is for the scopes that need no drain as such.
+func (d drains) reason(node string) string {
+	return service.DrainReason(d.view, d.args.Scope, node, func() *service.FencingReport { return d.hosts()[node].Fencing })
+}
+
+// may reports whether the work of an update, if the host has any, needs an empty node.
+func (d drains) may(node string) bool {
+	switch d.args.Scope {
 	case api.UpdateScopeHA:
-		return fsm.RunsLeasedVMs(view, node)
+		return d.reason(node) != ""
 	case api.UpdateScopeDebvisor:
-		return needsRelease(view, node) && fsm.GuestsMayFailOver(view, node)
+		return needsRelease(d.view, node) && d.reason(node) != ""
 	}
-	return args.Scope != api.UpdateScopeLists
+	return d.args.Scope != api.UpdateScopeLists
+}
+
+// finish fails a setup of HA that has skipped a host.
+func (c Config) finish(ctx context.Context, view *fsm.View) error {
+	if fsm.LastUpdate(view).Args.Scope != api.UpdateScopeHA || c.Hosts == nil {
+		return nil
+	}
+	if err := service.UnfinishedSetUp(view, c.Hosts(ctx, view)); err != nil {
+		return err
+	}
+	return nil
 }
 
 // needsRelease is also true for a node at which an upgrade has stopped, because dpkg may have left the package unconfigured.

@@ -1,8 +1,8 @@
 export default {
   title: 'High availability',
   start: 'Set up HA',
-  about: 'Turns peer leases on, and sets up the watchdog of each host, one at a time.',
-  done: 'Peer leases are on.',
+  about: 'Sets up the watchdog and the supervisor of each host, one at a time. VMs keep running.',
+  done: 'The setup of HA was accepted.',
   unmovable: 'VMs that cannot migrate',
   unmovableHint: 'Applies only to a node that has to be drained.',
   unmovables: { fail: 'Prevent the setup', shutdown: 'Shut down and restart' },
