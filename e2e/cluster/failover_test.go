@@ -20,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
+	"github.com/debvisor/debvisor/ha/timing"
 )
 
 // failoverWithin is when a VM of a lost host runs elsewhere at the latest on a
@@ -455,16 +456,14 @@ func (s *supervised) supervisorIsKilled() *api.Instance {
 		name := fmt.Sprintf("watched%d", chance)
 		was, epoch := s.runOn(s.Nodes[i], name), s.node(i).Epoch
 		count := len(s.written(was.Name))
-		began := time.Now()
 		s.supervisors[i].Kill()
 		s.startSupervisor(i)
-		harness.Until(s.t, 3*time.Minute, "another guest writes", func() (bool, string) {
-			all := s.written(was.Name)[count:]
-			return slices.ContainsFunc(all, func(b beat) bool { return b.n == 1 }), fmt.Sprintf("%d lines", len(all))
-		})
-		if is := waitRunning(s.t, s.Client(10*time.Second), name, time.Minute); is.Owner == was.Owner && s.node(i).Epoch == epoch && s.Nodes[i].Alive() {
-			s.t.Logf("a supervisor was killed: the VM runs again on %s after %v", is.Owner, time.Since(began).Round(10*time.Millisecond))
-			return is
+		harness.Pause(2 * timing.Default.Lease)
+		if s.Nodes[i].Alive() {
+			if is := waitRunning(s.t, s.Client(10*time.Second), name, time.Minute); !s.wentOn(was, count) || s.node(i).Epoch != epoch {
+				s.t.Fatalf("a supervisor was killed: its guest was %+v, and is %+v", was, is)
+			}
+			return was
 		}
 		s.t.Log("the watchdog was sooner than the next supervisor: this machine is busy")
 		s.pull(i) // that one has begun on a host that has forgotten all

@@ -3,6 +3,7 @@
 package cluster_test
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"os"
@@ -149,15 +150,16 @@ func (s *peerSite) boot(i int) {
 	s.t.Helper()
 	s.heal(i)
 	s.off[i] = false
-	if host := s.hosts[i]; !host.noSupervisor {
-		binary := host.supervisor
-		if binary == "" {
-			binary = harness.Binary(s.t)
-		}
-		s.supervisors[i] = harness.StartProcess(s.t, s.supervisorLog(i), nil,
-			"ip", "netns", "exec", netns(i), binary, "supervisor", "--config", s.Nodes[i].ConfigFile())
+	if !s.hosts[i].noSupervisor {
+		s.supervise(i)
 	}
 	s.Nodes[i].Start()
+}
+
+func (s *peerSite) supervise(i int) {
+	s.t.Helper()
+	s.supervisors[i] = harness.StartProcess(s.t, s.supervisorLog(i), nil,
+		"ip", "netns", "exec", netns(i), cmp.Or(s.hosts[i].supervisor, harness.Binary(s.t)), "supervisor", "--config", s.Nodes[i].ConfigFile())
 }
 
 func (s *peerSite) powerOff(i int) {

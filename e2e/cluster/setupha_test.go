@@ -107,8 +107,8 @@ func TestAnAgentThatDistrustsItsWatchdogSparesItsGuests(t *testing.T) {
 		upgrade("wdat_wdt", resettingWatchdog, func(row *api.Node) bool {
 			return row.Failover.Expiry == 11730*time.Millisecond && row.Guard(api.HALease) != ""
 		})
-		s.Wants(4, "local", "setup-ha", "--config", withSlowWatchdog(t, n))
-		contains(t, s.Must("cluster", "setup-ha", "--plan"), "local setup-ha --config "+n.ConfigFile(), "drain it")
+		contains(t, s.Must("cluster", "setup-ha", "--plan"), "local setup-ha --config "+n.ConfigFile())
+		contains(t, s.Wants(4, "cluster", "setup-ha", "--yes"), "skipped", n.Name)
 		upgrade("iamt_wdt", alarmingWatchdog, func(row *api.Node) bool { return row.Guard(api.HALease) == "" })
 		contains(t, s.Run("health", "vm/db", "-o", "json"), "would not fail over", "alarm")
 	})
@@ -130,16 +130,6 @@ func TestTheSetupOfOneHostSparesTheQuorum(t *testing.T) {
 			return r.Status == 4 && strings.Contains(r.Stderr, "quorum"), r.String()
 		})
 	})
-}
-
-// withSlowWatchdog returns a copy of a node's configuration that the setup would have to change.
-func withSlowWatchdog(t *testing.T, n *harness.Node) string {
-	file := filepath.Join(n.Dir, "slow.hcl")
-	text := strings.Replace(readFile(t, n.ConfigFile()), `watchdog = "3s"`, `watchdog = "6s"`, 1)
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return file
 }
 
 func TestAnUpgradeIsActivatedUnderAnHAGuestAndLengthensItsExpiry(t *testing.T) {

@@ -35,6 +35,8 @@ type agent struct {
 
 	peers peerAgent
 
+	protecting map[int]time.Duration // by VM: until when it does nothing more about its protection
+
 	connected int       // the life of the supervisor that it talks to
 	unseen    []message // that no supervisor has confirmed
 }
@@ -341,7 +343,7 @@ func (w *world) reconcile(h *host) {
 			continue
 		}
 		switch {
-		case !mine, h.isLeaving():
+		case !mine, h.isLeaving(), w.protect(h, vm, row, g):
 		case g == nil:
 			w.begin(h, vm, *row)
 		case w.plan.Peers && a.node.Epoch() == 0: // after a recovery; each refused report would cause several more
@@ -391,6 +393,7 @@ func (w *world) begin(h *host, vm int, row instanceRow) {
 }
 
 func (w *world) guardAndStart(h *host, g *guest, epoch uint64) {
+	g.bare = !g.lease
 	if w.plan.VMs[g.vm].HA == api.HAStorage {
 		w.serial++
 		if g.client = fmt.Sprint("client-", w.serial); !g.arrives {
@@ -407,7 +410,7 @@ func (w *world) guardAndStart(h *host, g *guest, epoch uint64) {
 }
 
 func (w *world) guardFor(g *guest, epoch uint64) supervisor.Guard {
-	guest := supervisor.Guest{VM: vmID(g.vm), Gen: g.gen, FileLocked: w.plan.VMs[g.vm].Locked}
+	guest := supervisor.Guest{VM: vmID(g.vm), Gen: g.gen, FileLocked: w.plan.VMs[g.vm].Locked, KillOnly: g.bare}
 	r := w.registration(g.host)
 	return supervisor.Guard{Guest: guest, Epoch: epoch, Watchdog: r.Watchdog, Seq: r.Seq + 1}
 }

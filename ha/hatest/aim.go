@@ -78,7 +78,8 @@ func Aim(mutant string, try uint64) (Plan, bool) {
 	case "all hosts are waited for alike", "a watchdog that bites later will do":
 		aimTimes(&p, host, within)
 	default:
-		if !aimAtHandOvers(&p, within, add) && !aimAtPeers(&p, within, add) && !aimAtLeaves(&p, host, within, add) && !aimAtMoves(&p, within, add) {
+		aimed := aimAtHandOvers(&p, within, add) || aimAtProtection(&p, within)
+		if !aimed && !aimAtPeers(&p, within, add) && !aimAtLeaves(&p, host, within, add) && !aimAtMoves(&p, within, add) {
 			return Draw(try, 4*time.Minute), false
 		}
 	}

@@ -279,11 +279,7 @@ func (w *world) applyEntry(e fsm.Entry) fsm.Outcome {
 	}
 	w.judgeAssigned(proposed, out, last)
 	w.noteExpiry(e, out)
-	if e.Op == fsm.RetimeNode.Op() {
-		for _, h := range w.hosts {
-			w.judgeTimings(h)
-		}
-	}
+	w.judgeHosts(e, out, last)
 	w.restoreVotes(e)
 	if out.Err != nil {
 		w.count("refused " + e.Op)

@@ -45,6 +45,7 @@ const (
 	FaultKillSup    = "kill-supervisor"
 	FaultDoomSup    = "doom-supervisor" // the supervisor dies in the middle of its next step that matters
 	FaultForget     = "lose-state"      // the supervisor dies, and the next one cannot use its state
+	FaultLag        = "lag-replica"     // its replica applies nothing, although it votes and renews its lease
 	FaultUnkillable = "unkillable"      // its guests cannot be killed
 	FaultSilent     = "silent"          // its guests do not answer
 	FaultJob        = "block-job"       // its guests have a block job
@@ -61,7 +62,8 @@ const (
 
 // Kinds are all kinds of faults.
 func Kinds() []string {
-	return append(commonKinds(), FaultOff, FaultBoard, FaultReplace, FaultStop, FaultHalt, FaultDisarm, FaultDoomSup, FaultForget)
+	return append(commonKinds(), FaultOff, FaultBoard, FaultReplace, FaultStop, FaultHalt, FaultDisarm, FaultDoomSup, FaultForget,
+		FaultLag)
 }
 
 // commonKinds are those that any plan may have.
@@ -368,6 +370,10 @@ func (w *world) operate(h *host, f Fault) {
 		h.times = otherTimes()[f.Other]
 	case FaultTwin:
 		w.twin(h)
+	case FaultLag:
+		h.lagging = min(w.now+f.For, w.plan.Heal)
+	case faultToggleHA:
+		w.toggleHA(f.VM)
 	case FaultBoard:
 		h.board = w.hosts[(h.n+1)%len(w.hosts)]
 		w.at(f.For, nil, func() { h.board = h })

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/supervisor"
 	"github.com/debvisor/debvisor/ha/timing"
 	"github.com/debvisor/debvisor/internal/lib/peerlease"
@@ -204,4 +205,26 @@ func (h *host) supervised() (epoch uint64, length time.Duration) {
 		return s.Epoch, s.Length
 	}
 	return 0, 0
+}
+
+// judgeHosts compares the hosts with an entry that has changed what the log counts on.
+func (w *world) judgeHosts(e fsm.Entry, out fsm.Outcome, before *state) {
+	if out.Err != nil {
+		return
+	}
+	switch e.Op {
+	case fsm.GuardInstance.Op():
+		w.judgeGuards()
+	case fsm.RetimeNode.Op():
+		for _, h := range w.hosts {
+			w.judgeTimings(h)
+		}
+	case fsm.ReleaseNode.Op():
+		for n, row := range w.log[len(w.log)-1].nodes {
+			h := w.hosts[n]
+			if epoch, _ := h.supervised(); before.nodes[n].live && !row.live && h.on && epoch == row.epoch && len(h.tmpfs) > 0 {
+				w.broken("%s has released an epoch under which its supervisor has guests", h)
+			}
+		}
+	}
 }

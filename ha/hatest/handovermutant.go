@@ -74,7 +74,8 @@ func drawHandOvers(p *Plan) {
 	}
 	within := func(d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }
 	ends := []string{FaultKillSup, FaultKillSup, FaultDoomSup, FaultDoomSup, FaultDoomSup, FaultForget}
-	meanwhile := []string{FaultIsolate, FaultIsolate, FaultDeafen, FaultKill, FaultKill, FaultMove, FaultJob, FaultSilent, FaultPauseSup}
+	meanwhile := []string{FaultIsolate, FaultIsolate, FaultDeafen, FaultKill, FaultKill, FaultMove, FaultJob, FaultSilent, FaultPauseSup,
+		FaultLag}
 	for at := 15*time.Second + within(10*time.Second); at < p.Heal-10*time.Second; at += 5*time.Second + within(20*time.Second) {
 		n := r.IntN(p.Hosts)
 		for range 1 + r.IntN(3) {
@@ -96,7 +97,7 @@ func aimAtHandOvers(p *Plan, within func(time.Duration) time.Duration, add func(
 	if !slices.Contains(handOverMutants(), p.Mutant) {
 		return false
 	}
-	p.Delay, p.Heal, p.Length = 10*time.Millisecond, 70*time.Second, 100*time.Second
+	p.Delay, p.Heal, p.Length = 10*time.Millisecond, 50*time.Second, time.Minute
 	switch p.Mutant {
 	case mutantRenews, mutantPetsFirst, mutantTrustsFreeze, mutantDyingPets:
 		for _, kind := range []string{FaultIsolate, FaultSilent, FaultUnkillable} {
@@ -108,7 +109,7 @@ func aimAtHandOvers(p *Plan, within func(time.Duration) time.Duration, add func(
 		add(0, FaultStop, holder, 20*time.Second)
 		died := time.Second + within(2*time.Second)
 		add(died, FaultKillSup, holder, time.Second)
-		add(died+time.Second, FaultKill, holder, time.Second)
+		add(died, FaultKill, holder, time.Second)
 	case mutantForgetsLeaving:
 		add(0, FaultMove, holder, 20*time.Second)
 		add(time.Second, FaultKillSup, holder, time.Second)
@@ -117,9 +118,10 @@ func aimAtHandOvers(p *Plan, within func(time.Duration) time.Duration, add func(
 		back := p.Times.Lease + within(time.Second)
 		add(0, FaultIsolate, holder, back)
 		add(back, FaultDoomSup, holder, time.Second)
-		add(back+within(2*time.Second), FaultIsolate, holder, 30*time.Second)
+		again := back + within(2*time.Second)
+		add(again, FaultIsolate, holder, 30*time.Second)
+		add(again, FaultKill, holder, time.Second)
 	case mutantLostMessage:
-		add(0, FaultDoomSup, holder, time.Second)
 		add(0, FaultKillSup, holder, time.Second)
 		add(time.Millisecond, FaultJob, holder, 30*time.Second)
 		add(2*time.Second, FaultIsolate, holder, 30*time.Second)
@@ -136,34 +138,36 @@ func aimAtSuccessors(p *Plan, within func(time.Duration) time.Duration, add func
 		add(after, FaultKillSup, holder, time.Second)
 	}
 	switch p.Mutant {
-	case mutantUsesSuspended: // h1 becomes the only guarantor, and neither h2 nor h3 learns of that
+	case mutantUsesSuspended, mutantUsesReplaced: // h2 is its only guarantor, and does not learn that it has been given up
 		p.Hosts = 5
-		add(-5*time.Second, faultVoter, 3, 0)
-		add(-5*time.Second, faultVoter, 4, 0)
+		for _, host := range []int{0, holder, 3, 4} {
+			add(-5*time.Second, faultVoter, host, 0)
+		}
 		add(-2*time.Second, faultAway, 1, long)
-		add(-2*time.Second, faultAway, 0, 0)
-		add(0, faultVoter, 1, 0)
-		add(0, faultVoter, 2, 0)
 		died := within(time.Second)
 		add(died, faultAway, holder, long)
+		if p.Mutant == mutantUsesReplaced {
+			add(0, FaultKillSup, holder, time.Second)
+			return
+		}
+		add(0, faultVoter, 0, 0)
+		add(0, faultVoter, 1, 0)
 		add(died, FaultKillSup, holder, time.Second)
-	case mutantUsesReplaced: // its agent drops the guarantors while it is away, and then only their agents stop
-		p.Hosts = 5
-		add(-5*time.Second, faultVoter, 2, 0)
-		add(-5*time.Second, faultVoter, 3, 0)
-		add(-5*time.Second, faultVoter, 4, 0)
-		add(-time.Second, faultAway, 0, long)
-		add(-time.Second, faultAway, 1, long)
-		add(2*time.Second, FaultKillSup, holder, time.Second)
-		add(2*time.Second+within(time.Second), faultAway, holder, long)
-	case mutantGrowsFirst:
+	case mutantGrowsFirst: // the proposals are slow to arrive
+		p.Late = 700
 		retime(0, timesSlow)
 	case mutantShrinksFirst:
 		p.Times = timing.Slow
 		retime(0, timesDefault)
 		add(-time.Second, FaultKill, holder, time.Second)
 		p.Faults = append(p.Faults, Fault{At: aimedAt - 2*time.Second, Kind: FaultTimes, Host: holder, Other: timesDefault})
-	case mutantGrowsByOldRow, mutantLateRetime: // short, and long again before the host has heard of that
+	case mutantGrowsByOldRow: // short, and long again while its replica still says long
+		p.Times = timing.Slow
+		retime(0, timesDefault)
+		add(0, FaultKill, holder, time.Second)
+		add(1500*time.Millisecond, FaultLag, holder, 20*time.Second)
+		retime(8*time.Second, timesSlow)
+	case mutantLateRetime: // short, and long again before the host has heard of that
 		p.Times, p.Late = timing.Slow, 300
 		retime(0, timesDefault)
 		add(0, FaultKill, holder, time.Second)

@@ -59,6 +59,7 @@ type host struct {
 	answers  bool          // false: guests do not answer
 	covered  time.Duration // until when its lease lasts, on its clock, as the log has it
 	troubled time.Duration // until when something kept it from ending its guests
+	lagging  time.Duration // until when its replica applies nothing
 	stalled  bool          // writes outlive their processes
 	late     []*guest      // that were killed, and whose writes have yet to arrive
 
@@ -74,6 +75,7 @@ type guest struct {
 	vm     int
 	gen    uint64
 	lease  bool          // it is under the supervisor
+	bare   bool          // it was started without a monitor for the supervisor
 	opens  int           // process of the agent that has yet to let it execute, once it is known who it is to its storage; 0: none
 	client string        // who it is to its storage
 	known  bool          // the log has that
@@ -232,6 +234,7 @@ func (w *world) supervise(h *host, e supervisor.Event) {
 		return
 	}
 	effects, alive := w.stepAndSave(h, e)
+	w.noteSupervision(h, e)
 	for _, effect := range effects {
 		if effect = w.weakenEffect(h, effect); effect != nil {
 			w.carryOut(h, effect)
@@ -267,7 +270,9 @@ func (w *world) carryOut(h *host, effect supervisor.Effect) {
 		w.count("watchdog changed its timeout")
 		w.setWatchdog(h, effect.Timeout)
 	case supervisor.Accepted:
-		w.at(w.between(0, 2*time.Millisecond), &h.process, func() { w.accepted(h, vmOf(effect.VM), effect.Gen) })
+		if guard, _ := h.guard(vmOf(effect.VM), effect.Gen); guard.Unborn {
+			w.at(w.between(0, 2*time.Millisecond), &h.process, func() { w.accepted(h, vmOf(effect.VM), effect.Gen) })
+		}
 	case supervisor.Refused:
 		w.count("guard refused")
 		w.at(w.between(0, 2*time.Millisecond), &h.process, func() { w.refused(h, vmOf(effect.VM), effect.Gen) })
@@ -310,7 +315,7 @@ func (h *host) find(vm int, gen uint64) *guest {
 // comes to it.
 func (w *world) monitor(h *host, id string, gen uint64, do func(*guest)) {
 	g := h.find(vmOf(id), gen)
-	if g == nil {
+	if g == nil || g.bare {
 		return
 	}
 	if !h.answers {

@@ -264,6 +264,9 @@ func (w *world) stuck() string {
 		if g == nil || g.paused || !slices.ContainsFunc(w.disks[vm].writers, func(o writer) bool { return o.guest == g }) {
 			return w.plan.VMs[vm].Name + " does not run on " + nodeName(row.owner)
 		}
+		if row.revision != 0 && (row.wanted != g.lease || row.wanted != (row.guard == api.HALease)) {
+			return w.plan.VMs[vm].Name + " is not protected as its HA mode says"
+		}
 	}
 	return ""
 }

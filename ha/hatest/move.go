@@ -291,7 +291,8 @@ func (w *world) orphan(h *host) {
 func (w *world) stay(h *host, g *guest) {
 	if g.lease {
 		w.tell(h, supervisor.Stay{VM: vmID(g.vm), Gen: g.gen})
-	} else if g.exists && g.paused && g.client == "" {
+	}
+	if (!g.lease || g.bare) && g.exists && g.paused && g.client == "" {
 		w.resume(g)
 	}
 }

@@ -60,7 +60,7 @@ func Mutants() []string {
 		"a late assignment counts",
 		"an assignment to an epoch that has ended counts",
 		mutantNoBarrier,
-	}, slices.Concat(peerMutants(), handOverMutants())...)
+	}, slices.Concat(peerMutants(), handOverMutants(), protectMutants())...)
 }
 
 func (w *world) is(mutant string) bool { return w.plan.Mutant == mutant }
@@ -108,6 +108,13 @@ func (w *world) weaken(e fsm.Entry) fsm.Entry {
 		if w.is("expire takes what nobody guards") {
 			edit(&in, func() {})
 			e = fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: in.Node, Epoch: in.Epoch, Seq: in.Seq})
+		}
+	case fsm.GuardInstance.Op():
+		var in fsm.InstanceGuard
+		if w.is(mutantLateProtection) {
+			edit(&in, func() {
+				in.VMRevision, in.NodeRevision = last.instances[vmOf(in.VM)].revision, last.nodes[hostOf(in.Node)].revision
+			})
 		}
 	case fsm.RetimeNode.Op():
 		var in fsm.NodeRetime
@@ -170,6 +177,10 @@ func (w *world) weakenEvent(h *host, e supervisor.Event) supervisor.Event {
 			return nil
 		}
 	case supervisor.Guard:
+		if w.is(mutantKillOnlyFreezes) {
+			e.KillOnly = false
+			return e
+		}
 		if w.is("a watchdog that bites later will do") {
 			e.Watchdog = 0
 			return e
@@ -192,7 +203,7 @@ func (w *world) weakenEvent(h *host, e supervisor.Event) supervisor.Event {
 func (w *world) weakenEffect(h *host, e supervisor.Effect) supervisor.Effect {
 	switch e := e.(type) {
 	case supervisor.Freeze:
-		if w.is("a freeze is believed") {
+		if g := h.find(vmOf(e.VM), e.Gen); w.is("a freeze is believed") || w.is(mutantKillOnlyFreezes) && g != nil && g.bare {
 			w.at(0, &h.guardsA, func() { w.supervise(h, supervisor.Frozen(e)) })
 		}
 	case supervisor.Settle:

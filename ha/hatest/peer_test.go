@@ -32,7 +32,8 @@ func TestNoVMRunsTwiceWithPeerLeases(t *testing.T) {
 	wanted := []string{"committed node.peer_lease", "refused node.peer_lease", "expiry with consent", "refused node.expire",
 		"peers renewed a lease without its agent", "an agent consented", "an unmanaged host is failed over", "packet replayed",
 		"a guarantor that is off counts as consenting", "a guarantor was removed", "committed cluster.recover", "guest handed over",
-		"committed node.retime", "refused node.retime"}
+		"committed node.retime", "refused node.retime", "a running guest was protected", "a running guest was released",
+		"refused instance.guard"}
 	for _, kind := range hatest.PeerKinds() {
 		wanted = append(wanted, "fault "+kind)
 	}

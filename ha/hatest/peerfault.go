@@ -36,6 +36,7 @@ func DrawPeers(seed uint64, length time.Duration) Plan {
 		}
 		p.Faults = append(p.Faults, f)
 	}
+	drawToggles(&p)
 	sortFaults(&p)
 	return p
 }

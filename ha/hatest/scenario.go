@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -169,7 +170,7 @@ func (s *Scenario) parseFault(words []string) error {
 	default:
 		f.Host = hostOf(words[3])
 	}
-	for _, kind := range append(Kinds(), PeerKinds()...) {
+	for _, kind := range slices.Concat(Kinds(), PeerKinds(), []string{faultToggleHA}) {
 		if kind == f.Kind {
 			s.Plan.Faults = append(s.Plan.Faults, f)
 			return nil

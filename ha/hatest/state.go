@@ -39,6 +39,7 @@ type node struct {
 	doubted bool // its board has said "off", and is believed no more once the node is heard
 
 	guarantors []string
+	revision   uint64
 }
 
 func (r nodeRow) standing() timing.Standing { return timing.Standing{Times: r.times, Class: r.class} }
@@ -52,14 +53,18 @@ type instanceRow struct {
 	holders    []api.StorageHolder
 	move       *api.Migration
 	moved      bool // a migration was given up since it was placed
+
+	wanted   bool   // the VM and its owner ask for the lease
+	revision uint64 // of the VM
 }
 
 // touched is of which kinds rows were written since the state was looked at.
-type touched struct{ nodes, instances, tasks, config bool }
+type touched struct{ nodes, registered, instances, tasks, config bool }
 
 func (t *touched) take(kind string) {
 	t.nodes = t.nodes || kind == api.KindNode || kind == fsm.Leases.Kind()
-	t.instances = t.instances || kind == api.KindInstance
+	t.instances = t.instances || kind == api.KindInstance || kind == api.KindVM
+	t.registered = t.registered || kind == api.KindNode
 	t.tasks = t.tasks || kind == api.KindTask
 	t.config = t.config || kind == fsm.Configs.Kind()
 }
@@ -74,7 +79,7 @@ func (w *world) look(before *state) *state {
 	if w.touched.nodes {
 		w.lookAtNodes(view, before, next)
 	}
-	if w.touched.instances {
+	if w.touched.instances || w.plan.Peers && w.touched.registered {
 		w.lookAtInstances(view, next)
 	}
 	if w.plan.Boards {
@@ -107,7 +112,7 @@ func (w *world) lookAtNodes(view *fsm.View, before, next *state) {
 		}
 		if node := fsm.Nodes.Get(view, nodeName(n)); node != nil {
 			row.id, row.epoch, row.live, row.times, row.class = node.ID, node.Epoch, node.Lease == api.NodeLive, fsm.TimesOf(node), node.Class()
-			row.guarantors = node.PeerLease.Guarantors
+			row.guarantors, row.revision = node.PeerLease.Guarantors, node.Modified
 		}
 	}
 	next.leases = next.watched()
@@ -119,6 +124,7 @@ func (w *world) lookAtInstances(view *fsm.View, next *state) {
 		row := instanceRow{owner: -1}
 		if i := fsm.Instances.Get(view, vmID(n)); i != nil {
 			row = instanceRow{gen: i.Gen, epoch: i.OwnerEpoch, owner: hostOf(i.Owner), guard: i.Guard, running: i.State == api.InstanceRunning, recovery: i.Recovery, holders: i.Holders, move: i.Migration, moved: i.MigrationNote != ""}
+			w.lookAtProtection(view, n, i, &row)
 		}
 		next.instances = append(next.instances, row)
 	}
@@ -204,7 +210,7 @@ func (w *world) view(h *host) *state { return w.log[h.server.applied] }
 
 // apply brings a replica up to an index.
 func (w *world) apply(h *host, index int) {
-	if index <= h.server.applied {
+	if index <= h.server.applied || w.now < h.lagging && h.server.lead == nil {
 		return
 	}
 	h.server.applied = index

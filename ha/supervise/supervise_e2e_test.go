@@ -108,11 +108,12 @@ func TestAGuardIsRefusedWithTheReason(t *testing.T) {
 	}
 }
 
-func TestANewSupervisorKillsWhatAFormerOneGuarded(t *testing.T) {
+func TestANewSupervisorKillsTheGuestsOfAnEarlierRelease(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	g := r.run("a", 7)
 	r.crash(7)
+	r.forget()
 	if !r.exists(g) {
 		t.Fatal("the end of a supervisor ended its guest")
 	}
@@ -176,6 +177,7 @@ func TestAnUnbornGuestIsRememberedUntilItIsSettled(t *testing.T) {
 	r := newRig(t)
 	r.guarded("a", 7)
 	r.crash(7)
+	r.forget()
 	r.start()
 	status, ok := r.client.Status()
 	if !ok || len(status.Guests) != 1 || !status.Guests[0].Unborn || status.Epoch != 0 {

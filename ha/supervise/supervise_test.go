@@ -216,6 +216,17 @@ func (r *rig) crash(epoch uint64) {
 	breaks(nil)
 }
 
+// forget leaves the guests of a crashed supervisor as release 1.3.0 lists them.
+func (r *rig) forget() {
+	r.t.Helper()
+	file := filepath.Join(r.dir, "guests.json")
+	var saved struct{ Guests json.RawMessage }
+	raw, err := os.ReadFile(file)
+	if err := errors.Join(err, json.Unmarshal(raw, &saved), os.WriteFile(file, saved.Guests, 0o600)); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
 func (r *rig) until(what string, ok func() bool) {
 	r.t.Helper()
 	for deadline := time.Now().Add(patience); !ok(); <-time.After(5 * time.Millisecond) {
@@ -280,7 +291,9 @@ func (r *rig) lease(epoch uint64, left time.Duration) {
 }
 
 // lengthOf is how long a lease of an epoch is said to last.
-func lengthOf(epoch uint64) time.Duration { return time.Duration(epoch) * time.Second }
+func lengthOf(epoch uint64) time.Duration {
+	return 4*time.Second + time.Duration(epoch)*time.Millisecond
+}
 
 func (r *rig) count() int {
 	status, ok := r.client.Status()

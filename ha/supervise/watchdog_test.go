@@ -19,6 +19,7 @@ func TestASupervisorThatFailsPutsNoResetOff(t *testing.T) {
 	r := newRig(t)
 	r.run("a", 7)
 	r.crash(7)
+	r.forget()
 	before := r.opened()
 	socket := filepath.Join(r.dir, supervise.SocketName)
 	if err := os.MkdirAll(filepath.Join(socket, "in the way"), 0o700); err != nil {

@@ -76,3 +76,13 @@ func TestDisarmCountsBothExpiriesInItsWarning(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestAnInheritedWatchdogIsUsedAndStarted(t *testing.T) {
+	t.Parallel()
+	sys, d := shown(t, "0", hard), &watchdog.Driver{Options: unix.WDIOF_MAGICCLOSE, Most: 600, Disarmed: true}
+	config := watchdog.Config{Identity: "another driver", Timeout: 3 * time.Second}
+	w, err := watchdog.OpenHeld(sys, "/dev/watchdog0", config, func(string) (*watchdog.Driver, error) { return d, nil })
+	if err != nil || w.Name() != "/dev/watchdog0" || d.Disarmed {
+		t.Errorf("got %v, and it is stopped: %t", err, d.Disarmed)
+	}
+}

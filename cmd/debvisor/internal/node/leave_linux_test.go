@@ -85,3 +85,21 @@ func TestTheUnitsLetTheNodeDoItsWork(t *testing.T) {
 		}
 	}
 }
+
+func TestAStoppedAgentLeavesItsGuestsToThePeerLease(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		why            stopped
+		onStop, needed string
+		shutsDown      bool
+	}{
+		"the peer lease holds": {stopped{leave: true}, onStopAuto, "", false},
+		"there is none":        {stopped{leave: true}, onStopAuto, "peer leases are off", true},
+		"the host shuts down":  {stopped{leave: true, all: true}, onStopAuto, "", true},
+		"on_stop says so":      {stopped{leave: true}, onStopLeave, "", true},
+	} {
+		if reason := c.why.reason(c.onStop, func() string { return c.needed }); (reason != "") != c.shutsDown {
+			t.Errorf("%s: the reason to shut guests down is %q", name, reason)
+		}
+	}
+}

@@ -19,6 +19,8 @@ import (
 
 // world has two hosts and the witness node3. Every step is decided by a new leader, and proposed twice.
 type world struct {
+	keepsVMs bool // node2 needs no drain for its VMs with HA
+
 	*testing.T
 	m       *fsmtest.Machine
 	now     time.Time

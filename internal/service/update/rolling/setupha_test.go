@@ -25,6 +25,9 @@ func (w *world) setUpHA(broken string) (work []string, failure string) {
 		}
 		return ""
 	}
+	leader.Hosts = func(context.Context, *fsm.View) map[string]service.HostReport {
+		return map[string]service.HostReport{"node2": {Fencing: &service.FencingReport{KeepsVMs: w.keepsVMs}}}
+	}
 	for range 1000 {
 		step := leader.Next(w.Context(), w.view(), w.now, began)
 		switch u := fsm.NodeUpdates.Get(w.view(), step.Node); {
@@ -55,7 +58,7 @@ func (w *world) actOnSetup(u *api.NodeUpdate) (work []string) {
 		return []string{"drain " + u.Name}
 	case api.UpdateDownload, api.UpdateUpgrade:
 		w.must(fsm.ReportUpdate.Entry(fsm.UpdateReport{Node: u.Name, Step: u.Step}))
-		if !fsm.RunsLeasedVMs(w.view(), u.Name) {
+		if !fsm.RunsLeasedVMs(w.view(), u.Name) || w.keepsVMs {
 			return []string{"set up " + u.Name}
 		}
 	}
@@ -105,6 +108,21 @@ func TestTheSetupOfHADrainsANodeWithALeasedVM(t *testing.T) {
 	}
 	if fsm.Nodes.Get(w.view(), "node2").Unschedulable {
 		t.Error("the node is still cordoned")
+	}
+}
+
+func TestNeitherTheSetupNorAnUpgradeDrainsANodeThatKeepsItsVMs(t *testing.T) {
+	w := newWorld(t)
+	w.runLeasedVM()
+	w.keepsVMs = true
+	if work, failure := w.setUpHA(""); failure != "" || !slices.Equal(work, []string{"set up node2", "set up node1"}) {
+		t.Errorf("got %q, %s", work, failure)
+	}
+	for keeps, want := range map[bool]string{true: "", false: "peer leases are off"} {
+		host := &service.FencingReport{KeepsVMs: keeps, Exposure: want}
+		if got := service.DrainReason(w.view(), api.UpdateScopeDebvisor, "node2", func() *service.FencingReport { return host }); got != want {
+			t.Errorf("an upgrade drains the node because %q, want %q", got, want)
+		}
 	}
 }
 
