@@ -36,6 +36,7 @@ type sight struct {
 	here   bool // there is a domain
 	guest  *guest
 	ask    *ask // what was asked here while nobody led, and vm says already; nil: nothing
+	newer  bool // the rows are made up from the domain; see newerGuest
 
 	secrets map[string]uint64 // version of each that the seed was made with
 	loads   string            // the task that starts the guest from its memory; empty: it boots
@@ -68,6 +69,9 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 	s, lost := a.look(id)
 	a.checkReader(ctx, s)
 	followWrites(ctx, a, s, lost)
+	if newer := a.newerGuest(s); newer != nil && newer.executing() {
+		return verdict{err: a.settleNewerGuest(ctx, j, newer)}
+	}
 	if v, done := a.settleMigration(ctx, s, lost); done {
 		return v
 	}
@@ -378,6 +382,10 @@ func (a *Agent) settle(ctx context.Context, id string) error {
 
 // still reports whether the rows that s was made from say the same now.
 func (a *Agent) still(s *sight) bool {
+	if s.newer {
+		now, _ := a.asks.find(s.id)
+		return !a.isSynced() && now.At.Equal(s.ask.At)
+	}
 	view := a.view()
 	row, vm := fsm.Instances.Get(view, s.id), vmByID(view, s.id)
 	if row == nil || row.Gen != s.row.Gen || row.Owner != s.row.Owner {

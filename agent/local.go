@@ -32,25 +32,22 @@ type LocalVM struct {
 	ShutdownTimeout time.Duration `json:"shutdown_timeout_ns,omitzero"` // 0: the default
 }
 
-// LocalVMs lists the VMs that this node owns by its replica, by tenant and name. It fails
+// LocalVMs lists the VMs that this node owns by its replica, and the guests that are newer than that, by tenant and name. It fails
 // when the hypervisor cannot be reached.
 func (a *Agent) LocalVMs() ([]LocalVM, error) {
+	all, err := a.localSights()
+	if err != nil {
+		return nil, err
+	}
 	out := []LocalVM{}
-	for row := range fsm.Instances.By(a.view(), "owner", a.config.Name) {
-		s, err := a.look(row.Name)
-		if err != nil {
-			return nil, api.Errorf(api.CodeUnavailable, "%s%s", unreachablePrefix, printable(err.Error()))
-		}
-		if s.vm == nil || s.row == nil {
-			continue // deleted, and about to go
-		}
+	for _, s := range all {
 		one := LocalVM{Tenant: s.vm.Tenant, Name: s.vm.Name, State: api.InstanceStopped, Power: cmp.Or(s.vm.Power, api.PowerOn), Note: a.asks.note(s.id)}
 		if s.here {
 			one.State = s.domain.State
 		}
 		one.ShutdownTimeout = s.vm.OwnShutdownTimeout(s.row)
 		board := fsm.Boards.Get(a.view(), a.config.Name)
-		one.OutlivesAgent = !s.executing() || row.Guard == "" && (board == nil || board.Manual)
+		one.OutlivesAgent = !s.executing() || s.row.Guard == "" && (board == nil || board.Manual)
 		if s.ask != nil {
 			one.Asked = s.ask.At
 		}
@@ -59,8 +56,44 @@ func (a *Agent) LocalVMs() ([]LocalVM, error) {
 		}
 		out = append(out, one)
 	}
-	slices.SortFunc(out, func(a, b LocalVM) int { return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Name, b.Name)) })
 	return out, nil
+}
+
+// localSights lists the VMs of LocalVMs. An old replica may give a name to a VM that was deleted since, so the newest domain of a name
+// comes first.
+func (a *Agent) localSights() ([]*sight, error) {
+	var ids []string
+	for row := range fsm.Instances.By(a.view(), "owner", a.config.Name) {
+		ids = append(ids, row.Name)
+	}
+	if !a.isSynced() && !a.config.Witness {
+		found, err := a.domains.all()
+		if err != nil {
+			return nil, hypervisorUnavailable(err)
+		}
+		for _, d := range found {
+			ids = append(ids, d.ID)
+		}
+	}
+	slices.Sort(ids)
+	var all []*sight
+	for _, id := range slices.Compact(ids) {
+		s, err := a.lookLocally(id)
+		if err != nil {
+			return nil, err
+		}
+		if s.vm != nil && s.row != nil && s.row.Owner == a.config.Name { // not deleted, and not only a leftover
+			all = append(all, s)
+		}
+	}
+	slices.SortFunc(all, func(a, b *sight) int {
+		return cmp.Or(cmp.Compare(a.vm.Tenant, b.vm.Tenant), cmp.Compare(a.vm.Name, b.vm.Name), cmp.Compare(b.domain.Gen, a.domain.Gen))
+	})
+	return all, nil
+}
+
+func hypervisorUnavailable(err error) error {
+	return api.Errorf(api.CodeUnavailable, "%s%s", unreachablePrefix, printable(err.Error()))
 }
 
 // AskPower starts or stops a VM of this node while nobody leads: api.PowerOn or PowerOff,
@@ -96,6 +129,9 @@ func (a *Agent) askPower(ctx context.Context, tenant, name, power string, option
 	if s.executing() {
 		one.From = s.domain.StartedAt
 	}
+	if !a.isSynced() {
+		one.Revision = max(one.Revision, s.domain.SpecRevision) // or an edit that the guest already has would override this
+	}
 	if before, ok := a.asks.find(s.id); ok { // by a replica that may have known more
 		one.Gen, one.Revision, one.At = max(one.Gen, before.Gen), max(one.Revision, before.Revision), later(one.At, before.At)
 	}
@@ -124,7 +160,7 @@ func (a *Agent) LocalConsole(ctx context.Context, tenant, name string, replay bo
 	if err != nil {
 		return nil, err
 	}
-	return a.Console(ctx, s.id, replay)
+	return a.config.Hypervisor.Console(ctx, s.id, replay)
 }
 
 // manageable finds a VM that this node may decide about alone, a start included or not.
@@ -137,18 +173,31 @@ func (a *Agent) manageable(ctx context.Context, tenant, name string, start bool)
 			Do("use the regular command[[, e.g. %s]]", cmdline.New("vm start %s", name))
 	}
 	key := api.Key(tenant, name)
-	vm := fsm.VMs.Get(a.view(), key)
-	if vm == nil {
-		return nil, api.Errorf(api.CodeNotFound, "is not known to this node").On(api.KindVM, key)
-	}
-	s, err := a.look(vm.ID)
+	s, err := a.findLocally(key)
 	if err != nil {
-		return nil, api.Errorf(api.CodeUnavailable, "%s%s", unreachablePrefix, printable(err.Error()))
+		return nil, err
 	}
 	if why := a.beyond(s, start); why != "" {
 		return nil, api.Errorf(api.CodeConflict, "%s", why).On(api.KindVM, key).Do("restore quorum by starting a majority of the voters")
 	}
 	return s, nil
+}
+
+// findLocally finds a VM of LocalVMs, or else one of another node.
+func (a *Agent) findLocally(key string) (*sight, error) {
+	all, err := a.localSights()
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range all {
+		if api.Key(s.vm.Tenant, s.vm.Name) == key {
+			return s, nil
+		}
+	}
+	if vm := fsm.VMs.Get(a.view(), key); vm != nil {
+		return a.lookLocally(vm.ID)
+	}
+	return nil, api.Errorf(api.CodeNotFound, "is not known to this node").On(api.KindVM, key)
 }
 
 // limits tells people what this node cannot do alone with a VM; empty: nothing.
@@ -182,6 +231,10 @@ func (a *Agent) beyond(s *sight, start bool) string {
 		return "belongs to a recovery plan, and may already be running in another region"
 	case s.row.Guard != "":
 		return underFailover(s.row.Guard)
+	case s.newer && start:
+		return reasonNewerGuest
+	case s.newer:
+		return underFailover(s.vm.HA)
 	case !start && (s.executing() && s.domain.Gen == s.row.Gen || s.ask != nil): // or was stopped here since
 		return underFailover(s.vm.HA)
 	}
