@@ -69,6 +69,10 @@ func (c *Config) Times() (t timing.Times, profile string, err error) {
 		}
 		profile = ""
 	}
+	if f.Lease == "" && c.freezesAtElections(t) {
+		t.Lease = t.LeaseMin().Truncate(time.Second) + time.Second
+		profile = ""
+	}
 	if profile == "" && f.Expiry == "" {
 		if t.Expiry = 0; t.Lease < time.Hour && t.Watchdog < time.Hour {
 			t = t.Least()
@@ -80,12 +84,17 @@ func (c *Config) Times() (t timing.Times, profile string, err error) {
 	return t, profile, nil
 }
 
+// freezesAtElections reports whether the lease of a host with a watchdog is too short for slow leader changes.
+func (c *Config) freezesAtElections(t timing.Times) bool {
+	watched := c.Watchdog != nil || c.Sim != nil && c.Sim.Watchdog != ""
+	return c.Timing == timingSlow && watched && t.Warning() != ""
+}
+
 // checkTimes refuses times of failover that are not safe, and those with which VMs
 // would stand still whenever the leader changes, where that takes long.
 func (c *Config) checkTimes() error {
 	t, _, err := c.Times()
-	watched := c.Watchdog != nil || c.Sim != nil && c.Sim.Watchdog != ""
-	if err == nil && c.Timing == timingSlow && watched && t.Warning() != "" {
+	if err == nil && c.freezesAtElections(t) {
 		return api.Invalid("timing", "is slow, which would freeze VMs with lease-based HA at every leader change").
 			Allow("fast, no watchdog, or a lease above %s in the failover block", t.LeaseMin())
 	}

@@ -21,6 +21,8 @@ func TestTheSetupChoosesTheFastestSafeTimingOnce(t *testing.T) {
 		"sim { watchdog = \"6s\" }\nfailover { profile = \"default\" }": 12 * time.Second,
 		"sim { watchdog = \"6s\" }\nfailover { expiry = \"10s\" }":      12 * time.Second,
 		"sim { watchdog = \"6s\" }\nfailover { expiry = \"30s\" }":      30 * time.Second,
+
+		"timing = \"slow\"\nsim { watchdog = \"10s\" }\nfailover { profile = \"slow\" }": 22950 * time.Millisecond,
 	} {
 		file := filepath.Join(t.TempDir(), "agent.hcl")
 		if err := os.WriteFile(file, []byte("hypervisor = \"sim\"\n"+text), 0o600); err != nil {
