@@ -33,7 +33,7 @@ func TestRestoreKeepsLocalVolumes(t *testing.T) {
 	c.Wants(4, "reset", "--data-dir", n.DataDir(), "--yes")
 	c.Shutdown()
 
-	c.Wants(2, "reset", "--data-dir", n.DataDir())
+	c.Wants(4, "reset", "--data-dir", n.DataDir())
 	c.Must("reset", "--data-dir", n.DataDir(), "--yes")
 	restored := c.Must(append([]string{"cluster", "restore", backup, "--passphrase-file", passphrase}, place(n)...)...)
 	if !strings.Contains(restored.Stderr, "default/db-root on node1") {

@@ -39,7 +39,7 @@ func (ch *adoptionChange) run(a *app, givesUp bool, done string, send func(...cl
 			return err
 		}
 		if !confirmed {
-			return api.Errorf(api.CodeConflict, "not confirmed, so nothing was changed").Do("repeat the command with --yes")
+			return errNotConfirmed()
 		}
 	}
 	var applied *api.Applied

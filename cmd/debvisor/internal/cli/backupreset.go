@@ -31,7 +31,7 @@ mounted, mount it instead.`,
 				return err
 			}
 			if !confirmed {
-				return api.Errorf(api.CodeConflict, "not confirmed, so nothing was changed")
+				return errNotConfirmed()
 			}
 		}
 		if planned, err := f.do(a, reset); err != nil || planned {

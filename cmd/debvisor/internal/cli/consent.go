@@ -72,6 +72,11 @@ func (a *app) consent(question string) (bool, error) {
 	return true, nil
 }
 
+// errNotConfirmed is the refusal of every command whose question was not answered with yes, or could not be asked.
+func errNotConfirmed() *api.Error {
+	return api.Errorf(api.CodeConflict, "not confirmed, so nothing was changed").Do("repeat the command with --yes")
+}
+
 // consentToPlans asks about what the command's plans destroy, unless one of its own questions has covered that.
 func (a *app) consentToPlans() error {
 	if !a.awaitsConsent() {

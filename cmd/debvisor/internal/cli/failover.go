@@ -142,7 +142,7 @@ func (a *app) failOver(ctx context.Context, c *client.Client, cmd *cobra.Command
 	if err != nil || f.plan {
 		return err
 	}
-	if ok, err := a.confirmFailover(cmd, p, f.yes); err != nil || !ok {
+	if ok, err := a.confirmFailover(p, f.yes); err != nil || !ok {
 		return err
 	}
 	f.timeout = f.plus(f.args.Shutdown.Grace).timeout
@@ -198,24 +198,24 @@ func (a *app) printPreview(p *api.FailoverPreview) {
 	a.say(2, recovery.Stake(p))
 }
 
-func (a *app) confirmFailover(cmd *cobra.Command, p *api.FailoverPreview, yes bool) (bool, error) {
+func (a *app) confirmFailover(p *api.FailoverPreview, yes bool) (bool, error) {
 	switch {
 	case yes:
 		return true, nil
 	case p.Mode == api.FailoverTest:
 		return a.confirm("start the test?", true)
 	case p.Mode == api.FailoverForced:
-		return a.confirmByName(cmd, "the owner's region", p.From)
+		return a.confirmByName("the owner's region", p.From)
 	case !a.asking:
-		return false, usage(cmd, "confirmation requires a terminal; use --yes")
+		return false, errNotConfirmed()
 	}
 	return a.confirm("fail over to region "+clean(p.To)+"?", false)
 }
 
 // confirmByName has a name typed before a step that could run a VM twice.
-func (a *app) confirmByName(cmd *cobra.Command, what, name string) (bool, error) {
+func (a *app) confirmByName(what, name string) (bool, error) {
 	if !a.asking {
-		return false, usage(cmd, "confirmation requires a terminal; use --yes")
+		return false, errNotConfirmed()
 	}
 	_, _ = fmt.Fprintf(a.errOut, "to continue, type the name of %s (%s): ", what, clean(name))
 	typed, err := a.answer(func() (string, error) { return readLine(a.in) })
@@ -223,7 +223,7 @@ func (a *app) confirmByName(cmd *cobra.Command, what, name string) (bool, error)
 		return false, err
 	}
 	if strings.TrimSpace(typed) != name {
-		return false, errors.New("the name does not match; nothing was changed")
+		return false, api.Errorf(api.CodeConflict, "the name does not match; nothing was changed")
 	}
 	return true, nil
 }
@@ -274,7 +274,7 @@ another region has taken over the plan, the VMs then run in two regions.`,
 			a.renderNotes(a.errOut, "", plannote.Warning("failover", "%s", recovery.KeepWarning))
 		}
 		if !yes && !ch.plan {
-			if ok, err := a.confirmByName(cmd, "the plan", args[0]); err != nil || !ok {
+			if ok, err := a.confirmByName("the plan", args[0]); err != nil || !ok {
 				return err
 			}
 		}

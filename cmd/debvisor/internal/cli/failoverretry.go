@@ -25,7 +25,7 @@ func retryFailoverCommand(a *app) *cobra.Command {
 			return err
 		}
 		if in.Force && !yes && !f.plan {
-			if ok, err := a.confirmByName(cmd, "the plan", args[0]); err != nil || !ok {
+			if ok, err := a.confirmByName("the plan", args[0]); err != nil || !ok {
 				return err
 			}
 		}

@@ -27,7 +27,7 @@ func TestWhoConfirmsThatAMachineIsOffIsToldWhatFollows(t *testing.T) {
 		a := newApp(strings.NewReader("n\n"), &out, &asked, func(name string) string { return env[name] })
 		a.asking = true
 		status := run(t.Context(), a, []string{"node", "confirm-off", "node1"})
-		if got := asked.String(); status != statusUsage || !strings.Contains(got, tt.want) || !strings.Contains(got,
+		if got := asked.String(); status != statusConflict || !strings.Contains(got, tt.want) || !strings.Contains(got,
 			"really powered off? [y/N]") {
 			t.Errorf("%s: status %d, asked %q, want %q", name, status, got, tt.want)
 		}

@@ -356,7 +356,7 @@ running and keeps its VMs.`,
 					return err
 				}
 				if !ok {
-					return &usageError{err: fmt.Errorf("not confirmed; check that the host is powered off, then retry with --yes")}
+					return errNotConfirmed().Do("check that the host is powered off, and then repeat the command with --yes")
 				}
 			}
 			planned, err := ch.do(a, func(o ...client.Option) (err error) {

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -59,5 +58,5 @@ func (a *app) confirmFailOver(ch *change, node string, failOver func(...client.O
 	if err != nil || ok {
 		return err
 	}
-	return &usageError{err: errors.New("not confirmed: repeat the command with --yes")}
+	return errNotConfirmed()
 }

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"errors"
-
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
@@ -36,7 +34,7 @@ are frozen or killed. Reboot a host with a watchdog before it joins again.`,
 					return err
 				}
 				if !ok {
-					return &usageError{err: errors.New("not confirmed: repeat the command with --yes")}
+					return errNotConfirmed()
 				}
 			}
 			aside, err := node.Reset(config)
