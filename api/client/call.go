@@ -151,6 +151,7 @@ func (c *Client) try(ctx context.Context, call *call, body []byte) (Answer, erro
 	for n := 0; ; n++ {
 		at := (first + n) % len(c.addresses)
 		call.hurry = n < len(c.addresses) && len(c.addresses) > 1
+		c.lastKnown.offer(call, n >= len(c.addresses) || time.Since(began) > c.cfg.Timeout/2)
 		answer, err := c.send(ctx, c.addresses[at], call, body)
 		if err == nil || !retryable(err) {
 			c.last.Store(int64(at))
@@ -159,7 +160,7 @@ func (c *Client) try(ctx context.Context, call *call, body []byte) (Answer, erro
 			}
 			return answer, err
 		}
-		if call.once && call.reached.Load() {
+		if call.once && call.reached.Load() || c.lastKnown.inUse() && call.method == http.MethodGet {
 			return answer, final(err, call.requestID, false)
 		}
 		if call.method != http.MethodGet && call.plan == nil && call.reached.Load() && mayHaveHappened(err) {
@@ -288,17 +289,18 @@ func (c *Client) send(ctx context.Context, address string, call *call, body []by
 			}
 		})
 	}
-	limit, connect := attemptMax+call.wait, attemptMax+call.wait
+	limit, connect, handshake := attemptMax+call.wait, attemptMax+call.wait, attemptMax+call.wait
 	if call.hurry {
-		limit, connect = attemptFirst+call.wait, connectFirst
+		limit, connect, handshake = attemptFirst+call.wait, connectFirst, handshakeFirst
 	}
-	patience, silence := giveUp(limit), giveUp(connect)
+	patience, silence, frozen := giveUp(limit), giveUp(connect), giveUp(handshake)
 	resp, err := c.open(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GotConn:           func(httptrace.GotConnInfo) { silence.Stop(); call.reached.Store(true) },
+		GotConn:           func(httptrace.GotConnInfo) { silence.Stop(); frozen.Stop(); call.reached.Store(true) },
 		TLSHandshakeStart: func() { silence.Stop() },
 	}), address, call, reader)
 	patience.Stop()
 	silence.Stop()
+	frozen.Stop()
 	if givenUp, ok := errors.AsType[*failure](context.Cause(ctx)); ok && err != nil {
 		return Answer{}, givenUp
 	}
@@ -341,6 +343,7 @@ func (c *Client) open(ctx context.Context, address string, call *call, body io.R
 	if at, err := time.Parse(time.RFC3339, resp.Header.Get("X-Debvisor-Time")); err == nil && c.cfg.OnTime != nil {
 		c.cfg.OnTime(at)
 	}
+	c.lastKnown.note(resp)
 	if resp.StatusCode < 400 {
 		return resp, nil
 	}

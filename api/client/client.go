@@ -37,6 +37,7 @@ const (
 	backoffMax      = time.Second
 	dialTimeout     = 5 * time.Second
 	connectFirst    = 500 * time.Millisecond // until a node's machine takes the connection, the first time round: one without power says nothing
+	handshakeFirst  = time.Second            // likewise until the TLS handshake has ended: the kernel also connects for a frozen node
 	attemptFirst    = 3 * time.Second        // until one node's answer begins, the first time round; then the next is tried
 	attemptMax      = 10 * time.Second       // the same from then on, and where only one address is known
 	onceWait        = 20 * time.Second       // on top of these, for what happens once: what is shown with it is used up, or its answer cannot be had again
@@ -76,6 +77,7 @@ type Client struct {
 	http      *http.Client
 	upgrade   *http.Client // HTTP/1.1 only, for WebSockets
 	last      atomic.Int64 // index of the address that answered last
+	lastKnown *lastKnown   // nil: reads need a leader
 }
 
 // New makes a client. It connects to nothing yet. The errors name the setting

@@ -52,3 +52,22 @@ func TestHostsWithoutPowerArePassedOverSoon(t *testing.T) {
 		t.Fatalf("got %v, %v", status, err)
 	}
 }
+
+func TestAFrozenNodeIsPassedOverSoon(t *testing.T) {
+	t.Parallel()
+	frozen, err := net.Listen("tcp", "127.0.0.1:0") // the kernel connects, and nobody answers
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = frozen.Close() })
+	live := serve(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"leader":"node2"}`) })
+	addresses := []string{frozen.Addr().String(), frozen.Addr().String(), frozen.Addr().String(), live.URL}
+	c, err := client.New(client.Config{Addresses: addresses, CACert: certificate(live.Certificate()), Timeout: 8 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	if status, err := c.Status(t.Context()); err != nil || status.Leader != "node2" {
+		t.Fatalf("got %v, %v", status, err)
+	}
+}

@@ -121,7 +121,7 @@ func firingAlerts(a *app) *noun[api.AlertStatus] {
 			a.notef("warning: messages to receiver %s fail: %s", f.Name, clean(f.Error))
 		}
 		rows := slices.DeleteFunc(status.Firing, func(r row) bool { return !api.MatchLabels(r.Labels, o.Labels) })
-		return &client.List[row]{Items: rows, Index: status.Index}, nil
+		return &client.List[row]{Items: rows, Index: status.Index, Stale: status.Stale}, nil
 	}
 	return n
 }
@@ -144,7 +144,10 @@ func listAlertsCommand(a *app) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return showRows(a, n.many, list.Items, n.columns...)
+		if err := showRows(a, n.many, list.Items, n.columns...); err != nil || !list.Stale {
+			return err
+		}
+		return &exitError{status: statusUnavailable}
 	})
 	cmd.Flags().StringSliceVarP(&s.labels, "label", "l", nil, "list only alerts with this label, as key=value")
 	cmd.Flags().BoolVarP(&s.watch, "watch", "w", false, "refresh the list whenever it changes")

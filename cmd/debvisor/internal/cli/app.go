@@ -66,6 +66,8 @@ type app struct {
 	risks    riskGuard
 	consents consentGuard
 
+	lastKnown lastKnownState
+
 	hasOnePlan bool       // see withOnePlan
 	rehearsal  *rehearsal // nil unless a command is being planned
 

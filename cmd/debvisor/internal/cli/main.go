@@ -51,5 +51,8 @@ func run(ctx context.Context, a *app, args []string) int {
 	if err == nil {
 		err = a.risks.refusal()
 	}
+	if a.lastKnown.used() {
+		return a.finish(a.markLastKnown(err))
+	}
 	return a.finish(a.suggestName(ctx, args, err))
 }

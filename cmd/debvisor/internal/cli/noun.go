@@ -202,7 +202,9 @@ func (n *noun[R]) listCommand(a *app) *cobra.Command {
 			if s.watch {
 				return n.watch(cmd.Context(), a, c, o)
 			}
+			c = a.lastKnown.allow(c)
 			list, err := n.list(cmd.Context(), c, o)
+			o.Stale = o.Stale || a.lastKnown.used()
 			if api.CodeOf(err) == api.CodeForbidden {
 				return a.listUsable(cmd.Context(), c, n.kind.Name, o, err)
 			}
@@ -392,10 +394,12 @@ func (n *noun[R]) showCommand(a *app) *cobra.Command {
 			if of, rest := api.SplitKey(name); of != "" && n.kind.Name == api.KindVM { // as top and simulate print it
 				tenant, name = of, rest
 			}
+			c = a.lastKnown.allow(c)
 			row, err := n.get(ctx, c, tenant, name, o)
 			if err != nil {
 				return err
 			}
+			o.Stale = o.Stale || a.lastKnown.used()
 			if n.more != nil && o.At == 0 && !o.Stale {
 				rows := []R{*row}
 				if err := n.more(ctx, c, tenant, rows); err != nil {

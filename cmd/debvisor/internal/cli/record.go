@@ -189,7 +189,7 @@ func whyCommand(a *app) *cobra.Command {
 		Use: "why KIND/NAME", Short: "Explain the current state of an object", Example: "  debvisor why vm/web\n  debvisor why node/node2",
 		Args: exactly("KIND/NAME"), ValidArgsFunction: a.completeReferences(),
 		RunE: a.about(func(ctx context.Context, c *client.Client, r reference) error {
-			why, err := c.Why(ctx, r.kind.Name, r.tenant, r.name)
+			why, err := a.lastKnown.allow(c).Why(ctx, r.kind.Name, r.tenant, r.name)
 			if err != nil {
 				return err
 			}
