@@ -27,7 +27,7 @@ func status(c service.Caller, view *fsm.View) api.ShutdownStatus {
 	}
 	byPriority := map[int][]string{}
 	var hurried []string
-	for _, vm := range fsm.GuestsToStop(view) {
+	for _, vm := range guestsLeft(view) {
 		key := api.Key(vm.Tenant, vm.Name)
 		if !c.Sees(api.KindVM, key) {
 			continue
@@ -47,7 +47,8 @@ func status(c service.Caller, view *fsm.View) api.ShutdownStatus {
 	}
 	for node := range fsm.Nodes.All(view) {
 		if node.Unmanaged() && c.Sees(api.KindNode, node.Name) {
-			out.Warnings = append(out.Warnings, "the agent of node "+node.Name+" is away, so its VMs are not shut down; start it first")
+			const text = "the agent of node %s is away, so its VMs are not shut down, and no host powers off while they run; start the agent"
+			out.Warnings = append(out.Warnings, fmt.Sprintf(text, node.Name))
 		}
 	}
 	for rep := range fsm.Replications.All(view) {

@@ -76,7 +76,10 @@ func (s *clusterShutdown) run(ctx context.Context, c *client.Client, _ []string)
 	if err != nil {
 		return err
 	}
-	return s.a.result(status, "%s", shutdownSummary(status))
+	if err := s.a.result(status, "%s", shutdownSummary(status)); err != nil || guestsLeft(status) == 0 {
+		return err
+	}
+	return &exitError{status: statusUnavailable}
 }
 
 // confirmPlanned shows the notes of a plan, and fails unless a person agrees.
@@ -90,7 +93,7 @@ func confirmPlanned(a *app, question string, send func(...client.Option) error) 
 	if err != nil || confirmed {
 		return err
 	}
-	return api.Errorf(api.CodeConflict, "not confirmed, so nothing was changed").Do("repeat the command with --yes")
+	return errNotConfirmed()
 }
 
 // follow outlasts a leader change. It waits until the deadline, because a UPS client powers its host off when the command ends.
@@ -106,7 +109,7 @@ func (s *clusterShutdown) follow(ctx context.Context, c *client.Client, status *
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-deadline:
-			return nil, api.Errorf(api.CodeUnavailable, "the cluster has not confirmed the end of the shutdown; each host continues alone")
+			return nil, errShutdownUnfinished(status)
 		case <-time.After(shutdownPoll):
 		}
 		within, cancel := context.WithTimeout(ctx, shutdownAskTimeout)
@@ -120,6 +123,11 @@ func (s *clusterShutdown) follow(ctx context.Context, c *client.Client, status *
 		return nil, api.Errorf(api.CodeConflict, "the shutdown was canceled, and the VMs are starting again")
 	}
 	return status, nil
+}
+
+func errShutdownUnfinished(status *api.ShutdownStatus) error {
+	left := fmt.Sprintf("the time is up, but the shutdown continues; guests that are not confirmed to be off: %d", guestsLeft(status))
+	return api.Errorf(api.CodeUnavailable, "%s", strings.Join(append([]string{left}, status.Warnings...), "; "))
 }
 
 func guestsLeft(status *api.ShutdownStatus) (count int) {

@@ -17,6 +17,8 @@ const (
 	// spreadTime keeps the quorum until every host and client has seen that release.
 	spreadTime    = 3 * time.Second
 	powerOffAgain = 5 * time.Second
+	// returnTime is how long the hosts stay on after an unmanaged node has got its agent back.
+	returnTime = 10 * time.Second
 )
 
 func checkTask(view *fsm.View, task *api.Task) error {
@@ -29,6 +31,7 @@ func checkTask(view *fsm.View, task *api.Task) error {
 // lead releases the hosts once the guests have stopped, and their standbys are up to date.
 func lead(ctx context.Context, l control.Leader) error {
 	lastGuest := time.Now()
+	var stranded strandedGuests
 	for l.Wait(ctx, pollPause, nil) {
 		view := l.State().Read()
 		s := fsm.ActiveClusterShutdown(view)
@@ -42,7 +45,7 @@ func lead(ctx context.Context, l control.Leader) error {
 			lastGuest = time.Now()
 		}
 		busy := time.Since(lastGuest) < settleTime || awaitsRounds(view)
-		if busy && l.Now(view).Before(latestPowerOff(s)) {
+		if stranded.hold(view, l.Now(view)) || busy && l.Now(view).Before(latestPowerOff(s)) {
 			continue
 		}
 		if _, err := l.Propose(ctx, fsm.ShutDownHosts.Entry(fsm.HostsShutdown{Index: s.Index})); err != nil {
@@ -50,6 +53,17 @@ func lead(ctx context.Context, l control.Leader) error {
 		}
 	}
 	return nil
+}
+
+// strandedGuests remembers when a shutdown last had guests that run without their agent.
+type strandedGuests struct{ seen time.Time }
+
+// hold reports whether the hosts must stay on, even after the deadline. An agent that returns gets the time to stop its guests.
+func (g *strandedGuests) hold(view *fsm.View, now time.Time) bool {
+	if len(rules.StrandedGuests(view, now)) > 0 {
+		g.seen = now
+	}
+	return now.Before(g.seen.Add(returnTime))
 }
 
 func awaitsRounds(view *fsm.View) bool {
@@ -94,6 +108,7 @@ func (p *power) followShutdowns(ctx context.Context) error {
 		}
 	}
 	var obeyed uint64
+	var stranded strandedGuests
 	for pause(ctx, pollPause) {
 		view := p.node.Cluster.State().Read()
 		s := fsm.ActiveClusterShutdown(view)
@@ -105,7 +120,8 @@ func (p *power) followShutdowns(ctx context.Context) error {
 			}
 			continue
 		}
-		if p.node.Cluster.Time().Before(powerOffTime(s)) {
+		now := p.node.Cluster.Time()
+		if s.Phase == api.ShutdownGuests && stranded.hold(view, now) || now.Before(powerOffTime(s)) {
 			continue
 		}
 		p.node.Logger.Info("the cluster is shut down", "power_off", p.machine.powerOffObstacle() == "")
