@@ -23,7 +23,7 @@ func silence(nodes ...string) fault {
 	}, atCause(powerOn())}
 }
 
-func powerOn() remedy { return byHand("Power on node", reconnect) }
+func powerOn() remedy { return byHand("is off, power it on", reconnect) }
 
 func fixHost(says string) remedy { return byHand(says, func(w *world) { w.repairHost("node3") }) }
 

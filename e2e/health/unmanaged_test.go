@@ -2,6 +2,7 @@ package health_test
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/power"
 )
 
 // unmanagedWorld has the VMs web, with HA, and plain, without it, on the unmanaged node2.
@@ -141,4 +143,48 @@ func TestWhyExplainsAnUnmanagedNodeInWords(t *testing.T) {
 	if !strings.Contains(out, "node/node2: node2 is unmanaged") || strings.Contains(out, "guarantor") {
 		t.Errorf("why and health say:\n%s", out)
 	}
+}
+
+func TestTheAdviceForASilentNodeNamesItsPortAndSparesItsHost(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withPeerLeases(w)
+	advice := func(code string) string {
+		return promise{kind: api.KindNode, name: "node2", code: code}.worstOf(get[[]api.Condition](w, "/v1/conditions")).Advice.Manual
+	}
+	_, port, _ := strings.Cut(fsm.Nodes.Get(w.view(), "node2").Address, ":")
+	want := func(when, code string) {
+		t.Helper()
+		got := strings.ToLower(advice(code))
+		if !strings.Contains(got, "tcp port "+port) || strings.Contains(got, "power on") || strings.Contains(got, "power it on") {
+			t.Errorf("%s, the advice is %q", when, got)
+		}
+	}
+	w.silent["node2"] = true
+	want("before the leader knows that the host is on", api.EventNodeDown)
+	absent(api.Absence{Unmanaged: true})(w)
+	want("while the node is unmanaged", api.EventNodeUnmanaged)
+	w.expireWithConsent("node2")
+	want("after its failover", api.EventNodeDown)
+}
+
+func TestAClusterShutdownWaitsForGuestsWithoutTheirAgent(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withPeerLeases(w)
+	w.call("root", http.MethodPost, "/v1/cluster/shutdown", `{"keep_hosts":true}`)
+	want := func(when string, after time.Duration, guests int) {
+		t.Helper()
+		w.now = w.now.Add(after)
+		w.reportPeerLease("node1", nil)
+		steps := get[api.ShutdownStatus](w, "/v1/cluster/shutdown").Steps
+		if got := power.StrandedGuests(w.view(), w.now); len(got) != guests || len(steps) != guests || guests > 0 && len(steps[0].VMs) != 1 {
+			t.Errorf("%s, %d guests hold the hosts, and the steps are %+v", when, len(got), steps)
+		}
+	}
+	want("while the node may be unmanaged", 5*time.Second, 1)
+	absent(api.Absence{Unmanaged: true})(w)
+	want("after the deadline", time.Hour, 1)
+	absent(api.Absence{})(w)
+	want("once its host is off", time.Second, 0)
 }

@@ -2,6 +2,7 @@ package service
 
 import (
 	"cmp"
+	"net"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -57,10 +58,16 @@ func OwnStep(next, general string) string {
 	return string(unicode.ToUpper(first)) + strings.TrimSuffix(next[size:], ".") + "."
 }
 
+// PortAdvice is the step for a node whose agent runs, but is cut off by a firewall. To the other nodes, that looks like a stopped agent.
+func PortAdvice(node *api.Node) string {
+	_, port, _ := net.SplitHostPort(node.Address) // a node registers with a valid one
+	return "If the agent is running, allow TCP port " + port + " between its host and the other nodes, in both directions."
+}
+
 // StartLostAgent is the manual step for a node that LostWhileOn reports. It has no command, because a host that is on refuses that.
-func (c *Condition) StartLostAgent(node string) *Condition {
-	return c.Manually("Start the agent on node %s (systemctl start debvisor). If it cannot start, power the host off, and only then "+
-		"[[run: %s|confirm that on the overview]].", node, cmdline.New("node confirm-off %s", node))
+func (c *Condition) StartLostAgent(node *api.Node) *Condition {
+	return c.Manually("Start the agent on node %s (systemctl start debvisor). %s If it cannot return, power the host off, and only then "+
+		"[[run: %s|confirm that on the overview]].", node.Name, PortAdvice(node), cmdline.New("node confirm-off %s", node.Name))
 }
 
 // Instead replaces all earlier advice, unless the new one is empty. Its command has its own tenant.

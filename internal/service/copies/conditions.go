@@ -239,7 +239,7 @@ func adviseNode(view *fsm.View, c *service.Condition) {
 		return
 	}
 	for range fsm.Instances.By(view, "owner", node.Name) {
-		c.Manually("Power on node %s and start its agent. "+
+		c.Manually("Start the agent of node %s. If its host is off, power it on. "+
 			"Confirm that it is off only if it cannot return, and you have made sure that it is powered off.", node.Name)
 		c.Repair(cmdline.New("node confirm-off %s", node.Name).LosingWrites())
 		return

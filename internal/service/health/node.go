@@ -95,14 +95,29 @@ func judgeContact(r *service.Report, node *api.Node, member api.Member) {
 		failForSupervisor(c)
 	case r.Down(node.Name) && service.LostWhileOn(node):
 		c.Fail("the agent of node %s is away; its host was on when it failed over, so its VMs without HA may still run", node.Name)
-		c.StartLostAgent(node.Name).See("node show %s", node.Name)
+		c.StartLostAgent(node).See("node show %s", node.Name)
 	case r.Down(node.Name) && r.Hosts == nil && !member.Silent && member.Reason != "" && node.Lease == api.NodeFenced:
 		failForLease(c, member)
 	case r.Down(node.Name):
 		c.Fail("node %s is unreachable%s", node.Name, outageText(r, node, member))
-		c.Manually("Power on node %s, check its network, and start its agent with systemctl start debvisor.", node.Name)
+		adviseReturn(r, c, node)
 	default:
 		c.Unknown("node %s has not been in contact recently", node.Name)
+	}
+}
+
+// adviseReturn does not assume that a silent host is off. Whoever is told to power it on may reset it, and kill its guests.
+func adviseReturn(r *service.Report, c *service.Condition, node *api.Node) {
+	const start = "Check the network of node %s, and start its agent with systemctl start debvisor. %s %s"
+	// The guarantors have yet to say whether they hear its supervisor.
+	undecided := node.AcceptsWork() && len(node.PeerLease.Guarantors) > 0 && r.Status.Leader != "" && fsm.FailoverOff(r.View) == ""
+	switch {
+	case node.ConfirmedOff:
+		c.Manually("Power on node %s, check its network, and start its agent with systemctl start debvisor.", node.Name)
+	case undecided:
+		c.Manually(start, node.Name, service.PortAdvice(node), "Its VMs may still be running, so do not reset the host.")
+	default:
+		c.Manually(start, node.Name, service.PortAdvice(node), "If the host is off, power it on.")
 	}
 }
 

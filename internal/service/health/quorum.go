@@ -67,7 +67,7 @@ func stepsOut(needed int) []api.QuorumStep {
 		voters = fmt.Sprintf("%d more voters", needed)
 	}
 	return []api.QuorumStep{
-		{Text: "Bring " + voters + " back: power the host on, check its network, and start its agent. " +
+		{Text: "Bring " + voters + " back: check its network, start its agent, or power the host on if it is off. " +
 			"The cluster then recovers automatically, and loses nothing.", Commands: []string{"systemctl start debvisor"}},
 		{Text: "If the hosts are running, this node may be the one that is cut off: try the panel of another node. " +
 			"If their addresses have changed, tell each host the new ones.", Commands: []string{"debvisor local set-address --help"}},

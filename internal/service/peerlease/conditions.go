@@ -58,13 +58,12 @@ func judgeAgent(r *service.Report, node *api.Node) {
 }
 
 func failUnmanaged(view *fsm.View, c *service.Condition, node *api.Node) {
-	const (
-		text  = "node %s has been unmanaged since %s: its agent is away, but its VMs keep running; %s"
-		start = "Start the agent on node %s (systemctl start debvisor), or find out why it fails (journalctl -u debvisor)."
-	)
+	const text = "node %s has been unmanaged since %s: its agent is away, but its VMs keep running; %s"
+	start := fmt.Sprintf("Start the agent on node %s (systemctl start debvisor), or find out why it fails (journalctl -u debvisor). %s",
+		node.Name, service.PortAdvice(node))
 	absence := node.Absence
 	since := service.TimeText(absence.Since)
-	c.Manually(start, node.Name)
+	c.Manually("%s", start)
 	switch {
 	case fsm.FailoverOff(view) != "":
 		c.Fail(text, node.Name, since, "it does not fail over, because failover is disabled")
@@ -74,7 +73,7 @@ func failUnmanaged(view *fsm.View, c *service.Condition, node *api.Node) {
 	default:
 		c.Fail(text, node.Name, since, "those with HA fail over at "+service.TimeText(absence.Since.Add(fsm.Settings(view).UnmanagedFor())))
 		// As the repair, the command would read as the step after the manual one.
-		c.Manually(start+" Only if it cannot start, force stop the node's VMs with HA and restart them elsewhere: %s.", node.Name,
+		c.Manually("%s Only if the agent cannot return, force stop the node's VMs with HA and restart them elsewhere: %s.", start,
 			cmdline.New("node failover %s", node.Name))
 	}
 }

@@ -77,8 +77,8 @@ func adviseOn(r *service.Report, c *service.Condition, node string) {
 		c.Manually("Start the agent of node %s, which is unmanaged.", node).See("health node/%s", node)
 		return
 	}
-	if service.LostWhileOn(fsm.Nodes.Get(r.View, node)) {
-		c.StartLostAgent(node).See("health node/%s", node)
+	if lost := fsm.Nodes.Get(r.View, node); service.LostWhileOn(lost) {
+		c.StartLostAgent(lost).See("health node/%s", node)
 		return
 	}
 	if !isLost(r, node) {
@@ -86,7 +86,7 @@ func adviseOn(r *service.Report, c *service.Condition, node string) {
 		c.See("node show %s", node)
 		return
 	}
-	c.Manually("Power on node %s and start its agent. "+
+	c.Manually("Start the agent of node %s. If its host is off, power it on. "+
 		"Confirm that it is off only if it cannot return, and you have made sure that it is powered off.", node)
 	c.Repair(cmdline.New("node confirm-off %s", node).LosingWrites())
 }

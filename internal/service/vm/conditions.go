@@ -54,7 +54,7 @@ func judgeRunning(r *service.Report, vm *api.VM, i *api.Instance) {
 		c.Unknown("vm %s was last reported as %s; its node %s is unmanaged", i.VM, i.State, i.Owner).Because(api.KindNode, i.Owner)
 	case r.Down(i.Owner) && service.LostWhileOn(fsm.Nodes.Get(r.View, i.Owner)):
 		c.Fail("vm %s is not reported: its host %s was on when it failed over, so its VMs without HA may still run", i.VM, i.Owner)
-		c.StartLostAgent(i.Owner).Because(api.KindNode, i.Owner)
+		c.StartLostAgent(fsm.Nodes.Get(r.View, i.Owner)).Because(api.KindNode, i.Owner)
 	case r.Down(i.Owner):
 		c.Fail("vm %s should be running, but its node %s is unreachable", i.VM, i.Owner).Because(api.KindNode, i.Owner)
 	case i.Owner != "" && !r.Reachable(i.Owner):
