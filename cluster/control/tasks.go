@@ -181,6 +181,10 @@ func (t *tasks) lost(view *fsm.View, task *api.Task) string {
 		return "node " + task.Node + " became unreachable"
 	}
 	switch verb, _ := api.LookupTaskVerb(task.Verb); verb.At {
+	case api.TaskAtAny, api.TaskAtOther: // another node may be able to do it
+		if !n.AcceptsWork() {
+			return "the agent of node " + task.Node + " is away"
+		}
 	case api.TaskAtVolume:
 		if v := fsm.Volumes.Get(view, task.Object); v != nil && fsm.MoveNode(view, v) != task.Node {
 			return "the volume is no longer on node " + task.Node
@@ -271,7 +275,7 @@ func (t *tasks) route(s *survey, task *api.Task) route {
 	case known && verb.At == api.TaskAtNode:
 		return routeToNode(view, task)
 	case verb.At == api.TaskAtAny && (verb.Kind == api.KindBackup || verb.Kind == api.KindBackupStore):
-		if n := fsm.BackupNode(view, task); n != nil {
+		if n := fsm.BackupNode(view, task); n != nil && n.AcceptsWork() {
 			return route{node: n.Name, epoch: n.Epoch}
 		}
 		return route{wait: true}
@@ -299,7 +303,7 @@ func routeToNode(view *fsm.View, task *api.Task) route {
 	switch {
 	case n == nil:
 		return route{end: api.TaskFailed, err: api.Errorf(api.CodeNotFound, "is not a cluster member").On(api.KindNode, args.Node)}
-	case n.Lease != api.NodeLive:
+	case !n.AcceptsWork():
 		return route{wait: true} // until it returns, or the deadline
 	}
 	return route{node: n.Name, epoch: n.Epoch}
@@ -315,7 +319,7 @@ func routeToVolume(view *fsm.View, task *api.Task) route {
 		return route{wait: true}
 	}
 	n := fsm.Nodes.Get(view, fsm.MoveNode(view, v))
-	if n == nil || n.Lease != api.NodeLive {
+	if n == nil || !n.AcceptsWork() {
 		return route{wait: true} // until it returns, or the deadline
 	}
 	return route{node: n.Name, epoch: n.Epoch}
@@ -341,7 +345,7 @@ func (t *tasks) routeToOwner(view *fsm.View, task *api.Task) route {
 		return route{wait: true}
 	}
 	n := fsm.Nodes.Get(view, i.Owner)
-	if n == nil || n.Lease != api.NodeLive {
+	if n == nil || !n.AcceptsWork() {
 		return route{wait: true} // until the node returns, or the deadline
 	}
 	return route{node: n.Name, epoch: n.Epoch}

@@ -132,7 +132,7 @@ func patienceOf(row *vmRow) time.Duration {
 		return noPlaceWait
 	case row.Instance.Stranded():
 		return noPlaceWait
-	case row.Instance.State == api.InstanceFailed, row.State == api.StateUnknown && row.Instance.Guard == "":
+	case row.Instance.State == api.InstanceFailed, row.State == api.StateUnknown && row.Instance.Guard == "", row.unmanaged:
 		return failedWait
 	}
 	return 0
