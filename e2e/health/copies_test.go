@@ -3,8 +3,10 @@ package health_test
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -114,4 +116,32 @@ func TestARecoveryAsksAfterARestoreThatNoForkRecords(t *testing.T) {
 	if answer.Code != http.StatusConflict || !strings.Contains(answer.Body.String(), "--from backup/replaced") {
 		t.Errorf("got %d %s", answer.Code, answer.Body)
 	}
+}
+
+func TestADiskThatWasLeftBehindIsDatedByTheLastContact(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	boot := func(id string) {
+		node := fsm.Nodes.Get(w.view(), "node2")
+		w.do(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: node.ID, PrevEpoch: node.Epoch, Nonce: id, BootID: id, Address: node.Address,
+			ClusterVersion: fsm.VersionMax}))
+	}
+	w.addStandby()
+	w.now = w.now.Add(time.Minute)
+	boot("first")
+	contact := w.now
+	want := func(when string) {
+		t.Helper()
+		copies := get[api.DataCopies](w, "/v1/vms/web/copies").Items
+		at := slices.IndexFunc(copies, func(c api.DataCopy) bool { return c.Node == "node2" })
+		if at < 0 || !copies[at].Time.Equal(contact) {
+			t.Errorf("%s, want a disk of %v on node2, got %+v", when, contact, copies)
+		}
+	}
+	w.now = w.now.Add(time.Hour)
+	w.failOverToStandby()
+	want("while its node is off")
+	w.now = w.now.Add(time.Hour)
+	boot("second")
+	want("after its node has returned")
 }

@@ -63,7 +63,7 @@ func inTenant(r service.Request, tenant string) bool {
 func listOf(copies []*inventory.Copy) api.DataCopies {
 	list := api.DataCopies{Items: []api.DataCopy{}, Truncated: len(copies) > api.DataCopiesMax}
 	for _, c := range copies[:min(len(copies), api.DataCopiesMax)] {
-		list.Items = append(list.Items, c.DataCopy)
+		list.Items = append(list.Items, c.Shown())
 	}
 	return list
 }

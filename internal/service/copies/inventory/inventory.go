@@ -32,6 +32,8 @@ type Copy struct {
 	Reserved bool
 	// Undated marks a standby that may be newer than its time, because the cluster was restored.
 	Undated bool
+	// LastContact is set for a disk whose node had fallen silent before Time, which then is only the last possible write.
+	LastContact time.Time
 	// Borrowed marks a backup of another VM.
 	Borrowed bool
 	// Remote is what another region has answered about its point; nil: it was not asked.
@@ -113,8 +115,19 @@ func (c *Copy) Dated() string {
 		date = "of unknown age"
 	case c.Undated:
 		date += " or later"
+	case !c.LastContact.IsZero():
+		date = c.LastContact.UTC().Format(time.RFC3339) + " or later"
 	}
 	return c.String() + " (" + date + ")"
+}
+
+// Shown is the copy as users see it, dated by the last instant that it is known to hold.
+func (c *Copy) Shown() api.DataCopy {
+	shown := c.DataCopy
+	if !c.LastContact.IsZero() {
+		shown.Time = c.LastContact
+	}
+	return shown
 }
 
 // Inventory answers for one state. It builds its indexes on first use, so it is for one goroutine.

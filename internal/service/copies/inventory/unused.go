@@ -105,6 +105,9 @@ func (in *Inventory) unusedVolumes(vm *api.VM) (copies []*Copy) {
 		if record.Origin == api.SetAsideAdoption {
 			c.Time = in.replacedAt(vm, u.Volume, record)
 		}
+		if record.Origin == api.SetAsideRecovery || record.Origin == api.SetAsidePromotion {
+			c.LastContact = in.lastContact(c)
+		}
 		c.Unrecorded = record.Origin == "" && u.item == nil
 		c.Reserved = u.former != nil
 		continued := record.Origin == api.SetAsideStandby || record.Origin == api.SetAsideAdoption || c.Reserved && !u.former.Diverged

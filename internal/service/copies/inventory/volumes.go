@@ -25,17 +25,31 @@ func (in *Inventory) Disks(vm *api.VM) (copies []*Copy) {
 			c.setState(api.CopyIncomplete, "it is being restored")
 		} else {
 			c.Time = fsm.LastWriteTo(in.view, vm, v, in.now)
+			c.LastContact = in.lastContact(c)
 			c.Current = c.MayExist()
 		}
 		if in.outdated(vm, v) {
 			c.Origin = "outdated since the cluster was restored"
 			c.Time = v.ModifiedAt
+			c.LastContact = time.Time{}
 			c.Current = false
 		}
 		in.complete(c, vm)
 		copies = append(copies, c)
 	}
 	return copies
+}
+
+// lastContact is the start of the outage of a copy's node that includes the copy's time; zero: none is known. The state remembers
+// only the present outage of a node, and the one before its last boot.
+func (in *Inventory) lastContact(c *Copy) time.Time {
+	if boot := fsm.NodeBoots.Get(in.view, c.Node); boot != nil && boot.DownSince.Before(c.Time) && !boot.At.Before(c.Time) {
+		return boot.DownSince
+	}
+	if lease := fsm.Leases.Get(in.view, c.Node); lease != nil && !in.nodeIsLive(c.Node) && lease.ModifiedAt.Before(c.Time) {
+		return lease.ModifiedAt
+	}
+	return time.Time{}
 }
 
 // unfilled reports whether a restore has yet to write a volume.
