@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -62,5 +63,14 @@ func TestOnlyATimelyResetPasses(t *testing.T) {
 				t.Errorf("%s: %+v, %v", name, result, err)
 			}
 		})
+	}
+}
+
+func TestTheHostsWaitForAnAgentThatHasJustReturned(t *testing.T) {
+	returned := time.Now()
+	stranded := strandedGuests{seen: returned}
+	view := fsm.New().Read()
+	if !stranded.hold(view, returned.Add(time.Second)) || stranded.hold(view, returned.Add(returnTime)) {
+		t.Errorf("want the hosts to stay on for %v", returnTime)
 	}
 }

@@ -108,7 +108,7 @@ func (p *power) followShutdowns(ctx context.Context) error {
 		}
 	}
 	var obeyed uint64
-	var stranded strandedGuests
+	stranded := strandedGuests{seen: p.node.Cluster.Time()} // this agent may be the one that was away
 	for pause(ctx, pollPause) {
 		view := p.node.Cluster.State().Read()
 		s := fsm.ActiveClusterShutdown(view)
