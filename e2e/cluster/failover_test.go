@@ -444,9 +444,8 @@ func (s *supervised) wentOn(was *api.Instance, count int) bool {
 	return true
 }
 
-// supervisorIsKilled kills a supervisor, and starts the next one as systemd does: that trusts
-// no guest that it finds, and kills it; the VM is started again where it was, and its host is
-// not reset. A machine that is too busy to start one before the watchdog bites is given
+// supervisorIsKilled kills a supervisor, and starts the next one as systemd does: that continues
+// with the guest, and its host is not reset. A machine that is too busy to start one before the watchdog bites is given
 // another chance.
 func (s *supervised) supervisorIsKilled() *api.Instance {
 	s.t.Helper()

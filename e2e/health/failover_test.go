@@ -100,3 +100,36 @@ func TestTheFailoverAlertFollowsTheVMsWithoutNewMessages(t *testing.T) {
 		}
 	}
 }
+
+func TestAResolvedFailoverAlertStaysResolvedWhenAnotherNodeIsLost(t *testing.T) {
+	t.Parallel()
+	const plain = "default/plain"
+	w := newWorld(t)
+	protectWeb(w)
+	w.startVM(api.VM{Meta: owned("plain")})
+	restart := func(key, node string) {
+		i := fsm.Instances.Get(w.view(), fsm.VMs.Get(w.view(), key).ID)
+		w.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: i.Name, Gen: i.Gen, Node: node, Epoch: w.epoch(node)}))
+		w.reportVM(key, api.InstanceRunning, "")
+		w.pass(time.Minute, 10*time.Second)
+	}
+	w.expireWithConsent("node2")
+	restart(web, "node3")
+	w.wantFailoverAlert("node2")
+	w.failOver()
+	restart(plain, "node1")
+	w.register("node2")
+	w.pass(3*time.Minute, 10*time.Second)
+	w.wantFailoverAlert("")
+
+	w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node3", Epoch: w.epoch("node3")}))
+	restart(web, "node1")
+	for a := range fsm.Alerts.By(w.view(), "firing", "vms-failed-over") {
+		if a.Object != "node3" {
+			t.Errorf("the alert of %s fires again: %s", a.Object, a.Summary)
+		}
+	}
+	if got := w.summariesOf(api.EventVMsFailedOver); len(got) != 2 {
+		t.Errorf("two failovers have the alerts %q", got)
+	}
+}

@@ -21,14 +21,13 @@ const (
 	mutantCommitsFirst    = "a guest is protected in the log first"
 	mutantDisownsFirst    = "a guest is released on its host first"
 	mutantLateProtection  = "a late proposal to protect a guest counts"
-	mutantDisownsByRow    = "a guest is released because its row shows no guard"
 	mutantKillOnlyFreezes = "a guest without a monitor counts as frozen"
 )
 
 const protectAgain = time.Second
 
 func protectMutants() []string {
-	return []string{mutantCommitsFirst, mutantDisownsFirst, mutantLateProtection, mutantDisownsByRow, mutantKillOnlyFreezes}
+	return []string{mutantCommitsFirst, mutantDisownsFirst, mutantLateProtection, mutantKillOnlyFreezes}
 }
 
 func (w *world) vmRow(view *fsm.View, vm int) *api.VM {
@@ -101,7 +100,7 @@ func (w *world) stepProtection(p lease.Protection, row *instanceRow, g *guest) {
 		e := w.guardFor(g, h.agent.node.Epoch())
 		e.Running = true
 		w.tell(h, e)
-	case step == lease.ProtectRelease && (w.is(mutantDisownsFirst) || w.is(mutantDisownsByRow) && !p.Recorded):
+	case step == lease.ProtectRelease && w.is(mutantDisownsFirst):
 		disown()
 	case step == lease.ProtectRelease:
 		w.proposeGuard(h, g.vm, row, disown)
@@ -197,7 +196,7 @@ func aimAtProtection(p *Plan, within func(time.Duration) time.Duration) bool {
 	}
 	add(0, faultToggleHA, 0)
 	switch p.Mutant {
-	case mutantLateProtection, mutantDisownsByRow: // on, off and on again
+	case mutantLateProtection: // on, off and on again
 		p.Late = 500
 		add(within(time.Second), faultToggleHA, 0)
 		add(time.Second+within(time.Second), FaultLag, 15*time.Second)

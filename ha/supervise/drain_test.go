@@ -36,6 +36,7 @@ func TestAKilledGuestStaysGuardedUntilItsWritesHaveLanded(t *testing.T) {
 	r.until("it waits for the writes", r.draining)
 
 	r.crash(1)
+	r.forget() // under a valid lease, the next supervisor would rightly pet
 	r.start()
 	r.until("the next supervisor waits too", r.draining)
 	if got := r.opened(); got != 1 {

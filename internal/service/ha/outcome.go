@@ -62,8 +62,8 @@ func judgeFailovers(r *service.Report) {
 		if node.Lease == api.NodeLive {
 			c.Manually("Check the restarted guests. Node %s is back, so this ends automatically.", node.Name).See("vm list --all-tenants")
 		} else {
-			c.Manually("Check the restarted guests. Bring node %s back: power it on, and start its agent. If it is permanently lost, "+
-				"recover the VMs that are still down, and then [[run: %s|remove the node.]]", node.Name,
+			c.Manually("Check the restarted guests. Bring node %s back: start its agent, and its host if that is off. If it is "+
+				"permanently lost, recover the VMs that are still down, and then [[run: %s|remove the node.]]", node.Name,
 				cmdline.New("node remove %s", node.Name)).See("why node/%s", node.Name)
 		}
 		c.Fail("failover from node %s: %s", node.Name, text)
@@ -197,10 +197,12 @@ func (f *failover) describe() (text string, named []service.Ref) {
 	return b.String(), named
 }
 
-// reported reports whether the failover has had its alert.
+// reported reports whether the failover has had its alert. That may have begun before since, which moves forward when the VM that
+// left the node first loses another node.
 func reported(view *fsm.View, node *api.Node, since time.Time) bool {
 	for a := range fsm.Alerts.All(view) {
-		if a.Labels["event"] == api.EventVMsFailedOver && a.Object == node.Name && !a.StartedAt.Before(since) {
+		covers := !a.StartedAt.Before(since) || a.ResolvedAt.After(since)
+		if a.Labels["event"] == api.EventVMsFailedOver && a.Object == node.Name && covers {
 			return true
 		}
 	}

@@ -22,11 +22,11 @@ func agentCommand(a *app) *cobra.Command {
 	flags := node.DefaultConfig()
 	cmd := &cobra.Command{
 		Use: "agent", Short: "Run the node agent on this host",
-		Long: `Runs the node that "debvisor init" or "debvisor join" set up on this host. When
-the agent is stopped, it shuts down the HA VMs under its lease, and they start
-on other nodes immediately. When systemd restarts it, they keep running; see
-on_stop in the configuration. Flags override the configuration file, which
-defaults to ` + configDefault + ` if it exists.
+		Long: `Runs the node that "debvisor init" or "debvisor join" set up on this host. VMs
+keep running when the agent stops, unless an HA VM needs the agent: it is then
+shut down, and starts on another node. See on_stop in the configuration. Flags
+override the configuration file, which defaults to ` + configDefault + `
+if it exists.
 
 Before a restart, run "debvisor agent --check". It checks the configuration, and
 the files, ports and watchdog that it names. It does not affect a running agent.

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -78,5 +77,5 @@ func (s *haSetup) preview(setUp func(...client.Option) error) error {
 	if err != nil || ok {
 		return err
 	}
-	return &usageError{err: errors.New("not confirmed; nothing was changed")}
+	return errNotConfirmed()
 }

@@ -87,7 +87,7 @@ func checkSupervisorStop(dir string, checkDisarm func() error) error {
 	}
 	if err := checkDisarm(); err != nil {
 		return fmt.Errorf("stopping the supervisor would reset this host: %w; "+
-			"first remove the watchdog block from the configuration, run systemctl disable debvisor-supervisor, and reboot", err)
+			"first remove the watchdog block from the configuration, and reboot", err)
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ const DirLease = "guests"
 func (c *Config) CheckSupervised() error {
 	// If accel is refused, the guests that still run need their supervisor. The agent reports the error.
 	if err := c.SettleAccel(); err == nil && c.leaseRefusal() != nil {
-		return c.leaseRefusal().Do("systemctl disable debvisor-supervisor")
+		return c.leaseRefusal()
 	}
 	if !c.hasWatchdog() {
 		return api.Invalid("watchdog", "is not configured, so this node cannot run VMs with lease-based HA").
