@@ -49,6 +49,32 @@ func TestACorrectedWatchdogOnlyMakesTheLeaderWaitLonger(t *testing.T) {
 	}
 }
 
+func TestNewTimingsCountAsARenewal(t *testing.T) {
+	t.Parallel()
+	g := newLeased(t)
+	before, epoch, seq := g.row(), g.epochs["node1"], fsm.Leases.Get(g.f.Read(), "node1").Seq
+	slow := api.FailoverTimes{Renew: time.Second, Lease: 8 * time.Second, Watchdog: 10 * time.Second, Expiry: 20 * time.Second}
+	unsafe := slow
+	unsafe.Expiry = 9 * time.Second
+	for name, in := range map[string]fsm.NodeRetime{
+		"unsafe timings":          {Node: "node1", Epoch: epoch, Seq: seq + 1, Failover: unsafe},
+		"no timings":              {Node: "node1", Epoch: epoch, Seq: seq + 1},
+		"an earlier epoch":        {Node: "node1", Epoch: epoch - 1, Seq: seq + 1, Failover: slow},
+		"from before its renewal": {Node: "node1", Epoch: epoch, Seq: seq, Failover: slow},
+	} {
+		if g.propose(fsm.RetimeNode.Entry(in)).Err == nil {
+			t.Errorf("%s: accepted", name)
+		}
+	}
+	g.do(fsm.RetimeNode.Entry(fsm.NodeRetime{Node: "node1", Epoch: epoch, Seq: seq + 1, Failover: slow}))
+	if n := fsm.Nodes.Get(g.f.Read(), "node1"); fsm.TimesOf(n).Expiry != slow.Expiry || n.Epoch != epoch || g.row().Modified != before.Modified {
+		t.Errorf("got %+v and %+v", n, g.row())
+	}
+	if g.propose(fsm.ExpireNode.Entry(fsm.NodeExpire{Node: "node1", Epoch: epoch, Seq: seq})).Err == nil {
+		t.Error("an expiry by the former timings was accepted")
+	}
+}
+
 func TestAVMStaysOnALostHostWhoseWatchdogNeverResets(t *testing.T) {
 	t.Parallel()
 	g := newLeased(t)
