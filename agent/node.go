@@ -271,6 +271,9 @@ func (a *Agent) nodeReport(ctx context.Context, row *api.Node, epoch uint64) (re
 	if a.view().ClusterVersion() >= fsm.Version6 && row.Version != a.config.Version {
 		report.Version = a.config.Version
 	}
+	if a.view().ClusterVersion() >= fsm.Version7 && row.Address != a.config.Address {
+		report.Address = a.config.Address
+	}
 	limitToVersion(&report, a.view())
 	report.Hypervisor.MachineUUID = a.config.MachineUUID
 	if a.isLeaving() {
@@ -375,7 +378,7 @@ func nodeChanges(row *api.Node, report fsm.NodeReport) (free, other bool) {
 	if row.Hypervisor != report.Hypervisor || row.Capacity != report.Capacity || !slices.Equal(row.CPUModels, report.CPUModels) || len(row.Pools) != len(report.Pools) || !row.Network.Equal(&report.Network) {
 		return false, true
 	}
-	if encryptionChanged(row, &report) || report.Version != "" {
+	if encryptionChanged(row, &report) || report.Version != "" || report.Address != "" {
 		return false, true
 	}
 	for i, now := range report.Pools {

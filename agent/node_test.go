@@ -190,3 +190,16 @@ func TestANodeReportsItsNewReleaseWithoutRegistering(t *testing.T) {
 		return n.Version == "new" && n.Epoch == epoch
 	})
 }
+
+func TestANodeReportsItsNewAddressWithoutRegistering(t *testing.T) {
+	t.Parallel()
+	h := one(t)
+	h.run(vm("web"))
+	epoch, address := h.epoch(), fsm.Nodes.Get(h.log.State().Read(), h.name).Address
+	h.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.Version7}))
+	h.log.must(t, fsm.ReportNode.Entry(fsm.NodeReport{Node: h.name, Epoch: epoch, Address: "192.0.2.1:7443"}))
+	h.until("it has corrected its address", func(v *fsm.View) bool {
+		n := fsm.Nodes.Get(v, h.name)
+		return n.Address == address && n.Epoch == epoch
+	})
+}
