@@ -3,6 +3,9 @@ package control
 import (
 	"context"
 	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
 )
 
 // Secrets are the keys of the cluster itself: of its CA, and of gossip.
@@ -26,6 +29,7 @@ const (
 	secretsPause   = 5 * time.Second
 	secretsTimeout = 20 * time.Second // of one rotation
 	promoteAfter   = time.Minute      // for every node to learn a new gossip key
+	awayAfter      = 10 * time.Second // without a renewal, after which an agent may not be learning keys
 )
 
 // runSecrets changes the secrets when somebody left who may know them.
@@ -43,7 +47,7 @@ func (c *Control) runSecrets(ctx context.Context) error {
 			return err
 		})
 		now, have := c.clock.Elapsed(), c.secrets.Unpromoted()
-		if have != revision {
+		if have != revision || have != 0 && c.supervisorMayLackKey() {
 			revision, since = have, now
 		}
 		if have != 0 && now-since >= promoteAfter {
@@ -51,6 +55,21 @@ func (c *Control) runSecrets(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// supervisorMayLackKey reports whether a host may be on and take part in peer leases, while its agent is not there to give it a new
+// key. Without the former key, it would lose its lease, and confirm-off would not hear it.
+func (c *Control) supervisorMayLackKey() bool {
+	view := c.cluster.State().Read()
+	for n := range fsm.Nodes.All(view) {
+		if n.PeerLease.Port == 0 || n.ConfirmedOff {
+			continue
+		}
+		if lease := fsm.Leases.Get(view, n.Name); n.Lease != api.NodeLive || lease == nil || c.stamps.Age(lease) > awayAfter {
+			return true
+		}
+	}
+	return false
 }
 
 func (c *Control) changeSecrets(ctx context.Context, failed string, change func(context.Context) error) {

@@ -8,7 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/fsm"
 )
 
 // secrets count what is done to them.
@@ -82,4 +84,31 @@ func TestSecretsChangeOnceSomebodyLeft(t *testing.T) {
 			t.Fatalf("%d rotations and %d promotions, want 3 and 1", r, p)
 		}
 	})
+}
+
+func TestTheFormerKeyStaysWhileASupervisorCannotLearnTheNewOne(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*cluster){
+		"its agent is back": func(c *cluster) { c.register(3, 8) },
+		"confirmed off":     func(c *cluster) { c.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node3", Epoch: 1})) },
+		"removed": func(c *cluster) {
+			c.do(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node3", Reason: "lost", Force: true}))
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c, s := threeNodes(t), &secrets{due: true}
+			c.do(fsm.ReportPeerLease.Entry(fsm.PeerLeaseReport{Node: "node3", Epoch: 1, PeerLease: api.PeerLease{Port: 7444}}))
+			l := lead(t, c, newControl(t, c, func(conf *control.Config) { conf.Secrets = s }), 2)
+			defer l.stop()
+			l.pass(10*time.Minute, 3)
+			if r, p := s.counts(); r != 1 || p != 0 {
+				t.Fatalf("%d rotations and %d promotions while an agent is away, want 1 and 0", r, p)
+			}
+			end(c)
+			l.pass(2 * time.Minute)
+			if _, p := s.counts(); p != 1 {
+				t.Errorf("%s: %d promotions, want 1", name, p)
+			}
+		})
+	}
 }

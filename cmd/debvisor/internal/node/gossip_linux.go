@@ -67,10 +67,12 @@ func (g *gossiper) run(ctx context.Context) error {
 
 func (g *gossiper) round(ctx context.Context) error {
 	keys, err := g.server.GossipKeys(ctx)
+	if keys != nil { // the supervisor needs them even if they could not be written to disk
+		g.keys.Store(&keys)
+	}
 	if err != nil {
 		return err
 	}
-	g.keys.Store(&keys)
 	running := g.now.Load()
 	if running == nil {
 		if running, err = g.start(ctx, keys); err != nil {
