@@ -19,6 +19,8 @@ type inquiries struct {
 	asked    time.Duration
 	open     map[int]*inquiry     // by host
 	off      map[string]offPeriod // by the ID of a guarantor
+	keys     keyring              // that wait for their promotion
+	rotated  time.Duration        // since when every agent has been there to learn them
 }
 
 type inquiry struct {
@@ -44,6 +46,10 @@ func (w *world) inquire(h *host, s *leaderShell) {
 		return
 	}
 	all.asked = now
+	if w.leads == h.server.lead {
+		w.replaceVoter(h)
+		w.promoteKey(h, all)
+	}
 	var live []watch.Lease
 	for n, row := range view.nodes {
 		if row.live && len(row.guarantors) > 0 && !s.pending[n].have && !view.calm {
@@ -62,7 +68,8 @@ func (w *world) inquire(h *host, s *leaderShell) {
 			in = next
 			all.open[n] = in
 		}
-		q := peerlease.Question{Lease: in.lease, Wait: row.times.Expiry, Stop: in.needsAgent || now-in.since > w.plan.Unmanaged}
+		due := in.needsAgent || now-in.since > w.plan.Unmanaged
+		q := peerlease.Question{Lease: in.lease, Wait: row.times.Expiry, Stop: due && w.commitsRenewals(h, n, in)}
 		for _, id := range row.guarantors {
 			w.askGuarantor(h, all, in, id, q)
 		}

@@ -61,9 +61,10 @@ type host struct {
 	late     []*guest      // that were killed, and whose writes have yet to arrive
 
 	peer    *peerlease.Peer // of its supervisor, once an agent has asked for it
-	old     bool            // its supervisor is from a release without peer leases
-	blocked time.Duration   // until when its supervisor exchanges no packets with others
-	expired *node           // its row when its lease last expired
+	peers   peerHost
+	old     bool          // its supervisor is from a release without peer leases
+	blocked time.Duration // until when its supervisor exchanges no packets with others
+	expired *node         // its row when its lease last expired
 }
 
 // guest is one run of a VM on a host.

@@ -49,7 +49,7 @@ func (w *world) lead(h *host) *leaderShell {
 // take keeps a renewal until the next entry with renewals.
 func (s *leaderShell) take(n int, r lease.Send, answer func(int)) {
 	row := s.w.view(s.h).nodes[n]
-	if row.epoch != r.Epoch || !row.live {
+	if row.epoch != r.Epoch || !row.live || s.w.now < s.w.peers.stalled {
 		return
 	}
 	p := &s.pending[n]
@@ -64,6 +64,9 @@ func (s *leaderShell) take(n int, r lease.Send, answer func(int)) {
 func (w *world) leadOn(h *host, l *leadership) {
 	s := l.watch
 	s.commitRenewals(l)
+	if w.now < w.peers.stalled {
+		s.watch.Deaf(h.local())
+	}
 	if w.plan.Peers {
 		w.inquire(h, s)
 	}

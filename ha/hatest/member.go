@@ -60,6 +60,9 @@ func (w *world) removed(h *host) {
 	w.hosts[h.n], w.former = next, append(w.former, h)
 	h.heard = w.now + heardAfter
 	delete(w.off, h.n)
+	if w.plan.Peers {
+		w.rotateKey()
+	}
 	w.trace("%s is removed; its machine goes on: %v", h, h.on)
 	w.at(h.vacant, nil, func() { w.join(next) })
 }

@@ -21,6 +21,10 @@ type peerAgent struct {
 	session *peerlease.Peer // of the supervisor that has answered
 	read    int             // index of the read through the leader that followed; -1: none yet
 	changed time.Duration   // when it last began to change its guarantors
+
+	round     time.Duration // in which it last learned the keys
+	chooser   peerlease.Chooser
+	answering []string
 }
 
 func (w *world) newPeer(h *host) *peerlease.Peer {
@@ -65,13 +69,16 @@ func (w *world) withPeer(h *host, use func(p *peerlease.Peer), then func()) {
 func (w *world) followPeers(h *host) {
 	a := &h.agent.peers
 	view, ready := w.peerView(h)
+	update := w.nextUpdate(h, w.fresh(h))
 	session := a.session
 	var found *peerlease.Peer
 	w.withPeer(h, func(p *peerlease.Peer) {
 		found = p
 		if ready && p == session && p == h.peer {
 			p.See(view)
+			h.peers.update = update
 		}
+		a.answering = p.Answering(h.local())
 	}, func() {
 		if found != a.session {
 			a.session = found
@@ -140,12 +147,24 @@ func (w *world) wantedGuarantors(h *host) (ids []string) {
 	return ids
 }
 
+// fresh reports whether the agent has just renewed its lease through the log.
+func (w *world) fresh(h *host) bool {
+	own, ok := w.registered(h)
+	return ok && h.agent.node.Left(h.local()) > own.times.Lease/2
+}
+
 func (w *world) changeGuarantors(h *host) {
 	a := &h.agent.peers
-	own, ok := w.registered(h)
+	own, _ := w.registered(h)
+	fresh := w.fresh(h)
+	if !fresh || w.is(mutantNeverDrops) {
+		a.chooser.Reset(h.local())
+	}
 	wanted := w.wantedGuarantors(h)
-	fresh := h.agent.node.Left(h.local()) > own.times.Lease/2
-	if !ok || !fresh || slices.Equal(wanted, own.guarantors) || a.changed != 0 && h.local()-a.changed < time.Second {
+	if wanted != nil && !w.is(mutantNoProbe) {
+		wanted = a.chooser.Choose(h.local(), own.guarantors, wanted, a.answering)
+	}
+	if !fresh || slices.Equal(wanted, own.guarantors) || a.changed != 0 && h.local()-a.changed < time.Second {
 		return
 	}
 	a.changed = h.local()
@@ -176,8 +195,12 @@ func (w *world) spare(h *host) {
 
 // askPeers is what a supervisor does at each renewal.
 func (w *world) askPeers(h *host) {
-	if p := h.peer; p != nil && p.Epoch() == h.sup.Epoch() {
-		for _, m := range p.Requests(h.local(), h.sup.NeedsAgent(h.local())) {
+	if p := h.peer; p != nil {
+		var requests []peerlease.Message
+		if p.Epoch() == h.sup.Epoch() {
+			requests = p.Requests(h.local(), w.needsAgent(h))
+		}
+		for _, m := range append(requests, p.Probes(h.local(), h.peers.update.voters, requests)...) {
 			w.sendPacket(h, m)
 		}
 	}
@@ -196,12 +219,11 @@ func (w *world) machineOf(id string) *host {
 	return nil
 }
 
-func (w *world) sendPacket(from *host, m peerlease.Message) {
-	to := w.machineOf(m.To)
-	if to == nil || from != to && (w.now < from.blocked || w.now < to.blocked) {
+func (w *world) sendSealed(from, to *host, m peerlease.Message, key int) {
+	if from != to && (w.now < from.blocked || w.now < to.blocked) {
 		return
 	}
-	arrive := func() { w.takePacket(to, m) }
+	arrive := func() { w.takePacket(to, m, key) }
 	w.send(from, to, &to.guardsA, arrive)
 	if w.plan.Late > 0 && w.chance(w.plan.Late/10) {
 		w.count("packet replayed")
@@ -209,14 +231,15 @@ func (w *world) sendPacket(from *host, m peerlease.Message) {
 	}
 }
 
-func (w *world) takePacket(h *host, m peerlease.Message) {
-	if h.peer == nil {
+func (w *world) takePacket(h *host, m peerlease.Message, key int) {
+	if h.peer == nil || !h.peers.update.keys.has(key) {
 		return
 	}
 	if reply, ok := h.peer.Answer(h.local(), m); ok {
-		w.sendPacket(h, reply)
+		w.sendSealed(h, w.machineOf(reply.To), reply, key)
 		return
 	}
+	h.peer.Note(h.local(), m)
 	end := h.peer.Take(h.local(), m)
 	if m.Promise && w.is(mutantOnePromise) {
 		end = m.Sent + h.started.Lease

@@ -14,11 +14,15 @@ const (
 	faultRelease = "switch-release"  // its supervisor restarts as one without peer leases, or the other way round
 	faultVoter   = "change-vote"     // no fault: it stops being a voter, or becomes one
 	faultRecover = "recover-cluster" // an operator recovers the cluster from its leader, although the other hosts go on
+	faultRotate  = "rotate-key"      // no fault: the cluster gets a new key, whichever host is named
+	faultAddress = "change-address"  // no fault: it gets another address, and its agent restarts
+	faultSpare   = "spare-node"      // no fault: it does not vote until it replaces a silent voter
+	faultDisks   = "stall-disks"     // no renewal or expiry commits, whichever host is named, but all agents run
 )
 
 // PeerKinds are the kinds of faults that DrawPeers adds.
 func PeerKinds() []string {
-	return []string{faultAway, faultBlock, faultRelease, faultVoter, faultRecover}
+	return []string{faultAway, faultBlock, faultRelease, faultVoter, faultRecover, faultRotate, faultAddress, faultSpare, faultDisks}
 }
 
 // DrawPeers makes the plan of a seed for a cluster with peer leases.
@@ -29,12 +33,15 @@ func DrawPeers(seed uint64, length time.Duration) Plan {
 	p.Peers = true
 	p.Unmanaged = within(30 * time.Second)
 	kinds := append(PeerKinds(), faultAway, faultAway, faultVoter, FaultKillSup, FaultLose)
-	for at := 15*time.Second + within(10*time.Second); at < p.Heal; at += within(20 * time.Second) {
+	for at := 15*time.Second + within(10*time.Second); at < p.Heal; at += within(14 * time.Second) {
 		f := Fault{At: at, Kind: kinds[r.IntN(len(kinds))], Host: r.IntN(p.Hosts+1) - 1, For: drawLength(r, p.Times)}
 		if f.Kind == faultAway {
 			f.For += within(time.Minute)
 		}
 		p.Faults = append(p.Faults, f)
+	}
+	for n := range p.VMs {
+		p.VMs[n].Floating = r.IntN(5) == 0
 	}
 	sortFaults(&p)
 	return p
@@ -59,7 +66,16 @@ func (w *world) disturbPeers(h *host, f Fault) {
 		w.strike(Fault{Kind: FaultKillSup, Host: h.n, For: time.Second})
 		h.old = !h.old
 	case faultVoter:
-		w.nonVoters[h.n] = !w.nonVoters[h.n]
+		w.nonVoters[h.n], w.peers.spares[h.n] = !w.nonVoters[h.n], false
+	case faultSpare:
+		w.nonVoters[h.n], w.peers.spares[h.n] = true, true
+	case faultRotate:
+		w.rotateKey()
+	case faultAddress:
+		h.peers.address++
+		w.strike(Fault{Kind: FaultKill, Host: h.n, For: time.Second})
+	case faultDisks:
+		w.peers.stalled = min(w.now+f.For, w.plan.Heal)
 	case faultRecover:
 		w.recoverCluster()
 	}

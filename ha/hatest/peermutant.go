@@ -25,6 +25,24 @@ const (
 	mutantOffAtOnce            = "a guarantor that is off consents at once"
 )
 
+// These mutants run no VM twice. They stop a healthy guest or delay a failover, which a scenario with "catches" shows.
+const (
+	mutantDropsKey            = "a key is dropped while an agent is away"
+	mutantDropsKeyOfGuarantor = "a key is kept only for hosts that have guarantors"
+	mutantSignsWithOneKey     = "a host signs with only one of its keys"
+	mutantKeepsAddress        = "a new address is not recorded"
+	mutantStopsWithoutCommits = "a leader that commits nothing stops guarantors"
+	mutantOneNeedStopsAll     = "one VM that needs its agent fails its neighbors over"
+	mutantNoProbe             = "guarantors are recorded without a probe"
+	mutantNeverDrops          = "guarantors that do not answer are kept"
+)
+
+// ScenarioMutants are the mutants that a scenario has to catch.
+func ScenarioMutants() []string {
+	return []string{mutantDropsKey, mutantDropsKeyOfGuarantor, mutantSignsWithOneKey, mutantKeepsAddress, mutantStopsWithoutCommits,
+		mutantOneNeedStopsAll, mutantNoProbe, mutantNeverDrops}
+}
+
 // What the aimed plans have in common.
 const (
 	holder = 2           // the host whose lease is in question

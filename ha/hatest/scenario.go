@@ -25,6 +25,7 @@ type Scenario struct {
 	Name    string
 	Plan    Plan
 	Expects []Expect
+	Catches []string // mutants with which it fails
 }
 
 // Expect is one expectation of a scenario.
@@ -83,6 +84,8 @@ func (s *Scenario) parse(line int, words []string) (err error) {
 		p.Loss = number(1)
 	case "slow":
 		p.Slow = number(1)
+	case "catches":
+		s.Catches = append(s.Catches, strings.Join(words[1:], " "))
 	case "boards":
 		p.Boards = true
 	case "peers":
@@ -109,10 +112,10 @@ func (s *Scenario) parse(line int, words []string) (err error) {
 	return err
 }
 
-// parseVM reads "vm NAME MODE [locked] [priority N]".
+// parseVM reads "vm NAME MODE [locked] [floating] [priority N]".
 func (s *Scenario) parseVM(words []string) error {
 	if len(words) < 3 {
-		return fmt.Errorf("vm NAME MODE [locked] [priority N]")
+		return fmt.Errorf("vm NAME MODE [locked] [floating] [priority N]")
 	}
 	vm := VM{Name: words[1], HA: words[2]}
 	if vm.HA != api.HALease && vm.HA != api.HANone && vm.HA != api.HAStorage {
@@ -122,6 +125,8 @@ func (s *Scenario) parseVM(words []string) error {
 		switch words[i] {
 		case "locked":
 			vm.Locked = true
+		case "floating":
+			vm.Floating = true
 		case "priority":
 			if i++; i < len(words) {
 				vm.Priority, _ = strconv.Atoi(words[i])

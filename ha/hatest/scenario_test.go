@@ -2,6 +2,7 @@ package hatest_test
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,6 +25,7 @@ func TestScenarios(t *testing.T) {
 		t.Errorf("there are %d scenarios, want at least 40", len(scenarios))
 	}
 	const seeds = 3
+	uncaught := hatest.ScenarioMutants()
 	for _, s := range scenarios {
 		if len(s.Expects) == 0 {
 			t.Errorf("%s: expects nothing", s.Name)
@@ -34,6 +36,15 @@ func TestScenarios(t *testing.T) {
 				break
 			}
 		}
+		for _, s.Plan.Mutant = range s.Catches {
+			if failures, _ := s.Play(1); len(failures) == 0 {
+				t.Errorf("scenario %s does not catch this: %s", s.Name, s.Plan.Mutant)
+			}
+			uncaught = slices.DeleteFunc(uncaught, func(mutant string) bool { return mutant == s.Plan.Mutant })
+		}
+	}
+	if len(uncaught) > 0 {
+		t.Errorf("no scenario catches these: %q", uncaught)
 	}
 }
 

@@ -49,6 +49,7 @@ type VM struct {
 	HA       string
 	Priority int
 	Locked   bool // its image is held by a lock of a file
+	Floating bool // it has a floating address, which does not work without the agent
 }
 
 // Result is what became of a run.
@@ -92,6 +93,7 @@ type world struct {
 
 	standbys  standbys
 	nonVoters [len(nodeNames) / 2]bool // by host: it is not wanted as a guarantor
+	peers     peerCluster
 
 	result Result
 	digest uint64

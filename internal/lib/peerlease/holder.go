@@ -115,3 +115,6 @@ func (h *Holder) Promising(now time.Duration) (ids []string) {
 	}
 	return ids
 }
+
+// Renewing reports whether a majority of the guarantors has just made a promise.
+func (h *Holder) Renewing(now time.Duration) bool { return Majority(h.set, h.Promising(now)) }

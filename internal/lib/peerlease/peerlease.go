@@ -41,13 +41,14 @@ type Message struct {
 	// Stamp is the guarantor's time in a reply. A request repeats the last one, which shows that replies reach the holder.
 	Stamp      uint64
 	Promise    bool // in a reply
-	NeedsAgent bool // in a request: a guest of the holder does not work without its agent
+	NeedsAgent bool // in a request: the holder is better failed over than left without its agent
 }
 
 // Peer is one host. It is used by one goroutine. There must be only one for a node at a time.
 type Peer struct {
 	Holder
 	Guarantor
+	Prober
 }
 
 // New returns a Peer that knows nothing of its predecessors. salt must be random, so that their stamps do not count.
@@ -55,6 +56,7 @@ func New(id string, now time.Duration, salt uint64) *Peer {
 	return &Peer{
 		Holder:    Holder{id: id, minSeq: seqAfter(now)},
 		Guarantor: Guarantor{id: id, started: now, salt: salt, holders: map[string]*standing{}},
+		Prober:    Prober{id: id, answered: map[string]time.Duration{}},
 	}
 }
 

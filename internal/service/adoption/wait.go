@@ -98,7 +98,7 @@ func (n notes) confirmation() {
 	if missing := fsm.MissingHosts(n.Before, wait); len(missing) > 0 {
 		n.warn("these hosts count as lost: %s; a VM that had moved to one of them starts on outdated disks; "+
 			"if they still have their disks, join them instead", strings.Join(missing, ", "))
-		if fsm.PeerLeasesOn(n.Before) {
+		if service.PeerLeasesActive(n.Before) {
 			n.warn("with peer leases, HA VMs keep running on former hosts whose agents have stopped; power those hosts off first")
 		}
 	}

@@ -2,7 +2,6 @@ package peerlease
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -13,9 +12,9 @@ import (
 
 const notSetUp = "peer_leases_not_set_up"
 
-// judgeSetUp offers peer leases only where a watchdog proves that a supervisor runs, which it does not in debvisor dev.
+// judgeSetUp offers peer leases where a watchdog proves that a supervisor runs. From cluster version 7, off is a deliberate choice.
 func judgeSetUp(r *service.Report) {
-	if fsm.PeerLeasesOn(r.View) || r.View.ClusterVersion() < fsm.Version6 || fsm.Nodes.Len(r.View) < 2 {
+	if fsm.PeerLeasesOn(r.View) || r.View.ClusterVersion() != fsm.Version6 || fsm.Nodes.Len(r.View) < 2 {
 		return
 	}
 	if len(r.UnusedWatchdogs()) > 0 { // the repair of ha_not_set_up turns them on
@@ -33,11 +32,12 @@ func judgeSetUp(r *service.Report) {
 func hasWatchdog(node *api.Node) bool { return node.Guard(api.HALease) != "" }
 
 func judgeNodes(r *service.Report) {
-	on := fsm.PeerLeasesOn(r.View)
+	on := service.PeerLeasesActive(r.View)
+	idle, voters := idleVoters(r.View)
 	for node := range fsm.Nodes.All(r.View) {
 		if on || node.Absence != nil && !node.Lost { // a silent node keeps its guarantors when the setting is turned off
 			judgeAgent(r, node)
-			judgePart(r, node)
+			judgePart(r, node, idle, voters)
 		}
 	}
 }
@@ -85,16 +85,15 @@ func FailoverReason(absence *api.Absence) string {
 	case api.FailoverRequested:
 		return "an operator requested it"
 	case api.FailoverNeedsAgent:
-		return "a VM there does not work without the agent"
+		return "they do not work without the agent"
 	}
 	return "unmanaged_limit has passed"
 }
 
 // judgePart reports a node that would not keep its lease without its agent, or whose lease cannot expire.
-func judgePart(r *service.Report, node *api.Node) {
+func judgePart(r *service.Report, node *api.Node, idle []string, voters int) {
 	c := r.Check(&node.Meta, api.EventPeerLeaseDegraded)
 	part := node.PeerLease
-	idle := idleGuarantors(r.View, node)
 	switch {
 	case len(awaited(node)) > 0:
 		c.Fail("the lease of node %s cannot expire, because these voters do not answer: %s", node.Name, strings.Join(awaited(node), ", "))
@@ -103,14 +102,16 @@ func judgePart(r *service.Report, node *api.Node) {
 		c.Unreported(node.Name)
 	case part.Problem != "":
 		failProblem(r, c, part)
-	case part.Port == 0 || len(part.Guarantors) == 0 && !node.Witness:
+	case part.Port == 0:
 		c.Unknown("node %s has not joined the peer leases yet", node.Name)
-	case len(idle) > 0 && 2*len(idle) >= len(part.Guarantors):
+	case len(idle) > 0 && 2*len(idle) >= voters && !node.Witness:
 		c.Fail("node %s has no peer lease, because too many voters take no part: %s", node.Name, strings.Join(idle, ", "))
 		c.Because(api.KindNode, idle[0])
 		c.Superseded = true
 	case len(part.Unreachable) > 0:
 		failUnreachable(r.View, c, part)
+	case len(part.Guarantors) == 0 && !node.Witness:
+		c.Unknown("node %s has no peer lease until a majority of the voters answers on UDP port %d", node.Name, part.Port)
 	default:
 		c.OK("node %s takes part in peer leases, on UDP port %d", node.Name, part.Port)
 	}
@@ -137,7 +138,7 @@ func failProblem(r *service.Report, c *service.Condition, part api.PeerLease) {
 
 func failUnreachable(view *fsm.View, c *service.Condition, part api.PeerLease) {
 	peers := strings.Join(part.Unreachable, ", ")
-	c.Fail("the supervisor of node %s gets no answer from these voters: %s", c.Name, peers)
+	c.Fail("the supervisor of node %s gets no answer on UDP port %d from these voters: %s", c.Name, part.Port, peers)
 	c.Manually("Allow UDP port %d between node %s and %s, in both directions. If it is open, restart their agents, "+
 		"which give the supervisors their key.", part.Port, c.Name, peers)
 	// A firewall on one host shows on all nodes, and most of all on that host.
@@ -148,17 +149,18 @@ func failUnreachable(view *fsm.View, c *service.Condition, part api.PeerLease) {
 	}
 }
 
-// idleGuarantors names the guarantors of a node whose supervisors take no part.
-func idleGuarantors(view *fsm.View, node *api.Node) (names []string) {
-	for _, id := range node.PeerLease.Guarantors {
-		for guarantor := range fsm.Nodes.By(view, fsm.IndexObjectID, id) {
-			if guarantor.PeerLease.Problem != "" {
-				names = append(names, guarantor.Name)
-			}
+// idleVoters names the voters whose supervisors take no part, and counts all voters.
+func idleVoters(view *fsm.View) (names []string, voters int) {
+	for node := range fsm.Nodes.All(view) {
+		if !node.Voter {
+			continue
+		}
+		voters++
+		if node.PeerLease.Problem != "" {
+			names = append(names, node.Name)
 		}
 	}
-	slices.Sort(names)
-	return names
+	return names, voters
 }
 
 // awaited names the guarantors without which the lease of a node cannot expire. node may be nil.

@@ -20,7 +20,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	switch was, is := fsm.PeerLeasesOn(plan.Before), fsm.PeerLeasesOn(plan.After); {
 	case is && !was:
 		noteTurningOn(plan)
-	case was && !is:
+	case was && !is && service.PeerLeasesActive(plan.Before):
 		plan.Add(plannote.Warning(noteCode, withoutPeerLeases).On(api.KindConfig, api.ConfigName))
 	}
 	noteWaiting(plan)
@@ -52,6 +52,14 @@ func noteConfirmOff(plan *service.Plan, node *api.Node) {
 }
 
 func noteTurningOn(plan *service.Plan) {
+	if plan.Before.ClusterVersion() != plan.After.ClusterVersion() {
+		plan.Add(plannote.Info(noteCode, "this turns peer leases on, also if you had turned them off; to turn them off afterwards, "+
+			"run: debvisor cluster set --peer-leases=false"))
+		if !service.PeerLeasesActive(plan.After) {
+			plan.Add(plannote.Info(noteCode, "they stay idle until a node has a watchdog, and then need UDP port 7444 between all nodes"))
+			return
+		}
+	}
 	plan.Add(plannote.Info(noteCode, "the supervisors need a UDP port open between all nodes: the cluster port plus one (7444), "+
 		"unless peer_port in agent.hcl names another"))
 	plan.Add(plannote.Info(noteCode, "a node whose agent is away keeps its VMs for %s before they fail over",

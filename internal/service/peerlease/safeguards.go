@@ -11,7 +11,7 @@ import (
 
 func safeguards(s *service.Survey) {
 	config := fsm.Settings(s.View)
-	if fsm.PeerLeasesOn(s.View) && slices.ContainsFunc(s.VMs, func(vm *api.VM) bool { return vm.HA == api.HALease }) {
+	if service.PeerLeasesActive(s.View) && slices.ContainsFunc(s.VMs, func(vm *api.VM) bool { return vm.HA == api.HALease }) {
 		s.Add(service.Safeguard{Type: api.RiskHA, Kind: api.KindConfig, Object: &config.Meta, Part: noteCode, Weaker: true,
 			Loss: lossOfPeerLeases})
 	}

@@ -43,11 +43,17 @@ type Update struct {
 	// Session is that of a Response from before the agent's last read through the leader. With another, the update is ignored.
 	Session    uint64                      `json:"session"`
 	View       peerlease.View              `json:"view"`
-	Keys       [][]byte                    `json:"keys"`      // the first one signs requests
-	Addresses  map[string][]netip.AddrPort `json:"addresses"` // of the guarantors, on each link
+	Keys       [][]byte                    `json:"keys"`      // a request is sent with each of them
+	Addresses  map[string][]netip.AddrPort `json:"addresses"` // of the guarantors and the voters, on each link
 	NeedsAgent bool                        `json:"needs_agent,omitzero"`
 	// Arriving lists VMs that migrate here, or just have. One needs the agent until the supervisor has been told that it may run.
 	Arriving []string `json:"arriving,omitzero"`
+	// Independent lists VMs under the lease that need no agent, as far as the agent knows. While one runs, NeedsAgent is not sent.
+	Independent []string `json:"independent,omitzero"`
+	// IndependentStorage says the same of a VM that its storage guards, which the supervisor does not know.
+	IndependentStorage bool `json:"independent_storage,omitzero"`
+	// Voters are probed, unless they get requests.
+	Voters []string `json:"voters,omitzero"`
 	// Durable lets the Endpoint save this for a successor. The agent promises that an Endpoint of its own knows the same Dir.
 	Durable bool `json:"durable,omitzero"`
 }
@@ -61,6 +67,8 @@ type Response struct {
 	Verdicts  []peerlease.Verdict `json:"verdicts,omitzero"`
 	Seq       uint64              `json:"seq,omitzero"` // after Suspend
 	Promising []string            `json:"promising,omitzero"`
+	Probes    bool                `json:"probes,omitzero"` // false: it is from release 1.3.0, and does not know Answering
+	Answering []string            `json:"answering,omitzero"`
 }
 
 // Guests is the part of a supervisor that guards guests.
@@ -133,6 +141,8 @@ func (e *Endpoint) Handle(r Request) (out Response) {
 	}
 	out.Session = e.session
 	out.Promising = e.peer.Promising(now)
+	out.Probes = true
+	out.Answering = e.peer.Answering(now)
 	if e.conn != nil {
 		out.Port = e.conn.LocalAddr().(*net.UDPAddr).Port
 	}
@@ -219,44 +229,62 @@ func (e *Endpoint) takePacket(packet []byte) (reply []byte) {
 }
 
 func (e *Endpoint) takeReply(m peerlease.Message) {
+	e.peer.Note(supervise.Boottime(), m)
 	end := e.peer.Take(supervise.Boottime(), m)
 	if end != 0 && e.guests != nil {
 		e.guests.Tell(supervisor.Promised{Epoch: m.Epoch, End: end, Length: e.peer.Length()})
 	}
 }
 
-// ask sends one round of requests.
+// ask sends one round of requests and probes.
 func (e *Endpoint) ask() {
 	conn, packets := e.requests()
-	for to, packet := range packets {
-		send(conn, packet, to)
+	for to, sealed := range packets {
+		for _, packet := range sealed {
+			send(conn, packet, to)
+		}
 	}
 }
 
-func (e *Endpoint) requests() (*net.UDPConn, map[netip.AddrPort][]byte) {
+// requests uses every key, because this host or a guarantor may have lost its agent in the middle of a rotation.
+func (e *Endpoint) requests() (*net.UDPConn, map[netip.AddrPort][][]byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.conn == nil || len(e.update.Keys) == 0 {
 		return nil, nil
 	}
-	needsAgent := e.update.NeedsAgent
-	if e.supervised && e.guests != nil {
-		guests := e.guests.Summary()
-		if guests.Epoch != e.peer.Epoch() { // its guests are gone, and promises would only delay their failover
-			return nil, nil
-		}
-		paused := func(g supervisor.Leftover) bool { return g.Unborn && slices.Contains(e.update.Arriving, g.VM) }
-		needsAgent = needsAgent || guests.NeedsAgent || slices.ContainsFunc(guests.Guests, paused)
-	}
-	packets := map[netip.AddrPort][]byte{}
-	for _, m := range e.peer.Requests(supervise.Boottime(), needsAgent) {
+	packets := map[netip.AddrPort][][]byte{}
+	for _, m := range e.messages(supervise.Boottime()) {
 		if own, ok := e.peer.Answer(supervise.Boottime(), m); ok {
 			e.takeReply(own)
 			continue
 		}
 		for _, to := range e.update.Addresses[m.To] {
-			packets[to] = seal(m, e.update.Keys[0])
+			for _, key := range e.update.Keys {
+				packets[to] = append(packets[to], seal(m, key))
+			}
 		}
 	}
 	return e.conn, packets
+}
+
+func (e *Endpoint) messages(now time.Duration) (requests []peerlease.Message) {
+	if !e.supervised || e.guests == nil {
+		requests = e.peer.Requests(now, e.update.NeedsAgent)
+	} else if guests := e.guests.Summary(); guests.Epoch == e.peer.Epoch() { // otherwise they are gone, and promises delay their failover
+		requests = e.peer.Requests(now, e.needsAgent(now, guests))
+	}
+	return append(requests, e.peer.Probes(now, e.update.Voters, requests)...)
+}
+
+// needsAgent reports whether a guest needs the agent, and a failover would stop no other that works without it.
+func (e *Endpoint) needsAgent(now time.Duration, guests supervise.Summary) bool {
+	independent := func(g supervisor.Leftover) bool {
+		return !g.Unborn && !g.Leaving && !g.Limited && !g.Draining && slices.Contains(e.update.Independent, g.VM)
+	}
+	if e.peer.Renewing(now) && (e.update.IndependentStorage || slices.ContainsFunc(guests.Guests, independent)) {
+		return false
+	}
+	paused := func(g supervisor.Leftover) bool { return g.Unborn && slices.Contains(e.update.Arriving, g.VM) }
+	return e.update.NeedsAgent || guests.NeedsAgent || slices.ContainsFunc(guests.Guests, paused)
 }

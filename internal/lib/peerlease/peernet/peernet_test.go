@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -133,9 +134,57 @@ func TestAVMThatMigratedHereNeedsTheAgentOnlyUntilItRuns(t *testing.T) {
 			Addresses: map[string][]netip.AddrPort{"other": {loopback}}}
 		e.Handle(r)
 		_, packets := e.requests()
-		if got := decode(packets[loopback]).NeedsAgent; got != want {
+		if got := decode(packets[loopback][0]).NeedsAgent; got != want {
 			t.Errorf("the %s VM needs the agent: got %v, want %v", vm, got, want)
 		}
+	}
+}
+
+func TestAGuestThatWorksWithoutTheAgentKeepsItsHostFromFailingOver(t *testing.T) {
+	t.Parallel()
+	e := Endpoint{guests: make(guests)}
+	defer e.Close()
+	r := Request{ID: uuid.NewString(), Listen: loopback, Supervised: true}
+	own := peerlease.Lease{ID: r.ID, Epoch: 1, Seq: 1 << 60}
+	update := func(u Update) {
+		u.Session, u.Keys, u.Arriving = e.Handle(r).Session, [][]byte{goodKey}, []string{"paused"}
+		own.Seq++
+		u.View = peerlease.View{Own: own, Guarantors: []string{r.ID}, Guaranteed: []peerlease.Lease{own}}
+		r.Update = &u
+		e.Handle(r)
+	}
+	update(Update{})
+	for _, test := range []struct {
+		update Update
+		want   bool
+	}{{Update{}, true}, {Update{Independent: []string{"resumed"}}, false}, {Update{Independent: []string{"paused", "gone"}}, true},
+		{Update{IndependentStorage: true}, false}} {
+		update(test.update)
+		for range 3 { // a stamp, a promise, and a request of a host that has its lease
+			e.ask()
+		}
+		got := e.Handle(Request{ID: r.ID, Listen: loopback, Questions: []peerlease.Question{{Lease: own}}})
+		if got.Verdicts[0].NeedsAgent != test.want {
+			t.Errorf("with %+v, got %+v, want the need %v", test.update, got, test.want)
+		}
+	}
+}
+
+// The holder has lost its agent before it learned that the first of its keys was dropped.
+func TestAProbeIsAnsweredWithAnyKeyAndPromisesNothing(t *testing.T) {
+	t.Parallel()
+	holder, voter := start(t, nil), start(t, nil)
+	lease := peerlease.Lease{ID: holder.id, Epoch: 1, Seq: 1 << 60}
+	address := voter.guarantee(lease, goodKey)
+	holder.call(Request{Update: &Update{Session: holder.call(Request{}).Session, Keys: [][]byte{otherKey, goodKey},
+		View: peerlease.View{Own: lease}, Voters: []string{voter.id, "silent"}, Addresses: map[string][]netip.AddrPort{voter.id: {address}}}})
+	for deadline := time.Now().Add(hangTimeout); !slices.Equal(holder.call(Request{}).Answering, []string{voter.id}); {
+		if time.Now().After(deadline) {
+			t.Fatal("got no answer")
+		}
+	}
+	if out := voter.call(Request{Questions: []peerlease.Question{{Lease: lease}}}); out.Verdicts[0].Heard {
+		t.Error("a probe counts as a request")
 	}
 }
 

@@ -4,6 +4,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/internal/lib/peerlease"
 	"github.com/debvisor/debvisor/internal/lib/peerlease/peernet"
 	"github.com/debvisor/debvisor/internal/nodecall"
+	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/internal/service/peerlease/claims"
 	"github.com/debvisor/debvisor/internal/service/peerlease/expiry"
@@ -80,24 +82,46 @@ func (d *Daemon) Service() daemon.Service {
 
 func (d *Daemon) view() *fsm.View { return d.node.Cluster.State().Read() }
 
+// wantsPart reports whether the node takes part. Without any watchdog, that needs the explicit setting and a running supervisor.
+func (d *Daemon) wantsPart(view *fsm.View) bool {
+	if service.PeerLeasesActive(view) {
+		return true
+	}
+	if !explicitlyOn(view) {
+		return false
+	}
+	_, err := os.Stat(d.link.socket)
+	return err == nil
+}
+
+func explicitlyOn(view *fsm.View) bool {
+	on := fsm.Settings(view).PeerLeases
+	return on != nil && *on
+}
+
 // inUse is also true while nodes still give up their guarantors.
-func inUse(view *fsm.View) bool {
+func (d *Daemon) inUse(view *fsm.View) bool {
 	for n := range fsm.Nodes.All(view) {
 		if n.Lease == api.NodeLive && len(n.PeerLease.Guarantors) > 0 {
 			return true
 		}
 	}
-	return fsm.PeerLeasesOn(view)
+	return d.wantsPart(view)
 }
 
 // awaitUse reports false if ctx has ended.
 func (d *Daemon) awaitUse(ctx context.Context) bool {
 	for view := d.view(); ctx.Err() == nil; view = d.view() {
-		if self := fsm.Nodes.Get(view, d.node.Name); inUse(view) || self != nil && !self.PeerLease.Equal(&api.PeerLease{}) {
+		if self := fsm.Nodes.Get(view, d.node.Name); d.inUse(view) || self != nil && !self.PeerLease.Equal(&api.PeerLease{}) {
 			return true
+		}
+		var again <-chan time.Time
+		if explicitlyOn(view) {
+			again = time.After(time.Second) // a supervisor may be started
 		}
 		select {
 		case <-ctx.Done():
+		case <-again:
 		case <-fsm.Configs.Watch(view):
 		case <-fsm.Nodes.Watch(view):
 		}

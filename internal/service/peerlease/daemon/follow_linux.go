@@ -10,25 +10,28 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/ha/supervise"
 	"github.com/debvisor/debvisor/ha/supervisor"
 	"github.com/debvisor/debvisor/internal/lib/peerlease"
 	"github.com/debvisor/debvisor/internal/lib/peerlease/peernet"
 )
 
 const (
-	followInterval   = 400 * time.Millisecond
-	unreachableAfter = 15 * time.Second
-	resolveAgain     = time.Minute
-	arrivalLinger    = 2 * time.Second // after a migration has committed, the guest is paused until the agent resumes it
+	followInterval = 400 * time.Millisecond
+	retryOldAfter  = 5 * time.Minute // between two tries with a supervisor that cannot probe
+	resolveAgain   = time.Minute
+	arrivalLinger  = 2 * time.Second // after a migration has committed, the guest is paused until the agent resumes it
 )
 
 // follower keeps the node's Endpoint and the node's row up to date with each other.
 type follower struct {
 	*Daemon
 	session   uint64               // of the Endpoint before the last read through the leader
-	reachable map[string]time.Time // by the ID of a guarantor: when it last made a promise, or could not be expected to
+	reachable map[string]time.Time // by the ID of a guarantor: when it was last heard, or first expected to be
 	hosts     map[string]resolved  // by host name
 	arrivals  map[string]arrival   // by the ID of a VM
+	chooser   peerlease.Chooser
+	dropped   time.Time // when the node last had guarantors
 }
 
 type arrival struct {
@@ -45,6 +48,7 @@ type resolved struct {
 func (f *follower) run(ctx context.Context) {
 	f.hosts = map[string]resolved{}
 	f.arrivals = map[string]arrival{}
+	f.chooser.Reset(supervise.Boottime())
 	f.link.open(peernet.Request{ID: f.node.Cluster.Self().ID, Listen: f.listenAddress(), Supervised: f.supervisor != nil})
 	ticker := time.NewTicker(followInterval)
 	defer ticker.Stop()
@@ -82,6 +86,9 @@ func (f *follower) round(ctx context.Context) (unused bool) {
 	view := f.view()
 	self := fsm.Nodes.Get(view, f.node.Name)
 	current := leased && f.session != 0 && self != nil && self.ID == f.node.Cluster.Self().ID && self.Lease == api.NodeLive
+	if !current || f.node.Agent().LeaseLeft() < fsm.TimesOf(self).Lease/2 {
+		f.chooser.Reset(supervise.Boottime())
+	}
 	var request peernet.Request
 	if current {
 		request.Update = f.update(ctx, view, self)
@@ -102,7 +109,7 @@ func (f *follower) round(ctx context.Context) (unused bool) {
 	}
 	wanted := f.wanted(view, self, out)
 	if wanted.Equal(&self.PeerLease) {
-		return current && !inUse(view)
+		return current && !f.inUse(view)
 	}
 	if err := f.report(ctx, self, wanted); err != nil {
 		f.node.Logger.Debug("cannot report on peer leases", "error", err)
@@ -117,12 +124,15 @@ func (f *follower) update(ctx context.Context, view *fsm.View, self *api.Node) *
 	}
 	u := &peernet.Update{Session: f.session, Durable: true, Addresses: map[string][]netip.AddrPort{}}
 	f.noteNeeds(view, u)
+	if !self.Witness {
+		u.Voters = voterIDs(view)
+	}
 	for _, secret := range secrets {
 		u.Keys = append(u.Keys, peernet.DeriveKey(secret))
 	}
 	u.View = peerlease.View{Length: fsm.TimesOf(self).Lease, Guarantors: self.PeerLease.Guarantors}
 	for n := range fsm.Nodes.All(view) {
-		if slices.Contains(self.PeerLease.Guarantors, n.ID) && n.PeerLease.Port != 0 {
+		if (n.Voter || slices.Contains(self.PeerLease.Guarantors, n.ID)) && n.PeerLease.Port != 0 {
 			u.Addresses[n.ID] = f.addresses(ctx, view, n)
 		}
 		row := fsm.Leases.Get(view, n.Name)
@@ -171,54 +181,101 @@ func (f *follower) resolve(ctx context.Context, host string) netip.Addr {
 	return known.address
 }
 
-// noteNeeds adds the VMs with HA that do not work without the agent, as far as the supervisor cannot know them.
+// noteNeeds adds which VMs with HA work without the agent and which do not, as far as the supervisor cannot know that.
 func (f *follower) noteNeeds(view *fsm.View, u *peernet.Update) {
 	for i := range fsm.Instances.By(view, "arriving", f.node.Name) {
 		f.arrivals[i.Name] = arrival{guard: i.Migration.Guard, seen: time.Now()}
 	}
 	maps.DeleteFunc(f.arrivals, func(_ string, a arrival) bool { return time.Since(a.seen) > arrivalLinger })
+	for _, vm := range protectedVMs(view, f.node.Name, f.guests()) {
+		_, arriving := f.arrivals[vm.Name]
+		switch {
+		case vm.need != "":
+			u.NeedsAgent = u.NeedsAgent || vm.floating || vm.Guard == api.HAStorage
+		case vm.State != api.InstanceRunning && vm.State != api.InstancePaused:
+		case vm.Guard == api.HALease:
+			u.Independent = append(u.Independent, vm.Name)
+		case !arriving:
+			u.IndependentStorage = true
+		}
+	}
+	if len(u.Independent) > 0 || u.IndependentStorage { // a supervisor of release 1.3.0 knows neither
+		u.NeedsAgent = false
+		return
+	}
 	for id, a := range f.arrivals {
 		u.Arriving = append(u.Arriving, id)
 		u.NeedsAgent = u.NeedsAgent || a.guard == api.HAStorage
-	}
-	for i := range fsm.Instances.By(view, "owner", f.node.Name) {
-		u.NeedsAgent = u.NeedsAgent || i.Migration != nil && i.Guard == api.HAStorage
-	}
-	for forward := range fsm.Forwards.All(view) {
-		i := fsm.Instances.Get(view, forward.VMID)
-		if forward.Address != "" && i != nil && i.Owner == f.node.Name && i.Guard != "" && i.State != api.InstanceStopped {
-			u.NeedsAgent = true
-		}
 	}
 }
 
 // wanted is what the node's row should say.
 func (f *follower) wanted(view *fsm.View, self *api.Node, out answer) api.PeerLease {
-	if !fsm.PeerLeasesOn(view) {
+	if !f.wantsPart(view) {
 		return api.PeerLease{}
 	}
 	wanted := api.PeerLease{Port: out.Port, Problem: f.problem(out), Detail: api.CleanText(out.Error, api.TextLengthMax)}
 	if wanted.Problem != "" || self.Witness {
 		return wanted
 	}
+	recorded, voters := self.PeerLease.Guarantors, voterIDs(view)
+	if len(recorded) > 0 {
+		f.dropped = time.Now()
+		wanted.Unreachable = f.unreachable(view, out.Promising)
+	} else {
+		wanted.Unreachable = f.unreachable(view, append(out.Answering, self.ID))
+	}
+	answering := out.Answering
+	if !out.Probes { // it can only try the voters out
+		answering = out.Promising
+		if time.Since(f.dropped) > retryOldAfter || len(recorded) == 0 && len(self.PeerLease.Unreachable) == 0 {
+			answering = listening(view)
+		}
+	}
+	wanted.Guarantors = f.chooser.Choose(supervise.Boottime(), recorded, voters, answering)
+	return wanted
+}
+
+// voterIDs returns a sorted list.
+func voterIDs(view *fsm.View) (ids []string) {
+	for n := range fsm.Nodes.All(view) {
+		if n.Voter && len(ids) < api.GuarantorsMax {
+			ids = append(ids, n.ID)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// listening returns the IDs of the voters whose supervisors should answer.
+func listening(view *fsm.View) (ids []string) {
+	for n := range fsm.Nodes.All(view) {
+		if n.Voter && n.Lease == api.NodeLive && !n.Unheard && n.PeerLease.Port != 0 {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+// unreachable names the voters that should answer, but have not been among the heard ones for a while.
+func (f *follower) unreachable(view *fsm.View, heard []string) (names []string) {
+	expected := listening(view)
 	reachable := map[string]time.Time{}
 	for n := range fsm.Nodes.All(view) {
-		if !n.Voter || len(wanted.Guarantors) == api.GuarantorsMax {
+		if !slices.Contains(expected, n.ID) || len(reachable) == api.GuarantorsMax {
 			continue
 		}
-		wanted.Guarantors = append(wanted.Guarantors, n.ID)
 		last, known := f.reachable[n.ID]
-		if !known || n.Lease != api.NodeLive || n.Unheard || n.PeerLease.Port == 0 || slices.Contains(out.Promising, n.ID) {
+		if !known || slices.Contains(heard, n.ID) {
 			last = time.Now()
 		}
 		reachable[n.ID] = last
-		if time.Since(last) > unreachableAfter {
-			wanted.Unreachable = append(wanted.Unreachable, n.Name)
+		if time.Since(last) > peerlease.DropAfter-peerlease.HeardWithin { // so that they are named before they are dropped
+			names = append(names, n.Name)
 		}
 	}
 	f.reachable = reachable
-	slices.Sort(wanted.Guarantors)
-	return wanted
+	return names
 }
 
 func (f *follower) problem(out answer) string {

@@ -60,7 +60,8 @@ func (d *Daemon) guests() []supervisor.Leftover {
 // protectedVM is a VM with HA that is not stopped.
 type protectedVM struct {
 	*api.Instance
-	need string // why it does not work without the agent, after its name; empty: it does
+	floating bool
+	need     string // why it does not work without the agent, after its name; empty: it does
 }
 
 func protectedVMs(view *fsm.View, node string, guests []supervisor.Leftover) (vms []protectedVM) {
@@ -75,8 +76,10 @@ func protectedVMs(view *fsm.View, node string, guests []supervisor.Leftover) (vm
 			needs[g.VM] = "is starting"
 		}
 	}
+	floating := map[string]bool{}
 	for forward := range fsm.Forwards.All(view) {
 		if forward.Address != "" {
+			floating[forward.VMID] = true
 			needs[forward.VMID] = "has a floating address"
 		}
 	}
@@ -85,7 +88,7 @@ func protectedVMs(view *fsm.View, node string, guests []supervisor.Leftover) (vm
 			needs[i.Name] = "is migrating"
 		}
 		if i.Guard != "" && i.State != api.InstanceStopped {
-			vms = append(vms, protectedVM{Instance: i, need: needs[i.Name]})
+			vms = append(vms, protectedVM{Instance: i, floating: floating[i.Name], need: needs[i.Name]})
 		}
 	}
 	return vms

@@ -152,7 +152,10 @@ func (e *Engine) update(l Leader, view *fsm.View, silent []watch.Lease) (notes [
 		}
 		current[n.Name] = in
 		reason := failoverReason(view, n, in, l.Now(view))
-		in.question.Stop = reason != ""
+		in.question.Stop = reason != "" && commitsRenewals(l, view, n, in)
+		if !in.question.Stop {
+			reason = "" // a recorded reason would outlast the leader's own fault
+		}
 		in.question.Wait = expiry
 		if fsm.FailoverOff(view) != "" {
 			in.question.Stop = false
@@ -178,12 +181,43 @@ func failoverReason(view *fsm.View, n *api.Node, in *inquiry, now time.Time) str
 		return ""
 	case absence != nil && absence.Failover != "":
 		return absence.Failover
-	case in.needsAgent:
+	case in.needsAgent && holdsUpVM(view, n):
 		return api.FailoverNeedsAgent
 	case absence != nil && now.Sub(absence.Since) >= fsm.Settings(view).UnmanagedFor():
 		return api.FailoverAtLimit
 	}
 	return ""
+}
+
+// commitsRenewals reports whether the log has just renewed another lease, and did so after this node had fallen silent. Otherwise the
+// fault may be the leader's, which then could not fail anything over either.
+func commitsRenewals(l Leader, view *fsm.View, silent *api.Node, in *inquiry) bool {
+	for n := range fsm.Nodes.All(view) {
+		lease := fsm.Leases.Get(view, n.Name)
+		if n.Name == silent.Name || n.Lease != api.NodeLive || lease == nil {
+			continue
+		}
+		if l.LeaseAge(lease) < min(time.Since(in.began), missedMin*fsm.TimesOf(n).Renew) {
+			return true
+		}
+	}
+	return false
+}
+
+// holdsUpVM reports whether a VM would start elsewhere if the node's lease ended. A supervisor cannot know whether a migration to it
+// has committed, and one that has not stays on its source.
+func holdsUpVM(view *fsm.View, n *api.Node) bool {
+	for i := range fsm.Instances.By(view, "owner", n.Name) {
+		if i.Guard != "" && i.State != api.InstanceStopped {
+			return true
+		}
+	}
+	for i := range fsm.Instances.By(view, "arriving", n.Name) {
+		if source := fsm.Nodes.Get(view, i.Owner); source == nil || source.Lease != api.NodeLive {
+			return true
+		}
+	}
+	return false
 }
 
 // countPoweredOff adds the consent of each guarantor that has been confirmed off for the expiry time.

@@ -33,6 +33,7 @@ type leader struct {
 	verdict peerlease.Verdict // of each guarantor that is up; it consents once it has been stopped for the expiry time
 	down    []string
 	stopped time.Time
+	stalled bool // no other node renews either
 }
 
 func lead(t *testing.T, verdict peerlease.Verdict, down ...string) *leader {
@@ -45,7 +46,7 @@ func lead(t *testing.T, verdict peerlease.Verdict, down ...string) *leader {
 			l.do(fsm.CreateToken.Entry(fsm.TokenCreate{Name: "t", Hash: hash, Expires: time.Now().Add(time.Hour)}))
 			l.do(fsm.JoinNode.Entry(fsm.NodeJoin{ID: id(n), Name: fmt.Sprint("node", n), Address: "a:1", TokenHash: hash}))
 		}
-		l.do(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: id(n), Address: "a:1"}))
+		l.do(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: id(n), Address: "a:1", HostClass: api.HostClassB}))
 	}
 	l.do(fsm.ReportPeerLease.Entry(fsm.PeerLeaseReport{Node: "node3", Epoch: 1, Seq: 1,
 		PeerLease: api.PeerLease{Guarantors: []string{id(1), id(2), id(3)}}}))
@@ -73,9 +74,12 @@ func (l *leader) State() *fsm.FSM                                   { return l.m
 func (*leader) Now(*fsm.View) time.Time                             { return time.Now() }
 func (*leader) LeaseExpiry(*api.Node, *api.NodeLease) time.Duration { return leaseExpiry }
 
-func (l *leader) LeaseAge(*api.NodeLease) time.Duration {
+func (l *leader) LeaseAge(lease *api.NodeLease) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if lease != nil && lease.Name != "node3" && !l.stalled {
+		return 0
+	}
 	return time.Since(l.renewed)
 }
 
@@ -114,6 +118,18 @@ func (l *leader) do(e fsm.Entry) {
 	if out, err := l.Propose(l.Context(), e); err != nil || out.Err != nil {
 		l.Fatal(e.Op, err, out.Err)
 	}
+}
+
+// assignVM gives node3 a VM with HA.
+func (l *leader) assignVM() {
+	l.Helper()
+	vm := &api.VM{Meta: api.Meta{Tenant: api.DefaultTenant, Name: "web", ID: id(7)}, CPUs: 1, MemoryBytes: api.GiB, HA: api.HALease}
+	e, err := fsm.VMs.Put(vm)
+	if err != nil {
+		l.Fatal(err)
+	}
+	l.do(e)
+	l.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: id(7), Node: "node3", Epoch: 1}))
 }
 
 // after checks whether the lease can expire after some more time, and returns the node's absence.
@@ -163,7 +179,35 @@ func TestAnUnmanagedHostFailsOverOnRequest(t *testing.T) {
 
 func TestAGuestThatNeedsItsAgentEndsTheWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		lead(t, peerlease.Verdict{Heard: true, NeedsAgent: true}).after(leaseExpiry+2*time.Second, true)
+		l := lead(t, peerlease.Verdict{Heard: true, NeedsAgent: true})
+		l.assignVM()
+		l.after(leaseExpiry+2*time.Second, true)
+	})
+}
+
+func TestAMigrationThatNeverArrivedEndsNoLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if got := lead(t, peerlease.Verdict{Heard: true, NeedsAgent: true}).after(time.Minute, false); got.Failover != "" {
+			t.Errorf("got %+v", got)
+		}
+	})
+}
+
+func TestALeaderThatCommitsNoRenewalsStopsNoGuarantor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := lead(t, peerlease.Verdict{Heard: true, NeedsAgent: true})
+		stall := func(stalled bool) {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			l.stalled = stalled
+		}
+		stall(true)
+		l.assignVM()
+		if got := l.after(10*time.Minute, false); got.Failover != "" {
+			t.Errorf("got %+v", got)
+		}
+		stall(false)
+		l.after(leaseExpiry+2*time.Second, true)
 	})
 }
 
