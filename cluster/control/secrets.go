@@ -35,6 +35,7 @@ const (
 // runSecrets changes the secrets when somebody left who may know them.
 func (c *Control) runSecrets(ctx context.Context) error {
 	revision, since := uint64(0), time.Duration(0) // of gossip keys that are not in use
+	awaited := ""
 	for wait(ctx, secretsPause, nil) {
 		if c.secrets.RotationDue() {
 			c.changeSecrets(ctx, "cannot rotate cluster secrets", c.secrets.RotateSecrets)
@@ -47,7 +48,15 @@ func (c *Control) runSecrets(ctx context.Context) error {
 			return err
 		})
 		now, have := c.clock.Elapsed(), c.secrets.Unpromoted()
-		if have != revision || have != 0 && c.supervisorMayLackKey() {
+		away := ""
+		if have != 0 {
+			away = c.supervisorWithoutAgent()
+		}
+		if away != "" && away != awaited {
+			c.log.Warn("keeping the former gossip key until this node is back, confirmed off or removed", "node", away)
+		}
+		awaited = away
+		if have != revision || away != "" {
 			revision, since = have, now
 		}
 		if have != 0 && now-since >= promoteAfter {
@@ -57,19 +66,19 @@ func (c *Control) runSecrets(ctx context.Context) error {
 	return nil
 }
 
-// supervisorMayLackKey reports whether a host may be on and take part in peer leases, while its agent is not there to give it a new
+// supervisorWithoutAgent names a node that may be on and take part in peer leases, while its agent is not there to give it a new
 // key. Without the former key, it would lose its lease, and confirm-off would not hear it.
-func (c *Control) supervisorMayLackKey() bool {
+func (c *Control) supervisorWithoutAgent() string {
 	view := c.cluster.State().Read()
 	for n := range fsm.Nodes.All(view) {
 		if n.PeerLease.Port == 0 || n.ConfirmedOff {
 			continue
 		}
 		if lease := fsm.Leases.Get(view, n.Name); n.Lease != api.NodeLive || lease == nil || c.stamps.Age(lease) > awayAfter {
-			return true
+			return n.Name
 		}
 	}
-	return false
+	return ""
 }
 
 func (c *Control) changeSecrets(ctx context.Context, failed string, change func(context.Context) error) {

@@ -90,14 +90,14 @@ func TestTheFormerKeyStaysWhileASupervisorCannotLearnTheNewOne(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*cluster){
 		"its agent is back": func(c *cluster) { c.register(3, 8) },
-		"confirmed off":     func(c *cluster) { c.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node3", Epoch: 1})) },
+		"confirmed off":     func(c *cluster) { c.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node3", Epoch: 2})) },
 		"removed": func(c *cluster) {
 			c.do(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node3", Reason: "lost", Force: true}))
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c, s := threeNodes(t), &secrets{due: true}
-			c.do(fsm.ReportPeerLease.Entry(fsm.PeerLeaseReport{Node: "node3", Epoch: 1, PeerLease: api.PeerLease{Port: 7444}}))
+			c, s := threeNodesAt(t, fsm.Version6), &secrets{due: true}
+			c.do(fsm.ReportPeerLease.Entry(fsm.PeerLeaseReport{Node: "node3", Epoch: 2, PeerLease: api.PeerLease{Port: 7444}}))
 			l := lead(t, c, newControl(t, c, func(conf *control.Config) { conf.Secrets = s }), 2)
 			defer l.stop()
 			l.pass(10*time.Minute, 3)
