@@ -2,10 +2,12 @@ package httpd
 
 import (
 	"net/http"
+	"slices"
 	"sync"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/schema"
 )
 
@@ -25,6 +27,20 @@ func (s *Server) registerKindSchemas() error {
 		}
 		one := described[kind.Name]
 		one.HasConditions = s.services.Judges(kind.Name)
+		if kind.Name == api.KindConfig && s.cfg.Cluster.State().Read().ClusterVersion() < fsm.Version7 {
+			one.Fields = withDefault(one.Fields, "peer_leases", "false")
+		}
 		return x.answer(http.StatusOK, one)
 	})
+}
+
+// withDefault returns a copy in which one field has another default.
+func withDefault(fields []schema.FieldSchema, name, value string) []schema.FieldSchema {
+	fields = slices.Clone(fields)
+	for i := range fields {
+		if fields[i].Name == name {
+			fields[i].Default = value
+		}
+	}
+	return fields
 }

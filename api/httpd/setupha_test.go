@@ -55,7 +55,7 @@ func TestAHostWithoutHostCommandsGetsItsCommand(t *testing.T) {
 	if done := s.want(200, "POST", setUpHAPath, `{}`); strings.Contains(string(done.body), api.TaskUpdate) {
 		t.Errorf("got %s", done.body)
 	}
-	if config := s.want(200, "GET", "/v1/config/"+api.ConfigName, ""); !strings.Contains(string(config.body), `"peer_leases":true`) {
+	if config := s.want(200, "GET", "/v1/config/"+api.ConfigName, ""); strings.Contains(string(config.body), `"peer_leases":false`) {
 		t.Errorf("got %s", config.body)
 	}
 }

@@ -63,6 +63,7 @@ func makeSupervised(t *testing.T, patient int) *supervised {
 		}
 		s.startSupervisor(i)
 	})
+	s.Must("cluster", "set", "--peer-leases=false") // peerSite has them
 	t.Cleanup(func() {
 		if t.Failed() {
 			for i := range s.Nodes {

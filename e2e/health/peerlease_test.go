@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/lib/schema"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -62,7 +63,7 @@ func peerProblem(problem, says string) fault {
 func blockPort(w *world) {
 	w.reportPeerLease("node1", func(p *api.PeerLease) { p.Unreachable = []string{"node3"} })
 	w.reportPeerLease("node2", func(p *api.PeerLease) { p.Unreachable = []string{"node3"} })
-	w.reportPeerLease("node3", func(p *api.PeerLease) { p.Unreachable = []string{"node1", "node2"} })
+	w.reportPeerLease("node3", func(p *api.PeerLease) { *p = api.PeerLease{Port: 7444, Unreachable: []string{"node1", "node2"}} })
 }
 
 func peerLeasePromises() []promise {
@@ -163,6 +164,9 @@ func TestTooFewSupervisorsDegradeEveryPeerLease(t *testing.T) {
 	w := newWorld(t)
 	withPeerLeases(w)
 	degraded := promise{kind: api.KindNode, name: "node2", code: api.EventPeerLeaseDegraded}
+	for node := range fsm.Nodes.All(w.view()) {
+		w.do(fsm.SetVoter.Entry(fsm.NodeVoter{Node: node.Name, Voter: true}))
+	}
 	for _, step := range [][2]string{{"node1", api.ConditionOK}, {"node3", api.ConditionFailing}} {
 		w.reportPeerLease(step[0], func(p *api.PeerLease) { *p = api.PeerLease{Problem: api.PeerNoSupervisor} })
 		if c := degraded.worstOf(get[[]api.Condition](w, "/v1/conditions?all=true")); c.State != step[1] {
@@ -196,7 +200,7 @@ func TestOnlyAnUnmanagedNodeIsFailedOver(t *testing.T) {
 
 func TestPeerLeasesAreOfferedOnlyWhereSupervisorsRun(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newWorldAt(t, fsm.Version6)
 	offer := promise{kind: authz.KindCluster, name: "here", code: "peer_leases_not_set_up"}
 	offered := func() api.Condition { return offer.worstOf(get[[]api.Condition](w, "/v1/conditions")) }
 	if c := offered(); c.State != "" {
@@ -213,6 +217,49 @@ func TestPeerLeasesAreOfferedOnlyWhereSupervisorsRun(t *testing.T) {
 		t.Errorf("with peer leases, health has %+v", c)
 	}
 	w.wantNote(`PATCH config/`+api.ConfigName+` {"peer_leases":false}`, "without peer leases", true)
+}
+
+func TestPeerLeasesAreQuietWithoutAWatchdog(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	for _, c := range get[[]api.Condition](w, "/v1/conditions?all=true") {
+		if c.Code == api.EventPeerLeaseDegraded || c.Code == api.EventNodeUnmanaged {
+			t.Errorf("health has %+v", c)
+		}
+	}
+}
+
+func TestTheActivationTurnsPeerLeasesOnAndOffStaysOff(t *testing.T) {
+	t.Parallel()
+	w := newWorldAt(t, fsm.Version6)
+	withWatchdog(w)
+	shown := func(want string) {
+		t.Helper()
+		if out := strings.Join(strings.Fields(w.cli("cluster", "show")), " "); !strings.Contains(out, "peer_leases = "+want) {
+			t.Errorf("want peer_leases = %s in: %s", want, out)
+		}
+	}
+	wantDefault := func(want string) {
+		t.Helper()
+		fields := get[schema.KindSchema](w, "/v1/kinds/config").Fields
+		if got := fields[slices.IndexFunc(fields, func(f schema.FieldSchema) bool { return f.Name == "peer_leases" })].Default; got != want {
+			t.Errorf("the form has the default %q, want %s", got, want)
+		}
+	}
+	shown("false")
+	wantDefault("false")
+	if plan := w.cli("upgrade", "activate", "--plan"); !strings.Contains(plan, "turns peer leases on") || !strings.Contains(plan, "7444") {
+		t.Errorf("the plan is:\n%s", plan)
+	}
+	w.do(fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.Version7}))
+	shown("true")
+	wantDefault("true")
+	w.cli("cluster", "set", "--peer-leases=false")
+	w.cli("cluster", "set", "--cpu-overcommit", "3")
+	shown("false")
+	if c := (promise{kind: authz.KindCluster, name: "here", code: "peer_leases_not_set_up"}).current(w); c.State != "" {
+		t.Errorf("health has %+v", c)
+	}
 }
 
 func TestPeerLeasesAreRefusedBeforeTheirClusterVersion(t *testing.T) {

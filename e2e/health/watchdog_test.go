@@ -167,6 +167,7 @@ func TestUnusedWatchdogsAreOfferedTogetherWithPeerLeases(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
 			withWatchdog(w)
+			w.cli("cluster", "set", "--peer-leases=false")
 			leaveUnused(w, "node1", test.node1)
 			leaveUnused(w, "node3", test.node3)
 			if c := (promise{kind: authz.KindCluster, name: "here", code: "peer_leases_not_set_up"}).current(w); c.State != "" {
@@ -183,7 +184,6 @@ func TestUnusedWatchdogsAreOfferedTogetherWithPeerLeases(t *testing.T) {
 func TestEachHostIsAdvisedItsOwnSetupCommand(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.cli("cluster", "set", "--peer-leases")
 	leaveUnused(w, "node1", noHostCommands)
 	leaveUnused(w, "node3", "its agent uses another file")
 	w.hosts["node3"].Fencing.Command += " --config /srv/agent.hcl"

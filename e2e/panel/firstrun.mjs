@@ -52,8 +52,6 @@ async function createNetwork() {
 
 async function createVM() {
   await go(page, '/')
-  await click('Turn on peer leases')
-  await confirm(page, 'Turn on peer leases')
   await link('Create VM').click()
   await field('Name').fill('web')
   await field('Image').selectOption('debian-13')

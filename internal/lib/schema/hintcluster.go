@@ -19,6 +19,7 @@ func clusterHints() map[string]kindHints {
 				"cpu_overcommit":    {label: "CPU overcommit ratio"},
 				"memory_overcommit": {label: "Memory overcommit ratio", help: "VM memory per byte of host memory; default: 1"},
 				"failover_off":      {label: "Reason to disable failover"},
+				"peer_leases":       {byDefault: "true"},
 				"moves_per_node":    {label: "Migrations per node"},
 				"nat_allow":         {label: "Networks reachable through NAT"},
 				"pool_warn_percent": {label: "Pool warning at (%)"},

@@ -120,7 +120,7 @@ The key and the token are shown only once. The token is valid for 15 minutes;
 --start to run it immediately.
 
 --ha sets the host up as "debvisor local setup-ha" does, which also starts the
-agent, and turns peer leases on.
+agent.
 
 --profile adds pools on existing ZFS or Ceph storage. It never formats a disk.`,
 		Example: "  debvisor init --ha --key-file admin.key\n  debvisor init --name node1 --advertise 10.0.0.1:7443 --start",
@@ -143,7 +143,7 @@ agent, and turns peer leases on.
 			if err := host.offer(a, cmd, &p, start); err != nil {
 				return err
 			}
-			f, err := p.found(cmd.Context(), a, region, firstObjects{network: network, pools: pools, peerLeases: host.ha})
+			f, err := p.found(cmd.Context(), a, region, firstObjects{network: network, pools: pools})
 			if err != nil {
 				return err
 			}
@@ -162,7 +162,7 @@ agent, and turns peer leases on.
 	p.flags(cmd)
 	p.pkiFlag(cmd)
 	profile.flags(cmd)
-	host.flags(cmd, "set up the watchdog, start the supervisor and the agent, and turn peer leases on")
+	host.flags(cmd, "set up the watchdog, and start the supervisor and the agent")
 	defaultNetworkFlag(cmd, &subnet, "ask on a terminal, otherwise none")
 	cmd.Flags().StringVar(&region, "region", regionDefault, "name of the cluster's region")
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "write the admin key to this new file (mode 0600) instead of showing it")
@@ -175,7 +175,6 @@ agent, and turns peer leases on.
 type firstObjects struct {
 	network       *api.Network // nil: none
 	pools         []*api.Pool
-	peerLeases    bool
 	adminPassword string // hash for a first user; empty: no user
 }
 
@@ -194,9 +193,6 @@ func (p *placeFlags) found(ctx context.Context, a *app, region string, first fir
 	a.notef("could not create a join token: %s; once the node is running, run: debvisor node token", describe(err))
 	if len(first.pools) > 0 {
 		a.notef("the profile's pools may be missing too; add them with: debvisor pool create NAME")
-	}
-	if first.peerLeases {
-		a.notef("peer leases may be off too; turn them on with: %s", cmdline.EnablePeerLeases())
 	}
 	return f, nil
 }
@@ -281,12 +277,6 @@ func (p *placeFlags) createFirst(ctx context.Context, a *app, server *cluster.Se
 			return "", fmt.Errorf("set the password of %s: %w", user.Name, err)
 		}
 	}
-	if first.peerLeases {
-		if err := commit(fsm.SetUpHA.Entry(fsm.HASetup{}), nil); err != nil {
-			return "", fmt.Errorf("turn peer leases on: %w", err)
-		}
-		a.notef("turned peer leases on")
-	}
 	for _, pool := range first.pools {
 		if err := commit(fsm.Pools.Put(pool)); err != nil {
 			return "", fmt.Errorf("create pool %s: %w", pool.Name, err)
@@ -353,8 +343,7 @@ With "-" as the argument, TOKEN@HOST is read from standard input, which keeps
 the token out of the process list.
 
 --ha sets the host up as "debvisor local setup-ha" does, which also starts the
-agent. Peer leases are a setting of the cluster: "debvisor init --ha" and
-"debvisor cluster setup-ha" turn them on.`,
+agent.`,
 		Example: "  debvisor join --ha TOKEN@10.0.0.1\n  debvisor join TOKEN@10.0.0.1:7443 --witness --start\n  debvisor join - <token.txt",
 		Args:    exactly("TOKEN@HOST"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -406,7 +395,7 @@ func startHintAfterJoin(configFile string) string {
 	if strings.Contains(hint, supervisorProgram) {
 		return hint
 	}
-	return hint + "\nif the cluster uses peer leases, also:\n  systemctl enable --now " + supervisorProgram
+	return hint + "\nif any host of the cluster has a watchdog, also:\n  systemctl enable --now " + supervisorProgram
 }
 
 func (p *placeFlags) join(ctx context.Context, a *app, token string) error {

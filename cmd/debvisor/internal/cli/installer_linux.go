@@ -104,7 +104,7 @@ func (p *placeFlags) createOrJoin(ctx context.Context, a *app, f *installer.Firs
 	}
 	pool := installer.Pool()
 	pool.Labels = map[string]string{defaultPoolLabel: "true"}
-	first := firstObjects{pools: []*api.Pool{pool}, peerLeases: f.HA, adminPassword: f.PasswordHash}
+	first := firstObjects{pools: []*api.Pool{pool}, adminPassword: f.PasswordHash}
 	if subnet, err := freeSubnet(autoSubnet); err == nil {
 		first.network = newDefaultNetwork(subnet)
 	}

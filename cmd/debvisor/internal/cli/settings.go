@@ -17,6 +17,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/client/hiddenvalue"
 )
 
@@ -299,6 +300,13 @@ func showClusterCommand(a *app) *cobra.Command {
 			}
 			config, retention := stored.WithDefaults(), stored.TrashFor()
 			config.TrashRetention = &retention
+			if config.PeerLeases == nil { // the default depends on the cluster version
+				status, err := c.Status(ctx)
+				if err != nil {
+					return err
+				}
+				config.PeerLeases = new(status.ClusterVersion >= fsm.Version7)
+			}
 			text, err := spec.Format(api.KindConfig, &config)
 			if err != nil {
 				return err

@@ -9,8 +9,9 @@
   let { schema, object }: { schema: Schema; object: Stored } = $props()
 
   const fields = $derived((schema.fields ?? []).filter((field) => field.name !== 'name'))
+  const has = (field: Field, block: Body): boolean => isSet(block[field.name]) || (field.default === 'true' && block[field.name] === false)
   const setIn = (fields: Field[], block: Body): Field[] =>
-    fields.filter((field) => !field.read_only && (schema.singleton || isSet(block[field.name])))
+    fields.filter((field) => !field.read_only && (schema.singleton || has(field, block)))
 
   function defaultOf(field: Field): string {
     const value = field.default ?? /(?:0 means|default:?|empty:) ([^;,]+)/.exec(field.help ?? '')?.[1]
@@ -22,7 +23,7 @@
   <dl>
     {#each setIn(fields, block) as field (field.name)}
       {const values = $derived([block[field.name]].flat())}
-      {#if !isSet(block[field.name])}
+      {#if !has(field, block)}
         <dt>{labelOf(field)}</dt>
         <dd class="soft">{defaultOf(field)}</dd>
       {:else if field.type === 'block'}
