@@ -148,9 +148,10 @@ func TestABlockedPeerPortCostsOnlyTheProtection(t *testing.T) {
 		block := fmt.Sprintf("add table ip peers { chain in { type filter hook input priority 0; udp dport %d drop; }; }", peerPort)
 		s.harmless("blocked port", func() {
 			s.firewall(blocked, block)
+			s.blocked[blocked] = true
 			s.awaitNodes("the hosts report whom they cannot reach", func(rows []api.Node) bool {
 				want := []string{rows[blocked].Name}
-				return len(rows[blocked].PeerLease.Unreachable) == 2 &&
+				return len(rows[blocked].PeerLease.Unreachable) == 2 && len(rows[blocked].PeerLease.Guarantors) == 0 &&
 					slices.Equal(rows[leader].PeerLease.Unreachable, want) && slices.Equal(rows[third].PeerLease.Unreachable, want)
 			})
 		})
@@ -162,6 +163,8 @@ func TestABlockedPeerPortCostsOnlyTheProtection(t *testing.T) {
 		s.awaitReady()
 		s.awaitNodes("the port is still reported", func(rows []api.Node) bool { return len(rows[leader].PeerLease.Unreachable) > 0 })
 		s.firewall(blocked, "delete table ip peers")
+		s.blocked[blocked] = false
+		s.awaitReady()
 		s.awaitNodes("all hosts reach each other", func(rows []api.Node) bool {
 			return !slices.ContainsFunc(rows, func(n api.Node) bool { return len(n.PeerLease.Unreachable) > 0 })
 		})

@@ -71,6 +71,7 @@ type peerSite struct {
 	*supervised
 	hosts   [3]peerHost
 	off     [3]bool
+	blocked [3]bool // its UDP port is, so it has no guarantors
 	profile string
 	times   timing.Times
 	client  *client.Client
@@ -227,7 +228,7 @@ func (s *peerSite) takesPart(i int, rows []api.Node) bool {
 	}
 	var voters []string
 	for _, other := range rows {
-		if other.Voter && !host.witness {
+		if other.Voter && !host.witness && !s.blocked[i] {
 			voters = append(voters, other.ID)
 		}
 	}

@@ -53,8 +53,8 @@ func noteConfirmOff(plan *service.Plan, node *api.Node) {
 
 func noteTurningOn(plan *service.Plan) {
 	if plan.Before.ClusterVersion() != plan.After.ClusterVersion() {
-		plan.Add(plannote.Info(noteCode, "this turns peer leases on, also if you had turned them off; to turn them off afterwards, "+
-			"run: debvisor cluster set --peer-leases=false"))
+		plan.Add(plannote.Info(noteCode, "this turns peer leases on, also if you had turned them off; to keep them off, "+
+			"set peer_leases to false after the activation"))
 		if !service.PeerLeasesActive(plan.After) {
 			plan.Add(plannote.Info(noteCode, "they stay idle until a node has a watchdog, and then need UDP port 7444 between all nodes"))
 			return

@@ -110,7 +110,7 @@ migration_network subnet for migrations and other bulk copies, e.g. 10.9.0.0/24 
 migration_downtime_limit maximum downtime that live migrations aim for, also in drains (default 300ms)
 migration_throttle when migrations throttle a busy guest: maintenance (default), always or never
 fallback_network subnet of a second link between the nodes, e.g. 10.8.0.0/24 (default: none)
-peer_leases keep HA VMs running while agents or system disks fail; needs UDP port 7444 between the nodes; turn off with --peer-leases=false (default: true)
+peer_leases keep HA VMs running while agents or system disks fail; needs UDP port 7444 between the nodes (default: true)
 unmanaged_limit with peer leases, how long a node keeps its HA VMs while its agent is away (default 5m)
 balance automatic balancing by measured load: off (default) or auto
 balance_threshold_percent CPU or memory usage from which automatic balancing relieves a node (default 70)

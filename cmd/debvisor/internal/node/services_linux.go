@@ -151,7 +151,8 @@ func (n *node) independentServices(self daemon.Node, simulated bool) daemon.Serv
 		licensedaemon.New(self),
 		migrationdaemon.New(self),
 		ownerdaemon.New(self),
-		peerleasedaemon.New(self, peerleasedaemon.Config{RunDir: n.config.RunDir, Port: n.config.PeerPort(), Secrets: n.gossip.lastKeys}).Service(),
+		peerleasedaemon.New(self, peerleasedaemon.Config{RunDir: n.config.RunDir, Port: n.config.PeerPort(),
+			Secrets: n.gossip.lastKeys}).Service(),
 		trashdaemon.New(self),
 	}
 }
