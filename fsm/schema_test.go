@@ -23,7 +23,8 @@ var aliases = strings.NewReplacer("uint8", "byte", "jsontext.Value", "json.RawMe
 
 // optionalFlags have become pointers, to tell an explicit false from the default. Their JSON is the same, and no row has such a
 // false before cluster version 7.
-var optionalFlags = strings.NewReplacer(".no_force *bool", ".no_force bool", ".one_at_a_time *bool", ".one_at_a_time bool")
+var optionalFlags = strings.NewReplacer(".no_force *bool", ".no_force bool", ".one_at_a_time *bool", ".one_at_a_time bool",
+	"Config.peer_leases *bool", "Config.peer_leases bool")
 
 // storedAt lists the tables, commands, task verbs and fields that may be stored at a cluster version.
 func storedAt(version uint32) []string {
