@@ -17,7 +17,7 @@ import (
 
 const (
 	peerSettle       = 3 * time.Second // after a node has recorded its guarantors, until they renew its lease
-	powerCutRatioMax = 1.1
+	powerCutRatioMax = 1.05
 	bigFileVMs       = 5000
 )
 
@@ -49,10 +49,10 @@ func (b *bench) startShared(ctx context.Context, name, binary string, peerLeases
 	return h
 }
 
-// protect turns peer leases on if they are wanted, and waits for the protection.
+// protect turns peer leases on or off, and waits for the protection.
 func (h sharedHosts) protect() {
-	if h.peerLeases && h.err == nil {
-		_, err := h.client.Call(h.ctx, http.MethodPatch, "/v1/config/cluster", nil, map[string]bool{"peer_leases": true}, nil)
+	if h.err == nil {
+		_, err := h.client.Call(h.ctx, http.MethodPatch, "/v1/config/cluster", nil, map[string]bool{"peer_leases": h.peerLeases}, nil)
 		h.check(err)
 	}
 	h.awaitProtection()

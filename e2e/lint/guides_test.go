@@ -76,3 +76,32 @@ func TestEveryPageKindAndConditionOfThePanelHasAGuide(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryFailureThatTheHAGuideListsHasATest(t *testing.T) {
+	t.Parallel()
+	root := os.DirFS(repositoryRoot(t))
+	read := func(glob string) string {
+		var text strings.Builder
+		files, _ := fs.Glob(root, glob)
+		for _, file := range files {
+			raw, err := fs.ReadFile(root, file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			text.Write(raw)
+		}
+		return text.String()
+	}
+	opening, _, _ := strings.Cut(read("docs/guide/high-availability.md"), "\n## ")
+	rows := regexp.MustCompile(`(?m)^\| ([^|]+) \| [^|]+ \|$`).FindAllStringSubmatch(opening, -1)
+	if len(rows) < 2 {
+		t.Fatal("the guide does not open with a table that has one column of results")
+	}
+	proofs, tests := read("docs/testing.md"), read("e2e/cluster/*_test.go")
+	for _, row := range rows[1:] {
+		run := regexp.MustCompile(`(?m)^\| ` + regexp.QuoteMeta(row[1]) + ` \| [^|]+ RUN=(\w+)`).FindStringSubmatch(proofs)
+		if run == nil || !regexp.MustCompile(`func Test\w*`+run[1]).MatchString(tests) {
+			t.Errorf("docs/testing.md names no existing test for %q", row[1])
+		}
+	}
+}
