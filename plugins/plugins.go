@@ -97,7 +97,9 @@ type Domain struct {
 	Unsettled    bool     // the guest has yet to do its part of an update: call Update again
 	Holding      bool     // the guest still has a disk that the spec no longer names
 	AsAdopted    bool     // the guest was adopted and executes as others started it, until its next start
-	Guarded      bool     // it was started Guarded
+	Guarded      bool     // it was started Guarded, and Guarding.Unguard was not called since
+	Enclosed     bool     // it is not Guarded, but executes in its cell; see Guarding.Enclose
+	IOUring      bool     // a disk uses io_uring, whose writes can outlive a killed guest
 	Stores       bool     // it has a TPM, or firmware with variables, whose contents lie with it
 
 	Hardware              api.GuestHardware // layout, machine version and generation ID of the executing guest

@@ -35,7 +35,7 @@ func Enclose(cell, name string, pid int, is func(pid int) bool) error {
 		path = own
 	}
 	dir, err := where.dir(path)
-	if err == nil && !separate {
+	if err == nil && !separate && filepath.Base(dir) != ownPrefix+name {
 		dir, err = enter(filepath.Join(dir, ownPrefix+name), pid)
 	}
 	if err != nil {

@@ -122,6 +122,10 @@ func markDisks(ctx context.Context, c *conn, handle libvirt.Domain, old *mark, d
 	m := *old
 	m.Wanted.Disks = disks
 	m.Hash = m.Wanted.hash()
+	return setMark(ctx, c, handle, &m, impact)
+}
+
+func setMark(ctx context.Context, c *conn, handle libvirt.Domain, m *mark, impact libvirt.DomainModificationImpact) error {
 	text, err := m.element()
 	if err != nil {
 		return err

@@ -126,6 +126,8 @@ func (h *Hypervisor) describe(ctx context.Context, search addressing, c *conn, h
 		d.State, d.Reason = stateOf(libvirt.DomainRunning, int32(libvirt.DomainRunningUnpaused))
 	}
 	d.StartedAt, d.AsAdopted = f.mark.startedAt(), f.adopted()
+	d.Enclosed = !d.Guarded && h.enclosed(d.ID, d.Gen)
+	d.IOUring = slices.ContainsFunc(f.xml.Devices.Disks, usesIOUring)
 	d.Hardware = f.xml.hardware(f.mark.Renamed)
 	d.RequestedGenerationID = f.mark.GenerationID
 	d.AddressBits = f.xml.CPU.addressBits()

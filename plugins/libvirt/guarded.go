@@ -27,6 +27,7 @@ import (
 
 const (
 	monitorName    = "monitor"
+	monitorOption  = "chardev=supervisor,mode=control"
 	monitorTimeout = 5 * time.Second
 	encloseAgain   = 100 * time.Millisecond // between two looks for a guest that is being started
 	cellsKept      = time.Hour              // for a supervisor that still asks whether the guest is gone
@@ -43,7 +44,7 @@ func (h *Hypervisor) Reach(id string, gen uint64) plugins.Reach {
 // monitorArguments gives QEMU a monitor that nobody else uses.
 func monitorArguments(path string) []string {
 	chardev := "socket,id=supervisor,server=on,wait=off,path=" + strings.ReplaceAll(path, ",", ",,")
-	return []string{"-chardev", chardev, "-mon", "chardev=supervisor,mode=control"}
+	return []string{"-chardev", chardev, "-mon", monitorOption}
 }
 
 func (a *argumentsXML) equal(b *argumentsXML) bool {

@@ -104,7 +104,7 @@ func (h *Hypervisor) snapshotRunning(ctx context.Context, f *found, spec plugins
 		return err
 	})
 	taken.Machine = withoutLabels(taken.Machine)
-	if err == nil && f.mark.Guarded { // what it is started with again has no supervisor's monitor
+	if err == nil && strings.Contains(taken.Machine, monitorOption) { // what it is started with again has no supervisor's monitor
 		taken.Machine, err = withMonitor(taken.Machine, "")
 	}
 	if err == nil && len(taken.Machine) > api.SnapshotMachineMax {

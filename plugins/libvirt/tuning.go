@@ -281,7 +281,7 @@ func checkCopyMode(f *found, disk *diskXML, to plugins.Source) error {
 		return api.Errorf(api.CodeConflict, "disk %s uses the page cache, which is unsafe in a SAN pool", disk.Target.Dev).
 			On(api.KindVM, f.xml.Name).Do("stop the VM, and move the volume again")
 	}
-	if disk.Driver == nil || disk.Driver.IO != diskio.IOUring {
+	if !usesIOUring(*disk) {
 		return nil
 	}
 	if diskio.BreaksIOUring(diskio.FileSystem(to)) {
@@ -290,3 +290,5 @@ func checkCopyMode(f *found, disk *diskXML, to plugins.Source) error {
 	}
 	return nil
 }
+
+func usesIOUring(disk diskXML) bool { return disk.Driver != nil && disk.Driver.IO == diskio.IOUring }

@@ -19,6 +19,7 @@ import (
 type GuardingHypervisor interface {
 	plugins.Hypervisor
 	plugins.Updater
+	plugins.Pauser
 	plugins.Guarding
 }
 
@@ -36,13 +37,15 @@ type GuardedGuests struct {
 	Done func(t testing.TB, id string) int
 }
 
-// Guarding checks plugins.Guarding, with two guests, one after the other.
+// Guarding checks plugins.Guarding, with one guest after the other.
 func Guarding(t *testing.T, m GuardedGuests) {
 	s := &guardingSuite{GuardedGuests: m, hypervisorSuite: &hypervisorSuite{Hypervisors{
 		Open: func(t testing.TB) plugins.Hypervisor { return m.Open(t) }, Spec: m.Spec,
 	}}}
 	t.Run("AGuestObeysItsSupervisorAlone", s.obeys)
 	t.Run("AGuestIsStoppedAndLeavesNothing", s.stopped)
+	t.Run("ARunningGuestIsEnclosedAndKilled", s.enclosed)
+	t.Run("AnUnguardedGuestObeysItsHypervisorAgain", s.unguarded)
 }
 
 type guardingSuite struct {

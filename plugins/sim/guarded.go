@@ -59,7 +59,7 @@ func (h *Hypervisor) cell(id string, gen uint64) string {
 
 // asIs is the record as the guest's process shows it now.
 func (h *Hypervisor) asIs(r *record) *record {
-	if r == nil || !r.Spec.Guarded || !r.executing() {
+	if r == nil || !r.hasProcess() || !r.executing() {
 		return r
 	}
 	base := h.cell(r.Spec.ID, r.Spec.Gen)
@@ -69,6 +69,9 @@ func (h *Hypervisor) asIs(r *record) *record {
 	}
 	if empty {
 		return r.ended(api.InstanceStopped, "destroyed")
+	}
+	if r.Enclosed {
+		return r
 	}
 	state, err := os.ReadFile(base + stateSuffix)
 	if err == nil && string(state) == guestRuns {
@@ -231,7 +234,7 @@ func (h *Hypervisor) watchCells() {
 		guarded := 0
 		for _, d := range all {
 			h.watchCell(d, shown)
-			if r := d.record.Load(); r != nil && r.Spec.Guarded {
+			if r := d.record.Load(); r != nil && r.hasProcess() {
 				guarded++
 			}
 		}

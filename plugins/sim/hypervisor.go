@@ -284,7 +284,7 @@ func (h *Hypervisor) Remove(ctx context.Context, id string) error {
 	}
 	d.change(nil)
 	h.dropName(r.Spec.Name, id)
-	if r.Spec.Guarded {
+	if h.config.HostDir != "" {
 		h.removeCells(id)
 	}
 	h.announce(plugins.Event{ID: id, Change: "undefined"})
@@ -443,6 +443,9 @@ func (h *Hypervisor) dropName(name, id string) {
 
 // save makes the record durable, then visible, then known. The caller holds d.mu.
 func (h *Hypervisor) save(d *domain, r *record, change string) error {
+	if err := h.steerProcess(d.record.Load(), r); err != nil {
+		return err
+	}
 	h.keepPrinted(d, r)
 	keepFirmware(d, r, change)
 	if err := h.records.put(d.id, r); err != nil {

@@ -283,6 +283,7 @@ func (h *Hypervisor) checkArrival(in plugins.Arrival, guest *record) error {
 func arrived(in plugins.Arrival, guest *record) (*record, error) {
 	r := guest.with(api.InstancePaused, "migration")
 	r.Spec.Gen, r.Spec.ClusterID, r.Spec.Name, r.Spec.Guarded = in.Gen, in.ClusterID, in.Name, in.Guarded
+	r.Enclosed = false
 	r.Spec.Disks = append([]plugins.DiskSpec(nil), guest.Spec.Disks...)
 	here := func(path string) (plugins.Source, error) {
 		source, ok := in.Files[path]

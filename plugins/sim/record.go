@@ -46,6 +46,8 @@ type record struct {
 
 	LocksLost bool `json:",omitempty"` // see LoseLocks
 
+	Enclosed bool `json:",omitempty"` // the guest is not guarded, but has a process, which follows this record
+
 	Redirect *api.Redirect `json:",omitempty"` // see Hypervisor.Redirect
 }
 
@@ -66,7 +68,7 @@ func (r *record) with(state, reason string) *record {
 // next start is from a new definition.
 func (r *record) ended(state, reason string) *record {
 	out := r.with(state, reason)
-	out.LocksLost = false
+	out.LocksLost, out.Enclosed = false, false
 	if r.Redirect != nil && !r.Redirect.Overlay {
 		out.Redirect = nil
 	}
@@ -85,7 +87,7 @@ func (r *record) domain(bootTime time.Duration) plugins.Domain {
 		ID: r.Spec.ID, Name: r.Spec.Name, Gen: r.Spec.Gen, SpecRevision: r.Spec.SpecRevision,
 		State: r.State, Reason: r.Reason, StartedAt: r.StartedAt, Acceleration: cmp.Or(r.Spec.Hypervisor, "none"),
 		Drift: r.drift(), Pending: slices.Clone(r.Pending), Unsettled: r.Retry, Holding: len(r.Held) > 0, AsAdopted: r.AsAdopted,
-		Guarded: r.Spec.Guarded, Stores: r.stores(),
+		Guarded: r.Spec.Guarded, Enclosed: r.Enclosed, Stores: r.stores(),
 	}
 	if r.executing() {
 		d.CPUModel = plugins.CPUText(r.Spec.CPU)
