@@ -120,6 +120,7 @@ func (a *Agent) addChanges(changes []api.Change) {
 				if n := fsm.Nodes.Get(a.view(), c.Key); n != nil && n.Unschedulable {
 					a.addOwned(a.view()) // those that are off leave it
 				}
+				a.addUnprotected()
 			}
 			a.addArriving(a.view())
 			wakeWaitingForWrites(a, c)

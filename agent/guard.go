@@ -14,32 +14,48 @@ func (a *Agent) settleGuard(ctx context.Context, s *sight) error {
 	if s.executing() {
 		return nil
 	}
-	one, known := a.records.find(s.id)
+	one, _ := a.records.find(s.id)
 	if one.Leased && !guardedRow(s.row) && !a.isSynced() {
 		return &leaselessError{*errNotSynced}
 	}
 	node := fsm.Nodes.Get(s.view, a.config.Name)
-	if s.view.ClusterVersion() < fsm.VersionGuardAtStart || node == nil || fsm.NextGuard(node, s.vm, s.row) == s.row.Guard {
+	changes := s.view.ClusterVersion() >= fsm.VersionGuardAtStart && node != nil && fsm.NextGuard(node, s.vm, s.row) != s.row.Guard
+	unreleased := one.Switching || one.Leased && !guardedRow(s.row) // the supervisor may still have the last guest
+	if !changes && !unreleased {
 		return nil
 	}
-	if err := a.confirmNoGuest(ctx, s); err != nil {
+	if err := a.confirmNoGuest(ctx, s); err != nil || !changes {
 		return err
 	}
-	if !known {
-		one.Gen = s.row.Gen
-	}
-	one.Leased = true
-	if err := a.records.put(s.id, one); err != nil {
-		return err
-	}
-	change := fsm.InstanceGuard{VM: s.id, Gen: s.row.Gen, Node: node.Name, Epoch: a.epoch(),
-		VMRevision: s.vm.Modified, NodeRevision: node.Modified}
-	var err error
-	a.apart(func() { _, err = a.propose(ctx, fsm.GuardInstance.Entry(change)) })
-	if err != nil {
+	if err := a.commitGuard(ctx, s, a.epoch()); err != nil {
 		return &leaselessError{waitingError{"waiting for the cluster to apply its HA mode: " + printable(err.Error())}}
 	}
 	return errAgain
+}
+
+// commitGuard gives the instance its NextGuard, if the VM and the node are still as s shows them. After a success, this node's
+// replica has the change.
+func (a *Agent) commitGuard(ctx context.Context, s *sight, epoch uint64) (err error) {
+	one, known := a.records.find(s.id)
+	if !known {
+		one.Gen = s.row.Gen
+	}
+	one.Leased, one.Switching = true, false
+	if err := a.records.put(s.id, one); err != nil {
+		return err
+	}
+	change := fsm.InstanceGuard{VM: s.id, Gen: s.row.Gen, Node: a.config.Name, Epoch: epoch,
+		VMRevision: s.vm.Modified, NodeRevision: fsm.Nodes.Get(s.view, a.config.Name).Modified}
+	a.apart(func() {
+		var out fsm.Outcome
+		if out, err = a.propose(ctx, fsm.GuardInstance.Entry(change)); err != nil {
+			return
+		}
+		within, cancel := context.WithTimeout(ctx, proposeTimeout)
+		defer cancel()
+		err = a.config.Cluster.State().Wait(within, out.Index)
+	})
+	return err
 }
 
 // confirmNoGuest makes sure that neither the hypervisor nor the supervisor has a guest of the VM. The supervisor would take a new

@@ -17,12 +17,12 @@ func (h *host) setHA(name, mode string) {
 	put(h, fsm.VMs.Put, edited)
 }
 
-func TestLeaseHAIsTurnedOnAndOffByARestart(t *testing.T) {
+func TestLeaseHAIsTurnedOnAndOffByARestartBeforeVersion7(t *testing.T) {
 	t.Parallel()
 	_, hosts := newLog(t, "node1")
 	h := supervised(t, hosts["node1"], t.TempDir())
 	h.start()
-	h.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
+	h.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.Version6}))
 	h.until("the node has a watchdog", func(v *fsm.View) bool { return fsm.Nodes.Get(v, h.name).Guard(api.HALease) != "" })
 	id := h.run(vm("web"))
 	for _, mode := range []string{api.HALease, api.HANone} {

@@ -131,7 +131,9 @@ func (a *Agent) continueGuarded(ctx context.Context, row *api.Instance) error {
 	if err := a.stays(ctx, row.Name, row.Gen); err != nil {
 		return err
 	}
-	a.config.Supervisor.Tell(supervisor.Started{VM: row.Name, Gen: row.Gen})
+	if guardedRow(row) { // a supervisor kills a guest that it hears of and does not have
+		a.config.Supervisor.Tell(supervisor.Started{VM: row.Name, Gen: row.Gen})
+	}
 	return nil
 }
 

@@ -49,6 +49,9 @@ type guest struct {
 
 	pauseError string // why the last pause or resume failed
 
+	protectFailures int    // attempts in a row to protect or release it
+	protectObstacle string // why that cannot be done, or keeps failing
+
 	lockedAt time.Time // when the hypervisor last refused a start for a locked disk; zero: it did not refuse the last one
 
 	resumedAt time.Time // when it was last resumed after a failed write

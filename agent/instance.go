@@ -119,7 +119,15 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 	if (s.frozen() || s.row.Guard != "") && !a.leased() {
 		return verdict{after: guardAgain} // whatever is done to its disks now could meet another owner
 	}
-	return workOnGuest(ctx, a, j, s, waiting)
+	again, err := a.settleProtection(ctx, s)
+	if err != nil {
+		return verdict{err: err}
+	}
+	v := workOnGuest(ctx, a, j, s, waiting)
+	if v.err == nil && again > 0 {
+		v.after = min(cmp.Or(v.after, again), again)
+	}
+	return v
 }
 
 // workOnGuest takes the next step for a VM whose disks are certain to be this node's. waiting is the reader at the job's start.

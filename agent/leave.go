@@ -125,7 +125,7 @@ func (a *Agent) shutDownAll(ctx context.Context, all bool) error {
 	for i, d := range listed {
 		row := fsm.Instances.Get(view, d.ID)
 		opened := row != nil && row.Owner == a.config.Name && row.Guard == api.HAStorage
-		if !executing(d) || !all && !d.Guarded && !opened {
+		if !executing(d) || !all && !a.endsWithLease(d) && !opened {
 			continue
 		}
 		a.log.Info("shutting down VM because this node is stopping", "id", d.ID, "name", d.Name)

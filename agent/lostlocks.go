@@ -50,7 +50,7 @@ func lockCheckDue(a *Agent, s *sight) bool {
 		return false
 	case waitsForSpace(s):
 		return true
-	case s.domain.Guarded: // a hung check keeps its file open, so a killed QEMU could exit with a write in flight
+	case a.needsSupervisor(s.domain): // a hung check keeps its file open, so a killed QEMU could exit with a write in flight
 		return false
 	}
 	return a.config.Clock().Sub(s.guest.locksCheckedAt) >= a.config.Timings.Measure

@@ -72,7 +72,7 @@ type move struct {
 }
 
 // guarded reports whether a guest moves that runs under the lease.
-func (m *move) guarded() bool { return guardedRow(m.o.row) && !m.offer.Off }
+func (m *move) guarded() bool { return (guardedRow(m.o.row) || m.o.domain.Guarded) && !m.offer.Off }
 
 func (m *move) givenUp() error {
 	return api.Errorf(api.CodeUnavailable, "node %s aborted the migration", m.to).On(api.KindVM, m.o.row.VM)

@@ -126,7 +126,7 @@ func (a *Agent) letGo(ctx context.Context, s *sight, row *api.Instance) verdict 
 	}
 	err := a.continueHere(ctx, row)
 	switch {
-	case isWaiting(err), guardedRow(row) && api.CodeOf(err) == api.CodeUnavailable:
+	case isWaiting(err), (guardedRow(row) || s.domain.Guarded) && api.CodeOf(err) == api.CodeUnavailable:
 		return verdict{after: guardAgain}
 	case err != nil && api.CodeOf(err) != api.CodeConflict: // it ended meanwhile
 		return verdict{err: fmt.Errorf("resume VM %s: %w", s.id, err)}
@@ -139,7 +139,7 @@ func (a *Agent) letGo(ctx context.Context, s *sight, row *api.Instance) verdict 
 
 // continueHere lets a guest go on that the log gives to this node.
 func (a *Agent) continueHere(ctx context.Context, row *api.Instance) error {
-	if guardedRow(row) {
+	if d, _, _ := a.domains.find(row.Name); guardedRow(row) || d.Guarded { // its release may not be complete
 		return a.continueGuarded(ctx, row)
 	}
 	within, cancel := context.WithTimeout(ctx, actTimeout)

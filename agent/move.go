@@ -304,6 +304,9 @@ func (m *moving) begin(ctx context.Context) (from, to plugins.Source, err error)
 	}
 	one, _ := a.records.find(m.o.id)
 	if one.Move == nil {
+		if err := m.checkIOUring(); err != nil {
+			return from, to, err
+		}
 		// The row names the other pool: what is here under this ID is a leftover.
 		if err := m.clear(ctx); err != nil {
 			return from, to, err

@@ -43,6 +43,9 @@ type record struct {
 	RestartFrom time.Time `json:"restart_from,omitzero"`
 
 	Leased bool `json:"leased,omitzero"` // the cluster may count on the lease to end the guest, even if an old replica does not say so
+	// Switching says that the running guest is being protected or released: the cluster does not count on the lease for it, and
+	// the supervisor may or may not have it.
+	Switching bool `json:"switching,omitzero"`
 
 	Redirects []api.Redirect `json:"redirects,omitzero"` // as last seen while the guest ran
 

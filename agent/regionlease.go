@@ -172,7 +172,7 @@ func (n Node) RegionLeased(vmID string) bool {
 	d, here, err := a.domains.find(vmID)
 	runs := here && executing(d)
 	if g != nil {
-		return err == nil && g.Limited && (!runs || d.Guarded)
+		return err == nil && g.Limited && (!runs || d.Guarded || g.KillOnly)
 	}
 	return err == nil && known && !starting && !runs
 }

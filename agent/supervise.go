@@ -221,7 +221,7 @@ func (a *Agent) allGone(ctx context.Context) bool {
 	}
 	left := 0
 	for _, d := range listed {
-		if !d.Guarded || !executing(d) {
+		if !a.needsSupervisor(d) || !executing(d) {
 			continue
 		}
 		left++
@@ -309,7 +309,7 @@ func (a *Agent) endStray(ctx context.Context, s *sight) (ended bool, err error) 
 	if !guardedRow(s.row) || !s.executing() || a.underway.has(s.id) {
 		return false, nil
 	}
-	if s.domain.Guarded {
+	if a.needsSupervisor(s.domain) && (s.domain.Guarded || s.domain.Enclosed) { // virsh starts a guest outside its cell
 		if a.config.Supervisor == nil {
 			return false, errors.New("this node has no supervisor, but is running a VM with lease-based HA")
 		}
@@ -317,6 +317,8 @@ func (a *Agent) endStray(ctx context.Context, s *sight) (ended bool, err error) 
 		if !ok || !lease.Stray(lease.Here, guards(status), s.id, s.domain.Gen) {
 			return false, nil
 		}
+	} else if !a.isSynced() {
+		return false, nil // the replica may be older than the guest's release
 	}
 	a.log.Warn("force stopping an HA VM that is running without supervision", "vm", s.row.VM, "id", s.id, "gen", s.domain.Gen)
 	if _, err := a.stop(ctx, s.id, 0); err != nil {

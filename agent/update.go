@@ -182,6 +182,7 @@ func (a *Agent) pendingOf(s *sight) []string {
 	}
 	out = withMissingGenerationID(out, s)
 	out = append(out, a.changedSecrets(s)...)
+	out = append(a.pendingHA(s), out...)
 	if s.guest.pauseError != "" {
 		out = append(out, printable(s.guest.pauseError))
 	}

@@ -95,6 +95,8 @@ func delay(view *fsm.View, vm *api.VM) (note api.Note, ok bool) {
 		return plannote.Advise(note, ": ", cmdline.New("vm migrate %s", vm.Name).For(vm)), true
 	case !vm.On() || i.State == api.InstanceStopped:
 		return note, false
+	case view.ClusterVersion() >= fsm.Version7 && ofLease && vm.HA != api.HAStorage: // its node applies that at once
+		return note, false
 	}
 	note = notReady(text + "at its next restart or migration; a reboot inside the guest is not enough")
 	return plannote.Advise(note, ": ", cmdline.New("vm restart %s", vm.Name).For(vm)), true
