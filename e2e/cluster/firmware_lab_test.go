@@ -63,11 +63,9 @@ func TestRealUEFIVariablesAndTPMStateFailOver(t *testing.T) {
 		s := makeRealHosts(t)
 		s.createSealed(guest)
 		s.Must("vm", "set", "web", "--ha", api.HALease)
-		s.Must("vm", "stop", "web", "--force")
-		s.Must("vm", "start", "web")
 		first, shell := s.shellOf("web", 0)
 		if first.Guard != api.HALease {
-			t.Fatalf("after a restart, the guard is %q", first.Guard)
+			t.Fatalf("the guard is %q", first.Guard)
 		}
 		shell(tpmCommand(tpmDefine), "80020000001300000000")
 		storeInFirmware(shell, "first-01")

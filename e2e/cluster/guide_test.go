@@ -25,8 +25,12 @@ import (
 // end with that status.
 func TestGuideCommandsWork(t *testing.T) {
 	t.Parallel()
-	runGuides(t, filepath.Join(harness.Root(t), "docs"), nil)
+	runGuides(t, filepath.Join(harness.Root(t), "docs"), []guideException{withoutWatchdog})
 }
+
+// withoutWatchdog is there because these nodes have none. The VM runs, but the command says that it is not protected.
+var withoutWatchdog = guideException{page: "high-availability", command: "debvisor vm create db --cpus 1 --memory 256MiB --ha lease",
+	status: 4, step: "turns HA on for a running VM"}
 
 // Each command runs in a shell of its own, but in the reader's one shell, an export would change the commands after it.
 func TestGuideCommandsExportNothing(t *testing.T) {

@@ -19,6 +19,7 @@ type guideException struct {
 
 var guideExceptions = []guideException{
 	{page: "vms", command: "debvisor vm disk detach web data --delete", status: 4, step: "a disk from a running guest"},
+	withoutWatchdog,
 }
 
 func TestTheReleasedGuidesStillWork(t *testing.T) {

@@ -75,9 +75,6 @@ async function turnOnHA() {
   await click('Turn on HA')
   await dialog.getByLabel('Keep a standby copy').check()
   await confirm(page, 'Turn on HA')
-  await click('How to fix')
-  await button(dialog, 'Restart…').click()
-  await confirm(page, 'Restart')
   await main.getByText('1 by a standby').waitFor()
 }
 

@@ -31,7 +31,8 @@ func TestNotificationsAreKeptUntilTheyAreRead(t *testing.T) {
 		c.Must("user", "password", name, "--password-file", file)
 	}
 	c.Must("node", "cordon", "node1") // which serves the page, and stays
-	c.Must("vm", "create", "web", "--cpus", "1", "--memory", "64MiB", "--ha", "lease", "--wait")
+	c.Must("vm", "create", "web", "--cpus", "1", "--memory", "64MiB")
+	c.Must("vm", "set", "web", "--ha", "lease", "--no-wait") // the hosts have no watchdog
 	c.Must("vm", "create", "hers", "--cpus", "1", "--memory", "64MiB", "--off", "--tenant", "lab")
 	c.Must("certificate", "create", "ada", "--life", "1m", "--out", filepath.Join(t.TempDir(), "ada.pem"))
 	pids := map[string]int{}

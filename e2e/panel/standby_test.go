@@ -12,8 +12,7 @@ func TestAStandbyIsAddedSyncedAndPromoted(t *testing.T) {
 	t.Parallel()
 	needs(t)
 	c := harness.Start(t, harness.Options{})
-	if result := c.Run("vm", "create", "db", "--disk", "4MiB", "--ha", "lease"); result.Status != 0 {
-		t.Fatal(result)
-	}
+	c.Must("vm", "create", "db", "--disk", "4MiB")
+	c.Must("vm", "set", "db", "--ha", "lease", "--no-wait") // the hosts have no watchdog
 	browse(t, c, "standby.mjs", shots(t, "standby"))
 }

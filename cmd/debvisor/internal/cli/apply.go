@@ -557,6 +557,11 @@ func (a *app) afterApply(ctx context.Context, c *client.Client, p *proposal, wai
 			problems = append(problems, err)
 			continue
 		}
+		if before, existed := d.Before.(*api.VM); !existed || before.HA != vm.HA {
+			if row, err = a.waitProtected(ctx, c, row); err != nil {
+				problems = append(problems, err)
+			}
+		}
 		done.VMs = append(done.VMs, *row)
 		if !a.structured() {
 			a.printf("vm %s is running%s%s\n", clean(vm.Name), onNode(row), simulatedNote(row))

@@ -37,10 +37,10 @@ func TestWhoConfirmsThatAMachineIsOffIsToldWhatFollows(t *testing.T) {
 // TestWhoCreatesAVMIsToldThatItWouldStayDown, if it is to survive its host.
 func TestWhoCreatesAVMIsToldThatItWouldStayDown(t *testing.T) {
 	t.Parallel()
-	const why = "its host is of class D"
+	const why = "no other node has room"
 	for ha, want := range map[string]bool{api.HALease: true, api.HAStorage: true, api.HANone: false, "": false} {
 		web := api.VM{Meta: meta("web", "default"), CPUs: 1, MemoryBytes: api.GiB, HA: ha}
-		i := api.Instance{Meta: api.Meta{Name: web.ID}, VM: "default/web", Owner: "node1", State: api.InstanceRunning}
+		i := api.Instance{Meta: api.Meta{Name: web.ID}, VM: "default/web", Owner: "node1", State: api.InstanceRunning, Guard: ha}
 		f := newFakeCluster(t, map[string]any{
 			"PUT /v1/vms/web": web, "GET /v1/vms/web": web, "GET /v1/instances": list(i), "GET /v1/instances/" + web.ID: i,
 			"GET /v1/fates": list(api.Fate{VM: "default/web", From: "node1", Reason: why}),

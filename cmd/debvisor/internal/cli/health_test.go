@@ -27,7 +27,7 @@ func TestHealthExitsWith1WhileSomethingIsFailing(t *testing.T) {
 		_, state := health(api.EventHostMemoryLow, "node/node1")
 		return state == api.ConditionOK
 	})
-	u.must("vm create db --memory 64MiB --ha lease") // the host has no watchdog
+	u.must("vm create db --memory 64MiB --ha lease --no-wait") // the host has no watchdog
 	u.eventually("HA is failing", func() bool {
 		status, state := health(api.EventHANotReady, "--tenant", "default")
 		return status == 1 && state == api.ConditionFailing

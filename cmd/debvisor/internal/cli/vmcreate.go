@@ -69,8 +69,13 @@ func createVMCommand(a *app) *cobra.Command {
 			ctx, cancel := context.WithTimeout(ctx, f.wait.timeout)
 			defer cancel()
 			row, err := a.waitVM(ctx, c, made.Tenant, made.Name, api.InstanceRunning)
-			if err == nil && !a.structured() {
+			if err != nil {
+				return nil, err
+			}
+			if !a.structured() {
 				a.printf("vm %s is running%s\n", made.Name, onNode(row)+simulatedNote(row))
+			}
+			if row, err = a.waitProtected(ctx, c, row); err == nil && !a.structured() {
 				a.warnOfFate(ctx, c, row)
 			}
 			return row, err

@@ -2,10 +2,15 @@ package cli
 
 import (
 	"cmp"
+	"context"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // haFlags change what happens to a VM when its host is lost or its guest ends.
@@ -17,7 +22,7 @@ type haFlags struct {
 func (f *haFlags) flags(cmd *cobra.Command) {
 	s := cmd.Flags()
 	s.Var((*haMode)(&f.ha), "ha", "high availability (HA) mode: none or off (default), lease or on (watchdog fencing) "+
-		"or storage (storage fencing); takes effect at the next start or migration")
+		"or storage (storage fencing); the command fails if the running VM cannot be protected")
 	s.StringVar(&f.group, "group", "", "HA group; after a host failure, its VMs restart one at a time, highest priority first")
 	s.IntVar(&f.restart.Attempts, "restart-attempts", 0,
 		"maximum consecutive restarts after the guest stops unexpectedly; 0 for unlimited, -1 for none")
@@ -65,4 +70,52 @@ func (m *haMode) Set(text string) error {
 	aliases := map[string]string{api.SwitchOn: api.HALease, api.SwitchOff: api.HANone}
 	*m = haMode(cmp.Or(aliases[text], text))
 	return nil
+}
+
+// waitProtected blocks until a running VM has the protection of its HA mode, and returns it. It fails as soon as the VM's node
+// reports why it has none. A VM that does not run needs none.
+func (a *app) waitProtected(ctx context.Context, c *client.Client, row *vmRow) (*vmRow, error) {
+	p := a.waitProgress()
+	defer p.end()
+	var o client.ReadOptions
+	var since time.Time // when the node had the change, and was not busy with a migration
+	for {
+		i, why := row.Instance, row.pendingHA()
+		if cmp.Or(row.HA, api.HANone) == api.HANone || !row.On() || i == nil || !i.Executing() || i.Guard == row.HA && why == "" {
+			p.succeeded()
+			return row, nil
+		}
+		switch {
+		case i.SpecRevision < row.Modified || i.Migration != nil:
+			since = a.now()
+		case why != "":
+			return row, notProtected(row, why)
+		case since.IsZero():
+			since = a.now()
+		}
+		if ctx.Err() != nil || a.now().Sub(since) > failedWait { // a node of an older release reports no reason
+			return row, notProtected(row, cmp.Or(why, "node "+row.node()+" has not confirmed the protection"))
+		}
+		p.step("vm %s: waiting for HA protection", row.Name)
+		next, index, err := a.pollVM(ctx, c, row.Tenant, row.Name, o)
+		if err != nil {
+			return row, err
+		}
+		row, o.Index, o.Wait = next, index, waitRound
+	}
+}
+
+// pendingHA is the node's reason why the guest lacks the VM's HA mode; empty: it has reported none.
+func (r *vmRow) pendingHA() string {
+	for _, change := range r.pending() {
+		if field, why, _ := strings.Cut(change, ": "); field == "ha" {
+			return why
+		}
+	}
+	return ""
+}
+
+func notProtected(row *vmRow, why string) error {
+	return api.Errorf(api.CodeConflict, "the HA setting was saved, but is not in effect for the running VM: %s", why).
+		On(api.KindVM, api.Key(row.Tenant, row.Name)).Do("check with: %s", cmdline.New("vm show %s", row.Name).In(row.Tenant))
 }

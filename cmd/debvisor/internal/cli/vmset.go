@@ -77,7 +77,7 @@ func (e *vmEdit) command(a *app) *cobra.Command {
 					return err
 				}
 			}
-			return a.afterEdit(ctx, c, &w, vm)
+			return a.afterEdit(ctx, c, &w, vm, cmd.Flags().Changed("ha"))
 		},
 	}
 	ch.flags(cmd)
@@ -89,14 +89,17 @@ func (e *vmEdit) command(a *app) *cobra.Command {
 }
 
 // afterEdit waits until a running guest has what it can get of the edit, and
-// says what waits.
-func (a *app) afterEdit(ctx context.Context, c *client.Client, w *waiting, vm *api.VM) error {
+// says what waits. setsHA says that the edit names an HA mode, which the guest must get.
+func (a *app) afterEdit(ctx context.Context, c *client.Client, w *waiting, vm *api.VM, setsHA bool) error {
 	if !w.wait {
 		return a.result(vm, "vm %s updated", clean(vm.Name))
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
 	row, err := a.waitEdit(ctx, c, vm)
+	if err == nil && setsHA {
+		row, err = a.waitProtected(ctx, c, row)
+	}
 	if err != nil {
 		return err
 	}

@@ -135,6 +135,7 @@
       keys.set(step, key)
       try {
         const { answer, index } = await send(confirmedChange(step, shown), { key })
+        await step.after?.(answer)
         made.push({ step, index, answer, task: act.others ? undefined : taskIn(answer) })
       } catch (cause) {
         const why = problemOf(cause)

@@ -28,6 +28,7 @@ export interface Step {
   name: string // of the object, for people
   change: Change | ((chosen: Chosen) => Change)
   planned?: (chosen: Chosen) => Change | undefined // whose plan is shown instead, if the change only prepares the work
+  after?: (answer: unknown) => Promise<void> // waits until the change is in effect, and throws a Problem if it is not
   /** The object whose change can be undone through the journal. */
   undo?: Kept
 }
