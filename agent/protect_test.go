@@ -266,3 +266,73 @@ func TestIOUringAndSharedDisksExcludeEachOtherUnderTheLease(t *testing.T) {
 		t.Error("a guest whose writes can outlive it may fail over")
 	}
 }
+
+func TestAPausedGuestStaysPausedWhileHAChanges(t *testing.T) {
+	t.Parallel()
+	h := protecting(t, leased("web"), nil)
+	for _, mode := range []string{api.HANone, api.HALease, api.HANone} {
+		h.pauseWeb(h.id)
+		h.switchTo(mode)
+		if d, _ := h.domain(h.id); d.State != api.InstancePaused {
+			t.Fatalf("ha = %s has left the guest %s", mode, d.State)
+		}
+		h.resumeWeb(h.id)
+		h.writes(h.id)
+	}
+}
+
+func TestHAChangesAfterAMigrationWasAborted(t *testing.T) {
+	t.Parallel()
+	from, to := supervisedTwo(t)
+	from.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
+	id := from.run(leased("web"))
+	started := from.instance(id).StartedAt
+	for i, mode := range []string{api.HANone, api.HALease, api.HANone} {
+		task, before := "move-"+string(rune('a'+i)), from.instance(id).Guard
+		to.ask(task, "web", api.MigrateArgs{CopyStorage: true, BandwidthBytesMax: api.MigrationBandwidthMin})
+		from.until("it migrates", func(v *fsm.View) bool {
+			to.leadMoves(v, task)
+			return fsm.Instances.Get(v, id).Migration != nil && strings.Contains(fsm.Tasks.Get(v, task).Step, api.MigrationPhaseCopying)
+		})
+		from.setHA("web", mode)
+		from.log.must(t, fsm.CancelTask.Entry(fsm.TaskName{Name: task}))
+		from.untilTask(task, api.TaskCancelled)
+		from.until("the guard has changed", func(*fsm.View) bool { return from.instance(id).Guard != before })
+		from.writes(id)
+	}
+	if now := from.instance(id); now.Owner != from.name || !now.StartedAt.Equal(started) {
+		t.Errorf("got %+v, want the first guest", now)
+	}
+}
+
+// lagging is the replica of a node that has just started, and has not reached the leader.
+type lagging struct{ agent.Cluster }
+
+func (lagging) ReadIndex(context.Context) (uint64, error) {
+	return 0, api.Errorf(api.CodeNoLeader, "no leader")
+}
+
+func TestAnOldReplicaKillsNoReleasedGuest(t *testing.T) {
+	t.Parallel()
+	var behind atomic.Bool
+	h := protecting(t, leased("web"), func(c *agent.Config) {
+		if behind.Load() {
+			c.Cluster = lagging{c.Cluster}
+		}
+	})
+	h.switchTo(api.HANone)
+	h.end()
+
+	// The rows are now as they were before the release.
+	h.setHA("web", api.HALease)
+	h.log.must(t, fsm.GuardInstance.Entry(fsm.InstanceGuard{VM: h.id, Gen: h.started.Gen, Node: h.name, Epoch: h.epoch(),
+		VMRevision: h.vm("web").Modified, NodeRevision: fsm.Nodes.Get(h.log.f.Read(), h.name).Modified}))
+	behind.Store(true)
+	h.launch()
+	for range 20 {
+		h.writes(h.id)
+	}
+	if d, _ := h.domain(h.id); !d.StartedAt.Equal(h.started.StartedAt) {
+		t.Errorf("got %+v, want the first guest", d)
+	}
+}

@@ -4,7 +4,6 @@ package cluster_test
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -25,12 +24,12 @@ func TestARunningRealGuestLeavesAndJoinsTheLease(t *testing.T) {
 		s := makeRealHosts(t)
 		s.makeSurvivor(guest)
 		first := s.runs(0)
-		qemu := qemuProcesses(first.Name)
+		qemu := qemuProcesses(first)
 		setHA := func(mode, guard string) {
 			t.Helper()
 			t.Log(s.Must("vm", "set", "web", "--ha", mode).Stdout)
 			s.counts()
-			if is, now := s.runs(0), qemuProcesses(first.Name); is.Guard != guard || len(now) != 1 || !slices.Equal(now, qemu) {
+			if is, now := s.runs(0), qemuProcesses(first); is.Guard != guard || len(now) != 1 || !slices.Equal(now, qemu) {
 				t.Fatalf("with ha = %s, the VM is %+v in process %v, and was in %v", mode, is, now, qemu)
 			}
 		}
@@ -59,14 +58,8 @@ func TestARunningRealGuestLeavesAndJoinsTheLease(t *testing.T) {
 		setHA(api.HALease, api.HALease)
 		s.watch = startWatch(t, first.Name)
 		s.cutForLong(&figures{}, 0)
-		if now := qemuProcesses(first.Name); slices.Contains(now, qemu[0]) {
+		if now := qemuProcesses(first); slices.Contains(now, qemu[0]) {
 			t.Errorf("process %d has outlived its lease", qemu[0])
 		}
 	})
-}
-
-func qemuProcesses(id string) []int {
-	w := &watch{id: id}
-	w.look()
-	return slices.Sorted(maps.Keys(w.found))
 }

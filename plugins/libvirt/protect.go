@@ -2,7 +2,6 @@ package libvirt
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 
@@ -12,32 +11,22 @@ import (
 	"github.com/debvisor/debvisor/ha/cgroup"
 )
 
-// Enclose implements plugins.Guarding. QEMU itself names one of its threads, because any process can copy its command line.
+// Enclose implements plugins.Guarding.
 func (h *Hypervisor) Enclose(ctx context.Context, id string, gen uint64) error {
 	if h.isXen() || h.config.LeaseDir == "" {
 		return api.Errorf(api.CodeConflict, "this node cannot supervise VMs")
 	}
-	return h.onExecuting(ctx, id, gen, func(ctx context.Context, _ *conn, f *found) error {
-		m, err := h.monitor(ctx, f)
-		if err != nil {
-			return err
-		}
-		defer m.close()
-		var cpus []struct {
-			Thread int `json:"thread-id"`
-		}
-		if err := m.ask(ctx, "query-cpus-fast", nil, &cpus); err != nil {
-			return fmt.Errorf("find the VM's process: %w", err)
-		}
-		is := func(thread int) bool { return isQEMU(thread, id) }
-		if len(cpus) == 0 || !is(cpus[0].Thread) {
-			return errors.New("the VM's process is not visible to the agent")
+	return h.onExecuting(ctx, id, gen, func(context.Context, *conn, *found) error {
+		pids := qemuProcesses(id)
+		if len(pids) != 1 { // any process can copy QEMU's command line
+			return fmt.Errorf("cannot identify the VM's process: %d processes have its UUID", len(pids))
 		}
 		h.forgetCells()
 		if err := os.MkdirAll(h.config.LeaseDir, 0o711); err != nil { // #nosec G301 -- QEMU, as another user, passes through
 			return fmt.Errorf("create the directory for the VM's cgroup record: %w", err)
 		}
-		return cgroup.Enclose(h.Reach(id, gen).Cell, fmt.Sprintf("%s.%d", id, gen), cpus[0].Thread, is)
+		is := func(pid int) bool { return isQEMU(pid, id) }
+		return cgroup.Enclose(h.Reach(id, gen).Cell, fmt.Sprintf("%s.%d", id, gen), pids[0], is)
 	})
 }
 

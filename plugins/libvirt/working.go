@@ -61,14 +61,21 @@ func (w silentWork) follow(ctx context.Context, phase *progress.Phase) {
 
 // qemuProcess returns the process ID of a guest's QEMU, or 0.
 func qemuProcess(id string) int {
+	if pids := qemuProcesses(id); len(pids) > 0 {
+		return pids[0]
+	}
+	return 0
+}
+
+func qemuProcesses(id string) (pids []int) {
 	entries, _ := os.ReadDir("/proc") // the next search may succeed
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
 		if err == nil && isQEMU(pid, id) {
-			return pid
+			pids = append(pids, pid)
 		}
 	}
-	return 0
+	return pids
 }
 
 func isQEMU(pid int, id string) bool {
