@@ -336,3 +336,15 @@ func TestAnOldReplicaKillsNoReleasedGuest(t *testing.T) {
 		t.Errorf("got %+v, want the first guest", d)
 	}
 }
+
+func TestTheNextSupervisorKeepsAndReleasesAProtectedGuest(t *testing.T) {
+	t.Parallel()
+	h := protecting(t, vm("web"), nil)
+	h.switchTo(api.HALease)
+	h.crash()
+	h.supervise()
+	h.writes(h.id)
+	h.has(api.HALease)
+	h.switchTo(api.HANone)
+	h.switchTo(api.HALease)
+}
