@@ -63,18 +63,13 @@ func TestAWatchdogThatBitesLaterLengthensTheExpiry(t *testing.T) {
 	s.dog.late = 7 * time.Second
 	s.dog.mu.Unlock()
 	s.supervise()
-	s.until("it registers anew", func(v *fsm.View) bool {
+	s.until("it records the longer time", func(v *fsm.View) bool {
 		n := fsm.Nodes.Get(v, s.name)
-		return n.Epoch > epoch && n.Lease == api.NodeLive && n.Failover.Watchdog == 10*time.Second
+		return n.Epoch == epoch && n.Lease == api.NodeLive && n.Failover.Watchdog == 10*time.Second
 	})
 	n := s.registered()
 	if n.Class() != api.HostClassB || n.Failover.Expiry != 15810*time.Millisecond {
 		t.Errorf("got %+v, %q", n.Failover, n.HostClassText)
 	}
-	if row := s.instance(id); row.Owner != "" {
-		t.Errorf("the VM that ran under the lease is still %s's", row.Owner)
-	}
-	if count := s.lines(id); s.lines(id) != count {
-		t.Error("its guest goes on")
-	}
+	s.writes(id)
 }

@@ -171,7 +171,7 @@ func TestAGuestUnderTheLeaseThatEndsIsStartedAgain(t *testing.T) {
 	}
 }
 
-func TestASupervisorThatIsStartedAgainTrustsNoGuest(t *testing.T) {
+func TestAGuestOutlivesTheCrashOfItsSupervisor(t *testing.T) {
 	t.Parallel()
 	s := supervisedOne(t)
 	s.start()
@@ -180,16 +180,16 @@ func TestASupervisorThatIsStartedAgainTrustsNoGuest(t *testing.T) {
 	started := s.instance(id).StartedAt
 	s.crash()
 	s.supervise()
-	s.until("the guest was started anew", func(*fsm.View) bool {
-		row := s.instance(id)
-		return row.State == api.InstanceRunning && row.StartedAt.After(started)
-	})
-	s.writes(id)
+	restarted := time.Now()
 	s.until("the watchdog is petted", func(*fsm.View) bool {
 		s.dog.mu.Lock()
 		defer s.dog.mu.Unlock()
-		return time.Since(s.dog.petted) < time.Second
+		return s.dog.petted.After(restarted)
 	})
+	s.writes(id)
+	if row := s.instance(id); row.State != api.InstanceRunning || !row.StartedAt.Equal(started) {
+		t.Errorf("the guest of %v is now %+v", started, row)
+	}
 }
 
 func TestANodeWaitsForItsSupervisor(t *testing.T) {

@@ -92,6 +92,9 @@ func TestAVMStaysOnALostHostWhoseWatchdogNeverResets(t *testing.T) {
 func TestTheSetupOfHAChangesEverythingOrNothing(t *testing.T) {
 	t.Parallel()
 	g := newLeased(t)
+	config := *fsm.Configs.Get(g.f.Read(), api.ConfigName)
+	config.PeerLeases = new(false)
+	mustPut(g.cluster, fsm.Configs.Put, config)
 	setUp := func(nodes ...string) *api.Error {
 		args := api.UpdateArgs{Nodes: nodes, Scope: api.UpdateScopeHA, Reboot: api.RebootNever}
 		return g.propose(fsm.SetUpHA.Entry(fsm.HASetup{Task: "setup", Args: args})).Err

@@ -19,7 +19,7 @@ const (
 	handOverConfig   = "timing = \"slow\"\nwatchdog {}\nfailover {\n  profile = \"slow\"\n  lease = \"60s\"\n  watchdog = \"60s\"\n}\n"
 
 	supervisorsArmed = supervisorLog + " | grep -c 'watchdog armed'"
-	lastNumber       = "debvisor vm log web --tail 5 | grep -Eo '[0-9a-f]{8}|!' | tail -n 1"
+	lastNumber       = "debvisor vm log web --tail 5 2>/dev/null | grep -Eo '[0-9a-f]{8}|!' | tail -n 1"
 )
 
 // handOverSite has a guest with HA that writes on the machine.
