@@ -67,7 +67,8 @@ func TestNewTimingsCountAsARenewal(t *testing.T) {
 		}
 	}
 	g.do(fsm.RetimeNode.Entry(fsm.NodeRetime{Node: "node1", Epoch: epoch, Seq: seq + 1, Failover: slow}))
-	if n := fsm.Nodes.Get(g.f.Read(), "node1"); fsm.TimesOf(n).Expiry != slow.Expiry || n.Epoch != epoch || g.row().Modified != before.Modified {
+	n := fsm.Nodes.Get(g.f.Read(), "node1")
+	if fsm.TimesOf(n).Expiry != slow.Expiry || n.Epoch != epoch || g.row().Modified != before.Modified {
 		t.Errorf("got %+v and %+v", n, g.row())
 	}
 	if g.propose(fsm.ExpireNode.Entry(fsm.NodeExpire{Node: "node1", Epoch: epoch, Seq: seq})).Err == nil {

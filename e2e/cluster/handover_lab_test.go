@@ -44,7 +44,8 @@ func TestAGuestWritesThroughTheMaintenanceOfItsHostOnDebian(t *testing.T) {
 	s.handOver("systemctl restart debvisor-supervisor debvisor")
 	s.handOver("kill -9 $(" + supervisorPID + ")")
 
-	s.handOver(`sed -i 's/watchdog = "60s"/watchdog = "70s"/; s/lease = "60s"/lease = "50s"/' /etc/debvisor/agent.hcl; debvisor local setup-ha`)
+	s.handOver(`sed -i 's/watchdog = "60s"/watchdog = "70s"/; s/lease = "60s"/lease = "50s"/' /etc/debvisor/agent.hcl; ` +
+		"debvisor local setup-ha")
 	s.awaitNode(s.machine, "has its new timeouts", func(n api.Node) bool { return n.Failover.Lease == 50*time.Second })
 	s.machine.until("grep -x 35 /sys/class/watchdog/watchdog0/timeout") // Intel's counts twice
 	s.handOver(`sed -i 's/watchdog = "70s"/watchdog = "60s"/' /etc/debvisor/agent.hcl; debvisor local setup-ha`)

@@ -217,7 +217,8 @@ func checkObjectsOfVersion5(t *testing.T, v *fsm.View) {
 
 func checkObjectsOfVersion6(t *testing.T, v *fsm.View) {
 	t.Helper()
-	if config := fsm.Configs.Get(v, api.ConfigName); config == nil || config.PeerLeases == nil || !*config.PeerLeases || config.UnmanagedLimit != 10*time.Minute {
+	if config := fsm.Configs.Get(v, api.ConfigName); config == nil || config.PeerLeases == nil || !*config.PeerLeases ||
+		config.UnmanagedLimit != 10*time.Minute {
 		t.Errorf("the cluster's configuration is %+v", config)
 	}
 	if pool := fsm.Pools.Get(v, "nas"); pool == nil || !pool.RevokeLocks {

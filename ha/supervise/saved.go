@@ -112,7 +112,8 @@ func (p *Process) load(config supervisor.Config) error {
 
 // save writes the state down, and reports whether more than the end of the lease has changed.
 func (p *Process) save(handedOver bool) (changed bool, err error) {
-	next := saved{Version: supervisor.StateVersion, State: p.core.State(), Applied: p.applied, HandedOver: handedOver, Crashes: p.saved.Crashes}
+	next := saved{Version: supervisor.StateVersion, State: p.core.State(), Applied: p.applied, HandedOver: handedOver,
+		Crashes: p.saved.Crashes}
 	changed = next.Version != p.saved.Version || next.HandedOver != p.saved.HandedOver || !next.State.Same(&p.saved.State)
 	if !changed && next.State.End == p.saved.State.End {
 		return false, nil // the messages since have changed nothing, so they may be applied again

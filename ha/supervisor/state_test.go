@@ -29,15 +29,16 @@ func TestASuccessorContinues(t *testing.T) {
 	resumed := step{s(1.2), supervisor.Resumed{VM: "web", Gen: 1, Try: 1}, ""}
 	freezes := step{s(4), tick{}, "freeze web 1, pet"}
 	for name, c := range map[string]struct{ before, after []step }{
-		"with a running guest":      {[]step{resumed}, []step{{s(2), tick{}, "pet"}, freezes}},
-		"an unconfirmed resume":     {nil, []step{{s(2), tick{}, "resume web, pet"}, {s(2.1), tick{}, "pet"}}},
-		"not after the lease":       {nil, []step{{s(5), tick{}, "kill web"}}},
-		"an unconfirmed freeze":     {[]step{freezes}, []step{{s(4.2), frozen{"web", 1, 0}, "freeze web 2"}, {s(5), tick{}, "kill web"}}},
-		"a confirmed freeze":        {[]step{freezes, {s(4.1), frozen{"web", 1, 1}, ""}}, []step{{s(7), tick{}, "pet"}}},
-		"an unconfirmed departure":  {[]step{{s(2), leave{"web", 1}, "settle web 1"}}, []step{{s(3), tick{}, "settle web 2, pet"}}},
-		"an epoch that has ended":   {[]step{{s(2), fenced{1}, "kill web"}}, []step{{s(2.1), lease(1, s(7)), "kill web"}}},
-		"a second deadline":         {[]step{{s(2), supervisor.Limit{VM: "web", Gen: 1, End: s(4)}, ""}}, []step{{s(4), tick{}, "kill web"}}},
-		"a block job, which writes": {[]step{resumed, {s(2), job{"web", 1, true}, ""}}, []step{{s(4), tick{}, "pet"}, {s(5), tick{}, "kill web"}}},
+		"with a running guest":     {[]step{resumed}, []step{{s(2), tick{}, "pet"}, freezes}},
+		"an unconfirmed resume":    {nil, []step{{s(2), tick{}, "resume web, pet"}, {s(2.1), tick{}, "pet"}}},
+		"not after the lease":      {nil, []step{{s(5), tick{}, "kill web"}}},
+		"an unconfirmed freeze":    {[]step{freezes}, []step{{s(4.2), frozen{"web", 1, 0}, "freeze web 2"}, {s(5), tick{}, "kill web"}}},
+		"a confirmed freeze":       {[]step{freezes, {s(4.1), frozen{"web", 1, 1}, ""}}, []step{{s(7), tick{}, "pet"}}},
+		"an unconfirmed departure": {[]step{{s(2), leave{"web", 1}, "settle web 1"}}, []step{{s(3), tick{}, "settle web 2, pet"}}},
+		"an epoch that has ended":  {[]step{{s(2), fenced{1}, "kill web"}}, []step{{s(2.1), lease(1, s(7)), "kill web"}}},
+		"a second deadline":        {[]step{{s(2), supervisor.Limit{VM: "web", Gen: 1, End: s(4)}, ""}}, []step{{s(4), tick{}, "kill web"}}},
+		"a block job, which writes": {[]step{resumed, {s(2), job{"web", 1, true}, ""}},
+			[]step{{s(4), tick{}, "pet"}, {s(5), tick{}, "kill web"}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

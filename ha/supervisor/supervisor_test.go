@@ -227,7 +227,8 @@ func ends() map[string][]step {
 			{s(3), lease(1, s(8)), ""}, {s(4), tick{}, "freeze web 1, pet"},
 		},
 		"a lease is believed for as long as one can last": {
-			{0, lease(1, s(500)), ""}, {0, guard{Guest: web, Epoch: 1}, "accept web"}, {0, started{"web", 1}, "resume web"}, {s(5), tick{}, "kill web"},
+			{0, lease(1, s(500)), ""}, {0, guard{Guest: web, Epoch: 1}, "accept web"}, {0, started{"web", 1}, "resume web"},
+			{s(5), tick{}, "kill web"},
 		},
 		"an older answer does not shorten a lease": append(begin(web), []step{{s(2), lease(1, s(3)), ""}, {s(3), tick{}, "pet"}}...),
 	}
@@ -238,9 +239,11 @@ const notThisEpoch = "refuse web: the epoch does not match the lease"
 // starts is which guests come under the lease at all.
 func starts() map[string][]step {
 	return map[string][]step{
-		"no guard without a lease":    {{0, guard{Guest: web, Epoch: 0}, notThisEpoch}, {0, guard{Guest: web, Epoch: 1}, notThisEpoch}},
-		"no guard of another epoch":   {{0, lease(2, s(5)), ""}, {0, guard{Guest: web, Epoch: 1}, notThisEpoch}, {0, guard{Guest: web, Epoch: 3}, notThisEpoch}},
-		"no guard in the last second": {{0, lease(1, s(5)), ""}, {s(4.1), guard{Guest: web, Epoch: 1}, "refuse web: the lease is about to expire"}},
+		"no guard without a lease": {{0, guard{Guest: web, Epoch: 0}, notThisEpoch}, {0, guard{Guest: web, Epoch: 1}, notThisEpoch}},
+		"no guard of another epoch": {{0, lease(2, s(5)), ""}, {0, guard{Guest: web, Epoch: 1}, notThisEpoch},
+			{0, guard{Guest: web, Epoch: 3}, notThisEpoch}},
+		"no guard in the last second": {{0, lease(1, s(5)), ""},
+			{s(4.1), guard{Guest: web, Epoch: 1}, "refuse web: the lease is about to expire"}},
 		"no guard beside an earlier run": append(begin(web), []step{
 			{s(2), guard{Guest: guest{VM: "web", Gen: 2}, Epoch: 1}, "refuse web: a previous instance of the VM has not stopped yet"}}...),
 		"a guest that nobody guards does not run": {{0, lease(1, s(5)), ""}, {s(1), started{"web", 1}, "kill web"}},
@@ -292,11 +295,12 @@ func moves() map[string][]step {
 		"it stays when it is time to freeze": leaving([]step{
 			{s(4.5), stay{"web", 1}, "freeze web 2"}, {s(4.6), frozen{"web", 1, 2}, ""}, {s(5), tick{}, "pet"}, {s(6), lease(1, s(11)), "resume web"},
 		}...),
-		"it stays when the lease is over":   leaving(step{s(5), stay{"web", 1}, "kill web"}),
-		"it is the other host's: released":  leaving(step{s(3), release{"web", 1}, "kill web"}, step{s(3.1), stay{"web", 1}, ""}),
-		"it leaves when the epoch is over":  leaving(step{s(3), fenced{1}, "kill web"}),
-		"it was frozen, or is not there":    append(begin(web), step{s(4), leave{"web", 1}, "freeze web 1"}, step{s(4), leave{"web", 2}, ""}, step{s(4.1), stay{"web", 1}, ""}),
-		"it has not come into being so far": {{0, lease(1, s(5)), ""}, {s(1), guard{Guest: web, Epoch: 1}, "accept web"}, {s(1), leave{"web", 1}, ""}},
+		"it stays when the lease is over":  leaving(step{s(5), stay{"web", 1}, "kill web"}),
+		"it is the other host's: released": leaving(step{s(3), release{"web", 1}, "kill web"}, step{s(3.1), stay{"web", 1}, ""}),
+		"it leaves when the epoch is over": leaving(step{s(3), fenced{1}, "kill web"}),
+		"it was frozen, or is not there":   append(begin(web), step{s(4), leave{"web", 1}, "freeze web 1"}, step{s(4), leave{"web", 2}, ""}, step{s(4.1), stay{"web", 1}, ""}),
+		"it has not come into being so far": {{0, lease(1, s(5)), ""}, {s(1), guard{Guest: web, Epoch: 1}, "accept web"},
+			{s(1), leave{"web", 1}, ""}},
 	}
 }
 
@@ -322,7 +326,8 @@ func TestAGuestMayLeaveOnceNothingCanLetItGoOn(t *testing.T) {
 // until they are gone the watchdog is not petted.
 func TestANewSupervisorKnowsNothing(t *testing.T) {
 	t.Parallel()
-	sup := supervisor.New(config, leftover{Guest: guest{VM: "web", Gen: 3}}, leftover{Guest: guest{VM: "db", Gen: 1}, Leaving: true}, leftover{Guest: guest{VM: "new", Gen: 2}, Unborn: true})
+	sup := supervisor.New(config, leftover{Guest: guest{VM: "web", Gen: 3}}, leftover{Guest: guest{VM: "db", Gen: 1}, Leaving: true},
+		leftover{Guest: guest{VM: "new", Gen: 2}, Unborn: true})
 	play(t, sup, []step{
 		{0, tick{}, "kill db, kill new, kill web"},
 		{s(0.5), lease(1, s(5)), ""},

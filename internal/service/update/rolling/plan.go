@@ -20,7 +20,8 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 	var finished []string
 	simulated := false
 	drains := c.drains(context.Background(), view, args) // asking the hosts has its own time limit
-	var resumed string                                   // a node that the last update has left cordoned, and that takes VMs again before the later ones are drained
+	// A node that the last update has left cordoned takes VMs again before the later ones are drained.
+	var resumed string
 	for _, node := range c.ordered(view) {
 		if !args.Selects(node.Name) {
 			continue
