@@ -28,10 +28,13 @@ func (c *Cluster) keptCPU(vm *api.VM) string {
 
 func (r *request) keepsCPU(h *host) bool { return r.keptCPU == "" || cpumodel.Offers(h.row, r.keptCPU) }
 
-// hardwareScore ranks nodes first by whether the guest finds its usual CPU, and then its machine type. These are no filters, so that
-// they block no recovery.
+// hardwareScore ranks nodes first by whether the guest finds its usual CPU, then its machine type, and then the fencing of its
+// HA mode. These are no filters, so that they block no recovery.
 func (r *request) hardwareScore(h *host) float64 {
 	score := r.strategyScore(h)
+	if r.vm.HA == api.HALease || r.vm.HA == api.HAStorage {
+		score = prefer(r.isFenced(h), score)
+	}
 	if r.machine != "" {
 		score = prefer(!machinetype.Lacks(h.row, r.machine), score)
 	}
@@ -40,6 +43,8 @@ func (r *request) hardwareScore(h *host) float64 {
 	}
 	return score
 }
+
+func (r *request) isFenced(h *host) bool { return h.row.Guard(r.vm.HA) != "" }
 
 func prefer(preferred bool, score float64) float64 {
 	if preferred {

@@ -177,6 +177,8 @@ func (r *request) whyBest(h *host, fitting int) string {
 		return fmt.Sprintf("%s is the best node with the VM's machine type %s; %d nodes are eligible", name, r.machine, fitting)
 	case r.vm.Standby != nil && !r.keepsStandby(h) && slices.ContainsFunc(r.c.nodes, r.keepsStandby):
 		return fmt.Sprintf("%s is the best of %d eligible nodes, apart from that of the standby", name, fitting)
+	case r.isFenced(h) && slices.ContainsFunc(r.c.nodes, func(other *host) bool { return r.fits(other) && !r.isFenced(other) }):
+		return fmt.Sprintf("%s is the best node with fencing for the VM's HA mode; %d nodes are eligible", name, fitting)
 	case r.strategy == api.StrategyPack:
 		return fmt.Sprintf("%s is the fullest of %d eligible nodes", name, fitting)
 	}

@@ -32,6 +32,7 @@ func TestGuestsRunThroughTheReplacementOfTheirSupervisor(t *testing.T) {
 			text := readFile(t, file)
 			s.editConfig(i, "sim {", "lisen = 1\nsim {")
 			s.inside(i, 2, "supervisor", "--reload", "--config", file)
+			s.endSupervisor(i, guardian.RestartSignal, 0) // the next one has only the former settings
 			s.editConfig(i, "lisen = 1\n", "")
 			s.editConfig(i, `watchdog  = "10s"`, "")
 			s.inside(i, 4, "supervisor", "--reload", "--config", file)

@@ -59,7 +59,7 @@ func (r *relay) next() supervisor.Status {
 	result := make(chan error, 1)
 	r.process, r.result = process, result
 	go func() { result <- process.Run(r.t.Context()); close(result) }()
-	r.t.Cleanup(func() { <-result })
+	r.t.Cleanup(func() { r.t.Log("the supervisor has ended:", <-result) })
 	return r.status()
 }
 
@@ -80,7 +80,7 @@ func (r *relay) exit() {
 func (r *relay) die() {
 	breaks := func(err error) { r.mu.Lock(); defer r.mu.Unlock(); r.broken = err }
 	breaks(errors.New("no such device"))
-	<-r.result
+	r.t.Log("the supervisor has ended:", <-r.result)
 	breaks(nil)
 }
 

@@ -169,6 +169,13 @@ func simulateFailover(r *service.Report) *failover {
 	return f
 }
 
+// awaitsLease reports whether a VM's node has yet to see that it is to protect the VM, and could.
+func awaitsLease(view *fsm.View, vm *api.VM, i *api.Instance) bool {
+	node := fsm.Nodes.Get(view, i.Owner)
+	return view.ClusterVersion() >= fsm.Version7 && i.Guard == "" && i.SpecRevision < vm.Modified && node != nil &&
+		node.Guard(vm.HA) == api.HALease
+}
+
 func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 	const text = "vm %s would not fail over: %s"
 	c := r.Check(&vm.Meta, api.EventHANotReady)
@@ -182,6 +189,8 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 		c.Fail(text, i.VM, "the cluster has no leader").Because(authz.KindCluster, r.Cluster().Name)
 	case fsm.FailoverOff(r.View) != "":
 		c.Fail(text, i.VM, "failover is disabled").Because(authz.KindCluster, r.Cluster().Name)
+	case awaitsLease(r.View, vm, i):
+		c.Unknown("node %s is about to protect vm %s", i.Owner, i.VM)
 	case simulated && !fate.Survives:
 		c.Fail(text, i.VM, fate.Reason)
 		adviseFailover(r.View, c, vm, i)

@@ -557,10 +557,13 @@ func (a *app) afterApply(ctx context.Context, c *client.Client, p *proposal, wai
 			problems = append(problems, err)
 			continue
 		}
-		if before, existed := d.Before.(*api.VM); !existed || before.HA != vm.HA {
-			if row, err = a.waitProtected(ctx, c, row); err != nil {
-				problems = append(problems, err)
-			}
+		if before, existed := d.Before.(*api.VM); !existed {
+			row, err = a.waitProtected(ctx, c, row)
+		} else if before.HA != vm.HA {
+			row, err = a.waitTurnedOn(ctx, c, row)
+		}
+		if err != nil {
+			problems = append(problems, err)
 		}
 		done.VMs = append(done.VMs, *row)
 		if !a.structured() {

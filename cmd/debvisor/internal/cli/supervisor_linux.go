@@ -51,7 +51,7 @@ that. Watchdog fencing is untested on real hardware.`,
 			if err == nil {
 				settings, err = config.SupervisorSettings()
 			}
-			if last, ok := node.LastSupervisorSettings(cmp.Or(file, configDefault)); err != nil && ok && !checkStop && !reload {
+			if last, ok := config.LastSupervisorSettings(cmp.Or(file, configDefault)); err != nil && ok && !checkStop && !reload {
 				fmt.Fprintln(a.errOut, "warning: using the previous supervisor's settings, because the configuration is invalid:", err)
 				settings, err = last, nil
 			}

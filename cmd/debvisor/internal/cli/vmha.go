@@ -86,6 +86,8 @@ func (a *app) waitProtected(ctx context.Context, c *client.Client, row *vmRow) (
 			return row, nil
 		}
 		switch {
+		case row.unmanaged:
+			return row, notProtected(row, "the agent of node "+row.node()+" is away")
 		case i.SpecRevision < row.Modified || i.Migration != nil:
 			since = a.now()
 		case why != "":
@@ -103,6 +105,23 @@ func (a *app) waitProtected(ctx context.Context, c *client.Client, row *vmRow) (
 		}
 		row, o.Index, o.Wait = next, index, waitRound
 	}
+}
+
+// waitTurnedOn is waitProtected for a VM that existed before. It also fails if the VM would not restart elsewhere, unless it has a
+// standby, which may need hours for its first copy.
+func (a *app) waitTurnedOn(ctx context.Context, c *client.Client, row *vmRow) (*vmRow, error) {
+	row, err := a.waitProtected(ctx, c, row)
+	if err != nil || cmp.Or(row.HA, api.HANone) == api.HANone || row.Standby != nil || row.state() != api.InstanceRunning {
+		return row, err
+	}
+	rows := []vmRow{*row}
+	if err := fatesOf(ctx, c, row.Tenant, rows); err != nil {
+		return row, err
+	}
+	if fate := rows[0].Fate; fate != nil && !fate.Survives {
+		return row, notProtected(row, "it would not restart after a host failure: "+fate.Reason)
+	}
+	return row, nil
 }
 
 // pendingHA is the node's reason why the guest lacks the VM's HA mode; empty: it has reported none.

@@ -35,3 +35,16 @@ func TestTurningOnHAFailsIfTheRunningVMIsNotProtected(t *testing.T) {
 		}
 	}
 }
+
+func TestTurningOnHAFailsIfTheVMWouldNotRestartElsewhere(t *testing.T) {
+	t.Parallel()
+	const why = "its disk is local"
+	web := api.VM{Meta: meta("web", "default"), CPUs: 1, MemoryBytes: api.GiB, HA: api.HALease}
+	i := api.Instance{Meta: api.Meta{Name: web.ID}, VM: "default/web", Owner: "node1", State: api.InstanceRunning,
+		SpecRevision: web.Modified, Guard: api.HALease}
+	f := newFakeCluster(t, map[string]any{"PUT /v1/vms/web": web, "GET /v1/vms/web": web, "GET /v1/instances": list(i),
+		"GET /v1/instances/" + web.ID: i, "GET /v1/fates": list(api.Fate{VM: "default/web", From: "node1", Reason: why})})
+	if got := f.command(t, "vm", "set", "web", "--ha", "lease"); got.status == statusDone || !strings.Contains(got.err, why) {
+		t.Errorf("status %d, it says %q", got.status, got.err)
+	}
+}

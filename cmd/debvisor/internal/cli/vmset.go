@@ -98,13 +98,17 @@ func (a *app) afterEdit(ctx context.Context, c *client.Client, w *waiting, vm *a
 	defer cancel()
 	row, err := a.waitEdit(ctx, c, vm)
 	if err == nil && setsHA {
-		row, err = a.waitProtected(ctx, c, row)
+		row, err = a.waitTurnedOn(ctx, c, row)
 	}
 	if err != nil {
 		return err
 	}
 	if a.structured() {
 		return a.emit(row)
+	}
+	if row.unmanaged {
+		a.printf("vm %s updated; the change waits for the agent of node %s\n", clean(row.Name), clean(row.node()))
+		return nil
 	}
 	if row.state() != api.InstanceRunning {
 		a.printf("vm %s updated; it is %s\n", clean(row.Name), row.state())
@@ -128,13 +132,13 @@ func (a *app) waitEdit(ctx context.Context, c *client.Client, vm *api.VM) (*vmRo
 			return nil, err
 		}
 		i := row.Instance
-		if i == nil || i.State != api.InstanceRunning || i.SpecRevision >= vm.Modified {
+		if i == nil || i.State != api.InstanceRunning || i.SpecRevision >= vm.Modified || row.unmanaged {
 			p.succeeded()
 			return row, nil
 		}
 		if ctx.Err() != nil {
 			why := "its node has not responded yet"
-			if len(i.Pending) > 0 {
+			if len(i.Pending) > 0 && row.State != api.StateUnknown { // a silent node's reasons are about earlier changes
 				why = i.Pending[0]
 			}
 			return nil, api.Errorf(api.CodeUnavailable, "the change was saved, but not yet applied to the running VM: %s", why).

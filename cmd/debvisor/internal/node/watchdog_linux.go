@@ -63,9 +63,10 @@ func checkSimulated(field string, timeout time.Duration) error {
 	return nil
 }
 
-// LastSupervisorSettings are those of the last supervisor in the default run_dir, if it has read that file and has not stopped.
-func LastSupervisorSettings(file string) (guardian.Settings, bool) {
-	s, ok := guardian.Running(runDirDefault)
+// LastSupervisorSettings are those of the last supervisor in the run_dir, if it has read that file and has not stopped. The rest of
+// the configuration may be invalid.
+func (c *Config) LastSupervisorSettings(file string) (guardian.Settings, bool) {
+	s, ok := guardian.Running(c.RunDir)
 	file, _ = filepath.Abs(file) // then it does not match
 	return s, ok && (s.File == file || s.File == "" && file == ConfigDefault)
 }
