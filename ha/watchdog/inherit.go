@@ -1,6 +1,7 @@
 package watchdog
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 
 const (
 	descriptorsDir = "/proc/self/fd"
+	charDevicesDir = "/sys/dev/char"
 	storedName     = "FDNAME=watchdog"
 )
 
@@ -21,12 +23,25 @@ const (
 func descriptor() (fd int, device string) {
 	entries, _ := os.ReadDir(descriptorsDir) // then opening the device reports that it is busy
 	for _, e := range entries {
-		device, _ := os.Readlink(filepath.Join(descriptorsDir, e.Name()))
-		if fd, err := strconv.Atoi(e.Name()); err == nil && strings.HasPrefix(device, devDir+"/watchdog") {
-			return fd, device
+		if fd, err := strconv.Atoi(e.Name()); err == nil && strings.HasPrefix(deviceName(fd), "watchdog") {
+			return fd, filepath.Join(devDir, deviceName(fd))
 		}
 	}
 	return -1, ""
+}
+
+// deviceName is the kernel's name for an open character device, or empty. It goes by the device's number, because the path of a
+// descriptor changes when the mount namespace that opened it ends, as that of a service does.
+func deviceName(fd int) string {
+	var stat unix.Stat_t
+	if unix.Fstat(fd, &stat) != nil || stat.Mode&unix.S_IFMT != unix.S_IFCHR {
+		return ""
+	}
+	target, err := os.Readlink(fmt.Sprintf("%s/%d:%d", charDevicesDir, unix.Major(stat.Rdev), unix.Minor(stat.Rdev)))
+	if err != nil {
+		return ""
+	}
+	return filepath.Base(target)
 }
 
 // inherited returns nil unless a predecessor or systemd has left a watchdog open in this process.
