@@ -25,7 +25,8 @@ func TestPlansWarnOfHAThatCannotWork(t *testing.T) {
 	edit := func(query, fields string) answer {
 		return s.want(200, "PUT", path+query, with(fields), "If-Match", s.tagOf(path))
 	}
-	mentions(t, edit("&plan=true", `"ha":"lease"`), "debvisor vm restart web --tenant shop", "no watchdog")
+	mentions(t, edit("&plan=true", `"ha":"lease"`), "no watchdog")
+	mentions(t, edit("&plan=true", `"ha":"storage"`), "debvisor vm restart web --tenant shop")
 	edit("", `"ha":"lease"`)
 	mentions(t, edit("&plan=true", `"ha":"lease",`+disk), "local pool local")
 	if plan := edit("&plan=true", `"ha":"lease","description":"other"`); strings.Contains(string(plan.body), api.PlanWarning) {

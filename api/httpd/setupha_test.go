@@ -52,9 +52,7 @@ func TestAHostWithoutHostCommandsGetsItsCommand(t *testing.T) {
 	if plan := s.want(200, "POST", setUpHAPath+"?plan=true", `{}`); !strings.Contains(string(plan.body), "debvisor local setup-ha") {
 		t.Errorf("got %s", plan.body)
 	}
-	if done := s.want(200, "POST", setUpHAPath, `{}`); strings.Contains(string(done.body), api.TaskUpdate) {
-		t.Errorf("got %s", done.body)
-	}
+	mentions(t, s.want(409, "POST", setUpHAPath, `{}`), "skipped: node1")
 	if config := s.want(200, "GET", "/v1/config/"+api.ConfigName, ""); strings.Contains(string(config.body), `"peer_leases":false`) {
 		t.Errorf("got %s", config.body)
 	}
