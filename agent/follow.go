@@ -125,9 +125,7 @@ func (a *Agent) addChanges(changes []api.Change) {
 			a.addArriving(a.view())
 			wakeWaitingForWrites(a, c)
 			checkHostLimit(a)
-		case api.KindNetwork, api.KindFirewall, api.KindConfig: // which says what guests reach through their node
-			a.queue.add(keyNetworks)
-		case api.KindDNSZone:
+		case api.KindNetwork, api.KindFirewall, api.KindDNSZone, api.KindConfig: // which says what guests reach through their node
 			a.queue.add(keyNetworks)
 		case api.KindPool:
 			a.stored.dropPool(c.Key) // it may lie elsewhere now

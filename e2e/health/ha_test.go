@@ -1,6 +1,8 @@
 package health_test
 
 import (
+	"testing"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 )
@@ -37,6 +39,28 @@ func guardWeb(w *world) {
 	i := w.webInstance()
 	w.do(fsm.GuardInstance.Entry(fsm.InstanceGuard{VM: i.Name, Gen: i.Gen, Node: i.Owner, Epoch: i.OwnerEpoch,
 		VMRevision: fsm.VMs.Get(w.view(), web).Modified, NodeRevision: fsm.Nodes.Get(w.view(), i.Owner).Modified}))
+}
+
+func TestAVMThatIsAboutToBeProtectedIsNotToldToRestart(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	protectWeb(w)
+	w.editWeb(func(vm *api.VM) { vm.HA = api.HANone })
+	rebootNode2(api.HostClassB)(w)
+	report := func() {
+		i := w.webInstance()
+		w.do(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: i.Name, Gen: i.Gen, Node: i.Owner, Epoch: i.OwnerEpoch,
+			State: api.InstanceRunning, SpecRevision: fsm.VMs.Get(w.view(), web).Modified}))
+	}
+	report()
+	w.editWeb(func(vm *api.VM) { vm.HA = api.HALease })
+	if c := haPromise().current(w); c.State != api.ConditionUnknown {
+		t.Errorf("before its node has seen the change: got %+v", c)
+	}
+	report()
+	if c := haPromise().current(w); c.State != api.ConditionFailing {
+		t.Errorf("after its node has failed to protect it: got %+v", c)
+	}
 }
 
 func haPromise() promise {

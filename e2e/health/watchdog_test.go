@@ -154,14 +154,12 @@ func leaveUnused(w *world, node, obstacle string) {
 
 func TestUnusedWatchdogsAreOfferedTogetherWithPeerLeases(t *testing.T) {
 	t.Parallel()
-	const both = "one at a time (node1, node3): " + localSetUp
 	for name, test := range map[string]struct {
 		node1, node3 string // obstacles
 		advice       remedy
 	}{
 		"with host commands":    {"", "", run("cluster setup-ha")},
 		"with them on one node": {"", noHostCommands, agreeing("on node node3: " + localSetUp).run("cluster setup-ha")},
-		"without host commands": {noHostCommands, noHostCommands, agreeing(both).run("cluster setup-ha")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -178,6 +176,22 @@ func TestUnusedWatchdogsAreOfferedTogetherWithPeerLeases(t *testing.T) {
 				t.Error("peer leases are still off")
 			}
 		})
+	}
+}
+
+func TestHostsWithoutHostCommandsAreSetUpByHand(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withWatchdog(w)
+	w.cli("cluster", "set", "--peer-leases=false")
+	leaveUnused(w, "node1", noHostCommands)
+	leaveUnused(w, "node3", noHostCommands)
+	byHand("one at a time (node1, node3): "+localSetUp, func(w *world) {
+		w.repairHost("node1")
+		w.repairHost("node3")
+	}).follow(w, haOffer)
+	if c := haOffer.current(w); c.State != "" {
+		t.Errorf("after the setup, health has %+v", c)
 	}
 }
 

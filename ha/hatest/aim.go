@@ -78,12 +78,17 @@ func Aim(mutant string, try uint64) (Plan, bool) {
 	case "all hosts are waited for alike", "a watchdog that bites later will do":
 		aimTimes(&p, host, within)
 	default:
-		aimed := aimAtHandOvers(&p, within, add) || aimAtProtection(&p, within)
-		if !aimed && !aimAtPeers(&p, within, add) && !aimAtLeaves(&p, host, within, add) && !aimAtMoves(&p, within, add) {
+		if !aimAtOthers(&p, host, within, add) {
 			return Draw(try, 4*time.Minute), false
 		}
 	}
 	return p, true
+}
+
+// aimAtOthers is false if no group of mutants has an aim for that of the plan.
+func aimAtOthers(p *Plan, host int, within func(time.Duration) time.Duration, add func(time.Duration, string, int, time.Duration)) bool {
+	return aimAtHandOvers(p, within, add) || aimAtProtection(p, within) || aimAtPeers(p, within, add) ||
+		aimAtLeaves(p, host, within, add) || aimAtMoves(p, within, add)
 }
 
 // aimAtStorage cuts hosts off whose guests go on until the storage shuts them out.

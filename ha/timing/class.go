@@ -50,7 +50,7 @@ func Advice(reset time.Duration) string {
 			break
 		}
 	}
-	return "set failover { " + setting + " } in the agent's configuration, and run: debvisor local setup-ha"
+	return "set failover { " + setting + " } in the agent's configuration, then reload debvisor-supervisor and restart debvisor"
 }
 
 // watched names the watchdog that the class rests on.

@@ -17,8 +17,8 @@ func judgeSetUp(r *service.Report) {
 	}
 	c := r.Check(r.Cluster(), notSetUpHA)
 	r.AdviseSetUp(c, unused...)
-	if !fsm.PeerLeasesOn(r.View) && r.View.ClusterVersion() >= fsm.Version6 {
-		c.Repair(cmdline.SetUpHA()) // a host's own setup cannot turn peer leases on
+	if !fsm.PeerLeasesOn(r.View) && r.View.ClusterVersion() == fsm.Version6 {
+		c.Repair(cmdline.SetUpHA()) // a host's own setup cannot turn peer leases on; later, they are off only by choice
 	}
 	c.Missing("these nodes have a watchdog for automatic failover, but do not use it: %s", service.FirstOf(unused))
 }

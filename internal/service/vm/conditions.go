@@ -172,8 +172,8 @@ func simulateFailover(r *service.Report) *failover {
 // awaitsLease reports whether a VM's node has yet to see that it is to protect the VM, and could.
 func awaitsLease(view *fsm.View, vm *api.VM, i *api.Instance) bool {
 	node := fsm.Nodes.Get(view, i.Owner)
-	return view.ClusterVersion() >= fsm.Version7 && i.Guard == "" && i.SpecRevision < vm.Modified && node != nil &&
-		node.Guard(vm.HA) == api.HALease
+	edited := i.SpecRevision != 0 && i.SpecRevision < vm.Modified // since its guest has started
+	return view.ClusterVersion() >= fsm.Version7 && i.Guard == "" && edited && node != nil && node.Guard(vm.HA) == api.HALease
 }
 
 func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
