@@ -122,7 +122,11 @@ func (w *world) beginMove(m *move) {
 			begun, m.begun = true, out.Index
 		}
 	})
-	w.until(m, func() bool { return begun }, func() {
+	seen := func() bool { // as the agent, which goes on only if its own replica shows the migration
+		shown := w.view(m.from).instances[m.vm].move
+		return begun && shown != nil && shown.Begun == m.begun
+	}
+	w.until(m, seen, func() {
 		w.send(m.from, m.to, &m.to.process, func() { w.receive(m) })
 		w.until(m, func() bool { return m.to.find(m.vm, m.gen+1) != nil }, func() { w.copyGuest(m) })
 	})

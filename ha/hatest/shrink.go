@@ -1,5 +1,7 @@
 package hatest
 
+import "slices"
+
 // shrinkRunsMax bounds how many runs it takes to make a plan smaller.
 const shrinkRunsMax = 2000
 
@@ -30,12 +32,13 @@ func Shrink(plan Plan) Plan {
 		}
 	}
 	for n := len(plan.VMs) - 1; n > 0; n-- {
-		if next := plan; true {
-			if next.VMs = plan.VMs[:n]; !fails(next) {
-				break
-			}
-			plan = next
+		next := plan
+		next.VMs = plan.VMs[:n]
+		next.Faults = slices.DeleteFunc(slices.Clone(plan.Faults), func(f Fault) bool { return f.VM >= n })
+		if !fails(next) {
+			break
 		}
+		plan = next
 	}
 	return shrinkFaults(plan, fails)
 }
