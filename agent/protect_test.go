@@ -138,13 +138,19 @@ func TestTheSupervisorHasTheGuestWheneverItsGuardIsProposed(t *testing.T) {
 	}
 }
 
-func TestALostLeaseKillsAProtectedGuestButNoReleasedOne(t *testing.T) {
-	t.Parallel()
+// releasedAndProtected runs web, which was released while it ran, and db, which was protected while it ran.
+func releasedAndProtected(t *testing.T) (*protectingHost, string) {
 	h := protecting(t, leased("web"), nil)
 	h.switchTo(api.HANone)
 	db := h.run(vm("db"))
 	h.setHA("db", api.HALease)
 	h.until("db is protected", func(*fsm.View) bool { return h.instance(db).Guard == api.HALease })
+	return h, db
+}
+
+func TestALostLeaseKillsAProtectedGuestButNoReleasedOne(t *testing.T) {
+	t.Parallel()
+	h, db := releasedAndProtected(t)
 	cell := h.hv.Reach(db, h.instance(db).Gen).Cell
 	h.end()
 	h.until("the supervisor has killed db", func(*fsm.View) bool {
@@ -159,11 +165,7 @@ func TestALostLeaseKillsAProtectedGuestButNoReleasedOne(t *testing.T) {
 
 func TestAStoppingAgentShutsDownAProtectedGuestButNoReleasedOne(t *testing.T) {
 	t.Parallel()
-	h := protecting(t, leased("web"), nil)
-	h.switchTo(api.HANone)
-	db := h.run(vm("db"))
-	h.setHA("db", api.HALease)
-	h.until("db is protected", func(*fsm.View) bool { return h.instance(db).Guard == api.HALease })
+	h, db := releasedAndProtected(t)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if err := h.agent.Leave(ctx, false); err != nil {

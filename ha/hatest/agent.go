@@ -198,7 +198,8 @@ func (w *world) agentDoes(h *host, effects []lease.Effect) {
 			w.tell(h, supervisor.Lease{Epoch: effect.Epoch, End: end, Length: effect.Length})
 		case lease.KillGuests:
 			if effect.Epoch > 0 {
-				w.tell(h, supervisor.Fenced{Epoch: effect.Epoch})
+				// As the agent, which settles the guards once the supervisor has heard it.
+				w.tellThen(h, supervisor.Fenced{Epoch: effect.Epoch}, func() { w.at(0, &h.process, func() { w.adopt(h) }) })
 			}
 		case lease.Register:
 			w.register(h)

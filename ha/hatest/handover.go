@@ -89,7 +89,7 @@ func (w *world) forgetPeer(h *host) {
 	}
 }
 
-// stepAndSave returns the effects that are carried out, and whether the supervisor lives to confirm the event.
+// stepAndSave returns the effects that take place, and whether the supervisor lives to confirm the event.
 func (w *world) stepAndSave(h *host, e supervisor.Event) (effects []supervisor.Effect, alive bool) {
 	o := &h.handOver
 	effects = h.sup.Step(h.local(), e)
@@ -131,7 +131,7 @@ func (w *world) supervisorDies(h *host, gap time.Duration) {
 	w.at(gap, &h.qemu, func() { w.startSupervisor(h) })
 }
 
-// killSupervisor carries out the faults that end a supervisor.
+// killSupervisor injects the faults that end a supervisor.
 func (w *world) killSupervisor(h *host, kind string) {
 	switch kind {
 	case FaultDoomSup:
@@ -188,7 +188,8 @@ func (w *world) deliver(h *host, a *agent, m message) {
 func (a *agent) confirmed(n uint64) {
 	for len(a.unseen) > 0 && a.unseen[0].n <= n {
 		m := a.unseen[0]
-		if a.unseen = a.unseen[1:]; m.seen != nil {
+		a.unseen = a.unseen[1:]
+		if m.seen != nil {
 			m.seen()
 		}
 	}

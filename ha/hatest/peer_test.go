@@ -99,3 +99,13 @@ func TestPeerLeasesSpareHealthyGuests(t *testing.T) {
 		}
 	}
 }
+
+// With seed 1377, a source's replica lags behind its migration. With 1575, a host is removed while a guest arrives.
+func TestMigrationsMeetALaggingReplicaAndARemoval(t *testing.T) {
+	t.Parallel()
+	for _, seed := range []uint64{1377, 1575} {
+		if r := hatest.Run(hatest.DrawPeers(seed, runLength)); r.Failed() {
+			t.Errorf("seed %d: %s%s", seed, r.Violation, r.Stuck)
+		}
+	}
+}

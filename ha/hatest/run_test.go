@@ -143,7 +143,7 @@ func TestNoVMRunsTwice(t *testing.T) {
 		"committed node.register", "committed node.expire", "committed node.confirm_off", "committed instance.assign", "committed instance.fence", "committed instance.report",
 		"committed instance.migrate.begin", "committed instance.migrate.commit", "committed instance.migrate.abort",
 		"guest handed over", "guest handed over that its storage guards", "move broke off",
-		"source of a move lost", "destination of a move lost", "both ends of a move lost", "storage is to shut out the source of a move", "registers again with other times",
+		"source of a move lost", "destination of a move lost", "storage is to shut out the source of a move", "registers again with other times",
 		"refused node.register", "refused node.expire", "refused instance.assign",
 		"election", "entry of a former leader committed later", "leader replaced without knowing it",
 		"freeze", "kill", "guard refused", "start given up", "slow start", "guest cannot be killed", "guest does not answer",
@@ -269,6 +269,22 @@ func TestAFrozenGuestStaysFrozenWhenItsAgentDiesBeforeItMoves(t *testing.T) {
 				{At: cut, Kind: hatest.FaultIsolate, Host: hatest.HostRunner, For: 15 * time.Second},
 				{At: move, Kind: hatest.FaultMove, Host: hatest.HostRunner, For: time.Second},
 				{At: move + 500*time.Millisecond, Kind: hatest.FaultKill, Host: hatest.HostRunner, For: time.Second},
+			}}
+	})
+}
+
+// Random runs meet this seldom, because a quorum without both ends needs five hosts.
+func TestAGuestRunsOnceAfterBothEndsOfItsMoveAreCutOff(t *testing.T) {
+	t.Parallel()
+	const seeds, move = 40, 20 * time.Second
+	meets(t, "both ends of a move lost", seeds, func(seed uint64) hatest.Plan {
+		cut := move + time.Second + time.Duration(seed)*50*time.Millisecond
+		return hatest.Plan{Seed: seed, Hosts: 5, VMs: []hatest.VM{{Name: "web", HA: api.HAStorage}}, Times: timing.Default,
+			Length: 100 * time.Second, Heal: time.Minute, Delay: 10 * time.Millisecond,
+			Faults: []hatest.Fault{
+				{At: move, Kind: hatest.FaultMove, Host: hatest.HostRunner, For: 2 * time.Second},
+				{At: cut, Kind: hatest.FaultIsolate, Host: hatest.HostGoal, For: 30 * time.Second},
+				{At: cut, Kind: hatest.FaultIsolate, Host: hatest.HostRunner, For: 30 * time.Second},
 			}}
 	})
 }

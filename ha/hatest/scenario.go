@@ -2,6 +2,7 @@ package hatest
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -60,7 +61,7 @@ func ParseScenarios(r io.Reader) ([]Scenario, error) {
 		}
 	}
 	for i := range out {
-		out[i].Plan.Heal = out[i].Plan.Length
+		out[i].Plan.Heal = cmp.Or(out[i].Plan.Heal, out[i].Plan.Length)
 	}
 	return out, lines.Err()
 }
@@ -105,6 +106,8 @@ func (s *Scenario) parse(line int, words []string) (err error) {
 		return s.parseFault(words)
 	case "until":
 		p.Length, err = time.ParseDuration(words[len(words)-1])
+	case "heal":
+		p.Heal, err = time.ParseDuration(words[len(words)-1])
 	case "expect":
 		return s.parseExpect(line, words)
 	default:

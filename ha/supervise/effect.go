@@ -19,7 +19,7 @@ func (p *Process) step(e supervisor.Event) {
 	}
 }
 
-// flush saves the state, and only then carries out the decisions and tells the agent.
+// flush saves the state, and only then acts on the decisions and tells the agent.
 func (p *Process) flush(ctx context.Context) error {
 	changed, err := p.save(false)
 	if err != nil {

@@ -58,7 +58,7 @@ func (p *Process) awaitHandOver(h *handOver) {
 	}
 }
 
-// handOver carries out a waiting request once the lease is fresh. An error ends Run.
+// handOver grants a waiting request once the lease is fresh. An error ends Run.
 func (p *Process) handOver(ctx context.Context) error {
 	h, now := p.leaving, Boottime()
 	if h == nil || p.ending {

@@ -111,7 +111,6 @@ func TestASuccessorGetsTheGuestsAndWhatTheAgentSaidMeanwhile(t *testing.T) {
 func TestTheThirdCrashInAMinuteKillsTheGuests(t *testing.T) {
 	t.Parallel()
 	r := newRelay(t)
-	began := time.Now()
 	for range 2 {
 		r.die()
 		r.wantUnharmed(r.next())
@@ -119,9 +118,7 @@ func TestTheThirdCrashInAMinuteKillsTheGuests(t *testing.T) {
 		r.wantUnharmed(r.next())
 	}
 	r.die()
-	if r.next(); time.Since(began) > time.Minute {
-		t.Skip("this machine is too slow for three crashes in a minute")
-	}
+	r.next()
 	r.until("it is killed", func() bool { return !r.exists(r.web) })
 }
 

@@ -8,7 +8,7 @@ import (
 // StateVersion changes whenever a State of one release would mean something else to another.
 const StateVersion = 1
 
-// State is everything that a successor needs to continue. It must be saved before any effect of a Step is carried out, and
+// State is everything that a successor needs to continue. It must be saved before any effect of a Step takes place, and
 // before the agent hears of it. Only End may be older than that.
 type State struct {
 	Epoch    uint64        `json:"epoch"`

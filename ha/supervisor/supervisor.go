@@ -81,7 +81,7 @@ type guarded struct {
 
 	Resumes  uint64 `json:"resumes,omitzero"`  // counts the orders to go on
 	Resuming bool   `json:"resuming,omitzero"` // the guest has not confirmed the last one
-	Repeat   bool   `json:"-"`                 // a predecessor may not have carried out its last order
+	Repeat   bool   `json:"-"`                 // a predecessor may not have sent its last order
 
 	Paused bool `json:"paused,omitzero"` // by a user
 	// frozen for a user while the lease was valid. Someone may have resumed it since, e.g. with virsh, so it is frozen again
