@@ -115,7 +115,11 @@ var ReleaseNode = transition("node.release", Nodes, func(tx *Tx, in NodeRelease)
 	n := *have
 	n.Lease = api.NodeFenced
 	noteShutdown(tx, &n)
-	recoverFrom(tx, &n, "its host "+n.Name+" was shut down", nil, in.Ended...)
+	reason := "its host " + n.Name + " was shut down"
+	if tx.ClusterVersion() >= Version7 {
+		reason += ", or its agent was stopped"
+	}
+	recoverFrom(tx, &n, reason, nil, in.Ended...)
 	return Nodes.put(tx, n), nil
 }).forAgents()
 

@@ -3,7 +3,9 @@
 package cluster_test
 
 import (
+	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -45,6 +47,38 @@ func TestGuestsRunThroughTheReplacementOfTheirSupervisor(t *testing.T) {
 			t.Errorf("the node had epoch %d, and has %d", epoch, now)
 		}
 		s.supervisorsAreSmall()
+	})
+}
+
+func TestManyGuestsThatWereProtectedWhileTheyRanAreHandedOverAndFailOver(t *testing.T) {
+	t.Parallel()
+	harness.Isolated(t, func(t *testing.T) {
+		const guests = 50
+		s := makePeerSite(t, "slow", [3]peerHost{})
+		_, i, _ := s.roles()
+		dir := t.TempDir()
+		s.Must("backup-store", "create", "vault", "--url", dir+"/store", "--recovery-key-out", dir+"/key")
+		s.onlyOn(s.Nodes[i], func() {
+			for n := range guests {
+				name := fmt.Sprint("late", n)
+				s.Must("vm", "create", name, "--memory", "64MiB", "--disk", "4MiB", "--pool", "nas", "--ha", "none")
+				s.Must("vm", "set", name, "--ha", "lease")
+				s.guests = append(s.guests, name)
+			}
+			s.Must("backup", "create", "late0", "--name", "before")
+			s.Must("backup", "restore", "before", "--replace", "--start", "--yes")
+		})
+		s.Must("vm", "rename", "late1", "renamed")
+		s.guests[slices.Index(s.guests, "late1")] = "renamed"
+		if got := len(s.guestsOn(i)); got <= guests {
+			t.Fatalf("the host has %d guests", got)
+		}
+		s.harmless("reload", func() { s.inside(i, 0, "supervisor", "--reload", "--config", s.Nodes[i].ConfigFile()) })
+		s.harmless("crash", func() { s.endSupervisor(i, syscall.SIGKILL, -1) })
+		s.supervisorsAreSmall()
+		lost := s.record("power cut", i)
+		s.powerOff(i)
+		failedOver(lost)
 	})
 }
 

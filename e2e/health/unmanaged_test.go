@@ -188,3 +188,26 @@ func TestAClusterShutdownWaitsForGuestsWithoutTheirAgent(t *testing.T) {
 	absent(api.Absence{})(w)
 	want("once its host is off", time.Second, 0)
 }
+
+func TestANodeThatHasJustGoneSilentIsNeitherDownNorWorking(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withPeerLeases(w)
+	web := func() string {
+		return promise{kind: api.KindVM, name: "web", code: api.EventVMDown}.worstOf(get[[]api.Condition](w, "/v1/conditions")).State
+	}
+	w.silent["node2"] = true
+	w.now = w.now.Add(5 * time.Second)
+	w.reportPeerLease("node1", nil)
+	if got := web(); got != api.ConditionUnknown {
+		t.Errorf("before the guarantors have answered, vm_down is %s", got)
+	}
+	answer := w.request("root", http.MethodPost, "/v1/nodes/node2/failover", "{}")
+	if text := answer.Body.String(); !strings.Contains(text, "try again") || strings.Contains(text, "drain") {
+		t.Errorf("a failover is answered with %s", text)
+	}
+	absent(api.Absence{Awaiting: []string{"node3"}})(w)
+	if got := web(); got != api.ConditionFailing {
+		t.Errorf("once its host is not heard, vm_down is %s", got)
+	}
+}

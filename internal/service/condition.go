@@ -184,17 +184,6 @@ func (r *Report) Jobs() iter.Seq[*api.Job] {
 // Down reports whether a node is known to be unreachable.
 func (r *Report) Down(node string) bool { return r.reachable[node] == api.ConditionFailing }
 
-// Unmanaged reports whether a node's agent is away while its VMs keep running. Only a leader keeps that evidence current.
-func (r *Report) Unmanaged(node string) bool {
-	n := fsm.Nodes.Get(r.View, node)
-	return n != nil && n.Unmanaged() && r.Status.Leader != ""
-}
-
-// LostWhileOn reports whether a node has failed over while it was unmanaged, so that its VMs without HA may still run. n may be nil.
-func LostWhileOn(n *api.Node) bool {
-	return n != nil && n.Lost && n.Absence != nil && n.Absence.Unmanaged
-}
-
 // Reachable reports whether a node is in contact. Agents report changes, so only then is its last report recent evidence.
 func (r *Report) Reachable(node string) bool { return r.reachable[node] == api.ConditionOK }
 

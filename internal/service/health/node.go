@@ -109,12 +109,10 @@ func judgeContact(r *service.Report, node *api.Node, member api.Member) {
 // adviseReturn does not assume that a silent host is off. Whoever is told to power it on may reset it, and kill its guests.
 func adviseReturn(r *service.Report, c *service.Condition, node *api.Node) {
 	const start = "Check the network of node %s, and start its agent with systemctl start debvisor. %s %s"
-	// The guarantors have yet to say whether they hear its supervisor.
-	undecided := node.AcceptsWork() && len(node.PeerLease.Guarantors) > 0 && r.Status.Leader != "" && fsm.FailoverOff(r.View) == ""
 	switch {
 	case node.ConfirmedOff:
 		c.Manually("Power on node %s, check its network, and start its agent with systemctl start debvisor.", node.Name)
-	case undecided:
+	case r.Undecided(node.Name):
 		c.Manually(start, node.Name, service.PortAdvice(node), "Its VMs may still be running, so do not reset the host.")
 	default:
 		c.Manually(start, node.Name, service.PortAdvice(node), "If the host is off, power it on.")

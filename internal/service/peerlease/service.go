@@ -60,6 +60,10 @@ func failOver(r service.Request, in *failOverInput) error {
 		if err := service.CheckTargets(r, service.Target{Verb: authz.Stop, Kind: api.KindNode, Object: &node.Meta}); err != nil {
 			return err
 		}
+		if service.AwaitsVerdict(view, node, view.Time()) {
+			return api.Errorf(api.CodeConflict, "has just gone silent, and the cluster does not know yet whether its host is on").
+				On(api.KindNode, in.Name).Do("try again in %s; a host that is off fails over without this", fsm.TimesOf(node).Expiry)
+		}
 	}
 	return r.Change(in.WriteOptions, fsm.FailOverNode.Entry(fsm.NodeFailOver{Node: in.Name}), func(fsm.Outcome) error {
 		return r.Answer(fsm.Nodes.Get(r.ReadAvailable(), in.Name))

@@ -52,6 +52,9 @@ func judgeRunning(r *service.Report, vm *api.VM, i *api.Instance) {
 	switch {
 	case r.Unmanaged(i.Owner):
 		c.Unknown("vm %s was last reported as %s; its node %s is unmanaged", i.VM, i.State, i.Owner).Because(api.KindNode, i.Owner)
+	case r.Undecided(i.Owner):
+		c.Unknown("vm %s was last reported as %s; its node %s is silent, but may still run it", i.VM, i.State, i.Owner)
+		c.Because(api.KindNode, i.Owner)
 	case r.Down(i.Owner) && service.LostWhileOn(fsm.Nodes.Get(r.View, i.Owner)):
 		c.Fail("vm %s is not reported: its host %s was on when it failed over, so its VMs without HA may still run", i.VM, i.Owner)
 		c.StartLostAgent(fsm.Nodes.Get(r.View, i.Owner)).Because(api.KindNode, i.Owner)

@@ -153,7 +153,7 @@ type simMachine struct {
 // DefaultConfig is the configuration of a node without a file and flags.
 func DefaultConfig() Config {
 	return Config{
-		DataDir: DataDirDefault, Hypervisor: HypervisorAuto,
+		DataDir: DataDirDefault, RunDir: runDirDefault, Hypervisor: HypervisorAuto,
 		LogLevel: "info", LogFormat: "text", Timing: timingFast, OnStop: onStopAuto,
 	}
 }
