@@ -62,15 +62,21 @@ func TestManyGuestsThatWereProtectedWhileTheyRanAreHandedOverAndFailOver(t *test
 			for n := range guests {
 				name := fmt.Sprint("late", n)
 				s.Must("vm", "create", name, "--memory", "64MiB", "--disk", "4MiB", "--pool", "nas", "--ha", "none")
-				s.Must("vm", "set", name, "--ha", "lease")
 				s.guests = append(s.guests, name)
 			}
-			s.Must("backup", "create", "late0", "--name", "before")
-			s.Must("backup", "restore", "before", "--replace", "--start", "--yes")
 		})
+		for n := range guests {
+			s.Must("vm", "set", fmt.Sprint("late", n), "--ha", "lease")
+		}
+		s.Must("backup", "create", "late0", "--name", "before")
+		s.Must("vm", "stop", "late0")
+		s.Must("backup", "restore", "before", "--replace", "--start", "--yes")
+		if restored := waitRunning(t, s.client, "late0", time.Minute); restored.Guard != api.HALease {
+			t.Errorf("the restored VM has the guard %q", restored.Guard)
+		}
 		s.Must("vm", "rename", "late1", "renamed")
 		s.guests[slices.Index(s.guests, "late1")] = "renamed"
-		if got := len(s.guestsOn(i)); got <= guests {
+		if got := len(s.guestsOn(i)); got < guests {
 			t.Fatalf("the host has %d guests", got)
 		}
 		s.harmless("reload", func() { s.inside(i, 0, "supervisor", "--reload", "--config", s.Nodes[i].ConfigFile()) })

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -183,11 +184,16 @@ func (u *upgrade) abandonAndResume() {
 	}
 }
 
+// buildingRelease keeps parallel tests from building the same file.
+var buildingRelease sync.Mutex
+
 // buildRelease returns the binary of a commit, which is cached in the build directory.
 func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
 	root := harness.Root(t)
 	binary := filepath.Join(root, "build", "releases", "debvisor-"+commit)
+	buildingRelease.Lock()
+	defer buildingRelease.Unlock()
 	if _, err := os.Stat(binary); err == nil {
 		return binary
 	}

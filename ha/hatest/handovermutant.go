@@ -144,7 +144,7 @@ func aimAtSuccessors(p *Plan, within func(time.Duration) time.Duration, add func
 			add(-5*time.Second, faultVoter, host, 0)
 		}
 		add(-2*time.Second, faultAway, 1, long)
-		died := within(time.Second)
+		died := within(2 * time.Second) // a new guarantor is probed first
 		add(died, faultAway, holder, long)
 		if p.Mutant == mutantUsesReplaced {
 			add(0, FaultKillSup, holder, time.Second)
