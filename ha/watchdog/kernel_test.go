@@ -5,6 +5,7 @@ package watchdog_test
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -31,6 +32,11 @@ func TestWatchdogsOfDebiansKernelAreOpened(t *testing.T) {
 	if name, err := watchdog.Find(config); err != nil || name != "/dev/watchdog0" {
 		t.Errorf("found %q, %v", name, err)
 	}
+	release := holdInAnotherProgram(t, "/dev/watchdog0")
+	if _, err := watchdog.Open(config); err == nil || !strings.Contains(err.Error(), "in use by another program") {
+		t.Errorf("opened twice: %v", err)
+	}
+	release()
 	w, err := watchdog.Open(config)
 	if err != nil {
 		t.Fatal(err)
@@ -44,9 +50,6 @@ func TestWatchdogsOfDebiansKernelAreOpened(t *testing.T) {
 			t.Errorf("%s is %q, %v; want %q", name, got, err, want)
 		}
 	}
-	if _, err := watchdog.Open(config); err == nil || !strings.Contains(err.Error(), "in use by another program") {
-		t.Errorf("opened twice: %v", err)
-	}
 	if err := w.Pet(); err != nil {
 		t.Error(err)
 	}
@@ -57,6 +60,27 @@ func TestWatchdogsOfDebiansKernelAreOpened(t *testing.T) {
 		t.Errorf("at rest it bites after %s s", raw)
 	}
 	disarmKernelWatchdog(t, w, config)
+}
+
+// holdInAnotherProgram leaves no descriptor in this process, because Open would take that for an inherited one.
+func holdInAnotherProgram(t *testing.T, device string) (release func()) {
+	t.Helper()
+	f, err := os.OpenFile(device, os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	holder := exec.CommandContext(t.Context(), "cat")
+	holder.Stdout = f
+	input, err := holder.StdinPipe()
+	if err := errors.Join(err, holder.Start(), f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return func() {
+		_, err := input.Write([]byte("V")) // the magic close
+		if err := errors.Join(err, input.Close(), holder.Wait()); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // disarmKernelWatchdog disarms the open watchdog, and then fails to do so with nowayout set.
