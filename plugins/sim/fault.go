@@ -25,7 +25,9 @@ func (h *Hypervisor) PowerOff(id string) error {
 // Pause suspends an executing guest behind the agent's back.
 func (h *Hypervisor) Pause(id string) error {
 	var stopped error
+	d := h.find(id)
 	err := h.alter(id, "suspended", func(r *record) *record {
+		d.record.Store(r.with(r.State, reasonUser)) // a listing takes no lock, and must not see the guest stand still without it
 		stopped = h.stopGuarded(r)
 		return r.with(api.InstancePaused, reasonUser)
 	})
