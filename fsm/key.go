@@ -183,7 +183,7 @@ var DeliverKey = transition("api_key.deliver", APIKeys, func(tx *Tx, in KeyDeliv
 	if err != nil {
 		return nil, err
 	}
-	if _, err := storeSecret(tx, in.Value); err != nil {
+	if _, err := replaceSecret(tx, in.Value); err != nil {
 		return nil, err
 	}
 	delivered := *k

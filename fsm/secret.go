@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/debvisor/debvisor/api"
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
+)
 
 // SecretStore is the body of secret.store. The value is in it as ciphertext
 // only.
@@ -24,7 +27,17 @@ type SecretStore struct {
 // whatever is there gets one.
 var StoreSecret = transition("secret.store", Secrets, storeSecret).forUsers()
 
+// storeSecret refuses a secret that holds an API key, whose readers would be locked out until the key's next rotation.
 func storeSecret(tx *Tx, in SecretStore) (*api.Secret, *api.Error) {
+	key := api.Key(in.Tenant, in.Name)
+	if k := first(APIKeys.By(tx, "into", key)); k != nil && tx.ClusterVersion() >= Version7 {
+		return nil, api.Errorf(api.CodeConflict, "holds API key %s", k.Name).On(api.KindSecret, key).Naming(api.KindAPIKey, k.Name).
+			Do("to replace its value, [[run: %s|rotate that key]]", cmdline.New("key rotate %s", k.Name))
+	}
+	return replaceSecret(tx, in)
+}
+
+func replaceSecret(tx *Tx, in SecretStore) (*api.Secret, *api.Error) {
 	key := api.Key(in.Tenant, in.Name)
 	have := Secrets.Get(tx, key)
 	s := api.Secret{Meta: api.Meta{Tenant: in.Tenant, Name: in.Name, Labels: in.Labels}, Description: in.Description, SizeBytes: in.SizeBytes, Version: 1, By: tx.By}
