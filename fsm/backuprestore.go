@@ -23,6 +23,13 @@ func Restoring(r Reader, vm *api.VM) bool {
 	})
 }
 
+// OwnDiskUnfilled reports whether a deleted VM could not return from the trash, which keeps no disk that is still to be filled.
+func OwnDiskUnfilled(r Reader, vm *api.VM) bool {
+	return r.ClusterVersion() >= Version7 && slices.ContainsFunc(diskVolumes(r, vm), func(v *api.Volume) bool {
+		return v != nil && v.OwnerVM == vm.ID && VolumeRestores.Get(r, v.ID) != nil
+	})
+}
+
 // HeldForRestore reports whether an item is a former disk of a VM that has lost a disk, or whose restore is not complete.
 // It may be the only good copy, so it neither expires nor makes room in a full pool.
 func HeldForRestore(r Reader, item *api.TrashItem) bool {

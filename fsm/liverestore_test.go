@@ -97,3 +97,19 @@ func TestALiveRestoreNeedsALocalDirectoryPool(t *testing.T) {
 		}
 	}
 }
+
+func TestAVMThatIsDeletedDuringItsRestoreLeavesNoItemWithoutDisks(t *testing.T) {
+	t.Parallel()
+	c, _ := withBackup(t)
+	c.do(fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.Version7}))
+	plan, _, err := fsm.PlanRestore(c.f.Read(), "default/found", api.RestoreBackupArgs{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.do(fsm.RestoreBackup.Entry(plan))
+	web := fsm.VMs.Get(c.f.Read(), "default/web")
+	c.do(fsm.VMs.Delete(web.Tenant, web.Name, web.Modified))
+	for item := range fsm.Trash.All(c.f.Read()) {
+		t.Errorf("the trash has %s, which cannot be restored", item.Name)
+	}
+}

@@ -496,8 +496,9 @@ func dropVM(tx *Tx, vm *api.VM) (err *api.Error) {
 	}
 	cancelShutdown(tx, vm)
 	keepShutdownTimeout(tx, vm)
-	shared := disksSeenByAll(tx, vm) // a trashed volume may be restored while the guest still writes to it
-	if trashing(tx) {
+	// A trashed volume may be restored while the guest still writes to it.
+	shared := disksSeenByAll(tx, vm)
+	if trashing(tx) && !OwnDiskUnfilled(tx, vm) {
 		if tx.trashedWith, err = trashVM(tx, vm); err != nil {
 			return err
 		}

@@ -56,6 +56,9 @@ func noteDeletion(plan *service.Plan, c *api.Change, lost map[string]bool) {
 			On(c.Kind, c.Key))
 		return
 	}
+	if vm := fsm.VMs.Get(plan.Before, c.Key); c.Kind == api.KindVM && vm != nil && fsm.OwnDiskUnfilled(plan.Before, vm) {
+		plan.Add(plannote.Warning("not_trashed", "vm %s does not go to the trash, because its restore is incomplete", c.Key).On(c.Kind, c.Key))
+	}
 	v := fsm.Volumes.Get(plan.Before, c.Key)
 	if c.Kind != api.KindVolume || lost[c.Kind+"/"+c.Key] {
 		return
