@@ -296,6 +296,8 @@ type RestoreBackupArgs struct {
 	Hypervisor string `json:"hypervisor,omitzero" since:"3"`
 	// omit the user-data, commands, files and packages of cloud-init; default: true for a copy of a guest that has booted
 	SkipFirstBoot *bool `json:"skip_first_boot,omitzero"`
+	// replace the addresses and MACs that other VMs have taken, instead of refusing
+	NewAddresses bool `json:"new_addresses,omitzero"`
 }
 
 // KeepBackupArgs say why a backup is kept.

@@ -113,6 +113,8 @@ type BackupRestore struct {
 	Form    *RestoreForm `json:"form,omitzero" since:"3"` // the VM's disks then name their volumes
 
 	Copy bool `json:"copy,omitzero" since:"6"` // the VM does not continue that of the backup, so it gets its own instance-id
+
+	NewAddresses bool `json:"new_addresses,omitzero" since:"7"` // as in VMRevert
 }
 
 // PlanRestore turns a request into the objects to create. notes says what differs from the backup.
@@ -152,6 +154,7 @@ func planRestore(r Reader, key string, args api.RestoreBackupArgs, test bool) (p
 	} else {
 		plan.VM, err = p.vm()
 		plan.Copy = p.copy && r.ClusterVersion() >= Version6
+		plan.NewAddresses = args.NewAddresses && r.ClusterVersion() >= Version7
 	}
 	if err == nil && p.form != nil && p.replaced != nil && b.Damage != "" && !args.Salvage {
 		err = api.Errorf(api.CodeConflict, "is damaged, so vm %s keeps its disks", p.replaced.Name).On(api.KindBackup, key).

@@ -328,6 +328,10 @@ func restoreDeclared(tx *Tx, b *api.Backup, in BackupRestore) *api.Error {
 		old.restoreIn(tx, v, b, planned.Disk)
 	}
 	yieldAddresses(tx, &vm)
+	if lost := lostAddress(in.VM.NICs, vm.NICs); lost != "" && !in.NewAddresses && tx.ClusterVersion() >= Version7 {
+		return addressTaken(key, lost, nil).Do("free that address, or add --new-addresses").
+			Unless("new_addresses", "free that address, or allow new addresses")
+	}
 	if err := putRestoredVM(tx, vm, have); err != nil {
 		return err
 	}

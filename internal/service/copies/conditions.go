@@ -276,6 +276,6 @@ func AdviseRecovery(view *fsm.View, c *service.Condition, vm *api.VM) {
 		return
 	}
 	c.Manually("If the VM's node or storage can be brought back, do that instead of a recovery, because a copy lacks the newest writes. " +
-		"Otherwise accept that loss.")
+		"Otherwise accept that loss. If only you can choose between its copies, the command lists them first.")
 	c.Repair(cmdline.New("vm recover %s", vm.Name).For(vm).LosingWrites())
 }

@@ -56,7 +56,7 @@ func (r *recovery) wholeVMCall() (call service.Call, ok bool) {
 	}
 	if backup := r.wholeBackup(); backup != nil {
 		call.Path = "/v1/backups/" + backup.Name() + "/restore"
-		call.Body = api.RestoreBackupArgs{Replace: true, Name: r.vm.Name, Pool: r.args.Pool}
+		call.Body = api.RestoreBackupArgs{Replace: true, Name: r.vm.Name, Pool: r.args.Pool, NewAddresses: true}
 		return call, true
 	}
 	return call, false

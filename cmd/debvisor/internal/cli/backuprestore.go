@@ -66,6 +66,7 @@ volumes with "debvisor volume move".`,
 	f.BoolVar(&r.args.Live, "live", false, "start the VM immediately, and restore its disks while it runs")
 	f.StringVar(&r.args.Name, "name", "", "name of the VM or volume (default: the VM's former name)")
 	f.StringVar(&r.args.Network, "network", "", "connect all interfaces to this network")
+	f.BoolVar(&r.args.NewAddresses, "new-addresses", false, "replace the addresses and MACs that other VMs have taken")
 	firstBootFlag(cmd, &r.args.SkipFirstBoot)
 	f.BoolVar(&r.args.NoNetwork, "no-network", false, "restore the VM without network interfaces")
 	f.BoolVar(&r.noSafety, "no-safety-backup", false, "with --replace, do not back up the VM first")

@@ -24,13 +24,14 @@
   const { vm, instance } = $derived(guest)
   const query = $derived({ tenant: vm.tenant ?? 'default' })
   const work = new Work()
-  let draft = $state<Draft>({ safety: true, start: true, salvage: false, confirm: '' })
+  let draft = $state<Draft>({ safety: true, start: true, new_addresses: false, salvage: false, confirm: '' })
   let left = false
   onDestroy(() => (left = true))
 
   const inputs = $derived<Input[]>([
     { field: 'safety', type: 'check', label: t.safety, hint: t.safetyHint },
     { field: 'start', type: 'check', label: backups.start },
+    { field: 'new_addresses', type: 'check', label: backups.newAddresses },
     { field: 'salvage', type: 'check', label: backups.salvage, hint: backups.salvageHint, shown: () => !!backup.damage },
     { field: 'confirm', label: parts.act.type(vm.name) },
   ])
@@ -38,7 +39,7 @@
     method: 'POST',
     path: `/v1/backups/${backup.name}/restore`,
     query,
-    body: { name: vm.name, replace: true, start: draft.start, salvage: draft.salvage || undefined },
+    body: { name: vm.name, replace: true, start: draft.start, new_addresses: draft.new_addresses || undefined, salvage: draft.salvage || undefined },
   })
   const plan = preview(
     () => ({ change, revision: vm.modified, state: instance?.state }),

@@ -75,8 +75,9 @@ export function takenNameOf(backup: Backup, vms: Objects['VM'][]): string | unde
 /** restore never replaces a VM: that needs a safety backup first, which RestoreFlow takes. */
 export function restore(backup: Backup, takenName: string | undefined, notes: string[] = []): void {
   const query = { tenant: backup.tenant ?? 'default' }
-  const body = ({ name, disk, start, no_network, salvage, repeat }: Chosen) => ({
+  const body = ({ name, disk, start, no_network, new_addresses, salvage, repeat }: Chosen) => ({
     ...(disk ? { name, disk } : { name, start: !!start, no_network: !!no_network, skip_first_boot: repeat ? false : undefined }),
+    ...(new_addresses ? { new_addresses } : {}),
     ...(salvage ? { salvage } : {}),
   })
   const disks = (backup.disks ?? []).map(({ name }) => ({ value: name, label: t.onlyDisk(name) }))
@@ -90,6 +91,7 @@ export function restore(backup: Backup, takenName: string | undefined, notes: st
       { name: 'name', label: t.newName, value: takenName ? `${takenName}-restored` : backup.vm },
       { name: 'start', label: t.start },
       { name: 'no_network', label: t.noNetwork },
+      { name: 'new_addresses', label: t.newAddresses },
       { name: 'repeat', label: vmTexts.repeatFirstBoot, hint: vmTexts.repeatFirstBootHint },
       { name: 'salvage', label: t.salvage, hint: t.salvageHint, value: !!backup.damage },
     ],
@@ -97,10 +99,10 @@ export function restore(backup: Backup, takenName: string | undefined, notes: st
       if (backup.damage && !salvage) throw new Problem({ code: 'invalid', message: t.needsSalvage })
     },
     steps: [{ name: backup.name, change: (chosen) => ({ method: 'POST', path: `/v1/backups/${backup.name}/restore`, query, body: body(chosen) }) }],
-    command: (_, { name, disk, start, no_network, salvage, repeat }) => [
+    command: (_, { name, disk, start, no_network, new_addresses, salvage, repeat }) => [
       'backup', 'restore', backup.name, '--name', String(name),
       ...(disk ? ['--disk', String(disk)] : flags({ start, 'no-network': no_network, 'skip-first-boot=false': repeat })),
-      ...(salvage ? ['--salvage'] : []),
+      ...flags({ 'new-addresses': new_addresses, salvage }),
       ...tenantFlag(backup.tenant),
     ],
     then: (_, { name, disk }) => route.go(`/${disk ? 'volumes' : 'vms'}/${query.tenant}/${name}`),

@@ -77,6 +77,7 @@ export default {
   newName: 'New name',
   start: 'Start the VM afterwards',
   noNetwork: 'Omit its network interfaces',
+  newAddresses: 'Replace addresses that other VMs have taken',
   salvage: 'Salvage damaged blocks',
   salvageHint: 'They come from a copy in another store, or else become zeros',
   needsSalvage: 'This backup is damaged. Salvage it, or choose another backup.',
