@@ -67,8 +67,12 @@ func restartsOnItsDisks(view *fsm.View, vm *api.VM) bool {
 	return vm.On() && !fsm.LostWithHost(view, vm)
 }
 
+// byPriority orders VMs as the leader places them.
 func byPriority(vms []*api.VM) []*api.VM {
-	slices.SortStableFunc(vms, func(a, b *api.VM) int { return cmp.Compare(b.Priority, a.Priority) })
+	slices.SortFunc(vms, func(a, b *api.VM) int {
+		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Created, b.Created),
+			cmp.Compare(api.Key(a.Tenant, a.Name), api.Key(b.Tenant, b.Name)))
+	})
 	return vms
 }
 

@@ -227,8 +227,9 @@ func (p *placement) queue(view *fsm.View, set map[string]struct{}) []*api.VM {
 			delete(p.refused, id)
 			continue
 		}
-		vms[id] = found
-		w := recovery.Waiting{VM: id, Priority: found.Priority, Since: found.CreatedAt, Made: found.Created}
+		key := api.Key(found.Tenant, found.Name) // a plan orders VMs in the same way, and cannot know the IDs of new ones
+		vms[key] = found
+		w := recovery.Waiting{VM: key, Priority: found.Priority, Since: found.CreatedAt, Made: found.Created}
 		if r := lostHost(view, found); r != nil {
 			w.Recovers, w.Since = true, r.Since
 		}

@@ -72,8 +72,9 @@ func (c *Cluster) DecideMove(vm *api.VM, m Move, now time.Time) api.Decision {
 		d.Summary = fmt.Sprintf("cannot migrate from %s to %s", m.From, m.To)
 	default:
 		d.Summary = fmt.Sprintf("no eligible target node to migrate to from %s", m.From)
-		if target := c.Compatibility(vm, m.From); len(target.Reasons) > 0 { // the plan of a drain shows only the summary
-			d.Summary += fmt.Sprintf(" (%s: %s)", target.Node, target.Reasons[0])
+		targets := append([]api.Candidate{c.Compatibility(vm, m.From)}, d.Candidates...) // the plan of a drain shows only the summary
+		if at := slices.IndexFunc(targets, func(t api.Candidate) bool { return len(t.Reasons) > 0 }); at >= 0 {
+			d.Summary += fmt.Sprintf(" (%s: %s)", targets[at].Node, targets[at].Reasons[0])
 		}
 	}
 	return d

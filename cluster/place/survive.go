@@ -147,7 +147,8 @@ func (c *Cluster) imagine(hosts []*host, leaves func(g *guest) bool, told func(g
 		}
 	}
 	slices.SortFunc(moved, func(a, b *guest) int {
-		return cmp.Or(cmp.Compare(b.vm.Priority, a.vm.Priority), cmp.Compare(a.vm.Created, b.vm.Created), cmp.Compare(a.id, b.id))
+		return cmp.Or(cmp.Compare(b.vm.Priority, a.vm.Priority), cmp.Compare(a.vm.Created, b.vm.Created),
+			cmp.Compare(api.Key(a.vm.Tenant, a.vm.Name), api.Key(b.vm.Tenant, b.vm.Name)))
 	})
 	homes := make([]*host, len(moved))
 	for i, g := range moved {

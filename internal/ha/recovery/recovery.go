@@ -14,7 +14,7 @@ const StartsPerNodeMax = 4
 
 // Waiting is a VM that waits for a place.
 type Waiting struct {
-	VM       string // ID
+	VM       string // unique; the last tie-breaker
 	Priority int
 	Recovers bool      // it lost its host; else it never had one, or was stopped
 	Since    time.Time // when it lost its host, or was made

@@ -86,6 +86,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 			plan.Add(plannote.Info(plannote.BackupCoverage, "backup_policy %s %s", c.Key, coverageText(caller, plan.After, p)).
 				On(c.Kind, c.Key))
 			plan.Add(anomalyNotes(p)...)
+			plan.Add(adoptionNotes(plan, p)...)
 		}
 	}
 	return nil

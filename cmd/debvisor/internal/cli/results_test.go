@@ -201,7 +201,9 @@ func TestAVMHasTheNetworkAndTheAddressThatItWasGiven(t *testing.T) {
 	u.must("backup create web --name first")
 	u.must("vm delete web --yes")
 	u.must("vm nic set other inside --address 10.80.0.51")
-	if got := u.must("backup restore first"); !strings.Contains(got.err, "10.80.0.51") || u.vmNamed("web").CloudInit.Network != "" {
+	u.refuses(map[string]string{"backup restore first": "--new-addresses"})
+	if got := u.must("backup restore first --new-addresses"); !strings.Contains(got.err, "10.80.0.51") ||
+		u.vmNamed("web").CloudInit.Network != "" {
 		t.Errorf("the restore hides the new address, or keeps the old one for the guest: %+v", got)
 	}
 
@@ -258,4 +260,43 @@ func TestHealthDoesNotBringAPurgedVMBackWithItsStorage(t *testing.T) {
 	if !strings.Contains(health, "volume discard") {
 		t.Errorf("health advises: %s", health)
 	}
+}
+
+func TestASecretThatHoldsAnAPIKeyKeepsIt(t *testing.T) {
+	t.Parallel()
+	u := userOfDev(t, t.TempDir())
+	u.must("key create ci --role viewer --into ops/ci")
+	key := u.must("secret get ops/ci").out
+	u.refuses(map[string]string{"secret rotate ops/ci": "key rotate ci", "secret put ops/ci --generate": "key rotate ci"})
+	if u.must("secret get ops/ci").out != key {
+		t.Error("the key was replaced")
+	}
+	u.must("key rotate ci")
+	if u.must("secret get ops/ci").out == key {
+		t.Error("the rotation of the key did not reach its secret")
+	}
+}
+
+func TestVMsArePlacedWhereTheirPlanSays(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	u := userOfDev(t, dir, "--nodes", "3")
+	var file string
+	for _, name := range strings.Fields("f c a e b d") {
+		file += smallVM(name, "")
+	}
+	path := writeIn(t, dir, "many.hcl", file)
+	var plan struct{ Placements []api.PlannedPlacement }
+	decodeJSON(t, u.must("plan -o json -f "+path), &plan)
+	u.must("apply --yes -f " + path)
+	if len(plan.Placements) != 6 {
+		t.Fatalf("the plan places %v", plan.Placements)
+	}
+	for _, placed := range plan.Placements {
+		_, name := api.SplitKey(placed.VM)
+		u.says("why vm/"+name, placed.Decision.Summary)
+	}
+	u.must("node cordon node2")
+	u.must("node cordon node3")
+	u.says("node drain node1 --plan", "cordoned")
 }
