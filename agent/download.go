@@ -99,7 +99,7 @@ func (a *Agent) download(ctx context.Context, image *api.Image, pool string) (pl
 
 // stageImage opens what has arrived of an image in a pool.
 func (a *Agent) stageImage(ctx context.Context, image *api.Image, pool string) (plugins.Stage, error) {
-	_, spec, err := a.pool(a.view(), pool)
+	_, spec, err := a.imagePool(a.view(), pool, image.Tenant)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,15 @@ func (a *Agent) stageImage(ctx context.Context, image *api.Image, pool string) (
 	if err != nil {
 		return nil, err
 	}
-	return stager.StageImage(ctx, spec, want)
+	room, refusal := fsm.ImageRoom(a.view(), image)
+	if want.Source != nil {
+		want.Source.UnpackedMax = min(want.Source.UnpackedMax, room)
+	}
+	stage, err := stager.StageImage(ctx, spec, want)
+	if err != nil {
+		return nil, err
+	}
+	return boundedStage{Stage: stage, room: room, refusal: refusal}, nil
 }
 
 // download is one image on its way from its URL.

@@ -219,7 +219,7 @@ func (a *Agent) ensureImage(ctx context.Context, image *api.Image, pool string) 
 }
 
 func (a *Agent) importImage(ctx context.Context, image *api.Image, pool string) (plugins.Stored, error) {
-	storage, spec, err := a.pool(a.view(), pool)
+	storage, spec, err := a.imagePool(a.view(), pool, image.Tenant)
 	if err != nil {
 		return plugins.Stored{}, err
 	}

@@ -286,6 +286,7 @@ func (a *Agent) failingServers(view *fsm.View) map[string]string {
 // plugIn makes the networks of a VM and returns what its guest plugs into.
 func (a *Agent) plugIn(ctx context.Context, view *fsm.View, vm *api.VM) ([]plugins.NICSpec, error) {
 	var nics []plugins.NICSpec
+	vm = fsm.Throttled(view, vm)
 	for i := range vm.NICs {
 		nic := &vm.NICs[i]
 		network, err := a.ensureNetwork(ctx, view, api.Key(vm.Tenant, nic.Network))

@@ -45,6 +45,8 @@ func (a *Agent) stopRequestOf(s *sight) stopRequest {
 		return a.newStopRequest(s, "", s.row.Shutdown.Forcing())
 	case s.vm == nil && !inTrash(s.view, s.id): // none of its data is kept
 		return stopRequest{grace: a.config.Timings.DeleteGrace}
+	case s.vm != nil && fsm.Suspended(s.view, s.vm.Tenant):
+		return a.newStopRequest(s, "", api.ShutdownOptions{Grace: min(s.vm.OwnShutdownTimeout(s.row), api.SuspensionGraceMax)}.Forcing())
 	case s.vm == nil || fsm.ForcedOff(s.view, s.vm):
 		return a.newStopRequest(s, "", api.ShutdownOptions{}.Forcing())
 	}

@@ -127,6 +127,7 @@ func (a *Agent) keepState(ctx context.Context, o *operation, row *api.Snapshot) 
 		return a.dropState(ctx, o, row, spec, err)
 	}
 	o.step(ctx, 90, "recording the snapshot")
+	report.DataBytes = a.measureSnapshot(ctx, o.view, row)
 	if err := a.proposeSnapshot(ctx, fsm.ReportSnapshot.Entry(report)); err != nil {
 		return err
 	}
@@ -134,6 +135,29 @@ func (a *Agent) keepState(ctx context.Context, o *operation, row *api.Snapshot) 
 		a.log.Warn("cannot record a snapshot on this node yet", "snapshot", report.Snapshot, "error", err)
 	}
 	return nil
+}
+
+// measureSnapshot finds the data of its disks, by volume ID. For a disk that it omits, the last measurement counts.
+func (a *Agent) measureSnapshot(ctx context.Context, view *fsm.View, row *api.Snapshot) map[string]int64 {
+	if view.ClusterVersion() < fsm.Version7 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.config.Timings.Answer)
+	defer cancel()
+	measured := map[string]int64{}
+	for _, d := range row.Disks {
+		for volume := range fsm.Volumes.By(view, "id_of", d.VolumeID) {
+			storage, spec, err := poolToRead(a, view, volume.Pool)
+			if err != nil {
+				continue
+			}
+			found, _ := findOrList(ctx, storage, spec, volume.ID)
+			if at := slices.IndexFunc(found, func(s plugins.Stored) bool { return s.ID == volume.ID }); at >= 0 {
+				measured[volume.ID] = min(found[at].UsedBytes, found[at].SizeBytes)
+			}
+		}
+	}
+	return measured
 }
 
 func (a *Agent) snapshotReport(o *operation, row *api.Snapshot) fsm.SnapshotReport {

@@ -75,7 +75,7 @@ func (a *Agent) imageOf(ctx context.Context, o *operation, volume *api.Volume, d
 		into = fsm.DefaultPool
 		of.In = &stored
 	}
-	_, pool, err := a.pool(o.view, into)
+	_, pool, err := a.imagePool(o.view, into, volume.Tenant)
 	if err != nil {
 		return err
 	}

@@ -98,7 +98,7 @@ func (d descriptor) owned() descriptor {
 var descriptors = []descriptor{
 	describe[Config](Kind{Name: KindConfig, Plural: "config", UserEdits: true, Access: AccessSetting}),
 	costConfigKind, priceBookKind, nodeCostKind, softwareLicenseKind, licenseIssuerKind,
-	describe[Tenant](Kind{Name: KindTenant, Plural: "tenants", UserEdits: true, Access: AccessSetting}),
+	describe[Tenant](Kind{Name: KindTenant, Plural: "tenants", UserEdits: true, Access: AccessSetting}).filtersBy("pools", "backup_stores"),
 	budgetKind, licenseKind,
 	describe[Role](Kind{Name: KindRole, Plural: "roles", UserEdits: true, Access: AccessPublic &^ DevelopersRead}).
 		filtersBy("tenants", "rules.names", "rules.labels", "rules.addresses", "rules.windows"),

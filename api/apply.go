@@ -65,3 +65,19 @@ type Action struct {
 	VM   *VM   `json:"vm,omitzero"`
 	Task *Task `json:"task,omitzero"` // that carries it out; nil when nothing is left to do but what the VM's row says
 }
+
+// Declarable reports whether an object of a writable kind has a block of its own in a file. The volume of a disk belongs to the
+// block of its VM. The cluster creates the volumes and stores of standbys, and the users of identity providers.
+func Declarable(o Object) bool {
+	switch o := o.(type) {
+	case *Volume:
+		return o.OwnerVM == "" && o.StandbyOf == ""
+	case *BackupStore:
+		return !o.ForStandbys()
+	case *User:
+		return o.Provider == ""
+	case *Forward:
+		return o.VM != ""
+	}
+	return true
+}

@@ -175,3 +175,32 @@ func (v *VM) bootOrderFields() (fields []*int) {
 	}
 	return fields
 }
+
+// RebuildArgs name the image that replaces the boot disk of a VM.
+type RebuildArgs struct {
+	Image     string `json:"image"`
+	SizeBytes int64  `json:"size_bytes,omitzero"` // of the new disk; default: that of the former one
+}
+
+// Rebuilt returns a copy of a VM whose boot disk comes from an image with these settings, which may be nil. They replace the
+// VM's own. Without them, only those that the VM has from its former image end.
+func (v *VM) Rebuilt(image string, s *BootSettings) *VM {
+	vm := *v
+	vm.Disks = slices.Clone(v.Disks)
+	d := vm.BootDisk()
+	d.Image, d.Source, d.Clone, d.Snapshot = image, "", "", ""
+	ending := cmp.Or(v.KeptImageSettings(), &BootSettings{})
+	if s != nil {
+		ending = cmp.Or(v.BootSettings(d.Name), &BootSettings{})
+	}
+	for field, ends := range map[*string]string{&vm.OS: ending.OS, &vm.Firmware: ending.Firmware, &vm.Machine: ending.Machine,
+		&vm.SecureBoot: ending.SecureBoot + ending.Firmware, &d.Bus: ending.Bus, &vm.SCSIController: ending.SCSIController} {
+		if ends != "" {
+			*field = ""
+		}
+	}
+	vm.TPM = vm.TPM && !ending.TPM
+	vm.ImageSettings = nil
+	vm.StartFrom(s)
+	return &vm
+}

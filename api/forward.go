@@ -30,11 +30,59 @@ type Forward struct {
 	Meta
 	VM      string `json:"vm,omitzero" refers:"vm"` // name of the VM; follows a rename, and is empty while the VM is deleted
 	VMID    string `json:"vm_id,omitzero" hcl:"-"`  // ID of that VM; set by the cluster
-	Address string `json:"address,omitzero"`        // floating address from the cluster's floating_ranges; empty: the nodes' addresses
-	// e.g. tcp/443, udp/5000-5010, or tcp/2222:22 for port 22 of the VM; omitted: all traffic of the address, in both directions
+	Address string `json:"address,omitzero"`        // address from floating_ranges, or auto for a free one; empty: the nodes' addresses
+	// e.g. tcp/443, udp/5000-5010, tcp/2222:22 for port 22 of the VM, or tcp/auto:22; omitted: all traffic of the address, both ways
 	Ports       []string `json:"ports,omitzero"`
 	From        []string `json:"from,omitzero"` // client networks that may connect, e.g. 198.51.100.0/24; omitted: all
 	Description string   `json:"description,omitzero"`
+}
+
+// ForwardAuto stands for an address or a port that the cluster chooses.
+const ForwardAuto = "auto"
+
+// ParseAutoPort reads PROTOCOL/auto:TARGET. The result has no First and Last.
+func ParseAutoPort(text string) (m PortMapping, ok bool) {
+	protocol, target, found := strings.Cut(text, "/"+ForwardAuto+":")
+	m.Protocol = protocol
+	m.Target, ok = parsePort(target)
+	return m, found && ok && (protocol == ProtocolTCP || protocol == ProtocolUDP)
+}
+
+// KeepAllocated replaces auto with the address and the ports that the forward has. before is nil for a new one.
+func (f *Forward) KeepAllocated(before *Forward) {
+	if before == nil {
+		return
+	}
+	if f.Address == ForwardAuto && before.Address != "" {
+		f.Address = before.Address
+	}
+	f.Ports = slices.Clone(f.Ports)
+	for i, text := range f.Ports {
+		wanted, auto := ParseAutoPort(text)
+		at := slices.IndexFunc(before.Ports, func(had string) bool {
+			m, _ := ParsePortMapping(had)
+			return m.Protocol == wanted.Protocol && m.Target == wanted.Target && !slices.Contains(f.Ports, had)
+		})
+		if auto && at >= 0 && before.Address == "" && f.Address == "" {
+			f.Ports[i] = before.Ports[at]
+		}
+	}
+}
+
+// Allocates reports whether the cluster has yet to choose the address or a port.
+func (f *Forward) Allocates() bool {
+	return f.Address == ForwardAuto || slices.ContainsFunc(f.Ports, func(text string) bool {
+		_, auto := ParseAutoPort(text)
+		return auto
+	})
+}
+
+// NeedsVersion implements Versioned.
+func (f *Forward) NeedsVersion() (uint32, string) {
+	if f.Allocates() {
+		return 7, "an address or port that the cluster chooses"
+	}
+	return 0, ""
 }
 
 // PortMapping is one entry in the ports of a Forward.
@@ -97,7 +145,9 @@ func (f *Forward) Validate() error {
 	if f.VM != "" {
 		p.addErr(CheckName("vm", f.VM))
 	}
-	checkFloatingAddress(&p, "address", f.Address)
+	if f.Address != ForwardAuto {
+		checkFloatingAddress(&p, "address", f.Address)
+	}
 	f.checkMappings(&p)
 	if len(f.From) > ForwardSourcesMax {
 		_ = p.add("from", "has %d networks", len(f.From)).Allow("at most %d", ForwardSourcesMax)
@@ -124,6 +174,12 @@ func (f *Forward) checkMappings(p *problems) {
 	}
 	var seen []PortMapping
 	for _, text := range f.Ports {
+		if _, auto := ParseAutoPort(text); auto {
+			if f.Address != "" {
+				_ = p.add("ports", "%s cannot be combined with an address, all of whose ports are free", text).Allow("e.g. tcp/22")
+			}
+			continue
+		}
 		m, ok := ParsePortMapping(text)
 		if !ok {
 			_ = p.add("ports", "%.64q is not valid", text).Allow("tcp or udp with ports from 1 to 65535, e.g. tcp/443, tcp/2222:22, udp/5000-5010")
@@ -171,12 +227,27 @@ func highestAddress(network netip.Prefix) netip.Addr {
 	return address
 }
 
-// AllowsFloating reports whether an address is in floating_ranges.
-func (c *Config) AllowsFloating(address netip.Addr) bool {
-	return slices.ContainsFunc(c.FloatingRanges, func(text string) bool {
-		span, ok := parseFloatingRange(text)
-		return ok && span.Contains(address)
-	})
+// FloatingSpans returns the valid ones among floating ranges.
+func FloatingSpans(ranges []string) (spans []Span) {
+	for _, text := range ranges {
+		if span, ok := parseFloatingRange(text); ok {
+			spans = append(spans, span)
+		}
+	}
+	return spans
+}
+
+func checkFloatingRanges(p *problems, ranges []string) {
+	if n := len(ranges); n > FloatingRangesMax {
+		_ = p.add("floating_ranges", "has %d ranges", n).Allow("at most %d", FloatingRangesMax)
+		return
+	}
+	for _, text := range ranges {
+		if _, ok := parseFloatingRange(text); !ok {
+			_ = p.add("floating_ranges", "%.96q is not a range of unicast addresses", text).
+				Allow("e.g. 192.0.2.50-192.0.2.99, 192.0.2.64/27, or one address")
+		}
+	}
 }
 
 // AllowsNodePorts reports whether one range of forward_ports has all ports of a mapping.
@@ -191,17 +262,8 @@ func (c *Config) AllowsNodePorts(m PortMapping) bool {
 
 func (c *Config) checkForwarding(p *problems) {
 	checkFloatingAddress(p, "api_address", c.APIAddress)
-	if n := len(c.FloatingRanges); n > FloatingRangesMax {
-		_ = p.add("floating_ranges", "has %d ranges", n).Allow("at most %d", FloatingRangesMax)
-		return
-	}
-	for _, text := range c.FloatingRanges {
-		if _, ok := parseFloatingRange(text); !ok {
-			_ = p.add("floating_ranges", "%.96q is not a range of unicast addresses", text).
-				Allow("e.g. 192.0.2.50-192.0.2.99, 192.0.2.64/27, or one address")
-		}
-	}
-	if c.ForwardPorts == "" {
+	checkFloatingRanges(p, c.FloatingRanges)
+	if len(c.FloatingRanges) > FloatingRangesMax || c.ForwardPorts == "" {
 		return
 	}
 	for i, text := range strings.Split(c.ForwardPorts, ",") {

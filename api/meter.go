@@ -20,6 +20,7 @@ const (
 )
 
 // Footprint is everything that decides the cost of a VM with its own volumes and snapshots, of another volume, or of a node.
+// That of a tenant has its backups, images and floating addresses.
 type Footprint struct {
 	Tenant      string            `json:"tenant,omitzero"`
 	Name        string            `json:"name"`
@@ -35,12 +36,16 @@ type Footprint struct {
 
 	TenantCreated uint64   `json:"tenant_created,omitzero"` // tells the tenant from others that had its name
 	Parents       []string `json:"parents,omitzero"`        // the tenants above it
+
+	BackupBytes int64 `json:"backup_bytes,omitzero" since:"7"`
+	ImageBytes  int64 `json:"image_bytes,omitzero" since:"7"`
+	Addresses   int64 `json:"addresses,omitzero" since:"7"`
 }
 
 // Equal reports whether two footprints are the same.
 func (f *Footprint) Equal(o *Footprint) bool {
 	return f.Node == o.Node && f.Tenant == o.Tenant && f.Name == o.Name && f.VMs == o.VMs && f.CPUs == o.CPUs &&
-		f.MemoryBytes == o.MemoryBytes &&
+		f.MemoryBytes == o.MemoryBytes && f.BackupBytes == o.BackupBytes && f.ImageBytes == o.ImageBytes && f.Addresses == o.Addresses &&
 		f.Snapshots == o.Snapshots && f.Price == o.Price && f.PriceBook == o.PriceBook && f.TenantCreated == o.TenantCreated &&
 		maps.Equal(f.Labels, o.Labels) && maps.Equal(f.Disks, o.Disks) && slices.Equal(f.Parents, o.Parents)
 }
@@ -58,7 +63,7 @@ type MeteredUse struct {
 	JoulesByHour []int64 `json:"joules_by_hour,omitzero"` // of a node: by the hour of the day in UTC
 }
 
-// Meter is the use of one VM, volume or node in the months that are not closed. Its ID is that of the object, and its name is
+// Meter is the use of one VM, volume, tenant or node in the months that are not closed. Its ID is that of the object, and its name is
 // KIND.ID. A meter that has grown large hands its uses to another one, named KIND.ID.TIME.
 type Meter struct {
 	Meta

@@ -62,6 +62,10 @@ type PriceRate struct {
 	SnapshotMonth  string            `json:"snapshot_month,omitzero"`
 	EgressGiB      string            `json:"egress_gib,omitzero"`      // all traffic that a VM sends
 	StoppedPercent *int              `json:"stopped_percent,omitzero"` // share of the CPU and memory price for a stopped VM; default 100
+
+	BackupGiBMonth string `json:"backup_gib_month,omitzero" since:"7"` // data of each backup, before deduplication; sampled hourly
+	ImageGiBMonth  string `json:"image_gib_month,omitzero" since:"7"`  // files of images
+	AddressMonth   string `json:"address_month,omitzero" since:"7"`    // each floating address
 }
 
 // Validate implements Object.
@@ -88,9 +92,10 @@ func (b *PriceBook) Validate() error {
 
 func (r *PriceRate) check(p *problems, at string) {
 	checkDay(p, at+"from", r.From)
-	fields := []string{"vm_hour", "cpu_hour", "memory_gib_hour", "disk_gib_month", "snapshot_month", "egress_gib"}
-	for i, amount := range []string{r.VMHour, r.CPUHour, r.MemoryGiBHour, r.DiskGiBMonth, r.SnapshotMonth, r.EgressGiB} {
-		checkAmount(p, at+fields[i], amount, false)
+	fields := []string{"vm_hour", "cpu_hour", "memory_gib_hour", "disk_gib_month", "snapshot_month", "egress_gib",
+		"backup_gib_month", "image_gib_month", "address_month"}
+	for i, amount := range r.amounts() {
+		checkAmount(p, at+fields[i], *amount, false)
 	}
 	if len(r.Pools) > RatePoolsMax {
 		_ = p.add(at+"pools", "has %d entries", len(r.Pools)).Allow("at most %d", RatePoolsMax)
@@ -159,7 +164,8 @@ func (b *PriceBook) rateBefore(day string) *PriceRate {
 }
 
 func (r *PriceRate) amounts() []*string {
-	return []*string{&r.VMHour, &r.CPUHour, &r.MemoryGiBHour, &r.DiskGiBMonth, &r.SnapshotMonth, &r.EgressGiB}
+	return []*string{&r.VMHour, &r.CPUHour, &r.MemoryGiBHour, &r.DiskGiBMonth, &r.SnapshotMonth, &r.EgressGiB,
+		&r.BackupGiBMonth, &r.ImageGiBMonth, &r.AddressMonth}
 }
 
 // carry fills the omitted prices from another rate, except the dropped ones. dropped gets the test whether a rate has the price.
@@ -227,6 +233,9 @@ func (r *PriceRate) Charges(f *Footprint, running bool) (out []Charge) {
 		add("disk_gib_month", pool, cmp.Or(r.Pools[pool], r.DiskGiBMonth), PercentMax, f.Disks[pool], GiB*month)
 	}
 	add("snapshot_month", "", r.SnapshotMonth, PercentMax, f.Snapshots, month)
+	add("backup_gib_month", "", r.BackupGiBMonth, PercentMax, f.BackupBytes, GiB*month)
+	add("image_gib_month", "", r.ImageGiBMonth, PercentMax, f.ImageBytes, GiB*month)
+	add("address_month", "", r.AddressMonth, PercentMax, f.Addresses, month)
 	return out
 }
 

@@ -1,6 +1,9 @@
 package api
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // TenantDepthMax is how deep tenants may lie in one another.
 const TenantDepthMax = 8
@@ -11,7 +14,7 @@ type Quota struct {
 	CPUs *int64 `json:"cpus,omitzero"` // virtual CPUs of all VMs, whether they run or not
 	// memory of all VMs, running or not; a VM that grows by ballooning counts with memory_max_bytes
 	MemoryBytes *int64 `json:"memory_bytes,omitzero"`
-	DiskBytes   *int64 `json:"disk_bytes,omitzero"` // total size of all volumes; each volume must then have a size
+	DiskBytes   *int64 `json:"disk_bytes,omitzero"` // of all volumes, images, snapshots and the trash; each volume must then have a size
 	Volumes     *int64 `json:"volumes,omitzero"`
 	Snapshots   *int64 `json:"snapshots,omitzero"`
 	Keys        *int64 `json:"keys,omitzero"`      // API keys that are limited to this tenant
@@ -24,6 +27,35 @@ type Quota struct {
 	Backups *int64 `json:"backups,omitzero" since:"6"` // backups and their copies in all stores, also of deleted VMs
 	// data of those backups, each counted in full, before deduplication and compression; a running backup counts with its disks' size
 	BackupDataBytes *int64 `json:"backup_data_bytes,omitzero" since:"6"`
+
+	Pools []PoolQuota `json:"pools,omitzero" since:"7" hcl:"pool"` // limits of the disk space in single pools
+}
+
+// PoolQuota limits the volumes, snapshots and trash of a tenant in one pool. Images count in the pool local.
+type PoolQuota struct {
+	Name      string `json:"name" hcl:"label" refers:"pool"`
+	DiskBytes int64  `json:"disk_bytes"`
+}
+
+// SpaceUsage is what counts against a disk quota.
+type SpaceUsage struct {
+	VolumeBytes   int64 `json:"volume_bytes"`   // the sizes of the volumes
+	ImageBytes    int64 `json:"image_bytes"`    // the files of the images
+	SnapshotBytes int64 `json:"snapshot_bytes"` // the data that each snapshot holds, and its memory
+	TrashBytes    int64 `json:"trash_bytes"`    // deleted volumes and their snapshots
+}
+
+// Total is the sum of the parts.
+func (d SpaceUsage) Total() int64 {
+	return d.VolumeBytes + d.ImageBytes + d.SnapshotBytes + d.TrashBytes
+}
+
+// Add adds other to d, by times.
+func (d *SpaceUsage) Add(other SpaceUsage, by int64) {
+	d.VolumeBytes += by * other.VolumeBytes
+	d.ImageBytes += by * other.ImageBytes
+	d.SnapshotBytes += by * other.SnapshotBytes
+	d.TrashBytes += by * other.TrashBytes
 }
 
 // Usage is what is counted against quotas.
@@ -98,6 +130,12 @@ type TenantUsage struct {
 	Total  Usage  `json:"total"`          // with the tenants below it: what counts
 	Quota  *Quota `json:"quota,omitzero"` // of the tenant itself; those above it count as well
 	Cost   *Cost  `json:"cost,omitzero"`  // of all of it; nil: there is no price
+
+	Disk  SpaceUsage            `json:"disk"`           // the parts of the total's disk_bytes
+	Pools map[string]SpaceUsage `json:"pools,omitzero"` // the same for each pool
+
+	Ceiling    *RateCeiling `json:"ceiling,omitzero"`    // the lowest of the tenant and those above it
+	Suspension *Suspension  `json:"suspension,omitzero"` // of the tenant, or of one above it
 }
 
 func (q *Quota) check(p *problems) {
@@ -110,4 +148,15 @@ func (q *Quota) check(p *problems) {
 			p.add("quota."+a.Name, "is %d", *a.Bound).Allow("0 or more; left out: no bound")
 		}
 	}
+	var pools []string
+	for _, pool := range q.Pools[:min(len(q.Pools), TenantStorageMax+1)] {
+		if pool.DiskBytes < 0 {
+			_ = p.add("quota.pools", "has a negative size").Allow("0 or more")
+		}
+		if slices.Contains(pools, pool.Name) {
+			_ = p.add("quota.pools", "names a pool twice").Allow("one quota for each pool")
+		}
+		pools = append(pools, pool.Name)
+	}
+	checkStorageNames(p, "quota.pools", pools)
 }

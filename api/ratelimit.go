@@ -23,9 +23,12 @@ func (v *VM) checkRateLimits(p *problems) {
 		_ = p.add("cpu_limit_percent", "is %d", v.CPULimitPercent).Allow("1 to 100, or 0 for no limit")
 	}
 	for i, n := range v.NICs[:min(len(v.NICs), NICsMax)] {
-		if rate := n.BytesPerSecondMax; rate != 0 && (rate < nicRateMin || rate > nicRateMax) {
-			_ = p.add(fmt.Sprintf("nics[%d].bytes_per_second_max", i), "is %d", rate).
-				Allow("%s to %s, or 0 for no limit", FormatSize(nicRateMin), FormatSize(nicRateMax))
-		}
+		checkNICRate(p, fmt.Sprintf("nics[%d].bytes_per_second_max", i), n.BytesPerSecondMax)
+	}
+}
+
+func checkNICRate(p *problems, field string, rate int64) {
+	if rate != 0 && (rate < nicRateMin || rate > nicRateMax) {
+		_ = p.add(field, "is %d", rate).Allow("%s to %s, or 0 for no limit", FormatSize(nicRateMin), FormatSize(nicRateMax))
 	}
 }

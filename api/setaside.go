@@ -19,4 +19,6 @@ type VolumeSetAside struct {
 	Disk   string    `json:"disk"`          // name of the disk
 	Origin string    `json:"origin"`        // restore, standby, promotion, adoption, recovery or unknown
 	Time   time.Time `json:"time,omitzero"` // the instant that it holds; omitted: it is incomplete, or the instant is unknown
+
+	SeedID string `json:"seed_id,omitzero" since:"7"` // of a boot disk: the cloud-init instance-id that its guest had
 }

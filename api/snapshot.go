@@ -75,6 +75,8 @@ type SnapshotDisk struct {
 	Volume    string `json:"volume"` // name
 	VolumeID  string `json:"volume_id"`
 	SizeBytes int64  `json:"size_bytes,omitzero"` // as the volume says; 0: that of its image
+
+	DataBytes int64 `json:"data_bytes,omitzero" since:"7"` // the data that the disk held, which counts against quotas
 }
 
 // SnapshotName is the name of a snapshot among those of its tenant.

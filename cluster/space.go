@@ -111,7 +111,7 @@ func needsSpace(o fsm.Operation) bool {
 		var many fsm.Operations
 		err := json.Unmarshal(o.Body, &many)
 		return err != nil || slices.ContainsFunc(many.Operations, needsSpace)
-	case fsm.MakeImage.Op(), fsm.RestoreBackup.Op(), fsm.BeginImport.Op():
+	case fsm.MakeImage.Op(), fsm.RestoreBackup.Op(), fsm.RebuildVM.Op(), fsm.BeginImport.Op():
 		return true
 	}
 	kind, put := strings.CutSuffix(o.Op, ".put")

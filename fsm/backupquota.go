@@ -59,10 +59,14 @@ func backupReserve(r Reader, vm *api.VM, policy string) (bytes int64) {
 	return bytes
 }
 
-// checkBackupQuota returns CodeLimit unless the tenant of a backup and its parents have room for more.
+// checkBackupQuota returns CodeLimit unless the tenant of a backup and its parents have room for more, and CodeForbidden if they
+// may not use its store.
 func checkBackupQuota(r Reader, b *api.Backup, more api.Usage) *api.Error {
-	if r.counted(quotaTenants) == 0 || savesFormerVM(r, b) {
+	if savesFormerVM(r, b) {
 		return nil
+	}
+	if err := checkBackupAllowed(r, b); err != nil && more.Backups > 0 {
+		return err
 	}
 	for _, t := range Lineage(r, b.Tenant) {
 		if t.Quota == nil || t.Quota.Backups == nil && t.Quota.BackupDataBytes == nil {

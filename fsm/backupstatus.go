@@ -106,6 +106,9 @@ func ExpiredOfVM(r Reader, p *api.BackupPolicy, vmID string, now time.Time) []st
 }
 
 func expiredByPolicy(r Reader, backups iter.Seq[*api.Backup], p *api.BackupPolicy, now time.Time) []string {
+	if Suspended(r, p.Tenant) {
+		return nil
+	}
 	own := func(b *api.Backup) bool { return PolicyOfBackup(r, b) == p }
 	return slices.DeleteFunc(expiredAmong(r, backups, p.Retention(), now, own), func(key string) bool {
 		b := Backups.Get(r, key)

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -9,8 +10,10 @@ import (
 // TenantPool is the pool for the new disks of a tenant: its own, that of a parent, or the one labeled default=true. Empty means local.
 func TenantPool(r Reader, tenant string, offered func(*api.Pool) bool) string {
 	for t := Tenants.Get(r, tenant); t != nil; t = Tenants.Get(r, t.Parent) {
-		if t.DefaultPool != "" {
-			return t.DefaultPool
+		for _, pool := range append(nameOrNone(t.DefaultPool), t.Pools...) {
+			if AllowsStorage(r, tenant, api.KindPool, pool) {
+				return pool
+			}
 		}
 	}
 	for pool := range Pools.All(r) {
@@ -38,12 +41,13 @@ func poolForDisk(r Reader, vm *api.VM, volume string) string {
 		}
 		return cmp.Or(own(vm.Name+"-"+d.Name), d.Pool)
 	}
-	pool := own(volume)
+	var beside []string
 	if boot := vm.BootDisk(); boot != nil {
-		pool = cmp.Or(pool, poolOf(boot))
+		beside = append(beside, poolOf(boot))
 	}
 	for i := range vm.Disks {
-		pool = cmp.Or(pool, poolOf(&vm.Disks[i]))
+		beside = append(beside, poolOf(&vm.Disks[i]))
 	}
-	return cmp.Or(pool, TenantPool(r, vm.Tenant, func(*api.Pool) bool { return true }), DefaultPool)
+	beside = slices.DeleteFunc(beside, func(pool string) bool { return !AllowsStorage(r, vm.Tenant, api.KindPool, pool) })
+	return cmp.Or(own(volume), cmp.Or(beside...), TenantPool(r, vm.Tenant, func(*api.Pool) bool { return true }), DefaultPool)
 }

@@ -56,12 +56,15 @@ func ForwardTargets(r Reader, f *api.Forward, vm *api.VM) (targets []netip.Prefi
 	return targets
 }
 
-// bindForward records the ID of the VM that a saved forward names.
+// bindForward records the ID of the VM that a saved forward names, and allocates what it leaves to the cluster.
 func bindForward(tx *Tx, before, after *api.Forward) *api.Error {
+	if before != nil && tx.ClusterVersion() >= Version7 {
+		releaseForward(tx, before)
+	}
 	switch {
 	case after == nil:
 		return nil
-	case after.VM == "" && before != nil && before.VM == "":
+	case after.VM == "" && before != nil && before.VM == "" && !after.Allocates():
 		after.VMID = before.VMID
 		return nil
 	case after.VM == "":
@@ -72,6 +75,11 @@ func bindForward(tx *Tx, before, after *api.Forward) *api.Error {
 		return missing("vm", api.KindVM, after.VM)
 	}
 	after.VMID = vm.ID
+	if after.Allocates() && len(ForwardTargets(tx, &api.Forward{}, vm)) > 0 {
+		if err := allocateForward(tx, before, after, vm); err != nil {
+			return err
+		}
+	}
 	if len(ForwardTargets(tx, after, vm)) > 0 {
 		return nil
 	}
@@ -110,6 +118,9 @@ func checkForwarding(tx *Tx) *api.Error {
 		case *row[api.Config]:
 			before, _ := sides[api.Config](c)
 			err = checkForwardSettings(tx, before, &after.value)
+		case *row[api.Tenant]:
+			before, _ := sides[api.Tenant](c)
+			err = checkTenantRanges(tx, before, &after.value)
 		case *row[api.HostNetwork]:
 			err = checkNotFloating(tx, &after.value)
 		}
@@ -122,7 +133,7 @@ func checkForwarding(tx *Tx) *api.Error {
 
 func checkForward(tx *Tx, f *api.Forward) *api.Error {
 	config := settings(tx)
-	if err := checkForwardRanges(&config, f); err != nil {
+	if err := checkForwardRanges(tx, &config, f); err != nil {
 		return err
 	}
 	if err := checkForwardLimits(tx, f.Tenant); err != nil {
@@ -150,10 +161,10 @@ func usedBy(field, value, user string) *api.Error {
 	return api.Errorf(api.CodeConflict, "%s is used by %s", value, user).At(field).Do("choose another one")
 }
 
-func checkForwardRanges(config *api.Config, f *api.Forward) *api.Error {
-	if f.Address != "" && !config.AllowsFloating(f.Floating()) {
+func checkForwardRanges(tx *Tx, config *api.Config, f *api.Forward) *api.Error {
+	if f.Address != "" && !AllowsFloating(tx, f.Tenant, f.Floating()) {
 		return api.Invalid("address", "%s is outside the cluster's floating_ranges", f.Address).
-			Allow("%s", cmp.Or(strings.Join(config.FloatingRanges, ", "), "none yet")).
+			Allow("%s", cmp.Or(strings.Join(FloatingRangesOf(tx, f.Tenant), ", "), "none yet")).
 			Do("choose an allowed address, or ask an administrator to run: debvisor cluster set --floating-ranges RANGES")
 	}
 	for _, m := range f.Mappings() {
@@ -186,9 +197,9 @@ func checkForwardLimits(tx *Tx, tenant string) *api.Error {
 	return nil
 }
 
-func checkNodePorts(tx *Tx, f *api.Forward) *api.Error {
-	wanted := f.Mappings()
-	hosts := api.Forward{Ports: []string{"tcp/22", "tcp/53", "udp/53", "udp/67-68", "udp/546-547", "udp/4789"}} // SSH, DNS, DHCP, VXLAN
+// hostPorts has the ports that the nodes need themselves.
+func hostPorts(tx *Tx) *api.Forward {
+	hosts := &api.Forward{Ports: []string{"tcp/22", "tcp/53", "udp/53", "udp/67-68", "udp/546-547", "udp/4789"}} // SSH, DNS, DHCP, VXLAN
 	for n := range Nodes.All(tx) {
 		port := n.Address[strings.LastIndex(n.Address, ":")+1:]
 		hosts.Ports = append(hosts.Ports, "tcp/"+port, "udp/"+port)
@@ -196,7 +207,12 @@ func checkNodePorts(tx *Tx, f *api.Forward) *api.Error {
 			hosts.Ports = append(hosts.Ports, "udp/"+strconv.Itoa(n.PeerLease.Port))
 		}
 	}
-	for _, m := range hosts.Mappings() {
+	return hosts
+}
+
+func checkNodePorts(tx *Tx, f *api.Forward) *api.Error {
+	wanted := f.Mappings()
+	for _, m := range hostPorts(tx).Mappings() {
 		if slices.ContainsFunc(wanted, m.Overlaps) {
 			return usedBy("ports", m.String(), "the hosts")
 		}
@@ -288,15 +304,17 @@ func checkNotFloating(tx *Tx, n *api.HostNetwork) *api.Error {
 
 func checkForwardSettings(tx *Tx, before, after *api.Config) *api.Error {
 	for f := range Forwards.All(tx) {
-		if checkForwardRanges(after, f) == nil {
+		if checkForwardRanges(tx, after, f) == nil {
 			continue
 		}
 		field := "floating_ranges"
 		if f.Address == "" {
 			field = "forward_ports"
 		}
-		return api.Errorf(api.CodeConflict, "would exclude %s", forwardName(f, nil)).At(field).Do("change or delete that forward first").
-			Naming(api.KindForward, keyOf(&f.Meta))
+		return excludesForward(f, field)
+	}
+	if err := checkRangesUnowned(tx, after.FloatingRanges, ""); err != nil {
+		return err
 	}
 	address, _ := netip.ParseAddr(after.APIAddress)
 	if !address.IsValid() || before != nil && before.APIAddress == after.APIAddress {
@@ -306,4 +324,9 @@ func checkForwardSettings(tx *Tx, before, after *api.Config) *api.Error {
 		return usedBy("api_address", after.APIAddress, user).Naming(api.KindForward, key)
 	}
 	return nil
+}
+
+func excludesForward(f *api.Forward, field string) *api.Error {
+	return api.Errorf(api.CodeConflict, "would exclude %s", forwardName(f, nil)).At(field).Do("change or delete that forward first").
+		Naming(api.KindForward, keyOf(&f.Meta))
 }

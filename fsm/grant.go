@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -29,6 +30,9 @@ func WithoutGrants(r Reader, current, wanted *api.VM, id string) (vm api.VM, gra
 			fmt.Sprintf("at most %d", max(api.CPUWeightDefault, current.CPUWeight))})
 		vm.CPUWeight = current.CPUWeight
 	}
+	if r.ClusterVersion() >= Version7 && !slices.ContainsFunc(Lineage(r, vm.Tenant), func(t *api.Tenant) bool { return t.AllowPlacement }) {
+		grants = append(grants, limitPlacement(&vm, current)...)
+	}
 	vm.NICs = slices.Clone(vm.NICs)
 	for i, at := range api.MatchNICs(vm.NICs, current.NICs) {
 		nic := &vm.NICs[i]
@@ -45,6 +49,31 @@ func WithoutGrants(r Reader, current, wanted *api.VM, id string) (vm api.VM, gra
 		}
 	}
 	return vm, grants
+}
+
+// limitPlacement replaces the settings with which a VM could block the drain of its node, or be recovered before the VMs of
+// others. Rules about labels stay open in the default tenant, which is the provider's own.
+func limitPlacement(vm, current *api.VM) (grants []Grant) {
+	const allowed = "the present value or none, unless the tenant has allow_placement"
+	if most := max(0, current.Priority); vm.Priority > most {
+		grants = append(grants, Grant{"priority", fmt.Sprintf("raises the priority to %d", vm.Priority), fmt.Sprintf("at most %d", most)})
+		vm.Priority = current.Priority
+	}
+	place, had := &vm.Placement, current.Placement
+	if place.Node != "" && place.Node != had.Node {
+		grants = append(grants, Grant{"placement.node", "pins the VM to a node", allowed})
+		place.Node = had.Node
+	}
+	limit := func(field string, rule *map[string]string, held map[string]string) {
+		if len(*rule) > 0 && !maps.Equal(*rule, held) && vm.Tenant != api.DefaultTenant {
+			grants = append(grants, Grant{"placement." + field, "limits the nodes that the VM can move to", allowed})
+			*rule = held
+		}
+	}
+	limit("nodes", &place.Nodes, had.Nodes)
+	limit("affinity", &place.Affinity, had.Affinity)
+	limit("anti_affinity", &place.AntiAffinity, had.AntiAffinity)
+	return grants
 }
 
 // limitNIC replaces the settings with which a guest could take the addresses of others on a host bridge, such as the router's.

@@ -52,7 +52,7 @@ func importImage(tx *Tx, in ImageImport) (*api.Image, *api.Error) {
 		return nil, api.AsError(err).OnMissing(api.KindImage, key)
 	}
 	recordImport(tx, &image)
-	return Images.put(tx, image), nil
+	return Images.put(tx, image), checkDiskQuotas(tx, false)
 }
 
 // keepImageSource refuses an edit that names other content for an image with a checksum.

@@ -188,7 +188,7 @@ var FireJobs = effect("job.fire", func(tx *Tx, in JobSlots) *api.Error { return 
 
 func fireSlot(tx *Tx, in JobSlot) *api.Error {
 	job := Jobs.Get(tx, in.Job)
-	if job == nil || job.Modified != in.Revision || job.Disabled {
+	if job == nil || job.Modified != in.Revision || job.Disabled || Suspended(tx, job.Tenant) {
 		return api.Errorf(api.CodeConflict, "has changed").On(api.KindJob, in.Job)
 	}
 	state := *JobStates.Get(tx, in.Job)

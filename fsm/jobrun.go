@@ -113,7 +113,7 @@ func startDependents(tx *Tx, required string) {
 	for _, job := range slices.Collect(Jobs.By(tx, "requires", required)) {
 		key := Jobs.key(job)
 		waiting := slices.ContainsFunc(ActiveRuns(tx, key), func(r *api.JobRun) bool { return r.State == api.RunPending && onAllTargets(r) })
-		if !job.Scheduled() && !job.Disabled && !waiting && UnmetRequirement(tx, job) == "" {
+		if !job.Scheduled() && !job.Disabled && !Suspended(tx, job.Tenant) && !waiting && UnmetRequirement(tx, job) == "" {
 			createRun(tx, job, *JobStates.Get(tx, key), api.JobRun{Trigger: api.TriggerRequires, Slot: tx.Time.Truncate(time.Second)})
 		}
 	}

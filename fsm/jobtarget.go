@@ -60,7 +60,7 @@ func steerTarget(tx *Tx, in TargetUpdate) *api.Error {
 			if err := startAction(tx, run, &t); err != nil {
 				return err
 			}
-			return checkQuotas(tx)
+			return checkGrowth(tx)
 		}
 		if err := tx.trial(start); err != nil {
 			t.Task = ""
@@ -112,6 +112,9 @@ func startAction(tx *Tx, run *api.JobRun, t *api.JobTarget) *api.Error {
 	}
 	if tx.counted(activeTasks) >= api.TasksActiveMax/2 { // failover needs tasks too
 		return api.Errorf(api.CodeLimit, "%d tasks are active, so jobs submit no more", tx.counted(activeTasks))
+	}
+	if err := checkTaskLimit(tx, run.Tenant, 1); err != nil {
+		return err
 	}
 	t.Task = task.Name
 	submitted, err := submitTask(tx, task)

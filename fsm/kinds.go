@@ -66,6 +66,7 @@ var (
 		indexed("node", func(t *api.Task) []string { return []string{t.Node} }),
 		indexed("running", func(t *api.Task) []string { return valueIf(t.State == api.TaskRunning, t.Node) }),
 		indexed("active", func(t *api.Task) []string { return valueIf(!t.Ended(), t.Kind+"/"+t.Object) }),
+		indexed("active_in", func(t *api.Task) []string { return valueIf(!t.Ended(), t.Tenant) }),
 		indexed("ended", func(t *api.Task) []string {
 			if !t.Ended() {
 				return nil
@@ -165,6 +166,7 @@ func services() []service {
 		hostDiskService(),
 		backupAssignmentService(),
 		signInService(),
+		tenantService(),
 	}
 }
 

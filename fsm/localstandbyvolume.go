@@ -44,7 +44,7 @@ var PrepareStandby = effect("standby.prepare", func(tx *Tx, in StandbyPlacement)
 		return err
 	}
 	LocalStandbys.put(tx, *s)
-	return checkQuotas(tx)
+	return checkGrowth(tx)
 }).from(VersionLocalStandby)
 
 // needsRebuild reports whether the volumes of a standby are lost, cannot be completed or repaired, or are in the wrong pool.

@@ -64,6 +64,11 @@ func noteOutage(tx *Tx) {
 		return
 	}
 	m := *have
+	if now/3600 != m.Seen/3600 { // backups come and go too often to be metered one by one
+		for t := range Tenants.All(tx) {
+			meterTenant(tx, t.ID, t)
+		}
+	}
 	if now-m.Seen > seenEvery+outageMin {
 		m.Outages = append(slices.Clone(m.Outages[max(0, len(m.Outages)+1-outagesMax):]), [2]int64{m.Seen, now})
 	}
@@ -128,8 +133,16 @@ func meterChange(tx *Tx, c change) (all bool) {
 				vms = append(vms, i.Name)
 			}
 		}
+	case api.KindImage, api.KindForward:
+		name, _ := api.SplitKey(c.key)
+		if t := Tenants.Get(tx, name); t != nil {
+			meterTenant(tx, t.ID, t)
+		}
 	case api.KindTenant:
 		before, after := sides[api.Tenant](c)
+		if before != nil {
+			meterTenant(tx, before.ID, after)
+		}
 		return before != nil && after != nil && (before.Parent != after.Parent || before.PriceBook != after.PriceBook ||
 			*cmp.Or(before.Price, &api.Price{}) != *cmp.Or(after.Price, &api.Price{}))
 	}
@@ -221,6 +234,32 @@ func meteredAlone(tx *Tx, v *api.Volume) bool {
 		return true
 	}
 	return Standbys.Get(tx, v.OwnerVM) != nil && (tx.ClusterVersion() < 3 || first(VMs.By(tx, "id_of", v.OwnerVM)) == nil)
+}
+
+// meterTenant meters the backups, images and floating addresses of a tenant. t is nil if it was deleted.
+func meterTenant(tx *Tx, id string, t *api.Tenant) {
+	if tx.ClusterVersion() < Version7 {
+		return
+	}
+	var f *api.Footprint
+	if t != nil {
+		f = pricedFootprint(tx, &api.Meta{Tenant: t.Name, Name: t.Name})
+		addTenantUse(tx, f, t.Name)
+	}
+	if f != nil && f.BackupBytes+f.ImageBytes+f.Addresses == 0 {
+		f = nil
+	}
+	setFootprint(tx, api.KindTenant, id, f)
+}
+
+func addTenantUse(r Reader, f *api.Footprint, tenant string) {
+	f.BackupBytes = r.used(tenant).BackupDataBytes
+	for image := range Images.Prefix(r, tenant+"/") {
+		f.ImageBytes += imageBytes(r, image)
+	}
+	for forward := range Forwards.Prefix(r, tenant+"/") {
+		f.Addresses += int64(len(nameOrNone(forward.Address)))
+	}
 }
 
 func meterNode(tx *Tx, id string) {

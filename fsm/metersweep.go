@@ -33,6 +33,9 @@ func meterAll(tx *Tx) {
 	for n := range Nodes.All(tx) {
 		meterNode(tx, n.ID)
 	}
+	for t := range Tenants.All(tx) {
+		meterTenant(tx, t.ID, t)
+	}
 }
 
 // advance meters at most rows objects, and reports whether none is left.

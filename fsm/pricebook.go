@@ -165,6 +165,7 @@ func MonthlyCost(r Reader, tenant string, at time.Time, allRunning bool) *big.In
 	for v := range Volumes.Prefix(r, tenant+"/") {
 		addDisk(r, &on, v)
 	}
+	addTenantUse(r, &on, tenant)
 	if !allRunning && rate.StoppedPercent != nil {
 		for vm := range VMs.Prefix(r, tenant+"/") {
 			if !vm.On() {

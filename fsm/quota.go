@@ -156,6 +156,10 @@ func checkQuota(tx *Tx, t *api.Tenant, grown api.Usage) *api.Error {
 		if a.Bound == nil || growth[i].Used <= 0 || a.Used <= *a.Bound {
 			continue
 		}
+		if tx.ClusterVersion() >= Version7 && byTenantMember(tx) && total != tx.used(t.Name) { // the sum has the use of other tenants
+			return api.Errorf(api.CodeLimit, "the quota of %s, which it shares, is used up", a.Name).At("quota."+a.Name).On(api.KindTenant, t.Name).
+				Allow("%s more", a.Text(max(0, *a.Bound-(a.Used-growth[i].Used)))).Do("delete something, or ask for a larger quota")
+		}
 		return api.Errorf(api.CodeLimit, "the quota of %s is used up: it would have %s", a.Name, a.Text(a.Used)).At("quota."+a.Name).On(api.KindTenant, t.Name).
 			Allow("%s, of which %s are left", a.Text(*a.Bound), a.Text(max(0, *a.Bound-(a.Used-growth[i].Used)))).
 			Do("delete something, or ask for a larger quota; see: debvisor tenant usage %s", t.Name)

@@ -132,6 +132,9 @@ func markReplaced(tx *Tx, vm *api.VM, old *api.Volume) *api.Volume {
 	}
 	marked := *old
 	marked.SetAside = &api.VolumeSetAside{VMID: vm.ID, VM: vm.Name, Disk: vm.Disks[at].Name, Origin: api.SetAsideRestore}
+	if vm.BootDisk() == &vm.Disks[at] && tx.ClusterVersion() >= Version7 {
+		marked.SetAside.SeedID = vm.SeedID(Instances.Get(tx, vm.ID))
+	}
 	if mayHoldWrites(tx, old) {
 		VolumeRestores.delete(tx, old.ID)
 		marked.SetAside.Time = LastWriteTo(tx, vm, old, tx.Time)
@@ -146,6 +149,7 @@ func markReplaced(tx *Tx, vm *api.VM, old *api.Volume) *api.Volume {
 func forgetSetAside(tx *Tx, vm *api.VM) {
 	for _, v := range diskVolumes(tx, vm) {
 		if v != nil && v.SetAside != nil {
+			returnToBootDisk(tx, vm, v)
 			used := *v
 			used.SetAside = nil
 			recordReturn(tx, vm, Volumes.put(tx, used), v.SetAside)
@@ -195,17 +199,7 @@ func leaveLostDisks(tx *Tx, vm *api.VM, form *RestoreForm) *api.Error {
 		return err
 	}
 	if LostInLiveHost(tx, vm) {
-		i := *have
-		i.Gen += 2 // its node shuts down a guest of an older generation first
-		i.State = api.InstanceAssigned
-		i.Reason = "its disks are being recovered"
-		i.Addresses = nil
-		i.GivenUp = nil
-		i.Pause = nil
-		i.Resuming = false
-		i.Sleeping = false
-		i.Shutdown = &api.ShutdownOptions{Grace: vm.OwnShutdownTimeout(have)}
-		Instances.put(tx, i)
+		replaceGuest(tx, vm, "its disks are being recovered")
 		return leaveOpen(tx, vm.ID, replaced, nil)
 	}
 	return nil

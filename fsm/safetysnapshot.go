@@ -79,7 +79,7 @@ func withJobSafety(tx *Tx, task TaskSubmit, action *api.JobAction, name string) 
 		if _, err := submitTask(tx, safe); err != nil {
 			return err
 		}
-		return checkQuotas(tx)
+		return checkGrowth(tx)
 	})
 	if wanted == "false" || refusal != nil {
 		return task

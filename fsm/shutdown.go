@@ -78,7 +78,8 @@ func StopsByTask(r Reader, vm *api.VM) bool {
 }
 
 // ForcedOff reports whether the guest of a VM whose power is off is force stopped after its timeout. That is the case if its
-// host is about to restart or power off, if another region has taken it over, in a drill, and in a failover that may force.
+// host is about to restart or power off, if another region has taken it over, in a drill, in a failover that may force, and
+// while its tenant is suspended.
 func ForcedOff(r Reader, vm *api.VM) bool {
 	if i := Instances.Get(r, vm.ID); i != nil {
 		if u := NodeUpdates.Get(r, i.Owner); u != nil && u.Phase == api.UpdateShutdown && slices.Contains(u.Stopped, vm.ID) {
@@ -97,7 +98,7 @@ func ForcedOff(r Reader, vm *api.VM) bool {
 			return true
 		}
 	}
-	return ActiveClusterShutdown(r) != nil
+	return ActiveClusterShutdown(r) != nil || Suspended(r, vm.Tenant)
 }
 
 // shutdownReportTime is how long a node may take to begin a shutdown and to report its end.

@@ -11,6 +11,8 @@ import (
 	"hash"
 	"io"
 
+	iradix "github.com/hashicorp/go-immutable-radix"
+
 	"github.com/debvisor/debvisor/api"
 )
 
@@ -144,7 +146,7 @@ func (f *FSM) readSnapshot(r io.Reader) (*generation, error) {
 	gen := f.newGeneration()
 	txn := gen.db.Txn(true)
 	defer txn.Abort()
-	sys, rows := &system{counts: map[string]int{}, usage: map[string]api.Usage{}}, rowSum{}
+	sys, rows := &system{counts: map[string]int{}, usage: iradix.New()}, rowSum{}
 	var t anyTable
 	var decoder strict
 	for {

@@ -14,6 +14,7 @@ func stages() []stage {
 	return []stage{
 		follower(followNamedVMs),
 
+		{usersOnly: true, run: checkTenantLimits},
 		userCheck(checkQuotas),
 		{run: func(tx *Tx, cmd *anyCommand) *api.Error { return checkHeld(tx, cmd.users) }},
 		{run: checkHeldSnapshots},
@@ -27,6 +28,8 @@ func stages() []stage {
 		userCheck(relocateVMs),
 		entryCheck(checkChanges),
 		userCheck(recordStep),
+		{run: followCeilings},
+		{run: followSuspension},
 
 		follower(followHostRollouts),
 		follower(followHardware),

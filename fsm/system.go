@@ -3,6 +3,7 @@ package fsm
 import (
 	"time"
 
+	iradix "github.com/hashicorp/go-immutable-radix"
 	"github.com/hashicorp/go-memdb"
 
 	"github.com/debvisor/debvisor/api"
@@ -20,9 +21,9 @@ type system struct {
 	Quiet          api.Hash  `json:"quiet"` // digest of the quiet entries since the last record
 	Rows           rowSum    `json:"rows"`
 
-	counts map[string]int       // rows by kind, activeTasks and quotaTenants; follows from the rows
-	usage  map[string]api.Usage // by tenant; follows from the rows
-	room   *room                // follows from the nodes and the settings; nil: not looked at
+	counts map[string]int // rows by kind, activeTasks and quotaTenants; follows from the rows
+	usage  *iradix.Tree   // api.Usage by tenant, in a tree so that a change copies little; follows from the rows
+	room   *room          // follows from the nodes and the settings; nil: not looked at
 
 	complianceRules []*api.ComplianceRule // a cache of their table; nil: not read yet
 
@@ -32,13 +33,16 @@ type system struct {
 // activeTasks is under which name the tasks that have not ended are counted.
 const activeTasks = "task active"
 
+// suspendedTenants is under which name the tenants that have a suspension of their own are counted.
+const suspendedTenants = "tenant suspended"
+
 // share is what a row adds to counts and usage beside being one of its kind.
 type share struct {
 	also   string // activeTasks, quotaTenants or neither
 	tenant string
 	used   api.Usage
 
-	priced, licensed bool // of a tenant
+	priced, licensed, suspended bool // of a tenant
 }
 
 func shareOf(counted anyRow) (s share) {
@@ -55,6 +59,7 @@ func shareOf(counted anyRow) (s share) {
 			s.also = quotaTenants
 		}
 		s.priced, s.licensed = r.value.Price != nil, r.value.LicenseRequired
+		s.suspended = r.value.Suspension != nil
 	case *row[api.Backup]:
 		s.tenant = r.value.Tenant
 		s.used = usageOfBackup(&r.value)
@@ -77,14 +82,25 @@ func (s *system) count(kind string, counted anyRow, by int) {
 	if its.licensed {
 		s.counts[licensedTenants] += by
 	}
-	if its.used != (api.Usage{}) {
-		sum := s.usage[its.tenant]
-		if sum.Add(its.used, int64(by)); sum == (api.Usage{}) {
-			delete(s.usage, its.tenant)
-		} else {
-			s.usage[its.tenant] = sum
-		}
+	if its.suspended {
+		s.counts[suspendedTenants] += by
 	}
+	if its.used == (api.Usage{}) {
+		return
+	}
+	sum := s.used(its.tenant)
+	sum.Add(its.used, int64(by))
+	if sum == (api.Usage{}) {
+		s.usage, _, _ = s.usage.Delete([]byte(its.tenant))
+	} else {
+		s.usage, _, _ = s.usage.Insert([]byte(its.tenant), sum)
+	}
+}
+
+func (s *system) used(tenant string) api.Usage {
+	stored, _ := s.usage.Get([]byte(tenant))
+	usage, _ := stored.(api.Usage)
+	return usage
 }
 
 func systemSchema() *memdb.TableSchema {
@@ -99,7 +115,7 @@ func readSystem(txn *memdb.Txn) *system {
 		panic(err)
 	}
 	if raw == nil {
-		return &system{ClusterVersion: VersionMin, counts: map[string]int{}, usage: map[string]api.Usage{}}
+		return &system{ClusterVersion: VersionMin, counts: map[string]int{}, usage: iradix.New()}
 	}
 	return raw.(*system)
 }

@@ -163,5 +163,5 @@ var MakeImage = transition("image.make", Images, func(tx *Tx, in ImageMake) (*ap
 		State: api.ReplicaReady, SizeBytes: max(0, in.SizeBytes), UsedBytes: max(0, in.UsedBytes), FileBytes: max(0, in.FileBytes)})
 	endTask(tx, t, api.TaskDone)
 	Tasks.put(tx, *t)
-	return made, nil
+	return made, checkDiskQuotas(tx, false)
 }).forAgents()

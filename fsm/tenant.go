@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -14,6 +15,7 @@ func checkTenant(tx *Tx, before, after *api.Tenant) *api.Error {
 			Do("wait until they are gone, or choose another name")
 	}
 	if after != nil {
+		after.Suspension = cmp.Or(before, &api.Tenant{}).Suspension
 		return checkParent(tx, after)
 	}
 	if before.Name == api.DefaultTenant {

@@ -65,7 +65,7 @@ type batch struct {
 	written   map[rowRef]anyRow // rows of this batch; nil for a deleted one
 	read      map[rowRef]any    // what base has, for the rows that were looked at
 	sys       system
-	ownCounts bool // counts and usage of sys are its own: readers have the old ones
+	ownCounts bool // the counts of sys are its own: readers have the old ones
 	tx        *Tx  // of the entry being applied
 
 	observe func(kind string, rows rowIterator) rowIterator // lets tests count the rows that a command reads
@@ -94,7 +94,7 @@ func (tx *Tx) reader() *memdb.Txn { return tx.b.txn }
 
 func (tx *Tx) counted(what string) int { return tx.b.sys.counts[what] }
 
-func (tx *Tx) used(tenant string) api.Usage { return tx.b.sys.usage[tenant] }
+func (tx *Tx) used(tenant string) api.Usage { return tx.b.sys.used(tenant) }
 
 func (tx *Tx) row(table, key string) any { return unlessHidden(tx, table, tx.storedRow(table, key)) }
 
@@ -252,7 +252,7 @@ func (b *batch) count(kind string, before, after anyRow) {
 		return
 	}
 	if !b.ownCounts {
-		b.ownCounts, b.sys.counts, b.sys.usage = true, maps.Clone(b.sys.counts), maps.Clone(b.sys.usage)
+		b.ownCounts, b.sys.counts = true, maps.Clone(b.sys.counts)
 	}
 	if before != nil {
 		b.sys.count(kind, before, -1)

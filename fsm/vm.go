@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 func checkVM(tx *Tx, before, after *api.VM) *api.Error {
@@ -437,6 +438,11 @@ func keepOrigin(tx *Tx, before, vm *api.VM, d *api.Disk) *api.Error {
 		err := api.Invalid(f.field, "is %q for disk %s, and cannot change to %q", f.is, d.Name, f.wanted)
 		if f.field == "pool" {
 			return err.Do("move the volume first: debvisor volume move %s --pool %s", v.Name, f.wanted)
+		}
+		if boot := before.BootDisk(); f.field == "image" && f.wanted != "" && boot != nil && boot.Name == d.Name &&
+			tx.ClusterVersion() >= Version7 {
+			return err.Do("to replace the disk and its data, [[run: %s|rebuild the VM]]",
+				cmdline.New("vm rebuild %s --image %s", vm.Name, f.wanted).For(vm))
 		}
 		if v.Restored() {
 			return err.Do("the disk holds restored data; keep it with %s = %q", f.field, f.is)

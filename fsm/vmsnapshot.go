@@ -136,7 +136,11 @@ func snapshotDisks(tx *Tx, vm *api.VM, except []api.SnapshotDisk) ([]api.Snapsho
 			return nil, api.Invalid(at, "%s is raw, which cannot hold snapshots", d.Name).Allow("disks of format qcow2, and read-only ones").
 				Do("make its volume anew with format qcow2")
 		}
-		out = append(out, api.SnapshotDisk{Name: d.Name, Volume: v.Name, VolumeID: v.ID, SizeBytes: v.SizeBytes})
+		disk := api.SnapshotDisk{Name: d.Name, Volume: v.Name, VolumeID: v.ID, SizeBytes: v.SizeBytes}
+		if tx.ClusterVersion() >= Version7 {
+			disk.DataBytes = dataBytes(tx, v)
+		}
+		out = append(out, disk)
 	}
 	return out, nil
 }
@@ -328,6 +332,8 @@ type SnapshotReport struct {
 	Reason    string `json:"reason,omitzero"` // why it is less than was asked for
 	SizeBytes int64  `json:"size_bytes,omitzero"`
 	Machine   string `json:"machine,omitzero"`
+
+	DataBytes map[string]int64 `json:"data_bytes,omitzero" since:"7"` // that each disk holds, by the ID of its volume
 }
 
 // snapshotOf finds the snapshot that a report is about, and refuses that of a
@@ -369,6 +375,10 @@ var ReportSnapshot = transition("snapshot.report", Snapshots, func(tx *Tx, in Sn
 	s.State, s.Current, s.TakenAt, s.Task = api.SnapshotReady, true, tx.Time, ""
 	s.Memory, s.Quiesced, s.Reason = in.Memory, in.Quiesced, api.CleanText(in.Reason, api.TextLengthMax)
 	s.SizeBytes, s.Machine = in.SizeBytes, in.Machine
+	s.Disks = slices.Clone(s.Disks)
+	for i, d := range s.Disks {
+		s.Disks[i].DataBytes = max(0, cmp.Or(in.DataBytes[d.VolumeID], d.DataBytes))
+	}
 	s.Hardware = Instances.Get(tx, s.VMID).Hardware
 	if config := settings(tx); s.Why == api.SnapshotBySafety && tx.ClusterVersion() >= Version7 {
 		s.Expires = tx.Time.Add(max(config.TrashFor(), api.TrashRetentionDefault))
@@ -572,6 +582,6 @@ func beyondQuota(tx *Tx, in TaskSubmit) *api.Error {
 		if _, refused := submitTask(tx, in); refused != nil {
 			return nil
 		}
-		return checkQuotas(tx)
+		return checkGrowth(tx)
 	})
 }

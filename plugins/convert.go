@@ -68,6 +68,6 @@ func withoutSource(err error, source, path string) string {
 // TooLargeUnpacked is the error for an image that grows beyond bytesMax when it is unpacked or converted.
 func TooLargeUnpacked(bytesMax int64) error {
 	return api.Invalid("image", "is larger than %s when unpacked", api.FormatSize(bytesMax)).
-		Allow("at most %s, and no more than the pool has free", api.FormatSize(api.ImageUnpackedMax)).
-		Do("free space in the pool, or convert the disk first: qemu-img convert -O qcow2 SOURCE IMAGE")
+		Allow("at most %s, and no more than the pool has free or the disk quota has left", api.FormatSize(api.ImageUnpackedMax)).
+		Do("free space, or convert the disk first: qemu-img convert -O qcow2 SOURCE IMAGE")
 }

@@ -29,6 +29,11 @@ func (c *Client) RenameVM(ctx context.Context, tenant, name string, args api.Ren
 		query: tenantQuery(tenant), in: args}, options)
 }
 
+// RebuildVM replaces the boot disk of a VM with one from an image, and returns the VM. The former disk goes to the trash.
+func (c *Client) RebuildVM(ctx context.Context, tenant, name string, args api.RebuildArgs, options ...Option) (*api.VM, error) {
+	return postIn[api.VM](ctx, c, tenant, "/v1/vms/"+url.PathEscape(name)+"/rebuild", args, options)
+}
+
 // CloneVM creates a copy of a VM with an identity of its own, and returns it. Its disks are copied afterwards.
 func (c *Client) CloneVM(ctx context.Context, tenant, source string, args api.CloneArgs, options ...Option) (*api.VM, error) {
 	return result[api.VM](ctx, c, &call{method: http.MethodPost, path: "/v1/vms/" + url.PathEscape(source) + "/clone",

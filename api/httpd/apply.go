@@ -34,7 +34,7 @@ func (s *Server) registerApply() error {
 
 func (x *exchange) apply(in *clusterCreateInput) error {
 	if x.r.ContentLength < 0 || x.r.ContentLength > ObjectBytesMax {
-		leave, err := x.s.applies.enter()
+		leave, err := x.enter(x.s.applies)
 		if err != nil {
 			return err
 		}

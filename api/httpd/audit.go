@@ -149,7 +149,7 @@ func (x *exchange) exportAudit(in *exportInput) error {
 		return api.Invalid("from", "%d is past the last index, %d", in.From, in.To).Allow("%d to %d", floor, in.To)
 	}
 	x.leaveSlot()
-	leave, err := x.s.uploads.enter()
+	leave, err := x.enter(x.s.uploads)
 	if err != nil {
 		return err
 	}

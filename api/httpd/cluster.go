@@ -90,7 +90,7 @@ func (x *exchange) backup(*noInput) error {
 		return api.Invalid("passphrase", "has %d bytes", len(body.Passphrase)).Allow("at least %d", PassphraseMin)
 	}
 	x.leaveSlot()
-	leave, err := x.s.uploads.enter()
+	leave, err := x.enter(x.s.uploads)
 	if err != nil {
 		return err
 	}

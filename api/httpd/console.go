@@ -80,7 +80,7 @@ func (x *exchange) openConsole(name string, o ConsoleOptions, protocols ...strin
 		return err
 	}
 	x.leaveSlot()
-	leave, err := x.s.streams.enter()
+	leave, err := x.enter(x.s.streams)
 	if err != nil {
 		return err
 	}

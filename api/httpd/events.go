@@ -88,7 +88,7 @@ func (x *exchange) events(in *eventInput) error {
 		}
 	}
 	x.leaveSlot()
-	leave, err := x.s.streams.enter()
+	leave, err := x.enter(x.s.streams)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package httpd
 import (
 	"io"
 	"net/http"
+	"sync"
 	"sync/atomic"
 
 	"github.com/debvisor/debvisor/api"
@@ -13,10 +14,28 @@ type gate struct {
 	name string
 	max  int64
 	open *atomic.Int64
+
+	tenants *counts // of the open requests whose callers are limited to a tenant
+}
+
+type counts struct {
+	mu     sync.Mutex
+	byName map[string]int64 // guarded by mu
+}
+
+func (c *counts) add(name string, n int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	sum := c.byName[name] + n
+	c.byName[name] = sum
+	if sum == 0 {
+		delete(c.byName, name)
+	}
+	return sum
 }
 
 func newGate(name string, limit int64) gate {
-	return gate{name: name, max: limit, open: &atomic.Int64{}}
+	return gate{name: name, max: limit, open: &atomic.Int64{}, tenants: &counts{byName: map[string]int64{}}}
 }
 
 // room bounds the bytes that the bodies of all requests take.

@@ -147,7 +147,7 @@ func (x *exchange) seenOf(r *api.Record, kind, key string) (c api.Change, ok boo
 // verify recomputes the journal's chain, and tells how far it is.
 func (x *exchange) verify(*noInput) error {
 	x.leaveSlot()
-	leave, err := x.s.uploads.enter()
+	leave, err := x.enter(x.s.uploads)
 	if err != nil {
 		return err
 	}

@@ -125,7 +125,7 @@ func (x *exchange) upload(in *uploadInput) error {
 			Allow("%d, according to the image's size", size-offset).Do("upload the right file, or create another image")
 	}
 	x.leaveSlot()
-	leave, err := x.s.uploads.enter()
+	leave, err := x.enter(x.s.uploads)
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (x *exchange) content(in *contentInput) error {
 		return err
 	}
 	x.leaveSlot()
-	leave, err := x.s.uploads.enter()
+	leave, err := x.enter(x.s.uploads)
 	if err != nil {
 		return err
 	}

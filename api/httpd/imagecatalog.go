@@ -59,7 +59,8 @@ func catalogNames(view *fsm.View, ops []fsm.Operation) []imageName {
 			Disks  []api.Disk `json:"disks"`
 			Shared bool       `json:"shared"`
 		}
-		relevant := kind == api.KindImage || op.Op == api.KindVM+".put" || op.Op == api.KindVolume+".put"
+		rebuilds := op.Op == fsm.RebuildVM.Op()
+		relevant := kind == api.KindImage || op.Op == api.KindVM+".put" || op.Op == api.KindVolume+".put" || rebuilds
 		if !relevant || json.Unmarshal(op.Body, &o) != nil {
 			continue
 		}
@@ -70,6 +71,9 @@ func catalogNames(view *fsm.View, ops []fsm.Operation) []imageName {
 			}
 		} else if o.Image != "" && o.Modified == 0 {
 			add(imageName{tenant, o.Image})
+		}
+		if boot := (&api.VM{Disks: o.Disks}).BootDisk(); rebuilds && boot != nil {
+			add(imageName{tenant, boot.Image})
 		}
 		for _, d := range o.Disks {
 			if d.Image != "" && d.Volume == "" && !madeFor(view, fsm.VMs.Get(view, api.Key(tenant, o.Name)), tenant, o.Name+"-"+d.Name) {
@@ -117,7 +121,7 @@ func checkBootable(ops []fsm.Operation, n imageName) error {
 	entry, _ := catalog.Find(n.name)
 	for _, op := range ops {
 		var vm api.VM
-		if op.Op != api.KindVM+".put" || json.Unmarshal(op.Body, &vm) != nil {
+		if op.Op != api.KindVM+".put" && op.Op != fsm.RebuildVM.Op() || json.Unmarshal(op.Body, &vm) != nil {
 			continue
 		}
 		if disk := vm.BootDisk(); disk == nil || disk.Image != n.name || cmp.Or(vm.Tenant, api.DefaultTenant) != n.tenant {

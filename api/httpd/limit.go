@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"cmp"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -169,18 +170,15 @@ func (x *exchange) heed() error {
 	if k := x.who.key; k != nil && k.Rate > 0 && k.Rate < limit {
 		limit, field = k.Rate, ""
 	}
-	switch class {
-	case classChange:
-		limit /= changeShare
-	case classStream:
-		limit /= streamShare
-	case classExport:
-		limit /= exportShare
-	}
-	limit = max(limit, 1)
+	share := cmp.Or(map[string]int{classChange: changeShare, classStream: streamShare, classExport: exportShare}[class], 1)
+	limit = max(limit/share, 1)
+	full := max(max(s.key, s.user)/share, 1)
 	wait := x.s.limits.callers.Take(rate.Caller{Name: x.who.by, Class: class}, limit, x.s.cfg.Now())
 	if peer := x.who.region; peer != nil && wait == 0 { // a peer chooses the names of its users
 		wait = x.s.limits.callers.Take(rate.Caller{Name: "region:" + peer.Name, Class: class}, peerCallers*limit, x.s.cfg.Now())
+	}
+	if x.bounded() && wait == 0 { // a tenant can create more keys
+		wait = x.s.limits.callers.Take(rate.Caller{Name: "tenant:" + x.who.tenants[0], Class: class}, tenantCallers*full, x.s.cfg.Now())
 	}
 	if wait == 0 {
 		return nil

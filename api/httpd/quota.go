@@ -38,6 +38,15 @@ func (x *exchange) usage(in *usageInput) error {
 	} else {
 		out.Cost = x.bookCost(view, t.Name)
 	}
+	if view.ClusterVersion() >= fsm.Version7 { // after the cost, which is that of the volumes alone
+		out.Disk, out.Pools = fsm.SpaceUsageOf(view, fsm.Subtree(view, t.Name)...)
+		ownDisk, _ := fsm.SpaceUsageOf(view, t.Name)
+		out.Own.DiskBytes, out.Total.DiskBytes = ownDisk.Total(), out.Disk.Total()
+	}
+	out.Ceiling = fsm.TenantCeiling(view, t.Name)
+	if by := fsm.SuspendedBy(view, t.Name); by != nil {
+		out.Suspension = by.Suspension
+	}
 	return x.answer(http.StatusOK, out)
 }
 

@@ -90,7 +90,7 @@ func (x *exchange) read(o ReadOptions, about subject) (*fsm.View, error) {
 		return view, err
 	}
 	x.leaveSlot()
-	leave, err := x.s.waits.enter()
+	leave, err := x.enter(x.s.waits)
 	if err != nil {
 		return nil, err
 	}

@@ -138,7 +138,7 @@ func (x *exchange) proxy(peer *api.Region, path string, user peerUser) (err erro
 	if err != nil {
 		return err
 	}
-	leave, err := x.s.streams.enter() // any of them may wait or stream
+	leave, err := x.enter(x.s.streams) // any of them may wait or stream
 	if err != nil {
 		return err
 	}

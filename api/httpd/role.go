@@ -132,6 +132,9 @@ func (x *exchange) judge(r *rules, q *authz.Request) authz.Decision {
 	if d, ok := x.ownSessions(q); ok {
 		return d
 	}
+	if reason := x.suspension(q.Verb, q.Kind, q.Tenant); reason != "" {
+		return authz.Decision{Reason: reason}
+	}
 	if q.Kind == api.KindProposal && q.Name != "" && !x.seesProposalObject(r, q.Name) {
 		return authz.Decision{Reason: "it does not exist, or is about an object that you may not read"}
 	}

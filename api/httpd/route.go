@@ -154,7 +154,7 @@ func (s *Server) register() error {
 		s.registerSecrets, s.registerStoredSecrets,
 		s.registerTasks,
 		s.registerMoves, s.registerFates, s.registerUnreachable,
-		s.registerApply, s.registerHCL,
+		s.registerApply, s.registerHCL, s.registerExport,
 		s.registerHistory,
 		s.registerEvents,
 		s.registerTemplates, s.registerForeign, s.registerAdoption, s.registerImages, s.registerNodeSystem,
@@ -473,6 +473,9 @@ func (x *exchange) allowedAs(verb authz.Verb, kind, tenant, name string, d *draf
 	x.decision = decision
 	if decision.Allowed {
 		return nil
+	}
+	if reason := x.suspension(verb, kind, tenant); reason != "" {
+		return &denial{error: api.Errorf(api.CodeForbidden, "%s", reason).Do("contact your provider"), decision: decision, request: q, gets: d}
 	}
 	if x.onlyLabelled(r, q, d) {
 		decision.Reason += authz.WithNewLabels

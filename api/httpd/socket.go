@@ -34,7 +34,7 @@ func (r serviceRequest) Accept(serve func(service.Socket) error) error {
 		return err
 	}
 	x.leaveSlot()
-	leave, err := x.s.streams.enter()
+	leave, err := x.enter(x.s.streams)
 	if err != nil {
 		return err
 	}

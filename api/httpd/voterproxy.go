@@ -87,7 +87,7 @@ func (x *exchange) proxyToVoter() (err error) {
 	if err != nil {
 		return err
 	}
-	leave, err := x.s.streams.enter()
+	leave, err := x.enter(x.s.streams)
 	if err != nil {
 		return err
 	}

@@ -40,6 +40,12 @@ func Keep(o, before api.Object) {
 		if was, _ := before.(*api.Network); was != nil && o.Local() {
 			o.Span = cmp.Or(o.Span, was.Span)
 		}
+	case *api.Forward:
+		was, _ := before.(*api.Forward)
+		o.KeepAllocated(was)
+	case *api.Tenant:
+		was, _ := before.(*api.Tenant)
+		o.Suspension = cmp.Or(was, &api.Tenant{}).Suspension
 	case *api.PriceBook:
 		was, _ := before.(*api.PriceBook)
 		o.CarryPrices(was)

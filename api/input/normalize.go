@@ -60,11 +60,12 @@ func Normalize(o api.Object) {
 	case *api.Config:
 		normalizeConfig(o)
 	case *api.Forward:
-		o.Address = canonicalAddress(o.Address)
+		o.Address = canonicalAddress(strings.ToLower(o.Address))
 		normalizeForwardPorts(o.Ports)
 		Networks(o.From)
 	case *api.Tenant:
 		o.DNSDomains = distinct(o.DNSDomains, domainName)
+		each(o.FloatingRanges, trimRange)
 	case *api.AppCatalog:
 		o.Keys = distinct(o.Keys, publicKeyLine)
 	case *api.DNSZone:

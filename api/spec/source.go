@@ -180,7 +180,7 @@ func (p *parser) checkSet() {
 		}
 		p.set = name
 	}
-	if p.set == "" && p.setBy == nil {
+	if p.set == "" {
 		return
 	}
 	if err := api.CheckName("set", p.set); err != nil {

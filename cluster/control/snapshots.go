@@ -56,8 +56,10 @@ func (s *snapshots) look(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		s.fire(ctx, view, vm, now)
-		s.prune(ctx, view, vm, now)
+		if !fsm.Suspended(view, vm.Tenant) {
+			s.fire(ctx, view, vm, now)
+			s.prune(ctx, view, vm, now)
+		}
 	}
 	if !now.Before(s.copies) {
 		s.copies = now.Add(snapshotCopyPause)
@@ -137,7 +139,8 @@ func (s *snapshots) pruneCopies(ctx context.Context, view *fsm.View, now time.Ti
 		}
 		settled := snap.State == api.SnapshotReady || snap.State == api.SnapshotFailed
 		abandoned := snap.ForCopy() && now.Sub(snap.CreatedAt) > snapshotCopyMax
-		if vm := fsm.VMs.Get(view, api.Key(snap.Tenant, snap.VM)); vm != nil && settled && (abandoned || snap.Expired(now)) {
+		expired := snap.Expired(now) && !fsm.Suspended(view, snap.Tenant)
+		if vm := fsm.VMs.Get(view, api.Key(snap.Tenant, snap.VM)); vm != nil && settled && (abandoned || expired) {
 			s.remove(ctx, vm, snap.OwnName(), now)
 			left--
 		}

@@ -125,7 +125,7 @@ func (t *tasks) running(s *survey, task *api.Task) {
 		t.doing.cancel(task.Name)
 		return
 	}
-	s.busy[slotsOf(task, task.Node)]++
+	s.occupy(task, task.Node)
 	s.objects[task.Verb+" "+task.Object] = true
 	if reason := t.lost(s.view, task); reason != "" {
 		report.Error = api.Errorf(api.CodeUnavailable, "%s", reason)
@@ -140,6 +140,20 @@ func (t *tasks) running(s *survey, task *api.Task) {
 		report.State, report.Error = api.TaskFailed, gone(task)
 		s.moves = append(s.moves, move{task: task.Name, entries: []fsm.Entry{fsm.FinishTask.Entry(report)}})
 	}
+}
+
+func (s *survey) occupy(task *api.Task, node string) {
+	s.busy[slotsOf(task, node)]++
+	s.busy[slotsOf(task, node)+" of "+task.Tenant]++
+}
+
+// hasSlot lets a tenant's tasks take three quarters of the slots, so that its long ones cannot keep all others waiting.
+func (s *survey) hasSlot(task *api.Task, node string) bool {
+	share := s.limit
+	if task.Tenant != "" && task.Tenant != api.DefaultTenant {
+		share -= s.limit / 4
+	}
+	return s.busy[slotsOf(task, node)] < s.limit && s.busy[slotsOf(task, node)+" of "+task.Tenant] < share
 }
 
 // slotsOf names the limit that a task on a node counts against. Backups can take days, so they have their own: they must
@@ -218,11 +232,11 @@ func (t *tasks) pending(s *survey, task *api.Task) {
 		return
 	}
 	object := task.Verb + " " + task.Object
-	if s.busy[slotsOf(task, route.node)] >= s.limit || task.Object != "" && s.objects[object] {
+	if !s.hasSlot(task, route.node) || task.Object != "" && s.objects[object] {
 		s.queued[task.Name] = slotsOf(task, route.node)
 		return // the end of one that runs wakes the loop
 	}
-	s.busy[slotsOf(task, route.node)]++
+	s.occupy(task, route.node)
 	s.objects[object] = true
 	m := move{task: task.Name}
 	in := fsm.TaskDispatch{Name: task.Name, Node: route.node, Epoch: route.epoch, Attempt: task.Attempt, Decision: route.decision}

@@ -3,6 +3,7 @@
 package cluster_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -33,6 +34,8 @@ type guests struct {
 	lab  *lab.Lab
 	conn *client.Client
 	vm   *api.Instance // as it was seen last
+
+	tenant string // of the VMs that saysVM and asksVM name; empty: the default one
 }
 
 // startGuests starts three nodes, each on a libvirt daemon of its own, with the
@@ -75,7 +78,8 @@ func (g *guests) saysVM(t *testing.T, vm, text string) time.Duration {
 		patience = 12 * time.Minute
 	}
 	return harness.Until(t, patience, "the guest of "+vm+" says "+text, func() (bool, string) {
-		r := g.Run("vm", "console", vm, "--replay", "--no-input", "--until", text, "--timeout", "50s")
+		r := g.Run("vm", "console", vm, "--replay", "--no-input", "--until", text, "--timeout", "50s",
+			"--tenant", cmp.Or(g.tenant, api.DefaultTenant))
 		return r.Status == 0 && strings.Contains(r.Stdout, text), r.String()
 	})
 }

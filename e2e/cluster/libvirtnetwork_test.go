@@ -4,6 +4,7 @@ package cluster_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,7 +120,7 @@ func (g *guests) asksVM(vm, command, want string) string {
 	g.t.Helper()
 	ctx, cancel := context.WithTimeout(g.t.Context(), 2*consolePatience)
 	defer cancel()
-	c, err := g.conn.Console(ctx, api.DefaultTenant, vm, false)
+	c, err := g.conn.Console(ctx, cmp.Or(g.tenant, api.DefaultTenant), vm, false)
 	if err != nil {
 		g.t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ func TestPlansWarnOfSeparatedVMs(t *testing.T) {
 			t.Errorf("want a warning of a split: %t, of NAT: %t\n%v", split, nat, r)
 		}
 	}
-	c.Must("network", "create", "inside", "--driver", "nat", "--subnet", "10.80.0.0/24")
+	c.Must("network", "create", "inside", "--driver", "nat", "--subnet", "10.80.0.0/24", "--span", "node")
 	c.Must("node", "cordon", "node2")
 	c.Must("node", "cordon", "node3")
 	for _, name := range []string{"a", "b", "c"} {

@@ -52,7 +52,7 @@ func TestASupportBundleHasNoSecretsAndOutlastsFailures(t *testing.T) {
 	defer c.Nodes[1].Continue()
 	harness.Until(t, time.Minute, "node1 refuses even stale reads", func() (bool, string) {
 		r := harness.Run(t, append(slices.Clone(c.Env), "DEBVISOR_TIMEOUT=1s"), "vm", "list", "--stale", "--addr", c.Nodes[0].Address)
-		return strings.Contains(r.Stderr, "no contact"), r.String()
+		return strings.Contains(r.Stderr, "last known state"), r.String()
 	})
 	files, missing = collectBundle(t, impatient, "node1")
 	hasText(t, strings.Join(missing, " "), "cluster/tasks.json", "nodes/node2/", "nodes/node3/")

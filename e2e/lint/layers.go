@@ -60,7 +60,8 @@ const applyRules = "internal/ha/ownership internal/lib/cmdline internal/lib/nfsr
 // strict lists all that some packages may import besides the standard library, whatever their role allows. The first match counts.
 var strict = []struct{ packages, may, reason string }{
 	{"api", "", "everything imports the domain, and Apply runs it"},
-	{"fsm", "api internal/ha/timing github.com/hashicorp/go-memdb " + applyRules, "Apply is a function of the state and the entry"},
+	{"fsm", "api internal/ha/timing github.com/hashicorp/go-memdb github.com/hashicorp/go-immutable-radix " + applyRules,
+		"Apply is a function of the state and the entry"},
 	{applyRules, "api internal/lib/lazy", "Apply shares these rules"},
 	{"plugins", "api internal/lib/...", "contracts bring no library with them"},
 	{"plugins/sdk/...", "plugins/sdk/... github.com/... golang.org/... google.golang.org/...", "plugins need nothing else of this module"},

@@ -137,7 +137,7 @@ func CheckState(view *fsm.View) error {
 	for _, check := range []func(*fsm.View) error{checkVMs, checkNetworks, checkOverlays,
 		checkPools, checkVolumes, checkInstances, checkLeftOpen,
 		checkReplicas, checkTasks, checkKeys, checkTrash, checkJobs, checkHostConfigs, checkBackups, checkRecoveryPlans, checkDevices,
-		checkForwards, checkDNS, checkProposals, checkLocalStandbys,
+		checkForwards, checkSuspensions, checkDNS, checkProposals, checkLocalStandbys,
 		checkCertificateStates, checkDedicated, checkFirmware, checkUpdates, checkImports, checkSANs} {
 		if err := check(view); err != nil {
 			return err

@@ -40,6 +40,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, recoveryPlanMakers())
 	maps.Copy(m, deviceMakers())
 	maps.Copy(m, forwardMakers())
+	maps.Copy(m, tenantMakers())
 	maps.Copy(m, dnsMakers())
 	maps.Copy(m, runbookMakers())
 	maps.Copy(m, marketplaceMakers())
@@ -138,6 +139,9 @@ func (g *Generator) aTenant() api.Tenant {
 			t.PriceBook = book.Name
 		}
 		t.LicenseRequired = g.chance(8)
+	}
+	if g.view.ClusterVersion() >= fsm.Version7 && g.chance(4) {
+		g.limitTenant(&t)
 	}
 	return t
 }

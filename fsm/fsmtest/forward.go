@@ -58,6 +58,12 @@ func (g *Generator) forward() api.Forward {
 		Address: pick(g, "", "", "192.0.2.50", "192.0.2.50", "192.0.2.51", "2001:db8::50"),
 		Ports:   pick(g, nil, []string{"tcp/20022:22"}, []string{"udp/20000-20010", "tcp/20443"}),
 		From:    pick(g, nil, []string{"198.51.100.0/24"})}
+	if g.view.ClusterVersion() >= fsm.Version7 && g.chance(3) {
+		f.Address, f.Ports = api.ForwardAuto, nil
+		if g.chance(2) {
+			f.Address, f.Ports = "", []string{"tcp/auto:22"}
+		}
+	}
 	if vms := g.natVMs(); len(vms) > 0 {
 		vm := pick(g, vms...)
 		f.Tenant = vm.Tenant

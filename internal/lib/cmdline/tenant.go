@@ -6,11 +6,11 @@ import "strings"
 // each of these sends it.
 var tenantCommands = []string{
 	"anomaly list", "app", "apply", "audit list", "backup", "backup-policy", "baseline", "budget", "can-i", "compliance findings",
-	"compliance fix", "cost", "cost price-book assign", "destroy", "diagnose", "diff", "dns", "doctor", "drill", "events", "failover",
-	"firewall", "flag", "forward", "health", "history", "image", "inventory", "job", "key create", "license", "local backup", "local vm",
-	"mcp", "metric", "network", "owner", "plan", "proposal", "replication", "revert", "role create", "runbook run", "secret", "secret-hook",
-	"secret-store test", "selftest", "simulate", "standby", "task list", "top", "trash", "trend analyze", "user create", "vm", "volume",
-	"vsphere", "vuln", "why",
+	"compliance fix", "cost", "cost price-book assign", "destroy", "diagnose", "diff", "dns", "doctor", "drill", "events", "export",
+	"failover", "firewall", "flag", "forward", "health", "history", "image", "inventory", "job", "key create", "license", "local backup",
+	"local vm", "mcp", "metric", "network", "owner", "plan", "proposal", "replication", "revert", "role create", "runbook run", "secret",
+	"secret-hook", "secret-store test", "selftest", "simulate", "standby", "task list", "top", "trash", "trend analyze", "user create",
+	"vm", "volume", "vsphere", "vuln", "why",
 }
 
 // clusterCommands are the exceptions below tenantCommands.

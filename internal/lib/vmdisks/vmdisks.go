@@ -59,3 +59,16 @@ func Compare(declared, stored, present *api.VM) (baseline *api.VM, outdated []st
 	}
 	return &out, outdated
 }
+
+// Declared returns a copy of a VM without the names of the volumes that were created for its disks, so that its block can create
+// them again.
+func Declared(vm *api.VM) *api.VM {
+	out := *vm
+	out.Disks = slices.Clone(vm.Disks)
+	for i, d := range out.Disks {
+		if d.Volume == vm.Name+"-"+d.Name && (d.SizeBytes > 0 || d.Image != "" || d.Source != "") {
+			out.Disks[i].Volume = ""
+		}
+	}
+	return &out
+}

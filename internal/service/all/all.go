@@ -53,6 +53,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/share"
 	"github.com/debvisor/debvisor/internal/service/standby"
 	"github.com/debvisor/debvisor/internal/service/telemetry"
+	"github.com/debvisor/debvisor/internal/service/tenant"
 	"github.com/debvisor/debvisor/internal/service/trash"
 	"github.com/debvisor/debvisor/internal/service/update"
 	"github.com/debvisor/debvisor/internal/service/vm"
@@ -81,6 +82,7 @@ func Services() service.List {
 		compliance.Service(),
 		image.Service(),
 		vm.Service(),
+		tenant.Service(),
 		vmimport.Service(),
 		ha.Service(),
 		peerlease.Service(),

@@ -23,7 +23,7 @@ func mayEndSnapshots(view *fsm.View, o fsm.Operation) bool {
 	case api.KindVM + ".delete":
 		d := service.BodyOf[fsm.Deletion](o)
 		return !d.Purge && hasSnapshots(fsm.VMs.Get(view, api.Key(d.Tenant, d.Name)))
-	case api.KindVolume + ".delete", fsm.RestoreBackup.Op(), fsm.RevertVM.Op():
+	case api.KindVolume + ".delete", fsm.RestoreBackup.Op(), fsm.RebuildVM.Op(), fsm.RevertVM.Op():
 		return true
 	}
 	return service.EditsVM(view, o, func(was, is *api.VM) bool { return service.DropsDisk(was, is) && hasSnapshots(was) })

@@ -80,7 +80,7 @@ func costMonth(r service.Request, name string) (*billing.Month, billing.Visible,
 	return m, func(kind string, f *api.Footprint) bool {
 		may, ok := known[[2]string{kind, f.Tenant}] // the tenant's costs, and all its objects of the kind
 		if !ok {
-			may = [2]bool{Visible(r, f.Tenant), r.SeesAll(kind, f.Tenant)}
+			may = [2]bool{Visible(r, f.Tenant), kind == api.KindTenant || r.SeesAll(kind, f.Tenant)}
 			known[[2]string{kind, f.Tenant}] = may
 		}
 		asked := r.Tenant() == service.AllTenants || billing.ChargedTo(view, f, r.Tenant())

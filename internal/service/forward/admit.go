@@ -48,7 +48,7 @@ func admitForward(c service.Caller, view *fsm.View, before, after api.Object) er
 	sameAddress := was != nil && was.Address == f.Address
 	config := fsm.Settings(view)
 	if f.Address != "" {
-		if sameAddress || !config.AllowsFloating(f.Floating()) {
+		if sameAddress || !fsm.AllowsFloating(view, f.Tenant, f.Floating()) {
 			return nil
 		}
 		return checkHosts(c, "address", Claim{Address: f.Floating()})

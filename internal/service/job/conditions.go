@@ -69,7 +69,7 @@ func (h *history) failed() bool {
 
 func judgeJobs(r *service.Report) {
 	for job := range r.Jobs() {
-		if job.Disabled {
+		if job.Disabled || fsm.Suspended(r.View, job.Tenant) {
 			continue
 		}
 		h := historyOf(r.View, job)

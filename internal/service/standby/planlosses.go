@@ -43,7 +43,7 @@ func mayDisplace(view *fsm.View, o fsm.Operation) bool {
 	case api.KindVM + ".delete":
 		d := service.BodyOf[fsm.Deletion](o)
 		return !d.Purge && holdsSnapshots(fsm.VMs.Get(view, api.Key(d.Tenant, d.Name)), nil)
-	case api.KindVolume + ".delete", fsm.RestoreBackup.Op(), fsm.RemoveNode.Op():
+	case api.KindVolume + ".delete", fsm.RestoreBackup.Op(), fsm.RebuildVM.Op(), fsm.RemoveNode.Op():
 		return true
 	}
 	return service.EditsVM(view, o, holdsSnapshots)

@@ -12,11 +12,11 @@ import (
 // mayDestroy reports whether an operation can delete a volume, or purge an item, that it does not name.
 func mayDestroy(view *fsm.View, o fsm.Operation) bool {
 	switch o.Op {
-	case api.KindPool + ".delete", api.KindTenant + ".delete", fsm.PurgeTrash.Op(), fsm.RemoveNode.Op():
+	case api.KindPool + ".delete", api.KindTenant + ".delete", fsm.PurgeTrash.Op(), fsm.RemoveNode.Op(), fsm.RevertVM.Op():
 		return fsm.Trash.Len(view) > 0
 	case api.KindPool + ".put":
 		return fsm.Trash.Len(view) > 0 && service.BodyOf[api.Pool](o).ReserveBytes > 0
-	case fsm.RestoreBackup.Op():
+	case fsm.RestoreBackup.Op(), fsm.RebuildVM.Op():
 		return true
 	}
 	return service.EditsVM(view, o, service.DropsDisk)

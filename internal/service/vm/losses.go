@@ -42,7 +42,9 @@ func hasGuest(view *fsm.View, vm *api.VM) bool {
 
 // unpluggedDisks lists the writable disks that leave a guest at once, and not at its next start.
 func unpluggedDisks(plan *service.Plan, was, is *api.VM) (names []string) {
-	shutsDownFirst := slices.ContainsFunc(plan.Operations, func(o fsm.Operation) bool { return o.Op == fsm.BeginAppUpgrade.Op() })
+	shutsDownFirst := slices.ContainsFunc(plan.Operations, func(o fsm.Operation) bool {
+		return o.Op == fsm.BeginAppUpgrade.Op() || o.Op == fsm.RebuildVM.Op()
+	})
 	if !hasGuest(plan.Before, was) || !is.On() || shutsDownFirst {
 		return nil
 	}

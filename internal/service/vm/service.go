@@ -10,9 +10,9 @@ func Service() service.Service {
 	return service.Service{
 		Conditions: map[string]service.Judge{api.KindVM: judgeVMs},
 		Admit:      map[string]service.Admit{api.KindVM: admit},
-		Losses:     []service.LossRule{{Concerns: mayLose, Find: losses}},
+		Losses:     []service.LossRule{{Concerns: mayLose, Find: losses}, {Concerns: rebuilds, Find: rebuildLosses}},
 		PlanNotes:  planNotes,
 		Safeguards: safeguards,
-		Routes:     append(sshRoutes(), defaultsRoute(), storageRoute(), setupRoute()),
+		Routes:     append(sshRoutes(), defaultsRoute(), storageRoute(), setupRoute(), rebuildRoute()),
 	}
 }

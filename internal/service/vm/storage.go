@@ -28,13 +28,13 @@ func serveStorage(r service.Request, _ *storageInput) error {
 	usable := vmdefaults.UsableStorage{Pools: []vmdefaults.StorageChoice{}, BackupStores: []vmdefaults.StorageChoice{}}
 	preferred := cmp.Or(service.DefaultPool(r, view, r.Tenant()), fsm.DefaultPool)
 	for pool := range fsm.Pools.All(view) {
-		if service.Offered(r, r.Tenant(), api.KindPool, &pool.Meta) {
+		if service.Offered(r, view, r.Tenant(), api.KindPool, &pool.Meta) {
 			choice := vmdefaults.StorageChoice{Name: pool.Name, Default: pool.Name == preferred, Shared: pool.SeenByAll()}
 			usable.Pools = append(usable.Pools, choice)
 		}
 	}
 	stores := slices.DeleteFunc(slices.Collect(fsm.BackupStores.All(view)), func(s *api.BackupStore) bool {
-		return s.ForStandbys() || !service.Offered(r, r.Tenant(), api.KindBackupStore, &s.Meta)
+		return s.ForStandbys() || !service.Offered(r, view, r.Tenant(), api.KindBackupStore, &s.Meta)
 	})
 	preferred = defaultStore(r, view, stores)
 	for _, store := range stores {

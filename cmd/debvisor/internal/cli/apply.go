@@ -45,11 +45,18 @@ func (f *fileFlags) flags(cmd *cobra.Command, prune bool) {
 	_ = cmd.MarkFlagFilename("file", "hcl")
 }
 
+// With this flag, plan exits as Terraform's does.
+const (
+	detailedExitFlag = "detailed-exitcode"
+	statusChanges    = 2
+)
+
 const planLong = `The diff marks objects to create (+), change (~) and delete (-), and shows where
 VMs would be placed. docs/hcl.md describes the file format.`
 
 func planCommand(a *app) *cobra.Command {
 	var f fileFlags
+	var detailed bool
 	cmd := &cobra.Command{
 		Use: "plan -f FILE", Short: "Show the changes that apply would perform (dry run)",
 		Long:    "Compares HCL files with the cluster and shows the changes, as a dry run.\n\n" + planLong,
@@ -65,10 +72,14 @@ func planCommand(a *app) *cobra.Command {
 				return err
 			}
 			defer a.showOutputs(p.Outputs)
-			return a.showProposal(p)
+			if err := a.showProposal(p); err != nil || !detailed || len(p.apply.Operations) == 0 {
+				return err
+			}
+			return &exitError{status: statusChanges}
 		},
 	}
 	f.flags(cmd, true)
+	cmd.Flags().BoolVar(&detailed, detailedExitFlag, false, "exit with status 2 if there are changes; a usage error then has status 1")
 	addRiskFlag(cmd)
 	return cmd
 }

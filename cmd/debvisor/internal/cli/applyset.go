@@ -15,7 +15,7 @@ func (f *fileFlags) checkSetName(set *spec.Set) error {
 	if f.set != "" && f.set != set.Name {
 		return api.Errorf(api.CodeInvalid, "--set is %s, but the files have set = %q", clean(f.set), set.Name).Do("omit --set")
 	}
-	if f.prune && !set.Named && f.set == "" {
+	if f.prune && (set.Name == "" || !set.Named && f.set == "") {
 		return api.Errorf(api.CodeInvalid, "--prune needs a named set, because unrelated files can have the same file name").
 			Do(`choose a new, unique name, and add set = "NAME" to the files or --set NAME to the command`)
 	}
@@ -26,7 +26,7 @@ func (f *fileFlags) checkSetName(set *spec.Set) error {
 // have applied without one.
 func (f *fileFlags) checkOwners(set *spec.Set, differences []spec.Difference) error {
 	for _, d := range differences {
-		if d.Before == nil || spec.IsSingleton(d.Kind) {
+		if d.Before == nil || spec.IsSingleton(d.Kind) || set.Name == "" && d.After != nil && sameOwner(d.Before, d.After) {
 			continue
 		}
 		owner := d.Before.Head().Labels[api.ManagedLabel]
@@ -71,4 +71,9 @@ func grantedTenants(o api.Object) (grants [][]string) {
 		}
 	}
 	return grants
+}
+
+// sameOwner reports whether a file without a set has the label of the set that an object belongs to, as an export does.
+func sameOwner(before, after api.Object) bool {
+	return before.Head().Labels[api.ManagedLabel] == after.Head().Labels[api.ManagedLabel]
 }

@@ -14,8 +14,8 @@ import (
 
 const forwardSettings = `
 vm name of the VM, which must be on a NAT network
-address floating address from the cluster's floating_ranges (default: the nodes' addresses)
-ports:port port to forward, e.g. tcp/443, udp/5000-5010, or tcp/2222:22 for the VM's port 22; may be repeated (default: all traffic)
+address floating address from floating_ranges, or auto for a free one (default: the nodes' addresses)
+ports:port port to forward, e.g. tcp/443, udp/5000-5010, tcp/2222:22 for the VM's port 22, or tcp/auto:22; may be repeated (default: all)
 from client networks that may connect, e.g. 198.51.100.0/24 (default: all)`
 
 // forwardRow is a forward with its conditions, worst first.
@@ -73,4 +73,17 @@ at a floating address or at a port of every node. It follows the VM to any node.
 An administrator first allows addresses and ports with "debvisor cluster set
 --floating-ranges" or "--forward-ports".`
 	return cmd
+}
+
+// allocatedText names the address or the ports that the cluster has chosen for a saved object; empty: it has chosen none.
+func allocatedText(kind api.Kind, asked api.Object, stored *anyObject) string {
+	if f, ok := asked.(*api.Forward); !ok || !f.Allocates() {
+		return ""
+	}
+	typed, err := stored.typed(kind)
+	if err != nil {
+		return ""
+	}
+	f := typed.(*api.Forward)
+	return ", at " + cmp.Or(f.Address, strings.Join(f.Ports, ", "))
 }

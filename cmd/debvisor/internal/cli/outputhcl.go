@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/lib/vmdisks"
 )
 
 // formatHCL is the value of -o that prints objects as apply reads them.
@@ -100,15 +101,14 @@ func (a *app) printHCL(ctx context.Context, kind api.Kind, objects []anyObject, 
 		if err != nil {
 			return err
 		}
-		if listed && !declarable(object) {
+		if listed && !api.Declarable(object) {
 			continue
 		}
 		if vm, ok := object.(*api.VM); ok {
 			if vm, err = volumes.present(ctx, vm); err != nil {
 				return err
 			}
-			omitOwnVolumes(vm)
-			object = vm
+			object = vmdisks.Declared(vm)
 		}
 		text, err := spec.Format(kind.Name, object)
 		if err != nil {
@@ -118,25 +118,4 @@ func (a *app) printHCL(ctx context.Context, kind api.Kind, objects []anyObject, 
 	}
 	a.printf("%s", strings.Join(blocks, "\n"))
 	return nil
-}
-
-// omitOwnVolumes removes the names of the volumes that were created for a VM's disks, so that its block can create them again.
-func omitOwnVolumes(vm *api.VM) {
-	for i, d := range vm.Disks {
-		if d.Volume == vm.Name+"-"+d.Name && (d.SizeBytes > 0 || d.Image != "" || d.Source != "") {
-			vm.Disks[i].Volume = ""
-		}
-	}
-}
-
-// declarable reports whether an object has a block of its own. The volume of a disk belongs to the block of its VM.
-// The cluster creates the volumes and stores of standbys.
-func declarable(o api.Object) bool {
-	switch o := o.(type) {
-	case *api.Volume:
-		return o.OwnerVM == "" && o.StandbyOf == ""
-	case *api.BackupStore:
-		return !o.ForStandbys()
-	}
-	return true
 }

@@ -22,7 +22,10 @@ type ratePrice struct {
 func ratePrices(r *api.PriceRate) []ratePrice {
 	return []ratePrice{{"cpu_hour", "a vCPU for an hour", &r.CPUHour}, {"memory_gib_hour", "a GiB of memory for an hour", &r.MemoryGiBHour},
 		{"disk_gib_month", "a GiB of disk for 720 hours", &r.DiskGiBMonth}, {"vm_hour", "a VM for an hour", &r.VMHour},
-		{"snapshot_month", "a snapshot for 720 hours", &r.SnapshotMonth}, {"egress_gib", "a GiB of traffic sent", &r.EgressGiB}}
+		{"snapshot_month", "a snapshot for 720 hours", &r.SnapshotMonth}, {"egress_gib", "a GiB of traffic sent", &r.EgressGiB},
+		{"backup_gib_month", "a GiB of backup data for 720 hours", &r.BackupGiBMonth},
+		{"image_gib_month", "a GiB of images for 720 hours", &r.ImageGiBMonth},
+		{"address_month", "a floating address for 720 hours", &r.AddressMonth}}
 }
 
 func rateText(r *api.PriceRate) string {

@@ -283,7 +283,7 @@ func TestVMsArePlacedWhereTheirPlanSays(t *testing.T) {
 	u := userOfDev(t, dir, "--nodes", "3")
 	var file string
 	for _, name := range strings.Fields("f c a e b d") {
-		file += smallVM(name, "")
+		file += "vm \"" + name + "\" {\ncpus = 1\nmemory = \"64MiB\"\n}\n"
 	}
 	path := writeIn(t, dir, "many.hcl", file)
 	var plan struct{ Placements []api.PlannedPlacement }
@@ -294,7 +294,9 @@ func TestVMsArePlacedWhereTheirPlanSays(t *testing.T) {
 	}
 	for _, placed := range plan.Placements {
 		_, name := api.SplitKey(placed.VM)
-		u.says("why vm/"+name, placed.Decision.Summary)
+		if why := strings.Join(strings.Fields(u.must("why vm/"+name).out), " "); !strings.Contains(why, placed.Decision.Summary) {
+			t.Errorf("the plan said %q, but: %s", placed.Decision.Summary, why)
+		}
 	}
 	u.must("node cordon node2")
 	u.must("node cordon node3")

@@ -128,7 +128,8 @@ func commandGroups() []commandGroup {
 			"support-bundle": supportBundleCommand,
 		}},
 		{"Configuration files (HCL) and automation", builders{
-			"plan": planCommand, "apply": applyCommand, "destroy": destroyCommand, "job": jobCommand, "owner": ownerCommand,
+			"plan": planCommand, "apply": applyCommand, "destroy": destroyCommand, "export": exportConfigCommand,
+			"job": jobCommand, "owner": ownerCommand,
 			"plugin": pluginCommand, "flag": flagCommand, "inventory": inventoryCommand, "mcp": mcpCommand,
 		}},
 		{"Cluster and high availability (HA)", builders{

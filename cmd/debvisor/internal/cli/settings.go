@@ -163,9 +163,9 @@ func (a *app) saver(cmd *cobra.Command, kind api.Kind) saveFunc {
 			subject = strings.TrimSuffix(shortPath(cmd.Parent()), " config") + " settings"
 		}
 		if cmd.Name() == "create" {
-			return a.result(row, "%s created", subject)
+			return a.result(row, "%s created%s", subject, allocatedText(kind, object, row))
 		}
-		return a.result(row, "%s updated", subject)
+		return a.result(row, "%s updated%s", subject, allocatedText(kind, object, row))
 	}
 }
 

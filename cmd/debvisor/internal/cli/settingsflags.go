@@ -134,7 +134,8 @@ const tenantSettings = `
 quota.vms maximum number of VMs
 quota.cpus maximum number of vCPUs of all VMs
 quota.memory maximum memory of all VMs, e.g. 64GiB
-quota.disk maximum size of all volumes, e.g. 2TiB
+quota.disk maximum size of all volumes, images, snapshots and the trash, e.g. 2TiB
+quota.pool the same for one pool, e.g. 'name=fast disk=100GiB'; may be repeated
 quota.volumes maximum number of volumes
 quota.snapshots maximum number of snapshots
 quota.keys maximum number of API keys
@@ -143,6 +144,16 @@ quota.dns_records maximum number of DNS records
 quota.job_runs_per_day maximum number of job runs per day (UTC)
 quota.backups maximum number of backups, including copies
 quota.backup_data maximum data of all backups before deduplication, e.g. 20TiB
+pools the only pools for its new volumes (default: all)
+backup_stores the only stores for its backups (default: all)
+ceiling.read_iops_max:read-iops-max highest number of reads per second of each disk
+ceiling.write_iops_max:write-iops-max highest number of writes per second of each disk
+ceiling.read_bytes_per_second_max:read-bytes-max highest read rate of each disk per second, e.g. 200MiB
+ceiling.write_bytes_per_second_max:write-bytes-max highest write rate of each disk per second, e.g. 100MiB
+ceiling.network_bytes_per_second_max:network-bytes-max highest rate of each network interface per second, e.g. 50MiB
+floating_ranges floating addresses that only this tenant may use
+schedule_interval_min shortest interval of the schedules that its users save (default: 15m)
+allow_placement let its users pin VMs, set placement rules and raise priorities
 price.currency currency of the tenant's own prices, e.g. EUR
 price.cpu_hour price of a vCPU for an hour
 price.memory_gib_hour price of a GiB of memory for an hour

@@ -70,6 +70,9 @@ func (a *app) finish(err error) int {
 	if exit, ok := errors.AsType[*exitError](err); ok && exit.err == nil {
 		return status
 	}
+	if status == statusUsage && a.command != nil && a.command.Flags().Changed(detailedExitFlag) { // 2 then means changes
+		status = statusError
+	}
 	fmt.Fprintln(a.errOut, "error: "+advicetenant.Add(inUserTerms(describe(err), err, a.command), a.tenant))
 	if usage, ok := errors.AsType[*usageError](err); ok && usage.cmd != nil {
 		fmt.Fprintf(a.errOut, "usage: %s\nhelp:  %s --help\n", usage.cmd.UseLine(), usage.cmd.CommandPath())

@@ -20,6 +20,7 @@ import (
 func tenants() *noun[api.Tenant] {
 	n := nounOf[api.Tenant](api.KindTenant, "tenants")
 	n.columns = slices.Concat([]column[api.Tenant]{nameColumn(n.head),
+		{title: "SUSPENDED", value: func(_ *app, t *api.Tenant) string { return yesNo(t.Suspension != nil) }},
 		{title: "PARENT", value: func(_ *app, t *api.Tenant) string { return dash(t.Parent) }},
 		{title: "QUOTA", value: func(_ *app, t *api.Tenant) string { return quotaText(t.Quota) }},
 		{title: "DEFAULT POOL", wide: true, value: func(_ *app, t *api.Tenant) string { return dash(t.DefaultPool) }},
@@ -33,7 +34,8 @@ func tenants() *noun[api.Tenant] {
 
 func tenantCommand(a *app) *cobra.Command {
 	n := tenants()
-	cmd := n.command(a, createTenantCommand(a), usageCommand(a), n.deleteCommand(a, ""), eraseCommand(a))
+	cmd := n.command(a, createTenantCommand(a), usageCommand(a), suspendTenantCommand(a), resumeTenantCommand(a),
+		n.deleteCommand(a, ""), eraseCommand(a))
 	cmd.Short = "Manage tenants and their quotas"
 	return cmd
 }
@@ -53,7 +55,7 @@ func createTenantCommand(a *app) *cobra.Command {
 			cmd.Flags().BoolVar(&t.LicenseRequired, "license-required", false, "require a license to add VMs, volumes and features")
 			cmd.Flags().StringVar(&t.PriceBook, "price-book", "", "price book of the tenant (default: the parent's prices)")
 			cmd.Flags().BoolVar(&t.ScanGuests, "scan-guests", false, "scan the tenant's running VMs for vulnerabilities daily")
-			cmd.Flags().StringToStringVar(&quota, "quota", nil, "limits as `RESOURCE=N`, e.g. vms=5,cpus=8,memory=16GiB,disk=500GiB")
+			cmd.Flags().StringToStringVar(&quota, "quota", nil, "limits as `RESOURCE=N`, e.g. vms=5,memory=16GiB,disk=500GiB,pool.fast=50GiB")
 			cmd.Flags().StringVar(&t.DefaultPool, "default-pool", "", "pool for its new VMs (default: the parent's or the cluster's)")
 			cmd.Flags().StringVar(&setup.Subnet, "subnet", "", "create a default network with this subnet, or with a free one for auto")
 			cmd.Flags().StringVar(&setup.Bridge, "bridge", "", "create a default network on this host bridge, instead of NAT")
@@ -92,13 +94,19 @@ func parseQuota(cmd *cobra.Command, pairs map[string]string) (*api.Quota, error)
 	bounds := map[string]**int64{"vms": &q.VMs, "cpus": &q.CPUs, "memory": &q.MemoryBytes, "disk": &q.DiskBytes, "volumes": &q.Volumes,
 		"snapshots": &q.Snapshots, "keys": &q.Keys, "addresses": &q.Addresses, "dns_records": &q.DNSRecords,
 		"job_runs_per_day": &q.JobRunsPerDay, "backups": &q.Backups, "backup_data": &q.BackupDataBytes}
-	for name, text := range pairs {
+	for _, name := range slices.Sorted(maps.Keys(pairs)) {
+		text := pairs[name]
 		n, err := strconv.ParseInt(text, 10, 64)
-		if name == "memory" || name == "disk" || name == "backup_data" {
+		pool, ofPool := strings.CutPrefix(name, "pool.")
+		if ofPool || name == "memory" || name == "disk" || name == "backup_data" {
 			n, err = sizeFlag("quota", text)
 		}
+		if ofPool && err == nil && text != "" {
+			q.Pools = append(q.Pools, api.PoolQuota{Name: pool, DiskBytes: n})
+			continue
+		}
 		if err != nil || text == "" || bounds[name] == nil {
-			return nil, usage(cmd, "invalid --quota %q: expected a number or a size for one of %s", name+"="+text,
+			return nil, usage(cmd, "invalid --quota %q: expected a number or a size for pool.NAME or one of %s", name+"="+text,
 				strings.Join(slices.Sorted(maps.Keys(bounds)), ", "))
 		}
 		*bounds[name] = &n
@@ -113,6 +121,9 @@ func quotaText(q *api.Quota) string {
 		if a.Bound != nil {
 			parts = append(parts, strings.TrimSuffix(a.Name, "_bytes")+"="+a.Text(*a.Bound))
 		}
+	}
+	for _, pool := range cmp.Or(q, &api.Quota{}).Pools {
+		parts = append(parts, "pool."+pool.Name+"="+api.FormatSize(pool.DiskBytes))
 	}
 	return dash(strings.Join(parts, ","))
 }
@@ -140,21 +151,44 @@ func usageCommand(a *app) *cobra.Command {
 			if a.structured() {
 				return a.emit(u)
 			}
-			t := table{titles: []string{"RESOURCE", "OWN", "TOTAL", "QUOTA", "AVAILABLE"}}
-			own := u.Own.Amounts(nil)
-			for i, amount := range u.Total.Amounts(u.Quota) {
-				bound, left := "-", "-"
-				if amount.Bound != nil {
-					bound, left = amount.Text(*amount.Bound), amount.Text(max(0, *amount.Bound-amount.Used))
-				}
-				t.rows = append(t.rows, []string{strings.TrimSuffix(amount.Name, "_bytes"), own[i].Text(own[i].Used), amount.Text(amount.Used), bound, left})
-			}
-			a.printf("%s", t.render(a.limit()))
-			if u.Cost != nil {
-				a.say(0, costText(u))
-			}
+			a.showUsage(u)
 			return nil
 		}),
+	}
+}
+
+func (a *app) showUsage(u *api.TenantUsage) {
+	t := table{titles: []string{"RESOURCE", "OWN", "TOTAL", "QUOTA", "AVAILABLE"}}
+	add := func(own string, amount api.Amount) {
+		bound, left := "-", "-"
+		if amount.Bound != nil {
+			bound, left = amount.Text(*amount.Bound), amount.Text(max(0, *amount.Bound-amount.Used))
+		}
+		t.rows = append(t.rows, []string{strings.TrimSuffix(amount.Name, "_bytes"), own, amount.Text(amount.Used), bound, left})
+	}
+	own := u.Own.Amounts(nil)
+	for i, amount := range u.Total.Amounts(u.Quota) {
+		add(own[i].Text(own[i].Used), amount)
+	}
+	for _, pool := range cmp.Or(u.Quota, &api.Quota{}).Pools {
+		add("-", api.Amount{Name: "pool." + pool.Name, Used: u.Pools[pool.Name].Total(), Bound: &pool.DiskBytes, Bytes: true})
+	}
+	a.printf("%s", t.render(a.limit()))
+	if d := u.Disk; d.Total() > d.VolumeBytes {
+		a.say(0, fmt.Sprintf("Disk: %s of volumes, %s of images, %s of snapshots and %s in the trash.", api.FormatSize(d.VolumeBytes),
+			api.FormatSize(d.ImageBytes), api.FormatSize(d.SnapshotBytes), api.FormatSize(d.TrashBytes)))
+	}
+	if c := u.Ceiling; c != nil && c.IOLimits != (api.IOLimits{}) {
+		a.say(0, "Ceiling of each disk: "+limitText(c.IOLimits)+".")
+	}
+	if rate := u.Ceiling.Of(api.RateNetwork); rate > 0 {
+		a.say(0, "Ceiling of each network interface: "+api.FormatSize(rate)+"/s.")
+	}
+	if u.Cost != nil {
+		a.say(0, costText(u))
+	}
+	if s := u.Suspension; s != nil {
+		a.say(0, "Suspended since "+slotText(s.Since)+": "+clean(cmp.Or(s.Reason, "no reason was given")))
 	}
 }
 

@@ -211,7 +211,7 @@ func vmCommand(a *app) *cobra.Command {
 	protect := protectCommands(a, api.KindVM, n, func(v *api.VM) *bool { return &v.Protected })
 	cmd := n.command(a, createVMCommand(a), setVMCommand(a), diskCommand(a), nicCommand(a), cdromCommand(a), cloneVMCommand(a),
 		exportVMCommand(a), importVMCommand(a), adoptVMCommand(a), adoptDisksCommand(a), replicateVMCommand(a),
-		migrateCommand(a), deleteVMCommand(a, n), renameVMCommand(a), protect[0], protect[1],
+		migrateCommand(a), deleteVMCommand(a, n), renameVMCommand(a), rebuildVMCommand(a), protect[0], protect[1],
 		snapshotCommand(a), guestCommand(a), consoleCommand(a), logCommand(a), screenshotCommand(a), vmStatsCommand(a))
 	cmd.AddCommand(vmIPCommand(a), vmSSHCommand(a), vmCopiesCommand(a), vmEncryptionCommand(a), recoverVMCommand(a))
 	cmd.AddCommand(append(powerCommands(a), labelVMCommand(a))...)

@@ -19,6 +19,7 @@ type vmFlags struct {
 	image     string
 	disk      string
 	pool      string
+	addresses []string
 	networks  []string
 	firewalls []string
 	seed      seedFlags
@@ -56,7 +57,10 @@ func createVMCommand(a *app) *cobra.Command {
 				return nil, err
 			}
 			f.seed.announceSecrets(a, cmd)
-			return vm, f.connect(ctx, c, a.tenantName(), vm)
+			if err := f.connect(ctx, c, a.tenantName(), vm); err != nil {
+				return nil, err
+			}
+			return vm, f.fixAddresses(cmd, vm)
 		},
 		before: func(ctx context.Context, c *client.Client, vm *api.VM) error { return f.prepare(ctx, a, c, vm) },
 		undo:   func(ctx context.Context, c *client.Client, vm *api.VM) { f.seed.discardSecrets(ctx, a, c, vm.Tenant) },
@@ -125,6 +129,7 @@ func (f *vmFlags) flags(a *app, cmd *cobra.Command) {
 	s.StringVar(&f.disk, "disk", "",
 		"size of the first disk (default: the image's size, or more for a catalog image; 32GiB with --cdrom, 64GiB for Windows)")
 	s.StringVar(&f.pool, "pool", "", "storage pool of the first disk (default: the tenant's, the pool labeled default=true, or local)")
+	s.StringSliceVar(&f.addresses, "address", nil, "fixed address of the first interface, one for each IP version (default: a free one)")
 	s.StringSliceVar(&f.networks, "network", nil, "network to connect to, or none; may be repeated (default: the default network)")
 	s.StringSliceVar(&f.firewalls, "firewall", nil, "firewall to apply to the VM's interfaces; may be repeated")
 	s.StringVar(&f.vm.Firmware, "firmware", "", "firmware: bios (default) or uefi")

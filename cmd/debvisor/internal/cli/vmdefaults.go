@@ -148,6 +148,18 @@ func (f *vmFlags) connect(ctx context.Context, c *client.Client, tenant string, 
 	return nil
 }
 
+// fixAddresses gives the first NIC those of --address.
+func (f *vmFlags) fixAddresses(cmd *cobra.Command, vm *api.VM) error {
+	switch {
+	case len(f.addresses) == 0:
+	case len(vm.NICs) == 0:
+		return usage(cmd, "--address needs a network; add --network")
+	default:
+		vm.NICs[0].Addresses = f.addresses
+	}
+	return nil
+}
+
 // visibleNetwork returns nil for a network that does not exist, or that the user may not read.
 func visibleNetwork(ctx context.Context, c *client.Client, tenant, name string) (*api.Network, error) {
 	network, _, err := client.Resource[api.Network](c, api.KindNetwork).Get(ctx, tenant, name, client.ReadOptions{})

@@ -343,7 +343,7 @@ func (r *round) apply(q *policyQueues, may func() Permissions) {
 	})
 	q.tests.visit(func() bool { return !r.active[api.TaskTestBackup] && inWindow() }, func(id string) bool {
 		s, ok := allowed(id)
-		return ok && s.good != nil && may().Test(s.good) && r.test(p, s)
+		return ok && s.good != nil && !fsm.Suspended(r.view, p.Tenant) && may().Test(s.good) && r.test(p, s)
 	})
 	r.prune(q, may)
 }

@@ -42,6 +42,12 @@ func focusUnit(unit string) [4]string {
 		return [4]string{"Storage", "Volumes", "Disks in pool ", "GiB-Months"}
 	case "snapshot_month":
 		return [4]string{"Storage", "Snapshots", "Snapshots", "Snapshot-Months"}
+	case "backup_gib_month":
+		return [4]string{"Storage", "Backups", "Backup data", "GiB-Months"}
+	case "image_gib_month":
+		return [4]string{"Storage", "Images", "Images", "GiB-Months"}
+	case "address_month":
+		return [4]string{"Networking", "Network", "Floating addresses", "Address-Months"}
 	case unitEgress:
 		return [4]string{"Networking", "Network", "Traffic sent", "GiB"}
 	}
@@ -137,7 +143,8 @@ func (m *Month) Export(w io.Writer, visible Visible) error {
 		}
 		account := m.account(&u.Footprint)
 		resource := month + cells(account, account, account, account, currency, meter.ID, u.Name,
-			map[string]string{api.KindVM: "Virtual Machine", api.KindVolume: "Volume"}[meter.Kind], tagsOf(u.Labels))
+			map[string]string{api.KindVM: "Virtual Machine", api.KindVolume: "Volume", api.KindTenant: "Tenant"}[meter.Kind],
+			tagsOf(u.Labels))
 		row := func(day int, rest string) {
 			_, _ = out.WriteString(resource)
 			_, _ = out.WriteString(days[day])

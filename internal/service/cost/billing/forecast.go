@@ -62,7 +62,7 @@ func (m *Month) trafficFactor() float64 {
 // forecast is the cost of a use that was counted until the end of the month.
 func (m *Month) forecast(u *api.MeteredUse) *big.Int {
 	priced := m.price(u, nil)
-	if priced[network].Sign() > 0 {
+	if len(u.EgressBytes) > 0 { // addresses are counted until the end already
 		priced[network].Set(scaled(&priced[network], m.trafficFactor()))
 	}
 	return priced.total()

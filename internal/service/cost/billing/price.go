@@ -79,9 +79,9 @@ const (
 
 func category(unit string) int {
 	switch unit {
-	case "disk_gib_month", "snapshot_month":
+	case "disk_gib_month", "snapshot_month", "backup_gib_month", "image_gib_month":
 		return storage
-	case unitEgress:
+	case unitEgress, "address_month":
 		return network
 	}
 	return compute

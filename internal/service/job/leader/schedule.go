@@ -65,6 +65,10 @@ func (s *Scheduler) Due(view *fsm.View, now time.Time) (slots []fsm.JobSlot, nex
 		if job.Disabled || !job.Scheduled() {
 			continue
 		}
+		if fsm.Suspended(view, job.Tenant) {
+			next = nextQuotaCheck(next, now)
+			continue
+		}
 		at, known := s.next[job]
 		if !known || !at.IsZero() && !at.After(now) {
 			state := fsm.JobStates.Get(view, api.Key(job.Tenant, job.Name))

@@ -44,7 +44,8 @@ func expire(ctx context.Context, l control.Leader) error {
 // ExpiredValues lists the keys of the former values of secrets whose time is over, as many as fit one entry.
 func ExpiredValues(view *fsm.View, now time.Time) (keys []string) {
 	for v := range fsm.FormerValues(view) {
-		if !v.Expires.After(now) && len(keys) < fsm.OperationsMax {
+		tenant, _ := api.SplitKey(fsm.SealedFor(v.Name))
+		if !v.Expires.After(now) && len(keys) < fsm.OperationsMax && !fsm.Suspended(view, tenant) {
 			keys = append(keys, v.Name)
 		}
 	}
@@ -56,7 +57,7 @@ func ExpiredValues(view *fsm.View, now time.Time) (keys []string) {
 func Due(view *fsm.View, now time.Time, limit int) (keys []string) {
 	var kept []*api.TrashItem
 	for item := range fsm.Trash.Ordered(view, "expires") {
-		if fsm.HeldForRestore(view, item) || fsm.TrashInUse(view, item) {
+		if fsm.HeldForRestore(view, item) || fsm.TrashInUse(view, item) || fsm.Suspended(view, item.Tenant) {
 			continue
 		}
 		if !item.Expires.After(now) {

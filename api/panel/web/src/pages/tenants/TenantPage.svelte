@@ -10,9 +10,10 @@
   import { can } from '$/session/can.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/tenants'
+  import ExportButton from './ExportButton.svelte'
   import TenantResources from './TenantResources.svelte'
   import TenantUsage from './TenantUsage.svelte'
-  import { deleteTenants, eraseTenant } from './tenant'
+  import { deleteTenants, eraseTenant, resumeTenant, suspendTenant } from './tenant'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
 
@@ -20,7 +21,7 @@
   const tenant = $derived(tenants.get(name))
   const below = $derived(tenants.items.filter((one) => one.parent === name))
   const remove = $derived(can('delete', 'tenant', '', name))
-
+  const update = $derived(can('update', 'tenant', '', name))
 
   function focus(): void {
     settings.tenant = name
@@ -33,6 +34,10 @@
   {#snippet actions(tenant)}
     <Button icon="vm" onclick={focus}>{t.show}</Button>
     <EditButton kind="tenant" object={tenant} />
+    <Button icon={tenant.suspension ? 'play' : 'pause'} reason={update.allowed ? undefined : update.reason} onclick={() => act(tenant.suspension ? resumeTenant(name) : suspendTenant(name))}>
+      {tenant.suspension ? t.resume : t.suspend}
+    </Button>
+    <ExportButton tenant={name} />
     <Button icon="delete" reason={remove.allowed ? undefined : remove.reason} onclick={() => act(deleteTenants([tenant], () => route.go('/tenants')))}>{t.delete}</Button>
     <Button reason={remove.allowed ? undefined : remove.reason} onclick={() => act(eraseTenant(name, () => route.go('/tenants')))}>{t.erase}</Button>
   {/snippet}

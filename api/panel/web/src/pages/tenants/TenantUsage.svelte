@@ -1,5 +1,6 @@
 <script lang="ts">
   import { type Objects, type Problem, api, problemOf } from '$/api/client'
+  import { bytes, number } from '$/format'
   import Card from '$/parts/Card.svelte'
   import Meter from '$/parts/Meter.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
@@ -44,6 +45,7 @@
 <Card {title}>
   {#if problem}<ProblemView {problem} retry={() => attempt++} />{/if}
   {#if usage}
+    {#if usage.suspension}<p class="suspended" role="status">{t.suspension(usage.suspension.reason)}</p>{/if}
     <div class="meters">
       {#each Object.entries(t.resources) as [resource, label] (resource)}
         {const most = $derived(bound(resource))}
@@ -53,7 +55,17 @@
           <div class="plain"><span>{label}</span><span class="number soft">{amount(resource, used(resource))}, {t.unbounded}</span></div>
         {/if}
       {/each}
+      {#each usage.quota?.pools ?? [] as { name: pool, disk_bytes: most } (pool)}
+        {const taken = $derived(Object.values(usage.pools?.[pool] ?? {}).reduce((sum, n) => sum + n, 0))}
+        <Meter label={t.pool(pool)} used={taken} whole={most || 1} text="{bytes(taken)} / {bytes(most)}" />
+      {/each}
     </div>
+    {#if used('disk_bytes') > usage.disk.volume_bytes}
+      <p class="soft">{t.diskParts(bytes(usage.disk.image_bytes), bytes(usage.disk.snapshot_bytes), bytes(usage.disk.trash_bytes))}</p>
+    {/if}
+    {#each Object.entries(usage.ceiling ?? {}) as [rate, most] (rate)}
+      <div class="plain"><span>{t.ceilings[rate]}</span><span class="number soft">{t.atMost(rate.includes('bytes') ? bytes(most) : number(most))}</span></div>
+    {/each}
     {#if usage.cost}
       <p><span class="number">{usage.cost.month} {usage.cost.currency}</span> <span class="soft">{t.month}</span></p>
       <p class="soft">{t.costHint(usage.cost.tenant)}</p>
@@ -67,6 +79,11 @@
     display: grid;
     gap: var(--space-3);
     margin-bottom: var(--space-3);
+  }
+  .suspended {
+    margin-bottom: var(--space-3);
+    font-weight: 600;
+    overflow-wrap: anywhere;
   }
   .plain {
     display: flex;

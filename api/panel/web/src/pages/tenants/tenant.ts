@@ -1,4 +1,5 @@
 import type { Act } from '../../act/act.svelte'
+import { flags } from '../../act/flags'
 import type { Objects } from '../../api/client'
 import { bytes, number } from '../../format'
 import t from '../../texts/en/tenants'
@@ -34,5 +35,29 @@ export function eraseTenant(name: string, then: () => void): Act {
     steps: [{ name, change: { method: 'POST', path: `/v1/tenants/${name}/erase` } }],
     command: () => ['tenant', 'erase', name],
     then,
+  }
+}
+
+export function suspendTenant(name: string): Act {
+  return {
+    title: t.suspendTitle(name),
+    about: t.suspendAbout,
+    verb: t.suspend,
+    done: t.suspendedDone,
+    danger: true,
+    choices: [{ name: 'reason', label: t.reason, hint: t.reasonHint, value: '' }],
+    steps: [{ name, change: ({ reason }) => ({ method: 'POST', path: `/v1/tenants/${name}/suspend`, body: { reason } }) }],
+    command: (_, { reason }) => ['tenant', 'suspend', name, ...flags({ reason })],
+  }
+}
+
+export function resumeTenant(name: string): Act {
+  return {
+    title: t.resumeTitle(name),
+    about: t.resumeAbout,
+    verb: t.resume,
+    done: t.resumed,
+    steps: [{ name, change: { method: 'POST', path: `/v1/tenants/${name}/resume` } }],
+    command: () => ['tenant', 'resume', name],
   }
 }

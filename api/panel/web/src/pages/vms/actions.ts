@@ -197,6 +197,7 @@ export function moreActions({ vm }: Guest, onPage: boolean): Action[] {
   return [
     { title: one.clone, icon: 'copy', verb: 'read', run: () => cloneVMs([vm]) },
     { title: images.makeTemplate, icon: 'disc', verb: 'submit', reason: noDisk, run: () => void makeTemplate([vm]) },
+    { title: one.rebuild, icon: 'restart', verb: 'revert', reason: noDisk, run: () => void import('./rebuild').then(({ rebuildVM }) => rebuildVM(vm)) },
     { title: areas.imports.export, icon: 'download', verb: 'read', run: () => route.go(`/export?tenant=${vm.tenant}&vm=${vm.name}`) },
     { title: summary.label.title, icon: 'label', verb: 'update', run: () => labelVMs([vm]) },
     { title: one.rename, icon: 'edit', verb: 'update', run: () => renameVM(vm, (name) => leave(hrefOf({ ...vm, name }))) },

@@ -1,7 +1,9 @@
 /** How pages call fields and kinds of the API, where they list what changed. What is not here is said by its name: without unit, and with spaces. */
 export default {
   names: {
+    address_month: 'price per address-month',
     at: 'time',
+    backup_gib_month: 'price per GiB-month of backups',
     ca: 'CA certificates',
     cdroms: 'CD-ROM drives',
     cidrs: 'networks',
@@ -21,6 +23,7 @@ export default {
     fences_reason: 'reason for no fencing',
     gen: 'generation',
     ha: 'high availability',
+    image_gib_month: 'price per GiB-month of images',
     memory_gib_hour: 'price per GiB-hour of memory',
     monitoring_config: 'monitoring settings',
     nics: 'network interfaces',

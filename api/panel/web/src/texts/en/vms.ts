@@ -81,6 +81,7 @@ export const one = {
   rename: 'Rename',
   renamed: 'Renamed.',
   newName: 'New name',
+  rebuild: 'Rebuild',
   clone: areas.vms.clone,
   cloning: (source: string, name: string) => `Cloning ${source} as ${name}.`,
   cloned: (name: string) => `Clone ${name} is ready.`,
