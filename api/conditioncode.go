@@ -211,7 +211,7 @@ var conditionCodes = []ConditionCode{
 	{EventVolumeUnknown, SeverityWarning, time.Minute, 4, "", "A pool holds a volume that the cluster does not know."},
 	{EventVMDisksOutdated, SeverityCritical, 0, 4, "", "A VM waits, because it last ran on other disks than the restored cluster knows."},
 	{EventRestoreUnconfirmed, SeverityCritical, 0, 4, "", "The VMs of a restored cluster wait, because a host may have newer disks."},
-	{EventQuotaExceeded, SeverityInfo, 15 * time.Minute, 4, "", "A tenant uses more than its quota, which was lowered."},
+	{EventQuotaExceeded, SeverityInfo, 15 * time.Minute, 4, "", "A tenant uses more than its quota, e.g. because that was lowered."},
 	{EventDNSTargetMissing, SeverityWarning, 15 * time.Minute, 4, "", "A DNS record points to a name that a hosted zone does not have."},
 	{EventDNSKeyInvalid, SeverityWarning, time.Minute, 4, "", "The secret of a TSIG key does not contain a key."},
 	{EventDSUnchecked, SeverityWarning, 0, 4, "", "The cluster was restored, so the DS record of a zone may belong to a lost key."},

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -159,4 +160,13 @@ func (q *Quota) check(p *problems) {
 		pools = append(pools, pool.Name)
 	}
 	checkStorageNames(p, "quota.pools", pools)
+}
+
+// Amounts lists the total of each resource with its bound, followed by the space in each pool that has a quota.
+func (u *TenantUsage) Amounts() []Amount {
+	all := u.Total.Amounts(u.Quota)
+	for _, pool := range cmp.Or(u.Quota, &Quota{}).Pools {
+		all = append(all, Amount{Name: "pool." + pool.Name, Used: u.Pools[pool.Name].Total(), Bound: &pool.DiskBytes, Bytes: true})
+	}
+	return all
 }

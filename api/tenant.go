@@ -68,7 +68,7 @@ type Tenant struct {
 	FloatingRanges []string `json:"floating_ranges,omitzero" since:"7"`
 	// shortest interval of the schedules that its users save; omitted: that of its parent, or 15 minutes
 	ScheduleIntervalMin time.Duration `json:"schedule_interval_min_ns,omitzero" since:"7"`
-	// its users may choose the nodes of their VMs and raise their priority, which can block the maintenance of a node
+	// its users may raise priorities, and tie VMs to nodes by rules, pauses and local linked clones, which can block maintenance
 	AllowPlacement bool `json:"allow_placement,omitzero" since:"7"`
 
 	Suspension *Suspension `json:"suspension,omitzero" since:"7" hcl:"-"` // set by the cluster while the tenant is suspended

@@ -183,3 +183,10 @@ func recordCeiling(tx *Tx, vm *api.VM, changed []api.RateLimit) {
 	}
 	vmCeilings.put(tx, row)
 }
+
+// adoptCeilings turns the limits of earlier cluster versions into ceilings, because a provider may have set any of them.
+func adoptCeilings(tx *Tx) {
+	for _, vm := range slices.Collect(VMs.All(tx)) {
+		recordCeiling(tx, vm, vm.RateLimits())
+	}
+}

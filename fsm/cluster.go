@@ -144,6 +144,7 @@ var ActivateVersion = effect("cluster.activate", func(tx *Tx, in VersionActivate
 		withholdUncheckedSecrets(tx)
 		keepEmptyBridges(tx)
 		adoptTargets(tx)
+		adoptCeilings(tx)
 	}
 	if !recorded && in.Version >= VersionDiskRecords {
 		resumeMarkedRestore(tx)

@@ -30,7 +30,7 @@ func WithoutGrants(r Reader, current, wanted *api.VM, id string) (vm api.VM, gra
 			fmt.Sprintf("at most %d", max(api.CPUWeightDefault, current.CPUWeight))})
 		vm.CPUWeight = current.CPUWeight
 	}
-	if r.ClusterVersion() >= Version7 && !slices.ContainsFunc(Lineage(r, vm.Tenant), func(t *api.Tenant) bool { return t.AllowPlacement }) {
+	if r.ClusterVersion() >= Version7 && !allowsPlacement(r, vm.Tenant) {
 		grants = append(grants, limitPlacement(&vm, current)...)
 	}
 	vm.NICs = slices.Clone(vm.NICs)

@@ -37,7 +37,38 @@ func checkTenantLimits(tx *Tx, cmd *anyCommand) *api.Error {
 	if err := checkObjectLimits(tx); err != nil {
 		return err
 	}
+	if err := checkStaysMovable(tx, cmd); err != nil {
+		return err
+	}
 	return checkDiskQuotas(tx, bringsBack(cmd.op))
+}
+
+// allowsPlacement reports whether the users of a tenant may tie its VMs to nodes.
+func allowsPlacement(r Reader, tenant string) bool {
+	return slices.ContainsFunc(Lineage(r, tenant), func(t *api.Tenant) bool { return t.AllowPlacement })
+}
+
+// checkStaysMovable refuses what would block the drain of a node, apart from the settings that limitPlacement covers.
+func checkStaysMovable(tx *Tx, cmd *anyCommand) *api.Error {
+	if !byTenantMember(tx) || bringsBack(cmd.op) {
+		return nil
+	}
+	limited := func(tenant string) bool { return tenant != api.DefaultTenant && !allowsPlacement(tx, tenant) }
+	const needs = ", which needs the tenant's allow_placement"
+	for _, c := range tx.changes {
+		if before, i := sides[api.Instance](c); before != nil && i != nil && before.Pause == nil && i.Pause != nil {
+			if vm := first(VMs.By(tx, "id_of", c.key)); vm != nil && limited(vm.Tenant) {
+				return api.Errorf(api.CodeForbidden, "a pause keeps the VM on its node"+needs).On(api.KindVM, keyOf(&vm.Meta)).
+					Do("shut the VM down instead, or ask an administrator")
+			}
+		}
+		if _, v := sides[api.Volume](c); v != nil && v.Created == tx.Index && v.Clone == api.CloneLinked && localVolume(tx, v) &&
+			limited(v.Tenant) {
+			return api.Errorf(api.CodeForbidden, "a linked clone in pool %s keeps its source on its node"+needs, v.Pool).At("clone").
+				On(c.kind, c.key).Do("create a full clone instead, or ask an administrator")
+		}
+	}
+	return nil
 }
 
 // AllowsStorage reports whether a tenant and those above it may put new data in a pool or a backup store.

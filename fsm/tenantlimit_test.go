@@ -189,3 +189,21 @@ func TestImagesAreMeteredForTheirTenant(t *testing.T) {
 		t.Errorf("a month costs %s", cost)
 	}
 }
+
+func TestALimitFromBeforeTheUpgradeIsACeiling(t *testing.T) {
+	t.Parallel()
+	h := newCluster(t)
+	h.upgradable()
+	mustPut(h, fsm.Tenants.Put, api.Tenant{Name: "acme"})
+	h.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "kim", Hash: fmt.Sprintf("%064d", 2), Role: api.RoleDeveloper, Tenants: []string{"acme"}}))
+	web := customerVM("web", api.GiB)
+	web.Disks[0].WriteIOPSMax = 20
+	mustPut(h, fsm.VMs.Put, *web)
+	h.do(fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.Version7}))
+
+	lifted := fsm.VMs.Get(h.f.Read(), "acme/web").WithRateLimits(func(api.RateLimit) int64 { return 0 })
+	if out := h.propose(byCustomer(fsm.VMs.Put(lifted))); out.Err == nil || out.Err.Code != api.CodeForbidden {
+		t.Errorf("the customer lifts the limit, and gets %v", out.Err)
+	}
+	mustPut(h, fsm.VMs.Put, *lifted)
+}

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -92,6 +93,7 @@ func TestTerraformManagesEveryKind(t *testing.T) {
 	w.edit(`"first"`, `"second"`)
 	w.apply("0 added", "0 destroyed")
 	each("second", 1)
+	exportBuildsTheSame(t, c, w.dir+"/store")
 	w.importAll()
 	w.write("sources.tf", sources)
 	w.apply()
@@ -105,4 +107,27 @@ func TestTerraformManagesEveryKind(t *testing.T) {
 	}
 	w.wants(0, "destroy -auto-approve")
 	each("second", 0)
+}
+
+// exportBuildsTheSame plans the export of a cluster there, and applies it to an empty one. store is the path of its backup store.
+func exportBuildsTheSame(t *testing.T, c *harness.Cluster, store string) {
+	t.Helper()
+	save := func(text string) string {
+		file := filepath.Join(t.TempDir(), "export.hcl")
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	all := c.Must("export").Stdout
+	c.Must("plan", "--detailed-exitcode", "-f", save(all))
+
+	empty := harness.Start(t, harness.Options{Nodes: 1})
+	pairDCs(t, empty, startDC(t, "west", 1).Cluster)
+	empty.Must("secret", "put", "ops/password", "--file", save("c2FtcGxlLXZhbHVlLW9mLWEtc2VjcmV0LTAxMjM0NTY="))
+	all = strings.ReplaceAll(all, store, t.TempDir())
+	empty.Must("apply", "--yes", "--no-wait", "-f", save(all))
+	if copied := empty.Must("export").Stdout; copied != all {
+		t.Errorf("the new cluster has\n%s\ninstead of\n%s", copied, all)
+	}
 }

@@ -16,8 +16,12 @@ func judgeQuotas(r *service.Report) {
 			continue
 		}
 		var exceeded []string
-		usage := fsm.TotalUsage(r.View, tenant.Name)
-		for _, a := range usage.Amounts(tenant.Quota) {
+		u := api.TenantUsage{Quota: tenant.Quota, Total: fsm.TotalUsage(r.View, tenant.Name)}
+		if r.View.ClusterVersion() >= fsm.Version7 && (u.Quota.DiskBytes != nil || len(u.Quota.Pools) > 0) {
+			u.Disk, u.Pools = fsm.SpaceUsageOf(r.View, fsm.Subtree(r.View, tenant.Name)...)
+			u.Total.DiskBytes = u.Disk.Total()
+		}
+		for _, a := range u.Amounts() {
 			if a.Bound != nil && a.Used > *a.Bound {
 				exceeded = append(exceeded, fmt.Sprintf("%s: %s of %s", strings.TrimSuffix(a.Name, "_bytes"), a.Text(a.Used), a.Text(*a.Bound)))
 			}

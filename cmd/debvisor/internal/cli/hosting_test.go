@@ -60,7 +60,11 @@ func TestACustomerUsesOnlyTheSpaceThatItsQuotaNames(t *testing.T) {
 	customer.must("vm delete web")
 	customer.says("tenant usage acme", "in the trash", "pool.fast")
 	customer.refuses(map[string]string{"volume create more --size 20MiB": "purge the trash"})
-	provider.says("tenant set acme --quota-disk 26MiB --plan", "tenant acme")
+	provider.says("tenant set acme --quota-disk 20MiB --plan", "is above its disk quota")
+	provider.must("tenant set acme --quota-disk 20MiB")
+	if health := provider.run(t, "health", "--tenant", "acme").out; !strings.Contains(health, "quota_exceeded") {
+		t.Errorf("the image and the trash do not count in:\n%s", health)
+	}
 	provider.must("tenant set acme --quota-disk 30MiB")
 	customer.must("backup restore first --start")
 	customer.needsYes("vm rebuild web --image base") // the trash alone would exceed the quota
@@ -82,10 +86,11 @@ func TestACustomerCannotUndoWhatItsProviderHasSet(t *testing.T) {
 		return "apply -f " + writeIn(t, t.TempDir(), "vm.hcl", smallVM("other", body))
 	}
 	customer.refuses(map[string]string{
-		"vm disk set web root --write-iops-max 0":                     "at most 20",
-		"vm disk set web root --write-iops-max 21":                    "at most 20",
-		"vm disk set web root --read-iops-max 501":                    "at most 500",
-		"vm nic set web default --rate-limit 2MiB":                    "at most 1 MiB/s",
+		"vm disk set web root --write-iops-max 0":  "at most 20",
+		"vm disk set web root --write-iops-max 21": "at most 20",
+		"vm disk set web root --read-iops-max 501": "at most 500",
+		"vm nic set web default --rate-limit 2MiB": "at most 1 MiB/s",
+		"vm pause web": "allow_placement",
 		"vm create other --memory 64MiB --node node1":                 "pins the VM",
 		file("priority = 1000"):                                       "raises the priority",
 		file("placement { anti_affinity = { app = \"web\" } }"):       "limits the nodes",
@@ -105,7 +110,13 @@ func TestACustomerCannotUndoWhatItsProviderHasSet(t *testing.T) {
 
 	provider.must("vm disk set --tenant acme web root --write-iops-max 0")
 	customer.must("vm disk set web root --write-iops-max 5000")
+	customer.must("vm create template --memory 64MiB --disk 8MiB")
+	customer.must("vm stop template")
+	customer.refuses(map[string]string{"vm clone template linked --linked": "full clone"})
+	customer.must("vm clone template full")
 	provider.must("tenant set acme --allow-placement --schedule-interval-min 1m")
+	customer.must("vm clone template linked --linked")
+	customer.must("vm pause web")
 	customer.must("vm create pinned --memory 64MiB --node node1")
 	customer.must("backup-policy create p --all-vms --store vault --every 1m")
 }

@@ -159,19 +159,16 @@ func usageCommand(a *app) *cobra.Command {
 
 func (a *app) showUsage(u *api.TenantUsage) {
 	t := table{titles: []string{"RESOURCE", "OWN", "TOTAL", "QUOTA", "AVAILABLE"}}
-	add := func(own string, amount api.Amount) {
-		bound, left := "-", "-"
+	owns := u.Own.Amounts(nil)
+	for i, amount := range u.Amounts() {
+		own, bound, left := "-", "-", "-"
+		if i < len(owns) {
+			own = amount.Text(owns[i].Used)
+		}
 		if amount.Bound != nil {
 			bound, left = amount.Text(*amount.Bound), amount.Text(max(0, *amount.Bound-amount.Used))
 		}
 		t.rows = append(t.rows, []string{strings.TrimSuffix(amount.Name, "_bytes"), own, amount.Text(amount.Used), bound, left})
-	}
-	own := u.Own.Amounts(nil)
-	for i, amount := range u.Total.Amounts(u.Quota) {
-		add(own[i].Text(own[i].Used), amount)
-	}
-	for _, pool := range cmp.Or(u.Quota, &api.Quota{}).Pools {
-		add("-", api.Amount{Name: "pool." + pool.Name, Used: u.Pools[pool.Name].Total(), Bound: &pool.DiskBytes, Bytes: true})
 	}
 	a.printf("%s", t.render(a.limit()))
 	if d := u.Disk; d.Total() > d.VolumeBytes {

@@ -61,7 +61,9 @@ func (l loop) tend(ctx context.Context, view *fsm.View, pool *api.Pool) error {
 		l.measured[pool.Name] = measurement{l.ClusterTime(), newest.Created}
 		return nil // the next round sees the sizes
 	}
-	trashed = slices.DeleteFunc(trashed, func(t stored) bool { return fsm.HeldForRestore(view, t.item) || fsm.TrashInUse(view, t.item) })
+	trashed = slices.DeleteFunc(trashed, func(t stored) bool {
+		return fsm.HeldForRestore(view, t.item) || fsm.TrashInUse(view, t.item) || fsm.Suspended(view, t.item.Tenant)
+	})
 	if len(trashed) == 0 || trashed[0].replica.Node != l.Name() || l.removing(view, pool) {
 		return nil // in a shared pool, the node with the oldest volume acts
 	}
