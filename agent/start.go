@@ -385,7 +385,7 @@ func (a *Agent) resolve(ctx context.Context, s *sight) (plugins.DomainSpec, []st
 		MemoryBytes: vm.MemoryBytes, MemoryMaxBytes: vm.MemoryMax, MemoryHotplug: vm.MemoryGrowth == api.GrowthHotplug, Machine: vm.Machine, TPM: vm.TPM, NoRNG: vm.RNG == api.Off,
 		Firmware: orElse(vm.Firmware, "bios"), SecureBoot: vm.SecureBoot == api.On, Windows: vm.OS == api.OSWindows, SeedID: vm.SeedID(s.row),
 		KeepKeys: vm.SecureBoot == "", MachineVersion: vm.MachineVersion, SCSIController: vm.SCSIController, SMBIOS: vm.SMBIOS,
-		CPUWeight: vm.CPUWeight, CPULimitPercent: fsm.Throttled(s.view, vm).CPULimitPercent,
+		CPUWeight: vm.CPUWeight, CPULimitPercent: vm.CPULimitPercent,
 	}
 	spec.Graphics, spec.Video = vm.Screen()
 	setHypervisor(&spec, vm)

@@ -12,7 +12,7 @@ type RateCeiling struct {
 	NetworkBytesPerSecondMax int64 `json:"network_bytes_per_second_max,omitzero"` // for each direction
 }
 
-// The fields of RateCeiling, and the limit of a VM that has none there.
+// The fields of RateCeiling, and the limits of a VM that have none there.
 const (
 	RateReadIOPS   = "read_iops_max"
 	RateWriteIOPS  = "write_iops_max"
@@ -20,6 +20,7 @@ const (
 	RateWriteBytes = "write_bytes_per_second_max"
 	RateNetwork    = "network_bytes_per_second_max"
 	RateCPU        = "cpu_limit_percent"
+	RateCPUWeight  = "cpu_weight" // below the default
 )
 
 // Of returns the bound of a rate; 0: there is none. The ceiling may be nil.
@@ -49,7 +50,7 @@ type RateLimit struct {
 // Text is a value of the rate for people.
 func (l RateLimit) Text(value int64) string {
 	switch l.Rate {
-	case RateReadIOPS, RateWriteIOPS, RateCPU:
+	case RateReadIOPS, RateWriteIOPS, RateCPU, RateCPUWeight:
 		return fmt.Sprint(value)
 	}
 	return FormatSize(value) + "/s"
@@ -74,6 +75,13 @@ func (v *VM) WithRateLimits(limit func(RateLimit) int64) *VM {
 		n.BytesPerSecondMax = limit(RateLimit{RateNetwork, n.Network, fmt.Sprintf("nics[%d].bytes_per_second_max", i), n.BytesPerSecondMax})
 	}
 	out.CPULimitPercent = int(limit(RateLimit{Rate: RateCPU, Field: RateCPU, Max: int64(v.CPULimitPercent)}))
+	weight := RateLimit{Rate: RateCPUWeight, Field: RateCPUWeight}
+	if v.CPUWeight < CPUWeightDefault {
+		weight.Max = int64(v.CPUWeight)
+	}
+	if wanted := limit(weight); wanted != weight.Max {
+		out.CPUWeight = int(wanted)
+	}
 	return &out
 }
 

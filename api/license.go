@@ -197,6 +197,7 @@ func decodeClaims(payload []byte, claims *LicenseClaims) error {
 		JobRunsPerDay json.RawMessage `json:"job_runs_per_day"`
 		Backups       json.RawMessage `json:"backups"`
 		BackupData    json.RawMessage `json:"backup_data_bytes"`
+		Pools         json.RawMessage `json:"pools"`
 	}
 	decoded := struct {
 		*LicenseClaims

@@ -18,7 +18,7 @@ const (
 	TenantTasksMax           = TasksActiveMax / 5 // that have not ended
 	TenantBackupsMax         = 250_000            // unless its quota names backups
 	TenantFloatingMax        = 16                 // floating addresses outside its own ranges, unless its quota names addresses
-	TenantSubnetAddressesMax = 1 << 16            // IPv4 addresses in the subnets of its NAT and isolated networks
+	TenantSubnetAddressesMax = 1 << 18            // IPv4 addresses in the subnets of its NAT and isolated networks
 )
 
 // TenantObjectsMax is how many objects of a kind the users who are limited to a tenant can create there; 0: the kind has no
@@ -68,7 +68,7 @@ type Tenant struct {
 	FloatingRanges []string `json:"floating_ranges,omitzero" since:"7"`
 	// shortest interval of the schedules that its users save; omitted: that of its parent, or 15 minutes
 	ScheduleIntervalMin time.Duration `json:"schedule_interval_min_ns,omitzero" since:"7"`
-	// its users may raise priorities, and tie VMs to nodes by rules, pauses and local linked clones, which can block maintenance
+	// its users may raise priorities, and tie VMs to nodes, e.g. by pins, pauses or dedicated CPUs, which can block maintenance
 	AllowPlacement bool `json:"allow_placement,omitzero" since:"7"`
 
 	Suspension *Suspension `json:"suspension,omitzero" since:"7" hcl:"-"` // set by the cluster while the tenant is suspended

@@ -25,18 +25,18 @@ type deviceCeiling struct {
 
 var vmCeilings = table[vmCeiling]("vm_ceiling", since[vmCeiling](Version7))
 
-// of returns the ceiling of a device, and whether it has one of its own. A device that was added or renamed later gets the
-// highest ceiling of the others. c may be nil.
-func (c *vmCeiling) of(l api.RateLimit) (most int64, own bool) {
+// of returns the ceiling of a device; 0: it has none. A device that was added or renamed later gets the highest ceiling of the
+// others. c may be nil.
+func (c *vmCeiling) of(l api.RateLimit) (most int64) {
 	for _, have := range cmp.Or(c, &vmCeiling{}).Limits {
 		if have.Rate == l.Rate && have.Device == l.Device {
-			return have.Max, true
+			return have.Max
 		}
 		if have.Rate == l.Rate {
 			most = max(most, have.Max)
 		}
 	}
-	return most, false
+	return most
 }
 
 // TenantCeiling is the lowest of each ceiling of a tenant and those above it; nil: they have none.
@@ -56,17 +56,20 @@ func TenantCeiling(r Reader, tenant string) *api.RateCeiling {
 	return &lowest
 }
 
-// Throttled returns a VM with the limits that its guest gets: its own, but none above a ceiling. It returns the VM itself if no
-// ceiling applies.
+// Throttled returns a VM with the limits that its guest gets: its own, but none above its tenant's ceiling.
 func Throttled(r Reader, vm *api.VM) *api.VM {
-	tenant, own := TenantCeiling(r, vm.Tenant), vmCeilings.Get(r, FirmwareKey(vm))
-	if tenant == nil && own == nil || !vm.Supports(api.CapIOLimits) {
+	tenant := TenantCeiling(r, vm.Tenant)
+	if tenant == nil || !vm.Supports(api.CapIOLimits) {
 		return vm
 	}
-	return vm.WithRateLimits(func(l api.RateLimit) int64 {
-		most, _ := own.of(l)
-		return api.LowerLimit(l.Max, api.LowerLimit(most, tenant.Of(l.Rate)))
-	})
+	return vm.WithRateLimits(func(l api.RateLimit) int64 { return api.LowerLimit(l.Max, tenant.Of(l.Rate)) })
+}
+
+// inheritCeiling gives a VM that is restored from the backup of another one the ceilings that that one has now.
+func inheritCeiling(tx *Tx, vm *api.VM, sourceID string) {
+	if from := vmCeilings.Get(tx, api.Key(vm.Tenant, sourceID)); from != nil && vm.ID != sourceID {
+		vmCeilings.put(tx, vmCeiling{Name: FirmwareKey(vm), Limits: from.Limits})
+	}
 }
 
 // followCeilings records the limits that a provider sets, and keeps everybody else below them.
@@ -123,7 +126,7 @@ func settleCeiling(tx *Tx, cmd *anyCommand, before, vm *api.VM) *api.Error {
 	had := before.RateLimits()
 	changed := slices.DeleteFunc(vm.RateLimits(), func(l api.RateLimit) bool {
 		at := slices.IndexFunc(had, func(was api.RateLimit) bool { return was.Rate == l.Rate && was.Device == l.Device })
-		return at >= 0 && had[at].Max == l.Max || at < 0 && l.Max == 0
+		return at >= 0 && had[at].Max == l.Max
 	})
 	edits := cmd.users && !bringsBack(cmd.op)
 	switch {
@@ -134,12 +137,7 @@ func settleCeiling(tx *Tx, cmd *anyCommand, before, vm *api.VM) *api.Error {
 		recordCeiling(tx, vm, changed)
 	default: // a former definition returns
 		own := vmCeilings.Get(tx, FirmwareKey(vm))
-		limited := vm.WithRateLimits(func(l api.RateLimit) int64 {
-			if most, named := own.of(l); named {
-				return api.LowerLimit(l.Max, most)
-			}
-			return l.Max
-		})
+		limited := vm.WithRateLimits(func(l api.RateLimit) int64 { return api.LowerLimit(l.Max, own.of(l)) })
 		if own != nil && vm.Supports(api.CapIOLimits) && !sameJSON(limited, vm) {
 			VMs.put(tx, *limited)
 		}
@@ -154,11 +152,9 @@ func checkBelowCeilings(tx *Tx, before, vm *api.VM, changed []api.RateLimit) *ap
 			At("hypervisor").Allow("%s", api.HypervisorKVM)
 	}
 	for _, l := range changed {
-		most, named := own.of(l)
-		lifted := l.Max == 0 && named && most > 0
-		most = api.LowerLimit(most, tenant.Of(l.Rate))
+		lifted, most := l.Max == 0 && own.of(l) > 0, api.LowerLimit(own.of(l), tenant.Of(l.Rate))
 		if lifted || most > 0 && l.Max > most {
-			return api.Errorf(api.CodeForbidden, "cannot go above its ceiling").At(l.Field).Allow("at most %s", l.Text(most)).
+			return api.Errorf(api.CodeForbidden, "needs a limit within its ceiling").At(l.Field).Allow("at most %s", l.Text(most)).
 				Do("set a limit up to that, or ask an administrator")
 		}
 	}
@@ -171,7 +167,7 @@ func recordCeiling(tx *Tx, vm *api.VM, changed []api.RateLimit) {
 	limited := map[string]bool{} // by rate
 	for _, l := range vm.RateLimits() {
 		if !slices.Contains(changed, l) {
-			l.Max, _ = have.of(l)
+			l.Max = have.of(l)
 		}
 		row.Limits = append(row.Limits, deviceCeiling{l.Rate, l.Device, l.Max})
 		limited[l.Rate] = limited[l.Rate] || l.Max > 0

@@ -58,14 +58,14 @@ func (l diskLimit) used(r Reader) api.SpaceUsage { return spaceOf(r, Subtree(r, 
 
 // refusal names the limit and what is left of it. It says nothing about other tenants below the same parent.
 func (l diskLimit) refusal(tenant string, left int64) *api.Error {
-	what, field := "the disk quota", "quota.disk_bytes"
+	what, field := "disk", "quota.disk_bytes"
 	if l.pool != allPools {
-		what, field = "the quota for pool "+l.pool, "quota.pools"
+		what, field = "pool "+l.pool, "quota.pools"
 	}
 	if l.implied {
-		what += ", which is half of its size unless the tenant has a disk quota,"
+		what += ", half of which a tenant without a disk quota may use"
 	}
-	return api.Errorf(api.CodeLimit, "%s has too little room; it counts volumes, images, snapshots and the trash", what).
+	return api.Errorf(api.CodeLimit, "quota exceeded for %s; it counts volumes, images, snapshots and the trash", what).
 		At(field).On(api.KindTenant, l.tenant).Allow("%s, of which %s are left", api.FormatSize(l.bytes), api.FormatSize(max(0, left))).
 		Do("delete something and purge the trash, or ask for a larger quota[[; see: %s]]", cmdline.New("tenant usage %s", tenant))
 }
@@ -170,7 +170,11 @@ func (l diskLimit) check(tx *Tx, tenant string, growth map[string]*diskGrowth, r
 		counted, more = counted-used.TrashBytes, more-grown.TrashBytes
 	}
 	if counted > l.bytes && (more > 0 || snapshot) {
-		return l.refusal(tenant, l.bytes-counted+more)
+		refusal := l.refusal(tenant, l.bytes-counted+more)
+		if more > 0 {
+			refusal.Message += "; this needs " + api.FormatSize(more)
+		}
+		return refusal
 	}
 	if restoring && grown.TrashBytes > 0 && byTenantMember(tx) {
 		l.trimTrash(tx, tenant, used.TrashBytes)
@@ -218,7 +222,7 @@ func checkUnsized(tx *Tx, imply bool) *api.Error {
 
 // checkGrowth is the check of everything that a tenant can use up, for work that starts without a user's entry.
 func checkGrowth(tx *Tx) *api.Error {
-	if err := checkAllowedStorage(tx); err != nil {
+	if err := checkAllowedStorage(tx, false); err != nil {
 		return err
 	}
 	if err := checkDiskQuotas(tx, false); err != nil {

@@ -52,7 +52,7 @@ func WithoutGrants(r Reader, current, wanted *api.VM, id string) (vm api.VM, gra
 }
 
 // limitPlacement replaces the settings with which a VM could block the drain of its node, or be recovered before the VMs of
-// others. Rules about labels stay open in the default tenant, which is the provider's own.
+// others. All but the pin and the priority stay open in the default tenant, which is the provider's own.
 func limitPlacement(vm, current *api.VM) (grants []Grant) {
 	const allowed = "the present value or none, unless the tenant has allow_placement"
 	if most := max(0, current.Priority); vm.Priority > most {
@@ -64,8 +64,19 @@ func limitPlacement(vm, current *api.VM) (grants []Grant) {
 		grants = append(grants, Grant{"placement.node", "pins the VM to a node", allowed})
 		place.Node = had.Node
 	}
+	if vm.Tenant == api.DefaultTenant {
+		return grants
+	}
+	if vm.DedicatedCPUs && !current.DedicatedCPUs {
+		grants = append(grants, Grant{"dedicated_cpus", "takes whole cores of a node", allowed})
+		vm.DedicatedCPUs = false
+	}
+	if vm.HugePages != "" && vm.HugePages != current.HugePages {
+		grants = append(grants, Grant{"huge_pages", "takes the reserved pages of a node", allowed})
+		vm.HugePages = current.HugePages
+	}
 	limit := func(field string, rule *map[string]string, held map[string]string) {
-		if len(*rule) > 0 && !maps.Equal(*rule, held) && vm.Tenant != api.DefaultTenant {
+		if len(*rule) > 0 && !maps.Equal(*rule, held) {
 			grants = append(grants, Grant{"placement." + field, "limits the nodes that the VM can move to", allowed})
 			*rule = held
 		}

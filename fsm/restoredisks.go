@@ -336,6 +336,9 @@ func restoreDeclared(tx *Tx, b *api.Backup, in BackupRestore) *api.Error {
 		return err
 	}
 	restoreHardware(tx, b, &vm, in.Copy)
+	if have == nil {
+		inheritCeiling(tx, VMs.Get(tx, key), b.VMID)
+	}
 	return nil
 }
 

@@ -31,7 +31,7 @@ func checkTenantLimits(tx *Tx, cmd *anyCommand) *api.Error {
 	if tx.ClusterVersion() < Version7 {
 		return nil
 	}
-	if err := checkAllowedStorage(tx); err != nil {
+	if err := checkAllowedStorage(tx, bringsBack(cmd.op) && cmd.op != "vm.rebuild"); err != nil {
 		return err
 	}
 	if err := checkObjectLimits(tx); err != nil {
@@ -62,8 +62,15 @@ func checkStaysMovable(tx *Tx, cmd *anyCommand) *api.Error {
 					Do("shut the VM down instead, or ask an administrator")
 			}
 		}
-		if _, v := sides[api.Volume](c); v != nil && v.Created == tx.Index && v.Clone == api.CloneLinked && localVolume(tx, v) &&
-			limited(v.Tenant) {
+		before, v := sides[api.Volume](c)
+		if v == nil || !limited(v.Tenant) || before == nil && v.Created < tx.Index { // that one was renamed
+			continue
+		}
+		if v.Node != "" && v.Node != cmp.Or(before, &api.Volume{}).Node {
+			return api.Errorf(api.CodeForbidden, "pins the volume and its VM to a node"+needs).At("node").On(c.kind, c.key).
+				Do("omit it, or ask an administrator")
+		}
+		if v.Created == tx.Index && v.Clone == api.CloneLinked && localVolume(tx, v) {
 			return api.Errorf(api.CodeForbidden, "a linked clone in pool %s keeps its source on its node"+needs, v.Pool).At("clone").
 				On(c.kind, c.key).Do("create a full clone instead, or ask an administrator")
 		}
@@ -80,22 +87,25 @@ func storageRefusal(r Reader, tenant, kind, name string) *api.Error {
 	for _, t := range Lineage(r, tenant) {
 		if allowed := t.Storage(kind); name != "" && len(allowed) > 0 && !slices.Contains(allowed, name) {
 			return api.Errorf(api.CodeForbidden, "%s is not among the %ss of tenant %s", name, strings.ReplaceAll(kind, "_", " "), tenant).
-				Allow("%s", strings.Join(allowed, ", ")).Do("choose one of those")
+				Allow("%s", strings.Join(allowed, ", ")).Do("use one of those")
 		}
 	}
 	return nil
 }
 
-// checkAllowedStorage refuses a new use of a pool or a backup store. What is there already stays, and keeps working.
-func checkAllowedStorage(tx *Tx) *api.Error {
+// checkAllowedStorage refuses a new use of a pool or a backup store. What is there already stays and keeps working, but a volume
+// grows only by a restore.
+func checkAllowedStorage(tx *Tx, restoring bool) *api.Error {
 	for _, c := range tx.changes {
 		if c.after == nil {
 			continue
 		}
 		_, _, had := storageNamed(c.before)
 		kind, field, names := storageNamed(c.after)
-		if v, ok := c.after.object().(*api.Volume); ok && (v.Created < tx.Index || c.before != nil) {
-			continue // it returns from the trash, or is renamed
+		if before, v := sides[api.Volume](c); v != nil && before != nil && v.SizeBytes > BilledBytes(tx, before) && !restoring {
+			had = nil
+		} else if v != nil && (v.Created < tx.Index || before != nil) {
+			continue // it returns from the trash, is renamed, or replaces one of its size
 		}
 		for _, name := range names {
 			if err := storageRefusal(tx, c.after.object().Head().Tenant, kind, name); err != nil && !slices.Contains(had, name) {

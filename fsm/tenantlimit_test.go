@@ -99,12 +99,15 @@ func TestATenantCannotExhaustTheLimitsThatAllShare(t *testing.T) {
 		h.do(network(n))
 	}
 	h.refuses("", network(1000))
-	wide := *fsm.Networks.Get(h.f.Read(), "acme/n0")
-	wide.Subnets = []string{"10.0.0.0/16"}
-	h.do(byCustomer(fsm.Networks.Put(&wide)))
-	wide = *fsm.Networks.Get(h.f.Read(), "acme/n1")
-	wide.Subnets = []string{"10.1.0.0/24"}
-	h.refuses("", byCustomer(fsm.Networks.Put(&wide)))
+	widen := func(n int) fsm.Entry {
+		wide := *fsm.Networks.Get(h.f.Read(), fmt.Sprint("acme/n", n))
+		wide.Subnets = []string{fmt.Sprintf("10.%d.0.0/16", n)}
+		return byCustomer(fsm.Networks.Put(&wide))
+	}
+	for n := range api.TenantSubnetAddressesMax >> 16 {
+		h.do(widen(n))
+	}
+	h.refuses("", widen(99))
 
 	h.do(byCustomer(fsm.VMs.Put(customerVM("web", api.GiB))))
 	mustPut(h.cluster, fsm.VMs.Put, vm("other"))

@@ -6,6 +6,7 @@
 package authz
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"time"
@@ -167,6 +168,7 @@ type Decision struct {
 	Allowed bool
 	Rule    string // name of the rule that decided; empty: none did
 	Reason  string // one phrase for people
+	Next    string // what to do about a denial that no other role would end
 }
 
 // Err is nil when the request is allowed, and otherwise an error of code
@@ -180,5 +182,5 @@ func (d Decision) Err(r *Request) error {
 		key = api.Key(r.Tenant, r.Name)
 	}
 	return api.Errorf(api.CodeForbidden, "%s may not %s %s: %s", r.Principal, r.Verb.Phrase(), r.Kind, d.Reason).
-		On(r.Kind, key).Do("ask an administrator for a role that allows it")
+		On(r.Kind, key).Do("%s", cmp.Or(d.Next, "ask an administrator for a role that allows it"))
 }

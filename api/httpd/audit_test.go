@@ -218,7 +218,8 @@ func TestWhatIsSensitiveIsKept(t *testing.T) {
 		}
 		kept++
 		got := n.last(t, a)
-		if got.By != "key:root" || got.Code != "" || got.Rule != "admin" || got.Verb != string(right.Verb) {
+		decided := got.Rule == "admin" || right.Scope == authz.ScopeSelf // that handler asks the roles about each object
+		if got.By != "key:root" || got.Code != "" || !decided || got.Verb != string(right.Verb) {
 			t.Errorf("%s %s: kept %+v", method, path, got)
 		}
 	})

@@ -26,7 +26,7 @@ set = ""
 
 func (s *Server) registerExport() error {
 	return handle(s, route{method: http.MethodGet, path: "/v1/export", class: classExport, answer: hclText{}, noted: true,
-		right:   authz.Right{Verb: authz.Read, Kind: authz.KindSchema, Scope: authz.ScopeSelf},
+		right:   authz.Right{Verb: authz.Read, Kind: api.KindConfig, Scope: authz.ScopeSelf},
 		summary: "Export the configuration as HCL",
 		about:   "It has every object that a file can declare and that the caller may read."}, (*exchange).export)
 }
@@ -81,9 +81,6 @@ func (x *exchange) export(in *configExportInput) error {
 
 // mayExport refuses an export that would be empty for a reason that it could not show.
 func (x *exchange) mayExport(view *fsm.View, tenant string) error {
-	if x.s.cfg.HCL == nil {
-		return api.Errorf(api.CodeUnavailable, "this node cannot render HCL")
-	}
 	asked := x.who.tenants
 	if tenant != "" {
 		asked = []string{tenant}
@@ -95,6 +92,9 @@ func (x *exchange) mayExport(view *fsm.View, tenant string) error {
 		if fsm.Tenants.Get(view, name) == nil {
 			return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, name)
 		}
+	}
+	if x.s.cfg.HCL == nil {
+		return api.Errorf(api.CodeUnavailable, "this node cannot render HCL")
 	}
 	return nil
 }
@@ -118,6 +118,10 @@ func prerequisite(o api.Object) string {
 	switch o := o.(type) {
 	case *api.Secret:
 		return fmt.Sprintf("# - the value of secret %s in tenant %s\n", api.WrittenSecret(o.Name), o.Tenant)
+	case *api.Tenant:
+		if o.Suspension != nil {
+			return fmt.Sprintf("# - the suspension of tenant %s, whose VMs are all written with their power off\n", o.Name)
+		}
 	case *api.Image:
 		if o.URL == "" {
 			return fmt.Sprintf("# - the file of image %s in tenant %s\n", o.Name, o.Tenant)

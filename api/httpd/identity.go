@@ -86,6 +86,12 @@ func (x *exchange) clone(in *vmInput) error {
 	for i := 0; i < len(vm.Disks) && body.Snapshot != ""; i++ {
 		vm.Disks[i].Snapshot = api.SnapshotName(source.Name, body.Snapshot)
 	}
+	for i, d := range vm.Disks {
+		v := fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Source))
+		if v != nil && !fsm.AllowsStorage(view, vm.Tenant, api.KindPool, v.Pool) {
+			vm.Disks[i].Pool = fsm.TenantPool(view, vm.Tenant, func(*api.Pool) bool { return true })
+		}
+	}
 	copied, booted := vm, source.HasBooted(fsm.Instances.Get(view, source.ID))
 	if booted && body.SkipFirstBoot == nil && source.CloudInit != nil && source.CloudInit.UserDataType == api.UserDataTypeIgnition {
 		return api.Errorf(api.CodeConflict, "uses Ignition, which runs only once, so a clone would have its host name, "+

@@ -150,10 +150,8 @@ func allocationOf(view *fsm.View) (a api.Allocation, guests map[string]nodeGuest
 		}
 		there := guests[i.Owner]
 		there.all++
-		if vm.On() {
-			a.CPUsGiven += vm.CPUs
-			a.MemoryGivenBytes += vm.MemoryBytes
-		}
+		a.CPUsGiven += vm.CPUs // placement keeps the room of a stopped VM too
+		a.MemoryGivenBytes += vm.MemoryBytes
 		if vm.On() && i.State == api.InstanceRunning {
 			a.VMsRunning++
 			there.running++

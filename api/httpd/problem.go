@@ -139,10 +139,12 @@ func (x *exchange) fail(err error) {
 	}
 	x.noteRefused(err)
 	p := problemOf(err, x.requestID)
-	p.Next = advicetenant.Add(p.Next, x.tenant)
-	p.Detail = advicetenant.Add(p.Detail, x.tenant)
-	if p.Command != nil && p.Command.Tenant == "" && api.CheckName("tenant", x.tenant) == nil {
-		p.Command = cmdline.Command{Words: p.Command.Words}.In(x.tenant).Parts()
+	for _, tenant := range []string{advicetenant.Of(api.AsError(err)), x.tenant} {
+		p.Next = advicetenant.Add(p.Next, tenant)
+		p.Detail = advicetenant.Add(p.Detail, tenant)
+		if p.Command != nil && p.Command.Tenant == "" && api.CheckName("tenant", tenant) == nil {
+			p.Command = cmdline.Command{Words: p.Command.Words}.In(tenant).Parts()
+		}
 	}
 	x.problem(p)
 }

@@ -279,6 +279,8 @@ func TestEveryRouteAsksTheRoles(t *testing.T) {
 	if string(compared.body) != `{"items":[]}` {
 		t.Errorf("a role without rights compares %s", compared.body)
 	}
+	self = append(self, "GET /v1/export") // the same
+	s.want(403, "GET", "/v1/export?tenant=default", "", "Authorization", "Bearer "+made.Key)
 	asked := 0
 	err := s.api.Walk(func(method, path string) {
 		right, _ := s.api.Right(method, path)

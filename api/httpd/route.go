@@ -474,8 +474,8 @@ func (x *exchange) allowedAs(verb authz.Verb, kind, tenant, name string, d *draf
 	if decision.Allowed {
 		return nil
 	}
-	if reason := x.suspension(verb, kind, tenant); reason != "" {
-		return &denial{error: api.Errorf(api.CodeForbidden, "%s", reason).Do("contact your provider"), decision: decision, request: q, gets: d}
+	if decision.Next != "" { // a suspension hides nothing
+		return &denial{error: api.Errorf(api.CodeForbidden, "%s", decision.Reason).Do("%s", decision.Next), decision: decision, request: q, gets: d}
 	}
 	if x.onlyLabelled(r, q, d) {
 		decision.Reason += authz.WithNewLabels

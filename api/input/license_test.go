@@ -13,7 +13,9 @@ import (
 func TestALicenseWithAnIgnoredRestrictionIsRefused(t *testing.T) {
 	var quota api.Quota
 	for _, field := range reflect.ValueOf(&quota).Elem().Fields() {
-		field.Set(reflect.ValueOf(new(int64(1))))
+		if field.Kind() == reflect.Pointer {
+			field.Set(reflect.ValueOf(new(int64(1))))
+		}
 	}
 	quota.DNSRecords = nil
 	quota.JobRunsPerDay = nil
@@ -29,6 +31,7 @@ func TestALicenseWithAnIgnoredRestrictionIsRefused(t *testing.T) {
 		`"limits":null,"order":7,"credits":3`: true,
 		`"limits":{"dns_records":"many"}`:     false,
 		`"limits":{"job_runs_per_day":"x"}`:   false,
+		`"limits":{"pools":"all"}`:            false,
 		`"limits":{"backups":1}`:              false,
 		`"limits":{"memory":1}`:               false,
 		`"limits":{"vms":1,"cpu":1}`:          false,

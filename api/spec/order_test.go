@@ -13,7 +13,7 @@ func takesSecret(f spec.Field) bool { return f.Secret || slices.ContainsFunc(f.F
 
 func TestAKindIsAppliedAfterThoseThatItRefersTo(t *testing.T) {
 	kinds := slices.DeleteFunc(api.Kinds(), func(k api.Kind) bool { return !k.UserEdits })
-	needNotExist := []string{"rates.pools", "default_pool", "exclude_from_backup"}
+	needNotExist := []string{"rates.pools", "default_pool", "exclude_from_backup", "pools", "quota.pools.name", "backup_stores"}
 	for i, kind := range kinds {
 		needs := slices.Clone(reference.Fields(kind.Name))
 		if slices.ContainsFunc(spec.Fields(kind.Name), takesSecret) {

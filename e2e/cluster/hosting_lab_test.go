@@ -95,12 +95,12 @@ func (c *customer) fillsItsSpace(dir string) {
 	if err := os.WriteFile(file, []byte(strings.Repeat("x", int(100*api.MiB))), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
-	c.isRefused("image create large --format raw --file "+file, "disk quota")
-	c.isRefused("volume create more --size 100MiB", "disk quota")
-	c.isRefused("vm snapshot create big all --memory", "disk quota")
+	c.isRefused("image create large --format raw --file "+file, "quota exceeded for disk")
+	c.isRefused("volume create more --size 100MiB", "quota exceeded for disk")
+	c.isRefused("vm snapshot create big all --memory", "quota exceeded for disk")
 	c.asksVM("big", "dd if=/dev/urandom of=/dev/vdb bs=1M count=48 conv=fsync; echo written-$?", "written-0")
 	c.does("vm snapshot create big one")
-	c.isRefused("vm snapshot create big two", "disk quota") // before the next periodic measurement
+	c.isRefused("vm snapshot create big two", "quota exceeded for disk") // before the next periodic measurement
 	c.does("vm snapshot delete big one --yes")
 }
 

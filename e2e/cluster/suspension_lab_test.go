@@ -69,10 +69,10 @@ func TestARealSuspensionOutlastsAFailoverAndARetention(t *testing.T) {
 			do("volume delete old --tenant %s", tenant)
 		}
 
-		do("tenant suspend acme --reason unpaid --no-wait")
 		was := instanceOf(t, acme.conn, "web")
 		s.lost = s.Nodes[host]
 		s.unplug(host)
+		do("tenant suspend acme --reason unpaid")
 		s.shellOf("web", was.Gen)
 		harness.Until(t, 5*time.Minute, "the other tenant's backup and trash have expired", func() (bool, string) {
 			left, trash := backups(api.DefaultTenant), do("trash list").Stdout

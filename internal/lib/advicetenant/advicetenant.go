@@ -24,3 +24,12 @@ func Add(text, tenant string) string {
 		return line + " --tenant " + tenant
 	})
 }
+
+// Of is the tenant of the object that an error is about; empty: it has none. It outranks the tenant of the request.
+func Of(e *api.Error) string {
+	tenant, _ := api.SplitKey(e.Key)
+	if kind, _ := api.LookupKind(e.Kind); !kind.TenantScope {
+		return ""
+	}
+	return tenant
+}

@@ -38,7 +38,7 @@ func eraseTenant(r service.Request, in *service.NamedChange) error {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, in.Name)
 	}
 	e := &erasure{request: r, view: view, tenant: in.Name}
-	for _, add := range []func() error{e.objects, e.backups, e.members, e.roles, e.secrets, e.complianceRules} {
+	for _, add := range []func() error{e.objects, e.unprotected, e.backups, e.members, e.roles, e.secrets, e.complianceRules} {
 		if err := add(); err != nil {
 			return err
 		}
@@ -178,6 +178,27 @@ func (e *erasure) volume(v *api.Volume) error {
 		return err
 	}
 	return e.object(api.KindVolume, v.Name)
+}
+
+// unprotected names all protected objects at once, whereas Apply would refuse at the first.
+func (e *erasure) unprotected() error {
+	var protected []string
+	for vm := range fsm.VMs.Prefix(e.view, e.tenant+"/") {
+		if vm.Protected {
+			protected = append(protected, "vm "+vm.Name)
+		}
+	}
+	for v := range fsm.Volumes.Prefix(e.view, e.tenant+"/") {
+		if v.Protected {
+			protected = append(protected, "volume "+v.Name)
+		}
+	}
+	if len(protected) == 0 {
+		return nil
+	}
+	kind, name, _ := strings.Cut(protected[0], " ")
+	return api.Errorf(api.CodeConflict, "has objects that are protected against deletion: %s", dependents.List(protected)).
+		On(api.KindTenant, e.tenant).Do("unprotect each[[, e.g.: %s]]", cmdline.New("%s unprotect %s", kind, name).In(e.tenant))
 }
 
 // backups follow the objects, because recovery plans and restores hold some.

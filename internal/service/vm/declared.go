@@ -22,10 +22,15 @@ func noteDeclared(plan *service.Plan) {
 			continue
 		}
 		set := vm.Labels[api.ManagedLabel]
-		if set != "" && set == was.Labels[api.ManagedLabel] && edited(*was, *vm) {
-			plan.Add(plannote.Warning(plannote.DeclaredInFiles,
-				"the files of set %s declare vm %s: change them too, or the next apply reverts this", set, vm.Name).On(c.Kind, c.Key))
+		if set == "" || set != was.Labels[api.ManagedLabel] || !edited(*was, *vm) {
+			continue
 		}
+		result := "reverts this"
+		if old, boot := was.BootDisk(), vm.BootDisk(); old != nil && boot != nil && old.Name == boot.Name && old.Image != boot.Image {
+			result = "fails"
+		}
+		plan.Add(plannote.Warning(plannote.DeclaredInFiles,
+			"the files of set %s declare vm %s: change them too, or the next apply %s", set, vm.Name, result).On(c.Kind, c.Key))
 	}
 }
 

@@ -42,11 +42,11 @@ func TestACustomerUsesOnlyTheSpaceThatItsQuotaNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	customer.refuses(map[string]string{
-		"image create big --format raw --file " + writeIn(t, dir, "big", strings.Repeat("x", int(17*api.MiB))): "disk quota",
-		"image create packed --file " + writeIn(t, dir, "packed.raw.gz", packed.String()):                      "disk quota",
-		"vm snapshot create web all --memory":                                                                  "disk quota",
-		"volume create more --size 9MiB --pool fast":                                                           "quota for pool fast",
-		"volume move web-root --pool fast":                                                                     "quota for pool fast",
+		"image create big --format raw --file " + writeIn(t, dir, "big", strings.Repeat("x", int(17*api.MiB))): "quota exceeded for disk",
+		"image create packed --file " + writeIn(t, dir, "packed.raw.gz", packed.String()):                      "quota",
+		"vm snapshot create web all --memory":                                                                  "quota exceeded for disk",
+		"volume create more --size 9MiB --pool fast":                                                           "quota exceeded for pool fast",
+		"volume move web-root --pool fast":                                                                     "quota exceeded for pool fast",
 		"volume create more --size 1MiB --pool private":                                                        "private is not among the pools",
 		"volume move web-root --pool private":                                                                  "private is not among the pools",
 		"backup create web --store other":                                                                      "other is not among the backup stores",
@@ -75,22 +75,28 @@ func TestACustomerUsesOnlyTheSpaceThatItsQuotaNames(t *testing.T) {
 }
 
 func TestACustomerCannotUndoWhatItsProviderHasSet(t *testing.T) {
-	provider, customer, _ := withCustomer(t, "")
+	provider, customer, dir := withCustomer(t, "")
 	customer.must("vm create web --memory 64MiB --disk 8MiB")
 	customer.must("vm snapshot create web free")
 	free := customer.lastChange("vm/web")
+	customer.must("backup create web --name free")
 	provider.must("vm disk set --tenant acme web root --write-iops-max 20")
+	provider.must("vm set --tenant acme web --cpu-weight 10")
 	provider.says("tenant set acme --read-iops-max 500 --network-bytes-max 1MiB --plan", "acme/web")
 	provider.must("tenant set acme --read-iops-max 500 --network-bytes-max 1MiB")
 	file := func(body string) string {
 		return "apply -f " + writeIn(t, t.TempDir(), "vm.hcl", smallVM("other", body))
 	}
 	customer.refuses(map[string]string{
-		"vm disk set web root --write-iops-max 0":  "at most 20",
-		"vm disk set web root --write-iops-max 21": "at most 20",
-		"vm disk set web root --read-iops-max 501": "at most 500",
-		"vm nic set web default --rate-limit 2MiB": "at most 1 MiB/s",
-		"vm pause web": "allow_placement",
+		"vm disk set web root --write-iops-max 0":                     "at most 20",
+		"vm disk set web root --write-iops-max 21":                    "at most 20",
+		"vm disk set web root --read-iops-max 501":                    "at most 500",
+		"vm nic set web default --rate-limit 2MiB":                    "at most 1 MiB/s",
+		"volume create pin --size 1MiB --node node1":                  "allow_placement",
+		"vm create other --memory 64MiB --dedicated-cpus":             "whole cores",
+		"vm disk attach web more --size 1MiB":                         "at most 20",
+		"vm set web --cpu-weight 100":                                 "at most 10",
+		"vm pause web":                                                "allow_placement",
 		"vm create other --memory 64MiB --node node1":                 "pins the VM",
 		file("priority = 1000"):                                       "raises the priority",
 		file("placement { anti_affinity = { app = \"web\" } }"):       "limits the nodes",
@@ -103,9 +109,13 @@ func TestACustomerCannotUndoWhatItsProviderHasSet(t *testing.T) {
 	customer.must("vm disk set web root --write-iops-max 20")
 	customer.refuses(map[string]string{fmt.Sprint("revert vm/web --to ", free): "at most 20"})
 	customer.must("vm snapshot revert web free --yes")
-	if got := customer.vmNamed("web").Disks[0].WriteIOPSMax; got != 20 {
-		t.Errorf("after a rollback, the limit is %d", got)
+	customer.must("backup restore free --name copy")
+	for _, name := range []string{"web", "copy"} {
+		if vm := customer.vmNamed(name); vm.Disks[0].WriteIOPSMax != 20 || vm.CPUWeight != 10 {
+			t.Errorf("the former definition has come back as %+v", vm)
+		}
 	}
+	customer.refuses(map[string]string{"vm disk set copy root --write-iops-max 0": "at most 20"})
 	customer.says("tenant usage acme", "500 reads/s", "1 MiB/s")
 
 	provider.must("vm disk set --tenant acme web root --write-iops-max 0")
@@ -114,11 +124,41 @@ func TestACustomerCannotUndoWhatItsProviderHasSet(t *testing.T) {
 	customer.must("vm stop template")
 	customer.refuses(map[string]string{"vm clone template linked --linked": "full clone"})
 	customer.must("vm clone template full")
+	customer.must("vm export template --out " + dir + "/out")
+	customer.must("vm import " + dir + "/out --name back --new-macs")
+	customer.must("volume import moved --file-format raw --file " + writeIn(t, dir, "disk.raw", strings.Repeat("x", int(api.MiB))))
 	provider.must("tenant set acme --allow-placement --schedule-interval-min 1m")
 	customer.must("vm clone template linked --linked")
 	customer.must("vm pause web")
 	customer.must("vm create pinned --memory 64MiB --node node1")
 	customer.must("backup-policy create p --all-vms --store vault --every 1m")
+}
+
+func TestAPoolThatIsWithdrawnTakesNoMoreData(t *testing.T) {
+	provider, customer, dir := withCustomer(t, "")
+	provider.must("pool create fast")
+	customer.upload(dir, "base", api.MiB)
+	customer.must("vm create web --memory 64MiB --image base --disk 8MiB --pool fast")
+	customer.must("vm stop web")
+	provider.must("tenant set acme --pools local")
+	customer.refuses(map[string]string{
+		"vm disk resize web root --size 9MiB":     "fast is not among the pools",
+		"vm rebuild web --image base --disk 9MiB": "fast is not among the pools",
+	})
+	customer.must("vm rebuild web --image base")
+	customer.must("vm clone web copy")
+	customer.saysWithout("volume show copy-root", "local", "fast")
+}
+
+func TestAnErasureNamesAllThatIsProtected(t *testing.T) {
+	provider, customer, dir := withCustomer(t, "")
+	customer.must("vm create web --memory 64MiB")
+	customer.must("volume create data --size 1MiB")
+	customer.must("vm protect web")
+	customer.must("volume protect data")
+	provider.exits(statusConflict, "tenant erase acme --yes", "vm web", "volume data", "debvisor vm unprotect web --tenant acme")
+	file := writeIn(t, dir, "web.hcl", "vm \"web\" {\ntenant = \"acme\"\ncpus = 1\nmemory = \"64MiB\"\n}\n")
+	provider.exits(statusConflict, "destroy --yes -f "+file, "debvisor vm unprotect web --tenant acme")
 }
 
 func TestTheClusterAllocatesAddressesAndPorts(t *testing.T) {
@@ -180,6 +220,7 @@ func TestASuspendedTenantKeepsItsDataAndResumesAsItWas(t *testing.T) {
 	customer.says("tenant usage acme", "unpaid")
 	customer.says("cost report --by vm", "acme/web")
 	customer.must("whoami")
+	customer.refuses(map[string]string{"task list": "contact your provider"})
 
 	provider.must("tenant resume acme")
 	if list := customer.must("vm list").out; strings.Count(list, "running") != 1+strings.Count(list, "are running") ||
@@ -246,6 +287,10 @@ func TestAnExportPlansNoChangeAndBuildsTheSameObjects(t *testing.T) {
 		if !strings.Contains(own, `vm "web"`) || strings.Contains(own, `vm "own"`) || strings.Contains(own, `backup_store "`) {
 			t.Errorf("the export of the tenant is:\n%s", own)
 		}
+	}
+	provider.must("role create nothing")
+	if none := provider.withNewKey("nobody --role nothing").must("export").out; strings.Contains(none, "{") || strings.Contains(none, "token") {
+		t.Errorf("a key without permissions exports:\n%s", none)
 	}
 	customer.must("plan --detailed-exitcode -f " + writeIn(t, dir, "acme.hcl", customer.must("export").out))
 

@@ -153,7 +153,7 @@ ceiling.write_bytes_per_second_max:write-bytes-max highest write rate of each di
 ceiling.network_bytes_per_second_max:network-bytes-max highest rate of each network interface per second, e.g. 50MiB
 floating_ranges floating addresses that only this tenant may use
 schedule_interval_min shortest interval of the schedules that its users save (default: 15m)
-allow_placement let its users pin and pause VMs, set placement rules, raise priorities and create local linked clones
+allow_placement let its users tie VMs to nodes, e.g. by pins, pauses or dedicated CPUs, and raise priorities
 price.currency currency of the tenant's own prices, e.g. EUR
 price.cpu_hour price of a vCPU for an hour
 price.memory_gib_hour price of a GiB of memory for an hour

@@ -119,7 +119,7 @@ func describe(err error) string {
 	}
 	for _, err := range errs {
 		if e, ok := errors.AsType[*api.Error](err); ok { // it may come from local validation, or a task
-			text = strings.Replace(text, e.Error(), e.Display(), 1)
+			text = strings.Replace(text, e.Error(), advicetenant.Add(e.Display(), advicetenant.Of(e)), 1)
 		}
 	}
 	lines := strings.Split(text, "\n")

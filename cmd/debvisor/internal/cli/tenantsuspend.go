@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"time"
 
@@ -47,10 +46,6 @@ func switchingTenant(a *app, done string, cmd *cobra.Command, send tenantRequest
 	w.flags(cmd)
 	cmd.Args, cmd.ValidArgsFunction = exactly("NAME"), a.completeArgs(tenants())
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
-		var plan api.Plan
-		if _, err := send(ctx, c, args[0], client.AsPlan(&plan)); err != nil {
-			return err
-		}
 		var tenant *api.Tenant
 		planned, err := ch.do(a, func(o ...client.Option) (err error) {
 			tenant, err = send(ctx, c, args[0], o...)
@@ -60,7 +55,7 @@ func switchingTenant(a *app, done string, cmd *cobra.Command, send tenantRequest
 			return err
 		}
 		if w.wait {
-			if err := a.waitForPower(ctx, c, &w, plan.Changes); err != nil {
+			if err := a.waitForPower(ctx, c, &w, tenant.Name); err != nil {
 				return fmt.Errorf("tenant %s is %s, but %w", tenant.Name, done, err)
 			}
 		}
@@ -69,16 +64,36 @@ func switchingTenant(a *app, done string, cmd *cobra.Command, send tenantRequest
 	return cmd
 }
 
-// waitForPower waits until each changed VM runs or is stopped, as its power says.
-func (a *app) waitForPower(ctx context.Context, c *client.Client, w *waiting, changes []api.Change) error {
-	var all []*api.VM
-	var timeout time.Duration
-	for _, change := range changes {
-		var vm api.VM
-		if change.Kind == api.KindVM && json.Unmarshal(change.After, &vm) == nil {
-			all = append(all, &vm)
-			timeout = max(timeout, w.covering(&vm, api.ShutdownOptions{}).timeout)
+// vmsBelow lists the VMs of a tenant and its subtenants.
+func vmsBelow(ctx context.Context, c *client.Client, tenant string) (all []api.VM, err error) {
+	others, err := client.Resource[api.Tenant](c, api.KindTenant).All(ctx, client.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	for names := []string{tenant}; len(names) > 0; names = names[1:] {
+		for _, t := range others.Items {
+			if t.Parent == names[0] {
+				names = append(names, t.Name)
+			}
 		}
+		own, err := client.Resource[api.VM](c, api.KindVM).All(ctx, client.ListOptions{Tenant: names[0]})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, own.Items...)
+	}
+	return all, nil
+}
+
+// waitForPower waits until each VM of a tenant runs or is stopped, as its power says.
+func (a *app) waitForPower(ctx context.Context, c *client.Client, w *waiting, tenant string) error {
+	all, err := vmsBelow(ctx, c, tenant)
+	if err != nil {
+		return fmt.Errorf("its VMs cannot be listed: %w", err)
+	}
+	var timeout time.Duration
+	for _, vm := range all {
+		timeout = max(timeout, w.covering(&vm, api.ShutdownOptions{}).timeout)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
