@@ -129,6 +129,10 @@ func (a *Agent) keepState(ctx context.Context, o *operation, row *api.Snapshot) 
 	o.step(ctx, 90, "recording the snapshot")
 	report.DataBytes = a.measureSnapshot(ctx, o.view, row)
 	if err := a.proposeSnapshot(ctx, fsm.ReportSnapshot.Entry(report)); err != nil {
+		if refusal := *api.AsError(err); refusal.Code == api.CodeLimit && refusal.Kind == api.KindTenant {
+			refusal.Code = api.CodeConflict // another attempt would exceed the quota too
+			return a.dropState(ctx, o, row, spec, &refusal)
+		}
 		return err
 	}
 	if err := a.diskRecords.NoteSnapshot(report.Snapshot); err != nil {

@@ -386,7 +386,11 @@ var ReportSnapshot = transition("snapshot.report", Snapshots, func(tx *Tx, in Sn
 	if err := s.Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindSnapshot, in.Snapshot)
 	}
-	return Snapshots.put(tx, *s), nil
+	stored := Snapshots.put(tx, *s)
+	if s.Why == api.SnapshotBySafety {
+		return stored, nil
+	}
+	return stored, checkDiskQuotas(tx, false) // the guest may have written more since the last measurement
 }).forAgents()
 
 // moveCurrent makes the snapshot of that own name the one that the VM descends

@@ -133,7 +133,7 @@ func (x *exchange) judge(r *rules, q *authz.Request) authz.Decision {
 		return d
 	}
 	if reason := x.suspension(q.Verb, q.Kind, q.Tenant); reason != "" {
-		return authz.Decision{Reason: reason}
+		return authz.Decision{Reason: reason, Next: "contact your provider"}
 	}
 	if q.Kind == api.KindProposal && q.Name != "" && !x.seesProposalObject(r, q.Name) {
 		return authz.Decision{Reason: "it does not exist, or is about an object that you may not read"}

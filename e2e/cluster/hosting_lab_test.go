@@ -73,7 +73,7 @@ func TestARealCustomerCannotHarmItsNeighbor(t *testing.T) {
 	}
 
 	hog.fillsItsSpace(dir)
-	hog.exceedsItsCeilings()
+	hog.exceedsItsCeiling()
 	address := neighbor.does("vm ip web")
 	hog.isRefused("forward create stolen --vm big --address 192.0.2.10", "another tenant")
 	hog.isRefused("vm nic set big default --address "+address, address)
@@ -101,13 +101,15 @@ func (c *customer) fillsItsSpace(dir string) {
 	c.asksVM("big", "dd if=/dev/urandom of=/dev/vdb bs=1M count=48 conv=fsync; echo written-$?", "written-0")
 	c.does("vm snapshot create big one")
 	c.isRefused("vm snapshot create big two", "quota exceeded for disk") // before the next periodic measurement
-	c.does("vm snapshot delete big one --yes")
+	if left := c.does("vm snapshot list big"); strings.Contains(left, "two") {
+		c.t.Errorf("the refused snapshot is left:\n%s", left)
+	}
 }
 
-func (c *customer) exceedsItsCeilings() {
-	c.Must("tenant", "set", c.tenant, "--write-iops-max", "5", "--network-bytes-max", "128KiB")
+// The ceiling of the network needs Debian's kernel, so TestLimitsFollowAGuestBetweenHostsThatShareASAN has it.
+func (c *customer) exceedsItsCeiling() {
+	c.Must("tenant", "set", c.tenant, "--write-iops-max", "5")
 	c.isRefused("vm disk set big data --write-iops-max 6", "at most 5")
-	c.isRefused("vm nic set big default --rate-limit 1MiB", "at most 128 KiB/s")
 	harness.Until(c.t, time.Minute, "the running guest has the ceiling", func() (bool, string) {
 		took := c.takes("big", syncedWrites)
 		return took > 1500*time.Millisecond, took.String()
@@ -121,11 +123,16 @@ func (c *customer) isHeldBack() {
 	if took := c.takes("big", syncedWrites); took < 1900*time.Millisecond {
 		c.t.Errorf("11 writes at 5 a second took %v", took)
 	}
-	address := c.does("vm ip big")
-	pings := fmt.Sprintf("for n in $(seq 12); do ping -q -c 1 -W 1 -s 60000 %s.1 >/dev/null; done", address[:strings.LastIndex(address, ".")])
-	if took := c.takes("big", pings); took < 3*time.Second {
-		c.t.Errorf("703 KiB at 128 KiB a second took %v", took)
+}
+
+// boots waits for the boot that start causes. The console's log also has the earlier ones.
+func (c *customer) boots(start func()) {
+	count := func() int {
+		return strings.Count(c.Run("vm", "log", "big", "--tenant", c.tenant, "--grep", "GUEST-READY").Stdout, "GUEST-READY")
 	}
+	before := count()
+	start()
+	harness.Until(c.t, 3*time.Minute, "the guest is ready again", func() (bool, string) { return count() > before, fmt.Sprint(before) })
 }
 
 // isSuspendedAndRebuilt checks the guest's own view: a mark on each disk.
@@ -140,22 +147,21 @@ func (c *customer) isSuspendedAndRebuilt(provider *guests) {
 	c.does("vm set big --shutdown-timeout 5s")
 	provider.Must("tenant", "suspend", c.tenant, "--reason", "unpaid")
 	c.isRefused("vm start big", "unpaid")
-	provider.Must("tenant", "resume", c.tenant)
-	c.saysVM(c.t, "big", "GUEST-READY")
+	c.boots(func() { provider.Must("tenant", "resume", c.tenant) })
 	c.asksVM("big", read, "kept-kept-end")
 
 	former, _, err := client.Resource[api.VM](c.conn, api.KindVM).Get(c.t.Context(), c.tenant, "big", client.ReadOptions{})
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.does("vm rebuild big --image tiny")
-	c.saysVM(c.t, "big", "GUEST-READY")
+	c.boots(func() { c.does("vm rebuild big --image tiny --yes") }) // it has a snapshot
 	if seen := c.asksVM("big", read, "-kept-end"); strings.Contains(seen, "kept-kept") {
 		c.t.Errorf("the rebuilt guest reads %q", seen)
 	}
 	c.does("vm stop big --force")
-	c.does(fmt.Sprint("revert vm/big --yes --to ", former.Modified))
-	c.does("vm start big")
-	c.saysVM(c.t, "big", "GUEST-READY")
+	c.boots(func() {
+		c.does(fmt.Sprint("revert vm/big --yes --to ", former.Modified))
+		c.does("vm start big")
+	})
 	c.asksVM("big", read, "kept-kept-end")
 }

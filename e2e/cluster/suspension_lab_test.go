@@ -44,7 +44,7 @@ func TestARealSuspensionOutlastsAFailoverAndARetention(t *testing.T) {
 				do("vm create web --tenant %s --memory 128MiB --image tiny --disk 256MiB --pool everywhere --ha lease --shutdown-timeout 5s", tenant)
 			}
 		})
-		acme := &guests{t: t, conn: s.Client(10*time.Second, s.Others(s.Nodes[host])...), tenant: "acme"}
+		acme := &guests{Cluster: s.Cluster, t: t, conn: s.Client(10*time.Second, s.Others(s.Nodes[host])...), tenant: "acme"}
 		acme.saysVM(t, "web", "GUEST-READY")
 		acme.asksVM("web", "echo kept | dd of=/dev/vda bs=1M seek=200 conv=fsync; echo marked-$?", "marked-0")
 

@@ -122,7 +122,7 @@ func exportBuildsTheSame(t *testing.T, c *harness.Cluster, store string) {
 	all := c.Must("export").Stdout
 	c.Must("plan", "--detailed-exitcode", "-f", save(all))
 
-	empty := harness.Start(t, harness.Options{Nodes: 1})
+	empty := harness.Start(t, harness.Options{Nodes: 1, Args: []string{"--host-commands"}})
 	pairDCs(t, empty, startDC(t, "west", 1).Cluster)
 	empty.Must("secret", "put", "ops/password", "--file", save("c2FtcGxlLXZhbHVlLW9mLWEtc2VjcmV0LTAxMjM0NTY="))
 	all = strings.ReplaceAll(all, store, t.TempDir())
