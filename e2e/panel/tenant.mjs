@@ -1,4 +1,4 @@
-// An administrator creates a tenant, whose user creates, backs up and restores a VM. tenant_test.go gives it its settings.
+// An administrator creates a tenant, whose user creates, backs up, restores and rebuilds a VM. It is then suspended and exported.
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
@@ -133,6 +133,50 @@ async function backUpAndRestore() {
   assert.ok(volume.restored_from)
 }
 
+async function rebuild() {
+  const replaced = await read('/v1/volumes/dc01-root?tenant=acme')
+  await go(page, '/vms/acme/dc01')
+  await click('More')
+  await page.getByRole('button', { name: /^Rebuild/ }).click()
+  assert.equal(await field('Image', dialog).inputValue(), 'base')
+  await look('rebuild')
+  await submit('Rebuild')
+  assert.notEqual((await read('/v1/volumes/dc01-root?tenant=acme')).id, replaced.id)
+}
+
+async function suspendAndExport() {
+  const customer = await page.context().cookies()
+  await page.goto('about:blank')
+  await page.context().clearCookies()
+  await refused(() => signInWithKey(page))
+  await go(page, '/tenants/acme')
+  await click('Suspend')
+  await field('Reason', dialog).fill('<b>unpaid</b>')
+  await look('suspend')
+  await submit('Suspend')
+  await main.getByText('This tenant is suspended: <b>unpaid</b>').waitFor()
+  await look('suspended')
+  const [download] = await Promise.all([page.waitForEvent('download'), click('Export as HCL')])
+  assert.match(readFileSync(await download.path(), 'utf8'), /vm "dc01"/)
+
+  const provider = await page.context().cookies()
+  const switchTo = async (cookies, path) => {
+    await page.goto('about:blank')
+    await page.context().clearCookies()
+    await page.context().addCookies(cookies)
+    await page.goto(path)
+  }
+  await refused(async () => {
+    await switchTo(customer, '/')
+    await main.getByText('<b>unpaid</b>').first().waitFor()
+    await look('locked-out')
+    await switchTo(provider, '/tenants/acme')
+  })
+  await click('Resume')
+  await submit('Resume')
+  assert.equal((await read('/v1/tenants/acme')).suspension, undefined)
+}
+
 async function listStorage() {
   await go(page, '/storage')
   await main.getByRole('row', { name: /fast.*Default/ }).waitFor()
@@ -153,7 +197,9 @@ try {
   await refused(() => signIn(password)) // the overview also asks for the cluster and the audit log
   await createVM()
   await backUpAndRestore()
+  await rebuild()
   await listStorage()
+  await suspendAndExport()
   assert.deepEqual([...faults.all], [])
 } catch (cause) {
   await page.screenshot({ path: join(shots, 'failed.png'), fullPage: true })

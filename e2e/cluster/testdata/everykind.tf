@@ -193,7 +193,7 @@ resource "debvisor_vm" "sample" {
   labels = local.labels
   cpus   = 1
   memory = "131072KiB"
-  disk   = [{ name = "root", size = "8MiB" }, { name = "data", volume = debvisor_volume.sample.name }]
+  disk   = [{ name = "root", size = "8MiB", pool = debvisor_pool.sample.name }, { name = "data", volume = debvisor_volume.sample.name }]
   nic    = [{ network = debvisor_network.sample.name, firewalls = [debvisor_firewall.sample.name] }]
   cloud_init = {
     commands = [["echo", "a b"], ["true"]]
