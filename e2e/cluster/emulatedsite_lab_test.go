@@ -63,7 +63,7 @@ func newEmulatedSite(t *testing.T, timing string, links ...string) *emulatedSite
 // bootHosts adds libvirt and debvisor to the hardware, and does not wait for the hosts.
 func (s *emulatedSite) bootHosts(hardware lab.Host, scripts ...string) {
 	hardware.MemoryMiB = 2048
-	hardware.Modules = slices.Concat(hardware.Modules, []string{"bridge", "tun", "nf_tables", "nf_conntrack_bridge",
+	hardware.Modules = slices.Concat(hardware.Modules, []string{"bridge", "tun", "vxlan", "nf_tables", "nf_conntrack_bridge",
 		"nft_meta_bridge", "nft_ct", "nft_masq", "nft_chain_nat", "nft_reject_inet", "nft_fib_inet"})
 	hardware.Programs = slices.Concat(hardware.Programs,
 		[]string{"qemu-img", "qemu-nbd", "prlimit", "flock", "virsh", "libvirtd", "qemu-system-x86_64", "tc", "nft"})

@@ -75,9 +75,7 @@ async function followWarnings() {
   await inspect('warnings')
   await button(warnings, 'Add standby').press('Enter')
   await button(warnings, 'Add standby').waitFor({ state: 'detached' })
-  await button(warnings, 'Save and restart…').click()
-  await button(dialog, 'Restart').waitFor()
-  await button(dialog, 'Cancel').click()
+  await submit() // HA needs no restart
   assertContains(await read('/v1/vms/books'), { ha: 'lease', standby: { rpo_ns: 60e9 } }, 'vm')
 }
 

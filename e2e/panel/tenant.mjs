@@ -170,6 +170,7 @@ async function suspendAndExport() {
     await switchTo(customer, '/')
     await main.getByText('<b>unpaid</b>').first().waitFor()
     await look('locked-out')
+    assert.equal(await main.getByText('Nothing is at risk').count(), 0)
     await switchTo(provider, '/tenants/acme')
   })
   await click('Resume')

@@ -56,6 +56,9 @@ func list(r service.Request, in *listInput) error {
 	if in.Kind == "" && !r.TenantBound() && !slices.ContainsFunc(conditions, visible) { // an empty list would say that all is well
 		return api.Errorf(api.CodeForbidden, "you may not read any object that has conditions").Do("use a key with the role viewer")
 	}
+	if d := r.Decide(authz.Read, api.KindVM, &api.Meta{Tenant: cmp.Or(in.Tenant, r.ImpliedTenant())}); in.Kind == "" && d.Next != "" {
+		return api.Errorf(api.CodeForbidden, "%s", d.Reason).Do("%s", d.Next) // the tenant is suspended
+	}
 	items := []api.Condition{}
 	for _, c := range conditions {
 		selected := key != "" || in.Tenant == "" || in.Tenant == c.OwningTenant()

@@ -220,7 +220,7 @@ func TestASuspendedTenantKeepsItsDataAndResumesAsItWas(t *testing.T) {
 	customer.says("tenant usage acme", "unpaid")
 	customer.says("cost report --by vm", "acme/web")
 	customer.must("whoami")
-	customer.refuses(map[string]string{"task list": "contact your provider"})
+	customer.refuses(map[string]string{"task list": "contact your provider", "health": "unpaid"})
 
 	provider.must("tenant resume acme")
 	if list := customer.must("vm list").out; strings.Count(list, "running") != 1+strings.Count(list, "are running") ||

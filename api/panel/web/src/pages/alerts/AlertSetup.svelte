@@ -35,6 +35,7 @@
   const routeHealth = followConditions({ kind: 'alert_route', all: true }, () => routes.items)
   let editing = $state(false)
   let allowing = $state(false)
+  let written = 0 // the revision of the last save, which the list may not have yet
 
   const receiver = $derived(receivers.get(saved.receiver))
   const failure = $derived(receiver && receiverHealth.of(receiver)?.find(({ state }) => state === 'failing'))
@@ -49,13 +50,14 @@
   })
 
   async function sendTest(): Promise<void> {
-    const revision = receiver?.modified ?? 0
+    const revision = Math.max(receiver?.modified ?? 0, written)
     saved.accepted = 0
     await complete({ method: 'POST', path: `/v1/receivers/${saved.receiver}/test` })
     saved.accepted = revision
   }
 
-  function use(name: unknown): void {
+  function use(name: unknown, revision: unknown = 0): void {
+    written = Number(revision)
     saved.receiver = String(name)
     editing = false
     allowing = false
@@ -78,10 +80,10 @@
     <p class="soft">{t.hints[saved.type]}</p>
     {#key saved.type}
       {const overrides = $derived({ url: { required: saved.type !== 'pagerduty', help: undefined } })}
-      <SchemaForm kind="receiver" only={fieldsOf(saved.type)} {overrides} extra={{ type: saved.type }} verb={t.create} done={({ name }) => use(name)} />
+      <SchemaForm kind="receiver" only={fieldsOf(saved.type)} {overrides} extra={{ type: saved.type }} verb={t.create} done={({ name, modified }) => use(name, modified)} />
     {/key}
   {:else if editing}
-    <SchemaForm kind="receiver" object={receiver} only={fieldsOf(receiver.type)} done={({ name }) => use(name)} />
+    <SchemaForm kind="receiver" object={receiver} only={fieldsOf(receiver.type)} done={({ name, modified }) => use(name, modified)} />
     <div class="flow-buttons"><Button onclick={() => (editing = false)}>{flow.back}</Button></div>
   {:else if allowing}
     {const preset = $derived({ name: receiver.name, address: endpointOf(receiver.url), allow_http: receiver.url?.startsWith('http:') || undefined })}
