@@ -211,7 +211,8 @@ func checkUnsized(tx *Tx, imply bool) *api.Error {
 		if before != nil || image == nil || imageBytes(tx, image) > 0 || len(diskLimits(tx, image.Tenant, DefaultPool, imply)) == 0 {
 			continue
 		}
-		unsized := slices.DeleteFunc(slices.Collect(Images.Prefix(tx, image.Tenant+"/")), func(i *api.Image) bool { return imageBytes(tx, i) > 0 })
+		all := slices.Collect(Images.Prefix(tx, image.Tenant+"/"))
+		unsized := slices.DeleteFunc(all, func(i *api.Image) bool { return imageBytes(tx, i) > 0 })
 		if len(unsized) > unsizedImagesMax {
 			return api.Errorf(api.CodeLimit, "the tenant has too many images whose size is not known yet").On(c.kind, c.key).
 				Allow("at most %d", unsizedImagesMax).Do("wait for their imports, delete those that have failed, or give the size")

@@ -129,7 +129,8 @@ func settleSuspension(tx *Tx, tenant string, wasSuspended bool) {
 }
 
 func suspendVM(tx *Tx, vm *api.VM) {
-	if i := Instances.Get(tx, vm.ID); ActiveShutdown(tx, vm) == nil && (i == nil || i.State != api.InstanceStopped || vm.Modified > i.Modified) {
+	i := Instances.Get(tx, vm.ID)
+	if ActiveShutdown(tx, vm) == nil && (i == nil || i.State != api.InstanceStopped || vm.Modified > i.Modified) {
 		suspendedVMs.put(tx, mark{api.Meta{Name: FirmwareKey(vm)}})
 	}
 	cancelShutdown(tx, vm)

@@ -475,7 +475,8 @@ func (x *exchange) allowedAs(verb authz.Verb, kind, tenant, name string, d *draf
 		return nil
 	}
 	if decision.Next != "" { // a suspension hides nothing
-		return &denial{error: api.Errorf(api.CodeForbidden, "%s", decision.Reason).Do("%s", decision.Next), decision: decision, request: q, gets: d}
+		refusal := api.Errorf(api.CodeForbidden, "%s", decision.Reason).Do("%s", decision.Next)
+		return &denial{error: refusal, decision: decision, request: q, gets: d}
 	}
 	if x.onlyLabelled(r, q, d) {
 		decision.Reason += authz.WithNewLabels

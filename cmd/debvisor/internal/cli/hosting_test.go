@@ -41,16 +41,17 @@ func TestACustomerUsesOnlyTheSpaceThatItsQuotaNames(t *testing.T) {
 	if _, err := w.Write(bytes.Repeat([]byte{0xEB, 0x63, 0x55, 0xAA}, int(8*api.MiB))); err != nil || w.Close() != nil {
 		t.Fatal(err)
 	}
+	big := writeIn(t, dir, "big", strings.Repeat("x", int(17*api.MiB)))
 	customer.refuses(map[string]string{
-		"image create big --format raw --file " + writeIn(t, dir, "big", strings.Repeat("x", int(17*api.MiB))): "quota exceeded for disk",
-		"image create packed --file " + writeIn(t, dir, "packed.raw.gz", packed.String()):                      "quota",
-		"vm snapshot create web all --memory":                                                                  "quota exceeded for disk",
-		"volume create more --size 9MiB --pool fast":                                                           "quota exceeded for pool fast",
-		"volume move web-root --pool fast":                                                                     "quota exceeded for pool fast",
-		"volume create more --size 1MiB --pool private":                                                        "private is not among the pools",
-		"volume move web-root --pool private":                                                                  "private is not among the pools",
-		"backup create web --store other":                                                                      "other is not among the backup stores",
-		"backup-policy create p --all-vms --store other --cron @daily":                                         "other is not among the backup stores",
+		"image create big --format raw --file " + big:                                     "quota exceeded for disk",
+		"image create packed --file " + writeIn(t, dir, "packed.raw.gz", packed.String()): "quota",
+		"vm snapshot create web all --memory":                                             "quota exceeded for disk",
+		"volume create more --size 9MiB --pool fast":                                      "quota exceeded for pool fast",
+		"volume move web-root --pool fast":                                                "quota exceeded for pool fast",
+		"volume create more --size 1MiB --pool private":                                   "private is not among the pools",
+		"volume move web-root --pool private":                                             "private is not among the pools",
+		"backup create web --store other":                                                 "other is not among the backup stores",
+		"backup-policy create p --all-vms --store other --cron @daily":                    "other is not among the backup stores",
 	})
 	if pools := customer.must("pool list").out; strings.Contains(pools, "private") {
 		t.Errorf("the customer is offered %s", pools)
@@ -87,6 +88,7 @@ func TestACustomerCannotUndoWhatItsProviderHasSet(t *testing.T) {
 	file := func(body string) string {
 		return "apply -f " + writeIn(t, t.TempDir(), "vm.hcl", smallVM("other", body))
 	}
+	job := writeIn(t, dir, "job.hcl", "job \"j\" {\nevery = \"10s\"\naction {\nverb = \"restart\"\nvm_names = [\"web\"]\n}\n}\n")
 	customer.refuses(map[string]string{
 		"vm disk set web root --write-iops-max 0":                     "at most 20",
 		"vm disk set web root --write-iops-max 21":                    "at most 20",
@@ -102,8 +104,8 @@ func TestACustomerCannotUndoWhatItsProviderHasSet(t *testing.T) {
 		file("placement { anti_affinity = { app = \"web\" } }"):       "limits the nodes",
 		"backup-policy create p --all-vms --store vault --every 1m":   "15m",
 		file("snapshots {\ncron = \"0,5 3 * * *\"\nkeep_last = 1\n}"): "15m",
-		"apply -f " + writeIn(t, t.TempDir(), "job.hcl", "job \"j\" {\nevery = \"10s\"\naction {\nverb = \"restart\"\nvm_names = [\"web\"]\n}\n}\n"): "15m",
-		"tenant set acme --read-iops-max 0": "",
+		"apply -f " + job:                                             "15m",
+		"tenant set acme --read-iops-max 0":                           "",
 	})
 	customer.must("vm disk set web root --write-iops-max 10")
 	customer.must("vm disk set web root --write-iops-max 20")
@@ -289,7 +291,8 @@ func TestAnExportPlansNoChangeAndBuildsTheSameObjects(t *testing.T) {
 		}
 	}
 	provider.must("role create nothing")
-	if none := provider.withNewKey("nobody --role nothing").must("export").out; strings.Contains(none, "{") || strings.Contains(none, "token") {
+	none := provider.withNewKey("nobody --role nothing").must("export").out
+	if strings.Contains(none, "{") || strings.Contains(none, "token") {
 		t.Errorf("a key without permissions exports:\n%s", none)
 	}
 	customer.must("plan --detailed-exitcode -f " + writeIn(t, dir, "acme.hcl", customer.must("export").out))
