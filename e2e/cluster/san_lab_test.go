@@ -202,10 +202,10 @@ echo class $($tc class show dev dv525400000001) policer $($tc filter show dev dv
 		s.do("vm nic set db lan --rate-limit 0")
 		has(s.hosts[1], "weight 100 max max", "class policer end")
 
-		s.do("tenant set default --network-bytes-max 500000")
-		s.hosts[1].await("$(find /usr/sbin /sbin -name tc -type f | head -n 1) filter show dev dv525400000001 ingress | grep -q 4Mbit")
-		has(s.hosts[1], "rate 4Mbit ceil 4Mbit", "policer rate 4Mbit")
+		s.do("tenant set default --network-bytes-max 1000KiB")
+		s.hosts[1].await("$(find /usr/sbin /sbin -name tc -type f | head -n 1) filter show dev dv525400000001 ingress | grep -q 8192Kbit")
+		has(s.hosts[1], "rate 8192Kbit ceil 8192Kbit", "policer rate 8192Kbit")
 		s.do("vm migrate db --to node1 --timeout 10m")
-		has(s.hosts[0], "rate 4Mbit ceil 4Mbit", "policer rate 4Mbit")
+		has(s.hosts[0], "rate 8192Kbit ceil 8192Kbit", "policer rate 8192Kbit")
 	})
 }
