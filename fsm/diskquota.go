@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // unsizedImagesMax is how many images of unknown size a tenant with a disk quota may have. Each can take all that is left.
@@ -67,7 +66,7 @@ func (l diskLimit) refusal(tenant string, left int64) *api.Error {
 	}
 	return api.Errorf(api.CodeLimit, "quota exceeded for %s; it counts volumes, images, snapshots and the trash", what).
 		At(field).On(api.KindTenant, l.tenant).Allow("%s, of which %s are left", api.FormatSize(l.bytes), api.FormatSize(max(0, left))).
-		Do("delete something and purge the trash, or ask for a larger quota[[; see: %s]]", cmdline.New("tenant usage %s", tenant))
+		Do("delete something and purge the trash, or ask for a larger quota; see: debvisor tenant usage %s", tenant)
 }
 
 // ImageRoom is the most that the file of an image may have while it arrives, and the refusal of more.

@@ -1,9 +1,6 @@
 package fsm
 
-import (
-	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/lib/cmdline"
-)
+import "github.com/debvisor/debvisor/api"
 
 // SecretStore is the body of secret.store. The value is in it as ciphertext
 // only.
@@ -32,7 +29,7 @@ func storeSecret(tx *Tx, in SecretStore) (*api.Secret, *api.Error) {
 	key := api.Key(in.Tenant, in.Name)
 	if k := first(APIKeys.By(tx, "into", key)); k != nil && tx.ClusterVersion() >= Version7 {
 		return nil, api.Errorf(api.CodeConflict, "holds API key %s", k.Name).On(api.KindSecret, key).Naming(api.KindAPIKey, k.Name).
-			Do("to replace its value, [[run: %s|rotate that key]]", cmdline.New("key rotate %s", k.Name))
+			Do("to replace its value, run: debvisor key rotate %s", k.Name)
 	}
 	return replaceSecret(tx, in)
 }

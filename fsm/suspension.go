@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 // suspendedVMs has the VMs that start when their tenant resumes, by their FirmwareKey.
@@ -41,7 +40,7 @@ var ResumeTenant = transition("tenant.resume", Tenants, func(tx *Tx, in Named) (
 	}
 	if above := SuspendedBy(tx, have.Parent); above != nil {
 		return nil, api.Errorf(api.CodeConflict, "is suspended with tenant %s", above.Name).On(api.KindTenant, in.Name).
-			Do("resume that tenant first[[: %s]]", cmdline.New("tenant resume %s", above.Name))
+			Do("resume that tenant first: debvisor tenant resume %s", above.Name)
 	}
 	if have.Suspension == nil {
 		return have, nil
@@ -102,7 +101,7 @@ func followSuspension(tx *Tx, cmd *anyCommand) *api.Error {
 		}
 		if tenant := c.after.object().Head().Tenant; cmd.users {
 			return api.Errorf(api.CodeConflict, "cannot start, because tenant %s is suspended", tenant).On(c.kind, c.key).
-				Do("resume the tenant first[[: %s]]", cmdline.New("tenant resume %s", SuspendedBy(tx, tenant).Name))
+				Do("resume the tenant first: debvisor tenant resume %s", SuspendedBy(tx, tenant).Name)
 		}
 		if vm != nil {
 			suspendVM(tx, vm)

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/lib/cmdline"
 )
 
 func checkVM(tx *Tx, before, after *api.VM) *api.Error {
@@ -441,8 +440,7 @@ func keepOrigin(tx *Tx, before, vm *api.VM, d *api.Disk) *api.Error {
 		}
 		if boot := before.BootDisk(); f.field == "image" && f.wanted != "" && boot != nil && boot.Name == d.Name &&
 			tx.ClusterVersion() >= Version7 {
-			return err.Do("to replace the disk and its data, [[run: %s|rebuild the VM]]",
-				cmdline.New("vm rebuild %s --image %s", vm.Name, f.wanted).For(vm))
+			return err.Do("to replace the disk and its data, run: debvisor vm rebuild %s --image %s", vm.Name, f.wanted)
 		}
 		if v.Restored() {
 			return err.Do("the disk holds restored data; keep it with %s = %q", f.field, f.is)

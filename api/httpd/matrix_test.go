@@ -71,6 +71,9 @@ func TestRoutesRolesAndTenants(t *testing.T) {
 					want = want && role == api.RoleAdmin // no other role here may execute host_command
 				}
 				want = want && (right.Kind != api.KindRegion || method == http.MethodGet || role == api.RoleAdmin)
+				if strings.HasSuffix(path, "/rebuild") {
+					want = want && mayAsk(policies, path, authz.Right{Verb: authz.Update, Kind: api.KindVM, Scope: right.Scope}, role, reach)
+				}
 				if strings.HasSuffix(path, "/model") {
 					want = want && mayAsk(policies, "/v1/proposals", authz.Right{Verb: authz.Create, Kind: api.KindProposal}, role, reach)
 				}

@@ -154,7 +154,7 @@ func (s *Server) register() error {
 		s.registerSecrets, s.registerStoredSecrets,
 		s.registerTasks,
 		s.registerMoves, s.registerFates, s.registerUnreachable,
-		s.registerApply, s.registerHCL, s.registerExport,
+		s.registerApply, s.registerHCL,
 		s.registerHistory,
 		s.registerEvents,
 		s.registerTemplates, s.registerForeign, s.registerAdoption, s.registerImages, s.registerNodeSystem,

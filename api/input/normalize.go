@@ -64,8 +64,7 @@ func Normalize(o api.Object) {
 		normalizeForwardPorts(o.Ports)
 		Networks(o.From)
 	case *api.Tenant:
-		o.DNSDomains = distinct(o.DNSDomains, domainName)
-		each(o.FloatingRanges, trimRange)
+		normalizeTenant(o)
 	case *api.AppCatalog:
 		o.Keys = distinct(o.Keys, publicKeyLine)
 	case *api.DNSZone:
@@ -316,4 +315,9 @@ func publicKeyLine(text string) string {
 		return strings.TrimSpace(key)
 	}
 	return text
+}
+
+func normalizeTenant(t *api.Tenant) {
+	t.DNSDomains = distinct(t.DNSDomains, domainName)
+	each(t.FloatingRanges, trimRange)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/device"
 	"github.com/debvisor/debvisor/internal/service/diagnosis"
 	"github.com/debvisor/debvisor/internal/service/dns"
+	"github.com/debvisor/debvisor/internal/service/export"
 	"github.com/debvisor/debvisor/internal/service/flag"
 	"github.com/debvisor/debvisor/internal/service/forward"
 	"github.com/debvisor/debvisor/internal/service/ha"
@@ -83,6 +84,7 @@ func Services() service.List {
 		image.Service(),
 		vm.Service(),
 		tenant.Service(),
+		export.Service(),
 		vmimport.Service(),
 		ha.Service(),
 		peerlease.Service(),

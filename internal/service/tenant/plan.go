@@ -3,7 +3,6 @@ package tenant
 import (
 	"cmp"
 	"maps"
-	"reflect"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
@@ -28,10 +27,10 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 		was := cmp.Or(fsm.Tenants.Get(plan.Before, change.Key), &api.Tenant{})
 		noteSuspension(plan, was, t)
 		noteMissingStorage(plan, t)
-		if !reflect.DeepEqual(was.Quota, t.Quota) {
+		if !slices.Equal(diskQuotas(was), diskQuotas(t)) {
 			noteExcess(plan, t)
 		}
-		if !reflect.DeepEqual(was.Ceiling, t.Ceiling) {
+		if *cmp.Or(was.Ceiling, &api.RateCeiling{}) != *cmp.Or(t.Ceiling, &api.RateCeiling{}) {
 			noteCeiling(c, plan, t)
 		}
 	}
@@ -43,6 +42,15 @@ func noteSuspension(plan *service.Plan, was, t *api.Tenant) {
 		plan.Add(plannote.Info("suspension", "the jobs of tenant %s stop, and its users can only read the reason and their costs; "+
 			"its backups, snapshots and trash do not expire", t.Name).On(api.KindTenant, t.Name))
 	}
+}
+
+// diskQuotas lists the quotas of the pools, and that of all disks without a name.
+func diskQuotas(t *api.Tenant) []api.PoolQuota {
+	quota := cmp.Or(t.Quota, &api.Quota{})
+	if quota.DiskBytes == nil {
+		return quota.Pools
+	}
+	return append([]api.PoolQuota{{DiskBytes: *quota.DiskBytes}}, quota.Pools...)
 }
 
 // noteExcess names the disk quotas that a tenant is above.

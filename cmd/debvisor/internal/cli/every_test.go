@@ -83,7 +83,7 @@ func changing() map[string]string {
 // elsewhere are commands that neither show nor change what a cluster holds, or
 // that run for as long as they are let; each has tests of its own.
 func elsewhere() []string {
-	return []string{"user export", "secret-store test",
+	return []string{"user export", "secret-store test", "export", "tenant suspend", "tenant resume", "vm rebuild",
 		"agent", "mfa codes", "mfa confirm", "mfa disable", "mfa enable", "audit export", "certificate renew", "cluster backup",
 		"cluster restore", "dev", "image export", "image upload", "init", "join", "local backup unlock",
 		"local key create", "local vm console", "local vm list",

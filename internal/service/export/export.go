@@ -1,4 +1,4 @@
-package httpd
+package export
 
 import (
 	"encoding/json"
@@ -9,8 +9,10 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/lib/vmdisks"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 type configExportInput struct {
@@ -24,49 +26,49 @@ const exportHeader = `# The configuration of a debvisor cluster, for "debvisor p
 set = ""
 `
 
-func (s *Server) registerExport() error {
-	return handle(s, route{method: http.MethodGet, path: "/v1/export", class: classExport, answer: hclText{}, noted: true,
-		right:   authz.Right{Verb: authz.Read, Kind: api.KindConfig, Scope: authz.ScopeSelf},
-		summary: "Export the configuration as HCL",
-		about:   "It has every object that a file can declare and that the caller may read."}, (*exchange).export)
+type configurationFile struct {
+	Text string `json:"text" doc:"HCL for debvisor apply"`
 }
 
-func (x *exchange) export(in *configExportInput) error {
-	view, err := x.barrier(ReadOptions{})
+// Service has the route.
+func Service() service.Service {
+	route := service.Route{Method: http.MethodGet, Path: "/v1/export", Class: service.ClassExport, Answer: configurationFile{},
+		Audited:     true,
+		Right:       authz.Right{Verb: authz.Read, Kind: api.KindConfig, Scope: authz.ScopeSelf}, // the handler asks for each object
+		Summary:     "Export the configuration as HCL",
+		Description: "It has every object that a file can declare and that the caller may read."}
+	return service.Service{Routes: []service.Route{service.Handle(route, serve)}}
+}
+
+func serve(r service.Request, in *configExportInput) error {
+	view, err := r.Read()
 	if err != nil {
 		return err
 	}
-	if err := x.mayExport(view, in.Tenant); err != nil {
+	if err := mayExport(r, view, in.Tenant); err != nil {
 		return err
 	}
-	x.leaveSlot()
-	leave, err := x.enter(x.s.uploads)
-	if err != nil {
-		return err
-	}
-	defer leave()
 	var blocks, needs strings.Builder
 	for _, kind := range api.Kinds() {
 		if !kind.UserEdits && kind.Name != api.KindSecret {
 			continue
 		}
-		for key, row := range x.s.resources[kind.Name].rows(view, "") {
-			if x.ctx().Err() != nil {
-				return x.ctx().Err()
+		for key, row := range r.State().Table(kind.Name).After(view, "") {
+			if err := r.Context().Err(); err != nil {
+				return err
 			}
-			if tenant, _ := api.SplitKey(key); kind.TenantScope && in.Tenant != "" && tenant != in.Tenant || !x.sees(kind.Name, key) {
+			if tenant, _ := api.SplitKey(key); kind.TenantScope && in.Tenant != "" && tenant != in.Tenant || !r.Sees(kind.Name, key) {
 				continue
 			}
-			shown, _ := x.showChange(api.Change{Kind: kind.Name, Key: key, Before: row, After: row})
 			o := kind.New()
-			if err := json.Unmarshal(shown.After, o); err != nil {
+			if err := json.Unmarshal(r.ShowChange(api.Change{Kind: kind.Name, Key: key, Before: row, After: row}).After, o); err != nil {
 				return err
 			}
 			if !belongsTo(o, in.Tenant) {
 				continue
 			}
 			needs.WriteString(prerequisite(o))
-			if err := x.writeBlock(&blocks, view, kind, o); err != nil {
+			if err := writeBlock(&blocks, view, kind, o); err != nil {
 				return err
 			}
 		}
@@ -75,26 +77,22 @@ func (x *exchange) export(in *configExportInput) error {
 	if needs.Len() > 0 {
 		text += "\n# Another cluster also needs:\n" + needs.String()
 	}
-	x.index(view.Index())
-	return x.answer(http.StatusOK, hclText{text + blocks.String()})
+	return r.Answer(configurationFile{text + blocks.String()})
 }
 
 // mayExport refuses an export that would be empty for a reason that it could not show.
-func (x *exchange) mayExport(view *fsm.View, tenant string) error {
-	asked := x.who.tenants
-	if tenant != "" {
-		asked = []string{tenant}
+func mayExport(r service.Request, view *fsm.View, tenant string) error {
+	if tenant == "" && r.TenantBound() && fsm.Suspended(view, r.ImpliedTenant()) {
+		tenant = r.ImpliedTenant()
 	}
-	for _, name := range asked {
-		if err := x.allowed(authz.List, api.KindVM, name, ""); err != nil {
-			return err
-		}
-		if fsm.Tenants.Get(view, name) == nil {
-			return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, name)
-		}
+	if tenant == "" {
+		return nil
 	}
-	if x.s.cfg.HCL == nil {
-		return api.Errorf(api.CodeUnavailable, "this node cannot render HCL")
+	if err := r.Require(api.RequiredPermission{Verb: string(authz.List), Kind: api.KindVM, Tenant: tenant}); err != nil {
+		return err
+	}
+	if fsm.Tenants.Get(view, tenant) == nil {
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, tenant)
 	}
 	return nil
 }
@@ -130,7 +128,7 @@ func prerequisite(o api.Object) string {
 	return ""
 }
 
-func (x *exchange) writeBlock(to *strings.Builder, view *fsm.View, kind api.Kind, o api.Object) error {
+func writeBlock(to *strings.Builder, view *fsm.View, kind api.Kind, o api.Object) error {
 	if !kind.UserEdits || !api.Declarable(o) {
 		return nil
 	}
@@ -140,7 +138,7 @@ func (x *exchange) writeBlock(to *strings.Builder, view *fsm.View, kind api.Kind
 		}
 		o = vmdisks.Declared(vmdisks.Present(vm, func(key string) *api.Volume { return fsm.Volumes.Get(view, key) }))
 	}
-	text, err := x.s.cfg.HCL(kind.Name, o)
+	text, err := spec.Format(kind.Name, o)
 	to.WriteByte('\n')
 	to.Write(text)
 	return err
